@@ -101,7 +101,7 @@ func (o *options) complete(ctx context.Context, kind, prefix string) ([]string, 
 			}
 			names = append(names, u.Name)
 		}
-	case strings.Contains(kind, "TOPIC"):
+	case strings.Contains(kind, "TOPIC"), kind == "SOURCE":
 		// Where the range number is optional, offer ranges only after the slash.
 		ranges := strings.Contains(kind, "TOPIC/N") || strings.Contains(kind, "/N") && strings.Contains(prefix, "/")
 		topics, _ := ask(ctx, o, askTime, adminapi.ListTopics, adminapi.None{})

@@ -25,6 +25,7 @@ import (
 )
 
 const (
+	clientID          = "vtopctl"
 	mechanismScram512 = "SCRAM-SHA-512"
 	mechanismScram256 = "SCRAM-SHA-256"
 	mechanismPlain    = "PLAIN"
@@ -229,8 +230,12 @@ func (k *kafkaLogin) cluster(o *options, cmd *cobra.Command) (records.Cluster, e
 	if err != nil {
 		return records.Cluster{}, err
 	}
-	c := records.Cluster{Bootstrap: k.bootstrap, Options: append(options, kgo.ClientID("vtopctl"),
+	c := records.Cluster{Bootstrap: k.bootstrap, Options: append(options, kgo.ClientID(clientID),
 		kgo.SoftwareNameAndVersion("vtopctl", softwareVersion()))}
+	// With --bootstrap, the default endpoint may belong to another cluster.
+	if len(c.Bootstrap) == 0 || o.flags.Changed("endpoint") || os.Getenv(variableFor("endpoint")) != "" {
+		c.Advisor = advisor{o, k.userName()}
+	}
 	if len(c.Bootstrap) > 0 {
 		return c, nil
 	}
@@ -251,6 +256,14 @@ func (k *kafkaLogin) cluster(o *options, cmd *cobra.Command) (records.Cluster, e
 		c.Bootstrap = down
 	}
 	return c, nil
+}
+
+// userName returns "" if a token or a certificate has the name.
+func (k *kafkaLogin) userName() string {
+	if k.user+k.cert+k.tokenFile+os.Getenv(tokenVariable) == "" {
+		return "ANONYMOUS"
+	}
+	return k.user
 }
 
 // softwareVersion returns the version in the characters that Kafka allows.
@@ -274,6 +287,8 @@ func (k *kafkaLogin) failure(err error) error {
 		code = exitUsage
 	case errors.Is(err, records.ErrNotFound):
 		hint = "vtopctl topic list and vtopctl topic describe show the topics, their ranges and their offsets"
+	case errors.Is(err, records.ErrExists):
+		code = exitRefused
 	case errors.Is(err, records.ErrDenied):
 		code, hint = exitRefused, "an operator sees the missing ACL with vtopctl acl status"
 	case errors.As(err, &certificate):

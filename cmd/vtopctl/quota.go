@@ -190,16 +190,19 @@ func drawQuotas(w io.Writer, quotas []adminapi.Quota) {
 		}
 		return recordText([]byte(*exact), defaultName)
 	}
-	rate := func(n *int64) string {
-		if n == nil {
-			return ""
-		}
-		if rounded, _ := input.Size(humanize.Bytes(uint64(*n))); rounded == *n {
-			return humanize.Bytes(uint64(*n)) + "/s"
-		}
-		return input.FormatSize(*n) + "/s"
-	}
 	table(w, "USER CLIENT-ID PRODUCE CONSUME", quotas, func(q adminapi.Quota) row {
-		return row{name(q.User, q.DefaultUser), name(q.ClientID, q.DefaultClientID), rate(q.Produce), rate(q.Consume)}
+		return row{name(q.User, q.DefaultUser), name(q.ClientID, q.DefaultClientID),
+			quotaText(q.Produce), quotaText(q.Consume)}
 	})
+}
+
+// quotaText returns "" for no limit.
+func quotaText(n *int64) string {
+	if n == nil {
+		return ""
+	}
+	if rounded, _ := input.Size(humanize.Bytes(uint64(*n))); rounded == *n {
+		return humanize.Bytes(uint64(*n)) + "/s"
+	}
+	return input.FormatSize(*n) + "/s"
 }

@@ -12,8 +12,6 @@ import (
 	"strconv"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
@@ -133,38 +131,36 @@ func invalidBatch(path string, at int, err error) error {
 
 func (e *export) segment(file int, path string) error {
 	var line []byte
+	var decoder records.Decoder
 	topic, index := rangeOfFile(path)
 	return eachBatch(path, func(b batch.Batch, at int) error {
-		read, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{},
-			&kmsg.FetchResponseTopicPartition{RecordBatches: b}, kgo.DefaultDecompressor(), nil)
-		if read.Err != nil {
-			return invalidBatch(path, at, read.Err)
-		}
 		outcome := records.Committed
 		if b.IsTransactional() {
 			outcome = cmp.Or(e.outcomes[batchPlace{file, at}], records.Unknown)
 		}
-		switch outcome {
-		case records.Aborted:
-			e.aborted += int64(len(read.Records))
-		case records.Unknown:
-			e.unknown += int64(len(read.Records))
-		}
-		for _, r := range read.Records {
-			switch r.Topic, r.Partition = topic, index; {
+		err := decoder.Each(topic, index, b, func(r *records.Record) error {
+			switch outcome {
+			case records.Aborted:
+				e.aborted++
+			case records.Unknown:
+				e.unknown++
+			}
+			switch {
 			case outcome == records.Committed:
 				line = records.AppendJSON(line[:0], r)
 			case e.onlyCommitted:
-				continue
+				return nil
 			default:
 				line = records.AppendUncommittedJSON(line[:0], r, outcome)
 			}
 			line = append(line, '\n')
-			if _, err := e.out.Write(line); err != nil {
-				return err
-			}
+			_, err := e.out.Write(line)
+			return err
+		})
+		if records.Malformed(err) {
+			return invalidBatch(path, at, err)
 		}
-		return nil
+		return err
 	})
 }
 

@@ -14,7 +14,7 @@ import (
 
 func topicCommand(o *options) *cobra.Command {
 	return parentCommand("topic", "Create, inspect, change and delete topics, and write and read records",
-		topicProduceCommand(o), topicConsumeCommand(o),
+		topicProduceCommand(o), topicConsumeCommand(o), topicCopyCommand(o),
 		topicCreateCommand(o), topicListCommand(o),
 		topicDescribeCommand(o), topicAlterCommand(o), topicTrimCommand(o), topicDeleteCommand(o))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/signal"
 	"regexp"
 	"strings"
@@ -29,7 +30,8 @@ The records of one range are in order.
 --last N prints the newest N matching records of the whole topic. So --last 1 --key K finds the present value of a key.
 
 --group joins a consumer group, starts at its offsets and commits what was read, so the group's other members will not
-get those records. With --no-commit it only shows what the group would read next, and changes nothing.
+get those records. That includes records that a filter drops, and all that fit into a pipe: use --num instead of head.
+With --no-commit it only shows what the group would read next, and changes nothing.
 
 Records of aborted transactions are skipped, and a range ends at the first record of an open transaction.
 --isolation-level read_uncommitted prints them all, as Kafka's consumers do by default.
@@ -102,6 +104,9 @@ func topicConsumeCommand(o *options) *cobra.Command {
 const abandonAfter = 5 * time.Second
 
 func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err error) {
+	if err := checkSwallowedFlags(cmd, os.Args); err != nil {
+		return err
+	}
 	if f.query.Topic, f.query.Range, err = topicAndRange(cmd, arg); err != nil {
 		return err
 	}
@@ -117,6 +122,10 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 	if err != nil {
 		return err
 	}
+	if f.commits() && f.query.Filter.Selects() {
+		warnf(cmd, "group %q also moves past the records that don't match; --no-commit searches without moving it",
+			f.query.Group)
+	}
 	signal.Ignore(syscall.SIGPIPE) // so that the command can leave its group when the reader of its output ends
 	meter := newMeter(cmd.ErrOrStderr(), searchText)
 	printer := newRecordPrinter(cmd.OutOrStdout(), f.format, delimiter, meter)
@@ -126,6 +135,7 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 		var err error
 		done, err = records.Consume(cmd.Context(), cluster, f.query, printer, meter.observer())
 		meter.clear()
+		f.reportPipe(cmd, done.Committed.Written, errors.Is(err, syscall.EPIPE))
 		ended <- err
 	}()
 	stop := context.AfterFunc(cmd.Context(), func() {
@@ -143,6 +153,20 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 		fmt.Fprintln(cmd.ErrOrStderr(), nothingFound(done))
 	}
 	return nil
+}
+
+func (f *consumeFlags) commits() bool { return f.query.Group != "" && !f.query.Peek }
+
+// reportPipe says how many records a group has committed, if the reader of a pipe may have dropped some. A writer can't
+// see that: head reads all that is in the pipe. The note stays out of a pipe that has the records too.
+func (f *consumeFlags) reportPipe(cmd *cobra.Command, committed int64, broken bool) {
+	switch out := statOf(os.Stdout); {
+	case !f.commits() || !isPipe(out) || os.SameFile(out, statOf(os.Stderr)):
+	case committed == 0 && (!broken || f.query.Follow):
+	case broken || f.query.Limit == 0 || committed > 1 && readerLeft(os.Stdout):
+		fmt.Fprintf(cmd.ErrOrStderr(), "note: group %q has committed %s, however many the reader of the pipe has used; to "+
+			"take an exact number, use --num N instead of head\n", f.query.Group, counted(committed, "record"))
+	}
 }
 
 func nothingFound(p records.Progress) string {
@@ -271,7 +295,7 @@ func (f *consumeFlags) parseFilter(cmd *cobra.Command) (err error) {
 		filter.Key = []byte(f.key)
 	}
 	for _, text := range f.headers {
-		h, err := headerArg(text)
+		h, err := headerArg(cmd, text)
 		if err != nil {
 			return err
 		}

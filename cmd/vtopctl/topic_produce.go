@@ -4,31 +4,33 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
 	"os"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
 	"github.com/vtop-log/vtop/internal/input"
 )
 
-const produceHelp = `Writes records to a topic, from standard input or a file. Each record is written once, with acks=all.
+const produceHelp = `Writes records to a topic, from standard input or files. Each record is written once, with acks=all.
 
 Formats of the input:
   text  each line is the value of a record; line ends (LF or CRLF) and a byte order mark are removed
-  json  each line is an object as topic consume -o json prints it: {"key":"k","value":"v"}, optionally with
+  json  objects as topic consume -o json or jq prints them: {"key":"k","value":"v"}, optionally with
         "headers":[{"key":"name","value":"v"}], "timestamp" in milliseconds and "range". A tombstone has "value":null,
         and binary data is in "key_base64" and "value_base64"
   raw   the whole input is the value of one record
-  auto  json if the first line is one that topic consume printed, otherwise text
+  auto  json for records that topic consume printed, otherwise text; it refuses an input that only resembles either
 
-The key chooses the range, as in Kafka's Java client. Records without a key all go to one range, so they keep their
-order. The command stops at the first line that it can't write, and says how many records it has written.
+The key chooses the range, as in Kafka's Java client. Records without a key go to range 0, so they keep their order.
+The command stops at the first line that it can't write. It then lists the lines that are stored, and the value of
+--lines that writes the others.
 
 With --transactional-id, the complete input is one transaction: read_committed readers get all of its records or none.
 It is committed at the end of the input, and aborted after an error or Ctrl-C. Use an id of your own, because any other
@@ -39,16 +41,18 @@ producer with the same id is fenced.
 Exit codes: 0 all records are written, 1 failed or topic not found, 2 usage error, invalid input or no response,
 3 refused by a login or an ACL, 130 interrupted.`
 
-var codecs = map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
-	"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
+var codecs = map[string]batch.Codec{"none": batch.CodecNone, "gzip": batch.CodecGzip, "snappy": batch.CodecSnappy,
+	"lz4": batch.CodecLZ4, "zstd": batch.CodecZstd}
 
 type produceFlags struct {
 	login                       kafkaLogin
 	in                          records.Input
 	target                      records.Target
-	file, key, value            string
+	lines, key, value           string
 	separator, delimiter, codec string
-	headers                     []string
+	files, headers              []string
+	// single says that the flags describe one record, so no input is read.
+	single bool
 }
 
 func topicProduceCommand(o *options) *cobra.Command {
@@ -61,12 +65,14 @@ func topicProduceCommand(o *options) *cobra.Command {
   vtopctl topic produce prices --key-separator = --file prices.txt
   vtopctl topic produce prices --key apples --tombstone
   vtopctl topic produce orders --file import.txt --transactional-id import-1
-  vtopctl topic consume orders -o json | vtopctl topic produce orders-copy --create`,
+  vtopctl topic produce orders --file import.txt --lines 11-
+  vtopctl topic consume orders -o json | jq 'select(.key == "order-17")' | vtopctl topic produce retries`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(o, cmd, args[0]) },
 	}
 	flags := cmd.Flags()
-	flags.StringVarP(&f.file, "file", "f", "", "read this file instead of standard input")
+	flags.StringArrayVarP(&f.files, "file", "f", nil, "read this `file` instead of standard input (-); may be repeated")
+	flags.StringVar(&f.lines, "lines", "", "write only this `list` of lines, such as 11- or 3,5-9, or that in @FILE")
 	flags.StringVar(&f.value, "value", "", "write one record with this value, and read no input")
 	addChoice(cmd, &f.in.Format, "format", "", "format of the input", "auto", "text", "json", "raw")
 	flags.StringVarP(&f.key, "key", "k", "", "key of the records that have none")
@@ -74,7 +80,7 @@ func topicProduceCommand(o *options) *cobra.Command {
 	flags.StringVarP(&f.delimiter, "delimiter", "D", "", `end each record at this text instead of a line end, such as \0`)
 	flags.StringArrayVarP(&f.headers, "header", "H", nil, "add a header NAME=VALUE to each record; may be repeated")
 	flags.BoolVarP(&f.in.Tombstones, "tombstone", "Z", false,
-		"write empty values as tombstones, which delete their keys; with --key and no input, write one")
+		"write empty values as tombstones, which delete their keys; with --key and no input of its own, write one")
 	addRangeFlag(cmd, "write all records to this range")
 	flags.BoolVar(&f.in.KeepRanges, "keep-ranges", false,
 		"write records that topic consume printed to the ranges with the same numbers")
@@ -89,17 +95,19 @@ func topicProduceCommand(o *options) *cobra.Command {
 }
 
 func (f *produceFlags) run(o *options, cmd *cobra.Command, arg string) (err error) {
+	if err := checkSwallowedFlags(cmd, os.Args); err != nil {
+		return err
+	}
 	if f.target.Topic, f.target.Range, err = topicAndRange(cmd, arg); err != nil {
 		return err
 	}
 	if err := f.parse(cmd); err != nil {
 		return err
 	}
-	from, err := f.open(cmd)
+	files, err := f.open(cmd)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = from.Close() }()
 	cluster, err := f.login.cluster(o, cmd)
 	if err != nil {
 		return err
@@ -108,13 +116,15 @@ func (f *produceFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 		return counted(p.Matched, "record") + " written"
 	})
 	observer := meter.observer()
-	if terminal(from) || !meter.terminal && f.file == "" { // a pipe may never end
+	f.in.Note = observer.Note
+	typed := terminal(files[0].Reader)
+	if typed || !meter.terminal && len(f.files) == 0 { // a pipe may never end
 		observer.Progress = nil
 	}
-	if terminal(from) {
+	if typed {
 		fmt.Fprintln(cmd.ErrOrStderr(), "Type one record on each line, and Ctrl-D to end.")
 	}
-	result, err := records.Produce(cmd.Context(), cluster, f.target, f.in.Open(from), observer)
+	result, err := records.Produce(cmd.Context(), cluster, f.target, f.in.OpenAll(files), observer)
 	meter.clear()
 	if result.Topic == "" && errors.Is(err, records.ErrNotFound) && f.target.Range == records.AnyRange {
 		return exitf(exitFailed, "%w: add --create to create it, or see vtopctl topic list", err)
@@ -123,6 +133,9 @@ func (f *produceFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 		if printErr := o.print(cmd, result, func(w io.Writer) { drawProduced(w, result) }); err == nil {
 			err = printErr
 		}
+	}
+	if result.Lines != nil && !typed && !f.single && !errors.Is(err, records.ErrDeleted) {
+		return fmt.Errorf("%w\n%s", f.login.failure(err), resumeAdvice(result.Lines, f.in.Unit()))
 	}
 	return f.login.failure(err)
 }
@@ -135,7 +148,7 @@ func (f *produceFlags) parse(cmd *cobra.Command) (err error) {
 		f.in.Key = []byte(f.key)
 	}
 	for _, text := range f.headers {
-		h, err := headerArg(text)
+		h, err := headerArg(cmd, text)
 		if err != nil || h.Value == nil {
 			return usagef("--header %q: want NAME=VALUE", text)
 		}
@@ -147,10 +160,17 @@ func (f *produceFlags) parse(cmd *cobra.Command) (err error) {
 	if f.in.Delimiter, err = separatorFlag(cmd, "delimiter", f.delimiter); err != nil {
 		return err
 	}
+	if flags.Changed("lines") {
+		if f.in.Lines, err = linesArg(f.lines); err != nil {
+			return err
+		}
+	}
 	splits, one := f.separator+f.delimiter != "", flags.Changed("value")
 	switch {
 	case one && (splits || flags.Changed("file") || flags.Changed("format")):
 		return usagef("--value is one record: it can't be combined with --file, --format, --key-separator or --delimiter")
+	case one && f.in.Lines != nil:
+		return usagef("--value is one record: it can't be combined with --lines")
 	case splits && (f.in.Format == records.JSON || f.in.Format == records.Raw):
 		return usagef("--key-separator and --delimiter are for --format text, not %s", f.in.Format)
 	case f.in.Key != nil && f.separator != "":
@@ -179,21 +199,53 @@ func (f *produceFlags) checkTransaction(cmd *cobra.Command) error {
 	return nil
 }
 
-func (f *produceFlags) open(cmd *cobra.Command) (io.ReadCloser, error) {
-	switch in := cmd.InOrStdin(); {
-	case f.file != "" && f.file != "-":
-		file, err := os.Open(f.file)
+// open opens all files before anything is written. They stay open until the process ends, because a read may be blocked.
+func (f *produceFlags) open(cmd *cobra.Command) (files []records.File, _ error) {
+	if f.single = cmd.Flags().Changed("value") || f.oneTombstone(cmd); f.single {
+		return []records.File{{Reader: strings.NewReader(f.value)}}, nil
+	}
+	stdin := records.File{Name: "standard input", Reader: cmd.InOrStdin()}
+	for i, name := range f.files {
+		if slices.Contains(f.files[:i], name) {
+			warnf(cmd, "--file %q is repeated, and is read once", name)
+			continue
+		}
+		if name == "" {
+			warnf(cmd, "--file is empty, so the command reads standard input")
+		}
+		if name == "" || name == "-" {
+			files = append(files, stdin)
+			continue
+		}
+		file, err := os.Open(input.Path(name))
 		if err != nil {
 			return nil, usagef("--file: %w", err)
 		}
-		return file, nil
-	case cmd.Flags().Changed("value"), f.in.Tombstones && f.in.Key != nil && terminal(in):
-		return io.NopCloser(strings.NewReader(f.value)), nil
-	case terminal(in):
-		return in.(*os.File), nil
-	default:
-		return io.NopCloser(in), nil
+		files = append(files, records.File{Name: name, Reader: file})
 	}
+	if len(files) == 0 {
+		files = append(files, stdin)
+	}
+	return files, nil
+}
+
+// oneTombstone reports whether --key and --tombstone stand for one record. In a loop, standard input has the keys for
+// the next turns, and must not be read. But a pipe into this command alone has the values of the key.
+func (f *produceFlags) oneTombstone(cmd *cobra.Command) bool {
+	switch in := statOf(os.Stdin); {
+	case !f.in.Tombstones || f.in.Key == nil || len(f.files) > 0:
+		return false
+	case in == nil || in.Mode()&fs.ModeCharDevice != 0: // a terminal, or /dev/null
+		return true
+	case f.in.Format != records.Auto || f.in.Delimiter != nil || f.in.Lines != nil:
+		return false
+	case ownInput(in):
+		f.in.ExpectsEmpty = true
+		return false
+	}
+	fmt.Fprintln(cmd.ErrOrStderr(), "note: writing one tombstone without reading standard input; --file - reads values "+
+		"from it, and --value '' avoids this note")
+	return true
 }
 
 func drawProduced(w io.Writer, p records.Produced) {
@@ -221,47 +273,4 @@ func drawProduced(w io.Writer, p records.Produced) {
 	if p.Unconfirmed > 0 && p.Transaction == "" {
 		fmt.Fprintf(w, "not confirmed, but possibly written: %s\n", counted(p.Unconfirmed, "record"))
 	}
-}
-
-// headerArg reads NAME=VALUE, rpk's NAME:VALUE, or NAME, which has a nil value.
-func headerArg(text string) (records.Header, error) {
-	name, value, found := strings.Cut(text, "=")
-	if !found {
-		name, value, found = strings.Cut(text, ":")
-	}
-	h := records.Header{Key: input.Trim(name)}
-	if h.Key == "" {
-		return h, usagef("--header %q has no name: want NAME=VALUE", text)
-	}
-	if found {
-		h.Value = []byte(value)
-	}
-	return h, nil
-}
-
-// separatorFlag reads the escapes \t, \n, \r, \0, \\ and \xFF, which are hard to type in a shell. It returns nil if the
-// flag is not set.
-func separatorFlag(cmd *cobra.Command, flag, text string) (out []byte, _ error) {
-	if !cmd.Flags().Changed(flag) {
-		return nil, nil
-	}
-	out = []byte{}
-	for rest := text; rest != ""; {
-		switch {
-		case strings.HasPrefix(rest, `\0`) && (len(rest) == 2 || rest[2] < '0' || rest[2] > '7'):
-			out, rest = append(out, 0), rest[2:]
-		case rest[0] == '\\' && len(rest) > 1:
-			c, _, tail, err := strconv.UnquoteChar(rest, 0)
-			if err != nil || c > 0xFF {
-				return nil, usagef(`--%s %s: want text with the escapes \t, \n, \r, \0, \\ or \xFF`, flag, text)
-			}
-			out, rest = append(out, byte(c)), tail
-		default:
-			out, rest = append(out, rest[0]), rest[1:]
-		}
-	}
-	if len(out) == 0 && cmd.Name() == "produce" {
-		return nil, usagef("--%s is empty", flag)
-	}
-	return out, nil
 }

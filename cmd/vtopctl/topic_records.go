@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -107,7 +108,9 @@ type meter struct {
 	out      io.Writer
 	terminal bool
 	// text returns "" if nothing is in progress.
-	text    func(records.Progress) string
+	text func(records.Progress) string
+
+	mu      sync.Mutex
 	due     time.Time
 	showing bool
 }
@@ -124,10 +127,14 @@ func (m *meter) observer() records.Observer {
 	var last records.Progress
 	return records.Observer{
 		Note: func(text string) {
-			m.clear()
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.erase()
 			fmt.Fprintln(m.out, "note:", plain.Line(text))
 		},
 		Progress: func(p records.Progress) {
+			m.mu.Lock()
+			defer m.mu.Unlock()
 			if p != last && !time.Now().Before(m.due) {
 				last = p
 				m.show(m.text(p))
@@ -137,7 +144,7 @@ func (m *meter) observer() records.Observer {
 }
 
 func (m *meter) show(text string) {
-	m.clear()
+	m.erase()
 	switch {
 	case text == "":
 	case m.terminal:
@@ -150,6 +157,12 @@ func (m *meter) show(text string) {
 }
 
 func (m *meter) clear() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.erase()
+}
+
+func (m *meter) erase() {
 	if m.showing {
 		m.showing = false
 		fmt.Fprint(m.out, "\r\x1b[K")

@@ -30,6 +30,8 @@ type Cluster struct {
 	Options []kgo.Opt
 	// Patience is how long a range may make no progress before a call fails. The default is 30 seconds.
 	Patience time.Duration
+	// Advisor may be nil.
+	Advisor Advisor
 }
 
 // session is a client for one topic.
@@ -37,15 +39,12 @@ type session struct {
 	*kgo.Client
 	topic    string
 	patience time.Duration
-}
-
-// layout is the metadata of a topic.
-type layout struct {
-	id [16]byte
-	// leaders has the leader of each range, or -1.
-	leaders []int32
-	// allowed has a bit for each kmsg.ACLOperation that the login may perform. It is negative if that is unknown.
-	allowed int32
+	advisor  Advisor
+	observer Observer
+	// paused is the sum of the throttle times, until it is reported.
+	paused time.Duration
+	// created says that open has created the topic.
+	created bool
 }
 
 func (c Cluster) client(more ...kgo.Opt) (*kgo.Client, error) {
@@ -59,17 +58,26 @@ func (c Cluster) client(more ...kgo.Opt) (*kgo.Client, error) {
 	return client, nil
 }
 
-// open connects and finds the topic. With create, a topic that does not exist is created with the cluster's defaults.
-func (c Cluster) open(ctx context.Context, topic string, create bool) (*session, layout, error) {
+// blueprint describes a topic to create.
+type blueprint struct {
+	// ranges and replicas are -1 for the cluster's defaults.
+	ranges   int32
+	replicas int16
+	settings map[string]string
+}
+
+// open connects and finds the topic. If that does not exist and create is not nil, open creates it.
+func (c Cluster) open(ctx context.Context, topic string, create *blueprint, o Observer) (*session, layout, error) {
 	client, err := c.client()
 	if err != nil {
 		return nil, layout{}, err
 	}
-	s := &session{client, topic, cmp.Or(c.Patience, defaultPatience)}
+	s := &session{Client: client, topic: topic, patience: cmp.Or(c.Patience, defaultPatience), advisor: c.Advisor,
+		observer: o}
 	var l layout
 	err = s.retry(ctx, func(ctx context.Context) (err error) {
-		if l, err = s.layout(ctx); create && errors.Is(err, ErrNotFound) {
-			err = s.create(ctx)
+		if l, err = s.layout(ctx); create != nil && errors.Is(err, ErrNotFound) {
+			err = s.create(ctx, create)
 		}
 		var refusal *kerr.Error
 		if err != nil && !final(err) && !errors.As(err, &refusal) {
@@ -85,57 +93,24 @@ func (c Cluster) open(ctx context.Context, topic string, create bool) (*session,
 }
 
 // create returns an error that can be retried once the topic exists, so that the caller looks for it again.
-func (s *session) create(ctx context.Context) error {
+func (s *session) create(ctx context.Context, b *blueprint) error {
 	req, topic := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = s.topic, -1, -1
+	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = s.topic, b.ranges, b.replicas
+	for name, value := range b.settings {
+		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
+	}
 	req.Topics = append(req.Topics, topic)
 	resp, err := req.RequestWith(ctx, s)
 	if err != nil {
 		return explain(err, "create topic "+s.topic)
 	}
 	for _, t := range resp.Topics {
-		if err := kerr.ErrorForCode(t.ErrorCode); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+		if err := refusalOf(t.ErrorCode, t.ErrorMessage); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 			return explain(err, "create topic "+s.topic)
 		}
+		s.created = s.created || t.ErrorCode == 0
 	}
 	return kerr.LeaderNotAvailable
-}
-
-func (s *session) layout(ctx context.Context) (l layout, _ error) {
-	req, topic := kmsg.NewPtrMetadataRequest(), kmsg.NewMetadataRequestTopic()
-	topic.Topic = &s.topic
-	req.Topics, req.IncludeTopicAuthorizedOperations = append(req.Topics, topic), true
-	resp, err := req.RequestWith(ctx, s)
-	if err == nil && len(resp.Topics) != 1 {
-		err = kerr.LeaderNotAvailable
-	}
-	if err == nil {
-		err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
-	}
-	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return l, fmt.Errorf("topic %q %w", s.topic, ErrNotFound)
-	}
-	if err != nil {
-		return l, explain(err, fmt.Sprintf("use topic %q", s.topic))
-	}
-	t := resp.Topics[0]
-	l = layout{id: t.TopicID, leaders: make([]int32, len(t.Partitions)), allowed: t.AuthorizedOperations}
-	for _, p := range t.Partitions {
-		if l.has(p.Partition) {
-			l.leaders[p.Partition] = p.Leader
-		}
-	}
-	return l, nil
-}
-
-func (l layout) has(index int32) bool { return index >= 0 && int(index) < len(l.leaders) }
-
-func (s *session) checkRange(l layout, index int32) error {
-	if index != AnyRange && !l.has(index) {
-		return fmt.Errorf("range %s/%d %w: the topic has the ranges 0 to %d", s.topic, index, ErrNotFound,
-			len(l.leaders)-1)
-	}
-	return nil
 }
 
 // retry repeats a step until it succeeds, fails with a final error, or the patience is used up.
@@ -165,7 +140,24 @@ func final(err error) bool {
 		}
 	}
 	var refusal *kerr.Error
-	return errors.As(err, &refusal) && !refusal.Retriable
+	return errors.As(err, &refusal) && !refusal.Retriable && refusal != kerr.ConcurrentTransactions
+}
+
+// nodeError is an error code with the node's own text, which says more than that of the code.
+type nodeError struct {
+	code *kerr.Error
+	text string
+}
+
+func (e nodeError) Error() string { return e.code.Message + ": " + e.text }
+func (e nodeError) Unwrap() error { return e.code }
+
+// refusalOf returns nil for the code 0.
+func refusalOf(code int16, text *string) error {
+	if code == 0 || text == nil || *text == "" {
+		return kerr.ErrorForCode(code)
+	}
+	return nodeError{kerr.TypedErrorForCode(code), *text}
 }
 
 const fencedCause = "the transaction has timed out, or an operator or another producer with its id has aborted it"
@@ -175,8 +167,7 @@ var likelyCauses = map[error]string{
 	kerr.InvalidRecord: "a record was refused; in a compacted topic, each one needs a key",
 	kerr.InvalidTimestamp: "a timestamp is outside the topic's message.timestamp.before.max.ms or " +
 		"message.timestamp.after.max.ms",
-	kerr.MessageTooLarge: "a batch is above the topic's max.message.bytes, which the login must be allowed to read " +
-		"(DescribeConfigs)",
+	kerr.MessageTooLarge:           "a record is too large; raise the topic's max.message.bytes, or try --compression zstd",
 	kerr.InconsistentGroupProtocol: "its members use another assignor; read without joining it",
 	kerr.InvalidTransactionTimeout: "the timeout is above the nodes' --transaction-max-timeout",
 	kerr.ProducerFenced:            fencedCause,
@@ -236,7 +227,15 @@ func isolation(committed bool) int8 {
 // offsetsWith is offsetsAt with an isolation level. With committed, the end is the last stable offset.
 func (s *session) offsetsWith(ctx context.Context, ranges []int32, at int64, committed bool) (map[int32]int64, error) {
 	found := map[int32]int64{}
-	return found, s.retry(ctx, func(ctx context.Context) error {
+	var err error
+	s.awaitRanges(ctx, ranges, func() { err = s.listOffsets(ctx, ranges, at, committed, found) })
+	return found, s.withOutage(ctx, err, "read", ranges...)
+}
+
+// listOffsets asks until found has an offset for each range.
+func (s *session) listOffsets(ctx context.Context, ranges []int32, at int64, committed bool,
+	found map[int32]int64) error {
+	return s.retry(ctx, func(ctx context.Context) error {
 		req, topic := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopic()
 		topic.Topic, req.IsolationLevel = s.topic, isolation(committed)
 		for _, index := range ranges {

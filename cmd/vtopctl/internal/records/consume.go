@@ -19,9 +19,21 @@ type Progress struct {
 	Passed, Remaining int64
 	// Read records were compared with the filter, and Matched ones were written to the sink.
 	Read, Matched int64
+	// Committed counts what a group has moved past.
+	Committed Commits
+	// Comparing says that Copy reads records only to compare them.
+	Comparing bool
 }
 
-// Observer receives news from Consume or Produce. Each function may be nil.
+// Commits counts what lies between a group's old offsets and its new ones.
+type Commits struct {
+	// Written records reached the sink, and Filtered ones did not match.
+	Written, Filtered int64
+	// Skipped offsets are before Query.From, in ranges for which the group had no offset.
+	Skipped int64
+}
+
+// Observer receives news from Consume, Produce or Copy. Each function may be nil, and must be safe for concurrent use.
 type Observer struct {
 	// Note reports what a user should know, such as offsets that were deleted before they could be read.
 	Note func(string)
@@ -41,10 +53,10 @@ var errEnough = errors.New("enough records")
 // consumer is one call of Consume.
 type consumer struct {
 	*scan
-	query    Query
-	sink     Sink
-	observer Observer
-	matched  int64
+	query   Query
+	sink    Sink
+	matched int64
+	commits Commits
 	// known is the number of ranges for which a span was added.
 	known int
 }
@@ -52,7 +64,7 @@ type consumer struct {
 // Consume writes the records that a query selects to a sink. The records of one range are in order. It returns the
 // context's error if that ends first.
 func Consume(ctx context.Context, cluster Cluster, q Query, sink Sink, observer Observer) (Progress, error) {
-	s, l, err := cluster.open(ctx, q.Topic, false)
+	s, l, err := cluster.open(ctx, q.Topic, nil, observer)
 	if err != nil {
 		return Progress{}, err
 	}
@@ -60,7 +72,7 @@ func Consume(ctx context.Context, cluster Cluster, q Query, sink Sink, observer 
 	if err := s.checkRange(l, q.Range); err != nil {
 		return Progress{}, err
 	}
-	c := &consumer{query: q, sink: sink, observer: observer}
+	c := &consumer{query: q, sink: sink}
 	c.scan = s.newScan(l, c.write, observer.note)
 	c.onlyCommitted = q.Committed
 	if q.Group != "" && !q.Peek {
@@ -68,7 +80,7 @@ func Consume(ctx context.Context, cluster Cluster, q Query, sink Sink, observer 
 	} else {
 		err = c.readAlone(ctx)
 	}
-	if errors.Is(err, errEnough) {
+	if errors.Is(err, errEnough) || Malformed(err) && c.enough() {
 		err = nil
 	}
 	if flushErr := sink.Flush(); err == nil {
@@ -84,7 +96,7 @@ func (c *consumer) readAlone(ctx context.Context) error {
 	}
 	spans, err := c.firstSpans(ctx, ranges)
 	if err == nil {
-		err = checkOffset(&c.query, spans)
+		err = c.checkOffset(&c.query, spans)
 	}
 	if err == nil && c.query.Last > 0 {
 		err = c.writeLast(ctx, spans)
@@ -126,7 +138,7 @@ func (c *consumer) firstSpans(ctx context.Context, ranges []int32) ([]span, erro
 	committed, err := c.committed(ctx, c.query.Group, ranges)
 	for i := range spans {
 		if offset, ok := committed[spans[i].index]; ok {
-			spans[i].next = offset
+			spans[i].next, spans[i].resumed = offset, true
 		}
 	}
 	return spans, err
@@ -150,6 +162,7 @@ func (c *consumer) write(r *Record) error {
 		return err
 	}
 	c.matched++
+	c.cursors[r.Partition].matched++
 	return nil
 }
 
@@ -171,5 +184,5 @@ func (c *consumer) step() error {
 
 func (c *consumer) progress() Progress {
 	remaining, _ := c.remaining()
-	return Progress{Passed: c.passed, Remaining: remaining, Read: c.read, Matched: c.matched}
+	return Progress{Passed: c.passed, Remaining: remaining, Read: c.read, Matched: c.matched, Committed: c.commits}
 }

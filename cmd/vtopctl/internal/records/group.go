@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -25,11 +28,15 @@ type member struct {
 	// changes has the library's callbacks, which wait until the scan has handled them or left is closed.
 	changes chan change
 	left    chan struct{}
-	// settled is false until the first assignment, and during a rebalance.
-	settled     bool
-	unsettledAt time.Time
-	saved       map[int32]int64
-	savedAt     time.Time
+	// joined is false until the first assignment, and during a rebalance. settled says that the member has its share.
+	joined, settled, waitReported bool
+	changedAt, describedAt        time.Time
+	// saved has each cursor as it was at its last commit, and began where it began.
+	saved   map[int32]cursor
+	began   map[int32]int64
+	savedAt time.Time
+	// undo has the offsets from before this call, for the ranges in which the filter has dropped records.
+	undo map[int32]int64
 }
 
 type change struct {
@@ -43,8 +50,17 @@ func (c *consumer) readInGroup(ctx context.Context, cluster Cluster) (err error)
 	if _, err := c.committed(ctx, c.query.Group, []int32{0}); err != nil { // so that a refusal is reported immediately
 		return err
 	}
-	m := &member{consumer: c, changes: make(chan change), left: make(chan struct{}), saved: map[int32]int64{},
-		unsettledAt: time.Now()}
+	if c.query.From.kind == byOffset || c.query.Until.kind == byOffset {
+		spans, err := c.spans(ctx, c.newRanges(), &c.query)
+		if err == nil {
+			err = c.checkOffset(&c.query, spans)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	m := &member{consumer: c, changes: make(chan change), left: make(chan struct{}), saved: map[int32]cursor{},
+		began: map[int32]int64{}, undo: map[int32]int64{}, changedAt: time.Now()}
 	if m.client, err = cluster.client(m.options()...); err != nil {
 		return err
 	}
@@ -54,13 +70,14 @@ func (c *consumer) readInGroup(ctx context.Context, cluster Cluster) (err error)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTime)
 	defer cancel()
 	if c.sink.Flush() == nil {
-		if commitErr := m.commit(ctx); commitErr != nil && (err == nil || errors.Is(err, errEnough)) {
+		if commitErr := m.commit(ctx); commitErr != nil && (err == nil || c.enough()) {
 			err = commitErr
 		}
 	}
 	close(m.left)
 	_ = m.client.LeaveGroupContext(ctx) // otherwise the session expires
 	m.client.Close()
+	m.reportPassed()
 	return err
 }
 
@@ -104,9 +121,8 @@ func (m *member) step(ctx context.Context) (more bool, err error) {
 			err = nil // the next commit includes these offsets
 		}
 	}
-	if !m.settled && !m.unsettledAt.IsZero() && time.Since(m.unsettledAt) > 2*layoutEvery {
-		m.unsettledAt = time.Time{}
-		m.note(fmt.Sprintf("waiting for group %q to assign ranges; vtopctl group describe shows why", m.query.Group))
+	if err == nil {
+		err = m.settle(ctx)
 	}
 	return !m.settled || m.query.Follow && (m.query.Until == Position{} || len(m.cursors) == 0), err
 }
@@ -125,7 +141,7 @@ func (m *member) handle(ctx context.Context, c change) error {
 	for _, index := range append(c.revoked, c.lost...) {
 		delete(m.cursors, index)
 		delete(m.saved, index)
-		m.settled, m.unsettledAt = false, time.Now()
+		m.joined, m.settled, m.waitReported, m.changedAt = false, false, false, time.Now()
 	}
 	if !c.joined {
 		return nil
@@ -135,9 +151,10 @@ func (m *member) handle(ctx context.Context, c change) error {
 		return err
 	}
 	m.start(spans)
-	if m.settled = true; len(m.cursors) == 0 {
-		m.note(fmt.Sprintf("group %q has assigned all ranges of %s to other members", m.query.Group, m.topic))
+	for _, index := range c.assigned {
+		m.began[index] = m.cursors[index].next
 	}
+	m.joined, m.settled, m.changedAt, m.describedAt = true, false, time.Now(), time.Time{}
 	return nil
 }
 
@@ -147,7 +164,7 @@ func (m *member) commit(ctx context.Context) error {
 	req, topic := kmsg.NewPtrOffsetCommitRequest(), kmsg.NewOffsetCommitRequestTopic()
 	topic.Topic, topic.TopicID = m.topic, m.layout.id
 	for index, c := range m.cursors {
-		if saved, ok := m.saved[index]; !ok || saved != c.next {
+		if saved, ok := m.saved[index]; !ok || saved.next != c.next {
 			p := kmsg.NewOffsetCommitRequestTopicPartition()
 			p.Partition, p.Offset = index, c.next
 			topic.Partitions = append(topic.Partitions, p)
@@ -165,7 +182,7 @@ func (m *member) commit(ctx context.Context) error {
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				if c := m.cursors[p.Partition]; p.ErrorCode == 0 && c != nil {
-					m.saved[p.Partition] = c.next
+					m.count(c)
 				} else {
 					err = kerr.ErrorForCode(p.ErrorCode)
 				}
@@ -176,6 +193,37 @@ func (m *member) commit(ctx context.Context) error {
 		return explain(err, fmt.Sprintf("commit the offsets of group %q", m.query.Group))
 	}
 	return nil
+}
+
+// count records the commit of a cursor.
+func (m *member) count(c *cursor) {
+	before, again := m.saved[c.index]
+	m.saved[c.index] = *c
+	m.commits.Written += c.matched - before.matched
+	m.commits.Filtered += c.read - c.matched - (before.read - before.matched)
+	if !again && !c.resumed {
+		m.commits.Skipped += max(0, m.began[c.index]-c.start)
+	}
+	if _, known := m.undo[c.index]; !known && c.read > c.matched {
+		m.undo[c.index] = m.began[c.index]
+	}
+}
+
+// reportPassed names what the group has moved past although the sink did not get it.
+func (m *member) reportPassed() {
+	if n := m.commits.Skipped; n > 0 {
+		m.note(fmt.Sprintf("group %q has committed past offsets before --from that were not printed (%d); vtopctl group "+
+			"offsets reset moves it back", m.query.Group, n))
+	}
+	var places []string
+	for _, index := range slices.Sorted(maps.Keys(m.undo)) {
+		places = append(places, fmt.Sprintf("%s/%d --to %d", m.topic, index, m.undo[index]))
+	}
+	if len(places) > 0 {
+		m.note(fmt.Sprintf("group %q has committed records that did not match and were not printed (%d); to undo that, "+
+			"run vtopctl group offsets reset with the group and each of: %s", m.query.Group, m.commits.Filtered,
+			strings.Join(places, ", ")))
+	}
 }
 
 // committed returns the offsets that a group has committed for some ranges.

@@ -98,6 +98,8 @@ func ParseJSON(line []byte) (*Record, error) {
 	if errors.Is(err, errUncommitted) {
 		return nil, fmt.Errorf(`%w: %w; leave such records out with segment export --committed, or remove the field `+
 			`"transaction" to write this one`, ErrInput, err)
+	} else if errors.Is(err, errTimeUnit) {
+		return nil, fmt.Errorf("%w: %w", ErrInput, err)
 	} else if err != nil {
 		return nil, fmt.Errorf(`%w: %w; want one object on each line, such as {"key":"k","value":"v"}`, ErrInput, err)
 	}
@@ -143,13 +145,31 @@ func parseJSON(line []byte) (r *Record, err error) {
 		r.Offset = *in.Offset
 	}
 	if ms := in.Timestamp; ms != nil {
-		if limit := int64(math.MaxInt64 / time.Millisecond); *ms > limit || *ms < -limit {
-			return nil, fmt.Errorf("timestamp %d is not in milliseconds since 1970", *ms)
+		if err := checkTimestamp(*ms); err != nil && !isExport(r) {
+			return nil, err
 		}
 		r.Timestamp = time.UnixMilli(*ms)
 	}
 	return r, nil
 }
+
+// isExport reports whether a parsed record was read from a topic. A node has accepted it, however odd it looks.
+func isExport(r *Record) bool { return r.Topic != "" && r.Offset >= 0 }
+
+// checkTimestamp refuses a time that is likely to be in another unit than milliseconds.
+func checkTimestamp(n int64) error {
+	const year1990, year2100 = 631152000, 4102444800 // in seconds
+	if n >= year1990 && n < year2100 {
+		return fmt.Errorf("timestamp %d %w: that would be in 1970; for %s, write %[1]d000", n, errTimeUnit,
+			time.Unix(n, 0).UTC().Format(time.RFC3339))
+	}
+	if limit := int64(math.MaxInt64 / time.Millisecond); n > limit || n < -limit {
+		return fmt.Errorf("timestamp %d %w, such as 1771056000000", n, errTimeUnit)
+	}
+	return nil
+}
+
+var errTimeUnit = errors.New("is not in milliseconds since 1970")
 
 func decodeAny(line []byte) (in jsonRecord, _ error) {
 	dec := json.NewDecoder(bytes.NewReader(line))

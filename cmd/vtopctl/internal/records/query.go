@@ -77,6 +77,8 @@ type span struct {
 	stable int64
 	// held says that an open transaction has lowered stop.
 	held bool
+	// resumed says that the span begins at the offset of a group.
+	resumed bool
 }
 
 // spans finds the offsets of a query in some ranges.
@@ -142,18 +144,28 @@ func (s *session) locate(ctx context.Context, ranges []int32, p Position,
 	return at, nil
 }
 
+// plausibleLimit is the Query.Until up to which a script may mean an offset, even if its digits spell a date and the
+// topic is short.
+const plausibleLimit = 999_999
+
 // checkOffset refuses a first offset that is beyond the end of all ranges, because it is probably a mistake.
-func checkOffset(q *Query, spans []span) error {
+func (s *session) checkOffset(q *Query, spans []span) error {
 	highest := int64(0)
 	for _, sp := range spans {
 		highest = max(highest, sp.end)
 	}
 	for _, p := range []Position{q.From, q.Until} {
-		if at, ok := input.LooksLikeTime(p.n, time.Now()); ok && p.kind == byOffset && p.n > highest {
-			return fmt.Errorf("%w: offset %d is beyond the end of %s; %s", ErrInput, p.n, q.Topic, input.TimeAdvice(p.n, at))
+		at, ok := input.LooksLikeTime(p.n, time.Now())
+		if !ok || p.kind != byOffset || p.n <= highest {
+			continue
 		}
+		text := fmt.Sprintf("offset %d is beyond the end of %s; %s", p.n, q.Topic, input.TimeAdvice(p.n, at))
+		if p == q.From || p.n > max(plausibleLimit, 2*highest) {
+			return fmt.Errorf("%w: %s", ErrInput, text)
+		}
+		s.observer.note(text)
 	}
-	if q.From.kind == byOffset && q.From.n > highest {
+	if q.From.kind == byOffset && q.From.n > highest && (q.Group == "" || q.Peek) { // a member starts at the end
 		return fmt.Errorf("offset %d %w in %s, which ends at offset %d", q.From.n, ErrNotFound, q.Topic, highest)
 	}
 	return nil

@@ -1,12 +1,14 @@
 // Package records reads, searches and writes the records of a topic as an ordinary Kafka client, so that the ACLs of
 // the caller's login apply. It knows nothing about flags or terminals.
 //
-// Consume passes records to a Sink, and Produce takes them from a Source. Both use a constant amount of memory.
+// Consume passes records to a Sink, and Produce takes them from a Source. Copy joins the two. The memory of
+// each does not depend on the number of records.
 package records
 
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 
@@ -30,6 +32,9 @@ var (
 	ErrDenied      = errors.New("not allowed")
 	ErrNotFound    = errors.New("not found")
 	ErrInput       = errors.New("invalid input")
+	ErrDeleted     = fmt.Errorf("%w: it was deleted", ErrNotFound)
+	ErrExists      = errors.New("exists")
+	ErrDiffers     = errors.New("the copy differs")
 )
 
 // Filter selects records. A record must meet all conditions that are set.
@@ -41,6 +46,11 @@ type Filter struct {
 	// Text and Pattern must occur in the key, the value, or the value of a header.
 	Text    []byte
 	Pattern *regexp.Regexp
+}
+
+// Selects reports whether any condition is set.
+func (f *Filter) Selects() bool {
+	return f.Key != nil || len(f.Headers)+len(f.Text) > 0 || f.Pattern != nil
 }
 
 // Matches reports whether a record meets the conditions.

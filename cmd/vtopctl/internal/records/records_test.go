@@ -65,7 +65,7 @@ func FuzzParseJSON(f *testing.F) {
 }
 
 // readAll returns the records of a source as KEY=VALUE@RANGE, and then the error with its place.
-func readAll(source Source) string {
+func readAll(source *Source) string {
 	show := func(data []byte) string {
 		if data == nil {
 			return "null"
@@ -137,6 +137,8 @@ func TestInput_AFailedReadLeavesNoPartialRecord(t *testing.T) {
 
 func FuzzInput(f *testing.F) {
 	f.Add([]byte("a--b---"), []byte("--"))
+	f.Add([]byte("\n"+indented+indented), []byte{})
+	f.Add([]byte("title\n"+exportLine), []byte{})
 	f.Fuzz(func(t *testing.T, file, delimiter []byte) {
 		if len(delimiter) == 0 {
 			readAll(Input{Format: Auto}.Open(bytes.NewReader(file)))

@@ -2,7 +2,6 @@ package records
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -28,8 +26,7 @@ const (
 //
 // One goroutine calls its methods.
 type scan struct {
-	*session
-	layout layout
+	tracker
 	// visit receives each record. If it returns an error, the record counts as not read.
 	visit func(*Record) error
 	note  func(string)
@@ -43,19 +40,21 @@ type scan struct {
 	// passed counts the offsets that the cursors have moved, and read the records among them.
 	passed, read int64
 
-	results      chan fetched
-	busy         map[int32]bool // by leader
-	fetches      sync.WaitGroup
-	rounds       int
-	layoutAt     time.Time
-	stale        bool // a leader may have changed since layoutAt
-	decompressor kgo.Decompressor
+	results chan fetched
+	busy    map[int32]bool // by leader
+	fetches sync.WaitGroup
+	rounds  int
+	decoder Decoder
+	// reportedAt is when a note last named a failing range.
+	reportedAt time.Time
 }
 
 // cursor is the position of a scan in one range.
 type cursor struct {
 	span
-	fetching bool
+	// read counts the visited records, and matched those that were written to a sink.
+	read, matched int64
+	fetching      bool
 	// failingSince is zero unless the last attempt failed. The next one waits for retryAt.
 	failingSince, retryAt time.Time
 	reported              bool
@@ -71,9 +70,8 @@ type fetched struct {
 }
 
 func (s *session) newScan(l layout, visit func(*Record) error, note func(string)) *scan {
-	return &scan{session: s, layout: l, visit: visit, note: note, cursors: map[int32]*cursor{},
-		results: make(chan fetched), busy: map[int32]bool{}, layoutAt: time.Now(),
-		decompressor: kgo.DefaultDecompressor()}
+	return &scan{tracker: s.track(l, "read"), visit: visit, note: note, cursors: map[int32]*cursor{},
+		results: make(chan fetched), busy: map[int32]bool{}}
 }
 
 // add starts to read spans. One that begins beyond the end of its range begins at the end.
@@ -116,12 +114,16 @@ func (s *scan) run(ctx context.Context, step func() (more bool, err error)) erro
 	clear(s.busy)
 	tick := time.NewTicker(retryPause / 2)
 	defer tick.Stop()
+	maxAge := time.Duration(endless)
+	if s.follow {
+		maxAge = layoutEvery
+	}
 	for {
 		more, err := step()
 		if _, done := s.remaining(); err != nil || done && !more {
 			return err
 		}
-		if err := s.refresh(ctx); err != nil {
+		if err := s.refresh(ctx, maxAge); err != nil {
 			return err
 		}
 		if err := s.dispatch(ctx); err != nil {
@@ -141,28 +143,6 @@ func (s *scan) run(ctx context.Context, step func() (more bool, err error)) erro
 	}
 }
 
-// refresh reads the layout again when that is due.
-func (s *scan) refresh(ctx context.Context) error {
-	if age := time.Since(s.layoutAt); !(s.stale && age > retryPause) && !(s.follow && age > layoutEvery) {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, 2*dialTime)
-	defer cancel()
-	l, err := s.session.layout(ctx)
-	s.layoutAt = time.Now()
-	switch {
-	case errors.Is(err, ErrNotFound) && !s.stale: // a node that lags behind may not know a new topic yet
-		s.stale = true
-	case errors.Is(err, ErrNotFound), err == nil && l.id != s.layout.id:
-		return fmt.Errorf("topic %q %w: it was deleted during the read", s.topic, ErrNotFound)
-	case err == nil && len(l.leaders) >= len(s.layout.leaders):
-		s.layout, s.stale = l, false
-	case final(err):
-		return err
-	}
-	return nil
-}
-
 // dispatch sends a request to each leader that has open spans and no request in flight.
 func (s *scan) dispatch(ctx context.Context) error {
 	due, now := map[int32]map[int32]*cursor{}, time.Now()
@@ -170,11 +150,11 @@ func (s *scan) dispatch(ctx context.Context) error {
 		if c.fetching || c.next >= c.stop || now.Before(c.retryAt) {
 			continue
 		}
-		if !s.layout.has(index) || s.layout.leaders[index] < 0 {
-			if err := s.failed(c, kerr.LeaderNotAvailable); err != nil {
+		if leader := s.layout.leader(index); leader < 0 {
+			if err := s.failed(ctx, c, kerr.LeaderNotAvailable); err != nil {
 				return err
 			}
-		} else if leader := s.layout.leaders[index]; !s.busy[leader] {
+		} else if !s.busy[leader] {
 			if due[leader] == nil {
 				due[leader] = map[int32]*cursor{}
 			}
@@ -218,6 +198,7 @@ func (s *scan) receive(ctx context.Context, f fetched) error {
 	s.busy[f.leader] = false
 	if f.err == nil {
 		f.err = kerr.ErrorForCode(f.resp.ErrorCode)
+		s.throttled(ctx, false, time.Duration(f.resp.ThrottleMillis)*time.Millisecond)
 	}
 	parts := map[int32]*kmsg.FetchResponseTopicPartition{}
 	if f.err == nil {
@@ -234,12 +215,12 @@ func (s *scan) receive(ctx context.Context, f fetched) error {
 		switch {
 		case s.cursors[index] != c: // the group has taken the range away
 		case f.err != nil:
-			err = s.failed(c, f.err)
+			err = s.failed(ctx, c, f.err)
 		case p == nil:
 		case p.ErrorCode == kerr.OffsetOutOfRange.Code:
 			err = s.outOfRange(ctx, c)
 		case p.ErrorCode != 0:
-			err = s.failed(c, kerr.ErrorForCode(p.ErrorCode))
+			err = s.failed(ctx, c, kerr.ErrorForCode(p.ErrorCode))
 		default:
 			err = s.advance(c, p, f.sentAt)
 		}
@@ -252,46 +233,27 @@ func (s *scan) receive(ctx context.Context, f fetched) error {
 
 // advance visits the records of one range in a response.
 func (s *scan) advance(c *cursor, p *kmsg.FetchResponseTopicPartition, sentAt time.Time) error {
-	options := kgo.ProcessFetchPartitionOpts{Offset: c.next, Topic: s.topic, Partition: c.index}
-	if s.onlyCommitted {
-		options.IsolationLevel = kgo.ReadCommitted()
-	}
-	got, next := kgo.ProcessFetchPartition(options, p, s.decompressor, nil)
 	if c.reported {
 		s.note(fmt.Sprintf("%s/%d can be read again", s.topic, c.index))
 	}
 	c.failingSince, c.reported, c.end = time.Time{}, false, max(c.end, p.HighWatermark)
 	from := c.next
-	defer func() { s.passed += c.next - from }()
-	timed := s.stopAt > 0 && c.stop == endless
-	for _, r := range got.Records {
-		if timed && r.Timestamp.UnixMilli() >= s.stopAt {
-			c.stop = r.Offset
-		}
-		if r.Offset >= c.stop {
-			break
-		}
-		if err := s.visit(r); err != nil {
-			return err
-		}
-		c.next = r.Offset + 1
-		s.read++
-	}
-	if got.Err != nil {
-		return fmt.Errorf("can't decode the records of %s/%d at offset %d: %w", s.topic, c.index, c.next, got.Err)
-	}
-	c.next = max(c.next, min(next, c.stop))
-	if timed && c.next >= c.end && sentAt.UnixMilli() >= s.stopAt {
+	err := s.visitBatches(c, p)
+	s.passed += c.next - from
+	if s.timed(c) && c.next >= c.end && sentAt.UnixMilli() >= s.stopAt {
 		c.stop = c.next
 	}
-	return nil
+	return err
 }
+
+// timed reports whether a cursor waits for the time at which it ends.
+func (s *scan) timed(c *cursor) bool { return s.stopAt > 0 && c.stop == endless }
 
 // outOfRange moves a cursor past records that were deleted during the scan.
 func (s *scan) outOfRange(ctx context.Context, c *cursor) error {
 	starts, err := s.offsetsAt(ctx, []int32{c.index}, atStart)
 	if err != nil {
-		return s.failed(c, err)
+		return s.failed(ctx, c, err)
 	}
 	if c.start = starts[c.index]; c.next >= c.start {
 		return fmt.Errorf("offset %d %w in %s/%d: the range has become shorter", c.next, ErrNotFound, s.topic, c.index)
@@ -301,7 +263,7 @@ func (s *scan) outOfRange(ctx context.Context, c *cursor) error {
 }
 
 // failed schedules another attempt, or returns the error that ends the scan.
-func (s *scan) failed(c *cursor, cause error) error {
+func (s *scan) failed(ctx context.Context, c *cursor, cause error) error {
 	err, now := explain(cause, fmt.Sprintf("read %s/%d", s.topic, c.index)), time.Now()
 	if c.failingSince.IsZero() {
 		c.failingSince = now
@@ -309,10 +271,10 @@ func (s *scan) failed(c *cursor, cause error) error {
 	c.retryAt, s.stale = now.Add(retryPause), true
 	switch failing := now.Sub(c.failingSince); {
 	case final(err), failing > s.patience && !s.follow:
-		return err
-	case failing > dialTime && !c.reported:
-		c.reported = true
-		s.note(err.Error() + "; retrying")
+		return s.withOutage(ctx, err, "read", c.index)
+	case failing > noteAfter && !c.reported && now.Sub(s.reportedAt) > noteAfter:
+		s.note(s.withOutage(ctx, err, "read", c.index).Error() + "; retrying")
+		c.reported, s.reportedAt = true, time.Now()
 	}
 	return nil
 }

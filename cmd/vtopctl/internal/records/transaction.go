@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Transaction makes Produce write all records or none. The zero value is no transaction.
@@ -29,35 +29,27 @@ const (
 	Unknown   Outcome = "unknown"
 )
 
-func (t Transaction) options() []kgo.Opt {
+// id returns nil if there is no transaction.
+func (t Transaction) id() *string {
 	if t.ID == "" {
 		return nil
 	}
-	return []kgo.Opt{kgo.TransactionalID(t.ID), kgo.TransactionTimeout(t.Timeout)}
+	return &t.ID
 }
 
-// begin starts the target's transaction, if it has one.
-func (p *producer) begin(ctx context.Context) error {
-	id := p.target.Transaction.ID
-	if id == "" {
+// begin makes the writer use a transaction, unless that is the zero value. Its batches open the transaction (KIP-890).
+func (w *writer) begin(ctx context.Context, t Transaction) error {
+	if t.ID == "" {
 		return nil
 	}
-	return p.retry(ctx, func(ctx context.Context) error {
-		_, _, err := p.client.ProducerID(ctx) // unlike BeginTransaction, it can be interrupted
-		if err == nil {
-			err = p.client.BeginTransaction()
-		}
-		if err != nil {
-			return explain(err, fmt.Sprintf("begin a transaction of %q", id))
-		}
-		return nil
-	})
+	w.transaction = t
+	return w.identify(ctx, fmt.Sprintf("begin a transaction of %q", t.ID))
 }
 
-// end commits the target's transaction, or aborts it after a failure. An interrupt aborts it too, because it may have
+// end commits the writer's transaction, or aborts it after a failure. An interrupt aborts it too, because it may have
 // ended the program that writes the input.
-func (p *producer) end(ctx context.Context, failure error) (Outcome, error) {
-	t := p.target.Transaction
+func (w *writer) end(ctx context.Context, failure error) (Outcome, error) {
+	t := w.transaction
 	if t.ID == "" {
 		return "", failure
 	}
@@ -67,23 +59,34 @@ func (p *producer) end(ctx context.Context, failure error) (Outcome, error) {
 	if failure != nil || t.Abort {
 		ctx, cancel := context.WithTimeout(context.Background(), graceTime)
 		defer cancel()
-		err := p.client.AbortBufferedRecords(ctx)
-		if err == nil {
-			err = p.client.EndTransaction(ctx, kgo.TryAbort)
-		}
-		if err != nil && !fenced(err) && !fenced(failure) {
+		if err := w.decide(ctx, false); err != nil && !fenced(err) && !fenced(failure) {
 			failure = errors.Join(failure, fmt.Errorf("the transaction may hold readers back until its timeout: %w",
 				explain(err, "abort it")))
 		}
 		return Aborted, failure
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.patience)
-	defer cancel()
-	if err := p.client.EndTransaction(ctx, kgo.TryCommit); err != nil {
+	if err := w.decide(ctx, true); err != nil {
 		// Even a refusal may answer the repeat of a commit that has succeeded, if another producer has taken the id since.
 		return Unknown, explain(err, "commit the transaction")
 	}
 	return Committed, nil
+}
+
+// decide commits or aborts the transaction, if a batch may have opened it.
+func (w *writer) decide(ctx context.Context, commit bool) error {
+	if !w.sent {
+		return nil
+	}
+	return w.retry(ctx, func(ctx context.Context) error {
+		req := kmsg.NewPtrEndTxnRequest()
+		req.TransactionalID, req.Commit = w.transaction.ID, commit
+		req.ProducerID, req.ProducerEpoch = w.producer.ID, w.producer.Epoch
+		resp, err := req.RequestWith(ctx, w)
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(resp.ErrorCode)
+	})
 }
 
 func fenced(err error) bool {

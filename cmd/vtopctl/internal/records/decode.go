@@ -1,0 +1,122 @@
+package records
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+)
+
+// Decoder turns batches into records, one at a time. The decoder of the Kafka library expands a complete response, and
+// skips malformed records without an error. The zero value is ready to use.
+type Decoder struct {
+	batches batch.Decoder
+	record  Record
+	// codec is that of the current batch.
+	codec batch.Codec
+}
+
+// Each visits the records of a batch that has passed CheckStored. A marker has none. A record is valid only during its
+// visit.
+func (d *Decoder) Each(topic string, index int32, b batch.Batch, visit func(*Record) error) error {
+	if b.IsControl() {
+		return nil
+	}
+	r := &d.record
+	r.Topic, r.Partition, d.codec = topic, index, b.Codec()
+	return d.batches.Each(b, func(in batch.Record) error {
+		r.Offset, r.Timestamp, r.Key, r.Value = int64(in.Offset), time.UnixMilli(in.Timestamp), in.Key, in.Value
+		r.Headers = r.Headers[:0]
+		for _, h := range in.Headers {
+			r.Headers = append(r.Headers, Header(h))
+		}
+		return visit(r)
+	})
+}
+
+// Malformed reports whether an error says that a batch can't be decoded.
+func Malformed(err error) bool {
+	return errors.Is(err, vtop.ErrCorruptBatch) || errors.Is(err, vtop.ErrUnsupportedBatch) ||
+		errors.Is(err, vtop.ErrBatchTooLarge)
+}
+
+// visitBatches moves a cursor through the batches of a response.
+func (s *scan) visitBatches(c *cursor, p *kmsg.FetchResponseTopicPartition) error {
+	aborted, from := newAborts(p.AbortedTransactions), c.next
+	for b, err := range batch.All(p.RecordBatches) {
+		switch {
+		case c.next >= c.stop, errors.Is(err, batch.ErrTruncated) && c.next > from: // a response may end inside a batch
+			return nil
+		case err != nil:
+			return fmt.Errorf("can't decode %s/%d at offset %d: %w", s.topic, c.index, c.next, err)
+		}
+		after := int64(b.LastOffset()) + 1
+		if err = b.CheckStored(); err == nil && !(s.onlyCommitted && aborted.covers(b)) {
+			err = s.decoder.Each(s.topic, c.index, b, func(r *Record) error { return s.visitRecord(c, r) })
+		}
+		if Malformed(err) {
+			return fmt.Errorf("can't decode %s/%d at offset %d, in the batch of the offsets %d to %d: %w; to read the "+
+				"records after it, run vtopctl topic consume %[1]s/%[2]d --from %[7]d", s.topic, c.index,
+				min(c.next, after-1), b.BaseOffset(), b.LastOffset(), err, after)
+		} else if err != nil && !errors.Is(err, errSpanEnds) {
+			return err
+		}
+		c.next = max(c.next, min(after, c.stop))
+	}
+	return nil
+}
+
+// errSpanEnds stops the decoding of a batch at the end of a span.
+var errSpanEnds = errors.New("end of the span")
+
+func (s *scan) visitRecord(c *cursor, r *Record) error {
+	if r.Offset < c.next {
+		return nil
+	}
+	if s.timed(c) && r.Timestamp.UnixMilli() >= s.stopAt {
+		c.stop = r.Offset
+	}
+	if r.Offset >= c.stop {
+		return errSpanEnds
+	}
+	if err := s.visit(r); err != nil {
+		return err
+	}
+	s.read++
+	c.read++
+	if c.next = r.Offset + 1; c.next >= c.stop {
+		return errSpanEnds
+	}
+	return nil
+}
+
+type abortedTransaction = kmsg.FetchResponseTopicPartitionAbortedTransaction
+
+// aborts finds the batches of aborted transactions in a response.
+type aborts struct {
+	// ahead has the transactions that have not begun yet, in order, and inside the producers of those that have.
+	ahead  []abortedTransaction
+	inside map[int64]bool
+}
+
+func newAborts(list []abortedTransaction) *aborts {
+	slices.SortFunc(list, func(a, b abortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
+	return &aborts{ahead: list, inside: map[int64]bool{}}
+}
+
+// covers must be called for each batch, in order.
+func (a *aborts) covers(b batch.Batch) bool {
+	for ; len(a.ahead) > 0 && a.ahead[0].FirstOffset <= int64(b.LastOffset()); a.ahead = a.ahead[1:] {
+		a.inside[a.ahead[0].ProducerID] = true
+	}
+	if b.IsControl() && !b.Marker().Commit {
+		delete(a.inside, b.ProducerID())
+	}
+	return b.IsTransactional() && a.inside[b.ProducerID()]
+}

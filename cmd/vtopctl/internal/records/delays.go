@@ -1,0 +1,84 @@
+package records
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop/wait"
+)
+
+// Advisor knows the causes of delays that the Kafka protocol does not name. Its methods return "" if they find none.
+type Advisor interface {
+	// Outage says why any of the ranges is unavailable.
+	Outage(ctx context.Context, topic string, ranges []int32) string
+	// Quota names the quota that limits the login's writes, or its reads.
+	Quota(ctx context.Context, writes bool) string
+}
+
+// noteAfter is how long a call waits for a range before it says so.
+const noteAfter = 3 * time.Second
+
+// outage says why any of the ranges is unavailable, or returns "".
+func (s *session) outage(ctx context.Context, ranges ...int32) string {
+	ctx, cancel := context.WithTimeout(ctx, 2*dialTime)
+	defer cancel()
+	if s.advisor != nil {
+		if cause := s.advisor.Outage(ctx, s.topic, ranges); cause != "" {
+			return cause
+		}
+	}
+	l, _ := s.layout(ctx) // it has no ranges after an error
+	if i := slices.IndexFunc(ranges, func(i int32) bool { return len(l.down[i]) > 0 && l.leader(i) < 0 }); i >= 0 {
+		return fmt.Sprintf("%s/%d has no leader: the nodes with the broker ids %v are down; vtopctl status names them",
+			s.topic, ranges[i], l.down[ranges[i]])
+	}
+	return ""
+}
+
+// withOutage replaces a temporary error by its cause, if that can be found.
+func (s *session) withOutage(ctx context.Context, err error, verb string, ranges ...int32) error {
+	if err == nil || final(err) || ctx.Err() != nil {
+		return err
+	}
+	if cause := s.outage(ctx, ranges...); cause != "" {
+		return fmt.Errorf("can't %s %s: %s", verb, s.topic, cause)
+	}
+	return err
+}
+
+// awaitRanges runs work in another goroutine and waits for it. If an outage of the ranges delays it, a note says so.
+func (s *session) awaitRanges(ctx context.Context, ranges []int32, work func()) {
+	ctx, done := context.WithCancel(ctx)
+	ended := make(chan struct{})
+	go func() {
+		work()
+		done()
+		close(ended)
+	}()
+	for wait.Sleep(ctx, noteAfter) == nil {
+		if cause := s.outage(ctx, ranges...); cause != "" {
+			s.observer.note(fmt.Sprintf("waiting up to %s: %s", s.patience, cause))
+			break
+		}
+	}
+	<-ended
+}
+
+// throttled names the quota, once it has cost a second.
+func (s *session) throttled(ctx context.Context, writes bool, pause time.Duration) {
+	if s.paused >= time.Second {
+		return
+	}
+	if s.paused += pause; s.paused < time.Second {
+		return
+	}
+	quota := "a quota"
+	if s.advisor != nil {
+		quota = cmp.Or(s.advisor.Quota(ctx, writes), quota)
+	}
+	s.observer.note(fmt.Sprintf("%s slows this command down, so it pauses, now for %s; see vtopctl quota list", quota,
+		pause.Round(time.Millisecond)))
+}
