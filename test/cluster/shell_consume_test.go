@@ -1,0 +1,104 @@
+//go:build cluster
+
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/test/harness"
+)
+
+func (s shell) commits() {
+	s.topic("bills", 1)
+	s.do(`seq 1000 | sed 's/.*/k&=&/' | vtopctl topic produce bills -K =`)
+	const consume = "vtopctl topic consume bills -o raw --group "
+	s.expect(0, consume+`billing --key k17`, `\A17\n\z`, `(?s)--no-commit.*not printed \(999\).*bills/0 --to 0`)
+	s.expect(0, consume+`search --grep 17 -n 1`, `\A17\n\z`, `not printed \(16\)`)
+	s.expect(0, consume+`search -n 2 | cat`, `\A18\n19\n\z`, `\A\z`)
+	s.expect(0, consume+`late --from -1`, `\A1000\n\z`, `not printed \(999\)`)
+	s.expect(2, consume+`dated --from $(date +%Y%m%d)`, `\A\z`, `T00:00:00Z`)
+	s.expect(0, consume+`bounded --until $(date +%y%m%d) | wc -l`, `\A1000\n\z`, `T00:00:00Z`)
+	s.expect(0, consume+`head | head -1`, `\A1\n\z`, `committed 1,000 records.*--num`)
+	s.expect(0, consume+`chain | cat | { head -1; sleep 1; }`, `\A1\n\z`, `committed 1,000 records.*--num`)
+	s.expect(1, consume+`full >/dev/full`, "", "no space")
+	s.expect(0, consume+`full >all; wc -l <all`, `\A1000\n\z`, `\A\z`)
+}
+
+// The other member has all ranges at first, and reads none.
+func (s shell) shares() {
+	s.topic("split", 4)
+	s.do(`for r in 0 1 2 3; do seq 5 | vtopctl topic produce split/$r; done`)
+	for group, protocol := range map[string]kgo.Opt{"cooperative": kgo.Balancers(kgo.CooperativeStickyBalancer()),
+		"kip-848": kgo.ServerSideBalancer(), "eager": kgo.Balancers(kgo.RangeBalancer())} {
+		var owned atomic.Int64
+		other := s.client(protocol, kgo.ConsumerGroup(group), kgo.ConsumeTopics("split"), kgo.DisableAutoCommit(),
+			kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, ranges map[string][]int32) {
+				owned.Add(int64(len(ranges["split"])))
+			}))
+		harness.Eventually(s.t, dailyLimit, "the first member of "+group, func() error {
+			if owned.Load() < 4 {
+				return errors.New("it lacks ranges")
+			}
+			return nil
+		})
+		s.expect(0, `vtopctl topic consume split -o raw --group `+group+` | wc -l`, `\A10\n\z`, "2 of the 4 ranges")
+		other.Close()
+	}
+}
+
+func (s shell) malformed() {
+	good := batch.Build(batch.Spec{Records: []batch.Record{{Value: []byte("good")}}})
+	for _, codec := range []batch.Codec{batch.CodecNone, batch.CodecZstd} {
+		topic, bad := "bad-"+codec.String(), batch.Build(batch.Spec{Codec: codec, Records: make([]batch.Record, 2)})
+		bad[batch.HeaderSize] = 100 // the length of the first record, or the magic of zstd
+		bad.Reseal()
+		s.topic(topic, 1, "--config", "vtop.validate.records=false")
+		s.store(topic, good, 1)
+		s.store(topic, bad, 1)
+		consume, message := "timeout 20 vtopctl topic consume -o raw "+topic, topic+"/0 at offset 1.*--from 3"
+		s.expect(1, consume, `\Agood\n\z`, message)
+		s.store(topic, good, 1)
+		s.expect(1, consume+" --group careful", `\Agood\n\z`, message)
+		s.expect(1, consume+" --group careful --no-commit", `\A\z`, message)
+		s.expect(1, "vtopctl topic copy "+topic+" of-"+topic, "copied 1 ", message)
+		s.prints(consume+" -n 1; "+consume+" --until 1; "+consume+" --from 3", "good\ngood\ngood\n")
+	}
+}
+
+// The first half of the records are in small batches, and the others in batches of 180 MB.
+func (s shell) memory() {
+	s.topic("dense", 1)
+	records := slices.Repeat([]batch.Record{{Value: bytes.Repeat([]byte("x"), 900_000)}}, 200)
+	s.store("dense", batch.Build(batch.Spec{Codec: batch.CodecZstd, Records: records[:1]}), 1000)
+	s.store("dense", batch.Build(batch.Spec{Codec: batch.CodecZstd, Records: records}), 5)
+	for _, args := range []string{"consume dense -n 1", "consume dense --last 1", "consume dense -o raw",
+		"copy dense dense-copy"} {
+		s.expect(0, `command time -f %M -o kib vtopctl topic `+args+` >/dev/null; cat kib; (( $(<kib) < 128 * 1024 ))`, "", "")
+	}
+}
+
+// The three commands wait at the same time.
+func (s shell) nodeDown() {
+	createTopic(s.t, s.c, "single", 1, 1)
+	holder, _ := s.c.Holder("single", 0)
+	holder.Kill()
+	s.eventually("single/0", "lease list --unavailable")
+	named := `single/0 .*` + holder.Name + `.*down`
+	var all sync.WaitGroup
+	for script, want := range map[string]string{
+		`vtopctl topic consume single`:                                        `note: .*` + named + `.*\nvtopctl: .*` + named,
+		`seq 3 | vtopctl topic produce single`:                                `note: .*` + named + `.*\nvtopctl: .*` + named + `.*\nno line is stored`,
+		`VTOPCTL_ENDPOINT= vtopctl topic consume single --bootstrap $BROKERS`: `vtopctl: .*single/0 .*broker ids \[\d+\]`,
+	} {
+		all.Go(func() { s.expect(1, script, "", want) })
+	}
+	all.Wait()
+}
