@@ -55,14 +55,15 @@ func (p *printed) want(text string) { p.ok = p.skip(text) && p.ok }
 func (p *printed) number(bits int) int64 {
 	digits := p.rest[:max(0, bytes.IndexByte(p.rest, ','))]
 	n, err := strconv.ParseInt(string(digits), 10, bits)
-	var canonical [20]byte
-	p.rest, p.ok = p.rest[len(digits):], p.ok && err == nil && bytes.Equal(strconv.AppendInt(canonical[:0], n, 10), digits)
+	unsigned := bytes.TrimPrefix(digits, []byte("-"))
+	p.ok = p.ok && err == nil && (unsigned[0] > '0' || len(digits) == 1) // JSON has no leading plus or zero
+	p.rest = p.rest[len(digits):]
 	return n
 }
 
 // quoted returns a string with its quotes. decodeField checks its escapes.
 func (p *printed) quoted() (raw []byte) {
-	for i := 1; i < len(p.rest) && p.rest[0] == '"' && p.rest[i] >= ' '; i++ {
+	for i := 1 + simplePrefix(p.rest[min(1, len(p.rest)):]); i < len(p.rest) && p.rest[0] == '"' && p.rest[i] >= ' '; i++ {
 		switch p.rest[i] {
 		case '\\':
 			i++
@@ -73,6 +74,24 @@ func (p *printed) quoted() (raw []byte) {
 	}
 	p.ok = false
 	return []byte(`""`)
+}
+
+// simple has the ASCII characters that stand for themselves in a JSON string.
+var simple = func() (set [256]bool) {
+	for c := ' '; c <= '~'; c++ {
+		set[c] = c != '"' && c != '\\'
+	}
+	return set
+}()
+
+// simplePrefix returns the number of simple characters at the start of a text.
+func simplePrefix(text []byte) int {
+	for i, c := range text {
+		if !simple[c] {
+			return i
+		}
+	}
+	return len(text)
 }
 
 func (p *printed) pair() (out jsonPair) {

@@ -51,8 +51,9 @@ func appendField(dst []byte, name string, data []byte) []byte {
 	if !utf8.Valid(data) {
 		return append(base64.StdEncoding.AppendEncode(append(dst, `_base64":"`...), data), '"')
 	}
-	dst = append(dst, `":"`...)
-	for _, c := range string(data) {
+	n := simplePrefix(data)
+	dst = append(append(dst, `":"`...), data[:n]...)
+	for _, c := range string(data[n:]) {
 		switch {
 		case c == '"' || c == '\\':
 			dst = append(dst, '\\', byte(c))
