@@ -199,7 +199,7 @@ func (f *produceFlags) checkTransaction(cmd *cobra.Command) error {
 	return nil
 }
 
-// open opens all files before anything is written. They stay open until the process ends, because a read may be blocked.
+// open opens all files before anything is written. They stay open until the process ends, because a read may block.
 func (f *produceFlags) open(cmd *cobra.Command) (files []records.File, _ error) {
 	if f.single = cmd.Flags().Changed("value") || f.oneTombstone(cmd); f.single {
 		return []records.File{{Reader: strings.NewReader(f.value)}}, nil

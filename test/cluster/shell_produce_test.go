@@ -91,7 +91,7 @@ func (s shell) unforeseenRefusal() {
 
 var linesFlag = regexp.MustCompile(`--lines \S+`)
 
-// hasInOrder checks that a topic has the values from 1 to n once, and that those which pass a filter rise in each range.
+// hasInOrder checks that a topic has the values from 1 to n once, and that those passing a filter rise in each range.
 func (s shell) hasInOrder(topic string, n int, filter string) {
 	s.t.Helper()
 	s.do(fmt.Sprintf(`stored %s '%%p %%s\n' >got; cut -d ' ' -f 2 got | sort -n | cmp - <(seq %d)

@@ -23,8 +23,9 @@ func TestShell_Records(t *testing.T) {
 	for _, job := range []struct {
 		name string
 		run  func(shell)
-	}{{"tombstones", shell.tombstones}, {"exports", shell.exports}, {"flags", shell.flags}, {"refused line", shell.refusedLine},
-		{"commits", shell.commits}, {"shares", shell.shares}, {"malformed", shell.malformed}, {"memory", shell.memory},
+	}{{"tombstones", shell.tombstones}, {"exports", shell.exports}, {"flags", shell.flags},
+		{"refused line", shell.refusedLine}, {"commits", shell.commits}, {"shares", shell.shares},
+		{"malformed", shell.malformed}, {"memory", shell.memory},
 		{"copy", shell.copy}, {"copy of odd records", shell.copyOddRecords}, {"copy again", shell.copyAgain},
 		{"quota", shell.quota}, {"failover", shell.failover}, {"node down", shell.nodeDown}} {
 		d.run(job.name, func(d daily) { job.run(newShell(d)) })

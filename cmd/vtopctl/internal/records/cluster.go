@@ -167,7 +167,7 @@ var likelyCauses = map[error]string{
 	kerr.InvalidRecord: "a record was refused; in a compacted topic, each one needs a key",
 	kerr.InvalidTimestamp: "a timestamp is outside the topic's message.timestamp.before.max.ms or " +
 		"message.timestamp.after.max.ms",
-	kerr.MessageTooLarge:           "a record is too large; raise the topic's max.message.bytes, or try --compression zstd",
+	kerr.MessageTooLarge:           "a record is too large; raise max.message.bytes, or try --compression zstd",
 	kerr.InconsistentGroupProtocol: "its members use another assignor; read without joining it",
 	kerr.InvalidTransactionTimeout: "the timeout is above the nodes' --transaction-max-timeout",
 	kerr.ProducerFenced:            fencedCause,

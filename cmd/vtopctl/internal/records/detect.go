@@ -55,7 +55,8 @@ func firstObject(text io.Reader) (_ likeness, inArray bool) {
 		}
 	}
 	switch keyed := has["key"] && has["value"]; {
-	case len(has) >= 5 && (!foreign || keyed && has["headers"] && (has["range"] || has["offset"])):
+	case len(has) >= 5 && (!foreign || keyed && has["headers"] && (has["range"] || has["offset"])),
+		keyed && !foreign && (has["headers"] || has["range"] || has["offset"]):
 		return similar, inArray
 	case has["value"] && !foreign && (keyed || has["headers"] || has["offset"]):
 		return faint, inArray
@@ -92,6 +93,8 @@ func (s *Source) detect(file io.Reader) (Format, io.Reader, error) {
 	like, inArray := firstObject(io.TeeReader(io.LimitReader(from, maxDetect), &seen))
 	_, _ = io.CopyN(&seen, from, int64(from.Buffered())) // this neither waits nor fails
 	all, problem := io.MultiReader(&seen, from), ""
+	first, _, _ := bytes.Cut(bytes.TrimSpace(seen.Bytes()), []byte("\n"))
+	indented := opensObject(first) && len(s.Delimiter) == 0
 	switch {
 	case like >= similar && inArray:
 		problem = "is a JSON array of records: pass it through jq -c '.[]'"
@@ -99,7 +102,7 @@ func (s *Source) detect(file io.Reader) (Format, io.Reader, error) {
 		problem = "looks like records from topic consume -o json: remove --key-separator and --delimiter"
 	case like == exported:
 		return JSON, all, nil
-	case like == similar:
+	case like == similar, like == faint && indented:
 		problem = "looks like records from topic consume -o json, but lacks their topic, range, offset or value: to " +
 			"read it as records, add --format json"
 	case like == faint:
@@ -110,7 +113,7 @@ func (s *Source) detect(file io.Reader) (Format, io.Reader, error) {
 	if problem != "" {
 		return Text, all, fmt.Errorf("%w: it %s%s", ErrInput, problem, asText)
 	}
-	if first, _, _ := bytes.Cut(seen.Bytes(), []byte("\n")); opensObject(first) && len(s.Delimiter) == 0 {
+	if indented {
 		s.warn("each line of this JSON document becomes a record; jq -c or --format raw keeps it in one")
 	}
 	return Text, all, nil

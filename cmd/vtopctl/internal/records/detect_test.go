@@ -39,6 +39,8 @@ func TestDetect_WhatResemblesAnExportIsNotText(t *testing.T) {
 		"another field":        {`{"x":1,` + exportLine[1:], refused},
 		"no offset":            {strings.Replace(exportLine, `"offset":0,`, "", 1), refused},
 		"no value":             {strings.Replace(indented, ",\n  \"value\": \"v\"", "", 1), refused},
+		"few fields":           {`{"key":"k","value":"v","headers":[]}`, refused},
+		"few fields, indented": {"{\n  \"key\": \"k\",\n  \"value\": \"v\"\n}\n", refused},
 		"a title":              {"note: something\n" + exportLine, refused},
 		"a title, indented":    {"# orders\n" + indented, refused},
 		"a cut first line":     {exportLine[20:] + exportLine, refused},

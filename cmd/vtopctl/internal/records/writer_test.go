@@ -136,8 +136,8 @@ func importWithFaults(t *testing.T, seed uint64) (failures int64) {
 func TestDigest_SeesEachDifference(t *testing.T) {
 	a, b, at := []byte("a"), []byte("b"), time.UnixMilli(5)
 	seen := map[digest]int{}
-	for i, records := range [][]Record{nil, {{}}, {{}, {}}, {{Key: []byte{}}}, {{Value: []byte{}}}, {{Key: a}}, {{Value: a}},
-		{{Timestamp: at}}, {{Key: a}, {Key: b}}, {{Key: b}, {Key: a}}, {{Headers: []Header{{}}}},
+	for i, records := range [][]Record{nil, {{}}, {{}, {}}, {{Key: []byte{}}}, {{Value: []byte{}}}, {{Key: a}},
+		{{Value: a}}, {{Timestamp: at}}, {{Key: a}, {Key: b}}, {{Key: b}, {Key: a}}, {{Headers: []Header{{}}}},
 		{{Headers: []Header{{Key: "a"}}}}, {{Headers: []Header{{Value: a}}}}, {{Headers: []Header{{Value: []byte{}}}}}} {
 		var d digest
 		for j := range records {
