@@ -1,9 +1,12 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"io/fs"
 	"os"
+	"regexp"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -21,11 +24,23 @@ func isPipe(info fs.FileInfo) bool {
 }
 
 // ownInput reports whether an input was connected to this process alone. The commands of a loop share theirs with the
-// shell. If that can't be found out, it counts as shared.
+// shell. A wrapper such as timeout, whose arguments end with ours, counts as this process. If /proc does not show the
+// parent, the input counts as shared.
 func ownInput(in fs.FileInfo) bool {
-	parent, err := os.Stat(fmt.Sprintf("/proc/%d/fd/0", os.Getppid()))
-	return err == nil && !os.SameFile(in, parent)
+	ours := []byte("\x00" + strings.Join(os.Args[1:], "\x00") + "\x00")
+	for dir := fmt.Sprint("/proc/", os.Getppid()); ; {
+		args, _ := os.ReadFile(dir + "/cmdline") // after an error, the process is no wrapper
+		status, _ := os.ReadFile(dir + "/status")
+		above := parentID.FindSubmatch(status)
+		if above == nil || !bytes.HasSuffix(args, ours) {
+			parent, err := os.Stat(dir + "/fd/0")
+			return err == nil && !os.SameFile(in, parent)
+		}
+		dir = "/proc/" + string(above[1])
+	}
 }
+
+var parentID = regexp.MustCompile(`(?m)^PPid:\s+(\d+)`)
 
 // readerLeft reports whether the reader of a pipe has closed it, or does so within a moment.
 func readerLeft(pipe *os.File) bool {

@@ -122,6 +122,11 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 	if err != nil {
 		return err
 	}
+	for _, name := range []string{"group", "from", "until", "grep", "regex"} {
+		if flag := cmd.Flag(name); flag.Changed && flag.Value.String() == "" {
+			warnf(cmd, "--%s is empty, and has no effect", name)
+		}
+	}
 	if f.commits() && f.query.Filter.Selects() {
 		warnf(cmd, "group %q also moves past the records that don't match; --no-commit searches without moving it",
 			f.query.Group)
@@ -135,7 +140,7 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 		var err error
 		done, err = records.Consume(cmd.Context(), cluster, f.query, printer, meter.observer())
 		meter.clear()
-		f.reportPipe(cmd, done.Committed.Written, errors.Is(err, syscall.EPIPE))
+		f.reportPipe(cmd, done.Committed, errors.Is(err, syscall.EPIPE))
 		ended <- err
 	}()
 	stop := context.AfterFunc(cmd.Context(), func() {
@@ -159,13 +164,16 @@ func (f *consumeFlags) commits() bool { return f.query.Group != "" && !f.query.P
 
 // reportPipe says how many records a group has committed, if the reader of a pipe may have dropped some. A writer can't
 // see that: head reads all that is in the pipe. The note stays out of a pipe that has the records too.
-func (f *consumeFlags) reportPipe(cmd *cobra.Command, committed int64, broken bool) {
+func (f *consumeFlags) reportPipe(cmd *cobra.Command, c records.Commits, broken bool) {
+	const advice = "--num N limits them to the number that it takes"
+	text := fmt.Sprintf("note: group %q has committed %s", f.query.Group, counted(c.Written, "record"))
 	switch out := statOf(os.Stdout); {
 	case !f.commits() || !isPipe(out) || os.SameFile(out, statOf(os.Stderr)):
-	case committed == 0 && (!broken || f.query.Follow):
-	case broken || f.query.Limit == 0 || committed > 1 && readerLeft(os.Stdout):
-		fmt.Fprintf(cmd.ErrOrStderr(), "note: group %q has committed %s, however many the reader of the pipe has used; to "+
-			"take an exact number, use --num N instead of head\n", f.query.Group, counted(committed, "record"))
+	case c.Written == 0 && (!broken || f.query.Follow):
+	case c.Written > 0 && (broken || c.Written > 1 && readerLeft(os.Stdout)):
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s, and the reader of the pipe has left; %s\nnote: %s\n", text, advice, c.Undo)
+	case broken || f.query.Limit == 0:
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s, however many the reader of the pipe has used; %s\n", text, advice)
 	}
 }
 

@@ -7,8 +7,10 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -124,7 +126,13 @@ func (f *produceFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 	if typed {
 		fmt.Fprintln(cmd.ErrOrStderr(), "Type one record on each line, and Ctrl-D to end.")
 	}
-	result, err := records.Produce(cmd.Context(), cluster, f.target, f.in.OpenAll(files), observer)
+	ctx := cmd.Context()
+	if !signal.Ignored(syscall.SIGHUP) { // a lost terminal ends the import with its report, except under nohup
+		var stop func()
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stop()
+	}
+	result, err := records.Produce(ctx, cluster, f.target, f.in.OpenAll(files), observer)
 	meter.clear()
 	if result.Topic == "" && errors.Is(err, records.ErrNotFound) && f.target.Range == records.AnyRange {
 		return exitf(exitFailed, "%w: add --create to create it, or see vtopctl topic list", err)
@@ -232,20 +240,26 @@ func (f *produceFlags) open(cmd *cobra.Command) (files []records.File, _ error) 
 // oneTombstone reports whether --key and --tombstone stand for one record. In a loop, standard input has the keys for
 // the next turns, and must not be read. But a pipe into this command alone has the values of the key.
 func (f *produceFlags) oneTombstone(cmd *cobra.Command) bool {
-	switch in := statOf(os.Stdin); {
-	case !f.in.Tombstones || f.in.Key == nil || len(f.files) > 0:
+	in := statOf(os.Stdin)
+	switch {
+	case f.in.Key == nil || len(f.files) > 0:
 		return false
 	case in == nil || in.Mode()&fs.ModeCharDevice != 0: // a terminal, or /dev/null
-		return true
-	case f.in.Format != records.Auto || f.in.Delimiter != nil || f.in.Lines != nil:
-		return false
-	case ownInput(in):
-		f.in.ExpectsEmpty = true
-		return false
+		return f.in.Tombstones
 	}
-	fmt.Fprintln(cmd.ErrOrStderr(), "note: writing one tombstone without reading standard input; --file - reads values "+
-		"from it, and --value '' avoids this note")
-	return true
+	onlyTombstone := f.in.Tombstones && f.in.Format == records.Auto && f.in.Delimiter == nil && f.in.Lines == nil
+	switch {
+	case ownInput(in):
+		f.in.ExpectsEmpty = onlyTombstone
+		return false
+	case onlyTombstone:
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: writing one tombstone without reading standard input; --file - reads "+
+			"values from it, and --value '' avoids this note")
+	default:
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: reading the values of --key from an input that may belong to a loop; "+
+			"--value writes one record, and --file - avoids this note")
+	}
+	return onlyTombstone
 }
 
 func drawProduced(w io.Writer, p records.Produced) {

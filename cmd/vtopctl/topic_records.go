@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -41,13 +42,14 @@ func (p *recordPrinter) Write(r *records.Record) error {
 	}
 	switch {
 	case p.format == "json":
-		p.line = append(records.AppendJSON(p.line[:0], r), '\n')
+		p.line = append(records.SpillJSON(p.line[:0], r, p.out), '\n')
 	case p.format == "table":
 		p.line = p.appendRow(p.line[:0], r)
 	case p.terminal:
 		p.line = append(append(p.line[:0], plain.Line(string(r.Value))...), plain.Lines(string(p.delimiter))...)
 	default:
-		p.line = append(append(p.line[:0], r.Value...), p.delimiter...)
+		_, _ = p.out.Write(r.Value) // the next write repeats the error
+		p.line = append(p.line[:0], p.delimiter...)
 	}
 	_, err := p.out.Write(p.line)
 	return err
@@ -79,7 +81,12 @@ func (p *recordPrinter) appendRow(dst []byte, r *records.Record) []byte {
 	if r.Timestamp.UnixMilli() >= 0 {
 		at = r.Timestamp.UTC().Format(recordTime)
 	}
-	add(name, offset, at, key, recordText(r.Value, tombstone))
+	if len(r.Value) > quotedPart && !plain.Safe(string(r.Value)) {
+		add(name, offset, at, key, "")
+		dst = p.spillQuoted(dst, r.Value)
+	} else {
+		add(name, offset, at, key, recordText(r.Value, tombstone))
+	}
 	if len(r.Headers) > 0 {
 		pairs := make([]string, len(r.Headers))
 		for i, h := range r.Headers {
@@ -88,6 +95,23 @@ func (p *recordPrinter) appendRow(dst []byte, r *records.Record) []byte {
 		dst = fmt.Appendf(dst, "  [%s]", strings.Join(pairs, ", "))
 	}
 	return append(dst, '\n')
+}
+
+// quotedPart is how much of a long value is quoted at a time.
+const quotedPart = 64 << 10
+
+// spillQuoted is strconv.AppendQuote, but writes all except the end of the line. An error stays in the writer.
+func (p *recordPrinter) spillQuoted(dst, data []byte) []byte {
+	_, _ = p.out.Write(append(dst, '"'))
+	for len(data) > 0 {
+		n := min(quotedPart, len(data))
+		for n < min(quotedPart+utf8.UTFMax, len(data)) && !utf8.RuneStart(data[n]) {
+			n++
+		}
+		dst, data = strconv.AppendQuote(dst[:0], string(data[:n])), data[n:]
+		_, _ = p.out.Write(dst[1 : len(dst)-1])
+	}
+	return append(dst[:0], '"')
 }
 
 // recordText quotes a text that would be invisible, or look like the word for null.

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bytes"
+	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -49,6 +51,21 @@ func TestCutSpan_FindsTheColonBetweenPositions(t *testing.T) {
 	} {
 		if from, until, ok := cutSpan(text, time.Now()); ok != (want != "") || ok && from+" "+until != want {
 			t.Errorf("%s: %q and %q", text, from, until)
+		}
+	}
+}
+
+func TestRecordPrinter_LongValuesAreEscapedLikeShortOnes(t *testing.T) {
+	r := &records.Record{Topic: "t", Value: bytes.Repeat([]byte("\x00é€😀\""), 100_000)}
+	for format, want := range map[string]string{"table": "  " + recordText(r.Value, tombstone),
+		"json": string(records.AppendJSON(nil, r))} {
+		var out strings.Builder
+		p := newRecordPrinter(&out, format, nil, nil)
+		if err := errors.Join(p.Write(r), p.Flush()); err != nil || !strings.HasSuffix(out.String(), want+"\n") {
+			t.Errorf("%s: got %.100q: %v", format, &out, err)
+		}
+		if cap(p.line) > len(r.Value)/2 {
+			t.Errorf("%s: the buffer has grown to %d bytes", format, cap(p.line))
 		}
 	}
 }

@@ -101,7 +101,11 @@ func TestShell_DatesAsOffsets(t *testing.T) {
 		"060102", "2006.01.02", "2006/01/02", "2006_01_02", "20060102T1504"} {
 		for _, command := range []string{reset, "vtopctl topic trim t --before ", "vtopctl topic consume t --from ",
 			"vtopctl topic consume t --until "} {
-			s.script(2, adminSilent, form, command+day.Format(layout))
+			if layout == "060102" && strings.Contains(command, "--until") { // a script may have computed this limit
+				s.script(0, `t/0 +99 `, form, command+day.Format(layout))
+			} else {
+				s.script(2, adminSilent, form, command+day.Format(layout))
+			}
 		}
 	}
 	s.script(2, adminSilent, form, reset+"0112"+day.Format("06"))

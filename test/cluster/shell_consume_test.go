@@ -28,6 +28,7 @@ func (s shell) commits() {
 	s.expect(0, consume+`bounded --until $(date +%y%m%d) | wc -l`, `\A1000\n\z`, `T00:00:00Z`)
 	s.expect(0, consume+`head | head -1`, `\A1\n\z`, `committed 1,000 records.*--num`)
 	s.expect(0, consume+`chain | cat | { head -1; sleep 1; }`, `\A1\n\z`, `committed 1,000 records.*--num`)
+	s.expect(0, consume+`typo --no-commit -n 1`, `\A1\n\z`, `has no offsets`)
 	s.expect(1, consume+`full >/dev/full`, "", "no space")
 	s.expect(0, consume+`full >all; wc -l <all`, `\A1000\n\z`, `\A\z`)
 }

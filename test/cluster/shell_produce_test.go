@@ -15,10 +15,12 @@ func (s shell) tombstones() {
 	s.do(`printf 'a\nb\nc\n' | while read k; do vtopctl topic produce keys --key $k --tombstone; done`)
 	s.do(`printf 'd\ne\n' >list; sh -c 'while read k; do timeout 60 vtopctl topic produce keys -k $k -Z | cat; done <list'`)
 	s.expect(0, `printf '1\n\n' | vtopctl topic produce keys --key f --tombstone`, "2 records", "written as a value")
-	s.do(`echo 2 | timeout 60 vtopctl topic produce keys --key g --tombstone --file -`)
+	s.do(`echo 2 | timeout 60 vtopctl topic produce keys --key g --tombstone`)
+	s.do(`put() { vtopctl topic produce keys --key h --tombstone --file -; }; echo 3 | put`)
+	s.expect(0, `printf 'i\nj\n' | while read k; do vtopctl topic produce keys --key $k; done`, "", "belong to a loop")
 	s.expect(2, `printf '\nx\n' | while read k; do vtopctl topic produce keys --key $k --tombstone; done`, "",
 		"is a variable empty")
-	s.prints(`stored keys '%k=%s '`, "a=NULL b=NULL c=NULL d=NULL e=NULL f=1 f=NULL g=2 ")
+	s.prints(`stored keys '%k=%s '`, "a=NULL b=NULL c=NULL d=NULL e=NULL f=1 f=NULL g=2 h=3 i=j ")
 }
 
 func (s shell) exports() {
@@ -35,6 +37,11 @@ func (s shell) exports() {
 	s.expect(2, `vtopctl topic produce to -K : <export`, "wrote 0", "--format text")
 	s.do(`diff <(whole to) <(whole from | tail -1; whole from; whole from)`)
 	s.do(`vtopctl topic produce to --format text <export; stored to '%s\n' | tail -2 | cmp - export`)
+	s.expect(0, `jq -c '., .range = 1' export | vtopctl topic produce to`, "", "line 2: .*several ranges")
+	s.expect(0, `vtopctl topic produce to --value "$(head -1 export)"`, "", "stored as it is")
+	s.expect(0, `vtopctl topic produce to -f export --lines 7-`, "wrote 0", "ends after line 2")
+	s.expect(130, `mkfifo pipe; env --default-signal vtopctl topic produce to <pipe & exec 3>pipe; echo hangup >&3
+		until stored to %s | grep hangup; do sleep 0.1; done; kill -HUP $!; wait $!`, "", "--lines 2-")
 }
 
 func (s shell) flags() {
@@ -122,6 +129,26 @@ func (s shell) failover() {
 	s.c.WaitReady()
 	s.do(`vtopctl topic produce steady -K = -f in ` + linesFlag.FindString(advice))
 	s.hasInOrder("steady", total, "cat")
+}
+
+// A node hangs after it has got a batch. The report must not call these lines stored, nor missing.
+func (s shell) nodeHangs() {
+	createTopic(s.t, s.c, "hung", 1, 1)
+	holder, _ := s.c.Holder("hung", 0)
+	cmd := s.script(`vtopctl topic produce hung`)
+	in, err := cmd.StdinPipe()
+	s.ok(err)
+	importer := s.start(cmd)
+	fmt.Fprintln(in, "1")
+	s.awaitValues("1", "hung")
+	holder.Pause()
+	defer s.c.WaitReady()
+	defer holder.Resume()
+	fmt.Fprintln(in, "2")
+	want := `(?s)note: .*hung/0.*` + holder.Name + `.*\nstored lines: 1\npossibly stored lines: 2;.*--lines 2-`
+	if out := importer.ends(1); !regexp.MustCompile(want).MatchString(out) {
+		s.t.Errorf("got %s, want %s", out, want)
+	}
 }
 
 // A login that may not read the settings stops at the same line, and can write a large record.

@@ -27,7 +27,8 @@ func TestShell_Records(t *testing.T) {
 		{"refused line", shell.refusedLine}, {"commits", shell.commits}, {"shares", shell.shares},
 		{"malformed", shell.malformed}, {"memory", shell.memory},
 		{"copy", shell.copy}, {"copy of odd records", shell.copyOddRecords}, {"copy again", shell.copyAgain},
-		{"quota", shell.quota}, {"failover", shell.failover}, {"node down", shell.nodeDown}} {
+		{"quota", shell.quota}, {"failover", shell.failover}, {"node hangs", shell.nodeHangs},
+		{"node down", shell.nodeDown}} {
 		d.run(job.name, func(d daily) { job.run(newShell(d)) })
 	}
 }

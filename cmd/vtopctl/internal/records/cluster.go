@@ -43,6 +43,8 @@ type session struct {
 	observer Observer
 	// paused is the sum of the throttle times, until it is reported.
 	paused time.Duration
+	// outageAt is when a note last named an unavailable range.
+	outageAt time.Time
 	// created says that open has created the topic.
 	created bool
 }

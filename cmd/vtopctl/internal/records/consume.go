@@ -31,6 +31,8 @@ type Commits struct {
 	Written, Filtered int64
 	// Skipped offsets are before Query.From, in ranges for which the group had no offset.
 	Skipped int64
+	// Undo says how to move the group back. It is empty if no record was committed.
+	Undo string
 }
 
 // Observer receives news from Consume, Produce or Copy. Each function may be nil, and must be safe for concurrent use.
@@ -136,6 +138,9 @@ func (c *consumer) firstSpans(ctx context.Context, ranges []int32) ([]span, erro
 		return spans, err
 	}
 	committed, err := c.committed(ctx, c.query.Group, ranges)
+	if err == nil && len(committed) == 0 && c.query.Peek {
+		c.note(fmt.Sprintf("group %q has no offsets for these ranges; see vtopctl group list", c.query.Group))
+	}
 	for i := range spans {
 		if offset, ok := committed[spans[i].index]; ok {
 			spans[i].next, spans[i].resumed = offset, true

@@ -49,7 +49,8 @@ func (s *session) withOutage(ctx context.Context, err error, verb string, ranges
 	return err
 }
 
-// awaitRanges runs work in another goroutine and waits for it. If an outage of the ranges delays it, a note says so.
+// awaitRanges runs work in another goroutine and waits for it. If an outage of the ranges delays it, a note says so,
+// at most once in the time of the patience.
 func (s *session) awaitRanges(ctx context.Context, ranges []int32, work func()) {
 	ctx, done := context.WithCancel(ctx)
 	ended := make(chan struct{})
@@ -58,10 +59,10 @@ func (s *session) awaitRanges(ctx context.Context, ranges []int32, work func()) 
 		done()
 		close(ended)
 	}()
-	for wait.Sleep(ctx, noteAfter) == nil {
+	for time.Since(s.outageAt) > s.patience && wait.Sleep(ctx, noteAfter) == nil {
 		if cause := s.outage(ctx, ranges...); cause != "" {
 			s.observer.note(fmt.Sprintf("waiting up to %s: %s", s.patience, cause))
-			break
+			s.outageAt = time.Now()
 		}
 	}
 	<-ended

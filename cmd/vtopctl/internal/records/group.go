@@ -35,7 +35,7 @@ type member struct {
 	saved   map[int32]cursor
 	began   map[int32]int64
 	savedAt time.Time
-	// undo has the offsets from before this call, for the ranges in which the filter has dropped records.
+	// undo has the offsets from before this call, for the ranges in which it has committed records.
 	undo map[int32]int64
 }
 
@@ -204,7 +204,7 @@ func (m *member) count(c *cursor) {
 	if !again && !c.resumed {
 		m.commits.Skipped += max(0, m.began[c.index]-c.start)
 	}
-	if _, known := m.undo[c.index]; !known && c.read > c.matched {
+	if _, known := m.undo[c.index]; !known && c.read > 0 {
 		m.undo[c.index] = m.began[c.index]
 	}
 }
@@ -220,9 +220,12 @@ func (m *member) reportPassed() {
 		places = append(places, fmt.Sprintf("%s/%d --to %d", m.topic, index, m.undo[index]))
 	}
 	if len(places) > 0 {
-		m.note(fmt.Sprintf("group %q has committed records that did not match and were not printed (%d); to undo that, "+
-			"run vtopctl group offsets reset with the group and each of: %s", m.query.Group, m.commits.Filtered,
-			strings.Join(places, ", ")))
+		m.commits.Undo = "to undo it, run vtopctl group offsets reset with the group and each of: " +
+			strings.Join(places, ", ")
+	}
+	if n := m.commits.Filtered; n > 0 {
+		m.note(fmt.Sprintf("group %q has committed records that did not match and were not printed (%d); %s",
+			m.query.Group, n, m.commits.Undo))
 	}
 }
 

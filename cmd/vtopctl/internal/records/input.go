@@ -70,6 +70,7 @@ type Source struct {
 	read, inFile int64
 	ahead        Lines
 	warned       map[string]bool
+	keys         splitKeys
 
 	mu sync.Mutex
 	// before has for each file that was begun the number of lines before it.
@@ -129,6 +130,9 @@ func (s *Source) Next() (*Record, error) {
 			continue
 		}
 		if len(s.ahead) == 0 || s.parts == nil && len(s.before) == len(s.files) {
+			if s.Lines[0].First > s.line {
+				s.Note(fmt.Sprintf("--lines selects nothing: the input ends after %s %d", s.Unit(), s.read))
+			}
 			return nil, io.EOF
 		}
 		text, err := s.nextText()
@@ -238,6 +242,10 @@ func (s *Source) parseObject(text []byte) (*Record, error) {
 		s.warn("the record keeps its own key; --key is only for records without one")
 	}
 	if r.Offset >= 0 && r.Partition != AnyRange && !s.KeepRanges {
+		if r.Key != nil && s.keys.add(r) {
+			s.warn("the key was read from several ranges, so an older value may now follow a newer one; --keep-ranges " +
+				"and vtopctl topic copy avoid that")
+		}
 		if r.Partition = sameRangeAs(r.Partition); r.Key != nil || s.Key != nil {
 			r.Partition = AnyRange
 		}
@@ -247,6 +255,8 @@ func (s *Source) parseObject(text []byte) (*Record, error) {
 
 func (s *Source) parseText(text []byte) (*Record, error) {
 	switch auto := s.Format == Auto; {
+	case s.Format == Raw && holdsExport(text):
+		s.warn("the value is output of topic consume -o json, and is stored as it is; pipe it in to get its records")
 	case !s.hasLines():
 	case auto && s.endsLinesWithCR(text):
 		return nil, errCarriageReturns

@@ -1,8 +1,10 @@
 package records
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/base64"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,20 +17,27 @@ import (
 
 // AppendJSON appends a record as one JSON object without a line break. The timestamp is in milliseconds. Bytes that are
 // not UTF-8 are in a field with the suffix _base64. All characters that a terminal would not print are escaped.
-func AppendJSON(dst []byte, r *Record) []byte {
-	dst = appendField(append(dst, '{'), "topic", []byte(r.Topic))
+func AppendJSON(dst []byte, r *Record) []byte { return SpillJSON(dst, r, nil) }
+
+// spillBytes is the size at which SpillJSON empties its buffer.
+const spillBytes = 64 << 10
+
+// SpillJSON is AppendJSON, but writes the front of a long line to out, because escapes take up to six times the size of
+// a record. It returns the rest. An error stays in out.
+func SpillJSON(dst []byte, r *Record, out *bufio.Writer) []byte {
+	dst = appendField(append(dst, '{'), "topic", []byte(r.Topic), out)
 	dst = strconv.AppendInt(append(dst, `,"range":`...), int64(r.Partition), 10)
 	dst = strconv.AppendInt(append(dst, `,"offset":`...), r.Offset, 10)
 	dst = strconv.AppendInt(append(dst, `,"timestamp":`...), r.Timestamp.UnixMilli(), 10)
-	dst = appendField(append(dst, ','), "key", r.Key)
-	dst = appendField(append(dst, ','), "value", r.Value)
+	dst = appendField(append(dst, ','), "key", r.Key, out)
+	dst = appendField(append(dst, ','), "value", r.Value, out)
 	dst = append(dst, `,"headers":[`...)
 	for i, h := range r.Headers {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		dst = appendField(append(dst, '{'), "key", append([]byte{}, h.Key...))
-		dst = append(appendField(append(dst, ','), "value", h.Value), '}')
+		dst = appendField(append(dst, '{'), "key", append([]byte{}, h.Key...), out)
+		dst = append(appendField(append(dst, ','), "value", h.Value, out), '}')
 	}
 	return append(dst, "]}"...)
 }
@@ -37,13 +46,13 @@ func AppendJSON(dst []byte, r *Record) []byte {
 // line, so that the record is not written again by accident.
 func AppendUncommittedJSON(dst []byte, r *Record, outcome Outcome) []byte {
 	dst = AppendJSON(dst, r)
-	return append(appendField(append(dst[:len(dst)-1], ','), "transaction", []byte(outcome)), '}')
+	return append(appendField(append(dst[:len(dst)-1], ','), "transaction", []byte(outcome), nil), '}')
 }
 
 // errUncommitted is the error for a line of AppendUncommittedJSON.
 var errUncommitted = errors.New("the record is not known to be committed")
 
-func appendField(dst []byte, name string, data []byte) []byte {
+func appendField(dst []byte, name string, data []byte, out *bufio.Writer) []byte {
 	dst = append(append(dst, '"'), name...)
 	if data == nil {
 		return append(dst, `":null`...)
@@ -54,6 +63,10 @@ func appendField(dst []byte, name string, data []byte) []byte {
 	n := simplePrefix(data)
 	dst = append(append(dst, `":"`...), data[:n]...)
 	for _, c := range string(data[n:]) {
+		if len(dst) > spillBytes && out != nil {
+			_, _ = out.Write(dst)
+			dst = dst[:0]
+		}
 		switch {
 		case c == '"' || c == '\\':
 			dst = append(dst, '\\', byte(c))
@@ -64,8 +77,8 @@ func appendField(dst []byte, name string, data []byte) []byte {
 		case strconv.IsPrint(c):
 			dst = utf8.AppendRune(dst, c)
 		default:
-			for _, unit := range utf16.AppendRune(nil, c) {
-				dst = fmt.Appendf(dst, `\u%04x`, unit)
+			for _, unit := range utf16.AppendRune(make([]uint16, 0, 2), c) {
+				dst = hex.AppendEncode(append(dst, `\u`...), []byte{byte(unit >> 8), byte(unit)})
 			}
 		}
 	}

@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/internal/parallel"
 )
 
 // layout is the metadata of a topic.
@@ -23,11 +26,32 @@ type layout struct {
 	allowed int32
 }
 
-func (s *session) layout(ctx context.Context) (l layout, _ error) {
+// layout asks any node. It believes that the topic does not exist only if no other node knows it, because a node can
+// lag behind. Otherwise, the error can be retried.
+func (s *session) layout(ctx context.Context) (layout, error) {
+	l, err := s.layoutFrom(ctx, s)
+	if !errors.Is(err, ErrNotFound) {
+		return l, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	defer cancel()
+	nodes := s.DiscoveredBrokers()
+	if seeds := s.SeedBrokers(); len(seeds) > len(nodes) {
+		nodes = seeds
+	}
+	answers := make([]error, len(nodes))
+	parallel.ForPeers(len(nodes), func(i int) { _, answers[i] = s.layoutFrom(ctx, nodes[i]) })
+	if slices.Contains(answers, nil) {
+		return l, fmt.Errorf("only some nodes know topic %q: %w", s.topic, kerr.UnknownTopicOrPartition)
+	}
+	return l, err
+}
+
+func (s *session) layoutFrom(ctx context.Context, node kmsg.Requestor) (l layout, _ error) {
 	req, topic := kmsg.NewPtrMetadataRequest(), kmsg.NewMetadataRequestTopic()
 	topic.Topic = &s.topic
 	req.Topics, req.IncludeTopicAuthorizedOperations = append(req.Topics, topic), true
-	resp, err := req.RequestWith(ctx, s)
+	resp, err := req.RequestWith(ctx, node)
 	if err == nil && len(resp.Topics) != 1 {
 		err = kerr.LeaderNotAvailable
 	}
@@ -95,8 +119,6 @@ func (t *tracker) refresh(ctx context.Context, maxAge time.Duration) error {
 	l, err := t.session.layout(ctx)
 	t.layoutAt = time.Now()
 	switch {
-	case errors.Is(err, ErrNotFound) && !t.stale: // a node that lags behind may not know a new topic yet
-		t.stale = true
 	case errors.Is(err, ErrNotFound), err == nil && l.id != t.layout.id:
 		return fmt.Errorf("topic %q %w during the %s", t.topic, ErrDeleted, t.job)
 	case err == nil && len(l.leaders) >= len(t.layout.leaders):

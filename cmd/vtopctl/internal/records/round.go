@@ -2,6 +2,7 @@ package records
 
 import (
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -19,9 +20,10 @@ type lane struct {
 	batch batch.Batch
 	count int
 	// offset and err are the last answer. inDoubt says that an attempt without an answer may have stored the batch.
-	offset  int64
-	err     error
-	inDoubt bool
+	offset     int64
+	err        error
+	inDoubt    bool
+	answeredAt time.Time
 }
 
 // acknowledge moves past the batch.
@@ -44,10 +46,15 @@ type round struct {
 	refusal error
 	// barrier is the position of the first item that has failed, even temporarily. No new batch has a later one.
 	barrier int
+	// movedAt is when a node last accepted or refused a batch, or when the pause after that ends.
+	movedAt time.Time
+	// timeout limits each request of the next step.
+	timeout time.Duration
 }
 
 func (w *writer) newRound(items []item) *round {
-	r := &round{items: items, end: len(items)}
+	r := &round{items: items, end: len(items), movedAt: time.Now()}
+	r.moved(w.pausedUntil)
 	for at := range items {
 		l := w.lanes[items[at].index]
 		if l == nil {
@@ -60,6 +67,12 @@ func (w *writer) newRound(items []item) *round {
 		l.waiting = append(l.waiting, at)
 	}
 	return r
+}
+
+func (r *round) moved(at time.Time) {
+	if at.After(r.movedAt) {
+		r.movedAt = at
+	}
 }
 
 // open returns the lanes that have an item before the end, or a batch whose fate is unknown.

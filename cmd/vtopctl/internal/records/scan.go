@@ -45,8 +45,6 @@ type scan struct {
 	fetches sync.WaitGroup
 	rounds  int
 	decoder Decoder
-	// reportedAt is when a note last named a failing range.
-	reportedAt time.Time
 }
 
 // cursor is the position of a scan in one range.
@@ -221,6 +219,8 @@ func (s *scan) receive(ctx context.Context, f fetched) error {
 			err = s.outOfRange(ctx, c)
 		case p.ErrorCode != 0:
 			err = s.failed(ctx, c, kerr.ErrorForCode(p.ErrorCode))
+		case !s.follow && f.resp.ThrottleMillis == 0 && p.HighWatermark <= c.next: // briefly after a failover
+			err = s.failed(ctx, c, fmt.Errorf("it ends at offset %d, and no longer at %d", p.HighWatermark, c.end))
 		default:
 			err = s.advance(c, p, f.sentAt)
 		}
@@ -272,9 +272,9 @@ func (s *scan) failed(ctx context.Context, c *cursor, cause error) error {
 	switch failing := now.Sub(c.failingSince); {
 	case final(err), failing > s.patience && !s.follow:
 		return s.withOutage(ctx, err, "read", c.index)
-	case failing > noteAfter && !c.reported && now.Sub(s.reportedAt) > noteAfter:
+	case failing > noteAfter && !c.reported && now.Sub(s.outageAt) > noteAfter:
 		s.note(s.withOutage(ctx, err, "read", c.index).Error() + "; retrying")
-		c.reported, s.reportedAt = true, time.Now()
+		c.reported, s.outageAt = true, time.Now()
 	}
 	return nil
 }

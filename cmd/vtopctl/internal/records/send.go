@@ -58,9 +58,11 @@ func (w *writer) send(ctx context.Context, r *round, lanes []*lane) time.Duratio
 	req := kmsg.NewPtrProduceRequest()
 	req.TransactionID, req.Acks, req.Topics = w.transaction.id(), -1, append(req.Topics, topic)
 	req.TimeoutMillis = int32(produceTime.Milliseconds())
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
 	resp, err := req.RequestWith(ctx, w.Broker(int(w.layout.leader(lanes[0].Range))))
 	for _, l := range asked {
-		l.err = cmp.Or(err, errNoAnswer)
+		l.err, l.answeredAt = cmp.Or(err, errNoAnswer), time.Now()
 	}
 	if err != nil {
 		return 0

@@ -124,28 +124,24 @@ func (w *writer) deliver(ctx context.Context, items []item) error {
 		return err
 	}
 	r := w.newRound(items)
-	var movedAt time.Time
-	for moved, reported := true, false; len(r.open()) > 0; {
+	for len(r.open()) > 0 {
 		if pause := time.Until(w.pausedUntil); pause > 0 {
 			_ = wait.Sleep(ctx, pause) // the context is checked below
 		}
 		if err := cmp.Or(w.refresh(ctx, growthEvery), ctx.Err()); err != nil {
 			return err
 		}
-		if moved {
-			movedAt = time.Now()
-		}
-		if moved = w.step(ctx, r); moved {
+		r.timeout = max(w.patience-time.Since(r.movedAt), 2*dialTime)
+		if w.step(ctx, r) {
 			continue
 		}
-		w.stale = true
-		switch stuck, waited := r.stuck(), time.Since(movedAt); {
+		switch stuck, waited := r.stuck(), time.Since(r.movedAt); {
 		case overQuota(stuck.err) || ctx.Err() != nil:
-			moved = true
+			r.moved(w.pausedUntil)
 		case waited > w.patience:
 			return fmt.Errorf("no record was acknowledged for %s: %w", w.patience, w.whyStuck(ctx, stuck))
-		case waited > noteAfter && !reported:
-			reported = true
+		case waited > noteAfter && time.Since(w.outageAt) > w.patience:
+			w.outageAt = time.Now()
 			w.observer.note(w.whyStuck(ctx, stuck).Error() + "; retrying")
 		}
 		_ = wait.Sleep(ctx, retryPause) // the next turn checks the context
@@ -161,14 +157,25 @@ func (w *writer) whyStuck(ctx context.Context, l *lane) error {
 func (w *writer) step(ctx context.Context, r *round) (moved bool) {
 	due := slices.Collect(maps.Values(r.due(w.layout)))
 	pauses := make([]time.Duration, len(due))
-	parallel.ForPeers(len(due), func(i int) { pauses[i] = w.send(ctx, r, due[i]) })
-	for _, l := range slices.Concat(due...) {
-		moved = w.conclude(r, l) || moved
+	var ranges []int32
+	for _, l := range r.lanes {
+		ranges = append(ranges, l.Range)
 	}
+	w.awaitRanges(ctx, ranges, func() {
+		parallel.ForPeers(len(due), func(i int) { pauses[i] = w.send(ctx, r, due[i]) })
+	})
 	if pause := slices.Max(append(pauses, 0)); pause > 0 {
 		w.pausedUntil = time.Now().Add(pause)
 		w.throttled(ctx, true, pause)
 	}
+	for _, l := range slices.Concat(due...) {
+		if w.conclude(r, l) {
+			moved = true
+			r.moved(l.answeredAt)
+			r.moved(w.pausedUntil)
+		}
+	}
+	w.stale = w.stale || slices.ContainsFunc(r.lanes, func(l *lane) bool { return l.err != nil })
 	if w.observer.Progress != nil {
 		w.observer.Progress(Progress{Read: w.result.Records, Matched: w.result.Records})
 	}
