@@ -1,0 +1,89 @@
+package records
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+)
+
+// parse turns the text of one record into that record, and applies the options of the Input.
+func (s *Source) parse(text []byte) (r *Record, err error) {
+	if s.format == JSON {
+		r, err = s.parseObject(text)
+	} else {
+		r, err = s.parseText(text)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if r.Key == nil {
+		r.Key = s.Key
+	}
+	if s.Tombstones && len(r.Value) == 0 {
+		r.Value = nil
+	} else if s.ExpectsEmpty {
+		s.warn("it is written as a value, because only an empty one is a tombstone; to delete the key, add --value ''")
+	}
+	r.Headers = append(r.Headers, s.Headers...)
+	return r, nil
+}
+
+var errCarriageReturns = fmt.Errorf(`%w: its lines end with CR alone: pass it through tr '\r' '\n', or add --format `+
+	`raw to store it as one record`, ErrInput)
+
+// endsLinesWithCR reports whether a text is a whole file without LF, but with a CR inside.
+func (s *Source) endsLinesWithCR(text []byte) bool {
+	return s.inFile == 1 && s.parts.unended && bytes.IndexByte(text, '\r') >= 0 && bytes.IndexByte(text, '\n') < 0
+}
+
+func (s *Source) parseObject(text []byte) (*Record, error) {
+	r, err := ParseJSON(text)
+	switch {
+	case err != nil && s.endsLinesWithCR(text):
+		return nil, errCarriageReturns
+	case err != nil && s.Format == Auto && !errors.Is(err, errUncommitted):
+		return nil, fmt.Errorf("%w; the input looks like records from topic consume -o json%s", err, asText)
+	case err != nil:
+		return nil, err
+	}
+	if !r.Timestamp.IsZero() && checkTimestamp(r.Timestamp.UnixMilli()) != nil {
+		s.warn("the timestamp does not look like milliseconds since 1970, but is kept, because the record was exported")
+	}
+	if s.Key != nil && r.Key != nil {
+		s.warn("the record keeps its own key; --key is only for records without one")
+	}
+	if r.Offset >= 0 && r.Partition != AnyRange && !s.KeepRanges {
+		if r.Key != nil && s.keys.add(r) {
+			s.warn("the key was read from several ranges, so an older value may now follow a newer one; --keep-ranges " +
+				"and vtopctl topic copy avoid that")
+		}
+		if r.Partition = sameRangeAs(r.Partition); r.Key != nil || s.Key != nil {
+			r.Partition = AnyRange
+		}
+	}
+	return r, nil
+}
+
+func (s *Source) parseText(text []byte) (*Record, error) {
+	switch auto := s.Format == Auto; {
+	case s.Format == Raw && holdsExport(text):
+		s.warn("the value is output of topic consume -o json, and is stored as it is; pipe it in to get its records")
+	case !s.hasLines():
+	case auto && s.endsLinesWithCR(text):
+		return nil, errCarriageReturns
+	case auto && holdsExport(text):
+		return nil, fmt.Errorf("%w: it has a record from topic consume -o json after other text%s", ErrInput, asText)
+	case auto && bytes.IndexByte(text, 0) >= 0:
+		s.warn(`a zero byte stays in the record; for binary data, see --format raw and --delimiter '\0'`)
+	case bytes.IndexByte(text, '\r') >= 0:
+		s.warn(`a CR stays in the record; if it ends a line, use --delimiter '\r'`)
+	}
+	r := &Record{Partition: AnyRange, Value: append([]byte{}, text...)}
+	if len(s.KeySeparator) > 0 {
+		var found bool
+		if r.Key, r.Value, found = bytes.Cut(r.Value, s.KeySeparator); !found {
+			return nil, fmt.Errorf("%w: the key separator %q is missing", ErrInput, s.KeySeparator)
+		}
+	}
+	return r, nil
+}
