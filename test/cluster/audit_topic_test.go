@@ -27,14 +27,23 @@ func TestAuditTopic_Failover(t *testing.T) {
 	defer cancel()
 	want := map[string]int{}
 	// The nodes refuse to change their own settings, and audit that without Raft. So this also works in an election.
+	// But a node that doubts its ACLs, as just after its start, first returns a temporary error, which is no event.
 	cause := func(nodes []*harness.Node, name string) {
 		for _, n := range nodes {
 			req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 				ResourceType: kmsg.ConfigResourceTypeBroker,
 				Configs:      []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: new("1")}}}}}
-			if _, err := harness.DialRaw(t, n.Kafka).Ask(req, 10*time.Second); err != nil {
-				t.Fatal(err)
-			}
+			c.Eventually(time.Minute, "a final answer of "+n.Name, func() error {
+				resp, err := harness.DialRaw(t, n.Kafka).Ask(req, 10*time.Second)
+				if err != nil {
+					t.Fatal(err)
+				}
+				code := resp.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode
+				if code != kerr.InvalidRequest.Code {
+					return fmt.Errorf("got error code %d, want INVALID_REQUEST", code)
+				}
+				return nil
+			})
 			want[fmt.Sprintf("%s User:ANONYMOUS failed set %s", n.Name, name)]++
 		}
 	}
