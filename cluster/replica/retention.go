@@ -12,7 +12,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/retention"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -37,8 +36,8 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 		if seg.Base < rg.LogStart && seg.End <= rg.LogStart {
 			continue
 		}
-		old := doubt == nil && retention.TooOld(clock.Now.Sub(time.UnixMilli(seg.SealedAt)), cfg.RetentionTime)
-		many := retention.Surplus(seg.Bytes, left, cfg.RetentionBytes) || cfg.RetentionBytes >= 0 && seg.Bytes > oversize
+		old := doubt == nil && cfg.RetentionTime >= 0 && clock.Now.Sub(time.UnixMilli(seg.SealedAt)) > cfg.RetentionTime
+		many := cfg.RetentionBytes >= 0 && (left-seg.Bytes >= cfg.RetentionBytes || seg.Bytes > oversize)
 		next.busy = next.busy || old || many
 		if cfg.RetentionTime >= 0 {
 			next.expiry = time.UnixMilli(seg.SealedAt).Add(cfg.RetentionTime)

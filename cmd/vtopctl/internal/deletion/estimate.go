@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/retention"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -72,15 +71,15 @@ func (c change) estimate(log rangeLog, now time.Time) (loss Loss, end int64) {
 }
 
 // fate returns the part of loss to which a segment belongs, or nil if the change spares it. left is the size of the
-// segment and all later ones.
+// segment and all later ones. It predicts the decisions of cluster/replica/retention.go.
 func (c change) fate(loss *Loss, s adminapi.Segment, age time.Duration, left int64) *Amount {
-	outlives := func(limit time.Duration) bool { return limit < shortLimit || retention.TooOld(age, limit) }
+	outlives := func(limit time.Duration) bool { return limit < shortLimit || age > limit }
 	closes := s.State != "tail" || s.SizeBytes >= c.after.RollBytes() || outlives(c.after.RollAge())
 	bySize := closes && (c.lowersBytes() || c.exposesTail() && s.State == "tail")
 	protected := !s.Catalogued || age < c.before.MinCompactionLag
 	switch {
 	case c.lowersTime() && outlives(c.after.RetentionTime),
-		bySize && retention.Surplus(s.SizeBytes, left, c.after.RetentionBytes):
+		bySize && left-s.SizeBytes >= c.after.RetentionBytes:
 		return &loss.Expired
 	case bySize && s.SizeBytes > c.after.RetentionBytes:
 		return &loss.Oversize
