@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"regexp"
@@ -27,6 +28,10 @@ func isPipe(info fs.FileInfo) bool {
 // shell. A wrapper such as timeout, whose arguments end with ours, counts as this process. If /proc does not show the
 // parent, the input counts as shared.
 func ownInput(in fs.FileInfo) bool {
+	// dash shares even the file of one command. But a loop would have read from it.
+	if at, err := os.Stdin.Seek(0, io.SeekCurrent); err == nil && at == 0 && in.Mode().IsRegular() {
+		return true
+	}
 	ours := []byte("\x00" + strings.Join(os.Args[1:], "\x00") + "\x00")
 	for dir := fmt.Sprint("/proc/", os.Getppid()); ; {
 		args, _ := os.ReadFile(dir + "/cmdline") // after an error, the process is no wrapper

@@ -20,7 +20,8 @@ func (s shell) tombstones() {
 	s.expect(0, `printf 'i\nj\n' | while read k; do vtopctl topic produce keys --key $k; done`, "", "belong to a loop")
 	s.expect(2, `printf '\nx\n' | while read k; do vtopctl topic produce keys --key $k --tombstone; done`, "",
 		"is a variable empty")
-	s.prints(`stored keys '%k=%s '`, "a=NULL b=NULL c=NULL d=NULL e=NULL f=1 f=NULL g=2 h=3 i=j ")
+	s.do(`echo 4 >value; sh -c 'vtopctl topic produce keys --key k --tombstone <value; true'`)
+	s.prints(`stored keys '%k=%s '`, "a=NULL b=NULL c=NULL d=NULL e=NULL f=1 f=NULL g=2 h=3 i=j k=4 ")
 }
 
 func (s shell) exports() {
