@@ -15,10 +15,10 @@ import (
 // accessWait is how long ChangeAccess waits for the other nodes. It covers a Raft election.
 const accessWait = 3 * time.Second
 
-// ChangeAccess is Propose for commands that change users, ACLs or the ACL mode. It then waits up to accessWait for
-// every live node to apply the change, so a revoked permission is gone everywhere even if the Raft leader dies
-// right afterwards. A node that does not confirm only causes a warning. The Kafka server of a node that is cut off
-// stops trusting its ACLs after the lease time.
+// ChangeAccess is Propose for commands that change users, ACLs, the ACL mode or cluster defaults. It then waits up to
+// accessWait for every live node to apply the change, so a revoked permission is gone everywhere even if the Raft
+// leader dies right afterwards. A node that does not confirm only causes a warning. The Kafka server of a node that is
+// cut off stops trusting its ACLs after the lease time.
 func (n *Node) ChangeAccess(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 	out, _, err := n.ConfirmAccess(ctx, cmd)
 	return out, err
@@ -51,8 +51,8 @@ func (n *Node) ConfirmAccess(ctx context.Context, cmd fsm.Command) (out fsm.Outc
 		others.Go(func() {
 			req := &peerpb.WaitAppliedRequest{Index: out.Index}
 			if _, err := transport.WaitApplied.Call(ctx, n.peers(), node.Name, req); err != nil {
-				n.log.Warn("a node has not confirmed a change of users or ACLs; it may use the old ones for its lease time",
-					"node", node.Name, "index", out.Index, "error", err)
+				n.log.Warn("a node has not confirmed a change of users, ACLs or defaults; it may use the old ones for its "+
+					"lease time", "node", node.Name, "index", out.Index, "error", err)
 				missing(node.Name)
 			}
 		})

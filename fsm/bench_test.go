@@ -35,7 +35,7 @@ func BenchmarkApply_ReportFloorsOf1000Ranges(b *testing.B) {
 		for j := range 1000 {
 			o, id := vtop.Offset(i+1), vtop.ReplicaID(3*j+1)
 			report.Items = append(report.Items,
-				FloorReport{rangeID(1, int32(j)), 1, 1, o, o, o, []ReplicaEnd{{id, o}, {id + 1, o}, {id + 2, o}}, 0})
+				FloorReport{rangeID(1, int32(j)), 1, 1, o, o, o, []ReplicaEnd{{id, o}, {id + 1, o}, {id + 2, o}}, 0, nil})
 		}
 		m.ApplyCommands(m.Applied()+1, report)
 	}

@@ -40,6 +40,8 @@ type clusterValues struct {
 	cluster Cluster
 	// recoveries are the last MaxRecoveries recoveries of the metadata.
 	recoveries []Recovery
+	// defaults are the cluster defaults of topic settings.
+	defaults map[string]string
 
 	lastBroker     vtop.BrokerID
 	lastReplica    vtop.ReplicaID
@@ -83,11 +85,13 @@ type clusterRecord struct {
 	NextProducerID int64          `cbor:"7,keyasint,omitempty"`
 	FirstEpoch     vtop.Epoch     `cbor:"8,keyasint,omitempty"`
 	ACLMode        acl.Mode       `cbor:"9,keyasint,omitempty"`
+
+	Defaults map[string]string `cbor:"10,keyasint,omitempty" since:"cluster-defaults"`
 }
 
 func (s *State) clusterRecord() *clusterRecord {
 	return &clusterRecord{
-		Index: s.index, Cluster: s.cluster, Recoveries: s.recoveries,
+		Index: s.index, Cluster: s.cluster, Recoveries: s.recoveries, Defaults: s.defaults,
 		LastBroker: s.lastBroker, LastReplica: s.lastReplica, LastRepair: s.lastRepair,
 		NextProducerID: s.nextProducerID, FirstEpoch: s.firstEpoch, ACLMode: s.access.mode,
 	}
@@ -104,7 +108,7 @@ func (s *State) loadClusterRecord(body []byte) error {
 }
 
 func (s *State) loadCluster(c *clusterRecord) error {
-	s.index, s.cluster, s.recoveries = c.Index, c.Cluster, c.Recoveries
+	s.index, s.cluster, s.recoveries, s.defaults = c.Index, c.Cluster, c.Recoveries, c.Defaults
 	s.lastBroker, s.lastReplica, s.lastRepair = c.LastBroker, c.LastReplica, c.LastRepair
 	s.nextProducerID, s.firstEpoch, s.access.mode = c.NextProducerID, c.FirstEpoch, c.ACLMode
 	return nil

@@ -51,9 +51,6 @@ func (c *AlterTopicConfig) apply(d *draft) Outcome {
 	topic := *old
 	topic.Config = config
 	topic.ConfigVersion++
-	d.putTopic(&topic)
-	for r := range d.s.RangesOfTopic(topic.ID) {
-		d.ranges[r.ID] = struct{}{}
-	}
+	d.reconfigure(&topic)
 	return Outcome{ConfigVersion: topic.ConfigVersion}
 }

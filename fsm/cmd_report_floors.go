@@ -14,7 +14,8 @@ import (
 //	              voters are to change
 //	precondition  per item: Epoch is the lease's and has started; Config is the range's configuration version
 //	effect        per item: the floor, the quorum position and the offsets that each voter has acknowledged rise to the
-//	              reported values. A report never lowers them. The due markers up to Marked are removed
+//	              reported values. A report never lowers them. The due markers up to Marked are removed. Lagging
+//	              replaces the range's list
 //	refused       per item: CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeStaleConfig
 //	a repeat      changes nothing and succeeds
 type ReportFloors struct {
@@ -39,13 +40,15 @@ type FloorReport struct {
 	Acked []ReplicaEnd `cbor:"7,keyasint,omitempty"`
 	// Marked is the Index of a State whose due markers of the range are all in the log below Floor; 0 if unknown.
 	Marked uint64 `cbor:"8,keyasint,omitempty" since:"transactions"`
+	// Lagging lists the voters that are not up to date, by replica id.
+	Lagging []vtop.ReplicaID `cbor:"9,keyasint,omitempty" since:"lagging-replicas"`
 }
 
 // Equal reports whether two reports have the same values.
 func (f FloorReport) Equal(o FloorReport) bool {
 	return f.Range == o.Range && f.Epoch == o.Epoch && f.Config == o.Config && f.Floor == o.Floor &&
 		f.QuorumPosition == o.QuorumPosition && f.LogEnd == o.LogEnd && slices.Equal(f.Acked, o.Acked) &&
-		f.Marked == o.Marked
+		f.Marked == o.Marked && slices.Equal(f.Lagging, o.Lagging)
 }
 
 func (c *ReportFloors) check(s *shape) {
@@ -59,6 +62,7 @@ func (c *ReportFloors) check(s *shape) {
 		s.must(f.QuorumPosition >= NoOffset && f.QuorumPosition <= f.LogEnd,
 			"quorum position %d: must be -1 to the log end %d", f.QuorumPosition, f.LogEnd)
 		s.acked(f)
+		s.atMost("lagging replicas", len(f.Lagging), MaxReplicas)
 	}
 }
 
@@ -92,8 +96,9 @@ func (f FloorReport) apply(d *draft) *Refusal {
 	r.QuorumPosition = max(r.QuorumPosition, f.QuorumPosition)
 	r.LogEnd = max(r.LogEnd, f.LogEnd)
 	r.noteAcked(f.Acked...)
+	r.Lagging = f.Lagging
 	if r.Floor != old.Floor || r.QuorumPosition != old.QuorumPosition || r.LogEnd != old.LogEnd ||
-		!slices.Equal(r.Acked, old.Acked) {
+		!slices.Equal(r.Acked, old.Acked) || !slices.Equal(r.Lagging, old.Lagging) {
 		d.putRange(r)
 	}
 	return nil

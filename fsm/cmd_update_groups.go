@@ -19,8 +19,8 @@ import (
 //	              are ignored, because deleting a topic removes its offsets, too
 //	refused       CodeUnknownNode; CodeStaleIncarnation; per item: CodeStaleEpoch (another process holds the slot now);
 //	              CodeOvertaken (propose it again with a new sequence); CodeUnknownGroup; CodeConflict (the group's
-//	              epoch would fall); CodeLimit; CodePendingOffsets (Delete); with Writer: CodeUnknownProducer,
-//	              CodeProducerFenced, CodeTransactionState
+//	              epoch would fall, or a part is missing); CodeLimit; CodePendingOffsets (Delete); with Writer:
+//	              CodeUnknownProducer, CodeProducerFenced, CodeTransactionState
 //	a repeat      changes nothing and succeeds with a new sequence; with the old one it is refused with CodeOvertaken.
 //	              Only TransactionInit without a producer raises the epoch again
 //
@@ -56,6 +56,8 @@ type GroupItem struct {
 	Writer *Writer `cbor:"9,keyasint,omitempty" since:"transactions"`
 	// Transaction makes this an item about a transactional id instead of a group. Only Epoch may be set with it.
 	Transaction *TransactionChange `cbor:"10,keyasint,omitempty" since:"transactions"`
+	// Parts has those parts of the subscriptions of PutMembers that the group may lack: see State.ShareParts.
+	Parts map[string][]byte `cbor:"11,keyasint,omitempty" since:"shared-subscriptions"`
 }
 
 // Slot returns the slot whose holder may propose the item.

@@ -19,7 +19,7 @@ func largeCommands(topic uint64, n int) (*GrantLeases, *StartEpochs, *ReportFloo
 		grants.Items = append(grants.Items, Grant{Range: id, Holder: "n1", Incarnation: 1, Reason: "node n2 is down"})
 		starts.Items = append(starts.Items, EpochStart{Range: id, Epoch: 1, Start: offset})
 		floors.Items = append(floors.Items, FloorReport{id, 1, 1, offset, offset, offset,
-			[]ReplicaEnd{{first, offset}, {first + 1, offset}, {first + 2, offset}}, 0})
+			[]ReplicaEnd{{first, offset}, {first + 1, offset}, {first + 2, offset}}, 0, nil})
 		commits.Items = append(commits.Items, GroupItem{Group: fmt.Sprint("group-", i), Epoch: 1,
 			PutOffsets: []GroupOffset{{Range: id, Offset: offset, LeaderEpoch: 1}}})
 	}

@@ -45,7 +45,8 @@ func encodedTypes(t *testing.T) (types []reflect.Type) {
 // The library silently omits unexported fields, and fields that share a key. The golden file also pins the keys of
 // fields that no sample sets. After a rename, only the name in it may change. A key above the first level has @LEVEL.
 func TestCodec_EveryFieldHasItsOwnKey(t *testing.T) {
-	computed := []string{"Group.Slot", "Group.Members", "Group.Offsets", "Group.Bytes", "GroupLogEntry.slot"}
+	computed := []string{"Group.Slot", "Group.Members", "Group.Offsets", "Group.Bytes", "GroupLogEntry.slot",
+		"Topic.withDefaults"}
 	seen := map[reflect.Type]bool{}
 	var lines []string
 	var visit func(reflect.Type)
@@ -109,7 +110,10 @@ func fill(v reflect.Value, random *rand.Rand, empty bool) {
 		}
 	case reflect.Map:
 		if n > 0 || empty {
-			v.Set(reflect.ValueOf([]map[string]string{{}, {"": ""}, {"a": "1", "bb": "2", "c": "\xff"}}[n]))
+			v.Set(reflect.MakeMap(v.Type()))
+		}
+		for key, value := range []map[string]string{{}, {"": ""}, {"a": "1", "bb": "2", "c": "\xff"}}[n] {
+			v.SetMapIndex(reflect.ValueOf(key), reflect.ValueOf(value).Convert(v.Type().Elem()))
 		}
 	case reflect.Array:
 		v.Index(0).SetUint(uint64(n))

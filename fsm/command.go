@@ -55,6 +55,7 @@ var commands = map[Op]commandType{
 	39: {reflect.TypeFor[ShowOffsetsTopic](), feature.ShownOffsetsTopic, repeatHarmless, usesReserve},
 	40: {reflect.TypeFor[AddRanges](), feature.Transactions, repeatHarmless, waitsForSpace},
 	41: {reflect.TypeFor[AbortTransaction](), feature.Transactions, repeatHarmless, usesReserve},
+	42: {reflect.TypeFor[AlterDefaults](), feature.ClusterDefaults, repeatHarmless, usesReserve},
 }
 
 // commandType is one row of the table of commands.

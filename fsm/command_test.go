@@ -42,7 +42,7 @@ func samples() []Command {
 		&GrantLeases{Items: []Grant{{rangeID(3, 1), "n1", 2, 3, 4, "why"}}, At: 5},
 		&StartEpochs{Items: []EpochStart{{rangeID(3, 1), 4, 100}}, At: 5},
 		&ReleaseLeases{Items: []Release{{rangeID(3, 1), 4, "why"}}, At: 5},
-		&ReportFloors{Items: []FloorReport{{rangeID(3, 1), 4, 5, 90, -1, 100, []ReplicaEnd{{7, 95}, {9, 100}}, 0}}},
+		&ReportFloors{Items: []FloorReport{{rangeID(3, 1), 4, 5, 90, -1, 100, []ReplicaEnd{{7, 95}, {9, 100}}, 0, nil}}},
 		&MoveLogStart{Range: rangeID(3, 1), Epoch: 4, Start: 50, Retention: true, Overtakes: "disk full", At: 7,
 			Empty: &EmptyOffsets{[]EmptyCount{{From: 40, Count: 2}}}},
 		&RegisterSegment{Generation: 2,
@@ -85,6 +85,7 @@ func samples() []Command {
 		&ShowOffsetsTopic{},
 		&AddRanges{Items: []RangeAddition{{ID: "t", Producer: Producer{2, 3}, Ranges: []vtop.Range{rangeID(3, 1)}}}, At: 4},
 		&AbortTransaction{ID: "t", Producer: Producer{2, 3}, Number: 4, At: 5},
+		&AlterDefaults{Set: map[string]string{"a": "1"}, Delete: []string{"b"}},
 	}
 }
 
@@ -168,10 +169,11 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 		case *UpdateGroups: // the deletion of a group and its update exclude each other
 			item := typed.Items[0]
 			item.Delete, item.Writer, item.Transaction = true, &everyChange().Writer, everyChange()
+			item.Parts, item.PutMembers[0].Parts = map[string][]byte{"k": {1}}, []partRef{{"k", 1}}
 			noZero(t, "UpdateGroups.Items[0]", reflect.ValueOf(item))
 		case *ReportFloors: // the sample is that of the first level
 			item := typed.Items[0]
-			item.Marked = 1
+			item.Marked, item.Lagging = 1, []vtop.ReplicaID{7}
 			noZero(t, "ReportFloors.Items[0]", reflect.ValueOf(item))
 		case *ShowOffsetsTopic: // it has no field
 		default:
@@ -294,12 +296,12 @@ func TestEncode_RefusesBadShape(t *testing.T) {
 		"a long value":         {&AlterTopicConfig{Topic: uuid(1), Set: map[string]string{"k": long}}, CodeLimit},
 		"an empty batch":       {&GrantLeases{}, CodeInvalid},
 		"too many items":       {&ReleaseLeases{Items: make([]Release, MaxItems+1)}, CodeLimit},
-		"floor above log end":  {&ReportFloors{Items: []FloorReport{{r0, 1, 1, 5, 4, 4, nil, 0}}}, CodeInvalid},
-		"quorum above log end": {&ReportFloors{Items: []FloorReport{{r0, 1, 1, 4, 5, 4, nil, 0}}}, CodeInvalid},
-		"acknowledged above log end": {&ReportFloors{Items: []FloorReport{{r0, 1, 1, 4, 4, 4, []ReplicaEnd{{1, 5}}, 0}}},
+		"floor above log end":  {&ReportFloors{Items: []FloorReport{{r0, 1, 1, 5, 4, 4, nil, 0, nil}}}, CodeInvalid},
+		"quorum above log end": {&ReportFloors{Items: []FloorReport{{r0, 1, 1, 4, 5, 4, nil, 0, nil}}}, CodeInvalid},
+		"acknowledged above log end": {&ReportFloors{Items: []FloorReport{{r0, 1, 1, 4, 4, 4, []ReplicaEnd{{1, 5}}, 0, nil}}},
 			CodeInvalid},
 		"replica acknowledges twice": {&ReportFloors{Items: []FloorReport{{r0, 1, 1, 4, 4, 4, []ReplicaEnd{{1, 4}, {1, 4}},
-			0}}},
+			0, nil}}},
 			CodeInvalid},
 		"negative start": {&StartEpochs{Items: []EpochStart{{r0, 1, -1}}}, CodeInvalid},
 		"an empty segment": {&RegisterSegment{Range: r0, Epoch: 1, Config: 1, Base: 5, End: 5, Bytes: 1,

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/vtop-log/vtop"
@@ -60,8 +61,8 @@ func (s *State) checkGroup(g *Group) (total int64, err error) {
 	if g.ID == "" || g.Slot != GroupSlot(g.ID) || (g.Kind != GroupClassic && g.Kind != GroupConsumer) || g.Epoch < 0 {
 		return 0, fmt.Errorf("slot %d, kind %d, epoch %d", g.Slot, g.Kind, g.Epoch)
 	}
-	members, bytes := 0, g.GroupHeader.bytes(g.ID)
-	for m := range s.Members(g.ID) {
+	members, bytes := 0, g.GroupHeader.bytes(g.ID)+partBytes(g.Parts)
+	for m := range s.storedMembers(g.ID) {
 		if m.ID == "" {
 			return 0, fmt.Errorf("member %d has an empty id", members)
 		}
@@ -87,5 +88,5 @@ func (s *State) checkGroup(g *Group) (total int64, err error) {
 	if offsets != g.Offsets || members > MaxGroupMembers || bytes > MaxGroupBytes || offsets > MaxGroupOffsets+GroupSlots {
 		return 0, fmt.Errorf("I13: counts %d offsets, %d exist; %d members, %d bytes", g.Offsets, offsets, members, bytes)
 	}
-	return total, g.checkUnread()
+	return total, errors.Join(g.checkUnread(), s.checkParts(g))
 }

@@ -92,6 +92,7 @@ func (s *shape) groupMember(id string, m *GroupMember) {
 	for _, b := range [][]byte{m.Subscription, m.Assignment, m.Target} {
 		s.atMost("length of the member's data", len(b), MaxMemberBytes)
 	}
+	s.partRefs(m)
 	s.must(m.RebalanceTimeoutMS >= 0 && m.SessionTimeoutMS >= 0,
 		"group %q: timeouts of %d ms and %d ms: neither may be negative", id, m.RebalanceTimeoutMS, m.SessionTimeoutMS)
 }
@@ -135,6 +136,9 @@ func (s *State) groupWith(i *GroupItem) (c groupChange, refusal *Refusal) {
 		c.group.Bytes += h.bytes(i.Group)
 	}
 	s.countMembers(&c, i)
+	if refusal := s.countParts(&c, i); refusal != nil {
+		return c, refusal
+	}
 	if ok {
 		c.grown = -old.Bytes
 	}
@@ -146,7 +150,7 @@ func (s *State) groupWith(i *GroupItem) (c groupChange, refusal *Refusal) {
 
 func (s *State) countMembers(c *groupChange, i *GroupItem) {
 	for _, id := range i.RemoveMembers {
-		if m, ok := s.Member(i.Group, id); ok {
+		if m, ok := s.storedMember(i.Group, id); ok {
 			c.group.Members--
 			c.group.Bytes -= m.bytes()
 		}
@@ -154,7 +158,7 @@ func (s *State) countMembers(c *groupChange, i *GroupItem) {
 	for n := range i.PutMembers {
 		m := &i.PutMembers[n]
 		c.group.Bytes += m.bytes()
-		if old, ok := s.Member(i.Group, m.ID); ok {
+		if old, ok := s.storedMember(i.Group, m.ID); ok {
 			c.group.Bytes -= old.bytes()
 		} else {
 			c.group.Members++
@@ -275,7 +279,7 @@ func (d *draft) deleteGroup(id string, at int64) {
 	}
 	d.s.groups.all.Delete(old)
 	d.s.groups.bytes -= old.Bytes
-	for _, m := range slices.Collect(d.s.Members(id)) {
+	for _, m := range slices.Collect(d.s.storedMembers(id)) {
 		d.s.groups.members.Delete(groupMember{id, m})
 	}
 	for _, o := range slices.Collect(d.s.Offsets(id)) {

@@ -125,12 +125,25 @@ func (s *State) GroupCount() int { return s.groups.all.Len() }
 
 // Member finds a member of a group.
 func (s *State) Member(group, id string) (*GroupMember, bool) {
+	m, ok := s.storedMember(group, id)
+	return s.complete(group, m), ok
+}
+
+// storedMember is Member without the shared parts of the subscription.
+func (s *State) storedMember(group, id string) (*GroupMember, bool) {
 	m, ok := s.groups.members.Get(groupMember{group, &GroupMember{ID: id}})
 	return m.GroupMember, ok
 }
 
 // Members iterates over the members of a group by id.
 func (s *State) Members(group string) iter.Seq[*GroupMember] {
+	return func(yield func(*GroupMember) bool) {
+		s.storedMembers(group)(func(m *GroupMember) bool { return yield(s.complete(group, m)) })
+	}
+}
+
+// storedMembers is Members without the shared parts of the subscriptions.
+func (s *State) storedMembers(group string) iter.Seq[*GroupMember] {
 	return func(yield func(*GroupMember) bool) {
 		s.groups.members.Ascend(groupMember{group, &GroupMember{}}, func(m groupMember) bool {
 			return m.Group == group && yield(m.GroupMember)
@@ -201,7 +214,7 @@ func (s *State) loadCoordinator(c *Coordinator) error {
 }
 
 func (s *State) loadGroup(g *Group) error {
-	g.Slot, g.Bytes = GroupSlot(g.ID), g.GroupHeader.bytes(g.ID)
+	g.Slot, g.Bytes = GroupSlot(g.ID), g.GroupHeader.bytes(g.ID)+partBytes(g.Parts)
 	s.groups.bytes += g.Bytes
 	if _, twice := s.groups.all.Set(g); twice {
 		return fmt.Errorf("duplicate group %q", g.ID)

@@ -130,6 +130,8 @@ type Group struct {
 	// until the group is deleted.
 	Unread       []UnreadSpan  `cbor:"6,keyasint,omitempty" since:"unread-records"`
 	UnreadTotals []UnreadTotal `cbor:"7,keyasint,omitempty" since:"unread-records"`
+	// Parts are the shared parts of the members' subscriptions, by key. Bytes includes them.
+	Parts map[string][]byte `cbor:"8,keyasint,omitempty" since:"shared-subscriptions"`
 }
 
 // GroupMember is one member of a group, as last stored.
@@ -155,6 +157,8 @@ type GroupMember struct {
 	// Principal and SuperUser decide which topics the member may see.
 	Principal string `cbor:"14,keyasint,omitempty"`
 	SuperUser bool   `cbor:"15,keyasint,omitempty"`
+	// Parts are those that State.ShareParts has cut out of Subscription. The members that a State returns have none.
+	Parts []partRef `cbor:"16,keyasint,omitempty" since:"shared-subscriptions"`
 }
 
 // GroupOffset is the committed offset of one range.
@@ -178,7 +182,7 @@ func (h *GroupHeader) bytes(id string) int64 {
 
 func (m *GroupMember) bytes() int64 {
 	return memberCost + int64(len(m.ID)+len(m.InstanceID)+len(m.ClientID)+len(m.ClientHost)+len(m.Rack)+
-		len(m.Principal)+len(m.Subscription)+len(m.Assignment)+len(m.Target))
+		len(m.Principal)+len(m.Subscription)+len(m.Assignment)+len(m.Target)+partCost*len(m.Parts))
 }
 
 func (o *GroupOffset) bytes() int64 { return offsetCost + int64(len(o.Metadata)) }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 func TestGrantLeases_EpochIsAboveAllEarlierOnes(t *testing.T) {
@@ -332,5 +333,23 @@ func TestState_BranchesAreIndependent(t *testing.T) {
 	w.s.Apply(100, w.grantOf("n3"))
 	if a.Hash() != before {
 		t.Error("applying to a state changed another state that was made from it")
+	}
+}
+
+func TestReportFloors_LaggingReplicasChangeTheRouting(t *testing.T) {
+	w := newWorld(t)
+	w.lead("n1", 0)
+	w.report(5, 5)
+	before, report := w.s.TopicRoutingIndex(r0.Topic), w.reportOf(5, 5)
+	report.Items[0].Lagging = []vtop.ReplicaID{w.rng(r0).Replicas[2].ID}
+	if w.needs(feature.LaggingReplicas, report); w.s.TopicRoutingIndex(r0.Topic) == before {
+		t.Error("the routing index is unchanged, so Metadata would come from its cache")
+	}
+	w.reload()
+	if w.lead("n2", 5); len(w.rng(r0).Lagging) != 1 {
+		t.Error("a snapshot or a new lease has emptied the list")
+	}
+	if w.report(5, 5); len(w.rng(r0).Lagging) != 0 {
+		t.Error("the next report has not emptied the list")
 	}
 }

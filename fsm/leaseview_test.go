@@ -214,7 +214,7 @@ func TestLeaseView_ApplyWaitsForTheCellItChangesAndNoOther(t *testing.T) {
 		step(t, m, &StartEpochs{Items: []EpochStart{{r1, e1, 0}}})
 		r, _ := m.State().Range(r0)
 		step(t, m, &ReportFloors{Items: []FloorReport{{r0, e, r.ConfigVersion, r.Floor + 1, r.Floor + 1, r.Floor + 1,
-			nil, 0}}})
+			nil, 0, nil}}})
 	}
 	moved := make(chan struct{})
 	go func() {

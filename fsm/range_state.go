@@ -169,7 +169,8 @@ func sameReplicas(a, b *Range) bool {
 }
 
 func sameRouting(a, b *Range) bool {
-	return a.Lease == b.Lease && a.LastEpoch == b.LastEpoch && sameReplicas(a, b) && slices.Equal(a.Target, b.Target)
+	return a.Lease == b.Lease && a.LastEpoch == b.LastEpoch && sameReplicas(a, b) &&
+		slices.Equal(a.Target, b.Target) && slices.Equal(a.Lagging, b.Lagging)
 }
 
 func (d *draft) deleteRange(r *Range) {

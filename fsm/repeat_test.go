@@ -84,6 +84,7 @@ func rareCommands(w *world) []Command {
 	return append(cmds,
 		&SetFeatureLevel{Level: LevelMax},
 		&ShowOffsetsTopic{},
+		&AlterDefaults{Set: map[string]string{"a": "1"}},
 		&GrantCoordinators{Items: []CoordinatorGrant{{Slot: TransactionSlot("t"), Holder: "n1", Incarnation: 2}}},
 		&UpdateGroups{Node: "n1", Incarnation: 2, Sequence: 1, Items: []GroupItem{{Epoch: 1,
 			Transaction: &TransactionChange{Action: TransactionInit, Writer: Writer{ID: "t"}, TimeoutMS: 1}}}},

@@ -11,7 +11,7 @@ import (
 type Topic struct {
 	ID   vtop.TopicID `cbor:"1,keyasint,omitempty"`
 	Name string       `cbor:"2,keyasint,omitempty"`
-	// Config has the values that were set explicitly. Readers add the defaults.
+	// Config has the values that were set on the topic. Settings returns those in effect.
 	Config map[string]string `cbor:"3,keyasint,omitempty"`
 	// ConfigVersion rises with each change of Config, from 1.
 	ConfigVersion uint64 `cbor:"4,keyasint,omitempty"`
@@ -19,6 +19,9 @@ type Topic struct {
 	Ranges int32 `cbor:"5,keyasint,omitempty"`
 	// CreatedAt is for display only: Unix milliseconds by the proposer's clock.
 	CreatedAt int64 `cbor:"6,keyasint,omitempty"`
+
+	// withDefaults is Config on top of the cluster defaults; nil if there are none.
+	withDefaults map[string]string `cbor:"-"`
 }
 
 // Tombstone remains of a deleted topic. It proves that the topic's directories may be deleted.
@@ -98,11 +101,21 @@ func (s *State) Deleted(id vtop.TopicID) bool {
 func (s *State) Tombstones() iter.Seq[*Tombstone] { return all(s.tombstones) }
 
 func (d *draft) putTopic(topic *Topic) {
+	d.s.inherit(topic)
 	d.s.topics.Set(topic)
 	d.topics = true
 }
 
+// reconfigure stores a topic whose settings have changed. Its ranges count as changed, so that their replicas act.
+func (d *draft) reconfigure(topic *Topic) {
+	d.putTopic(topic)
+	for r := range d.s.RangesOfTopic(topic.ID) {
+		d.ranges[r.ID] = struct{}{}
+	}
+}
+
 func (s *State) loadTopic(t *Topic) error {
+	s.inherit(t)
 	_, twice := s.topics.Set(t)
 	if _, named := s.names.Set(t.Name, t.ID); twice || named {
 		return fmt.Errorf("duplicate topic %q (%s)", t.Name, t.ID)

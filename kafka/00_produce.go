@@ -241,7 +241,7 @@ func (a *admission) topic(p *produceCall, t *kmsg.ProduceRequestTopic) {
 		case !hasRange(topic, rp.Partition):
 			part.fail(unlessUnready(a.catchUpErr, ref.noRange(topic != nil, rp.Partition)))
 		default:
-			a.part(part, vtop.Range{Topic: topic.ID, Index: rp.Partition}, rp.Records, topic.Config)
+			a.part(part, vtop.Range{Topic: topic.ID, Index: rp.Partition}, rp.Records, topic.Settings())
 		}
 	}
 }

@@ -228,7 +228,7 @@ func (w *fetch) largestBatch() (size int) {
 	for i := range w.req.Topics {
 		t := &w.req.Topics[i]
 		if topic, _ := (topicRef{t.Topic, t.TopicID, w.frame.version >= 13}).in(state); topic != nil {
-			size = max(size, topicconfig.ParseProduce(topic.Config).MaxBatch)
+			size = max(size, topicconfig.ParseProduce(topic.Settings()).MaxBatch)
 		}
 	}
 	return size

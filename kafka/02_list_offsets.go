@@ -68,7 +68,7 @@ func searchMemory(state *fsm.State, req *kmsg.ListOffsetsRequest) (size int) {
 	}
 	for i := range req.Topics {
 		if t, ok := state.TopicByName(req.Topics[i].Topic); ok && slices.ContainsFunc(req.Topics[i].Partitions, searches) {
-			size = max(size, topicconfig.ParseProduce(t.Config).MaxBatch)
+			size = max(size, topicconfig.ParseProduce(t.Settings()).MaxBatch)
 		}
 	}
 	return size

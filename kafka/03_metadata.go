@@ -21,7 +21,7 @@ import (
 // Metadata: v0-13
 //
 //   - The brokers are the live nodes. The leader of a range is its lease holder if that is alive, even during
-//     promotion. The in-sync replicas are the live voters, because only the leader has more exact information.
+//     promotion. The in-sync replicas are the live voters that the leader has not reported as lagging.
 //   - A connection over which librdkafka has used a transactional id also gets the nodes that are down. librdkafka
 //     hangs if a group's coordinator leaves the list (its issue 5511), but looks for a new one if it is only down.
 //   - A range without a live leader gets LEADER_NOT_AVAILABLE and its last epoch, which never decreases.

@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/defaults"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -110,7 +111,9 @@ func (c *call) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic
 		return err
 	}
 	if rt.TopicID = id; c.frame.may(acl.DescribeConfigs, acl.Topic, t.Topic) {
-		rt.NumPartitions, rt.ReplicationFactor, rt.Configs = t.NumPartitions, t.ReplicationFactor, createdConfigs(config)
+		rt.NumPartitions, rt.ReplicationFactor = t.NumPartitions, t.ReplicationFactor
+		rt.Configs = createdConfigs(defaults.Layers{Topic: config, Cluster: c.node.State().DefaultsOf(t.Topic),
+			Replicas: int(t.ReplicationFactor)})
 	} else {
 		rt.ConfigErrorCode = kerr.TopicAuthorizationFailed.Code
 	}
@@ -179,12 +182,12 @@ func checkTopicName(name string) error {
 		"topic name %.260q: use 1 to %d characters from a-z A-Z 0-9 . _ - (but not . or ..)", name, maxTopicName)
 }
 
-func createdConfigs(set map[string]string) []kmsg.CreateTopicsResponseTopicConfig {
+func createdConfigs(layers defaults.Layers) []kmsg.CreateTopicsResponseTopicConfig {
 	out := []kmsg.CreateTopicsResponseTopicConfig{}
-	for _, key := range topicconfig.Listed(set) {
-		value, source := configValue(key, set)
+	for _, key := range layers.Keys() {
+		value, source := layers.Value(key)
 		rc := kmsg.NewCreateTopicsResponseTopicConfig()
-		rc.Name, rc.Value, rc.Source = key.Name, &value, int8(source)
+		rc.Name, rc.Value, rc.Source = key.Name, &value, int8(configSources[source])
 		out = append(out, rc)
 	}
 	return out

@@ -65,7 +65,7 @@ func (c *call) deleteRecords(ctx context.Context, name string, index int32, befo
 // checkDeletable refuses a range whose topic is only compacted. As in Kafka, only the leader reports that.
 func (c *call) checkDeletable(state *fsm.State, r vtop.Range) error {
 	topic, _ := state.ReadableTopic(r.Topic)
-	if cfg := topicconfig.Parse(topic.Config); !cfg.Compact || cfg.Delete {
+	if cfg := topicconfig.Parse(topic.Settings()); !cfg.Compact || cfg.Delete {
 		return nil
 	}
 	if _, err := c.node.StartOffset(r, vtop.AnyEpoch); err != nil {

@@ -4,7 +4,7 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 
 // AlterConfigs: v0-2
 //
-//   - Used by old tools. Sets the listed keys, and resets all other keys of the topic or group to their defaults.
+//   - Used by old tools. Sets the listed keys, and resets all other keys of the resource to their defaults.
 //   - Otherwise it works like IncrementalAlterConfigs.
 
 func runAlterConfigs(c *call, req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/defaults"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -19,8 +20,8 @@ import (
 //     supported.
 //   - Any node changes the settings of a group, which need not exist. Package group validates them.
 //   - Deleting a key that is not set succeeds, even if the key is unknown.
-//   - Append and subtract change a list. They start from the default if the list is not set.
-//   - Broker settings are rejected, with a hint to change the flags, environment or config file of each node.
+//   - Append and subtract change a list. They start from the built-in default if the list is not set.
+//   - The broker with the empty name has the cluster defaults. Other broker settings are rejected, with the remedy.
 //   - Setting a rate of Kafka's reassignment tool is rejected, with a hint at the alternative. Deleting one
 //     succeeds and does nothing, because the tool deletes them after every reassignment.
 
@@ -64,7 +65,8 @@ func (change configChange) String() string {
 	var parts []string
 	for _, op := range change.ops {
 		part := strings.ToLower(op.Op.String()) + " " + op.Name
-		if _, known := topicconfig.Lookup(op.Name); op.Value != nil && (known || strings.HasSuffix(op.Name, ".ms")) {
+		_, known := topicconfig.Lookup(defaults.TopicName(op.Name))
+		if op.Value != nil && (known || strings.HasSuffix(op.Name, ".ms")) {
 			part += "=" + *op.Value
 		}
 		parts = append(parts, part)
@@ -113,11 +115,10 @@ func (c *call) alterConfigs(ctx context.Context, change configChange, validateOn
 	case kmsg.ConfigResourceTypeGroupConfig:
 		return c.alterGroup(ctx, change, validateOnly)
 	case kmsg.ConfigResourceTypeBroker:
-		return refuse(kerr.InvalidRequest,
-			"broker settings come from the flags, environment and file of each vtopd: change them there and restart it")
+		return c.alterDefaults(ctx, change, validateOnly)
 	}
-	return refusef(kerr.InvalidRequest, "resource type %d cannot be altered: only topics (2) and groups (32) can",
-		change.kind)
+	return refusef(kerr.InvalidRequest,
+		"resource type %d cannot be altered: only topics (2), brokers (4) and groups (32) can", change.kind)
 }
 
 func (c *call) alterTopic(ctx context.Context, change configChange, validateOnly bool) error {
@@ -129,12 +130,7 @@ func (c *call) alterTopic(ctx context.Context, change configChange, validateOnly
 	if err != nil {
 		return err
 	}
-	after := map[string]string{}
-	maps.Copy(after, t.Config)
-	for _, name := range unset {
-		delete(after, name)
-	}
-	maps.Copy(after, set)
+	after := defaults.Changed(t.Config, set, unset)
 	err = topicconfig.ValidateAt(uint32(c.node.State().Cluster().Level), after, viewOf(c.node).replicaCount(t))
 	if err != nil || validateOnly || len(set)+len(unset) == 0 {
 		return err
@@ -195,7 +191,7 @@ func changedList(current map[string]string, op configOp) (string, error) {
 	if err := key.CheckLength(*op.Value); err != nil {
 		return "", err
 	}
-	list, _ := configValue(key, current)
+	list, _ := defaults.Layers{Topic: current}.Value(key)
 	if op.Op == kmsg.IncrementalAlterConfigOpAppend {
 		return key.Normalize(list + "," + *op.Value), nil
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/fsm"
 )
 
 // The expected values in this file are the answers of Apache Kafka 4.4 in test/kafkadiff.
@@ -94,7 +95,8 @@ func TestOffsetFetch_ErrorOfTheGroupListsRangesOnlyInVersion1(t *testing.T) {
 }
 
 func TestDescribeConfigs_NamesDefaultsAfterBrokerSettings(t *testing.T) {
-	for _, entry := range topicConfigs(map[string]string{"cleanup.policy": "compact"}) {
+	v := view{state: fsm.NewState()}
+	for _, entry := range v.topicConfigs(&fsm.Topic{Config: map[string]string{"cleanup.policy": "compact"}}) {
 		var got []string
 		for _, s := range entry.ConfigSynonyms {
 			got = append(got, s.Name+"="+*s.Value)

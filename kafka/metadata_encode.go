@@ -138,6 +138,8 @@ func (s *Server) encodedRanges(v *view, key viewKey, t *fsm.Topic, version int16
 		e.noTags()
 	}
 	out.bytes = e.b
-	s.encoded.put(key, topicVersion{t.ID, version}, out)
+	if t != fsm.OffsetsTopic { // its replicas are the Raft voters, which are not in the key
+		s.encoded.put(key, topicVersion{t.ID, version}, out)
+	}
 	return out
 }

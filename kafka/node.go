@@ -126,7 +126,8 @@ type Admin interface {
 	AlterTopicConfig(ctx context.Context, id vtop.TopicID, set map[string]string, unset []string) error
 	// ProducerID allocates a producer id that this cluster has never used.
 	ProducerID(ctx context.Context) (int64, error)
-	// ChangeAccess proposes a change of users or ACLs, and also waits until the other live nodes have applied it.
+	// ChangeAccess proposes a change of users, ACLs or cluster defaults, and also waits until the other live nodes have
+	// applied it.
 	ChangeAccess(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error)
 }
 

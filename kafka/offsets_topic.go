@@ -16,7 +16,8 @@ import (
 // __consumer_offsets (fsm.OffsetsTopic)
 //
 //   - Clients read it like a compacted topic. The group coordinator produces its records from the state machine.
-//   - Each range is a coordinator slot. The slot's holder is shown as its leader and only replica.
+//   - Each range is a coordinator slot. The slot's holder is shown as its leader. Its replicas are the Raft
+//     voters, because a commit needs their majority, and the holder.
 //   - It is marked as internal. As in Kafka, lists of all topics include it after the first FindCoordinator.
 //   - Clients cannot write to it, create it, change it or delete it.
 
@@ -48,15 +49,34 @@ func (v *view) ranges(t *fsm.Topic) iter.Seq[*fsm.Range] {
 	if t != fsm.OffsetsTopic {
 		return v.state.RangesOfTopic(t.ID)
 	}
-	var out []*fsm.Range
-	for c := range v.state.Coordinators() {
-		out = append(out, &fsm.Range{
-			ID: vtop.Range{Topic: t.ID, Index: int32(c.Slot)}, LastEpoch: c.Epoch,
-			Lease:    vtop.Lease{Holder: c.Holder, Incarnation: c.Incarnation, Epoch: c.Epoch},
-			Replicas: []fsm.Replica{{Replica: vtop.Replica{Node: c.Holder}, Role: fsm.Voter}},
-		})
+	return func(yield func(*fsm.Range) bool) {
+		voters := v.raftVoters()
+		for c := range v.state.Coordinators() {
+			r := &fsm.Range{
+				ID: vtop.Range{Topic: t.ID, Index: int32(c.Slot)}, LastEpoch: c.Epoch, Factor: int32(len(voters)),
+				Lease:    vtop.Lease{Holder: c.Holder, Incarnation: c.Incarnation, Epoch: c.Epoch},
+				Replicas: []fsm.Replica{{Replica: vtop.Replica{Node: c.Holder}, Role: fsm.Voter}},
+			}
+			for _, name := range voters {
+				if name != c.Holder {
+					r.Replicas = append(r.Replicas, fsm.Replica{Replica: vtop.Replica{Node: name}, Role: fsm.Voter})
+				}
+			}
+			if !yield(r) {
+				return
+			}
+		}
 	}
-	return slices.Values(out)
+}
+
+// raftVoters returns the voters of the Raft group, sorted by name.
+func (v *view) raftVoters() (names []vtop.NodeName) {
+	for _, m := range v.node.MetadataMembers() {
+		if m.Voter {
+			names = append(names, m.Name)
+		}
+	}
+	return names
 }
 
 func isOffsetsRange(r vtop.Range) bool { return r.Topic == fsm.OffsetsTopic.ID }

@@ -59,7 +59,7 @@ type Server struct {
 	wg       sync.WaitGroup
 
 	mu        sync.Mutex
-	listeners map[net.Listener]struct{}
+	listeners map[net.Listener]int // with their positions
 	conns     map[*conn]struct{}
 	perIP     map[string]int
 	silent    list.List // the connections that have not sent a request yet, oldest first
@@ -77,7 +77,7 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 		quotas:    clientQuotas{limit: cfg.MaxConnections, byID: map[quotaKey]*clientQuota{}},
 		requests:  newBudget(cfg.RequestBytes), responses: newFetchBudget(cfg.ResponseBytes),
 		work:     newBudget(cfg.RequestBytes),
-		draining: make(chan struct{}), listeners: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{},
+		draining: make(chan struct{}), listeners: map[net.Listener]int{}, conns: map[*conn]struct{}{},
 		perIP: map[string]int{}, topics: newTopicMetrics(cfg.MetricsMaxTopics, node.State),
 	}
 	s.levels, _ = node.(levelRaiser)
@@ -112,7 +112,7 @@ func (s *Server) ServeListener(position int, l net.Listener) error {
 		s.mu.Unlock()
 		return errStopped
 	}
-	s.listeners[l] = struct{}{}
+	s.listeners[l] = position
 	s.wg.Add(1)
 	s.mu.Unlock()
 	defer s.wg.Done()

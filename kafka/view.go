@@ -130,8 +130,8 @@ func (v *view) leader(r *fsm.Range) (id int32, ok bool) {
 	return -1, false
 }
 
-// replicaLists has the voters of a range in target order. inSync has those that are alive and may vote, and offline
-// those that are down.
+// replicaLists has the voters of a range in target order. inSync has those that are alive, may vote and are up to
+// date, and offline those that are down.
 type replicaLists struct{ all, inSync, offline []int32 }
 
 // fill replaces the lists with those of r, and reuses their memory.
@@ -140,18 +140,18 @@ func (l *replicaLists) fill(v *view, r *fsm.Range) {
 	for _, name := range r.Target {
 		for i := range r.Replicas {
 			if r.Replicas[i].Node == name {
-				l.add(v, &r.Replicas[i])
+				l.add(v, r, &r.Replicas[i])
 			}
 		}
 	}
 	for i := 0; i < len(r.Replicas) && len(l.all) < len(r.Replicas); i++ {
 		if !slices.Contains(r.Target, r.Replicas[i].Node) {
-			l.add(v, &r.Replicas[i])
+			l.add(v, r, &r.Replicas[i])
 		}
 	}
 }
 
-func (l *replicaLists) add(v *view, rep *fsm.Replica) {
+func (l *replicaLists) add(v *view, r *fsm.Range, rep *fsm.Replica) {
 	n := v.judge(rep.Node)
 	if rep.Role != fsm.Voter || n.Node == nil {
 		return
@@ -161,7 +161,7 @@ func (l *replicaLists) add(v *view, rep *fsm.Replica) {
 	switch {
 	case !n.alive:
 		l.offline = append(l.offline, id)
-	case rep.CanVote():
+	case rep.CanVote() && (rep.Node == r.Lease.Holder || !slices.Contains(r.Lagging, rep.ID)):
 		l.inSync = append(l.inSync, id)
 	}
 }

@@ -84,7 +84,7 @@ const (
 	maxSegmentBytes     = 1 << 30
 	// producerExpiry is how long an inactive producer is remembered, measured in batch timestamps. It must be the same
 	// on all nodes, like Options.MaxProducers.
-	producerExpiry = 7 * 24 * time.Hour
+	producerExpiry = vtop.ProducerExpiry
 	// openParallel is how many replicas are recovered in parallel, so that their reads and syncs overlap.
 	openParallel = 8
 )

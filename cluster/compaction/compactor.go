@@ -217,8 +217,8 @@ func (c *Compactor) Metrics() Metrics {
 
 // configOf returns the settings of a range's topic, or the zero value if the topic sets no cleanup policy.
 func configOf(st *fsm.State, rg *fsm.Range) (cfg topicconfig.Config) {
-	if topic, ok := st.Topic(rg.ID.Topic); ok && topic.Config[topicconfig.CleanupPolicy] != "" {
-		return topicconfig.Parse(topic.Config)
+	if topic, ok := st.Topic(rg.ID.Topic); ok && topic.Settings()[topicconfig.CleanupPolicy] != "" {
+		return topicconfig.Parse(topic.Settings())
 	}
 	return cfg
 }

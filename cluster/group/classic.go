@@ -45,7 +45,6 @@ type classicGroup struct {
 
 	pending map[string]time.Time // member ids given out with ErrMemberIDRequired, and when they expire
 	votes   map[string]int
-	bytes   int // of subscriptions and assignments
 
 	awaiting int
 	admitted uint64
@@ -176,7 +175,7 @@ func (g *classicGroup) count(m *classicMember, n int) {
 			delete(g.votes, p.Name)
 		}
 	}
-	g.bytes += n * m.bytes()
+	g.addSize(m.size(), n)
 }
 
 // remove removes a member from all tables, and answers its waiting requests with why.

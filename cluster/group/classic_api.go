@@ -15,8 +15,8 @@ import (
 // is an error of this package or the cause of ctx. In a consumer group with members, classicBridge answers.
 func (c *Coordinator) Join(ctx context.Context, r Join) Joined {
 	refused := func(err error) Joined { return Joined{Err: err, Generation: -1, MemberID: r.MemberID} }
-	if n := c.bytes.Load(); n > maxMemory {
-		return refused(fmt.Errorf("%w: members take %d bytes here, at most %d", ErrNotAvailable, n, maxMemory))
+	if err := c.checkMemory(); err != nil {
+		return refused(err)
 	}
 	g, v, err := c.enter(ctx, r.Group, true)
 	if err != nil {
@@ -30,6 +30,7 @@ func (c *Coordinator) Join(ctx context.Context, r Join) Joined {
 		j := classicBridge{g.consumer}.join(v, &r, newMemberID)
 		g.performLocked(effects{item: g.consumer.item(), answers: []answer{{to: t, joined: &j}}})
 	} else {
+		g.classic.shares = sharesLists(v.state)
 		g.performLocked(g.classic.join(v.now, t, &r))
 	}
 	g.mu.Unlock()

@@ -62,14 +62,12 @@ func (r *Join) check(l *Limits) error {
 // fits checks whether a member can join: its protocols must be compatible with the other members, and the group
 // must not become too large. old is the member that it replaces, if any.
 func (g *classicGroup) fits(r *Join, old *classicMember) error {
-	others, size := len(g.members), protocolBytes(r.Protocols)+g.bytes
+	others, before, next := len(g.members), memberSize{}, classicMember{protocols: r.Protocols}
 	if old != nil {
-		others--
-		size -= protocolBytes(old.protocols)
+		others, before, next.assignment = others-1, old.size(), old.assignment
 	}
-	if size > g.limits.MaxGroupBytes {
-		return fmt.Errorf("%w: its members would need %d bytes, at most %d are allowed",
-			ErrGroupFull, size, g.limits.MaxGroupBytes)
+	if err := g.checkRoom(before, next.size(), g.limits.MaxGroupBytes); err != nil {
+		return err
 	}
 	if others == 0 {
 		return nil

@@ -54,6 +54,18 @@ func loadMember(s *fsm.GroupMember) *classicMember {
 // bytes returns the size of the member that counts for MaxGroupBytes.
 func (m *classicMember) bytes() int { return protocolBytes(m.protocols) + len(m.assignment) }
 
+func (m *classicMember) size() memberSize { return memberSize{m.bytes(), topicLists(nil, m.protocols)} }
+
+// noteTopics adds the topics that a consumer subscribes to. It returns false if its metadata has another format.
+func (m *classicMember) noteTopics(topics map[string]bool) bool {
+	all := len(m.protocols) > 0
+	for _, p := range m.protocols {
+		_, ok := classicTopics(p.Metadata, func(topic []byte) { topics[string(topic)] = true })
+		all = all && ok
+	}
+	return all
+}
+
 func protocolBytes(protocols []Protocol) (n int) {
 	for _, p := range protocols {
 		n += len(p.Name) + len(p.Metadata) + 16

@@ -2,12 +2,13 @@ package group
 
 import (
 	"fmt"
+	"maps"
 	"time"
 )
 
 // replace lets a new process of a static member take over its place under a new member id (KIP-345). If the group
-// is stable and the new process would not change its protocol, there is no rebalance: the new process gets the
-// old assignment.
+// is stable and the new process changes neither its protocol nor the member's topics, there is no rebalance: the
+// new process gets the old assignment.
 func (g *classicGroup) replace(now time.Time, t ticket, r *Join, old *classicMember) error {
 	if err := g.fits(r, old); err != nil {
 		return err
@@ -24,7 +25,7 @@ func (g *classicGroup) replace(now time.Time, t ticket, r *Join, old *classicMem
 	if led {
 		g.leader = m.id
 	}
-	if g.state == classicStable && g.choose() == g.protocol {
+	if g.state == classicStable && g.choose() == g.protocol && !g.changesTopics(old, m) {
 		g.touch(m, now)
 		g.membersDirty = true
 		g.reply(t, g.resumed(m, led, old.id, r.SkipsAssignment))
@@ -33,6 +34,13 @@ func (g *classicGroup) replace(now time.Time, t ticket, r *Join, old *classicMem
 	g.await(now, t, m)
 	g.rebalance(now)
 	return nil
+}
+
+// changesTopics reports whether a consumer subscribes to other topics than the one that it replaces.
+func (g *classicGroup) changesTopics(old, m *classicMember) bool {
+	before, after := map[string]bool{}, map[string]bool{}
+	return g.protocolType == consumerProtocol && old.noteTopics(before) && m.noteTopics(after) &&
+		!maps.Equal(before, after)
 }
 
 // resumed is the answer to a new process that took the place of a static member. If it is the leader, it must not

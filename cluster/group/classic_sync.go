@@ -71,7 +71,7 @@ func (g *classicGroup) syncNow(now time.Time, t ticket, r *Sync) (s Synced, wait
 // assign stores the leader's assignments and answers the members that wait for them. Members without an
 // assignment get an empty one. Unknown members are ignored.
 func (g *classicGroup) assign(now time.Time, given []kmsg.SyncGroupRequestGroupAssignment) error {
-	size := g.bytes
+	size := g.storedBytes()
 	byID := make(map[string][]byte, len(given))
 	for _, a := range given {
 		if m, ok := g.members[a.MemberID]; ok {

@@ -262,7 +262,7 @@ func TestClassic_Subscribes(t *testing.T) {
 	meta.Version, meta.Topics = 3, []string{"t", "u"}
 	w := newClassicWorld(t)
 	w.join(func(r *Join) { r.Protocols = []Protocol{{"range", meta.AppendTo(nil)}, {"broken", []byte{0}}} })
-	if !w.g.subscribes("u") || w.g.subscribes("v") {
+	if has, _ := w.g.subscriptions(); !has("u") || has("v") {
 		t.Error("the metadata was not read")
 	}
 }
@@ -294,6 +294,6 @@ func FuzzMetadata(f *testing.F) {
 		g := newClassicGroup("g", new(Limits), nil)
 		g.protocolType = consumerProtocol
 		g.members["m"] = &classicMember{protocols: []Protocol{{"range", b}}}
-		g.subscribes("t")
+		g.subscriptions()
 	})
 }

@@ -48,8 +48,8 @@ type Config struct {
 	Expiry func() (wallclock.Reading, error)
 
 	Limits Limits
-	// Retention (7 days) is how long the offsets of a group without members are kept. If it is negative, they
-	// never expire.
+	// Retention (7 days) is how long the offsets of a group without members are kept, and those of topics to which no
+	// member subscribes. If it is negative, they never expire.
 	Retention time.Duration
 	// Sweep (a tenth of Retention, from 1 s to 5 min) is the time between two searches for expired offsets. A slot is
 	// also searched when this process has taken it over.
@@ -61,6 +61,9 @@ type Config struct {
 
 	Log hclog.Logger
 }
+
+// Config returns the configuration, with its defaults filled in.
+func (c *Coordinator) Config() Config { return c.cfg }
 
 // Limits of a coordinator (I13).
 const (

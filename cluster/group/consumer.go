@@ -39,7 +39,6 @@ type consumerGroup struct {
 	// resolved are the topics of the members' subscriptions. access has the ACLs with which they were resolved.
 	resolved map[resolution][]assignTopic
 	access   *fsm.Access
-	bytes    int // of members, without their ranges
 
 	// outdated: topics have changed, and the targets have not been updated yet.
 	outdated bool
@@ -90,7 +89,7 @@ func (g *consumerGroup) put(m *consumerMember) {
 	for r := range m.since {
 		g.holders[r] = m.id
 	}
-	g.bytes += m.cost()
+	g.addSize(m.size(), 1)
 	delete(g.gone, m.id)
 	g.dirty[m.id] = true
 }
@@ -101,7 +100,7 @@ func (g *consumerGroup) take(m *consumerMember) {
 		delete(g.holders, r)
 	}
 	g.delist(&m.client)
-	g.bytes -= m.cost()
+	g.addSize(m.size(), -1)
 	delete(g.dirty, m.id)
 	g.gone[m.id] = true
 }
@@ -190,6 +189,14 @@ func (g *consumerGroup) item() *fsm.GroupItem {
 	clear(g.dirty)
 	clear(g.gone)
 	return out
+}
+
+func (m *consumerMember) size() memberSize {
+	var protocols []Protocol
+	if m.classic != nil {
+		protocols = m.classic.protocols
+	}
+	return memberSize{m.cost(), topicLists(m.subscription.list, protocols)}
 }
 
 // cost returns the size of the member in the replicated state, without its ranges.

@@ -28,6 +28,9 @@ func (c *Coordinator) ConsumerHeartbeat(ctx context.Context, h ConsumerHeartbeat
 	if err := h.check(); err != nil { // before a group is created
 		return ConsumerAnswer{}, err
 	}
+	if err := c.checkMemory(); err != nil && h.Epoch == consumerJoins {
+		return ConsumerAnswer{}, err
+	}
 	var out ConsumerAnswer
 	err := c.update(ctx, h.Group, h.Epoch == consumerJoins, func(g *group, v view) (item *fsm.GroupItem, err error) {
 		if g.consumer == nil {

@@ -104,7 +104,7 @@ func (b classicBridge) common(protocols []Protocol, except *consumerMember) (str
 func (b classicBridge) step(v view, old *consumerMember, h *ConsumerHeartbeat,
 	session time.Duration) (*consumerMember, error) {
 	g, m := b.g, old
-	merged, err := g.merge(old, h)
+	merged, err := g.merge(v, old, h)
 	if err != nil {
 		return nil, err
 	}

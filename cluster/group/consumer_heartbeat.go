@@ -86,7 +86,7 @@ func (g *consumerGroup) heartbeat(v view, h *ConsumerHeartbeat) (ConsumerAnswer,
 	if err != nil {
 		return ConsumerAnswer{}, nil, err
 	}
-	merged, err := g.merge(old, h)
+	merged, err := g.merge(v, old, h)
 	if err != nil {
 		return ConsumerAnswer{}, nil, err
 	}
@@ -135,12 +135,13 @@ type mergedHeartbeat struct {
 
 // merge completes a heartbeat with the known values of its member, which may be nil. It returns an error if the
 // subscription is invalid or too large.
-func (g *consumerGroup) merge(old *consumerMember, h *ConsumerHeartbeat) (*mergedHeartbeat, error) {
+func (g *consumerGroup) merge(v view, old *consumerMember, h *ConsumerHeartbeat) (*mergedHeartbeat, error) {
 	s := &mergedHeartbeat{ConsumerHeartbeat: h}
 	var names []string
-	pattern, cost := "", 0
+	pattern, size := "", memberSize{}
+	g.shares = sharesLists(v.state)
 	if old != nil {
-		names, pattern, cost = old.subscription.names, old.subscription.pattern, old.cost()
+		names, pattern, size = old.subscription.names, old.subscription.pattern, old.size()
 		s.assignor, s.rack, s.rebalance = old.assignor, old.rack, old.rebalance
 	}
 	if h.Topics != nil {
@@ -169,26 +170,22 @@ func (g *consumerGroup) merge(old *consumerMember, h *ConsumerHeartbeat) (*merge
 	if s.subscription, err = newConsumerSubscription(names, pattern); err != nil {
 		return nil, err
 	}
-	// The other half is reserved for assignments.
-	if more := s.cost() - cost; more > 0 && g.bytes+more > g.limits.MaxGroupBytes/2 {
-		return nil, fmt.Errorf("%w: members of group %q take %d bytes, at most %d", ErrGroupFull, g.id, g.bytes+more,
-			g.limits.MaxGroupBytes/2)
-	}
-	return s, nil
+	s.subscription = g.intern(s.subscription)
+	return s, g.checkRoom(size, s.size(), g.memberLimit())
 }
 
-// cost returns the size of the member after this heartbeat.
-func (s *mergedHeartbeat) cost() int {
+// size returns the size of the member after this heartbeat.
+func (s *mergedHeartbeat) size() memberSize {
 	c := client{id: s.MemberID, instance: orEmpty(s.InstanceID), clientID: s.ClientID, clientHost: s.ClientHost,
 		viewer: s.Viewer}
 	m := consumerMember{client: c, rack: s.rack, assignor: s.assignor, subscription: s.subscription, classic: s.classic}
-	return m.cost()
+	return m.size()
 }
 
 // update stores what a member reported, and returns whether new targets are needed.
 func (g *consumerGroup) update(v view, m *consumerMember, s *mergedHeartbeat) bool {
-	g.bytes -= m.cost()
-	defer func() { g.bytes += m.cost() }()
+	before := *m
+	defer g.recount(&before, m)
 	otherView := m.viewer != s.Viewer || m.clientHost != s.ClientHost || (m.classic == nil) != (s.classic == nil)
 	if m.classic != s.classic || m.viewer != s.Viewer {
 		m.classic, m.viewer, g.dirty[m.id] = s.classic, s.Viewer, true
@@ -209,4 +206,14 @@ func (g *consumerGroup) update(v view, m *consumerMember, s *mergedHeartbeat) bo
 		m.topics = g.lookup(m, v.state)
 	}
 	return changed || m.assignor != voted && g.vote() != g.assignor
+}
+
+// recount updates the size of the group after a change of a member. Most heartbeats change no list.
+func (g *consumerGroup) recount(before, m *consumerMember) {
+	if before.subscription == m.subscription && before.classic == m.classic {
+		g.bytes += m.cost() - before.cost()
+		return
+	}
+	g.addSize(m.size(), 1)
+	g.addSize(before.size(), -1)
 }

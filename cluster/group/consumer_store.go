@@ -22,7 +22,7 @@ var errConsumerStored = errors.New("invalid member of a consumer group")
 func loadConsumerGroup(old *fsm.Group, members iter.Seq[*fsm.GroupMember], v view,
 	limits *Limits) (*consumerGroup, error) {
 	g := newConsumerGroup(old.ID, old.Epoch, limits)
-	g.headerDirty, g.access = false, v.state.Access()
+	g.headerDirty, g.access, g.shares = false, v.state.Access(), sharesLists(v.state)
 	g.assignmentEpoch = old.AssignmentEpoch
 	if assignKnown(old.Protocol) {
 		g.assignor = old.Protocol
@@ -39,6 +39,7 @@ func loadConsumerGroup(old *fsm.Group, members iter.Seq[*fsm.GroupMember], v vie
 			g.gone[stored.ID] = true
 			continue
 		}
+		m.subscription = g.intern(m.subscription)
 		g.put(m)
 		m.topics = g.lookup(m, v.state)
 		for _, r := range m.target {
@@ -91,10 +92,7 @@ func (g *consumerGroup) covers(targets map[vtop.Range]bool) bool {
 
 // store returns the member as it is stored in the replicated state.
 func (m *consumerMember) store() fsm.GroupMember {
-	names := make([][]byte, len(m.subscription.names))
-	for i, name := range m.subscription.names {
-		names[i] = []byte(name)
-	}
+	names := m.subscription.storedNames()
 	var protocols []byte
 	if m.classic != nil {
 		protocols = encodeProtocols(m.classic.protocols)

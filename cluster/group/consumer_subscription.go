@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/cluster/group/grouppb"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -32,6 +33,8 @@ type consumerSubscription struct {
 	re      *regexp.Regexp
 	// key is the same for equal subscriptions only.
 	key string
+	// list has the names as they are stored.
+	list []byte
 }
 
 // newConsumerSubscription creates a subscription. It returns ErrInvalidRequest if there are too many names, and
@@ -45,6 +48,7 @@ func newConsumerSubscription(names []string, pattern string) (*consumerSubscript
 		return nil, fmt.Errorf("%w: subscription to %d topics takes %d bytes, at most %d: use a regular expression",
 			ErrInvalidRequest, len(s.names), len(s.key), consumerMaxNames)
 	}
+	s.list = consumerEncode(&grouppb.Subscription{Names: s.storedNames()})
 	if pattern == "" {
 		return s, nil
 	}
@@ -69,7 +73,27 @@ func newConsumerSubscription(names []string, pattern string) (*consumerSubscript
 	return s, nil
 }
 
-func (s *consumerSubscription) cost() int { return len(s.key) + 4*len(s.names) + 16 }
+func (s *consumerSubscription) cost() int { return len(s.list) + len(s.pattern) + 16 }
+
+func (s *consumerSubscription) storedNames() [][]byte {
+	names := make([][]byte, len(s.names))
+	for i, name := range s.names {
+		names[i] = []byte(name)
+	}
+	return names
+}
+
+// intern returns the subscription of a member if it equals s, so that the two share their memory.
+func (g *consumerGroup) intern(s *consumerSubscription) *consumerSubscription {
+	if g.uses[string(s.list)] > 0 {
+		for _, m := range g.members {
+			if m.subscription.key == s.key {
+				return m.subscription
+			}
+		}
+	}
+	return s
+}
 
 func (s *consumerSubscription) matches(topic string) bool {
 	_, named := slices.BinarySearch(s.names, topic)

@@ -86,7 +86,17 @@ func (g *consumerGroup) fits(targets []rangeSet) bool {
 		}
 		sum += cost
 	}
-	return g.bytes+2*sum <= g.limits.MaxGroupBytes
+	return g.storedBytes()+2*sum <= g.limits.MaxGroupBytes
+}
+
+// memberLimit returns the size that the members may have without their ranges: at least half of the group's limit, and
+// more while that leaves room for the targets to double.
+func (g *consumerGroup) memberLimit() int {
+	limit, targets := g.limits.MaxGroupBytes, 0
+	for _, m := range g.members {
+		targets += 2 * consumerCost(m.target)
+	}
+	return limit - min(max(2*targets, limit/8), limit/2)
 }
 
 // consumerCost returns the maximum encoded size of a set of ranges.

@@ -179,6 +179,14 @@ func (c *Coordinator) Holder(ctx context.Context, id string) (name vtop.NodeName
 	return c.slots.Holder(ctx, fsm.GroupSlot(id))
 }
 
+// checkMemory refuses further members while those of all groups exceed maxMemory.
+func (c *Coordinator) checkMemory() error {
+	if n := c.bytes.Load(); n > maxMemory {
+		return fmt.Errorf("%w: members take %d bytes here, at most %d", ErrNotAvailable, n, maxMemory)
+	}
+	return nil
+}
+
 func checkID(id string) error {
 	if id == "" || len(id) > fsm.MaxGroupName {
 		return fmt.Errorf("%w: %d bytes: want 1 to %d", ErrInvalidGroup, len(id), fsm.MaxGroupName)

@@ -96,20 +96,14 @@ func (g *group) listedLocked(st *fsm.State) (Listed, bool) {
 		g.memberCount() > 0
 }
 
-// subscribes reports whether a member subscribes to a topic, as far as the members' metadata can be decoded.
-func (g *classicGroup) subscribes(topic string) bool {
-	if g.protocolType != consumerProtocol {
-		return false
-	}
+// subscriptions is group.subscriptions for a classic group.
+func (g *classicGroup) subscriptions() (has func(topic string) bool, certain bool) {
+	topics := map[string]bool{}
+	certain = g.state == classicStable
 	for _, m := range g.members {
-		for _, p := range m.protocols {
-			var meta kmsg.ConsumerMemberMetadata
-			if meta.ReadFrom(p.Metadata) == nil && slices.Contains(meta.Topics, topic) {
-				return true
-			}
-		}
+		certain = g.protocolType == consumerProtocol && m.noteTopics(topics) && certain
 	}
-	return false
+	return func(topic string) bool { return topics[topic] }, certain
 }
 
 // counters are counted since the process started.

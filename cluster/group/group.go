@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -27,8 +26,7 @@ type group struct {
 	slot  fsm.Slot
 	epoch vtop.Epoch
 
-	// committing is the number of items with offsets in the proposer's queue.
-	committing atomic.Int64
+	committing queuedCommits
 
 	mu sync.Mutex
 	// Protected by mu.
@@ -183,6 +181,7 @@ func (g *group) emptyToClassic(v view) {
 // queueLocked passes an item with a header or members to the proposer. If that fails, the group is dropped.
 func (g *group) queueLocked(item *fsm.GroupItem) {
 	item.Group, item.Epoch = g.id, g.epoch
+	shareLists(g.c.cfg.Machine.State(), item)
 	if err := g.propose(&coord.Change{Item: *item, Ordered: true, Urgent: true}, g.itemDone); err != nil {
 		g.dropLocked(translate(err))
 		return
@@ -286,7 +285,7 @@ func (g *group) scheduleLocked() {
 	var at time.Time
 	bytes := 0
 	if g.consumer != nil {
-		at = g.consumer.next
+		at, bytes = g.consumer.next, g.consumer.bytes
 	} else {
 		at, bytes = g.classic.next, g.classic.bytes
 	}

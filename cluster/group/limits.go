@@ -11,7 +11,8 @@ import (
 type Limits struct {
 	// MaxMembers is the maximum number of members of a group (group.max.size), at most fsm.MaxGroupMembers.
 	MaxMembers int
-	// MaxGroupBytes limits the total size of the subscriptions and assignments of a group.
+	// MaxGroupBytes limits the total size of the subscriptions and assignments of a group. Equal lists of topics
+	// count once.
 	MaxGroupBytes int
 	// MinSession and MaxSession limit the session timeouts of the classic protocol (group.min.session.timeout.ms
 	// …). A session may be shorter than the lease time: the coordinator then answers the member only if the

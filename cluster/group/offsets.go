@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
@@ -72,16 +71,16 @@ func (c *Coordinator) commit(ctx context.Context, r Commit, w *fsm.Writer) ([]er
 // queueOffsetsLocked passes an item with offsets to the proposer. Unless that fails, done receives its result.
 func (g *group) queueOffsetsLocked(item *fsm.GroupItem, done chan<- error) error {
 	ch := &coord.Change{Item: *item, Ordered: item.Header != nil, Urgent: item.Writer != nil}
-	g.committing.Add(1)
+	g.committing.add(item.PutOffsets, 1)
 	err := g.propose(ch, func(err error) {
 		if ch.Ordered {
 			g.itemDone(err)
 		}
-		g.committing.Add(-1)
+		g.committing.add(item.PutOffsets, -1)
 		done <- err
 	})
 	if err != nil {
-		g.committing.Add(-1)
+		g.committing.add(item.PutOffsets, -1)
 	}
 	switch {
 	case ch.Ordered && err == nil:
@@ -184,10 +183,11 @@ func (c *Coordinator) DeleteOffsets(ctx context.Context, id string, ranges []vto
 			return nil, fmt.Errorf("%w: %q", ErrGroupNotFound, id)
 		}
 		item := &fsm.GroupItem{}
+		subscribes, _ := g.subscriptions()
 		seen := map[vtop.Range]bool{}
 		for i, r := range ranges {
 			switch t, ok := v.state.ReadableTopic(r.Topic); {
-			case ok && g.subscribes(t.Name):
+			case ok && subscribes(t.Name):
 				errs[i] = fmt.Errorf("%w: group %q, topic %q", ErrSubscribed, id, t.Name)
 			case !seen[r]:
 				seen[r] = true
@@ -202,122 +202,13 @@ func (c *Coordinator) DeleteOffsets(ctx context.Context, id string, ranges []vto
 	return errs, err
 }
 
-func (g *group) subscribes(topic string) bool {
+// subscriptions returns a function that reports whether a member subscribes to a topic. certain is false if the members
+// may want further topics: they are rebalancing, or their metadata has another format than that of consumers.
+func (g *group) subscriptions() (has func(topic string) bool, certain bool) {
 	if g.consumer != nil {
-		return g.consumer.subscribes(topic)
+		return g.consumer.subscribes, true
 	}
-	return g.classic.subscribes(topic)
-}
-
-// sweep deletes expired offsets in all slots, and drops unused groups from memory.
-func (c *Coordinator) sweep() {
-	for slot, epoch := range c.loaded {
-		c.unswept[slot] = epoch != vtop.NoEpoch
-	}
-	c.expire()
-	for _, g := range c.inMemory() {
-		g.evict()
-	}
-}
-
-// expire deletes expired offsets, and groups without offsets (KIP-211). Offsets expire only if the group has no
-// members and no pending offsets. Their age counts from when the last member left. For consumers that assign ranges
-// themselves it counts from the commit.
-//
-// It searches the unswept slots. A slot stays unswept while it can't be served, or this node's clock can't be trusted.
-func (c *Coordinator) expire() {
-	clock, doubt := c.cfg.Expiry()
-	if doubt != nil {
-		return
-	}
-	st := c.cfg.Machine.State()
-	for slot := range fsm.Slot(fsm.GroupSlots) {
-		if _, err := c.slots.Serves(slot); err != nil || !c.unswept[slot] {
-			continue
-		}
-		c.unswept[slot] = false
-		for stored := range st.GroupsOf(slot) {
-			if c.needsSweep(st, stored, clock.Now) {
-				c.sweepGroup(stored.ID, clock.Now)
-			}
-			if c.ctx.Err() != nil {
-				return
-			}
-		}
-	}
-}
-
-// needsSweep reports whether a group has anything to delete, without loading it. A group without offsets is kept for
-// one Sweep, so that a failover does not delete a group whose members have only just left.
-func (c *Coordinator) needsSweep(st *fsm.State, g *fsm.Group, now time.Time) bool {
-	if g.Members > 0 || st.HasPendingOffsets(g.ID) {
-		return false
-	}
-	for o := range st.Offsets(g.ID) {
-		if c.expired(g, o, now) {
-			return true
-		}
-	}
-	return g.Offsets == 0 && now.Sub(time.UnixMilli(g.EmptySince)).Abs() >= c.cfg.Sweep
-}
-
-// sweepGroup checks one group. It does not wait for the proposer. If an item is refused, the next sweep tries
-// again.
-func (c *Coordinator) sweepGroup(id string, now time.Time) {
-	epoch, err := c.slots.Serves(fsm.GroupSlot(id))
-	if err != nil {
-		return
-	}
-	g, _, err := c.lookup(id, epoch, false)
-	if err != nil || g == nil {
-		return
-	}
-	defer g.mu.Unlock()
-	idle := g.idleLocked() // check first, so that the state has every commit that is no longer queued
-	v := c.view()
-	stored, ok := v.state.Group(id)
-	if !ok || !idle || v.state.HasPendingOffsets(id) {
-		return
-	}
-	var old []vtop.Range
-	for o := range v.state.Offsets(id) {
-		if c.expired(stored, o, now) {
-			old = append(old, o.Range)
-		}
-	}
-	if len(old) > 0 {
-		c.counts.expired.Add(uint64(len(old)))
-		c.log.Info("committed offsets expired", "group", id, "offsets", len(old), "total", stored.Offsets)
-	}
-	switch {
-	case len(old) == stored.Offsets:
-		g.queueLocked(g.deleteLocked())
-	case len(old) > 0:
-		g.queueLocked(&fsm.GroupItem{DropOffsets: old[:min(len(old), 10*maxItemOffsets)]})
-	}
-}
-
-func (c *Coordinator) expired(g *fsm.Group, o *fsm.GroupOffset, now time.Time) bool {
-	since := o.CommittedAt
-	if g.ProtocolType != "" || g.Kind == fsm.GroupConsumer {
-		since = max(since, g.EmptySince)
-	}
-	return c.cfg.Retention >= 0 && now.UnixMilli()-since >= c.cfg.Retention.Milliseconds()
-}
-
-// evict drops a group from memory if the replicated state has everything.
-func (g *group) evict() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.idleLocked() && len(g.waiting) == 0 {
-		g.dropLocked(fmt.Errorf("%w: the group was not in use", ErrNotCoordinator))
-	}
-}
-
-// idleLocked reports whether the group has no members, and the replicated state has all its changes.
-func (g *group) idleLocked() bool {
-	return g.queued == g.applied && g.committing.Load() == 0 && g.memberCount() == 0 &&
-		(g.classic == nil || g.classic.idle())
+	return g.classic.subscriptions()
 }
 
 func isNotFound(err error) bool { return errors.Is(err, ErrGroupNotFound) }

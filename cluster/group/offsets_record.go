@@ -50,6 +50,7 @@ func offsetValue(o *fsm.GroupOffset) []byte {
 func groupValue(st *fsm.State, g *fsm.Group) []byte {
 	v := kmsg.GroupMetadataValue{Version: groupValueVersion, ProtocolType: g.ProtocolType, Generation: g.Epoch,
 		Protocol: orNil(g.Protocol), Leader: orNil(g.Leader), CurrentStateTimestamp: g.UpdatedAt}
+	room := fsm.MaxGroupBytes // for subscriptions, which the record cannot share: further members get an empty one
 	for m := range st.Members(g.ID) {
 		out := kmsg.GroupMetadataValueMember{MemberID: m.ID, InstanceID: orNil(m.InstanceID), ClientID: m.ClientID,
 			ClientHost: m.ClientHost, RebalanceTimeoutMillis: m.RebalanceTimeoutMS, SessionTimeoutMillis: m.SessionTimeoutMS}
@@ -61,6 +62,9 @@ func groupValue(st *fsm.State, g *fsm.Group) []byte {
 		} else if c, err := loadConsumerMember(m); err == nil {
 			out.Subscription = (&kmsg.ConsumerMemberMetadata{Topics: c.subscription.names}).AppendTo(nil)
 			out.Assignment = encodeAssignment(st, c.assigned)
+		}
+		if room -= len(out.Subscription); room < 0 {
+			out.Subscription = new(kmsg.ConsumerMemberMetadata).AppendTo(nil)
 		}
 		v.Members = append(v.Members, out)
 	}

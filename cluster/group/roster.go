@@ -15,14 +15,16 @@ type roster[M any] struct {
 	id     string
 	limits *Limits
 
-	members map[string]*M
-	static  map[string]string // from instance id to member id
+	groupSize // of a consumer group: without the ranges
+	members   map[string]*M
+	static    map[string]string // from instance id to member id
 	// next is when tick must be called, or earlier; zero means never.
 	next time.Time
 }
 
 func newRoster[M any](id string, limits *Limits) roster[M] {
-	return roster[M]{id: id, limits: limits, members: map[string]*M{}, static: map[string]string{}}
+	return roster[M]{id: id, limits: limits, members: map[string]*M{}, static: map[string]string{},
+		groupSize: groupSize{uses: map[string]int{}}}
 }
 
 // enlist adds the member m, whose client is c.

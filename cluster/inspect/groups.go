@@ -92,6 +92,9 @@ func groupRefusal(err error) error {
 	case errors.Is(err, &fsm.Refusal{Code: fsm.CodePendingOffsets}):
 		return adminapi.Errorf(adminapi.CodeConflict, "%v", err).
 			WithHint("wait until it ends, or end it with vtopctl txn abort")
+	case errors.Is(err, group.ErrSubscribed):
+		return adminapi.Errorf(adminapi.CodeConflict, "%v", err).
+			WithHint("remove the topic from the subscription of every member, or stop them")
 	case errors.Is(err, group.ErrNotCoordinator):
 		return adminapi.Errorf(adminapi.CodeConflict, "%v", err).WithHint("the coordinator has moved: try again")
 	case errors.Is(err, group.ErrLoading), errors.Is(err, group.ErrNotAvailable):

@@ -127,7 +127,7 @@ func (w *watchedRange) forecasts(n *cluster.Node, state *fsm.State, r *fsm.Range
 }
 
 func retainedOf(n *cluster.Node, state *fsm.State, t *fsm.Topic, r *fsm.Range, now time.Time) *retained {
-	log := &retained{config: topicconfig.Parse(t.Config)}
+	log := &retained{config: topicconfig.Parse(t.Settings())}
 	log.segments, _ = n.Segments(r.ID) // a replica that was just deleted has none
 	log.sealedAt = func(s storage.SegmentInfo) time.Time {
 		if sealed, ok := state.SegmentAt(r.ID, s.End-1); ok {

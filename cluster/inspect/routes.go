@@ -30,6 +30,7 @@ func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminap
 	adminapi.GetGroup.Handle(mux, whenReady(a, a.getGroup))
 	adminapi.DeleteGroup.Handle(mux, whenReady(a, a.deleteGroup))
 	adminapi.ResetOffsets.Handle(mux, whenReady(a, a.resetOffsets))
+	adminapi.DeleteOffsets.Handle(mux, whenReady(a, a.deleteOffsets))
 	adminapi.ListLocalGroups.Handle(mux, whenReady(a, localGroups))
 	adminapi.ListLocalOffsets.Handle(mux, whenReady(a, a.localOffsets))
 
@@ -54,6 +55,8 @@ func (a *Admin) handleTopics(mux *adminapi.Server) {
 	adminapi.CreateTopic.Handle(mux, whenReady(a, a.createTopic))
 	adminapi.AlterTopic.Handle(mux, planning(a, ofTopic, (*planner.Planner).AlterTopic))
 	adminapi.ConfigureTopic.Handle(mux, whenReady(a, configureTopic))
+	adminapi.ListDefaults.Handle(mux, whenReady(a, listDefaults))
+	adminapi.AlterDefaults.Handle(mux, whenReady(a, alterDefaults))
 	adminapi.DeleteTopic.Handle(mux, whenReady(a, deleteTopic))
 	adminapi.AddRanges.Handle(mux, whenReady(a, addRanges))
 	adminapi.TrimTopic.Handle(mux, whenReady(a, a.trimTopic))

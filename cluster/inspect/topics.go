@@ -3,7 +3,6 @@ package inspect
 import (
 	"context"
 	"errors"
-	"maps"
 	"strings"
 
 	"github.com/vtop-log/vtop/cluster"
@@ -11,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/defaults"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -58,6 +58,17 @@ func deleteTopic(ctx context.Context, n *cluster.Node, req adminapi.TopicRequest
 	return none, lookup.Refusal(n.DeleteTopic(ctx, t.ID))
 }
 
+// checkKeys refuses a name that is not a topic setting.
+func checkKeys(names []string) error {
+	for _, name := range names {
+		if _, ok := topicconfig.Lookup(name); !ok {
+			return adminapi.Errorf(adminapi.CodeInvalid, "unknown key %q: supported keys are %s", name,
+				strings.Join(topicconfig.Names(), ", "))
+		}
+	}
+	return nil
+}
+
 // configureTopic sets and resets settings of a topic in one step.
 func configureTopic(ctx context.Context, n *cluster.Node, req adminapi.ConfigureTopicRequest) (*adminapi.Topic, error) {
 	state := n.State()
@@ -65,15 +76,11 @@ func configureTopic(ctx context.Context, n *cluster.Node, req adminapi.Configure
 	if err != nil {
 		return nil, err
 	}
-	after := diagnosis.DescribeTopic(state, t)
-	for _, name := range req.Delete {
-		if _, ok := topicconfig.Lookup(name); !ok {
-			return nil, adminapi.Errorf(adminapi.CodeInvalid, "unknown key %q: supported keys are %s", name,
-				strings.Join(topicconfig.Names(), ", "))
-		}
-		delete(after.Config, name)
+	if err := checkKeys(req.Delete); err != nil {
+		return nil, err
 	}
-	maps.Copy(after.Config, req.Set)
+	after := diagnosis.DescribeTopic(state, t)
+	after.Config = defaults.Changed(t.Config, req.Set, req.Delete)
 	level := uint32(state.Cluster().Level)
 	if err := topicconfig.ValidateAt(level, after.Config, min(after.Replicas, after.ReplicationFactor)); err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)

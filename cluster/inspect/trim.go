@@ -90,7 +90,7 @@ func trimmable(state *fsm.State, name, id string) (*fsm.Topic, error) {
 	if id != "" && id != t.ID.String() {
 		return nil, adminapi.Errorf(adminapi.CodeConflict, "topic %s was deleted and created again meanwhile", name)
 	}
-	if cfg := topicconfig.Parse(t.Config); cfg.Compact && !cfg.Delete {
+	if cfg := topicconfig.Parse(t.Settings()); cfg.Compact && !cfg.Delete {
 		return nil, adminapi.Errorf(adminapi.CodeConflict,
 			"topic %s is compacted, so its keys would lose their values", name).
 			WithHint("to trim it anyway, first run vtopctl topic alter %s --config cleanup.policy=compact,delete", name)

@@ -98,7 +98,7 @@ func roundRates(r traffic.Rates) adminapi.Rates {
 // usageOf adds up the reports of the nodes. A range has the bytes of its leader, or else of its largest replica.
 func usageOf(state *fsm.State, t *fsm.Topic,
 	locals map[vtop.NodeName]*adminapi.LocalUsage) (*adminapi.Usage, []adminapi.RangeUsage) {
-	out := &adminapi.Usage{Compacted: topicconfig.Parse(t.Config).Compact}
+	out := &adminapi.Usage{Compacted: topicconfig.Parse(t.Settings()).Compact}
 	reports := map[int32][]adminapi.LocalReplicaUsage{}
 	for _, l := range locals {
 		for _, replica := range l.Topics[t.ID.String()] {

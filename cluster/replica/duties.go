@@ -5,7 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/wait"
@@ -99,6 +101,11 @@ func (e *Engine) reportFloors(ctx context.Context, items []fsm.FloorReport, of [
 // floorReport returns the current report. ok is false if the leader may not report now, or if the metadata has
 // already accepted an identical report.
 func (l *leadership) floorReport() (item fsm.FloorReport, ok bool) {
+	var lagging, stored []vtop.ReplicaID // a delayed copy of an earlier report can change the stored list
+	st := l.slot.engine.machine.State()
+	if rg, ok := st.Range(l.r); ok && feature.Enabled(feature.LaggingReplicas, st.Cluster().Level) {
+		lagging, stored = l.lagging(rg), rg.Lagging
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	pos, ok := l.quorum.Position()
@@ -107,11 +114,11 @@ func (l *leadership) floorReport() (item fsm.FloorReport, ok bool) {
 	}
 	end := l.log.End()
 	item = fsm.FloorReport{Range: l.r, Epoch: pos.Epoch, Config: pos.Version, Floor: pos.Floor,
-		QuorumPosition: min(pos.Quorum, end), LogEnd: end, Marked: l.markers.below(pos.Floor)}
+		QuorumPosition: min(pos.Quorum, end), LogEnd: end, Marked: l.markers.below(pos.Floor), Lagging: lagging}
 	for _, k := range l.quorum.Marks() {
 		item.Acked = append(item.Acked, fsm.ReplicaEnd{ID: k.Replica, End: min(k.End, end)})
 	}
-	return item, !item.Equal(l.reported)
+	return item, !item.Equal(l.reported) || !slices.Equal(lagging, stored)
 }
 
 // busy reports whether checkTimeouts or ReportFloors has work left for the leadership.
@@ -174,7 +181,7 @@ func (e *Engine) leaderDuties(ctx context.Context, st *fsm.State, rg *fsm.Range,
 	if !ok {
 		return next
 	}
-	cfg := topicconfig.Parse(topic.Config)
+	cfg := topicconfig.Parse(topic.Settings())
 	ld.log.SetSegmentBytes(cfg.RollBytes())
 	base, size := tailOf(ld.log)
 	next = e.roll(st, ld, cfg, base, size)

@@ -65,6 +65,7 @@ type flow struct {
 	moved     time.Time // when the follower last made progress, or fell behind
 	stalled   bool      // the watchdog has restarted the flow, and Follow has not been sent yet
 	idle      bool      // the follower had every record at the last visit of the watchdog
+	grace     int       // the rest of connectTicks
 	retry     *time.Timer
 	refusals  int
 	why       error
@@ -78,6 +79,9 @@ func (f *flow) waitsLocked() bool { return f.state == flowAsked || f.state == fl
 
 // startOverLocked resets the flow, so that Follow is sent again. It returns the bytes that are no longer in flight.
 func (f *flow) startOverLocked() int64 {
+	if f.state == flowLive {
+		f.ld.slot.touch() // the follower lags from now on, which needs a report
+	}
 	f.state = flowFresh
 	if f.retry != nil {
 		f.retry.Stop()

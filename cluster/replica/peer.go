@@ -38,7 +38,7 @@ type peer struct {
 
 // addFlow creates a flow for one replica and asks the replica to follow.
 func (p *peer) addFlow(ld *leadership, id vtop.ReplicaID) *flow {
-	f := &flow{ld: ld, peer: p, replica: id, moved: time.Now()}
+	f := &flow{ld: ld, peer: p, replica: id, moved: time.Now(), grace: connectTicks}
 	p.mu.Lock()
 	p.handles++
 	f.handle = p.handles

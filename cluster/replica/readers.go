@@ -54,7 +54,8 @@ func (r *readers) arrived(now time.Time) {
 	r.present.Store(true)
 }
 
-// upToDateLocked reports whether the follower is close enough to the leader to serve consumers.
+// upToDateLocked reports whether the follower is close enough to the leader to serve consumers, and to
+// count as in sync.
 func (f *flow) upToDateLocked() bool {
 	return f.state == flowLive && f.durable >= max(f.goal, f.readers.due)
 }

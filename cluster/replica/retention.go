@@ -96,7 +96,7 @@ func (e *Engine) fullDisk(rg *fsm.Range) string {
 // reserve of their disks.
 func (e *Engine) watchLimit(st *fsm.State, rg *fsm.Range, s *slot, log *storage.Log) (deleting bool) {
 	if topic, ok := st.Topic(rg.ID.Topic); ok {
-		oversize := s.limit.oversize(topicconfig.Parse(topic.Config), e.lacksSpace(rg))
+		oversize := s.limit.oversize(topicconfig.Parse(topic.Settings()), e.lacksSpace(rg))
 		deleting = oversize < math.MaxInt64 &&
 			slices.ContainsFunc(log.Segments(), func(seg storage.SegmentInfo) bool { return seg.Bytes > oversize })
 	}

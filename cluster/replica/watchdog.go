@@ -17,6 +17,7 @@ func (p *peer) watchdog(flows []*flow, now time.Time, timeout time.Duration) {
 	for _, f := range flows {
 		hw := f.ld.highWatermark()
 		f.readers.tick(now, hw)
+		f.countDownLocked()
 		if f.state == flowLive && f.committed < hw {
 			p.marks = append(p.marks, f)
 		}
@@ -54,5 +55,5 @@ func (f *flow) needsWatchdog() bool {
 	defer f.peer.mu.Unlock()
 	hw := f.ld.highWatermark()
 	return f.state == flowAsked || f.state == flowLive && (!f.idle || f.behind() || f.committed < hw) ||
-		f.readers.due != hw || f.readers.present.Load()
+		f.readers.due != hw || f.readers.present.Load() || f.grace > 0
 }

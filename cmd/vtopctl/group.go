@@ -35,7 +35,31 @@ func groupDeleteCommand(o *options) *cobra.Command {
 }
 
 func groupOffsetsCommand(o *options) *cobra.Command {
-	return parentCommand("offsets", "Set the committed offsets of a group", groupOffsetsResetCommand(o))
+	return parentCommand("offsets", "Set or delete the committed offsets of a group", groupOffsetsResetCommand(o),
+		groupOffsetsDeleteCommand(o))
+}
+
+func groupOffsetsDeleteCommand(o *options) *cobra.Command {
+	return &cobra.Command{
+		Use:   "delete GROUP TOPIC[/N]",
+		Short: "Delete the committed offsets of a topic that a group no longer reads",
+		Long: `Deletes the committed offsets of one range or of all ranges of a topic, and prints them. The group may be
+running, but none of its members may subscribe to the topic. If it reads the topic again, it starts where its
+auto.offset.reset says.`,
+		Example: "  vtopctl group offsets delete billing old-orders",
+		Args:    cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r, err := topicArg(args[1])
+			if err != nil {
+				return err
+			}
+			req := adminapi.DeleteOffsetsRequest{Group: args[0], Topic: r.Topic, Range: r.Range}
+			return show(o, cmd, adminapi.DeleteOffsets, req, func(w io.Writer, deleted []adminapi.OffsetReset) {
+				table(w, "RANGE DELETED-OFFSET", deleted,
+					func(r adminapi.OffsetReset) row { return row{rangeName(r.Topic, r.Range), r.Before} })
+			})
+		},
+	}
 }
 
 func groupOffsetsResetCommand(o *options) *cobra.Command {

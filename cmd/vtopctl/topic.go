@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/internal/defaults"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -65,7 +66,7 @@ func configText(config map[string]string) string {
 }
 
 func topicDescribeCommand(o *options) *cobra.Command {
-	order := "range"
+	order, settings := "range", false
 	cmd := &cobra.Command{
 		Use:   "describe TOPIC",
 		Short: "Show a topic with its size, rates and ranges",
@@ -76,17 +77,40 @@ func topicDescribeCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if settings {
+				return o.printSettings(cmd, t.Settings)
+			}
 			sortRanges(t, order)
 			return o.print(cmd, t, func(w io.Writer) { drawTopic(w, t) })
 		},
 	}
 	addSort(cmd, &order, "range", "bytes", "size", "records", "rate", "in", "out", "records-in")
+	cmd.Flags().BoolVar(&settings, "settings", false, "show every setting with its value and source instead")
 	return cmd
+}
+
+func (o *options) printSettings(cmd *cobra.Command, settings []adminapi.Setting) error {
+	if len(settings) == 0 {
+		return usagef("the node runs an older release, which does not list settings: omit --settings")
+	}
+	return o.print(cmd, settings, func(w io.Writer) {
+		table(w, "SETTING VALUE SOURCE", settings,
+			func(s adminapi.Setting) row { return row{s.Name, orDash(s.Value), s.Source} })
+	})
 }
 
 func drawTopic(w io.Writer, t *adminapi.TopicDetail) {
 	fmt.Fprintf(w, "topic %s, id %s, %d ranges, replication factor %d\nconfig %s\n", t.Name, t.ID, t.Ranges,
 		t.ReplicationFactor, orDash(configText(t.Config)))
+	inherited := map[string]string{}
+	for _, s := range t.Settings {
+		if s.Source == string(defaults.FromCluster) {
+			inherited[s.Name] = s.Value
+		}
+	}
+	if len(inherited) > 0 {
+		fmt.Fprintf(w, "cluster defaults %s\n", configText(inherited))
+	}
 	if t.Usage != nil {
 		drawUsage(w, t)
 	}

@@ -67,6 +67,8 @@ func (f *configureFlags) run(o *options, cmd *cobra.Command, topic adminapi.Topi
 	})
 }
 
+var errIncompleteDryRun = usagef("the dry run is incomplete: see vtopctl status")
+
 // printDeletion prints the result of a dry run, which fails if the amount is not known.
 func (o *options) printDeletion(cmd *cobra.Command, p *deletion.Preview) error {
 	if p.Refusal != nil {
@@ -77,7 +79,7 @@ func (o *options) printDeletion(cmd *cobra.Command, p *deletion.Preview) error {
 		fmt.Fprintln(w, "nothing was changed (--dry-run)")
 	})
 	if err == nil && p.LossUnknown != "" {
-		return usagef("the dry run is incomplete: see vtopctl status")
+		return errIncompleteDryRun
 	}
 	return err
 }

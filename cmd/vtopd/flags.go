@@ -64,7 +64,7 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 	f.Var(input.DurationFlag(&c.RepairHold), "repair-hold",
 		"how long a stalled repair may keep retention from deleting segments")
 	f.Var(input.DurationFlag(&c.OffsetRetention), "offsets-retention",
-		"how long to keep the committed offsets of an empty consumer group (negative: permanently)")
+		"how long to keep the offsets of an empty group, or of a topic that a group has dropped (negative: permanently)")
 	f.Var(input.DurationFlag(&c.kafka.MaxTransactionTimeout), "transaction-max-timeout",
 		"longest transaction.timeout.ms that a producer may have; an open transaction holds read_committed readers back")
 	f.BoolVar(&c.allowDrills, "allow-drills", c.allowDrills,

@@ -41,6 +41,14 @@ const (
 	ManifestIndex
 	// EmptyOffsets are the counts in the metadata of deleted offsets that held nothing for a reader.
 	EmptyOffsets
+	// ClusterDefaults are the command AlterDefaults and its values in the metadata.
+	ClusterDefaults
+	// LaggingReplicas is the list in the metadata of the voters that are not up to date.
+	LaggingReplicas
+	// SharedSubscriptions are the parts of its members' subscriptions that a group stores once.
+	SharedSubscriptions
+	// UnsubscribedOffsets is the expiry of offsets in groups that have members.
+	UnsubscribedOffsets
 )
 
 // The levels of this build.
@@ -48,7 +56,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 4
+	Max = 5
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -70,6 +78,11 @@ var table = [...]struct {
 	Transactions:      {3, "transactions", "producers may use transactions"},
 	ManifestIndex:     {3, "manifest-index", "the manifest of a new segment has the offset and time of each chunk"},
 	EmptyOffsets:      {4, "empty-offsets", "markers, aborted records and compacted offsets don't count as never read"},
+
+	ClusterDefaults:     {5, "cluster-defaults", "topic settings may have defaults for the cluster"},
+	LaggingReplicas:     {5, "lagging-replicas", "Kafka's list of in-sync replicas omits those that are behind"},
+	SharedSubscriptions: {5, "shared-subscriptions", "a group stores equal lists of topics once"},
+	UnsubscribedOffsets: {5, "unsubscribed-offsets", "offsets expire for topics that a running group no longer reads"},
 }
 
 // All returns the features, ordered by level.

@@ -15,11 +15,16 @@ var nextSetting = regexp.MustCompile(`[,;\s]+([A-Za-z][A-Za-z0-9._-]*\s*=)`)
 // are returned as Kafka writes them: retention.ms=7d becomes 604800000, and retention.bytes=1GB becomes 1000000000.
 // The cluster checks the names and limits.
 func Settings(args []string) (map[string]string, error) {
+	return RenamedSettings(args, func(name string) string { return name })
+}
+
+// RenamedSettings is Settings for settings with several names. rename returns the name that a topic has for one.
+func RenamedSettings(args []string, rename func(string) string) (map[string]string, error) {
 	settings := map[string]string{}
 	for _, arg := range args {
 		for pair := range strings.SplitSeq(nextSetting.ReplaceAllString(Clean(arg), "\n$1"), "\n") {
 			name, text, ok := strings.Cut(pair, "=")
-			if name = strings.ToLower(Trim(name)); !ok || name == "" {
+			if name = rename(strings.ToLower(Trim(name))); !ok || name == "" {
 				return nil, fmt.Errorf("%q: want NAME=VALUE", arg)
 			}
 			value, err := settingValue(name, Clean(text))

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// commit stores an offset for the group, which has no members. With Member, it claims to be one.
+// commit stores an offset for the group, without being a member. With Member, it claims to be one.
 type commit struct {
 	target
 	Offset   int64
@@ -23,7 +23,7 @@ func anyCommit(r *rand.Rand, ranges int) action {
 		chance(r, 10)}
 }
 
-func (c commit) run(s *side) answer {
+func (c commit) request(s *side) *kmsg.OffsetCommitRequest {
 	p := kmsg.NewOffsetCommitRequestTopicPartition()
 	p.Partition, p.Offset, p.LeaderEpoch = c.Range, c.Offset, s.epoch(c.Range, c.Epoch)
 	if c.Metadata >= 0 {
@@ -37,7 +37,11 @@ func (c commit) run(s *side) answer {
 	if c.Member {
 		req.MemberID, req.Generation = "member", 3
 	}
-	a := s.ask(req)
+	return req
+}
+
+func (c commit) run(s *side) answer {
+	a := s.ask(c.request(s))
 	if s.committed == nil && !c.Member {
 		s.committed = map[int32]bool{}
 	}

@@ -3,12 +3,16 @@
 package kafkadiff
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/internal/defaults"
+	"github.com/vtop-log/vtop/topicconfig"
 )
 
 // intended is a difference between Kafka and vtop that is not a bug. The texts are a row in docs/kafka.md.
@@ -188,29 +192,55 @@ var intendedDifferences = []intended{
 	// Groups
 	{when: "A group has neither members nor offsets", kafka: "keeps it until the next cleanup",
 		vtop: "may report that it does not exist", matches: emptyGroup},
+	{when: "A static member of a classic group restarts with other topics",
+		kafka: "gives it its old assignment until the next rebalance", vtop: "starts a rebalance",
+		matches: func(d *difference) bool {
+			right := func(a answer) bool { return a["Unread"] == "[]" && a["Unwanted"] == "[]" }
+			return d.kafkaAnswer["OtherTopics"] == "true" && d.kafkaAnswer["Type"] == "classic" && right(d.vtopAnswer) &&
+				!right(d.kafkaAnswer) && d.path != failedPath
+		}, diverges: always},
+	{when: "A group returns to the classic protocol",
+		kafka: "may answer its members with ILLEGAL_GENERATION", vtop: "asks them to join again",
+		matches: func(d *difference) bool {
+			return (is[startMember](d) || is[stopMember](d) || is[restartMember](d)) && d.field() == "Members.Errors" &&
+				d.kafka == "[ILLEGAL_GENERATION]" && d.vtop == "[]"
+		}},
 
 	// Settings, ACLs and quotas
 	{when: "A topic does not set `min.insync.replicas`",
-		kafka: "names a setting of the cluster as the source", vtop: "names the default",
+		kafka: "always has a cluster default for it", vtop: "describes the [majority of its replicas](#restart-scripts)",
+		matches: noDefaultMinimum},
+	{when: "A broker has a duration in several units, such as `log.retention.ms` and `log.retention.hours`",
+		kafka: "describes each as it was set, or as null", vtop: "describes the value in effect in each, rounded down",
+		matches: valueInEffect},
+	{when: "A cluster default has an unknown name, or a value that no topic may have",
+		kafka: "stores some of them", vtop: "INVALID_REQUEST", matches: strictDefault},
+	{when: "A cluster default repeats an item of `log.cleanup.policy`, or a limit of tiered storage exceeds the retention",
+		kafka: "INVALID_REQUEST", vtop: "accepts it, as for a topic",
 		matches: func(d *difference) bool {
-			return strings.Contains(d.path, ".Configs[min.insync.replicas].") &&
-				(strings.HasSuffix(d.path, "].Source") || strings.Contains(d.path, ".ConfigSynonyms["))
+			set := d.setting()
+			key, _ := topicconfig.Lookup(set.name)
+			return is[alterDefault](d) && d.codes("INVALID_REQUEST", "NONE") && key.Check(set.value) == nil &&
+				(set.value == "delete,delete" || hasAnyPrefix(set.name, []string{"local.retention.", "remote.copy.lag."}))
 		}},
+	{when: "A request changes a setting of one broker, or one that is not the default of a topic setting",
+		kafka: "changes many of them", vtop: "INVALID_REQUEST, with the flag of `vtopd` if there is one"},
 	{when: "`min.insync.replicas` exceeds the majority of the replicas, or `unclean.leader.election.enable` is true",
-		kafka: "accepts it", vtop: "INVALID_CONFIG: [`acks=all`](guarantees.md#the-promises) always means a majority",
+		kafka: "accepts it", vtop: "refuses it: [`acks=all`](guarantees.md#the-promises) always means a majority",
 		matches: func(d *difference) bool {
 			set := d.setting()
 			n, _ := strconv.Atoi(strings.TrimSpace(set.value))
-			return d.codes("NONE", "INVALID_CONFIG") && (set.name == "min.insync.replicas" && n > 1 ||
+			return d.codes("NONE", d.invalidValue()) && (set.name == "min.insync.replicas" && n > 1 ||
 				set == setting{"unclean.leader.election.enable", "true"})
 		}},
 	{when: "`cleanup.policy` has an empty item", kafka: "INVALID_CONFIG", vtop: "ignores the item",
 		matches: func(d *difference) bool {
 			a, _ := d.step.action.(alterSetting)
+			b, _ := d.step.action.(alterDefault)
 			set := d.setting()
-			return d.codes("INVALID_CONFIG", "NONE") && set.name == "cleanup.policy" &&
-				(strings.HasSuffix(set.value, ",") || set.value == "" && a.Op == kmsg.IncrementalAlterConfigOpAppend)
-		}},
+			return d.codes(d.invalidValue(), "NONE") && set.name == "cleanup.policy" &&
+				(strings.HasSuffix(set.value, ",") || set.value == "" && cmp.Or(a.Op, b.Op) == kmsg.IncrementalAlterConfigOpAppend)
+		}, diverges: func(d *difference) bool { return is[alterDefault](d) }},
 	{when: "An ACL has a host name, or a principal that is not `User:`, so that no client would match it",
 		kafka: "stores it", vtop: "INVALID_REQUEST",
 		matches: func(d *difference) bool {
@@ -269,6 +299,9 @@ func (d *difference) setting() setting {
 	if a, ok := d.step.action.(alterSetting); ok {
 		return a.Setting
 	}
+	if a, ok := d.step.action.(alterDefault); ok {
+		return setting{defaults.TopicName(a.Setting.name), a.Setting.value}
+	}
 	a, _ := d.step.action.(replaceSettings)
 	return a.Setting
 }
@@ -287,6 +320,7 @@ func twoFaults(d *difference) bool {
 	case produce:
 		keyless := slices.ContainsFunc(a.Records, func(r record) bool { return r.Key == "-" })
 		return a.Acks == 2 && d.vtop == "INVALID_REQUIRED_ACKS" && d.kafka != "NONE" ||
+			keyless && d.codes("INVALID_RECORD", "MESSAGE_TOO_LARGE") ||
 			d.codes("INVALID_TIMESTAMP", "INVALID_RECORD") &&
 				(keyless || d.hasFlaw(undecodable...) || d.hasFlaw("count too low", "append time set"))
 	case write:
@@ -295,6 +329,11 @@ func twoFaults(d *difference) bool {
 		return strings.HasSuffix(d.path, "ErrorCode") && d.kafka != "NONE" &&
 			(a.Metadata > 4096 && d.vtop == "OFFSET_METADATA_TOO_LARGE" ||
 				a.Member && slices.Contains([]string{"ILLEGAL_GENERATION", "UNKNOWN_MEMBER_ID", "GROUP_ID_NOT_FOUND"}, d.vtop))
+	case commit:
+		return a.Metadata > 4096 && d.codes("UNKNOWN_MEMBER_ID", "OFFSET_METADATA_TOO_LARGE")
+	case alterDefault: // it is neither a default nor a list
+		return a.Op >= kmsg.IncrementalAlterConfigOpAppend && a.Setting.value == "5" &&
+			d.codes("INVALID_CONFIG", "INVALID_REQUEST")
 	case alterSetting:
 		return a.Absent && d.codes("INVALID_CONFIG", "UNKNOWN_TOPIC_OR_PARTITION")
 	case replaceSettings:

@@ -5,6 +5,7 @@ package kafkadiff
 import (
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
@@ -17,7 +18,7 @@ import (
 const (
 	// shortRuns is the number of seeds unless VTOP_DIFF_RUNS is set.
 	shortRuns = 60
-	// seedsPerPair is the number of scripts that share a pair of servers.
+	// seedsPerPair is the number of seeds that share a pair of servers.
 	seedsPerPair = 500
 	// maxShrunk is the number of differences that are shrunk.
 	maxShrunk = 3
@@ -45,9 +46,10 @@ func TestSeeds(t *testing.T) {
 		t.Run(fmt.Sprintf("%d to %d", from, from+n-1), func(t *testing.T) {
 			p := pair{startKafka(t), startVtop(t, "")}
 			checkVersions(t, p.vtop)
-			runs := mustRun(t, p, scriptsOf(from, n))
+			scripts, seeds := allScriptsOf(from, n)
+			runs := mustRun(t, p, scripts)
 			all = append(all, runs...)
-			for _, text := range explain(t, p, from, runs) {
+			for _, text := range explain(t, p, seeds, runs) {
 				t.Error(text)
 			}
 		})
@@ -64,7 +66,8 @@ func TestSeeds(t *testing.T) {
 			t.Logf("intended in %4d seeds: %s", used[row], row.when)
 		}
 	}
-	t.Logf("%d seeds, %d of their %d steps compared, %s", len(all), steps, planned, time.Since(start).Round(time.Second))
+	t.Logf("%d seeds with %d scripts, %d of their %d steps compared, %s", count, len(all), steps, planned,
+		time.Since(start).Round(time.Second))
 }
 
 func scriptsOf(firstSeed, count int) (scripts []script) {
@@ -72,6 +75,20 @@ func scriptsOf(firstSeed, count int) (scripts []script) {
 		scripts = append(scripts, generate(uint64(seed)))
 	}
 	return scripts
+}
+
+// allScriptsOf is scriptsOf with the seed of each script. It adds one with members for every second seed, and one with
+// cluster defaults for every fourth.
+func allScriptsOf(firstSeed, count int) (scripts []script, seeds []int) {
+	for seed := firstSeed; seed < firstSeed+count; seed++ {
+		scripts, seeds = append(scripts, generate(uint64(seed))), append(seeds, seed)
+		if r := rand.New(rand.NewPCG(uint64(seed), 1)); seed%2 == 0 {
+			scripts, seeds = append(scripts, generateMembers(r)), append(seeds, seed)
+		} else if seed%4 == 1 {
+			scripts, seeds = append(scripts, generateDefaults(r)), append(seeds, seed)
+		}
+	}
+	return scripts, seeds
 }
 
 func mustRun(t *testing.T, p pair, scripts []script) []*run {
@@ -82,8 +99,8 @@ func mustRun(t *testing.T, p pair, scripts []script) []*run {
 	return runs
 }
 
-// explain returns a report for each class of difference in the runs of consecutive seeds. It shrinks the first few.
-func explain(t *testing.T, p pair, firstSeed int, runs []*run) (reports []string) {
+// explain returns a report for each class of difference in the runs of the seeds. It shrinks the first few.
+func explain(t *testing.T, p pair, seeds []int, runs []*run) (reports []string) {
 	classes := map[string][]*run{}
 	for _, r := range runs {
 		if r.found != nil {
@@ -99,7 +116,7 @@ func explain(t *testing.T, p pair, firstSeed int, runs []*run) (reports []string
 	copy(shown, shrunk(t, p, examples[:min(len(examples), maxShrunk)]))
 	for i, r := range examples {
 		reports = append(reports, fmt.Sprintf("%d seeds differ like this one: make kafka-diff SEED=%d RUNS=1\n%s",
-			len(classes[r.found.class()]), firstSeed+slices.Index(runs, r), shown[i].report()))
+			len(classes[r.found.class()]), seeds[slices.Index(runs, r)], shown[i].report()))
 	}
 	return reports
 }
@@ -128,7 +145,7 @@ func checkVersions(t *testing.T, vtop *server) {
 		t.Fatal(err)
 	}
 	for _, served := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
-		for _, k := range slices.Concat(kinds, transactionKinds) {
+		for _, k := range slices.Concat(kinds, transactionKinds, defaultsKinds, memberKinds) {
 			if int16(k.key) == served.ApiKey && k.newest != served.MaxVersion {
 				t.Errorf("vtop serves %s up to version %d, but kinds has %d", k.key.Name(), served.MaxVersion, k.newest)
 			}

@@ -65,12 +65,21 @@ type run struct {
 var runCount atomic.Int64
 
 // runAll runs the scripts in lock step: each goes on to its next restart, and then one restart serves them all.
+// Those that change cluster defaults run before, one at a time.
 func (p pair) runAll(scripts []script) ([]*run, error) {
 	var runs []*run
 	for _, sc := range scripts {
 		prefix := fmt.Sprintf("run%d-", runCount.Add(1))
 		runs = append(runs, &run{script: sc, used: map[*intended]int{},
 			kafka: &side{server: p.kafka, prefix: prefix}, vtop: &side{server: p.vtop, prefix: prefix}})
+	}
+	for _, r := range runs {
+		if r.script.runsAlone() {
+			r.untilRestart()
+			if err := p.resetDefaults(); err != nil {
+				return nil, err
+			}
+		}
 	}
 	for waiting := runs; ; {
 		var wg sync.WaitGroup

@@ -57,13 +57,16 @@ func newServer(t *testing.T, name, addr string, restart func(bool) error) *serve
 		idle: map[string][]*harness.Raw{}}
 }
 
-// startKafka starts Apache Kafka. Its settings only make the background work prompt, and the start cheap.
+// startKafka starts Apache Kafka. Its settings only make the background work prompt and the start cheap, and allow
+// long sessions.
 func startKafka(t *testing.T) *server {
 	a := external.StartApacheWithUsers(t, password, []string{admin, guest}, "log.dirs="+dataDir(t),
 		"log.retention.check.interval.ms=500", "log.initial.task.delay.ms=0", "log.cleaner.backoff.ms=200",
 		"log.cleaner.dedupe.buffer.size=2097152", "offsets.topic.num.partitions=1",
 		"transaction.state.log.num.partitions=1", "transaction.state.log.min.isr=1",
 		"transaction.abort.timed.out.transaction.cleanup.interval.ms=200",
+		"group.initial.rebalance.delay.ms=0", "group.consumer.assignment.interval.ms=0",
+		fmt.Sprint("group.consumer.max.session.timeout.ms=", memberTimeout),
 		"controller.quorum.append.linger.ms=1", "broker.heartbeat.interval.ms=500", "broker.session.timeout.ms=120000")
 	s := newServer(t, "Kafka", a.Seeds()[0], func(bool) error { return a.Restart(1) })
 	s.lags = true
@@ -128,6 +131,11 @@ func (p pair) restart(crash bool) error {
 func (s *server) ask(user string, req kmsg.Request) (kmsg.Response, error) {
 	s.turns <- struct{}{}
 	defer func() { <-s.turns }()
+	return s.askNow(user, req)
+}
+
+// askNow is ask without waiting for a turn.
+func (s *server) askNow(user string, req kmsg.Request) (kmsg.Response, error) {
 	raw, err := s.connection(user)
 	if err != nil {
 		return nil, err

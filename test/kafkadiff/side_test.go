@@ -42,6 +42,9 @@ type side struct {
 	compactions      int
 	tombstonesExpire bool
 
+	members    [membersPerScript]*member // nil while one is stopped
+	topicNames map[[16]byte]string       // by id; nil until the first member starts
+
 	transactions bool // the script has them
 	writers      [writersPerScript]identity
 	// hasAdded says that a writer has asked to add something to its open transaction, as the first generation does.

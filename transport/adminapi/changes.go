@@ -40,9 +40,9 @@ func changeOf(resource string, f fields) []change {
 
 // changeOfSettings is changeOf with the topic settings in one more field. Their values are included only if vtop has
 // accepted them, because a refused one may be a password.
-func changeOfSettings(topic string, f fields, field string, settings map[string]string) []change {
+func changeOfSettings(resource string, f fields, field string, settings map[string]string) []change {
 	f[field] = slices.Sorted(maps.Keys(settings))
-	out := changeOf("Topic:"+topic, f)
+	out := changeOf(resource, f)
 	f[field] = settings
 	out[0].detailIfOK = changeOf("", f)[0].detail
 	return out
@@ -68,7 +68,7 @@ func (r GossipKey) changes() []change { return changeOf(clusterResource, fields{
 func (r TopicRequest) changes() []change { return changeOf("Topic:"+r.Topic, nil) }
 
 func (r CreateTopicRequest) changes() []change {
-	return changeOfSettings(r.Name, fields{"ranges": r.Ranges, "replicas": r.Replicas}, "config", r.Config)
+	return changeOfSettings("Topic:"+r.Name, fields{"ranges": r.Ranges, "replicas": r.Replicas}, "config", r.Config)
 }
 
 func (r AlterTopicRequest) changes() []change {
@@ -76,7 +76,11 @@ func (r AlterTopicRequest) changes() []change {
 }
 
 func (r ConfigureTopicRequest) changes() []change {
-	return changeOfSettings(r.Topic, fields{"delete": r.Delete}, "set", r.Set)
+	return changeOfSettings("Topic:"+r.Topic, fields{"delete": r.Delete}, "set", r.Set)
+}
+
+func (r DeleteOffsetsRequest) changes() []change {
+	return changeOf("Group:"+r.Group, fields{"topic": r.Topic, "range": r.Range})
 }
 
 func (r TransferRequest) changes() []change {

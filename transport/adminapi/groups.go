@@ -184,6 +184,19 @@ func (req *ResetRequest) check() error {
 	return nil
 }
 
+// DeleteOffsetsRequest deletes committed offsets of a topic to which no member of the group subscribes. The fields are
+// those of ResetRequest.
+type DeleteOffsetsRequest struct {
+	At    string `query:"at" json:"-"`
+	Group string `json:"group"`
+	Topic string `json:"topic"`
+	Range int32  `json:"range"`
+}
+
+func (r *DeleteOffsetsRequest) check() error {
+	return (&ResetRequest{Group: r.Group, Topic: r.Topic}).check()
+}
+
 // OffsetReset is the result of a reset for one range.
 type OffsetReset struct {
 	Topic string `json:"topic"`

@@ -39,6 +39,10 @@ var (
 	ListClients      = Route[ClientsRequest, *Clients]{"GET", "/v1/clients", Viewers}
 	ListLocalClients = Route[ClientsRequest, *Clients]{"GET", "/v1/local/clients", Viewers | Nodes}
 
+	ListDefaults = Route[None, []Setting]{"GET", "/v1/defaults", Viewers}
+	// AlterDefaults returns all defaults after the change.
+	AlterDefaults = Route[DefaultsRequest, []Setting]{"PATCH", "/v1/defaults", Admins}
+
 	ListQuotas = Route[None, []Quota]{"GET", "/v1/quotas", Viewers}
 	// AlterQuota returns the quota after the change. It has no rate if it was removed.
 	AlterQuota = Route[QuotaRequest, *Quota]{"POST", "/v1/quotas", Admins}
@@ -93,6 +97,8 @@ var (
 	ResetOffsets     = Route[ResetRequest, []OffsetReset]{"POST", "/v1/group/reset", Admins | Nodes}
 	ListLocalGroups  = Route[None, []LocalGroup]{"GET", "/v1/local/groups", Viewers | Nodes}
 	ListLocalOffsets = Route[LocalOffsetsRequest, []LocalOffset]{"GET", "/v1/local/offsets", Viewers | Nodes}
+	// DeleteOffsets returns the deleted offsets. After is -1.
+	DeleteOffsets = Route[DeleteOffsetsRequest, []OffsetReset]{"POST", "/v1/group/delete-offsets", Admins | Nodes}
 
 	ListTransactions = Route[TransactionsRequest, []Transaction]{"GET", "/v1/transactions", Viewers}
 	GetTransaction   = Route[TransactionRequest, *TransactionDetail]{"GET", "/v1/transaction", Viewers}

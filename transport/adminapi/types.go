@@ -183,6 +183,8 @@ type Topic struct {
 	Replicas          int               `json:"replicas"`
 	ReplicationFactor int               `json:"replication_factor"`
 	Config            map[string]string `json:"config"`
+	// Defaults are the cluster defaults. They apply to the settings that Config does not have.
+	Defaults map[string]string `json:"defaults,omitempty"`
 }
 
 // TopicDetail is a topic with its ranges.
@@ -193,6 +195,8 @@ type TopicDetail struct {
 	Changing []ChangingRange `json:"changing"`
 	// Compaction has one entry per range if the topic is compacted.
 	Compaction []Compaction `json:"compaction,omitempty"`
+	// Settings has every value in effect, with its source.
+	Settings []Setting `json:"settings,omitempty"`
 	// Usage and RangeUsage are set by GetTopic only.
 	*Usage
 	RangeUsage []RangeUsage `json:"range_usage,omitempty"`

@@ -104,6 +104,9 @@ func (c *Coordinator) timeOut(old map[opening]*timer) map[opening]*timer {
 	return timers
 }
 
+// Retention returns how long an idle id is kept.
+func (c *Coordinator) Retention() time.Duration { return c.cfg.Retention }
+
 // expire removes the ids of this process's slots that have been idle for the retention time.
 func (c *Coordinator) expire() {
 	clock, doubt := c.cfg.Expiry()

@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/defaults"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -19,6 +20,7 @@ import (
 func DescribeTopic(state *fsm.State, t *fsm.Topic) adminapi.Topic {
 	out := adminapi.Topic{Name: t.Name, ID: t.ID.String(), Ranges: int(t.Ranges), Config: map[string]string{}}
 	maps.Copy(out.Config, t.Config)
+	out.Defaults = state.DefaultsOf(t.Name)
 	if r, ok := state.Range(vtop.Range{Topic: t.ID}); ok {
 		out.Replicas, out.ReplicationFactor = len(r.Voters()), int(r.Factor)
 	}
@@ -30,14 +32,26 @@ func (d Diagnosis) GetTopic(_ context.Context, req adminapi.TopicRequest) (*admi
 	if err != nil {
 		return nil, err
 	}
-	return &adminapi.TopicDetail{Topic: DescribeTopic(d.State, t), Leases: d.leasesOf(t), Changing: d.Changing(t),
-		Compaction: describeCompaction(d.State, t, time.Now())}, nil
+	topic := DescribeTopic(d.State, t)
+	layers := defaults.Layers{Topic: t.Config, Cluster: topic.Defaults,
+		Replicas: min(topic.Replicas, topic.ReplicationFactor)}
+	return &adminapi.TopicDetail{Topic: topic, Leases: d.leasesOf(t), Changing: d.Changing(t),
+		Compaction: describeCompaction(d.State, t, time.Now()), Settings: DescribeSettings(layers)}, nil
+}
+
+// DescribeSettings returns every value in effect, with its source.
+func DescribeSettings(layers defaults.Layers) []adminapi.Setting {
+	return lookup.Convert(layers.Keys(), func(key topicconfig.Key) adminapi.Setting {
+		value, source := layers.Value(key)
+		return adminapi.Setting{Name: key.Name, BrokerName: defaults.BrokerName(key.Name), Value: value,
+			Source: string(source)}
+	})
 }
 
 // describeCompaction runs the same planner as the leaders of a topic's ranges. It returns nil unless the topic is
 // compacted.
 func describeCompaction(state *fsm.State, t *fsm.Topic, now time.Time) (out []adminapi.Compaction) {
-	cfg := topicconfig.Parse(t.Config)
+	cfg := topicconfig.Parse(t.Settings())
 	if !cfg.Compact {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/defaults"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -18,18 +19,14 @@ import (
 // that it may remove already.
 type change struct{ before, after topicconfig.Config }
 
-func newChange(config map[string]string, req adminapi.ConfigureTopicRequest) change {
-	return change{topicconfig.Parse(config), topicconfig.Parse(applied(config, req))}
+func newChange(t adminapi.Topic, req adminapi.ConfigureTopicRequest) change {
+	after := t
+	after.Config = defaults.Changed(t.Config, req.Set, req.Delete)
+	return change{configOf(t), configOf(after)}
 }
 
-func applied(config map[string]string, req adminapi.ConfigureTopicRequest) map[string]string {
-	after := map[string]string{}
-	maps.Copy(after, config)
-	for _, name := range req.Delete {
-		delete(after, name)
-	}
-	maps.Copy(after, req.Set)
-	return after
+func configOf(t adminapi.Topic) topicconfig.Config {
+	return topicconfig.Parse(defaults.Changed(t.Defaults, t.Config, nil))
 }
 
 // lowered reports whether a limit becomes stricter. A negative limit means none.
@@ -59,7 +56,7 @@ func mayTighten(req adminapi.ConfigureTopicRequest) bool {
 	return slices.ContainsFunc([]string{topicconfig.CleanupPolicy, topicconfig.RetentionMs, topicconfig.RetentionBytes,
 		topicconfig.MinCompactionLagMs, topicconfig.DeleteRetentionMs}, func(name string) bool {
 		value, set := req.Set[name]
-		return set && value != "-1" || slices.Contains(req.Delete, name) && name != topicconfig.RetentionBytes
+		return set && value != "-1" || slices.Contains(req.Delete, name)
 	})
 }
 
@@ -78,5 +75,5 @@ func validate(t adminapi.Topic, req adminapi.ConfigureTopicRequest) error {
 		_, known := topicconfig.Lookup(name)
 		return !known
 	})
-	return topicconfig.Validate(applied(stored, req), min(t.Replicas, t.ReplicationFactor))
+	return topicconfig.Validate(defaults.Changed(stored, req.Set, req.Delete), min(t.Replicas, t.ReplicationFactor))
 }

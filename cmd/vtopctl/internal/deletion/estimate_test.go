@@ -47,7 +47,7 @@ func TestChange_Estimate(t *testing.T) {
 		{"tombstones stay without compaction", "", "delete.retention.ms=1", "", [3]int64{}},
 	} {
 		req := adminapi.ConfigureTopicRequest{Set: settings(row.set), Delete: strings.Fields(row.unset)}
-		c := newChange(settings(row.before), req)
+		c := newChange(adminapi.Topic{Config: settings(row.before)}, req)
 		loss, end := c.estimate(log, now)
 		if got := [3]int64{loss.Expired.Records, loss.Oversize.Records, loss.Compactable.Records}; got != row.want {
 			t.Errorf("%s: got %v, want %v", row.name, got, row.want)
@@ -62,7 +62,7 @@ func TestChange_Estimate(t *testing.T) {
 func TestChange_SmallOpenSegment(t *testing.T) {
 	log := rangeLog{since: time.Now(), segments: []adminapi.Segment{{End: 10, SizeBytes: 500, State: "tail"}}}
 	for age, want := range map[string]Amount{"86400000": {}, "1000": {10, 500}} {
-		c := newChange(map[string]string{"retention.bytes": "0"},
+		c := newChange(adminapi.Topic{Config: map[string]string{"retention.bytes": "0"}},
 			adminapi.ConfigureTopicRequest{Set: map[string]string{"segment.ms": age}})
 		if loss, _ := c.estimate(log, log.since); loss != (Loss{Expired: want}) || len(c.causes()) == 0 {
 			t.Errorf("segment.ms=%s: got %v because of %q, want %v", age, loss, c.causes(), want)

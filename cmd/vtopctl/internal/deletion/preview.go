@@ -50,12 +50,15 @@ func Predict(ctx context.Context, node *adminapi.Client, req adminapi.ConfigureT
 		}
 		return p
 	}
-	c := newChange(topics[at].Config, req)
-	p.Refusal, p.Causes, p.Compacted = validate(topics[at], req), c.causes(), c.before.Compact
-	if len(p.Causes) > 0 {
+	p.Refusal = validate(topics[at], req)
+	p.predict(ctx, node, newChange(topics[at], req))
+	return p
+}
+
+func (p *Preview) predict(ctx context.Context, node *adminapi.Client, c change) {
+	if p.Causes, p.Compacted = c.causes(), c.before.Compact; len(p.Causes) > 0 {
 		p.countUnread(ctx, node, p.measure(ctx, node, c))
 	}
-	return p
 }
 
 // measure adds up the loss of all ranges. For each affected range, it returns the offset at which the loss ends.

@@ -18,6 +18,7 @@ func (s *session) settings(ctx context.Context, node kmsg.Requestor) (settings, 
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic,
 		ResourceName: s.topic}}
+	req.IncludeSynonyms = true // they have min.insync.replicas as it was set
 	resp, err := req.RequestWith(ctx, node)
 	found := settings{map[string]string{}, map[string]string{}}
 	for i := 0; err == nil && i < len(resp.Resources); i++ {
@@ -27,6 +28,9 @@ func (s *session) settings(ctx context.Context, node kmsg.Requestor) (settings, 
 				continue
 			}
 			if found.all[c.Name] = *c.Value; c.Source == kmsg.ConfigSourceDynamicTopicConfig {
+				if len(c.ConfigSynonyms) > 0 {
+					c.Value = cmp.Or(c.ConfigSynonyms[0].Value, c.Value)
+				}
 				found.own[c.Name] = *c.Value
 			}
 		}

@@ -1,0 +1,31 @@
+package deletion
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/internal/defaults"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// defaultsLimit limits PredictDefaults. The loss of the topics that it has not reached by then is unknown.
+const defaultsLimit = 30 * time.Second
+
+// PredictDefaults is Predict for a change of cluster defaults. It returns the topics that lose records, or may do so.
+func PredictDefaults(ctx context.Context, node *adminapi.Client, req adminapi.DefaultsRequest) ([]*Preview, error) {
+	ctx, cancel := context.WithTimeout(ctx, defaultsLimit)
+	defer cancel()
+	topics, err := adminapi.ListTopics.Call(ctx, node, adminapi.None{})
+	previews := make([]*Preview, len(topics))
+	for i, t := range topics {
+		after := t
+		if t.Name != audit.Topic { // it has no defaults
+			after.Defaults = defaults.Changed(t.Defaults, req.Set, req.Delete)
+		}
+		previews[i] = &Preview{Topic: t.Name}
+		previews[i].predict(ctx, node, change{configOf(t), configOf(after)})
+	}
+	return slices.DeleteFunc(previews, func(p *Preview) bool { return !p.Deletes() }), err
+}
