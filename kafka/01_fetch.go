@@ -20,6 +20,7 @@ import (
 //
 //   - Returns complete, unmodified batches below the high watermark, in request order. The request's limits and
 //     Config.FetchBytes apply, except that the first batch is always returned, however large.
+//   - If the node's limit is below the request's, the ranges take turns from one fetch to the next (fetch_turns.go).
 //   - Batches in which compaction has left no record for the client are skipped (readPastGaps).
 //   - With fewer than MinBytes available, the request waits up to MaxWait for new records (Node.Watch). An error or a
 //     diverging epoch is returned immediately. So is a response that has left available records behind.
@@ -56,6 +57,8 @@ type fetch struct {
 	quota  int          // maximum record bytes under the client's quota and the free memory
 	ranges []vtop.Range // the requested ranges that exist, for Watch
 	near   rackFetch
+	turn   turn
+	entry  int   // the position in the request of the range that the pass reads
 	small  bool  // the pass has no memory reserved: see attemptSmall
 	memory claim // for the response
 	// Results of the last pass over the ranges.
@@ -98,10 +101,12 @@ func (c *conn) answerFetch(f *frame) error {
 	if owed := c.fetchDebt(f); owed > 0 {
 		return w.throttled(owed)
 	}
+	w.takeTurn()
 	out, err := w.wait()
 	if err != nil {
 		return err
 	}
+	w.saveTurn()
 	c.chargeFetch(f, out)
 	c.countFetched(w.reads)
 	c.fetchSize = len(out.b)
@@ -199,7 +204,7 @@ func (w *fetch) attempt() (*buffer, error) {
 		return nil, err
 	}
 	out := s.pool.get(min(c.fetchSize, reserved))
-	w.pass(out)
+	w.passInTurn(out)
 	w.memory.resize(int64(min(cap(out.b), max(reserved, len(out.b)))))
 	return out, nil
 }
@@ -242,6 +247,7 @@ func (w *fetch) pass(out *buffer) {
 	w.bytes, w.final, w.promoting, w.leadBy, w.outdated = 0, false, false, false, false
 	w.ranges, w.leaders, w.doubtful, w.reads = w.ranges[:0], w.leaders[:0], w.doubtful[:0], w.reads[:0]
 	w.near.followed, w.behind, w.gapBytes = w.near.followed[:0], false, 0
+	w.entry, w.turn = 0, turn{first: w.turn.first, spare: w.turn.spare}
 	clear(w.read)
 	e.begin(w.frame.corr, 0, len(w.req.Topics))
 	for i := range w.req.Topics {
@@ -261,8 +267,9 @@ func (w *fetch) pass(out *buffer) {
 			case !hasRange(topic, p.Partition):
 				w.absent(&e, v, ref, p.Partition)
 			default:
-				w.part(&e, v, ref, vtop.Range{Topic: topic.ID, Index: p.Partition}, p)
+				w.part(&e, v, vtop.Range{Topic: topic.ID, Index: p.Partition}, t, p)
 			}
+			w.entry++
 		}
 		e.endTopic()
 	}
@@ -286,20 +293,17 @@ func (w *fetch) absent(e *fetchEncoder, v *view, ref topicRef, index int32) {
 }
 
 // part reads one range directly into the response.
-func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *kmsg.FetchRequestTopicPartition) {
+func (w *fetch) part(e *fetchEncoder, v *view, r vtop.Range, t *kmsg.FetchRequestTopic,
+	p *kmsg.FetchRequestTopicPartition) {
 	w.ranges = append(w.ranges, r)
+	room, atLeastOne := w.room(r)
 	spec := vtop.FetchSpec{
 		Offset:           vtop.Offset(p.FetchOffset),
-		MaxBytes:         max(min(int(p.PartitionMaxBytes), w.limit()-w.bytes), 0),
-		AtLeastOne:       w.bytes == 0,
+		MaxBytes:         max(min(int(p.PartitionMaxBytes), room), 0),
+		AtLeastOne:       atLeastOne,
 		ClientEpoch:      vtop.Epoch(p.CurrentLeaderEpoch), // -1 before v9
 		LastFetchedEpoch: vtop.Epoch(p.LastFetchedEpoch),   // -1 before v12
 		Committed:        e.committed,
-	}
-	if w.read[r] || w.small && w.behind {
-		spec.MaxBytes, spec.AtLeastOne = 0, false
-	} else if w.small {
-		spec.MaxBytes, spec.AtLeastOne = min(spec.MaxBytes, smallFetch-w.bytes), false
 	}
 	var referred *fsm.Node
 	result, err := readPastGaps(spec, e.b, func(spec vtop.FetchSpec, dst []byte) (result vtop.FetchResult, err error) {
@@ -310,6 +314,7 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 		err = w.aboveTheEnd(r, err)
 	}
 	if err != nil {
+		ref := topicRef{t.Topic, t.TopicID, w.frame.version >= 13}
 		w.fail(e, v, r, ref.checkDeleted(w.conn.server.node.State(), err))
 		return
 	}
@@ -319,7 +324,9 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 	if n > 0 && batch.Batch(e.b[e.records:]).Count() == 0 {
 		w.gapBytes += n // readPastGaps returns such a batch only alone
 	}
-	w.noteAvailable(r, spec.Offset, e.b[e.records:], visibleEnd(spec, result))
+	if next, behind := w.noteAvailable(r, spec.Offset, e.b[e.records:], visibleEnd(spec, result)); behind {
+		w.noteBehind(position{t, p.Partition, next}, n, !atLeastOne && room < int(p.PartitionMaxBytes))
+	}
 	w.final = w.final || result.Diverging != nil || referred != nil
 	if referred != nil {
 		e.refer(int32(referred.Broker))
@@ -344,10 +351,11 @@ func visibleEnd(spec vtop.FetchSpec, result vtop.FetchResult) vtop.Offset {
 	return result.HighWatermark
 }
 
-// noteAvailable compares the batches that were read from an offset with visibleEnd.
-func (w *fetch) noteAvailable(r vtop.Range, from vtop.Offset, batches []byte, high vtop.Offset) {
+// noteAvailable compares the batches that were read from an offset with visibleEnd. It returns the offset after them,
+// and whether more records are available there.
+func (w *fetch) noteAvailable(r vtop.Range, from vtop.Offset, batches []byte, high vtop.Offset) (vtop.Offset, bool) {
 	if from >= high && len(batches) == 0 || w.read[r] {
-		return
+		return from, false
 	}
 	if w.read == nil {
 		w.read = map[vtop.Range]bool{}
@@ -356,7 +364,7 @@ func (w *fetch) noteAvailable(r vtop.Range, from vtop.Offset, batches []byte, hi
 	for size := 0; len(batches) > 0; batches = batches[size:] {
 		size, from = firstBatches(batches)
 	}
-	w.behind = w.behind || from < high
+	return from, from < high
 }
 
 // aboveTheEnd returns the error for an offset above the end of this node's log.

@@ -47,6 +47,7 @@ type Server struct {
 	leaders   leaderTable
 	encoded   rangeCache
 	pings     pingTable
+	turns     turnTable
 	resends   resend.Table
 	traffic   traffic.Table
 	quotas    clientQuotas
