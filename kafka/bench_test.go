@@ -126,10 +126,10 @@ func BenchmarkFetch_QuietRanges(b *testing.B) {
 		b.Run(fmt.Sprint(ranges), func(b *testing.B) {
 			s := sinkServer(b, int32(ranges), batch.Build(batch.Spec{Records: []batch.Record{{Value: make([]byte, 1000)}}}))
 			s.node = &quietNode{s.node.(*sinkNode)}
-			req := fetchByID(17, sinkTopic(s), 0, 5)
+			req := fetchByID(17, sinkTopic(s), 0, 0)
 			for i := 1; i < ranges; i++ {
 				p := req.Topics[0].Partitions[0]
-				p.Partition = int32(i)
+				p.Partition, p.FetchOffset = int32(i), 10
 				req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
 			}
 			frame := encodeRequest(req, 1)
