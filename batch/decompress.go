@@ -46,7 +46,7 @@ type decompressor struct {
 	narrowed      bool // the batch asks for a larger zstd window than it gets
 
 	source source
-	gzip   gzip.Reader
+	gzip   gzipReader
 	snappy snappyReader
 	lz4    *lz4.Reader
 	zstd   *zstd.Decoder
@@ -62,7 +62,7 @@ func (d *decompressor) open(b Batch, limit int64, window int) (err error) {
 	d.source.Reset(body)
 	switch d.codec {
 	case CodecGzip:
-		d.decoder, err = &d.gzip, d.gzip.Reset(&d.source)
+		d.decoder, err = &d.gzip, d.gzip.reset(&d.source)
 	case CodecSnappy:
 		d.snappy.reset(body, int(min(limit, int64(window))))
 		d.decoder = &d.snappy
@@ -172,6 +172,33 @@ func (s *source) Read(p []byte) (int, error) {
 	n := copy(p, s.head)
 	s.head = s.head[n:]
 	return n, nil
+}
+
+// gzipReader reads all members of gzip data, and counts them.
+type gzipReader struct {
+	member  gzip.Reader
+	source  *source
+	members int
+}
+
+func (g *gzipReader) reset(s *source) error {
+	g.source, g.members = s, 0
+	return g.nextMember()
+}
+
+func (g *gzipReader) nextMember() error {
+	g.members++
+	err := g.member.Reset(g.source)
+	g.member.Multistream(false)
+	return err
+}
+
+func (g *gzipReader) Read(p []byte) (int, error) {
+	n, err := g.member.Read(p)
+	if err == io.EOF && g.source.Len() > 0 {
+		err = g.nextMember()
+	}
+	return n, err
 }
 
 // xerialStart starts the framing of the Java library that Kafka uses: the magic and two version numbers. Blocks of raw

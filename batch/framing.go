@@ -13,7 +13,7 @@ import (
 func (b Batch) checkFraming() (err error) {
 	switch b.Codec() {
 	case CodecLZ4:
-		err = checkLZ4(b[HeaderSize:])
+		err = eachLZ4Block(b[HeaderSize:], func([]byte) {})
 	case CodecSnappy:
 		err = checkSnappy(b[HeaderSize:])
 	}
@@ -23,8 +23,8 @@ func (b Batch) checkFraming() (err error) {
 	return nil
 }
 
-// checkLZ4 accepts exactly one complete frame with independent blocks.
-func checkLZ4(frame []byte) error {
+// eachLZ4Block visits the compressed blocks. It accepts exactly one complete frame with independent blocks.
+func eachLZ4Block(frame []byte, visit func(block []byte)) error {
 	const (
 		magic = "\x04\x22\x4d\x18"
 		// The flags, which follow the magic.
@@ -52,6 +52,9 @@ func checkLZ4(frame []byte) error {
 			return nil
 		} else if size&sizeMask == 0 {
 			break
+		}
+		if size <= sizeMask && at+int64(size) <= int64(len(frame)) {
+			visit(frame[at : at+int64(size)])
 		}
 		at += int64(size&sizeMask) + optional(blockChecksums, 4)
 	}

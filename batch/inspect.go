@@ -32,17 +32,25 @@ func (b Batch) Inspect() (Summary, error) {
 // when ctx ends. Batches that expand far wait for each other, which can take long. slow, unless it is nil, is called
 // before that wait.
 func (b Batch) InspectContext(ctx context.Context, slow func()) (sum Summary, size int64, err error) {
+	sum, size, _, err = b.inspect(ctx, slow)
+	return sum, size, err
+}
+
+// inspect also reports whether more data follows the first gzip member.
+func (b Batch) inspect(ctx context.Context, slow func()) (sum Summary, size int64, concatenated bool, err error) {
 	if b.Codec() == CodecNone {
-		return summarize(scanPlain(b, b[HeaderSize:]))
+		sum, size, err = summarize(scanPlain(b, b[HeaderSize:]))
+		return sum, size, false, err
 	}
 	if err := b.checkFraming(); err != nil {
-		return sum, 0, err
+		return sum, 0, false, err
 	}
-	err = b.inTurn(ctx, b.expandedLimit(), slow, func(_ *coders, s scanner) (err error) {
+	err = b.inTurn(ctx, b.expandedLimit(), slow, func(c *coders, s scanner) (err error) {
 		sum, size, err = summarize(s)
+		concatenated = b.Codec() == CodecGzip && c.gzip.members > 1
 		return err
 	})
-	return sum, size, err
+	return sum, size, concatenated, err
 }
 
 func summarize(s scanner) (Summary, int64, error) {
@@ -104,7 +112,11 @@ func (b Batch) Recompress(codec Codec, level int) (out Batch, err error) {
 	if b.Codec() == CodecNone && len(b)-HeaderSize > MaxPlainBytes {
 		return nil, tooLarge(MaxPlainBytes)
 	}
-	err = b.inTurn(context.Background(), MaxPlainBytes, nil, func(c *coders, s scanner) error {
+	return b.compressAgain(context.Background(), nil, codec, level)
+}
+
+func (b Batch) compressAgain(ctx context.Context, slow func(), codec Codec, level int) (out Batch, err error) {
+	err = b.inTurn(ctx, MaxPlainBytes, slow, func(c *coders, s scanner) error {
 		c.begin(codec, level)
 		s.teeTo(&c.compressor)
 		for s.next() { // the result must pass Check, which compares the size of uncompressed records with their count

@@ -198,11 +198,35 @@ func TestInspect_AllocatesNothingForEachRecord(t *testing.T) {
 	}
 }
 
+func wantNormal(t *testing.T, b Batch) {
+	t.Helper()
+	if out, _, _, err := b.Normalize(t.Context(), nil); err != nil || &out[0] != &b[0] {
+		t.Fatalf("%s: the batch was rewritten or refused: %v", b.Codec(), err)
+	}
+}
+
+func TestNormalize_KeepsUsualBatches(t *testing.T) {
+	for _, b := range append(javaBatches(t), zeros(1<<20)) {
+		wantNormal(t, b)
+	}
+	for _, codec := range codecs {
+		for n := range 50 {
+			wantNormal(t, idempotent(1+n*n, codec))
+			wantNormal(t, Build(Spec{Codec: codec, Records: []Record{{Value: make([]byte, n*n)}}}))
+		}
+	}
+}
+
 // FuzzScanner compares the two parsers. Records is the reference, and Inspect may refuse more.
 func FuzzScanner(f *testing.F) {
 	seeds(f)
 	for _, b := range javaBatches(f)[:13] {
 		f.Add([]byte(b))
+	}
+	for _, codec := range codecs[1:] {
+		plain := idempotent(5, CodecNone)[HeaderSize:]
+		f.Add([]byte(withBody(codec, 5, slices.Concat(new(compressor).compress(codec, DefaultLevel, plain[:9]),
+			new(compressor).compress(codec, DefaultLevel, plain[9:])))))
 	}
 	var e Editor
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -219,6 +243,12 @@ func FuzzScanner(f *testing.F) {
 		}
 		if _, err := b.Inspect(); err != nil && !known(err) || err == nil && want != nil {
 			t.Fatalf("Inspect: %v, Records: %v", err, want)
+		}
+		if out, _, _, err := b.Normalize(t.Context(), nil); err == nil && b.Count() > 0 {
+			wantNormal(t, out)
+			if !reflect.DeepEqual(decoded(t, out), decoded(t, b)) {
+				t.Fatal("Normalize has changed the records")
+			}
 		}
 		if err := e.Open(b); (err == nil) != (want == nil) {
 			t.Fatalf("Open: %v, Records: %v", err, want)
@@ -241,7 +271,7 @@ func BenchmarkInspect(b *testing.B) {
 			b.SetBytes(int64(len(idempotent(500, CodecNone))))
 			b.ReportAllocs()
 			for b.Loop() {
-				if _, err := batch.Inspect(); err != nil {
+				if _, _, _, err := batch.Normalize(b.Context(), nil); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,11 +32,13 @@ func prepareBatch(ctx context.Context, records []byte, version int16, rules topi
 	s := batch.Summary{MinTimestamp: math.MaxInt64, MaxTimestamp: b.MaxTimestamp()}
 	if rules.ChecksRecords() {
 		var size int64
-		if s, size, err = b.InspectContext(ctx, slow); errors.Is(err, vtop.ErrCorruptBatch) {
+		if b, s, size, err = b.Normalize(ctx, slow); errors.Is(err, vtop.ErrCorruptBatch) {
 			// The CRC is right, so the producer has made this batch. Clients would retry CORRUPT_MESSAGE.
 			return nil, refuse(kerr.InvalidRecord, err.Error())
+		} else if err != nil {
+			return nil, err
 		}
-		if err := cmp.Or(err, checkExpanded(b, size, rules)); err != nil {
+		if err := checkExpanded(b, size, rules); err != nil {
 			return nil, err
 		}
 	}
@@ -55,6 +56,10 @@ func prepareBatch(ctx context.Context, records []byte, version int16, rules topi
 		if len(b) > rules.MaxBatch {
 			return nil, tooLargeWithCodec(int64(len(b)), rules)
 		}
+	}
+	if len(b) > rules.MaxBatch {
+		return nil, fmt.Errorf("%w: it has %d bytes in a %s framing that all clients read, but max.message.bytes is %d; "+
+			"send smaller batches", vtop.ErrBatchTooLarge, len(b), b.Codec(), rules.MaxBatch)
 	}
 	if rules.AppendTime {
 		b.SetAppendTime(now)
