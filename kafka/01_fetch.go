@@ -43,6 +43,7 @@ import (
 //   - An offset above the log end gets OFFSET_OUT_OF_RANGE only if this node still led the range after the request
 //     arrived (Node.Confirm), because a newer leader may have acknowledged that offset. Otherwise the client gets
 //     NOT_LEADER_OR_FOLLOWER and refreshes its metadata.
+//   - The same holds for a last fetched epoch above the leader's, but the other error is UNKNOWN_LEADER_EPOCH.
 //   - From v11, a client that names its rack reads from a replica in that rack (fetch_rack.go).
 //   - Every pass over the ranges authorizes them again. A request that waits gets no record that arrives after the
 //     client has lost its permission, and fails within recheckACLs.
@@ -155,7 +156,8 @@ func (w *fetch) wait() (out *buffer, err error) {
 			until = leadBy
 		}
 		unsure := w.outdated || len(w.doubtful) > 0 || w.near.needsPermits()
-		if !unsure && (w.enough() || !time.Now().Before(until)) || s.isDraining() {
+		// Even at shutdown, an unconfirmed OFFSET_OUT_OF_RANGE must not reach the client.
+		if !unsure && (w.enough() || !time.Now().Before(until)) || s.isDraining() && len(w.doubtful) == 0 {
 			return out, nil
 		}
 		w.free(out)
@@ -312,6 +314,8 @@ func (w *fetch) part(e *fetchEncoder, v *view, r vtop.Range, t *kmsg.FetchReques
 	})
 	if errors.Is(err, vtop.ErrOffsetOutOfRange) && spec.Offset > result.LogStart {
 		err = w.aboveTheEnd(r, err)
+	} else if readNewerEpoch(v.node, r, spec.ClientEpoch, err) && w.confirmed[r] == nil {
+		err = w.aboveTheEnd(r, vtop.ErrOffsetOutOfRange)
 	}
 	if err != nil {
 		ref := topicRef{t.Topic, t.TopicID, w.frame.version >= 13}
@@ -367,7 +371,7 @@ func (w *fetch) noteAvailable(r vtop.Range, from vtop.Offset, batches []byte, hi
 	return from, from < high
 }
 
-// aboveTheEnd returns the error for an offset above the end of this node's log.
+// aboveTheEnd returns the error for an offset or an epoch above the end of this node's log.
 func (w *fetch) aboveTheEnd(r vtop.Range, err error) error {
 	unconfirmed, asked := w.confirmed[r]
 	switch {

@@ -22,6 +22,7 @@ import (
 //   - A member of a group that does not exist gets GROUP_ID_NOT_FOUND, or ILLEGAL_GENERATION before v9.
 //   - A range that is unknown or forbidden gets its own error, whatever the coordinator says about the others.
 //   - v10 refers to topics by id. An unknown one gets UNKNOWN_TOPIC_ID.
+//   - Without a member, a leader epoch from before the range's first one is not stored (foreign_epochs.go).
 //   - Negative offsets are stored like others. kafkajs commits -1 or -2 to reset its position.
 //   - The retention time of v2-4 is ignored. The cluster's setting applies, and offsets expire only in groups without
 //     members.
@@ -38,6 +39,7 @@ func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCo
 			}
 		}
 	}
+	dropForeignEpochs(state, commit)
 	var errs []error // one for each range that exists
 	var err error
 	groups, refused := c.coordinatorFor(req.Group)

@@ -18,6 +18,7 @@ import (
 //   - A request has one group up to v7, and several from v8. A null topic list (from v2) returns all committed
 //     offsets.
 //   - A range that has no committed offset, or does not exist, gets offset -1 and no error.
+//   - A leader epoch that the range has not reached is returned as -1 (foreign_epochs.go).
 //   - v10 refers to topics by id. An unknown one gets UNKNOWN_TOPIC_ID.
 //   - The response includes every commit that any node acknowledged earlier. To ensure that, the coordinator checks
 //     with the metadata quorum once per request. It waits up to 5 s for a quorum.
@@ -183,17 +184,17 @@ func offsetAt(state *fsm.State, id, topic string, index int32) kmsg.OffsetFetchR
 	if state != nil {
 		if t, ok := state.ReadableTopicByName(topic); ok {
 			if o, ok := state.Offset(id, vtop.Range{Topic: t.ID, Index: index}); ok {
-				return committed(o)
+				return committed(state, o)
 			}
 		}
 	}
-	return committed(&fsm.GroupOffset{Range: vtop.Range{Index: index}, Offset: -1, LeaderEpoch: vtop.NoEpoch})
+	return committed(state, &fsm.GroupOffset{Range: vtop.Range{Index: index}, Offset: -1, LeaderEpoch: vtop.NoEpoch})
 }
 
-func committed(o *fsm.GroupOffset) kmsg.OffsetFetchResponseGroupTopicPartition {
+func committed(state *fsm.State, o *fsm.GroupOffset) kmsg.OffsetFetchResponseGroupTopicPartition {
 	rp := kmsg.NewOffsetFetchResponseGroupTopicPartition()
 	rp.Partition, rp.Offset, rp.LeaderEpoch, rp.Metadata = o.Range.Index, int64(o.Offset), -1, &o.Metadata
-	if o.LeaderEpoch != vtop.NoEpoch {
+	if o.LeaderEpoch != vtop.NoEpoch && !epochAfterRange(state, o) {
 		rp.LeaderEpoch = int32(o.LeaderEpoch)
 	}
 	return rp
@@ -210,7 +211,7 @@ func allOffsets(state *fsm.State, id string) (out []kmsg.OffsetFetchResponseGrou
 			out = append(out, kmsg.OffsetFetchResponseGroupTopic{Topic: t.Name, TopicID: t.ID})
 		}
 		rt := &out[len(out)-1]
-		rt.Partitions = append(rt.Partitions, committed(o))
+		rt.Partitions = append(rt.Partitions, committed(state, o))
 	}
 	return out
 }

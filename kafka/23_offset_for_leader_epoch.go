@@ -13,10 +13,12 @@ import (
 //   - If no such epoch exists, the response has the requested epoch and the log start, as in Kafka. The client then
 //     keeps its position.
 //   - The client's current leader epoch is checked first (FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH).
-//   - A requested epoch above the leader's own also gets UNKNOWN_LEADER_EPOCH. The client has read from a newer
-//     leader and must ask that one.
+//   - A requested epoch above the leader's own gets the epoch and offset -1, as in Kafka, if this node still led the
+//     range after the request arrived (Node.Confirm). Otherwise it gets UNKNOWN_LEADER_EPOCH: the client may have read
+//     from a newer leader, and must ask that one.
 
 func runOffsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse) {
+	confirmed := c.confirmNewerEpochs(req)
 	state, unready := c.server.metadata()
 	for i := range req.Topics {
 		t := &req.Topics[i]
@@ -31,6 +33,9 @@ func runOffsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, res
 			if err == nil {
 				end, err = c.node.EpochEnd(r, vtop.Epoch(p.CurrentLeaderEpoch), vtop.Epoch(p.LeaderEpoch))
 			}
+			if confirmed[r] && readNewerEpoch(c.node, r, vtop.Epoch(p.CurrentLeaderEpoch), err) {
+				end, err = vtop.EpochOffset{Epoch: -1, Offset: -1}, nil
+			}
 			if err != nil {
 				rp.ErrorCode = c.readCode(err)
 			} else {
@@ -41,4 +46,26 @@ func runOffsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, res
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
+}
+
+// confirmNewerEpochs returns the ranges that this node still leads, of those for which the client names a later epoch.
+func (c *call) confirmNewerEpochs(req *kmsg.OffsetForLeaderEpochRequest) map[vtop.Range]bool {
+	state, unready := c.server.metadata()
+	var doubtful []vtop.Range
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			r, err := c.findRange(state, unready, t.Topic, p.Partition)
+			if rg, ok := state.Range(r); err == nil && ok && vtop.Epoch(p.LeaderEpoch) > rg.LastEpoch {
+				doubtful = append(doubtful, r)
+			}
+		}
+	}
+	if doubtful = distinct(doubtful); len(doubtful) == 0 {
+		return nil
+	}
+	confirmed := make(map[vtop.Range]bool, len(doubtful))
+	for i, err := range c.node.Confirm(c, doubtful) {
+		confirmed[doubtful[i]] = err == nil
+	}
+	return confirmed
 }

@@ -42,6 +42,7 @@ func runTxnOffsetCommit(c *call, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.Tx
 			}
 		}
 	}
+	dropForeignEpochs(state, commit)
 	errs, err := c.commitIn(writerOf(req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Version >= 5), commit)
 	c.auditCommit(state, commit, errs, err)
 	if req.Version >= 6 && errors.Is(err, group.ErrGroupNotFound) {

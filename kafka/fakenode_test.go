@@ -177,6 +177,9 @@ func (n *fakeNode) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fe
 	if err != nil {
 		return out, err
 	}
+	if spec.LastFetchedEpoch > fr.Lease.Epoch {
+		return out, vtop.ErrEpochUnknown
+	}
 	l := n.c.log(r)
 	out.HighWatermark, out.LogStart = l.high, l.start
 	if spec.LastFetchedEpoch >= 0 {
@@ -302,6 +305,9 @@ func (n *fakeNode) EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.E
 	fr, err := n.leadLocked(r, clientEpoch)
 	if err != nil {
 		return vtop.EpochOffset{}, err
+	}
+	if epoch > fr.Lease.Epoch {
+		return vtop.EpochOffset{}, vtop.ErrEpochUnknown
 	}
 	return fr.Epochs.End(epoch, n.c.log(r).start, n.c.log(r).end), nil
 }

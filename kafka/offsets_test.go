@@ -144,3 +144,20 @@ func TestUnconfirmedLeader_DoesNotReportEndOffset(t *testing.T) {
 			list)
 	}
 }
+
+func TestUnconfirmedLeader_DoesNotReportEndOffsetAtShutdown(t *testing.T) {
+	c := newFakeCluster(t, 1, nil)
+	r := c.topic("t", 1)[0]
+	c.fill(t, "t", 0, 3, 10)
+	conn, req := dial(t, c.nodes[0]), fetchRequest(12, "t", 0, 3)
+	req.MaxWaitMillis = 200_000
+	conn.send(t, req)
+	eventually(t, "the fetch waits", func() bool { return c.fetches.Load() >= 2 })
+	c.set(func(c *fakeCluster) {
+		l := c.log(r)
+		l.batches, l.end, l.high, c.unconfirmed = l.batches[:2], 2, 2, vtop.ErrNotLeader
+	})
+	_ = c.nodes[0].server.Close(testContext(t))
+	_, resp := conn.receive(t, req)
+	wantCode(t, "fetch above the end", fetched(resp).ErrorCode, kerr.NotLeaderForPartition)
+}

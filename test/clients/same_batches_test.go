@@ -20,6 +20,7 @@ import (
 	"github.com/pierrec/lz4/v4"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/batch"
@@ -30,6 +31,7 @@ func TestSame_Batches(t *testing.T) {
 	same(t, func(t *testing.T, s *server) {
 		for name, test := range map[string]func(*sameTopic){
 			"invalid": sameInvalidBatches, "framings": sameFramings, "times": sameHeaderTimes, "epochs": sameDeletedEpochs,
+			"foreign": sameForeignEpoch,
 		} {
 			t.Run(name, func(t *testing.T) { test(&sameTopic{server: s, t: t, topic: s.name + "-" + name}) })
 		}
@@ -227,5 +229,29 @@ func sameDeletedEpochs(x *sameTopic) {
 			}
 			return nil
 		})
+	}
+}
+
+// An offset was copied from another cluster, with its leader epoch.
+func sameForeignEpoch(x *sameTopic) {
+	x.create()
+	for range 10 {
+		x.must(x.produce(batch.CodecNone, batch.Record{Timestamp: time.Now().UnixMilli()}))
+	}
+	x.until(func() error {
+		return x.admin.CommitAllOffsets(x.ctx, x.topic, kadm.Offsets{x.topic: {0: {Topic: x.topic, At: 7, LeaderEpoch: 57}}})
+	})
+	own := map[string]map[int32]kgo.Offset{x.topic: {0: kgo.NewOffset().At(7).WithEpoch(57)}}
+	for name, options := range map[string][]kgo.Opt{
+		"a group":                      {kgo.ConsumerGroup(x.topic), kgo.ConsumeTopics(x.topic)},
+		"a client with its own offset": {kgo.ConsumePartitions(own)},
+	} {
+		cl, err := kgo.NewClient(append(options, kgo.SeedBrokers(x.seeds...))...)
+		x.must(err)
+		fetches := cl.PollFetches(x.ctx)
+		cl.Close()
+		if x.must(fetches.Err()); fetches.Records()[0].Offset != 7 {
+			x.t.Errorf("%s continued at offset %d, want 7", name, fetches.Records()[0].Offset)
+		}
 	}
 }
