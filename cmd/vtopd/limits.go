@@ -66,6 +66,10 @@ func (c *config) fitMemory(limit int64) {
 	}
 }
 
+// memoryLimitFiles has the limits of each cgroup controller; version 2 has no name. Above memory.high, the kernel does
+// not kill a process, but slows it down until it is of no use.
+var memoryLimitFiles = map[string][]string{"": {"memory.max", "memory.high"}, "memory": {"memory.limit_in_bytes"}}
+
 // cgroupMemory returns the lowest memory limit of this process's cgroup and its parents, in version 1 or 2. In a
 // container, the process's own cgroup may be mounted as the root.
 func cgroupMemory(root fs.FS) (limit int64, ok bool) {
@@ -75,11 +79,13 @@ func cgroupMemory(root fs.FS) (limit int64, ok bool) {
 	for line := range strings.Lines(string(groups)) {
 		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
 		controller, group, _ := strings.Cut(rest, ":")
-		file, known := map[string]string{"": "memory.max", "memory": "memory.limit_in_bytes"}[controller]
+		files, known := memoryLimitFiles[controller]
 		for group = path.Clean("/" + group); known; group, known = path.Dir(group), group != "/" {
-			text, _ := fs.ReadFile(root, path.Join("sys/fs/cgroup", controller, group, file))
-			if n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && n > 0 {
-				limit = min(limit, n)
+			for _, file := range files {
+				text, _ := fs.ReadFile(root, path.Join("sys/fs/cgroup", controller, group, file))
+				if n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && n > 0 {
+					limit = min(limit, n)
+				}
 			}
 		}
 	}

@@ -39,7 +39,11 @@ func TestCgroupMemory(t *testing.T) {
 	}{
 		"version 2, limited by a parent": {"0::/a/b\n", map[string]string{"a/b/memory.max": "max\n",
 			"a/memory.max": "1000\n", "memory.max": "2000\n"}, 1000},
-		"version 2 without a limit": {"0::/a\n", map[string]string{"a/memory.max": "max\n"}, 0},
+		"MemoryHigh alone": {"0::/a\n", map[string]string{"a/memory.max": "max\n", "a/memory.high": "500\n"}, 500},
+		"MemoryHigh of a slice": {"0::/a/b\n", map[string]string{"a/b/memory.max": "1000\n",
+			"a/b/memory.high": "max\n", "a/memory.high": "500\n"}, 500},
+		"MemoryHigh above MemoryMax": {"0::/\n", map[string]string{"memory.max": "400\n", "memory.high": "500\n"}, 400},
+		"version 2 without a limit":  {"0::/a\n", map[string]string{"a/memory.max": "max\n"}, 0},
 		"version 1 in a container": {"5:cpu:/docker/x\n4:memory:/docker/x\n0::/\n",
 			map[string]string{"memory/memory.limit_in_bytes": "3000\n"}, 3000},
 		"version 1 without a limit": {"4:memory:/\n",
