@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 // crashes are the ways in which Go ends a process, by a text of their report.
@@ -77,5 +79,34 @@ func TestMain_CrashEndsWithASignal(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// The kernel ignores RLIMIT_CORE if core_pattern names a handler. Only a process that is not dumpable is safe then.
+func TestAbortOnCrash_DumpableOnlyOnRequest(t *testing.T) {
+	if os.Getenv(envCrash) != "" {
+		abortOnCrash()
+		dumpable, _ := unix.PrctlRetInt(unix.PR_GET_DUMPABLE, 0, 0, 0, 0)
+		fmt.Printf("dumpable %d\n", dumpable)
+		return
+	}
+	for name, tc := range map[string]struct{ traceback, limit, want string }{
+		"by default":             {"", "0", "dumpable 0"},
+		"with a limit alone":     {"", "100", "dumpable 0"},
+		"as in the systemd unit": {"crash", "0", "dumpable 0"},
+		"on request":             {"crash", "100", "dumpable 1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cmd := exec.CommandContext(t.Context(), "sh", "-c", `ulimit -c "$0" || exit 77; exec "$@"`, tc.limit,
+				os.Args[0], "-test.run=^TestAbortOnCrash_DumpableOnlyOnRequest$")
+			cmd.Env = []string{envCrash + "=none", "GOTRACEBACK=" + tc.traceback}
+			out, err := cmd.CombinedOutput()
+			if cmd.ProcessState.ExitCode() == 77 {
+				t.Skipf("did not run: %s", out)
+			}
+			if err != nil || !strings.Contains(string(out), tc.want) {
+				t.Errorf("got %q, %v; want %s", out, err, tc.want)
+			}
+		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -99,7 +100,7 @@ func (n *Node) Start() {
 	}
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdout, cmd.Stderr = logFile, logFile
-	cmd.Env = append(append(os.Environ(), n.cluster.opt.Env...), n.Env...)
+	cmd.Env = slices.Concat(os.Environ(), traceable(), n.cluster.opt.Env, n.Env)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -334,3 +335,14 @@ func (n *Node) LogTail(lines int) string {
 	all := strings.Split(strings.TrimRight(n.Log(), "\n"), "\n")
 	return strings.Join(all[max(0, len(all)-lines):], "\n")
 }
+
+// traceable returns the environment in which a node stays dumpable, so that a test without root can read its files in
+// /proc. Nodes also inherit a limit of one byte on core files, at which Linux neither writes nor pipes a dump.
+var traceable = sync.OnceValue(func() []string {
+	var core syscall.Rlimit
+	err := syscall.Getrlimit(syscall.RLIMIT_CORE, &core)
+	if core.Cur = 1; err != nil || syscall.Setrlimit(syscall.RLIMIT_CORE, &core) != nil {
+		return nil
+	}
+	return []string{"GOTRACEBACK=crash"}
+})

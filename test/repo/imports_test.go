@@ -65,7 +65,7 @@ var layers = []struct {
 		"the Kafka API is built on the node; all ports reload their certificates in one way"},
 	{"drill/...", []string{"", "transport/adminapi", "drill/...", "wait"},
 		"a drill sees a cluster as its users do: the Kafka protocol and the admin port; vtopctl and the tests use it"},
-	{"cmd/internal/cli/...", []string{"cmd/internal/cli"}, "both programs use it, and it knows only command lines"},
+	{"cmd/internal/cli/...", []string{"cmd/internal/cli"}, "both programs use it, and it knows nothing of clusters"},
 	{"cmd/vtopctl/...", []string{"", "batch", "drill/...", "storage/...", "transport/...", "cmd/vtopctl/...", "wait",
 		"cmd/internal/cli/...", "acl", "audit", "credential", "topicconfig", "internal/defaults"},
 		"the operator's tool speaks to nodes; storage is for offline work only, and topicconfig for previews"},
