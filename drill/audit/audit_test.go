@@ -86,8 +86,11 @@ func TestObserver_FindsDecreasingOffsets(t *testing.T) {
 	}
 	end(1, 10)
 	end(2, 12)
-	end(1, 9) // a deposed leader that has not noticed yet
-	wantBreach(t, "the response of a deposed leader", o.breaches, "", "")
+	wantBreach(t, "a rising end", o.breaches, "", "")
+	end(1, 9)
+	wantBreach(t, "the response of a deposed leader", o.breaches, K3, "went back from 12 (epoch 2) to 9")
+	o.breaches = nil
+	end(2, 12)
 	end(2, 11)
 	wantBreach(t, "end", o.breaches, K3, "went back from 12 (epoch 2) to 11")
 	o.sawStart(kadm.ListedOffset{Offset: 4}, now)

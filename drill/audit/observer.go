@@ -46,8 +46,7 @@ type ObserverConfig struct {
 type Witness interface {
 	// SawRecords reports consecutive records, starting at offset.
 	SawRecords(r int32, offset int64, ids []uint64, at time.Time)
-	// SawEnd reports the end offset of a range, and the epoch of the leader that returned it. That leader may be deposed
-	// and still within the time it has to notice. In that case, other clients may already have seen a higher end offset.
+	// SawEnd reports the end offset of a range, and the epoch of the leader that returned it.
 	SawEnd(r int32, end int64, epoch int32, asked, answered time.Time)
 }
 
@@ -157,8 +156,7 @@ func (o *Observer) ask(ctx context.Context) {
 	}
 }
 
-// sawEnd checks an end offset. Like any Kafka client, it ignores responses from an outdated leader epoch. The witness
-// still receives them.
+// sawEnd checks an end offset. A leader confirms its lease before it answers, so no epoch excuses a lower one.
 func (o *Observer) sawEnd(l kadm.ListedOffset, asked, answered time.Time) {
 	if l.Err != nil {
 		return
@@ -167,9 +165,6 @@ func (o *Observer) sawEnd(l kadm.ListedOffset, asked, answered time.Time) {
 		o.cfg.Witness.SawEnd(l.Partition, l.Offset, l.LeaderEpoch, asked, answered)
 	}
 	before := o.latest[l.Partition]
-	if l.LeaderEpoch < before.epoch {
-		return
-	}
 	if l.Offset < before.offset {
 		o.breach(K3, "the end of %s/%d went back from %d (epoch %d) to %d (epoch %d)", o.cfg.Topic, l.Partition,
 			before.offset,
@@ -190,9 +185,8 @@ func (o *Observer) sawStart(l kadm.ListedOffset, asked time.Time) {
 	o.first[l.Partition] = max(before, l.Offset)
 }
 
-// ForgiveStarts discards decreases of the start offset that a deposed leader may have caused, and returns their
-// number. deposed reports whether, at the given time, a former leader was still within the time it has to notice. The
-// observer cannot decide this itself, because the response for a start offset lacks the leader's current epoch.
+// ForgiveStarts discards the decreases of the start offset for which deposed returns true, and returns their number.
+// Only a server that answers ListOffsets without confirming its lease needs this.
 func (o *Observer) ForgiveStarts(deposed func(r int32, asked time.Time) bool) int {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -113,16 +113,10 @@ func (w *world) checkTopic(topic string, leases []harness.Lease, checks *[]strin
 		hold = harness.CheckPlainLedger
 	}
 	errs := []error{hold(acks, read, leases...), w.compareOnDisk(leases)}
-	stale := 0
 	if o := w.load.observers[topic]; o != nil {
-		grants, err := w.grants(topic, len(leases))
-		if err != nil {
-			return err
-		}
-		stale = o.ForgiveStarts(func(r int32, asked time.Time) bool { return justGranted(grants[r], asked, w.stallTime()) })
 		errs = append(errs, harness.Joined(o.Check(read)))
 	}
-	*checks = append(*checks, fmt.Sprintf("%s K1-K5 %d acknowledged, %d stale starts", topic, len(acks), stale))
+	*checks = append(*checks, fmt.Sprintf("%s K1-K5 %d acknowledged", topic, len(acks)))
 	if topic == exact {
 		errs = append(errs, w.checkHistories(read, checks))
 	}
@@ -186,10 +180,6 @@ func (w *world) withoutRemovedReplicas(leases []harness.Lease) []harness.Lease {
 
 // checkHistories checks that the operations on topic exact since the last check are linearizable.
 func (w *world) checkHistories(read []harness.Read, checks *[]string) error {
-	grants, err := w.grants(exact, exactRanges)
-	if err != nil {
-		return err
-	}
 	final := make([][]uint64, exactRanges)
 	for _, r := range read {
 		if r.Offset != int64(len(final[r.Range])) {
@@ -197,7 +187,7 @@ func (w *world) checkHistories(read []harness.Read, checks *[]string) error {
 		}
 		final[r.Range] = append(final[r.Range], r.ID)
 	}
-	stale := w.load.remember(grants)
+	w.load.remember()
 	var errs []error
 	ops := 0
 	for r, h := range w.load.histories {
@@ -206,52 +196,12 @@ func (w *world) checkHistories(read []harness.Read, checks *[]string) error {
 			errs = append(errs, fmt.Errorf("history of range %d: %w", r, err))
 		}
 	}
-	*checks = append(*checks, fmt.Sprintf("histories %d operations, %d stale ends", ops, stale))
+	*checks = append(*checks, fmt.Sprintf("histories %d operations", ops))
 	return errors.Join(errs...)
-}
-
-// grants returns the recent leases of each range of a topic.
-func (w *world) grants(topic string, ranges int) ([][]grant, error) {
-	out := make([][]grant, ranges)
-	for r := range out {
-		err := harness.Within(waitLimit, func() error {
-			d, err := w.c.Running()[0].LeaseDetail(topic, int32(r))
-			if err != nil {
-				return err
-			}
-			out[r] = nil
-			for _, c := range d.Changes {
-				out[r] = append(out[r], grant{c.Epoch, w.unstepped(c.At)})
-			}
-			return nil
-		})
-		if err != nil {
-			return nil, err
-		}
-	}
-	return out, nil
 }
 
 // stallTime returns how long the machine has stalled since the round began.
 func (w *world) stallTime() time.Duration { return harness.Stalled() - w.stalledBefore }
-
-// unstepped returns the true time of a timestamp that may come from a stepped clock. Every step is longer than a run,
-// so it corrects a timestamp outside the run by the step that moves it into the run.
-func (w *world) unstepped(stamp time.Time) time.Time {
-	const margin = 10 * time.Minute
-	inside := func(at time.Time) bool { return at.After(w.began.Add(-margin)) && at.Before(time.Now().Add(margin)) }
-	if inside(stamp) {
-		return stamp
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, by := range w.steps {
-		if at := stamp.Add(-by); inside(at) {
-			return at
-		}
-	}
-	return stamp
-}
 
 // checkGroups waits until each group has committed all of topic exact, and checks that no committed offset decreased.
 func (w *world) checkGroups(ends map[int32]int64, checks *[]string) error {

@@ -196,7 +196,6 @@ func (b *injection) stepClocks(by time.Duration, on ...*harness.Node) error {
 	if b.heads() {
 		by = -by
 	}
-	b.w.noteStep(by)
 	b.inject("clocks stepped by %s:", by)
 	var errs []error
 	for _, n := range on {

@@ -51,7 +51,6 @@ type load struct {
 // end is the response to a query for the end offset of a range.
 type end struct {
 	offset          int64
-	epoch           int32
 	asked, answered time.Time
 }
 
@@ -104,10 +103,10 @@ func (l *load) SawRecords(r int32, offset int64, ids []uint64, at time.Time) {
 }
 
 // SawEnd implements audit.Witness.
-func (l *load) SawEnd(r int32, offset int64, epoch int32, asked, answered time.Time) {
+func (l *load) SawEnd(r int32, offset int64, _ int32, asked, answered time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.ends[r] = append(l.ends[r], end{offset, epoch, asked, answered})
+	l.ends[r] = append(l.ends[r], end{offset, asked, answered})
 }
 
 func (l *load) all() []*harness.Ledger {
@@ -174,16 +173,8 @@ func (l *load) acks(topic string) []harness.Ack {
 	return out
 }
 
-// grant is the time, or a lower bound of it, at which the lease of an epoch was granted.
-type grant struct {
-	epoch int32
-	at    time.Time
-}
-
-// remember adds the new operations on topic exact to the histories. By design, an isolated holder keeps returning the
-// end offset of its own epoch until its lease deadline. remember therefore skips and counts responses to queries that
-// were sent after the next epoch was granted.
-func (l *load) remember(grants [][]grant) (stale int) {
+// remember adds the new operations on topic exact to the histories.
+func (l *load) remember() {
 	for r, ledger := range l.ledgers[exact] {
 		acks, given, c := ledger.Acks(), ledger.GivenUp(), l.counted[ledger]
 		for _, a := range acks[c.acks:] {
@@ -198,32 +189,9 @@ func (l *load) remember(grants [][]grant) (stale int) {
 		l.ends[r] = nil
 		l.mu.Unlock()
 		for _, e := range ends {
-			if deposed(e, grants[r]) {
-				stale++
-				continue
-			}
 			l.histories[r].End(e.offset, e.asked, e.answered)
 		}
 	}
-	return stale
-}
-
-// deposed reports whether an epoch later than that of e had been granted when the query was sent.
-func deposed(e end, grants []grant) bool {
-	return slices.ContainsFunc(grants, func(g grant) bool { return g.epoch > e.epoch && !g.at.After(e.asked) })
-}
-
-// leaseTime is vtopd's default. A holder without contact to a verified Raft leader stops serving within this time.
-const leaseTime = 10 * time.Second
-
-// grantSlack is how long after its timestamp a grant may be committed, not counting stalls of the machine.
-const grantSlack = 5 * time.Second
-
-// justGranted reports whether a query may have reached the previous holder before its lease deadline. A grant carries
-// the time of its proposal, so a stall of the machine extends that deadline.
-func justGranted(grants []grant, asked time.Time, stalled time.Duration) bool {
-	return slices.ContainsFunc(grants,
-		func(g grant) bool { return !g.at.After(asked) && asked.Sub(g.at) < leaseTime+grantSlack+stalled })
 }
 
 // given returns an error if a producer gave up on a record. No fault should exhaust the retries, or make a node

@@ -4,7 +4,6 @@ package chaos
 
 import (
 	"testing"
-	"time"
 
 	"github.com/vtop-log/vtop/test/harness"
 )
@@ -32,50 +31,6 @@ func TestHealthyLeases_RejectsUnhealthyRanges(t *testing.T) {
 		l := good()
 		if spoil(&l); healthyLeases([]harness.Lease{l}) == nil {
 			t.Errorf("%s: accepted as healthy", name)
-		}
-	}
-}
-
-func TestDeposed_AfterTheNextGrant(t *testing.T) {
-	at := func(ms int64) time.Time { return time.UnixMilli(ms) }
-	grants := []grant{{3, at(30)}, {2, at(20)}, {1, at(10)}}
-	for i, c := range []struct {
-		epoch   int32
-		asked   int64
-		deposed bool
-	}{{1, 15, false}, {1, 20, true}, {1, 35, true}, {2, 25, false}, {2, 31, true}, {3, 99, false}} {
-		if got := deposed(end{epoch: c.epoch, asked: at(c.asked)}, grants); got != c.deposed {
-			t.Errorf("case %d: %v", i, got)
-		}
-	}
-}
-
-func TestJustGranted_LastsOneLeaseTime(t *testing.T) {
-	granted := time.UnixMilli(1000)
-	last := leaseTime + grantSlack
-	for _, c := range []struct {
-		after, stalled time.Duration
-		want           bool
-	}{{-1, 0, false}, {0, 0, true}, {leaseTime, 0, true}, {last, 0, false}, {last, time.Second, true},
-		{last + time.Second, time.Second, false}} {
-		if got := justGranted([]grant{{2, granted}}, granted.Add(c.after), c.stalled); got != c.want {
-			t.Errorf("%s after the grant, with a stall of %s: got %v", c.after, c.stalled, got)
-		}
-	}
-}
-
-func TestUnstepped_CorrectsASteppedClock(t *testing.T) {
-	for _, by := range []time.Duration{6 * time.Hour, -12 * time.Hour} {
-		w := &world{began: time.Now().Add(-time.Hour)}
-		w.noteStep(100 * 24 * time.Hour)
-		w.noteStep(by)
-		for _, ago := range []time.Duration{0, time.Minute, time.Hour} {
-			moment := time.Now().Add(-ago)
-			for _, stamp := range []time.Time{moment, moment.Add(by)} {
-				if got := w.unstepped(stamp); !got.Equal(moment) {
-					t.Errorf("clock stepped by %s: %s is corrected to %s, want %s", by, stamp, got, moment)
-				}
-			}
 		}
 	}
 }

@@ -58,9 +58,8 @@ type world struct {
 	stalledBefore time.Duration
 
 	mu     sync.Mutex
-	steps  []time.Duration // the clock steps of this run
-	errs   []error         // found while a round ran
-	stalls int             // restarts after the disk watchdog ended a process
+	errs   []error // found while a round ran
+	stalls int     // restarts after the disk watchdog ended a process
 }
 
 func newWorld(t *testing.T, rep *report) *world {
@@ -126,13 +125,6 @@ func (w *world) fails(format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.errs = append(w.errs, fmt.Errorf(format, args...))
-}
-
-// noteStep remembers a step of a clock, for unstepped.
-func (w *world) noteStep(by time.Duration) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.steps = append(w.steps, by)
 }
 
 func (w *world) taken() error {
