@@ -24,8 +24,7 @@ import (
 //   - v10 refers to topics by id. An unknown one gets UNKNOWN_TOPIC_ID.
 //   - Without a member, a leader epoch from before the range's first one is not stored (foreign_epochs.go).
 //   - Negative offsets are stored like others. kafkajs commits -1 or -2 to reset its position.
-//   - The retention time of v2-4 is ignored. The cluster's setting applies, and offsets expire only in groups without
-//     members.
+//   - The retention time of v2-4 is ignored. The cluster's setting applies.
 
 func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
 	commit := group.Commit{Group: req.Group,

@@ -50,6 +50,7 @@ func exitf(code int, format string, args ...any) error {
 func usagef(format string, args ...any) error { return exitf(exitUsage, format, args...) }
 
 func main() {
+	cli.PreventCoreDumps()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	root := rootCommand()
 	err := cli.CheckDashes(root, os.Args[1:])

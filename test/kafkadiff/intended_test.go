@@ -157,15 +157,9 @@ var intendedDifferences = []intended{
 		kafka:   "fills the response with a part of that batch",
 		vtop:    "returns only complete batches, and uses the room for the next range",
 		matches: roomForNextRange},
-	{when: "A client has read from an epoch above the leader's",
+	{when: "A client has read from an epoch above the leader's, and the leader cannot confirm its lease",
 		kafka: "OFFSET_OUT_OF_RANGE for Fetch, and the offset -1 for OffsetForLeaderEpoch",
-		vtop:  "UNKNOWN_LEADER_EPOCH, so that the client looks for the newer leader and keeps its position",
-		matches: func(d *difference) bool {
-			f, _ := d.step.action.(fetch)
-			e, _ := d.step.action.(epochEnd)
-			return f.LastEpoch == "future" && d.codes("OFFSET_OUT_OF_RANGE", "UNKNOWN_LEADER_EPOCH") ||
-				e.Of == "future" && d.codes("NONE", "UNKNOWN_LEADER_EPOCH")
-		}},
+		vtop:  "UNKNOWN_LEADER_EPOCH, so that the client looks for the newer leader and keeps its position"},
 	{when: "A search by time, or for the greatest timestamp, follows DeleteRecords or compaction",
 		kafka:   "may return a deleted record, or miss one that is left",
 		vtop:    "returns the first matching record that is left",
@@ -192,6 +186,9 @@ var intendedDifferences = []intended{
 	// Groups
 	{when: "A group has neither members nor offsets", kafka: "keeps it until the next cleanup",
 		vtop: "may report that it does not exist", matches: emptyGroup},
+	{when: "A committed offset has a leader epoch that its range has not reached, as a copy from another cluster may. " +
+		"Or a client that is not a member commits an epoch below those of all records",
+		kafka: "returns that epoch", vtop: "returns no epoch, so that clients continue at the offset", matches: foreignEpoch},
 	{when: "A static member of a classic group restarts with other topics",
 		kafka: "gives it its old assignment until the next rebalance", vtop: "starts a rebalance",
 		matches: func(d *difference) bool {
@@ -425,6 +422,21 @@ func keepsKeyless(d *difference) bool {
 
 func withoutLines(text string, drop func(line string) bool) string {
 	return strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(text)), drop), "")
+}
+
+// foreignEpoch matches a committed epoch that is in the future, or earlier than those of the leader and of every record.
+func foreignEpoch(d *difference) bool {
+	part, ok := strings.CutSuffix(d.path, "LeaderEpoch")
+	if _, isOffset := d.kafkaAnswer[part+"Metadata"]; !ok || !isOffset || d.vtop != "-1" {
+		return false
+	}
+	var restarts int
+	if _, err := fmt.Sscanf(d.kafka, "epoch#%d", &restarts); err != nil {
+		return d.kafka == fmt.Sprint(futureEpoch)
+	}
+	index, _ := strconv.Atoi(d.kafkaAnswer[part+"Partition"])
+	epochs, batches := d.side.state(int32(index)).epochs, d.side.contents(int32(index)).batches
+	return restarts < len(epochs)-1 && (len(batches) == 0 || int32(batches[0].Epoch()) > epochs[restarts])
 }
 
 // emptyGroup matches after a first commit that was refused, or after the last offset was deleted.
