@@ -74,6 +74,8 @@ func (s *side) adopt(w writer, producer int64, epoch int16) {
 	}
 }
 
+func (w writer) usesEmptyID() bool { return w.As == "empty id" }
+
 // awaitTransactions waits until the transactional ids of the script have a coordinator.
 func (s *side) awaitTransactions() {
 	for _, id := range []string{s.transactionalID(1), s.transactionalID(2), s.name("unknown")} {

@@ -152,6 +152,10 @@ func (r *run) do(st step) {
 
 func (s *side) do(st step) answer {
 	s.step = st
+	if w, ok := st.action.(interface{ usesEmptyID() bool }); ok && w.usesEmptyID() {
+		s.server.emptyID.Lock()
+		defer s.server.emptyID.Unlock()
+	}
 	if a := st.action.run(s); s.err == nil {
 		return a
 	}

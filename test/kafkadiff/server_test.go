@@ -45,6 +45,10 @@ type server struct {
 	mu    sync.Mutex
 	idle  map[string][]*harness.Raw // by user
 
+	// emptyID is held by a step that uses the empty transactional id, the only name that scripts share. Kafka fails the
+	// check of a write if another one with the same id arrives meanwhile.
+	emptyID sync.Mutex
+
 	probing       sync.Mutex
 	probed, begun atomic.Int64
 }
