@@ -331,7 +331,9 @@ func (a *admission) waitFor(r vtop.Range, err error) bool {
 	case errors.Is(err, vtop.ErrOverloaded):
 		return a.conn.waitRoom(r, a.roomBy)
 	case errors.Is(err, vtop.ErrNotLeader):
-		if !a.caughtUp {
+		if a.caughtUp {
+			a.conn.misdirected = time.Now()
+		} else if time.Since(a.conn.misdirected) >= errorPace { // a backlog of requests must not catch up one by one
 			a.catchUp() // if the Raft leader does not respond, use the local metadata
 			return true
 		}

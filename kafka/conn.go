@@ -75,6 +75,8 @@ type conn struct {
 	expanding  func() // exposeAdmission, allocated once
 	writable   allowedTopics
 	quota      *quotaClient // for the client id of the last request
+	// misdirected is when this node last found, after catching up, that it does not lead a range of the producer.
+	misdirected time.Time
 
 	mute muteUntil // the reader pauses until this time
 
@@ -315,6 +317,8 @@ func (c *conn) write() error {
 		}
 		if err == nil && (f.work.bytes > 0 || len(out.b) >= firstChunk) {
 			err = c.flushLarge(f, out)
+		} else if err == nil && c.failures == errorsBeforePacing {
+			err = c.flush(out) // the response must not wait through the next one's delay
 		}
 		c.finish(f)
 		if err != nil {
@@ -356,7 +360,11 @@ func (c *conn) pace(f *frame) error {
 		c.failures++
 		return nil
 	}
-	c.timer.Reset(errorPace)
+	pause := errorPace
+	if f.produce != nil { // librdkafka may have thousands in flight, whose delays must not add up
+		pause -= time.Since(f.at)
+	}
+	c.timer.Reset(pause)
 	defer c.timer.Stop()
 	select {
 	case <-c.timer.C:

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"bytes"
 	"testing"
 	"time"
 
@@ -104,5 +105,22 @@ func TestListOffsets_WaitsForThePromotion(t *testing.T) {
 	c.committed = func() { time.AfterFunc(50*time.Millisecond, func() { c.grant(r, "n1", true) }) }
 	if code := endCode(t, c.nodes[0], "t"); code != 0 {
 		t.Errorf("code %d", code)
+	}
+}
+
+// A node that was paused finds thousands of requests in a connection. If each refusal waited for the delays of the
+// others, the client would time out.
+func TestNotLeader_ABacklogOfRequestsIsAnswered(t *testing.T) {
+	const backlog = 2000
+	c := newFakeCluster(t, 2, patientServer)
+	c.topic("t", 1)
+	conn, req := dial(t, c.nodes[1]), produceRequest(3, -1, "t", 0, oneBatch("x", nil))
+	go func() { _, _ = conn.Write(bytes.Repeat(encodeRequest(req, 1), backlog)) }() // receive notices a failure
+	for range backlog {
+		_, resp := conn.receive(t, req)
+		wantCode(t, "produce", produced(resp).ErrorCode, kerr.NotLeaderForPartition)
+	}
+	if n := c.catchUps.Load(); n > backlog/2 {
+		t.Errorf("%d catch-ups for %d requests", n, backlog)
 	}
 }
