@@ -2,8 +2,10 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // RegisterNode registers one start of a node: a node name, its data directory and its incarnation.
@@ -15,6 +17,7 @@ import (
 //	              addresses, and a pending claim to it is removed. Leases of the old incarnation stay in the state, but
 //	              no process holds them any more (I5). If ReplicasLost is set, or if the name gets another data
 //	              directory, every replica of the node is marked lost (I10), and leases that depend on them end.
+//	              From level 5, the voters of a restarted node count as lagging.
 //	refused       CodeNameTaken: the name belongs to another data directory or to the original of this one, and its
 //	              process is alive (HolderAlive); or a third data directory claims the name and is not ClaimantGone.
 //	              CodePending: the name belongs to another data directory whose process is not alive. The claim is
@@ -95,8 +98,24 @@ func (c *RegisterNode) advance(d *draft, old *Node) {
 	n := *old
 	n.Identity, n.RegisteredAt, n.Pending, n.SilentSince = c.Identity, c.At, nil, 0
 	d.putNode(&n)
+	if feature.Enabled(feature.LaggingReplicas, d.s.cluster.Level) {
+		d.markLagging(c.Name)
+	}
 	if c.ReplicasLost != "" {
 		d.loseAll(c.Name, c.ReplicasLost, c.At)
+	}
+}
+
+// markLagging lists the voters of a restarted node as lagging until their leaders report otherwise. After a quick
+// restart, the leaders may not have reported its absence yet.
+func (d *draft) markLagging(name vtop.NodeName) {
+	for _, old := range slices.Collect(d.s.RangesOf(name)) {
+		if rep, ok := old.VoterOn(name); ok && len(old.Replicas) > 1 && !slices.Contains(old.Lagging, rep.ID) {
+			r := old.clone()
+			r.Lagging = append(slices.Clone(old.Lagging), rep.ID)
+			slices.Sort(r.Lagging)
+			d.putRange(r)
+		}
 	}
 }
 

@@ -352,4 +352,9 @@ func TestReportFloors_LaggingReplicasChangeTheRouting(t *testing.T) {
 	if w.report(5, 5); len(w.rng(r0).Lagging) != 0 {
 		t.Error("the next report has not emptied the list")
 	}
+	restart := &RegisterNode{Name: "n3", Identity: w.node("n3").Identity}
+	restart.Incarnation, restart.MaxLevel = restart.Incarnation+1, LevelMax
+	if w.ok(restart); len(w.rng(r0).Lagging) != 1 {
+		t.Error("a node counts as up to date right after its restart")
+	}
 }

@@ -155,7 +155,8 @@ type Range struct {
 	Losses  []Loss        `cbor:"23,keyasint,omitempty"`
 	// LostOffsets are the recoveries from a lost majority.
 	LostOffsets []LostOffsets `cbor:"24,keyasint,omitempty"`
-	// Lagging lists the voters that were not up to date in the last report of a leader; for display only.
+	// Lagging lists the voters that were not up to date in the last report of a leader, or have restarted since. It is
+	// for display only.
 	Lagging []vtop.ReplicaID `cbor:"25,keyasint,omitempty" since:"lagging-replicas"`
 }
 

@@ -161,7 +161,7 @@ func (l *replicaLists) add(v *view, r *fsm.Range, rep *fsm.Replica) {
 	switch {
 	case !n.alive:
 		l.offline = append(l.offline, id)
-	case rep.CanVote() && (rep.Node == r.Lease.Holder || !slices.Contains(r.Lagging, rep.ID)):
+	case rep.CanVote() && (r.Lease.HeldBy(rep.Node, n.Incarnation) || !slices.Contains(r.Lagging, rep.ID)):
 		l.inSync = append(l.inSync, id)
 	}
 }

@@ -19,6 +19,7 @@ func TestLagging_FollowsTheFollowers(t *testing.T) {
 		{"a follower of an idle range stops", func() { c.kill("c") }, "[c]"},
 		{"a new leader", func() { c.lead("b", c.id) }, "[c]"},
 		{"the follower returns", func() { c.put("x=2"); c.start("c") }, "[]"},
+		{"it restarts between two reports", func() { c.kill("c"); c.start("c") }, "[]"},
 		{"the leader stops", func() { c.kill("b"); c.lead("a", c.id) }, "[b]"},
 	} {
 		step.event()
