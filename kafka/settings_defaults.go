@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -67,10 +66,8 @@ func (c *call) alterDefaults(ctx context.Context, change configChange, validateO
 
 // refuseBrokerSetting says what to do about a setting that is not a cluster default.
 func (c *call) refuseBrokerSetting(name string) error {
-	inMillis := strings.NewReplacer(".hours", ".ms", ".minutes", ".ms").Replace(name)
-	if key, known := topicconfig.Lookup(defaults.TopicName(inMillis)); known {
-		return refusef(kerr.InvalidRequest, "%s cannot be set as a cluster default: set %s", name,
-			defaults.BrokerName(key.Name))
+	if meant, ok := defaults.Meant(name); ok {
+		return refusef(kerr.InvalidRequest, "%s cannot be set as a cluster default: set %s", name, meant)
 	}
 	var settings []nodeSetting
 	if self, ok := c.node.State().Node(c.node.Self()); ok {

@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/deletion"
 	"github.com/vtop-log/vtop/internal/defaults"
 	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -36,12 +37,12 @@ func defaultsAlterCommand(o *options) *cobra.Command {
 setting as for a topic (retention.ms) or as for a Kafka broker (log.retention.ms). Either all changes are applied or
 none.
 
-If the change deletes stored records, the command says how many. If standard input is a terminal, you must type
-"defaults" to confirm. Otherwise, or with --yes, it only warns.
+If the change deletes stored records, the command says how many. You must then type "defaults" on a terminal, or pass
+--yes.
 
 Exit codes:
   0    the defaults have changed
-  2    usage error, invalid setting, an upgrade is not finalized, or no response
+  2    usage error, invalid setting, no confirmation, an upgrade is not finalized, or no response
   130  interrupted`,
 		Example: `  vtopctl defaults alter --config retention.ms=-1 --config max.message.bytes=8MiB
   vtopctl defaults alter --delete-config retention.ms --dry-run`,
@@ -75,9 +76,11 @@ func (f *configureFlags) alterDefaults(o *options, cmd *cobra.Command) error {
 		return err
 	}
 	req.DryRun = true
-	if _, err := adminapi.AlterDefaults.Call(cmd.Context(), node, req); err != nil {
+	after, err := adminapi.AlterDefaults.Call(cmd.Context(), node, req)
+	if err != nil {
 		return err
 	}
+	warnOfDefaults(cmd.ErrOrStderr(), req.Set, after)
 	previews, err := deletion.PredictDefaults(cmd.Context(), node, req)
 	switch {
 	case cmd.Context().Err() != nil:
@@ -87,13 +90,8 @@ func (f *configureFlags) alterDefaults(o *options, cmd *cobra.Command) error {
 	case f.dryRun:
 		return o.printDeletions(cmd, previews)
 	}
-	for _, p := range previews {
-		drawDeletion(cmd.ErrOrStderr(), "warning: ", p)
-	}
-	if len(previews) > 0 && !f.yes && terminal(cmd.InOrStdin()) {
-		if err := confirmByName(cmd, "defaults"); err != nil {
-			return err
-		}
+	if err := f.confirmDeletions(cmd, previews); err != nil {
+		return err
 	}
 	req.DryRun = false
 	return show(o, cmd, adminapi.AlterDefaults, req, func(w io.Writer, all []adminapi.Setting) {
@@ -102,6 +100,40 @@ func (f *configureFlags) alterDefaults(o *options, cmd *cobra.Command) error {
 			return !set && !slices.Contains(req.Delete, s.Name)
 		}))
 	})
+}
+
+// warnOfDefaults names values that are valid, but probably not meant.
+func warnOfDefaults(w io.Writer, set map[string]string, after []adminapi.Setting) {
+	if limit := topicconfig.ParseProduce(set).MaxBatch; limit < 1<<10 {
+		fmt.Fprintf(w, "warning: max.message.bytes=%d is in bytes and refuses most writes; add a unit, as in 8MiB\n", limit)
+	}
+	for _, s := range after {
+		if s.Name == topicconfig.MinInsyncReplicas && set[s.Name] != "" && set[s.Name] != s.Value {
+			fmt.Fprintf(w, "warning: %s has no effect: a write always needs a majority of the replicas\n", s.Name)
+		}
+	}
+}
+
+// confirmDeletions shows the loss of the first topics and the total, and requires consent.
+func (f *configureFlags) confirmDeletions(cmd *cobra.Command, previews []*deletion.Preview) error {
+	const shown = 5
+	var records int64
+	for i, p := range previews {
+		if records += p.Expired.Records + p.Oversize.Records + p.Compactable.Records; i < shown {
+			drawDeletion(cmd.ErrOrStderr(), "warning: ", p)
+		}
+	}
+	if len(previews) > shown {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %d topics are affected, with %s counted; --dry-run lists all\n",
+			len(previews), counted(records, "record"))
+	}
+	switch {
+	case len(previews) == 0 || f.yes:
+		return nil
+	case terminal(cmd.InOrStdin()):
+		return confirmByName(cmd, "defaults")
+	}
+	return usagef("nothing was changed: add --yes to delete these records")
 }
 
 // printDeletions is printDeletion for the topics that lose records.

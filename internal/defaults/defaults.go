@@ -6,7 +6,9 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -64,6 +66,12 @@ func TopicName(name string) string {
 	return name
 }
 
+// Meant returns the broker name of the default that a name stands for, also if it has hours or minutes as its unit.
+func Meant(name string) (brokerName string, ok bool) {
+	key, ok := topicconfig.Lookup(TopicName(strings.NewReplacer(".hours", ".ms", ".minutes", ".ms").Replace(name)))
+	return BrokerName(key.Name), ok
+}
+
 // Changed returns a copy of settings after a change.
 func Changed(settings, set map[string]string, unset []string) map[string]string {
 	after := map[string]string{}
@@ -79,6 +87,15 @@ func Changed(settings, set map[string]string, unset []string) map[string]string 
 func Validate(level uint32, current, set map[string]string, unset []string, replicas int) error {
 	if err := feature.Require(feature.ClusterDefaults, level, "a cluster default"); err != nil {
 		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		switch meant, ok := Meant(name); {
+		case !ok:
+			return fmt.Errorf(`%q is not a topic setting: "vtopctl defaults describe" lists them; others, such as `+
+				"--default-ranges, are flags of vtopd", name)
+		case TopicName(meant) != name:
+			return fmt.Errorf("%s cannot be set: set %s", name, TopicName(meant))
+		}
 	}
 	if _, changes := set[topicconfig.MinInsyncReplicas]; !changes {
 		replicas = 0 // the cluster may have become smaller, which must not block other changes

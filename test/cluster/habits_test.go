@@ -60,8 +60,10 @@ func (s shell) defaults() {
 	s.expect(1, fmt.Sprintf(large, "old"), "", "too large")
 	s.eventually(`set log.retention.ms=-1`, "topic consume vtop.audit")
 	s.eventually(`segment.ms\W+3600000`, "topic consume vtop.audit")
+	s.expect(0, "vtopctl defaults alter --config max.message.bytes=8,min.insync.replicas=1 --dry-run", "",
+		`add a unit.*\n.*no effect`)
 	for args, want := range map[string]string{"retention.ms=0": "use -1", "min.insync.replicas=3": "majority",
-		"retention.ms=1d,log.retention.ms=2d": "twice", "log.retention.hours=5": "unknown key"} {
+		"retention.ms=1d,log.retention.ms=2d": "twice", "log.retention.hours=5": "set retention.ms"} {
 		s.expect(2, "vtopctl defaults alter --config "+args, "", want)
 	}
 }
@@ -72,12 +74,13 @@ func (s shell) deletingDefaults() {
 	s.do(`for t in kept lost; do seq 5 | vtopctl topic produce $t; vtopctl seal $t/0; done`)
 	const alter, loss = "vtopctl defaults alter --config retention.ms=1 ", `deletes 5 records .* of `
 	s.expect(0, alter+`--dry-run -o json | jq -r '.[].topic' | grep -e kept -e lost -e audit`, `\Alost\n\z`, "")
+	s.expect(2, alter, "", "add --yes")
 	s.prints(`stored lost %s`, "12345")
-	s.expect(0, alter, "", loss+"lost")
+	s.expect(0, alter+"--yes", "", loss+"lost")
 	s.eventually(`"log_start": *5`, "topic describe lost -o json")
 	s.prints(`stored kept %s`, "12345")
 	s.expect(0, "vtopctl topic alter kept --delete-config retention.ms --dry-run", loss+"kept", "")
-	s.do("vtopctl defaults alter --config retention.ms=2d,retention.bytes=1TB")
+	s.do("vtopctl defaults alter --config retention.ms=2d,retention.bytes=1TB --yes")
 	s.expect(0, "vtopctl topic describe vtop.audit --settings", `\nretention.bytes +-1 +built-in`, "")
 }
 

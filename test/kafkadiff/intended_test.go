@@ -424,7 +424,7 @@ func withoutLines(text string, drop func(line string) bool) string {
 	return strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(text)), drop), "")
 }
 
-// foreignEpoch matches a committed epoch that is in the future, or earlier than those of the leader and of every record.
+// foreignEpoch matches a committed epoch that is in the future, or below those of the leader and of every record.
 func foreignEpoch(d *difference) bool {
 	part, ok := strings.CutSuffix(d.path, "LeaderEpoch")
 	if _, isOffset := d.kafkaAnswer[part+"Metadata"]; !ok || !isOffset || d.vtop != "-1" {

@@ -22,7 +22,7 @@ func (c change) causes() (out []string) {
 		out = append(out, fmt.Sprintf("retention.bytes=%d means %s for each range", limit, humanize.IBytes(uint64(limit))))
 	}
 	if c.startsCompaction() {
-		return append(out, "with compact in cleanup.policy, older values of each key and records without a key are deleted")
+		return append(out, "with compact in cleanup.policy, older values of each key are deleted, and new records need a key")
 	}
 	if c.lowersLag() {
 		out = append(out, "older values of each key are deleted sooner: "+
