@@ -190,11 +190,23 @@ func (a answers) historyIsFull(key string) bool {
 	return events >= fsm.MaxLeaseChanges
 }
 
+// corrected returns the answers of a release without its one wrong result: it describes the default of
+// min.insync.replicas as 1, although a write needs a majority.
+func (a answers) corrected() answers {
+	out := maps.Clone(a)
+	for key, value := range a {
+		if topic, ok := strings.CutSuffix(key, " setting min.insync.replicas"); ok && value == "1, set: false" {
+			out[key] = fmt.Sprint(len(strings.Fields(a[topic+" range 0 replicas"]))/2+1, ", set: false")
+		}
+	}
+	return out
+}
+
 // requireAnswers fails the test unless the cluster still gives all answers of the release. It may know more settings,
 // and have later epochs and leases.
 func (c *storedCluster) requireAnswers(before answers) {
 	c.t.Helper()
-	after := c.ask()
+	before, after := before.corrected(), c.ask()
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		expected := before[key]
 		if c.release.Format == 1 && (expected == "vtop.audit" || expected == "__consumer_offsets") {

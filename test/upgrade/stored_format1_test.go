@@ -176,6 +176,7 @@ func TestFormat1_OtherNodesAfterTheMigration(t *testing.T) {
 	c.waitForLog(restored, "moved the old raft.db away")
 	c.WaitInSync("orders", storedLimit)
 	c.requireEqualStates()
+	before = before.corrected()
 	maps.DeleteFunc(before, func(key, _ string) bool { return strings.HasSuffix(key, " replicas") }) // n4 may get one
 	after := c.ask()
 	for key, expected := range before {
