@@ -37,9 +37,12 @@ func sameDefaults(x *sameTopic) {
 	listed, all := x.settings(), []string{}
 	for _, key := range topicconfig.Keys() {
 		got, ok := listed[key.Name]
-		fromBroker := x.apache && key.Name == topicconfig.MinInsyncReplicas // see external.StartApache
-		if !ok || got.ConfigType != kmsg.ConfigType(key.Type) || *got.Value != key.Default && !fromBroker {
-			x.t.Errorf("%s: got %+v, want type %d and %q", key.Name, got, key.Type, key.Default)
+		want := key.Default
+		if key.Name == topicconfig.MinInsyncReplicas {
+			want = "2" // the majority, which external.StartApache also sets
+		}
+		if !ok || got.ConfigType != kmsg.ConfigType(key.Type) || *got.Value != want {
+			x.t.Errorf("%s: got %+v, want type %d and %q", key.Name, got, key.Type, want)
 		}
 		delete(listed, key.Name)
 		all = append(all, key.Name+"="+key.Default)

@@ -206,7 +206,10 @@ func (a answers) corrected() answers {
 // and have later epochs and leases.
 func (c *storedCluster) requireAnswers(before answers) {
 	c.t.Helper()
-	before, after := before.corrected(), c.ask()
+	if c.Running()[0].Bin == "" { // this build answers
+		before = before.corrected()
+	}
+	after := c.ask()
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		expected := before[key]
 		if c.release.Format == 1 && (expected == "vtop.audit" || expected == "__consumer_offsets") {
