@@ -4,6 +4,7 @@ GO          ?= go
 PREFIX      ?= /usr/local
 FUZZTIME    ?= 60s
 STATICCHECK := $(GO) tool -modfile=tools/go.mod staticcheck
+NATS_MODULE := test/bench/nats
 # SHORT=1 selects the short form of race, cluster-test and repair-test.
 SHORTEN      = $(if $(SHORT),-short)
 # TESTFLAGS has more flags for go test, each as one word: TESTFLAGS="-count=1 -failfast".
@@ -11,7 +12,7 @@ TEST         = $(GO) run ./test/internal/runtests $(TESTFLAGS)
 PROCESS_TEST = VTOP_BIN=$(or $(VTOP_BIN),$(CURDIR)/bin) $(TEST) -tags=cluster -count=1 -p=1 -timeout=30m
 
 .PHONY: check-all style smoke-test release-test cluster-disks cluster-failover cluster-features
-.PHONY: kafka-diff kafka-diff-short kafka-diff-mutants
+.PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-quick bench-peers
 .PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
 
@@ -74,9 +75,11 @@ fmt:
 
 vet:
 	$(GO) vet -tags cluster,style ./...
+	$(GO) vet -C $(NATS_MODULE) -tags cluster ./...
 
 lint:
 	GOGC=400 $(STATICCHECK) -tags cluster,style ./...
+	staticcheck=$$($(GO) tool -modfile=tools/go.mod -n staticcheck) && cd $(NATS_MODULE) && "$$staticcheck" -tags cluster ./...
 
 generated:
 	./tools/generate.sh --check
@@ -90,6 +93,7 @@ docs: ## regenerate the tables in the docs, and the sample configuration
 
 tidy:
 	$(GO) mod tidy -diff
+	$(GO) mod tidy -C $(NATS_MODULE) -diff
 
 # The overlay makes the Go runtime deterministic, so that a seed repeats a run exactly. If the overlay does not match the
 # installed Go version, the simulation uses the normal runtime.
@@ -133,7 +137,7 @@ cluster-failover: build ## test nodes that join, die, pause or are cut off
 	$(PROCESS_TEST) -run='^TestGroups_CoordinatorKilled' ./test/clients
 
 cluster-features: build ## test topics, groups, security, monitoring and the commands in the docs
-	$(PROCESS_TEST) $(SHORTEN) -skip='^Test($(DISK_TESTS)|$(FAILOVER_TESTS))_' ./test/bench ./test/cluster
+	$(PROCESS_TEST) $(SHORTEN) -skip='^Test($(DISK_TESTS)|$(FAILOVER_TESTS))_' ./test/bench/... ./test/cluster
 	$(PROCESS_TEST) -run='^TestSame_' ./test/clients
 
 repair-test: build ## test seal, repair, drain and healing with real processes
@@ -178,8 +182,14 @@ ecosystem: build ## test Kafka Streams, Connect, Flink and other programs, and w
 ecosystem-short: build ## test only Kafka Streams and Connect (needs Java and Maven)
 	$(PROCESS_TEST) -short ./test/ecosystem
 
-bench: build ## measure the figures of docs/performance.md on this machine
-	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x ./test/bench/...
+bench: build ## measure failover, repair, start and the other costs in docs/performance.md
+	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x ./test/bench
+
+bench-quick: build ## compare with the latest release and a bare relay: ROW=sync, BASELINE, PROFILE (docs/internals/benchmarks.md)
+	@./tools/compare.sh quick
+
+bench-peers: build ## compare with another system: PEER=kafka (needs Java and Maven) or PEER=nats
+	@./tools/compare.sh peers
 
 clean: ## delete bin
 	rm -rf bin

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/test/bench/internal/measure"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -33,8 +34,8 @@ func BenchmarkACLs(b *testing.B) {
 			topic := fmt.Sprintf("bench-%d-%d", round, mode)
 			makeTopic(b, c.Bootstrap(), topic, ranges)
 			produced, consumed := produce(b, c.Bootstrap(), topic, 1<<10, 200<<20), consume(b, c.Bootstrap(), topic)
-			p50, _ := quantiles(timeEach(time.Second/2, write))
-			speeds[mode] = []float64{produced.mb, consumed.mb, 1 / p50.Seconds()}
+			p50, _ := measure.Quantiles(measure.TimeEach(time.Second/2, write))
+			speeds[mode] = []float64{produced, consumed, 1 / p50.Seconds()}
 			c.MustCtl("topic", "delete", topic, "--yes")
 		}
 		for i := range workloads {

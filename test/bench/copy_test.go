@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vtop-log/vtop/test/bench/internal/measure"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -75,6 +76,6 @@ func copyTurns(b *testing.B, c *harness.Cluster, records, turns int) {
 			ratios = append(ratios, rate/rates[0][turn])
 		}
 		fmt.Printf("%d records, %-17s %7.0f a second, ratio %.2f (%.2f to %.2f), %.0f MiB\n", records, s.name,
-			middle(rates[i]), middle(ratios), slices.Min(ratios), slices.Max(ratios), middle(memories[i]))
+			measure.Median(rates[i]), measure.Median(ratios), slices.Min(ratios), slices.Max(ratios), measure.Median(memories[i]))
 	}
 }

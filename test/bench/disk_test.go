@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vtop-log/vtop/test/bench/internal/measure"
 )
 
 // diskFigures are the raw performance of the data disk.
@@ -68,11 +69,6 @@ func measureDisk(tb testing.TB) diskFigures {
 		}
 		times = append(times, time.Since(started))
 	}
-	out.p50, out.p99 = quantiles(times)
+	out.p50, out.p99 = measure.Quantiles(times)
 	return out
-}
-
-func quantiles(times []time.Duration) (p50, p99 time.Duration) {
-	slices.Sort(times)
-	return times[len(times)/2], times[len(times)*99/100]
 }

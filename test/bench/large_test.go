@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/test/bench/internal/measure"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -168,6 +169,6 @@ func (c *largeCluster) metadata(before func()) (median time.Duration, size int32
 		}
 		times = append(times, time.Since(began))
 	}
-	median, _ = quantiles(times)
+	median, _ = measure.Quantiles(times)
 	return median.Round(time.Microsecond), size
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/vtop-log/vtop/test/bench/internal/measure"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -260,5 +261,5 @@ func clientLatency(b *testing.B, c *harness.Cluster, more func() bool) (p50, p99
 	if len(times) == 0 {
 		b.Fatal("nothing was measured")
 	}
-	return quantiles(times)
+	return measure.Quantiles(times)
 }

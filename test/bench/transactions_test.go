@@ -4,11 +4,9 @@ package bench
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -18,7 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/vtop-log/vtop/test/external"
+	"github.com/vtop-log/vtop/test/bench/internal/compare"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -26,132 +24,6 @@ const (
 	transactionTurn  = 2 * time.Second
 	transactionTurns = 7
 )
-
-// turn runs a workload for the given time, and returns how long each of its operations took.
-type turn func(time.Duration) []time.Duration
-
-// contender is one server's side of a comparison.
-type contender struct {
-	name string
-	run  turn
-}
-
-// BenchmarkTransactions compares vtop with three nodes of Apache Kafka, which does not sync. Each transaction has 10
-// records over 3 ranges, and their offsets.
-func BenchmarkTransactions(b *testing.B) {
-	c := harness.Start(b, harness.Options{Nodes: 3})
-	ours, theirs := c.Bootstrap(), external.StartApacheForSpeed(b, 3).Seeds()
-	for _, seeds := range [][]string{ours, theirs} {
-		makeTopic(b, seeds, "output", ranges)
-		makeTopic(b, seeds, "watched", ranges)
-	}
-	both := func(start func(seeds []string) turn) []contender {
-		return []contender{{"vtop", start(ours)}, {"Kafka", start(theirs)}}
-	}
-	for _, g := range []generation{secondGeneration, firstGeneration} {
-		for _, producers := range []int{100, 1} {
-			sides := both(func(seeds []string) turn { return transacting(b, seeds, g, producers) })
-			title := fmt.Sprintf("%d producers of %s", producers, g.name)
-			warm(sides, producers > 1 && g == secondGeneration)
-			stop := profile(b, c, fmt.Sprintf("transactions-%d-%t", producers, g == secondGeneration))
-			compare(b, title, sides)
-			stop()
-		}
-	}
-	sides := both(func(seeds []string) turn { return watching(b, seeds) })
-	warm(sides, false)
-	compare(b, "from the commit's answer to a read_committed reader", sides)
-}
-
-// warm runs each side until three turns in a row are no faster than its best. With long, a turn is long enough for a
-// JVM that is still compiling to show progress.
-func warm(sides []contender, long bool) {
-	for _, side := range sides {
-		length := transactionTurn / 2
-		if long && side.name == "Kafka" {
-			length = 15 * time.Second
-		}
-		began := time.Now()
-		for best, stale := 0, 0; stale < 3; stale++ {
-			if n := len(side.run(length)); n > best+best/30 {
-				best, stale = n, -1
-			}
-		}
-		fmt.Printf("\n%s was warm after %.0f s", side.name, time.Since(began).Seconds())
-	}
-}
-
-// compare lets two sides take turns in random order, and prints their rates and times.
-func compare(b *testing.B, title string, sides []contender) {
-	rates, times, steal := make([][]float64, len(sides)), make([][]time.Duration, len(sides)), watchSteal(b)
-	for range transactionTurns {
-		for _, i := range rand.Perm(len(sides)) {
-			unix.Sync() // or vtop's syncs would wait for Kafka's dirty pages
-			began := time.Now()
-			took := sides[i].run(transactionTurn)
-			rates[i] = append(rates[i], float64(len(took))/time.Since(began).Seconds())
-			times[i] = append(times[i], took...)
-		}
-	}
-	fmt.Printf("\n%s (%s):\n", title, steal())
-	for i, side := range sides {
-		slices.Sort(rates[i])
-		p50, p99 := quantiles(times[i])
-		fmt.Printf("  %-6s %6.0f a second (%.0f to %.0f), p50 %.2f ms, p99 %.2f ms\n", side.name,
-			rates[i][transactionTurns/2], rates[i][0], rates[i][transactionTurns-1], p50.Seconds()*1e3, p99.Seconds()*1e3)
-	}
-	fmt.Printf("  ratio of the rates %.2f\n", rates[0][transactionTurns/2]/rates[1][transactionTurns/2])
-}
-
-// transacting returns a turn in which several producers commit one transaction after another.
-func transacting(b *testing.B, seeds []string, g generation, producers int) turn {
-	var all []*transactor
-	for i := range producers {
-		all = append(all, newTransactor(b, seeds, g, fmt.Sprintf("%s-%d-of-%d", g.name, i, producers), "output"))
-	}
-	value := harness.Payload(1, 100)
-	return func(length time.Duration) []time.Duration {
-		times := make([][]time.Duration, producers)
-		var running sync.WaitGroup
-		for i, t := range all {
-			running.Go(func() { times[i] = timeEach(length, func() { t.commit(value) }) })
-		}
-		if running.Wait(); b.Failed() {
-			b.FailNow()
-		}
-		return slices.Concat(times...)
-	}
-}
-
-// watching returns a turn that measures the time from a commit's answer until a reader has all its records.
-func watching(b *testing.B, seeds []string) turn {
-	writer := newTransactor(b, seeds, secondGeneration, "watched", "watched")
-	reader := newClient(b, kgo.SeedBrokers(seeds...), kgo.ConsumeTopics("watched"),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	var number uint64
-	return func(length time.Duration) (times []time.Duration) {
-		ctx, cancel := context.WithTimeout(b.Context(), length+time.Minute)
-		defer cancel()
-		for end := time.Now().Add(length); time.Now().Before(end); {
-			number++
-			writer.commit(binary.BigEndian.AppendUint64(nil, number))
-			answered := time.Now()
-			for seen := 0; seen < transactionRecords; {
-				fetches := reader.PollFetches(ctx)
-				if err := fetches.Err(); err != nil {
-					b.Fatal(err)
-				}
-				fetches.EachRecord(func(r *kgo.Record) {
-					if len(r.Value) == 8 && binary.BigEndian.Uint64(r.Value) == number {
-						seen++
-					}
-				})
-			}
-			times = append(times, time.Since(answered))
-		}
-		return times
-	}
-}
 
 // BenchmarkTransactionsPipelined alternates a pipelined producer that commits every 100 ms with one that has no
 // transactions. A client cannot commit until all its records are acknowledged, so a third one only waits for that.
@@ -183,7 +55,7 @@ func BenchmarkTransactionsPipelined(b *testing.B) {
 
 // producePaced writes records of 1 KiB for one turn, and returns the MB/s that were acknowledged or committed.
 func producePaced(b *testing.B, seeds []string, topic string, flush, commit bool) float64 {
-	options := pipelinedOptions(seeds, topic)
+	options := compare.PipelinedOptions(seeds, topic)
 	if commit {
 		options = append(options, kgo.TransactionalID(topic))
 	}

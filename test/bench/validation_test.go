@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/test/bench/internal/measure"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/release"
 )
@@ -53,8 +54,8 @@ func validation(b *testing.B) {
 			ratios = append(ratios, speeds[0][round]/speeds[1][round])
 		}
 		fmt.Printf("%-22s %4.0f MB/s, %s %4.0f MB/s, ratio %.2f (%.2f to %.2f); CPU %.1f s/GB, %[3]s %.1[9]f\n", what,
-			middle(speeds[0]), withoutValidation, middle(speeds[1]), middle(ratios), slices.Min(ratios), slices.Max(ratios),
-			middle(costs[0]), middle(costs[1]))
+			measure.Median(speeds[0]), withoutValidation, measure.Median(speeds[1]), measure.Median(ratios), slices.Min(ratios), slices.Max(ratios),
+			measure.Median(costs[0]), measure.Median(costs[1]))
 	}
 	codecs := []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(),
 		kgo.Lz4Compression(), kgo.ZstdCompression()}
@@ -74,8 +75,6 @@ func validation(b *testing.B) {
 	compare("consume none-1024", func(on *harness.Cluster) int64 { return consumeSome(b, on, "none-1024") })
 	printLoad()
 }
-
-func middle(of []float64) float64 { return slices.Sorted(slices.Values(of))[len(of)/2] }
 
 func nodesCPU(b *testing.B, c *harness.Cluster) (seconds float64) {
 	for _, n := range c.Nodes {

@@ -5,7 +5,6 @@ package bench
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sys/unix"
 
+	"github.com/vtop-log/vtop/test/bench/internal/measure"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -69,31 +69,10 @@ func startTrickle(b *testing.B, seeds []string, topic string, ranges int) *kgo.C
 	return client
 }
 
-// watchSteal returns a function that describes how much CPU time the host of a virtual machine has withheld since the
-// call. A few percent are enough to dominate a p99.
-func watchSteal(b *testing.B) func() string {
-	read := func() (steal, all float64) {
-		text, err := os.ReadFile("/proc/stat")
-		if err != nil {
-			b.Fatal(err)
-		}
-		for _, field := range strings.Fields(string(text))[1:9] { // steal is the last of these
-			steal, _ = strconv.ParseFloat(field, 64)
-			all += steal
-		}
-		return steal, all
-	}
-	stealBefore, allBefore := read()
-	return func() string {
-		steal, all := read()
-		return fmt.Sprintf("CPU steal %.1f %%", 100*(steal-stealBefore)/(all-allBefore))
-	}
-}
-
 // trickle sends one record each millisecond, without waiting for acknowledgements, and describes the latency.
 func trickle(b *testing.B, client *kgo.Client, records int) string {
 	b.Helper()
-	steal := watchSteal(b)
+	steal := measure.WatchSteal(b)
 	times, value, began := make([]time.Duration, records), harness.Payload(1, 100), time.Now()
 	for i := range times {
 		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Millisecond)))
@@ -107,8 +86,8 @@ func trickle(b *testing.B, client *kgo.Client, records int) string {
 	if err := client.Flush(context.Background()); err != nil {
 		b.Fatal(err)
 	}
-	p50, p99 := quantiles(times)
-	return fmt.Sprintf("p50 %.2f ms, p99 %.2f ms (%s)", p50.Seconds()*1e3, p99.Seconds()*1e3, steal())
+	p50, p99 := measure.Quantiles(times)
+	return fmt.Sprintf("p50 %.2f ms, p99 %.2f ms (CPU steal %.1f %%)", p50.Seconds()*1e3, p99.Seconds()*1e3, steal())
 }
 
 // writeCosts are totals over all nodes.
@@ -159,68 +138,6 @@ func startBaseline(b *testing.B) []build {
 	return []build{{"baseline", harness.Start(b, harness.Options{Nodes: 3, Wrap: swap})}}
 }
 
-// BenchmarkCostSynchronous compares one synchronous producer with the bare quorum. They take short turns in random
-// order, because the speed of a shared disk changes within seconds. Two more references show what a Kafka
-// client costs.
-func BenchmarkCostSynchronous(b *testing.B) {
-	builds, fake := startBuilds(b), startFake(b)
-	makeTopic(b, fake, "sync", 1)
-	names := []string{"bare quorum", "bare quorum with a Kafka client", "kfake"}
-	writers := []func(){startBareQuorum(b), startProducer(b, []string{startBareProcesses(b, bareKafkaLeader)}, "sync"),
-		startProducer(b, fake, "sync")}
-	for _, c := range builds {
-		makeTopic(b, c.Bootstrap(), "sync", 1)
-		names, writers = append(names, c.name), append(writers, startProducer(b, c.Bootstrap(), "sync"))
-	}
-	for _, write := range writers {
-		timeEach(time.Second, write) // finds the leader and warms the caches
-	}
-	times, steal, stop := make([][]time.Duration, len(writers)), watchSteal(b), profile(b, builds[0].Cluster, "sync")
-	for range 30 {
-		for _, i := range rand.Perm(len(writers)) {
-			times[i] = append(times[i], timeEach(200*time.Millisecond, writers[i])...)
-		}
-	}
-	stop()
-	fmt.Printf("\nsynchronous, 1 KiB (%s):\n", steal())
-	bare, _ := quantiles(times[0])
-	for i, name := range names {
-		p50, p99 := quantiles(times[i])
-		fmt.Printf("  %-31s p50 %.3f ms (%.2f of the bare quorum), p99 %.2f ms\n", name, p50.Seconds()*1e3,
-			p50.Seconds()/bare.Seconds(), p99.Seconds()*1e3)
-	}
-}
-
-// BenchmarkCostLargeBatches alternates pipelined producers between this build and VTOP_BASELINE. Each build has two
-// clusters, because the one that starts first can be slower by several percent, whatever its build.
-func BenchmarkCostLargeBatches(b *testing.B) {
-	builds := slices.Concat(startThisBuild(b), startBaseline(b), startBaseline(b), startThisBuild(b))
-	for _, size := range []int{1 << 10, 16 << 10} {
-		rates := map[string][]float64{}
-		for round := range 7 {
-			topic := fmt.Sprintf("large-%d-%d", size, round)
-			for _, i := range rand.Perm(len(builds)) {
-				c := builds[i]
-				makeTopic(b, c.Bootstrap(), topic, ranges)
-				unix.Sync()
-				if mb := produce(b, c.Bootstrap(), topic, size, 400<<20).mb; round > 0 { // the first round warms up
-					rates[c.name] = append(rates[c.name], mb)
-				}
-				if _, stderr, code := c.Nodes[0].Ctl("topic", "delete", topic, "--yes"); code != 0 {
-					b.Fatal(stderr)
-				}
-				time.Sleep(time.Second) // the nodes delete the files
-			}
-		}
-		for _, c := range builds[:len(builds)/2] {
-			of := rates[c.name]
-			slices.Sort(of)
-			fmt.Printf("\npipelined, %5d B, %-8s median %.0f of %4.0f MB/s", size, c.name, of[len(of)/2], of)
-		}
-	}
-	fmt.Println()
-}
-
 // BenchmarkCostIdle prints the CPU time of idle clusters of this build and VTOP_BASELINE, over the same 30 s.
 func BenchmarkCostIdle(b *testing.B) {
 	const idle = 30 * time.Second
@@ -237,30 +154,6 @@ func BenchmarkCostIdle(b *testing.B) {
 	for i, c := range builds {
 		ms := (readWriteCosts(b, c.Cluster).cpuMs - before[i].cpuMs) / float64(len(c.Nodes))
 		fmt.Printf("\nidle, %-8s %.2f %% of a CPU for each node", c.name, 100*ms/float64(idle.Milliseconds()))
-	}
-	fmt.Println()
-}
-
-// BenchmarkCostConsume alternates consumers between this build and VTOP_BASELINE, with two clusters of each.
-func BenchmarkCostConsume(b *testing.B) {
-	builds := slices.Concat(startThisBuild(b), startBaseline(b), startBaseline(b), startThisBuild(b))
-	for _, c := range builds {
-		makeTopic(b, c.Bootstrap(), "read", ranges)
-		produce(b, c.Bootstrap(), "read", 1<<10, 300<<20)
-	}
-	unix.Sync()
-	rates := map[string][]float64{}
-	for round := range 9 {
-		for _, i := range rand.Perm(len(builds)) {
-			if mb := consume(b, builds[i].Bootstrap(), "read").mb; round > 0 { // the first round warms up
-				rates[builds[i].name] = append(rates[builds[i].name], mb)
-			}
-		}
-	}
-	for _, c := range builds[:len(builds)/2] {
-		of := rates[c.name]
-		slices.Sort(of)
-		fmt.Printf("\nconsume, 1 KiB, %-8s median %.0f of %4.0f MB/s", c.name, of[len(of)/2], of)
 	}
 	fmt.Println()
 }

@@ -113,6 +113,22 @@ func (a *Apache) Seeds() []string {
 	return out
 }
 
+// PIDs returns the process ids of all nodes.
+func (a *Apache) PIDs() (pids []int) {
+	for _, n := range a.nodes {
+		pids = append(pids, n.process.pid)
+	}
+	return pids
+}
+
+// Dirs returns the directories of all nodes.
+func (a *Apache) Dirs() (dirs []string) {
+	for _, n := range a.nodes {
+		dirs = append(dirs, n.dir)
+	}
+	return dirs
+}
+
 // Kill kills a node. restart starts it again and waits until its replicas are in sync.
 func (a *Apache) Kill(id int32) (restart func() error, err error) {
 	n := a.nodes[id-1]

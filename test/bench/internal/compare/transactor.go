@@ -1,6 +1,4 @@
-//go:build cluster
-
-package bench
+package compare
 
 import (
 	"context"
@@ -16,54 +14,35 @@ import (
 const transactionRecords = 10
 
 // generation is one of the two protocols for transactions.
-type generation struct {
-	name     string
-	versions *kversion.Versions
-}
+type generation struct{ versions *kversion.Versions }
 
 var (
-	firstGeneration  = generation{"generation-1", kversion.V3_7_0()}
-	secondGeneration = generation{"generation-2", kversion.V4_1_0()}
+	firstGeneration  = generation{kversion.V3_7_0()}
+	secondGeneration = generation{kversion.V4_1_0()}
 )
 
 // transactor is a franz-go producer that commits offsets with its records, for a group without members.
 type transactor struct {
-	b          *testing.B
 	client     *kgo.Client
 	generation generation
 	id, topic  string
 	offset     int64
 }
 
-func newClient(b *testing.B, options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(options...)
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(client.Close)
-	return client
-}
-
-func newTransactor(b *testing.B, seeds []string, g generation, id, topic string) *transactor {
-	return &transactor{b: b, generation: g, id: id, topic: topic, client: newClient(b, kgo.SeedBrokers(seeds...),
+func newTransactor(t testing.TB, seeds []string, g generation, id, topic string) *transactor {
+	return &transactor{generation: g, id: id, topic: topic, client: newClient(t, seeds,
 		kgo.TransactionalID(id), kgo.MaxVersions(g.versions), kgo.DefaultProduceTopic(topic),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))}
 }
 
-// commit runs one transaction, whose records all have the given value.
-func (t *transactor) commit(value []byte) {
-	if err := t.transact(t.b.Context(), value); err != nil {
-		t.b.Errorf("%s: %v", t.id, err)
-	}
-}
-
-func (t *transactor) transact(ctx context.Context, value []byte) error {
+// transact runs one transaction.
+func (t *transactor) transact(ctx context.Context, value func() []byte) error {
 	if err := t.client.BeginTransaction(); err != nil {
 		return err
 	}
 	sent := kgo.AbortingFirstErrPromise(t.client)
 	for i := range int32(transactionRecords) {
-		t.client.Produce(ctx, &kgo.Record{Partition: i % ranges, Value: value}, sent.Promise())
+		t.client.Produce(ctx, &kgo.Record{Partition: i % bulkRanges, Value: value()}, sent.Promise())
 	}
 	if err := t.client.Flush(ctx); err != nil {
 		return err
@@ -94,7 +73,7 @@ func (t *transactor) sendOffsets(ctx context.Context) error {
 	}
 	t.offset++
 	topic := kmsg.TxnOffsetCommitRequestTopic{Topic: t.topic}
-	for i := range int32(ranges) {
+	for i := range int32(bulkRanges) {
 		topic.Partitions = append(topic.Partitions,
 			kmsg.TxnOffsetCommitRequestTopicPartition{Partition: i, Offset: t.offset, LeaderEpoch: -1})
 	}

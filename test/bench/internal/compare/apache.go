@@ -1,0 +1,70 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/vtop-log/vtop/test/external"
+)
+
+// flushSetting at 1 makes every replica of a topic sync each batch before it counts as replicated.
+const flushSetting = "flush.messages"
+
+// StartApache starts three nodes of Apache Kafka, and returns them as two systems: as they come, and with a sync before
+// each acknowledgement. Only settings of topics differ, so the JVMs need to be warmed only once.
+func StartApache(t testing.TB) (plain, syncing *System) {
+	if _, err := external.KafkaJars(); err != nil { // StartApacheForSpeed would skip
+		t.Fatalf("Apache Kafka needs Java 17 or later, and Maven: %v", err)
+	}
+	// By default, Kafka would delete a topic's files a minute later, in the turn of another system.
+	apache := external.StartApacheForSpeed(t, 3, "log.segment.delete.delay.ms=50")
+	system := func(name, flushAfter string) *System {
+		return &System{
+			Name: name, PIDs: apache.PIDs, Dirs: apache.Dirs(), transactional: apache.Seeds(),
+			Create: func(spec TopicSpec) Topic {
+				return createKafkaTopic(t, apache.Seeds(), spec, map[string]*string{flushSetting: &flushAfter})
+			},
+			beforeTransactions: func() { flushInternalTopics(t, apache, flushAfter) },
+		}
+	}
+	return system("kafka", fmt.Sprint(int64(math.MaxInt64))), system("kafka-sync", "1") // the first is Kafka's default
+}
+
+// flushInternalTopics sets flushSetting for the topics in which Kafka keeps transactions and their offsets.
+func flushInternalTopics(t testing.TB, apache *external.Apache, after string) {
+	err := apache.WithAdmin(time.Minute, func(ctx context.Context, admin *kadm.Client) error {
+		results, err := admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: flushSetting, Value: &after}},
+			"__transaction_state", "__consumer_offsets")
+		for _, result := range results {
+			err = errors.Join(err, result.Err)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatalf("set %s for Kafka's internal topics: %v", flushSetting, err)
+	}
+}
+
+// WarmJVM works until Java has compiled the code that the rows need. After only one minute, a synchronous write to
+// Kafka takes about four times as long as after three.
+func (p Plan) WarmJVM(t testing.TB, s *System) {
+	const records, transactions = 3 * time.Minute, 25 * time.Second
+	e := &entrant{TB: t, machine: &machine{t: t, systems: []*System{s}}, system: s}
+	defer e.leave()
+	fmt.Printf("warming %s for %s at 2,000 records a second\n", s.Name, records)
+	defer watchdog(records+2*transactions, "the warm-up of "+s.Name).Stop()
+	e.newStream(2000).run(func() { time.Sleep(records) })
+	if slices.ContainsFunc(p.Rows, func(r Row) bool { return r.needs == needsTransactions }) {
+		fmt.Printf("warming %s for %s with transactions\n", s.Name, 2*transactions)
+		for _, g := range []generation{firstGeneration, secondGeneration} {
+			e.newTeam(g, manyProducers).commitFor(transactions)
+		}
+	}
+}

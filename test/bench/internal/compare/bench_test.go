@@ -1,0 +1,41 @@
+//go:build cluster
+
+package compare
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"github.com/vtop-log/vtop/test/bench/internal/relay"
+	"github.com/vtop-log/vtop/test/internal/release"
+)
+
+func TestMain(m *testing.M) {
+	relay.Main()
+	m.Run()
+}
+
+// BenchmarkQuick is make bench-quick. Each row has new servers, so its figures don't depend on the other rows.
+func BenchmarkQuick(b *testing.B) {
+	plan := ReadPlan(b, Rows, 7)
+	name, bin := "baseline", os.Getenv("VTOP_BASELINE")
+	if bin == "" {
+		name, bin = release.Latest().Commit, release.Latest().Binaries(b)
+	}
+	for _, row := range plan.Rows {
+		plan.Rows = []Row{row}
+		b.Run(row.Name, func(b *testing.B) {
+			deadline := time.Now().Add(QuickLimit)
+			plan.Run(b, deadline, StartVtop(b, "vtop", ""), StartVtop(b, name, bin), StartRelay(b))
+		})
+	}
+}
+
+// BenchmarkKafka is make bench-peers PEER=kafka.
+func BenchmarkKafka(b *testing.B) {
+	plan, deadline := ReadPlan(b, Rows, 5), time.Now().Add(PeerLimit)
+	plain, syncing := StartApache(b)
+	plan.WarmJVM(b, plain)
+	plan.Run(b, deadline, StartVtop(b, "vtop", ""), plain, syncing)
+}

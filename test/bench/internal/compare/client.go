@@ -1,0 +1,125 @@
+package compare
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/vtop-log/vtop/test/harness"
+)
+
+// PipelinedOptions configure an idempotent franz-go producer that sends large batches without compression.
+func PipelinedOptions(seeds []string, topic string) []kgo.Opt {
+	return []kgo.Opt{
+		kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic(topic), kgo.RequiredAcks(kgo.AllISRAcks()),
+		kgo.MaxBufferedRecords(1 << 18), kgo.MaxBufferedBytes(64 << 20), kgo.ProducerBatchMaxBytes(1_000_000),
+		kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.RecordPartitioner(kgo.UniformBytesPartitioner(256<<10, false, false, nil)),
+	}
+}
+
+// newClient returns a client that repeats a Metadata request soon. By default, one temporary error of a server would
+// stop it for 5 s, which is longer than a turn.
+func newClient(t testing.TB, seeds []string, options ...kgo.Opt) *kgo.Client {
+	t.Helper()
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(seeds...), kgo.MetadataMinAge(50*time.Millisecond))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return client
+}
+
+// CreateTopic creates a topic and writes an empty record to each range, so that all leaders are ready.
+func CreateTopic(t testing.TB, seeds []string, topic string, ranges int32, settings map[string]*string) {
+	t.Helper()
+	client := newClient(t, seeds, append(harness.ClientOptions(seeds), kgo.DefaultProduceTopic(topic),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))...)
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	harness.Eventually(t, 20*time.Second, "topic "+topic, func() error {
+		_, err := kadm.NewClient(client).CreateTopic(ctx, ranges, 3, settings, topic)
+		return err
+	})
+	for i := range ranges {
+		if err := client.ProduceSync(ctx, &kgo.Record{Partition: i}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// createKafkaTopic is System.Create for servers with Kafka's admin API. It adds to settings.
+func createKafkaTopic(t testing.TB, seeds []string, spec TopicSpec, settings map[string]*string) Topic {
+	if spec.SegmentBytes > 0 {
+		settings["segment.bytes"] = new(strconv.Itoa(spec.SegmentBytes))
+	}
+	name := fmt.Sprint("bench-", time.Now().UnixNano())
+	CreateTopic(t, seeds, name, spec.Ranges, settings)
+	return kafkaTopic(t, seeds, name, func() {
+		client := newClient(t, seeds)
+		defer client.Close()
+		if _, err := kadm.NewClient(client).DeleteTopic(t.Context(), name); err != nil {
+			t.Errorf("delete topic %s: %v", name, err)
+		}
+	})
+}
+
+// kafkaTopic gives franz-go's producers and consumers to a topic that exists.
+func kafkaTopic(t testing.TB, seeds []string, name string, remove func()) Topic {
+	return Topic{
+		name: name, Remove: remove,
+		Connect: func(pace Pace) Producer { return newKafkaProducer(t, seeds, name, pace) },
+		consume: func(ctx context.Context, got func([]byte)) {
+			client := newClient(t, seeds, kgo.ConsumeTopics(name), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+			defer client.Close()
+			for fetches := client.PollFetches(ctx); ctx.Err() == nil; fetches = client.PollFetches(ctx) {
+				if err := fetches.Err(); err != nil {
+					t.Errorf("consume %s: %v", name, err)
+					return
+				}
+				fetches.EachRecord(func(r *kgo.Record) {
+					if len(r.Value) > 0 { // not from CreateTopic
+						got(r.Value)
+					}
+				})
+			}
+		},
+	}
+}
+
+type kafkaProducer struct {
+	client *kgo.Client
+	// check reports the first error.
+	check func(*kgo.Record, error)
+}
+
+func newKafkaProducer(t testing.TB, seeds []string, topic string, pace Pace) *kafkaProducer {
+	options := PipelinedOptions(seeds, topic)
+	if pace == Immediate {
+		options = append(options, kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	}
+	var first sync.Once
+	return &kafkaProducer{client: newClient(t, seeds, options...), check: func(_ *kgo.Record, err error) {
+		if err != nil {
+			first.Do(func() { t.Errorf("produce to %s: %v", topic, err) })
+		}
+	}}
+}
+
+func (p *kafkaProducer) Send(value []byte, done func()) {
+	promise := p.check
+	if done != nil {
+		promise = func(r *kgo.Record, err error) { p.check(r, err); done() }
+	}
+	p.client.Produce(context.Background(), &kgo.Record{Value: value}, promise)
+}
+
+func (p *kafkaProducer) Flush() { p.check(nil, p.client.Flush(context.Background())) }
+
+func (p *kafkaProducer) Close() { p.client.Close() }

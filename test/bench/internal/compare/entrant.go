@@ -1,0 +1,83 @@
+package compare
+
+import (
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/vtop-log/vtop/test/bench/internal/measure"
+)
+
+// entrant is one system in one row.
+type entrant struct {
+	testing.TB
+	*machine
+	system *System
+	// length is how long each phase works.
+	length   time.Duration
+	turn     func()
+	cleanups []func()
+	// record, if set, starts a recording of a phase.
+	record func(phase string) (wait func())
+	column column
+}
+
+// atEnd adds something to do when the row ends.
+func (e *entrant) atEnd(cleanup func()) { e.cleanups = append(e.cleanups, cleanup) }
+
+func (e *entrant) leave() {
+	for _, cleanup := range slices.Backward(e.cleanups) {
+		cleanup()
+	}
+}
+
+// topic creates a topic for the rest of the row.
+func (e *entrant) topic(ranges int32) Topic {
+	topic := e.system.Create(TopicSpec{Ranges: ranges})
+	e.atEnd(func() { e.remove(topic) })
+	return topic
+}
+
+func (e *entrant) remove(topic Topic) {
+	e.checkDiskUse()
+	topic.Remove()
+}
+
+func (e *entrant) cpu() time.Duration { return measure.CPU(e, e.system.PIDs()) }
+
+// cost is what one phase of a turn has used.
+type cost struct {
+	phase     string
+	took, cpu time.Duration
+	// hasDisk says whether the next two are known.
+	hasDisk            bool
+	readBytes, flushes uint64
+}
+
+// phase measures some work. A turn with only one phase leaves its name empty.
+func (e *entrant) phase(name string, work func()) cost {
+	if e.record != nil {
+		defer e.record(name)()
+	}
+	steal := measure.WatchSteal(e)
+	diskBefore, hasDisk := measure.ReadDiskWork(os.TempDir())
+	others := e.pidsExcept(e.system.PIDs())
+	resting, own, began := measure.CPU(e, others), e.cpu(), time.Now()
+	work()
+	c := cost{phase: name, took: time.Since(began), cpu: e.cpu() - own, hasDisk: hasDisk}
+	resting = measure.CPU(e, others) - resting
+	disk, _ := measure.ReadDiskWork(os.TempDir())
+	c.readBytes, c.flushes = disk.ReadBytes-diskBefore.ReadBytes, disk.Flushes-diskBefore.Flushes
+	e.column.steal = append(e.column.steal, steal())
+	e.column.resting = append(e.column.resting, 100*share(resting, c.took))
+	return c
+}
+
+// note adds this turn's value of a figure.
+func (e *entrant) note(c cost, figure string, value float64) {
+	if c.phase != "" {
+		figure = c.phase + ": " + figure
+	}
+	e.column.add(figure, value)
+}

@@ -1,0 +1,69 @@
+package compare
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vtop-log/vtop/test/bench/internal/measure"
+)
+
+// The time after which a run starts no more rounds. They leave a reserve below the documented 3 and 20 minutes.
+const (
+	QuickLimit = 160 * time.Second
+	PeerLimit  = 19 * time.Minute
+)
+
+// Plan is what the user has asked for.
+type Plan struct {
+	Rows []Row
+	// Rounds is the most rounds that count. One more comes first, to warm up.
+	Rounds int
+	// ProfileDir, if set, gets profiles and traces of the first system.
+	ProfileDir string
+}
+
+// ReadPlan reads the variables that tools/compare.sh sets, and checks the disk.
+func ReadPlan(t testing.TB, available []Row, rounds int) Plan {
+	t.Helper()
+	rows, err := selectRows(available, os.Getenv("VTOP_BENCH_ROW"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text := os.Getenv("VTOP_BENCH_ROUNDS"); text != "" {
+		if rounds, err = strconv.Atoi(strings.TrimSpace(text)); err != nil || rounds < 1 {
+			t.Fatalf("ROUNDS is %q, want an integer from 1", text)
+		}
+	}
+	if err := measure.CheckDisk(os.TempDir(), maxDiskBytes); err != nil {
+		t.Fatalf("%v: set TMPDIR to a directory on the disk that you want to measure", err)
+	}
+	return Plan{Rows: rows, Rounds: rounds, ProfileDir: os.Getenv("VTOP_PROFILE")}
+}
+
+// selectRows returns the rows in a list of names, or all of them.
+func selectRows(available []Row, list string) ([]Row, error) {
+	names := strings.Fields(strings.ReplaceAll(strings.ToLower(list), ",", " "))
+	wrong := func(problem string) error {
+		for _, r := range available {
+			problem += fmt.Sprintf("\n  %-13s %s", r.Name, r.Title)
+		}
+		return errors.New(problem)
+	}
+	if len(names) == 0 {
+		return nil, wrong(`ROW is empty: set it to "all", or to some of these, with commas`)
+	}
+	for _, name := range names {
+		if name != "all" && !slices.ContainsFunc(available, func(r Row) bool { return r.Name == name }) {
+			return nil, wrong(fmt.Sprintf(`ROW has %q, but this comparison has only "all" and these rows`, name))
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(available), func(r Row) bool {
+		return !slices.Contains(names, "all") && !slices.Contains(names, r.Name)
+	}), nil
+}

@@ -1,0 +1,53 @@
+package compare
+
+import (
+	"slices"
+	"time"
+)
+
+// Row is one kind of work.
+type Row struct {
+	Name, Title string
+	// length is how long each phase of a turn works.
+	length time.Duration
+	// weight is the row's share of a run's time: roughly the seconds of a turn, with its pauses.
+	weight int
+	needs  need
+	// prepare creates what all turns of a system share, and returns a function that runs one turn.
+	prepare func(*entrant) (turn func())
+}
+
+// need is what a row asks of a system.
+type need int
+
+const (
+	needsProducers need = iota
+	needsKafkaTopics
+	needsTransactions
+)
+
+// Rows lists all rows in the order in which they run. Bulk writes come last, because a disk can stall long after them.
+var Rows = []Row{
+	{"sync", "one synchronous producer, 1 KiB", time.Second, 2, needsProducers, synchronous},
+	{"steady-500", "500 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(500)},
+	{"steady-2000", "2,000 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(2000)},
+	{"txn-1", "one transactional producer, first generation", time.Second, 2, needsTransactions,
+		transacting(firstGeneration, 1)},
+	{"txn-2", "one transactional producer, second generation", time.Second, 2, needsTransactions,
+		transacting(secondGeneration, 1)},
+	{"txn-many", "50 transactional producers, second generation", 2 * time.Second, 3, needsTransactions,
+		transacting(secondGeneration, manyProducers)},
+	{"produce-100", "a pipelined producer, 100 B", 2 * time.Second, 4, needsProducers, pipelined(100, 0)},
+	{"produce-1k", "a pipelined producer, 1 KiB", 2 * time.Second, 4, needsProducers, pipelined(kib, 0)},
+	{"produce-16k", "a pipelined producer, 16 KiB", 2 * time.Second, 4, needsProducers, pipelined(16*kib, 0)},
+	{"produce-seal", "a pipelined producer, 1 KiB, into segments of 16 MiB", 2 * time.Second, 6, needsKafkaTopics,
+		pipelined(kib, 16<<20)},
+	{"consume", "a consumer, 1 KiB, from the disk and from memory", time.Second, 3, needsKafkaTopics, consuming},
+	{"busy-500", "steady-500 during and after bulk writes", 2 * time.Second, 6, needsKafkaTopics, busy(500)},
+	{"busy-2000", "steady-2000 during and after bulk writes", 2 * time.Second, 6, needsKafkaTopics, busy(2000)},
+}
+
+// ProducerRows returns the rows for a system that does not speak Kafka's protocol.
+func ProducerRows() []Row {
+	return slices.DeleteFunc(slices.Clone(Rows), func(r Row) bool { return r.needs != needsProducers })
+}

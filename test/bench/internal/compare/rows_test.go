@@ -1,0 +1,41 @@
+//go:build cluster
+
+package compare
+
+import (
+	"math"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Every row works against real processes, in very short turns. No figure is compared with a limit.
+func TestRows_MeasureEveryFigure(t *testing.T) {
+	systems := []*System{StartVtop(t, "vtop", ""), StartRelay(t)}
+	for _, row := range Rows {
+		row.length = 100 * time.Millisecond
+		result := Plan{Rounds: 1}.runRow(t, row, 0, systems)
+		if text := result.String(); !strings.Contains(text, "MB/s") && !strings.Contains(text, "p99") {
+			t.Errorf("%s has neither bytes nor times:\n%s", row.Name, text)
+		}
+		for _, c := range result.columns {
+			for figure, values := range c.values {
+				optional := strings.Contains(figure, "flushes") || strings.Contains(figure, "device")
+				if len(values) != 1 || !optional && !(values[0] > 0) || math.IsInf(values[0], 0) {
+					t.Errorf("%s: %s of %s is %v, want one positive number", row.Name, figure, c.system, values)
+				}
+			}
+		}
+	}
+}
+
+func TestRows_WriteProfiles(t *testing.T) {
+	plan := Plan{Rounds: 1, ProfileDir: t.TempDir()}
+	plan.runRow(t, Rows[0], 0, []*System{StartVtop(t, "vtop", "")})
+	for pattern, want := range map[string]int{"sync-?-n?.prof": 6, "sync-?-n?.trace": 3} {
+		if files, _ := filepath.Glob(filepath.Join(plan.ProfileDir, pattern)); len(files) != want {
+			t.Errorf("%s matches %q, want %d files", pattern, files, want)
+		}
+	}
+}
