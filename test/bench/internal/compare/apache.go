@@ -24,7 +24,7 @@ func StartApache(t testing.TB) (plain, syncing *System) {
 		t.Fatalf("Apache Kafka needs Java 17 or later, and Maven: %v", err)
 	}
 	// By default, Kafka would delete a topic's files a minute later, in the turn of another system.
-	apache := external.StartApacheForSpeed(t, 3, "log.segment.delete.delay.ms=50")
+	apache := external.StartApacheForSpeed(t, nodes, "log.segment.delete.delay.ms=50")
 	system := func(name, flushAfter string) *System {
 		return &System{
 			Name: name, PIDs: apache.PIDs, Dirs: apache.Dirs(), transactional: apache.Seeds(),
@@ -64,7 +64,7 @@ func (p Plan) WarmJVM(t testing.TB, s *System) {
 	if slices.ContainsFunc(p.Rows, func(r Row) bool { return r.needs == needsTransactions }) {
 		fmt.Printf("warming %s for %s with transactions\n", s.Name, 2*transactions)
 		for _, g := range []generation{firstGeneration, secondGeneration} {
-			e.newTeam(g, manyProducers).commitFor(transactions)
+			e.newTeam(g, manyProducers).together(transactions)
 		}
 	}
 }

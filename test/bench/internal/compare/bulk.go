@@ -59,6 +59,9 @@ func pipelined(size, segmentBytes int) func(*entrant) func() {
 			e.awaitQuiet()
 			c.cpu = e.cpu() - before
 			e.noteBytes(c, bytes)
+			if c.hasDisk {
+				e.note(c, "device busy, %", 100*c.disk.Busy.Seconds()/c.took.Seconds())
+			}
 		}
 	}
 }
@@ -88,7 +91,7 @@ func consuming(e *entrant) func() {
 		c := e.phase("disk", pass)
 		e.noteBytes(c, stored)
 		if c.hasDisk {
-			e.note(c, "bytes from the device/byte", float64(c.readBytes)/float64(stored))
+			e.note(c, "bytes from the device/byte", float64(c.disk.ReadBytes)/float64(stored))
 		}
 		var passes int
 		c = e.phase("memory", func() { passes = len(measure.TimeEach(e.length, pass)) })

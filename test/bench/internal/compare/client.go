@@ -44,7 +44,7 @@ func CreateTopic(t testing.TB, seeds []string, topic string, ranges int32, setti
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	harness.Eventually(t, 20*time.Second, "topic "+topic, func() error {
-		_, err := kadm.NewClient(client).CreateTopic(ctx, ranges, 3, settings, topic)
+		_, err := kadm.NewClient(client).CreateTopic(ctx, ranges, nodes, settings, topic)
 		return err
 	})
 	for i := range ranges {

@@ -50,9 +50,9 @@ func (e *entrant) cpu() time.Duration { return measure.CPU(e, e.system.PIDs()) }
 type cost struct {
 	phase     string
 	took, cpu time.Duration
-	// hasDisk says whether the next two are known.
-	hasDisk            bool
-	readBytes, flushes uint64
+	// disk is valid if hasDisk is set.
+	disk    measure.DiskWork
+	hasDisk bool
 }
 
 // phase measures some work. A turn with only one phase leaves its name empty.
@@ -68,7 +68,7 @@ func (e *entrant) phase(name string, work func()) cost {
 	c := cost{phase: name, took: time.Since(began), cpu: e.cpu() - own, hasDisk: hasDisk}
 	resting = measure.CPU(e, others) - resting
 	disk, _ := measure.ReadDiskWork(os.TempDir())
-	c.readBytes, c.flushes = disk.ReadBytes-diskBefore.ReadBytes, disk.Flushes-diskBefore.Flushes
+	c.disk = disk.Since(diskBefore)
 	e.column.steal = append(e.column.steal, steal())
 	e.column.resting = append(e.column.resting, 100*share(resting, c.took))
 	return c

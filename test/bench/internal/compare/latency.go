@@ -81,6 +81,6 @@ func (e *entrant) noteTimes(c cost, prefix string, times []time.Duration) {
 func (e *entrant) noteEach(c cost, operation string, count int) {
 	e.note(c, "CPU ms/"+operation, c.cpu.Seconds()*1e3/float64(count))
 	if c.hasDisk {
-		e.note(c, "disk flushes/"+operation, float64(c.flushes)/float64(count))
+		e.note(c, "disk flushes/"+operation, float64(c.disk.Flushes)/float64(count))
 	}
 }

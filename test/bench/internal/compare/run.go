@@ -95,7 +95,7 @@ func (e *entrant) recordTurns(prefix string) {
 	for i, kind := range []measure.Recording{measure.Profile, measure.Profile, measure.Trace} {
 		e.record = func(phase string) func() {
 			name := fmt.Sprint(strings.TrimSuffix(prefix+"-"+phase, "-"), "-", i+1)
-			return kind.Start(e, e.system.nodes, name, max(1, int(e.length/time.Second)))
+			return kind.Start(e, e.system.cluster, name, max(1, int(e.length/time.Second)))
 		}
 		e.guarded(e.turn)
 	}

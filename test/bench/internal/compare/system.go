@@ -10,6 +10,9 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
+// nodes is the number of servers in every system. Each has a replica of every range.
+const nodes = 3
+
 // System is one column of a comparison.
 type System struct {
 	Name string
@@ -23,8 +26,8 @@ type System struct {
 	transactional []string
 	// beforeTransactions, if set, runs before each turn with transactions.
 	beforeTransactions func()
-	// nodes is set for a build of vtop.
-	nodes *harness.Cluster
+	// cluster is set for a build of vtop.
+	cluster *harness.Cluster
 }
 
 // TopicSpec describes a topic.

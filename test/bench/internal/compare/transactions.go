@@ -9,7 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/vtop-log/vtop/test/bench/internal/measure"
+	"github.com/vtop-log/vtop/test/harness"
 )
 
 const manyProducers = 50
@@ -17,14 +20,18 @@ const manyProducers = 50
 // transacting lets producers commit one transaction after another, while a read_committed consumer reads them.
 func transacting(g generation, producers int) func(*entrant) func() {
 	return func(e *entrant) func() {
-		team := e.newTeam(g, producers)
+		team := e.newTeam(g, max(producers, nodes))
+		commit := team.together
+		if producers == 1 {
+			commit = team.oneByOne
+		}
 		return func() {
 			if e.system.beforeTransactions != nil {
 				e.system.beforeTransactions()
 			}
 			e.settle()
 			var times [][]time.Duration
-			c := e.phase("", func() { times = team.commitFor(e.length) })
+			c := e.phase("", func() { times = commit(e.length) })
 			all := slices.Concat(times...)
 			e.note(c, "transactions/s", combinedRate(times))
 			e.noteTimes(c, "", all)
@@ -54,22 +61,52 @@ type team struct {
 	reader    *reader
 }
 
-// newTeam returns producers that have committed a transaction each.
+// newTeam returns producers that have committed a transaction each. Their coordinators are spread evenly.
 func (e *entrant) newTeam(g generation, producers int) *team {
 	topic := e.topic(bulkRanges)
 	m := &team{t: e, reader: e.newReader(topic)}
-	for i := range producers {
-		p := newTransactor(e, e.system.transactional, g, fmt.Sprint(topic.name, "-", i), topic.name)
+	for _, id := range spreadIDs(e, e.system.transactional, topic.name, producers) {
+		p := newTransactor(e, e.system.transactional, g, id, topic.name)
 		e.atEnd(p.client.Close)
 		m.producers = append(m.producers, p)
 	}
-	m.commitFor(0)
+	m.together(0)
 	m.reader.await()
 	return m
 }
 
-// commitFor returns the durations of each producer's transactions.
-func (m *team) commitFor(length time.Duration) [][]time.Duration {
+// spreadIDs returns transactional ids of which no node coordinates more than its share.
+func spreadIDs(t testing.TB, seeds []string, prefix string, count int) (ids []string) {
+	client := newClient(t, seeds, harness.ClientOptions(seeds)...)
+	defer client.Close()
+	onNode := map[int32]int{}
+	for i := 0; len(ids) < count; i++ {
+		id := fmt.Sprint(prefix, "-", i)
+		found := kadm.NewClient(client).FindTxnCoordinators(t.Context(), id)[id]
+		if found.Err != nil {
+			t.Fatalf("find the coordinator of %s: %v", id, found.Err)
+		}
+		if onNode[found.NodeID] <= len(ids)/nodes {
+			onNode[found.NodeID]++
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// oneByOne gives each producer an equal part of the time, and returns their transactions as those of one producer.
+// With only one id, the place of its coordinator would decide a comparison.
+func (m *team) oneByOne(length time.Duration) [][]time.Duration {
+	var times []time.Duration
+	for _, p := range m.producers {
+		alone := &team{t: m.t, producers: []*transactor{p}, reader: m.reader}
+		times = append(times, alone.together(length / time.Duration(len(m.producers)))[0]...)
+	}
+	return [][]time.Duration{times}
+}
+
+// together lets all producers work at the same time, and returns the durations of each one's transactions.
+func (m *team) together(length time.Duration) [][]time.Duration {
 	times, errs := make([][]time.Duration, len(m.producers)), make([]error, len(m.producers))
 	var running sync.WaitGroup
 	for i, p := range m.producers {

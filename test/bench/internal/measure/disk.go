@@ -16,10 +16,15 @@ import (
 // sectorBytes is the unit of the kernel's counters, whatever the device.
 const sectorBytes = 512
 
-// DiskWork is what a block device has done since the machine started.
+// DiskWork is what a block device has done.
 type DiskWork struct {
 	ReadBytes, Flushes uint64
 	Busy               time.Duration
+}
+
+// Since returns the work after an earlier reading.
+func (w DiskWork) Since(earlier DiskWork) DiskWork {
+	return DiskWork{w.ReadBytes - earlier.ReadBytes, w.Flushes - earlier.Flushes, w.Busy - earlier.Busy}
 }
 
 // ReadDiskWork returns the counters of the device with a directory. Some file systems, such as ZFS, name no device.

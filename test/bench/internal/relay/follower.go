@@ -1,8 +1,12 @@
 package relay
 
 import (
+	"cmp"
 	"encoding/binary"
 	"net"
+	"os"
+
+	"golang.org/x/sys/unix"
 )
 
 // follow stores the leader's requests. It needs one thread and three system calls for all requests that are waiting:
@@ -13,7 +17,7 @@ func follow(listener *net.TCPListener, file *ring, ready func()) error {
 		return err
 	}
 	ready()
-	leader, err := listener.AcceptTCP()
+	leader, err := acceptBlocking(listener)
 	if err != nil {
 		return err
 	}
@@ -38,4 +42,26 @@ func follow(listener *net.TCPListener, file *ring, ready func()) error {
 			return err
 		}
 	}
+}
+
+// acceptBlocking returns a connection that bypasses Go's poller, which would add two system calls to each wait.
+func acceptBlocking(listener *net.TCPListener) (*os.File, error) {
+	conn, err := listener.AcceptTCP()
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	var fd int
+	failed := raw.Control(func(polled uintptr) { fd, err = unix.Dup(int(polled)) })
+	if err := cmp.Or(failed, err); err != nil {
+		return nil, err
+	}
+	if err := unix.SetNonblock(fd, false); err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(fd), "leader"), nil
 }
