@@ -5,7 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
+	"os"
+	"strconv"
 	"testing"
 	"time"
 
@@ -34,7 +35,9 @@ func StartApache(t testing.TB) (plain, syncing *System) {
 			beforeTransactions: func() { flushInternalTopics(t, apache, flushAfter) },
 		}
 	}
-	return system("kafka", fmt.Sprint(int64(math.MaxInt64))), system("kafka-sync", "1") // the first is Kafka's default
+	plain = system("kafka", strconv.FormatInt(math.MaxInt64, 10)) // Kafka's default
+	plain.warm = warmJVM(t, plain)
+	return plain, system("kafka-sync", "1")
 }
 
 // flushInternalTopics sets flushSetting for the topics in which Kafka keeps transactions and their offsets.
@@ -52,19 +55,28 @@ func flushInternalTopics(t testing.TB, apache *external.Apache, after string) {
 	}
 }
 
-// WarmJVM works until Java has compiled the code that the rows need. After only one minute, a synchronous write to
-// Kafka takes about four times as long as after three.
-func (p Plan) WarmJVM(t testing.TB, s *System) {
-	const records, transactions = 3 * time.Minute, 25 * time.Second
-	e := &entrant{TB: t, machine: &machine{t: t, systems: []*System{s}}, system: s}
-	defer e.leave()
-	fmt.Printf("warming %s for %s at 2,000 records a second\n", s.Name, records)
-	defer watchdog(records+2*transactions, "the warm-up of "+s.Name).Stop()
-	e.newStream(2000).run(func() { time.Sleep(records) })
-	if slices.ContainsFunc(p.Rows, func(r Row) bool { return r.needs == needsTransactions }) {
-		fmt.Printf("warming %s for %s with transactions\n", s.Name, 2*transactions)
-		for _, g := range []generation{firstGeneration, secondGeneration} {
-			e.newTeam(g, manyProducers).together(transactions)
+// warmJVM returns a function that makes Java compile the code that a row needs, unless it has done so before. After
+// only one minute, a synchronous write to Kafka takes about four times as long as after three.
+func warmJVM(t testing.TB, s *System) func(Row) {
+	done := map[string]bool{}
+	once := func(what string, length time.Duration, work func(*entrant)) {
+		if done[what] {
+			return
+		}
+		done[what] = true
+		fmt.Fprintf(os.Stderr, "\nwarming %s for %s with %s\n", s.Name, length, what)
+		defer watchdog(length, "the warm-up of "+s.Name).Stop()
+		e := &entrant{TB: t, machine: &machine{t: t, systems: []*System{s}}, system: s, length: length}
+		defer e.leave()
+		work(e)
+	}
+	return func(r Row) {
+		once("2,000 records a second", 3*time.Minute, func(e *entrant) { e.newStream(2000).run(e.pause) })
+		if r.needs == needsTransactions {
+			once("transactions", time.Minute, func(e *entrant) {
+				e.newTeam(firstGeneration, manyProducers).together(e.length / 2)
+				e.newTeam(secondGeneration, manyProducers).together(e.length / 2)
+			})
 		}
 	}
 }

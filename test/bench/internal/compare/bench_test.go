@@ -36,6 +36,5 @@ func BenchmarkQuick(b *testing.B) {
 func BenchmarkKafka(b *testing.B) {
 	plan, deadline := ReadPlan(b, Rows, 5), time.Now().Add(PeerLimit)
 	plain, syncing := StartApache(b)
-	plan.WarmJVM(b, plain)
 	plan.Run(b, deadline, StartVtop(b, "vtop", ""), plain, syncing)
 }

@@ -26,17 +26,12 @@ const (
 	needsTransactions
 )
 
-// Rows lists all rows in the order in which they run. Bulk writes come last, because a disk can stall long after them.
+// Rows lists all rows in the order in which they run. Small writes come first, because a disk can stall long after
+// bulk writes. Transactions come last, because they add 100 partitions to every fetch of Kafka's replicas.
 var Rows = []Row{
 	{"sync", "one synchronous producer, 1 KiB", time.Second, 2, needsProducers, synchronous},
 	{"steady-500", "500 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(500)},
 	{"steady-2000", "2,000 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(2000)},
-	{"txn-1", "one transactional producer, first generation", 2 * time.Second, 3, needsTransactions,
-		transacting(firstGeneration, 1)},
-	{"txn-2", "one transactional producer, second generation", 2 * time.Second, 3, needsTransactions,
-		transacting(secondGeneration, 1)},
-	{"txn-many", "50 transactional producers, second generation", 2 * time.Second, 3, needsTransactions,
-		transacting(secondGeneration, manyProducers)},
 	{"produce-100", "a pipelined producer, 100 B", 2 * time.Second, 4, needsProducers, pipelined(100, 0)},
 	{"produce-1k", "a pipelined producer, 1 KiB", 2 * time.Second, 4, needsProducers, pipelined(kib, 0)},
 	{"produce-16k", "a pipelined producer, 16 KiB", 2 * time.Second, 4, needsProducers, pipelined(16*kib, 0)},
@@ -45,6 +40,12 @@ var Rows = []Row{
 	{"consume", "a consumer, 1 KiB, from the disk and from memory", time.Second, 3, needsKafkaTopics, consuming},
 	{"busy-500", "steady-500 during and after bulk writes", 2 * time.Second, 6, needsKafkaTopics, busy(500)},
 	{"busy-2000", "steady-2000 during and after bulk writes", 2 * time.Second, 6, needsKafkaTopics, busy(2000)},
+	{"txn-1", "one transactional producer, first generation", 2 * time.Second, 4, needsTransactions,
+		transacting(firstGeneration, 1)},
+	{"txn-2", "one transactional producer, second generation", 2 * time.Second, 4, needsTransactions,
+		transacting(secondGeneration, 1)},
+	{"txn-many", "50 transactional producers, second generation", 2 * time.Second, 4, needsTransactions,
+		transacting(secondGeneration, manyProducers)},
 }
 
 // ProducerRows returns the rows for a system that does not speak Kafka's protocol.

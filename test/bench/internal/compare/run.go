@@ -26,6 +26,11 @@ func (p Plan) Run(t testing.TB, deadline time.Time, systems ...*System) {
 		weights += r.weight
 	}
 	for _, r := range p.Rows {
+		for _, s := range systems {
+			if s.warm != nil {
+				s.warm(r)
+			}
+		}
 		fmt.Printf("\n%s: %s\n", r.Name, r.Title)
 		allowed := time.Until(deadline) * time.Duration(r.weight) / time.Duration(weights)
 		fmt.Print(p.runRow(t, r, allowed, systems))

@@ -24,6 +24,8 @@ type System struct {
 
 	// transactional has the addresses for transactional producers. It is empty if the system has no transactions.
 	transactional []string
+	// warm, if set, runs before each row.
+	warm func(Row)
 	// beforeTransactions, if set, runs before each turn with transactions.
 	beforeTransactions func()
 	// cluster is set for a build of vtop.

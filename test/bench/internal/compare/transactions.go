@@ -82,10 +82,11 @@ func spreadIDs(t testing.TB, seeds []string, prefix string, count int) (ids []st
 	onNode := map[int32]int{}
 	for i := 0; len(ids) < count; i++ {
 		id := fmt.Sprint(prefix, "-", i)
-		found := kadm.NewClient(client).FindTxnCoordinators(t.Context(), id)[id]
-		if found.Err != nil {
-			t.Fatalf("find the coordinator of %s: %v", id, found.Err)
-		}
+		var found kadm.FindCoordinatorResponse
+		harness.Eventually(t, time.Minute, "the coordinator of "+id, func() error {
+			found = kadm.NewClient(client).FindTxnCoordinators(t.Context(), id)[id]
+			return found.Err
+		})
 		if onNode[found.NodeID] <= len(ids)/nodes {
 			onNode[found.NodeID]++
 			ids = append(ids, id)
