@@ -3,9 +3,7 @@ package compare
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
-	"os"
 	"strconv"
 	"testing"
 	"time"
@@ -36,8 +34,9 @@ func StartApache(t testing.TB) (plain, syncing *System) {
 		}
 	}
 	plain = system("kafka", strconv.FormatInt(math.MaxInt64, 10)) // Kafka's default
-	plain.warm = warmJVM(t, plain)
-	return plain, system("kafka-sync", "1")
+	syncing = system("kafka-sync", "1")
+	plain.warm = warmJVM(t, plain, syncing)
+	return plain, syncing
 }
 
 // flushInternalTopics sets flushSetting for the topics in which Kafka keeps transactions and their offsets.
@@ -52,31 +51,5 @@ func flushInternalTopics(t testing.TB, apache *external.Apache, after string) {
 	})
 	if err != nil {
 		t.Fatalf("set %s for Kafka's internal topics: %v", flushSetting, err)
-	}
-}
-
-// warmJVM returns a function that makes Java compile the code that a row needs, unless it has done so before. After
-// only one minute, a synchronous write to Kafka takes about four times as long as after three.
-func warmJVM(t testing.TB, s *System) func(Row) {
-	done := map[string]bool{}
-	once := func(what string, length time.Duration, work func(*entrant)) {
-		if done[what] {
-			return
-		}
-		done[what] = true
-		fmt.Fprintf(os.Stderr, "\nwarming %s for %s with %s\n", s.Name, length, what)
-		defer watchdog(length, "the warm-up of "+s.Name).Stop()
-		e := &entrant{TB: t, machine: &machine{t: t, systems: []*System{s}}, system: s, length: length}
-		defer e.leave()
-		work(e)
-	}
-	return func(r Row) {
-		once("2,000 records a second", 3*time.Minute, func(e *entrant) { e.newStream(2000).run(e.pause) })
-		if r.needs == needsTransactions {
-			once("transactions", time.Minute, func(e *entrant) {
-				e.newTeam(firstGeneration, manyProducers).together(e.length / 2)
-				e.newTeam(secondGeneration, manyProducers).together(e.length / 2)
-			})
-		}
 	}
 }

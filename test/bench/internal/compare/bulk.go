@@ -18,6 +18,8 @@ const (
 	maxBulkBytes = gib
 	// storedBytes is the size of the topic that the consumer's row reads.
 	storedBytes = 256 << 20
+	// smallSegment makes a turn close many segments. With the default of 1 GiB, it closes none.
+	smallSegment = 16 << 20
 	// sealDelay is how long vtop may wait before it seals a full segment.
 	sealDelay = 1200 * time.Millisecond
 )

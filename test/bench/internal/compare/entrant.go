@@ -60,7 +60,7 @@ func (e *entrant) phase(name string, work func()) cost {
 	if e.record != nil {
 		defer e.record(name)()
 	}
-	steal := measure.WatchSteal(e)
+	compiled, steal := measure.WatchCompilers(e.system.PIDs()), measure.WatchSteal(e)
 	diskBefore, hasDisk := measure.ReadDiskWork(os.TempDir())
 	others := e.pidsExcept(e.system.PIDs())
 	resting, own, began := measure.CPU(e, others), e.cpu(), time.Now()
@@ -71,6 +71,7 @@ func (e *entrant) phase(name string, work func()) cost {
 	c.disk = disk.Since(diskBefore)
 	e.column.steal = append(e.column.steal, steal())
 	e.column.resting = append(e.column.resting, 100*share(resting, c.took))
+	e.column.compiling = append(e.column.compiling, 100*share(compiled(), c.took))
 	return c
 }
 

@@ -36,7 +36,7 @@ var Rows = []Row{
 	{"produce-1k", "a pipelined producer, 1 KiB", 2 * time.Second, 4, needsProducers, pipelined(kib, 0)},
 	{"produce-16k", "a pipelined producer, 16 KiB", 2 * time.Second, 4, needsProducers, pipelined(16*kib, 0)},
 	{"produce-seal", "a pipelined producer, 1 KiB, into segments of 16 MiB", 2 * time.Second, 6, needsKafkaTopics,
-		pipelined(kib, 16<<20)},
+		pipelined(kib, smallSegment)},
 	{"consume", "a consumer, 1 KiB, from the disk and from memory", time.Second, 3, needsKafkaTopics, consuming},
 	{"busy-500", "steady-500 during and after bulk writes", 2 * time.Second, 6, needsKafkaTopics, busy(500)},
 	{"busy-2000", "steady-2000 during and after bulk writes", 2 * time.Second, 6, needsKafkaTopics, busy(2000)},

@@ -59,7 +59,8 @@ func (p Plan) runRow(t testing.TB, r Row, allowed time.Duration, systems []*Syst
 	}
 	result := table{planned: p.Rounds}
 	fmt.Fprint(os.Stderr, ", round")
-	for longest := time.Duration(0); result.rounds == 0 || result.rounds < p.Rounds && time.Since(began)+longest < allowed; {
+	var longest time.Duration
+	for result.rounds == 0 || result.rounds < p.Rounds && time.Since(began)+longest < allowed {
 		result.rounds++
 		fmt.Fprint(os.Stderr, " ", result.rounds)
 		start := time.Now()

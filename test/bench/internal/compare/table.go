@@ -19,8 +19,8 @@ type column struct {
 	// figures has the names in their order, and values a value of each for every round.
 	figures []string
 	values  map[string][]float64
-	// steal and resting have the percentage of all CPUs that the host and the other systems took, for every phase.
-	steal, resting []float64
+	// For every phase, the percentage of all CPUs that the host, the other systems and Java's compilers took.
+	steal, resting, compiling []float64
 }
 
 func (c *column) add(figure string, value float64) {
@@ -60,6 +60,11 @@ func (t table) String() string {
 		steal, resting = append(steal, c.steal...), append(resting, c.resting...)
 	}
 	fmt.Fprintf(&out, "  %% of all CPUs: steal of the host %s, resting systems %s\n", summary(steal), summary(resting))
+	for _, c := range t.columns {
+		if slices.ContainsFunc(c.compiling, func(used float64) bool { return used > 0 }) {
+			fmt.Fprintf(&out, "  %% of all CPUs: Java's compilers in the turns of %s %s\n", c.system, summary(c.compiling))
+		}
+	}
 	fmt.Fprintf(&out, "  %s in %s, with at most %s of disk\n", english.Plural(t.rounds, "round", ""),
 		t.took.Round(time.Second), humanize.IBytes(t.peakDisk))
 	if t.rounds < t.planned {

@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -39,4 +40,28 @@ func WatchSteal(t testing.TB) (percent func() float64) {
 	}
 	before, began := read(), time.Now()
 	return func() float64 { return 100 * (read() - before) / time.Since(began).Seconds() }
+}
+
+// WatchCompilers returns a function that says how much CPU time the compiler threads of some JVMs have used since the
+// call. It leaves out threads that end meanwhile, and processes that it may not read.
+func WatchCompilers(pids []int) (used func() time.Duration) {
+	read := func() map[int]float64 {
+		seconds := map[int]float64{}
+		for _, pid := range pids {
+			threads, _ := procfs.AllThreads(pid)
+			for _, thread := range threads {
+				if stat, err := thread.Stat(); err == nil && strings.HasSuffix(stat.Comm, " CompilerThre") {
+					seconds[thread.PID] = stat.CPUTime()
+				}
+			}
+		}
+		return seconds
+	}
+	before := read()
+	return func() (sum time.Duration) {
+		for thread, seconds := range read() {
+			sum += time.Duration((seconds - before[thread]) * float64(time.Second))
+		}
+		return sum
+	}
 }

@@ -1,0 +1,59 @@
+package compare
+
+import (
+	"fmt"
+	"os"
+	"sync"
+	"testing"
+	"time"
+)
+
+// exercise is a turn that only warms a JVM.
+type exercise struct {
+	system  *System
+	prepare func(*entrant) func()
+	length  time.Duration
+}
+
+// warmJVM returns a function that makes Java compile the code that a row needs, unless it has done so before.
+//
+// The work is mixed, because Java discards compiled code when a new kind of request arrives, and because a synchronous
+// producer leaves CPU time to the compilers. After three minutes of only the steady work, Kafka needs twice as long
+// for a synchronous write.
+func warmJVM(t testing.TB, plain, syncing *System) func(Row) {
+	var records, transactions sync.Once
+	return func(r Row) {
+		records.Do(func() {
+			repeat(t, "records", 3*time.Minute, []exercise{
+				{syncing, busy(500), time.Second / 2},
+				{plain, pipelined(kib, smallSegment), time.Second},
+				{plain, consuming, time.Second / 2},
+				{plain, synchronous, 15 * time.Second},
+				{plain, steady(2000), 15 * time.Second},
+			})
+		})
+		if r.needs != needsTransactions {
+			return
+		}
+		transactions.Do(func() {
+			repeat(t, "transactions", 90*time.Second, []exercise{
+				{plain, transacting(firstGeneration, 10), 15 * time.Second},
+				{plain, transacting(secondGeneration, 10), 15 * time.Second},
+			})
+		})
+	}
+}
+
+// repeat does the exercises in a circle until the time is over.
+func repeat(t testing.TB, what string, total time.Duration, exercises []exercise) {
+	fmt.Fprintf(os.Stderr, "\nwarming Java for %s with %s\n", total, what)
+	for i, end := 0, time.Now().Add(total); time.Now().Before(end); i++ {
+		x := exercises[i%len(exercises)]
+		e := &entrant{TB: t, machine: &machine{t: t, systems: []*System{x.system}}, system: x.system,
+			length: min(x.length, time.Until(end))}
+		e.guarded(func() {
+			defer e.leave()
+			x.prepare(e)()
+		})
+	}
+}
