@@ -76,6 +76,7 @@ func copyTurns(b *testing.B, c *harness.Cluster, records, turns int) {
 			ratios = append(ratios, rate/rates[0][turn])
 		}
 		fmt.Printf("%d records, %-17s %7.0f a second, ratio %.2f (%.2f to %.2f), %.0f MiB\n", records, s.name,
-			measure.Median(rates[i]), measure.Median(ratios), slices.Min(ratios), slices.Max(ratios), measure.Median(memories[i]))
+			measure.Median(rates[i]), measure.Median(ratios), slices.Min(ratios), slices.Max(ratios),
+			measure.Median(memories[i]))
 	}
 }

@@ -1,3 +1,3 @@
-// Package bench contains the benchmarks that run real vtopd processes (make bench). Each also measures the disk or
-// the client alone in the same run, because the figures are meaningful only as ratios.
+// Package bench measures what failover, repair, start and other operations cost with real vtopd processes (make bench).
+// Package internal/compare measures reads, writes and transactions next to other systems.
 package bench

@@ -54,8 +54,8 @@ func validation(b *testing.B) {
 			ratios = append(ratios, speeds[0][round]/speeds[1][round])
 		}
 		fmt.Printf("%-22s %4.0f MB/s, %s %4.0f MB/s, ratio %.2f (%.2f to %.2f); CPU %.1f s/GB, %[3]s %.1[9]f\n", what,
-			measure.Median(speeds[0]), withoutValidation, measure.Median(speeds[1]), measure.Median(ratios), slices.Min(ratios), slices.Max(ratios),
-			measure.Median(costs[0]), measure.Median(costs[1]))
+			measure.Median(speeds[0]), withoutValidation, measure.Median(speeds[1]), measure.Median(ratios),
+			slices.Min(ratios), slices.Max(ratios), measure.Median(costs[0]), measure.Median(costs[1]))
 	}
 	codecs := []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(),
 		kgo.Lz4Compression(), kgo.ZstdCompression()}

@@ -36,9 +36,10 @@ func tablesOf(t *testing.T, page, title string) (tables [][][]string) {
 }
 
 func TestDocs_ReadmeRepeatsTheFigures(t *testing.T) {
-	measured := tablesOf(t, "docs/performance.md", "Figures")[0]
-	for _, row := range tablesOf(t, "README.md", "Figures")[0] {
-		if !slices.ContainsFunc(measured, func(m []string) bool { return slices.Equal(m[:2], row) }) {
+	measured := slices.Concat(tablesOf(t, "docs/performance.md", "Next to Kafka")[0],
+		tablesOf(t, "docs/performance.md", "Failover")[0])
+	for _, row := range slices.Concat(tablesOf(t, "README.md", "Figures")...) {
+		if !slices.ContainsFunc(measured, func(m []string) bool { return slices.Equal(m[:len(row)], row) }) {
 			t.Errorf("README.md has the figure %q, which is not a row of docs/performance.md", row)
 		}
 	}
@@ -60,7 +61,7 @@ func TestDocs_PictureShowsTheFigures(t *testing.T) {
 
 func TestDocs_FiguresNameTheirBenchmarks(t *testing.T) {
 	tests := testsByName(t)
-	for _, row := range tablesOf(t, "docs/performance.md", "Figures")[0][1:] {
+	for _, row := range tablesOf(t, "docs/performance.md", "Failover")[0][1:] {
 		name := strings.Trim(row[len(row)-1], "`")
 		if _, ok := tests["test/bench: Benchmark"+name]; !ok && !strings.HasPrefix(name, "vtopctl ") {
 			t.Errorf("the figure %q names %q, which is not a benchmark of test/bench", row[0], name)

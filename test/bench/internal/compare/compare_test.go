@@ -1,10 +1,14 @@
 package compare
 
 import (
+	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/vtop-log/vtop/internal/doctest"
 )
 
 func TestSelectRows(t *testing.T) {
@@ -76,6 +80,31 @@ func TestRunRow_CountsTheRoundsThatFitAfterAWarmUp(t *testing.T) {
 		}
 		if ended != 2 {
 			t.Errorf("%d systems have cleaned up, want 2", ended)
+		}
+	}
+}
+
+func TestDocs_TablesHaveTheRowsOfTheirCommands(t *testing.T) {
+	for _, c := range []struct {
+		page, heading string
+		rows          []Row
+	}{
+		{"docs/performance.md", "Next to Kafka", Rows},
+		{"docs/performance.md", "Next to the machine's limit", Rows},
+		{"docs/performance.md", "Next to NATS JetStream", ProducerRows()},
+		{"docs/internals/benchmarks.md", "Rows", Rows},
+	} {
+		_, section, _ := strings.Cut(doctest.Read(t, c.page), "## "+c.heading+"\n")
+		section, _, _ = strings.Cut(section, "\n#")
+		got, want := map[string]bool{}, map[string]bool{}
+		for _, name := range regexp.MustCompile("`([a-z0-9-]+)`(,| \\|)").FindAllStringSubmatch(section, -1) {
+			got[name[1]] = true
+		}
+		for _, r := range c.rows {
+			want[r.Name] = true
+		}
+		if !maps.Equal(got, want) {
+			t.Errorf("%q in %s has the rows %v, want %v", c.heading, c.page, got, want)
 		}
 	}
 }
