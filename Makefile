@@ -185,10 +185,10 @@ ecosystem-short: build ## test only Kafka Streams and Connect (needs Java and Ma
 bench: build ## measure failover, repair, start and the other costs in docs/performance.md
 	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x ./test/bench
 
-bench-quick: build ## compare with the latest release and a bare relay: ROW=sync, BASELINE, PROFILE (docs/internals/benchmarks.md)
+bench-quick: ## compare with the latest release and a bare relay: ROW=sync, BASELINE, PROFILE (docs/internals/benchmarks.md)
 	@./tools/compare.sh quick
 
-bench-peers: build ## compare with another system: PEER=kafka (needs Java and Maven) or PEER=nats
+bench-peers: ## compare with another system: PEER=kafka (needs Java and Maven) or PEER=nats
 	@./tools/compare.sh peers
 
 clean: ## delete bin

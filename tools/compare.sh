@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs "make bench-quick" or "make bench-peers": see docs/internals/benchmarks.md. All data is in one directory, which
-# is deleted at the end, also after a failure or Ctrl-C.
+# is deleted at the end, also after a failure or Ctrl-C, unless VTOP_KEEP is set.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -38,13 +38,22 @@ clean() {
   trap '' INT TERM HUP PIPE
   kill $(jobs -p) 2>/dev/null || true # the servers end with the benchmark
   wait
+  if [ -n "${VTOP_KEEP:-}" ]; then
+    echo "the data is kept in $data" >&2
+    return
+  fi
+  if compgen -G "$data/vtop-test-*" >/dev/null; then
+    echo "deleting the servers' data and logs: to keep them, run again with VTOP_KEEP=1" >&2 || true
+  fi
   rm -rf -- "$data" 2>/dev/null || { sleep 1 && rm -rf -- "$data"; }
 }
 trap clean EXIT
 
+export TMPDIR=$data GOTMPDIR=$data
+MAKEFLAGS= make --silent build
 CGO_ENABLED=0 "${GO:-go}" test -C "$package" -tags cluster -c -o "$data/bench"
 # With CI, a release that is missing from the Git history is an error, not a skipped test.
-CI=true TMPDIR=$data GOTMPDIR=$data VTOP_BIN=$PWD/bin VTOP_BASELINE=$BASELINE VTOP_PROFILE=$PROFILE \
+CI=true VTOP_BIN=$PWD/bin VTOP_BASELINE=$BASELINE VTOP_PROFILE=$PROFILE \
   VTOP_BENCH_ROW=${ROW:-} VTOP_BENCH_ROUNDS=${ROUNDS:-} \
   "$data/bench" -test.run '^$' -test.bench "^Benchmark$benchmark\$" -test.benchtime 1x &
 wait $!

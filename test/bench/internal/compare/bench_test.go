@@ -21,13 +21,14 @@ func BenchmarkQuick(b *testing.B) {
 	plan := ReadPlan(b, Rows, 7)
 	name, bin := "baseline", os.Getenv("VTOP_BASELINE")
 	if bin == "" {
-		name, bin = release.Latest().Commit, release.Latest().Binaries(b)
+		name, bin = "release "+release.Latest().Commit, release.Latest().Binaries(b)
 	}
 	for _, row := range plan.Rows {
 		plan.Rows = []Row{row}
 		b.Run(row.Name, func(b *testing.B) {
 			deadline := time.Now().Add(QuickLimit)
-			plan.Run(b, deadline, StartVtop(b, "vtop", ""), StartVtop(b, name, bin), StartRelay(b))
+			other := StartVtop(b, name, bin) // first, so that a wrong BASELINE prints only its own logs
+			plan.Run(b, deadline, StartVtop(b, "vtop", ""), other, StartRelay(b))
 		})
 	}
 }

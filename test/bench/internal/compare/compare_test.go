@@ -43,14 +43,14 @@ func TestTable_HasRatiosOfSingleRounds(t *testing.T) {
 		theirs.add("flushes", 0)
 	}
 	got := table{columns: []column{ours, theirs}, rounds: 3, planned: 5, took: time.Minute, peakDisk: gib, restless: 1}
-	const want = `  FIGURE   SYSTEM  MEDIAN (RANGE)       VTOP / SYSTEM
+	const want = `  FIGURE   SYSTEM  MEDIAN (MIN TO MAX)  VTOP / SYSTEM
   MB/s     vtop    200 (100 to 400)     -
            other   200 (50.0 to 400)    2.00 (0.50 to 2.00)
   flushes  vtop    3.00 (3.00 to 3.00)  -
            other   0.00 (0.00 to 0.00)  -
   % of all CPUs: steal of the host 1.00 (1.00 to 1.00), resting systems 2.00 (2.00 to 2.00)
   3 rounds in 1m0s, with at most 1.0 GiB of disk
-  note: the time limit did not allow 5 rounds
+  note: the time limit did not allow 5 rounds; set ROUNDS to lift it
   note: 1 wait for a quiet machine ended after 5s, so other work may have disturbed turns
 `
 	if got.String() != want {
@@ -81,6 +81,13 @@ func TestRunRow_CountsTheRoundsThatFitAfterAWarmUp(t *testing.T) {
 		if ended != 2 {
 			t.Errorf("%d systems have cleaned up, want 2", ended)
 		}
+	}
+}
+
+func TestRunRow_ExactRoundsIgnoreTheTimeLimit(t *testing.T) {
+	row := Row{prepare: func(*entrant) func() { return func() {} }}
+	if got := (Plan{Rounds: 3, Exact: true}).runRow(t, row, 0, []*System{{Name: "a"}}).rounds; got != 3 {
+		t.Errorf("%d rounds ran, want 3", got)
 	}
 }
 

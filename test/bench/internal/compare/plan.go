@@ -24,18 +24,21 @@ type Plan struct {
 	Rows []Row
 	// Rounds is the most rounds that count. One more comes first, to warm up.
 	Rounds int
+	// Exact means that all rounds run, however long they take.
+	Exact bool
 	// ProfileDir, if set, gets profiles and traces of the first system.
 	ProfileDir string
 }
 
-// ReadPlan reads the variables that tools/compare.sh sets, and checks the disk.
+// ReadPlan reads the variables that tools/compare.sh sets, checks the disk, and prints a legend.
 func ReadPlan(t testing.TB, available []Row, rounds int) Plan {
 	t.Helper()
 	rows, err := selectRows(available, os.Getenv("VTOP_BENCH_ROW"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text := os.Getenv("VTOP_BENCH_ROUNDS"); text != "" {
+	text := os.Getenv("VTOP_BENCH_ROUNDS")
+	if text != "" {
 		if rounds, err = strconv.Atoi(strings.TrimSpace(text)); err != nil || rounds < 1 {
 			t.Fatalf("ROUNDS is %q, want an integer from 1", text)
 		}
@@ -43,7 +46,9 @@ func ReadPlan(t testing.TB, available []Row, rounds int) Plan {
 	if err := measure.CheckDisk(os.TempDir(), maxDiskBytes); err != nil {
 		t.Fatalf("%v: set TMPDIR to a directory on the disk that you want to measure", err)
 	}
-	return Plan{Rows: rows, Rounds: rounds, ProfileDir: os.Getenv("VTOP_PROFILE")}
+	fmt.Printf("The data is in %s. docs/internals/benchmarks.md explains the systems and the figures.\n"+
+		"With a ratio above 1, vtop is ahead in a rate, and behind in a time or a cost.\n", os.TempDir())
+	return Plan{Rows: rows, Rounds: rounds, Exact: text != "", ProfileDir: os.Getenv("VTOP_PROFILE")}
 }
 
 // selectRows returns the rows in a list of names, or all of them.

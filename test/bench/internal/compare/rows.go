@@ -27,7 +27,7 @@ const (
 )
 
 // Rows lists all rows in the order in which they run. Small writes come first, because a disk can stall long after
-// bulk writes. Transactions come last, because they add 100 partitions to every fetch of Kafka's replicas.
+// bulk writes. Transactions come last, because Kafka's replicas then also follow its internal topics.
 var Rows = []Row{
 	{"sync", "one synchronous producer, 1 KiB", time.Second, 2, needsProducers, synchronous},
 	{"steady-500", "500 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(500)},

@@ -17,8 +17,9 @@ import (
 const clientMemory = 512 << 20
 
 // Run measures the rows and prints a table for each, with ratios of the first system to the others. Each row gets its
-// share of the time that is left, and has fewer rounds if they don't fit, but at least one.
-func (p Plan) Run(t testing.TB, deadline time.Time, systems ...*System) {
+// share of the time that is left. Unless the plan is exact, it has only the rounds that fit, but at least one.
+func (p Plan) Run(b *testing.B, deadline time.Time, systems ...*System) {
+	b.ReportMetric(0, "ns/op") // hides a figure that means nothing here
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(clientMemory))
 	weights := 0
@@ -33,7 +34,7 @@ func (p Plan) Run(t testing.TB, deadline time.Time, systems ...*System) {
 		}
 		fmt.Printf("\n%s: %s\n", r.Name, r.Title)
 		allowed := time.Until(deadline) * time.Duration(r.weight) / time.Duration(weights)
-		fmt.Print(p.runRow(t, r, allowed, systems))
+		fmt.Print(p.runRow(b, r, allowed, systems))
 		weights -= r.weight
 	}
 }
@@ -60,7 +61,7 @@ func (p Plan) runRow(t testing.TB, r Row, allowed time.Duration, systems []*Syst
 	result := table{planned: p.Rounds}
 	fmt.Fprint(os.Stderr, ", round")
 	var longest time.Duration
-	for result.rounds == 0 || result.rounds < p.Rounds && time.Since(began)+longest < allowed {
+	for result.rounds == 0 || result.rounds < p.Rounds && (p.Exact || time.Since(began)+longest < allowed) {
 		result.rounds++
 		fmt.Fprint(os.Stderr, " ", result.rounds)
 		start := time.Now()

@@ -46,7 +46,7 @@ func (t table) String() string {
 	var out strings.Builder
 	w := tabwriter.NewWriter(&out, 0, 0, 2, ' ', 0)
 	first := t.columns[0]
-	fmt.Fprintf(w, "  FIGURE\tSYSTEM\tMEDIAN (RANGE)\t%s / SYSTEM\n", strings.ToUpper(first.system))
+	fmt.Fprintf(w, "  FIGURE\tSYSTEM\tMEDIAN (MIN TO MAX)\t%s / SYSTEM\n", strings.ToUpper(first.system))
 	for _, figure := range first.figures {
 		fmt.Fprintf(w, "  %s\t%s\t%s\t-\n", figure, first.system, summary(first.values[figure]))
 		for _, c := range t.columns[1:] {
@@ -68,7 +68,7 @@ func (t table) String() string {
 	fmt.Fprintf(&out, "  %s in %s, with at most %s of disk\n", english.Plural(t.rounds, "round", ""),
 		t.took.Round(time.Second), humanize.IBytes(t.peakDisk))
 	if t.rounds < t.planned {
-		fmt.Fprintf(&out, "  note: the time limit did not allow %d rounds\n", t.planned)
+		fmt.Fprintf(&out, "  note: the time limit did not allow %d rounds; set ROUNDS to lift it\n", t.planned)
 	}
 	if t.restless > 0 {
 		fmt.Fprintf(&out, "  note: %s for a quiet machine ended after %s, so other work may have disturbed turns\n",

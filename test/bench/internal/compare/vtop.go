@@ -8,7 +8,13 @@ import (
 
 // StartVtop starts three nodes with default settings. bin is the directory of the programs, or empty for this build.
 func StartVtop(t testing.TB, name, bin string) *System {
-	c := harness.Start(t, harness.Options{Nodes: nodes, Bin: bin, Balance: true})
+	var c *harness.Cluster
+	defer func() {
+		if c == nil {
+			t.Errorf("the system %q did not start", name)
+		}
+	}()
+	c = harness.Start(t, harness.Options{Nodes: nodes, Bin: bin, Balance: true})
 	var pids []int
 	var dirs []string
 	for _, n := range c.Nodes {
