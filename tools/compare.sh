@@ -43,7 +43,7 @@ clean() {
     return
   fi
   if compgen -G "$data/vtop-test-*" >/dev/null; then
-    echo "deleting the servers' data and logs: to keep them, run again with VTOP_KEEP=1" >&2 || true
+    echo -e "\ndeleting the servers' data and logs: to keep them, run again with VTOP_KEEP=1" >&2 || true
   fi
   rm -rf -- "$data" 2>/dev/null || { sleep 1 && rm -rf -- "$data"; }
 }
