@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
@@ -219,9 +218,13 @@ func (p *readPlan) readFile(buf []byte) (batches []byte, next vtop.Offset, pos i
 	if !p.exact {
 		want += store.opt.IndexBytes
 	}
-	for {
+	// The last bytes of want usually belong to a batch that does not fit, so a somewhat smaller buffer is tried first.
+	for try := true; ; try = false {
 		want = min(want, p.fileEnd-p.pos)
-		buf = slices.Grow(buf[:0], int(want))[:want]
+		if room := int64(cap(buf)); room < want && (!try || room < want/2) {
+			buf = make([]byte, want)
+		}
+		buf = buf[:min(want, int64(cap(buf)))]
 		if _, err := h.file.ReadAt(buf, p.pos); err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
 			return nil, 0, 0, p.damaged(p.from, "its file is shorter than its records")
 		} else if err != nil {
@@ -233,6 +236,9 @@ func (p *readPlan) readFile(buf []byte) (batches []byte, next vtop.Offset, pos i
 		}
 		if err := w.run(); err != nil {
 			return nil, 0, 0, p.damaged(w.at, err.Error())
+		}
+		if int64(len(buf)) < want && !w.complete {
+			continue
 		}
 		if w.need == 0 {
 			return buf[w.begin:w.end], w.next, p.pos + int64(w.end), nil
@@ -258,6 +264,8 @@ type batchWalk struct {
 	// many bytes starting at end to get a complete batch.
 	begin, end, need int
 	next             vtop.Offset
+	// complete is true if more data would not change the result.
+	complete bool
 }
 
 func (w *batchWalk) run() error {
@@ -266,8 +274,10 @@ func (w *batchWalk) run() error {
 	for pos := 0; pos < len(w.data); {
 		b, _, err := batch.Parse(w.data[pos:], w.maxBatch)
 		if errors.Is(err, batch.ErrTruncated) {
-			if !found && !w.excludes(w.data[pos:]) {
-				w.end, w.need = pos, neededSize(w.data[pos:])
+			size := neededSize(w.data[pos:])
+			w.complete = w.excludes(w.data[pos:]) || found && (w.at >= w.limit || pos+size-w.begin > w.maxBytes)
+			if !found && !w.complete {
+				w.end, w.need = pos, size
 			}
 			return nil
 		}
@@ -278,6 +288,7 @@ func (w *batchWalk) run() error {
 			return fmt.Errorf("offset %d is followed by a batch of %d to %d", w.at-1, b.BaseOffset(), b.LastOffset())
 		}
 		if b.LastOffset() >= w.limit || found && pos+len(b)-w.begin > w.maxBytes || w.excludes(b) {
+			w.complete = true
 			return nil
 		}
 		if b.LastOffset() >= w.from {
