@@ -1,11 +1,9 @@
 package compare
 
 import (
-	"context"
 	"sync/atomic"
 	"time"
 
-	"github.com/vtop-log/vtop/test/bench/internal/measure"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -16,8 +14,6 @@ const (
 	bulkRanges = 3
 	// maxBulkBytes ends the writes of a turn early on a fast machine, which limits the use of the disk.
 	maxBulkBytes = gib
-	// storedBytes is the size of the topic that the consumer's row reads.
-	storedBytes = 256 << 20
 	// smallSegment makes a turn close many segments. With the default of 1 GiB, it closes none.
 	smallSegment = 16 << 20
 	// sealDelay is how long vtop may wait before it seals a full segment.
@@ -65,39 +61,6 @@ func pipelined(size, segmentBytes int) func(*entrant) func() {
 				e.note(c, "device busy, %", 100*c.disk.Busy.Seconds()/c.took.Seconds())
 			}
 		}
-	}
-}
-
-// consuming reads a topic once from the disk, and then repeatedly from memory. Each pass has a new consumer.
-func consuming(e *entrant) func() {
-	topic := e.topic(bulkRanges)
-	p := bulkProducer(topic)
-	stored := flood(p, kib, time.Minute, storedBytes)
-	p.Close()
-	pass := func() {
-		ctx, cancel := context.WithTimeout(e.Context(), time.Minute)
-		defer cancel()
-		read := 0
-		topic.consume(ctx, func(value []byte) {
-			if read += len(value); read >= stored {
-				cancel()
-			}
-		})
-		if read != stored {
-			e.Fatalf("read %d bytes from %s, want %d", read, e.system.Name, stored)
-		}
-	}
-	return func() {
-		measure.Evict(e.system.Dirs)
-		e.settle()
-		c := e.phase("disk", pass)
-		e.noteBytes(c, stored)
-		if c.hasDisk {
-			e.note(c, "bytes from the device/byte", float64(c.disk.ReadBytes)/float64(stored))
-		}
-		var passes int
-		c = e.phase("memory", func() { passes = len(measure.TimeEach(e.length, pass)) })
-		e.noteBytes(c, passes*stored)
 	}
 }
 

@@ -2,6 +2,7 @@ package compare
 
 import (
 	"runtime"
+	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop/test/bench/internal/measure"
@@ -34,25 +35,33 @@ func steady(perSecond int) func(*entrant) func() {
 	}
 }
 
-// busy sends records at a fixed rate next to a pipelined producer of another topic, and directly after it.
+// busy sends records at a fixed rate in three phases: alone, next to bulk writes and cold reads of other topics, and
+// directly after those.
 func busy(perSecond int) func(*entrant) func() {
 	return func(e *entrant) func() {
-		s := e.newStream(perSecond)
+		s, stored := e.newStream(perSecond), e.newBacklog()
 		return func() {
 			other := e.system.Create(TopicSpec{Ranges: bulkRanges})
 			defer e.remove(other)
 			bulk := bulkProducer(other)
 			defer bulk.Close()
+			stored.evict()
 			e.settle()
+			_, alone := e.streamPhase("alone", s, e.pause)
 			// With more threads than CPUs, the kernel schedules the clients as if they were separate programs. Go
 			// would let the small writes wait for up to 10 ms.
 			usual := runtime.GOMAXPROCS(runtime.NumCPU() + 4)
 			var rate float64
-			c := e.streamPhase("during", s, func() {
+			c, during := e.streamPhase("during", s, func() {
+				var reading sync.WaitGroup
+				reading.Go(func() { stored.read(e.length) })
+				defer reading.Wait()
 				began := time.Now()
 				rate = float64(flood(bulk, 16*kib, e.length, maxBulkBytes)) / time.Since(began).Seconds()
 			})
+			e.note(c, "p99 / p99 alone", float64(during)/float64(alone))
 			e.note(c, "bulk MB/s", rate/1e6)
+			stored.noteCold(c)
 			runtime.GOMAXPROCS(usual)
 			e.streamPhase("after", s, e.pause)
 		}
@@ -62,13 +71,14 @@ func busy(perSecond int) func(*entrant) func() {
 func (e *entrant) pause() { time.Sleep(e.length) }
 
 // streamPhase measures a stream until meanwhile returns.
-func (e *entrant) streamPhase(name string, s *stream, meanwhile func()) cost {
+func (e *entrant) streamPhase(name string, s *stream, meanwhile func()) (c cost, p99 time.Duration) {
 	var acknowledged, delivered []time.Duration
-	c := e.phase(name, func() { acknowledged, delivered = s.run(meanwhile) })
+	c = e.phase(name, func() { acknowledged, delivered = s.run(meanwhile) })
 	e.noteTimes(c, "", acknowledged)
 	e.noteTimes(c, "to the consumer, ", delivered)
 	e.note(c, "% of a CPU", 100*c.cpu.Seconds()/c.took.Seconds())
-	return c
+	_, p99 = measure.Quantiles(acknowledged)
+	return c, p99
 }
 
 func (e *entrant) noteTimes(c cost, prefix string, times []time.Duration) {

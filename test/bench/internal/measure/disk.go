@@ -67,10 +67,14 @@ func DiskUse(dirs []string) (bytes uint64) {
 	return bytes
 }
 
-// Evict removes the files in some directories from the page cache. Unlike drop_caches, it needs no root.
-func Evict(dirs []string) {
+// Evict removes the files of at least minBytes in some directories from the page cache. Unlike drop_caches, it needs no
+// root.
+func Evict(dirs []string, minBytes int64) {
 	unix.Sync()
-	eachFile(dirs, func(path string, _ fs.FileInfo) {
+	eachFile(dirs, func(path string, info fs.FileInfo) {
+		if info.Size() < minBytes {
+			return
+		}
 		if f, err := os.Open(path); err == nil {
 			_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // DiskWork shows whether it has worked
 			_ = f.Close()
