@@ -28,6 +28,13 @@ type chunk struct {
 	class int
 }
 
+func sizeOf(chunks []*chunk) (bytes int64) {
+	for _, c := range chunks {
+		bytes += int64(len(c.data))
+	}
+	return bytes
+}
+
 // Chunk sizes are powers of two from 4 KiB to 1 MiB. A larger batch gets an unpooled chunk of its exact size.
 const (
 	minChunkShift = 12

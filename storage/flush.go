@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/internal/lane"
 )
 
 // Flush waits until everything below the current log end is durable. It returns vtop.ErrStorage if the log fails
@@ -48,6 +50,8 @@ type flusher struct {
 	tag      uint64
 	// blocksEnd is above the offsets of all records that may be in the write journal with this tag.
 	blocksEnd vtop.Offset
+	// lastLarge is when the last large round ended. Only the running flusher uses it, without mu.
+	lastLarge time.Time
 }
 
 // wakeLocked starts the flusher if it is not running. The flusher exits when it has no work, so an idle range
@@ -81,13 +85,32 @@ func (f *flusher) run() {
 	l := f.log
 	defer l.store.flushers.Done()
 	job := flushJob{dir: &l.replicaDir, files: l.store.files, writes: l.store.writes, onSync: l.store.opt.OnSync,
-		log: l.log}
+		lane: l.store.lane, log: l.log}
 	for f.takeJob(&job) {
-		l.store.ioSlots <- struct{}{}
-		err := job.run()
-		<-l.store.ioSlots
-		f.finishJob(&job, err)
+		f.finishJob(&job, f.runJob(&job))
 	}
+}
+
+// newLane returns the lane for a store's large rounds.
+func newLane(opt Options) *lane.Lane { return lane.New(2 * opt.SmallRoundBytes) }
+
+// runJob runs a round within the store's limits.
+func (f *flusher) runJob(job *flushJob) error {
+	s := f.log.store
+	switch {
+	case job.large:
+		s.largeSlots <- struct{}{}
+		defer func() { <-s.largeSlots; f.lastLarge = time.Now() }()
+	case !job.small:
+	case s.opt.JournalDir != "": // on its own disk, the journal does not wait for large rounds
+	case time.Since(f.lastLarge) < time.Second: // a bulk producer's odd small batch must not slow down that producer
+	default:
+		s.lane.NoteSmall()
+		defer s.lane.NoteSmall() // the round may have waited for long
+	}
+	s.ioSlots <- struct{}{}
+	defer func() { <-s.ioSlots }()
+	return job.run()
 }
 
 // takeJob moves all pending work into job. It returns false when the flusher should exit.
@@ -109,6 +132,7 @@ func (f *flusher) takeJob(job *flushJob) bool {
 		job.end = c.end
 		job.bytes += int64(len(c.data))
 	}
+	job.large = job.bytes > l.store.opt.SmallRoundBytes
 	if job.small = f.isSmallLocked(job); job.small && f.unsynced == nil {
 		f.unsynced = &unsynced{seg: l.segs.tail()} // before the commit, so that recycling cannot overlook this log
 	}

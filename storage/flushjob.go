@@ -8,6 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/codec"
+	"github.com/vtop-log/vtop/storage/internal/lane"
 	"github.com/vtop-log/vtop/storage/writejournal"
 )
 
@@ -19,6 +20,7 @@ type flushJob struct {
 	dir    *replicaDir
 	files  *fileCache
 	writes *writejournal.Journal
+	lane   *lane.Lane
 	onSync func(time.Duration)
 	log    hclog.Logger
 
@@ -31,6 +33,8 @@ type flushJob struct {
 
 	tag      uint64
 	unsynced *unsynced
+	// large is true if the round exceeds Options.SmallRoundBytes.
+	large bool
 	// small is true if the round may use the write journal. submitted is true once the journal may have the round's
 	// blocks, and journaled once they are durable there.
 	small, submitted, journaled bool
@@ -108,17 +112,8 @@ func (job *flushJob) writeSegment(seg *segment, chunks []*chunk) error {
 	defer job.files.release(h)
 	created := !seg.exists
 	seg.exists = true
-	for _, c := range chunks {
-		if _, err := h.file.WriteAt(c.data, c.pos); err != nil {
-			return fmt.Errorf("write %s: %w", seg.path, err)
-		}
-	}
-	if job.journaled = job.small && job.commit(h); job.journaled {
-		return nil
-	}
-	defer func(began time.Time) { job.onSync(time.Since(began)) }(time.Now())
-	if err := h.file.SyncData(); err != nil {
-		return &syncError{fmt.Errorf("sync %s: %w", seg.path, err)}
+	if err := job.writeDurably(seg, h, chunks); err != nil || job.journaled {
+		return err
 	}
 	// If the file was closed since the first unsynced write, the sync may not report a failed write-back. The kernel
 	// discards that error only together with the cached pages, so reading the bytes again detects the loss.
@@ -133,6 +128,21 @@ func (job *flushJob) writeSegment(seg *segment, chunks []*chunk) error {
 		}
 	}
 	return nil
+}
+
+// writeDurably writes chunks, and commits them to the write journal or syncs the file.
+func (job *flushJob) writeDurably(seg *segment, h *handle, chunks []*chunk) error {
+	w := chunkWriter{file: h.file, path: seg.path, chunks: chunks, onSync: job.onSync}
+	if job.large && len(chunks) > 0 {
+		return job.lane.Write(sizeOf(chunks), w.write, w.sync)
+	}
+	if err := w.write(sizeOf(chunks)); err != nil {
+		return err
+	}
+	if job.journaled = job.small && job.commit(h); job.journaled {
+		return nil
+	}
+	return w.sync()
 }
 
 // commit copies a small round to the write journal, and reports whether it is durable there.

@@ -55,6 +55,9 @@ type Options struct {
 	JournalDir string
 	// JournalBytes is the size of each of the write journal's two files. Default 16 MiB.
 	JournalBytes int64
+	// SmallRoundBytes is the largest round of writes that uses the write journal. Larger rounds give way to such rounds.
+	// Default and maximum 64 KiB.
+	SmallRoundBytes int64
 	// Reserve is the free space, in bytes, below which writes are rejected. Default: 5 % of the disk, but between 64
 	// MiB and 1 GiB.
 	Reserve uint64
@@ -105,6 +108,7 @@ func (o Options) withDefaults() (Options, error) {
 	o.OpenFiles = cmp.Or(o.OpenFiles, 1024)
 	o.FlushParallel = cmp.Or(o.FlushParallel, 128)
 	o.JournalBytes = cmp.Or(o.JournalBytes, defaultJournalBytes)
+	o.SmallRoundBytes = cmp.Or(o.SmallRoundBytes, maxSmallRound)
 	o.IndexBytes = cmp.Or(o.IndexBytes, 32<<10)
 	o.CheckpointBytes = cmp.Or(o.CheckpointBytes, 64<<10)
 	o.MaxProducers = cmp.Or(o.MaxProducers, 10_000)
@@ -113,6 +117,8 @@ func (o Options) withDefaults() (Options, error) {
 	switch {
 	case o.SegmentBytes < 0 || o.SegmentBytes > maxSegmentBytes:
 		return o, fmt.Errorf("storage options: SegmentBytes is %d, want 1 to %d", o.SegmentBytes, maxSegmentBytes)
+	case o.SmallRoundBytes < 0 || o.SmallRoundBytes > maxSmallRound:
+		return o, fmt.Errorf("storage options: SmallRoundBytes is %d, want 1 to %d", o.SmallRoundBytes, maxSmallRound)
 	case o.CheckpointBytes < 0:
 		return o, fmt.Errorf("storage options: CheckpointBytes is %d, want at least 1", o.CheckpointBytes)
 	case o.MaxBatchBytes < 0 || int64(o.MaxBatchBytes) > maxSegmentBytes:

@@ -62,7 +62,8 @@ func (f *flusher) discardBlocks(from vtop.Offset) error {
 // is a disk that is not mounted. If the operator has accepted the loss, all replicas are lost instead (I10).
 func (s *Store) openWrites(id Identity) (lost string, err error) {
 	s.writes, err = writejournal.Open(writejournal.Config{FS: s.fs, DataDir: s.dir, Storage: id.Storage,
-		Dir: s.opt.JournalDir, FileBytes: s.opt.JournalBytes, CheckSpace: s.checkSpace, OnSync: s.opt.OnSync, Log: s.log})
+		Dir: s.opt.JournalDir, FileBytes: s.opt.JournalBytes, CheckSpace: s.checkSpace, OnSync: s.opt.OnSync, Log: s.log,
+		WriteLarge: s.lane.Write})
 	if err != nil {
 		return "", err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/internal/lane"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -45,6 +46,9 @@ type Store struct {
 	leadCalls sync.Pool
 	// ioSlots limits how many flushes do I/O at the same time.
 	ioSlots chan struct{}
+	// largeSlots keeps large rounds, which may wait for the lane, from taking all ioSlots.
+	largeSlots chan struct{}
+	lane       *lane.Lane
 	// flushers tracks the running flushers, and background the store's other goroutines.
 	flushers, background sync.WaitGroup
 	stop                 context.CancelFunc
@@ -108,7 +112,9 @@ func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
 	s := &Store{
 		dir: dir, opt: opt, log: opt.Log.Named("storage"), unopened: map[vtop.Range]*unopened{},
 		files: &fileCache{fs: fsys, limit: opt.OpenFiles}, ioSlots: make(chan struct{}, opt.FlushParallel),
-		logs: map[vtop.Range]*Log{}, missing: map[journal.Key]string{}, stagings: map[vtop.Range]*staging.Area{},
+		largeSlots: make(chan struct{}, opt.FlushParallel-opt.FlushParallel/4),
+		lane:       newLane(opt),
+		logs:       map[vtop.Range]*Log{}, missing: map[journal.Key]string{}, stagings: map[vtop.Range]*staging.Area{},
 	}
 	s.pieces.New = func() any { return new([manifest.ChunkSize]byte) }
 	s.leadCalls.New = newLeadCall

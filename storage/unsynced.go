@@ -54,7 +54,7 @@ func (f *flusher) syncDueLocked() bool {
 // so replay never has to create a file, and a closed segment does not depend on the journal.
 func (f *flusher) isSmallLocked(job *flushJob) bool {
 	tail := f.log.segs.tail()
-	return job.bytes <= maxSmallRound && tail.size-tail.synced <= maxUnsynced &&
+	return !job.large && tail.size-tail.synced <= maxUnsynced &&
 		tail.exists && len(job.closing)+len(job.undone) == 0 && !f.syncDueLocked()
 }
 

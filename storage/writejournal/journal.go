@@ -51,6 +51,8 @@ type Config struct {
 	// OnSync receives the duration of each round's sync.
 	OnSync func(time.Duration)
 	Log    hclog.Logger
+	// WriteLarge, if set, fills a new file in pieces that don't delay other writes. It calls write and sync for each.
+	WriteLarge func(size int64, write func(bytes int64) error, sync func() error) error
 }
 
 func (c *Config) filesDir() string {

@@ -129,14 +129,29 @@ func (j *Journal) create(file int) error {
 		return err
 	}
 	j.files[file] = f
-	// Larger writes would make Linux cache the file in larger units, and each sync has to process an entire unit.
-	page := make([]byte, pageSize)
-	for pos := int64(0); pos < j.cfg.FileBytes; pos += pageSize {
-		if _, err := f.WriteAt(page[:min(pageSize, j.cfg.FileBytes-pos)], pos); err != nil {
-			return err
-		}
+	if err := j.fill(f); err != nil {
+		return err
 	}
 	return fsys.SyncDir(j.Dir())
+}
+
+// fill writes the zeros of a new file.
+func (j *Journal) fill(f vfs.File) error {
+	// Larger writes would make Linux cache the file in larger units, and each sync has to process an entire unit.
+	page := make([]byte, pageSize)
+	var pos, end int64
+	write := func(bytes int64) error {
+		for end += bytes; pos < end; pos += pageSize {
+			if _, err := f.WriteAt(page[:min(pageSize, j.cfg.FileBytes-pos)], pos); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if j.cfg.WriteLarge == nil {
+		return write(j.cfg.FileBytes)
+	}
+	return j.cfg.WriteLarge(j.cfg.FileBytes, write, f.SyncData)
 }
 
 // release durably ends the use of all files except the active one.

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -59,6 +61,31 @@ func TestPowerCut_JournalOnASecondDisk(t *testing.T) {
 	n.Start()
 	n.WaitReady()
 	c.VerifyLedger("ledger", ledger.Stop(time.Minute))
+}
+
+// Next to small writes, large ones are synced in pieces that end inside of batches. The only node loses power during
+// them, so no other replica can hide a loss (I1).
+func TestPowerCut_LargeWritesNextToSmallOnes(t *testing.T) {
+	c, disks := onDisks(t, 1)
+	createTopic(t, c, "small", 4, 1)
+	createTopic(t, c, "large", 2, 1)
+	small := harness.StartLedger(t, c.Bootstrap(), "small", harness.LedgerOptions{Ranges: 4, Size: 100, InFlight: 8})
+	large := harness.StartLedger(t, c.Bootstrap(), "large", harness.LedgerOptions{Ranges: 2, Size: 300_000, InFlight: 32,
+		PerSecond: 500, Client: []kgo.Opt{kgo.ProducerBatchCompression(kgo.NoCompression())}})
+	n := c.Nodes[0]
+	for range 5 {
+		small.WaitMore(20, time.Minute)
+		large.WaitMore(100, time.Minute)
+		disks[0].PowerCut()
+		n.Kill()
+		disks[0].Remount()
+		n.Start()
+		n.WaitReady()
+	}
+	largeWritten, smallWritten := large.Stop(time.Minute), small.Stop(time.Minute)
+	c.VerifyLedger("large", largeWritten)
+	c.VerifyLedger("small", smallWritten)
+	t.Logf("%d torn writes were truncated", strings.Count(n.Log(), "truncating a torn write"))
 }
 
 // E2: two of five nodes are paused and fall behind, and one of the other three loses power. Then the two resume, and

@@ -44,6 +44,7 @@ var layers = []struct {
 	{"fsm", []string{"", "acl", "credential"}, "the state machine is pure: no disk, network or sibling"},
 	{"auth", []string{"acl", "credential", "fsm", "wait"}, "logins need the users, but not the Kafka protocol"},
 	{"storage/vfs", nil, "a file system knows nothing of what is kept on it"},
+	{"storage/internal/lane", nil, "the lane knows only sizes and times"},
 	{"storage/codec", []string{""}, "the frame of small files is below all that have one"},
 	{"storage/journal", []string{"", "storage/codec", "storage/iolock", "storage/vfs"},
 		"promises and marks are kept without knowing a log"},
