@@ -18,8 +18,8 @@ const (
 	// maxSmallRound is the largest round that uses the write journal. Above it, writing the bytes twice costs more than
 	// the faster sync saves.
 	maxSmallRound = 64 << 10
-	// maxUnsynced limits a tail's unsynced bytes, because the log's next records wait while they are synced.
-	maxUnsynced = 1 << 20
+	// maxUnsynced limits a tail's unsynced bytes, because all small writes of the disk wait while they are synced.
+	maxUnsynced = 256 << 10
 	// recycleTicks is the longest time, in ticks, for which a journal file stays active. It is below the 30 s after which
 	// Linux writes dirty pages by itself, so that a disk error is normally reported before any page is evicted.
 	recycleTicks = 20
@@ -54,8 +54,16 @@ func (f *flusher) syncDueLocked() bool {
 // so replay never has to create a file, and a closed segment does not depend on the journal.
 func (f *flusher) isSmallLocked(job *flushJob) bool {
 	tail := f.log.segs.tail()
-	return !job.large && tail.size-tail.synced <= maxUnsynced &&
+	return !job.large && tail.size-tail.synced <= f.unsyncedLimit() &&
 		tail.exists && len(job.closing)+len(job.undone) == 0 && !f.syncDueLocked()
+}
+
+// unsyncedLimit is between half of maxUnsynced and all of it. It differs between replicas, because those of a topic
+// grow at the same rate, and would all sync at the same moment.
+func (f *flusher) unsyncedLimit() int64 {
+	const spread = maxUnsynced / 2
+	const step = spread * 618 / 1000 // the golden ratio keeps the limits of consecutive ids far apart
+	return maxUnsynced - int64(uint64(f.log.replicaID)*step%spread)
 }
 
 // verify checks that a file has the unsynced bytes.
