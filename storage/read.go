@@ -73,31 +73,40 @@ type readPlan struct {
 }
 
 func (l *Log) read(spec readSpec, buf []byte) (batches []byte, next, segBase vtop.Offset, err error) {
+	batches, next, segBase, loan, err := l.lend(spec, buf)
+	if loan.Lent() && len(batches) > 0 {
+		batches = append(buf[:0], batches...)
+	}
+	loan.Return()
+	return batches, next, segBase, err
+}
+
+// lend returns batches of the write buffer in place, and reads others into buf.
+func (l *Log) lend(spec readSpec, buf []byte) (batches []byte, next, segBase vtop.Offset, loan Loan, err error) {
 	plan, err := l.planRead(spec)
 	if plan.seg == nil {
-		return nil, spec.from, 0, err
+		return nil, spec.from, 0, loan, err
 	}
 	if err != nil {
-		return nil, spec.from, plan.seg.base, err
+		return nil, spec.from, plan.seg.base, loan, err
 	}
 	if plan.chunk != nil {
-		batches, next = plan.readChunk(buf)
-		l.store.chunks.release(plan.chunk)
-		return batches, next, plan.seg.base, nil
+		batches, next = plan.inChunk()
+		return batches, next, plan.seg.base, Loan{&l.store.chunks, plan.chunk}, nil
 	}
 	batches, next, pos, err := plan.readFile(buf)
 	if err != nil && plan.replaced() {
-		return l.read(spec, buf)
+		return l.lend(spec, buf)
 	}
 	if err != nil {
-		return nil, spec.from, plan.seg.base, err
+		return nil, spec.from, plan.seg.base, loan, err
 	}
 	if len(batches) > 0 {
 		l.mu.Lock()
 		l.hints.put(readHint{plan.seg, next, pos})
 		l.mu.Unlock()
 	}
-	return batches, next, plan.seg.base, nil
+	return batches, next, plan.seg.base, loan, nil
 }
 
 // planLocked plans a read of an entire segment from its file.
@@ -173,8 +182,8 @@ func (l *Log) planRead(spec readSpec) (plan readPlan, err error) {
 	return plan, nil
 }
 
-// readChunk copies batches out of the write buffer. They were already verified on append.
-func (p *readPlan) readChunk(buf []byte) (batches []byte, next vtop.Offset) {
+// inChunk selects batches in the write buffer. They were already verified on append.
+func (p *readPlan) inChunk() (batches []byte, next vtop.Offset) {
 	begin, end := -1, 0
 	next = p.from
 	for pos := 0; pos < len(p.data); {
@@ -193,7 +202,7 @@ func (p *readPlan) readChunk(buf []byte) (batches []byte, next vtop.Offset) {
 	if begin < 0 {
 		return nil, p.from
 	}
-	return append(buf[:0], p.data[begin:end]...), next
+	return p.data[begin:end:end], next
 }
 
 // readFile reads and verifies batches from a segment's file. pos is the file position after them.

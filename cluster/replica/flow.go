@@ -56,6 +56,7 @@ type flow struct {
 	// Guarded by peer.mu.
 	state     flowState
 	queued    bool
+	lastFrame int         // the bytes of the last batches sent
 	next      vtop.Offset // next offset to send
 	durable   vtop.Offset // acknowledged
 	end       vtop.Offset // the log end that the follower last reported

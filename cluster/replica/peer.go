@@ -29,7 +29,7 @@ type peer struct {
 	mu       sync.Mutex
 	flows    map[uint32]*flow // by handle
 	handles  uint32
-	queue    fifo[*flow]
+	queue    flowQueue
 	inflight int64
 	marks    []*flow // their high watermarks need to be sent
 	stream   *transport.Stream
@@ -43,7 +43,7 @@ func (p *peer) addFlow(ld *leadership, id vtop.ReplicaID) *flow {
 	p.handles++
 	f.handle = p.handles
 	p.flows[f.handle] = f
-	p.enqueueLocked(f)
+	p.queue.push(f)
 	p.mu.Unlock()
 	p.wake.Send()
 	return f
@@ -59,7 +59,7 @@ func (p *peer) drop(f *flow) {
 	if !known || p.stream == nil {
 		delete(p.flows, f.handle)
 	} else {
-		p.enqueueLocked(f) // to send Unfollow
+		p.queue.push(f) // to send Unfollow
 	}
 	p.mu.Unlock()
 	p.wake.Send()
@@ -79,15 +79,8 @@ func (p *peer) readyLocked(f *flow) bool {
 	if f.queued || f.state != flowLive || f.inflight.bytes >= flowWindow {
 		return false
 	}
-	p.enqueueLocked(f)
+	p.queue.push(f)
 	return true
-}
-
-func (p *peer) enqueueLocked(f *flow) {
-	if !f.queued {
-		f.queued = true
-		p.queue.push(f)
-	}
 }
 
 // pop removes the next flow from the queue. It returns nil if the queue is empty or the connection's window is full.
@@ -95,13 +88,7 @@ func (p *peer) pop() (f *flow, marks []*flow) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	marks, p.marks = p.marks, nil
-	if p.queue.len() == 0 || p.inflight >= peerWindow {
-		return nil, marks
-	}
-	f = p.queue.items()[0]
-	p.queue.drop(1)
-	f.queued = false
-	return f, marks
+	return p.queue.pop(p.inflight), marks
 }
 
 // retry is the backoff after a transient failure. Each goroutine uses its own copy.
@@ -172,7 +159,7 @@ func (p *peer) lost(err error) {
 		p.log.Warn("replication connection lost", "ranges", len(p.flows), "error", err)
 	}
 	p.stream, p.downErr = nil, err
-	p.queue, p.inflight = fifo[*flow]{}, 0
+	p.queue, p.inflight = flowQueue{}, 0
 	for handle, f := range p.flows {
 		f.queued = false
 		if f.state == flowGone {
@@ -181,7 +168,7 @@ func (p *peer) lost(err error) {
 		}
 		f.startOverLocked()
 		f.why = err
-		p.enqueueLocked(f)
+		p.queue.push(f)
 	}
 }
 
@@ -241,7 +228,7 @@ func (p *peer) acknowledged(a transport.Ack) {
 		p.mu.Unlock()
 		return
 	}
-	wasFull := p.inflight >= peerWindow
+	wasFull := p.inflight >= heavyWindow
 	if a.Durable > f.durable {
 		f.durable, f.moved, f.refusals = a.Durable, time.Now(), 0
 	}
@@ -289,7 +276,7 @@ func (p *peer) followed(m *peerpb.FollowOK) {
 	}
 	f.state, f.next, f.end, f.durable, f.goal = flowLive, end, end, durable, f.ld.log.End()
 	f.moved, f.why = time.Now(), nil
-	p.enqueueLocked(f)
+	p.queue.push(f)
 	p.mu.Unlock()
 	p.wake.Send()
 	f.ld.acknowledge(f.replica, durable)
@@ -306,7 +293,7 @@ func (p *peer) rewound(r transport.Rewind) {
 	}
 	f.next, f.end = r.End, r.End
 	p.inflight -= f.inflight.clear()
-	p.enqueueLocked(f)
+	p.queue.push(f)
 	p.wake.Send()
 }
 
@@ -340,7 +327,7 @@ func (p *peer) pauseLocked(f *flow, err error) {
 		p.mu.Lock()
 		if f.state == flowPaused {
 			f.state = flowFresh
-			p.enqueueLocked(f)
+			p.queue.push(f)
 		}
 		p.mu.Unlock()
 		p.wake.Send()

@@ -81,11 +81,12 @@ func (p *peer) step(stream *transport.Stream, f *flow, buf *[]byte) (int, error)
 // however far behind the follower is.
 func (p *peer) sendBatches(stream *transport.Stream, f *flow, from vtop.Offset, buf *[]byte) (int, error) {
 	log := f.ld.log
-	batches, next, base, err := log.ReadPeer(from, sendChunk, log.End(), *buf)
+	batches, next, base, loan, err := log.LendPeer(from, sendChunk, log.End(), *buf)
+	defer loan.Return()
 	if err != nil {
 		return p.unreadable(stream, f, err)
 	}
-	if cap(batches) > cap(*buf) && cap(batches) <= 4*sendChunk {
+	if !loan.Lent() && cap(batches) > cap(*buf) && cap(batches) <= 4*sendChunk {
 		*buf = batches[:0]
 	}
 	if len(batches) == 0 {
@@ -99,7 +100,7 @@ func (p *peer) sendBatches(stream *transport.Stream, f *flow, from vtop.Offset, 
 		return 0, nil
 	}
 	behind := f.durable == from
-	f.next, f.committed = next, hw
+	f.next, f.committed, f.lastFrame = next, hw, len(batches)
 	if behind {
 		f.moved = time.Now() // the follower was up to date until now
 	}

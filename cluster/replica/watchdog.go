@@ -36,7 +36,7 @@ func (p *peer) watchdog(flows []*flow, now time.Time, timeout time.Duration) {
 			moved := f.moved
 			p.inflight -= f.startOverLocked()
 			f.moved, f.stalled = moved, true
-			p.enqueueLocked(f)
+			p.queue.push(f)
 		}
 	}
 	p.mu.Unlock()
