@@ -35,8 +35,7 @@ func steady(perSecond int) func(*entrant) func() {
 	}
 }
 
-// busy sends records at a fixed rate in three phases: alone, next to bulk writes and cold reads of other topics, and
-// directly after those.
+// busy sends records at a fixed rate next to bulk writes and cold reads of other topics, and directly after those.
 func busy(perSecond int) func(*entrant) func() {
 	return func(e *entrant) func() {
 		s, stored := e.newStream(perSecond), e.newBacklog()
@@ -47,19 +46,18 @@ func busy(perSecond int) func(*entrant) func() {
 			defer bulk.Close()
 			stored.evict()
 			e.settle()
-			_, alone := e.streamPhase("alone", s, e.pause)
+			s.run(e.pause) // not measured: every system stalls shortly after the previous turn has deleted its topic
 			// With more threads than CPUs, the kernel schedules the clients as if they were separate programs. Go
 			// would let the small writes wait for up to 10 ms.
 			usual := runtime.GOMAXPROCS(runtime.NumCPU() + 4)
 			var rate float64
-			c, during := e.streamPhase("during", s, func() {
+			c := e.streamPhase("during", s, func() {
 				var reading sync.WaitGroup
 				reading.Go(func() { stored.read(e.length) })
 				defer reading.Wait()
 				began := time.Now()
 				rate = float64(flood(bulk, 16*kib, e.length, maxBulkBytes)) / time.Since(began).Seconds()
 			})
-			e.note(c, "p99 / p99 alone", float64(during)/float64(alone))
 			e.note(c, "bulk MB/s", rate/1e6)
 			stored.noteCold(c)
 			runtime.GOMAXPROCS(usual)
@@ -71,14 +69,13 @@ func busy(perSecond int) func(*entrant) func() {
 func (e *entrant) pause() { time.Sleep(e.length) }
 
 // streamPhase measures a stream until meanwhile returns.
-func (e *entrant) streamPhase(name string, s *stream, meanwhile func()) (c cost, p99 time.Duration) {
+func (e *entrant) streamPhase(name string, s *stream, meanwhile func()) cost {
 	var acknowledged, delivered []time.Duration
-	c = e.phase(name, func() { acknowledged, delivered = s.run(meanwhile) })
+	c := e.phase(name, func() { acknowledged, delivered = s.run(meanwhile) })
 	e.noteTimes(c, "", acknowledged)
 	e.noteTimes(c, "to the consumer, ", delivered)
 	e.note(c, "% of a CPU", 100*c.cpu.Seconds()/c.took.Seconds())
-	_, p99 = measure.Quantiles(acknowledged)
-	return c, p99
+	return c
 }
 
 func (e *entrant) noteTimes(c cost, prefix string, times []time.Duration) {
