@@ -37,7 +37,8 @@ func (l *Log) Flush(ctx context.Context) error {
 	}
 }
 
-// flusher writes a log's buffer to its files, one flushJob at a time. The log's mu guards all fields but log.
+// flusher writes a log's buffer to its files, one flushJob at a time. The log's mu guards all fields but log and
+// lastLarge.
 type flusher struct {
 	log     *Log
 	running bool
