@@ -29,7 +29,7 @@ type Edit struct {
 // All lists the mutants of the cluster simulation. Each has occurred in a real system or violates an invariant.
 var All = []Mutant{
 	{"acknowledge before the sync", 60, []Edit{{
-		"storage/flushjob.go", "if err := h.file.SyncData(); err != nil {", "if err := error(nil); err != nil {",
+		"storage/chunk_writer.go", "if err := w.file.SyncData(); err != nil {", "if err := error(nil); err != nil {",
 	}}},
 	{"acknowledge before the sync of the write journal", 60, []Edit{{
 		"storage/writejournal/journal.go", "err = f.SyncData()", "err = nil",
