@@ -50,8 +50,7 @@ func powerOne(b *injection) error {
 	}
 	defer release()
 	b.inject("power of %s, %s, cut", n.Name, as)
-	b.w.disks[n.Index].PowerCut()
-	n.Kill()
+	b.w.disks[n.Index].PowerOff(n)
 	b.hold(0, 4*time.Second)
 	b.w.disks[n.Index].Remount()
 	return b.start(n)

@@ -76,8 +76,7 @@ func TestPowerCut_LargeWritesNextToSmallOnes(t *testing.T) {
 	for range 5 {
 		small.WaitMore(20, time.Minute)
 		large.WaitMore(100, time.Minute)
-		disks[0].PowerCut()
-		n.Kill()
+		disks[0].PowerOff(n)
 		disks[0].Remount()
 		n.Start()
 		n.WaitReady()
@@ -100,8 +99,7 @@ func TestPowerCut_AndPausesMakeNoFork(t *testing.T) {
 		behind.Pause()
 	}
 	ledger.WaitMore(2000, 90*time.Second)
-	disks[2].PowerCut()
-	n[2].Kill()
+	disks[2].PowerOff(n[2])
 	for _, behind := range n[:2] {
 		behind.Resume()
 	}

@@ -135,12 +135,23 @@ func (d *Disk) mount() error {
 }
 
 // PowerCut simulates a power cut: unsynced data is lost, and every later write fails. Processes that use the disk
-// keep running. Kill them, then call Remount.
+// keep running, so use PowerOff for a node that may be writing. Then call Remount.
 func (d *Disk) PowerCut() {
 	d.t.Helper()
 	if err := d.TryPowerCut(); err != nil {
 		d.t.Fatal(err)
 	}
+}
+
+// PowerOff cuts the power of the disk and of its node, whose syncs in progress may be torn.
+//
+// The node must run no more code from then on, as in a real power cut: ext4 can report success for an fdatasync that
+// overlaps its shutdown, and still lose the bytes.
+func (d *Disk) PowerOff(n *Node) {
+	d.t.Helper()
+	n.Signal(unix.SIGKILL)
+	d.PowerCut()
+	n.WaitEnd(time.Minute)
 }
 
 // TryPowerCut is like PowerCut, but returns an error if the machine does not support it.
