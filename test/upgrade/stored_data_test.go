@@ -5,6 +5,7 @@ package upgrade
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -84,7 +85,14 @@ func (c *storedCluster) createTopic(name string, ranges int32, replicas int, set
 		config[key] = &value
 	}
 	admin, ctx := c.admin()
-	_, err := admin.CreateTopic(ctx, ranges, int16(replicas), config, name)
+	var err error
+	c.Eventually(storedLimit, "enough nodes for topic "+name, func() error {
+		_, err = admin.CreateTopic(ctx, ranges, int16(replicas), config, name)
+		if errors.Is(err, kerr.InvalidReplicationFactor) { // an old release may not know the newest node yet
+			return err
+		}
+		return nil
+	})
 	c.must(err)
 	for index := range ranges {
 		c.Holder(name, index)
