@@ -1,0 +1,87 @@
+package objstore
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// locations maps what people type to a part of the result or of the error.
+var locations = map[string]string{
+	"/var/backups/":                                "/var/backups|",
+	"file:///var/backups":                          "/var/backups|",
+	"./backups":                                    "/objstore/backups|",
+	` "S3://abc" `:                                 "|abc||https://s3.us-east-1.amazonaws.com",
+	"s3://abc//p/q/?region=eu-west-1":              "|abc|p/q/|https://s3.eu-west-1.amazonaws.com",
+	"s3://abc?endpoint=s3.example.com:9000":        "|abc||https://s3.example.com:9000",
+	"s3://abc?endpoint=http://[::1]:9000/":         "|abc||http://[::1]:9000",
+	"s3:/abc":                                      `invalid store "s3:/abc": want a directory, or s3://`,
+	"https://s3.example.com/abc":                   `invalid store "https://s3.example.com/abc": want`,
+	"s3://example.com:9000/abc":                    "want a directory, or s3://",
+	"s3://abc/p&endpoint=https://example.com":      "want a directory, or s3://",
+	"s3://abc?endpoint=":                           "unknown, repeated or empty",
+	"s3://abc?region=r?endpoint=example.com":       "invalid region",
+	"s3://abc?endpoint=http://example.com":         "example.com is not loopback and has no TLS",
+	"s3://abc?key=" + secret:                       `invalid store "s3://abc": a parameter is unknown`,
+	"s3://id:" + secret + "@abc":                   "must not contain credentials",
+	"s3://abc?endpoint=id:" + secret + "%40a.test": "must not contain credentials",
+}
+
+func TestParse(t *testing.T) {
+	for text, want := range locations {
+		at, err := Parse(text)
+		got := fmt.Sprintf("%s|%s|%s|%v %v", at.dir, at.bucket, at.prefix, at.endpoint, err)
+		if !strings.Contains(got, want) || strings.Contains(got, secret) {
+			t.Errorf("%s gives %s, want %s", text, got, want)
+		}
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	for text := range locations {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if at, err := Parse(text); err == nil && at.dir == "" && (at.bucket == "" || at.endpoint.User != nil) {
+			t.Errorf("%q gives %#v", text, at)
+		}
+	})
+}
+
+// keyFiles maps a file to its secret, or to a part of its error.
+var keyFiles = map[string]string{
+	"[default]\naws_access_key_id = id\naws_secret_access_key = a/b+c=\n":            "a/b+c=",
+	"\ufeffAWS_ACCESS_KEY_ID=id\r\nAWS_SECRET_ACCESS_KEY=a#b # backups\r\n":          "a#b",
+	"export AWS_ACCESS_KEY_ID='id'\nexport AWS_SECRET_ACCESS_KEY=\"a #c\"":           "a #c",
+	"# aws_access_key_id=old\naws_access_key_id: id\n  aws_secret_access_key: new\n": "new",
+	"[a]\naws_access_key_id=id\n[b]\naws_access_key_id=other\n":                      "one profile",
+	"Access key ID,Secret access key\nid," + secret:                                  "want the lines",
+}
+
+func TestCredentialsFrom_ReadsTheFileForEachRequest(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "keys")
+	current := CredentialsFrom(file, func(string) string { return "from the environment" })
+	for text, want := range keyFiles {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		keys, err := current()
+		if keys != (Keys{ID: "id", Secret: want}) && !strings.Contains(fmt.Sprint(err), want) ||
+			strings.Contains(fmt.Sprint(err), secret) {
+			t.Errorf("%q gives %q, %q and %v, want %q", text, keys.ID, keys.Secret, err, want)
+		}
+	}
+}
+
+func FuzzParseKeys(f *testing.F) {
+	for text := range keyFiles {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if keys, err := parseKeys(text); err == nil && (keys.Secret == "" || !strings.Contains(text, keys.Secret)) {
+			t.Errorf("%q gives the secret %q", text, keys.Secret)
+		}
+	})
+}
