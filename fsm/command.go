@@ -56,6 +56,11 @@ var commands = map[Op]commandType{
 	40: {reflect.TypeFor[AddRanges](), feature.Transactions, repeatHarmless, waitsForSpace},
 	41: {reflect.TypeFor[AbortTransaction](), feature.Transactions, repeatHarmless, usesReserve},
 	42: {reflect.TypeFor[AlterDefaults](), feature.ClusterDefaults, repeatHarmless, usesReserve},
+	43: {reflect.TypeFor[RequestPoint](), feature.Backups, repeatHarmless, usesReserve},
+	44: {reflect.TypeFor[BeginPoint](), feature.Backups, repeatHarmless, usesReserve},
+	45: {reflect.TypeFor[ReportPoint](), feature.Backups, repeatHarmless, usesReserve},
+	46: {reflect.TypeFor[EndPoint](), feature.Backups, repeatHarmless, usesReserve},
+	47: {reflect.TypeFor[UpdatePoints](), feature.Backups, repeatHarmless, usesReserve},
 }
 
 // commandType is one row of the table of commands.

@@ -86,6 +86,11 @@ func samples() []Command {
 		&AddRanges{Items: []RangeAddition{{ID: "t", Producer: Producer{2, 3}, Ranges: []vtop.Range{rangeID(3, 1)}}}, At: 4},
 		&AbortTransaction{ID: "t", Producer: Producer{2, 3}, Number: 4, At: 5},
 		&AlterDefaults{Set: map[string]string{"a": "1"}, Delete: []string{"b"}},
+		&RequestPoint{},
+		&BeginPoint{ID: 1, After: 2, At: 3},
+		&ReportPoint{ID: 1, Progress: PointProgress{2, 3}, ReleaseCompaction: true},
+		&EndPoint{Point: Point{1, 2, 3, 4, 5, 6}, Abandon: true, Failure: "down", Failed: 7},
+		&UpdatePoints{Forget: []uint64{7}, Expire: []uint64{8}, Claim: []Point{{1, 2, 3, 4, 5, 6}}, Stuck: "a copy runs"},
 	}
 }
 
@@ -175,7 +180,7 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 			item := typed.Items[0]
 			item.Marked, item.Lagging = 1, []vtop.ReplicaID{7}
 			noZero(t, "ReportFloors.Items[0]", reflect.ValueOf(item))
-		case *ShowOffsetsTopic: // it has no field
+		case *ShowOffsetsTopic, *RequestPoint: // they have no field
 		default:
 			noZero(t, OpOf(cmd).String(), reflect.ValueOf(cmd))
 		}

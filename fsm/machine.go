@@ -62,6 +62,8 @@ type Change struct {
 	// Restored says that the State came from a snapshot, so anything may have changed. Ranges then lists only the ranges
 	// whose lease changed.
 	Restored bool
+	// Backups says that State.Backups changed.
+	Backups bool
 }
 
 // New returns a machine with an empty state.

@@ -95,6 +95,11 @@ func rareCommands(w *world) []Command {
 		&AlterUsers{Items: []UserChange{changed}},
 		&AlterUsers{Items: []UserChange{deleted}},
 		&AlterUsers{Items: []UserChange{created, changed}},
+		&RequestPoint{},
+		&BeginPoint{ID: 1},
+		&ReportPoint{ID: 1, ReleaseCompaction: true},
+		&EndPoint{Point: Point{ID: 1}, Abandon: true, Failure: "down"},
+		&UpdatePoints{Claim: []Point{{ID: 9, Index: 1}}, Expire: []uint64{8}},
 	)
 }
 
@@ -116,6 +121,8 @@ func TestCommands_AppliedTwice(t *testing.T) {
 		c.apply(w.s, cmd)
 		w.ok(cmd)
 	}
+	w.ok(&BeginPoint{ID: 2})
+	c.apply(w.s, &EndPoint{Point: w.s.Backups().Open})
 	for op, row := range commands {
 		switch {
 		case c.accepted[op] == 0:

@@ -29,6 +29,7 @@ type State struct {
 	quotas       tree[ClientQuota]
 	access       *Access
 	txns         transactionTables
+	backups      *Backups
 
 	// forkMu is only for fork: copying a tree changes a mark in it that readers never use.
 	forkMu sync.Mutex
@@ -48,7 +49,7 @@ type domain struct {
 
 var domains = []domain{
 	clusterDomain, nodeDomain, topicDomain, rangeDomain, catalogueDomain, repairDomain, groupDomain, groupConfigDomain,
-	quotaDomain, accessDomain, transactionDomain,
+	quotaDomain, accessDomain, transactionDomain, backupDomain,
 }
 
 // NewState returns an empty state.

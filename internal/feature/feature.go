@@ -49,6 +49,8 @@ const (
 	SharedSubscriptions
 	// UnsubscribedOffsets is the expiry of offsets in groups that have members.
 	UnsubscribedOffsets
+	// Backups are the commands about points, their list in the metadata, the call BackUp, and version 1 of a store.
+	Backups
 )
 
 // The levels of this build.
@@ -56,7 +58,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 5
+	Max = 6
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -83,6 +85,8 @@ var table = [...]struct {
 	LaggingReplicas:     {5, "lagging-replicas", "Kafka's list of in-sync replicas omits those that are behind"},
 	SharedSubscriptions: {5, "shared-subscriptions", "a group stores equal lists of topics once"},
 	UnsubscribedOffsets: {5, "unsubscribed-offsets", "offsets expire for topics that a running group no longer reads"},
+
+	Backups: {6, "backups", "nodes with a store take backups"},
 }
 
 // All returns the features, ordered by level.

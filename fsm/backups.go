@@ -1,0 +1,135 @@
+package fsm
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+)
+
+// Limits of backups (I13). Beyond them, the oldest points are forgotten. The cluster then takes those for the points of
+// a copy, so it deletes nothing until an operator claims them.
+const (
+	// MaxPoints limits the finished points that the state lists.
+	MaxPoints = 2000
+	// maxAbandonedPoints limits the unfinished ones.
+	maxAbandonedPoints = 64
+	// maxExpiredPoints limits those that wait for their deletion.
+	maxExpiredPoints = 50_000
+)
+
+// Backups says which points the cluster has written to its store. The points themselves, and the objects that they
+// refer to, are only in the store. Section 18 of docs/internals/protocol.md has the rules.
+type Backups struct {
+	// Points are the finished points that have not expired, in the order in which they were added.
+	Points []Point `cbor:"1,keyasint,omitempty"`
+	// Last is the point that this cluster finished last, and Complete the last one that is not partial. Each may be zero.
+	Last     Point `cbor:"2,keyasint,omitempty"`
+	Complete Point `cbor:"3,keyasint,omitempty"`
+	// Open is the only point that can still be finished, or zero. While it HoldsCompaction, no pass starts.
+	Open            Point `cbor:"4,keyasint,omitempty"`
+	HoldsCompaction bool  `cbor:"5,keyasint,omitempty"`
+	// Abandoned has the ids of points that were begun and never finished. The store may have them.
+	Abandoned []uint64 `cbor:"6,keyasint,omitempty"`
+	// Requested is the Raft index of the last RequestPoint.
+	Requested uint64 `cbor:"7,keyasint,omitempty"`
+	// Progress is that of the running attempt. It is for display only.
+	Progress PointProgress `cbor:"8,keyasint,omitempty"`
+	// Failure says why the last attempt failed or is partial, and is empty otherwise. Failed is that of EndPoint.
+	Failure string `cbor:"9,keyasint,omitempty"`
+	Failed  uint64 `cbor:"10,keyasint,omitempty"`
+	// Stuck says why expired objects are not being deleted; empty if they are.
+	Stuck string `cbor:"11,keyasint,omitempty"`
+	// Expired has the ids of points that are no longer kept, until they are deleted from the store.
+	Expired []uint64 `cbor:"12,keyasint,omitempty"`
+}
+
+// Point describes one backup of the cluster.
+type Point struct {
+	// ID is random, so that a copy of the cluster chooses other ids. Index is the Raft index of BeginPoint.
+	ID    uint64 `cbor:"1,keyasint,omitempty"`
+	Index uint64 `cbor:"2,keyasint,omitempty"`
+	// At is a time before the point began, in Unix milliseconds. It has all records that were acknowledged until then.
+	At int64 `cbor:"3,keyasint,omitempty"`
+	// Topics counts its topics, and Bytes the size of their segments.
+	Topics int32 `cbor:"4,keyasint,omitempty"`
+	Bytes  int64 `cbor:"5,keyasint,omitempty"`
+	// Stale counts the ranges that could not be read. They are as in the previous point, and the point is partial.
+	Stale int32 `cbor:"6,keyasint,omitempty"`
+}
+
+// PointProgress counts the bytes that an attempt has uploaded, and those of the sealed segments that it has yet to.
+type PointProgress struct {
+	Uploaded int64 `cbor:"1,keyasint,omitempty"`
+	Waiting  int64 `cbor:"2,keyasint,omitempty"`
+}
+
+const recordBackups = 20
+
+// The record exists only after the first command about backups, so older builds read the snapshots until then.
+var backupDomain = domain{
+	create:  func(*State) {},
+	fork:    func(from, to *State) { to.backups = from.backups },
+	check:   (*State).checkBackups,
+	records: []recordKind{newRecordKind(recordBackups, (*State).backupRecords, (*State).loadBackups)},
+}
+
+// Backups returns the state of the backups. The slices are shared: do not write to them.
+func (s *State) Backups() Backups {
+	if s.backups == nil {
+		return Backups{}
+	}
+	return *s.backups
+}
+
+// NextProducerID returns the lowest producer id that was never allocated.
+func (s *State) NextProducerID() int64 { return s.nextProducerID }
+
+// Keeps reports whether a point is in Points.
+func (b Backups) Keeps(id uint64) bool {
+	return slices.ContainsFunc(b.Points, func(p Point) bool { return p.ID == id })
+}
+
+// abandonOpen ends the open point, if one exists.
+func (b *Backups) abandonOpen() {
+	if b.Open.ID != 0 {
+		b.Abandoned = appendCapped(b.Abandoned, b.Open.ID, maxAbandonedPoints)
+	}
+	b.Open, b.HoldsCompaction = Point{}, false
+}
+
+func (d *draft) putBackups(b Backups) Outcome {
+	d.s.backups, d.backups = &b, true
+	return Outcome{}
+}
+
+func (s *shape) point(p Point) {
+	s.must(p.ID != 0 && p.Index != 0, "point has id %d and index %d: neither may be 0", p.ID, p.Index)
+}
+
+func (s *State) backupRecords() iter.Seq[*Backups] {
+	return func(yield func(*Backups) bool) {
+		if s.backups != nil {
+			yield(s.backups)
+		}
+	}
+}
+
+func (s *State) loadBackups(b *Backups) error {
+	if s.backups != nil {
+		return errors.New("duplicate record of the backups")
+	}
+	s.backups = b
+	return nil
+}
+
+func (s *State) checkBackups() error {
+	b := s.Backups()
+	if len(b.Points) > MaxPoints || len(b.Abandoned) > maxAbandonedPoints || len(b.Expired) > maxExpiredPoints {
+		return fmt.Errorf("I13: %d points, %d abandoned and %d expired", len(b.Points), len(b.Abandoned), len(b.Expired))
+	}
+	if b.HoldsCompaction && b.Open.ID == 0 {
+		return errors.New("compaction waits for a point, but none is open")
+	}
+	return nil
+}
