@@ -1,0 +1,82 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/zeebo/blake3"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/objstore"
+)
+
+// ListPoints returns the points of a cluster, or of all clusters if the id is zero, oldest first.
+func ListPoints(ctx context.Context, store objstore.Store, cluster vtop.ClusterID) (keys []PointKey, err error) {
+	folders := []string{cluster.String()}
+	if cluster.IsZero() {
+		if folders, err = store.Folders(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for _, folder := range folders {
+		id, err := vtop.ParseUUID(folder)
+		if err != nil || id.String() != folder {
+			continue
+		}
+		more, err := listParsed(ctx, store, PointsFolder(id), ParsePointKey)
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, more...)
+	}
+	slices.SortFunc(keys, func(a, b PointKey) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Index, b.Index)) })
+	return keys, nil
+}
+
+// listParsed returns the keys of the finished objects in a folder that parse accepts, each once.
+func listParsed[K comparable](ctx context.Context, store objstore.Store, folder string,
+	parse func(string) (K, bool)) (keys []K, err error) {
+	seen := map[K]bool{}
+	err = store.List(ctx, folder, func(e objstore.Entry) {
+		if key, ok := parse(e.Key); ok && !e.Unfinished && !seen[key] {
+			keys, seen[key] = append(keys, key), true
+		}
+	})
+	return keys, err
+}
+
+// Inventory is a set of objects with their sizes. It has hashes of the keys, which take a tenth of the memory.
+type Inventory map[keyHash]int64
+
+type keyHash [16]byte
+
+func hashOf(key string) keyHash {
+	sum := blake3.Sum256([]byte(key))
+	return keyHash(sum[:])
+}
+
+// Add adds an object, unless it is unfinished.
+func (in Inventory) Add(e objstore.Entry) {
+	if !e.Unfinished {
+		in[hashOf(e.Key)] = e.Size
+	}
+}
+
+// Has reports whether the set has an object with the key.
+func (in Inventory) Has(key string) bool {
+	_, ok := in[hashOf(key)]
+	return ok
+}
+
+// Check returns an error unless the set has an object with the key and the size.
+func (in Inventory) Check(key string, size int64) error {
+	switch found, ok := in[hashOf(key)]; {
+	case !ok:
+		return fmt.Errorf("%w: %s", objstore.ErrNotFound, key)
+	case found != size:
+		return fmt.Errorf("object %s: %w: it has %d bytes, want %d", key, vtop.ErrDamaged, found, size)
+	}
+	return nil
+}

@@ -1,0 +1,109 @@
+package archive
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/storage/manifest"
+)
+
+// Header is what an object has in front of its segment's bytes.
+type Header struct {
+	Manifest *manifest.Manifest
+	// Before is the producer state at the segment's base. It is empty for a compacted segment.
+	Before []byte
+}
+
+// encode returns the bytes in front of the segment.
+func (h Header) encode() []byte {
+	encoded := h.Manifest.Encode()
+	body := append(binary.BigEndian.AppendUint32(nil, uint32(len(encoded))), encoded...)
+	return appendFrame(nil, objectMagic, append(body, h.Before...))
+}
+
+// WriteObject stores a segment, and returns the size of the object.
+func WriteObject(ctx context.Context, store objstore.Store, key string, h Header, data io.ReaderAt) (int64, error) {
+	head := h.encode()
+	size := int64(len(head)) + h.Manifest.Size
+	return size, store.Put(ctx, key, size, func() io.Reader {
+		return io.MultiReader(bytes.NewReader(head), io.NewSectionReader(data, 0, h.Manifest.Size))
+	})
+}
+
+// Reader reads one object from its start. Its errors name the object.
+type Reader struct {
+	Header
+	key  string
+	body io.ReadCloser
+}
+
+// OpenObject reads the header of an object, and verifies it against the reference. The caller must close the reader.
+//
+// Errors: objstore.ErrNotFound, vtop.ErrDamaged, feature.ErrNewer, the store's.
+func OpenObject(ctx context.Context, store objstore.Store, key string, o Object) (*Reader, error) {
+	return openObject(ctx, store, key, o, objstore.All)
+}
+
+func openObject(ctx context.Context, store objstore.Store, key string, o Object, limit int64) (*Reader, error) {
+	body, err := store.Get(ctx, key, limit)
+	if err != nil {
+		return nil, err
+	}
+	h, err := readHeader(body)
+	if m := h.Manifest; err == nil && (m.Root != o.Root || m.Base != o.Base || m.End != o.End || m.Size != o.Bytes) {
+		err = fmt.Errorf("%w: it contains offsets %d to %d with root %x", vtop.ErrDamaged, m.Base, m.End-1, m.Root)
+	}
+	if err != nil {
+		_ = body.Close()
+		return nil, fmt.Errorf("object %s: %w", key, err)
+	}
+	return &Reader{h, key, body}, nil
+}
+
+// ReadHeader is OpenObject for a caller that does not need the segment's bytes.
+func ReadHeader(ctx context.Context, store objstore.Store, key string, o Object) (Header, error) {
+	r, err := openObject(ctx, store, key, o, max(o.Size-o.Bytes, 1))
+	if err != nil {
+		return Header{}, err
+	}
+	r.Close()
+	return r.Header, nil
+}
+
+func readHeader(r io.Reader) (Header, error) {
+	body, err := readFrame(r, objectMagic)
+	if err != nil {
+		return Header{}, err
+	}
+	if len(body) < 4 || int64(binary.BigEndian.Uint32(body)) > int64(len(body)-4) {
+		return Header{}, fmt.Errorf("%w: the manifest is longer than the header", vtop.ErrDamaged)
+	}
+	end := 4 + int(binary.BigEndian.Uint32(body))
+	m, err := manifest.Decode(body[4:end])
+	return Header{m, body[end:]}, err
+}
+
+// Chunks verifies each chunk of the segment, and passes it to take, which must not retain it.
+func (r *Reader) Chunks(take func(chunk []byte)) error {
+	buf := make([]byte, min(r.Manifest.Size, manifest.ChunkSize))
+	for i := range r.Manifest.Chunks {
+		_, length := r.Manifest.ChunkRange(i)
+		_, err := io.ReadFull(r.body, buf[:length])
+		if err = truncated(err); err == nil {
+			err = r.Manifest.VerifyChunk(i, buf[:length])
+		}
+		if err != nil {
+			return fmt.Errorf("object %s: %w", r.key, err)
+		}
+		take(buf[:length])
+	}
+	return nil
+}
+
+// Close ends the download.
+func (r *Reader) Close() { _ = r.body.Close() }

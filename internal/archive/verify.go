@@ -1,0 +1,162 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/parallel"
+)
+
+// downloads is the number of objects that Verify reads at the same time.
+const downloads = 4
+
+// Verdict is the result of Verify.
+type Verdict struct {
+	// Objects counts the segments and slices that were checked, and Bytes is their size.
+	Objects int   `json:"objects"`
+	Bytes   int64 `json:"bytes"`
+	// Problems has one line for each point or object that is missing or damaged.
+	Problems []string `json:"problems"`
+	// Broken names the points that are damaged, or refer to such an object.
+	Broken []string `json:"broken_points"`
+	// Intact names the others. Both lists are oldest first.
+	Intact []string `json:"intact_points"`
+}
+
+// Verify checks that all objects of the points exist with their sizes. With deep, it also reads each object once and
+// checks every hash, and calls progress as it reads. A point that expires meanwhile is left out. An error means that the
+// check could not be completed.
+func Verify(ctx context.Context, store objstore.Store, keys []PointKey, deep bool,
+	progress func(done, total int64)) (*Verdict, error) {
+	v := &verifier{store: store, objects: map[string]Object{}, bad: map[string]error{}}
+	for _, key := range keys {
+		p, err := ReadPoint(ctx, store, key)
+		switch {
+		case err == nil:
+			maps.Insert(v.objects, p.Objects())
+		case !Lost(err):
+			return nil, err
+		}
+	}
+	if err := v.checkSizes(ctx, keys); err != nil {
+		return nil, err
+	}
+	if deep {
+		if err := v.checkHashes(ctx, progress); err != nil {
+			return nil, err
+		}
+	}
+	return v.verdict(ctx, keys)
+}
+
+type verifier struct {
+	store   objstore.Store
+	objects map[string]Object
+	bytes   int64
+	bad     map[string]error
+}
+
+func (v *verifier) checkSizes(ctx context.Context, keys []PointKey) error {
+	stored, listed := Inventory{}, map[vtop.ClusterID]bool{}
+	for _, key := range keys {
+		if !listed[key.Cluster] {
+			if err := v.store.List(ctx, SegmentsFolder(key.Cluster), stored.Add); err != nil {
+				return err
+			}
+			listed[key.Cluster] = true
+		}
+	}
+	for key, o := range v.objects {
+		if err := stored.Check(key, o.Size); err != nil {
+			v.bad[key] = err
+		}
+		v.bytes += o.Size
+	}
+	return nil
+}
+
+func (v *verifier) checkHashes(ctx context.Context, progress func(done, total int64)) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var mu sync.Mutex
+	var done int64
+	keys := slices.Sorted(maps.Keys(v.objects))
+	parallel.For(len(keys), downloads, func(i int) {
+		if ctx.Err() != nil {
+			return
+		}
+		o := v.objects[keys[i]]
+		r, err := OpenObject(ctx, v.store, keys[i], o)
+		if err == nil {
+			err = r.Chunks(func(chunk []byte) {
+				mu.Lock()
+				defer mu.Unlock()
+				done += int64(len(chunk))
+				progress(done, v.bytes)
+			})
+			r.Close()
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if Lost(err) {
+			v.bad[keys[i]] = cmp.Or(v.bad[keys[i]], err)
+		} else if err != nil {
+			fail(err)
+		}
+	})
+	return context.Cause(ctx)
+}
+
+// verdict reads the points again. A cluster deletes a point before its objects, so one that still exists is broken.
+func (v *verifier) verdict(ctx context.Context, keys []PointKey) (*Verdict, error) {
+	out := &Verdict{Objects: len(v.objects), Bytes: v.bytes, Problems: []string{}, Broken: []string{}, Intact: []string{}}
+	problems := map[string]bool{}
+	for _, key := range keys {
+		p, err := ReadPoint(ctx, v.store, key)
+		switch {
+		case errors.Is(err, objstore.ErrNotFound):
+			continue
+		case Lost(err):
+			problems[err.Error()] = true
+		case err != nil:
+			return nil, err
+		default:
+			for line := range v.problemsOf(p) {
+				problems[line], err = true, vtop.ErrDamaged
+			}
+		}
+		if err != nil {
+			out.Broken = append(out.Broken, key.Name())
+		} else {
+			out.Intact = append(out.Intact, key.Name())
+		}
+	}
+	out.Problems = append(out.Problems, slices.Sorted(maps.Keys(problems))...)
+	return out, nil
+}
+
+// problemsOf describes the bad objects of a point.
+func (v *verifier) problemsOf(p *Point) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		names := map[vtop.TopicID]string{}
+		for _, t := range p.Contents {
+			names[t.ID] = t.Name
+		}
+		for id, r := range p.Ranges() {
+			for _, o := range r.Objects {
+				bad := v.bad[o.Key(p.Cluster, id)]
+				if bad != nil && !yield(fmt.Sprintf("%s/%d, offsets %d to %d: %v", names[id.Topic], id.Index, o.Base, o.End-1, bad)) {
+					return
+				}
+			}
+		}
+	}
+}
