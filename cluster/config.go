@@ -84,6 +84,9 @@ type Config struct {
 	// never expire.
 	OffsetRetention time.Duration
 
+	// Backup configures the object store. The zero value means that the node has none.
+	Backup BackupSettings
+
 	// FS holds the data directory. nil selects the real file system.
 	FS  vfs.FS
 	Log hclog.Logger

@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
 	"github.com/vtop-log/vtop/cluster/internal/txn"
 	"github.com/vtop-log/vtop/cluster/liveness"
@@ -40,6 +41,7 @@ type Core struct {
 	belief  liveness.Belief
 	engine  *replica.Engine
 	control *controller.Controller
+	backups *backup.Service
 
 	// joined is set once the node is a member of its cluster and its incarnation is final. The same step sets the
 	// next five fields.
@@ -132,6 +134,7 @@ func (c *Core) start(env Env) (err error) {
 	c.engine.Serve(c.mux)
 	transport.WaitApplied.Handle(c.mux, c.handleWaitApplied)
 	c.startController()
+	c.startBackups()
 	return nil
 }
 
@@ -211,6 +214,9 @@ func (c *Core) follows(r vtop.Range) repair.Following {
 // Stop closes the parts in reverse start order, and releases the node's leases and coordinator slots. The metadata and
 // the store must still work. If ctx ends first, the remaining steps are skipped as in a crash. A Node calls it itself.
 func (c *Core) Stop(ctx context.Context) (err error) {
+	if c.backups != nil {
+		c.backups.Close()
+	}
 	if r := c.runner.Load(); r != nil {
 		r.Close()
 	}

@@ -19,6 +19,9 @@ type Method struct {
 	maxRequest int
 	// bulk calls may be slow or large, so they have their own connections.
 	bulk bool
+	// long calls wait for something outside the cluster, for up to MaxLongCall. They have their own connections, so that
+	// they never delay a promotion or a repair.
+	long bool
 
 	newSender  func(*exchange) sender
 	newHandler func(*Mux) http.Handler

@@ -49,6 +49,10 @@ var (
 		Method{path: repairService + "ListSealed", name: "list sealed segments", access: AccessTransfer, bulk: true}, nil)
 	ReportDamage = newCall[peerpb.ReportDamageRequest, peerpb.ReportDamageResponse](
 		Method{path: repairService + "ReportDamage", name: "report damage", access: AccessTransfer}, nil)
+
+	// BackUp returns no record, and writes only to the receiver's own store. So every member may call it.
+	BackUp = newCall[peerpb.BackUpRequest, peerpb.BackUpResponse](
+		Method{path: peerService + "BackUp", name: "back up", access: AccessMember, long: true}, nil)
 )
 
 const (

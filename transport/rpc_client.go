@@ -29,9 +29,9 @@ import (
 type Client struct {
 	// Dialer opens the connections of the pools, and streams.
 	*Dialer
-	// These are the pools for normal calls, bulk calls and sealed segments.
-	control, bulk, segments *exchange
-	senders                 map[*Method]sender
+	// These are the pools for normal calls, bulk calls, long calls and sealed segments.
+	control, bulk, long, segments *exchange
+	senders                       map[*Method]sender
 	// silence is how long a source of segments may send nothing before the transfer fails.
 	silence time.Duration
 }
@@ -48,6 +48,7 @@ type exchange struct {
 const (
 	controlIdle, controlConns = 16, 256
 	bulkIdle, bulkConns       = 2, 16
+	longIdle, longConns       = 16, 16
 	segmentIdle, segmentConns = 4, 8
 )
 
@@ -60,11 +61,14 @@ func NewClient(opt Options) (*Client, error) {
 	c := &Client{Dialer: dialer, senders: map[*Method]sender{}, silence: silence}
 	c.control = c.newExchange(controlIdle, controlConns, MaxMessage)
 	c.bulk = c.newExchange(bulkIdle, bulkConns, maxBulk)
+	c.long = c.newExchange(longIdle, longConns, MaxMessage)
 	c.segments = c.newExchange(segmentIdle, segmentConns, 0)
 	for _, m := range methods {
 		pool := c.control
 		if m.bulk {
 			pool = c.bulk
+		} else if m.long {
+			pool = c.long
 		}
 		c.senders[m] = m.newSender(pool)
 	}
@@ -98,6 +102,7 @@ func (c *Client) Close() error {
 	c.conns.close()
 	c.control.http.CloseIdleConnections()
 	c.bulk.http.CloseIdleConnections()
+	c.long.http.CloseIdleConnections()
 	c.segments.http.CloseIdleConnections()
 	return nil
 }

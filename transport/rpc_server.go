@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -94,7 +95,12 @@ func (m *Mux) bound(next http.Handler) http.Handler {
 			return
 		}
 		defer m.calls.Add(-1)
-		ctx, cancel := context.WithTimeout(r.Context(), maxCallTime)
+		limit := maxCallTime
+		if slices.ContainsFunc(methods, func(m *Method) bool { return m.long && m.path == r.URL.Path }) {
+			limit = MaxLongCall
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(limit + bodyTimeout)) // or the write fails
+		}
+		ctx, cancel := context.WithTimeout(r.Context(), limit)
 		defer cancel()
 		r = r.WithContext(ctx)
 		if r.Body != http.NoBody {

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/pace"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
@@ -64,7 +65,7 @@ type Config struct {
 type Compactor struct {
 	cfg  Config
 	ctx  context.Context
-	pace *pacer
+	pace *pace.Pacer
 
 	passes, keyMaps, copies *semaphore.Weighted
 
@@ -77,7 +78,7 @@ type Compactor struct {
 
 // New returns a Compactor whose work ends with ctx.
 func New(ctx context.Context, cfg Config) *Compactor {
-	return &Compactor{cfg: cfg, ctx: ctx, pace: newPacer(cfg.Pressure), replicas: map[vtop.Range]*replica{},
+	return &Compactor{cfg: cfg, ctx: ctx, pace: pace.New(cfg.Pressure), replicas: map[vtop.Range]*replica{},
 		passes: semaphore.NewWeighted(maxPasses), keyMaps: semaphore.NewWeighted(maxKeyMaps),
 		copies: semaphore.NewWeighted(maxCopies)}
 }
@@ -121,7 +122,7 @@ func (c *Compactor) Follow(st *fsm.State, rg *fsm.Range) (busy bool) {
 	}
 	size := log.Info().Bytes
 	if before := r.size.Swap(size); compacts && before > 0 && size > before {
-		c.pace.wrote(size - before)
+		c.pace.Wrote(size - before)
 	}
 	return r.updateIfNeeded(rg, log)
 }

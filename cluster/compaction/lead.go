@@ -2,6 +2,7 @@ package compaction
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -68,7 +69,7 @@ type pass struct {
 	// then doubles its rounds: a nearly full disk may have room for more outputs only after the first have freed some.
 	limit int64
 
-	// at is when the pass is due, or zero. doubt is set if it could not be planned, because the clock is not trusted.
+	// at is when the pass is due, or zero. doubt is set if it has to wait for a trusted clock or for a backup.
 	at    time.Time
 	doubt error
 
@@ -111,8 +112,15 @@ func (p *pass) plan() bool {
 	if plan.Reason != "" {
 		p.at = time.UnixMilli(plan.At)
 	}
+	if plan.Due && st.Backups().HoldsCompaction {
+		p.doubt = errPointOpen
+		return false
+	}
 	return plan.Due && plan.To <= p.keep
 }
+
+// errPointOpen delays a pass. It could remove a record of the backup in favour of one that the backup lacks.
+var errPointOpen = errors.New("a backup is being taken")
 
 func (p *pass) run() error {
 	if err := p.c.passes.Acquire(p.ctx, 1); err != nil {
@@ -263,7 +271,7 @@ func (p *pass) inputs(st *fsm.State, from, to vtop.Offset) (refs []staging.Ref) 
 	return refs
 }
 
-func (p *pass) yield(bytes int) error { return p.c.pace.take(p.ctx, bytes, 0) }
+func (p *pass) yield(bytes int) error { return p.c.pace.Take(p.ctx, bytes, 0) }
 
 // register proposes a round that the replicas in ready have confirmed.
 func (p *pass) register(cmd fsm.CompactSegments, ready []vtop.ReplicaID) error {

@@ -42,7 +42,7 @@ func (u *update) computeSteps(number uint64, round fsm.CompactionRound, local []
 		if u.useless(number) {
 			return errObsolete
 		}
-		return u.c.pace.take(u.c.ctx, bytes, 0)
+		return u.c.pace.Take(u.c.ctx, bytes, 0)
 	}
 	files := u.log.Compactor()
 	keys := compact.NewKeys(compact.Pass{From: round.From, To: round.To, Horizon: round.Horizon}, compact.DefaultMaxKeys)
@@ -131,7 +131,7 @@ func (u *update) copyFrom(from segsource.Source, seg segsource.Segment) error {
 	if err != nil {
 		return err
 	}
-	pace := func(bytes, pressure int) error { return u.c.pace.take(ctx, bytes, pressure) }
+	pace := func(bytes, pressure int) error { return u.c.pace.Take(ctx, bytes, pressure) }
 	_, err = u.log.Compactor().Receive(seg.Root, encoded, func(w io.Writer) error {
 		return segsource.Copy(ctx, w, from, seg, pace)
 	})

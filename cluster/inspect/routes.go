@@ -25,6 +25,7 @@ func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminap
 	a.handleRepairs(mux)
 	a.handleAccess(mux)
 	a.handleClients(mux)
+	a.handleBackups(mux)
 
 	adminapi.ListGroups.Handle(mux, whenReady(a, a.listGroups))
 	adminapi.GetGroup.Handle(mux, whenReady(a, a.getGroup))

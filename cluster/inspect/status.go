@@ -40,6 +40,7 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 	if req.Topics = p.DamagedTopics(); req.Topics != "" {
 		p = a.diagnose(ctx, n, req)
 	}
+	addBackups(n, s)
 	p.FillStatus(s, n.Meta().Copies())
 	return s, nil
 }

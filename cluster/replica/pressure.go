@@ -22,7 +22,8 @@ const (
 type Pressure struct {
 	*env
 	// synced is true if a log has synced records since the last measurement.
-	synced atomic.Bool
+	synced   atomic.Bool
+	appended atomic.Uint64
 
 	mu   sync.Mutex
 	at   time.Time
@@ -38,6 +39,9 @@ type backlog struct {
 	durable vtop.Offset
 	since   time.Time
 }
+
+// Appended counts the bytes that this process has accepted from producers.
+func (p *Pressure) Appended() uint64 { return p.appended.Load() }
 
 // Level returns the client load from 0 to 100; transfers slow down when it is high. Level measures two waits: how
 // long batches have waited for their acknowledgement, and how long logs have waited for an fsync. The result is the

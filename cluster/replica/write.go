@@ -91,6 +91,7 @@ func (e *Engine) append(r vtop.Range, clientEpoch vtop.Epoch, acks int16, b batc
 	} else {
 		ld.wakeFlows()
 		e.metrics.appends.Add(1)
+		e.Pressure.appended.Add(uint64(len(b)))
 	}
 	if acks == 0 {
 		done(vtop.AppendResult{Base: base, LogStart: ld.log.Start()})

@@ -146,6 +146,9 @@ func statusHead(s *adminapi.Status, running []string) string {
 	if s.Upgrade != "" {
 		text += wrapped("", s.Upgrade)
 	}
+	if s.Backup != "" {
+		text += wrapped("", s.Backup)
+	}
 	starting := slices.DeleteFunc(slices.Clone(s.Nodes), func(n adminapi.Node) bool { return !n.Starting })
 	if len(starting) > 2 {
 		return text + fmt.Sprintf("%d nodes have just started and are catching up\n", len(starting))

@@ -32,6 +32,8 @@ type config struct {
 	// kafkaAddr and Advertise.Kafka are lists: see listeners.
 	kafkaAddr, adminAddr string
 	listenerSettings     []string
+	storeCredentials     string
+	backupKeyFile        string
 	transferAllow        []string
 
 	tls             tlsid.Files
@@ -75,6 +77,7 @@ func defaults() config {
 			ScrubRate:       8 << 20,
 			RepairHold:      2 * time.Minute,
 			OffsetRetention: 7 * 24 * time.Hour,
+			Backup:          cluster.BackupSettings{Interval: 5 * time.Minute, Keep: 7 * 24 * time.Hour},
 		},
 		kafka:                 kafka.DefaultConfig(),
 		kafkaAddr:             "127.0.0.1:9092",
@@ -150,6 +153,7 @@ func (c *config) validate() error {
 	c.checkLeaseTimes(refuse)
 	c.checkClientPort(refuse)
 	c.checkListeners(refuse)
+	c.checkStore(refuse)
 	checkPrivateKey(refuse, "--tls-key", c.tls.Key)
 	return errors.Join(errs...)
 }

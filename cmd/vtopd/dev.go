@@ -57,7 +57,8 @@ func devCommand() *cobra.Command {
 experiment with kill -9 and vtopctl drill.
 
 The first node uses the default ports: kcat -b 127.0.0.1:9092 and vtopctl without flags connect to it. If the ports are
-in use, move them with --port-base. Ctrl-C shuts the cluster down. The next vtopd dev continues with the same data.`,
+in use, move them with --port-base. Ctrl-C shuts the cluster down. The next vtopd dev continues with the same data.
+The cluster keeps its backups in the directory backups, next to those of the nodes.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runDev(cmd.Context(), cmd.OutOrStdout(), dataDir, nodes, portBase)
@@ -106,6 +107,9 @@ func runDev(ctx context.Context, out io.Writer, dataDir string, count, portBase 
 	}
 	if err := portsFree(nodes); err != nil {
 		return err
+	}
+	if err := os.MkdirAll(nodes[0].store(), 0o750); err != nil {
+		return fmt.Errorf("create the directory for backups: %w", err)
 	}
 	exe, err := os.Executable()
 	if err != nil {
@@ -157,6 +161,9 @@ func portsFree(nodes []*devNode) error {
 
 func loopbackAddr(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
+// store is the directory for backups, which all nodes share.
+func (n *devNode) store() string { return filepath.Join(filepath.Dir(n.dir), "backups") }
+
 func (n *devNode) args(nodes []*devNode) []string {
 	peers := make([]string, len(nodes))
 	for i, p := range nodes {
@@ -167,7 +174,7 @@ func (n *devNode) args(nodes []*devNode) []string {
 		"--kafka-addr", loopbackAddr(n.kafka), "--peer-addr", loopbackAddr(n.peer),
 		"--gossip-addr", loopbackAddr(n.gossip), "--admin-addr", loopbackAddr(n.admin),
 		"--join", strings.Join(peers, ","), "--bootstrap-expect", strconv.Itoa(len(nodes)), "--bootstrap-wait", "0s",
-		"--allow-drills", "--supervised",
+		"--allow-drills", "--supervised", "--store", n.store(),
 	}
 }
 

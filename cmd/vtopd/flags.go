@@ -71,6 +71,7 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 		"allow vtopctl drill to kill, pause and restart this node, and to wipe its replicas")
 	f.BoolVar(&c.supervised, "supervised", c.supervised,
 		"a supervisor restarts this process, so it must not restart itself in a drill (systemd is detected)")
+	bindStoreFlags(f, c)
 	bindClientFlags(f, c)
 	cli.ReadAsTyped(f)
 }

@@ -200,6 +200,15 @@ groups:
           summary: '{{ $labels.instance }} has aborted transactions whose outcome was lost.'
           description: 'They may be committed in other ranges. Its log names the ranges. Without a recovery or a restore, this is a bug.'
 
+      # A cluster without any point has the time 0. Every node exports the same value, unless it lags behind.
+      - alert: VtopBackupOld
+        expr: time() - max by (job) (vtop_backup_last_point_timestamp_seconds) > 1800 and max by (job) (vtop_backup_enabled) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The last complete backup is over 30 minutes old, or none exists.'
+          description: '"vtopctl store status" has the last failure, and "vtopctl store check" tests the store from every node.'
+
       - alert: VtopRequestsRefused
         expr: sum by (job, result) (rate(vtop_audit_events_total{result=~"denied|unauthenticated"}[5m])) > 0.1
         for: 10m

@@ -453,3 +453,25 @@ tests:
               summary: 'Audit events of n2 do not reach the topic vtop.audit.'
               description: 'Run "vtopctl topic describe vtop.audit". Keep the log of this node: it has all events.'
       - {alertname: VtopAuditTopicIncomplete, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopBackupOld
+    interval: 1m
+    input_series:
+      - series: vtop_backup_enabled{job="vtop",instance="n1"}
+        values: 1x80
+      - series: vtop_backup_last_point_timestamp_seconds{job="vtop",instance="n1"}
+        values: 0x9 600x55 3900x15
+      - series: vtop_backup_enabled{job="vtop-without-store",instance="n2"}
+        values: 0x80
+      - series: vtop_backup_last_point_timestamp_seconds{job="vtop-without-store",instance="n2"}
+        values: 0x80
+    alert_rule_test:
+      - {alertname: VtopBackupOld, eval_time: 50m, exp_alerts: []}
+      - alertname: VtopBackupOld
+        eval_time: 60m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop}
+            exp_annotations:
+              summary: 'The last complete backup is over 30 minutes old, or none exists.'
+              description: '"vtopctl store status" has the last failure, and "vtopctl store check" tests the store from every node.'
+      - {alertname: VtopBackupOld, eval_time: 70m, exp_alerts: []}

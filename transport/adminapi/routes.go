@@ -121,6 +121,14 @@ var (
 	ListRefusals      = Route[None, *Refusals]{"GET", "/v1/acls/refusals", Viewers}
 	ListLocalRefusals = Route[None, *LocalRefusals]{"GET", "/v1/local/refusals", Viewers | Nodes}
 
+	GetBackups = Route[None, *Backups]{"GET", "/v1/backups", Viewers}
+	// RequestPoint returns before the point is taken.
+	RequestPoint = Route[None, *PointRequested]{"POST", "/v1/backups", Admins}
+	// PurgeTopic removes the deleted topics with that name from all backups.
+	PurgeTopic = Route[TopicRequest, *Purged]{"DELETE", "/v1/backups/topics/{topic}", Admins}
+	CheckStore = Route[None, *StoreCheck]{"POST", "/v1/store/check", Admins}
+	ClaimStore = Route[None, *StoreClaim]{"POST", "/v1/store/claim", Admins}
+
 	// ScrubRanges and ScrubLocal read replicas and compare them with the catalogue.
 	ScrubRanges = ScrubRoute{"/v1/scrub", Admins}
 	ScrubLocal  = ScrubRoute{"/v1/local/scrub", Admins | Nodes}

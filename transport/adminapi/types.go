@@ -45,6 +45,8 @@ type Status struct {
 	Access *ACLStatus `json:"access,omitempty"`
 	// Upgrade says in one line that versions differ, or that an upgrade can be finalized. Neither is a problem.
 	Upgrade string `json:"upgrade,omitempty"`
+	// Backup says in one line how old the last complete backup is. It is empty if the cluster never had a store.
+	Backup string `json:"backup,omitempty"`
 }
 
 // Recovery is one run of vtopd recover.

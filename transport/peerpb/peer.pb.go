@@ -13,11 +13,12 @@
 package peerpb
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -3149,6 +3150,95 @@ func (x *TransferLeaseResponse) GetEpoch() int32 {
 	return 0
 }
 
+// Both messages carry a struct of cluster/internal/backup in CBOR, because they share their types with the points.
+type BackUpRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Order         []byte                 `protobuf:"bytes,1,opt,name=order,proto3" json:"order,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackUpRequest) Reset() {
+	*x = BackUpRequest{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackUpRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackUpRequest) ProtoMessage() {}
+
+func (x *BackUpRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackUpRequest.ProtoReflect.Descriptor instead.
+func (*BackUpRequest) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *BackUpRequest) GetOrder() []byte {
+	if x != nil {
+		return x.Order
+	}
+	return nil
+}
+
+type BackUpResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Result        []byte                 `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackUpResponse) Reset() {
+	*x = BackUpResponse{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackUpResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackUpResponse) ProtoMessage() {}
+
+func (x *BackUpResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackUpResponse.ProtoReflect.Descriptor instead.
+func (*BackUpResponse) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *BackUpResponse) GetResult() []byte {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
 var File_transport_peerpb_peer_proto protoreflect.FileDescriptor
 
 const file_transport_peerpb_peer_proto_rawDesc = "" +
@@ -3389,7 +3479,11 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x0eexpected_epoch\x18\x03 \x01(\x05R\rexpectedEpoch\"E\n" +
 	"\x15TransferLeaseResponse\x12\x16\n" +
 	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\x05R\x05epoch*\xa1\x06\n" +
+	"\x05epoch\x18\x02 \x01(\x05R\x05epoch\"%\n" +
+	"\rBackUpRequest\x12\x14\n" +
+	"\x05order\x18\x01 \x01(\fR\x05order\"(\n" +
+	"\x0eBackUpResponse\x12\x16\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result*\xa1\x06\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rCODE_INTERNAL\x10\x01\x12\x0f\n" +
@@ -3432,7 +3526,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x15JOIN_OUTCOME_ACCEPTED\x10\x01\x12\x1b\n" +
 	"\x17JOIN_OUTCOME_NAME_TAKEN\x10\x02\x12\x18\n" +
 	"\x14JOIN_OUTCOME_PENDING\x10\x03\x12\x1e\n" +
-	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\xfd\a\n" +
+	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\xc2\b\n" +
 	"\vPeerService\x12I\n" +
 	"\bIdentify\x12\x1d.vtop.peer.v1.IdentifyRequest\x1a\x1e.vtop.peer.v1.IdentifyResponse\x12C\n" +
 	"\x06Pledge\x12\x1b.vtop.peer.v1.PledgeRequest\x1a\x1c.vtop.peer.v1.PledgeResponse\x12=\n" +
@@ -3447,7 +3541,8 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x11PrepareCompaction\x12&.vtop.peer.v1.PrepareCompactionRequest\x1a'.vtop.peer.v1.PrepareCompactionResponse\x12X\n" +
 	"\rTransferLease\x12\".vtop.peer.v1.TransferLeaseRequest\x1a#.vtop.peer.v1.TransferLeaseResponse\x12R\n" +
 	"\vWaitApplied\x12 .vtop.peer.v1.WaitAppliedRequest\x1a!.vtop.peer.v1.WaitAppliedResponse\x12R\n" +
-	"\vAppendAudit\x12 .vtop.peer.v1.AppendAuditRequest\x1a!.vtop.peer.v1.AppendAuditResponseB+Z)github.com/vtop-log/vtop/transport/peerpbb\x06proto3"
+	"\vAppendAudit\x12 .vtop.peer.v1.AppendAuditRequest\x1a!.vtop.peer.v1.AppendAuditResponse\x12C\n" +
+	"\x06BackUp\x12\x1b.vtop.peer.v1.BackUpRequest\x1a\x1c.vtop.peer.v1.BackUpResponseB+Z)github.com/vtop-log/vtop/transport/peerpbb\x06proto3"
 
 var (
 	file_transport_peerpb_peer_proto_rawDescOnce sync.Once
@@ -3462,7 +3557,7 @@ func file_transport_peerpb_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_transport_peerpb_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_transport_peerpb_peer_proto_goTypes = []any{
 	(Code)(0),                         // 0: vtop.peer.v1.Code
 	(JoinOutcome)(0),                  // 1: vtop.peer.v1.JoinOutcome
@@ -3510,6 +3605,8 @@ var file_transport_peerpb_peer_proto_goTypes = []any{
 	(*ReadLogResponse)(nil),           // 43: vtop.peer.v1.ReadLogResponse
 	(*TransferLeaseRequest)(nil),      // 44: vtop.peer.v1.TransferLeaseRequest
 	(*TransferLeaseResponse)(nil),     // 45: vtop.peer.v1.TransferLeaseResponse
+	(*BackUpRequest)(nil),             // 46: vtop.peer.v1.BackUpRequest
+	(*BackUpResponse)(nil),            // 47: vtop.peer.v1.BackUpResponse
 }
 var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	0,  // 0: vtop.peer.v1.ErrorDetail.code:type_name -> vtop.peer.v1.Code
@@ -3560,21 +3657,23 @@ var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	44, // 45: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
 	24, // 46: vtop.peer.v1.PeerService.WaitApplied:input_type -> vtop.peer.v1.WaitAppliedRequest
 	26, // 47: vtop.peer.v1.PeerService.AppendAudit:input_type -> vtop.peer.v1.AppendAuditRequest
-	12, // 48: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
-	17, // 49: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
-	19, // 50: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
-	21, // 51: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
-	23, // 52: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
-	30, // 53: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
-	34, // 54: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
-	40, // 55: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
-	43, // 56: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
-	37, // 57: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
-	45, // 58: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
-	25, // 59: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
-	27, // 60: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
-	48, // [48:61] is the sub-list for method output_type
-	35, // [35:48] is the sub-list for method input_type
+	46, // 48: vtop.peer.v1.PeerService.BackUp:input_type -> vtop.peer.v1.BackUpRequest
+	12, // 49: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
+	17, // 50: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
+	19, // 51: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
+	21, // 52: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
+	23, // 53: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
+	30, // 54: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
+	34, // 55: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
+	40, // 56: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
+	43, // 57: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
+	37, // 58: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
+	45, // 59: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
+	25, // 60: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
+	27, // 61: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
+	47, // 62: vtop.peer.v1.PeerService.BackUp:output_type -> vtop.peer.v1.BackUpResponse
+	49, // [49:63] is the sub-list for method output_type
+	35, // [35:49] is the sub-list for method input_type
 	35, // [35:35] is the sub-list for extension type_name
 	35, // [35:35] is the sub-list for extension extendee
 	0,  // [0:35] is the sub-list for field type_name
@@ -3591,7 +3690,7 @@ func file_transport_peerpb_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transport_peerpb_peer_proto_rawDesc), len(file_transport_peerpb_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   44,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

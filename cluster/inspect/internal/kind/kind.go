@@ -32,6 +32,12 @@ const (
 	UnreadExpiring  = "unread_records_expiring"
 )
 
+// Problems of backups.
+const (
+	BackupFailing = "backup_failing"
+	BackupsKept   = "backups_not_expiring"
+)
+
 // Problems that only one node sees. The status appends the node to their subjects.
 const (
 	CertEnding      = "certificate_ending"

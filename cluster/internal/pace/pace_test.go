@@ -1,4 +1,4 @@
-package compaction
+package pace
 
 import (
 	"testing"
@@ -8,14 +8,14 @@ import (
 
 func TestPacer_YieldsToClientsButKeepsUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPacer(func() int { return 100 })
+		p := New(func() int { return 100 })
 		// rate returns the MiB read in the last of many seconds, in each of which the ranges grow by the given MiB.
 		rate := func(growth int64) (read int) {
 			for range 200 {
-				p.wrote(growth << 20)
+				p.Wrote(growth << 20)
 				read = 0
 				for end := time.Now().Add(time.Second); time.Now().Before(end); read++ {
-					if err := p.take(t.Context(), 1<<20, 0); err != nil {
+					if err := p.Take(t.Context(), 1<<20, 0); err != nil {
 						t.Fatal(err)
 					}
 				}

@@ -1,0 +1,147 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/phrase"
+	"github.com/vtop-log/vtop/cluster/internal/backup"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+func (a *Admin) handleBackups(mux *adminapi.Server) {
+	adminapi.GetBackups.Handle(mux, whenReady(a, getBackups))
+	adminapi.RequestPoint.Handle(mux, withBackups(a, requestPoint))
+	adminapi.CheckStore.Handle(mux, withBackups(a, checkStore))
+	adminapi.ClaimStore.Handle(mux, withBackups(a, claimStore))
+	adminapi.PurgeTopic.Handle(mux, withBackups(a, purgeTopic))
+}
+
+// withBackups wraps a handler that needs a store and the feature level of backups, and converts its errors.
+func withBackups[Req, Resp any](a *Admin,
+	answer func(context.Context, *cluster.Node, Req) (Resp, error)) func(context.Context, Req) (Resp, error) {
+	return whenReady(a, func(ctx context.Context, n *cluster.Node, req Req) (out Resp, err error) {
+		if err := n.Backups().WhyOff(); err != nil {
+			return out, adminapi.Errorf(adminapi.CodeConflict, "%v", err)
+		}
+		if out, err = answer(ctx, n, req); errors.Is(err, backup.ErrNoPurge) {
+			return out, adminapi.Errorf(adminapi.CodeConflict, "%v", err)
+		}
+		return out, lookup.Refusal(err)
+	})
+}
+
+func getBackups(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.Backups, error) {
+	st, settings := n.State(), n.Backups().Settings
+	b, id := st.Backups(), st.Cluster().ID
+	out := &adminapi.Backups{
+		Store: settings.URL, ClusterID: id.String(), IntervalMS: settings.Interval.Milliseconds(),
+		KeepMS: settings.Keep.Milliseconds(), Points: []adminapi.Point{},
+		Running:       b.Open.ID != 0 || b.Progress != fsm.PointProgress{},
+		UploadedBytes: b.Progress.Uploaded, WaitingBytes: b.Progress.Waiting,
+		Failure: b.Failure, FailedIndex: b.Failed, Stuck: b.Stuck,
+	}
+	if err := n.Backups().WhyOff(); err != nil {
+		out.Off = err.Error()
+	}
+	if settings.Key == nil {
+		out.UsersWithoutPassword = lookup.Count(st.Access().Users())
+	}
+	if b.Keeps(b.Last.ID) {
+		out.Last = new(archive.Describe(id, b.Last))
+	}
+	if b.Complete.ID != 0 {
+		out.LastComplete = new(archive.Describe(id, b.Complete))
+	}
+	for _, p := range b.Points {
+		out.Points = append(out.Points, archive.Describe(id, p))
+	}
+	slices.SortStableFunc(out.Points, func(a, b adminapi.Point) int { return a.Time.Compare(b.Time) })
+	return out, nil
+}
+
+func requestPoint(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.PointRequested, error) {
+	out, err := n.Propose(ctx, &fsm.RequestPoint{})
+	return &adminapi.PointRequested{Index: out.Index}, err
+}
+
+func checkStore(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.StoreCheck, error) {
+	var nodes []vtop.NodeName
+	for node := range n.State().Nodes() {
+		if node.State != fsm.NodeGone {
+			nodes = append(nodes, node.Name)
+		}
+	}
+	failures, rules := n.Backups().Check(ctx, nodes)
+	out := &adminapi.StoreCheck{ExpiringRules: rules}
+	for i, failure := range failures {
+		out.Nodes = append(out.Nodes, adminapi.NodeStoreCheck{Node: string(nodes[i]), Error: failure})
+	}
+	return out, nil
+}
+
+func claimStore(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.StoreClaim, error) {
+	claimed, forgotten, err := n.Backups().Claim(ctx)
+	return &adminapi.StoreClaim{Claimed: claimed, Forgotten: forgotten}, err
+}
+
+func purgeTopic(ctx context.Context, n *cluster.Node, req adminapi.TopicRequest) (*adminapi.Purged, error) {
+	deleted, err := n.Backups().Purge(ctx, req.Topic)
+	return &adminapi.Purged{Objects: deleted.Objects, Bytes: deleted.Bytes}, err
+}
+
+// addBackups adds the age of the last complete point to the status, and the problems of the store.
+func addBackups(n *cluster.Node, s *adminapi.Status) {
+	b, service := n.State().Backups(), n.Backups()
+	if off := service.WhyOff(); off != nil {
+		if service.Store != nil || b.Last.ID != 0 {
+			s.Backup = "No backups: " + off.Error()
+		}
+		return
+	}
+	age := max(service.Clock.Now().Sub(time.UnixMilli(b.Complete.At)), 0)
+	if s.Backup = "No complete backup yet"; b.Complete.ID != 0 {
+		s.Backup = "Last complete backup: " + phrase.Roughly(age) + " ago"
+	}
+	s.Problems = append(s.Problems, backupProblems(b, service.Settings, min(age, service.OnFor()))...)
+}
+
+// backupProblems describes the failures of backups. waited is how long the node has expected a new point.
+func backupProblems(b fsm.Backups, settings backup.Settings, waited time.Duration) (out []adminapi.Problem) {
+	add := func(kind, message, hint string) {
+		out = append(out, adminapi.Problem{Kind: kind, Subject: "store " + settings.URL, Message: message, Hint: hint})
+	}
+	switch {
+	case strings.HasPrefix(b.Failure, backup.Partial):
+		add(kind.BackupFailing, "backups fail: "+b.Failure, "make the ranges available; the backup is then repeated")
+	case b.Failure != "":
+		add(kind.BackupFailing, "backups fail: "+b.Failure, "run vtopctl store check; writes and reads are not affected")
+	case waited > 3*settings.Interval+30*time.Second:
+		add(kind.BackupFailing, "no backup was completed for "+phrase.Roughly(waited),
+			"the store may be too slow: see vtopctl store status and vtopctl store check")
+	}
+	if b.Stuck != "" {
+		add(kind.BackupsKept, "expired backups are not deleted: "+b.Stuck, "the store grows until this is resolved")
+	}
+	return out
+}
+
+func (c *Collector) collectBackups(state *fsm.State, out scrape) {
+	b := state.Backups()
+	out.gauge("backup_enabled", lookup.Truth(c.node.Backups().Store != nil), "1 if this node has a store for backups.")
+	out.gauge("backup_last_point_timestamp_seconds", float64(b.Complete.At)/1000,
+		"Time of the last complete backup, or 0 before the first.")
+	out.gauge("backup_failing", lookup.Truth(b.Failure != ""), "1 if the last attempt to take a backup failed or was partial.")
+	out.gauge("backup_deletion_stuck", lookup.Truth(b.Stuck != ""), "1 if expired backups are not deleted.")
+	out.gauge("backup_waiting_bytes", float64(b.Progress.Waiting),
+		"Bytes of sealed segments that the running backup has yet to upload.")
+}

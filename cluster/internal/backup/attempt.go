@@ -1,0 +1,143 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/topicconfig"
+	"github.com/vtop-log/vtop/wait"
+)
+
+const (
+	// reportEvery is the time between two reports of the progress.
+	reportEvery = 3 * time.Second
+	// maxCompactionHold is how long a point holds compaction back at most, so that a slow store cannot fill the disks.
+	maxCompactionHold = 10 * time.Minute
+)
+
+// attempt takes one point on the Raft leader.
+type attempt struct {
+	*Service
+	id    uint64
+	stock *stock
+
+	uploaded, waiting atomic.Int64
+	// released is set once compaction need not wait any more. impatient is set once the point is partial.
+	released, impatient atomic.Bool
+}
+
+func newAttempt(s *Service) *attempt { return &attempt{Service: s, id: rand.Uint64() | 1} }
+
+// run starts from a state, and returns the finished point.
+func (a *attempt) run(ctx context.Context, before *fsm.State) (_ *archive.Point, err error) {
+	if err := a.WhyOff(); err != nil {
+		return nil, err
+	}
+	defer background(ctx, a.report)()
+	if a.stock, err = takeStock(ctx, a.Config, before); err != nil {
+		return nil, err
+	}
+	if err := a.uploadAhead(ctx, before); err != nil {
+		return nil, err
+	}
+	begin := &fsm.BeginPoint{ID: a.id, After: before.Backups().Last.ID, At: a.Clock.Now().UnixMilli()}
+	if err := a.propose(ctx, begin); err != nil {
+		return nil, fmt.Errorf("begin the point: %w", err)
+	}
+	st := a.Machine.State()
+	if st.Backups().Open.ID != a.id {
+		return nil, errors.New("another node has begun a point")
+	}
+	p, err := metadataOf(st, a.Key)
+	if err == nil {
+		err = a.addRecords(ctx, st, p)
+	}
+	if err != nil {
+		return nil, err
+	}
+	a.stock = nil // frees its memory
+	return p, a.finish(ctx, p)
+}
+
+// report publishes the progress of a long attempt, and releases compaction.
+func (a *attempt) report(ctx context.Context) {
+	for range wait.Ticks(ctx, reportEvery) {
+		b := a.Machine.State().Backups()
+		cmd := &fsm.ReportPoint{ID: a.id, ReleaseCompaction: b.HoldsCompaction && a.released.Load(),
+			Progress: fsm.PointProgress{Uploaded: a.uploaded.Load(), Waiting: max(a.waiting.Load(), 0)}}
+		if cmd.ReleaseCompaction || cmd.Progress != b.Progress {
+			_ = a.propose(ctx, cmd) // or at the next tick
+		}
+	}
+}
+
+// rangesInFlight is the number of ranges that keeps the uploaders of all nodes busy.
+func rangesInFlight(st *fsm.State) int { return smallUploads * st.NodeCount() }
+
+// uploadAhead uploads the sealed segments before the point begins, so that it is open only for the rest.
+func (a *attempt) uploadAhead(ctx context.Context, st *fsm.State) error {
+	a.waiting.Store(a.stock.missingBytes(st))
+	return forEach(ctx, slices.Collect(st.Ranges()), rangesInFlight(st), func(ctx context.Context, rg *fsm.Range) error {
+		if _, err := a.uploadSealed(ctx, st, rg, rg.CatalogueEnd); errors.Is(err, errStore) {
+			return err
+		}
+		return nil // the point tries again
+	})
+}
+
+// addRecords uploads what the store lacks of a state. The compacted ranges go first, because their passes wait.
+func (a *attempt) addRecords(ctx context.Context, st *fsm.State, p *archive.Point) error {
+	var compacted, others []*fsm.Range
+	for t := range st.Topics() {
+		if topicconfig.Parse(t.Settings()).Compact {
+			compacted = slices.AppendSeq(compacted, st.RangesOfTopic(t.ID))
+		} else {
+			others = slices.AppendSeq(others, st.RangesOfTopic(t.ID))
+		}
+	}
+	a.waiting.Store(a.stock.missingBytes(st))
+	defer time.AfterFunc(maxCompactionHold, func() { a.released.Store(true) }).Stop()
+	out := maps.Collect(p.Ranges())
+	for _, ranges := range [][]*fsm.Range{compacted, others} {
+		if err := forEach(ctx, ranges, rangesInFlight(st), func(ctx context.Context, rg *fsm.Range) error {
+			return rangeBackup{a, st, rg, out[rg.ID]}.run(ctx)
+		}); err != nil {
+			return err
+		}
+		a.released.Store(true)
+	}
+	return nil
+}
+
+// finish writes the point, once the store lists all its objects.
+func (a *attempt) finish(ctx context.Context, p *archive.Point) error {
+	summarize(p, a.Machine.State())
+	object, err := p.Encode()
+	if err != nil {
+		return err
+	}
+	stored := archive.Inventory{}
+	if err := a.Store.List(ctx, archive.SegmentsFolder(p.Cluster), stored.Add); err != nil {
+		return err
+	}
+	for key, o := range p.Objects() {
+		if err := stored.Check(key, o.Size); err != nil {
+			return fmt.Errorf("node %s does not see an upload; do all nodes have the same store? %w", a.Self, err)
+		}
+	}
+	if err := archive.WriteAndCompare(ctx, a.Store, p.Key().String(), object); err != nil {
+		return err
+	}
+	if err := a.propose(ctx, &fsm.EndPoint{Point: p.Point, Failure: whyPartial(p)}); err != nil {
+		return fmt.Errorf("finish the point: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,102 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/wait"
+)
+
+// commitTime limits the wait for a majority.
+const commitTime = 10 * time.Second
+
+// cutOrder asks for the records of a range above its catalogue, up to the point's cut. The offsets and decisions are
+// those of the point's metadata.
+type cutOrder struct {
+	// From is the end of the catalogue if Sealed is true, and otherwise the log start.
+	From   vtop.Offset     `cbor:"1,keyasint,omitempty"`
+	Sealed bool            `cbor:"2,keyasint,omitempty"`
+	Floor  vtop.Offset     `cbor:"3,keyasint,omitempty"`
+	Due    []fsm.DueMarker `cbor:"4,keyasint,omitempty"`
+	// Slices are those of the previous point that the store still has.
+	Slices []archive.Object `cbor:"5,keyasint,omitempty"`
+}
+
+// endsAt reports whether a batch is the commit marker of a transaction that was decided after the point began. The
+// marker of an earlier decision is below the floor, or still due.
+func (c *cutOrder) endsAt(b batch.Batch) bool {
+	if !b.IsControl() || b.BaseOffset() < c.Floor {
+		return false
+	}
+	m := b.Marker()
+	return m.Commit && !slices.ContainsFunc(c.Due, func(due fsm.DueMarker) bool {
+		return due.ProducerID == m.ProducerID && fsm.MarkerNumber(due.Number) == m.Number
+	})
+}
+
+// reusable returns the slices that continue the catalogue, and are still part of the range's history (I5).
+func (c *cutOrder) reusable(epochs vtop.EpochTable, end vtop.Offset) (chain []archive.Object) {
+	next := c.From
+	for _, slice := range c.Slices {
+		if slice.End <= c.From {
+			continue
+		}
+		follows := slice.Base == next || len(chain) == 0 && !c.Sealed && slice.Base < next
+		if owner, _ := epochs.At(slice.End - 1); !follows || owner != slice.SliceEpoch || slice.End > end {
+			break
+		}
+		chain, next = append(chain, slice), slice.End
+	}
+	return chain
+}
+
+// cut uploads the records that the point needs in addition to the catalogue.
+func (u *uploader) cut(ctx context.Context, o *order) ([]archive.Object, vtop.EpochTable, error) {
+	rg, ok := u.Machine.State().Range(o.Range)
+	if !ok || !rg.Started {
+		return nil, nil, errNoLeader
+	}
+	log, end, err := u.committedEnd(ctx, rg)
+	if err != nil {
+		return nil, nil, err
+	}
+	c := &slicer{uploader: u, order: o, log: log, next: o.Cut.From, end: end, chain: o.Cut.reusable(rg.Epochs, end)}
+	if n := len(c.chain); n > 0 {
+		c.next = c.chain[n-1].End
+	}
+	if c.next < c.end {
+		err = c.run(ctx)
+	}
+	return slices.DeleteFunc(c.chain, func(slice archive.Object) bool { return slice.End <= o.Cut.From }), rg.Epochs, err
+}
+
+// committedEnd returns the end of the log that this node leads in rg's epoch, once it is committed. rg is not older
+// than the point's state, so the log has every record that was acknowledged before that.
+func (u *uploader) committedEnd(ctx context.Context, rg *fsm.Range) (*storage.Log, vtop.Offset, error) {
+	if _, err := u.Engine.EndOffset(rg.ID, rg.Lease.Epoch); err != nil {
+		return nil, 0, err
+	}
+	log, err := u.logOf(rg.ID)
+	if err != nil {
+		return nil, 0, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, commitTime)
+	defer cancel()
+	end, moved := log.End(), wait.NewSignal()
+	defer u.Engine.Watch([]vtop.Range{rg.ID}, moved)()
+	for {
+		if committed, err := u.Engine.EndOffset(rg.ID, rg.Lease.Epoch); err != nil || committed.Offset >= end {
+			return log, end, err
+		}
+		if !moved.Wait(ctx) {
+			return nil, 0, fmt.Errorf("no majority has offset %d", end-1)
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package backup
+
+import (
+	"crypto/cipher"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/archive"
+)
+
+// metadataOf returns the open point of a state, without its records. key may be nil.
+func metadataOf(st *fsm.State, key cipher.AEAD) (*archive.Point, error) {
+	access := st.Access()
+	p := &archive.Point{
+		Cluster: st.Cluster().ID, Point: st.Backups().Open, Level: st.Cluster().Level, NextProducerID: st.NextProducerID(),
+		Defaults: st.Defaults(), GroupConfigs: maps.Collect(st.GroupConfigs()), Quotas: slices.Collect(st.ClientQuotas()),
+		ACLs: slices.Collect(access.ACLs().All()), ACLMode: access.Mode(),
+	}
+	for t := range st.Topics() {
+		p.Contents = append(p.Contents, topicOf(st, t))
+	}
+	users := slices.Collect(access.Users())
+	for _, u := range users {
+		p.Users = append(p.Users, u.Name)
+	}
+	if key == nil || len(users) == 0 {
+		return p, nil
+	}
+	return p, p.SealUsers(key, users)
+}
+
+func topicOf(st *fsm.State, t *fsm.Topic) archive.Topic {
+	out := archive.Topic{ID: t.ID, Name: t.Name, Config: t.Config, Ranges: make([]archive.Range, t.Ranges)}
+	for rg := range st.RangesOfTopic(t.ID) {
+		out.Factor = max(out.Factor, rg.Factor)
+		r := &out.Ranges[rg.ID.Index]
+		r.Due = slices.Collect(st.DueMarkers(rg.ID))
+		for group, o := range st.OffsetsOn(rg.ID) {
+			r.Offsets = append(r.Offsets, archive.GroupOffset{Group: group, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch,
+				Metadata: o.Metadata, CommittedAt: o.CommittedAt})
+		}
+	}
+	return out
+}
+
+// summarize drops the topics that were deleted while the point was taken, and counts the rest.
+func summarize(p *archive.Point, now *fsm.State) {
+	p.Contents = slices.DeleteFunc(p.Contents, func(t archive.Topic) bool {
+		_, exists := now.Topic(t.ID)
+		return !exists
+	})
+	p.Topics = int32(len(p.Contents))
+	for _, r := range p.Ranges() {
+		if r.Stale != "" {
+			p.Stale++
+		}
+		for _, o := range r.Objects {
+			p.Bytes += o.Bytes
+		}
+	}
+}
+
+// Partial begins the failure of an attempt whose point is partial.
+const Partial = "the point is partial"
+
+// whyPartial names the first stale range of a point. It is empty for a complete one.
+func whyPartial(p *archive.Point) string {
+	for _, t := range p.Contents {
+		for i, r := range t.Ranges {
+			if r.Stale != "" {
+				return fsm.Clip(fmt.Sprintf("%s: %d of its ranges could not be read, such as %s/%d: %s",
+					Partial, p.Stale, t.Name, i, r.Stale))
+			}
+		}
+	}
+	return ""
+}

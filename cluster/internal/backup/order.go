@@ -1,0 +1,145 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/transport"
+	"github.com/vtop-log/vtop/transport/peerpb"
+)
+
+// order is the request of transport.BackUp. Exactly one of Segment, Cut and Probe is set.
+type order struct {
+	Range vtop.Range `cbor:"1,keyasint"`
+	// Index is a Raft index that the receiver applies first, and puts into the keys.
+	Index   uint64          `cbor:"2,keyasint"`
+	Segment *archive.Object `cbor:"3,keyasint,omitempty"`
+	Cut     *cutOrder       `cbor:"4,keyasint,omitempty"`
+	// Probe asks for a test of the store, which must list this key.
+	Probe string `cbor:"5,keyasint,omitempty"`
+}
+
+// result is the response.
+type result struct {
+	Segment archive.Object `cbor:"1,keyasint,omitempty"`
+	// Slices are all those up to the cut; new ones have no SealedAt. Epochs is the leader's table.
+	Slices []archive.Object `cbor:"2,keyasint,omitempty"`
+	Epochs vtop.EpochTable  `cbor:"3,keyasint,omitempty"`
+	// Failure is the text of an error. Gone and Store say whether it is errGone or errStore.
+	Failure string `cbor:"4,keyasint,omitempty"`
+	Gone    bool   `cbor:"5,keyasint,omitempty"`
+	Store   bool   `cbor:"6,keyasint,omitempty"`
+}
+
+var (
+	// errGone means that retention or compaction has deleted records before they were uploaded.
+	errGone = errors.New("records were deleted during the backup")
+	// errStore matches an error of the store. It ends an attempt, while other errors concern only one range.
+	errStore    = errors.New("the store failed")
+	errNoLeader = errors.New("the range has no leader")
+)
+
+// storeError makes an error match errStore.
+type storeError struct{ error }
+
+func (storeError) Is(target error) bool { return target == errStore }
+
+// nodeError is the failure of a result.
+type nodeError struct {
+	node vtop.NodeName
+	*result
+}
+
+func (e nodeError) Error() string { return fmt.Sprintf("node %s: %s", e.node, e.Failure) }
+
+func (e nodeError) Is(target error) bool {
+	return target == errGone && e.Gone || target == errStore && e.Store
+}
+
+// send gives an order to a node, which may be this one.
+func (s *Service) send(ctx context.Context, node vtop.NodeName, o *order) (res *result, err error) {
+	ctx, cancel := context.WithTimeout(ctx, transport.MaxLongCall)
+	defer cancel()
+	if node == s.Self {
+		res = s.obey(ctx, o)
+	} else if res, err = s.call(ctx, node, o); err != nil {
+		return nil, err
+	}
+	if res.Failure != "" {
+		return nil, nodeError{node, res}
+	}
+	return res, nil
+}
+
+func (s *Service) call(ctx context.Context, node vtop.NodeName, o *order) (*result, error) {
+	encoded, err := archive.Marshal(o)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := transport.BackUp.Call(ctx, s.Peers, node, &peerpb.BackUpRequest{Order: encoded})
+	if err != nil {
+		return nil, err
+	}
+	return archive.Unmarshal[result](resp.GetResult())
+}
+
+// sendToLeader gives an order to the leader of its range. It gives up when the lease moves.
+func (s *Service) sendToLeader(ctx context.Context, o *order) (*result, error) {
+	lease := func() vtop.Lease {
+		if rg, ok := s.Machine.State().Range(o.Range); ok && rg.Started {
+			return rg.Lease
+		}
+		return vtop.Lease{}
+	}
+	held := lease()
+	if held.Holder == "" {
+		return nil, errNoLeader
+	}
+	ctx, stop := while(ctx, func() bool { return lease() == held })
+	defer stop()
+	res, err := s.send(ctx, held.Holder, o)
+	if err != nil && lease() != held {
+		return nil, errors.New("the range has lost its leader")
+	}
+	return res, err
+}
+
+// handle answers transport.BackUp.
+func (s *Service) handle(ctx context.Context, _ transport.Caller,
+	req *peerpb.BackUpRequest) (*peerpb.BackUpResponse, error) {
+	o, err := archive.Unmarshal[order](req.GetOrder())
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", transport.ErrInvalid, err)
+	}
+	encoded, err := archive.Marshal(s.obey(ctx, o))
+	return &peerpb.BackUpResponse{Result: encoded}, err
+}
+
+func (s *Service) obey(ctx context.Context, o *order) *result {
+	res := new(result)
+	err := s.Machine.WaitApplied(ctx, o.Index)
+	switch {
+	case err != nil:
+	case s.Store == nil:
+		err = storeError{errNoStore}
+	case o.Segment != nil:
+		res.Segment, err = s.uploader.uploadSegment(ctx, o)
+	case o.Cut != nil:
+		res.Slices, res.Epochs, err = s.uploader.cut(ctx, o)
+	default:
+		err = s.probe(ctx, o.Probe)
+	}
+	if err == nil {
+		return res
+	}
+	res = &result{Failure: err.Error(), Store: errors.Is(err, errStore) && ctx.Err() == nil}
+	for _, cause := range []error{errGone, storage.ErrNoSegment, storage.ErrWrongRoot, storage.ErrCompacted,
+		vtop.ErrOffsetOutOfRange} {
+		res.Gone = res.Gone || errors.Is(err, cause)
+	}
+	return res
+}

@@ -1,0 +1,140 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/wait"
+)
+
+const (
+	// patience is how long a point tries to read a range, before it becomes partial.
+	patience = 15 * time.Second
+	// leastTries are made in any case, because one try can upload for much longer before it fails.
+	leastTries = 5
+	tryPause   = 100 * time.Millisecond
+)
+
+// errOvertaken ends an attempt. The range may have lost records of the point in favour of later ones.
+var errOvertaken = errors.New("it was compacted or recovered during the backup")
+
+// rangeBackup adds the records of one range to a point.
+type rangeBackup struct {
+	*attempt
+	// st is the point's state, and rg the range in it.
+	st  *fsm.State
+	rg  *fsm.Range
+	out *archive.Range
+}
+
+// run fills out. If the range stays unavailable, that becomes a stale copy.
+func (b rangeBackup) run(ctx context.Context) error {
+	var tried time.Duration
+	for view := b.st; ; {
+		began := time.Now()
+		err := b.try(ctx, view)
+		gone, now := errors.Is(err, errGone), b.Machine.State()
+		current, exists := now.Range(b.rg.ID)
+		switch {
+		case !exists:
+			return nil // the point drops the topic
+		case recoveredAfter(current, b.st.Index()), errors.Is(err, errOvertaken):
+			return fmt.Errorf("range %s: %w", now.RangeName(b.rg.ID), errOvertaken)
+		case err == nil, errors.Is(err, errStore), ctx.Err() != nil:
+			return err
+		case tried > patience, b.impatient.Load() && errors.Is(err, errNoLeader):
+			b.impatient.Store(true)
+			*b.out = b.stock.lastCopy(b.rg.ID)
+			b.out.Stale = fsm.Clip(err.Error())
+			return nil
+		case gone:
+			view = now
+		}
+		_ = wait.Sleep(ctx, tryPause) // the next try checks ctx
+		if tried += min(time.Since(began), patience/leastTries); b.impatient.Load() {
+			tried += patience / leastTries
+		}
+	}
+}
+
+// try uploads the range. view is the point's state, or a later one if the log no longer has all its segments. That is
+// as good while the point holds compaction back: a running pass has planned only with the point's catalogue.
+func (b rangeBackup) try(ctx context.Context, view *fsm.State) error {
+	seen, _ := view.Range(b.rg.ID)
+	held := view.Backups().HoldsCompaction && view.Backups().Open.ID == b.id
+	if seen.Compaction.Rounds != b.rg.Compaction.Rounds && !held || seen.Compaction.End > max(b.rg.CatalogueEnd,
+		b.rg.Compaction.End) {
+		return errOvertaken
+	}
+	objects, err := b.uploadSealed(ctx, view, seen, b.rg.CatalogueEnd)
+	if err != nil {
+		return err
+	}
+	res, err := b.sendToLeader(ctx, &order{Range: b.rg.ID, Index: b.st.Index(), Cut: &cutOrder{
+		From: max(b.rg.CatalogueEnd, seen.LogStart), Sealed: len(objects) > 0, Floor: b.rg.Floor, Due: b.out.Due,
+		Slices: b.stock.slices(b.rg.ID),
+	}})
+	if err != nil {
+		return err
+	}
+	for _, slice := range res.Slices {
+		if slice.SealedAt == 0 {
+			slice.SealedAt = b.st.Backups().Open.At
+			b.uploaded.Add(slice.Bytes)
+		}
+		objects = append(objects, slice)
+	}
+	b.out.LogStart, b.out.Objects, b.out.Progress = seen.LogStart, objects, seen.Compaction.Progress
+	b.out.Epochs = epochsUpTo(b.rg.Epochs, res.Epochs, b.out.End()).Trim(seen.LogStart)
+	return nil
+}
+
+// uploadSealed returns the objects of the segments that st lists for its range rg, below end.
+func (a *attempt) uploadSealed(ctx context.Context, st *fsm.State, rg *fsm.Range,
+	end vtop.Offset) ([]archive.Object, error) {
+	segments := st.SegmentsIn(rg.ID, 0, end)
+	objects := make([]archive.Object, len(segments))
+	var missing []*archive.Object
+	for i, seg := range segments {
+		var stored bool
+		if objects[i], stored = a.stock.object(rg, seg); !stored {
+			missing = append(missing, &objects[i])
+		}
+	}
+	var gone atomic.Pointer[error]
+	err := forEach(ctx, missing, largeUploads, func(ctx context.Context, o *archive.Object) error {
+		res, err := a.sendToLeader(ctx, &order{Range: rg.ID, Index: st.Index(), Segment: o})
+		if errors.Is(err, errGone) { // retention is ahead of the uploads, but the later segments are still needed
+			gone.Store(&err)
+			return nil
+		} else if err != nil {
+			return err
+		}
+		*o = res.Segment
+		a.stock.add(segmentID{rg.ID, o.Root}, upload{o.Index, o.Nonce, o.Size})
+		a.uploaded.Add(o.Bytes)
+		a.waiting.Add(-o.Bytes)
+		return nil
+	})
+	if err == nil && gone.Load() != nil {
+		err = *gone.Load()
+	}
+	return objects, err
+}
+
+// epochsUpTo continues a table with the newer entries of a later one, up to the entry that owns the offset end.
+func epochsUpTo(table, later vtop.EpochTable, end vtop.Offset) vtop.EpochTable {
+	for _, e := range later {
+		if longer, err := table.With(e.Epoch, e.Start); err == nil {
+			table = longer
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(table), func(e vtop.EpochStart) bool { return e.Start > end })
+}

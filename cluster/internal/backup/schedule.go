@@ -1,0 +1,138 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/wait"
+)
+
+// crowded is the number of new points after which a sweep does not wait for its time.
+const crowded = 200
+
+// scheduler decides on the Raft leader when to take a point, and when to sweep.
+type scheduler struct {
+	*Service
+	// leading is when this node became the Raft leader, and zero while it is not. ended is when its last attempt ended.
+	leading, ended time.Time
+	retry          wait.Retry
+	// swept is when the last sweep succeeded, and unswept counts the attempts since then.
+	swept   time.Time
+	unswept int
+}
+
+func (s *scheduler) run(ctx context.Context) {
+	changed := wait.NewSignal()
+	s.Machine.Observe(func(c fsm.Change) {
+		if c.Backups {
+			changed.Send()
+		}
+	})
+	for ; ctx.Err() == nil; changed.WaitAtMost(ctx, wait.UntilTick(time.Second)) {
+		st := s.Machine.State()
+		if !feature.Enabled(feature.Backups, st.Cluster().Level) || !s.Engine.Active() {
+			continue
+		}
+		if s.onSince.CompareAndSwap(nil, new(time.Now())); s.Leads() {
+			s.step(ctx, st)
+		} else {
+			*s = scheduler{Service: s.Service}
+		}
+	}
+}
+
+func (s *scheduler) step(ctx context.Context, st *fsm.State) {
+	if s.leading.IsZero() {
+		if s.Store != nil && s.CatchUp(ctx) != nil {
+			return
+		}
+		s.leading, st = time.Now(), s.Machine.State()
+	}
+	b := st.Backups()
+	if b.Open.ID != 0 || b.Progress != (fsm.PointProgress{}) { // an attempt has died, and compaction may wait for it
+		_ = s.propose(ctx, &fsm.EndPoint{Point: b.Open, Abandon: true, Failure: b.Failure, Failed: b.Failed})
+		return
+	}
+	if !s.due(st, b) {
+		return
+	}
+	ctx, stop := while(ctx, s.Leads)
+	defer stop()
+	finished := s.take(ctx, st)
+	if s.ended = time.Now(); s.Store != nil && ctx.Err() == nil {
+		s.tidy(ctx, finished)
+	}
+}
+
+func (s *scheduler) due(st *fsm.State, b fsm.Backups) bool {
+	switch {
+	case b.Requested > max(b.Last.Index, b.Failed):
+		return true
+	case s.Store == nil || s.retry.Left() > 0:
+		return false
+	case b.Failure != "":
+		return true
+	case !b.Keeps(b.Last.ID):
+		return st.TopicCount() > 0 || time.Since(s.leading) >= s.Interval
+	}
+	// A point from the future is due too, because the clock has been corrected.
+	return s.Clock.Now().Sub(time.UnixMilli(b.Last.At)).Abs() >= s.Interval && time.Since(s.ended) >= s.Interval/10
+}
+
+// take makes one attempt, and reports whether it has finished a point.
+func (s *scheduler) take(ctx context.Context, st *fsm.State) bool {
+	a := newAttempt(s.Service)
+	p, err := a.run(ctx, st)
+	switch {
+	case ctx.Err() != nil || !s.Leads():
+	case err != nil:
+		s.Log.Error("failed to take a backup", "error", err)
+		s.retry.Failed(time.Second, min(time.Minute, s.Interval))
+		failed := &fsm.EndPoint{Point: fsm.Point{ID: a.id}, Abandon: true, Failure: fsm.Clip(err.Error()),
+			Failed: st.Index()}
+		_ = s.propose(ctx, failed) // or the next attempt reports it
+	case p.Stale > 0:
+		s.Log.Warn("took a partial backup", "point", p.Key().Name(), "reason", whyPartial(p))
+		s.retry.Failed(min(5*time.Second, s.Interval), s.Interval)
+	default:
+		s.Log.Info("took a backup", "point", p.Key().Name(), "topics", p.Topics, "bytes", p.Bytes)
+		s.retry = wait.Retry{}
+	}
+	return err == nil
+}
+
+// tidy looks for points of a copy of this cluster, and sweeps if that is due. It also runs after a failed attempt,
+// because the store may be full.
+func (s *scheduler) tidy(ctx context.Context, finished bool) {
+	st := s.Machine.State()
+	b := st.Backups()
+	s.unswept++
+	// A new Raft leader may belong to a copy. It gives the original time to write a point that shows this.
+	settled := time.Since(s.leading) >= 3*s.Interval
+	due := settled && (time.Since(s.swept) >= min(time.Hour, s.Keep/4) || s.unswept >= crowded || b.Stuck != "")
+	if b.Open.ID != 0 || !finished && !due {
+		return
+	}
+	points, err := listOwnPoints(ctx, s.Store, st)
+	if err == nil && due {
+		err = sweep{s.Config, st, points}.run(ctx)
+	}
+	stuck := ""
+	switch {
+	case err == nil && due:
+		s.swept, s.unswept = time.Now(), 0
+	case err == nil && strings.HasPrefix(b.Stuck, errCopy.Error()): // the copy's points are gone
+	case !errors.Is(err, errCopy) && !due, !finished, ctx.Err() != nil: // no news about deletions
+		return
+	default:
+		stuck = fsm.Clip(err.Error())
+		s.Log.Warn("expired backups are not deleted", "error", err)
+	}
+	if stuck != b.Stuck {
+		_ = s.propose(ctx, &fsm.UpdatePoints{Stuck: stuck}) // or after the next point
+	}
+}

@@ -1,0 +1,140 @@
+// Package backup copies a cluster to an object store. Section 18 of docs/internals/protocol.md has the rules, and
+// package archive the format.
+//
+// The Raft leader decides when (schedule.go), takes the points (attempt.go), and deletes what has expired (sweep.go).
+// On its orders (order.go), the leader of each range uploads segments (upload.go) and slices (slice.go).
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/cipher"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/replica"
+	"github.com/vtop-log/vtop/cluster/wallclock"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/transport"
+	"github.com/vtop-log/vtop/wait"
+)
+
+// Settings are the operator's choices. They should be the same on all nodes.
+type Settings struct {
+	// Store is nil if the node has none. URL names it.
+	Store objstore.Store
+	URL   string
+	// Interval is the time between two points, and Keep the age at which a point expires. A store needs both.
+	Interval, Keep time.Duration
+	// Key encrypts the credentials of users. Without one, a point does not have them.
+	Key cipher.AEAD
+}
+
+// Config is what the service needs from its node. All fields are required.
+type Config struct {
+	Settings
+	Self    vtop.NodeName
+	Machine *fsm.Machine
+	Disk    *storage.Store
+	Engine  *replica.Engine
+	Peers   transport.Peers
+	Clock   *wallclock.Clock
+	// Leads reports whether this node is the Raft leader.
+	Leads   func() bool
+	Propose func(context.Context, fsm.Command) (fsm.Outcome, error)
+	CatchUp func(context.Context) error
+	Log     hclog.Logger
+}
+
+func (c *Config) cluster() vtop.ClusterID { return c.Machine.State().Cluster().ID }
+
+// propose returns a refusal as an error.
+func (c *Config) propose(ctx context.Context, cmd fsm.Command) error {
+	out, err := c.Propose(ctx, cmd)
+	return cmp.Or(err, out.Err())
+}
+
+var errNoStore = errors.New("it has no store: start every vtopd with --store")
+
+// Service is one node's part in backups. It is safe for concurrent use.
+type Service struct {
+	*Config
+	uploader *uploader
+	stop     func()
+	// onSince is nil until the node has caught up with a cluster that has the feature level.
+	onSince atomic.Pointer[time.Time]
+}
+
+// Start starts the service, and adds its handler to mux. It does not wait for the store.
+func Start(cfg Config, mux *transport.Mux) *Service {
+	s := &Service{Config: &cfg, uploader: newUploader(&cfg)}
+	transport.BackUp.Handle(mux, s.handle)
+	s.stop = background(context.Background(), (&scheduler{Service: s}).run, s.uploader.followProducers)
+	return s
+}
+
+// Close ends a running attempt, and waits for it.
+func (s *Service) Close() { s.stop() }
+
+// WhyOff returns nil if this node takes backups. Only then may Check, Claim and Purge be called.
+func (s *Service) WhyOff() error {
+	if s.Store == nil {
+		return fmt.Errorf("node %s: %w", s.Self, errNoStore)
+	}
+	return feature.Require(feature.Backups, s.Machine.State().Cluster().Level, "a backup")
+}
+
+// OnFor returns how long this process has been able to take backups.
+func (s *Service) OnFor() time.Duration {
+	if since := s.onSince.Load(); since != nil {
+		return time.Since(*since)
+	}
+	return 0
+}
+
+// background runs each task on a goroutine. stop cancels them and waits.
+func background(ctx context.Context, tasks ...func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	for _, task := range tasks {
+		running.Go(func() { task(ctx) })
+	}
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// while returns a context that ends soon after holds has become false. Call stop when it is no longer needed.
+func while(ctx context.Context, holds func() bool) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	return ctx, background(ctx, func(ctx context.Context) {
+		defer cancel()
+		for wait.Sleep(ctx, 200*time.Millisecond) == nil && holds() {
+		}
+	})
+}
+
+// forEach calls fn for all items, at most limit at a time, and stops at the first error.
+func forEach[T any](ctx context.Context, items []T, limit int, fn func(context.Context, T) error) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	parallel.For(len(items), limit, func(i int) {
+		if ctx.Err() == nil {
+			if err := fn(ctx, items[i]); err != nil {
+				fail(err)
+			}
+		}
+	})
+	return context.Cause(ctx)
+}

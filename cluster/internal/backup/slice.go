@@ -1,0 +1,160 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/producers"
+)
+
+const (
+	// sliceBytes is the size at which a slice ends. It is built in memory, in reads of readBytes.
+	sliceBytes, readBytes = 16 << 20, 1 << 20
+	// mergeSlices small slices are uploaded again as one, if they have at most mergeBytes together.
+	mergeSlices, mergeBytes = 16, 8 << 20
+)
+
+type sliceBuffer [sliceBytes + 2*readBytes]byte
+
+var sliceBuffers = sync.Pool{New: func() any { return new(sliceBuffer) }}
+
+// slicer adds slices to a chain.
+type slicer struct {
+	*uploader
+	order *order
+	log   *storage.Log
+	chain []archive.Object
+	// next is the first offset that the chain lacks, and before the producer state there. end is where to stop.
+	next, end vtop.Offset
+	before    []byte
+	// buffer is nil until a slice is large. It counts as one of the large uploads.
+	buffer *sliceBuffer
+}
+
+func (c *slicer) run(ctx context.Context) error {
+	if err := c.small.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer c.release()
+	if err := c.resume(ctx); err != nil {
+		return err
+	}
+	var data []byte
+	for c.next < c.end {
+		var err error
+		if data, err = c.read(ctx, data[:0]); err != nil || len(data) == 0 {
+			return err
+		}
+		if err := c.upload(ctx, data); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *slicer) release() {
+	c.small.Release(1)
+	if c.buffer != nil {
+		sliceBuffers.Put(c.buffer)
+		c.large.Release(1)
+	}
+}
+
+// resume finds the offset and the producer state with which the next slice begins.
+func (c *slicer) resume(ctx context.Context) (err error) {
+	for c.chain = withoutSmallTail(c.chain); len(c.chain) > 0; c.chain = c.chain[:len(c.chain)-1] {
+		last := c.chain[len(c.chain)-1]
+		h, err := archive.ReadHeader(ctx, c.Store, last.Key(c.cluster(), c.order.Range), last)
+		if err == nil {
+			c.next, c.before = last.End, h.Manifest.Producers
+			return nil
+		}
+		if !archive.Lost(err) {
+			return storeError{err}
+		}
+	}
+	if c.next = c.order.Cut.From; !c.order.Cut.Sealed {
+		for _, seg := range c.log.Segments() {
+			if seg.Base <= c.order.Cut.From {
+				c.next = seg.Base
+			}
+		}
+	}
+	c.before, err = c.log.ProducersAt(c.next)
+	return err
+}
+
+// read appends the batches of the next slice to data. A slice never spans two segments, so it can stay in the chain
+// when the first is sealed. read lowers end when it finds the cut.
+func (c *slicer) read(ctx context.Context, data []byte) ([]byte, error) {
+	first := vtop.Offset(-1)
+	for at := c.next; at < c.end && len(data) < sliceBytes; {
+		if len(data) > readBytes/2 && c.buffer == nil { // from now on, batches are read into their place
+			if err := c.large.Acquire(ctx, 1); err != nil {
+				return nil, err
+			}
+			c.buffer = sliceBuffers.Get().(*sliceBuffer)
+			data = append(c.buffer[:0], data...)
+		}
+		batches, next, segment, err := c.log.ReadPeer(at, readBytes, c.end, data[len(data):])
+		switch {
+		case err != nil:
+			return nil, err
+		case len(batches) == 0 || batch.Batch(batches).BaseOffset() != at:
+			return nil, fmt.Errorf("%w: no batch begins at offset %d", errGone, at)
+		case first >= 0 && segment != first:
+			return data, nil
+		}
+		for rest := batch.Batch(batches); len(rest) > 0; rest = rest[rest.Size():] {
+			if c.order.Cut.endsAt(rest[:rest.Size()]) {
+				c.end = rest.BaseOffset()
+				return append(data, batches[:len(batches)-len(rest)]...), nil
+			}
+		}
+		data, at, first = append(data, batches...), next, segment
+	}
+	return data, nil
+}
+
+// upload stores the batches that begin at next as a segment of their own.
+func (c *slicer) upload(ctx context.Context, data []byte) error {
+	state, err := producers.Decode(c.Disk.ProducerLimits(), c.before)
+	if err != nil {
+		return err
+	}
+	var aborts []producers.Abort
+	for rest := batch.Batch(data); len(rest) > 0; rest = rest[rest.Size():] {
+		if abort, aborted := state.Apply(rest[:rest.Size()]); aborted {
+			aborts = append(aborts, abort)
+		}
+	}
+	m, err := manifest.ComputeIndexed(bytes.NewReader(data), int64(len(data)), c.next, state.EncodeWith(aborts))
+	if err != nil {
+		return err
+	}
+	slice := archive.Object{Base: m.Base, End: m.End, Bytes: m.Size, Root: m.Root, SliceEpoch: m.Runs[len(m.Runs)-1].Epoch}
+	if slice.End > c.order.Cut.From { // below the log start, only the producer state is needed
+		slice, err = c.write(ctx, c.order, slice, archive.Header{Manifest: m, Before: c.before}, bytes.NewReader(data))
+	}
+	c.chain, c.next, c.before = append(c.chain, slice), m.End, m.Producers
+	return err
+}
+
+// withoutSmallTail drops the last slices if they are many and small, so that they are merged with the next one.
+func withoutSmallTail(chain []archive.Object) []archive.Object {
+	keep := len(chain)
+	for bytes := int64(0); keep > 0 && bytes+chain[keep-1].Bytes <= mergeBytes; keep-- {
+		bytes += chain[keep-1].Bytes
+	}
+	if len(chain)-keep < mergeSlices {
+		return chain
+	}
+	return chain[:keep]
+}

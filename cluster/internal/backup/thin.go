@@ -1,0 +1,45 @@
+package backup
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop/fsm"
+)
+
+// How points are thinned: all are kept for allFor, one for each hour for hourlyFor, and then one for each day.
+const (
+	allFor, hourlyFor = 2 * time.Hour, 48 * time.Hour
+	// maxRecent limits the points that are kept only because they are recent.
+	maxRecent = 120
+	// MaxKeep keeps the number of points below fsm.MaxPoints.
+	MaxKeep = 400 * 24 * time.Hour
+)
+
+// expired returns the ids of the points that are no longer kept. The last one and the last complete one stay.
+func expired(b fsm.Backups, now time.Time, keep time.Duration) (ids []uint64) {
+	type period struct {
+		length time.Duration
+		number int64
+		// Partial points are thinned separately: during a long outage of one range, the others are only in them.
+		partial bool
+	}
+	points := slices.SortedStableFunc(slices.Values(b.Points), func(a, b fsm.Point) int { return cmp.Compare(a.At, b.At) })
+	covered := map[period]bool{}
+	for i, p := range points {
+		age := now.Sub(time.UnixMilli(p.At))
+		in := period{length: time.Hour, partial: p.Stale > 0}
+		if age > hourlyFor {
+			in.length = 24 * time.Hour
+		}
+		in.number = p.At / in.length.Milliseconds()
+		first := age <= keep && !covered[in]
+		covered[in] = covered[in] || first
+		recent := age <= min(allFor, keep) && len(points)-i <= maxRecent
+		if !first && !recent && p.ID != b.Complete.ID && p.ID != b.Last.ID {
+			ids = append(ids, p.ID)
+		}
+	}
+	return ids
+}

@@ -1,0 +1,123 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/pace"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/wait"
+)
+
+// A node uploads at most largeUploads segments and large slices at a time, and slices of smallUploads ranges (I13).
+const largeUploads, smallUploads = 4, 16
+
+// uploader writes the records of this node's replicas to the store.
+type uploader struct {
+	*Config
+	large, small *semaphore.Weighted
+	pacer        *pace.Pacer
+	// writing counts the running calls of write. wrote is set by each, and cleared every second.
+	writing atomic.Int32
+	wrote   atomic.Bool
+}
+
+func newUploader(cfg *Config) *uploader {
+	return &uploader{Config: cfg, large: semaphore.NewWeighted(largeUploads), small: semaphore.NewWeighted(smallUploads),
+		pacer: pace.New(cfg.Engine.Pressure.Level)}
+}
+
+// followProducers lets the uploads keep up with the producers. Each backup starts with a new budget.
+func (u *uploader) followProducers(ctx context.Context) {
+	for counted := uint64(0); u.Store != nil && wait.Sleep(ctx, wait.UntilTick(time.Second)) == nil; {
+		if !u.wrote.Swap(false) && u.writing.Load() == 0 {
+			u.pacer.Restart()
+		}
+		appended := u.Engine.Pressure.Appended()
+		u.pacer.Wrote(int64(appended - counted))
+		counted = appended
+	}
+}
+
+// uploadSegment writes the object of a sealed segment. The reader verifies every chunk (I9).
+func (u *uploader) uploadSegment(ctx context.Context, o *order) (archive.Object, error) {
+	seg := *o.Segment
+	if err := u.large.Acquire(ctx, 1); err != nil {
+		return seg, err
+	}
+	defer u.large.Release(1)
+	data, err := u.Disk.OpenSealed(o.Range, seg.Base, seg.Root)
+	if err != nil {
+		return seg, err
+	}
+	defer data.Close()
+	h, err := u.headerOf(o.Range, seg)
+	if err != nil {
+		return seg, err
+	}
+	return u.write(ctx, o, seg, h, data)
+}
+
+func (u *uploader) headerOf(id vtop.Range, seg archive.Object) (h archive.Header, _ error) {
+	encoded, err := u.Disk.ReadManifest(id, seg.Base, seg.Root)
+	if err == nil {
+		h.Manifest, err = manifest.Decode(encoded)
+	}
+	if err != nil || seg.Generation > 0 { // a compacted segment is never replayed
+		return h, err
+	}
+	log, err := u.logOf(id)
+	if err == nil {
+		h.Before, err = log.ProducersAt(seg.Base)
+	}
+	return h, err
+}
+
+func (u *uploader) logOf(id vtop.Range) (*storage.Log, error) {
+	if log := u.Disk.Get(id); log != nil {
+		return log, nil
+	}
+	return nil, fmt.Errorf("%w: no replica of %s", vtop.ErrUnknownRange, id)
+}
+
+// write stores an object under a new key, and returns its complete reference.
+func (u *uploader) write(ctx context.Context, o *order, object archive.Object, h archive.Header,
+	data io.ReaderAt) (_ archive.Object, err error) {
+	u.writing.Add(1)
+	defer u.writing.Add(-1)
+	defer u.wrote.Store(true)
+	source := &pacedReader{ctx: ctx, pacer: u.pacer, data: data}
+	object.Index, object.Nonce = o.Index, rand.Uint64()
+	if object.Size, err = archive.WriteObject(ctx, u.Store, object.Key(u.cluster(), o.Range), h, source); err != nil {
+		return object, cmp.Or[error](source.failure, storeError{err})
+	}
+	return object, nil
+}
+
+// pacedReader reads the bytes of an upload no faster than the node's clients allow.
+type pacedReader struct {
+	ctx   context.Context
+	pacer *pace.Pacer
+	data  io.ReaderAt
+	// failure is the first error of a read, which is not the store's fault.
+	failure error
+}
+
+// ReadAt implements io.ReaderAt.
+func (p *pacedReader) ReadAt(b []byte, off int64) (n int, err error) {
+	if err = p.pacer.Take(p.ctx, len(b), 0); err == nil {
+		n, err = p.data.ReadAt(b, off)
+	}
+	p.failure = cmp.Or(p.failure, err)
+	return n, err
+}

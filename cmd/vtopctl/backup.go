@@ -1,0 +1,152 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+func backupCommand(o *options) *cobra.Command {
+	return parentCommand("backup", "Take, list, verify and purge backups", backupNowCommand(o), backupListCommand(o),
+		backupVerifyCommand(o), backupPurgeCommand(o))
+}
+
+const backupNowHelp = `Takes a backup that has every record acknowledged before this command, and waits until the store has it.
+
+Exit codes: 0 complete, 1 failed or partial, 2 usage error or no response, 3 refused: the cluster takes no backups.`
+
+func backupNowCommand(o *options) *cobra.Command {
+	w := &waiter{options: o}
+	cmd := &cobra.Command{
+		Use: "now", Short: "Take a backup, and wait until the store has it", Long: backupNowHelp, Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return takeBackup(w, cmd) },
+	}
+	w.addFlags(cmd, "")
+	return cmd
+}
+
+func takeBackup(w *waiter, cmd *cobra.Command) error {
+	asked, err := call(w.options, cmd, adminapi.RequestPoint, adminapi.None{})
+	if err != nil {
+		return err
+	}
+	b := new(adminapi.Backups)
+	taken := func() bool { return b.Last != nil && b.Last.Index > asked.Index }
+	if err := awaitLine(w, cmd, b, func(*adminapi.Backups) string {
+		if taken() || b.Failure != "" && b.FailedIndex >= asked.Index {
+			return ""
+		}
+		return backupProgress(b)
+	}, "the backup continues: see vtopctl store status", func(ctx context.Context) (*adminapi.Backups, error) {
+		return ask(ctx, w.options, askLong, adminapi.GetBackups, adminapi.None{})
+	}); err != nil {
+		return err
+	}
+	if taken() {
+		err = w.print(cmd, b.Last, func(out io.Writer) { drawPoints(out, []adminapi.Point{*b.Last}, false) })
+	}
+	if !taken() || b.Last.StaleRanges > 0 {
+		return exitf(exitFailed, "the backup failed: %s", b.Failure)
+	}
+	return err
+}
+
+func backupProgress(b *adminapi.Backups) string {
+	text := "taking a backup"
+	if b.UploadedBytes+b.WaitingBytes > 0 {
+		text += fmt.Sprintf(": uploaded %s of at least %s", size(b.UploadedBytes), size(b.UploadedBytes+b.WaitingBytes))
+	}
+	return text
+}
+
+func backupListCommand(o *options) *cobra.Command {
+	var f storeFlags
+	cmd := &cobra.Command{
+		Use: "list", Short: "List the backups, oldest first", Args: cobra.NoArgs,
+		Example: `  vtopctl backup list
+  vtopctl backup list --from s3://backups/vtop    # needs no cluster`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if f.given(cmd) {
+				return listStored(o, cmd, f)
+			}
+			b, err := call(o, cmd, adminapi.GetBackups, adminapi.None{})
+			if err != nil {
+				return err
+			}
+			if b.Off != "" {
+				fmt.Fprintln(cmd.ErrOrStderr(), "no backups are taken:", b.Off)
+			}
+			return o.print(cmd, b.Points, func(w io.Writer) { drawPoints(w, b.Points, false) })
+		},
+	}
+	f.add(cmd)
+	return cmd
+}
+
+// listStored prints the points of a store that can be read, and returns an error for the others.
+func listStored(o *options, cmd *cobra.Command, f storeFlags) error {
+	store, keys, err := f.open(cmd.Context())
+	if err != nil {
+		return err
+	}
+	points := []adminapi.Point{}
+	summaries, err := archive.ReadSummaries(cmd.Context(), store, keys)
+	for _, s := range summaries {
+		points = append(points, archive.Describe(s.Cluster, s.Point))
+	}
+	return cmp.Or(o.print(cmd, points, func(w io.Writer) { drawPoints(w, points, true) }), storeExit(err))
+}
+
+func drawPoints(w io.Writer, points []adminapi.Point, withCluster bool) {
+	header := "POINT TIME STATE TOPICS SIZE"
+	if withCluster {
+		header += " CLUSTER"
+	}
+	table(w, header, points, func(p adminapi.Point) row {
+		state := "complete"
+		if p.StaleRanges > 0 {
+			state = "partial"
+		}
+		cells := row{p.Name, pointTime(p), state, p.Topics, size(p.Bytes)}
+		if withCluster {
+			cells = append(cells, p.ClusterID)
+		}
+		return cells
+	})
+}
+
+func pointTime(p adminapi.Point) string { return p.Time.UTC().Format("2006-01-02T15:04:05.000Z") }
+
+func backupPurgeCommand(o *options) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use: "purge TOPIC", Short: "Remove the records of a deleted topic from all backups", Args: cobra.ExactArgs(1),
+		Long: `Removes all deleted topics with this name permanently from all backups. A topic that exists is not affected.
+If standard input is a terminal, you must type the name to confirm, unless you pass --yes.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !yes && terminal(cmd.InOrStdin()) {
+				fmt.Fprintf(cmd.ErrOrStderr(), "This permanently removes the deleted topic %s from all backups.\n",
+					plain.Line(args[0]))
+				if err := confirmByName(cmd, args[0]); err != nil {
+					return err
+				}
+			}
+			gone, err := call(o, cmd, adminapi.PurgeTopic, adminapi.TopicRequest{Topic: args[0]})
+			if err != nil {
+				return err
+			}
+			return o.print(cmd, gone, func(w io.Writer) {
+				fmt.Fprintf(w, "purged %s (%s)\n", counted(int64(gone.Objects), "object"), size(gone.Bytes))
+			})
+		},
+	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
+	return cmd
+}

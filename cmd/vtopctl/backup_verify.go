@@ -1,0 +1,104 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+const backupVerifyHelp = `Checks that every object of every point exists with its size. With --deep, it also downloads each object once and
+checks every hash. vtopctl reads the store itself, so it needs access to it. With --from, it needs no cluster.
+
+Exit codes: 0 all points are intact, 1 the store has no point or could not be read, 2 usage error or no response,
+3 an object is missing or damaged.`
+
+func backupVerifyCommand(o *options) *cobra.Command {
+	var f storeFlags
+	var deep bool
+	cmd := &cobra.Command{
+		Use: "verify", Short: "Check that the store has everything that its points need", Long: backupVerifyHelp,
+		Example: "  vtopctl backup verify --deep", Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			verify := verifyOfCluster
+			if f.given(cmd) {
+				verify = verifyStore
+			}
+			v, err := verify(o, cmd, f, deep)
+			if err == nil {
+				err = o.print(cmd, v, func(w io.Writer) { drawVerdict(w, v) })
+			}
+			if err == nil && len(v.Broken) > 0 {
+				return exitf(exitRefused, "found %s. Delete any damaged object, and run vtopctl backup now: it uploads again "+
+					"what the cluster still has", counted(int64(len(v.Broken)), "broken point"))
+			}
+			return err
+		},
+	}
+	f.add(cmd)
+	cmd.Flags().BoolVar(&deep, "deep", false, "download every object and check its hashes")
+	return cmd
+}
+
+func verifyStore(o *options, cmd *cobra.Command, f storeFlags, deep bool) (*archive.Verdict, error) {
+	store, keys, err := f.open(cmd.Context())
+	if err != nil {
+		return nil, err
+	}
+	out, _ := o.progressOut(cmd)
+	shown := time.Now()
+	v, err := archive.Verify(cmd.Context(), store, keys, deep, func(done, total int64) {
+		if time.Since(shown) > 5*time.Second {
+			shown = time.Now()
+			fmt.Fprintf(out, "read %s of %s\n", size(done), size(total))
+		}
+	})
+	return v, storeExit(err)
+}
+
+// verifyOfCluster verifies the cluster's store, which must also have the points that the cluster keeps.
+func verifyOfCluster(o *options, cmd *cobra.Command, f storeFlags, deep bool) (*archive.Verdict, error) {
+	before, err := call(o, cmd, adminapi.GetBackups, adminapi.None{})
+	if err != nil {
+		return nil, err
+	}
+	if before.Store == "" {
+		return nil, usagef("the cluster has no store: name one with --from")
+	}
+	f.from, f.cluster = before.Store, before.ClusterID
+	v, err := verifyStore(o, cmd, f, deep)
+	if err != nil {
+		return nil, err
+	}
+	after, err := call(o, cmd, adminapi.GetBackups, adminapi.None{})
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range after.Points {
+		existed := slices.ContainsFunc(before.Points, func(old adminapi.Point) bool { return old.Name == p.Name })
+		if existed && !slices.Contains(v.Intact, p.Name) && !slices.Contains(v.Broken, p.Name) {
+			v.Problems, v.Broken = append(v.Problems, "the store lacks the point "+p.Name), append(v.Broken, p.Name)
+		}
+	}
+	return v, nil
+}
+
+func drawVerdict(w io.Writer, v *archive.Verdict) {
+	for _, problem := range v.Problems {
+		fmt.Fprintln(w, plain.Line(problem))
+	}
+	for _, name := range v.Broken {
+		fmt.Fprintln(w, "broken point", name)
+	}
+	if len(v.Broken) > 0 && len(v.Intact) > 0 {
+		fmt.Fprintln(w, "the last intact point is", v.Intact[len(v.Intact)-1])
+	}
+	fmt.Fprintf(w, "checked %s with %s (%s): %d broken\n", counted(int64(len(v.Intact)+len(v.Broken)), "point"),
+		counted(int64(v.Objects), "object"), size(v.Bytes), len(v.Broken))
+}

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+const storeCheckHelp = `Writes, reads, lists and deletes a test object from every node, and checks that all nodes have the same store. If the
+keys may read the bucket's lifecycle rules, it also looks for rules that delete or archive the backups.
+
+Exit codes: 0 all is well, 1 a check failed, 2 usage error or no response, 3 refused: the cluster takes no backups.`
+
+const storeClaimHelp = `Accepts the store as it is. Unknown points with this cluster's id become its own, and expire like the others. Points
+that the store lacks are forgotten. Stop any copy of this cluster first, or give it another store.`
+
+func storeCommand(o *options) *cobra.Command {
+	check := &cobra.Command{
+		Use: "check", Short: "Test the store from every node", Long: storeCheckHelp, Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return showAndCheck(o, cmd, adminapi.CheckStore, adminapi.None{}, drawStoreCheck, storeCheckError)
+		},
+	}
+	claim := showCommand(o, "claim", "Accept a new store, or one that a copy of this cluster has used",
+		adminapi.ClaimStore, func(w io.Writer, c *adminapi.StoreClaim) {
+			fmt.Fprintf(w, "claimed %s, and forgot %d that the store lacks\n", counted(int64(c.Claimed), "point"), c.Forgotten)
+		})
+	claim.Long = storeClaimHelp
+	return parentCommand("store", "Check the bucket or directory that has the backups", check, claim,
+		showCommand(o, "status", "Show the store, the last backup and the last failure", adminapi.GetBackups, drawBackups))
+}
+
+func drawStoreCheck(w io.Writer, c *adminapi.StoreCheck) {
+	table(w, "NODE RESULT", c.Nodes, func(n adminapi.NodeStoreCheck) row { return row{n.Node, cmp.Or(n.Error, "ok")} })
+}
+
+func storeCheckError(c *adminapi.StoreCheck) error {
+	if slices.ContainsFunc(c.Nodes, func(n adminapi.NodeStoreCheck) bool { return n.Error != "" }) {
+		return exitf(exitFailed, "not every node can use the store")
+	}
+	if len(c.ExpiringRules) > 0 {
+		return exitf(exitFailed, "the bucket's lifecycle rules %q delete or archive old objects, but new points refer to "+
+			"those: exclude the store's prefix from the rules", c.ExpiringRules)
+	}
+	return nil
+}
+
+func drawBackups(w io.Writer, b *adminapi.Backups) {
+	note := func(label, text string) {
+		if text != "" {
+			fmt.Fprintf(w, "%s: %s\n", label, plain.Line(text))
+		}
+	}
+	note("store", b.Store)
+	note("cluster", b.ClusterID)
+	if note("no backups are taken", b.Off); b.Off != "" {
+		return
+	}
+	fmt.Fprintf(w, "points: %d, taken every %s and kept for %s\n", len(b.Points), milliseconds(b.IntervalMS),
+		milliseconds(b.KeepMS))
+	last := "none"
+	if p := b.LastComplete; p != nil {
+		last = fmt.Sprintf("%s (%s ago), %s", pointTime(*p), max(time.Since(p.Time), 0).Round(time.Second), size(p.Bytes))
+	}
+	note("last complete point", last)
+	if b.Running {
+		fmt.Fprintln(w, backupProgress(b))
+	}
+	note("the last attempt failed", b.Failure)
+	note("expired backups are not deleted", b.Stuck)
+	if b.UsersWithoutPassword > 0 {
+		fmt.Fprintf(w, "the backups lack the passwords of %s: start every vtopd with --backup-key-file\n",
+			counted(int64(b.UsersWithoutPassword), "user"))
+	}
+}

@@ -1,0 +1,73 @@
+package adminapi
+
+import "time"
+
+// Backups describes the cluster's backups, from the metadata and from the settings of the responding node.
+type Backups struct {
+	// Store is the URL of the node's store, or empty if it has none.
+	Store      string `json:"store"`
+	ClusterID  string `json:"cluster_id"`
+	IntervalMS int64  `json:"interval_ms"`
+	KeepMS     int64  `json:"keep_ms"`
+	// Off says why the node takes no backups; empty if it does.
+	Off string `json:"off,omitempty"`
+	// UsersWithoutPassword counts the users whose passwords a point lacks, because the node has no key for them.
+	UsersWithoutPassword int `json:"users_without_password"`
+	// Points are the kept points, oldest first. Last is the one that was finished last, and LastComplete the last one
+	// that is not partial.
+	Points       []Point `json:"points"`
+	Last         *Point  `json:"last,omitempty"`
+	LastComplete *Point  `json:"last_complete,omitempty"`
+	// Running says that a backup is being taken. It has uploaded UploadedBytes, and at least WaitingBytes are left.
+	Running       bool  `json:"running"`
+	UploadedBytes int64 `json:"uploaded_bytes"`
+	WaitingBytes  int64 `json:"waiting_bytes"`
+	// Failure says why the last attempt failed or is partial. FailedIndex is the Raft index at which it started.
+	Failure     string `json:"failure,omitempty"`
+	FailedIndex uint64 `json:"failed_index,omitempty"`
+	// Stuck says why expired points are not deleted.
+	Stuck string `json:"stuck,omitempty"`
+}
+
+// Point is one backup of a cluster.
+type Point struct {
+	Name      string `json:"name"`
+	ClusterID string `json:"cluster_id"`
+	// The point has all records that were acknowledged until Time. Index is the Raft index at which it began.
+	Time   time.Time `json:"time"`
+	Index  uint64    `json:"index"`
+	Topics int32     `json:"topics"`
+	Bytes  int64     `json:"bytes"`
+	// StaleRanges counts the ranges that were unavailable. If it is not 0, the point is partial.
+	StaleRanges int32 `json:"stale_ranges"`
+}
+
+// PointRequested is the response to RequestPoint. The requested point is the first with a higher index.
+type PointRequested struct {
+	Index uint64 `json:"index"`
+}
+
+// StoreCheck is the result of testing the store.
+type StoreCheck struct {
+	Nodes []NodeStoreCheck `json:"nodes"`
+	// ExpiringRules has the ids of the bucket's lifecycle rules that delete or archive the cluster's objects.
+	ExpiringRules []string `json:"expiring_rules,omitempty"`
+}
+
+// NodeStoreCheck is the result of one node.
+type NodeStoreCheck struct {
+	Node  string `json:"node"`
+	Error string `json:"error,omitempty"`
+}
+
+// StoreClaim counts the points that a cluster has made its own, and those of its own that the store lacks.
+type StoreClaim struct {
+	Claimed   int `json:"claimed"`
+	Forgotten int `json:"forgotten"`
+}
+
+// Purged counts the objects that a purge has deleted.
+type Purged struct {
+	Objects int   `json:"objects"`
+	Bytes   int64 `json:"bytes"`
+}
