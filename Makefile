@@ -12,7 +12,7 @@ TEST         = $(GO) run ./test/internal/runtests $(TESTFLAGS)
 PROCESS_TEST = VTOP_BIN=$(or $(VTOP_BIN),$(CURDIR)/bin) $(TEST) -tags=cluster -count=1 -p=1 -timeout=30m
 
 .PHONY: check-all style smoke-test release-test cluster-disks cluster-failover cluster-features
-.PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-quick bench-peers
+.PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-quick bench-peers sim-backups store-test
 .PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
 
@@ -52,8 +52,8 @@ style: ## advice on words, and on the lengths of lines and functions
 	$(TEST) -tags=style -count=1 -run='^(TestWords_|TestLines_|TestFunctions_)' ./test/repo
 
 check-all: ## the long suites that .ci/run leaves out, one at a time (root; ".ci/install all" installs their tools)
-	@./tools/steps.sh "race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "metasim RUNS=60" \
-		$(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") \
+	@./tools/steps.sh "race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "sim-backups RUNS=20" "metasim RUNS=60" \
+		$(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") store-test \
 		upgrade-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=617dbfb" package-test ecosystem-short
 
 # The rules of format 1 are left out: they start no goroutine, and are slow under the detector.
@@ -107,6 +107,9 @@ sim: ## simulate clusters in virtual time: RUNS=1000, starting at SEED=1 (docs/i
 sim-transactions: ## the same with transactions: RUNS=300, starting at SEED=1
 	@$(MAKE) --no-print-directory sim SIM_TEST=TestTransactionRuns RUNS=$(or $(RUNS),300)
 
+sim-backups: ## the same with transactions and a store that fails: RUNS=300, starting at SEED=1
+	@$(MAKE) --no-print-directory sim SIM_TEST=TestBackupRuns RUNS=$(or $(RUNS),300)
+
 metasim: ## simulate the Raft group on disks that lose data: RUNS=250, starting at SEED=1
 	VTOP_METASIM_SEED=$(or $(SEED),1) VTOP_METASIM_RUNS=$(or $(RUNS),250) GOMAXPROCS=1 \
 	$(GO) test -count=1 -timeout 60m -v -run '^TestRuns$$' ./test/metasim
@@ -142,6 +145,9 @@ cluster-features: build ## test topics, groups, security, monitoring and the com
 
 repair-test: build ## test seal, repair, drain and healing with real processes
 	$(PROCESS_TEST) $(SHORTEN) ./test/repair
+
+store-test: build ## test backups with real processes and SeaweedFS, which it installs (needs micromamba)
+	$(PROCESS_TEST) ./test/backup
 
 release-test: build ## the part of upgrade-test that compares the API and opens the stored data of every release
 	$(PROCESS_TEST) -run='^(TestCompat|TestStored_AfterACleanStop|TestGoldenFiles_|TestRecordings_)' \
@@ -183,7 +189,7 @@ ecosystem-short: build ## test only Kafka Streams and Connect (needs Java and Ma
 	$(PROCESS_TEST) -short ./test/ecosystem
 
 bench: build ## measure failover, repair, start and the other costs in docs/performance.md
-	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x ./test/bench
+	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x -p 1 ./test/bench ./test/backup
 
 bench-quick: ## compare with the latest release and a bare relay: ROW=sync, BASELINE, PROFILE (docs/internals/benchmarks.md)
 	@./tools/compare.sh quick

@@ -117,6 +117,9 @@ func (o *oracle) decided(index uint64, cmd fsm.Command, out fsm.Outcome, before,
 	if err := after.Check(); err != nil {
 		o.fail("the state machine: %v", err)
 	}
+	if b := o.world.bucket; b != nil {
+		b.decided(before.Backups(), after.Backups())
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch c := cmd.(type) {

@@ -154,6 +154,7 @@ func (p *process) startCore() error {
 	w := p.host.world
 	cfg := cluster.Config{
 		Name: p.host.name, NodeTimeout: 2 * time.Second, LeaseTime: 4 * time.Second, HealAfter: 8 * time.Second, Log: p.log,
+		Backup: p.backupSettings(),
 	}
 	core, err := cluster.StartCore(cfg, p.machine, p.store, p.mux, cluster.Env{
 		Self: p.self, Clock: w.clock,

@@ -36,6 +36,8 @@ type world struct {
 	hosts  []*host
 	// history is nil in a run without transactions.
 	history *history.Transactions
+	// bucket is nil in a run without backups.
+	bucket *bucket
 
 	cluster vtop.ClusterID
 	topic   vtop.TopicID
@@ -294,6 +296,9 @@ func (p *producer) insist(ctx context.Context, b batch.Batch) (vtop.Offset, bool
 // restore ends all active faults and starts all stopped hosts.
 func (w *world) restore() {
 	w.net.Heal()
+	if w.bucket != nil {
+		w.bucket.with(func() { w.bucket.faulty = false })
+	}
 	for _, h := range w.hosts {
 		h.unfreeze()
 		h.setLag(0)

@@ -113,6 +113,9 @@ func TestTransactionRuns(t *testing.T) {
 	}
 }
 
+// TestBackupRuns is the simulation with transactions and an object store.
+func TestBackupRuns(t *testing.T) { scenario{RunBackups, "sim-backups"}.runSeeds(t, 6) }
+
 func (s scenario) runSeeds(t *testing.T, defaultRuns int) (total counts, ran int) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	first, runs := envInt("VTOP_SIM_SEED", 1), envInt("VTOP_SIM_RUNS", defaultRuns)
