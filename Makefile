@@ -120,9 +120,9 @@ sim-mutants: ## insert known bugs and check that the simulation finds each one
 fuzz: ## fuzz every decoder for FUZZTIME=60s
 	./tools/fuzz.sh $(FUZZTIME)
 
-smoke-test: build ## test the README's first steps, a killed leader, a transaction, seal and repair with real processes
-	$(PROCESS_TEST) -run='^(TestDev_|TestTransactions_Commands|TestSeal_Twice|TestRepair_LostNodeIsReplaced)' \
-		./test/cluster ./test/repair
+smoke-test: build ## test the README's first steps, a killed leader, a transaction, seal, repair and backups with real processes
+	$(PROCESS_TEST) -run='^(TestDev_|TestTransactions_Commands|TestSeal_Twice|TestRepair_LostNodeIsReplaced|TestBank_InADir)' \
+		./test/cluster ./test/repair ./test/backup
 
 # test/cluster is split by the names of its tests. cluster-features has all that the other two suites don't.
 CLUSTER_SUITES = cluster-disks cluster-failover cluster-features

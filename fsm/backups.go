@@ -12,7 +12,7 @@ import (
 const (
 	// MaxPoints limits the finished points that the state lists.
 	MaxPoints = 2000
-	// maxAbandonedPoints limits the unfinished ones.
+	// maxAbandonedPoints limits the unfinished ones. Older ones count as expired.
 	maxAbandonedPoints = 64
 	// maxExpiredPoints limits those that wait for their deletion.
 	maxExpiredPoints = 50_000
@@ -62,6 +62,8 @@ type Point struct {
 type PointProgress struct {
 	Uploaded int64 `cbor:"1,keyasint,omitempty"`
 	Waiting  int64 `cbor:"2,keyasint,omitempty"`
+	// Running is set in every report.
+	Running bool `cbor:"3,keyasint,omitempty"`
 }
 
 const recordBackups = 20
@@ -93,6 +95,9 @@ func (b Backups) Keeps(id uint64) bool {
 // abandonOpen ends the open point, if one exists.
 func (b *Backups) abandonOpen() {
 	if b.Open.ID != 0 {
+		if len(b.Abandoned) == maxAbandonedPoints {
+			b.Expired = slices.Concat(b.Abandoned[:1], b.Expired[:min(len(b.Expired), maxExpiredPoints-1)])
+		}
 		b.Abandoned = appendCapped(b.Abandoned, b.Open.ID, maxAbandonedPoints)
 	}
 	b.Open, b.HoldsCompaction = Point{}, false

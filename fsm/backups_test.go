@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"reflect"
+	"slices"
 	"testing"
 )
 
@@ -58,5 +59,16 @@ func TestEndPoint_ContinuesAtTheLimit(t *testing.T) {
 	}
 	if loaded, err := Load(&saved); err != nil || !reflect.DeepEqual(loaded.Backups(), w.s.Backups()) {
 		t.Errorf("a snapshot has other backups: %v", err)
+	}
+}
+
+// The store may have the first point, and has failed since. The cluster must not take that point for a copy's.
+func TestBeginPoint_RemembersOldAbandonedPoints(t *testing.T) {
+	w := backupWorld(t)
+	for id := range uint64(2 * maxAbandonedPoints) {
+		w.ok(&BeginPoint{ID: 100 + id})
+	}
+	if b := w.s.Backups(); !slices.Contains(b.Expired, 100) {
+		t.Errorf("the point is forgotten: %+v", b)
 	}
 }

@@ -88,7 +88,7 @@ func samples() []Command {
 		&AlterDefaults{Set: map[string]string{"a": "1"}, Delete: []string{"b"}},
 		&RequestPoint{},
 		&BeginPoint{ID: 1, After: 2, At: 3},
-		&ReportPoint{ID: 1, Progress: PointProgress{2, 3}, ReleaseCompaction: true},
+		&ReportPoint{ID: 1, Progress: PointProgress{2, 3, true}, ReleaseCompaction: true},
 		&EndPoint{Point: Point{1, 2, 3, 4, 5, 6}, Abandon: true, Failure: "down", Failed: 7},
 		&UpdatePoints{Forget: []uint64{7}, Expire: []uint64{8}, Claim: []Point{{1, 2, 3, 4, 5, 6}}, Stuck: "a copy runs"},
 	}

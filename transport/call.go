@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/vtop-log/vtop"
 )
@@ -25,6 +26,14 @@ type Method struct {
 
 	newSender  func(*exchange) sender
 	newHandler func(*Mux) http.Handler
+}
+
+// timeLimit is the longest time of a call, on both sides.
+func (m *Method) timeLimit() time.Duration {
+	if m.long {
+		return MaxLongCall
+	}
+	return maxCallTime
 }
 
 // sender and answerer are the two ends of a call. req and resp point to its messages.

@@ -52,7 +52,9 @@ var (
 
 	// BackUp returns no record, and writes only to the receiver's own store. So every member may call it.
 	BackUp = newCall[peerpb.BackUpRequest, peerpb.BackUpResponse](
-		Method{path: peerService + "BackUp", name: "back up", access: AccessMember, long: true}, nil)
+		Method{path: peerService + "BackUp", name: "send a backup order", access: AccessMember, long: true}, nil)
+	CheckStore = newCall[peerpb.CheckStoreRequest, peerpb.CheckStoreResponse](
+		Method{path: peerService + "CheckStore", name: "send a store check", access: AccessMember}, nil)
 )
 
 const (

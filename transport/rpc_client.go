@@ -193,7 +193,7 @@ func checkAnswer(self Self, to Target, header http.Header, c *conn) error {
 
 // InvokeAt implements Invoker.
 func (c *Client) InvokeAt(ctx context.Context, to Target, m *Method, req any) (any, error) {
-	ctx, cancel := context.WithTimeout(context.WithValue(ctx, targetKey{}, to), maxCallTime)
+	ctx, cancel := context.WithTimeout(context.WithValue(ctx, targetKey{}, to), m.timeLimit())
 	defer cancel()
 	resp, err := c.senders[m](ctx, req)
 	if err != nil {

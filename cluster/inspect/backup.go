@@ -46,7 +46,7 @@ func getBackups(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.
 	out := &adminapi.Backups{
 		Store: settings.URL, ClusterID: id.String(), IntervalMS: settings.Interval.Milliseconds(),
 		KeepMS: settings.Keep.Milliseconds(), Points: []adminapi.Point{},
-		Running:       b.Open.ID != 0 || b.Progress != fsm.PointProgress{},
+		Running:       b.Open.ID != 0 || b.Progress.Running,
 		UploadedBytes: b.Progress.Uploaded, WaitingBytes: b.Progress.Waiting,
 		Failure: b.Failure, FailedIndex: b.Failed, Stuck: b.Stuck,
 	}
@@ -81,12 +81,7 @@ func checkStore(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminap
 			nodes = append(nodes, node.Name)
 		}
 	}
-	failures, rules := n.Backups().Check(ctx, nodes)
-	out := &adminapi.StoreCheck{ExpiringRules: rules}
-	for i, failure := range failures {
-		out.Nodes = append(out.Nodes, adminapi.NodeStoreCheck{Node: string(nodes[i]), Error: failure})
-	}
-	return out, nil
+	return n.Backups().Check(ctx, nodes), nil
 }
 
 func claimStore(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.StoreClaim, error) {
@@ -130,7 +125,7 @@ func backupProblems(b fsm.Backups, settings backup.Settings, waited time.Duratio
 			"the store may be too slow: see vtopctl store status and vtopctl store check")
 	}
 	if b.Stuck != "" {
-		add(kind.BackupsKept, "expired backups are not deleted: "+b.Stuck, "the store grows until this is resolved")
+		add(kind.BackupsKept, "expired backups are not deleted: "+b.Stuck, "resolve that soon, or the store keeps growing")
 	}
 	return out
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -50,7 +52,7 @@ func takeBackup(w *waiter, cmd *cobra.Command) error {
 		return err
 	}
 	if taken() {
-		err = w.print(cmd, b.Last, func(out io.Writer) { drawPoints(out, []adminapi.Point{*b.Last}, false) })
+		err = w.print(cmd, b.Last, func(out io.Writer) { drawPoints(out, []adminapi.Point{*b.Last}) })
 	}
 	if !taken() || b.Last.StaleRanges > 0 {
 		return exitf(exitFailed, "the backup failed: %s", b.Failure)
@@ -70,6 +72,7 @@ func backupListCommand(o *options) *cobra.Command {
 	var f storeFlags
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the backups, oldest first", Args: cobra.NoArgs,
+		Long: "Lists the points that the cluster keeps, without reading the store. With --from, it lists those in a store.",
 		Example: `  vtopctl backup list
   vtopctl backup list --from s3://backups/vtop    # needs no cluster`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -83,7 +86,7 @@ func backupListCommand(o *options) *cobra.Command {
 			if b.Off != "" {
 				fmt.Fprintln(cmd.ErrOrStderr(), "no backups are taken:", b.Off)
 			}
-			return o.print(cmd, b.Points, func(w io.Writer) { drawPoints(w, b.Points, false) })
+			return o.print(cmd, b.Points, func(w io.Writer) { drawPoints(w, b.Points) })
 		},
 	}
 	f.add(cmd)
@@ -101,25 +104,24 @@ func listStored(o *options, cmd *cobra.Command, f storeFlags) error {
 	for _, s := range summaries {
 		points = append(points, archive.Describe(s.Cluster, s.Point))
 	}
-	return cmp.Or(o.print(cmd, points, func(w io.Writer) { drawPoints(w, points, true) }), storeExit(err))
+	return cmp.Or(o.print(cmd, points, func(w io.Writer) { drawPointsByCluster(w, points) }), storeExit(err))
 }
 
-func drawPoints(w io.Writer, points []adminapi.Point, withCluster bool) {
-	header := "POINT TIME STATE TOPICS SIZE"
-	if withCluster {
-		header += " CLUSTER"
-	}
-	table(w, header, points, func(p adminapi.Point) row {
-		state := "complete"
-		if p.StaleRanges > 0 {
-			state = "partial"
-		}
-		cells := row{p.Name, pointTime(p), state, p.Topics, size(p.Bytes)}
-		if withCluster {
-			cells = append(cells, p.ClusterID)
-		}
-		return cells
+func drawPoints(w io.Writer, points []adminapi.Point) {
+	table(w, "POINT TIME STATE TOPICS SIZE", points, func(p adminapi.Point) row {
+		return row{p.Name, pointTime(p), p.State, p.Topics, size(p.Bytes)}
 	})
+}
+
+func drawPointsByCluster(w io.Writer, points []adminapi.Point) {
+	clusters := map[string][]adminapi.Point{}
+	for _, p := range points {
+		clusters[p.ClusterID] = append(clusters[p.ClusterID], p)
+	}
+	for _, id := range slices.Sorted(maps.Keys(clusters)) {
+		fmt.Fprintln(w, "cluster", id)
+		drawPoints(w, clusters[id])
+	}
 }
 
 func pointTime(p adminapi.Point) string { return p.Time.UTC().Format("2006-01-02T15:04:05.000Z") }
@@ -129,7 +131,9 @@ func backupPurgeCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "purge TOPIC", Short: "Remove the records of a deleted topic from all backups", Args: cobra.ExactArgs(1),
 		Long: `Removes all deleted topics with this name permanently from all backups. A topic that exists is not affected.
-If standard input is a terminal, you must type the name to confirm, unless you pass --yes.`,
+If standard input is a terminal, you must type the name to confirm, unless you pass --yes.
+
+Exit codes: 0 purged, 1 the store failed, 2 usage error or no response, 3 refused: nothing was purged.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !yes && terminal(cmd.InOrStdin()) {
 				fmt.Fprintf(cmd.ErrOrStderr(), "This permanently removes the deleted topic %s from all backups.\n",

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -19,9 +21,13 @@ checks every hash. vtopctl reads the store itself, so it needs access to it. Wit
 Exit codes: 0 all points are intact, 1 the store has no point or could not be read, 2 usage error or no response,
 3 an object is missing or damaged.`
 
+type verifyFlags struct {
+	storeFlags
+	deep, last bool
+}
+
 func backupVerifyCommand(o *options) *cobra.Command {
-	var f storeFlags
-	var deep bool
+	var f verifyFlags
 	cmd := &cobra.Command{
 		Use: "verify", Short: "Check that the store has everything that its points need", Long: backupVerifyHelp,
 		Example: "  vtopctl backup verify --deep", Args: cobra.NoArgs,
@@ -30,30 +36,37 @@ func backupVerifyCommand(o *options) *cobra.Command {
 			if f.given(cmd) {
 				verify = verifyStore
 			}
-			v, err := verify(o, cmd, f, deep)
+			v, err := verify(o, cmd, f)
 			if err == nil {
 				err = o.print(cmd, v, func(w io.Writer) { drawVerdict(w, v) })
 			}
 			if err == nil && len(v.Broken) > 0 {
-				return exitf(exitRefused, "found %s. Delete any damaged object, and run vtopctl backup now: it uploads again "+
-					"what the cluster still has", counted(int64(len(v.Broken)), "broken point"))
+				return exitf(exitRefused, "found %s. %s", counted(int64(len(v.Broken)), "broken point"), brokenAdvice(v))
 			}
 			return err
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&deep, "deep", false, "download every object and check its hashes")
+	cmd.Flags().BoolVar(&f.deep, "deep", false, "download every object and check its hashes")
+	cmd.Flags().BoolVar(&f.last, "last", false, "check only the newest point of each cluster")
 	return cmd
 }
 
-func verifyStore(o *options, cmd *cobra.Command, f storeFlags, deep bool) (*archive.Verdict, error) {
+func verifyStore(o *options, cmd *cobra.Command, f verifyFlags) (*archive.Verdict, error) {
 	store, keys, err := f.open(cmd.Context())
 	if err != nil {
 		return nil, err
 	}
+	if f.last {
+		newest := map[vtop.ClusterID]archive.PointKey{}
+		for _, key := range keys {
+			newest[key.Cluster] = key
+		}
+		keys = slices.DeleteFunc(keys, func(key archive.PointKey) bool { return key != newest[key.Cluster] })
+	}
 	out, _ := o.progressOut(cmd)
 	shown := time.Now()
-	v, err := archive.Verify(cmd.Context(), store, keys, deep, func(done, total int64) {
+	v, err := archive.Verify(cmd.Context(), store, keys, f.deep, func(done, total int64) {
 		if time.Since(shown) > 5*time.Second {
 			shown = time.Now()
 			fmt.Fprintf(out, "read %s of %s\n", size(done), size(total))
@@ -63,7 +76,7 @@ func verifyStore(o *options, cmd *cobra.Command, f storeFlags, deep bool) (*arch
 }
 
 // verifyOfCluster verifies the cluster's store, which must also have the points that the cluster keeps.
-func verifyOfCluster(o *options, cmd *cobra.Command, f storeFlags, deep bool) (*archive.Verdict, error) {
+func verifyOfCluster(o *options, cmd *cobra.Command, f verifyFlags) (*archive.Verdict, error) {
 	before, err := call(o, cmd, adminapi.GetBackups, adminapi.None{})
 	if err != nil {
 		return nil, err
@@ -72,26 +85,40 @@ func verifyOfCluster(o *options, cmd *cobra.Command, f storeFlags, deep bool) (*
 		return nil, usagef("the cluster has no store: name one with --from")
 	}
 	f.from, f.cluster = before.Store, before.ClusterID
-	v, err := verifyStore(o, cmd, f, deep)
-	if err != nil {
+	v, err := verifyStore(o, cmd, f)
+	if errors.Is(err, errNoPoint) && len(before.Points) > 0 {
+		return nil, exitf(exitRefused, "%s has none of the cluster's points: check that its volume is mounted", before.Store)
+	} else if err != nil {
 		return nil, err
 	}
 	after, err := call(o, cmd, adminapi.GetBackups, adminapi.None{})
 	if err != nil {
 		return nil, err
 	}
+	if f.last {
+		after.Points = after.Points[max(len(after.Points)-1, 0):]
+	}
 	for _, p := range after.Points {
 		existed := slices.ContainsFunc(before.Points, func(old adminapi.Point) bool { return old.Name == p.Name })
 		if existed && !slices.Contains(v.Intact, p.Name) && !slices.Contains(v.Broken, p.Name) {
-			v.Problems, v.Broken = append(v.Problems, "the store lacks the point "+p.Name), append(v.Broken, p.Name)
+			v.Broken = append(v.Broken, p.Name)
+			v.Problems = append(v.Problems, archive.Problem{Key: p.ClusterID + "/points/" + p.Name,
+				Message: "the store lacks the point " + p.Name + ": put it back, or run vtopctl store claim"})
 		}
 	}
 	return v, nil
 }
 
+func brokenAdvice(v *archive.Verdict) string {
+	if len(v.Intact) > 0 && slices.Max(v.Intact) > slices.Max(v.Broken) { // names begin with the time
+		return "A newer one is intact. Broken points stay until they expire; --last leaves them out"
+	}
+	return "Delete any damaged object, and run vtopctl backup now: it uploads again what the cluster still has"
+}
+
 func drawVerdict(w io.Writer, v *archive.Verdict) {
 	for _, problem := range v.Problems {
-		fmt.Fprintln(w, plain.Line(problem))
+		fmt.Fprintln(w, plain.Line(problem.Message))
 	}
 	for _, name := range v.Broken {
 		fmt.Fprintln(w, "broken point", name)

@@ -13,8 +13,8 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-const storeCheckHelp = `Writes, reads, lists and deletes a test object from every node, and checks that all nodes have the same store. If the
-keys may read the bucket's lifecycle rules, it also looks for rules that delete or archive the backups.
+const storeCheckHelp = `Writes, reads, lists and deletes a test object from every node, and checks that all nodes have the same store and
+settings. If the keys may read the bucket's lifecycle rules, it also looks for rules that delete or archive the backups.
 
 Exit codes: 0 all is well, 1 a check failed, 2 usage error or no response, 3 refused: the cluster takes no backups.`
 
@@ -38,12 +38,17 @@ func storeCommand(o *options) *cobra.Command {
 }
 
 func drawStoreCheck(w io.Writer, c *adminapi.StoreCheck) {
-	table(w, "NODE RESULT", c.Nodes, func(n adminapi.NodeStoreCheck) row { return row{n.Node, cmp.Or(n.Error, "ok")} })
+	for _, n := range c.Nodes {
+		fmt.Fprintf(w, "%s: %s\n", n.Node, plain.Line(cmp.Or(n.Error, "ok")))
+	}
 }
 
 func storeCheckError(c *adminapi.StoreCheck) error {
 	if slices.ContainsFunc(c.Nodes, func(n adminapi.NodeStoreCheck) bool { return n.Error != "" }) {
-		return exitf(exitFailed, "not every node can use the store")
+		return exitf(exitFailed, "not every node has passed the check")
+	}
+	if c.Disagreement != "" {
+		return exitf(exitFailed, "%s", c.Disagreement)
 	}
 	if len(c.ExpiringRules) > 0 {
 		return exitf(exitFailed, "the bucket's lifecycle rules %q delete or archive old objects, but new points refer to "+

@@ -25,6 +25,8 @@ func (f *storeFlags) add(cmd *cobra.Command) {
 		"file with the bucket's keys, as for vtopd (default: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY)")
 }
 
+var errNoPoint = errors.New("no point")
+
 // given reports whether the command reads a store without asking a cluster.
 func (f *storeFlags) given(cmd *cobra.Command) bool {
 	return cmd.Flags().Changed("from") || f.cluster != ""
@@ -48,8 +50,8 @@ func (f *storeFlags) open(ctx context.Context) (objstore.Store, []archive.PointK
 	}
 	keys, err := archive.ListPoints(ctx, store, cluster)
 	if err == nil && len(keys) == 0 {
-		err = fmt.Errorf("%s has no point in %s/points: want the --store of a cluster that has taken a backup", at,
-			cmp.Or(f.cluster, "CLUSTER-ID"))
+		err = fmt.Errorf("%s has %w below %s/points: want the value of vtopd's --store, without a cluster id", at,
+			errNoPoint, cmp.Or(f.cluster, "CLUSTER-ID"))
 	}
 	return store, keys, storeExit(err)
 }

@@ -79,6 +79,8 @@ type ObjectKey struct {
 	Range   vtop.Range
 	Base    vtop.Offset
 	Root    [32]byte
+	// Size is the length of the object, so a list shows whether it is truncated.
+	Size int64
 	// Index is that of the state from which the upload was ordered. Nonce is random.
 	Index, Nonce uint64
 	Slice        bool
@@ -86,8 +88,8 @@ type ObjectKey struct {
 
 // String returns the key.
 func (k ObjectKey) String() string {
-	key := fmt.Sprintf("%s/%s/%020d-%x-%d-%016x", SegmentsFolder(k.Cluster), k.Range.IDString(), k.Base, k.Root, k.Index,
-		k.Nonce)
+	key := fmt.Sprintf("%s/%s/%020d-%x-%d-%d-%016x", SegmentsFolder(k.Cluster), k.Range.IDString(), k.Base, k.Root,
+		k.Size, k.Index, k.Nonce)
 	if k.Slice {
 		key += "-slice"
 	}
@@ -98,7 +100,7 @@ func (k ObjectKey) String() string {
 func ParseObjectKey(key string) (k ObjectKey, ok bool) {
 	path := strings.Split(key, "/")
 	parts := strings.Split(path[len(path)-1], "-")
-	if len(path) != 5 || len(parts) < 4 {
+	if len(path) != 5 || len(parts) < 5 {
 		return k, false
 	}
 	// A part that fails to parse makes the comparison fail.
@@ -108,8 +110,9 @@ func ParseObjectKey(key string) (k ObjectKey, ok bool) {
 	base, _ := strconv.ParseInt(parts[0], 10, 64)
 	root, _ := hex.DecodeString(parts[1])
 	copy(k.Root[:], root)
-	k.Index, _ = strconv.ParseUint(parts[2], 10, 64)
-	k.Nonce, _ = strconv.ParseUint(parts[3], 16, 64)
-	k.Range.Index, k.Base, k.Slice = int32(index), vtop.Offset(base), len(parts) > 4
+	k.Size, _ = strconv.ParseInt(parts[2], 10, 64)
+	k.Index, _ = strconv.ParseUint(parts[3], 10, 64)
+	k.Nonce, _ = strconv.ParseUint(parts[4], 16, 64)
+	k.Range.Index, k.Base, k.Slice = int32(index), vtop.Offset(base), len(parts) > 5
 	return k, k.String() == key
 }

@@ -26,11 +26,12 @@ func (h Header) encode() []byte {
 	return appendFrame(nil, objectMagic, append(body, h.Before...))
 }
 
-// WriteObject stores a segment, and returns the size of the object.
-func WriteObject(ctx context.Context, store objstore.Store, key string, h Header, data io.ReaderAt) (int64, error) {
+// Write stores a segment under the object's key. It sets Size first.
+func (o *Object) Write(ctx context.Context, store objstore.Store, cluster vtop.ClusterID, r vtop.Range, h Header,
+	data io.ReaderAt) error {
 	head := h.encode()
-	size := int64(len(head)) + h.Manifest.Size
-	return size, store.Put(ctx, key, size, func() io.Reader {
+	o.Size = int64(len(head)) + h.Manifest.Size
+	return store.Put(ctx, o.Key(cluster, r), o.Size, func() io.Reader {
 		return io.MultiReader(bytes.NewReader(head), io.NewSectionReader(data, 0, h.Manifest.Size))
 	})
 }

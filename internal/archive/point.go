@@ -78,7 +78,7 @@ type Object struct {
 	Generation uint32      `cbor:"6,keyasint,omitempty"`
 	// SliceEpoch is set for a slice, which is a part of a segment that was not sealed yet: the epoch of its last record.
 	SliceEpoch vtop.Epoch `cbor:"7,keyasint,omitempty"`
-	// Index and Nonce complete the key. Size is the length of the object, including its header.
+	// These complete the key. Size is the length of the object, including its header.
 	Index uint64 `cbor:"8,keyasint,omitempty"`
 	Nonce uint64 `cbor:"9,keyasint,omitempty"`
 	Size  int64  `cbor:"10,keyasint,omitempty"`
@@ -89,7 +89,7 @@ func (o Object) IsSlice() bool { return o.SliceEpoch != vtop.NoEpoch }
 
 // Key returns the key of an object of a range.
 func (o Object) Key(cluster vtop.ClusterID, r vtop.Range) string {
-	return ObjectKey{cluster, r, o.Base, o.Root, o.Index, o.Nonce, o.IsSlice()}.String()
+	return ObjectKey{cluster, r, o.Base, o.Root, o.Size, o.Index, o.Nonce, o.IsSlice()}.String()
 }
 
 // End returns the offset after the last record.

@@ -43,9 +43,14 @@ func (p Purge) Write(ctx context.Context, store objstore.Store) error {
 	return objstore.PutBytes(ctx, store, p.String(), nil)
 }
 
+// ListPurges returns the purges of a cluster.
+func ListPurges(ctx context.Context, store objstore.Store, cluster vtop.ClusterID) ([]Purge, error) {
+	return listParsed(ctx, store, PurgesFolder(cluster), ParsePurge)
+}
+
 // dropPurged removes the purged topics from Contents.
 func (p *Point) dropPurged(ctx context.Context, store objstore.Store) error {
-	purges, err := listParsed(ctx, store, PurgesFolder(p.Cluster), ParsePurge)
+	purges, err := ListPurges(ctx, store, p.Cluster)
 	p.Contents = slices.DeleteFunc(p.Contents, func(t Topic) bool {
 		return slices.ContainsFunc(purges, func(by Purge) bool { return by.Topic == t.ID && by.Index >= p.Index })
 	})

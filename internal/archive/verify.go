@@ -23,12 +23,18 @@ type Verdict struct {
 	// Objects counts the segments and slices that were checked, and Bytes is their size.
 	Objects int   `json:"objects"`
 	Bytes   int64 `json:"bytes"`
-	// Problems has one line for each point or object that is missing or damaged.
-	Problems []string `json:"problems"`
+	// Problems has each point or object that is missing or damaged.
+	Problems []Problem `json:"problems"`
 	// Broken names the points that are damaged, or refer to such an object.
 	Broken []string `json:"broken_points"`
 	// Intact names the others. Both lists are oldest first.
 	Intact []string `json:"intact_points"`
+}
+
+// Problem is one missing or damaged object. Message includes the key.
+type Problem struct {
+	Key     string `json:"key"`
+	Message string `json:"message"`
 }
 
 // Verify checks that all objects of the points exist with their sizes. With deep, it also reads each object once and
@@ -117,20 +123,20 @@ func (v *verifier) checkHashes(ctx context.Context, progress func(done, total in
 
 // verdict reads the points again. A cluster deletes a point before its objects, so one that still exists is broken.
 func (v *verifier) verdict(ctx context.Context, keys []PointKey) (*Verdict, error) {
-	out := &Verdict{Objects: len(v.objects), Bytes: v.bytes, Problems: []string{}, Broken: []string{}, Intact: []string{}}
-	problems := map[string]bool{}
+	out := &Verdict{Objects: len(v.objects), Bytes: v.bytes, Problems: []Problem{}, Broken: []string{}, Intact: []string{}}
+	problems := map[string]string{}
 	for _, key := range keys {
 		p, err := ReadPoint(ctx, v.store, key)
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
 			continue
 		case Lost(err):
-			problems[err.Error()] = true
+			problems[key.String()] = err.Error()
 		case err != nil:
 			return nil, err
 		default:
-			for line := range v.problemsOf(p) {
-				problems[line], err = true, vtop.ErrDamaged
+			for object, message := range v.problemsOf(p) {
+				problems[object], err = message, vtop.ErrDamaged
 			}
 		}
 		if err != nil {
@@ -139,21 +145,24 @@ func (v *verifier) verdict(ctx context.Context, keys []PointKey) (*Verdict, erro
 			out.Intact = append(out.Intact, key.Name())
 		}
 	}
-	out.Problems = append(out.Problems, slices.Sorted(maps.Keys(problems))...)
+	for _, key := range slices.Sorted(maps.Keys(problems)) {
+		out.Problems = append(out.Problems, Problem{key, problems[key]})
+	}
 	return out, nil
 }
 
 // problemsOf describes the bad objects of a point.
-func (v *verifier) problemsOf(p *Point) iter.Seq[string] {
-	return func(yield func(string) bool) {
+func (v *verifier) problemsOf(p *Point) iter.Seq2[string, string] {
+	return func(yield func(key, message string) bool) {
 		names := map[vtop.TopicID]string{}
 		for _, t := range p.Contents {
 			names[t.ID] = t.Name
 		}
 		for id, r := range p.Ranges() {
 			for _, o := range r.Objects {
-				bad := v.bad[o.Key(p.Cluster, id)]
-				if bad != nil && !yield(fmt.Sprintf("%s/%d, offsets %d to %d: %v", names[id.Topic], id.Index, o.Base, o.End-1, bad)) {
+				key := o.Key(p.Cluster, id)
+				if bad := v.bad[key]; bad != nil &&
+					!yield(key, fmt.Sprintf("%s/%d, offsets %d to %d: %v", names[id.Topic], id.Index, o.Base, o.End-1, bad)) {
 					return
 				}
 			}

@@ -49,7 +49,7 @@ const (
 	SharedSubscriptions
 	// UnsubscribedOffsets is the expiry of offsets in groups that have members.
 	UnsubscribedOffsets
-	// Backups are the commands about points, their list in the metadata, the call BackUp, and version 1 of a store.
+	// Backups are the commands about points, their list in the metadata, their calls, and version 1 of a store.
 	Backups
 )
 

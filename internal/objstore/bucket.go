@@ -157,20 +157,33 @@ func (b *bucket) Folders(ctx context.Context) (names []string, err error) {
 	return slices.Compact(names), err
 }
 
-func (b *bucket) list(ctx context.Context, prefix string, recursive bool, found func(Entry)) error {
-	return b.do(ctx, "list", prefix, func(r *request) error {
-		opt := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: recursive}
-		for object := range b.client.ListObjectsIter(r.ctx, b.bucket, opt) {
-			if object.Err != nil {
-				return object.Err
+// list continues after the last key if a page fails. Each page has its own attempts, because there can be thousands.
+func (b *bucket) list(ctx context.Context, prefix string, recursive bool, found func(Entry)) (err error) {
+	opt := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: recursive}
+	for interrupted := true; interrupted && err == nil; {
+		err = b.do(ctx, "list", prefix, func(r *request) error {
+			last, err := b.listPages(r, opt, found)
+			if interrupted = err != nil && recursive && last > opt.StartAfter; interrupted {
+				opt.StartAfter, err = last, nil
 			}
-			entry := Entry{Key: strings.TrimPrefix(object.Key, b.prefix), Size: object.Size}
-			if err := r.callBack(func() { found(entry) }); err != nil {
-				return err
-			}
+			return err
+		})
+	}
+	return err
+}
+
+func (b *bucket) listPages(r *request, opt minio.ListObjectsOptions, found func(Entry)) (last string, _ error) {
+	for object := range b.client.ListObjectsIter(r.ctx, b.bucket, opt) {
+		if object.Err != nil {
+			return last, object.Err
 		}
-		return r.ctx.Err() // the library ends a cancelled list without an error
-	})
+		entry := Entry{Key: strings.TrimPrefix(object.Key, b.prefix), Size: object.Size}
+		if err := r.callBack(func() { found(entry) }); err != nil {
+			return last, err
+		}
+		last = object.Key
+	}
+	return last, r.ctx.Err() // the library ends a cancelled list without an error
 }
 
 // Delete implements Store.

@@ -38,7 +38,7 @@ func (d files) path(key string) string { return filepath.Join(d.root, filepath.F
 func (d files) mounted() error {
 	_, err := d.fs.Stat(d.root)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the directory %s does not exist: create it, or mount its volume", d.root)
+		return fmt.Errorf("the directory %s does not exist: check its name, and that its volume is mounted", d.root)
 	}
 	return err
 }

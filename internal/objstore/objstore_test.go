@@ -129,6 +129,26 @@ func TestBucket_SendsOnlyPlainRequests(t *testing.T) {
 	}
 }
 
+func TestBucket_AListContinuesAfterFailedPages(t *testing.T) {
+	var pages atomic.Int64
+	s := serve(t, 0, func(w http.ResponseWriter, r *http.Request) bool {
+		r.URL.RawQuery += "&max-keys=1"
+		fails := r.Method == http.MethodGet && pages.Add(1)%2 == 0
+		if fails {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		return fails
+	})
+	for i := range 2 * attempts {
+		if err := put(t, s, fmt.Sprint("a/", i), "x"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, err := list(t, s, "a"); err != nil || len(got) != 2*attempts || pages.Load() < 2*attempts {
+		t.Errorf("%d requests list %v: %v", pages.Load(), got, err)
+	}
+}
+
 func TestBucket_RetriesOnlyTemporaryFailures(t *testing.T) {
 	var requests atomic.Int64
 	s := serve(t, time.Second, func(w http.ResponseWriter, r *http.Request) bool {

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/test/simnet"
 )
@@ -218,5 +219,28 @@ func TestSweep_LateDeleteSparesANewUploadOfTheSegment(t *testing.T) {
 			b.script = nil
 		})
 		w.checkBackups(ctx)
+	})
+}
+
+// Each upload takes longer than records are kept. Points must still be finished, from the later log start.
+func TestPoint_RetentionOutrunsTheStore(t *testing.T) {
+	runWithStore(t, func(ctx context.Context, w *world) {
+		w.leader(func(p *process) {
+			set := map[string]string{"retention.ms": "4000", "segment.ms": "1000"}
+			if _, err := p.core.Load().Backups().Propose(ctx, &fsm.AlterTopicConfig{Topic: w.topic, Set: set}); err != nil {
+				w.oracle.fail("set the retention: %v", err)
+			}
+		})
+		w.bucket.follow(func(r storeRequest) storeFault {
+			if r.verb == "PUT" {
+				time.Sleep(7 * time.Second)
+			}
+			return succeeds
+		})
+		w.produceFor(ctx, 3*time.Minute)
+		if b := w.ledger.now().Backups(); b.Failure != "" || time.Since(time.UnixMilli(b.Complete.At)) > 90*time.Second {
+			w.oracle.fail("the backups are %+v", b)
+		}
+		w.bucket.follow(nil)
 	})
 }

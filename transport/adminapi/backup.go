@@ -38,8 +38,9 @@ type Point struct {
 	Index  uint64    `json:"index"`
 	Topics int32     `json:"topics"`
 	Bytes  int64     `json:"bytes"`
-	// StaleRanges counts the ranges that were unavailable. If it is not 0, the point is partial.
-	StaleRanges int32 `json:"stale_ranges"`
+	// State is complete or partial. StaleRanges counts the ranges that make the point partial.
+	State       string `json:"state"`
+	StaleRanges int32  `json:"stale_ranges"`
 }
 
 // PointRequested is the response to RequestPoint. The requested point is the first with a higher index.
@@ -50,6 +51,8 @@ type PointRequested struct {
 // StoreCheck is the result of testing the store.
 type StoreCheck struct {
 	Nodes []NodeStoreCheck `json:"nodes"`
+	// Disagreement says that the store has unknown points of this cluster, or none of its points.
+	Disagreement string `json:"disagreement,omitempty"`
 	// ExpiringRules has the ids of the bucket's lifecycle rules that delete or archive the cluster's objects.
 	ExpiringRules []string `json:"expiring_rules,omitempty"`
 }

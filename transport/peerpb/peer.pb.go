@@ -3239,6 +3239,122 @@ func (x *BackUpResponse) GetResult() []byte {
 	return nil
 }
 
+type CheckStoreRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The key of an object that the store must list, or empty.
+	SharedKey string `protobuf:"bytes,1,opt,name=shared_key,json=sharedKey,proto3" json:"shared_key,omitempty"`
+	// The caller's settings, which the receiver compares with its own.
+	IntervalMs int64 `protobuf:"varint,2,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`
+	KeepMs     int64 `protobuf:"varint,3,opt,name=keep_ms,json=keepMs,proto3" json:"keep_ms,omitempty"`
+	// An empty text, encrypted with the caller's key for passwords. Absent without a key.
+	KeyProof      []byte `protobuf:"bytes,4,opt,name=key_proof,json=keyProof,proto3" json:"key_proof,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckStoreRequest) Reset() {
+	*x = CheckStoreRequest{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckStoreRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckStoreRequest) ProtoMessage() {}
+
+func (x *CheckStoreRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckStoreRequest.ProtoReflect.Descriptor instead.
+func (*CheckStoreRequest) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *CheckStoreRequest) GetSharedKey() string {
+	if x != nil {
+		return x.SharedKey
+	}
+	return ""
+}
+
+func (x *CheckStoreRequest) GetIntervalMs() int64 {
+	if x != nil {
+		return x.IntervalMs
+	}
+	return 0
+}
+
+func (x *CheckStoreRequest) GetKeepMs() int64 {
+	if x != nil {
+		return x.KeepMs
+	}
+	return 0
+}
+
+func (x *CheckStoreRequest) GetKeyProof() []byte {
+	if x != nil {
+		return x.KeyProof
+	}
+	return nil
+}
+
+type CheckStoreResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty if the store works.
+	Failure       string `protobuf:"bytes,1,opt,name=failure,proto3" json:"failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckStoreResponse) Reset() {
+	*x = CheckStoreResponse{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckStoreResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckStoreResponse) ProtoMessage() {}
+
+func (x *CheckStoreResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckStoreResponse.ProtoReflect.Descriptor instead.
+func (*CheckStoreResponse) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *CheckStoreResponse) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
 var File_transport_peerpb_peer_proto protoreflect.FileDescriptor
 
 const file_transport_peerpb_peer_proto_rawDesc = "" +
@@ -3483,7 +3599,16 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\rBackUpRequest\x12\x14\n" +
 	"\x05order\x18\x01 \x01(\fR\x05order\"(\n" +
 	"\x0eBackUpResponse\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\fR\x06result*\xa1\x06\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\x89\x01\n" +
+	"\x11CheckStoreRequest\x12\x1d\n" +
+	"\n" +
+	"shared_key\x18\x01 \x01(\tR\tsharedKey\x12\x1f\n" +
+	"\vinterval_ms\x18\x02 \x01(\x03R\n" +
+	"intervalMs\x12\x17\n" +
+	"\akeep_ms\x18\x03 \x01(\x03R\x06keepMs\x12\x1b\n" +
+	"\tkey_proof\x18\x04 \x01(\fR\bkeyProof\".\n" +
+	"\x12CheckStoreResponse\x12\x18\n" +
+	"\afailure\x18\x01 \x01(\tR\afailure*\xa1\x06\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rCODE_INTERNAL\x10\x01\x12\x0f\n" +
@@ -3526,7 +3651,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x15JOIN_OUTCOME_ACCEPTED\x10\x01\x12\x1b\n" +
 	"\x17JOIN_OUTCOME_NAME_TAKEN\x10\x02\x12\x18\n" +
 	"\x14JOIN_OUTCOME_PENDING\x10\x03\x12\x1e\n" +
-	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\xc2\b\n" +
+	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\x93\t\n" +
 	"\vPeerService\x12I\n" +
 	"\bIdentify\x12\x1d.vtop.peer.v1.IdentifyRequest\x1a\x1e.vtop.peer.v1.IdentifyResponse\x12C\n" +
 	"\x06Pledge\x12\x1b.vtop.peer.v1.PledgeRequest\x1a\x1c.vtop.peer.v1.PledgeResponse\x12=\n" +
@@ -3542,7 +3667,9 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\rTransferLease\x12\".vtop.peer.v1.TransferLeaseRequest\x1a#.vtop.peer.v1.TransferLeaseResponse\x12R\n" +
 	"\vWaitApplied\x12 .vtop.peer.v1.WaitAppliedRequest\x1a!.vtop.peer.v1.WaitAppliedResponse\x12R\n" +
 	"\vAppendAudit\x12 .vtop.peer.v1.AppendAuditRequest\x1a!.vtop.peer.v1.AppendAuditResponse\x12C\n" +
-	"\x06BackUp\x12\x1b.vtop.peer.v1.BackUpRequest\x1a\x1c.vtop.peer.v1.BackUpResponseB+Z)github.com/vtop-log/vtop/transport/peerpbb\x06proto3"
+	"\x06BackUp\x12\x1b.vtop.peer.v1.BackUpRequest\x1a\x1c.vtop.peer.v1.BackUpResponse\x12O\n" +
+	"\n" +
+	"CheckStore\x12\x1f.vtop.peer.v1.CheckStoreRequest\x1a .vtop.peer.v1.CheckStoreResponseB+Z)github.com/vtop-log/vtop/transport/peerpbb\x06proto3"
 
 var (
 	file_transport_peerpb_peer_proto_rawDescOnce sync.Once
@@ -3557,7 +3684,7 @@ func file_transport_peerpb_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_transport_peerpb_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_transport_peerpb_peer_proto_goTypes = []any{
 	(Code)(0),                         // 0: vtop.peer.v1.Code
 	(JoinOutcome)(0),                  // 1: vtop.peer.v1.JoinOutcome
@@ -3607,6 +3734,8 @@ var file_transport_peerpb_peer_proto_goTypes = []any{
 	(*TransferLeaseResponse)(nil),     // 45: vtop.peer.v1.TransferLeaseResponse
 	(*BackUpRequest)(nil),             // 46: vtop.peer.v1.BackUpRequest
 	(*BackUpResponse)(nil),            // 47: vtop.peer.v1.BackUpResponse
+	(*CheckStoreRequest)(nil),         // 48: vtop.peer.v1.CheckStoreRequest
+	(*CheckStoreResponse)(nil),        // 49: vtop.peer.v1.CheckStoreResponse
 }
 var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	0,  // 0: vtop.peer.v1.ErrorDetail.code:type_name -> vtop.peer.v1.Code
@@ -3658,22 +3787,24 @@ var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	24, // 46: vtop.peer.v1.PeerService.WaitApplied:input_type -> vtop.peer.v1.WaitAppliedRequest
 	26, // 47: vtop.peer.v1.PeerService.AppendAudit:input_type -> vtop.peer.v1.AppendAuditRequest
 	46, // 48: vtop.peer.v1.PeerService.BackUp:input_type -> vtop.peer.v1.BackUpRequest
-	12, // 49: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
-	17, // 50: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
-	19, // 51: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
-	21, // 52: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
-	23, // 53: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
-	30, // 54: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
-	34, // 55: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
-	40, // 56: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
-	43, // 57: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
-	37, // 58: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
-	45, // 59: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
-	25, // 60: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
-	27, // 61: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
-	47, // 62: vtop.peer.v1.PeerService.BackUp:output_type -> vtop.peer.v1.BackUpResponse
-	49, // [49:63] is the sub-list for method output_type
-	35, // [35:49] is the sub-list for method input_type
+	48, // 49: vtop.peer.v1.PeerService.CheckStore:input_type -> vtop.peer.v1.CheckStoreRequest
+	12, // 50: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
+	17, // 51: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
+	19, // 52: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
+	21, // 53: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
+	23, // 54: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
+	30, // 55: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
+	34, // 56: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
+	40, // 57: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
+	43, // 58: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
+	37, // 59: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
+	45, // 60: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
+	25, // 61: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
+	27, // 62: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
+	47, // 63: vtop.peer.v1.PeerService.BackUp:output_type -> vtop.peer.v1.BackUpResponse
+	49, // 64: vtop.peer.v1.PeerService.CheckStore:output_type -> vtop.peer.v1.CheckStoreResponse
+	50, // [50:65] is the sub-list for method output_type
+	35, // [35:50] is the sub-list for method input_type
 	35, // [35:35] is the sub-list for extension type_name
 	35, // [35:35] is the sub-list for extension extendee
 	0,  // [0:35] is the sub-list for field type_name
@@ -3690,7 +3821,7 @@ func file_transport_peerpb_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transport_peerpb_peer_proto_rawDesc), len(file_transport_peerpb_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   46,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

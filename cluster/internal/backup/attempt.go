@@ -26,11 +26,13 @@ const (
 // attempt takes one point on the Raft leader.
 type attempt struct {
 	*Service
-	id    uint64
-	stock *stock
+	id     uint64
+	stock  *stock
+	anchor string
 
 	uploaded, waiting atomic.Int64
-	// released is set once compaction need not wait any more. impatient is set once the point is partial.
+	// released is set once compaction need not wait any more. impatient is set once a range has used up
+	// the patience.
 	released, impatient atomic.Bool
 }
 
@@ -45,6 +47,11 @@ func (a *attempt) run(ctx context.Context, before *fsm.State) (_ *archive.Point,
 	if a.stock, err = takeStock(ctx, a.Config, before); err != nil {
 		return nil, err
 	}
+	removeAnchor, err := a.placeAnchor(ctx, before)
+	if err != nil {
+		return nil, err
+	}
+	defer removeAnchor()
 	if err := a.uploadAhead(ctx, before); err != nil {
 		return nil, err
 	}
@@ -72,7 +79,7 @@ func (a *attempt) report(ctx context.Context) {
 	for range wait.Ticks(ctx, reportEvery) {
 		b := a.Machine.State().Backups()
 		cmd := &fsm.ReportPoint{ID: a.id, ReleaseCompaction: b.HoldsCompaction && a.released.Load(),
-			Progress: fsm.PointProgress{Uploaded: a.uploaded.Load(), Waiting: max(a.waiting.Load(), 0)}}
+			Progress: fsm.PointProgress{Uploaded: a.uploaded.Load(), Waiting: max(a.waiting.Load(), 0), Running: true}}
 		if cmd.ReleaseCompaction || cmd.Progress != b.Progress {
 			_ = a.propose(ctx, cmd) // or at the next tick
 		}
@@ -108,7 +115,7 @@ func (a *attempt) addRecords(ctx context.Context, st *fsm.State, p *archive.Poin
 	out := maps.Collect(p.Ranges())
 	for _, ranges := range [][]*fsm.Range{compacted, others} {
 		if err := forEach(ctx, ranges, rangesInFlight(st), func(ctx context.Context, rg *fsm.Range) error {
-			return rangeBackup{a, st, rg, out[rg.ID]}.run(ctx)
+			return (&rangeBackup{attempt: a, st: st, rg: rg, out: out[rg.ID]}).run(ctx)
 		}); err != nil {
 			return err
 		}

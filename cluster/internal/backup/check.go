@@ -3,16 +3,20 @@ package backup
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path"
+	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/transport"
+	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
 const (
@@ -22,35 +26,74 @@ const (
 	probeName = "%d-%016x"
 )
 
-// Check tests the store from each node, and returns their failures in order; empty means none. Each node must also
-// find an object that this one has written, which shows that all use the same store. rules names the bucket's
-// lifecycle rules that would break the backups.
-func (s *Service) Check(ctx context.Context, nodes []vtop.NodeName) (failures, rules []string) {
-	shared := s.newProbeKey()
+// Check tests the store from each node. Each must also have this node's settings, and find an object that it has written.
+func (s *Service) Check(ctx context.Context, nodes []vtop.NodeName) *adminapi.StoreCheck {
+	out := &adminapi.StoreCheck{Nodes: make([]adminapi.NodeStoreCheck, len(nodes))}
+	req := &peerpb.CheckStoreRequest{IntervalMs: s.Interval.Milliseconds(), KeepMs: s.Keep.Milliseconds()}
+	if s.Key != nil {
+		req.KeyProof = s.Key.Seal(nil, nil, nil, nil)
+	}
+	shared := s.newProbeKey(s.Clock.Now())
 	if limited(ctx, func(ctx context.Context) error {
-		if err := objstore.PutBytes(ctx, s.Store, shared, []byte(shared)); err != nil {
-			return err
+		if _, _, disagreement, err := s.listBetween(ctx); err == nil {
+			out.Disagreement = textOf(disagreement)
 		}
-		rules = objstore.ExpiringRules(ctx, s.Store, s.cluster().String())
-		return nil
-	}) != nil {
-		shared = "" // this node's probe reports why
+		out.ExpiringRules = objstore.ExpiringRules(ctx, s.Store, s.cluster().String())
+		return objstore.PutBytes(ctx, s.Store, shared, []byte(shared))
+	}) == nil { // otherwise this node's probe reports why
+		req.SharedKey = shared
+		defer limited(ctx, func(ctx context.Context) error { return s.Store.Delete(ctx, shared) }) // or a sweep does
 	}
-	failures = make([]string, len(nodes))
-	asking, cancel := context.WithTimeout(ctx, 2*probeTime)
-	defer cancel()
 	parallel.For(len(nodes), len(nodes), func(i int) {
-		_, err := s.send(asking, nodes[i], &order{Probe: shared})
-		if answer, ok := errors.AsType[nodeError](err); ok {
-			failures[i] = answer.Failure
-		} else if err != nil {
-			failures[i] = err.Error()
-		}
+		out.Nodes[i] = adminapi.NodeStoreCheck{Node: string(nodes[i]), Error: s.checkOn(ctx, nodes[i], req)}
 	})
-	if shared != "" {
-		_ = limited(ctx, func(ctx context.Context) error { return s.Store.Delete(ctx, shared) }) // or a sweep does
+	return out
+}
+
+func (s *Service) checkOn(ctx context.Context, node vtop.NodeName, req *peerpb.CheckStoreRequest) (failure string) {
+	if node == s.Self {
+		return textOf(s.probe(ctx, req.GetSharedKey()))
 	}
-	return failures, rules
+	ctx, cancel := context.WithTimeout(ctx, 2*probeTime)
+	defer cancel()
+	resp, err := transport.CheckStore.Call(ctx, s.Peers, node, req)
+	return cmp.Or(textOf(err), resp.GetFailure())
+}
+
+// handleCheck answers transport.CheckStore.
+func (s *Service) handleCheck(ctx context.Context, from transport.Caller,
+	req *peerpb.CheckStoreRequest) (*peerpb.CheckStoreResponse, error) {
+	err := s.probe(ctx, req.GetSharedKey())
+	if flags := s.differingFlags(req); err == nil && len(flags) > 0 {
+		err = fmt.Errorf("it differs from node %s in %s: all nodes need the same", from.Name, strings.Join(flags, " and "))
+	}
+	return &peerpb.CheckStoreResponse{Failure: textOf(err)}, nil
+}
+
+func (s Settings) differingFlags(req *peerpb.CheckStoreRequest) (flags []string) {
+	sameKey := len(req.GetKeyProof()) == 0
+	if s.Key != nil {
+		_, err := s.Key.Open(nil, nil, req.GetKeyProof(), nil)
+		sameKey = err == nil
+	}
+	if req.GetIntervalMs() != s.Interval.Milliseconds() {
+		flags = append(flags, "--backup-interval")
+	}
+	if req.GetKeepMs() != s.Keep.Milliseconds() {
+		flags = append(flags, "--backup-keep")
+	}
+	if !sameKey {
+		flags = append(flags, "--backup-key-file")
+	}
+	return flags
+}
+
+// textOf returns an error as a valid text of limited length, which is empty for nil.
+func textOf(err error) string {
+	if err == nil {
+		return ""
+	}
+	return fsm.Clip(err.Error())
 }
 
 func limited(ctx context.Context, step func(context.Context) error) error {
@@ -61,14 +104,17 @@ func limited(ctx context.Context, step func(context.Context) error) error {
 
 func (c *Config) probeFolder() string { return c.cluster().String() + "/checks" }
 
-func (c *Config) newProbeKey() string {
-	return c.probeFolder() + "/" + fmt.Sprintf(probeName, c.Clock.Now().UnixMilli(), rand.Uint64())
+func (c *Config) newProbeKey(at time.Time) string {
+	return c.probeFolder() + "/" + fmt.Sprintf(probeName, at.UnixMilli(), rand.Uint64())
 }
 
 // probe writes, reads, lists and deletes an object. The list must also have the key shared, unless that is empty.
 func (s *Service) probe(ctx context.Context, shared string) error {
+	if s.Store == nil {
+		return errNoStore
+	}
 	return limited(ctx, func(ctx context.Context) error {
-		own, listed := s.newProbeKey(), archive.Inventory{}
+		own, listed := s.newProbeKey(s.Clock.Now()), archive.Inventory{}
 		if err := archive.WriteAndCompare(ctx, s.Store, own, []byte(own)); err != nil {
 			return err
 		}
@@ -78,8 +124,7 @@ func (s *Service) probe(ctx context.Context, shared string) error {
 		case !listed.Has(own):
 			return fmt.Errorf("the store does not list the new object %s", own)
 		case shared != "" && !listed.Has(shared):
-			return fmt.Errorf("its store %s lacks an object that another node has written: all nodes need the same store",
-				s.URL)
+			return s.notShared()
 		}
 		return nil
 	})

@@ -27,12 +27,16 @@ type cutOrder struct {
 	Due    []fsm.DueMarker `cbor:"4,keyasint,omitempty"`
 	// Slices are those of the previous point that the store still has.
 	Slices []archive.Object `cbor:"5,keyasint,omitempty"`
+	// Epoch is the range's last epoch. End is that of an earlier result for this point, or 0.
+	Epoch vtop.Epoch  `cbor:"6,keyasint,omitempty"`
+	End   vtop.Offset `cbor:"7,keyasint,omitempty"`
 }
 
 // endsAt reports whether a batch is the commit marker of a transaction that was decided after the point began. The
-// marker of an earlier decision is below the floor, or still due.
+// marker of an earlier decision is below the floor, or still due. If a recovery has lost the decision, the marker is
+// of an earlier epoch.
 func (c *cutOrder) endsAt(b batch.Batch) bool {
-	if !b.IsControl() || b.BaseOffset() < c.Floor {
+	if !b.IsControl() || b.BaseOffset() < c.Floor || b.Epoch() < c.Epoch {
 		return false
 	}
 	m := b.Marker()
@@ -58,14 +62,17 @@ func (c *cutOrder) reusable(epochs vtop.EpochTable, end vtop.Offset) (chain []ar
 }
 
 // cut uploads the records that the point needs in addition to the catalogue.
-func (u *uploader) cut(ctx context.Context, o *order) ([]archive.Object, vtop.EpochTable, error) {
+func (u *uploader) cut(ctx context.Context, o *order, res *result) error {
 	rg, ok := u.Machine.State().Range(o.Range)
 	if !ok || !rg.Started {
-		return nil, nil, errNoLeader
+		return errNoLeader
 	}
 	log, end, err := u.committedEnd(ctx, rg)
 	if err != nil {
-		return nil, nil, err
+		return err
+	}
+	if o.Cut.End > 0 { // otherwise the tries would chase the producers, and retention would chase the tries
+		end = min(end, o.Cut.End)
 	}
 	c := &slicer{uploader: u, order: o, log: log, next: o.Cut.From, end: end, chain: o.Cut.reusable(rg.Epochs, end)}
 	if n := len(c.chain); n > 0 {
@@ -74,7 +81,9 @@ func (u *uploader) cut(ctx context.Context, o *order) ([]archive.Object, vtop.Ep
 	if c.next < c.end {
 		err = c.run(ctx)
 	}
-	return slices.DeleteFunc(c.chain, func(slice archive.Object) bool { return slice.End <= o.Cut.From }), rg.Epochs, err
+	res.Slices = slices.DeleteFunc(c.chain, func(slice archive.Object) bool { return slice.End <= o.Cut.From })
+	res.End, res.Epochs = c.end, rg.Epochs
+	return err
 }
 
 // committedEnd returns the end of the log that this node leads in rg's epoch, once it is committed. rg is not older

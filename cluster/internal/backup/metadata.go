@@ -14,7 +14,7 @@ import (
 func metadataOf(st *fsm.State, key cipher.AEAD) (*archive.Point, error) {
 	access := st.Access()
 	p := &archive.Point{
-		Cluster: st.Cluster().ID, Point: st.Backups().Open, Level: st.Cluster().Level, NextProducerID: st.NextProducerID(),
+		Cluster: st.Cluster().ID, Point: st.Backups().Open,
 		Defaults: st.Defaults(), GroupConfigs: maps.Collect(st.GroupConfigs()), Quotas: slices.Collect(st.ClientQuotas()),
 		ACLs: slices.Collect(access.ACLs().All()), ACLMode: access.Mode(),
 	}
@@ -45,11 +45,13 @@ func topicOf(st *fsm.State, t *fsm.Topic) archive.Topic {
 	return out
 }
 
-// summarize drops the topics that were deleted while the point was taken, and counts the rest.
+// summarize drops the topics that were deleted before they were uploaded, and counts the rest. It takes the counters
+// from the present state, because the point can have records that are newer than its own.
 func summarize(p *archive.Point, now *fsm.State) {
+	p.Level, p.NextProducerID = now.Cluster().Level, now.NextProducerID()
 	p.Contents = slices.DeleteFunc(p.Contents, func(t archive.Topic) bool {
 		_, exists := now.Topic(t.ID)
-		return !exists
+		return !exists && slices.ContainsFunc(t.Ranges, func(r archive.Range) bool { return r.Stale != "" })
 	})
 	p.Topics = int32(len(p.Contents))
 	for _, r := range p.Ranges() {

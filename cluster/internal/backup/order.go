@@ -12,15 +12,15 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// order is the request of transport.BackUp. Exactly one of Segment, Cut and Probe is set.
+// order is the request of transport.BackUp. Either Segment or Cut is set.
 type order struct {
 	Range vtop.Range `cbor:"1,keyasint"`
 	// Index is a Raft index that the receiver applies first, and puts into the keys.
 	Index   uint64          `cbor:"2,keyasint"`
 	Segment *archive.Object `cbor:"3,keyasint,omitempty"`
 	Cut     *cutOrder       `cbor:"4,keyasint,omitempty"`
-	// Probe asks for a test of the store, which must list this key.
-	Probe string `cbor:"5,keyasint,omitempty"`
+	// Anchor is a key that the receiver's store must have.
+	Anchor string `cbor:"5,keyasint,omitempty"`
 }
 
 // result is the response.
@@ -33,6 +33,8 @@ type result struct {
 	Failure string `cbor:"4,keyasint,omitempty"`
 	Gone    bool   `cbor:"5,keyasint,omitempty"`
 	Store   bool   `cbor:"6,keyasint,omitempty"`
+	// End is not below the cut, and committed. It is also set after a failure, if it is known.
+	End vtop.Offset `cbor:"7,keyasint,omitempty"`
 }
 
 var (
@@ -129,14 +131,14 @@ func (s *Service) obey(ctx context.Context, o *order) *result {
 	case o.Segment != nil:
 		res.Segment, err = s.uploader.uploadSegment(ctx, o)
 	case o.Cut != nil:
-		res.Slices, res.Epochs, err = s.uploader.cut(ctx, o)
+		err = s.uploader.cut(ctx, o, res)
 	default:
-		err = s.probe(ctx, o.Probe)
+		err = fmt.Errorf("%w: the order is empty", transport.ErrInvalid)
 	}
 	if err == nil {
 		return res
 	}
-	res = &result{Failure: err.Error(), Store: errors.Is(err, errStore) && ctx.Err() == nil}
+	res = &result{Failure: err.Error(), End: res.End, Store: errors.Is(err, errStore) && ctx.Err() == nil}
 	for _, cause := range []error{errGone, storage.ErrNoSegment, storage.ErrWrongRoot, storage.ErrCompacted,
 		vtop.ErrOffsetOutOfRange} {
 		res.Gone = res.Gone || errors.Is(err, cause)

@@ -6,18 +6,34 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/objstore"
 )
 
 var (
-	errCopy = errors.New("the store has points with this cluster's id that it does not know")
+	errCopy    = errors.New("the store has points with this cluster's id that it does not know")
+	errMissing = errors.New("the store lacks a point")
 	// errOtherStore keeps a mount point without its volume from filling the disk below it.
 	errOtherStore = errors.New("the store has none of this cluster's points. Check --store, and that its volume is " +
 		"mounted. To begin again in an empty store, run vtopctl store claim")
 )
+
+// settleTime is how long a cluster that may be a copy gives its original to write a point, before it deletes anything.
+func (s Settings) settleTime() time.Duration { return 3 * s.Interval }
+
+// untilSureOf returns the time until this process would have noticed an original with which it shares what existed at a
+// time, in Unix milliseconds.
+func (s *Service) untilSureOf(at int64) time.Duration {
+	if s.claimed.Load() || at >= s.started.UnixMilli() {
+		return 0
+	}
+	return s.settleTime() - s.OnFor()
+}
 
 // listOwnPoints returns the cluster's points in the store. It fails unless they agree with a state.
 func listOwnPoints(ctx context.Context, store objstore.Store, st *fsm.State) ([]archive.PointKey, error) {
@@ -34,6 +50,28 @@ func checkOwner(b fsm.Backups, keys []archive.PointKey) error {
 		return errOtherStore
 	}
 	return nil
+}
+
+// checkComplete returns an error for a kept point that the store does not list.
+func checkComplete(b fsm.Backups, cluster vtop.ClusterID, keys []archive.PointKey) error {
+	for _, p := range b.Points {
+		if key := archive.KeyOf(cluster, p); !slices.Contains(keys, key) {
+			return fmt.Errorf("%w: %s. Put it back, or run vtopctl store claim", errMissing, key.Name())
+		}
+	}
+	return nil
+}
+
+// listBetween lists the cluster's points on any node, while the Raft leader may add and delete some. It returns the
+// state after the list, and only the disagreements that hold both before and after it.
+func (s *Service) listBetween(ctx context.Context) (keys []archive.PointKey, st *fsm.State, disagreement, err error) {
+	before := s.Machine.State().Backups()
+	keys, err = archive.ListPoints(ctx, s.Store, s.cluster())
+	err, st = cmp.Or(err, s.CatchUp(ctx)), s.Machine.State()
+	if disagreement = checkOwner(before, keys); errors.Is(disagreement, errCopy) {
+		disagreement = checkOwner(st.Backups(), foreign(before, keys))
+	}
+	return keys, st, disagreement, err
 }
 
 // foreign returns the points in the store that the metadata does not know.
@@ -80,6 +118,7 @@ func (s *Service) Claim(ctx context.Context) (claimed, forgotten int, _ error) {
 	for _, p := range summaries {
 		cmd.Claim = append(cmd.Claim, p.Point)
 	}
+	s.claimed.Store(true)
 	return len(unknown), len(cmd.Forget), s.propose(ctx, cmd)
 }
 
@@ -91,4 +130,9 @@ func (s *Service) expiredWith(b fsm.Backups, more []archive.PointKey) ([]uint64,
 		b.Points = append(b.Points, key.Point())
 	}
 	return expired(b, clock.Now, s.Keep), err
+}
+
+// isDisagreement reports whether the text of an error comes from comparing the store's list with the metadata.
+func isDisagreement(text string) bool {
+	return strings.HasPrefix(text, errCopy.Error()) || strings.HasPrefix(text, errMissing.Error())
 }

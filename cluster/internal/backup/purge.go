@@ -1,10 +1,10 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
@@ -17,33 +17,28 @@ var ErrNoPurge = errors.New("cannot purge")
 // Purge removes all deleted topics with a name from all points, and deletes their objects, which are dead then. If it
 // is interrupted, a repeat or a sweep deletes the rest.
 func (s *Service) Purge(ctx context.Context, name string) (total Deleted, _ error) {
-	before := s.Machine.State().Backups()
-	keys, err := archive.ListPoints(ctx, s.Store, s.cluster())
-	if err = cmp.Or(err, s.CatchUp(ctx)); err != nil {
-		return total, err
-	}
-	st := s.Machine.State()
-	if unknown := foreign(before, keys); len(unknown) > 0 {
-		if err := checkOwner(st.Backups(), unknown); err != nil {
-			return total, fmt.Errorf("%w: %w", ErrNoPurge, err)
-		}
-	}
-	points, err := archive.ReadSummaries(ctx, s.Store, keys)
+	keys, st, disagreement, err := s.listBetween(ctx)
 	if err != nil {
 		return total, err
+	} else if disagreement != nil {
+		return total, fmt.Errorf("%w: %w", ErrNoPurge, disagreement)
 	}
-	purges := planPurges(st, points, name)
-	if _, exists := st.TopicByName(name); len(purges) == 0 && exists {
-		return total, fmt.Errorf("%w: topic %q exists; delete it first", ErrNoPurge, name)
-	} else if len(purges) == 0 {
-		return total, fmt.Errorf("%w: no backup has a topic %q", ErrNoPurge, name)
+	points, err := archive.ReadSummaries(ctx, s.Store, keys)
+	if archive.Lost(err) {
+		return total, fmt.Errorf("%w: %w. Delete that point, run vtopctl store claim, and purge again", ErrNoPurge, err)
+	} else if err != nil {
+		return total, err
+	}
+	purges, err := s.planPurges(st, points, name)
+	if err != nil {
+		return total, fmt.Errorf("%w: %w", ErrNoPurge, err)
 	}
 	for _, purge := range purges {
 		if err := purge.Write(ctx, s.Store); err != nil {
 			return total, err
 		}
 		deleted, err := deleteWhere(ctx, s.Store, archive.SegmentsFolder(s.cluster())+"/"+purge.Topic.String(),
-			func(key string) bool { return dead(st, nil, key) })
+			func(key string) bool { return dead(st, nil, []archive.Purge{purge}, key) })
 		if err != nil {
 			return total, fmt.Errorf("some objects are left, so purge again: %w", err)
 		}
@@ -52,15 +47,34 @@ func (s *Service) Purge(ctx context.Context, name string) (total Deleted, _ erro
 	return total, nil
 }
 
-// planPurges returns one purge for each topic with a name that the points have and the state lacks.
-func planPurges(st *fsm.State, points []*archive.Summary, name string) map[vtop.TopicID]archive.Purge {
+// planPurges returns one purge for each deleted topic with a name.
+func (s *Service) planPurges(st *fsm.State, points []*archive.Summary,
+	name string) (map[vtop.TopicID]archive.Purge, error) {
 	purges := map[vtop.TopicID]archive.Purge{}
+	var doubt time.Duration
 	for _, p := range points {
 		id, named := p.Names[name]
-		if _, exists := st.Topic(id); named && !exists {
-			index := max(st.Index(), p.Index, purges[id].Index) // a claimed point can have any index
-			purges[id] = archive.Purge{Cluster: p.Cluster, Topic: id, Index: index}
+		if _, exists := st.Topic(id); !named || exists {
+			continue
+		}
+		doubt = max(doubt, s.untilSureOf(p.At))
+		index := max(st.Index(), p.Index, purges[id].Index) // a claimed point can have any index
+		purges[id] = archive.Purge{Cluster: p.Cluster, Topic: id, Index: index}
+	}
+	for t := range st.Tombstones() { // a failed or running attempt may have uploaded a topic that no point has
+		if _, planned := purges[t.Topic]; t.Name == name && !planned {
+			purges[t.Topic], doubt = archive.Purge{Cluster: s.cluster(), Topic: t.Topic, Index: st.Index()},
+				max(doubt, s.untilSureOf(st.Cluster().CreatedAt))
 		}
 	}
-	return purges
+	switch _, exists := st.TopicByName(name); {
+	case doubt > 0:
+		return nil, fmt.Errorf("node %s has started recently, so it cannot know yet whether a copy of this cluster needs "+
+			"the topic. Try again in %s; or if no copy exists, run vtopctl store claim", s.Self, doubt.Round(time.Second))
+	case len(purges) > 0:
+		return purges, nil
+	case exists:
+		return nil, fmt.Errorf("topic %q exists; delete it first", name)
+	}
+	return nil, fmt.Errorf("no backup has a topic %q", name)
 }

@@ -1,9 +1,9 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -22,7 +22,7 @@ const (
 	tryPause   = 100 * time.Millisecond
 )
 
-// errOvertaken ends an attempt. The range may have lost records of the point in favour of later ones.
+// errOvertaken means that the range may have lost records of the point in favour of later ones.
 var errOvertaken = errors.New("it was compacted or recovered during the backup")
 
 // rangeBackup adds the records of one range to a point.
@@ -32,30 +32,35 @@ type rangeBackup struct {
 	st  *fsm.State
 	rg  *fsm.Range
 	out *archive.Range
+	// end is the log end that the first try has found.
+	end vtop.Offset
 }
 
 // run fills out. If the range stays unavailable, that becomes a stale copy.
-func (b rangeBackup) run(ctx context.Context) error {
+func (b *rangeBackup) run(ctx context.Context) error {
 	var tried time.Duration
 	for view := b.st; ; {
 		began := time.Now()
 		err := b.try(ctx, view)
-		gone, now := errors.Is(err, errGone), b.Machine.State()
+		now := b.Machine.State()
 		current, exists := now.Range(b.rg.ID)
 		switch {
-		case !exists:
-			return nil // the point drops the topic
-		case recoveredAfter(current, b.st.Index()), errors.Is(err, errOvertaken):
-			return fmt.Errorf("range %s: %w", now.RangeName(b.rg.ID), errOvertaken)
-		case err == nil, errors.Is(err, errStore), ctx.Err() != nil:
-			return err
+		case errors.Is(err, errStore), ctx.Err() != nil:
+			return cmp.Or(err, ctx.Err())
+		case exists && recoveredAfter(current, b.st.Index()):
+			return b.giveUp(errOvertaken)
+		case err == nil:
+			return nil
+		case !exists, errors.Is(err, errOvertaken):
+			return b.giveUp(err)
 		case tried > patience, b.impatient.Load() && errors.Is(err, errNoLeader):
 			b.impatient.Store(true)
-			*b.out = b.stock.lastCopy(b.rg.ID)
-			b.out.Stale = fsm.Clip(err.Error())
-			return nil
-		case gone:
-			view = now
+			return b.giveUp(err)
+		case errors.Is(err, errGone):
+			seen, _ := view.Range(b.rg.ID)
+			if view = now; current.LogStart > seen.LogStart {
+				continue // that is progress too: less is left to upload
+			}
 		}
 		_ = wait.Sleep(ctx, tryPause) // the next try checks ctx
 		if tried += min(time.Since(began), patience/leastTries); b.impatient.Load() {
@@ -64,23 +69,33 @@ func (b rangeBackup) run(ctx context.Context) error {
 	}
 }
 
+// giveUp makes the range stale. The attempt continues with the others, so it returns nil.
+func (b *rangeBackup) giveUp(cause error) error {
+	*b.out = b.stock.lastCopy(b.rg.ID)
+	b.out.Stale = textOf(cause)
+	return nil
+}
+
 // try uploads the range. view is the point's state, or a later one if the log no longer has all its segments. That is
 // as good while the point holds compaction back: a running pass has planned only with the point's catalogue.
-func (b rangeBackup) try(ctx context.Context, view *fsm.State) error {
+func (b *rangeBackup) try(ctx context.Context, view *fsm.State) error {
 	seen, _ := view.Range(b.rg.ID)
 	held := view.Backups().HoldsCompaction && view.Backups().Open.ID == b.id
-	if seen.Compaction.Rounds != b.rg.Compaction.Rounds && !held || seen.Compaction.End > max(b.rg.CatalogueEnd,
-		b.rg.Compaction.End) {
+	beyond := seen.Compaction.End > max(b.rg.CatalogueEnd, b.rg.Compaction.End)
+	if beyond || seen.Compaction.Rounds != b.rg.Compaction.Rounds && !held {
 		return errOvertaken
 	}
 	objects, err := b.uploadSealed(ctx, view, seen, b.rg.CatalogueEnd)
 	if err != nil {
 		return err
 	}
-	res, err := b.sendToLeader(ctx, &order{Range: b.rg.ID, Index: b.st.Index(), Cut: &cutOrder{
+	res, err := b.sendToLeader(ctx, &order{Range: b.rg.ID, Index: b.st.Index(), Anchor: b.anchor, Cut: &cutOrder{
 		From: max(b.rg.CatalogueEnd, seen.LogStart), Sealed: len(objects) > 0, Floor: b.rg.Floor, Due: b.out.Due,
-		Slices: b.stock.slices(b.rg.ID),
+		Slices: b.stock.slices(b.rg.ID), Epoch: b.rg.LastEpoch, End: b.end,
 	}})
+	if failed, ok := errors.AsType[nodeError](err); ok {
+		b.end = cmp.Or(failed.End, b.end)
+	}
 	if err != nil {
 		return err
 	}
@@ -110,7 +125,7 @@ func (a *attempt) uploadSealed(ctx context.Context, st *fsm.State, rg *fsm.Range
 	}
 	var gone atomic.Pointer[error]
 	err := forEach(ctx, missing, largeUploads, func(ctx context.Context, o *archive.Object) error {
-		res, err := a.sendToLeader(ctx, &order{Range: rg.ID, Index: st.Index(), Segment: o})
+		res, err := a.sendToLeader(ctx, &order{Range: rg.ID, Index: st.Index(), Anchor: a.anchor, Segment: o})
 		if errors.Is(err, errGone) { // retention is ahead of the uploads, but the later segments are still needed
 			gone.Store(&err)
 			return nil

@@ -2,8 +2,6 @@ package backup
 
 import (
 	"context"
-	"errors"
-	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
@@ -53,7 +51,7 @@ func (s *scheduler) step(ctx context.Context, st *fsm.State) {
 		s.leading, st = time.Now(), s.Machine.State()
 	}
 	b := st.Backups()
-	if b.Open.ID != 0 || b.Progress != (fsm.PointProgress{}) { // an attempt has died, and compaction may wait for it
+	if b.Open.ID != 0 || b.Progress.Running { // an attempt has died, and compaction may wait for it
 		_ = s.propose(ctx, &fsm.EndPoint{Point: b.Open, Abandon: true, Failure: b.Failure, Failed: b.Failed})
 		return
 	}
@@ -80,7 +78,8 @@ func (s *scheduler) due(st *fsm.State, b fsm.Backups) bool {
 		return st.TopicCount() > 0 || time.Since(s.leading) >= s.Interval
 	}
 	// A point from the future is due too, because the clock has been corrected.
-	return s.Clock.Now().Sub(time.UnixMilli(b.Last.At)).Abs() >= s.Interval && time.Since(s.ended) >= s.Interval/10
+	age := s.Clock.Now().Sub(time.UnixMilli(b.Last.At)).Abs().Round(time.Second)
+	return age >= s.Interval && time.Since(s.ended) >= s.Interval/10
 }
 
 // take makes one attempt, and reports whether it has finished a point.
@@ -111,8 +110,7 @@ func (s *scheduler) tidy(ctx context.Context, finished bool) {
 	st := s.Machine.State()
 	b := st.Backups()
 	s.unswept++
-	// A new Raft leader may belong to a copy. It gives the original time to write a point that shows this.
-	settled := time.Since(s.leading) >= 3*s.Interval
+	settled := time.Since(s.leading) >= s.settleTime()
 	due := settled && (time.Since(s.swept) >= min(time.Hour, s.Keep/4) || s.unswept >= crowded || b.Stuck != "")
 	if b.Open.ID != 0 || !finished && !due {
 		return
@@ -120,13 +118,15 @@ func (s *scheduler) tidy(ctx context.Context, finished bool) {
 	points, err := listOwnPoints(ctx, s.Store, st)
 	if err == nil && due {
 		err = sweep{s.Config, st, points}.run(ctx)
+	} else if err == nil {
+		err = checkComplete(b, s.cluster(), points)
 	}
 	stuck := ""
 	switch {
 	case err == nil && due:
 		s.swept, s.unswept = time.Now(), 0
-	case err == nil && strings.HasPrefix(b.Stuck, errCopy.Error()): // the copy's points are gone
-	case !errors.Is(err, errCopy) && !due, !finished, ctx.Err() != nil: // no news about deletions
+	case err == nil && isDisagreement(b.Stuck): // it has ended
+	case !isDisagreement(textOf(err)) && !due, !finished, ctx.Err() != nil: // no news about deletions
 		return
 	default:
 		stuck = fsm.Clip(err.Error())

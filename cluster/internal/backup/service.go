@@ -71,14 +71,18 @@ type Service struct {
 	*Config
 	uploader *uploader
 	stop     func()
+	started  time.Time
 	// onSince is nil until the node has caught up with a cluster that has the feature level.
 	onSince atomic.Pointer[time.Time]
+	// claimed is set once an operator has claimed the store through this process.
+	claimed atomic.Bool
 }
 
 // Start starts the service, and adds its handler to mux. It does not wait for the store.
 func Start(cfg Config, mux *transport.Mux) *Service {
-	s := &Service{Config: &cfg, uploader: newUploader(&cfg)}
+	s := &Service{Config: &cfg, uploader: newUploader(&cfg), started: time.Now()}
 	transport.BackUp.Handle(mux, s.handle)
+	transport.CheckStore.Handle(mux, s.handleCheck)
 	s.stop = background(context.Background(), (&scheduler{Service: s}).run, s.uploader.followProducers)
 	return s
 }

@@ -42,7 +42,7 @@ func takeStock(ctx context.Context, c *Config, st *fsm.State) (*stock, error) {
 	last := st.Backups().Last
 	err := c.Store.List(ctx, archive.SegmentsFolder(s.cluster), func(e objstore.Entry) {
 		s.stored.Add(e)
-		if key, ok := archive.ParseObjectKey(e.Key); ok && !e.Unfinished && awaitsPoint(st, key) {
+		if key, ok := archive.ParseObjectKey(e.Key); ok && !e.Unfinished && e.Size == key.Size && awaitsPoint(st, key) {
 			s.add(segmentID{key.Range, key.Root}, upload{key.Index, key.Nonce, e.Size})
 		}
 	})
@@ -56,10 +56,8 @@ func takeStock(ctx context.Context, c *Config, st *fsm.State) (*stock, error) {
 	if !archive.Lost(err) {
 		return s, err
 	}
-	if len(s.stored) == 0 {
-		if _, err := listOwnPoints(ctx, c.Store, st); err != nil && !errors.Is(err, errCopy) {
-			return nil, err
-		}
+	if _, err := listOwnPoints(ctx, c.Store, st); err != nil && !errors.Is(err, errCopy) {
+		return nil, err
 	}
 	c.Log.Warn("the last point is missing or damaged: uploading all records again", "error", err)
 	return s, nil

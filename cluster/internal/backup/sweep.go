@@ -18,13 +18,17 @@ const (
 	maxFailedDeletes = 100
 )
 
-// dead is the one rule that deletes segments and slices. referenced has the objects of the kept points, and no point
-// that is open in st may have the object's topic. No later point can refer to a dead object, so its deletion may be
-// delayed for any time.
-func dead(st *fsm.State, referenced archive.Inventory, name string) bool {
+// dead is the one rule that deletes segments and slices. referenced has the objects of the kept points. st has no open
+// point, unless the object is purged. No later point can refer to a dead object, so its deletion may be delayed for any
+// time.
+func dead(st *fsm.State, referenced archive.Inventory, purges []archive.Purge, name string) bool {
 	key, ours := archive.ParseObjectKey(name)
-	known := key.Index <= st.Index() || st.Deleted(key.Range.Topic) // a claimed object can have any index
-	return ours && known && !referenced.Has(name) && !awaitsPoint(st, key)
+	if !ours || referenced.Has(name) || awaitsPoint(st, key) {
+		return false
+	}
+	_, exists := st.Topic(key.Range.Topic)
+	return key.Index <= st.Index() ||
+		!exists && slices.ContainsFunc(purges, func(p archive.Purge) bool { return p.Topic == key.Range.Topic })
 }
 
 // awaitsPoint reports whether an object is a catalogued segment that was uploaded after the last point began.
@@ -57,8 +61,12 @@ func (s sweep) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	purges, err := archive.ListPurges(ctx, s.Store, s.cluster())
+	if err != nil {
+		return err
+	}
 	deleted, err := deleteWhere(ctx, s.Store, archive.SegmentsFolder(s.cluster()),
-		func(name string) bool { return dead(s.st, referenced, name) })
+		func(name string) bool { return dead(s.st, referenced, purges, name) })
 	if len(gone)+deleted.Objects > 0 && err == nil {
 		s.Log.Info("deleted expired backups", "points", len(gone), "objects", deleted.Objects, "bytes", deleted.Bytes)
 	}

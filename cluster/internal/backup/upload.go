@@ -30,6 +30,8 @@ type uploader struct {
 	// writing counts the running calls of write. wrote is set by each, and cleared every second.
 	writing atomic.Int32
 	wrote   atomic.Bool
+	// anchored is the index of the last order whose anchor the store had.
+	anchored atomic.Uint64
 }
 
 func newUploader(cfg *Config) *uploader {
@@ -92,13 +94,16 @@ func (u *uploader) logOf(id vtop.Range) (*storage.Log, error) {
 
 // write stores an object under a new key, and returns its complete reference.
 func (u *uploader) write(ctx context.Context, o *order, object archive.Object, h archive.Header,
-	data io.ReaderAt) (_ archive.Object, err error) {
+	data io.ReaderAt) (archive.Object, error) {
+	if err := u.findAnchor(ctx, o); err != nil {
+		return object, err
+	}
 	u.writing.Add(1)
 	defer u.writing.Add(-1)
 	defer u.wrote.Store(true)
 	source := &pacedReader{ctx: ctx, pacer: u.pacer, data: data}
 	object.Index, object.Nonce = o.Index, rand.Uint64()
-	if object.Size, err = archive.WriteObject(ctx, u.Store, object.Key(u.cluster(), o.Range), h, source); err != nil {
+	if err := object.Write(ctx, u.Store, u.cluster(), o.Range, h, source); err != nil {
 		return object, cmp.Or[error](source.failure, storeError{err})
 	}
 	return object, nil

@@ -16,7 +16,7 @@ const root = "../../.."
 
 // TestMutants_StillApply keeps the list in step with the code.
 func TestMutants_StillApply(t *testing.T) {
-	for _, m := range slices.Concat(All, Transactions, Metadata) {
+	for _, m := range slices.Concat(All, Transactions, Backups, Metadata) {
 		if _, err := Overlay(root, t.TempDir(), m.Edits); err != nil {
 			t.Errorf("%s: %v", m.Name, err)
 		}
@@ -53,6 +53,11 @@ func TestMutants_AreFound(t *testing.T) {
 	for _, m := range Transactions {
 		if selected("transactions: " + m.Name) {
 			t.Run(m.Name, func(t *testing.T) { findInSim(t, m, "TestTransactionRuns") })
+		}
+	}
+	for _, m := range Backups {
+		if selected("backups: " + m.Name) {
+			t.Run(m.Name, func(t *testing.T) { findInSim(t, m, "TestBackupRuns") })
 		}
 	}
 	for _, m := range Metadata {

@@ -1,0 +1,90 @@
+//go:build cluster
+
+package upgrade
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/backupcheck"
+	"github.com/vtop-log/vtop/test/internal/release"
+)
+
+// A backup has the segments that a release has written. Before the upgrade is finalized, the store stays empty.
+func TestStored_IsBackedUp(t *testing.T) {
+	for _, r := range release.All {
+		t.Run(r.String(), func(t *testing.T) {
+			c, dir := startRelease(t, r, harness.Options{}), t.TempDir()
+			c.writeDataSet()
+			c.waitForSealedSegments()
+			c.stopAll()
+			for _, n := range c.Nodes {
+				n.Extra = append(n.Extra, "--store", dir)
+			}
+			c.startAll("")
+			c.requireHealthy()
+			_, refusal, _ := c.Nodes[0].Ctl("backup", "now")
+			if files, _ := os.ReadDir(dir); len(files) > 0 || !strings.Contains(refusal, "upgrade finalize") {
+				t.Fatalf("below the feature level, the store has %v, and a backup gives %q", files, refusal)
+			}
+			c.MustCtl("upgrade", "finalize", "--yes")
+			c.MustCtl("backup", "now")
+			c.requireBackedUp(dir)
+		})
+	}
+}
+
+// requireBackedUp compares the last point in a directory with what a consumer reads.
+func (c *storedCluster) requireBackedUp(dir string) {
+	admin, ctx := c.admin()
+	at, err := objstore.Parse(dir)
+	c.must(err)
+	store, err := objstore.Open(at, objstore.Options{})
+	c.must(err)
+	keys, err := archive.ListPoints(ctx, store, vtop.ClusterID{})
+	c.must(err)
+	p, err := archive.ReadPoint(ctx, store, keys[len(keys)-1])
+	c.must(err)
+	starts, err := admin.ListStartOffsets(ctx)
+	c.must(err)
+	ends, err := admin.ListCommittedOffsets(ctx)
+	c.must(err)
+	delete(ends, "vtop.audit") // it has grown since
+	ranges, total := maps.Collect(p.Ranges()), 0
+	ends.Each(func(end kadm.ListedOffset) {
+		topic := p.Contents[slices.IndexFunc(p.Contents, func(t archive.Topic) bool { return t.Name == end.Topic })]
+		id := vtop.Range{Topic: topic.ID, Index: end.Partition}
+		log, err := backupcheck.Read(ctx, store, p, id, ranges[id])
+		c.must(err)
+		var got, want []string
+		c.must(log.Committed(func(r batch.Record) {
+			if int64(r.Offset) < end.Offset { // a consumer stops at an open transaction
+				got = append(got, fmt.Sprint(r.Offset, r.Timestamp, r.Key, sha256.Sum256(r.Value)))
+			}
+		}))
+		read, err := c.read(end.Topic, end.Partition, starts[end.Topic][end.Partition].Offset, end.Offset, kgo.ReadCommitted())
+		c.must(err)
+		for _, r := range slices.DeleteFunc(read, func(r *kgo.Record) bool { return r.Attrs.IsControl() }) {
+			want = append(want, fmt.Sprint(r.Offset, r.Timestamp.UnixMilli(), r.Key, sha256.Sum256(r.Value)))
+		}
+		if total += len(want); !slices.Equal(got, want) {
+			c.t.Errorf("the %d records of %s/%d differ from the %d in the backup", len(want), end.Topic, end.Partition, len(got))
+		}
+	})
+	if c.t.Logf("compared %d records", total); total == 0 {
+		c.t.Error("the data set is empty")
+	}
+}
