@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/budget"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/test/harness"
@@ -91,8 +92,9 @@ func (b *bench) backUp() {
 	}
 }
 
-// copy uploads files at the same time, with the client library alone.
-func (b *bench) copy(files []string, withMD5 bool) {
+// copy uploads files at the same time, with the client library alone, and at most at a rate in bytes a second.
+func (b *bench) copy(files []string, withMD5 bool, rate float64) {
+	throttle := budget.NewThrottle(rate)
 	parallel.For(len(files), len(files), func(i int) {
 		f, checksum := must(os.Open(files[i])), ""
 		defer f.Close()
@@ -101,9 +103,22 @@ func (b *bench) copy(files []string, withMD5 bool) {
 			checksum = base64.StdEncoding.EncodeToString(sum.Sum(nil))
 		}
 		size := must(f.Stat()).Size()
-		must(b.plain.PutObject(b.Context(), "backups", "plain/"+rand.Text(), io.NewSectionReader(f, 0, size), size, checksum,
+		body := throttled{io.NewSectionReader(f, 0, size), throttle}
+		must(b.plain.PutObject(b.Context(), "backups", "plain/"+rand.Text(), body, size, checksum,
 			"", minio.PutObjectOptions{DisableContentSha256: true}))
 	})
+}
+
+const unlimited = 1e12
+
+type throttled struct {
+	io.Reader
+	throttle *budget.Throttle
+}
+
+func (t throttled) Read(p []byte) (int, error) {
+	must(0, t.throttle.Take(context.Background(), len(p)))
+	return t.Reader.Read(p)
 }
 
 func seconds(work func()) float64 {
@@ -140,7 +155,7 @@ func sealedAndOpen(b *testing.B, run func(b *bench, sealed bool, turn int, f fig
 func BenchmarkUpload(b *testing.B) {
 	sealedAndOpen(b, func(b *bench, sealed bool, turn int, f figures) {
 		files := b.fill(sealed)
-		works := []func(){b.backUp, func() { b.copy(files, true) }, func() { b.copy(files, false) }}
+		works := []func(){b.backUp, func() { b.copy(files, true, unlimited) }, func() { b.copy(files, false, unlimited) }}
 		took := make([]float64, len(works))
 		for i := range works {
 			settle()
@@ -177,12 +192,16 @@ func (b *bench) p99During(work func()) float64 {
 	return 1000 * times[len(times)*99/100]
 }
 
-// BenchmarkLatency compares a producer during a backup with the same producer before it. It reports medians.
+// BenchmarkLatency compares a producer during a backup with the same producer before it. The server shares the cores
+// and the disk, so it also measures what a plain copy at the same rate does to the producer. It reports medians.
 func BenchmarkLatency(b *testing.B) {
 	sealedAndOpen(b, func(b *bench, sealed bool, _ int, f figures) {
-		b.fill(sealed)
+		files, rate := b.fill(sealed), 0.0
 		without := b.p99During(func() { time.Sleep(5 * time.Second) })
-		during := b.p99During(func() { f.add("MB/s", benchBytes/1e6/seconds(b.backUp)) })
+		during := b.p99During(func() { rate = benchBytes / seconds(b.backUp) })
+		copying := b.p99During(func() { b.copy(files, false, rate) })
+		f.add("MB/s", rate/1e6)
+		f.add("copy-p99-of-without", copying/without)
 		f.add("ms-without", without)
 		f.add("p99-of-without", during/without)
 	})

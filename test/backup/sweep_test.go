@@ -100,7 +100,7 @@ func TestSweep_DeletesNothingWhileAKeptPointIsMissing(t *testing.T) {
 	t.Parallel()
 	s3 := faultys3.Start(t)
 	s := openStore(t, s3.HealthyURL, 0)
-	s3.Inject(faultys3.On("GET .*/checks/", denied)) // a sweep that fails is repeated after every point
+	s3.Inject(faultys3.On("GET .*/checks/$", denied)) // a sweep that fails is repeated after every point
 	n := startNodeWith(t, cluster.BackupSettings{Store: openStore(t, s3.URL, 0), Interval: often, Keep: time.Hour})
 	r := n.create("orders")
 	n.write(r, "a")

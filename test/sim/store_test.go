@@ -31,6 +31,10 @@ func runWithStore(t *testing.T, scenario func(ctx context.Context, w *world)) {
 		w := newWorld(seed, &plan{hosts: 3, replicas: 3, ranges: 3, config: map[string]string{"segment.ms": "3000"}})
 		w.bucket = &bucket{world: w, rng: simnet.Rand(seed, "bucket"), content: objects{}}
 		res = w.execute(func(ctx context.Context) {
+			w.await(ctx, "each host leads its range", settleLimit, func() bool {
+				return !slices.ContainsFunc(slices.Collect(w.ledger.now().Ranges()),
+					func(rg *fsm.Range) bool { return !rg.Started || rg.Lease.Holder != rg.Target[0] })
+			})
 			scenario(ctx, w)
 			w.bucket.late.Wait()
 			w.faults.Wait()
@@ -176,7 +180,7 @@ func TestSweep_LateDeleteSparesANewUploadOfTheSegment(t *testing.T) {
 		b := w.bucket
 		var put, del *storeRequest
 		b.follow(func(r storeRequest) (fault storeFault) {
-			sealed, fault := strings.Contains(r.step(), "uploadSegment"), succeeds
+			sealed, fault := r.verb == "PUT" && strings.Contains(r.step(), "uploadSegment"), succeeds
 			b.with(func() {
 				if put == nil && sealed {
 					put, fault = &r, requestLost

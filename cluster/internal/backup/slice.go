@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -17,6 +18,8 @@ import (
 const (
 	// sliceBytes is the size at which a slice ends. It is built in memory, in reads of readBytes.
 	sliceBytes, readBytes = 16 << 20, 1 << 20
+	// cheapPass divides the bytes that count for the rate limit when a slice is read or hashed.
+	cheapPass = 4
 	// mergeSlices small slices are uploaded again as one, if they have at most mergeBytes together.
 	mergeSlices, mergeBytes = 16, 8 << 20
 )
@@ -104,7 +107,7 @@ func (c *slicer) read(ctx context.Context, data []byte) ([]byte, error) {
 			data = append(c.buffer[:0], data...)
 		}
 		batches, next, segment, err := c.log.ReadPeer(at, readBytes, c.end, data[len(data):])
-		switch {
+		switch err = cmp.Or(err, c.yield(ctx, len(batches)/cheapPass)); {
 		case err != nil:
 			return nil, err
 		case len(batches) == 0 || batch.Batch(batches).BaseOffset() != at:
@@ -135,7 +138,8 @@ func (c *slicer) upload(ctx context.Context, data []byte) error {
 			aborts = append(aborts, abort)
 		}
 	}
-	m, err := manifest.ComputeIndexed(bytes.NewReader(data), int64(len(data)), c.next, state.EncodeWith(aborts))
+	source := &pacedReader{data: bytes.NewReader(data), yield: func(n int) error { return c.yield(ctx, n/cheapPass) }}
+	m, err := manifest.ComputeIndexed(source, int64(len(data)), c.next, state.EncodeWith(aborts))
 	if err != nil {
 		return err
 	}

@@ -30,6 +30,8 @@ type uploader struct {
 	// writing counts the running calls of write. wrote is set by each, and cleared every second.
 	writing atomic.Int32
 	wrote   atomic.Bool
+	// quiet says that no producer wrote to this node in the last second.
+	quiet atomic.Bool
 	// anchored is the index of the last order whose anchor the store had.
 	anchored atomic.Uint64
 }
@@ -47,8 +49,17 @@ func (u *uploader) followProducers(ctx context.Context) {
 		}
 		appended := u.Engine.Pressure.Appended()
 		u.pacer.Wrote(int64(appended - counted))
+		u.quiet.Store(appended == counted)
 		counted = appended
 	}
+}
+
+// yield waits until the node's clients allow some bytes of work. Without clients, there is no limit.
+func (u *uploader) yield(ctx context.Context, bytes int) error {
+	if u.quiet.Load() && u.Engine.Pressure.Level() == 0 {
+		return ctx.Err()
+	}
+	return u.pacer.Take(ctx, bytes, 0)
 }
 
 // uploadSegment writes the object of a sealed segment. The reader verifies every chunk (I9).
@@ -101,7 +112,7 @@ func (u *uploader) write(ctx context.Context, o *order, object archive.Object, h
 	u.writing.Add(1)
 	defer u.writing.Add(-1)
 	defer u.wrote.Store(true)
-	source := &pacedReader{ctx: ctx, pacer: u.pacer, data: data}
+	source := &pacedReader{data: data, yield: func(bytes int) error { return u.yield(ctx, bytes) }}
 	object.Index, object.Nonce = o.Index, rand.Uint64()
 	if err := object.Write(ctx, u.Store, u.cluster(), o.Range, h, source); err != nil {
 		return object, cmp.Or[error](source.failure, storeError{err})
@@ -111,8 +122,7 @@ func (u *uploader) write(ctx context.Context, o *order, object archive.Object, h
 
 // pacedReader reads the bytes of an upload no faster than the node's clients allow.
 type pacedReader struct {
-	ctx   context.Context
-	pacer *pace.Pacer
+	yield func(bytes int) error
 	data  io.ReaderAt
 	// failure is the first error of a read, which is not the store's fault.
 	failure error
@@ -120,7 +130,7 @@ type pacedReader struct {
 
 // ReadAt implements io.ReaderAt.
 func (p *pacedReader) ReadAt(b []byte, off int64) (n int, err error) {
-	if err = p.pacer.Take(p.ctx, len(b), 0); err == nil {
+	if err = p.yield(len(b)); err == nil {
 		n, err = p.data.ReadAt(b, off)
 	}
 	p.failure = cmp.Or(p.failure, err)
