@@ -32,7 +32,7 @@ func TestStored_IsBackedUp(t *testing.T) {
 			c.waitForSealedSegments()
 			c.stopAll()
 			for _, n := range c.Nodes {
-				n.Extra = append(n.Extra, "--store", dir)
+				n.Bare = append(n.Args(), "--store", dir)
 			}
 			c.startAll("")
 			c.requireHealthy()
@@ -40,7 +40,7 @@ func TestStored_IsBackedUp(t *testing.T) {
 			if files, _ := os.ReadDir(dir); len(files) > 0 || !strings.Contains(refusal, "upgrade finalize") {
 				t.Fatalf("below the feature level, the store has %v, and a backup gives %q", files, refusal)
 			}
-			c.MustCtl("upgrade", "finalize", "--yes")
+			c.MustCtl("upgrade", "finalize")
 			c.MustCtl("backup", "now")
 			c.requireBackedUp(dir)
 		})
