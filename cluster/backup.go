@@ -12,7 +12,7 @@ func (c *Core) startBackups() {
 	c.backups = backup.Start(backup.Config{
 		Settings: c.cfg.Backup, Self: c.cfg.Name, Machine: c.machine, Disk: c.store, Engine: c.engine, Peers: c.env.Network,
 		Clock: c.clock, Leads: c.env.Quorum.IsLeader, Propose: c.env.Quorum.Propose, CatchUp: c.env.CatchUp,
-		Log: c.log.Named("backup"),
+		Started: c.started, Log: c.log.Named("backup"),
 	}, c.mux)
 }
 

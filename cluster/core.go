@@ -34,6 +34,8 @@ type Core struct {
 	machine *fsm.Machine
 	store   *storage.Store
 	mux     *transport.Mux
+	// started is from before the metadata was opened.
+	started time.Time
 
 	env     Env
 	clock   *wallclock.Clock
@@ -108,7 +110,7 @@ type Tuning struct {
 // and Stop before closing store and mux.
 func StartCore(cfg Config, machine *fsm.Machine, store *storage.Store, mux *transport.Mux, env Env) (*Core, error) {
 	cfg.withDefaults()
-	c := &Core{cfg: cfg, log: cfg.Log, machine: machine, store: store, mux: mux}
+	c := &Core{cfg: cfg, log: cfg.Log, machine: machine, store: store, mux: mux, started: time.Now()}
 	return c, c.start(env)
 }
 

@@ -62,7 +62,8 @@ func Start(cfg Config) (_ *Node, err error) {
 	if err := cfg.Groups.CheckLease(cfg.LeaseTime); err != nil {
 		return nil, err
 	}
-	n := &Node{Core: Core{cfg: cfg, log: cfg.Log}, nodesChanged: wait.NewSignal(), levelChanged: wait.NewSignal()}
+	n := &Node{Core: Core{cfg: cfg, log: cfg.Log, started: time.Now()},
+		nodesChanged: wait.NewSignal(), levelChanged: wait.NewSignal()}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {

@@ -29,7 +29,7 @@ func (s Settings) settleTime() time.Duration { return 3 * s.Interval }
 // untilSureOf returns the time until this process would have noticed an original with which it shares what existed at a
 // time, in Unix milliseconds.
 func (s *Service) untilSureOf(at int64) time.Duration {
-	if s.claimed.Load() || at >= s.started.UnixMilli() {
+	if s.claimed.Load() || at >= s.Started.UnixMilli() {
 		return 0
 	}
 	return s.settleTime() - s.OnFor()

@@ -49,6 +49,8 @@ type Config struct {
 	Engine  *replica.Engine
 	Peers   transport.Peers
 	Clock   *wallclock.Clock
+	// Started is when the process started. It precedes the creation of a cluster in which the process takes part.
+	Started time.Time
 	// Leads reports whether this node is the Raft leader.
 	Leads   func() bool
 	Propose func(context.Context, fsm.Command) (fsm.Outcome, error)
@@ -71,7 +73,6 @@ type Service struct {
 	*Config
 	uploader *uploader
 	stop     func()
-	started  time.Time
 	// onSince is nil until the node has caught up with a cluster that has the feature level.
 	onSince atomic.Pointer[time.Time]
 	// claimed is set once an operator has claimed the store through this process.
@@ -80,7 +81,7 @@ type Service struct {
 
 // Start starts the service, and adds its handler to mux. It does not wait for the store.
 func Start(cfg Config, mux *transport.Mux) *Service {
-	s := &Service{Config: &cfg, uploader: newUploader(&cfg), started: time.Now()}
+	s := &Service{Config: &cfg, uploader: newUploader(&cfg)}
 	transport.BackUp.Handle(mux, s.handle)
 	transport.CheckStore.Handle(mux, s.handleCheck)
 	s.stop = background(context.Background(), (&scheduler{Service: s}).run, s.uploader.followProducers)
