@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"golang.org/x/text/encoding"
@@ -53,7 +54,9 @@ func ReadText(path string) ([]byte, error) {
 
 func readFile(path string) ([]byte, error) {
 	f, err := os.Open(filepath.Clean(path))
-	if err != nil {
+	if failed, ok := errors.AsType[*fs.PathError](err); ok && looksSecret(path) {
+		return nil, fmt.Errorf("%w: want the name of a file, but the value looks like a secret, so it is not shown", failed.Err)
+	} else if err != nil {
 		return nil, err
 	}
 	defer f.Close()
@@ -62,6 +65,18 @@ func readFile(path string) ([]byte, error) {
 		return nil, fmt.Errorf("%s is larger than %s: is it the right file?", path, FormatSize(MaxFile))
 	}
 	return data, err
+}
+
+var (
+	// secretFile matches the contents of a file with a private key or with the keys of a bucket.
+	secretFile = regexp.MustCompile(`PRIVATE KEY-----|(?i:aws_secret_access_key)\s*[=:]`)
+	// base64Key matches the secret key of a bucket, and 32 bytes in base64.
+	base64Key = regexp.MustCompile(`^[A-Za-z0-9+/]{40}([A-Za-z0-9+/]{3}=)?$`)
+)
+
+// looksSecret reports whether the name of a file is probably a secret that was pasted in its place.
+func looksSecret(name string) bool {
+	return secretFile.MatchString(name) || base64Key.MatchString(name) && name != strings.ToLower(name)
 }
 
 // Text converts text as editors and shells save it to UTF-8 with line feeds and without a byte order mark. It reads

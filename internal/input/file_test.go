@@ -59,6 +59,24 @@ func TestReadText_AsPeopleSaveIt(t *testing.T) {
 	}
 }
 
+func TestReadText_NeverShowsASecretInPlaceOfAName(t *testing.T) {
+	_, key := newPair(t)
+	for name, secret := range map[string]bool{
+		"q83vEjRWeJCrze8SNFZ4kKvN7xI0/niQq83vEjRWeJA=": true,
+		"Secret/Key0Of+Forty0Letters0From0AnS3Sto":     true,
+		"[default]\nAWS_SECRET_ACCESS_KEY = short":     true,
+		block("PRIVATE KEY", key):                      true,
+		"credentials":                                  false,
+		"/nonexistent/vtop/secrets/of/this/stores":     false,
+		"secrets/aws_secret_access_key":                false,
+	} {
+		_, err := ReadText(name)
+		if !errors.Is(err, os.ErrNotExist) || strings.Contains(err.Error(), name) == secret {
+			t.Errorf("%q is a secret: %t; got %v", name, secret, err)
+		}
+	}
+}
+
 func TestPath_KeepsANameThatExists(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("HOME", "/home/ann")
