@@ -90,7 +90,7 @@ func (c *slicer) resume(ctx context.Context) (err error) {
 			}
 		}
 	}
-	c.before, err = c.log.ProducersAt(c.next)
+	c.before, err = producersAt(c.log, c.next)
 	return err
 }
 

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -91,9 +92,18 @@ func (u *uploader) headerOf(id vtop.Range, seg archive.Object) (h archive.Header
 	}
 	log, err := u.logOf(id)
 	if err == nil {
-		h.Before, err = log.ProducersAt(seg.Base)
+		h.Before, err = producersAt(log, seg.Base)
 	}
 	return h, err
+}
+
+// producersAt adds the remedy to an error. No repair replaces the producer state at the beginning of a log.
+func producersAt(log *storage.Log, base vtop.Offset) ([]byte, error) {
+	state, err := log.ProducersAt(base)
+	if errors.Is(err, vtop.ErrDamaged) {
+		err = fmt.Errorf("producer state at offset %d: %w. To use another replica, run vtopctl lease transfer", base, err)
+	}
+	return state, err
 }
 
 func (u *uploader) logOf(id vtop.Range) (*storage.Log, error) {
