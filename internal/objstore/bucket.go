@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/md5"
+	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -90,6 +91,9 @@ func (b *bucket) explain(err error) (temporary bool, _ error) {
 	case status == 0:
 		if withURL, ok := errors.AsType[*url.Error](err); ok {
 			err = withURL.Err
+		}
+		if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
+			return false, fmt.Errorf("%w. Set SSL_CERT_FILE to a file with the CA of %s", err, b.endpoint.Host)
 		}
 		return true, err
 	}
