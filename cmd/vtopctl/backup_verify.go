@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,7 +20,10 @@ const backupVerifyHelp = `Checks that every object of every point exists with it
 checks every hash. vtopctl reads the store itself, so it needs access to it. With --from, it needs no cluster.
 
 Exit codes: 0 all points are intact, 1 the store has no point or could not be read, 2 usage error or no response,
-3 an object is missing or damaged.`
+3 an object, or a point that the cluster keeps, is missing or damaged.`
+
+// lacksPoint begins the problem of a point that only the cluster's metadata has.
+const lacksPoint = "the store lacks the point "
 
 type verifyFlags struct {
 	storeFlags
@@ -48,7 +52,7 @@ func backupVerifyCommand(o *options) *cobra.Command {
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&f.deep, "deep", false, "download every object and check its hashes")
-	cmd.Flags().BoolVar(&f.last, "last", false, "check only the newest point of each cluster")
+	cmd.Flags().BoolVar(&f.last, "last", false, "check only each cluster's newest point, and its newest complete one")
 	return cmd
 }
 
@@ -58,11 +62,7 @@ func verifyStore(o *options, cmd *cobra.Command, f verifyFlags) (*archive.Verdic
 		return nil, err
 	}
 	if f.last {
-		newest := map[vtop.ClusterID]archive.PointKey{}
-		for _, key := range keys {
-			newest[key.Cluster] = key
-		}
-		keys = slices.DeleteFunc(keys, func(key archive.PointKey) bool { return key != newest[key.Cluster] })
+		keys = newestPoints(keys)
 	}
 	out, _ := o.progressOut(cmd)
 	shown := time.Now()
@@ -73,6 +73,20 @@ func verifyStore(o *options, cmd *cobra.Command, f verifyFlags) (*archive.Verdic
 		}
 	})
 	return v, storeExit(err)
+}
+
+// newestPoints keeps each cluster's newest point, and its newest complete one. keys are oldest first.
+func newestPoints(keys []archive.PointKey) []archive.PointKey {
+	newest, complete := map[vtop.ClusterID]archive.PointKey{}, map[vtop.ClusterID]archive.PointKey{}
+	for _, key := range keys {
+		newest[key.Cluster] = key
+		if !key.Partial {
+			complete[key.Cluster] = key
+		}
+	}
+	return slices.DeleteFunc(keys, func(key archive.PointKey) bool {
+		return key != newest[key.Cluster] && key != complete[key.Cluster]
+	})
 }
 
 // verifyOfCluster verifies the cluster's store, which must also have the points that the cluster keeps.
@@ -95,15 +109,15 @@ func verifyOfCluster(o *options, cmd *cobra.Command, f verifyFlags) (*archive.Ve
 	if err != nil {
 		return nil, err
 	}
-	if f.last {
-		after.Points = after.Points[max(len(after.Points)-1, 0):]
-	}
-	for _, p := range after.Points {
+	for i, p := range after.Points {
+		if f.last && i < len(after.Points)-1 && (after.LastComplete == nil || p.Name != after.LastComplete.Name) {
+			continue
+		}
 		existed := slices.ContainsFunc(before.Points, func(old adminapi.Point) bool { return old.Name == p.Name })
 		if existed && !slices.Contains(v.Intact, p.Name) && !slices.Contains(v.Broken, p.Name) {
 			v.Broken = append(v.Broken, p.Name)
 			v.Problems = append(v.Problems, archive.Problem{Key: p.ClusterID + "/points/" + p.Name,
-				Message: "the store lacks the point " + p.Name + ": put it back, or run vtopctl store claim"})
+				Message: lacksPoint + p.Name + ": put it back, or run vtopctl store claim"})
 		}
 	}
 	return v, nil
@@ -112,6 +126,9 @@ func verifyOfCluster(o *options, cmd *cobra.Command, f verifyFlags) (*archive.Ve
 func brokenAdvice(v *archive.Verdict) string {
 	if len(v.Intact) > 0 && slices.Max(v.Intact) > slices.Max(v.Broken) { // names begin with the time
 		return "A newer one is intact. Broken points stay until they expire; --last leaves them out"
+	}
+	if !slices.ContainsFunc(v.Problems, func(p archive.Problem) bool { return !strings.HasPrefix(p.Message, lacksPoint) }) {
+		return "Put back what is missing, or run vtopctl store claim and then vtopctl backup now"
 	}
 	return "Delete any damaged object, and run vtopctl backup now: it uploads again what the cluster still has"
 }
@@ -126,6 +143,18 @@ func drawVerdict(w io.Writer, v *archive.Verdict) {
 	if len(v.Broken) > 0 && len(v.Intact) > 0 {
 		fmt.Fprintln(w, "the last intact point is", v.Intact[len(v.Intact)-1])
 	}
+	if n := len(v.Intact); n > 0 && slices.Contains(v.Partial, v.Intact[n-1]) {
+		fmt.Fprintf(w, "the point %s is partial, so transactions may be torn; %s\n", v.Intact[n-1], lastComplete(v))
+	}
 	fmt.Fprintf(w, "checked %s with %s (%s): %d broken\n", counted(int64(len(v.Intact)+len(v.Broken)), "point"),
 		counted(int64(v.Objects), "object"), size(v.Bytes), len(v.Broken))
+}
+
+func lastComplete(v *archive.Verdict) string {
+	for _, name := range slices.Backward(v.Intact) {
+		if !slices.Contains(v.Partial, name) {
+			return "the last complete one is " + name
+		}
+	}
+	return "no complete one is intact"
 }

@@ -50,8 +50,8 @@ func (f *storeFlags) open(ctx context.Context) (objstore.Store, []archive.PointK
 	}
 	keys, err := archive.ListPoints(ctx, store, cluster)
 	if err == nil && len(keys) == 0 {
-		err = fmt.Errorf("%s has %w below %s/points: want the value of vtopd's --store, without a cluster id", at,
-			errNoPoint, cmp.Or(f.cluster, "CLUSTER-ID"))
+		err = fmt.Errorf("%s has %w below %s/points: either no backup was taken yet, or this is not the value of "+
+			"vtopd's --store, which has no cluster id", at, errNoPoint, cmp.Or(f.cluster, "CLUSTER-ID"))
 	}
 	return store, keys, storeExit(err)
 }

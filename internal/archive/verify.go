@@ -27,8 +27,9 @@ type Verdict struct {
 	Problems []Problem `json:"problems"`
 	// Broken names the points that are damaged, or refer to such an object.
 	Broken []string `json:"broken_points"`
-	// Intact names the others. Both lists are oldest first.
-	Intact []string `json:"intact_points"`
+	// Intact names the others, and Partial those of them that are partial. All lists are oldest first.
+	Intact  []string `json:"intact_points"`
+	Partial []string `json:"partial_points"`
 }
 
 // Problem is one missing or damaged object. Message includes the key.
@@ -123,7 +124,8 @@ func (v *verifier) checkHashes(ctx context.Context, progress func(done, total in
 
 // verdict reads the points again. A cluster deletes a point before its objects, so one that still exists is broken.
 func (v *verifier) verdict(ctx context.Context, keys []PointKey) (*Verdict, error) {
-	out := &Verdict{Objects: len(v.objects), Bytes: v.bytes, Problems: []Problem{}, Broken: []string{}, Intact: []string{}}
+	out := &Verdict{Objects: len(v.objects), Bytes: v.bytes, Problems: []Problem{}, Broken: []string{}, Intact: []string{},
+		Partial: []string{}}
 	problems := map[string]string{}
 	for _, key := range keys {
 		p, err := ReadPoint(ctx, v.store, key)
@@ -141,8 +143,11 @@ func (v *verifier) verdict(ctx context.Context, keys []PointKey) (*Verdict, erro
 		}
 		if err != nil {
 			out.Broken = append(out.Broken, key.Name())
-		} else {
-			out.Intact = append(out.Intact, key.Name())
+			continue
+		}
+		out.Intact = append(out.Intact, key.Name())
+		if key.Partial {
+			out.Partial = append(out.Partial, key.Name())
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(problems)) {

@@ -125,6 +125,7 @@ func TestAccident_ARangeWithoutALeaderMakesAPartialPoint(t *testing.T) {
 	produce(c, "orders", "a")
 	c.WaitReady()
 	contains(t, ctl(c, 1, "backup", "now"), "-partial", "such as single/0")
+	contains(t, ctl(c, 0, "backup", "verify", "--last"), "is partial", "the last complete one is", "checked 2 points")
 	s.wantValues("single", "old")
 	s.wantValues("orders", "a")
 	holder.Start()

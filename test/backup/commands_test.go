@@ -15,6 +15,7 @@ import (
 
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/faultys3"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -77,6 +78,14 @@ func TestCommands_NodesWithDifferentSettings(t *testing.T) {
 	contains(t, ctl(c, 1, "store", "check"), "n2: ok", "n3: it differs from node n1 in --backup-keep and --backup-key-file")
 }
 
+func TestCommands_EveryNodeNamesAStoreThatHangs(t *testing.T) {
+	s3 := faultys3.Start(t)
+	s3.Inject(faultys3.Hang)
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: storeFlags(t, s3.URL)})
+	contains(t, ctl(c, 1, "store", "check"), "n1: no answer of the store", "n2: no answer of the store",
+		"n3: no answer of the store")
+}
+
 func TestCommands_VerifyNamesWhatIsDamagedOrMissing(t *testing.T) {
 	dir := t.TempDir()
 	s, c := openStore(t, dir, 0), harness.Start(t, harness.Options{Nodes: 1, Flags: []string{"--store", dir}})
@@ -97,6 +106,13 @@ func TestCommands_VerifyNamesWhatIsDamagedOrMissing(t *testing.T) {
 	contains(t, ctl(c, 3, "backup", "verify"), "lacks the point "+first.Name(), "A newer one is intact")
 	ctl(c, 0, "backup", "verify", "--deep", "--last")
 	awaitBackups(c, "a report of the point", func(b adminapi.Backups) bool { return strings.Contains(b.Stuck, first.Name()) })
+
+	ctl(c, 0, "backup", "now")
+	must(0, s.Delete(t.Context(), s.lastPoint().Key().String()))
+	if text := ctl(c, 3, "backup", "verify", "--last"); !strings.Contains(text, "store claim") ||
+		strings.Contains(text, "damaged object") {
+		t.Errorf("want only the advice for a missing point in:\n%s", text)
+	}
 }
 
 var record = flag.String("record", "", "save the store of TestStored_ThisBuild under this name, such as store-2")
