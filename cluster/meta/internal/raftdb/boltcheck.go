@@ -8,7 +8,6 @@ import (
 	"hash/fnv"
 	"io"
 	"os"
-	"slices"
 )
 
 // bbolt has checksums only in its two meta pages. It trusts all other pages. If one is damaged, bbolt may return
@@ -27,6 +26,13 @@ type boltFile struct {
 	pageSize int
 	pages    uint64
 	seen     map[uint64]bool
+
+	transaction uint64 // of the newer meta page
+	onlyLast    bool   // read only the last page on each level
+}
+
+func newBoltFile(file io.ReaderAt) *boltFile {
+	return &boltFile{file: file, pageSize: os.Getpagesize(), seen: map[uint64]bool{}}
 }
 
 const (
@@ -47,7 +53,10 @@ func checkPages(path string) error {
 		return err
 	}
 	defer f.Close()
-	b := &boltFile{file: f, pageSize: os.Getpagesize(), seen: map[uint64]bool{}}
+	return newBoltFile(f).check()
+}
+
+func (b *boltFile) check() error {
 	root, err := b.metas()
 	if err != nil {
 		return err
@@ -73,7 +82,7 @@ func (b *boltFile) metas() (root uint64, err error) {
 		}
 		transactions[i] = order.Uint64(meta[48:])
 		if i == 0 || transactions[1] > transactions[0] {
-			root, b.pages = order.Uint64(meta[16:]), order.Uint64(meta[40:])
+			root, b.pages, b.transaction = order.Uint64(meta[16:]), order.Uint64(meta[40:]), transactions[i]
 		}
 	}
 	if newer, older := max(transactions[0], transactions[1]), min(transactions[0], transactions[1]); newer != older+1 {
@@ -107,7 +116,10 @@ func (b *boltFile) tree(number uint64, low, high []byte, bucket func([]byte) err
 	if err != nil {
 		return fmt.Errorf("page %d: %w", number, err)
 	}
-	for i, c := range slices.Backward(children) { // copyLiveBolt relies on this order
+	if b.onlyLast && len(children) > 0 {
+		children = children[len(children)-1:]
+	}
+	for i, c := range children {
 		end := high
 		if i+1 < len(children) {
 			end = children[i+1].key

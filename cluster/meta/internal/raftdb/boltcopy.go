@@ -3,15 +3,21 @@ package raftdb
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// copyAttempts limits the attempts to copy the Raft files of a running node.
-const copyAttempts = 20
+const (
+	// copyAttempts limits the attempts to copy the Raft files of a running node.
+	copyAttempts = 20
+	// pinAttempts limits the attempts to read a few pages between two commits.
+	pinAttempts = 200
+)
 
 // CopyLive copies the files of a Raft server that may be running.
 func CopyLive(from, to string) error {
@@ -39,31 +45,85 @@ func copyRaftFiles(from, to string) error {
 // file's lock, so bbolt cannot open it.
 //
 // A transaction never changes a page that the previous one uses, but later ones reuse the pages that it has replaced.
-// Appending to the log replaces only the last page on each level of the tree, so those are read first. If the writer
-// is faster, a page fails its check, and the caller must try again.
-func copyLiveBolt(from, to string) (err error) {
+// Appending to the log replaces only the last page on each level of the tree. A later version of such a page passes
+// every check, so those are read first, between two commits. Another page is replaced when the log is trimmed. If it
+// is reused before it is read, its keys are above what its parent allows, and the caller must try again.
+func copyLiveBolt(from, to string) error {
 	source, err := os.Open(from)
 	if err != nil {
 		return err
 	}
 	defer source.Close()
+	return copyPages(source, to)
+}
+
+func copyPages(source io.ReaderAt, to string) (err error) {
+	pinned, err := pinLastPages(source)
+	for attempt := 1; err != nil && attempt < pinAttempts; attempt++ {
+		pinned, err = pinLastPages(source)
+	}
+	if err != nil {
+		return err
+	}
 	target, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, target.Close()) }()
-	b := &boltFile{file: teeAt{source, target}, pageSize: os.Getpagesize(), seen: map[uint64]bool{}}
-	return Guard(func() error {
-		root, err := b.metas()
-		if err != nil {
-			return err
-		}
-		return errors.Join(b.bucket(root), target.Truncate(int64(b.pages)*int64(b.pageSize)))
-	})
+	b := newBoltFile(teeAt{pinned, target})
+	if err := Guard(b.check); err != nil {
+		return err
+	}
+	return target.Truncate(int64(b.pages) * int64(b.pageSize))
+}
+
+// pinLastPages reads the meta pages and the last page on each level. It fails if the writer has committed meanwhile.
+func pinLastPages(source io.ReaderAt) (*pinnedAt, error) {
+	pinned := &pinnedAt{file: source, reads: map[extent][]byte{}, adding: true}
+	before, after := newBoltFile(pinned), newBoltFile(source)
+	before.onlyLast = true
+	if err := Guard(before.check); err != nil {
+		return nil, err
+	}
+	if _, err := after.metas(); err != nil {
+		return nil, err
+	}
+	if after.transaction != before.transaction {
+		return nil, errors.New("the node writes faster than its log can be read; try again, or stop it")
+	}
+	pinned.adding = false
+	return pinned, nil
+}
+
+// pinnedAt repeats what it has read while adding was set, whatever the file has there now.
+type pinnedAt struct {
+	file   io.ReaderAt
+	reads  map[extent][]byte
+	adding bool
+}
+
+type extent struct {
+	offset int64
+	length int
+}
+
+// ReadAt implements io.ReaderAt.
+func (p *pinnedAt) ReadAt(b []byte, off int64) (int, error) {
+	if read, ok := p.reads[extent{off, len(b)}]; ok {
+		return copy(b, read), nil
+	}
+	n, err := p.file.ReadAt(b, off)
+	if err == nil && p.adding {
+		p.reads[extent{off, len(b)}] = slices.Clone(b)
+	}
+	return n, err
 }
 
 // teeAt writes everything that is read from one file to the same position of another.
-type teeAt struct{ from, to *os.File }
+type teeAt struct {
+	from io.ReaderAt
+	to   io.WriterAt
+}
 
 // ReadAt implements io.ReaderAt.
 func (t teeAt) ReadAt(b []byte, off int64) (int, error) {
