@@ -2,6 +2,7 @@ package meta
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -58,6 +59,32 @@ func (c *cable) breakAll() {
 	c.conns = nil
 }
 
+// connect makes a connection to another box. other is nil if that box has no cable.
+func (c *cable) connect(other *cable, dial func() (net.Conn, error)) (net.Conn, error) {
+	c.tries.Add(1)
+	broken := func() bool { return c.cut.Load() || other != nil && (other.cut.Load() || other.deaf.Load()) }
+	errCut := fmt.Errorf("%w: cut", transport.ErrUnreachable)
+	if broken() {
+		return nil, errCut
+	}
+	conn, err := dial()
+	if err != nil {
+		return nil, err
+	}
+	for _, end := range []*cable{c, other} {
+		if end != nil {
+			end.mu.Lock()
+			end.conns = append(end.conns, conn)
+			end.mu.Unlock()
+		}
+	}
+	if broken() { // during the dial, when breakAll did not know the connection
+		_ = conn.Close()
+		return nil, errCut
+	}
+	return speaker{conn, &c.said}, nil
+}
+
 // dialVia is a RaftNetwork with another Dial.
 type dialVia struct {
 	RaftNetwork
@@ -79,29 +106,29 @@ func newCabledWorld(t *testing.T, tune func(*Config)) (*world, map[vtop.NodeName
 		}
 		own, dial := cables[cfg.Who.Self().Name], cfg.Raft.Dial
 		cfg.Raft = dialVia{cfg.Raft, func(ctx context.Context, to transport.Target) (net.Conn, error) {
-			own.tries.Add(1)
-			ends := []*cable{own}
-			if other := cables[to.Name]; other != nil {
-				ends = append(ends, other)
-			}
-			for _, end := range ends {
-				if end.cut.Load() || end != own && end.deaf.Load() {
-					return nil, fmt.Errorf("%w: cut", transport.ErrUnreachable)
-				}
-			}
-			conn, err := dial(ctx, to)
-			if err != nil {
-				return nil, err
-			}
-			for _, end := range ends {
-				end.mu.Lock()
-				end.conns = append(end.conns, conn)
-				end.mu.Unlock()
-			}
-			return speaker{conn, &own.said}, nil
+			return own.connect(cables[to.Name], func() (net.Conn, error) { return dial(ctx, to) })
 		}}
 	}
 	return w, cables
+}
+
+// A connection that is being made when a cable is cut does not outlive the cut.
+func TestCable_CutsAConnectionThatIsBeingMade(t *testing.T) {
+	for name, fault := range map[string]func(own, other *cable){
+		"the caller is cut":  func(own, _ *cable) { own.sever() },
+		"the callee is cut":  func(_, other *cable) { other.sever() },
+		"the callee is deaf": func(_, other *cable) { other.deafen() },
+	} {
+		own, other := &cable{}, &cable{}
+		_, err := own.connect(other, func() (net.Conn, error) {
+			fault(own, other)
+			conn, _ := net.Pipe()
+			return conn, nil
+		})
+		if !errors.Is(err, transport.ErrUnreachable) {
+			t.Errorf("%s: got %v, want no connection", name, err)
+		}
+	}
 }
 
 // A voter without connections keeps trying to start elections, but its term does not increase (M6), so it becomes
