@@ -146,12 +146,13 @@ cluster-features: build ## test topics, groups, security, monitoring and the com
 repair-test: build ## test seal, repair, drain and healing with real processes
 	$(PROCESS_TEST) $(SHORTEN) ./test/repair
 
-store-test: build ## test backups with real processes and SeaweedFS, which it installs (needs micromamba)
+store-test: build ## test backups and restores with real processes and SeaweedFS, which it installs (needs micromamba)
 	$(PROCESS_TEST) ./test/backup
 
-release-test: build ## the part of upgrade-test that compares the API and opens the stored data of every release
+release-test: build ## the part of upgrade-test that compares the API and opens the stored data and backups of every release
 	$(PROCESS_TEST) -run='^(TestCompat|TestStored_AfterACleanStop|TestGoldenFiles_|TestRecordings_)' \
 		./test/compat ./test/upgrade
+	$(PROCESS_TEST) -run='^TestStored_EveryVersion' ./test/backup
 
 upgrade-test: build ## test stored data, upgrades and interfaces against every release (needs the Git history)
 	$(PROCESS_TEST) ./test/upgrade ./test/compat

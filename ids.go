@@ -139,3 +139,6 @@ type Replica struct {
 	Node NodeName  `cbor:"1,keyasint,omitempty"`
 	ID   ReplicaID `cbor:"2,keyasint,omitempty"`
 }
+
+// DeletionProtection is the topic setting with which the state machine refuses to delete a topic.
+const DeletionProtection = "vtop.deletion.protection"

@@ -1,6 +1,10 @@
 package cluster
 
-import "github.com/vtop-log/vtop/cluster/internal/backup"
+import (
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/backup"
+	"github.com/vtop-log/vtop/cluster/internal/restore"
+)
 
 // BackupSettings say where and how often the cluster is backed up.
 type BackupSettings = backup.Settings
@@ -12,9 +16,15 @@ func (c *Core) startBackups() {
 	c.backups = backup.Start(backup.Config{
 		Settings: c.cfg.Backup, Self: c.cfg.Name, Machine: c.machine, Disk: c.store, Engine: c.engine, Peers: c.env.Network,
 		Clock: c.clock, Leads: c.env.Quorum.IsLeader, Propose: c.env.Quorum.Propose, CatchUp: c.env.CatchUp,
-		Started: c.started, Log: c.log.Named("backup"),
+		DiskFull: func(node vtop.NodeName) bool { return c.Verdict(node).Health.NoSpace },
+		Started:  c.started, Log: c.log.Named("backup"),
 	}, c.mux)
+	c.restores = restore.Start(restore.Config{Config: c.backups.Config, Yield: c.backups.Yield, Alive: c.Alive,
+		Sites: c.sites, Log: c.log.Named("restore")}, c.mux)
 }
 
 // Backups returns the node's part in backups.
 func (c *Core) Backups() *backup.Service { return c.backups }
+
+// Restores returns the node's part in restores.
+func (c *Core) Restores() *restore.Service { return c.restores }

@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
+	"github.com/vtop-log/vtop/cluster/internal/restore"
 	"github.com/vtop-log/vtop/cluster/internal/txn"
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/repair"
@@ -37,13 +38,14 @@ type Core struct {
 	// started is from before the metadata was opened.
 	started time.Time
 
-	env     Env
-	clock   *wallclock.Clock
-	tracker *liveness.Tracker
-	belief  liveness.Belief
-	engine  *replica.Engine
-	control *controller.Controller
-	backups *backup.Service
+	env      Env
+	clock    *wallclock.Clock
+	tracker  *liveness.Tracker
+	belief   liveness.Belief
+	engine   *replica.Engine
+	control  *controller.Controller
+	backups  *backup.Service
+	restores *restore.Service
 
 	// joined is set once the node is a member of its cluster and its incarnation is final. The same step sets the
 	// next five fields.
@@ -217,6 +219,7 @@ func (c *Core) follows(r vtop.Range) repair.Following {
 // the store must still work. If ctx ends first, the remaining steps are skipped as in a crash. A Node calls it itself.
 func (c *Core) Stop(ctx context.Context) (err error) {
 	if c.backups != nil {
+		c.restores.Close()
 		c.backups.Close()
 	}
 	if r := c.runner.Load(); r != nil {

@@ -46,9 +46,9 @@ func (n *Node) ReplicasFor(asked int) int {
 	return max(1, min(int(n.cfg.DefaultReplicas), activeNodes(n.State()), fsm.MaxReplicas))
 }
 
-// DeleteTopic deletes the topic with the given id.
+// DeleteTopic deletes the topic with the given id. If the node has a store, the topic gets a last backup afterwards.
 func (n *Node) DeleteTopic(ctx context.Context, id vtop.TopicID) error {
-	return n.propose(ctx, &fsm.DeleteTopic{ID: id, At: time.Now().UnixMilli()})
+	return n.propose(ctx, &fsm.DeleteTopic{ID: id, At: time.Now().UnixMilli(), Keep: n.backups.WhyNoUndelete() == nil})
 }
 
 // CreateRanges increases a topic's number of ranges to `to`. It fails unless the topic currently has `from` ranges.
@@ -146,14 +146,14 @@ func activeNodes(state *fsm.State) int {
 
 // sites returns the active nodes as placement candidates. Unless absent is set, it omits nodes that appear to be
 // down.
-func (n *Node) sites(state *fsm.State, absent bool) []placement.Site {
+func (c *Core) sites(state *fsm.State, absent bool) []placement.Site {
 	first := map[vtop.NodeName]int{}
 	for r := range state.Ranges() {
 		first[r.Target[0]]++
 	}
 	var out []placement.Site
 	for node := range state.Nodes() {
-		if node.State != fsm.NodeActive || !absent && !n.Alive(node.Name) {
+		if node.State != fsm.NodeActive || !absent && !c.Alive(node.Name) {
 			continue
 		}
 		count := 0
@@ -180,7 +180,7 @@ func (n *Node) ProducerID(ctx context.Context) (int64, error) {
 	p := &n.ids
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.next == p.end {
+	if r := n.State().Restore(); p.next == p.end || r != nil && p.next < r.NextProducerID { // those may be the source's
 		self := n.who.Self()
 		out, err := n.Propose(ctx,
 			&fsm.AllocateProducerIDs{Node: self.Name, Incarnation: self.Incarnation, Count: producerBlock})

@@ -42,6 +42,8 @@ type Backups struct {
 	Stuck string `cbor:"11,keyasint,omitempty"`
 	// Expired has the ids of points that are no longer kept, until they are deleted from the store.
 	Expired []uint64 `cbor:"12,keyasint,omitempty"`
+	// Final has the ids of the points that are the last ones of deleted topics. They are not thinned.
+	Final []uint64 `cbor:"13,keyasint,omitempty" since:"undelete"`
 }
 
 // Point describes one backup of the cluster.
@@ -112,13 +114,7 @@ func (s *shape) point(p Point) {
 	s.must(p.ID != 0 && p.Index != 0, "point has id %d and index %d: neither may be 0", p.ID, p.Index)
 }
 
-func (s *State) backupRecords() iter.Seq[*Backups] {
-	return func(yield func(*Backups) bool) {
-		if s.backups != nil {
-			yield(s.backups)
-		}
-	}
-}
+func (s *State) backupRecords() iter.Seq[*Backups] { return optional(s.backups) }
 
 func (s *State) loadBackups(b *Backups) error {
 	if s.backups != nil {

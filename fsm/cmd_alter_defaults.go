@@ -28,7 +28,7 @@ func (c *AlterDefaults) apply(d *draft) Outcome {
 			MaxConfigKeys)}
 	}
 	d.s.defaults = defaults
-	for _, old := range slices.Collect(d.s.Topics()) {
+	for _, old := range slices.Collect(d.s.StoredTopics()) {
 		topic := *old
 		if d.s.inherit(&topic); !maps.Equal(topic.Settings(), old.Settings()) {
 			d.reconfigure(&topic)

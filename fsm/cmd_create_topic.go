@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"maps"
 
 	"github.com/vtop-log/vtop"
@@ -39,20 +40,10 @@ func (c *CreateTopic) check(s *shape) {
 }
 
 func (c *CreateTopic) apply(d *draft) Outcome {
-	if old, ok := d.s.TopicByName(c.Name); ok {
-		if old.ID == c.ID {
-			return Outcome{}
-		}
-		return Outcome{Refusal: refusef(CodeTopicExists, "topic %q already exists with id %s", c.Name, old.ID)}
+	if old, ok := d.s.TopicByName(c.Name); ok && old.ID == c.ID {
+		return Outcome{}
 	}
-	if _, ok := d.s.Topic(c.ID); ok || d.s.Deleted(c.ID) {
-		return Outcome{Refusal: refusef(CodeConflict, "topic id %s was used before: choose a new one", c.ID)}
-	}
-	if d.s.topics.Len() >= MaxTopics {
-		return Outcome{Refusal: refusef(CodeLimit, "cannot create topic %q: %d topics exist, at most %d", c.Name,
-			d.s.topics.Len(), MaxTopics)}
-	}
-	if r := d.admitsPlacement(c.Ranges); r != nil {
+	if r := cmp.Or(d.s.nameFree(c.Name), d.s.idFree(c.ID), d.s.admitsTopics(1), d.admitsPlacement(c.Ranges)); r != nil {
 		return Outcome{Refusal: r}
 	}
 	topic := &Topic{
@@ -62,4 +53,20 @@ func (c *CreateTopic) apply(d *draft) Outcome {
 	d.s.names.Set(c.Name, c.ID)
 	d.addRanges(c.ID, 0, c.Factor, c.Ranges)
 	return Outcome{}
+}
+
+// idFree refuses an id that a topic has, has had, or gets from the running restore.
+func (s *State) idFree(id vtop.TopicID) *Refusal {
+	if _, ok := s.Topic(id); ok || s.Deleted(id) || s.restore.Copies(id) {
+		return refusef(CodeConflict, "topic id %s was used before: choose a new one", id)
+	}
+	return nil
+}
+
+// admitsTopics refuses more topics than the limit allows.
+func (s *State) admitsTopics(more int) *Refusal {
+	if n := s.topics.Len() + more; n > MaxTopics {
+		return refusef(CodeLimit, "cannot create the topic: there would be %d topics, at most %d", n, MaxTopics)
+	}
+	return nil
 }

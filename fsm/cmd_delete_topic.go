@@ -2,26 +2,31 @@ package fsm
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // DeleteTopic deletes a topic. A new topic of the same name gets another id.
 //
 //	op            6, since level 1
 //	proposed by   any node, through the Raft leader
-//	precondition  the topic exists
+//	precondition  the topic exists. From level 7, it does not have the setting vtop.DeletionProtection
 //	effect        removes the topic, its ranges, their segment catalogue, and the offsets that consumer groups have
 //	              committed for it; cancels its repair jobs. A tombstone with the topic id remains: nodes delete
 //	              directories only if they find one. Epochs of new topics begin above the highest one used here. The
 //	              lease view refuses its ranges from now on. Open transactions lose its ranges and their pending offsets
-//	              for it, and can still commit. Its due markers are removed
-//	refused       CodeUnknownRange
-//	a repeat      changes nothing and succeeds while the tombstone exists
+//	              for it, and can still commit. Its due markers are removed.
+//	              With Keep, the topic is hidden instead: it loses only its name, its offsets and its leases.
+//	              DropTopic does the rest
+//	refused       CodeUnknownRange; CodeProtected
+//	a repeat      changes nothing and succeeds while the topic is hidden, or the tombstone exists
 type DeleteTopic struct {
 	ID vtop.TopicID `cbor:"1,keyasint,omitempty"`
-	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64 `cbor:"2,keyasint,omitempty"`
+	// At is in Unix milliseconds by the proposer's clock. The wait of a hidden topic counts from it.
+	At   int64 `cbor:"2,keyasint,omitempty"`
+	Keep bool  `cbor:"3,keyasint,omitempty" since:"undelete"`
 }
 
 func (c *DeleteTopic) check(s *shape) {
@@ -36,17 +41,38 @@ func (c *DeleteTopic) apply(d *draft) Outcome {
 		}
 		return Outcome{Refusal: refusef(CodeUnknownRange, "cannot delete topic: no topic has id %s", c.ID)}
 	}
-	for _, r := range slices.Collect(d.s.RangesOfTopic(c.ID)) {
+	switch {
+	case topic.Hidden():
+	case topic.protected() && feature.Enabled(feature.DeletionProtection, d.s.cluster.Level):
+		return Outcome{Refusal: refusef(CodeProtected, "topic %q is protected from deletion: first run vtopctl topic alter "+
+			"%[1]s --config %s=false", topic.Name, vtop.DeletionProtection)}
+	case c.Keep:
+		d.hide(topic, c.At)
+	default:
+		d.removeTopic(topic, c.At)
+	}
+	return Outcome{}
+}
+
+func (t *Topic) protected() bool {
+	return strings.EqualFold(strings.TrimSpace(t.Settings()[vtop.DeletionProtection]), "true")
+}
+
+func (d *draft) removeTopic(topic *Topic, at int64) {
+	for _, r := range slices.Collect(d.s.RangesOfTopic(topic.ID)) {
 		d.s.firstEpoch = max(d.s.firstEpoch, r.LastEpoch)
 		d.deleteRange(r)
 	}
-	d.dropOffsetsOf(c.ID, c.At)
-	d.dropTransactionsOf(c.ID)
+	d.dropOffsetsOf(topic.ID, at)
+	d.dropTransactionsOf(topic.ID)
 	d.s.topics.Delete(topic)
 	d.s.names.Delete(topic.Name)
 	d.topics = true
-	d.addTombstone(&Tombstone{Topic: c.ID, Name: topic.Name, Index: d.index, DeletedAt: c.At})
-	return Outcome{}
+	stone := &Tombstone{Topic: topic.ID, Index: d.index, DeletedAt: at}
+	if stone.Name, _ = FormerName(topic.Name); topic.Hidden() {
+		stone.HiddenAt = topic.Deletion.Index
+	}
+	d.addTombstone(stone)
 }
 
 // addTombstone adds a tombstone, and removes the oldest ones above the limit.

@@ -61,6 +61,13 @@ var commands = map[Op]commandType{
 	45: {reflect.TypeFor[ReportPoint](), feature.Backups, repeatHarmless, usesReserve},
 	46: {reflect.TypeFor[EndPoint](), feature.Backups, repeatHarmless, usesReserve},
 	47: {reflect.TypeFor[UpdatePoints](), feature.Backups, repeatHarmless, usesReserve},
+	48: {reflect.TypeFor[BeginRestore](), feature.Restore, repeatHarmless, waitsForSpace},
+	49: {reflect.TypeFor[ReportRestore](), feature.Restore, repeatHarmless, waitsForSpace},
+	50: {reflect.TypeFor[LoadRestore](), feature.Restore, repeatHarmless, waitsForSpace},
+	51: {reflect.TypeFor[FailRestore](), feature.Restore, repeatHarmless, usesReserve},
+	52: {reflect.TypeFor[FinishRestore](), feature.Restore, repeatHarmless, usesReserve},
+	53: {reflect.TypeFor[DropTopic](), feature.Undelete, repeatHarmless, usesReserve},
+	54: {reflect.TypeFor[UndeleteTopic](), feature.Undelete, repeatHarmless, usesReserve},
 }
 
 // commandType is one row of the table of commands.

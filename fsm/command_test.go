@@ -91,6 +91,29 @@ func samples() []Command {
 		&ReportPoint{ID: 1, Progress: PointProgress{2, 3, true}, ReleaseCompaction: true},
 		&EndPoint{Point: Point{1, 2, 3, 4, 5, 6}, Abandon: true, Failure: "down", Failed: 7},
 		&UpdatePoints{Forget: []uint64{7}, Expire: []uint64{8}, Claim: []Point{{1, 2, 3, 4, 5, 6}}, Stuck: "a copy runs"},
+		&BeginRestore{At: 9, RestorePlan: RestorePlan{ID: 1, Store: "/s", Source: uuid(2), Point: Point{1, 2, 3, 4, 5, 6},
+			Topics:  []RestoreTopic{{From: uuid(3), ID: uuid(4), Name: "lines", Ranges: places, Factor: 3, FirstReplica: 5}},
+			Cluster: true, Offsets: true, Users: true, Set: map[string]string{"a": "1"}, NextProducerID: 7, Bytes: 8}},
+		&ReportRestore{ID: 1, Copied: 2, Waiting: "why"},
+		&LoadRestore{ID: 1, Load: 2, Number: 3, Part: everyPart()},
+		&FailRestore{ID: 1, Failure: "why", At: 2},
+		&FinishRestore{ID: 1, Load: 2, Parts: 3, Absent: []vtop.NodeName{"n1"}, At: 4},
+		&DropTopic{ID: uuid(3), Deletion: 4, Point: 5},
+		&UndeleteTopic{ID: uuid(3), Deletion: 4, Name: "lines", At: 5},
+	}
+}
+
+func everyPart() RestorePart {
+	r := rangeID(3, 1)
+	return RestorePart{
+		Topics:   []RestoredTopic{{uuid(3), map[string]string{"a": "1"}}},
+		Ranges:   []RestoredRange{{r, 2, vtop.EpochTable{{Epoch: 3, Start: 1}}, CompactionProgress{9, 2, []CompactionMark{{9, 10}}}}},
+		Segments: []Segment{{r, 1, 9, 70, [32]byte{3}, 2, 3, 4}}, Markers: []DueMarker{{r, 1, 2, 3, true, 4}},
+		Offsets:  []RestoredOffset{{"g", GroupOffset{r, 5, 3, "m", 6}}},
+		Defaults: map[string]string{"b": "2"}, ACLs: []acl.Entry{mayRead("a")}, ACLMode: acl.Enforce,
+		GroupConfigs: []AlterGroupConfig{{Group: "g", Set: map[string]string{"c": "3"}, Delete: []string{"d"}}},
+		Quotas:       []ClientQuota{{everyQuota()[0].Entity, 1 << 20, 2 << 20}},
+		Users:        []User{{"alice", []credential.Credential{someCredential(credential.SHA256, 1)}}},
 	}
 }
 
@@ -162,7 +185,8 @@ func TestCommands_TableIsComplete(t *testing.T) {
 func TestCommands_RoundTripEveryField(t *testing.T) {
 	for _, cmd := range append(samples(), &ChangeReplicas{
 		Range: rangeID(3, 1), Epoch: 4, Config: 5, Change: AddLearner, Node: "n4", SettleMark: 70,
-	}, &RecoverRange{Range: rangeID(3, 1), Empty: "n4", Config: 5, Epoch: 4, To: 90, Reason: "why"}) {
+	}, &RecoverRange{Range: rangeID(3, 1), Empty: "n4", Config: 5, Epoch: 4, To: 90, Reason: "why"},
+		&DeleteTopic{ID: uuid(3), At: 6, Keep: true}) {
 		switch typed := cmd.(type) {
 		case *ChangeReplicas: // node and replica id exclude each other
 		case *RecoverRange: // so do the kept replica and the node for an empty one
@@ -180,6 +204,10 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 			item := typed.Items[0]
 			item.Marked, item.Lagging = 1, []vtop.ReplicaID{7}
 			noZero(t, "ReportFloors.Items[0]", reflect.ValueOf(item))
+		case *DeleteTopic: // so is this one
+			c := *typed
+			c.Keep = true
+			noZero(t, "DeleteTopic", reflect.ValueOf(c))
 		case *ShowOffsetsTopic, *RequestPoint: // they have no field
 		default:
 			noZero(t, OpOf(cmd).String(), reflect.ValueOf(cmd))

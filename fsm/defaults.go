@@ -9,7 +9,7 @@ func (s *State) Defaults() map[string]string { return s.defaults }
 // DefaultsOf is Defaults for the topic with that name, which need not exist. They don't apply to vtop's own
 // topics: a default that is meant for applications must not delete the audit trail.
 func (s *State) DefaultsOf(topic string) map[string]string {
-	if topic == auditTopic || topic == OffsetsTopic.Name {
+	if topic, _ = FormerName(topic); topic == auditTopic || topic == OffsetsTopic.Name {
 		return nil
 	}
 	return s.defaults

@@ -18,6 +18,7 @@ type draft struct {
 	nodes   bool
 	repairs bool // repair jobs or targets have changed
 	backups bool
+	restore bool
 	others  bool // a command other than ReportFloors has run
 	// These are nil until one changes. markers has the ranges that got a due marker.
 	slots        map[Slot]struct{}
@@ -71,6 +72,6 @@ func (d *draft) change() Change {
 	slices.SortFunc(ranges, vtop.Range.Compare)
 	return Change{Index: d.s.index, Ranges: ranges, Topics: d.topics, Nodes: d.nodes, Repairs: d.repairs,
 		Coordinators: slices.Sorted(maps.Keys(d.slots)), Groups: slices.Sorted(maps.Keys(d.groups)), FloorsOnly: !d.others,
-		Transactions: slices.Sorted(maps.Keys(d.transactions)), Backups: d.backups,
+		Transactions: slices.Sorted(maps.Keys(d.transactions)), Backups: d.backups, Restore: d.restore,
 		Markers: slices.SortedFunc(maps.Keys(d.markers), vtop.Range.Compare)}
 }

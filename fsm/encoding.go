@@ -22,8 +22,8 @@ import (
 //	tombstones by id, repair jobs by id, coordinator slots, groups by slot and id, members by group and id, offsets by
 //	group and range, quotas by entity, the group log by slot and position, group settings by group, users by name,
 //	ACLs by principal, transactional ids, due markers by range, producer id and number, pending offsets by
-//	transactional id, group and range:
-//	  1 byte    kind (1…19)
+//	transactional id, group and range, the backups, the restore and its parts, hidden offsets by range and group:
+//	  1 byte    kind (1…23)
 //	  4 bytes   length of the body, big endian, at most MaxRecord
 //	  n bytes   body: the object in CBOR (codec.go, records.go)
 //	1 byte    0: end

@@ -289,7 +289,7 @@ func FuzzDecodeResult(f *testing.F) {
 // Nodes of different builds exchange codes: each code has a name and a fixed number, and matches the same error on the
 // other side.
 func TestRefusal_MatchesAcrossTheWire(t *testing.T) {
-	if CodePendingOffsets != 40 || len(codeNames) != 41 {
+	if CodePendingOffsets != 40 || CodeProtected != 41 || len(codeNames) != 42 {
 		t.Error("codes are only ever appended: extend this test with the new last one")
 	}
 	names := map[string]Code{}

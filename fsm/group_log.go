@@ -17,20 +17,27 @@ var OffsetsTopic = &Topic{
 	Config: map[string]string{"cleanup.policy": "compact"},
 }
 
-// ReadableTopic is like Topic, but also finds OffsetsTopic.
+// ReadableTopic is like Topic, but also finds OffsetsTopic, and no hidden topic.
 func (s *State) ReadableTopic(id vtop.TopicID) (*Topic, bool) {
 	if id == OffsetsTopic.ID {
 		return OffsetsTopic, true
 	}
-	return s.Topic(id)
+	return visible(s.Topic(id))
 }
 
-// ReadableTopicByName is like TopicByName, but also finds OffsetsTopic.
+func visible(t *Topic, exists bool) (*Topic, bool) {
+	if !exists || t.Hidden() {
+		return nil, false
+	}
+	return t, true
+}
+
+// ReadableTopicByName is like TopicByName, but also finds OffsetsTopic, and no hidden topic.
 func (s *State) ReadableTopicByName(name string) (*Topic, bool) {
 	if name == OffsetsTopic.Name {
 		return OffsetsTopic, true
 	}
-	return s.TopicByName(name)
+	return visible(s.TopicByName(name))
 }
 
 // readable reports whether consumers can read a range, and therefore commit offsets for it.

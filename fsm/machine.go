@@ -62,8 +62,8 @@ type Change struct {
 	// Restored says that the State came from a snapshot, so anything may have changed. Ranges then lists only the ranges
 	// whose lease changed.
 	Restored bool
-	// Backups says that State.Backups changed.
-	Backups bool
+	// Backups says that State.Backups or the hidden topics changed. Restore says that a restore began or ended.
+	Backups, Restore bool
 }
 
 // New returns a machine with an empty state.

@@ -93,6 +93,8 @@ const (
 	CodeTransactionState Code = 39
 	// CodePendingOffsets: an open transaction has offsets for the group. Retry when it has ended.
 	CodePendingOffsets Code = 40
+	// CodeProtected: a setting protects the topic from deletion. Final until the setting is changed.
+	CodeProtected Code = 41
 )
 
 var codeNames = [...]string{
@@ -109,7 +111,7 @@ var codeNames = [...]string{
 	CodeRepairEnded: "repair ended", CodeStaleStep: "stale step", CodeInUse: "in use",
 	CodeUnknownGroup: "unknown group", CodeOvertaken: "overtaken", CodeLastCopy: "last copy",
 	CodeUnknownProducer: "unknown producer", CodeProducerFenced: "producer fenced",
-	CodeTransactionState: "transaction state", CodePendingOffsets: "pending offsets",
+	CodeTransactionState: "transaction state", CodePendingOffsets: "pending offsets", CodeProtected: "protected",
 }
 
 // String names the code.

@@ -123,7 +123,10 @@ func (s *State) LeasesOf(node vtop.NodeName) iter.Seq[*Range] {
 
 // RangeName returns the name that people see: topic name and index, or the topic id if the topic is unknown.
 func (s *State) RangeName(id vtop.Range) string {
-	if t, ok := s.ReadableTopic(id.Topic); ok {
+	if id.Topic == OffsetsTopic.ID {
+		return OffsetsTopic.Name + "/" + strconv.Itoa(int(id.Index))
+	}
+	if t, ok := s.Topic(id.Topic); ok {
 		return t.Name + "/" + strconv.Itoa(int(id.Index))
 	}
 	if t, ok := s.tombstones.Get(&Tombstone{Topic: id.Topic}); ok {

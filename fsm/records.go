@@ -40,6 +40,15 @@ func pointers[T any](values iter.Seq[T]) iter.Seq[*T] {
 	return func(yield func(*T) bool) { values(func(v T) bool { return yield(&v) }) }
 }
 
+// optional iterates over an object, unless it is nil.
+func optional[T any](object *T) iter.Seq[*T] {
+	return func(yield func(*T) bool) {
+		if object != nil {
+			yield(object)
+		}
+	}
+}
+
 // recordKinds has the kinds of all domains. The kind with number n is at position n-1.
 var recordKinds = func() (kinds []recordKind) {
 	for _, d := range domains {

@@ -123,6 +123,17 @@ func TestCommands_AppliedTwice(t *testing.T) {
 	}
 	w.ok(&BeginPoint{ID: 2})
 	c.apply(w.s, &EndPoint{Point: w.s.Backups().Open})
+	begin := beginRestore()
+	for _, cmd := range []Command{begin, &ReportRestore{ID: begin.ID, Copied: 1}, loadRestore()} {
+		c.apply(w.s, cmd)
+		w.ok(cmd)
+	}
+	c.apply(w.s, &FailRestore{ID: begin.ID, Failure: "why"})
+	c.apply(w.s, finishRestore())
+	c.apply(w.s, &DeleteTopic{ID: r0.Topic, Keep: true})
+	deletion := w.ok(&DeleteTopic{ID: r0.Topic, Keep: true}).Index
+	c.apply(w.s, &UndeleteTopic{ID: r0.Topic, Deletion: deletion, Name: "again"})
+	c.apply(w.s, &DropTopic{ID: r0.Topic, Deletion: deletion, Point: 2})
 	for op, row := range commands {
 		switch {
 		case c.accepted[op] == 0:

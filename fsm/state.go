@@ -30,6 +30,8 @@ type State struct {
 	access       *Access
 	txns         transactionTables
 	backups      *Backups
+	restoreTables
+	hiddenTables
 
 	// forkMu is only for fork: copying a tree changes a mark in it that readers never use.
 	forkMu sync.Mutex
@@ -49,7 +51,7 @@ type domain struct {
 
 var domains = []domain{
 	clusterDomain, nodeDomain, topicDomain, rangeDomain, catalogueDomain, repairDomain, groupDomain, groupConfigDomain,
-	quotaDomain, accessDomain, transactionDomain, backupDomain,
+	quotaDomain, accessDomain, transactionDomain, backupDomain, restoreDomain, hiddenDomain,
 }
 
 // NewState returns an empty state.

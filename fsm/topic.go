@@ -19,6 +19,8 @@ type Topic struct {
 	Ranges int32 `cbor:"5,keyasint,omitempty"`
 	// CreatedAt is for display only: Unix milliseconds by the proposer's clock.
 	CreatedAt int64 `cbor:"6,keyasint,omitempty"`
+	// Deletion is set for a hidden topic (deleted_topics.go).
+	Deletion *Deletion `cbor:"7,keyasint,omitempty" since:"undelete"`
 
 	// withDefaults is Config on top of the cluster defaults; nil if there are none.
 	withDefaults map[string]string `cbor:"-"`
@@ -31,6 +33,8 @@ type Tombstone struct {
 	// Index is the Raft index of the deletion. DeletedAt is for display only: Unix milliseconds.
 	Index     uint64 `cbor:"3,keyasint,omitempty"`
 	DeletedAt int64  `cbor:"4,keyasint,omitempty"`
+	// HiddenAt is the Raft index at which the topic was hidden before, or 0.
+	HiddenAt uint64 `cbor:"5,keyasint,omitempty" since:"undelete"`
 }
 
 // topicTables is the part of a State for topics.
@@ -65,7 +69,7 @@ var topicDomain = domain{
 	},
 }
 
-// Topic finds a topic by its id.
+// Topic finds a topic by its id, also a hidden one.
 func (s *State) Topic(id vtop.TopicID) (*Topic, bool) { return s.topics.Get(&Topic{ID: id}) }
 
 // TopicByName finds a topic by its name.
@@ -77,8 +81,13 @@ func (s *State) TopicByName(name string) (*Topic, bool) {
 	return s.Topic(id)
 }
 
-// Topics iterates over the topics by name.
+// Topics iterates over the topics by name, without the hidden ones.
 func (s *State) Topics() iter.Seq[*Topic] {
+	return func(yield func(*Topic) bool) { s.StoredTopics()(func(t *Topic) bool { return t.Hidden() || yield(t) }) }
+}
+
+// StoredTopics is Topics with the hidden ones.
+func (s *State) StoredTopics() iter.Seq[*Topic] {
 	return func(yield func(*Topic) bool) {
 		s.names.Scan(func(_ string, id vtop.TopicID) bool {
 			t, ok := s.Topic(id)
@@ -87,7 +96,7 @@ func (s *State) Topics() iter.Seq[*Topic] {
 	}
 }
 
-// TopicCount is the number of topics.
+// TopicCount is the number of topics, including the hidden ones.
 func (s *State) TopicCount() int { return s.topics.Len() }
 
 // Deleted reports whether the topic with that id was deleted. Only then may its directories be deleted. If a topic
@@ -116,6 +125,9 @@ func (d *draft) reconfigure(topic *Topic) {
 
 func (s *State) loadTopic(t *Topic) error {
 	s.inherit(t)
+	if t.Hidden() {
+		s.hidden.Set(t.Deletion.Index, t.ID)
+	}
 	_, twice := s.topics.Set(t)
 	if _, named := s.names.Set(t.Name, t.ID); twice || named {
 		return fmt.Errorf("duplicate topic %q (%s)", t.Name, t.ID)

@@ -99,8 +99,8 @@ func (d *draft) extend(w Writer, ranges []vtop.Range, slots uint64, at int64) *R
 // newRanges returns the ranges that a transaction does not have yet, each once.
 func (d *draft) newRanges(id string, open *OpenTransaction, ranges []vtop.Range) (added []vtop.Range, _ *Refusal) {
 	for _, r := range ranges {
-		if _, refusal := d.rangeOf(r); refusal != nil {
-			return nil, refusal
+		if _, exists := d.s.Range(r); !exists || !d.s.readable(r) {
+			return nil, refusef(CodeUnknownRange, "range %s does not exist", d.s.RangeName(r))
 		}
 		if !open.Has(r) {
 			added = append(added, r)
@@ -213,8 +213,13 @@ func (d *draft) dropTransactionsOf(topic vtop.TopicID) {
 			d.putTransaction(&t, t.UsedAt)
 		}
 	}
+	d.dropPendingOf(topic)
+}
+
+// dropPendingOf removes the pending offsets of a deleted topic.
+func (d *draft) dropPendingOf(topic vtop.TopicID) {
 	for _, o := range d.s.txns.pending.Items() {
-		if gone(o.Range) {
+		if o.Range.Topic == topic {
 			d.dropPending(o)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 //   - An entry with both a name and an id, or with neither, gets INVALID_REQUEST. So does a topic that is listed
 //     twice. These topics are not deleted.
 //   - As in Kafka, a name also needs Describe. Delete implies it, unless an ACL denies Describe.
+//   - A topic with vtop.deletion.protection=true gets POLICY_VIOLATION.
 //   - A new topic with the same name starts with an epoch above all epochs of the deleted one.
 
 func runDeleteTopics(c *call, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) {

@@ -34,7 +34,7 @@ func runDescribeLogDirs(c *call, req *kmsg.DescribeLogDirsRequest, resp *kmsg.De
 	slices.SortFunc(found.Replicas, func(a, b cluster.LogDirReplica) int { return a.Range.Compare(b.Range) })
 	var last vtop.TopicID
 	for _, rep := range found.Replicas {
-		t, ok := c.node.State().Topic(rep.Range.Topic)
+		t, ok := c.node.State().ReadableTopic(rep.Range.Topic)
 		if !ok || requested != nil && !requested[rep.Range] {
 			continue
 		}

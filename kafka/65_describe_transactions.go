@@ -75,7 +75,10 @@ func (c *call) transactionFinder() func(id string) (*fsm.State, *fsm.Transaction
 func (c *call) transactionTopics(state *fsm.State,
 	open *fsm.OpenTransaction) (out []kmsg.DescribeTransactionsResponseTransactionStateTopic) {
 	add := func(r vtop.Range) {
-		t, _ := state.ReadableTopic(r.Topic)
+		t, visible := state.ReadableTopic(r.Topic)
+		if !visible { // deleted, but kept for its last backup
+			return
+		}
 		if len(out) == 0 || out[len(out)-1].Topic != t.Name {
 			if !c.frame.may(acl.Describe, acl.Topic, t.Name) {
 				return

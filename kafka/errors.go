@@ -43,6 +43,7 @@ var codeTable = [...]codeRow{
 	{acl.ErrInvalid, kerr.InvalidRequest, kerr.InvalidRequest, kerr.InvalidRequest},
 	{refusal(fsm.CodeTopicExists), kerr.TopicAlreadyExists, kerr.TopicAlreadyExists, kerr.TopicAlreadyExists},
 	{refusal(fsm.CodeLimit), kerr.PolicyViolation, kerr.PolicyViolation, kerr.PolicyViolation},
+	{refusal(fsm.CodeProtected), kerr.PolicyViolation, kerr.PolicyViolation, kerr.PolicyViolation},
 	{refusal(fsm.CodeLevel), kerr.UnsupportedVersion, kerr.UnsupportedVersion, kerr.UnsupportedVersion},
 	{refusal(fsm.CodeInvalid), kerr.InvalidRequest, kerr.InvalidRequest, kerr.InvalidRequest},
 	{refusal(fsm.CodeAboveFloor), kerr.RequestTimedOut, kerr.NotLeaderForPartition, kerr.RequestTimedOut},

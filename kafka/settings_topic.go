@@ -3,6 +3,7 @@ package kafka
 import (
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -76,7 +77,7 @@ func describeKey(key topicconfig.Key, layers defaults.Layers) described {
 	switch name, otherUnit := inHours[key.Name]; {
 	case name != "" && source == defaults.FromCluster: // Kafka lists it only then
 		add(name, hours(value), defaults.BuiltIn)
-	case !otherUnit && (defaults.InKafka(key.Name) || key.Name == topicconfig.ValidateRecords):
+	case !otherUnit && (defaults.InKafka(key.Name) || strings.HasPrefix(key.Name, "vtop.")):
 		add(defaults.BrokerName(key.Name), value, defaults.BuiltIn)
 	}
 	return entry

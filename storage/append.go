@@ -39,10 +39,32 @@ func (l *Log) AppendInOrder(e vtop.Epoch, b batch.Batch, admit Admit,
 	call := l.store.leadCalls.Get().(*leadCall)
 	call.log, call.epoch, call.batch, call.admit, call.oldest, call.base = l, e, b, admit, oldest, 0
 	err = l.store.opt.Fence.Hold(l.rng, e, vtop.FenceLead, call.fn)
+	if twin := call.twin; twin != nil && err == nil { // the read must not hold the locks (I4)
+		if l.stores(b, twin) {
+			call.dup = twin
+		} else {
+			err = l.store.opt.Fence.Hold(l.rng, e, vtop.FenceLead, call.fn)
+		}
+	}
 	base, dup = call.base, call.dup
-	call.log, call.batch, call.admit, call.dup = nil, nil, nil, nil
+	call.log, call.batch, call.admit, call.dup, call.twin = nil, nil, nil, nil, nil
 	l.store.leadCalls.Put(call)
 	return base, dup, err
+}
+
+// stores reports whether the log has a batch at some offsets. If it cannot be read, storing it twice is the lesser harm.
+func (l *Log) stores(b batch.Batch, at *producers.Duplicate) bool {
+	stored, _, _, err := l.Read(at.Base, len(b), at.Last+1, nil)
+	return err == nil && len(stored) == len(b) && batch.Batch(stored).CRC() == b.CRC()
+}
+
+// SetRestoredEnd makes the leader's appends ignore what producers have written below an offset: see
+// producers.Table.CheckSince. A batch that may be a retry of one of those is compared with it, and only that append reads
+// the disk.
+func (l *Log) SetRestoredEnd(end vtop.Offset) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.restoredEnd = end
 }
 
 // checkLeadSize returns an error if a leader must not append a batch of this size.
@@ -66,7 +88,9 @@ type leadCall struct {
 	oldest bool
 	base   vtop.Offset
 	dup    *producers.Duplicate
-	fn     func() error
+	// twin is a restored batch that the new one may repeat. The run that sets it appends nothing, and the next ignores it.
+	twin *producers.Duplicate
+	fn   func() error
 }
 
 func newLeadCall() any {
@@ -90,12 +114,17 @@ func (c *leadCall) run() error {
 		}
 	}
 	if c.batch.ProducerID() != batch.NoProducer {
-		dup, err := l.producers.Check(c.batch)
+		if l.restoredEnd > 0 && c.twin == nil {
+			if c.twin = l.producers.RestoredTwin(c.batch, l.restoredEnd); c.twin != nil {
+				return nil
+			}
+		}
+		dup, known, err := l.producers.CheckSince(c.batch, l.restoredEnd)
 		if dup != nil || err != nil {
 			c.dup = dup
 			return err
 		}
-		if b := c.batch; !c.oldest && b.BaseSequence() != 0 && !l.producers.HasBatch(b.ProducerID(), b.ProducerEpoch()) {
+		if b := c.batch; !c.oldest && b.BaseSequence() != 0 && !known {
 			return fmt.Errorf("%w: producer %d begins with sequence %d; retry from its oldest unacknowledged batch",
 				vtop.ErrUnknownProducer, b.ProducerID(), b.BaseSequence())
 		}

@@ -62,6 +62,8 @@ type Log struct {
 	segLimit  int64
 	// intoReserve: see FollowIntoReserve.
 	intoReserve bool
+	// restoredEnd: see SetRestoredEnd.
+	restoredEnd vtop.Offset
 	// tailSince is the time at which Roll first found the tail non-empty. The tail's age counts from then.
 	tailSince time.Time
 	// computed caches the most recently computed manifest until its segment is sealed.

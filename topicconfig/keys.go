@@ -1,6 +1,11 @@
 package topicconfig
 
-import "math"
+import (
+	"math"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/feature"
+)
 
 // The keys that vtop acts on, as Kafka names them.
 const (
@@ -27,12 +32,17 @@ const (
 	ZstdLevel              = "compression.zstd.level"
 )
 
-// ValidateRecords is the only key that Kafka does not have.
+// ValidateRecords is a key that Kafka does not have.
 const ValidateRecords = "vtop.validate.records"
 
-var validateRecords = Key{Name: ValidateRecords, Type: TypeBoolean, Default: "true",
-	Doc: "With false, the leader checks only the header and the CRC of a batch. A faulty producer can then store " +
-		"records that consumers cannot read."}
+// ownKeys are the keys that Kafka does not have, sorted by name.
+var ownKeys = []Key{
+	{Name: vtop.DeletionProtection, Type: TypeBoolean, Default: "false", since: feature.DeletionProtection,
+		Doc: "With true, the topic cannot be deleted. Retention and trimming still delete its records."},
+	{Name: ValidateRecords, Type: TypeBoolean, Default: "true", since: feature.ValidationSetting,
+		Doc: "With false, the leader checks only the header and the CRC of a batch. A faulty producer can then store " +
+			"records that consumers cannot read."},
+}
 
 // MaxBatchBytes is the size of the largest batch, even if max.message.bytes is higher. Storage, transport and the Kafka
 // server derive their own limits from it.

@@ -44,6 +44,7 @@ type Key struct {
 	min, max int64    // for numbers, both inclusive
 	minusOne string   // for integers: if set, -1 is allowed too and has this meaning
 	only     []string // for strings and the items of lists: the allowed values; nil for a list of replicas
+	since    feature.Feature
 }
 
 // Keys returns the keys that Kafka has too, sorted by name. The caller must not change them.
@@ -52,10 +53,13 @@ func Keys() []Key { return keys }
 // Listed returns the keys to show for a topic: those of Keys, and vtop's own if the topic has set them. So tools that
 // copy all settings of a topic to Kafka keep working.
 func Listed(config map[string]string) []Key {
-	if _, set := config[ValidateRecords]; set {
-		return append(slices.Clip(keys), validateRecords)
+	listed := slices.Clip(keys)
+	for _, key := range ownKeys {
+		if _, set := config[key.Name]; set {
+			listed = append(listed, key)
+		}
 	}
-	return keys
+	return listed
 }
 
 // Lookup finds a key by its name.
@@ -64,8 +68,8 @@ func Lookup(name string) (Key, bool) {
 	if i < len(keys) && keys[i].Name == name {
 		return keys[i], true
 	}
-	if name == ValidateRecords {
-		return validateRecords, true
+	if i = slices.IndexFunc(ownKeys, func(k Key) bool { return k.Name == name }); i >= 0 {
+		return ownKeys[i], true
 	}
 	return Key{}, false
 }
@@ -171,8 +175,8 @@ func Validate(config map[string]string, replicas int) error {
 
 // ValidateAt is Validate for a configuration that a cluster at the given feature level is about to store.
 func ValidateAt(level uint32, config map[string]string, replicas int) error {
-	if _, set := config[ValidateRecords]; set {
-		if err := feature.Require(feature.ValidationSetting, level, ValidateRecords); err != nil {
+	for _, key := range Listed(config)[len(keys):] {
+		if err := feature.Require(key.since, level, key.Name); err != nil {
 			return fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
 	}
@@ -194,11 +198,11 @@ func checkDurability(config map[string]string, replicas int) error {
 
 // Names returns the names of all keys, sorted.
 func Names() []string {
-	out := make([]string, len(keys))
-	for i, k := range keys {
-		out[i] = k.Name
+	var out []string
+	for _, k := range slices.Concat(keys, ownKeys) {
+		out = append(out, k.Name)
 	}
-	return append(out, ValidateRecords)
+	return out
 }
 
 // Config is the parsed configuration of a topic. A limit of -1 means none.

@@ -55,6 +55,9 @@ var (
 		Method{path: peerService + "BackUp", name: "send a backup order", access: AccessMember, long: true}, nil)
 	CheckStore = newCall[peerpb.CheckStoreRequest, peerpb.CheckStoreResponse](
 		Method{path: peerService + "CheckStore", name: "send a store check", access: AccessMember}, nil)
+	// Restore returns no record, and writes only replicas that the metadata has reserved for the running restore.
+	Restore = newCall[peerpb.RestoreRequest, peerpb.RestoreResponse](
+		Method{path: peerService + "Restore", name: "send a restore order", access: AccessMember, long: true}, nil)
 )
 
 const (

@@ -24,7 +24,7 @@ const (
 	keepAliveIdle = 90 * time.Second
 	// maxCallTime limits a call on the receiving side, whatever deadline the caller has.
 	maxCallTime = 2 * time.Minute
-	// MaxLongCall is that limit for BackUp, which can upload gigabytes.
+	// MaxLongCall is that limit for BackUp and Restore, which can move gigabytes.
 	MaxLongCall = 12 * time.Hour
 
 	// MaxFrame is the most raw data in an append or reset frame, in bytes.

@@ -53,6 +53,10 @@ func getBackups(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.
 	if err := n.Backups().WhyOff(); err != nil {
 		out.Off = err.Error()
 	}
+	out.Undelete = n.Backups().WhyNoUndelete() == nil
+	for t := range st.HiddenTopics() {
+		out.DeletedTopics = append(out.DeletedTopics, t.Name)
+	}
 	if settings.Key == nil {
 		out.UsersWithoutPassword = lookup.Count(st.Access().Users())
 	}

@@ -92,7 +92,7 @@ func localRanges(n *cluster.Node, state *fsm.State,
 	req adminapi.LocalRequest) (details []adminapi.LocalRange, _ adminapi.RangeGroups[adminapi.LocalLease]) {
 	leases := map[vtop.Range]adminapi.LocalLease{}
 	topics, timeLeft := strings.Split(req.Topics, ","), n.TimeLeft()
-	for t := range state.Topics() {
+	for t := range state.StoredTopics() {
 		detailed := req.Topics == adminapi.AllTopics || slices.Contains(topics, t.Name)
 		for r := range state.RangesOfTopic(t.ID) {
 			if !detailed && (!req.Leases || r.Lease.Holder != n.Self()) {

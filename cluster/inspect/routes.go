@@ -26,6 +26,7 @@ func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminap
 	a.handleAccess(mux)
 	a.handleClients(mux)
 	a.handleBackups(mux)
+	a.handleRestores(mux)
 
 	adminapi.ListGroups.Handle(mux, whenReady(a, a.listGroups))
 	adminapi.GetGroup.Handle(mux, whenReady(a, a.getGroup))

@@ -41,6 +41,7 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 		p = a.diagnose(ctx, n, req)
 	}
 	addBackups(n, s)
+	addRestore(n, s)
 	p.FillStatus(s, n.Meta().Copies())
 	return s, nil
 }

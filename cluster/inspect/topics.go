@@ -55,6 +55,10 @@ func deleteTopic(ctx context.Context, n *cluster.Node, req adminapi.TopicRequest
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
+	if t.Hidden() { // the operator does not wait for its last backup
+		_, err := n.Propose(ctx, &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index})
+		return none, lookup.Refusal(err)
+	}
 	return none, lookup.Refusal(n.DeleteTopic(ctx, t.ID))
 }
 

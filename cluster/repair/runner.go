@@ -73,6 +73,9 @@ func (r *Runner) observe(c fsm.Change) {
 	if c.Repairs || c.Restored || r.concerns(c.Ranges) {
 		r.wake.Send()
 	}
+	if c.Restore && r.cfg.CaughtUp() {
+		r.sweep.Send()
+	}
 }
 
 func (r *Runner) concerns(ranges []vtop.Range) bool {
@@ -192,12 +195,13 @@ func (r *Runner) startLocked(t *task, st *fsm.State) {
 	})
 }
 
-// sweeper removes the staging directories of jobs that have ended, including those from before a restart.
+// sweeper removes the staging directories of jobs and restores that have ended, including those from before a restart.
 func (r *Runner) sweeper() {
 	for r.sweep.Wait(r.ctx) {
 		removed, err := r.cfg.Store.SweepStaging(func(id vtop.Range) bool {
-			_, needed := r.cfg.Machine.State().ActiveRepair(id, r.cfg.Self)
-			return needed
+			st := r.cfg.Machine.State()
+			_, needed := st.ActiveRepair(id, r.cfg.Self)
+			return needed || st.Restore().Copies(id.Topic)
 		})
 		if len(removed) > 0 {
 			r.log.Info("removed the staged data of repairs that have ended", "ranges", len(removed))

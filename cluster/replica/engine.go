@@ -257,6 +257,9 @@ func (e *Engine) ensureLeading(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.R
 		ld, err = s.lead(rg, mine.ID, log, st.Index())
 	}
 	if err == nil {
+		_, visible := st.ReadableTopic(s.r.Topic)
+		ld.hidden = !visible
+		log.SetRestoredEnd(rg.RestoredEnd())
 		if err = ld.markInherited(); err != nil {
 			ld.end(err)
 		}

@@ -34,6 +34,8 @@ type leadership struct {
 	index uint64 // a follower that has applied this Raft index knows that the epoch has started
 	ctx   context.Context
 	end   context.CancelCauseFunc
+	// hidden: the topic is deleted, and the epoch exists only for its last backup. Hiding and undeleting end the lease.
+	hidden bool
 
 	// visible is the high watermark; it only rises. Written under mu.
 	visible atomic.Int64

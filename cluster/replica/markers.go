@@ -95,6 +95,7 @@ func (l *leadership) markInherited() error {
 	err := l.mark(func(w storage.Markers, st *fsm.State) {
 		if rg, ok := st.Range(l.r); ok {
 			orphans = l.abortSpans(w, func(first vtop.Offset, _ fsm.Producer) bool { return first < rg.AbortSpansBelow() })
+			l.endRestoredSpans(w, st, rg)
 		}
 		l.writeDue(w, st)
 		open := map[fsm.Producer]bool{}
@@ -109,6 +110,21 @@ func (l *leadership) markInherited() error {
 			"transactions", len(orphans), "offset", orphans[0])
 	}
 	return err
+}
+
+// endRestoredSpans ends the spans from before a restore as its point has decided them, and aborts the others. Their
+// producers may have a later transaction on the range by now, whose marker must not decide them.
+func (l *leadership) endRestoredSpans(w storage.Markers, st *fsm.State, rg *fsm.Range) {
+	if rg.RestoredIndex == 0 {
+		return
+	}
+	for due := range st.DueMarkers(l.r) {
+		if due.Index <= rg.RestoredIndex {
+			l.writeMarker(w, due)
+		}
+	}
+	end := rg.RestoredEnd()
+	l.abortSpans(w, func(first vtop.Offset, _ fsm.Producer) bool { return first < end })
 }
 
 // abortSpans aborts the open spans that orphaned accepts, and returns their first offsets.

@@ -66,8 +66,9 @@ func (e *Engine) reportForgotten(r vtop.Range, st *fsm.State) {
 	}
 }
 
-// clear removes a replica that the metadata no longer lists on this node. It deletes the files only if the topic has a
-// tombstone (E4). Otherwise it moves them out of the way and keeps them (storage.Store.SetAside).
+// clear removes a replica that the metadata does not list on this node, unless a running restore has written it. It
+// deletes the files only if the topic has a tombstone (E4), or belongs to a failed restore. Otherwise it moves them out
+// of the way and keeps them (storage.Store.SetAside).
 func (e *Engine) clear(s *slot, st *fsm.State) {
 	if f := s.takeParked(); f != nil {
 		if st.Index() < f.index {
@@ -82,10 +83,12 @@ func (e *Engine) clear(s *slot, st *fsm.State) {
 			return // it has no replacement yet, so its data may still be needed
 		}
 	}
-	if e.store.Get(s.r) != nil || s.opened() != nil {
+	_, exists := st.Topic(s.r.Topic)
+	deleted := st.Deleted(s.r.Topic) || !exists && st.Restore().Discarded(s.r.Topic)
+	if !st.Restore().Copies(s.r.Topic) && (e.store.Get(s.r) != nil || s.opened() != nil) {
 		s.forgetLog()
 		var err error
-		if st.Deleted(s.r.Topic) {
+		if deleted {
 			err = e.store.Delete(s.r)
 		} else {
 			e.reportForgotten(s.r, st)
@@ -96,7 +99,7 @@ func (e *Engine) clear(s *slot, st *fsm.State) {
 			s.removalFailed.Store(true)
 			return
 		}
-		e.log.Info("replica removed", "range", e.name(s.r), "deleted", st.Deleted(s.r.Topic))
+		e.log.Info("replica removed", "range", e.name(s.r), "deleted", deleted)
 	}
 	e.slots.remove(s.r)
 	e.Compactor.Forget(s.r)

@@ -26,8 +26,9 @@ func (e *Engine) AppendTransactional(r vtop.Range, id string, implicitOnly bool,
 func (e *Engine) writeTransactional(w Write, done func(vtop.AppendResult)) {
 	e.append(w.Range, vtop.AnyEpoch, -1, w.Batch, done, func(ld *leadership) (vtop.Offset, *producers.Duplicate, error) {
 		var marked bool
-		base, dup, err := ld.log.AppendInOrder(ld.epoch, w.Batch, func(m storage.Markers) (err error) {
-			marked, err = ld.admitTransactional(m, w.TransactionalID, w.ImplicitOnly, w.Batch)
+		base, dup, err := ld.log.AppendInOrder(ld.epoch, w.Batch, func(m storage.Markers) error {
+			wrote, err := ld.admitTransactional(m, w.TransactionalID, w.ImplicitOnly, w.Batch)
+			marked = marked || wrote // a retry across a restore is admitted twice
 			return err
 		}, w.Oldest)
 		if marked {

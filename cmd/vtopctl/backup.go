@@ -124,7 +124,7 @@ func drawPointsByCluster(w io.Writer, points []adminapi.Point) {
 	}
 }
 
-func pointTime(p adminapi.Point) string { return p.Time.UTC().Format("2006-01-02T15:04:05.000Z") }
+func pointTime(p adminapi.Point) string { return archive.TimeText(p.Time.UnixMilli()) }
 
 func backupPurgeCommand(o *options) *cobra.Command {
 	var yes bool

@@ -100,7 +100,7 @@ func verifyOfCluster(o *options, cmd *cobra.Command, f verifyFlags) (*archive.Ve
 	}
 	f.from, f.cluster = before.Store, before.ClusterID
 	v, err := verifyStore(o, cmd, f)
-	if errors.Is(err, errNoPoint) && len(before.Points) > 0 {
+	if errors.Is(err, archive.ErrNoPoint) && len(before.Points) > 0 {
 		return nil, exitf(exitRefused, "%s has none of the cluster's points: check that its volume is mounted", before.Store)
 	} else if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -84,6 +85,7 @@ func drillCommand(o *options) *cobra.Command {
 	flags.StringVar(&f.html, "html", "",
 		"write the report and its timeline to this file, as a self-contained HTML page")
 	f.login.bind(cmd)
+	cmd.AddCommand(drillRestoreCommand(o, flags))
 	return cmd
 }
 
@@ -114,7 +116,7 @@ func (o *options) drill(cmd *cobra.Command, f *drillFlags) error {
 		}
 		return notStarted(err)
 	}
-	err = errors.Join(o.print(cmd, report, report.Draw), page.write(report))
+	err = errors.Join(o.print(cmd, report, report.Draw), page.write(report.HTML))
 	switch {
 	case !report.Held() && !(report.Interrupted && onlyFaultsMissing(report)):
 		return errors.Join(&exitError{exitFailed, errors.New(report.Verdict())}, err)
@@ -151,11 +153,11 @@ func openPage(name string) (*pageFile, error) {
 	return &pageFile{name: name, file: file}, nil
 }
 
-func (p *pageFile) write(r *drill.Report) error {
+func (p *pageFile) write(render func(io.Writer) error) error {
 	if p.file == nil {
 		return nil
 	}
-	err := errors.Join(r.HTML(p.file), p.file.Chmod(0o644), p.file.Close())
+	err := errors.Join(render(p.file), p.file.Chmod(0o644), p.file.Close())
 	if err == nil {
 		err = os.Rename(p.file.Name(), p.name)
 	}

@@ -148,7 +148,8 @@ Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data
 	cmd.AddCommand(statusCommand(o), nodeCommand(o), topicCommand(o), groupCommand(o), leaseCommand(o), segmentCommand(o),
 		defaultsCommand(o), txnCommand(o), clientCommand(o), quotaCommand(o), certCommand(), userCommand(o), aclCommand(o),
 		sealCommand(o), repairCommand(o), healCommand(o), balanceCommand(o), scrubCommand(o), rangeCommand(o),
-		backupCommand(o), storeCommand(o), gossipCommand(o), drillCommand(o), upgradeCommand(o), versionCommand(o))
+		backupCommand(o), restoreCommand(o), storeCommand(o), gossipCommand(o), drillCommand(o), upgradeCommand(o),
+		versionCommand(o))
 	cmd.InitDefaultCompletionCmd()
 	acceptKafkaNames(cmd)
 	cli.ReadAllAsTyped(cmd)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -80,6 +81,7 @@ func drawBackups(w io.Writer, b *adminapi.Backups) {
 	}
 	note("the last attempt failed", b.Failure)
 	note("expired backups are not deleted", b.Stuck)
+	note("deleted topics that wait for their last backup", strings.Join(b.DeletedTopics, ", "))
 	if b.UsersWithoutPassword > 0 {
 		fmt.Fprintf(w, "the backups lack the passwords of %s: start every vtopd with --backup-key-file\n",
 			counted(int64(b.UsersWithoutPassword), "user"))

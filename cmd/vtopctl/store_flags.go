@@ -1,10 +1,8 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -24,8 +22,6 @@ func (f *storeFlags) add(cmd *cobra.Command) {
 	cmd.Flags().Var(input.PathFlag(&f.credentials), "store-credentials",
 		"file with the bucket's keys, as for vtopd (default: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY)")
 }
-
-var errNoPoint = errors.New("no point")
 
 // given reports whether the command reads a store without asking a cluster.
 func (f *storeFlags) given(cmd *cobra.Command) bool {
@@ -50,8 +46,7 @@ func (f *storeFlags) open(ctx context.Context) (objstore.Store, []archive.PointK
 	}
 	keys, err := archive.ListPoints(ctx, store, cluster)
 	if err == nil && len(keys) == 0 {
-		err = fmt.Errorf("%s has %w below %s/points: either no backup was taken yet, or this is not the value of "+
-			"vtopd's --store, which has no cluster id", at, errNoPoint, cmp.Or(f.cluster, "CLUSTER-ID"))
+		err = archive.NoPoint(at.String(), f.cluster)
 	}
 	return store, keys, storeExit(err)
 }

@@ -17,7 +17,7 @@ func topicCommand(o *options) *cobra.Command {
 	return parentCommand("topic", "Create, inspect, change and delete topics, and write and read records",
 		topicProduceCommand(o), topicConsumeCommand(o), topicCopyCommand(o),
 		topicCreateCommand(o), topicListCommand(o),
-		topicDescribeCommand(o), topicAlterCommand(o), topicTrimCommand(o), topicDeleteCommand(o))
+		topicDescribeCommand(o), topicAlterCommand(o), topicTrimCommand(o), topicDeleteCommand(o), topicUndeleteCommand(o))
 }
 
 func topicCreateCommand(o *options) *cobra.Command {
@@ -124,35 +124,6 @@ func drawTopic(w io.Writer, t *adminapi.TopicDetail) {
 		fmt.Fprintln(w, "\nranges with pending replica changes:")
 		drawChanging(w, t.Changing)
 	}
-}
-
-func topicDeleteCommand(o *options) *cobra.Command {
-	var yes bool
-	cmd := &cobra.Command{
-		Use:   "delete TOPIC",
-		Short: "Delete a topic and all its records",
-		Long: `Deletes a topic and all its records permanently. If standard input is a terminal, you must type the topic's name
-to confirm, unless you pass --yes.`,
-		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if !yes && terminal(cmd.InOrStdin()) {
-				fmt.Fprintf(cmd.ErrOrStderr(), "This permanently deletes topic %s and all its records.\n", args[0])
-				if err := confirmByName(cmd, args[0]); err != nil {
-					return err
-				}
-			}
-			if _, err := call(o, cmd, adminapi.DeleteTopic, adminapi.TopicRequest{Topic: args[0]}); err != nil {
-				return err
-			}
-			gone := struct {
-				Name    string `json:"name"`
-				Deleted bool   `json:"deleted"`
-			}{args[0], true}
-			return o.print(cmd, gone, func(w io.Writer) { fmt.Fprintf(w, "topic %s deleted\n", args[0]) })
-		},
-	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
-	return cmd
 }
 
 func drawCompaction(w io.Writer, ranges []adminapi.Compaction) {

@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/vtop-log/vtop/cmd/internal/child"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -222,7 +223,7 @@ func (n *devNode) runOnce(ctx context.Context, out io.Writer, exe string, args [
 	defer logFile.Close()
 	cmd := exec.CommandContext(ctx, exe, args...)
 	cmd.Stdout, cmd.Stderr = logFile, logFile
-	cmd.SysProcAttr = childAttributes()
+	cmd.SysProcAttr = child.Attributes()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = devStopLimit
 	if err := cmd.Start(); err != nil {

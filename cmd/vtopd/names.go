@@ -58,7 +58,7 @@ func (n *rangeNames) follow(ctx context.Context, state func() *fsm.State, log hc
 		if st.Index() == compared {
 			continue
 		}
-		for t := range st.Topics() {
+		for t := range st.StoredTopics() {
 			names[t.ID.String()] = t.Name
 		}
 		if len(names) == 0 || maps.Equal(names, written) { // the state is empty until the Raft log is applied

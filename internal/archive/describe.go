@@ -1,6 +1,9 @@
 package archive
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -16,4 +19,16 @@ func Describe(cluster vtop.ClusterID, p fsm.Point) adminapi.Point {
 	}
 	return adminapi.Point{Name: KeyOf(cluster, p).Name(), ClusterID: cluster.String(), Time: time.UnixMilli(p.At).UTC(),
 		Index: p.Index, Topics: p.Topics, Bytes: p.Bytes, State: state, StaleRanges: p.Stale}
+}
+
+// TimeText returns a time in Unix milliseconds as operators see and type it.
+func TimeText(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z") }
+
+// ErrNoPoint means that a store has no point.
+var ErrNoPoint = errors.New("no point")
+
+// NoPoint returns ErrNoPoint with advice. cluster is the id that was searched for, or empty.
+func NoPoint(url, cluster string) error {
+	return fmt.Errorf("%s has %w below %s/points: either no backup was taken yet, or this is not the value of "+
+		"vtopd's --store, which has no cluster id", url, ErrNoPoint, cmp.Or(cluster, "CLUSTER-ID"))
 }

@@ -91,17 +91,27 @@ func readHeader(r io.Reader) (Header, error) {
 
 // Chunks verifies each chunk of the segment, and passes it to take, which must not retain it.
 func (r *Reader) Chunks(take func(chunk []byte)) error {
+	return r.UnverifiedChunks(func(i int, chunk []byte) error {
+		err := r.Manifest.VerifyChunk(i, chunk)
+		if err == nil {
+			take(chunk)
+		}
+		return err
+	})
+}
+
+// UnverifiedChunks is Chunks for a caller that verifies each chunk itself. It stops at the first error of take.
+func (r *Reader) UnverifiedChunks(take func(i int, chunk []byte) error) error {
 	buf := make([]byte, min(r.Manifest.Size, manifest.ChunkSize))
 	for i := range r.Manifest.Chunks {
 		_, length := r.Manifest.ChunkRange(i)
 		_, err := io.ReadFull(r.body, buf[:length])
 		if err = truncated(err); err == nil {
-			err = r.Manifest.VerifyChunk(i, buf[:length])
+			err = take(i, buf[:length])
 		}
 		if err != nil {
 			return fmt.Errorf("object %s: %w", r.key, err)
 		}
-		take(buf[:length])
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package archive
 import (
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
@@ -145,4 +146,9 @@ func (p *Point) check() error {
 		}
 	}
 	return nil
+}
+
+// Complete reports whether no range of the topic is stale.
+func (t *Topic) Complete() bool {
+	return !slices.ContainsFunc(t.Ranges, func(r Range) bool { return r.Stale != "" })
 }

@@ -100,7 +100,7 @@ func Validate(level uint32, current, set map[string]string, unset []string, repl
 	if _, changes := set[topicconfig.MinInsyncReplicas]; !changes {
 		replicas = 0 // the cluster may have become smaller, which must not block other changes
 	}
-	if err := topicconfig.Validate(Changed(current, set, unset), replicas); err != nil {
+	if err := topicconfig.ValidateAt(level, Changed(current, set, unset), replicas); err != nil {
 		return err
 	}
 	if topicconfig.Parse(map[string]string{topicconfig.RetentionMs: set[topicconfig.RetentionMs]}).RetentionTime == 0 {

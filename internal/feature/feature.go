@@ -51,6 +51,12 @@ const (
 	UnsubscribedOffsets
 	// Backups are the commands about points, their list in the metadata, their calls, and version 1 of a store.
 	Backups
+	// Restore are the commands of a restore, its records in the metadata, and its call.
+	Restore
+	// Undelete are hidden topics, their commands, and the points that are kept for them.
+	Undelete
+	// DeletionProtection is the topic setting vtop.deletion.protection.
+	DeletionProtection
 )
 
 // The levels of this build.
@@ -58,7 +64,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 6
+	Max = 7
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -87,6 +93,10 @@ var table = [...]struct {
 	UnsubscribedOffsets: {5, "unsubscribed-offsets", "offsets expire for topics that a running group no longer reads"},
 
 	Backups: {6, "backups", "nodes with a store take backups"},
+
+	Restore:            {7, "restore", "backups can be restored into the cluster"},
+	Undelete:           {7, "undelete", "a deleted topic gets a last backup, from which it can be undeleted"},
+	DeletionProtection: {7, "deletion-protection", "topics may have the setting vtop.deletion.protection"},
 }
 
 // All returns the features, ordered by level.

@@ -80,16 +80,50 @@ func (t *Table) Len() int { return len(t.byID) }
 // appended. An unknown producer may have been forgotten, so any sequence number passes (D4). The caller must then rule
 // out that an earlier batch is missing (I14).
 func (t *Table) Check(b batch.Batch) (*Duplicate, error) {
-	p := t.byID[b.ProducerID()]
-	if p != nil {
-		if dup, err := p.checkSequence(b); dup != nil || err != nil {
-			return dup, err
-		}
-	}
-	return nil, t.checkSpan(p, b)
+	dup, _, err := t.CheckSince(b, 0)
+	return dup, err
 }
 
-func (p *producer) checkSequence(b batch.Batch) (*Duplicate, error) {
+// CheckSince is Check for a log whose batches below an offset were restored. Those prove nothing about a new batch: its
+// producer may have begun again for what is a new topic to it, or be another one with the same id. known is false if the
+// table has no other batch of this producer and epoch.
+func (t *Table) CheckSince(b batch.Batch, since vtop.Offset) (dup *Duplicate, known bool, err error) {
+	p := t.byID[b.ProducerID()]
+	if p != nil && !p.restored(b, since) {
+		known = p.epoch == b.ProducerEpoch() && p.count > 0
+		if dup, err = p.checkSequence(b, since); dup != nil || err != nil {
+			return dup, known, err
+		}
+	}
+	return nil, known, t.checkSpan(p, b)
+}
+
+// RestoredTwin returns the batch below an offset that has the producer, epoch and sequence numbers of b, or nil. Only their
+// contents show whether b is a retry of it. A batch whose transaction has ended has no twin, because it may be aborted.
+func (t *Table) RestoredTwin(b batch.Batch, since vtop.Offset) *Duplicate {
+	p := t.byID[b.ProducerID()]
+	if p == nil || p.epoch != b.ProducerEpoch() {
+		return nil
+	}
+	for _, old := range p.last[:p.count] {
+		if old.base < since && old.firstSeq == b.BaseSequence() && old.lastSeq == b.LastSequence() &&
+			(!b.IsTransactional() || old.base >= p.first) {
+			return &Duplicate{Base: old.base, Last: old.last}
+		}
+	}
+	return nil
+}
+
+// restored reports whether all that the table knows of the producer of b is from below an offset. The offset of a marker
+// is not recorded, but a batch outside of a transaction follows none of its own.
+func (p *producer) restored(b batch.Batch, since vtop.Offset) bool {
+	if p.count == 0 {
+		return since > 0 && !b.IsTransactional()
+	}
+	return p.last[p.count-1].base < since
+}
+
+func (p *producer) checkSequence(b batch.Batch, since vtop.Offset) (*Duplicate, error) {
 	epoch, first, last := b.ProducerEpoch(), b.BaseSequence(), b.LastSequence()
 	if epoch < p.epoch {
 		return nil, fmt.Errorf("producer %d sent epoch %d, but has already written with epoch %d: %w", p.id, epoch, p.epoch,
@@ -102,7 +136,7 @@ func (p *producer) checkSequence(b batch.Batch) (*Duplicate, error) {
 		}
 		return nil, nil
 	}
-	for i := p.count - 1; i >= 0; i-- {
+	for i := p.count - 1; i >= 0 && p.last[i].base >= since; i-- {
 		if p.last[i].firstSeq == first && p.last[i].lastSeq == last {
 			return &Duplicate{Base: p.last[i].base, Last: p.last[i].last}, nil
 		}

@@ -3,6 +3,7 @@ package producers
 import (
 	"bytes"
 	"encoding/hex"
+	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -195,4 +196,47 @@ func FuzzDecodeProducers(f *testing.F) {
 			t.Fatalf("%x became %x", data, got)
 		}
 	})
+}
+
+// A producer that has written below the restored end is unknown until it has written again. A match with an old batch
+// would acknowledge a record that was never stored.
+func TestCheckSince_IgnoresRestoredBatches(t *testing.T) {
+	h := newHistory(10)
+	h.add(producerBatch(1, 0, 0, 1))
+	h.add(producerBatch(1, 0, 1, 1))
+	h.add(producerBatch(2, 7, 0, 1))
+	h.add(marker(3, 7, 1, true))
+	const since = 4
+	for _, b := range []batch.Batch{producerBatch(1, 0, 0, 1), producerBatch(1, 0, 50, 1), producerBatch(1, 3, 50, 1),
+		producerBatch(2, 0, 0, 1), producerBatch(3, 0, 0, 1)} {
+		if dup, known, err := h.CheckSince(b, since); dup != nil || known || err != nil {
+			t.Errorf("producer %d, sequence %d: duplicate %v, known %t, %v", b.ProducerID(), b.BaseSequence(), dup, known, err)
+		}
+	}
+	if twin := h.RestoredTwin(producerBatch(1, 0, 1, 1), since); twin == nil || twin.Base != 1 {
+		t.Errorf("the twin of a possible retry is %v", twin)
+	}
+	h.add(producerBatch(1, 0, 0, 1))
+	if dup, _, _ := h.CheckSince(producerBatch(1, 0, 0, 1), since); dup == nil || dup.Base != since {
+		t.Errorf("the retry of a new batch is the duplicate %v", dup)
+	}
+	if dup, known, err := h.CheckSince(producerBatch(1, 0, 1, 1), since); dup != nil || !known || err != nil {
+		t.Errorf("the second new batch: duplicate %v, known %t, %v", dup, known, err)
+	}
+	if _, _, err := h.CheckSince(producerBatch(1, 0, 2, 1), since); !errors.Is(err, vtop.ErrOutOfOrderSequence) {
+		t.Errorf("a gap after a new batch gives %v", err)
+	}
+}
+
+// If the retry of an aborted batch were acknowledged, the next commit would lack it.
+func TestRestoredTwin_OnlyInAnOpenSpan(t *testing.T) {
+	h := newHistory(10)
+	h.add(transactional(1, 0, 0))
+	if h.RestoredTwin(transactional(1, 0, 0), h.end) == nil {
+		t.Error("a batch of the open transaction has no twin")
+	}
+	h.add(marker(1, 0, 0, false))
+	if twin := h.RestoredTwin(transactional(1, 0, 0), h.end); twin != nil {
+		t.Errorf("a batch of the aborted transaction has the twin %v", twin)
+	}
 }

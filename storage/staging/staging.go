@@ -192,6 +192,14 @@ func (a *Area) Segments() []Segment {
 	return out
 }
 
+// Has reports whether the segment with a base and a root is complete.
+func (a *Area) Has(base vtop.Offset, root [32]byte) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	seg := a.segs[base]
+	return seg != nil && seg.info.Complete && seg.info.Root == root
+}
+
 // Close waits for writes in progress and closes the files. The staged data stays on disk, and later writes fail.
 // Close may be called more than once.
 func (a *Area) Close() {

@@ -10,7 +10,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -47,9 +46,12 @@ type teller struct {
 func (w *teller) run(ctx context.Context, c *harness.Cluster) {
 	for n := 1; ctx.Err() == nil; n++ {
 		cl := client(c, kgo.TransactionalID(w.name), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0))
+		unblock := context.AfterFunc(ctx, cl.Close) // the client never gives up a record that it has sent
 		for ; w.transfer(ctx, cl, n) == nil; n++ {
 		}
-		cl.Close()
+		if unblock() {
+			cl.Close()
+		}
 	}
 }
 
@@ -121,7 +123,7 @@ func readBooks(s store, p *archive.Point) books {
 			}
 			if o.Group == "auditors" {
 				b.audited = true
-			} else {
+			} else if o.Group != "inspectors" {
 				b.lastOffset[o.Group] = max(b.lastOffset[o.Group], number(o.Metadata))
 			}
 		}
@@ -172,7 +174,7 @@ func openBank(c *harness.Cluster) (staff []*teller, stop func()) {
 	})
 	running.Go(func() {
 		for range wait.Ticks(ctx, 300*time.Millisecond) {
-			if resp, err := http.Post("http://"+c.Running()[0].Admin+"/v1/backups", "application/json", nil); err == nil {
+			if resp, err := http.Post("http://"+append(c.Running(), c.Nodes[0])[0].Admin+"/v1/backups", "application/json", nil); err == nil {
 				_ = resp.Body.Close()
 			}
 		}
@@ -199,8 +201,8 @@ func (c cached) Get(ctx context.Context, key string, limit int64) (io.ReadCloser
 }
 
 // testBank kills the Raft leader and the leaders of ranges in turn. Then it destroys the cluster, and reads every
-// point from the store alone (O4).
-func testBank(t *testing.T, url string, kills int) {
+// point from the store alone (O4). It restores the last one, and of the others one in every stride.
+func testBank(t *testing.T, url string, kills, stride int) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: storeFlags(t, url)})
 	staff, stop := openBank(c)
 	defer stop()
@@ -223,15 +225,14 @@ func testBank(t *testing.T, url string, kills int) {
 		victim.WaitReady()
 	}
 	c.Eventually(limit, "a compaction", func() error { _, err := c.CompactedTo("balances", 1); return err })
+	inspect(c, "-c", "50")
 	work()
+	destroy(c)
 	stop()
-	for _, n := range c.Nodes {
-		n.Kill()
-		must(0, os.RemoveAll(n.Dir))
-	}
 
 	s, complete, last := store{cached{openStore(t, url, 0), map[string][]byte{}}, t}, 0, books{}
-	for _, key := range slices.DeleteFunc(s.points(), func(k archive.PointKey) bool { return k.Partial }) {
+	keys := slices.DeleteFunc(s.points(), func(k archive.PointKey) bool { return k.Partial })
+	for _, key := range keys {
 		complete, last = complete+1, readBooks(s, must(archive.ReadPoint(t.Context(), s, key)))
 		if err := last.check(time.UnixMilli(key.At), staff); err != nil {
 			t.Errorf("point %s: %v", key.Name(), err)
@@ -243,11 +244,17 @@ func testBank(t *testing.T, url string, kills int) {
 	}
 	contains(t, ctl(c, 0, "backup", "verify", "--deep", "--from", url, "--store-credentials",
 		privateFile(t, credentialsText(keySecret))), ": 0 broken")
+	var sample []archive.PointKey
+	for some := range slices.Chunk(keys, stride) {
+		sample = append(sample, some[len(some)/2])
+	}
+	restoreEach(t, url, sample, staff)
+	restoreBank(t, url, keys[len(keys)-1], staff)
 }
 
-func TestBank_InADirectory(t *testing.T) { testBank(t, t.TempDir(), 2) }
+func TestBank_InADirectory(t *testing.T) { testBank(t, t.TempDir(), 2, 15) }
 
 func TestBank_OnSeaweedFS(t *testing.T) {
 	url, _ := seaweed(t)
-	testBank(t, url, 8)
+	testBank(t, url, 8, 1)
 }

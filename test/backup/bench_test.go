@@ -38,6 +38,7 @@ const benchRanges, benchBytes, benchTurns = 4, 256 << 20, 5
 type bench struct {
 	*testing.B
 	c      *harness.Cluster
+	url    string
 	plain  *minio.Core
 	topics int
 }
@@ -47,15 +48,17 @@ func startBench(b *testing.B) *bench {
 	c := harness.Start(b, harness.Options{Nodes: 1, Flags: storeFlags(b, url, "--backup-interval", "24h")})
 	createTopic(c, "live", 1)
 	ctl(c, 0, "backup", "now")
-	return &bench{B: b, c: c, plain: plain}
+	return &bench{B: b, c: c, url: url, plain: plain}
 }
 
 // fill creates a topic of random bytes, and returns its segment files.
-func (b *bench) fill(sealed bool) (files []string) {
+func (b *bench) fill(sealed bool) []string { return b.fillWith(benchBytes, sealed) }
+
+func (b *bench) fillWith(bytes int, sealed bool) (files []string) {
 	b.topics++
 	topic := fmt.Sprint("bulk", b.topics)
 	createTopic(b.c, topic, benchRanges)
-	cl, all := client(b.c, kgo.ProducerBatchCompression(kgo.NoCompression())), make([]byte, benchBytes)
+	cl, all := client(b.c, kgo.ProducerBatchCompression(kgo.NoCompression())), make([]byte, bytes)
 	defer cl.Close()
 	must(rand.Read(all))
 	var records []*kgo.Record

@@ -146,7 +146,10 @@ func TestStored_ThisBuild(t *testing.T) {
 			must(0, cl.EndTransaction(ctx, outcome == "committed"))
 		}
 	}
-	ctl(c, 0, "backup", "now")
+	createTopic(c, "deleted", 1)
+	produce(c, "deleted", "last")
+	ctl(c, 0, "topic", "delete", "deleted")
+	awaitBackups(c, "its last point", func(b adminapi.Backups) bool { return len(b.DeletedTopics) == 0 })
 	if checkStored(t, openStore(t, dir, 0)); *record != "" && !t.Failed() {
 		must(0, os.Mkdir(filepath.Join(storedDir, *record), 0o755)) // never replace a recorded store
 		must(0, os.CopyFS(filepath.Join(storedDir, *record), os.DirFS(dir)))

@@ -27,7 +27,8 @@ import (
 // node is a cluster of one node in the test's process.
 type node struct {
 	*cluster.Node
-	t testing.TB
+	t   testing.TB
+	dir string
 }
 
 // With the interval rarely, a node takes only the first point by itself, and never sweeps.
@@ -39,12 +40,12 @@ func startNode(t testing.TB, s objstore.Store, interval time.Duration) node {
 }
 
 func startNodeWith(t testing.TB, settings cluster.BackupSettings) node {
-	peer, gossip := transporttest.FreeAddr(t), transporttest.FreeAddr(t)
+	peer, gossip, dir := transporttest.FreeAddr(t), transporttest.FreeAddr(t), t.TempDir()
 	n := node{must(cluster.Start(cluster.Config{
-		Name: "n1", DataDir: t.TempDir(), PeerBind: peer, GossipBind: gossip, Join: []string{peer}, BootstrapExpect: 1,
+		Name: "n1", DataDir: dir, PeerBind: peer, GossipBind: gossip, Join: []string{peer}, BootstrapExpect: 1,
 		Advertise:   fsm.Addresses{Peer: peer, Gossip: gossip, Kafka: "127.0.0.1:1"},
 		OnDiskStall: func(time.Duration) {}, Log: hclog.NewNullLogger(), Backup: settings,
-	})), t}
+	})), t, dir}
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
 		defer cancel()
@@ -71,14 +72,19 @@ func (n node) create(topic string, settings ...string) vtop.Range {
 // write appends one batch for each value, all with the same key.
 func (n node) write(r vtop.Range, values ...string) {
 	for _, value := range values {
-		harness.Eventually(n.t, limit, "a write", func() error {
-			record := batch.Record{Timestamp: time.Now().UnixMilli(), Key: []byte("k"), Value: []byte(value)}
-			done := make(chan error, 1)
-			n.Engine().Append(n.t.Context(), r, vtop.AnyEpoch, batch.Build(batch.Spec{Records: []batch.Record{record}}), -1,
-				func(res vtop.AppendResult) { done <- res.Err })
-			return <-done
-		})
+		record := batch.Record{Timestamp: time.Now().UnixMilli(), Key: []byte("k"), Value: []byte(value)}
+		n.append(r, batch.Spec{Records: []batch.Record{record}})
 	}
+}
+
+func (n node) append(r vtop.Range, spec batch.Spec) {
+	harness.Eventually(n.t, limit, "a write", func() error { return n.tryAppend(r, spec) })
+}
+
+func (n node) tryAppend(r vtop.Range, spec batch.Spec) error {
+	done := make(chan error, 1)
+	n.Engine().Append(n.t.Context(), r, vtop.AnyEpoch, batch.Build(spec), -1, func(res vtop.AppendResult) { done <- res.Err })
+	return <-done
 }
 
 func (n node) await(what string, done func(fsm.Backups) bool) (b fsm.Backups) {

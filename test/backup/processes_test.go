@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -44,6 +45,16 @@ func ctl(c *harness.Cluster, want int, args ...string) string {
 		c.T.Fatalf("vtopctl %q ended with %d, want %d:\n%s%s", args, code, want, stdout, stderr)
 	}
 	return strings.Join(strings.Fields(stdout+stderr), " ")
+}
+
+// destroy kills all nodes, and deletes their data.
+func destroy(c *harness.Cluster) {
+	for _, n := range c.Running() {
+		n.Kill()
+	}
+	for _, n := range c.Nodes {
+		must(0, os.RemoveAll(n.Dir))
+	}
 }
 
 func awaitBackups(c *harness.Cluster, what string, done func(adminapi.Backups) bool) (b adminapi.Backups) {

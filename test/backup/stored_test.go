@@ -12,8 +12,11 @@ import (
 // storedKey encrypts the passwords in the recorded stores.
 const storedKey = "dGhlIGJhY2t1cCBrZXkgb2YgdGhlIHRlc3RzIDAwMDE=\n"
 
-// storedDir has one store for each version of the format. TestStored_ThisBuild records them. Never change one.
+// storedDir has one store for each change of the format. TestStored_ThisBuild records them. Never change one.
 const storedDir = "../../internal/archive/testdata"
+
+// storedStores are of version 1. Since feature level 7, a point can have a deleted topic.
+var storedStores = []string{"store-1", "store-1-level-7"}
 
 // checkStored compares the last point of a store with what TestStored_ThisBuild has done.
 func checkStored(t *testing.T, s store) {
@@ -36,7 +39,7 @@ func checkStored(t *testing.T, s store) {
 }
 
 func TestStored_EveryVersionIsRead(t *testing.T) {
-	for _, dir := range []string{"store-1"} {
+	for _, dir := range storedStores {
 		checkStored(t, openStore(t, filepath.Join(storedDir, dir), 0))
 	}
 }

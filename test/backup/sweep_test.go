@@ -14,6 +14,7 @@ import (
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 var denied = faultys3.Refuse(http.StatusForbidden, "AccessDenied")
@@ -69,6 +70,20 @@ func TestSweep_FailedDeletionsLeaveEveryPointIntact(t *testing.T) {
 	n.awaitStuck("/points/")
 	if v := s.verify(); len(v.Broken) > 0 || v.Objects != 3 {
 		t.Errorf("the store has %+v", v)
+	}
+	target, values := startTarget(t, s, ""), map[string]bool{}
+	for i, key := range s.points() { // redpanda#15171
+		p, as := must(archive.ReadPoint(t.Context(), s, key)), fmt.Sprint("copy", i)
+		if len(p.Contents) == 0 {
+			continue
+		}
+		want := strings.Join([]string{"a", "b", "c"}[:p.Contents[0].Ranges[0].End()], " ")
+		must(0, target.restore(adminapi.RestoreRequest{Point: key.Name(), Topics: []string{"orders"}, As: as}))
+		target.wantValues(as, want)
+		values[want] = true
+	}
+	if !values["a"] || !values["a b c"] {
+		t.Errorf("the points have only %v", values)
 	}
 	s3.Inject(faultys3.On("DELETE .*"+s.keys("-slice")[0], denied))
 	n.awaitStuck("-slice")

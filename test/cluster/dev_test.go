@@ -148,6 +148,8 @@ func TestDev_FirstStepsOfTheReadme(t *testing.T) {
 	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(blocks[0]))
 	killDevNode(t, dir, regexpFind(t, `greetings/0 +(n\d)`, shell(list)))
 	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(rest))
+	undo := "vtopctl topic delete greetings && vtopctl backup now && vtopctl topic undelete greetings && "
+	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(undo+"vtopctl topic consume greetings"))
 }
 
 // The basic use case: a real file is produced with kcat and consumed byte for byte, also after the leader was killed

@@ -23,7 +23,7 @@ import (
 	"github.com/vtop-log/vtop/test/internal/release"
 )
 
-// A backup has the segments that a release has written. Before the upgrade is finalized, the store stays empty.
+// A backup has the segments that a release has written, and they restore. Before the upgrade is finalized, the store stays empty.
 func TestStored_IsBackedUp(t *testing.T) {
 	for _, r := range release.All {
 		t.Run(r.String(), func(t *testing.T) {
@@ -43,6 +43,7 @@ func TestStored_IsBackedUp(t *testing.T) {
 			c.MustCtl("upgrade", "finalize")
 			c.MustCtl("backup", "now")
 			c.requireBackedUp(dir)
+			c.MustCtl("drill", "restore", "--dir", t.TempDir())
 		})
 	}
 }

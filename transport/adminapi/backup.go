@@ -27,6 +27,9 @@ type Backups struct {
 	FailedIndex uint64 `json:"failed_index,omitempty"`
 	// Stuck says why expired points are not deleted.
 	Stuck string `json:"stuck,omitempty"`
+	// Undelete says that a topic that is deleted through this node gets a last point. DeletedTopics wait for theirs.
+	Undelete      bool     `json:"undelete"`
+	DeletedTopics []string `json:"deleted_topics,omitempty"`
 }
 
 // Point is one backup of a cluster.

@@ -79,6 +79,16 @@ func (r ConfigureTopicRequest) changes() []change {
 	return changeOfSettings("Topic:"+r.Topic, fields{"delete": r.Delete}, "set", r.Set)
 }
 
+// changes omits the store, because a refused URL may have a secret.
+func (r RestoreRequest) changes() []change {
+	return changeOfSettings(clusterResource, fields{"at": r.At, "point": r.Point, "topics": r.Topics, "as": r.As,
+		"groups": r.Groups, "dry_run": r.DryRun}, "config", r.Config)
+}
+
+func (r UndeleteRequest) changes() []change {
+	return changeOf("Topic:"+r.Topic, fields{"id": r.ID, "as": r.As, "dry_run": r.DryRun})
+}
+
 func (r DeleteOffsetsRequest) changes() []change {
 	return changeOf("Group:"+r.Group, fields{"topic": r.Topic, "range": r.Range})
 }

@@ -129,6 +129,13 @@ var (
 	CheckStore = Route[None, *StoreCheck]{"POST", "/v1/store/check", Admins}
 	ClaimStore = Route[None, *StoreClaim]{"POST", "/v1/store/claim", Admins}
 
+	// BeginRestore returns once the restore has begun. GetRestore and CancelRestore return the running or last one.
+	BeginRestore  = Route[RestoreRequest, *RestorePlan]{"POST", "/v1/restore", Admins}
+	GetRestore    = Route[None, *Restore]{"GET", "/v1/restore", Viewers}
+	CancelRestore = Route[None, *Restore]{"POST", "/v1/restore/cancel", Admins}
+	// UndeleteTopic begins a restore, unless the topic is still on the nodes' disks.
+	UndeleteTopic = Route[UndeleteRequest, *RestorePlan]{"POST", "/v1/topics/{topic}/undelete", Admins}
+
 	// ScrubRanges and ScrubLocal read replicas and compare them with the catalogue.
 	ScrubRanges = ScrubRoute{"/v1/scrub", Admins}
 	ScrubLocal  = ScrubRoute{"/v1/local/scrub", Admins | Nodes}

@@ -3354,6 +3354,105 @@ func (x *CheckStoreResponse) GetFailure() string {
 	return ""
 }
 
+type RestoreRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A struct of cluster/internal/restore in CBOR.
+	Order         []byte `protobuf:"bytes,1,opt,name=order,proto3" json:"order,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreRequest) Reset() {
+	*x = RestoreRequest{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreRequest) ProtoMessage() {}
+
+func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
+func (*RestoreRequest) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *RestoreRequest) GetOrder() []byte {
+	if x != nil {
+		return x.Order
+	}
+	return nil
+}
+
+type RestoreResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty on success.
+	Failure string `protobuf:"bytes,1,opt,name=failure,proto3" json:"failure,omitempty"`
+	// Set if a retry cannot succeed.
+	Final         bool `protobuf:"varint,2,opt,name=final,proto3" json:"final,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreResponse) Reset() {
+	*x = RestoreResponse{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreResponse) ProtoMessage() {}
+
+func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
+func (*RestoreResponse) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *RestoreResponse) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+func (x *RestoreResponse) GetFinal() bool {
+	if x != nil {
+		return x.Final
+	}
+	return false
+}
+
 var File_transport_peerpb_peer_proto protoreflect.FileDescriptor
 
 const file_transport_peerpb_peer_proto_rawDesc = "" +
@@ -3607,7 +3706,12 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\akeep_ms\x18\x03 \x01(\x03R\x06keepMs\x12\x1b\n" +
 	"\tkey_proof\x18\x04 \x01(\fR\bkeyProof\".\n" +
 	"\x12CheckStoreResponse\x12\x18\n" +
-	"\afailure\x18\x01 \x01(\tR\afailure*\xa1\x06\n" +
+	"\afailure\x18\x01 \x01(\tR\afailure\"&\n" +
+	"\x0eRestoreRequest\x12\x14\n" +
+	"\x05order\x18\x01 \x01(\fR\x05order\"A\n" +
+	"\x0fRestoreResponse\x12\x18\n" +
+	"\afailure\x18\x01 \x01(\tR\afailure\x12\x14\n" +
+	"\x05final\x18\x02 \x01(\bR\x05final*\xa1\x06\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rCODE_INTERNAL\x10\x01\x12\x0f\n" +
@@ -3650,7 +3754,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x15JOIN_OUTCOME_ACCEPTED\x10\x01\x12\x1b\n" +
 	"\x17JOIN_OUTCOME_NAME_TAKEN\x10\x02\x12\x18\n" +
 	"\x14JOIN_OUTCOME_PENDING\x10\x03\x12\x1e\n" +
-	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\x93\t\n" +
+	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\xdb\t\n" +
 	"\vPeerService\x12I\n" +
 	"\bIdentify\x12\x1d.vtop.peer.v1.IdentifyRequest\x1a\x1e.vtop.peer.v1.IdentifyResponse\x12C\n" +
 	"\x06Pledge\x12\x1b.vtop.peer.v1.PledgeRequest\x1a\x1c.vtop.peer.v1.PledgeResponse\x12=\n" +
@@ -3668,7 +3772,8 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\vAppendAudit\x12 .vtop.peer.v1.AppendAuditRequest\x1a!.vtop.peer.v1.AppendAuditResponse\x12C\n" +
 	"\x06BackUp\x12\x1b.vtop.peer.v1.BackUpRequest\x1a\x1c.vtop.peer.v1.BackUpResponse\x12O\n" +
 	"\n" +
-	"CheckStore\x12\x1f.vtop.peer.v1.CheckStoreRequest\x1a .vtop.peer.v1.CheckStoreResponseB+Z)github.com/vtop-log/vtop/transport/peerpbb\x06proto3"
+	"CheckStore\x12\x1f.vtop.peer.v1.CheckStoreRequest\x1a .vtop.peer.v1.CheckStoreResponse\x12F\n" +
+	"\aRestore\x12\x1c.vtop.peer.v1.RestoreRequest\x1a\x1d.vtop.peer.v1.RestoreResponseB+Z)github.com/vtop-log/vtop/transport/peerpbb\x06proto3"
 
 var (
 	file_transport_peerpb_peer_proto_rawDescOnce sync.Once
@@ -3683,7 +3788,7 @@ func file_transport_peerpb_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_transport_peerpb_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_transport_peerpb_peer_proto_goTypes = []any{
 	(Code)(0),                         // 0: vtop.peer.v1.Code
 	(JoinOutcome)(0),                  // 1: vtop.peer.v1.JoinOutcome
@@ -3735,6 +3840,8 @@ var file_transport_peerpb_peer_proto_goTypes = []any{
 	(*BackUpResponse)(nil),            // 47: vtop.peer.v1.BackUpResponse
 	(*CheckStoreRequest)(nil),         // 48: vtop.peer.v1.CheckStoreRequest
 	(*CheckStoreResponse)(nil),        // 49: vtop.peer.v1.CheckStoreResponse
+	(*RestoreRequest)(nil),            // 50: vtop.peer.v1.RestoreRequest
+	(*RestoreResponse)(nil),           // 51: vtop.peer.v1.RestoreResponse
 }
 var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	0,  // 0: vtop.peer.v1.ErrorDetail.code:type_name -> vtop.peer.v1.Code
@@ -3787,23 +3894,25 @@ var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	26, // 47: vtop.peer.v1.PeerService.AppendAudit:input_type -> vtop.peer.v1.AppendAuditRequest
 	46, // 48: vtop.peer.v1.PeerService.BackUp:input_type -> vtop.peer.v1.BackUpRequest
 	48, // 49: vtop.peer.v1.PeerService.CheckStore:input_type -> vtop.peer.v1.CheckStoreRequest
-	12, // 50: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
-	17, // 51: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
-	19, // 52: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
-	21, // 53: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
-	23, // 54: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
-	30, // 55: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
-	34, // 56: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
-	40, // 57: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
-	43, // 58: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
-	37, // 59: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
-	45, // 60: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
-	25, // 61: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
-	27, // 62: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
-	47, // 63: vtop.peer.v1.PeerService.BackUp:output_type -> vtop.peer.v1.BackUpResponse
-	49, // 64: vtop.peer.v1.PeerService.CheckStore:output_type -> vtop.peer.v1.CheckStoreResponse
-	50, // [50:65] is the sub-list for method output_type
-	35, // [35:50] is the sub-list for method input_type
+	50, // 50: vtop.peer.v1.PeerService.Restore:input_type -> vtop.peer.v1.RestoreRequest
+	12, // 51: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
+	17, // 52: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
+	19, // 53: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
+	21, // 54: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
+	23, // 55: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
+	30, // 56: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
+	34, // 57: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
+	40, // 58: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
+	43, // 59: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
+	37, // 60: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
+	45, // 61: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
+	25, // 62: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
+	27, // 63: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
+	47, // 64: vtop.peer.v1.PeerService.BackUp:output_type -> vtop.peer.v1.BackUpResponse
+	49, // 65: vtop.peer.v1.PeerService.CheckStore:output_type -> vtop.peer.v1.CheckStoreResponse
+	51, // 66: vtop.peer.v1.PeerService.Restore:output_type -> vtop.peer.v1.RestoreResponse
+	51, // [51:67] is the sub-list for method output_type
+	35, // [35:51] is the sub-list for method input_type
 	35, // [35:35] is the sub-list for extension type_name
 	35, // [35:35] is the sub-list for extension extendee
 	0,  // [0:35] is the sub-list for field type_name
@@ -3820,7 +3929,7 @@ func file_transport_peerpb_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transport_peerpb_peer_proto_rawDesc), len(file_transport_peerpb_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   48,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -10,8 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -29,6 +31,8 @@ type attempt struct {
 	id     uint64
 	stock  *stock
 	anchor string
+	// undecided has the topics that open transactions have in the point's state.
+	undecided map[vtop.TopicID]bool
 
 	uploaded, waiting atomic.Int64
 	// released is set once compaction need not wait any more. impatient is set once a range has used up
@@ -43,7 +47,7 @@ func (a *attempt) run(ctx context.Context, before *fsm.State) (_ *archive.Point,
 	if err := a.WhyOff(); err != nil {
 		return nil, err
 	}
-	defer background(ctx, a.report)()
+	defer parallel.Background(ctx, a.report)()
 	if a.stock, err = takeStock(ctx, a.Config, before); err != nil {
 		return nil, err
 	}
@@ -63,6 +67,7 @@ func (a *attempt) run(ctx context.Context, before *fsm.State) (_ *archive.Point,
 	if st.Backups().Open.ID != a.id {
 		return nil, errors.New("another node has begun a point")
 	}
+	a.undecided = undecidedTopics(st)
 	p, err := metadataOf(st, a.Key)
 	if err == nil {
 		err = a.addRecords(ctx, st, p)
@@ -92,7 +97,7 @@ func rangesInFlight(st *fsm.State) int { return smallUploads * st.NodeCount() }
 // uploadAhead uploads the sealed segments before the point begins, so that it is open only for the rest.
 func (a *attempt) uploadAhead(ctx context.Context, st *fsm.State) error {
 	a.waiting.Store(a.stock.missingBytes(st))
-	return forEach(ctx, slices.Collect(st.Ranges()), rangesInFlight(st), func(ctx context.Context, rg *fsm.Range) error {
+	return parallel.Each(ctx, slices.Collect(st.Ranges()), rangesInFlight(st), func(ctx context.Context, rg *fsm.Range) error {
 		if _, err := a.uploadSealed(ctx, st, rg, rg.CatalogueEnd); errors.Is(err, errStore) {
 			return err
 		}
@@ -103,7 +108,7 @@ func (a *attempt) uploadAhead(ctx context.Context, st *fsm.State) error {
 // addRecords uploads what the store lacks of a state. The compacted ranges go first, because their passes wait.
 func (a *attempt) addRecords(ctx context.Context, st *fsm.State, p *archive.Point) error {
 	var compacted, others []*fsm.Range
-	for t := range st.Topics() {
+	for t := range st.StoredTopics() {
 		if topicconfig.Parse(t.Settings()).Compact {
 			compacted = slices.AppendSeq(compacted, st.RangesOfTopic(t.ID))
 		} else {
@@ -114,7 +119,7 @@ func (a *attempt) addRecords(ctx context.Context, st *fsm.State, p *archive.Poin
 	defer time.AfterFunc(maxCompactionHold, func() { a.released.Store(true) }).Stop()
 	out := maps.Collect(p.Ranges())
 	for _, ranges := range [][]*fsm.Range{compacted, others} {
-		if err := forEach(ctx, ranges, rangesInFlight(st), func(ctx context.Context, rg *fsm.Range) error {
+		if err := parallel.Each(ctx, ranges, rangesInFlight(st), func(ctx context.Context, rg *fsm.Range) error {
 			return (&rangeBackup{attempt: a, st: st, rg: rg, out: out[rg.ID]}).run(ctx)
 		}); err != nil {
 			return err

@@ -18,7 +18,7 @@ func metadataOf(st *fsm.State, key cipher.AEAD) (*archive.Point, error) {
 		Defaults: st.Defaults(), GroupConfigs: maps.Collect(st.GroupConfigs()), Quotas: slices.Collect(st.ClientQuotas()),
 		ACLs: slices.Collect(access.ACLs().All()), ACLMode: access.Mode(),
 	}
-	for t := range st.Topics() {
+	for t := range st.StoredTopics() {
 		p.Contents = append(p.Contents, topicOf(st, t))
 	}
 	users := slices.Collect(access.Users())
@@ -33,25 +33,31 @@ func metadataOf(st *fsm.State, key cipher.AEAD) (*archive.Point, error) {
 
 func topicOf(st *fsm.State, t *fsm.Topic) archive.Topic {
 	out := archive.Topic{ID: t.ID, Name: t.Name, Config: t.Config, Ranges: make([]archive.Range, t.Ranges)}
+	add := func(group string, o *fsm.GroupOffset) {
+		r := &out.Ranges[o.Range.Index]
+		r.Offsets = append(r.Offsets, archive.GroupOffset{Group: group, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch,
+			Metadata: o.Metadata, CommittedAt: o.CommittedAt})
+	}
 	for rg := range st.RangesOfTopic(t.ID) {
 		out.Factor = max(out.Factor, rg.Factor)
-		r := &out.Ranges[rg.ID.Index]
-		r.Due = slices.Collect(st.DueMarkers(rg.ID))
+		out.Ranges[rg.ID.Index].Due = slices.Collect(st.DueMarkers(rg.ID))
 		for group, o := range st.OffsetsOn(rg.ID) {
-			r.Offsets = append(r.Offsets, archive.GroupOffset{Group: group, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch,
-				Metadata: o.Metadata, CommittedAt: o.CommittedAt})
+			add(group, o)
 		}
+	}
+	for _, o := range st.HiddenOffsets(t.ID) {
+		add(o.Group, &o.GroupOffset)
 	}
 	return out
 }
 
-// summarize drops the topics that were deleted before they were uploaded, and counts the rest. It takes the counters
+// summarize drops the deleted topics that it lacks a part of, and counts the rest. It takes the counters
 // from the present state, because the point can have records that are newer than its own.
 func summarize(p *archive.Point, now *fsm.State) {
 	p.Level, p.NextProducerID = now.Cluster().Level, now.NextProducerID()
 	p.Contents = slices.DeleteFunc(p.Contents, func(t archive.Topic) bool {
-		_, exists := now.Topic(t.ID)
-		return !exists && slices.ContainsFunc(t.Ranges, func(r archive.Range) bool { return r.Stale != "" })
+		_, exists := now.ReadableTopic(t.ID)
+		return !exists && !t.Complete()
 	})
 	p.Topics = int32(len(p.Contents))
 	for _, r := range p.Ranges() {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -101,7 +102,7 @@ func (s *Service) sendToLeader(ctx context.Context, o *order) (*result, error) {
 	if held.Holder == "" {
 		return nil, errNoLeader
 	}
-	ctx, stop := while(ctx, func() bool { return lease() == held })
+	ctx, stop := parallel.While(ctx, func() bool { return lease() == held })
 	defer stop()
 	res, err := s.send(ctx, held.Holder, o)
 	if err != nil && lease() != held {

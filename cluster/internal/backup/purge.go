@@ -17,21 +17,17 @@ var ErrNoPurge = errors.New("cannot purge")
 // Purge removes all deleted topics with a name from all points, and deletes their objects, which are dead then. If it
 // is interrupted, a repeat or a sweep deletes the rest.
 func (s *Service) Purge(ctx context.Context, name string) (total Deleted, _ error) {
-	keys, st, disagreement, err := s.listBetween(ctx)
+	purges, st, err := s.findPurges(ctx, name)
+	if err == nil && len(hiddenAs(st, name)) > 0 { // only after the checks, because a refused purge changes nothing
+		for _, t := range hiddenAs(st, name) {
+			if err := s.propose(ctx, &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index}); err != nil {
+				return total, fmt.Errorf("remove %s: %w", t.Name, err)
+			}
+		}
+		purges, st, err = s.findPurges(ctx, name)
+	}
 	if err != nil {
 		return total, err
-	} else if disagreement != nil {
-		return total, fmt.Errorf("%w: %w", ErrNoPurge, disagreement)
-	}
-	points, err := archive.ReadSummaries(ctx, s.Store, keys)
-	if archive.Lost(err) {
-		return total, fmt.Errorf("%w: %w. Delete that point, run vtopctl store claim, and purge again", ErrNoPurge, err)
-	} else if err != nil {
-		return total, err
-	}
-	purges, err := s.planPurges(st, points, name)
-	if err != nil {
-		return total, fmt.Errorf("%w: %w", ErrNoPurge, err)
 	}
 	for _, purge := range purges {
 		if err := purge.Write(ctx, s.Store); err != nil {
@@ -47,22 +43,45 @@ func (s *Service) Purge(ctx context.Context, name string) (total Deleted, _ erro
 	return total, nil
 }
 
+// findPurges plans the purges in a state that agrees with the store.
+func (s *Service) findPurges(ctx context.Context, name string) (map[vtop.TopicID]archive.Purge, *fsm.State, error) {
+	keys, st, disagreement, err := s.listBetween(ctx)
+	if err != nil {
+		return nil, nil, err
+	} else if disagreement != nil {
+		return nil, nil, fmt.Errorf("%w: %w", ErrNoPurge, disagreement)
+	}
+	points, err := archive.ReadSummaries(ctx, s.Store, keys)
+	if archive.Lost(err) {
+		return nil, nil, fmt.Errorf("%w: %w. Delete that point, run vtopctl store claim, and purge again", ErrNoPurge, err)
+	} else if err != nil {
+		return nil, nil, err
+	}
+	purges, err := s.planPurges(st, points, name)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%w: %w", ErrNoPurge, err)
+	}
+	return purges, st, nil
+}
+
 // planPurges returns one purge for each deleted topic with a name.
 func (s *Service) planPurges(st *fsm.State, points []*archive.Summary,
 	name string) (map[vtop.TopicID]archive.Purge, error) {
 	purges := map[vtop.TopicID]archive.Purge{}
 	var doubt time.Duration
 	for _, p := range points {
-		id, named := p.Names[name]
-		if _, exists := st.Topic(id); !named || exists {
-			continue
+		for stored, id := range p.Names {
+			former, _ := fsm.FormerName(stored)
+			if _, exists := st.ReadableTopic(id); former != name || exists {
+				continue
+			}
+			doubt = max(doubt, s.untilSureOf(p.At))
+			index := max(st.Index(), p.Index, purges[id].Index) // a claimed point can have any index
+			purges[id] = archive.Purge{Cluster: p.Cluster, Topic: id, Index: index}
 		}
-		doubt = max(doubt, s.untilSureOf(p.At))
-		index := max(st.Index(), p.Index, purges[id].Index) // a claimed point can have any index
-		purges[id] = archive.Purge{Cluster: p.Cluster, Topic: id, Index: index}
 	}
-	for t := range st.Tombstones() { // a failed or running attempt may have uploaded a topic that no point has
-		if _, planned := purges[t.Topic]; t.Name == name && !planned {
+	for _, t := range st.DeletedTopics(name) { // a failed or running attempt may have uploaded a topic that no point has
+		if _, planned := purges[t.Topic]; !planned {
 			purges[t.Topic], doubt = archive.Purge{Cluster: s.cluster(), Topic: t.Topic, Index: st.Index()},
 				max(doubt, s.untilSureOf(st.Cluster().CreatedAt))
 		}

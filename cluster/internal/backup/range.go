@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -124,7 +125,7 @@ func (a *attempt) uploadSealed(ctx context.Context, st *fsm.State, rg *fsm.Range
 		}
 	}
 	var gone atomic.Pointer[error]
-	err := forEach(ctx, missing, largeUploads, func(ctx context.Context, o *archive.Object) error {
+	err := parallel.Each(ctx, missing, largeUploads, func(ctx context.Context, o *archive.Object) error {
 		res, err := a.sendToLeader(ctx, &order{Range: rg.ID, Index: st.Index(), Anchor: a.anchor, Segment: o})
 		if errors.Is(err, errGone) { // retention is ahead of the uploads, but the later segments are still needed
 			gone.Store(&err)

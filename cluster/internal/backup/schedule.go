@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -17,7 +18,8 @@ type scheduler struct {
 	*Service
 	// leading is when this node became the Raft leader, and zero while it is not. ended is when its last attempt ended.
 	leading, ended time.Time
-	retry          wait.Retry
+	// final is the pause after a point that has left a topic hidden, for an unavailable range or an open transaction.
+	retry, final wait.Retry
 	// swept is when the last sweep succeeded, and unswept counts the attempts since then.
 	swept   time.Time
 	unswept int
@@ -58,7 +60,7 @@ func (s *scheduler) step(ctx context.Context, st *fsm.State) {
 	if !s.due(st, b) {
 		return
 	}
-	ctx, stop := while(ctx, s.Leads)
+	ctx, stop := parallel.While(ctx, s.Leads)
 	defer stop()
 	finished := s.take(ctx, st)
 	if s.ended = time.Now(); s.Store != nil && ctx.Err() == nil {
@@ -73,6 +75,8 @@ func (s *scheduler) due(st *fsm.State, b fsm.Backups) bool {
 	case s.Store == nil || s.retry.Left() > 0:
 		return false
 	case b.Failure != "":
+		return true
+	case hasHidden(st) && s.final.Left() == 0 && time.Since(s.ended) >= finalPause:
 		return true
 	case !b.Keeps(b.Last.ID):
 		return st.TopicCount() > 0 || time.Since(s.leading) >= s.Interval
@@ -100,6 +104,11 @@ func (s *scheduler) take(ctx context.Context, st *fsm.State) bool {
 	default:
 		s.Log.Info("took a backup", "point", p.Key().Name(), "topics", p.Topics, "bytes", p.Bytes)
 		s.retry = wait.Retry{}
+	}
+	if err == nil && a.dropBackedUp(ctx, p) {
+		s.final = wait.Retry{}
+	} else if err == nil {
+		s.final.Failed(min(2*finalPause, s.Interval), s.Interval)
 	}
 	return err == nil
 }

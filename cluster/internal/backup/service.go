@@ -11,7 +11,6 @@ import (
 	"crypto/cipher"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,7 +25,6 @@ import (
 	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
-	"github.com/vtop-log/vtop/wait"
 )
 
 // Settings are the operator's choices. They should be the same on all nodes.
@@ -38,6 +36,8 @@ type Settings struct {
 	Interval, Keep time.Duration
 	// Key encrypts the credentials of users. Without one, a point does not have them.
 	Key cipher.AEAD
+	// Open returns the store at another URL, for a restore. If it is nil, only Store can be read.
+	Open func(url string) (objstore.Store, error)
 }
 
 // Config is what the service needs from its node. All fields are required.
@@ -52,10 +52,12 @@ type Config struct {
 	// Started is when the process started. It precedes the creation of a cluster in which the process takes part.
 	Started time.Time
 	// Leads reports whether this node is the Raft leader.
-	Leads   func() bool
-	Propose func(context.Context, fsm.Command) (fsm.Outcome, error)
-	CatchUp func(context.Context) error
-	Log     hclog.Logger
+	Leads func() bool
+	// DiskFull reports whether a node's disk has reached its reserve. Only the Raft leader calls it.
+	DiskFull func(vtop.NodeName) bool
+	Propose  func(context.Context, fsm.Command) (fsm.Outcome, error)
+	CatchUp  func(context.Context) error
+	Log      hclog.Logger
 }
 
 func (c *Config) cluster() vtop.ClusterID { return c.Machine.State().Cluster().ID }
@@ -84,7 +86,7 @@ func Start(cfg Config, mux *transport.Mux) *Service {
 	s := &Service{Config: &cfg, uploader: newUploader(&cfg)}
 	transport.BackUp.Handle(mux, s.handle)
 	transport.CheckStore.Handle(mux, s.handleCheck)
-	s.stop = background(context.Background(), (&scheduler{Service: s}).run, s.uploader.followProducers)
+	s.stop = parallel.Background(context.Background(), (&scheduler{Service: s}).run, s.uploader.followProducers, s.limitHidden)
 	return s
 }
 
@@ -107,39 +109,8 @@ func (s *Service) OnFor() time.Duration {
 	return 0
 }
 
-// background runs each task on a goroutine. stop cancels them and waits.
-func background(ctx context.Context, tasks ...func(context.Context)) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	for _, task := range tasks {
-		running.Go(func() { task(ctx) })
-	}
-	return func() {
-		cancel()
-		running.Wait()
-	}
-}
-
-// while returns a context that ends soon after holds has become false. Call stop when it is no longer needed.
-func while(ctx context.Context, holds func() bool) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	return ctx, background(ctx, func(ctx context.Context) {
-		defer cancel()
-		for wait.Sleep(ctx, 200*time.Millisecond) == nil && holds() {
-		}
-	})
-}
-
-// forEach calls fn for all items, at most limit at a time, and stops at the first error.
-func forEach[T any](ctx context.Context, items []T, limit int, fn func(context.Context, T) error) error {
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	parallel.For(len(items), limit, func(i int) {
-		if ctx.Err() == nil {
-			if err := fn(ctx, items[i]); err != nil {
-				fail(err)
-			}
-		}
-	})
-	return context.Cause(ctx)
+// Yield waits until the node's clients allow some bytes of a restore. Restores share the rate of the uploads.
+func (s *Service) Yield(ctx context.Context, bytes int) error {
+	s.uploader.wrote.Store(true)
+	return s.uploader.yield(ctx, bytes)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/parallel"
 )
 
 const (
@@ -54,6 +55,9 @@ func (s sweep) run(ctx context.Context) error {
 		return err
 	}
 	gone := expired(s.st.Backups(), clock.Now, s.Keep)
+	if r := s.st.Restore(); r.Running() {
+		gone = slices.DeleteFunc(gone, func(id uint64) bool { return id == r.Point.ID })
+	}
 	referenced, err := s.referenced(ctx, gone)
 	if err == nil {
 		err = s.deletePoints(ctx, gone)
@@ -143,7 +147,7 @@ func deleteWhere(ctx context.Context, store objstore.Store, folder string,
 	}
 	var mu sync.Mutex
 	failures := 0
-	err := forEach(ctx, keys, deletesInFlight, func(ctx context.Context, key string) error {
+	err := parallel.Each(ctx, keys, deletesInFlight, func(ctx context.Context, key string) error {
 		err := store.Delete(ctx, key)
 		mu.Lock()
 		defer mu.Unlock()

@@ -17,7 +17,8 @@ const (
 	MaxKeep = 400 * 24 * time.Hour
 )
 
-// expired returns the ids of the points that are no longer kept. The last one and the last complete one stay.
+// expired returns the ids of the points that are no longer kept. The last one and the last complete one stay. The
+// last point of a deleted topic is not thinned.
 func expired(b fsm.Backups, now time.Time, keep time.Duration) (ids []uint64) {
 	type period struct {
 		length time.Duration
@@ -37,7 +38,8 @@ func expired(b fsm.Backups, now time.Time, keep time.Duration) (ids []uint64) {
 		first := age <= keep && !covered[in]
 		covered[in] = covered[in] || first
 		recent := age <= min(allFor, keep) && len(points)-i <= maxRecent
-		if !first && !recent && p.ID != b.Complete.ID && p.ID != b.Last.ID {
+		final := age <= keep && slices.Contains(b.Final, p.ID)
+		if !first && !recent && !final && p.ID != b.Complete.ID && p.ID != b.Last.ID {
 			ids = append(ids, p.ID)
 		}
 	}

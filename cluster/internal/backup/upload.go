@@ -44,7 +44,7 @@ func newUploader(cfg *Config) *uploader {
 
 // followProducers lets the uploads keep up with the producers. Each backup starts with a new budget.
 func (u *uploader) followProducers(ctx context.Context) {
-	for counted := uint64(0); u.Store != nil && wait.Sleep(ctx, wait.UntilTick(time.Second)) == nil; {
+	for counted := uint64(0); wait.Sleep(ctx, wait.UntilTick(time.Second)) == nil; {
 		if !u.wrote.Swap(false) && u.writing.Load() == 0 {
 			u.pacer.Restart()
 		}

@@ -34,8 +34,9 @@ const (
 
 // Problems of backups.
 const (
-	BackupFailing = "backup_failing"
-	BackupsKept   = "backups_not_expiring"
+	BackupFailing  = "backup_failing"
+	BackupsKept    = "backups_not_expiring"
+	RestoreWaiting = "restore_waiting"
 )
 
 // Problems that only one node sees. The status appends the node to their subjects.

@@ -1,0 +1,100 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/wait"
+)
+
+// A deleted topic stays hidden on the disks until a point has all its records.
+const (
+	// finalPause is the time between two attempts that deleted topics cause, so that many deletions share a point.
+	finalPause = time.Second
+	// maxHidden is how long a topic waits for its point. maxHiddenIfFull applies while one of its disks is full.
+	maxHidden, maxHiddenIfFull = 24 * time.Hour, 30 * time.Second
+)
+
+// WhyNoUndelete returns nil if a topic that is deleted through this node gets a last point.
+func (s *Service) WhyNoUndelete() error {
+	return cmp.Or(s.WhyOff(), feature.Require(feature.Undelete, s.Machine.State().Cluster().Level, "undelete"))
+}
+
+func hasHidden(st *fsm.State) bool {
+	for range st.HiddenTopics() {
+		return true
+	}
+	return false
+}
+
+// undecidedTopics returns the topics that open transactions have.
+func undecidedTopics(st *fsm.State) map[vtop.TopicID]bool {
+	topics := map[vtop.TopicID]bool{}
+	for t := range st.OpenTransactions() {
+		for _, r := range t.Open.Ranges {
+			topics[r.Topic] = true
+		}
+	}
+	return topics
+}
+
+// dropBackedUp removes the hidden topics that a finished point has, with the endings of their transactions. It reports
+// whether that leaves none from before the point.
+func (a *attempt) dropBackedUp(ctx context.Context, p *archive.Point) (all bool) {
+	complete := map[string]bool{} // the name of a hidden topic is unique to its deletion
+	for _, t := range p.Contents {
+		complete[t.Name] = t.Complete() && !a.undecided[t.ID]
+	}
+	all = true
+	for t := range a.Machine.State().HiddenTopics() {
+		dropped := complete[t.Name] && a.propose(ctx, &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index, Point: p.ID}) == nil
+		all = all && (dropped || t.Deletion.Index > p.Index)
+	}
+	return all
+}
+
+// hiddenAs returns the hidden topics that had a name.
+func hiddenAs(st *fsm.State, name string) []*fsm.Topic {
+	return slices.DeleteFunc(slices.Collect(st.HiddenTopics()), func(t *fsm.Topic) bool {
+		former, _ := fsm.FormerName(t.Name)
+		return former != name
+	})
+}
+
+// limitHidden removes the hidden topics that cannot wait any longer. It is not part of the scheduler, because an attempt
+// can take hours.
+func (s *Service) limitHidden(ctx context.Context) {
+	for wait.Sleep(ctx, wait.UntilTick(time.Second)) == nil {
+		st := s.Machine.State()
+		if !hasHidden(st) || !s.Leads() {
+			continue
+		}
+		for t := range st.HiddenTopics() {
+			why := s.whyNotWait(st, t)
+			if why != "" && s.propose(ctx, &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index}) == nil {
+				s.Log.Warn("removed a deleted topic without its last backup: it cannot be undeleted", "topic", t.Name,
+					"reason", why)
+			}
+		}
+	}
+}
+
+func (s *Service) whyNotWait(st *fsm.State, t *fsm.Topic) string {
+	waited := s.Clock.Now().Sub(time.UnixMilli(t.Deletion.At))
+	if _, doubt := s.Clock.Expiry(); doubt == nil && waited > maxHidden {
+		return "no backup has succeeded for a day"
+	}
+	for rg := range st.RangesOfTopic(t.ID) {
+		if waited.Abs() > maxHiddenIfFull &&
+			slices.ContainsFunc(rg.Replicas, func(rep fsm.Replica) bool { return s.DiskFull(rep.Node) }) {
+			return "a disk is full"
+		}
+	}
+	return ""
+}

@@ -1,0 +1,102 @@
+package restore
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/defaults"
+)
+
+const (
+	// partBytes is the estimated size at which a part ends. One item may exceed it, but not fsm.MaxCommand.
+	partBytes = 1 << 20
+	// itemBytes is more than the encoding of an item's numbers and ids.
+	itemBytes = 128
+)
+
+// parts splits the metadata of a point.
+type parts struct {
+	list  []fsm.RestorePart
+	bytes int
+}
+
+// next returns the part for an item whose texts and lists have some bytes.
+func (p *parts) next(bytes int) *fsm.RestorePart {
+	if p.bytes += itemBytes + bytes; p.bytes > partBytes {
+		p.list, p.bytes = append(p.list, fsm.RestorePart{}), itemBytes+bytes
+	}
+	return &p.list[len(p.list)-1]
+}
+
+// partsOf returns the metadata that a restore brings. topics are in the order of the restore's.
+func partsOf(job *fsm.Restore, point *archive.Point, topics []*archive.Topic, users []fsm.User) []fsm.RestorePart {
+	p := &parts{list: make([]fsm.RestorePart, 1)}
+	if job.Cluster {
+		p.addSettings(point, users)
+	}
+	for i, t := range topics {
+		config := defaults.Changed(t.Config, job.Set, nil)
+		part := p.next(configBytes(config))
+		part.Topics = append(part.Topics, fsm.RestoredTopic{ID: job.Topics[i].ID, Config: config})
+		for index := range t.Ranges {
+			id := vtop.Range{Topic: job.Topics[i].ID, Index: int32(index)}
+			if p.addRange(id, &t.Ranges[index]); job.Offsets {
+				p.addOffsets(id, &t.Ranges[index])
+			}
+		}
+	}
+	return p.list
+}
+
+func configBytes(config map[string]string) (bytes int) {
+	for key, value := range config {
+		bytes += len(key) + len(value) + 8
+	}
+	return bytes
+}
+
+func (p *parts) addRange(id vtop.Range, r *archive.Range) {
+	part := p.next(24 * (len(r.Epochs) + len(r.Progress.Marks)))
+	part.Ranges = append(part.Ranges, fsm.RestoredRange{ID: id, LogStart: r.LogStart, Epochs: r.Epochs, Progress: r.Progress})
+	for _, o := range r.Objects { // a slice becomes an ordinary segment
+		part = p.next(0)
+		part.Segments = append(part.Segments, fsm.Segment{Range: id, Base: o.Base, End: o.End, Bytes: o.Bytes, Root: o.Root,
+			Generation: o.Generation, SealedAt: o.SealedAt})
+	}
+	for _, due := range r.Due {
+		due.Range, part = id, p.next(0)
+		part.Markers = append(part.Markers, due)
+	}
+}
+
+func (p *parts) addOffsets(id vtop.Range, r *archive.Range) {
+	for _, o := range r.Offsets {
+		part := p.next(len(o.Group) + len(o.Metadata))
+		part.Offsets = append(part.Offsets, fsm.RestoredOffset{Group: o.Group,
+			GroupOffset: fsm.GroupOffset{Range: id, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: o.Metadata}})
+	}
+}
+
+func (p *parts) addSettings(point *archive.Point, users []fsm.User) {
+	part := p.next(configBytes(point.Defaults))
+	part.Defaults, part.ACLMode = point.Defaults, point.ACLMode
+	for _, group := range slices.Sorted(maps.Keys(point.GroupConfigs)) {
+		part = p.next(len(group) + configBytes(point.GroupConfigs[group]))
+		part.GroupConfigs = append(part.GroupConfigs, fsm.AlterGroupConfig{Group: group, Set: point.GroupConfigs[group]})
+	}
+	for _, q := range point.Quotas {
+		part = p.next(2 * fsm.MaxName)
+		part.Quotas = append(part.Quotas, q)
+	}
+	for _, u := range users {
+		part = p.next(4 * fsm.MaxName)
+		part.Users = append(part.Users, u)
+	}
+	for _, e := range point.ACLs {
+		part = p.next(len(e.String()))
+		part.ACLs = append(part.ACLs, e)
+	}
+}

@@ -1,0 +1,93 @@
+// Package restore brings the points of package backup back into a cluster. Section 19 of docs/internals/protocol.md has
+// the rules.
+//
+// Any node chooses a point (choose.go), and plans and begins a restore (plan.go, undelete.go). The Raft leader runs it
+// (run.go): on its orders, each node downloads its replicas (copy.go, receive.go). It then proposes the point's metadata
+// (parts.go).
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/backup"
+	"github.com/vtop-log/vtop/cluster/placement"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/transport"
+)
+
+// Config is what the service needs from its node. All fields are required.
+type Config struct {
+	*backup.Config
+	// Yield waits until the node's clients allow some bytes of a download.
+	Yield func(ctx context.Context, bytes int) error
+	Alive func(vtop.NodeName) bool
+	// Sites returns the nodes that can get replicas. With absent, it includes those that are down.
+	Sites func(st *fsm.State, absent bool) []placement.Site
+	Log   hclog.Logger
+}
+
+// Service is one node's part in restores. It is safe for concurrent use.
+type Service struct {
+	Config
+	source source
+	stop   func()
+}
+
+// Start starts the service, and adds its handler to mux.
+func Start(cfg Config, mux *transport.Mux) *Service {
+	s := &Service{Config: cfg}
+	transport.Restore.Handle(mux, s.handle)
+	s.stop = parallel.Background(context.Background(), s.lead)
+	return s
+}
+
+// Close interrupts this node's work. The restore continues under the next Raft leader.
+func (s *Service) Close() { s.stop() }
+
+// Cancel ends the running restore.
+func (s *Service) Cancel(ctx context.Context) error {
+	if err := s.CatchUp(ctx); err != nil {
+		return err
+	}
+	job := s.Machine.State().Restore()
+	if !job.Running() {
+		return refusef("no restore is running")
+	}
+	return s.fail(ctx, job, "an operator has cancelled it")
+}
+
+func (s *Service) fail(ctx context.Context, job *fsm.Restore, why string) error {
+	return s.propose(ctx, &fsm.FailRestore{ID: job.ID, Failure: fsm.Clip(why), At: s.Clock.Now().UnixMilli()})
+}
+
+// propose returns a refusal as an error.
+func (s *Service) propose(ctx context.Context, cmd fsm.Command) error {
+	out, err := s.Propose(ctx, cmd)
+	return cmp.Or(err, out.Err())
+}
+
+// ErrRefused matches the errors that a retry cannot mend.
+var ErrRefused = errors.New("refused")
+
+type refusal struct{ error }
+
+func (refusal) Is(target error) bool { return target == ErrRefused }
+
+func refusef(format string, args ...any) error { return refusal{fmt.Errorf(format, args...)} }
+
+// classify makes an error of the store match ErrRefused if it is about the content of an object.
+func classify(err error) error {
+	if archive.Lost(err) || errors.Is(err, feature.ErrNewer) {
+		return refusal{err}
+	}
+	return err
+}

@@ -1,0 +1,133 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// Undelete brings back a deleted topic. If the topic is still hidden, that is done when Undelete returns,
+// and the plan has no point. Otherwise it begins a restore from the topic's last point.
+//
+// Errors: those of Begin.
+func (s *Service) Undelete(ctx context.Context, req adminapi.UndeleteRequest) (*adminapi.RestorePlan, error) {
+	p, err := s.newPlanner(ctx, feature.Undelete,
+		adminapi.RestoreRequest{Topics: []string{req.Topic}, Groups: true, DryRun: req.DryRun})
+	if err != nil {
+		return nil, err
+	}
+	name := cmp.Or(req.As, req.Topic)
+	id, err := p.chooseDeleted(req)
+	if err != nil {
+		return nil, err
+	}
+	if _, taken := p.st.TopicByName(name); taken {
+		return nil, refusef("topic %q already exists. Choose another name with --as. Or if a client has created it again: stop "+
+			"the clients, delete the new topic, and undelete with --id %s", name, id)
+	}
+	if err := checkName(req.Topic, name); err != nil {
+		return nil, err
+	}
+	if t, hidden := p.st.Topic(id); hidden {
+		if err := p.unhide(ctx, t, name); !errors.Is(err, vtop.ErrUnknownRange) {
+			return p.out, err
+		}
+		return s.Undelete(ctx, req) // it was removed meanwhile
+	}
+	t, err := p.findFinal(ctx, id, req.Topic)
+	if err != nil {
+		return nil, err
+	}
+	p.add(t, name)
+	return p.begin(ctx)
+}
+
+// namedDeleted is how many deleted topics of one name a message lists.
+const namedDeleted = 5
+
+// chooseDeleted finds the requested topic, and mentions the others of its name: the last one may only be what a client
+// has created after the accident.
+func (p *planner) chooseDeleted(req adminapi.UndeleteRequest) (vtop.TopicID, error) {
+	all := p.st.DeletedTopics(req.Topic)
+	i := slices.IndexFunc(all, func(t *fsm.Tombstone) bool { return req.ID == "" || req.ID == t.Topic.String() })
+	var others []string
+	for j, t := range all {
+		if j != i && len(others) < namedDeleted {
+			others = append(others, fmt.Sprintf("%s (deleted %s)", t.Topic, archive.TimeText(t.DeletedAt)))
+		}
+	}
+	switch {
+	case len(all) == 0:
+		return vtop.TopicID{}, refusef("the cluster knows no deleted topic %q. For one of another cluster, use vtopctl "+
+			"restore --topic", req.Topic)
+	case i < 0:
+		return vtop.TopicID{}, refusef("--id %q: want one of %s", req.ID, strings.Join(others, ", "))
+	case len(others) > 0:
+		p.notef("this is the topic that was deleted %s; --id selects another of that name: %s",
+			archive.TimeText(all[i].DeletedAt), strings.Join(others, ", "))
+	}
+	return all[i].Topic, nil
+}
+
+func (p *planner) unhide(ctx context.Context, t *fsm.Topic, name string) error {
+	cmd := &fsm.UndeleteTopic{ID: t.ID, Deletion: t.Deletion.Index, Name: name, At: p.Clock.Now().UnixMilli()}
+	if _, trial := p.st.Apply(p.st.Index()+1, cmd); trial[0].Refusal != nil {
+		return p.explain(trial[0].Refusal)
+	}
+	described, groups := adminapi.RestoredTopic{Name: name, From: t.Name, Ranges: int(t.Ranges)}, map[string]bool{}
+	for _, o := range p.st.HiddenOffsets(t.ID) {
+		groups[o.Group] = true
+	}
+	for r := range p.st.RangesOfTopic(t.ID) {
+		described.Replicas = len(r.Voters())
+	}
+	described.Groups, described.Offsets, described.Bytes = len(groups), adminapi.Unknown, adminapi.Unknown
+	if p.out.Topics = append(p.out.Topics, described); p.req.DryRun {
+		return nil
+	}
+	return p.propose(ctx, cmd)
+}
+
+// findFinal reads the point that has all records of a deleted topic.
+func (p *planner) findFinal(ctx context.Context, id vtop.TopicID, name string) (*archive.Topic, error) {
+	if p.Store == nil {
+		return nil, refusef("topic %q cannot be undeleted, because node %s has no --store", name, p.Self)
+	}
+	p.store = p.Store
+	b := p.st.Backups()
+	var keys []archive.PointKey
+	for _, point := range b.Points {
+		if slices.Contains(b.Final, point.ID) {
+			keys = append(keys, archive.KeyOf(p.st.Cluster().ID, point))
+		}
+	}
+	summaries, unread := archive.ReadSummaries(ctx, p.store, keys)
+	for _, s := range slices.Backward(summaries) {
+		for stored, storedID := range s.Names {
+			if _, hidden := fsm.FormerName(stored); hidden && storedID == id {
+				return p.readFinal(ctx, s.Key(), stored, name)
+			}
+		}
+	}
+	return nil, cmp.Or(classify(unread), refusef("no backup has all records of the deleted topic %q: it has expired, was "+
+		"purged, or was never taken. vtopctl restore --topic %[1]s --groups looks for an earlier one", name))
+}
+
+func (p *planner) readFinal(ctx context.Context, key archive.PointKey, stored, name string) (_ *archive.Topic, err error) {
+	if p.point, err = archive.ReadPoint(ctx, p.store, key); err != nil {
+		return nil, classify(err)
+	}
+	if t := findTopic(p.point, stored); t != nil {
+		return t, nil
+	}
+	return nil, refusef("topic %q was purged from the backups", name)
+}

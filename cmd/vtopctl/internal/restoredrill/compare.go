@@ -1,0 +1,131 @@
+package restoredrill
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// unlimitedRate is a rate of scrub that no disk reaches, in bytes per second.
+const unlimitedRate = 1 << 40
+
+// observed is what the scratch cluster says about its data. Ranges are named TOPIC/N.
+type observed struct {
+	// roots has the hash of the bytes on each replica's disk.
+	roots   map[segmentID][]string
+	leases  map[string]adminapi.Lease
+	offsets map[offsetID]adminapi.GroupOffset
+}
+
+type segmentID struct {
+	name string
+	base int64
+}
+
+type offsetID struct{ group, name string }
+
+func rangeName[N int | int32](topic string, index N) string {
+	return fmt.Sprintf("%s/%d", topic, index)
+}
+
+// compare adds the topics of a plan to the report, and a failure for each difference from the point.
+func compare(ctx context.Context, admin *adminapi.Client, p *archive.Point, plan *adminapi.RestorePlan, r *Report) error {
+	stored, groups := map[string]*archive.Topic{}, map[string]bool{}
+	for i, t := range p.Contents {
+		stored[t.Name] = &p.Contents[i]
+	}
+	for _, t := range plan.Topics {
+		if stored[t.From] == nil {
+			return fmt.Errorf("the point has no topic %s any more", t.From)
+		}
+		for _, rg := range stored[t.From].Ranges {
+			for _, o := range rg.Offsets {
+				groups[o.Group] = true
+			}
+		}
+	}
+	found, err := observe(ctx, admin, slices.Sorted(maps.Keys(groups)))
+	if err != nil {
+		return err
+	}
+	found.check(plan.Topics, stored, r)
+	return nil
+}
+
+// observe has every replica read and hash its segments again.
+func observe(ctx context.Context, admin *adminapi.Client, groups []string) (*observed, error) {
+	o := &observed{map[segmentID][]string{}, map[string]adminapi.Lease{}, map[offsetID]adminapi.GroupOffset{}}
+	_, err := adminapi.ScrubRanges.Call(ctx, admin, adminapi.ScrubRequest{Range: adminapi.AllRanges, MaxRate: unlimitedRate},
+		func(v adminapi.ScrubVerdict) error {
+			id := segmentID{v.Range, v.Base}
+			o.roots[id] = append(o.roots[id], cmp.Or(v.Found, v.Reason))
+			return nil
+		})
+	if err != nil {
+		return nil, fmt.Errorf("scrub: %w", err)
+	}
+	leases, err := adminapi.ListLeases.Call(ctx, admin, adminapi.OfTopic{})
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range leases {
+		o.leases[rangeName(l.Topic, l.Range)] = l
+	}
+	for _, group := range groups {
+		g, err := adminapi.GetGroup.Call(ctx, admin, adminapi.GroupRequest{ID: group})
+		if err != nil {
+			return nil, fmt.Errorf("group %q: %w", group, err)
+		}
+		for _, committed := range g.CommittedDetail {
+			o.offsets[offsetID{group, rangeName(committed.Topic, committed.Range)}] = committed
+		}
+	}
+	return o, nil
+}
+
+func (o *observed) check(topics []adminapi.RestoredTopic, stored map[string]*archive.Topic, r *Report) {
+	for _, t := range topics {
+		row, before := Topic{RestoredTopic: t}, r.Differences
+		for i := range stored[t.From].Ranges {
+			rg := &stored[t.From].Ranges[i]
+			o.checkRange(rangeName(t.Name, i), rg, t.Replicas, r)
+			row.Segments, row.GroupOffsets = row.Segments+len(rg.Objects), row.GroupOffsets+len(rg.Offsets)
+		}
+		row.Equal = r.Differences == before
+		r.Topics, r.Segments, r.GroupOffsets = append(r.Topics, row), r.Segments+row.Segments, r.GroupOffsets+row.GroupOffsets
+	}
+	for id := range o.offsets { // checkRange has removed the expected ones
+		r.differf("group %q has an offset for %s, but the point has none", id.group, id.name)
+	}
+}
+
+func (o *observed) checkRange(name string, want *archive.Range, replicas int, r *Report) {
+	// The log may be longer, by the markers of the transactions that the point has left open.
+	if l, ok := o.leases[name]; !ok || l.LogStart != int64(want.LogStart) || l.Floor < int64(want.End()) {
+		r.differf("%s has the offsets from %d to %d, want %d to %d", name, l.LogStart, l.Floor, want.LogStart, want.End())
+	}
+	for _, object := range want.Objects {
+		root, found := hex.EncodeToString(object.Root[:]), o.roots[segmentID{name, int64(object.Base)}]
+		if !slices.Equal(found, slices.Repeat([]string{root}, replicas)) {
+			r.differf("segment %d of %s has the roots %q, want %s on %d replicas", object.Base, name, found, root, replicas)
+		}
+	}
+	for _, offset := range want.Offsets {
+		id := offsetID{offset.Group, name}
+		got, ok := o.offsets[id]
+		switch delete(o.offsets, id); {
+		case !ok:
+			r.differf("group %q has no offset for %s, want %d", id.group, name, offset.Offset)
+		case got.Offset != int64(offset.Offset), got.Metadata != offset.Metadata && utf8.ValidString(offset.Metadata):
+			r.differf("group %q is at offset %d (%q) of %s, want %d (%q)", id.group, got.Offset, got.Metadata, name,
+				offset.Offset, offset.Metadata)
+		}
+	}
+}

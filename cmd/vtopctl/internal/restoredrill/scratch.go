@@ -1,0 +1,147 @@
+package restoredrill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vtop-log/vtop/cmd/internal/child"
+	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/wait"
+)
+
+// scratch is a cluster on loopback. It has no store of its own, so it only reads the one that it restores.
+type scratch struct {
+	dir     string
+	keep    bool
+	admin   *adminapi.Client
+	kill    context.CancelCauseFunc
+	running sync.WaitGroup
+}
+
+// ports are the flags of a node's addresses. The join list has those of peerPort.
+var ports = []string{"--peer-addr", "--admin-addr", "--kafka-addr", "--gossip-addr"}
+
+const peerPort, adminPort = 0, 1
+
+// startScratch returns once all nodes are ready.
+func startScratch(ctx context.Context, cfg Config) (_ *scratch, err error) {
+	addresses, err := freeAddresses(cfg.Nodes * len(ports))
+	if err != nil {
+		return nil, err
+	}
+	s := &scratch{keep: cfg.Keep, admin: adminapi.NewClient(addresses[adminPort], nil)}
+	if s.dir, err = os.MkdirTemp(cfg.Dir, "vtop-drill-"); err != nil {
+		return nil, fmt.Errorf("create the scratch directory: %w", err)
+	}
+	ctx, s.kill = context.WithCancelCause(ctx)
+	var peers []string
+	for own := range slices.Chunk(addresses, len(ports)) {
+		peers = append(peers, own[peerPort])
+	}
+	for i := 0; i < cfg.Nodes && err == nil; i++ {
+		err = s.startNode(ctx, cfg, "scratch"+strconv.Itoa(i+1), addresses[i*len(ports):], peers)
+	}
+	for i := 0; i < cfg.Nodes && err == nil; i++ {
+		err = awaitReady(ctx, addresses[i*len(ports)+adminPort])
+	}
+	if err != nil {
+		s.stop()
+		return nil, fmt.Errorf("start the scratch cluster: %w", err)
+	}
+	return s, nil
+}
+
+func freeAddresses(count int) (addresses []string, _ error) {
+	for range count {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return nil, err
+		}
+		defer l.Close() // only after the loop, so that all differ
+		addresses = append(addresses, l.Addr().String())
+	}
+	return addresses, nil
+}
+
+// startNode starts a process that ends with ctx. If it ends earlier, it ends all others.
+func (s *scratch) startNode(ctx context.Context, cfg Config, name string, addresses, peers []string) error {
+	cmd := exec.CommandContext(ctx, cfg.Vtopd, "--node-id", name, "--data-dir", filepath.Join(s.dir, name),
+		"--join", strings.Join(peers, ","), "--bootstrap-expect", strconv.Itoa(len(peers)), "--bootstrap-wait", "0s")
+	for i, flag := range ports {
+		cmd.Args = append(cmd.Args, flag, addresses[i])
+	}
+	if cfg.Credentials != "" {
+		cmd.Args = append(cmd.Args, "--store-credentials", cfg.Credentials)
+	}
+	if cfg.KeyFile != "" {
+		cmd.Args = append(cmd.Args, "--backup-key-file", cfg.KeyFile)
+	}
+	// The variables of a real node must not reach it, least of all that node's store.
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "VTOP_") })
+	log, err := os.Create(filepath.Join(s.dir, name+".log"))
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, child.Attributes()
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	s.running.Go(func() {
+		err := cmd.Wait()
+		text, _ := os.ReadFile(log.Name()) // only for the message
+		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+		s.kill(fmt.Errorf("%s has ended (%w): %s", cfg.Vtopd, err, lines[len(lines)-1]))
+	})
+	return nil
+}
+
+func awaitReady(ctx context.Context, endpoint string) error {
+	admin := adminapi.NewClient(endpoint, nil)
+	defer admin.Close()
+	for began := time.Now(); wait.Sleep(ctx, 50*time.Millisecond) == nil; {
+		_, err := adminapi.GetRestore.Call(ctx, admin, adminapi.None{})
+		if refusal, ok := errors.AsType[*adminapi.Error](err); ok && refusal.Code == adminapi.CodeNotFound {
+			return errors.New("this vtopd cannot restore: use the same version as that of vtopctl")
+		}
+		if err == nil || time.Since(began) > patience {
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func (s *scratch) stop() {
+	s.admin.Close()
+	s.kill(nil)
+	if s.running.Wait(); !s.keep {
+		_ = os.RemoveAll(s.dir) // nothing else can be done about an error
+	}
+}
+
+var errNoRoom = errors.New("too little disk space")
+
+// checkRoom keeps the drill from filling a disk that others may need.
+func checkRoom(dir string, bytes int64) error {
+	var fs unix.Statfs_t
+	if err := unix.Statfs(dir, &fs); err != nil {
+		return err
+	}
+	if free := int64(fs.Bavail) * int64(fs.Bsize); bytes > free-free/5 { //nolint:unconvert // the types differ by system
+		return fmt.Errorf("%w: the restore writes %s, and may use four fifths of the %s that are free in %s. Choose another "+
+			"--dir, or only some topics with --topic", errNoRoom, size(bytes), size(free), filepath.Dir(dir))
+	}
+	return nil
+}

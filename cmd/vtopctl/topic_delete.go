@@ -1,0 +1,93 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+const topicDeleteHelp = `Deletes a topic and all its records. If standard input is a terminal, you must type the topic's name to confirm, unless
+you pass --yes. A topic with the setting vtop.deletion.protection=true cannot be deleted.
+
+If the nodes have a --store, topic undelete can bring it back for --backup-keep. Otherwise the deletion is permanent.`
+
+func topicDeleteCommand(o *options) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use: "delete TOPIC", Short: "Delete a topic and all its records", Long: topicDeleteHelp, Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			undoable, prospect := undoProspect(o, cmd, args[0])
+			if !yes && terminal(cmd.InOrStdin()) {
+				fmt.Fprintf(cmd.ErrOrStderr(), "This deletes topic %s and all its records; %s.\n", args[0], prospect)
+				if err := confirmByName(cmd, args[0]); err != nil {
+					return err
+				}
+			}
+			if _, err := call(o, cmd, adminapi.DeleteTopic, adminapi.TopicRequest{Topic: args[0]}); err != nil {
+				return err
+			}
+			fmt.Fprintln(cmd.ErrOrStderr(), "note:", prospect)
+			gone := struct {
+				Name     string `json:"name"`
+				Deleted  bool   `json:"deleted"`
+				Undoable bool   `json:"undoable"`
+			}{args[0], true, undoable}
+			return o.print(cmd, gone, func(w io.Writer) { fmt.Fprintf(w, "topic %s deleted\n", args[0]) })
+		},
+	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
+	return cmd
+}
+
+// undoProspect says whether a deletion can be undone. A node of a release without backups doesn't know the question.
+func undoProspect(o *options, cmd *cobra.Command, topic string) (undoable bool, text string) {
+	b, err := ask(cmd.Context(), o, askTime, adminapi.GetBackups, adminapi.None{})
+	switch {
+	case err != nil:
+		return false, "assume that this cannot be undone: the node did not say whether it takes backups"
+	case b.Store == "":
+		return false, "this cannot be undone, because the nodes have no --store"
+	case slices.Contains(b.DeletedTopics, topic):
+		return false, "this cannot be undone, because the topic has had no last backup"
+	case !b.Undelete:
+		return false, "this cannot be undone until the upgrade is finalized"
+	case b.Failure != "":
+		return true, fmt.Sprintf("vtopctl topic undelete %s can undo this, but backups fail: unless one succeeds, the topic "+
+			"is lost after a day, or when a disk is full", topic)
+	}
+	keep := time.Duration(b.KeepMS) * time.Millisecond
+	return true, fmt.Sprintf("vtopctl topic undelete %s can undo this until %s", topic, moment(time.Now().Add(keep)))
+}
+
+const topicUndeleteHelp = `Brings back the last deleted topic with this name, with every acknowledged record, its settings and the offsets of its
+groups. The cluster must have had a --store when the topic was deleted, at most --backup-keep ago.
+
+` + restoreExitHelp
+
+func topicUndeleteCommand(o *options) *cobra.Command {
+	w := &waiter{options: o}
+	var req adminapi.UndeleteRequest
+	cmd := &cobra.Command{
+		Use: "undelete TOPIC", Short: "Bring back a deleted topic", Long: topicUndeleteHelp, Args: cobra.ExactArgs(1),
+		Example: "  vtopctl topic undelete orders\n  vtopctl topic undelete orders --as orders-old    # if the name is taken",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := refuseEmpty(cmd, "as", "id"); err != nil {
+				return err
+			}
+			req.Topic = args[0]
+			plan, err := call(o, cmd, adminapi.UndeleteTopic, req)
+			return followRestore(w, cmd, plan, req.DryRun, err)
+		},
+	}
+	cmd.Flags().Var(input.TextFlag(&req.As), "as", "give the topic another name")
+	cmd.Flags().Var(input.TextFlag(&req.ID), "id", "id of an earlier deleted topic with this name; --dry-run lists them")
+	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "only check that the topic can be brought back")
+	w.addFlags(cmd, "return once the restore has begun")
+	return cmd
+}

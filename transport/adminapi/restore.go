@@ -1,0 +1,116 @@
+package adminapi
+
+import "time"
+
+// RestoreRequest selects a point, and what to take from it.
+type RestoreRequest struct {
+	// From is the URL of the store, which the nodes read with their own credentials. Empty means their own store.
+	From string `json:"from,omitempty"`
+	// Cluster is the id of the cluster whose points count. It is needed if several can be meant.
+	Cluster string `json:"cluster,omitempty"`
+	// At selects the last complete point up to that time, and Point the one with that name. With neither, it is the
+	// last complete one.
+	At    time.Time `json:"at,omitzero"`
+	Point string    `json:"point,omitempty"`
+	// Topics is empty for the complete cluster. As is another name for a single topic. Groups adds the topics' offsets.
+	Topics []string `json:"topics,omitempty"`
+	As     string   `json:"as,omitempty"`
+	Groups bool     `json:"groups,omitempty"`
+	// Config and Replicas replace settings and the replication factor of every topic.
+	Config   map[string]string `json:"config,omitempty"`
+	Replicas int               `json:"replicas,omitempty"`
+	// WithoutPasswords leaves out the users, so that no key is needed.
+	WithoutPasswords bool `json:"without_passwords,omitempty"`
+	DryRun           bool `json:"dry_run,omitempty"`
+}
+
+func (r RestoreRequest) check() error {
+	switch {
+	case r.Point != "" && !r.At.IsZero():
+		return Errorf(CodeInvalid, "give either --at or --point")
+	case r.As != "" && len(r.Topics) != 1:
+		return Errorf(CodeInvalid, "--as needs exactly one --topic")
+	case r.Replicas < 0 || r.Replicas > 16:
+		return Errorf(CodeInvalid, "--replicas %d: want 1 to 16", r.Replicas)
+	}
+	return nil
+}
+
+// UndeleteRequest names a deleted topic. As is its new name, or empty for the old one.
+type UndeleteRequest struct {
+	Topic string `path:"topic" json:"-"`
+	// ID selects one of several deleted topics of that name. Empty means the one that was deleted last.
+	ID     string `json:"id,omitempty"`
+	As     string `json:"as,omitempty"`
+	DryRun bool   `json:"dry_run,omitempty"`
+}
+
+// RestorePlan says what a restore brings.
+type RestorePlan struct {
+	// ID is that of the Restore. It is empty for a dry run, and for a topic that was undeleted from the nodes' disks.
+	// Such a topic needs no Point.
+	ID     string          `json:"id,omitempty"`
+	Store  string          `json:"store"`
+	Point  *Point          `json:"point,omitempty"`
+	Topics []RestoredTopic `json:"topics"`
+	// Bytes is what the nodes download together.
+	Bytes int64 `json:"bytes"`
+	// Cluster is set for a restore of the complete cluster.
+	Cluster *RestoredCluster `json:"cluster,omitempty"`
+	// Notes say what will differ from the point.
+	Notes []string `json:"notes"`
+}
+
+// RestoredTopic is one topic of a RestorePlan. From is its name in the point.
+type RestoredTopic struct {
+	Name     string `json:"name"`
+	From     string `json:"from"`
+	Ranges   int    `json:"ranges"`
+	Replicas int    `json:"replicas"`
+	// Offsets counts the offsets of all ranges, and Bytes is the size of one replica of each. Both may be Unknown.
+	Offsets int64 `json:"offsets"`
+	Bytes   int64 `json:"bytes"`
+	// Groups counts the groups that get their offsets back.
+	Groups int `json:"groups"`
+}
+
+// RestoredCluster counts what a restore brings besides the topics.
+type RestoredCluster struct {
+	Users    int    `json:"users"`
+	ACLs     int    `json:"acls"`
+	ACLMode  string `json:"acl_mode"`
+	Quotas   int    `json:"quotas"`
+	Defaults int    `json:"defaults"`
+	// MissingUsers must be created again.
+	MissingUsers []string `json:"missing_users"`
+}
+
+// The states of a Restore.
+const (
+	// RestoreNone: the cluster has never had a restore.
+	RestoreNone = "none"
+	// RestoreCopying: the nodes download the replicas. The topics don't exist yet.
+	RestoreCopying = "copying"
+	// RestoreStarting: the topics exist, but not all ranges have had a leader.
+	RestoreStarting = "starting"
+	RestoreDone     = "done"
+	// RestoreFailed: it has failed or was cancelled, and has created nothing.
+	RestoreFailed = "failed"
+)
+
+// Restore is the cluster's running or last restore.
+type Restore struct {
+	ID     string   `json:"id,omitempty"`
+	State  string   `json:"state"`
+	Store  string   `json:"store,omitempty"`
+	Point  *Point   `json:"point,omitempty"`
+	Topics []string `json:"topics"`
+	// Bytes is the size of all replicas. CopiedBytes counts the segments that are complete.
+	Bytes       int64 `json:"bytes"`
+	CopiedBytes int64 `json:"copied_bytes"`
+	// Waiting is an error after which the cluster tries again. Failure is the one that has ended the restore.
+	Waiting   string    `json:"waiting,omitempty"`
+	Failure   string    `json:"failure,omitempty"`
+	StartedAt time.Time `json:"started_at,omitzero"`
+	EndedAt   time.Time `json:"ended_at,omitzero"`
+}
