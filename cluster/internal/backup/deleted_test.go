@@ -10,7 +10,7 @@ import (
 )
 
 func TestWhyNotWait_ForADayOrUntilADiskIsFull(t *testing.T) {
-	id, deleted := vtop.NewUUID(), time.UnixMilli(1 << 40)
+	id, deleted := vtop.NewUUID(), time.UnixMilli(1<<40)
 	st, _ := fsm.NewState().Apply(1, &fsm.BootstrapCluster{ID: id, Level: fsm.LevelMax},
 		&fsm.RegisterNode{Name: "n1",
 			Identity: fsm.Identity{Storage: id, RaftID: "n1", Incarnation: 1, BootNonce: id, MaxLevel: fsm.LevelMax}},
@@ -35,7 +35,6 @@ func TestWhyNotWait_ForADayOrUntilADiskIsFull(t *testing.T) {
 
 // Thinning would keep only the first point of that day.
 func TestExpired_KeepsTheLastPointOfADeletedTopic(t *testing.T) {
-	const day = 24 * time.Hour
 	b := fsm.Backups{Points: []fsm.Point{{ID: 1, At: 1}, {ID: 2, At: 2}, {ID: 3, At: 3}}, Final: []uint64{2}}
 	if gone := expired(b, time.UnixMilli(0).Add(6*day), 7*day); len(gone) != 1 || gone[0] != 3 {
 		t.Errorf("after 6 of 7 days, %v expire, want only 3", gone)
