@@ -8,17 +8,18 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// FinishRestore creates everything that a restore brings, in one entry. So no client sees a topic without the offsets of
-// its groups, without its ACLs, or without the other topics of a transaction.
+// FinishRestore creates everything that a restore brings, in one entry. So no client sees a topic without the offsets
+// of its groups, without its ACLs, or without the other topics of a transaction.
 //
 //	op            52, since level 7
 //	proposed by   the Raft leader, once all replicas are on their disks, except those of the nodes Absent
 //	precondition  the restore is running, and has this many parts of Load; a majority of each range is on nodes that are
 //	              neither absent nor gone
 //	effect        creates the topics with their catalogues, epoch tables, due markers and offsets. Adds those settings,
-//	              users and quotas that don't exist by now, and all ACLs; the ACL mode never becomes weaker. The time from
-//	              the point until At counts for no retention
-//	refused       CodeConflict for other parts; CodeNoMajority; CodeInvalid if the parts contradict one another; CodeLimit
+//	              users and quotas that don't exist by now, and all ACLs; the ACL mode never becomes weaker. The time
+//	              from the point until At counts for no retention
+//	refused       CodeConflict for other parts; CodeNoMajority; CodeInvalid if the parts contradict one another;
+//	              CodeLimit
 //	a repeat      changes nothing and succeeds
 type FinishRestore struct {
 	ID    uint64 `cbor:"1,keyasint,omitempty"`

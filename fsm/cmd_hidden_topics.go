@@ -18,7 +18,8 @@ func (d *draft) hide(old *Topic, at int64) {
 	d.dropPendingOf(old.ID)
 	topic := *old
 	topic.Name, topic.Deletion = fmt.Sprint(old.Name, hiddenMark, d.index), &Deletion{Index: d.index, At: at}
-	d.rename(old, &topic, "the topic was deleted", at, func(r *Range) { d.s.firstEpoch = max(d.s.firstEpoch, r.LastEpoch) })
+	d.rename(old, &topic, "the topic was deleted", at,
+		func(r *Range) { d.s.firstEpoch = max(d.s.firstEpoch, r.LastEpoch) })
 	d.s.hidden.Set(d.index, topic.ID)
 }
 

@@ -190,7 +190,8 @@ func (c *LoadRestore) apply(d *draft) Outcome {
 //	op            51, since level 7
 //	proposed by   the Raft leader after an error that a retry cannot mend; any node for an operator who cancels
 //	precondition  none
-//	effect        ends the restore, if it is running. The names are free again, and the nodes delete what they have copied
+//	effect        ends the restore, if it is running. The names are free again, and the nodes delete what they have
+//	              copied
 //	refused       never
 //	a repeat      changes nothing
 type FailRestore struct {

@@ -106,8 +106,9 @@ func samples() []Command {
 func everyPart() RestorePart {
 	r := rangeID(3, 1)
 	return RestorePart{
-		Topics:   []RestoredTopic{{uuid(3), map[string]string{"a": "1"}}},
-		Ranges:   []RestoredRange{{r, 2, vtop.EpochTable{{Epoch: 3, Start: 1}}, CompactionProgress{9, 2, []CompactionMark{{9, 10}}}}},
+		Topics: []RestoredTopic{{uuid(3), map[string]string{"a": "1"}}},
+		Ranges: []RestoredRange{{r, 2, vtop.EpochTable{{Epoch: 3, Start: 1}},
+			CompactionProgress{9, 2, []CompactionMark{{9, 10}}}}},
 		Segments: []Segment{{r, 1, 9, 70, [32]byte{3}, 2, 3, 4}}, Markers: []DueMarker{{r, 1, 2, 3, true, 4}},
 		Offsets:  []RestoredOffset{{"g", GroupOffset{r, 5, 3, "m", 6}}},
 		Defaults: map[string]string{"b": "2"}, ACLs: []acl.Entry{mayRead("a")}, ACLMode: acl.Enforce,

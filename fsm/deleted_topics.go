@@ -16,7 +16,8 @@ import (
 // MaxFinalPoints limits the points that are kept for the sake of deleted topics. Older ones are thinned like any other.
 const MaxFinalPoints = 500
 
-// hiddenMark joins the former name of a hidden topic and the Raft index of its deletion. No client can choose that name.
+// hiddenMark joins the former name of a hidden topic and the Raft index of its deletion. No client can choose that
+// name.
 const hiddenMark = "@deleted-"
 
 // Deletion describes a hidden topic.
@@ -29,7 +30,8 @@ type Deletion struct {
 // Hidden reports whether the topic is deleted, and waits for its last point.
 func (t *Topic) Hidden() bool { return t.Deletion != nil }
 
-// FormerName returns the name that a topic had before it was hidden, and whether it is hidden. Points have such names too.
+// FormerName returns the name that a topic had before it was hidden, and whether it is hidden. Points have such names
+// too.
 func FormerName(name string) (former string, hidden bool) {
 	former, _, hidden = strings.Cut(name, hiddenMark)
 	return former, hidden

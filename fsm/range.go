@@ -158,8 +158,8 @@ type Range struct {
 	// Lagging lists the voters that were not up to date in the last report of a leader, or have restarted since. It is
 	// for display only.
 	Lagging []vtop.ReplicaID `cbor:"25,keyasint,omitempty" since:"lagging-replicas"`
-	// RestoredEpoch was LastEpoch when the range was restored or undeleted: see RestoredEnd. RestoredIndex is the Raft index
-	// of that if the records came from a point, whose open spans belong to no open transaction. Otherwise it is 0.
+	// RestoredEpoch was LastEpoch when the range was restored or undeleted: see RestoredEnd. RestoredIndex is the Raft
+	// index of that if the records came from a point, whose open spans belong to no open transaction. Otherwise it is 0.
 	RestoredIndex uint64     `cbor:"26,keyasint,omitempty" since:"restore"`
 	RestoredEpoch vtop.Epoch `cbor:"27,keyasint,omitempty" since:"restore"`
 }

@@ -62,8 +62,8 @@ func (t *RestoreTopic) replicas() iter.Seq2[vtop.Range, []vtop.Replica] {
 	}
 }
 
-// Restore is the cluster's running or last restore. Its topics do not exist until one entry creates all of them. Section
-// 19 of docs/internals/protocol.md has the rules.
+// Restore is the cluster's running or last restore. Its topics do not exist until one entry creates all of them.
+// Section 19 of docs/internals/protocol.md has the rules.
 type Restore struct {
 	RestorePlan `cbor:"1,keyasint,omitempty"`
 	// Copied is the part of Bytes that is on the disks. Waiting says what holds the restore up. Both are for display only.
@@ -114,7 +114,8 @@ func (r *Restore) has(topic vtop.TopicID) bool {
 }
 
 func (r *Restore) find(topic vtop.TopicID) (position int, found bool) {
-	return slices.BinarySearchFunc(r.Topics, topic, func(t RestoreTopic, id vtop.TopicID) int { return compareUUID(t.ID, id) })
+	return slices.BinarySearchFunc(r.Topics, topic,
+		func(t RestoreTopic, id vtop.TopicID) int { return compareUUID(t.ID, id) })
 }
 
 // RestorePart is a part of the metadata of a point, with the new ids of its topics.

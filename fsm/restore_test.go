@@ -58,7 +58,8 @@ func TestFinishRestore_CreatesEverythingInOneEntry(t *testing.T) {
 		t.Errorf("the range is %+v", r)
 	}
 	segments := slices.Collect(w.s.Catalogue(restored))
-	if times := []int64{segments[0].SealedAt, segments[1].SealedAt, r.Compaction.Progress.Marks[0].At}; !slices.Equal(times,
+	if times := []int64{segments[0].SealedAt, segments[1].SealedAt,
+		r.Compaction.Progress.Marks[0].At}; !slices.Equal(times,
 		[]int64{8400, 9000, 8700}) {
 		t.Errorf("retention counts from %v, but the 8 s since the point must not count", times)
 	}
@@ -151,7 +152,8 @@ func TestDeleteTopic_KeepHidesItUntilItIsDroppedOrUndeleted(t *testing.T) {
 	w.ok(beginRestore())
 	w.ok(loadRestore())
 	w.ok(finishRestore())
-	w.ok(&GrantLeases{Items: []Grant{{Range: restored, Holder: "n1", Incarnation: 2, Expected: w.rng(restored).LastEpoch}}})
+	w.ok(&GrantLeases{Items: []Grant{{Range: restored, Holder: "n1", Incarnation: 2,
+		Expected: w.rng(restored).LastEpoch}}})
 	first := w.ok(&DeleteTopic{ID: restored.Topic, Keep: true}).Index
 	_, readable := w.s.ReadableTopic(restored.Topic)
 	if _, committed := w.s.Offset("g", restored); readable || committed || w.rng(restored).Lease.Holder != "" {

@@ -52,15 +52,16 @@ func (l *Log) AppendInOrder(e vtop.Epoch, b batch.Batch, admit Admit,
 	return base, dup, err
 }
 
-// stores reports whether the log has a batch at some offsets. If it cannot be read, storing it twice is the lesser harm.
+// stores reports whether the log has a batch at some offsets. If it cannot be read, storing it twice is the lesser
+// harm.
 func (l *Log) stores(b batch.Batch, at *producers.Duplicate) bool {
 	stored, _, _, err := l.Read(at.Base, len(b), at.Last+1, nil)
 	return err == nil && len(stored) == len(b) && batch.Batch(stored).CRC() == b.CRC()
 }
 
 // SetRestoredEnd makes the leader's appends ignore what producers have written below an offset: see
-// producers.Table.CheckSince. A batch that may be a retry of one of those is compared with it, and only that append reads
-// the disk.
+// producers.Table.CheckSince. A batch that may be a retry of one of those is compared with it, and only that append
+// reads the disk.
 func (l *Log) SetRestoredEnd(end vtop.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -54,6 +54,7 @@ func addRestore(n *cluster.Node, s *adminapi.Status) {
 	s.Backup = strings.TrimPrefix(s.Backup+". A restore is running: see vtopctl restore status", ". ")
 	if job.Waiting != "" {
 		s.Problems = append(s.Problems, adminapi.Problem{Kind: kind.RestoreWaiting, Subject: "store " + job.Store,
-			Message: "the restore waits: " + job.Waiting, Hint: "it continues once that is resolved; vtopctl restore cancel ends it"})
+			Message: "the restore waits: " + job.Waiting,
+			Hint:    "it continues once that is resolved; vtopctl restore cancel ends it"})
 	}
 }

@@ -19,10 +19,11 @@ import (
 )
 
 const drillRestoreHelp = `Proves that the last complete backup restores. The drill starts a scratch cluster on this machine's loopback address,
-restores the point into it, and hashes every segment again. It compares these roots and all group offsets with the point,
-reports the recovery point and the recovery time, and removes the scratch cluster.
+restores the point into it, and hashes every segment again. It compares these roots and all group offsets with the
+point, reports the recovery point and the recovery time, and removes the scratch cluster.
 
-It only reads the store. With --from, it needs no cluster. While it runs, every user of this machine can read the records.
+It only reads the store. With --from, it needs no cluster. While it runs, all users of this machine can read the
+records.
 
 Exit codes: 0 passed, 1 the backup did not restore or differs, 2 the drill could not begin, 130 interrupted.`
 
@@ -36,7 +37,7 @@ func drillRestoreCommand(o *options, shared *pflag.FlagSet) *cobra.Command {
 	var html string
 	cmd := &cobra.Command{
 		Use: "restore", Short: "Restore the last backup into a scratch cluster, and compare it", Long: drillRestoreHelp,
-		Example: "  vtopctl drill restore\n  vtopctl drill restore --from s3://backups/vtop --dir /mnt/scratch --html report.html",
+		Example: "  vtopctl drill restore\n  vtopctl drill restore --from /mnt/backups --dir /mnt/scratch --html report.html",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			cmd.Flags().Visit(func(f *pflag.Flag) {
@@ -92,7 +93,8 @@ func prepareRestoreDrill(o *options, cmd *cobra.Command, cfg *restoredrill.Confi
 	if err != nil {
 		return err
 	}
-	if cfg.Store = store; slices.ContainsFunc(keys, func(k archive.PointKey) bool { return k.Cluster != keys[0].Cluster }) {
+	if cfg.Store = store; slices.ContainsFunc(keys,
+		func(k archive.PointKey) bool { return k.Cluster != keys[0].Cluster }) {
 		return usagef("the store has the backups of several clusters: choose one of those in vtopctl backup list --from " +
 			"with --cluster")
 	}

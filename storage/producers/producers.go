@@ -85,8 +85,8 @@ func (t *Table) Check(b batch.Batch) (*Duplicate, error) {
 }
 
 // CheckSince is Check for a log whose batches below an offset were restored. Those prove nothing about a new batch: its
-// producer may have begun again for what is a new topic to it, or be another one with the same id. known is false if the
-// table has no other batch of this producer and epoch.
+// producer may have begun again for what is a new topic to it, or be another one with the same id. known is false if
+// the table has no other batch of this producer and epoch.
 func (t *Table) CheckSince(b batch.Batch, since vtop.Offset) (dup *Duplicate, known bool, err error) {
 	p := t.byID[b.ProducerID()]
 	if p != nil && !p.restored(b, since) {
@@ -98,8 +98,9 @@ func (t *Table) CheckSince(b batch.Batch, since vtop.Offset) (dup *Duplicate, kn
 	return nil, known, t.checkSpan(p, b)
 }
 
-// RestoredTwin returns the batch below an offset that has the producer, epoch and sequence numbers of b, or nil. Only their
-// contents show whether b is a retry of it. A batch whose transaction has ended has no twin, because it may be aborted.
+// RestoredTwin returns the batch below an offset that has the producer, epoch and sequence numbers of b, or nil. Only
+// their contents show whether b is a retry of it. A batch whose transaction has ended has no twin, because it may be
+// aborted.
 func (t *Table) RestoredTwin(b batch.Batch, since vtop.Offset) *Duplicate {
 	p := t.byID[b.ProducerID()]
 	if p == nil || p.epoch != b.ProducerEpoch() {
@@ -114,8 +115,8 @@ func (t *Table) RestoredTwin(b batch.Batch, since vtop.Offset) *Duplicate {
 	return nil
 }
 
-// restored reports whether all that the table knows of the producer of b is from below an offset. The offset of a marker
-// is not recorded, but a batch outside of a transaction follows none of its own.
+// restored reports whether all that the table knows of the producer of b is from below an offset. The offset of a
+// marker is not recorded, but a batch outside of a transaction follows none of its own.
 func (p *producer) restored(b batch.Batch, since vtop.Offset) bool {
 	if p.count == 0 {
 		return since > 0 && !b.IsTransactional()

@@ -122,7 +122,8 @@ func wantGroupsContinue(c *harness.Cluster, p *archive.Point) {
 	unaudited := unread("auditors")
 	ctx, cancel := context.WithTimeout(c.T.Context(), limit)
 	defer cancel()
-	auditor := client(c, kgo.ConsumerGroup("auditors"), kgo.ConsumeTopics("ledger"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	auditor := client(c, kgo.ConsumerGroup("auditors"), kgo.ConsumeTopics("ledger"),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	defer auditor.Close()
 	for len(unaudited) > 0 && ctx.Err() == nil {
 		auditor.PollFetches(ctx).EachRecord(func(r *kgo.Record) {

@@ -174,7 +174,8 @@ func openBank(c *harness.Cluster) (staff []*teller, stop func()) {
 	})
 	running.Go(func() {
 		for range wait.Ticks(ctx, 300*time.Millisecond) {
-			if resp, err := http.Post("http://"+append(c.Running(), c.Nodes[0])[0].Admin+"/v1/backups", "application/json", nil); err == nil {
+			if resp, err := http.Post("http://"+append(c.Running(), c.Nodes[0])[0].Admin+"/v1/backups", "application/json",
+				nil); err == nil {
 				_ = resp.Body.Close()
 			}
 		}

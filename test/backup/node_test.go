@@ -83,7 +83,8 @@ func (n node) append(r vtop.Range, spec batch.Spec) {
 
 func (n node) tryAppend(r vtop.Range, spec batch.Spec) error {
 	done := make(chan error, 1)
-	n.Engine().Append(n.t.Context(), r, vtop.AnyEpoch, batch.Build(spec), -1, func(res vtop.AppendResult) { done <- res.Err })
+	n.Engine().Append(n.t.Context(), r, vtop.AnyEpoch, batch.Build(spec), -1,
+		func(res vtop.AppendResult) { done <- res.Err })
 	return <-done
 }
 

@@ -177,7 +177,8 @@ func TestUndelete_HasEveryAcknowledgedRecord(t *testing.T) {
 	createTopic(c, "orders", 4, "segment.ms=300")
 	admin := kadm.NewClient(client(c))
 	c.Eventually(limit, "a commit", func() error {
-		return admin.CommitAllOffsets(t.Context(), "billing", kadm.Offsets{"orders": {3: {Topic: "orders", Partition: 3, At: 7}}})
+		return admin.CommitAllOffsets(t.Context(), "billing",
+			kadm.Offsets{"orders": {3: {Topic: "orders", Partition: 3, At: 7}}})
 	})
 	var acked sync.Map
 	var count atomic.Int64
@@ -221,7 +222,8 @@ func TestUndelete_HasEveryAcknowledgedRecord(t *testing.T) {
 	contains(t, ctl(c, 0, "topic", "describe", "orders"), "segment.ms=300")
 }
 
-// The transaction is open at the deletion. It commits after the topic is back, or while the topic waits for its last point.
+// The transaction is open at the deletion. It commits after the topic is back, or while the topic waits for its last
+// point.
 func TestUndelete_TearsNoTransaction(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 1, Flags: storeFlags(t, t.TempDir())})
 	for _, topic := range []string{"early", "late"} {
@@ -266,7 +268,8 @@ func TestDelete_AnUnavailableTopic(t *testing.T) {
 	c.RaftLeader()
 	ctl(c, 0, "topic", "delete", "broken")
 	ctl(c, 0, "backup", "now")
-	hidden := awaitBackups(c, "the topic", func(b adminapi.Backups) bool { return len(b.DeletedTopics) == 1 }).DeletedTopics[0]
+	hidden := awaitBackups(c, "the topic",
+		func(b adminapi.Backups) bool { return len(b.DeletedTopics) == 1 }).DeletedTopics[0]
 	contains(t, ctl(c, 0, "topic", "delete", hidden), "cannot be undone")
 	contains(t, ctl(c, 3, "topic", "undelete", "broken"), "no backup has all records")
 }

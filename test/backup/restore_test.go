@@ -170,7 +170,8 @@ func TestRestore_NeedsTheKeyOfThePasswords(t *testing.T) {
 	plan := must(target.Restores().Begin(t.Context(), adminapi.RestoreRequest{From: "/source", WithoutPasswords: true}))
 	must(0, target.awaitRestore())
 	_, exists := target.State().Access().User("alice")
-	if contains(t, fmt.Sprint(plan.Notes), "create them again: alice"); exists || target.State().Access().ACLs().Len() != 1 {
+	if contains(t, fmt.Sprint(plan.Notes), "create them again: alice"); exists ||
+		target.State().Access().ACLs().Len() != 1 {
 		t.Errorf("alice exists: %t; %d ACLs", exists, target.State().Access().ACLs().Len())
 	}
 }

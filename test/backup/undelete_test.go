@@ -70,7 +70,8 @@ func TestUndelete_RecognizesARetry(t *testing.T) {
 	n, _, _ := startOnFaultyS3(t, rarely)
 	id := must(n.ProducerID(t.Context()))
 	send := func(r vtop.Range, sequence int32, value string) {
-		n.append(r, batch.Spec{Producer: &batch.Producer{ID: id, Sequence: sequence}, Records: []batch.Record{{Value: []byte(value)}}})
+		n.append(r, batch.Spec{Producer: &batch.Producer{ID: id, Sequence: sequence},
+			Records: []batch.Record{{Value: []byte(value)}}})
 	}
 	r := n.create("orders")
 	send(r, 0, "a")

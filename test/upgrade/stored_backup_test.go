@@ -23,7 +23,8 @@ import (
 	"github.com/vtop-log/vtop/test/internal/release"
 )
 
-// A backup has the segments that a release has written, and they restore. Before the upgrade is finalized, the store stays empty.
+// A backup has the segments that a release has written, and they restore. Before the upgrade is finalized, the store
+// stays empty.
 func TestStored_IsBackedUp(t *testing.T) {
 	for _, r := range release.All {
 		t.Run(r.String(), func(t *testing.T) {

@@ -97,12 +97,13 @@ func rangesInFlight(st *fsm.State) int { return smallUploads * st.NodeCount() }
 // uploadAhead uploads the sealed segments before the point begins, so that it is open only for the rest.
 func (a *attempt) uploadAhead(ctx context.Context, st *fsm.State) error {
 	a.waiting.Store(a.stock.missingBytes(st))
-	return parallel.Each(ctx, slices.Collect(st.Ranges()), rangesInFlight(st), func(ctx context.Context, rg *fsm.Range) error {
-		if _, err := a.uploadSealed(ctx, st, rg, rg.CatalogueEnd); errors.Is(err, errStore) {
-			return err
-		}
-		return nil // the point tries again
-	})
+	return parallel.Each(ctx, slices.Collect(st.Ranges()), rangesInFlight(st),
+		func(ctx context.Context, rg *fsm.Range) error {
+			if _, err := a.uploadSealed(ctx, st, rg, rg.CatalogueEnd); errors.Is(err, errStore) {
+				return err
+			}
+			return nil // the point tries again
+		})
 }
 
 // addRecords uploads what the store lacks of a state. The compacted ranges go first, because their passes wait.

@@ -53,7 +53,8 @@ func (a *attempt) dropBackedUp(ctx context.Context, p *archive.Point) (all bool)
 	}
 	all = true
 	for t := range a.Machine.State().HiddenTopics() {
-		dropped := complete[t.Name] && a.propose(ctx, &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index, Point: p.ID}) == nil
+		dropped := complete[t.Name] &&
+			a.propose(ctx, &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index, Point: p.ID}) == nil
 		all = all && (dropped || t.Deletion.Index > p.Index)
 	}
 	return all
@@ -67,8 +68,8 @@ func hiddenAs(st *fsm.State, name string) []*fsm.Topic {
 	})
 }
 
-// limitHidden removes the hidden topics that cannot wait any longer. It is not part of the scheduler, because an attempt
-// can take hours.
+// limitHidden removes the hidden topics that cannot wait any longer. It is not part of the scheduler, because an
+// attempt can take hours.
 func (s *Service) limitHidden(ctx context.Context) {
 	for wait.Sleep(ctx, wait.UntilTick(time.Second)) == nil {
 		st := s.Machine.State()

@@ -86,7 +86,8 @@ func Start(cfg Config, mux *transport.Mux) *Service {
 	s := &Service{Config: &cfg, uploader: newUploader(&cfg)}
 	transport.BackUp.Handle(mux, s.handle)
 	transport.CheckStore.Handle(mux, s.handleCheck)
-	s.stop = parallel.Background(context.Background(), (&scheduler{Service: s}).run, s.uploader.followProducers, s.limitHidden)
+	s.stop = parallel.Background(context.Background(), (&scheduler{Service: s}).run, s.uploader.followProducers,
+		s.limitHidden)
 	return s
 }
 

@@ -36,7 +36,8 @@ func choose(keys []archive.PointKey, self vtop.ClusterID,
 			return key, all, nil
 		}
 	}
-	return chosen, nil, refusef("%s is before the first complete point, which is of %s", archive.TimeText(req.At.UnixMilli()),
+	return chosen, nil, refusef("%s is before the first complete point, which is of %s",
+		archive.TimeText(req.At.UnixMilli()),
 		archive.TimeText(complete[0].At))
 }
 
@@ -70,8 +71,8 @@ func ofCluster(keys []archive.PointKey, id vtop.ClusterID) []archive.PointKey {
 	return slices.DeleteFunc(slices.Clone(keys), func(k archive.PointKey) bool { return k.Cluster != id })
 }
 
-// findTopic returns the topic that had a name at the time of a point. Failing that, it returns the last one of that name
-// that was deleted, if the point has it.
+// findTopic returns the topic that had a name at the time of a point. Failing that, it returns the last one of that
+// name that was deleted, if the point has it.
 func findTopic(p *archive.Point, name string) (found *archive.Topic) {
 	for i := range p.Contents {
 		t := &p.Contents[i]
@@ -87,7 +88,8 @@ func findTopic(p *archive.Point, name string) (found *archive.Topic) {
 }
 
 // lacksTopic is the error for a topic that a point lacks. It names the last of the points that has it.
-func lacksTopic(ctx context.Context, store objstore.Store, p *archive.Point, all []archive.PointKey, name string) error {
+func lacksTopic(ctx context.Context, store objstore.Store, p *archive.Point, all []archive.PointKey,
+	name string) error {
 	summaries, _ := archive.ReadSummaries(ctx, store, all) // only for the advice
 	for _, s := range slices.Backward(summaries) {
 		for stored := range s.Names {

@@ -22,13 +22,15 @@ func TestChoose(t *testing.T) {
 		want    archive.PointKey
 		refusal string
 	}{
-		"the last complete one":          {keys: usual, want: second},
-		"at its time":                    {keys: usual, req: adminapi.RestoreRequest{At: time.UnixMilli(2000)}, want: second},
-		"just before":                    {keys: usual, req: adminapi.RestoreRequest{At: time.UnixMilli(1999)}, want: first},
-		"a partial one by its name":      {keys: usual, req: adminapi.RestoreRequest{Point: partial.Name()}, want: partial},
-		"topics are the cluster's own":   {keys: usual, req: adminapi.RestoreRequest{Topics: []string{"a"}}, want: own},
-		"unless it has none":             {keys: usual[:3], req: adminapi.RestoreRequest{Topics: []string{"a"}}, want: second},
-		"before the first":               {keys: usual, req: adminapi.RestoreRequest{At: time.UnixMilli(9)}, refusal: ":01.000Z"},
+		"the last complete one":        {keys: usual, want: second},
+		"at its time":                  {keys: usual, req: adminapi.RestoreRequest{At: time.UnixMilli(2000)}, want: second},
+		"just before":                  {keys: usual, req: adminapi.RestoreRequest{At: time.UnixMilli(1999)}, want: first},
+		"a partial one by its name":    {keys: usual, req: adminapi.RestoreRequest{Point: partial.Name()}, want: partial},
+		"topics are the cluster's own": {keys: usual, req: adminapi.RestoreRequest{Topics: []string{"a"}}, want: own},
+		"unless it has none": {keys: usual[:3], req: adminapi.RestoreRequest{Topics: []string{"a"}},
+			want: second},
+		"before the first": {keys: usual, req: adminapi.RestoreRequest{At: time.UnixMilli(9)},
+			refusal: ":01.000Z"},
 		"an unknown name":                {keys: usual, req: adminapi.RestoreRequest{Point: "x"}, refusal: `no point "x"`},
 		"only partial ones":              {keys: usual[2:], refusal: "--point " + partial.Name()},
 		"two clusters are never guessed": {keys: append(usual, archive.PointKey{Cluster: other}), refusal: other.String()},

@@ -60,7 +60,8 @@ func configBytes(config map[string]string) (bytes int) {
 
 func (p *parts) addRange(id vtop.Range, r *archive.Range) {
 	part := p.next(24 * (len(r.Epochs) + len(r.Progress.Marks)))
-	part.Ranges = append(part.Ranges, fsm.RestoredRange{ID: id, LogStart: r.LogStart, Epochs: r.Epochs, Progress: r.Progress})
+	part.Ranges = append(part.Ranges,
+		fsm.RestoredRange{ID: id, LogStart: r.LogStart, Epochs: r.Epochs, Progress: r.Progress})
 	for _, o := range r.Objects { // a slice becomes an ordinary segment
 		part = p.next(0)
 		part.Segments = append(part.Segments, fsm.Segment{Range: id, Base: o.Base, End: o.End, Bytes: o.Bytes, Root: o.Root,

@@ -31,7 +31,8 @@ const (
 	settleTime = 5 * time.Second
 )
 
-// Begin plans a restore, and starts it unless the request is a dry run. If the same restore is running, it returns that.
+// Begin plans a restore, and starts it unless the request is a dry run. If the same restore is running, it returns
+// that.
 //
 // Errors: ErrRefused, *fsm.Refusal, the store's.
 func (s *Service) Begin(ctx context.Context, req adminapi.RestoreRequest) (*adminapi.RestorePlan, error) {
@@ -109,7 +110,8 @@ type planner struct {
 	out    *adminapi.RestorePlan
 }
 
-func (s *Service) newPlanner(ctx context.Context, needs feature.Feature, req adminapi.RestoreRequest) (*planner, error) {
+func (s *Service) newPlanner(ctx context.Context, needs feature.Feature, req adminapi.RestoreRequest) (*planner,
+	error) {
 	if err := s.settle(ctx); err != nil {
 		return nil, err
 	}
@@ -272,7 +274,8 @@ func (p *planner) place(cmd *fsm.BeginRestore) error {
 		}
 		addLoad(sites, nodes)
 		id := t.ID
-		if _, used := p.st.Topic(id); used || p.st.Deleted(id) || described.Name != t.Name || cmd.Source == p.st.Cluster().ID {
+		if _, used := p.st.Topic(id); used || p.st.Deleted(id) || described.Name != t.Name ||
+			cmd.Source == p.st.Cluster().ID {
 			id = vtop.NewUUID()
 		}
 		cmd.Topics = append(cmd.Topics, fsm.RestoreTopic{From: t.ID, ID: id, Name: described.Name, Ranges: nodes,
@@ -325,7 +328,8 @@ func (p *planner) addSettings(cmd *fsm.BeginRestore) error {
 func (s *Service) users(p *archive.Point) ([]fsm.User, error) {
 	const remedy = "start every vtopd with the key of that backup, or restore with --without-passwords"
 	if s.Key == nil {
-		return nil, refusef("the passwords in the point are encrypted, but node %s has no --backup-key-file: %s", s.Self, remedy)
+		return nil, refusef("the passwords in the point are encrypted, but node %s has no --backup-key-file: %s", s.Self,
+			remedy)
 	}
 	users, err := p.OpenUsers(s.Key)
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 var anyProducers = producers.Limits{Max: 1 << 24, Expiry: vtop.ProducerExpiry}
 
 // checkProducers refuses the topics of another cluster that know the producer id of one of this cluster's transactional
-// ids. A log would take the other producer's markers for that id's, and skip the real ones. Ids that are allocated after
-// BeginRestore are higher than all in the point.
+// ids. A log would take the other producer's markers for that id's, and skip the real ones. Ids that are allocated
+// after BeginRestore are higher than all in the point.
 func checkProducers(ctx context.Context, store objstore.Store, st *fsm.State, p *archive.Point,
 	topics []*archive.Topic) error {
 	owners := map[int64]string{}

@@ -29,7 +29,8 @@ type order struct {
 	Adopt  *adoption       `cbor:"5,keyasint,omitempty"`
 }
 
-// adoption turns the staged segments into a replica. It has a hash instead of their list, which can be too long for a call.
+// adoption turns the staged segments into a replica. It has a hash instead of their list, which can be too long for a
+// call.
 type adoption struct {
 	LogStart vtop.Offset `cbor:"1,keyasint,omitempty"`
 	End      vtop.Offset `cbor:"2,keyasint,omitempty"`

@@ -31,8 +31,8 @@ func (s *Service) Undelete(ctx context.Context, req adminapi.UndeleteRequest) (*
 		return nil, err
 	}
 	if _, taken := p.st.TopicByName(name); taken {
-		return nil, refusef("topic %q already exists. Choose another name with --as. Or if a client has created it again: stop "+
-			"the clients, delete the new topic, and undelete with --id %s", name, id)
+		return nil, refusef("topic %q already exists. Choose another name with --as. Or if a client has created it "+
+			"again: stop the clients, delete the new topic, and undelete with --id %s", name, id)
 	}
 	if err := checkName(req.Topic, name); err != nil {
 		return nil, err
@@ -122,7 +122,8 @@ func (p *planner) findFinal(ctx context.Context, id vtop.TopicID, name string) (
 		"purged, or was never taken. vtopctl restore --topic %[1]s --groups looks for an earlier one", name))
 }
 
-func (p *planner) readFinal(ctx context.Context, key archive.PointKey, stored, name string) (_ *archive.Topic, err error) {
+func (p *planner) readFinal(ctx context.Context, key archive.PointKey, stored, name string) (_ *archive.Topic,
+	err error) {
 	if p.point, err = archive.ReadPoint(ctx, p.store, key); err != nil {
 		return nil, classify(err)
 	}

@@ -36,7 +36,8 @@ func rangeName[N int | int32](topic string, index N) string {
 }
 
 // compare adds the topics of a plan to the report, and a failure for each difference from the point.
-func compare(ctx context.Context, admin *adminapi.Client, p *archive.Point, plan *adminapi.RestorePlan, r *Report) error {
+func compare(ctx context.Context, admin *adminapi.Client, p *archive.Point, plan *adminapi.RestorePlan,
+	r *Report) error {
 	stored, groups := map[string]*archive.Topic{}, map[string]bool{}
 	for i, t := range p.Contents {
 		stored[t.Name] = &p.Contents[i]
@@ -62,7 +63,8 @@ func compare(ctx context.Context, admin *adminapi.Client, p *archive.Point, plan
 // observe has every replica read and hash its segments again.
 func observe(ctx context.Context, admin *adminapi.Client, groups []string) (*observed, error) {
 	o := &observed{map[segmentID][]string{}, map[string]adminapi.Lease{}, map[offsetID]adminapi.GroupOffset{}}
-	_, err := adminapi.ScrubRanges.Call(ctx, admin, adminapi.ScrubRequest{Range: adminapi.AllRanges, MaxRate: unlimitedRate},
+	_, err := adminapi.ScrubRanges.Call(ctx, admin,
+		adminapi.ScrubRequest{Range: adminapi.AllRanges, MaxRate: unlimitedRate},
 		func(v adminapi.ScrubVerdict) error {
 			id := segmentID{v.Range, v.Base}
 			o.roots[id] = append(o.roots[id], cmp.Or(v.Found, v.Reason))

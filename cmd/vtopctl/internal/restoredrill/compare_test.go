@@ -27,7 +27,8 @@ func checked(spoil func(*observed)) *Report {
 }
 
 func TestCheck_FindsEveryKindOfDifference(t *testing.T) {
-	if r := checked(func(*observed) {}); r.Differences != 0 || r.Segments != 1 || r.GroupOffsets != 1 || !r.Topics[0].Equal {
+	if r := checked(func(*observed) {}); r.Differences != 0 || r.Segments != 1 || r.GroupOffsets != 1 ||
+		!r.Topics[0].Equal {
 		t.Errorf("an equal cluster gives %+v", r)
 	}
 	segment, offset := segmentID{"orders/0", 0}, offsetID{group, "orders/0"}
