@@ -133,12 +133,13 @@ func (r *restoring) addSegment(seg Segment) *Refusal {
 		return refusef(CodeInvalid, "segment %d of unknown range %s", seg.Base, seg.Range)
 	}
 	previous, follows := r.s.LastSegment(seg.Range)
-	epoch, owned := rg.Epochs.At(seg.End - 1)
-	if seg.Base > rg.CatalogueEnd || seg.End <= rg.CatalogueEnd || follows && seg.Base != previous.End || !owned {
+	if seg.Base > rg.CatalogueEnd || seg.End <= rg.CatalogueEnd || follows && seg.Base != previous.End ||
+		len(rg.Epochs) == 0 {
 		return refusef(CodeInvalid, "segment [%d, %d) of %s does not follow offset %d, or has no epoch", seg.Base, seg.End,
 			seg.Range, rg.CatalogueEnd)
 	}
-	if seg.Epoch, seg.SealedAt = epoch, r.postponed(seg.SealedAt); follows {
+	owner, _ := rg.Epochs.At(seg.End - 1) // the history below the table's first entry is unknown
+	if seg.Epoch, seg.SealedAt = max(owner, rg.Epochs[0].Epoch), r.postponed(seg.SealedAt); follows {
 		seg.SealedAt = max(seg.SealedAt, previous.SealedAt)
 	}
 	if rg.CatalogueEnd = seg.End; seg.Generation > 0 {

@@ -58,9 +58,8 @@ func TestFinishRestore_CreatesEverythingInOneEntry(t *testing.T) {
 		t.Errorf("the range is %+v", r)
 	}
 	segments := slices.Collect(w.s.Catalogue(restored))
-	if times := []int64{segments[0].SealedAt, segments[1].SealedAt,
-		r.Compaction.Progress.Marks[0].At}; !slices.Equal(times,
-		[]int64{8400, 9000, 8700}) {
+	times := []int64{segments[0].SealedAt, segments[1].SealedAt, r.Compaction.Progress.Marks[0].At}
+	if !slices.Equal(times, []int64{8400, 9000, 8700}) {
 		t.Errorf("retention counts from %v, but the 8 s since the point must not count", times)
 	}
 	if o, _ := w.s.Offset("g", restored); o == nil || *o != (GroupOffset{restored, 5, 3, "m", 9000}) {

@@ -93,8 +93,8 @@ func prepareRestoreDrill(o *options, cmd *cobra.Command, cfg *restoredrill.Confi
 	if err != nil {
 		return err
 	}
-	if cfg.Store = store; slices.ContainsFunc(keys,
-		func(k archive.PointKey) bool { return k.Cluster != keys[0].Cluster }) {
+	cfg.Store = store
+	if slices.ContainsFunc(keys, func(k archive.PointKey) bool { return k.Cluster != keys[0].Cluster }) {
 		return usagef("the store has the backups of several clusters: choose one of those in vtopctl backup list --from " +
 			"with --cluster")
 	}

@@ -59,9 +59,8 @@ func restoreCommand(o *options) *cobra.Command {
 	f.BoolVar(&req.WithoutPasswords, "without-passwords", false, "leave out the users, if their key is lost")
 	f.BoolVar(&req.DryRun, "dry-run", false, "check the point, and show what would be restored")
 	w.addFlags(cmd, "return once the restore has begun")
-	cmd.AddCommand(restoreStatusCommand(o),
-		showCommand(o, "cancel", "End the running restore, and delete what it has copied",
-			adminapi.CancelRestore, drawRestore))
+	cmd.AddCommand(restoreStatusCommand(o), showCommand(o, "cancel",
+		"End the running restore, and delete what it has copied", adminapi.CancelRestore, drawRestore))
 	return cmd
 }
 

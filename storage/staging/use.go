@@ -29,7 +29,7 @@ func (a *Area) PrepareAdoption(segments []Ref, state []byte, limits producers.Li
 		}
 		delete(staged, want.Base)
 	}
-	if len(segments) > 0 && (segments[0].Base > 0 || len(state) > 0) { // otherwise it is right, and the replay is long
+	if len(segments) > 0 && (segments[0].Base > 0 || len(state) > 0) { // an empty state at offset 0 needs no proof
 		if err := a.checkProducers(segments[0], state, limits); err != nil {
 			return err
 		}

@@ -104,6 +104,7 @@ func TestRestore_ResumesAfterCrashes(t *testing.T) {
 	ctl(c, 0, "restore", "--from", s3.URL, "--no-wait")
 	awaitRestore(c, "five of six", func(r adminapi.Restore) bool { return r.CopiedBytes == r.Bytes*5/6 })
 	contains(t, ctl(c, 0, "status"), "A restore is running")
+	contains(t, fmt.Sprint(kcat(c, "", "-L", "-t", "orders", "-X", "allow.auto.create.topics=true")), "with 0 partitions")
 	leader := c.RaftLeader()
 	leader.Kill()
 	c.RaftLeader()
@@ -148,6 +149,31 @@ func TestRestore_FinishesWithoutANodeThatIsDown(t *testing.T) {
 		out, _, _ := absent.Ctl("scrub")
 		return unless(strings.Contains(out, "18 ok, 0 bad, 0 unknown"), out)
 	})
+}
+
+// One topic has never had a record, and one has lost all of them to a trim. Both continue at their offsets, also after
+// a restart.
+func TestRestore_EmptyRanges(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: storeFlags(t, t.TempDir())})
+	createTopic(c, "unused", 1)
+	createTopic(c, "trimmed", 1)
+	produce(c, "trimmed", "a")
+	produce(c, "trimmed", "b")
+	ctl(c, 0, "seal", "trimmed/0")
+	must(0, must(kadm.NewClient(client(c)).DeleteRecords(t.Context(),
+		kadm.Offsets{"trimmed": {0: {Topic: "trimmed", At: 2}}})).Error())
+	ctl(c, 0, "backup", "now")
+	for topic, want := range map[string]string{"unused": "0:x", "trimmed": "2:x"} {
+		ctl(c, 0, "restore", "--topic", topic, "--as", topic+"2")
+		for _, n := range c.Nodes {
+			n.Kill()
+			n.Start()
+		}
+		c.WaitReady()
+		produce(c, topic+"2", "x")
+		c.WaitInSync(topic+"2", limit)
+		wantRecords(c, topic+"2", want)
+	}
 }
 
 // The transaction is open in the point. It goes on to write to the copy, and commits.

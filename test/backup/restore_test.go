@@ -124,6 +124,10 @@ func TestRestore_ToEachPointInTime(t *testing.T) {
 	one.As = audit.Topic
 	refused(t, target.restore(one), "the audit trail")
 	one.As = "before"
+	must(target.Propose(t.Context(), &fsm.AlterDefaults{Set: map[string]string{"retention.bytes": "5000000"}}))
+	dry := one
+	dry.From, dry.DryRun = "/source", true
+	contains(t, fmt.Sprint(must(target.Restores().Begin(t.Context(), dry)).Notes), "retention.bytes=5000000, but were none")
 	must(0, target.restore(one))
 	target.write(target.rangeOf("before"), "x")
 	target.wantValues("before", "a b c x")

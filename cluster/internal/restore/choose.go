@@ -37,8 +37,7 @@ func choose(keys []archive.PointKey, self vtop.ClusterID,
 		}
 	}
 	return chosen, nil, refusef("%s is before the first complete point, which is of %s",
-		archive.TimeText(req.At.UnixMilli()),
-		archive.TimeText(complete[0].At))
+		archive.TimeText(req.At.UnixMilli()), archive.TimeText(complete[0].At))
 }
 
 // chooseCluster returns the points of the only cluster that can be meant. Single topics come from the target's own

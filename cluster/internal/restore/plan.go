@@ -7,7 +7,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -110,8 +109,8 @@ type planner struct {
 	out    *adminapi.RestorePlan
 }
 
-func (s *Service) newPlanner(ctx context.Context, needs feature.Feature, req adminapi.RestoreRequest) (*planner,
-	error) {
+func (s *Service) newPlanner(ctx context.Context, needs feature.Feature,
+	req adminapi.RestoreRequest) (*planner, error) {
 	if err := s.settle(ctx); err != nil {
 		return nil, err
 	}
@@ -301,41 +300,6 @@ func addLoad(sites []placement.Site, ranges [][]vtop.NodeName) {
 			}
 		}
 	}
-}
-
-// addSettings decides about the users, and counts what a complete restore adds to the topics.
-func (p *planner) addSettings(cmd *fsm.BeginRestore) error {
-	if !cmd.Cluster {
-		return nil
-	}
-	pt := p.point
-	p.out.Cluster = &adminapi.RestoredCluster{ACLs: len(pt.ACLs), ACLMode: pt.ACLMode.String(), Quotas: len(pt.Quotas),
-		Defaults: len(pt.Defaults), MissingUsers: []string{}}
-	if cmd.Users = len(pt.Credentials) > 0 && !p.req.WithoutPasswords; cmd.Users {
-		users, err := p.users(pt)
-		p.out.Cluster.Users = len(users)
-		return err
-	}
-	if len(pt.Users) > 0 {
-		p.out.Cluster.MissingUsers = pt.Users
-		p.notef("users are not restored without their passwords. Their ACLs and quotas are, so create them again: %s",
-			strings.Join(pt.Users, ", "))
-	}
-	return nil
-}
-
-// users decrypts the users of a point.
-func (s *Service) users(p *archive.Point) ([]fsm.User, error) {
-	const remedy = "start every vtopd with the key of that backup, or restore with --without-passwords"
-	if s.Key == nil {
-		return nil, refusef("the passwords in the point are encrypted, but node %s has no --backup-key-file: %s", s.Self,
-			remedy)
-	}
-	users, err := p.OpenUsers(s.Key)
-	if err != nil {
-		return nil, refusef("%w on node %s: %s", err, s.Self, remedy)
-	}
-	return users, nil
 }
 
 // checkObjects looks for missing and truncated objects before anything is downloaded.

@@ -122,8 +122,8 @@ func (p *planner) findFinal(ctx context.Context, id vtop.TopicID, name string) (
 		"purged, or was never taken. vtopctl restore --topic %[1]s --groups looks for an earlier one", name))
 }
 
-func (p *planner) readFinal(ctx context.Context, key archive.PointKey, stored, name string) (_ *archive.Topic,
-	err error) {
+func (p *planner) readFinal(ctx context.Context, key archive.PointKey,
+	stored, name string) (_ *archive.Topic, err error) {
 	if p.point, err = archive.ReadPoint(ctx, p.store, key); err != nil {
 		return nil, classify(err)
 	}

@@ -63,13 +63,12 @@ func compare(ctx context.Context, admin *adminapi.Client, p *archive.Point, plan
 // observe has every replica read and hash its segments again.
 func observe(ctx context.Context, admin *adminapi.Client, groups []string) (*observed, error) {
 	o := &observed{map[segmentID][]string{}, map[string]adminapi.Lease{}, map[offsetID]adminapi.GroupOffset{}}
-	_, err := adminapi.ScrubRanges.Call(ctx, admin,
-		adminapi.ScrubRequest{Range: adminapi.AllRanges, MaxRate: unlimitedRate},
-		func(v adminapi.ScrubVerdict) error {
-			id := segmentID{v.Range, v.Base}
-			o.roots[id] = append(o.roots[id], cmp.Or(v.Found, v.Reason))
-			return nil
-		})
+	all := adminapi.ScrubRequest{Range: adminapi.AllRanges, MaxRate: unlimitedRate}
+	_, err := adminapi.ScrubRanges.Call(ctx, admin, all, func(v adminapi.ScrubVerdict) error {
+		id := segmentID{v.Range, v.Base}
+		o.roots[id] = append(o.roots[id], cmp.Or(v.Found, v.Reason))
+		return nil
+	})
 	if err != nil {
 		return nil, fmt.Errorf("scrub: %w", err)
 	}
