@@ -237,6 +237,7 @@ func testWrite(dir string) error {
 // nodeConfig adds what the node needs in addition to the operator's settings.
 func (d *daemon) nodeConfig() cluster.Config {
 	c, given := d.cfg.Config, d.cfg.Advertise
+	c.Backup.Open = d.cfg.storeAt
 	c.Advertise = fsm.Addresses{
 		Kafka: d.listeners[0].advertised(), Peer: cmp.Or(given.Peer, c.PeerBind),
 		Gossip: cmp.Or(given.Gossip, c.GossipBind), Admin: cmp.Or(given.Admin, d.cfg.adminAddr),

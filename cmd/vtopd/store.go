@@ -28,16 +28,6 @@ func bindStoreFlags(f *pflag.FlagSet, c *config) {
 // checkStore validates the settings of backups, and loads their secrets. It does not contact the store.
 func (c *config) checkStore(refuse refuser) {
 	b := &c.Backup
-	options := objstore.Options{
-		Credentials: objstore.CredentialsFrom(c.storeCredentials, os.Getenv), NodeReserve: uint64(c.DiskReserve),
-	}
-	b.Open = func(url string) (objstore.Store, error) {
-		at, err := objstore.Parse(url)
-		if err != nil {
-			return nil, err
-		}
-		return objstore.Open(at, options)
-	}
 	if b.URL != "" {
 		if err := c.openStore(); err != nil {
 			refuse("--store: %w", err)
@@ -68,6 +58,17 @@ func (c *config) openStore() error {
 		return err
 	}
 	c.Backup.URL = at.String()
-	c.Backup.Store, err = c.Backup.Open(c.Backup.URL)
+	c.Backup.Store, err = c.storeAt(c.Backup.URL)
 	return err
+}
+
+// storeAt opens a store with the node's credentials. A restore can name another one than --store.
+func (c *config) storeAt(url string) (objstore.Store, error) {
+	at, err := objstore.Parse(url)
+	if err != nil {
+		return nil, err
+	}
+	return objstore.Open(at, objstore.Options{
+		Credentials: objstore.CredentialsFrom(c.storeCredentials, os.Getenv), NodeReserve: uint64(c.DiskReserve),
+	})
 }
