@@ -77,10 +77,10 @@ func (r storeRequest) step() string {
 		var f runtime.Frame
 		f, more = frames.Next()
 		_, name, ours := strings.Cut(f.Function, "/internal/backup.")
-		if strings.HasPrefix(name, "forEach") {
+		if strings.Contains(f.Function, "/internal/parallel.Each") {
 			break // the rest depends on the number of items
 		}
-		if name = notOfStep.ReplaceAllString(name, ""); ours && !strings.Contains(name, "background") {
+		if name = notOfStep.ReplaceAllString(name, ""); ours {
 			path = append(path, name)
 		}
 	}

@@ -6,7 +6,7 @@ var Backups = []Mutant{
 		"cluster/internal/backup/cut.go", "	return m.Commit && ", "	return false && ",
 	}}},
 	{"a point omits the due markers", 20, []Edit{{
-		"cluster/internal/backup/metadata.go", "		r.Due = ", "		_ = ",
+		"cluster/internal/backup/metadata.go", "		out.Ranges[rg.ID.Index].Due = ", "		_ = ",
 	}}},
 	{"a sweep keeps only the last point's objects", 20, []Edit{{
 		"cluster/internal/backup/sweep.go", "if slices.Contains(gone, kept.ID) {", "if kept != s.st.Backups().Last {",
