@@ -25,7 +25,9 @@ var gitEnv = []string{
 func repository(t *testing.T, extra map[string]string) string {
 	dir, tree := t.TempDir(), &build{source: root(t)}
 	files := tree.files(t, ".")
-	for _, name := range []string{"go.mod", "go.sum", "drill/page.html"} {
+	embedded := mustRun(t, tree.source, nil, "go", "list", "-deps", "-f",
+		"{{if and .Module .Module.Main}}{{range .EmbedFiles}}{{$.ImportPath}}/{{.}} {{end}}{{end}}", "./cmd/...")
+	for _, name := range append(strings.Fields(strings.ReplaceAll(embedded, module+"/", "")), "go.mod", "go.sum") {
 		text, err := fs.ReadFile(os.DirFS(tree.source), name)
 		must(t, err)
 		files[name] = string(text)
