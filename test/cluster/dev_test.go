@@ -148,8 +148,12 @@ func TestDev_FirstStepsOfTheReadme(t *testing.T) {
 	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(blocks[0]))
 	killDevNode(t, dir, regexpFind(t, `greetings/0 +(n\d)`, shell(list)))
 	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(rest))
-	undo := "vtopctl topic delete greetings && vtopctl backup now && vtopctl topic undelete greetings && "
-	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(undo+"vtopctl topic consume greetings"))
+	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(`
+		export VTOPCTL_ENDPOINT=127.0.0.1:9642,127.0.0.1:9742,127.0.0.1:9842 # the killed node can be the default one
+		vtopctl topic delete greetings
+		vtopctl backup now
+		vtopctl topic undelete greetings
+		vtopctl topic consume greetings --bootstrap 127.0.0.1:9092,127.0.0.1:9192,127.0.0.1:9292`))
 }
 
 // The basic use case: a real file is produced with kcat and consumed byte for byte, also after the leader was killed
