@@ -75,7 +75,7 @@ func (s *State) HiddenTopics() iter.Seq[*Topic] {
 	}
 }
 
-// DeletedTopics describes the topics that had a name, whether they are hidden or gone, the last deleted one firs.
+// DeletedTopics describes the topics that had a name, whether they are hidden or gone, the last deleted one first.
 func (s *State) DeletedTopics(name string) (all []*Tombstone) {
 	for t := range s.HiddenTopics() {
 		former, _ := FormerName(t.Name)

@@ -156,7 +156,8 @@ type RestoredOffset struct {
 }
 
 // RestoredEnd returns the offset below which the records are from before a restore or an undelete, or 0. Their
-// producers may begin again with any sequence number. The range must have started an epoch since.
+// producers may begin again with any sequence number. The range must have started an epoch since. The result comes from
+// the epoch table, so it is exact only above LogStart: once those records are deleted, it can rise up to LogStart.
 func (r *Range) RestoredEnd() vtop.Offset {
 	if r.RestoredEpoch == vtop.NoEpoch {
 		return 0

@@ -123,8 +123,10 @@ func (l *leadership) endRestoredSpans(w storage.Markers, st *fsm.State, rg *fsm.
 			l.writeMarker(w, due)
 		}
 	}
-	end := rg.RestoredEnd()
-	l.abortSpans(w, func(first vtop.Offset, _ fsm.Producer) bool { return first < end })
+	// Once no restored record is left, a span below end may be a later one whose first records were trimmed.
+	if end := rg.RestoredEnd(); end > rg.LogStart {
+		l.abortSpans(w, func(first vtop.Offset, _ fsm.Producer) bool { return first < end })
+	}
 }
 
 // abortSpans aborts the open spans that orphaned accepts, and returns their first offsets.

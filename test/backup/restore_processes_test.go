@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -195,6 +196,33 @@ func TestRestore_ALaterCommitDoesNotDecideAnOpenTransaction(t *testing.T) {
 	_, _, err := client(other, kgo.TransactionalID("stranger")).ProducerID(t.Context())
 	must(0, err)
 	contains(t, ctl(other, 3, "restore", "--from", dir, "--topic", "orders"), `the transactional id "stranger"`)
+}
+
+// A trim passes the start of an open transaction, and takes the first epochs after the restore out of the epoch table.
+func TestRestore_ANewLeaderAbortsNoLaterTransaction(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 1, Flags: storeFlags(t, t.TempDir())})
+	createTopic(c, "orders", 1)
+	produce(c, "orders", "restored")
+	ctl(c, 0, "backup", "now")
+	ctl(c, 0, "restore", "--topic", "orders", "--as", "copy")
+	cl := client(c, kgo.TransactionalID("shop"), kgo.TransactionTimeout(5*time.Minute))
+	write := func(value string) int64 {
+		return must(cl.ProduceSync(t.Context(), &kgo.Record{Topic: "copy", Value: []byte(value)}).First()).Offset
+	}
+	newEpoch := func() {
+		c.Nodes[0].Stop(limit)
+		c.Nodes[0].Start()
+		c.Nodes[0].WaitReady()
+	}
+	must(0, cl.BeginTransaction())
+	write("trimmed")
+	newEpoch()
+	trim := kadm.Offsets{"copy": {0: {Topic: "copy", At: write("kept")}}}
+	must(0, must(kadm.NewClient(cl).DeleteRecords(t.Context(), trim)).Error())
+	newEpoch()
+	write("last")
+	must(0, cl.EndTransaction(t.Context(), kgo.TryCommit))
+	wantRecords(c, "copy", "2:kept 3:last")
 }
 
 // Producers write until Kafka's API has deleted the topic, and the Raft leader dies right then.
