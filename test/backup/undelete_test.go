@@ -65,6 +65,51 @@ func TestUndelete_WhileTheStoreIsDown(t *testing.T) {
 	n.wantValues("orders", "a b")
 }
 
+// undeletedInAFinalPoint returns a topic with the values a and b. It was deleted and undeleted between the two, and the
+// last point of another topic has it as it was then.
+func undeletedInAFinalPoint(t *testing.T) (node, *faultys3.Server, store, vtop.Range) {
+	n, s3, s := startOnFaultyS3(t, rarely)
+	r, other := n.create("orders"), n.create("other")
+	n.write(r, "a")
+	n.backUp()
+	s3.Inject(faultys3.Refuse(http.StatusForbidden, "AccessDenied"))
+	must(0, cmp.Or(n.DeleteTopic(t.Context(), r.Topic), n.DeleteTopic(t.Context(), other.Topic)))
+	n.request()()
+	arrived, release := hold(t, s3, "PUT .*/points/")
+	n.request()
+	arrived()
+	must(n.undelete(adminapi.UndeleteRequest{Topic: "orders"}))
+	release()
+	n.await("the last point of the other topic", func(fsm.Backups) bool { return n.State().Deleted(other.Topic) })
+	n.write(r, "b")
+	return n, s3, s, r
+}
+
+func TestUndelete_TakesNoEarlierDeletionForOneWithoutAPoint(t *testing.T) {
+	n, s3, _, r := undeletedInAFinalPoint(t)
+	s3.Inject(faultys3.Refuse(http.StatusForbidden, "AccessDenied"))
+	must(0, n.DeleteTopic(t.Context(), r.Topic))
+	hidden, _ := n.State().Topic(r.Topic)
+	must(n.Propose(t.Context(), &fsm.DropTopic{ID: r.Topic, Deletion: hidden.Deletion.Index})) // as for a full disk
+	s3.Inject(faultys3.None)
+	_, err := n.undelete(adminapi.UndeleteRequest{Topic: "orders"})
+	refused(t, err, "no backup has all records", "restore --topic orders")
+}
+
+func TestUndelete_TakesNoEarlierPointForAnUnreadableOne(t *testing.T) {
+	n, s3, s, r := undeletedInAFinalPoint(t)
+	n.remove(r)
+	last := s.lastPoint().Key().Name()
+	s3.Inject(faultys3.On("GET .*"+last, faultys3.Refuse(http.StatusForbidden, "AccessDenied")))
+	_, err := n.undelete(adminapi.UndeleteRequest{Topic: "orders"})
+	if err == nil || !strings.Contains(err.Error(), last) {
+		t.Fatalf("got %v, want an error that names the point %s", err, last)
+	}
+	s3.Inject(faultys3.None)
+	must(n.undelete(adminapi.UndeleteRequest{Topic: "orders"}))
+	n.wantValues("orders", "a b")
+}
+
 // The producer has missed the answer to its last batch, and sends it again when the topic is back.
 func TestUndelete_RecognizesARetry(t *testing.T) {
 	n, _, _ := startOnFaultyS3(t, rarely)

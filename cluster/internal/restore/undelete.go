@@ -26,24 +26,24 @@ func (s *Service) Undelete(ctx context.Context, req adminapi.UndeleteRequest) (*
 		return nil, err
 	}
 	name := cmp.Or(req.As, req.Topic)
-	id, err := p.chooseDeleted(req)
+	deleted, err := p.chooseDeleted(req)
 	if err != nil {
 		return nil, err
 	}
 	if _, taken := p.st.TopicByName(name); taken {
 		return nil, refusef("topic %q already exists. Choose another name with --as. Or if a client has created it "+
-			"again: stop the clients, delete the new topic, and undelete with --id %s", name, id)
+			"again: stop the clients, delete the new topic, and undelete with --id %s", name, deleted.Topic)
 	}
 	if err := checkName(req.Topic, name); err != nil {
 		return nil, err
 	}
-	if t, hidden := p.st.Topic(id); hidden {
+	if t, hidden := p.st.Topic(deleted.Topic); hidden {
 		if err := p.unhide(ctx, t, name); !errors.Is(err, vtop.ErrUnknownRange) {
 			return p.out, err
 		}
 		return s.Undelete(ctx, req) // it was removed meanwhile
 	}
-	t, err := p.findFinal(ctx, id, req.Topic)
+	t, err := p.findFinal(ctx, deleted)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ const namedDeleted = 5
 
 // chooseDeleted finds the requested topic, and mentions the others of its name: the last one may only be what a client
 // has created after the accident.
-func (p *planner) chooseDeleted(req adminapi.UndeleteRequest) (vtop.TopicID, error) {
+func (p *planner) chooseDeleted(req adminapi.UndeleteRequest) (*fsm.Tombstone, error) {
 	all := p.st.DeletedTopics(req.Topic)
 	i := slices.IndexFunc(all, func(t *fsm.Tombstone) bool { return req.ID == "" || req.ID == t.Topic.String() })
 	var others []string
@@ -67,15 +67,15 @@ func (p *planner) chooseDeleted(req adminapi.UndeleteRequest) (vtop.TopicID, err
 	}
 	switch {
 	case len(all) == 0:
-		return vtop.TopicID{}, refusef("the cluster knows no deleted topic %q. For one of another cluster, use vtopctl "+
+		return nil, refusef("the cluster knows no deleted topic %q. For one of another cluster, use vtopctl "+
 			"restore --topic", req.Topic)
 	case i < 0:
-		return vtop.TopicID{}, refusef("--id %q: want one of %s", req.ID, strings.Join(others, ", "))
+		return nil, refusef("--id %q: want one of %s", req.ID, strings.Join(others, ", "))
 	case len(others) > 0:
 		p.notef("this is the topic that was deleted %s; --id selects another of that name: %s",
 			archive.TimeText(all[i].DeletedAt), strings.Join(others, ", "))
 	}
-	return all[i].Topic, nil
+	return all[i], nil
 }
 
 func (p *planner) unhide(ctx context.Context, t *fsm.Topic, name string) error {
@@ -97,38 +97,28 @@ func (p *planner) unhide(ctx context.Context, t *fsm.Topic, name string) error {
 	return p.propose(ctx, cmd)
 }
 
-// findFinal reads the point that has all records of a deleted topic.
-func (p *planner) findFinal(ctx context.Context, id vtop.TopicID, name string) (*archive.Topic, error) {
+// findFinal reads the point that has all records of a deleted topic: the last final one from while it was hidden. No
+// earlier one may stand in for it, because that can lack records or the endings of transactions.
+func (p *planner) findFinal(ctx context.Context, deleted *fsm.Tombstone) (_ *archive.Topic, err error) {
 	if p.Store == nil {
-		return nil, refusef("topic %q cannot be undeleted, because node %s has no --store", name, p.Self)
+		return nil, refusef("topic %q cannot be undeleted, because node %s has no --store", deleted.Name, p.Self)
 	}
 	p.store = p.Store
 	b := p.st.Backups()
-	var keys []archive.PointKey
+	var final fsm.Point
 	for _, point := range b.Points {
-		if slices.Contains(b.Final, point.ID) {
-			keys = append(keys, archive.KeyOf(p.st.Cluster().ID, point))
+		if point.Index > final.Index && point.Index < deleted.Index && slices.Contains(b.Final, point.ID) {
+			final = point
 		}
 	}
-	summaries, unread := archive.ReadSummaries(ctx, p.store, keys)
-	for _, s := range slices.Backward(summaries) {
-		for stored, storedID := range s.Names {
-			if _, hidden := fsm.FormerName(stored); hidden && storedID == id {
-				return p.readFinal(ctx, s.Key(), stored, name)
-			}
+	if deleted.HiddenAt != 0 && final.Index > deleted.HiddenAt {
+		if p.point, err = archive.ReadPoint(ctx, p.store, archive.KeyOf(p.st.Cluster().ID, final)); err != nil {
+			return nil, classify(err)
+		}
+		if i := slices.IndexFunc(p.point.Contents, func(t archive.Topic) bool { return t.ID == deleted.Topic }); i >= 0 {
+			return &p.point.Contents[i], nil
 		}
 	}
-	return nil, cmp.Or(classify(unread), refusef("no backup has all records of the deleted topic %q: it has expired, was "+
-		"purged, or was never taken. vtopctl restore --topic %[1]s --groups looks for an earlier one", name))
-}
-
-func (p *planner) readFinal(ctx context.Context, key archive.PointKey,
-	stored, name string) (_ *archive.Topic, err error) {
-	if p.point, err = archive.ReadPoint(ctx, p.store, key); err != nil {
-		return nil, classify(err)
-	}
-	if t := findTopic(p.point, stored); t != nil {
-		return t, nil
-	}
-	return nil, refusef("topic %q was purged from the backups", name)
+	return nil, refusef("no backup has all records of the deleted topic %q: it has expired, was purged, or was never "+
+		"taken. vtopctl restore --topic %[1]s --groups looks for an earlier one", deleted.Name)
 }
