@@ -87,9 +87,16 @@ type reading struct {
 	zero time.Time
 }
 
+// read tries again if the thread was suspended between the two clocks, because Now would be off by that pause until the
+// next check. The error that remains never makes Now run ahead of the wall clock.
 func (c *Clock) read() reading {
-	mono, wall := c.cfg.Monotonic(), c.cfg.Wall().Round(0)
-	return reading{wall, mono, wall.Add(-mono)}
+	const maxPause, tries = 100 * time.Microsecond, 4
+	for try := 1; ; try++ {
+		before, wall, mono := c.cfg.Monotonic(), c.cfg.Wall().Round(0), c.cfg.Monotonic()
+		if mono-before <= maxPause || try == tries {
+			return reading{wall, mono, wall.Add(-mono)}
+		}
+	}
 }
 
 // Heard records the report of another Raft voter. sent is the monotonic time when the request was sent.

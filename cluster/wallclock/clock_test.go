@@ -245,3 +245,22 @@ func TestClock_ProvenAfterADayWithoutABreak(t *testing.T) {
 		t.Error("not proven after a day without a break")
 	}
 }
+
+// A busy machine can suspend the thread between two looks at its clocks.
+func TestNow_IgnoresAPauseInsideACheck(t *testing.T) {
+	zero := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	for pausedAt := 1; pausedAt <= 3; pausedAt++ {
+		var elapsed time.Duration
+		looks := 0
+		look := func() time.Duration {
+			if looks++; looks == pausedAt {
+				elapsed += 50 * time.Millisecond
+			}
+			return elapsed
+		}
+		c := New(Config{Self: "n1", Monotonic: look, Wall: func() time.Time { return zero.Add(look()) }})
+		if off := c.Now().Sub(zero.Add(elapsed)); off != 0 {
+			t.Errorf("after a pause before look %d, the time is off by %s", pausedAt, off)
+		}
+	}
+}
