@@ -6,12 +6,12 @@ import (
 	"io"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -39,15 +39,6 @@ func drawACLs(w io.Writer, acls []adminapi.ACL) {
 	table(w, "PRINCIPAL HOST PERMISSION OPERATION RESOURCE PATTERN", acls, func(a adminapi.ACL) row {
 		return row{a.Principal, a.Host, a.Permission, a.Operation, a.ResourceType + ":" + a.Name, a.PatternType}
 	})
-}
-
-// shellWord quotes a text for a POSIX shell, if that is necessary.
-func shellWord(text string) string {
-	const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:/@"
-	if text != "" && strings.Trim(text, safe) == "" {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 func aclAddCommand(o *options) *cobra.Command {
@@ -159,15 +150,6 @@ A resource's name is literal, unless you set --resource-pattern-type. The exit c
 	return cmd
 }
 
-// decision is one line of acl check.
-type decision struct {
-	Operation    string `json:"operation"`
-	ResourceType string `json:"resource_type"`
-	Name         string `json:"name"`
-	Allowed      bool   `json:"allowed"`
-	Reason       string `json:"reason"`
-}
-
 func aclCheckCommand(o *options) *cobra.Command {
 	var flags aclFlags
 	var host netip.Addr
@@ -188,9 +170,12 @@ no ACL. The exit code is 0 if all operations are allowed, and 1 otherwise.`,
 			if err != nil {
 				return err
 			}
-			decisions, verdict := decideAll(entries, requests, host)
+			decisions, verdict := display.DecideAll(entries, requests, host)
+			if verdict != nil {
+				verdict = &exitError{exitFailed, verdict}
+			}
 			return errors.Join(verdict, o.print(cmd, decisions, func(w io.Writer) {
-				table(w, "OPERATION RESOURCE ALLOWED REASON", decisions, func(d decision) row {
+				table(w, "OPERATION RESOURCE ALLOWED REASON", decisions, func(d display.Decision) row {
 					return row{d.Operation, d.ResourceType + ":" + d.Name, d.Allowed, d.Reason}
 				})
 			}))
@@ -205,31 +190,4 @@ no ACL. The exit code is 0 if all operations are allowed, and 1 otherwise.`,
 			return nil
 		})
 	return cmd
-}
-
-// decideAll returns a decision for each request, and an error unless all are allowed.
-func decideAll(entries, requests []acl.Entry, host netip.Addr) (out []decision, verdict error) {
-	set := acl.NewSet()
-	for _, e := range entries {
-		set.Add(e)
-	}
-	for _, r := range requests {
-		ops := []acl.Operation{r.Operation}
-		if r.Operation == acl.All {
-			ops = r.Type.Operations()
-		}
-		for _, op := range ops {
-			allowed, denied := set.Decide(acl.Client{Principal: r.Principal, Host: host}, op, r.Type, r.Name)
-			d := decision{op.String(), r.Type.String(), r.Name, allowed && !denied, "an ACL allows it"}
-			if denied {
-				d.Reason = "an ACL denies it"
-			} else if !allowed {
-				d.Reason = "no ACL allows it"
-			}
-			if out = append(out, d); !d.Allowed {
-				verdict = exitf(exitFailed, "the ACLs do not allow %s all of these operations", r.Principal)
-			}
-		}
-	}
-	return out, verdict
 }

@@ -11,19 +11,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-var modeMeanings = map[string]string{
-	acl.Off.String():     "every Kafka client has full access",
-	acl.DryRun.String():  "every Kafka client has full access, and requests without an ACL are recorded",
-	acl.Enforce.String(): "requests without an ACL are refused",
-}
-
 func drawACLStatus(w io.Writer, s *adminapi.ACLStatus) {
-	fmt.Fprintf(w, "mode   %s: %s\nACLs   %d\nusers  %d\n", s.Mode, modeMeanings[s.Mode], s.ACLs, s.Users)
+	fmt.Fprintf(w, "mode   %s: %s\nACLs   %d\nusers  %d\n", s.Mode, display.ModeMeanings[s.Mode], s.ACLs, s.Users)
 }
 
 // accessText is the line of vtopctl status.
@@ -31,7 +26,7 @@ func accessText(s *adminapi.ACLStatus) string {
 	if s == nil {
 		return ""
 	}
-	return fmt.Sprintf("acls    %d, mode %s: %s\n", s.ACLs, s.Mode, modeMeanings[s.Mode])
+	return fmt.Sprintf("acls    %d, mode %s: %s\n", s.ACLs, s.Mode, display.ModeMeanings[s.Mode])
 }
 
 func notEnforcedText(mode string) string {
@@ -186,17 +181,18 @@ func remedy(r adminapi.Refusal) string {
 	request := plain.Text(fmt.Sprintf("%s %s %s:%s", r.Principal, r.Operation, r.ResourceType, r.Name))
 	resource, named := resourceFlags[r.ResourceType]
 	if named {
-		resource += " " + shellWord(r.Name)
+		resource += " " + display.ShellWord(r.Name)
 	}
 	resource = cmp.Or(resource, "--cluster")
 	switch {
 	case r.Denied:
 		return "# " + request + ": an ACL denies it; see vtopctl acl list"
 	case !isPlain(r.Principal) || input.Principal(r.Principal) != r.Principal,
-		!isPlain(r.Name) || r.ResourceType == acl.Topic.String() && shellWord(r.Name) != r.Name:
+		!isPlain(r.Name) || r.ResourceType == acl.Topic.String() && display.ShellWord(r.Name) != r.Name:
 		return "# " + request + ": no command is suggested for this name"
 	}
-	command := fmt.Sprintf("vtopctl acl add --allow-principal %s --operation %s %s", shellWord(r.Principal), r.Operation,
+	command := fmt.Sprintf("vtopctl acl add --allow-principal %s --operation %s %s", display.ShellWord(r.Principal),
+		r.Operation,
 		resource)
 	if r.Operation == acl.IdempotentWrite.String() {
 		command += "  # or allow Write on any topic"

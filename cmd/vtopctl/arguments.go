@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -71,13 +72,13 @@ func (o *options) cleanArgs(cmd *cobra.Command, args []string) {
 
 // hasGroup also returns true if the cluster does not answer, so that no other group is changed.
 func (o *options) hasGroup(cmd *cobra.Command, name string) bool {
-	groups, err := ask(cmd.Context(), o, askTime, adminapi.ListGroups, adminapi.None{})
+	groups, err := ask(cmd.Context(), o, fleet.AskTime, adminapi.ListGroups, adminapi.None{})
 	return err != nil || slices.ContainsFunc(groups, func(g adminapi.Group) bool { return g.Group == name })
 }
 
 // hasUser is like hasGroup.
 func (o *options) hasUser(cmd *cobra.Command, name string) bool {
-	users, err := ask(cmd.Context(), o, askTime, adminapi.ListUsers, adminapi.None{})
+	users, err := ask(cmd.Context(), o, fleet.AskTime, adminapi.ListUsers, adminapi.None{})
 	return err != nil || slices.ContainsFunc(users, func(u adminapi.User) bool { return u.Name == name })
 }
 

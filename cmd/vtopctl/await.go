@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -59,7 +60,7 @@ func (w *waiter) await(ctx context.Context, t task) error {
 		switch err := t.refresh(ctx); {
 		case err == nil || ctx.Err() != nil:
 			pause, silent = watchEvery, time.Time{}
-		case !retryElsewhere(err):
+		case !fleet.RetryElsewhere(err):
 			return err
 		default:
 			if silent.IsZero() {
@@ -123,7 +124,7 @@ func (w *waiter) awaitRepairs(cmd *cobra.Command, jobs []adminapi.Repair) error 
 func (o *options) refreshRepairs(ctx context.Context, jobs []adminapi.Repair, missing map[uint64]time.Time) error {
 	known := map[uint64]adminapi.Repair{}
 	if len(jobs) > 1 {
-		active, err := ask(ctx, o, askTime, adminapi.ListRepairs, adminapi.RepairsRequest{All: false})
+		active, err := ask(ctx, o, fleet.AskTime, adminapi.ListRepairs, adminapi.RepairsRequest{All: false})
 		if err != nil {
 			return err
 		}
@@ -140,9 +141,9 @@ func (o *options) refreshRepairs(ctx context.Context, jobs []adminapi.Repair, mi
 			*j = mergeSources(*j, now)
 			continue
 		}
-		now, err := ask(ctx, o, askTime, adminapi.GetRepair, adminapi.RepairID{ID: j.ID})
+		now, err := ask(ctx, o, fleet.AskTime, adminapi.GetRepair, adminapi.RepairID{ID: j.ID})
 		switch {
-		case hasCode(err, adminapi.CodeNotFound):
+		case fleet.HasCode(err, adminapi.CodeNotFound):
 			if since, ok := missing[j.ID]; !ok {
 				missing[j.ID] = time.Now()
 			} else if time.Since(since) > lateNode {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -47,7 +49,7 @@ func takeBackup(w *waiter, cmd *cobra.Command) error {
 		}
 		return backupProgress(b)
 	}, "the backup continues: see vtopctl store status", func(ctx context.Context) (*adminapi.Backups, error) {
-		return ask(ctx, w.options, askLong, adminapi.GetBackups, adminapi.None{})
+		return ask(ctx, w.options, fleet.AskLong, adminapi.GetBackups, adminapi.None{})
 	}); err != nil {
 		return err
 	}
@@ -63,7 +65,8 @@ func takeBackup(w *waiter, cmd *cobra.Command) error {
 func backupProgress(b *adminapi.Backups) string {
 	text := "taking a backup"
 	if b.UploadedBytes+b.WaitingBytes > 0 {
-		text += fmt.Sprintf(": uploaded %s of at least %s", size(b.UploadedBytes), size(b.UploadedBytes+b.WaitingBytes))
+		text += fmt.Sprintf(": uploaded %s of at least %s", display.Size(b.UploadedBytes),
+			display.Size(b.UploadedBytes+b.WaitingBytes))
 	}
 	return text
 }
@@ -109,7 +112,7 @@ func listStored(o *options, cmd *cobra.Command, f storeFlags) error {
 
 func drawPoints(w io.Writer, points []adminapi.Point) {
 	table(w, "POINT TIME STATE TOPICS SIZE", points, func(p adminapi.Point) row {
-		return row{p.Name, pointTime(p), p.State, p.Topics, size(p.Bytes)}
+		return row{p.Name, pointTime(p), p.State, p.Topics, display.Size(p.Bytes)}
 	})
 }
 
@@ -147,7 +150,7 @@ Exit codes: 0 purged, 1 the store failed, 2 usage error or no response, 3 refuse
 				return err
 			}
 			return o.print(cmd, gone, func(w io.Writer) {
-				fmt.Fprintf(w, "purged %s (%s)\n", counted(int64(gone.Objects), "object"), size(gone.Bytes))
+				fmt.Fprintf(w, "purged %s (%s)\n", display.Counted(int64(gone.Objects), "object"), display.Size(gone.Bytes))
 			})
 		},
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -45,7 +46,8 @@ func backupVerifyCommand(o *options) *cobra.Command {
 				err = o.print(cmd, v, func(w io.Writer) { drawVerdict(w, v) })
 			}
 			if err == nil && len(v.Broken) > 0 {
-				return exitf(exitRefused, "found %s. %s", counted(int64(len(v.Broken)), "broken point"), brokenAdvice(v))
+				return exitf(exitRefused, "found %s. %s", display.Counted(int64(len(v.Broken)), "broken point"),
+					brokenAdvice(v))
 			}
 			return err
 		},
@@ -69,7 +71,7 @@ func verifyStore(o *options, cmd *cobra.Command, f verifyFlags) (*archive.Verdic
 	v, err := archive.Verify(cmd.Context(), store, keys, f.deep, func(done, total int64) {
 		if time.Since(shown) > 5*time.Second {
 			shown = time.Now()
-			fmt.Fprintf(out, "read %s of %s\n", size(done), size(total))
+			fmt.Fprintf(out, "read %s of %s\n", display.Size(done), display.Size(total))
 		}
 	})
 	return v, storeExit(err)
@@ -127,7 +129,10 @@ func brokenAdvice(v *archive.Verdict) string {
 	if len(v.Intact) > 0 && slices.Max(v.Intact) > slices.Max(v.Broken) { // names begin with the time
 		return "A newer one is intact. Broken points stay until they expire; --last leaves them out"
 	}
-	if !slices.ContainsFunc(v.Problems, func(p archive.Problem) bool { return !strings.HasPrefix(p.Message, lacksPoint) }) {
+	if !slices.ContainsFunc(v.Problems, func(p archive.Problem) bool {
+		return !strings.HasPrefix(p.Message,
+			lacksPoint)
+	}) {
 		return "Put back what is missing, or run vtopctl store claim and then vtopctl backup now"
 	}
 	return "Delete any damaged object, and run vtopctl backup now: it uploads again what the cluster still has"
@@ -146,8 +151,8 @@ func drawVerdict(w io.Writer, v *archive.Verdict) {
 	if n := len(v.Intact); n > 0 && slices.Contains(v.Partial, v.Intact[n-1]) {
 		fmt.Fprintf(w, "the point %s is partial, so transactions may be torn; %s\n", v.Intact[n-1], lastComplete(v))
 	}
-	fmt.Fprintf(w, "checked %s with %s (%s): %d broken\n", counted(int64(len(v.Intact)+len(v.Broken)), "point"),
-		counted(int64(v.Objects), "object"), size(v.Bytes), len(v.Broken))
+	fmt.Fprintf(w, "checked %s with %s (%s): %d broken\n", display.Counted(int64(len(v.Intact)+len(v.Broken)), "point"),
+		display.Counted(int64(v.Objects), "object"), display.Size(v.Bytes), len(v.Broken))
 }
 
 func lastComplete(v *archive.Verdict) string {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -71,7 +72,7 @@ func certInitCommand() *cobra.Command {
 				return err
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "%s and %s made, valid until %s\n", filepath.Join(dir, caCertFile),
-				filepath.Join(dir, caKeyFile), moment(ca.NotAfter()))
+				filepath.Join(dir, caKeyFile), display.Moment(ca.NotAfter()))
 			return nil
 		},
 	}

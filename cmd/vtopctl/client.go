@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -72,10 +73,10 @@ func drawClients(w io.Writer, clients []adminapi.KafkaClient, now time.Time) {
 		for _, t := range c.Topics {
 			var writes, reads string
 			if t.Writes {
-				writes = bytesPerSecond(t.ProducedBytes)
+				writes = display.BytesPerSecond(t.ProducedBytes)
 			}
 			if t.Reads {
-				reads = bytesPerSecond(t.FetchedBytes)
+				reads = display.BytesPerSecond(t.FetchedBytes)
 			}
 			rows = append(rows, slices.Concat(who, row{t.Topic, writes, reads}))
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -50,7 +51,7 @@ func showAndCheck[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.
 // call retries a query on each endpoint until a node responds. It sends a change only once.
 func call[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Req, Resp], req Req) (Resp, error) {
 	if route.Method == http.MethodGet {
-		return ask(cmd.Context(), o, askLong, route, req)
+		return ask(cmd.Context(), o, fleet.AskLong, route, req)
 	}
 	return once(o, cmd, route, req)
 }
@@ -68,7 +69,7 @@ func once[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Re
 // notStarted sets the exit code for a request that failed before any work started. Code 1 is reserved for repairs
 // that ran.
 func notStarted(err error) error {
-	if hasCode(err, adminapi.CodeNotFound, adminapi.CodeNotReady, adminapi.CodeUnavailable, adminapi.CodeTimeout) {
+	if fleet.HasCode(err, adminapi.CodeNotFound, adminapi.CodeNotReady, adminapi.CodeUnavailable, adminapi.CodeTimeout) {
 		return &exitError{exitUsage, err}
 	}
 	return err

@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -69,12 +71,13 @@ func (o *options) complete(ctx context.Context, kind, prefix string) ([]string, 
 	case kind == "PATH":
 		return nil, cobra.ShellCompDirectiveDefault
 	case kind == "NODE", kind == "OLD", kind == "NEW":
-		nodes, _ := ask(ctx, o, askTime, adminapi.ListNodes, adminapi.None{})
+		nodes, _ := ask(ctx, o, fleet.AskTime, adminapi.ListNodes, adminapi.None{})
 		for _, n := range nodes {
 			names = append(names, n.Name)
 		}
 	case kind == "CLIENT":
-		if found, err := ask(ctx, o, askTime, adminapi.ListClients, adminapi.ClientsRequest{Recent: true}); err == nil {
+		if found, err := ask(ctx, o, fleet.AskTime, adminapi.ListClients,
+			adminapi.ClientsRequest{Recent: true}); err == nil {
 			for _, c := range found.Clients {
 				if c.ClientID != "" && plain.Safe(c.ClientID) && !slices.Contains(names, c.ClientID) {
 					names = append(names, c.ClientID)
@@ -82,19 +85,19 @@ func (o *options) complete(ctx context.Context, kind, prefix string) ([]string, 
 			}
 		}
 	case kind == "GROUP":
-		groups, _ := ask(ctx, o, askTime, adminapi.ListGroups, adminapi.None{})
+		groups, _ := ask(ctx, o, fleet.AskTime, adminapi.ListGroups, adminapi.None{})
 		for _, g := range groups {
 			if plain.Safe(g.Group) {
 				names = append(names, g.Group)
 			}
 		}
 	case kind == "TRANSACTIONAL-ID":
-		found, _ := ask(ctx, o, askTime, adminapi.ListTransactions, adminapi.TransactionsRequest{All: true})
+		found, _ := ask(ctx, o, fleet.AskTime, adminapi.ListTransactions, adminapi.TransactionsRequest{All: true})
 		for _, t := range found {
 			names = append(names, t.ID)
 		}
 	case kind == "USER", kind == "PRINCIPAL":
-		users, _ := ask(ctx, o, askTime, adminapi.ListUsers, adminapi.None{})
+		users, _ := ask(ctx, o, fleet.AskTime, adminapi.ListUsers, adminapi.None{})
 		for _, u := range users {
 			if kind == "PRINCIPAL" {
 				u.Name = acl.UserPrefix + u.Name
@@ -104,14 +107,14 @@ func (o *options) complete(ctx context.Context, kind, prefix string) ([]string, 
 	case strings.Contains(kind, "TOPIC"), kind == "SOURCE":
 		// Where the range number is optional, offer ranges only after the slash.
 		ranges := strings.Contains(kind, "TOPIC/N") || strings.Contains(kind, "/N") && strings.Contains(prefix, "/")
-		topics, _ := ask(ctx, o, askTime, adminapi.ListTopics, adminapi.None{})
+		topics, _ := ask(ctx, o, fleet.AskTime, adminapi.ListTopics, adminapi.None{})
 		for _, t := range topics {
 			if !ranges {
 				names = append(names, t.Name)
 				continue
 			}
 			for n := range int32(t.Ranges) {
-				names = append(names, rangeName(t.Name, n))
+				names = append(names, display.RangeName(t.Name, n))
 			}
 		}
 	}

@@ -7,7 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/deletion"
+	"github.com/vtop-log/vtop/cmd/internal/deletion"
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/defaults"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -125,7 +126,7 @@ func (f *configureFlags) confirmDeletions(cmd *cobra.Command, previews []*deleti
 	}
 	if len(previews) > shown {
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %d topics are affected, with %s counted; --dry-run lists all\n",
-			len(previews), counted(records, "record"))
+			len(previews), display.Counted(records, "record"))
 	}
 	switch {
 	case len(previews) == 0 || f.yes:

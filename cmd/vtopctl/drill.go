@@ -104,11 +104,15 @@ func (o *options) drill(cmd *cobra.Command, f *drillFlags) error {
 		return err
 	}
 	defer page.discard()
-	o.learn(cmd.Context())
+	nodes, err := o.fleet()
+	if err != nil {
+		return err
+	}
+	nodes.Learn(cmd.Context())
 	lines := &drillLines{}
 	lines.out, lines.live = o.progressOut(cmd)
 	f.cfg.Progress = lines
-	report, err := drill.Run(cmd.Context(), f.cfg, &drillAdmin{o})
+	report, err := drill.Run(cmd.Context(), f.cfg, nodes.DrillAdmin())
 	lines.close()
 	if err != nil {
 		if cmd.Context().Err() != nil {

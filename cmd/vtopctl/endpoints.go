@@ -9,20 +9,12 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
-)
-
-const (
-	// dialTime is how long an endpoint may take to answer before the next one is tried.
-	dialTime = 2 * time.Second
-	// askTime is the timeout for simple queries; askLong is the timeout for changes to the cluster.
-	askTime = 10 * time.Second
-	askLong = 50 * time.Second
 )
 
 // identity loads the TLS identity. It returns nil if no TLS flag is set, and an error if only some are set.
@@ -84,57 +76,19 @@ func (o *options) client(ctx context.Context) (*adminapi.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.probe(ctx)
-	endpoints, at := f.order()
-	return f.client(endpoints[at]), nil
-}
-
-// probe selects the first endpoint whose node is ready, or else one that responds at all. Its timeout is short, so
-// that a node that hangs does not use up the long timeout of the call that follows.
-func (f *fleet) probe(ctx context.Context) {
-	endpoints, first := f.order()
-	if len(endpoints) == 1 {
-		return
-	}
-	responded := false
-	for i := range endpoints {
-		at := (first + i) % len(endpoints)
-		one, cancel := context.WithTimeout(ctx, dialTime)
-		_, err := adminapi.ListTopics.Call(one, f.client(endpoints[at]), adminapi.None{})
-		cancel()
-		if !retryElsewhere(err) {
-			f.answered(at)
-			return
-		}
-		if !responded && hasCode(err, adminapi.CodeNotReady, adminapi.CodeUnavailable, adminapi.CodeTimeout) {
-			responded = true
-			f.answered(at)
-		}
-	}
-}
-
-// fleet holds the endpoints on which idempotent calls are retried. Any node can serve a call, and a node may fail
-// during a long job. It is safe for concurrent use.
-type fleet struct {
-	id *tlsid.Identity
-	// firstProbe runs before the first call that may be retried.
-	firstProbe sync.Once
-
-	mu        sync.Mutex
-	endpoints []string
-	clients   map[string]*adminapi.Client
-	// at is the endpoint that answered last.
-	at int
+	return f.Ready(ctx), nil
 }
 
 // fleet returns the nodes that the flags name.
-func (o *options) fleet() (*fleet, error) {
+func (o *options) fleet() (*fleet.Fleet, error) {
 	o.open.Do(func() {
 		o.useFormerVariables()
-		o.opened = &fleet{clients: map[string]*adminapi.Client{}}
-		if o.opened.id, o.openErr = o.identity(); o.openErr == nil {
-			o.opened.endpoints, o.openErr = o.endpoints()
+		var id *tlsid.Identity
+		var endpoints []string
+		if id, o.openErr = o.identity(); o.openErr == nil {
+			endpoints, o.openErr = o.endpoints()
 		}
+		o.opened = fleet.New(endpoints, id)
 		if o.openErr != nil && len(o.variables) > 0 {
 			o.openErr = fmt.Errorf("%w (set in the environment: %s)", o.openErr, strings.Join(o.variables, ", "))
 		}
@@ -142,88 +96,19 @@ func (o *options) fleet() (*fleet, error) {
 	return o.opened, o.openErr
 }
 
-func (f *fleet) client(endpoint string) *adminapi.Client {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	c := f.clients[endpoint]
-	if c == nil {
-		c = adminapi.NewClient(endpoint, f.id)
-		f.clients[endpoint] = c
-	}
-	return c
-}
-
-// learn adds the admin ports of all nodes, if one of them answers.
+// learn adds the admin ports of all nodes, if the flags are valid and a node answers.
 func (o *options) learn(ctx context.Context) {
-	nodes, err := ask(ctx, o, askTime, adminapi.ListNodes, adminapi.None{})
-	if err != nil {
-		return // the endpoints that were given remain
-	}
-	f := o.opened
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, n := range nodes {
-		if n.AdminAddr != "" && n.State != "gone" && !slices.Contains(f.endpoints, n.AdminAddr) {
-			f.endpoints = append(f.endpoints, n.AdminAddr)
-		}
+	if f, err := o.fleet(); err == nil {
+		f.Learn(ctx)
 	}
 }
 
-// order returns the endpoints, and the index of the last one that responded.
-func (f *fleet) order() (endpoints []string, at int) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return slices.Clone(f.endpoints), f.at
-}
-
-func (f *fleet) answered(at int) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.at = at
-}
-
-// ask makes a call at one endpoint after the other; see try.
+// ask is fleet.Ask for the nodes that the flags name.
 func ask[Req, Resp any](ctx context.Context, o *options, limit time.Duration, route adminapi.Route[Req, Resp],
-	req Req) (Resp, error) {
-	return try(ctx, o, limit, func(ctx context.Context, c *adminapi.Client) (Resp, error) {
-		return route.Call(ctx, c, req)
-	})
-}
-
-// try calls each endpoint in turn until a node can serve the call, starting with the last one that responded. limit
-// is the timeout per endpoint. If all fail, it returns the most informative error.
-func try[T any](ctx context.Context, o *options, limit time.Duration,
-	call func(context.Context, *adminapi.Client) (T, error)) (none T, bestErr error) {
+	req Req) (none Resp, _ error) {
 	f, err := o.fleet()
 	if err != nil {
 		return none, err
 	}
-	f.firstProbe.Do(func() { f.probe(ctx) })
-	endpoints, first := f.order()
-	for i := range endpoints {
-		at := (first + i) % len(endpoints)
-		one, cancel := context.WithTimeout(ctx, limit)
-		v, err := call(one, f.client(endpoints[at]))
-		cancel()
-		if err == nil || ctx.Err() != nil || !retryElsewhere(err) {
-			f.answered(at)
-			return v, err
-		}
-		if bestErr == nil || hasCode(bestErr, adminapi.CodeUnreachable) && !hasCode(err, adminapi.CodeUnreachable) {
-			bestErr = err
-		}
-	}
-	return none, bestErr
-}
-
-// retryElsewhere reports whether the call might succeed on another node.
-func retryElsewhere(err error) bool {
-	return errors.Is(err, context.DeadlineExceeded) ||
-		hasCode(err, adminapi.CodeUnreachable, adminapi.CodeCertificate, adminapi.CodeNotReady, adminapi.CodeUnavailable,
-			adminapi.CodeTimeout)
-}
-
-func hasCode(err error, codes ...adminapi.Code) bool {
-	var e *adminapi.Error
-	return errors.As(err, &e) && slices.Contains(codes, e.Code)
+	return fleet.Ask(ctx, f, limit, route, req)
 }

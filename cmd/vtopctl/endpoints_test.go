@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -75,7 +76,7 @@ func TestClient_PrefersANodeThatIsNotReadyToOneThatIsDown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err = adminapi.ListNodes.Call(t.Context(), c, adminapi.None{}); !hasCode(err, adminapi.CodeNotReady) {
+	if _, err = adminapi.ListNodes.Call(t.Context(), c, adminapi.None{}); !fleet.HasCode(err, adminapi.CodeNotReady) {
 		t.Errorf("got %v, want the response of the node that is not ready", err)
 	}
 }
@@ -90,7 +91,7 @@ func TestAsk_SendsNoLongCallToANodeThatHangs(t *testing.T) {
 	})
 	ready := endpointOf(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "[]") })
 	o := &options{endpoint: hung + "," + ready}
-	if _, err := ask(t.Context(), o, askLong, adminapi.ListNodes, adminapi.None{}); err != nil {
+	if _, err := ask(t.Context(), o, fleet.AskLong, adminapi.ListNodes, adminapi.None{}); err != nil {
 		t.Error(err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -295,7 +296,7 @@ func (f *fakeCluster) Seal(_ context.Context, req adminapi.SealRequest) (*admina
 		return nil, adminapi.Errorf(adminapi.CodeNeverWritten, "unwritten/0 was never written").
 			WithHint("produce to the range before repairing from it")
 	}
-	return &adminapi.SealResult{Range: rangeName(req.Topic, req.Range), Leader: "n1", Epoch: 7, SealedEnd: 120,
+	return &adminapi.SealResult{Range: display.RangeName(req.Topic, req.Range), Leader: "n1", Epoch: 7, SealedEnd: 120,
 		RecordsSealed: 20, Segments: 4}, nil
 }
 
@@ -356,7 +357,8 @@ func (f *fakeCluster) Topic(_ context.Context, req adminapi.TopicRequest) (*admi
 	}
 	if name == "prices" {
 		t.Compaction = []adminapi.Compaction{
-			{Range: "prices/0", CompactedTo: 900, CompactedBytes: 1 << 20, DirtyBytes: 3 << 20, SavedBytes: 5 << 30, Due: true,
+			{Range: "prices/0", CompactedTo: 900, CompactedBytes: 1 << 20, DirtyBytes: 3 << 20, SavedBytes: 5 << 30,
+				Due:    true,
 				Reason: "min.cleanable.dirty.ratio"},
 			{Range: "prices/1", NextPass: new(time.Date(2031, 6, 15, 0, 0, 0, 0, time.UTC)), Reason: "delete.retention.ms"},
 			{Range: "prices/2"},
@@ -493,8 +495,9 @@ func (f *fakeCluster) RecoverRange(_ context.Context, req adminapi.RecoverReques
 		return nil, adminapi.Errorf(adminapi.CodeConflict, "alive/0 has its majority").WithHint("nothing to recover")
 	}
 	p := &adminapi.RecoverPlan{
-		Range: rangeName(req.Topic, req.Range), From: req.From, ReplicaID: 3, ConfigVersion: f.plan, Floor: 100, KeepEnd: 90,
-		Lost: []adminapi.LostOffsets{{From: 90, To: 100, Promised: true}, {From: 100, To: 104}},
+		Range: display.RangeName(req.Topic, req.Range), From: req.From, ReplicaID: 3, ConfigVersion: f.plan, Floor: 100,
+		KeepEnd: 90,
+		Lost:    []adminapi.LostOffsets{{From: 90, To: 100, Promised: true}, {From: 100, To: 104}},
 		Voters: []adminapi.RecoverVoter{{Node: "n3", ReplicaID: 3, Alive: true, State: "following", LogEnd: 90},
 			{Node: "n1", ReplicaID: 1, State: "unknown", LogEnd: adminapi.Unknown}},
 	}

@@ -1,15 +1,14 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -56,7 +55,7 @@ auto.offset.reset says.`,
 			req := adminapi.DeleteOffsetsRequest{Group: args[0], Topic: r.Topic, Range: r.Range}
 			return show(o, cmd, adminapi.DeleteOffsets, req, func(w io.Writer, deleted []adminapi.OffsetReset) {
 				table(w, "RANGE DELETED-OFFSET", deleted,
-					func(r adminapi.OffsetReset) row { return row{rangeName(r.Topic, r.Range), r.Before} })
+					func(r adminapi.OffsetReset) row { return row{display.RangeName(r.Topic, r.Range), r.Before} })
 			})
 		},
 	}
@@ -87,21 +86,29 @@ is refused unless a range has reached that offset. A warning says how many unrea
 				return err
 			}
 			req.Group, req.Topic, req.Range = args[0], r.Topic, r.Range
-			if err := resetTo(&req, to, time.Now()); err != nil {
+			if err := records.ParseReset(&req, to, time.Now()); err != nil {
 				return err
 			}
-			if err := refuseTimeAsOffset(o, cmd, req, to); err != nil {
+			nodes, err := o.fleet()
+			if err != nil {
+				return err
+			}
+			if err := display.RefuseTimeAsOffset(cmd.Context(), nodes, req, to); err != nil {
 				return err
 			}
 			resets, err := call(o, cmd, adminapi.ResetOffsets, req)
 			if err != nil {
 				return err
 			}
-			warnOfClamping(cmd, req, resets)
-			warnOfSkipping(o, cmd, req, resets)
+			for _, text := range []string{display.Clamping(req, resets),
+				display.Skipping(cmd.Context(), nodes, req, resets)} {
+				if text != "" {
+					warnf(cmd, "%s", text)
+				}
+			}
 			return o.print(cmd, resets, func(w io.Writer) {
 				table(w, "RANGE BEFORE AFTER", resets, func(r adminapi.OffsetReset) row {
-					return row{rangeName(r.Topic, r.Range), r.Before, r.After}
+					return row{display.RangeName(r.Topic, r.Range), r.Before, r.After}
 				})
 				if req.DryRun {
 					fmt.Fprintln(w, "nothing was changed (--dry-run)")
@@ -115,31 +122,4 @@ is refused unless a range has reached that offset. A warning says how many unrea
 		cobra.ShellCompDirectiveNoFileComp))
 	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show the new offsets without changing them")
 	return cmd
-}
-
-// namedEnds has the words for the two ends of a range, in every command.
-var namedEnds = map[string]string{
-	"start": adminapi.ToEarliest, "beginning": adminapi.ToEarliest, "earliest": adminapi.ToEarliest,
-	"oldest": adminapi.ToEarliest, "end": adminapi.ToLatest, "latest": adminapi.ToLatest, "newest": adminapi.ToLatest,
-}
-
-// resetTo parses the value of --to. Relative times count back from now.
-func resetTo(req *adminapi.ResetRequest, to string, now time.Time) error {
-	if end, ok := namedEnds[strings.ToLower(input.Clean(to))]; ok {
-		req.To = end
-		return nil
-	}
-	offset, notOffset := input.Int(to)
-	if notOffset == nil && offset >= 0 {
-		req.To, req.Offset = adminapi.ToOffset, offset
-		return nil
-	}
-	at, err := input.Time(to, now)
-	if errors.Is(err, input.ErrNoTime) {
-		return usagef("--to %q: want earliest, latest, an offset from 0, %s", to, input.TimeForms)
-	} else if err != nil {
-		return usagef("--to: %w", err)
-	}
-	req.To, req.Time = adminapi.ToTime, at
-	return nil
 }

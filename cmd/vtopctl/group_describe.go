@@ -6,10 +6,10 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -29,7 +29,7 @@ func groupListCommand(o *options) *cobra.Command {
 				return err
 			}
 			for i, g := range groups {
-				groups[i].Lag = totalLag(g)
+				groups[i].Lag = display.TotalLag(g)
 			}
 			slices.SortFunc(groups, func(a, b adminapi.Group) int {
 				if order == "lag" && a.Lag != b.Lag {
@@ -42,14 +42,6 @@ func groupListCommand(o *options) *cobra.Command {
 	}
 	addSort(cmd, &order, "name", "lag")
 	return cmd
-}
-
-// totalLag does not take the missing field of an older node for 0.
-func totalLag(g adminapi.Group) int64 {
-	if !g.LagKnown {
-		return adminapi.Unknown
-	}
-	return g.Lag
 }
 
 func drawGroups(w io.Writer, groups []adminapi.Group) {
@@ -72,7 +64,7 @@ also lists the records that retention or a trim deleted before the group had rea
 			if err != nil {
 				return err
 			}
-			g.Lag = totalLag(g.Group)
+			g.Lag = display.TotalLag(g.Group)
 			return o.print(cmd, g, func(w io.Writer) { drawGroup(w, g) })
 		},
 	}
@@ -82,12 +74,13 @@ func drawGroup(w io.Writer, g *adminapi.GroupDetail) {
 	fmt.Fprintf(w, "group %s (%s), %s, epoch %d, assignor %s\n", plain.Text(g.Group.Group), plain.Text(g.Kind),
 		g.State, g.Epoch, orDash(plain.Text(g.Protocol)))
 	fmt.Fprintf(w, "coordinator %s, slot %d, epoch %d\n", orDash(g.Coordinator), g.Slot, g.CoordinatorEpoch)
-	fmt.Fprintf(w, "total lag %s\n", number(g.Lag))
+	fmt.Fprintf(w, "total lag %s\n", display.Number(g.Lag))
 	if g.Members == 0 {
-		fmt.Fprintf(w, "empty since %s\n", moment(g.EmptySince))
+		fmt.Fprintf(w, "empty since %s\n", display.Moment(g.EmptySince))
 	}
 	for _, f := range g.Forecasts {
-		fmt.Fprintf(w, "will lose unread records of %s in about %s (%s): %s\n", f.Topic, seconds(f.LeftMS), f.Setting,
+		fmt.Fprintf(w, "will lose unread records of %s in about %s (%s): %s\n", f.Topic, display.Seconds(f.LeftMS),
+			f.Setting,
 			plain.Line(f.Reason))
 	}
 	if g.Rebalance != nil {
@@ -102,11 +95,11 @@ func drawGroup(w io.Writer, g *adminapi.GroupDetail) {
 	if len(g.CommittedDetail) > 0 {
 		fmt.Fprintln(w)
 		table(w, "RANGE OFFSET END LAG MEMBER COMMITTED", g.CommittedDetail, func(p adminapi.GroupOffset) row {
-			offset := number(p.Offset)
+			offset := display.Number(p.Offset)
 			if p.Offset < 0 {
 				offset = "none"
 			}
-			return row{rangeName(p.Topic, p.Range), offset, p.HighWatermark, p.Lag, p.Member, p.CommittedAt}
+			return row{display.RangeName(p.Topic, p.Range), offset, p.HighWatermark, p.Lag, p.Member, p.CommittedAt}
 		})
 	}
 	if len(g.Unread) > 0 {
@@ -115,27 +108,24 @@ func drawGroup(w io.Writer, g *adminapi.GroupDetail) {
 }
 
 func drawRebalance(w io.Writer, r *adminapi.Rebalance) {
-	fmt.Fprintf(w, "rebalancing since %s (%s)\n", moment(r.Since), seconds(r.LastedMS))
+	fmt.Fprintf(w, "rebalancing since %s (%s)\n", display.Moment(r.Since), display.Seconds(r.LastedMS))
 	for _, m := range r.WaitsFor {
 		fmt.Fprint(w, wrapped("  ", fmt.Sprintf("waits for member %s (client %s on %s) to %s, for at most %s more",
 			plain.Text(m.ID), orDash(plain.Text(m.ClientID)), plain.Text(strings.TrimPrefix(m.ClientHost, "/")), m.Step,
-			seconds(m.LeftMS))))
+			display.Seconds(m.LeftMS))))
 	}
 }
 
 func drawUnread(w io.Writer, g *adminapi.GroupDetail) {
-	fmt.Fprintf(w, "\nnever read: %s, deleted before the group reached them\n", counted(g.NeverRead, "record"))
+	fmt.Fprintf(w, "\nnever read: %s, deleted before the group reached them\n", display.Counted(g.NeverRead, "record"))
 	var listed int64
 	table(w, "RANGE OFFSETS RECORDS CAUSE FIRST-DELETED LAST-DELETED", g.Unread, func(u adminapi.UnreadSpan) row {
 		records := u.To - u.From - u.Empty
 		listed += records
-		return row{rangeName(u.Topic, u.Range), fmt.Sprintf("%d-%d", u.From, u.To-1), records, u.Cause, u.FirstAt, u.LastAt}
+		return row{display.RangeName(u.Topic, u.Range), fmt.Sprintf("%d-%d", u.From, u.To-1), records, u.Cause, u.FirstAt,
+			u.LastAt}
 	})
 	if listed < g.NeverRead {
-		fmt.Fprintf(w, "older entries with %s are no longer listed\n", counted(g.NeverRead-listed, "record"))
+		fmt.Fprintf(w, "older entries with %s are no longer listed\n", display.Counted(g.NeverRead-listed, "record"))
 	}
-}
-
-func seconds(ms int64) string {
-	return (time.Duration(ms) * time.Millisecond).Round(time.Second).String()
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -43,7 +43,7 @@ func TestResetTo(t *testing.T) {
 		{to: "-500000h"}, // before 1970
 	} {
 		var got adminapi.ResetRequest
-		err := resetTo(&got, row.to, now)
+		err := records.ParseReset(&got, row.to, now)
 		if (err == nil) != (row.want.To != "") || got != row.want {
 			t.Errorf("--to %q: %+v, %v, want %+v", row.to, got, err, row.want)
 		}
@@ -52,7 +52,7 @@ func TestResetTo(t *testing.T) {
 
 func TestPosition_ATypographicMinusCountsFromTheEnd(t *testing.T) {
 	for _, text := range []string{"-2", "−2", "–2"} {
-		if got, err := position("from", text, time.Now()); err != nil || got != records.BeforeEnd(2) {
+		if got, err := records.ParsePosition("from", text, time.Now()); err != nil || got != records.BeforeEnd(2) {
 			t.Errorf("%q: got %+v, %v", text, got, err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -46,7 +47,7 @@ func pauseCommand[Resp any](o *options, short, whyHelp string, route adminapi.Ro
 }
 
 func drawPause(w io.Writer, what string, p adminapi.Pause) {
-	fmt.Fprintf(w, "%s is paused since %s: %s\n", what, moment(p.Since), cmp.Or(p.Why, "no reason was given"))
+	fmt.Fprintf(w, "%s is paused since %s: %s\n", what, display.Moment(p.Since), cmp.Or(p.Why, "no reason was given"))
 }
 
 func drawBalance(w io.Writer, s *adminapi.BalanceStatus) {
@@ -67,7 +68,7 @@ func drawBalance(w io.Writer, s *adminapi.BalanceStatus) {
 		fmt.Fprintf(w, "the next move starts in about %d s: %s\n", max(1, (next.LeftMS+999)/1000), next.Reason)
 	}
 	table(w, "NODE SEALED REPLICAS LEADS", s.Nodes, func(n adminapi.BalanceNode) row {
-		return row{n.Node, size(n.Bytes), n.Replicas, n.First}
+		return row{n.Node, display.Size(n.Bytes), n.Replicas, n.First}
 	})
 }
 
@@ -77,7 +78,7 @@ func drawMoves(w io.Writer, s *adminapi.BalanceStatus) {
 		return
 	}
 	table(w, "RANGE FROM TO COPIES TARGET", s.Moves, func(m adminapi.BalanceMove) row {
-		return row{m.Range, m.From, m.To, size(m.Bytes), m.Target}
+		return row{m.Range, m.From, m.To, display.Size(m.Bytes), m.Target}
 	})
 }
 

@@ -19,7 +19,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -239,22 +240,12 @@ func (k *kafkaLogin) cluster(o *options, cmd *cobra.Command) (records.Cluster, e
 	if len(c.Bootstrap) > 0 {
 		return c, nil
 	}
-	nodes, err := ask(cmd.Context(), o, askTime, adminapi.ListNodes, adminapi.None{})
+	nodes, err := ask(cmd.Context(), o, fleet.AskTime, adminapi.ListNodes, adminapi.None{})
 	if err != nil {
 		return c, notStarted(fmt.Errorf("can't find the Kafka addresses (set --bootstrap to do without the admin "+
 			"port): %w", err))
 	}
-	var down []string
-	for _, n := range nodes {
-		if n.Alive {
-			c.Bootstrap = append(c.Bootstrap, n.KafkaAddr)
-		} else if n.KafkaAddr != "" {
-			down = append(down, n.KafkaAddr)
-		}
-	}
-	if len(c.Bootstrap) == 0 {
-		c.Bootstrap = down
-	}
+	c.Bootstrap = fleet.KafkaAddrs(nodes)
 	return c, nil
 }
 

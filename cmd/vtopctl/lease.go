@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -53,7 +53,7 @@ type leaseFilter struct {
 }
 
 func (f leaseFilter) excludes(l adminapi.Lease) bool {
-	if f.unavailable && leaseState(l) == "serving" {
+	if f.unavailable && display.LeaseState(l) == "serving" {
 		return true
 	}
 	return f.node != "" && !slices.ContainsFunc(l.Replicas, func(r adminapi.Replica) bool { return r.Node == f.node })
@@ -68,44 +68,12 @@ func requireNode(o *options, cmd *cobra.Command, name string) error {
 	return adminapi.Errorf(adminapi.CodeNotFound, "node %q not found", name).WithHint("vtopctl node list shows the nodes")
 }
 
-// leaseState returns "serving" only for a range that takes writes.
-func leaseState(l adminapi.Lease) string {
-	switch {
-	case l.Needs != "" && l.State == "serving":
-		return "read-only: needs " + l.Needs
-	case l.Needs != "" && l.State == "unavailable":
-		return "unavailable: needs " + l.Needs
-	case l.Reason != "":
-		return l.State + ": " + l.Reason
-	}
-	return l.State
-}
-
 func drawLeases(w io.Writer, leases []adminapi.Lease) {
 	table(w, "RANGE HOLDER EPOCH FLOOR HIGH-WATERMARK LOG-END LOG-START REPLICAS STATE", leases,
 		func(l adminapi.Lease) row {
-			return row{rangeName(l.Topic, l.Range), l.Holder, l.Epoch, l.Floor, l.HighWatermark, l.LogEnd, l.LogStart,
-				replicasText(l.Replicas), leaseState(l)}
+			return row{display.RangeName(l.Topic, l.Range), l.Holder, l.Epoch, l.Floor, l.HighWatermark, l.LogEnd, l.LogStart,
+				display.ReplicasText(l.Replicas), display.LeaseState(l)}
 		})
-}
-
-// replicasText shows each replica by name, with its lag if it has one and its state if it isn't an ordinary one.
-func replicasText(replicas []adminapi.Replica) string {
-	var parts []string
-	for _, r := range replicas {
-		text := r.Node
-		switch {
-		case r.State != "leading" && r.State != "following":
-			text += ":" + r.State
-		case r.Lag > 0:
-			text += ":-" + strconv.FormatInt(r.Lag, 10)
-		}
-		if r.Role == "learner" {
-			text += "(learner)"
-		}
-		parts = append(parts, text)
-	}
-	return strings.Join(parts, ",")
 }
 
 func leaseShowCommand(o *options) *cobra.Command {
@@ -138,22 +106,24 @@ func drawTopicLeases(w io.Writer, leases []*adminapi.LeaseDetail) {
 
 func drawLease(w io.Writer, l *adminapi.LeaseDetail) {
 	fmt.Fprintf(w, "range           %s/%d (topic id %s)\n", l.Topic, l.Range, l.TopicID)
-	state := leaseState(l.Lease)
+	state := display.LeaseState(l.Lease)
 	fmt.Fprint(w, wrapped("state           ", state))
 	if !strings.Contains(state, l.Reason) {
 		fmt.Fprint(w, wrapped("reason          ", l.Reason))
 	}
 	fmt.Fprintf(w, "holder          %s (incarnation %d)\n", orDash(l.Holder), l.Incarnation)
-	fmt.Fprint(w, wrapped("epoch           ", fmt.Sprintf("%d, since %s: %s", l.Epoch, moment(l.Since), orDash(l.Why))))
+	fmt.Fprint(w, wrapped("epoch           ", fmt.Sprintf("%d, since %s: %s", l.Epoch, display.Moment(l.Since),
+		orDash(l.Why))))
 	fmt.Fprintf(w, "time left       %s by the holder's clock\n", milliseconds(l.TimeLeftMS))
 	fmt.Fprintf(w, "committed floor %s\nhigh watermark  %s\nlog end         %s\nlog start       %s\n\n",
-		number(l.Floor), number(l.HighWatermark), number(l.LogEnd), number(l.LogStart))
+		display.Number(l.Floor), display.Number(l.HighWatermark), display.Number(l.LogEnd), display.Number(l.LogStart))
 	table(w, "NODE REPLICA ROLE STATE LOG-END DURABLE-END LAG REASON", l.Replicas, func(r adminapi.Replica) row {
 		return row{r.Node, r.ReplicaID, r.Role, r.State, r.LogEnd, r.DurableEnd, r.Lag, r.Reason}
 	})
 	for _, loss := range l.Losses {
 		fmt.Fprintf(w, "\nLOST [%d, %d) at %s, of which [%d, %d) was promised: recovered from %s alone, after epoch %d: %s\n",
-			loss.From, loss.To, moment(loss.At), loss.From, max(loss.From, loss.Floor), loss.Kept, loss.Epoch, loss.Reason)
+			loss.From, loss.To, display.Moment(loss.At), loss.From, max(loss.From, loss.Floor), loss.Kept, loss.Epoch,
+			loss.Reason)
 	}
 	fmt.Fprintln(w, "\nepoch table:")
 	table(w, "EPOCH START", l.Epochs, func(e adminapi.EpochStart) row { return row{e.Epoch, e.Start} })

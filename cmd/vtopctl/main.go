@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -101,7 +102,7 @@ type options struct {
 	flags     *pflag.FlagSet
 
 	open    sync.Once
-	opened  *fleet
+	opened  *fleet.Fleet
 	openErr error
 }
 

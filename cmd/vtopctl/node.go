@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -60,7 +61,7 @@ response, 3 refused.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node = args[0]
-			d, err := ask(cmd.Context(), o, askLong, adminapi.DrainNode, req)
+			d, err := ask(cmd.Context(), o, fleet.AskLong, adminapi.DrainNode, req)
 			if err != nil {
 				return notStarted(err)
 			}
@@ -86,7 +87,7 @@ response, 3 refused.`,
 func (w *waiter) awaitDrain(cmd *cobra.Command, d *adminapi.DrainResult) error {
 	stays := fmt.Sprintf("node %s stays draining: `vtopctl node drain %[1]s` waits again, `--cancel` ends it", d.Node)
 	return awaitLine(w, cmd, d, drainLine, stays, func(ctx context.Context) (*adminapi.DrainResult, error) {
-		return ask(ctx, w.options, askTime, adminapi.GetDrain, adminapi.NodeRequest{Node: d.Node})
+		return ask(ctx, w.options, fleet.AskTime, adminapi.GetDrain, adminapi.NodeRequest{Node: d.Node})
 	})
 }
 
@@ -104,7 +105,7 @@ func drainVerdict(d *adminapi.DrainResult) error {
 
 // awaitEmpty waits until a replaced node is empty.
 func (w *waiter) awaitEmpty(cmd *cobra.Command, node string) error {
-	d, err := ask(cmd.Context(), w.options, askTime, adminapi.GetDrain, adminapi.NodeRequest{Node: node})
+	d, err := ask(cmd.Context(), w.options, fleet.AskTime, adminapi.GetDrain, adminapi.NodeRequest{Node: node})
 	if err != nil {
 		return err
 	}
@@ -192,7 +193,7 @@ The exit codes are the same as for vtopctl repair.`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node, req.With = args[0], args[1]
-			r, err := ask(cmd.Context(), o, askLong, adminapi.ReplaceNode, req)
+			r, err := ask(cmd.Context(), o, fleet.AskLong, adminapi.ReplaceNode, req)
 			if err != nil {
 				return notStarted(err)
 			}

@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -38,19 +38,11 @@ func cellText(cell any) string {
 	case []string:
 		return orDash(plain.Line(strings.Join(v, ",")))
 	case int64:
-		return number(v)
+		return display.Number(v)
 	case time.Time:
-		return moment(v)
+		return display.Moment(v)
 	}
 	return plain.Text(fmt.Sprint(cell))
-}
-
-// number formats an offset or count. An unknown value is a question mark, never 0 (I12).
-func number(n int64) string {
-	if n == adminapi.Unknown {
-		return "?"
-	}
-	return strconv.FormatInt(n, 10)
 }
 
 func orDash(s string) string { return cmp.Or(s, "-") }
@@ -61,15 +53,6 @@ func milliseconds(ms int64) string {
 	}
 	return (time.Duration(ms) * time.Millisecond).String()
 }
-
-func moment(t time.Time) string {
-	if t.IsZero() {
-		return "-"
-	}
-	return t.UTC().Format(time.RFC3339)
-}
-
-func rangeName(topic string, n int32) string { return fmt.Sprintf("%s/%d", topic, n) }
 
 func drawReasons(w io.Writer, title string, reasons []adminapi.Reason) {
 	if len(reasons) > 0 {

@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/mattn/go-isatty"
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -73,34 +73,12 @@ func (l *progressLines) update(jobs []adminapi.Repair) {
 			continue
 		}
 		l.shown[j.ID] = shownLine{what: what, done: j.BytesDone, at: time.Now()}
-		fmt.Fprintf(l.out, "%s on %s: %s\n", j.Range, j.Destination, progressText(j))
+		fmt.Fprintf(l.out, "%s on %s: %s\n", j.Range, j.Destination, display.ProgressText(j))
 	}
 }
 
 func (l *progressLines) note(text string) { fmt.Fprintln(l.out, text) }
 func (l *progressLines) close()           {}
-
-// progressText describes the progress of a job, or why it is waiting.
-func progressText(j *adminapi.Repair) string {
-	parts := []string{fmt.Sprintf("%s (repair %d)", j.Step, j.ID)}
-	if j.BytesTotal > 0 {
-		parts = append(parts, fmt.Sprintf("%s of %s", size(j.BytesDone), size(j.BytesTotal)))
-	}
-	if j.Step == adminapi.StepTransferring && j.BytesPerSecond > 0 {
-		parts = append(parts, size(j.BytesPerSecond)+"/s")
-		if t := left(j.ETAMS); t != "" {
-			parts = append(parts, t)
-		}
-		parts = append(parts, "from "+strings.Join(j.Sources, "+"))
-	}
-	if j.Waiting != "" {
-		parts = append(parts, "waiting: "+j.Waiting)
-	}
-	if j.LastError != "" {
-		parts = append(parts, "last error: "+j.LastError)
-	}
-	return strings.Join(parts, ", ")
-}
 
 // bar is one progress bar for all jobs, labelled with an active job.
 type bar struct {
@@ -123,7 +101,7 @@ func (b *bar) update(jobs []adminapi.Repair) {
 	if at < 0 {
 		return
 	}
-	text := jobs[at].Range + " on " + jobs[at].Destination + ": " + progressText(&jobs[at])
+	text := jobs[at].Range + " on " + jobs[at].Destination + ": " + display.ProgressText(&jobs[at])
 	if len(jobs) > 1 {
 		text = fmt.Sprintf("%d of %d done, %s", len(jobs)-open, len(jobs), text)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -139,7 +140,7 @@ func warnOfUnknownQuotaUser(o *options, cmd *cobra.Command, name *string) {
 	if name == nil || acl.UserPrefix+*name == acl.Anonymous {
 		return
 	}
-	users, err := ask(cmd.Context(), o, askTime, adminapi.ListUsers, adminapi.None{})
+	users, err := ask(cmd.Context(), o, fleet.AskTime, adminapi.ListUsers, adminapi.None{})
 	if err == nil && !slices.ContainsFunc(users, func(u adminapi.User) bool { return u.Name == *name }) {
 		warnf(cmd, "user %q does not exist; the quota applies only if a certificate or a token has that name", *name)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -101,14 +102,14 @@ func drawRecover(w io.Writer, p *adminapi.RecoverPlan) {
 		fmt.Fprintf(w, "%s would use only the replica on %s\n", p.Range, p.From)
 	}
 	fmt.Fprintf(w, "  it has offsets [%s, %s); all offsets below %s were committed\n",
-		number(p.LogStart), number(p.KeepEnd),
-		number(p.Floor))
+		display.Number(p.LogStart), display.Number(p.KeepEnd),
+		display.Number(p.Floor))
 	for _, l := range p.Lost {
 		what := "may have been acknowledged; the remaining nodes don't know"
 		if l.Promised {
 			what = "acknowledged and committed"
 		}
-		fmt.Fprintf(w, "  lost: [%s, %s), %s\n", number(l.From), number(l.To), what)
+		fmt.Fprintf(w, "  lost: [%s, %s), %s\n", display.Number(l.From), display.Number(l.To), what)
 	}
 	if len(p.Lost) == 0 {
 		fmt.Fprintln(w, "  lost: no known records")

@@ -1,12 +1,8 @@
 package main
 
 import (
-	"time"
-
-	"github.com/dustin/go-humanize"
-
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/input"
-	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // byteRate is a flag in bytes a second: 50MB/s, 50MiB/s, 1.5GB/s, or a plain number. MB is a million, MiB is 1024 ×
@@ -34,7 +30,7 @@ func (r *byteRate) Set(text string) error {
 		return usagef("rate %q is zero: omit the flag to use the default budget, which adapts to client load", text)
 	}
 	if v < minRate {
-		return usagef("rate %q is too low: want %s/s or more", text, size(minRate))
+		return usagef("rate %q is too low: want %s/s or more", text, display.Size(minRate))
 	}
 	*r = byteRate(v)
 	return nil
@@ -43,25 +39,9 @@ func (r *byteRate) Set(text string) error {
 // minRate copies one chunk of a segment in about 15 seconds.
 const minRate = 64 << 10
 
-// size formats a byte count. An unknown value is a question mark.
-func size(n int64) string {
-	if n < 0 {
-		return "?"
-	}
-	return humanize.IBytes(uint64(n))
-}
-
 func rateText(perSecond int64) string {
 	if perSecond <= 0 {
 		return "the default budget"
 	}
-	return size(perSecond) + "/s"
-}
-
-// left formats the remaining time. It returns "" if that is unknown.
-func left(ms int64) string {
-	if ms == adminapi.Unknown {
-		return ""
-	}
-	return (time.Duration(ms) * time.Millisecond).Round(time.Second).String() + " left"
+	return display.Size(perSecond) + "/s"
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,39 +9,18 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/cmd/internal/records"
 )
 
 // This file reads the flags that topic produce and topic consume share.
 
-var (
-	// valueAfterColon matches a header whose first = belongs to a value: that of a URL, of other text, or of base64.
-	valueAfterColon = regexp.MustCompile(`^[^=:]*:([^=]*([?&;,"{ ]|://)[^=]*=|[\w+/-]+==$|[\w+/-]{15,}=$)`)
-	secondHeader    = regexp.MustCompile(`^[^=,"{]*, ?[\w.-]+=`)
-)
-
-// headerArg reads NAME=VALUE, rpk's NAME:VALUE, or NAME, which has a nil value. It says how it has read a text that has
-// another meaning too.
+// headerArg reads the value of --header.
 func headerArg(cmd *cobra.Command, text string) (records.Header, error) {
-	name, value, found := strings.Cut(text, "=")
-	ambiguous := found && strings.Contains(name, ":") || secondHeader.MatchString(value)
-	if !found || valueAfterColon.MatchString(text) {
-		name, value, found = strings.Cut(text, ":")
-		ambiguous = ambiguous || strings.HasPrefix(value, " ")
+	h, warning, err := records.ParseHeader(text)
+	if warning != "" {
+		warnf(cmd, "--header %s; for another meaning, write one --header NAME=VALUE for each header", warning)
 	}
-	h := records.Header{Key: input.Trim(name)}
-	if h.Key == "" {
-		return h, usagef("--header %q has no name: want NAME=VALUE", text)
-	}
-	if found {
-		h.Value = []byte(value)
-	}
-	if ambiguous {
-		warnf(cmd, "--header is read as the name %q with the value %q; for another meaning, write one --header "+
-			"NAME=VALUE for each header", h.Key, value)
-	}
-	return h, nil
+	return h, err
 }
 
 // checkSwallowedFlags finds a flag that has become the value of another, as in --key $k --tombstone with an empty

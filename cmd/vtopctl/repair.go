@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -90,7 +92,7 @@ func completeRepair(req *adminapi.RepairRequest, args []string) error {
 // repair submits the request, waits, and prints the result. Submitting is idempotent, so it may be retried on any
 // node.
 func (w *waiter) repair(cmd *cobra.Command, req adminapi.RepairRequest) error {
-	jobs, err := ask(cmd.Context(), w.options, askLong, adminapi.SubmitRepairs, req)
+	jobs, err := ask(cmd.Context(), w.options, fleet.AskLong, adminapi.SubmitRepairs, req)
 	if err != nil {
 		return notStarted(err)
 	}
@@ -149,7 +151,7 @@ func verdictOfJob(j *adminapi.Repair, started bool) error {
 		return nil
 	case adminapi.OutcomeNothingToRepair:
 		if j.Gap > 0 {
-			return fail(exitFailed, "found nothing to repair, but it is %s behind the floor", number(j.Gap))
+			return fail(exitFailed, "found nothing to repair, but it is %s behind the floor", display.Number(j.Gap))
 		}
 		return nil
 	case adminapi.OutcomeHealthy:
@@ -157,9 +159,9 @@ func verdictOfJob(j *adminapi.Repair, started bool) error {
 			return nil
 		}
 		return fail(exitFailed, "ended, but the replica is not healthy (log end %s, floor %s, gap %s, votes: %t)",
-			number(j.LogEnd), number(j.Floor), number(j.Gap), j.Voter)
+			display.Number(j.LogEnd), display.Number(j.Floor), display.Number(j.Gap), j.Voter)
 	case adminapi.OutcomeGap:
-		return fail(exitFailed, "ended with a gap of %s offsets", number(j.Gap))
+		return fail(exitFailed, "ended with a gap of %s offsets", display.Number(j.Gap))
 	case adminapi.OutcomeRefused:
 		return fail(exitRefused, "was refused")
 	case adminapi.OutcomeCancelled:
@@ -194,11 +196,11 @@ func drawSubmitted(w io.Writer, jobs []adminapi.Repair, destination string) {
 
 func drawPlan(w io.Writer, j *adminapi.Repair) {
 	fmt.Fprintf(w, "%s on %s: would copy %d segments, %s, from %s, at %s\n", j.Range, j.Destination, j.Segments,
-		size(j.BytesTotal), orDash(strings.Join(j.Sources, ",")), rateText(j.MaxRate))
+		display.Size(j.BytesTotal), orDash(strings.Join(j.Sources, ",")), rateText(j.MaxRate))
 	if j.SealTail {
 		fmt.Fprintln(w, "  the leader would seal its tail first")
 	}
-	fmt.Fprintf(w, "  sealed end %s now; later records come from the leader's log\n", number(j.SealedEnd))
+	fmt.Fprintf(w, "  sealed end %s now; later records come from the leader's log\n", display.Number(j.SealedEnd))
 	if j.Replaces != "" {
 		fmt.Fprintf(w, "  the replica of %s would be removed\n", j.Replaces)
 	}
@@ -216,7 +218,7 @@ func drawEnded(w io.Writer, jobs []adminapi.Repair) {
 	table(w, "RANGE DESTINATION OUTCOME SEALED-END LOG-END FLOOR GAP VOTER BYTES CAUSE", jobs,
 		func(j adminapi.Repair) row {
 			return row{j.Range, j.Destination, cmp.Or(j.Outcome, j.Step), j.SealedEnd, j.LogEnd, j.Floor, j.Gap, j.Voter,
-				size(j.Bytes), j.Cause}
+				display.Size(j.Bytes), j.Cause}
 		})
 }
 
@@ -226,10 +228,11 @@ func drawOutcome(w io.Writer, j *adminapi.Repair) {
 	if j.Voter {
 		votes = "votes"
 	}
-	fmt.Fprintf(w, "  read back: sealed end %s, log end %s, floor %s, gap %s, %s\n", number(j.SealedEnd), number(j.LogEnd),
-		number(j.Floor), number(j.Gap), votes)
+	fmt.Fprintf(w, "  read back: sealed end %s, log end %s, floor %s, gap %s, %s\n", display.Number(j.SealedEnd),
+		display.Number(j.LogEnd),
+		display.Number(j.Floor), display.Number(j.Gap), votes)
 	if j.Bytes > 0 || j.RecordsSealed > 0 {
-		fmt.Fprintf(w, "  copied %d segments, %s, from %s; %d records sealed for it\n", j.Segments, size(j.Bytes),
+		fmt.Fprintf(w, "  copied %d segments, %s, from %s; %d records sealed for it\n", j.Segments, display.Size(j.Bytes),
 			orDash(strings.Join(j.Sources, ",")), j.RecordsSealed)
 	}
 	for _, d := range j.DroppedSources {

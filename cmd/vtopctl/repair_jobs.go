@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -58,17 +60,17 @@ The exit code is 0 if the repair exists, whatever its outcome.`,
 // findRepair returns the job with the given ID, or the newest job of a range.
 func findRepair(ctx context.Context, o *options, arg string) (*adminapi.Repair, error) {
 	if id, err := strconv.ParseUint(arg, 10, 64); err == nil {
-		return ask(ctx, o, askTime, adminapi.GetRepair, adminapi.RepairID{ID: id})
+		return ask(ctx, o, fleet.AskTime, adminapi.GetRepair, adminapi.RepairID{ID: id})
 	}
 	r, err := rangeArg(arg)
 	if err != nil {
 		return nil, usagef("invalid repair %q: want a repair ID or TOPIC/N", arg)
 	}
-	jobs, err := ask(ctx, o, askTime, adminapi.ListRepairs, adminapi.RepairsRequest{All: true})
+	jobs, err := ask(ctx, o, fleet.AskTime, adminapi.ListRepairs, adminapi.RepairsRequest{All: true})
 	if err != nil {
 		return nil, err
 	}
-	name := rangeName(r.Topic, r.Range)
+	name := display.RangeName(r.Topic, r.Range)
 	for _, j := range jobs { // the newest comes first
 		if j.Range == name {
 			return &j, nil
@@ -95,18 +97,20 @@ func drawJob(w io.Writer, j *adminapi.Repair) {
 	for _, d := range j.DroppedSources {
 		line("dropped", "%s: %s", d.Node, d.Reason)
 	}
-	line("sealed", "end %s; %d records sealed for it", number(j.SealedEnd), j.RecordsSealed)
-	line("bytes", "%s of %s in %d segments, at %s", size(j.BytesDone), size(j.BytesTotal), j.Segments, rateText(j.MaxRate))
+	line("sealed", "end %s; %d records sealed for it", display.Number(j.SealedEnd), j.RecordsSealed)
+	line("bytes", "%s of %s in %d segments, at %s", display.Size(j.BytesDone), display.Size(j.BytesTotal), j.Segments,
+		rateText(j.MaxRate))
 	if !j.Ended() {
-		line("speed", "%s/s %s", size(j.BytesPerSecond), left(j.ETAMS))
+		line("speed", "%s/s %s", display.Size(j.BytesPerSecond), display.Left(j.ETAMS))
 	}
 	if j.Outcome != "" {
 		line("outcome", "%s", j.Outcome)
-		line("read back", "log end %s, floor %s, gap %s, votes: %t", number(j.LogEnd), number(j.Floor), number(j.Gap),
+		line("read back", "log end %s, floor %s, gap %s, votes: %t", display.Number(j.LogEnd), display.Number(j.Floor),
+			display.Number(j.Gap),
 			j.Voter)
 	}
 	line("cause", "%s", j.Cause)
-	line("since", "%s, last update %s", moment(j.CreatedAt), moment(j.UpdatedAt))
+	line("since", "%s, last update %s", display.Moment(j.CreatedAt), display.Moment(j.UpdatedAt))
 }
 
 func repairCancelCommand(o *options) *cobra.Command {
@@ -124,7 +128,7 @@ Exit codes: 0 cancelled, 1 a repair had already finished.`,
 				if err != nil {
 					return err
 				}
-				j, err = ask(cmd.Context(), o, askLong, adminapi.CancelRepair, adminapi.RepairID{ID: j.ID})
+				j, err = ask(cmd.Context(), o, fleet.AskLong, adminapi.CancelRepair, adminapi.RepairID{ID: j.ID})
 				if err != nil {
 					return err
 				}
@@ -153,7 +157,8 @@ Ctrl-C stops the waiting, not the repairs.`,
 			var jobs []adminapi.Repair
 			if len(args) == 0 {
 				var err error
-				if jobs, err = ask(cmd.Context(), o, askTime, adminapi.ListRepairs, adminapi.RepairsRequest{}); err != nil {
+				if jobs, err = ask(cmd.Context(), o, fleet.AskTime, adminapi.ListRepairs,
+					adminapi.RepairsRequest{}); err != nil {
 					return err
 				}
 			}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/internal/plain"
@@ -95,7 +97,7 @@ type restoreResult struct {
 
 // followRestore prints the answer to a request for a restore, and waits for the restore.
 func followRestore(w *waiter, cmd *cobra.Command, plan *adminapi.RestorePlan, dryRun bool, refusal error) error {
-	if hasCode(refusal, adminapi.CodeExists) {
+	if fleet.HasCode(refusal, adminapi.CodeExists) {
 		return &exitError{exitRefused, refusal}
 	} else if refusal != nil {
 		return notStarted(refusal)
@@ -133,14 +135,15 @@ func drawRestorePlan(w io.Writer, plan *adminapi.RestorePlan) {
 	if p := plan.Point; p != nil {
 		fmt.Fprintf(w, "point %s of cluster %s, taken %s\n", p.Name, p.ClusterID, pointTime(*p))
 		table(w, "TOPIC RANGES REPLICAS OFFSETS SIZE GROUPS", plan.Topics, func(t adminapi.RestoredTopic) row {
-			return row{t.Name, t.Ranges, t.Replicas, t.Offsets, size(t.Bytes), t.Groups}
+			return row{t.Name, t.Ranges, t.Replicas, t.Offsets, display.Size(t.Bytes), t.Groups}
 		})
 	} else {
 		fmt.Fprintln(w, "the topic is still on the nodes' disks, so nothing is downloaded")
 	}
 	if c := plan.Cluster; c != nil {
-		fmt.Fprintf(w, "%s, %s (mode %s), %s, %s\n", counted(int64(c.Users), "user"), counted(int64(c.ACLs), "ACL"),
-			c.ACLMode, counted(int64(c.Quotas), "quota"), counted(int64(c.Defaults), "cluster default"))
+		fmt.Fprintf(w, "%s, %s (mode %s), %s, %s\n", display.Counted(int64(c.Users), "user"),
+			display.Counted(int64(c.ACLs), "ACL"),
+			c.ACLMode, display.Counted(int64(c.Quotas), "quota"), display.Counted(int64(c.Defaults), "cluster default"))
 	}
 	for _, note := range plan.Notes {
 		fmt.Fprintln(w, "note:", plain.Line(note))
@@ -150,9 +153,9 @@ func drawRestorePlan(w io.Writer, plan *adminapi.RestorePlan) {
 // awaitRestore updates a restore until it has ended. An empty one becomes the cluster's last.
 func awaitRestore(w *waiter, cmd *cobra.Command, r *adminapi.Restore) error {
 	id, seen := r.ID, time.Now()
-	return awaitLine(w, cmd, r, restoreProgress, "the restore continues: see vtopctl restore status",
+	return awaitLine(w, cmd, r, display.RestoreProgress, "the restore continues: see vtopctl restore status",
 		func(ctx context.Context) (*adminapi.Restore, error) {
-			now, err := ask(ctx, w.options, askTime, adminapi.GetRestore, adminapi.None{})
+			now, err := ask(ctx, w.options, fleet.AskTime, adminapi.GetRestore, adminapi.None{})
 			switch {
 			case err != nil:
 				seen = time.Now()
@@ -167,23 +170,8 @@ func awaitRestore(w *waiter, cmd *cobra.Command, r *adminapi.Restore) error {
 		})
 }
 
-// restoreProgress is empty once a restore has ended.
-func restoreProgress(r *adminapi.Restore) string {
-	switch {
-	case r.State == "":
-		return "waiting for a node to answer"
-	case r.State == adminapi.RestoreStarting:
-		return "waiting for the leaders of the ranges"
-	case r.State != adminapi.RestoreCopying:
-		return ""
-	case r.Waiting != "":
-		return fmt.Sprintf("copied %s of %s; retrying: %s", size(r.CopiedBytes), size(r.Bytes), plain.Line(r.Waiting))
-	}
-	return fmt.Sprintf("copied %s of %s", size(r.CopiedBytes), size(r.Bytes))
-}
-
 func restoreSummary(r *adminapi.Restore) string {
-	return fmt.Sprintf("restored %s as of %s in %s", counted(int64(len(r.Topics)), "topic"), pointTime(*r.Point),
+	return fmt.Sprintf("restored %s as of %s in %s", display.Counted(int64(len(r.Topics)), "topic"), pointTime(*r.Point),
 		max(r.EndedAt.Sub(r.StartedAt), 0).Round(100*time.Millisecond))
 }
 
@@ -202,7 +190,7 @@ func restoreStatusCommand(o *options) *cobra.Command {
 		Long: "Shows the running or last restore. With --wait, the exit code is that of vtopctl restore.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := call(o, cmd, adminapi.GetRestore, adminapi.None{})
-			if wait && retryElsewhere(err) {
+			if wait && fleet.RetryElsewhere(err) {
 				r, err = new(adminapi.Restore), nil
 			}
 			if err == nil && wait {
@@ -227,7 +215,7 @@ func drawRestore(w io.Writer, r *adminapi.Restore) {
 		fmt.Fprintln(w, "the cluster has had no restore")
 		return
 	}
-	fmt.Fprintf(w, "point %s in %s\nstarted %s\n", r.Point.Name, plain.Line(r.Store), moment(r.StartedAt))
+	fmt.Fprintf(w, "point %s in %s\nstarted %s\n", r.Point.Name, plain.Line(r.Store), display.Moment(r.StartedAt))
 	switch r.State {
 	case adminapi.RestoreDone:
 		fmt.Fprintln(w, restoreSummary(r))
@@ -236,6 +224,6 @@ func drawRestore(w io.Writer, r *adminapi.Restore) {
 	case adminapi.RestoreStarting:
 		fmt.Fprintln(w, "the topics exist, but", r.Waiting)
 	default:
-		fmt.Fprintln(w, restoreProgress(r))
+		fmt.Fprintln(w, display.RestoreProgress(r))
 	}
 }

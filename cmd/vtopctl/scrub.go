@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -70,7 +71,8 @@ type scrubOut struct {
 func (s *scrubOut) verdict(v adminapi.ScrubVerdict) error {
 	s.count++
 	if !s.json {
-		_, err := fmt.Fprintf(s.w, "%-8s%-24s%-14s%-12s%12s  %s\n", v.Verdict, v.Range, v.Node, number(v.Base), size(v.Bytes),
+		_, err := fmt.Fprintf(s.w, "%-8s%-24s%-14s%-12s%12s  %s\n", v.Verdict, v.Range, v.Node, display.Number(v.Base),
+			display.Size(v.Bytes),
 			v.Reason)
 		return err
 	}
@@ -93,7 +95,8 @@ func (s *scrubOut) end(sum *adminapi.ScrubSummary, failed error) error {
 		if failed != nil {
 			return nil
 		}
-		_, err := fmt.Fprintf(s.w, "%d ok, %d bad, %d unknown; %s read\n", sum.OK, sum.Bad, sum.Unknown, size(sum.Bytes))
+		_, err := fmt.Fprintf(s.w, "%d ok, %d bad, %d unknown; %s read\n", sum.OK, sum.Bad, sum.Unknown,
+			display.Size(sum.Bytes))
 		return err
 	}
 	type tail struct {

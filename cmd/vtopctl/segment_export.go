@@ -15,7 +15,8 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/storage/manifest"
 )
 
@@ -44,7 +45,7 @@ func segmentExportCommand() *cobra.Command {
 			}
 			if e.aborted+e.unknown > 0 {
 				fmt.Fprintf(cmd.ErrOrStderr(), "note: %s of aborted transactions, and %s whose transaction has no known end\n",
-					counted(e.aborted, "record"), counted(e.unknown, "record"))
+					display.Counted(e.aborted, "record"), display.Counted(e.unknown, "record"))
 			}
 			return errors.Join(err, e.out.Flush())
 		},
@@ -76,7 +77,7 @@ func findOutcomes(paths []string) map[batchPlace]records.Outcome {
 		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
 			continue
 		}
-		if name := rangeName(rangeOfFile(path)); name != previous {
+		if name := display.RangeName(rangeOfFile(path)); name != previous {
 			previous = name
 			clear(open)
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/records"
 )
 
 // segmentFile writes a batch for each word. "a1" is the record "a1" of producer a, "a+" and "a-" are its commit and

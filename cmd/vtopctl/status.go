@@ -2,18 +2,16 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -23,8 +21,6 @@ const (
 	screenHeight = 22
 	// shownSymptoms is the number of symptoms that are listed under one cause without --all.
 	shownSymptoms = 3
-	// probeTimeout limits the attempt to reach the nodes that the cluster cannot reach.
-	probeTimeout = time.Second
 )
 
 func statusCommand(o *options) *cobra.Command {
@@ -42,39 +38,14 @@ The exit code is 0 if all ranges take writes, and 1 if some range does not or th
 			if err != nil {
 				return err
 			}
-			err = o.print(cmd, s, func(w io.Writer) { drawStatus(w, s, probeUnreachable(cmd.Context(), o, s.Nodes), all) })
+			err = o.print(cmd, s, func(w io.Writer) {
+				drawStatus(w, s, o.opened.ProbeUnreachable(cmd.Context(), s.Nodes), all)
+			})
 			return cmp.Or(err, statusError(s))
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "list every problem and every node, even if that takes more than one screen")
 	return cmd
-}
-
-// probeUnreachable returns the nodes that the cluster cannot reach but vtopctl can. The cluster alone cannot
-// distinguish a machine that is off from one behind a broken network.
-func probeUnreachable(ctx context.Context, o *options, nodes []adminapi.Node) []string {
-	f, err := o.fleet()
-	if err != nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	running := make([]string, len(nodes))
-	var wg sync.WaitGroup
-	for i, n := range nodes {
-		if n.Condition != adminapi.NodeUnreachable {
-			continue
-		}
-		client := f.client(n.AdminAddr)
-		wg.Go(func() {
-			l, err := adminapi.GetLocal.Call(ctx, client, adminapi.LocalRequest{})
-			if err == nil && l.StorageID == n.StorageID {
-				running[i] = n.Name
-			}
-		})
-	}
-	wg.Wait()
-	return slices.DeleteFunc(running, func(name string) bool { return name == "" })
 }
 
 // statusError returns nil if every range is known to take writes.
@@ -95,7 +66,7 @@ func statusError(s *adminapi.Status) error {
 }
 
 // drawStatus prints the summary, the causes, the totals and the nodes. Without all, it leaves out what does not fit on
-// one screen: first the nodes, then the least urgent causes. running is the result of probeUnreachable.
+// one screen: first the nodes, then the least urgent causes. running is the result of ProbeUnreachable.
 func drawStatus(w io.Writer, s *adminapi.Status, running []string, all bool) {
 	head := statusHead(s, running)
 	if !s.Ready {
@@ -218,7 +189,7 @@ func totalsText(s *adminapi.Status, all bool) string {
 			}
 			text += wrapped("        ", fmt.Sprintf("recovered from %s at %s as generation %s%s: %d ranges may "+
 				"lack acknowledged records (vtopctl lease show TOPIC/N), %d had no usable replica",
-				r.Node, moment(r.At), r.Generation, without, r.Truncated, r.Unavailable))
+				r.Node, display.Moment(r.At), r.Generation, without, r.Truncated, r.Unavailable))
 		}
 	}
 	return text + accessText(s.Access) + drillsText(s.Nodes, all)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -31,7 +32,8 @@ func storeCommand(o *options) *cobra.Command {
 	}
 	claim := showCommand(o, "claim", "Accept a new store, or one that a copy of this cluster has used",
 		adminapi.ClaimStore, func(w io.Writer, c *adminapi.StoreClaim) {
-			fmt.Fprintf(w, "claimed %s, and forgot %d that the store lacks\n", counted(int64(c.Claimed), "point"), c.Forgotten)
+			fmt.Fprintf(w, "claimed %s, and forgot %d that the store lacks\n", display.Counted(int64(c.Claimed), "point"),
+				c.Forgotten)
 		})
 	claim.Long = storeClaimHelp
 	return parentCommand("store", "Check the bucket or directory that has the backups", check, claim,
@@ -73,7 +75,8 @@ func drawBackups(w io.Writer, b *adminapi.Backups) {
 		milliseconds(b.KeepMS))
 	last := "none"
 	if p := b.LastComplete; p != nil {
-		last = fmt.Sprintf("%s (%s ago), %s", pointTime(*p), max(time.Since(p.Time), 0).Round(time.Second), size(p.Bytes))
+		last = fmt.Sprintf("%s (%s ago), %s", pointTime(*p), max(time.Since(p.Time), 0).Round(time.Second),
+			display.Size(p.Bytes))
 	}
 	note("last complete point", last)
 	if b.Running {
@@ -84,6 +87,6 @@ func drawBackups(w io.Writer, b *adminapi.Backups) {
 	note("deleted topics that wait for their last backup", strings.Join(b.DeletedTopics, ", "))
 	if b.UsersWithoutPassword > 0 {
 		fmt.Fprintf(w, "the backups lack the passwords of %s: start every vtopd with --backup-key-file\n",
-			counted(int64(b.UsersWithoutPassword), "user"))
+			display.Counted(int64(b.UsersWithoutPassword), "user"))
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/defaults"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -128,7 +129,8 @@ func drawTopic(w io.Writer, t *adminapi.TopicDetail) {
 
 func drawCompaction(w io.Writer, ranges []adminapi.Compaction) {
 	table(w, "RANGE UP-TO-OFFSET COMPACTED DIRTY SAVED NEXT-PASS", ranges, func(c adminapi.Compaction) row {
-		return row{c.Range, c.CompactedTo, size(c.CompactedBytes), size(c.DirtyBytes), size(c.SavedBytes), nextPass(c)}
+		return row{c.Range, c.CompactedTo, display.Size(c.CompactedBytes), display.Size(c.DirtyBytes),
+			display.Size(c.SavedBytes), nextPass(c)}
 	})
 }
 
@@ -137,7 +139,7 @@ func nextPass(c adminapi.Compaction) string {
 	case c.Due:
 		return fmt.Sprintf("now (%s)", c.Reason)
 	case c.NextPass != nil:
-		return fmt.Sprintf("%s (%s)", moment(*c.NextPass), c.Reason)
+		return fmt.Sprintf("%s (%s)", display.Moment(*c.NextPass), c.Reason)
 	}
 	return "when more data is sealed"
 }

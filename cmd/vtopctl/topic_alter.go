@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -55,7 +57,7 @@ Exit codes:
 				return usagef("nothing to change: use --config NAME=VALUE, --delete-config NAME, --ranges N, or " +
 					"--replicas N (1 or more)")
 			}
-			t, err := ask(cmd.Context(), o, askLong, adminapi.AlterTopic, req)
+			t, err := ask(cmd.Context(), o, fleet.AskLong, adminapi.AlterTopic, req)
 			if err != nil {
 				return notStarted(err)
 			}
@@ -84,7 +86,7 @@ func (o *options) addRanges(cmd *cobra.Command, req adminapi.AddRangesRequest) e
 		return usagef("--ranges %d: want the new total, 1 or more", req.Ranges)
 	}
 	return notStarted(show(o, cmd, adminapi.AddRanges, req, func(w io.Writer, t *adminapi.Topic) {
-		fmt.Fprintf(w, "topic %s: %s\n", t.Name, counted(int64(t.Ranges), "range"))
+		fmt.Fprintf(w, "topic %s: %s\n", t.Name, display.Counted(int64(t.Ranges), "range"))
 	}))
 }
 
@@ -92,9 +94,9 @@ func (o *options) addRanges(cmd *cobra.Command, req adminapi.AddRangesRequest) e
 func (w *waiter) awaitReplicas(cmd *cobra.Command, t *adminapi.TopicDetail, replicas int) error {
 	continues := fmt.Sprintf("the change continues: `vtopctl topic describe %s` shows the progress", t.Name)
 	return awaitLine(w, cmd, t, changingLine, continues, func(ctx context.Context) (*adminapi.TopicDetail, error) {
-		now, err := ask(ctx, w.options, askTime, adminapi.GetTopic, adminapi.TopicRequest{Topic: t.Name})
+		now, err := ask(ctx, w.options, fleet.AskTime, adminapi.GetTopic, adminapi.TopicRequest{Topic: t.Name})
 		switch {
-		case err == nil && now.ID != t.ID, hasCode(err, adminapi.CodeNotFound):
+		case err == nil && now.ID != t.ID, fleet.HasCode(err, adminapi.CodeNotFound):
 			err = exitf(exitFailed, "topic %s was deleted meanwhile", t.Name)
 		case err == nil && now.ReplicationFactor != replicas:
 			err = exitf(exitFailed, "the replication factor of %s was set to %d meanwhile", t.Name, now.ReplicationFactor)

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 
 	"github.com/spf13/cobra"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/deletion"
+	"github.com/vtop-log/vtop/cmd/internal/deletion"
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -56,7 +56,8 @@ func (f *configureFlags) run(o *options, cmd *cobra.Command, topic adminapi.Topi
 		}
 	}
 	t, err := call(o, cmd, adminapi.ConfigureTopic, req)
-	if mayBeApplied := err == nil || hasCode(err, adminapi.CodeTimeout); mayBeApplied && preview.Deletes() && !asks {
+	if mayBeApplied := err == nil || fleet.HasCode(err,
+		adminapi.CodeTimeout); mayBeApplied && preview.Deletes() && !asks {
 		drawDeletion(cmd.ErrOrStderr(), "warning: ", preview)
 	}
 	if err != nil {
@@ -85,32 +86,7 @@ func (o *options) printDeletion(cmd *cobra.Command, p *deletion.Preview) error {
 }
 
 func drawDeletion(w io.Writer, prefix string, p *deletion.Preview) {
-	line := func(format string, args ...any) { fmt.Fprintln(w, prefix+plain.Line(fmt.Sprintf(format, args...))) }
-	part := func(a deletion.Amount, upperLimit bool, how string) {
-		records := counted(a.Records, "record")
-		if upperLimit {
-			records = "up to " + records
-		}
-		if a.Records > 0 {
-			line("this change permanently deletes %s (%s) of %s%s", records, size(a.Bytes), p.Topic, how)
-		}
-	}
-	for _, cause := range p.Causes {
-		line("%s", cause)
-	}
-	part(p.Expired, p.Compacted, "")
-	part(p.Oversize, p.Compacted, " in segments larger than the limit, once newer records fill it or if disks are full")
-	part(p.Compactable, true, " by compaction, depending on their keys")
-	for _, id := range slices.Sorted(maps.Keys(p.Unread)) {
-		line("group %s has not read %d of them", plain.Text(id), p.Unread[id])
-	}
-	if p.UnreadUnknown != "" {
-		line("can't find all groups that have not read them: %s", p.UnreadUnknown)
-	}
-	if p.LossUnknown != "" {
-		line("this change may delete an unknown number of records of %s: %s", p.Topic, p.LossUnknown)
-	}
-	if !p.Deletes() {
-		line("this change deletes no records now")
+	for _, line := range display.Deletion(p) {
+		fmt.Fprintln(w, prefix+plain.Line(line))
 	}
 }

@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/internal/input"
-	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 const consumeHelp = `Prints the records of a topic, or searches them. By default it reads from the start to the present end.
@@ -132,7 +132,7 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 			f.query.Group)
 	}
 	signal.Ignore(syscall.SIGPIPE) // so that the command can leave its group when the reader of its output ends
-	meter := newMeter(cmd.ErrOrStderr(), searchText)
+	meter := newMeter(cmd.ErrOrStderr(), display.SearchText)
 	printer := newRecordPrinter(cmd.OutOrStdout(), f.format, delimiter, meter)
 	var done records.Progress
 	ended := make(chan error, 1)
@@ -155,7 +155,7 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 		return f.login.failure(err)
 	}
 	if done.Matched == 0 && f.format == "table" {
-		fmt.Fprintln(cmd.ErrOrStderr(), nothingFound(done))
+		fmt.Fprintln(cmd.ErrOrStderr(), display.NothingFound(done))
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func (f *consumeFlags) commits() bool { return f.query.Group != "" && !f.query.P
 // see that: head reads all that is in the pipe. The note stays out of a pipe that has the records too.
 func (f *consumeFlags) reportPipe(cmd *cobra.Command, c records.Commits, broken bool) {
 	const advice = "--num N limits them to the number that it takes"
-	text := fmt.Sprintf("note: group %q has committed %s", f.query.Group, counted(c.Written, "record"))
+	text := fmt.Sprintf("note: group %q has committed %s", f.query.Group, display.Counted(c.Written, "record"))
 	switch out := statOf(os.Stdout); {
 	case !f.commits() || !isPipe(out) || os.SameFile(out, statOf(os.Stderr)):
 	case c.Written == 0 && (!broken || f.query.Follow):
@@ -175,21 +175,6 @@ func (f *consumeFlags) reportPipe(cmd *cobra.Command, c records.Commits, broken 
 	case broken || f.query.Limit == 0:
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s, however many the reader of the pipe has used; %s\n", text, advice)
 	}
-}
-
-func nothingFound(p records.Progress) string {
-	if p.Read == 0 {
-		return "no records"
-	}
-	return "no match in " + counted(p.Read, "record")
-}
-
-func searchText(p records.Progress) string {
-	if p.Remaining == 0 {
-		return ""
-	}
-	return fmt.Sprintf("%d%%: %s read, %d found", 100*p.Passed/(p.Passed+p.Remaining), counted(p.Read, "record"),
-		p.Matched)
 }
 
 func (f *consumeFlags) parsePositions(cmd *cobra.Command, now time.Time) (err error) {
@@ -213,10 +198,10 @@ func (f *consumeFlags) parsePositions(cmd *cobra.Command, now time.Time) (err er
 			untilFlag, f.from, f.until = "offset", from, until
 		}
 	}
-	if f.query.From, err = position(fromFlag, f.from, now); err != nil {
+	if f.query.From, err = records.ParsePosition(fromFlag, f.from, now); err != nil {
 		return err
 	}
-	if f.query.Until, err = position(untilFlag, f.until, now); err != nil {
+	if f.query.Until, err = records.ParsePosition(untilFlag, f.until, now); err != nil {
 		return err
 	}
 	if f.until != "" && f.query.Until == (records.Position{}) || f.query.From.After(f.query.Until) {
@@ -259,42 +244,12 @@ func cutSpan(text string, now time.Time) (from, until string, ok bool) {
 		if strings.HasPrefix(from, "@") && until != "" && until != "end" && until[0] != '@' {
 			until = "@" + until
 		}
-		_, fromErr := position("", from, now)
-		if _, untilErr := position("", until, now); fromErr == nil && untilErr == nil {
+		_, fromErr := records.ParsePosition("", from, now)
+		if _, untilErr := records.ParsePosition("", until, now); fromErr == nil && untilErr == nil {
 			return from, until, true
 		}
 	}
 	return "", "", false
-}
-
-// position reads the value of --from or --until.
-func position(flag, text string, now time.Time) (records.Position, error) {
-	text = input.Clean(text)
-	switch end := namedEnds[strings.ToLower(text)]; {
-	case text == "" || end == adminapi.ToEarliest:
-		return records.Position{}, nil
-	case end == adminapi.ToLatest:
-		return records.BeforeEnd(0), nil
-	}
-	if strings.HasPrefix(text, "+") {
-		return records.Position{}, usagef("--%s %s: want an offset without a sign, or -N for N before the end", flag, text)
-	}
-	if n, err := input.Int(text); err == nil && (n < 0 || strings.HasPrefix(text, "-")) {
-		return records.BeforeEnd(max(0, -n)), nil
-	} else if err == nil {
-		return records.AtOffset(n), nil
-	}
-	if strings.HasPrefix(text, "s@") { // as in kcat
-		text = text[1:]
-	}
-	at, err := input.Time(text, now)
-	if bare, ok := strings.CutPrefix(text, "@"); ok && err != nil {
-		at, err = input.Time(bare, now)
-	}
-	if err != nil {
-		return records.Position{}, usagef("--%s: want start, end, an offset or a time: %w", flag, err)
-	}
-	return records.AtTime(at), nil
 }
 
 func (f *consumeFlags) parseFilter(cmd *cobra.Command) (err error) {

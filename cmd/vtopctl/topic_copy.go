@@ -9,7 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/records"
 )
 
 const copyHelp = `Creates TARGET with the ranges, the replication factor and the settings of SOURCE, and copies the committed records
@@ -69,19 +70,21 @@ func copyText(p records.Progress) string {
 	if p.Comparing {
 		step = "comparing"
 	}
-	return fmt.Sprintf("%s: %d%%, %s", step, 100*p.Passed/(p.Passed+p.Remaining), counted(p.Read, "record"))
+	return fmt.Sprintf("%s: %d%%, %s", step, 100*p.Passed/(p.Passed+p.Remaining), display.Counted(p.Read, "record"))
 }
 
 func drawCopied(w io.Writer, c records.Copied) {
-	fmt.Fprintf(w, "copied %s (%s) from %s to %s, with %s\n", counted(c.Records, "record"), size(c.Bytes), c.Source,
-		c.Target, counted(int64(c.Ranges), "range"))
+	fmt.Fprintf(w, "copied %s (%s) from %s to %s, with %s\n", display.Counted(c.Records, "record"), display.Size(c.Bytes),
+		c.Source,
+		c.Target, display.Counted(int64(c.Ranges), "range"))
 	if c.Existing > 0 {
-		fmt.Fprintf(w, "%s already had %s\n", c.Target, counted(c.Existing, "record"))
+		fmt.Fprintf(w, "%s already had %s\n", c.Target, display.Counted(c.Existing, "record"))
 	}
 	if c.Verified {
-		fmt.Fprintf(w, "compared %s: both sides are equal\n", counted(c.Existing+c.Records, "record"))
+		fmt.Fprintf(w, "compared %s: both sides are equal\n", display.Counted(c.Existing+c.Records, "record"))
 	}
 	if c.Newer > 0 {
-		fmt.Fprintf(w, "%s has %s after these: run the command again to add them\n", c.Source, counted(c.Newer, "offset"))
+		fmt.Fprintf(w, "%s has %s after these: run the command again to add them\n", c.Source,
+			display.Counted(c.Newer, "offset"))
 	}
 }

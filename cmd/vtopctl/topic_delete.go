@@ -3,11 +3,10 @@ package main
 import (
 	"fmt"
 	"io"
-	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -22,7 +21,11 @@ func topicDeleteCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete TOPIC", Short: "Delete a topic and all its records", Long: topicDeleteHelp, Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			undoable, prospect := undoProspect(o, cmd, args[0])
+			nodes, err := o.fleet()
+			if err != nil {
+				return err
+			}
+			undoable, prospect := display.UndoProspect(cmd.Context(), nodes, args[0])
 			if !yes && terminal(cmd.InOrStdin()) {
 				fmt.Fprintf(cmd.ErrOrStderr(), "This deletes topic %s and all its records; %s.\n", args[0], prospect)
 				if err := confirmByName(cmd, args[0]); err != nil {
@@ -43,26 +46,6 @@ func topicDeleteCommand(o *options) *cobra.Command {
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
 	return cmd
-}
-
-// undoProspect says whether a deletion can be undone. A node of a release without backups doesn't know the question.
-func undoProspect(o *options, cmd *cobra.Command, topic string) (undoable bool, text string) {
-	b, err := ask(cmd.Context(), o, askTime, adminapi.GetBackups, adminapi.None{})
-	switch {
-	case err != nil:
-		return false, "assume that this cannot be undone: the node did not say whether it takes backups"
-	case b.Store == "":
-		return false, "this cannot be undone, because the nodes have no --store"
-	case slices.Contains(b.DeletedTopics, topic):
-		return false, "this cannot be undone, because the topic has had no last backup"
-	case !b.Undelete:
-		return false, "this cannot be undone until the upgrade is finalized"
-	case b.Failure != "":
-		return true, fmt.Sprintf("vtopctl topic undelete %s can undo this, but backups fail: unless one succeeds, the topic "+
-			"is lost after a day, or when a disk is full", topic)
-	}
-	keep := time.Duration(b.KeepMS) * time.Millisecond
-	return true, fmt.Sprintf("vtopctl topic undelete %s can undo this until %s", topic, moment(time.Now().Add(keep)))
 }
 
 const topicUndeleteHelp = `Brings back the last deleted topic with this name, with every acknowledged record, its settings and the offsets of its

@@ -4,7 +4,6 @@ import (
 	"math"
 	"strings"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -59,12 +58,4 @@ func topicAndRange(cmd *cobra.Command, arg string) (topic string, index int32, _
 		return "", 0, usagef("%s and --range %d name different ranges", arg, n)
 	}
 	return r.Topic, int32(n), nil
-}
-
-// counted returns "1 record" or "1,200 records".
-func counted(n int64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return humanize.Comma(n) + " " + noun + "s"
 }

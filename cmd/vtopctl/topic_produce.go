@@ -16,7 +16,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/internal/input"
 )
 
@@ -115,7 +116,7 @@ func (f *produceFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 		return err
 	}
 	meter := newMeter(cmd.ErrOrStderr(), func(p records.Progress) string {
-		return counted(p.Matched, "record") + " written"
+		return display.Counted(p.Matched, "record") + " written"
 	})
 	observer := meter.observer()
 	f.in.Note = observer.Note
@@ -263,16 +264,16 @@ func (f *produceFlags) oneTombstone(cmd *cobra.Command) bool {
 }
 
 func drawProduced(w io.Writer, p records.Produced) {
-	fmt.Fprintf(w, "wrote %s to ", counted(p.Records, "record"))
+	fmt.Fprintf(w, "wrote %s to ", display.Counted(p.Records, "record"))
 	switch {
 	case len(p.Ranges) == 0:
 		fmt.Fprintln(w, p.Topic)
 	case len(p.Ranges) > 1:
 		fmt.Fprintf(w, "%d ranges of %s\n", len(p.Ranges), p.Topic)
 	case p.Records == 1:
-		fmt.Fprintf(w, "%s at offset %d\n", rangeName(p.Topic, p.Ranges[0].Range), p.Ranges[0].First)
+		fmt.Fprintf(w, "%s at offset %d\n", display.RangeName(p.Topic, p.Ranges[0].Range), p.Ranges[0].First)
 	default:
-		fmt.Fprintf(w, "%s at offsets %d to %d\n", rangeName(p.Topic, p.Ranges[0].Range), p.Ranges[0].First,
+		fmt.Fprintf(w, "%s at offsets %d to %d\n", display.RangeName(p.Topic, p.Ranges[0].Range), p.Ranges[0].First,
 			p.Ranges[0].Last)
 	}
 	switch p.Transaction {
@@ -285,6 +286,6 @@ func drawProduced(w io.Writer, p records.Produced) {
 			"them, look for these offsets with vtopctl topic consume")
 	}
 	if p.Unconfirmed > 0 && p.Transaction == "" {
-		fmt.Fprintf(w, "not confirmed, but possibly written: %s\n", counted(p.Unconfirmed, "record"))
+		fmt.Fprintf(w, "not confirmed, but possibly written: %s\n", display.Counted(p.Unconfirmed, "record"))
 	}
 }

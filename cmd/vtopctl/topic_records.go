@@ -10,7 +10,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/internal/plain"
 )
 
@@ -65,7 +66,7 @@ const (
 )
 
 func (p *recordPrinter) appendRow(dst []byte, r *records.Record) []byte {
-	name, offset, key := rangeName(r.Topic, r.Partition), fmt.Sprint(r.Offset), recordText(r.Key, "-")
+	name, offset, key := display.RangeName(r.Topic, r.Partition), fmt.Sprint(r.Offset), recordText(r.Key, "-")
 	first := p.rangeWidth == 0
 	p.rangeWidth = max(p.rangeWidth, len(name), len("RANGE"))
 	p.offsetWidth = max(p.offsetWidth, len(offset), len("OFFSET"))

@@ -8,7 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/internal/plain"
 )
 
@@ -17,7 +18,7 @@ func TestRecordPrinter_NothingReachesATerminalRaw(t *testing.T) {
 	for _, format := range []string{"table", "json", "raw"} {
 		for _, data := range [][]byte{bad, append(bad, 0xff)} {
 			var out strings.Builder
-			p := newRecordPrinter(&out, format, nil, newMeter(io.Discard, searchText))
+			p := newRecordPrinter(&out, format, nil, newMeter(io.Discard, display.SearchText))
 			p.terminal = true
 			err := p.Write(&records.Record{Key: data, Value: data, Headers: []records.Header{{Key: string(data), Value: data}}})
 			if err != nil || p.Flush() != nil {
@@ -33,7 +34,7 @@ func TestRecordPrinter_NothingReachesATerminalRaw(t *testing.T) {
 
 func TestMeter_ShowsTheProgressOfALongSearch(t *testing.T) {
 	var out strings.Builder
-	m := newMeter(&out, searchText)
+	m := newMeter(&out, display.SearchText)
 	report := m.observer().Progress
 	report(records.Progress{Passed: 1, Remaining: 9})
 	m.due = time.Time{}

@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/internal/input"
 )
 

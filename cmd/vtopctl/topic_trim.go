@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -120,9 +121,9 @@ func drawTrimmed(w io.Writer, t *adminapi.Trimmed) {
 
 func drawTrim(w io.Writer, t *adminapi.Trimmed, summary string) {
 	table(w, "RANGE OLD-START NEW-START RECORDS", t.Ranges, func(r adminapi.TrimmedRange) row {
-		return row{rangeName(t.Topic, r.Range), r.Before, r.After, max(adminapi.Unknown, r.After-r.Before)}
+		return row{display.RangeName(t.Topic, r.Range), r.Before, r.After, max(adminapi.Unknown, r.After-r.Before)}
 	})
-	fmt.Fprintf(w, summary, counted(trimmedRecords(t), "record"))
+	fmt.Fprintf(w, summary, display.Counted(trimmedRecords(t), "record"))
 	for _, id := range slices.Sorted(maps.Keys(t.Unread)) {
 		fmt.Fprintf(w, "group %s has not read %d of them\n", plain.Text(id), t.Unread[id])
 	}
@@ -131,7 +132,8 @@ func drawTrim(w io.Writer, t *adminapi.Trimmed, summary string) {
 func trimError(t *adminapi.Trimmed) error {
 	for _, r := range t.Ranges {
 		if r.Error != "" {
-			return exitf(exitFailed, "%s may not be trimmed: %s; run the command again", rangeName(t.Topic, r.Range), r.Error)
+			return exitf(exitFailed, "%s may not be trimmed: %s; run the command again", display.RangeName(t.Topic, r.Range),
+				r.Error)
 		}
 	}
 	return nil

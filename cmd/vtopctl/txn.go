@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -46,9 +47,9 @@ func drawTransactions(w io.Writer, found []adminapi.Transaction) {
 	table(w, "ID STATE AGE TIMEOUT RANGES PRODUCER COORDINATOR CLIENT HOST", found, func(t adminapi.Transaction) row {
 		age, client := "", cmp.Or(t.Client, &adminapi.TransactionClient{})
 		if !t.Started.IsZero() {
-			age = seconds(t.AgeMS)
+			age = display.Seconds(t.AgeMS)
 		}
-		return row{t.ID, t.State, age, seconds(t.TimeoutMS), t.Ranges, t.ProducerID, t.Coordinator, client.ClientID,
+		return row{t.ID, t.State, age, display.Seconds(t.TimeoutMS), t.Ranges, t.ProducerID, t.Coordinator, client.ClientID,
 			client.Host}
 	})
 }
@@ -67,22 +68,22 @@ func txnDescribeCommand(o *options) *cobra.Command {
 func drawTransaction(w io.Writer, t *adminapi.TransactionDetail) {
 	fmt.Fprintf(w, "transactional id %s, %s, transaction %d\n", plain.Text(t.ID), t.State, t.Number)
 	fmt.Fprintf(w, "producer %d, epoch %d, timeout %s, coordinator %s\n", t.ProducerID, t.ProducerEpoch,
-		seconds(t.TimeoutMS), orDash(t.Coordinator))
+		display.Seconds(t.TimeoutMS), orDash(t.Coordinator))
 	if c := t.Client; c != nil {
 		connected := "disconnected"
 		if c.Connected {
 			connected = "connected"
 		}
 		fmt.Fprint(w, wrapped("client ", fmt.Sprintf("%s on %s (%s), %s, last request %s", orDash(plain.Text(c.ClientID)),
-			plain.Text(c.Host), plain.Text(c.Principal), connected, moment(c.LastRequest))))
+			plain.Text(c.Host), plain.Text(c.Principal), connected, display.Moment(c.LastRequest))))
 	}
 	switch {
 	case !t.Started.IsZero():
-		fmt.Fprintf(w, "open since %s (%s)\n", moment(t.Started), seconds(t.AgeMS))
+		fmt.Fprintf(w, "open since %s (%s)\n", display.Moment(t.Started), display.Seconds(t.AgeMS))
 	case t.Forced:
-		fmt.Fprintf(w, "ended %s by a timeout, an operator or a recovery\n", moment(t.LastUsed))
+		fmt.Fprintf(w, "ended %s by a timeout, an operator or a recovery\n", display.Moment(t.LastUsed))
 	default:
-		fmt.Fprintf(w, "last used %s\n", moment(t.LastUsed))
+		fmt.Fprintf(w, "last used %s\n", display.Moment(t.LastUsed))
 	}
 	if len(t.RangeList) > 0 {
 		fmt.Fprint(w, wrapped("ranges ", strings.Join(t.RangeList, ", ")))
@@ -90,7 +91,7 @@ func drawTransaction(w io.Writer, t *adminapi.TransactionDetail) {
 	if len(t.Offsets) > 0 {
 		fmt.Fprintln(w)
 		table(w, "GROUP RANGE PENDING-OFFSET", t.Offsets, func(p adminapi.PendingOffset) row {
-			return row{p.Group, rangeName(p.Topic, p.Range), p.Offset}
+			return row{p.Group, display.RangeName(p.Topic, p.Range), p.Offset}
 		})
 	}
 }
@@ -117,7 +118,8 @@ func txnAbortCommand(o *options) *cobra.Command {
 			}
 			return show(o, cmd, adminapi.AbortTransaction, req, func(w io.Writer, t *adminapi.TransactionDetail) {
 				fmt.Fprintf(w, "aborted transaction %d of %s after %s: %s, %s\n", t.Number, plain.Text(t.ID),
-					seconds(t.AgeMS), counted(int64(t.Ranges), "range"), counted(int64(len(t.Offsets)), "offset"))
+					display.Seconds(t.AgeMS), display.Counted(int64(t.Ranges), "range"),
+					display.Counted(int64(len(t.Offsets)), "offset"))
 			})
 		},
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -35,7 +36,7 @@ func upgradeStatusCommand(o *options) *cobra.Command {
 		Use: "status", Short: "Show each node's version, the cluster's feature level and the next step", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			u, err := call(o, cmd, adminapi.GetUpgrade, adminapi.None{})
-			if hasCode(err, adminapi.CodeNotFound) {
+			if fleet.HasCode(err, adminapi.CodeNotFound) {
 				u, err = upgradeThroughOldNode(o, cmd)
 			}
 			if err != nil {
@@ -73,12 +74,12 @@ func upgradeThroughOldNode(o *options, cmd *cobra.Command) (*adminapi.Upgrade, e
 			u.State = adminapi.UpgradeMixed
 		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), upgradeAskTimeout)
-		theirs, err := adminapi.GetUpgrade.Call(ctx, f.client(n.AdminAddr), adminapi.None{})
+		theirs, err := adminapi.GetUpgrade.Call(ctx, f.Client(n.AdminAddr), adminapi.None{})
 		cancel()
 		switch {
 		case err == nil:
 			return theirs, nil
-		case hasCode(err, adminapi.CodeNotReady):
+		case fleet.HasCode(err, adminapi.CodeNotReady):
 			u.State, build.Error = adminapi.UpgradeMixed, "runs a newer vtopd, and has not joined"
 			u.NextStep = fmt.Sprintf("wait until %s has joined, or read its log. If the other nodes run release 991e954, "+
 				"stop them all, and start them with the new vtopd", n.Name)
@@ -104,7 +105,7 @@ already has that level, the command succeeds.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			u, err := call(o, cmd, adminapi.FinalizeUpgrade, req)
-			if hasCode(err, adminapi.CodeNotFound) {
+			if fleet.HasCode(err, adminapi.CodeNotFound) {
 				return adminapi.Errorf(adminapi.CodeConflict, "cannot finalize: the node at the endpoint is not upgraded yet").
 					WithHint("vtopctl upgrade status shows the next step")
 			} else if err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -97,7 +98,7 @@ func drawDeletedUser(w io.Writer, u *adminapi.UserDetail) {
 		fmt.Fprintln(w, "\nThese ACLs remain, and a new user with this name would inherit them:")
 		drawACLs(w, u.ACLs)
 		if plain.Safe(u.Name) {
-			fmt.Fprintf(w, "\nTo remove them: vtopctl acl remove --principal %s\n", shellWord(acl.UserPrefix+u.Name))
+			fmt.Fprintf(w, "\nTo remove them: vtopctl acl remove --principal %s\n", display.ShellWord(acl.UserPrefix+u.Name))
 		}
 	}
 }

@@ -1,14 +1,11 @@
 package adminapi
 
 import (
-	"fmt"
-	"net"
 	"net/http"
-	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/origin"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
@@ -109,37 +106,19 @@ func (g Guard) checkNode(r *http.Request) error {
 
 // crossSite refuses requests that another site's web page triggered. Following a link to this port is allowed.
 func crossSite(r *http.Request) error {
-	err := new(http.CrossOriginProtection).Check(r)
-	site := r.Header.Get("Sec-Fetch-Site")
-	if err == nil && (site == "cross-site" || site == "same-site") && r.Header.Get("Sec-Fetch-Mode") != "navigate" {
-		err = fmt.Errorf("Sec-Fetch-Site is %s", site)
-	}
-	if err != nil {
+	if err := origin.CrossSite(r); err != nil {
 		return Errorf(CodeNotAllowed, "request from a web page of another site refused: %v", err).
 			WithHint("use vtopctl or another program")
 	}
 	return nil
 }
 
-// foreignHost refuses names that are not this machine's. A page on a name that its owner points at this machine (DNS
-// rebinding) counts as the same site for the browser, and only the Host header shows the name. An IP address can't be
-// pointed elsewhere.
+// foreignHost refuses names that are not this machine's, against DNS rebinding.
 func (g Guard) foreignHost(r *http.Request) error {
-	host := hostName(r.Host)
-	own := host == "" || host == "localhost" ||
-		slices.ContainsFunc(g.Hosts, func(h string) bool { return hostName(h) == host })
-	if _, err := netip.ParseAddr(host); err == nil || own {
+	host := origin.HostName(r.Host)
+	if origin.Fixed(host) || slices.ContainsFunc(g.Hosts, func(h string) bool { return origin.HostName(h) == host }) {
 		return nil
 	}
 	return Errorf(CodeNotAllowed, "host %q is not a name of this node", host).
 		WithHint("use an IP address or localhost, or start vtopd with --admin-advertise %s:PORT", host)
-}
-
-// hostName returns the name or address in host or host:port, in lower case and without brackets.
-func hostName(hostport string) string {
-	host, _, err := net.SplitHostPort(hostport)
-	if err != nil {
-		host = strings.Trim(hostport, "[]")
-	}
-	return strings.TrimSuffix(strings.ToLower(host), ".")
 }

@@ -72,6 +72,16 @@ func (p Page) Handle(s *Server, h http.Handler) {
 	s.register(Call{"", p.Path, p.Callers}, pathOf, h.ServeHTTP)
 }
 
+// Get returns the content of the page.
+func (p Page) Get(ctx context.Context, c *Client) ([]byte, error) {
+	body, err := c.send(ctx, http.MethodGet, p.Path, None{})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = body.Close() }()
+	return c.read(body)
+}
+
 // Call makes the call.
 func (r Route[Req, Resp]) Call(ctx context.Context, c *Client, req Req) (out Resp, err error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime+5*time.Second)

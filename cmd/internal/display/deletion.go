@@ -1,0 +1,68 @@
+package display
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop/cmd/internal/deletion"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// Deletion says in a few lines what a change of settings deletes.
+func Deletion(p *deletion.Preview) (lines []string) {
+	line := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	part := func(a deletion.Amount, upperLimit bool, how string) {
+		records := Counted(a.Records, "record")
+		if upperLimit {
+			records = "up to " + records
+		}
+		if a.Records > 0 {
+			line("this change permanently deletes %s (%s) of %s%s", records, Size(a.Bytes), p.Topic, how)
+		}
+	}
+	for _, cause := range p.Causes {
+		line("%s", cause)
+	}
+	part(p.Expired, p.Compacted, "")
+	part(p.Oversize, p.Compacted, " in segments larger than the limit, once newer records fill it or if disks are full")
+	part(p.Compactable, true, " by compaction, depending on their keys")
+	for _, id := range slices.Sorted(maps.Keys(p.Unread)) {
+		line("group %s has not read %d of them", plain.Text(id), p.Unread[id])
+	}
+	if p.UnreadUnknown != "" {
+		line("can't find all groups that have not read them: %s", p.UnreadUnknown)
+	}
+	if p.LossUnknown != "" {
+		line("this change may delete an unknown number of records of %s: %s", p.Topic, p.LossUnknown)
+	}
+	if !p.Deletes() {
+		line("this change deletes no records now")
+	}
+	return lines
+}
+
+// UndoProspect says whether a deletion can be undone. A node of a release without backups doesn't know the question.
+func UndoProspect(ctx context.Context, nodes *fleet.Fleet, topic string) (undoable bool, text string) {
+	b, err := fleet.Ask(ctx, nodes, fleet.AskTime, adminapi.GetBackups, adminapi.None{})
+	switch {
+	case err != nil:
+		return false, "assume that this cannot be undone: the node did not say whether it takes backups"
+	case b.Store == "":
+		return false, "this cannot be undone, because the nodes have no --store"
+	case slices.Contains(b.DeletedTopics, topic):
+		return false, "this cannot be undone, because the topic has had no last backup"
+	case !b.Undelete:
+		return false, "this cannot be undone until the upgrade is finalized"
+	case b.Failure != "":
+		return true,
+			fmt.Sprintf("vtopctl topic undelete %s can undo this, but backups fail: unless one succeeds, the topic "+
+				"is lost after a day, or when a disk is full", topic)
+	}
+	keep := time.Duration(b.KeepMS) * time.Millisecond
+	return true, fmt.Sprintf("vtopctl topic undelete %s can undo this until %s", topic, Moment(time.Now().Add(keep)))
+}

@@ -1,0 +1,88 @@
+// Package display has the words and formats that vtopctl and the console share, so that both say the same.
+package display
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// Number formats an offset or count. An unknown value is a question mark, never 0 (I12).
+func Number(n int64) string {
+	if n == adminapi.Unknown {
+		return "?"
+	}
+	return strconv.FormatInt(n, 10)
+}
+
+// Moment formats a time in UTC. The zero time is a dash.
+func Moment(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.UTC().Format(time.RFC3339)
+}
+
+// RangeName returns TOPIC/N.
+func RangeName(topic string, n int32) string { return fmt.Sprintf("%s/%d", topic, n) }
+
+// Size formats a byte count. An unknown value is a question mark.
+func Size(n int64) string {
+	if n < 0 {
+		return "?"
+	}
+	return humanize.IBytes(uint64(n))
+}
+
+// Left formats the remaining time. It returns "" if that is unknown.
+func Left(ms int64) string {
+	if ms == adminapi.Unknown {
+		return ""
+	}
+	return (time.Duration(ms) * time.Millisecond).Round(time.Second).String() + " left"
+}
+
+// Seconds formats milliseconds as a duration in seconds.
+func Seconds(ms int64) string {
+	return (time.Duration(ms) * time.Millisecond).Round(time.Second).String()
+}
+
+// Counted returns "1 record" or "1,200 records".
+func Counted(n int64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return humanize.Comma(n) + " " + noun + "s"
+}
+
+// RecordCount formats a number of records, which is an upper limit in a compacted topic.
+func RecordCount(n int64, compacted bool) string {
+	if compacted && n > 0 {
+		return "<=" + Number(n)
+	}
+	return Number(n)
+}
+
+// BytesPerSecond formats a rate. An unknown one is a question mark.
+func BytesPerSecond(rate float64) string {
+	if rate < 0 {
+		return "?"
+	}
+	return Size(int64(math.Round(rate))) + "/s"
+}
+
+// RecordsPerSecond is like BytesPerSecond.
+func RecordsPerSecond(rate float64) string {
+	switch {
+	case rate < 0:
+		return "?"
+	case rate < 10:
+		return humanize.Ftoa(math.Round(rate*10)/10) + "/s"
+	}
+	return fmt.Sprintf("%.0f/s", rate)
+}
