@@ -12,7 +12,7 @@ TEST         = $(GO) run ./test/internal/runtests $(TESTFLAGS)
 PROCESS_TEST = VTOP_BIN=$(or $(VTOP_BIN),$(CURDIR)/bin) $(TEST) -tags=cluster -count=1 -p=1 -timeout=30m
 
 .PHONY: check-all style smoke-test release-test cluster-disks cluster-failover cluster-features
-.PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-quick bench-peers sim-backups store-test
+.PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-quick bench-peers sim-backups store-test console-test
 .PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
 
@@ -53,7 +53,7 @@ style: ## advice on words, and on the lengths of lines and functions
 
 check-all: ## the long suites that .ci/run leaves out, one at a time (root; ".ci/install all" installs their tools)
 	@./tools/steps.sh "race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "sim-backups RUNS=20" "metasim RUNS=60" \
-		$(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") store-test \
+		$(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") store-test console-test \
 		upgrade-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=617dbfb" package-test ecosystem-short
 
 # The rules of format 1 are left out: they start no goroutine, and are slow under the detector.
@@ -120,9 +120,10 @@ sim-mutants: ## insert known bugs and check that the simulation finds each one
 fuzz: ## fuzz every decoder for FUZZTIME=60s
 	./tools/fuzz.sh $(FUZZTIME)
 
-smoke-test: build ## test the README's first steps, a killed leader, a transaction, seal, repair and backups with real processes
+smoke-test: build ## test the README's first steps, a killed leader, a transaction, seal, repair, backups and the console with real processes
 	$(PROCESS_TEST) -run='^(TestDev_|TestTransactions_Commands|TestSeal_Twice|TestRepair_LostNodeIsReplaced|TestBank_InADir)' \
 		./test/cluster ./test/repair ./test/backup
+	$(PROCESS_TEST) -run='^TestConsole_TLSAndViewer' ./test/console
 
 # test/cluster is split by the names of its tests. cluster-features has all that the other two suites don't.
 CLUSTER_SUITES = cluster-disks cluster-failover cluster-features
@@ -148,6 +149,10 @@ repair-test: build ## test seal, repair, drain and healing with real processes
 
 store-test: build ## test backups and restores with real processes and SeaweedFS, which it installs (needs micromamba)
 	$(PROCESS_TEST) ./test/backup
+
+console-test: build ## test the console in Chromium, which it installs (Debian, root), against real nodes
+	@command -v chromium-headless-shell chromium >/dev/null || .ci/install browser
+	$(PROCESS_TEST) ./test/console
 
 release-test: build ## the part of upgrade-test that compares the API and opens the stored data and backups of every release
 	$(PROCESS_TEST) -run='^(TestCompat|TestStored_AfterACleanStop|TestGoldenFiles_|TestRecordings_)' \
@@ -190,7 +195,7 @@ ecosystem-short: build ## test only Kafka Streams and Connect (needs Java and Ma
 	$(PROCESS_TEST) -short ./test/ecosystem
 
 bench: build ## measure failover, repair, start and the other costs in docs/performance.md
-	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x -p 1 ./test/bench ./test/backup
+	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x -p 1 ./test/bench ./test/backup ./test/console
 
 bench-quick: ## compare with the latest release and a bare relay: ROW=sync, BASELINE, PROFILE (docs/internals/benchmarks.md)
 	@./tools/compare.sh quick

@@ -69,3 +69,7 @@ func transferRefusal(err error, name string) error {
 	return adminapi.Errorf(adminapi.CodeConflict, "%s", text).
 		WithHint("vtopctl lease show %s shows which nodes have a healthy voter", name)
 }
+
+func (a *Admin) listOutages(ctx context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.Outage, error) {
+	return a.diagnose(ctx, n, adminapi.LocalRequest{Leases: true}).Outages(), nil
+}

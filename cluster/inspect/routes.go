@@ -65,6 +65,7 @@ func (a *Admin) handleTopics(mux *adminapi.Server) {
 	adminapi.TrimLocal.Handle(mux, whenReady(a, trimLocal))
 	adminapi.CountLocalUnread.Handle(mux, whenReady(a, localUnread))
 	adminapi.ListLeases.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.ListLeases))
+	adminapi.ListOutages.Handle(mux, whenReady(a, a.listOutages))
 	adminapi.GetLease.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.GetLease))
 	adminapi.GetTopicLeases.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.GetTopicLeases))
 	adminapi.TransferLease.Handle(mux, whenReady(a, a.transferLease))

@@ -14,7 +14,8 @@ import (
 type advisor struct {
 	*options
 	// user is the name of the Kafka login. It is empty if a token or a certificate has the name.
-	user string
+	user     string
+	clientID string
 }
 
 // adviceTime limits each question, because the answer only improves a message.
@@ -54,7 +55,7 @@ func (a advisor) Quota(ctx context.Context, writes bool) string {
 			rate = q.Produce
 		}
 		if rate != nil && (q.User == nil || a.user == "" || *q.User == a.user) &&
-			(q.ClientID == nil || *q.ClientID == clientID) {
+			(q.ClientID == nil || *q.ClientID == a.clientID) {
 			found = append(found, quotaText(rate)+" for "+entityText(q.QuotaEntity))
 		}
 	}

@@ -235,7 +235,7 @@ func (k *kafkaLogin) cluster(o *options, cmd *cobra.Command) (records.Cluster, e
 		kgo.SoftwareNameAndVersion("vtopctl", softwareVersion()))}
 	// With --bootstrap, the default endpoint may belong to another cluster.
 	if len(c.Bootstrap) == 0 || o.flags.Changed("endpoint") || os.Getenv(variableFor("endpoint")) != "" {
-		c.Advisor = advisor{o, k.userName()}
+		c.Advisor = advisor{o, k.userName(), clientID}
 	}
 	if len(c.Bootstrap) > 0 {
 		return c, nil

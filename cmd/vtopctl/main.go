@@ -115,6 +115,7 @@ func rootCommand() *cobra.Command {
 A range (orders/0) is a Kafka partition. The node that holds its lease is its leader.
 
   vtopctl status                           show the cluster's health, and what to do about problems
+  vtopctl console                          see and manage the cluster in a browser
   vtopctl topic list --sort bytes          list the topics, the largest first
   vtopctl topic consume orders --key K     find records; topic produce writes them
   vtopctl client list --topic orders       show who writes and reads a topic
@@ -150,7 +151,7 @@ Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data
 		defaultsCommand(o), txnCommand(o), clientCommand(o), quotaCommand(o), certCommand(), userCommand(o), aclCommand(o),
 		sealCommand(o), repairCommand(o), healCommand(o), balanceCommand(o), scrubCommand(o), rangeCommand(o),
 		backupCommand(o), restoreCommand(o), storeCommand(o), gossipCommand(o), drillCommand(o), upgradeCommand(o),
-		versionCommand(o))
+		consoleCommand(o), versionCommand(o))
 	cmd.InitDefaultCompletionCmd()
 	acceptKafkaNames(cmd)
 	cli.ReadAllAsTyped(cmd)

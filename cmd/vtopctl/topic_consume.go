@@ -216,7 +216,7 @@ func (f *consumeFlags) parsePositions(cmd *cobra.Command, now time.Time) (err er
 	return err
 }
 
-// maxLast limits the memory for the search of --last, which is 16 bytes for each record and range.
+// maxLast limits the memory for the search of --last, which is 24 bytes for each record and range.
 const maxLast = 1_000_000
 
 func positive(cmd *cobra.Command, flag, text string, most int64) (int64, error) {
@@ -264,21 +264,23 @@ func (f *consumeFlags) parseFilter(cmd *cobra.Command) (err error) {
 		}
 		filter.Headers = append(filter.Headers, h)
 	}
-	pattern := f.regex
 	switch {
 	case f.text != "" && f.regex != "":
 		return usagef("--grep and --regex both search the text: choose one")
 	case f.ignoreCase && f.text+f.regex == "":
 		return usagef("--ignore-case needs --grep or --regex")
-	case f.ignoreCase:
-		pattern = "(?i)" + f.regex + regexp.QuoteMeta(f.text)
-	default:
-		filter.Text = []byte(f.text)
-	}
-	if pattern != "" {
-		if filter.Pattern, err = regexp.Compile(pattern); err != nil {
-			return usagef("--regex: %w; --grep searches for plain text", err)
+	case f.regex == "":
+		if filter.Text, err = records.NewSubstring(f.text, f.ignoreCase); err != nil {
+			return usagef("--grep: %w", err)
 		}
+		return nil
+	}
+	pattern := f.regex
+	if f.ignoreCase {
+		pattern = "(?i)" + pattern
+	}
+	if filter.Pattern, err = regexp.Compile(pattern); err != nil {
+		return usagef("--regex: %w; --grep searches for plain text", err)
 	}
 	return nil
 }

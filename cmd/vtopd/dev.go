@@ -59,7 +59,8 @@ experiment with kill -9 and vtopctl drill.
 
 The first node uses the default ports: kcat -b 127.0.0.1:9092 and vtopctl without flags connect to it. If the ports are
 in use, move them with --port-base. Ctrl-C shuts the cluster down. The next vtopd dev continues with the same data.
-The cluster keeps its backups in the directory backups, next to those of the nodes.`,
+The cluster keeps its backups in the directory backups, next to those of the nodes. The printed link opens
+the console, which shows the cluster in a browser.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runDev(cmd.Context(), cmd.OutOrStdout(), dataDir, nodes, portBase)
@@ -117,20 +118,23 @@ func runDev(ctx context.Context, out io.Writer, dataDir string, count, portBase 
 		return fmt.Errorf("own executable: %w", err)
 	}
 	group, ctx := errgroup.WithContext(ctx)
+	// The nodes outlive the console, which needs them to finish a drill.
+	running, stopNodes := context.WithCancel(context.WithoutCancel(ctx))
 	go func() {
 		<-ctx.Done()
 		fmt.Fprintln(out, "stopping")
 	}()
 	for _, n := range nodes {
-		group.Go(func() error { return n.supervise(ctx, out, exe, nodes) })
+		group.Go(func() error { return n.supervise(running, out, exe, nodes) })
 	}
 	group.Go(func() error {
+		defer stopNodes()
 		fmt.Fprintf(out, "starting %d nodes, data under %s\n", count, dataDir)
 		if err := devReady(ctx, nodes); err != nil {
 			return err
 		}
 		printDevTable(out, nodes)
-		return nil
+		return serveDevConsole(ctx, out, nodes)
 	})
 	err = group.Wait()
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {

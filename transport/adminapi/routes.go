@@ -49,6 +49,8 @@ var (
 
 	ListLeases = Route[OfTopic, []Lease]{"GET", "/v1/leases", Viewers}
 	GetLease   = Route[RangeRequest, *LeaseDetail]{"GET", "/v1/leases/{topic}/{range}", Viewers}
+	// ListOutages names the ranges that take no writes. It is much cheaper than ListLeases.
+	ListOutages = Route[None, []Outage]{"GET", "/v1/outages", Viewers}
 	// GetTopicLeases returns the details of every range of a topic.
 	GetTopicLeases = Route[TopicRequest, []*LeaseDetail]{"GET", "/v1/leases/{topic}", Viewers}
 	// TransferLease returns once the new holder serves, or says why it does not.

@@ -263,6 +263,12 @@ type CreateTopicRequest struct {
 	Config   map[string]string `json:"config,omitempty"`
 }
 
+// Outage names a range that takes no writes.
+type Outage struct {
+	Topic string `json:"topic"`
+	Range int32  `json:"range"`
+}
+
 // Lease is one line of the lease list: one range.
 type Lease struct {
 	Topic string `json:"topic"`

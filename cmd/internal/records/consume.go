@@ -17,7 +17,8 @@ type Sink interface {
 type Progress struct {
 	// Passed offsets are done, and Remaining ones exist but are not read yet. Not every offset holds a record.
 	Passed, Remaining int64
-	// Read records were compared with the filter, and Matched ones were written to the sink.
+	// Read records were compared with the filter, and Matched ones were written to the sink. During the search for
+	// Query.Last, Matched counts the matches that will be written.
 	Read, Matched int64
 	// Committed counts what a group has moved past.
 	Committed Commits
@@ -41,6 +42,9 @@ type Observer struct {
 	Note func(string)
 	// Progress is called a few times a second or more often.
 	Progress func(Progress)
+	// Candidate receives the matches that a search for Query.Last meets, before it knows which are the newest. They come
+	// in no order, and are valid only during the call.
+	Candidate func(*Record)
 }
 
 func (o Observer) note(text string) {
@@ -167,7 +171,9 @@ func (c *consumer) write(r *Record) error {
 		return err
 	}
 	c.matched++
-	c.cursors[r.Partition].matched++
+	if at := c.cursors[r.Partition]; at != nil { // writeLast may write records that it has kept
+		at.matched++
+	}
 	return nil
 }
 

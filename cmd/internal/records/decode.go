@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
@@ -30,6 +31,7 @@ func (d *Decoder) Each(topic string, index int32, b batch.Batch, visit func(*Rec
 	}
 	r := &d.record
 	r.Topic, r.Partition, d.codec = topic, index, b.Codec()
+	r.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{Transactional: b.IsTransactional()})
 	return d.batches.Each(b, func(in batch.Record) error {
 		r.Offset, r.Timestamp, r.Key, r.Value = int64(in.Offset), time.UnixMilli(in.Timestamp), in.Key, in.Value
 		r.Headers = r.Headers[:0]

@@ -2,9 +2,11 @@ package records
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/batch"
@@ -17,20 +19,22 @@ type forecast struct {
 	rules topicconfig.Produce
 	// largest is the size above which a batch is certain to be refused.
 	largest int
+	// known says that the rules are those of the topic, and not assumed.
+	known bool
 }
 
 // newForecast assumes strict settings if it can't read the real ones. A login that may not read them does not ask, so
 // that no refusal is recorded.
 func (s *session) newForecast(ctx context.Context, l layout) forecast {
-	if l.allowed < 0 || l.allowed&(1<<kmsg.ACLOperationDescribeConfigs) != 0 {
+	if !l.refuses(kmsg.ACLOperationDescribeConfigs) {
 		if found, err := s.settings(ctx, s); err == nil {
 			rules := topicconfig.ParseProduce(found.all)
-			return forecast{rules, rules.MaxBatch}
+			return forecast{rules, rules.MaxBatch, true}
 		}
 	}
 	rules := topicconfig.ParseProduce(nil)
 	rules.Keyed, rules.BeforeMs, rules.AfterMs = true, time.Second.Milliseconds(), time.Second.Milliseconds()
-	return forecast{rules, topicconfig.MaxBatchBytes}
+	return forecast{rules, topicconfig.MaxBatchBytes, false}
 }
 
 // safeSize returns how many bytes of records fit into a batch, even if compression makes them larger.
@@ -64,4 +68,30 @@ func (f *forecast) accepted(it *item, now int64) {
 	if f.tooNew(it, now) {
 		f.rules.AfterMs = double(it.Timestamp - now)
 	}
+}
+
+// Check is a dry run of Produce for one record. It checks the topic, the range, the ACLs and the size, and the key if
+// the login may read the topic's settings.
+func Check(ctx context.Context, cluster Cluster, r *Record) error {
+	s, l, err := cluster.open(ctx, r.Topic, nil, Observer{})
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	if err := s.checkRange(l, r.Partition); err != nil {
+		return err
+	}
+	if l.refuses(kmsg.ACLOperationWrite) {
+		return explain(kerr.TopicAuthorizationFailed, fmt.Sprintf("write to topic %q", r.Topic))
+	}
+	f, it := s.newForecast(ctx, l), itemOf(r)
+	spec := batch.Spec{Records: []batch.Record{it.Record}}
+	switch {
+	case f.known && f.rules.Keyed && r.Key == nil:
+		return fmt.Errorf("%w: topic %s is compacted, so each record needs a key", ErrInput, r.Topic)
+	case len(batch.Build(spec)) > f.largest && (!isExport(r) || len(squeeze(spec, f.largest)) > f.largest):
+		return fmt.Errorf("%w: a record of %d bytes does not fit into a batch of %d; raise the topic's max.message.bytes",
+			ErrInput, it.size, f.largest)
+	}
+	return nil
 }

@@ -5,11 +5,18 @@ import (
 	"slices"
 )
 
-// sortedBytes limits the records that writeLast keeps in memory to sort them by time.
-const sortedBytes = 32 << 20
+const (
+	// sortedBytes limits the records that writeLast keeps in memory to sort them by time.
+	sortedBytes = 32 << 20
+	// recordOverhead is the memory of a record without its contents.
+	recordOverhead = 256
+)
 
-// mark is a matching record without its contents.
-type mark struct{ offset, time int64 }
+// mark is a matching record. Once the matches exceed sortedBytes, record is nil, and it must be read again.
+type mark struct {
+	offset, time int64
+	record       *Record
+}
 
 // writeLast writes the newest Query.Last matching records, and moves each span past them. Offsets can't be subtracted
 // to find them, because of the filter and of compaction.
@@ -21,6 +28,7 @@ func (c *consumer) writeLast(ctx context.Context, spans []span) error {
 	// The records are merged from the ends of the ranges, so that those of each range keep their order.
 	taken := map[int32]int{}
 	var order []int32
+	var kept []*Record
 	for len(order) < c.query.Last {
 		newest, at := int32(AnyRange), int64(0)
 		for _, sp := range spans {
@@ -34,27 +42,47 @@ func (c *consumer) writeLast(ctx context.Context, spans []span) error {
 		}
 		taken[newest]++
 		order = append(order, newest)
+		if marks := found[newest]; marks[len(marks)-taken[newest]].record != nil {
+			kept = append(kept, marks[len(marks)-taken[newest]].record)
+		}
 	}
 	clear(c.cursors)
 	for i, sp := range spans {
-		if marks, n := found[sp.index], taken[sp.index]; n > 0 {
+		if marks, n := found[sp.index], taken[sp.index]; n > 0 && len(kept) < len(order) {
 			sp.next, sp.stop = marks[len(marks)-n].offset, marks[len(marks)-1].offset+1
 			c.add(sp)
 		}
 		spans[i].next = sp.stable
 	}
-	slices.Reverse(order)
-	return c.writeInOrder(ctx, order)
+	if len(kept) < len(order) {
+		slices.Reverse(order)
+		return c.writeInOrder(ctx, order)
+	}
+	for _, r := range slices.Backward(kept) {
+		if err := c.write(r); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // searchBackwards returns up to Query.Last matches from the end of each span, oldest first. It reads ever larger parts
 // of a range until it has enough.
 func (c *consumer) searchBackwards(ctx context.Context, spans []span) (map[int32][]mark, error) {
 	want, found, part := c.query.Last, map[int32][]mark{}, map[int32][]mark{}
+	matches, bytes := 0, 0
 	c.visit = func(r *Record) error {
-		if c.query.Filter.Matches(r) {
-			marks := append(part[r.Partition], mark{r.Offset, r.Timestamp.UnixMilli()})
-			part[r.Partition] = marks[max(0, len(marks)-want):]
+		if !c.query.Filter.Matches(r) {
+			return nil
+		}
+		m := mark{offset: r.Offset, time: r.Timestamp.UnixMilli()}
+		if matches, bytes = matches+1, bytes+recordOverhead+sizeOf(r); bytes <= sortedBytes {
+			m.record = Clone(r)
+		}
+		marks := append(part[r.Partition], m)
+		part[r.Partition] = marks[max(0, len(marks)-want):]
+		if c.observer.Candidate != nil {
+			c.observer.Candidate(r)
 		}
 		return nil
 	}
@@ -76,7 +104,7 @@ func (c *consumer) searchBackwards(ctx context.Context, spans []span) (map[int32
 		}
 		if err := c.run(ctx, func() (bool, error) {
 			if p := c.progress(); c.observer.Progress != nil {
-				p.Remaining += earlier
+				p.Remaining, p.Matched = p.Remaining+earlier, int64(min(matches, want))
 				c.observer.Progress(p)
 			}
 			return false, nil
@@ -115,9 +143,8 @@ func (c *consumer) writeInOrder(ctx context.Context, order []int32) error {
 		if !c.query.Filter.Matches(r) {
 			return nil
 		}
-		const overhead = 256
-		held[r.Partition] = append(held[r.Partition], clone(r))
-		if bytes += overhead + sizeOf(r); bytes > sortedBytes {
+		held[r.Partition] = append(held[r.Partition], Clone(r))
+		if bytes += recordOverhead + sizeOf(r); bytes > sortedBytes {
 			return release()
 		}
 		return nil

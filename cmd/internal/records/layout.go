@@ -80,6 +80,9 @@ func (s *session) layoutFrom(ctx context.Context, node kmsg.Requestor) (l layout
 
 func (l layout) has(index int32) bool { return index >= 0 && int(index) < len(l.leaders) }
 
+// refuses reports whether the login is known to lack the right to an operation.
+func (l layout) refuses(op kmsg.ACLOperation) bool { return l.allowed >= 0 && l.allowed&(1<<op) == 0 }
+
 func (s *session) checkRange(l layout, index int32) error {
 	if index != AnyRange && !l.has(index) {
 		return fmt.Errorf("range %s/%d %w: the topic has the ranges 0 to %d", s.topic, index, ErrNotFound,

@@ -44,13 +44,13 @@ type Filter struct {
 	// Headers must all be present. A nil value matches any value.
 	Headers []Header
 	// Text and Pattern must occur in the key, the value, or the value of a header.
-	Text    []byte
+	Text    *Substring
 	Pattern *regexp.Regexp
 }
 
 // Selects reports whether any condition is set.
 func (f *Filter) Selects() bool {
-	return f.Key != nil || len(f.Headers)+len(f.Text) > 0 || f.Pattern != nil
+	return f.Key != nil || len(f.Headers) > 0 || f.Text != nil || f.Pattern != nil
 }
 
 // Matches reports whether a record meets the conditions.
@@ -65,7 +65,7 @@ func (f *Filter) Matches(r *Record) bool {
 			return false
 		}
 	}
-	if len(f.Text) > 0 && !anyPart(r, func(part []byte) bool { return bytes.Contains(part, f.Text) }) {
+	if f.Text != nil && !anyPart(r, f.Text.in) {
 		return false
 	}
 	return f.Pattern == nil || anyPart(r, f.Pattern.Match)
@@ -86,9 +86,9 @@ func sizeOf(r *Record) int {
 	return n
 }
 
-// clone returns a copy that does not keep the response in memory that the record came in.
-func clone(r *Record) *Record {
-	out := &Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp,
+// Clone returns a copy that does not keep the response in memory that the record came in.
+func Clone(r *Record) *Record {
+	out := &Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp, Attrs: r.Attrs,
 		Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)}
 	for _, h := range r.Headers {
 		out.Headers = append(out.Headers, Header{Key: h.Key, Value: bytes.Clone(h.Value)})

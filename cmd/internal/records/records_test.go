@@ -165,9 +165,9 @@ func TestFilter_Matches(t *testing.T) {
 		"an empty key is not null":    {Filter{Key: []byte{}}, false},
 		"a header exists":             {Filter{Headers: []Header{{Key: "a"}}}, true},
 		"an empty header is not null": {Filter{Headers: []Header{{Key: "a", Value: []byte{}}}}, false},
-		"text in a header":            {Filter{Text: []byte("ce-9")}, true},
+		"text in a header":            {Filter{Text: text("ce-9")}, true},
 		"an anchored pattern":         {Filter{Pattern: regexp.MustCompile(`^disk \w+$`)}, true},
-		"all conditions must hold":    {Filter{Text: []byte("disk"), Headers: []Header{{Key: "c"}}}, false},
+		"all conditions must hold":    {Filter{Text: text("disk"), Headers: []Header{{Key: "c"}}}, false},
 	} {
 		if got := c.filter.Matches(r); got != c.want {
 			t.Errorf("%s: %t", name, got)

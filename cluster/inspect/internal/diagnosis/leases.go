@@ -122,3 +122,15 @@ func ChangesOf(r *fsm.Range) []adminapi.LeaseChange {
 	}
 	return out
 }
+
+// Outages names the ranges that the status does not count as serving. It needs only the summaries of the leases.
+func (d Diagnosis) Outages() (out []adminapi.Outage) {
+	for t := range d.State.Topics() {
+		for r := range d.State.RangesOfTopic(t.ID) {
+			if d.outageOf(r) != nil {
+				out = append(out, adminapi.Outage{Topic: t.Name, Range: r.ID.Index})
+			}
+		}
+	}
+	return out
+}

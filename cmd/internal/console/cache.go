@@ -1,0 +1,116 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// freshFor is how long an answer of the cluster is shared. A page asks again after the same time, so many open pages
+// cost the cluster no more than one.
+const freshFor = 2 * time.Second
+
+// cache shares the answers to queries, including those in progress and those that failed.
+type cache struct {
+	mu      sync.Mutex
+	answers map[string]*answer
+}
+
+type answer struct {
+	done  chan struct{} // closed once the other fields are set
+	value any
+	err   error
+	at    time.Time
+}
+
+func (a *answer) expired() bool {
+	select {
+	case <-a.done:
+		return time.Since(a.at) >= freshFor
+	default:
+		return false
+	}
+}
+
+// entry returns the answer for a key. If it is new, the caller must complete it.
+func (c *cache) entry(key string) (_ *answer, isNew bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.answers, func(_ string, a *answer) bool { return a.expired() })
+	if a := c.answers[key]; a != nil {
+		return a, false
+	}
+	if c.answers == nil {
+		c.answers = map[string]*answer{}
+	}
+	c.answers[key] = &answer{done: make(chan struct{})}
+	return c.answers[key], true
+}
+
+// forget makes the next pages show the result of a change.
+func (c *cache) forget() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.answers)
+}
+
+// shared returns the recent result of fetch. Other requests get the same value, so nobody may change it.
+func shared[T any](c *cache, key string, fetch func() (T, error)) (T, error) {
+	a, isNew := c.entry(key)
+	if isNew {
+		a.value, a.err = fetch()
+		a.at = time.Now()
+		close(a.done)
+	}
+	<-a.done
+	return a.value.(T), a.err
+}
+
+// query makes a shared call. It does not end with one request, because others may wait for it.
+func query[Req, Resp any](s *Server, route adminapi.Route[Req, Resp], req Req) (Resp, error) {
+	return shared(&s.cache, fmt.Sprintf("%s %#v", route.Path, req), func() (Resp, error) {
+		return fleet.Ask(s.life, s.cfg.Fleet, fleet.AskTime, route, req)
+	})
+}
+
+// status is the status, with the nodes that only the console can reach.
+type status struct {
+	*adminapi.Status
+	Reachable []string
+}
+
+// outage returns the summary of the status if no node is ready, and else nothing. It is cheap while one is.
+func (s *Server) outage() string {
+	_, err := shared(&s.cache, "ready", func() ([]byte, error) {
+		return fleet.Try(s.life, s.cfg.Fleet, freshFor, adminapi.ReadyPage.Get)
+	})
+	if err == nil {
+		return ""
+	}
+	if now, err := s.status(); err == nil && (!now.Ready || now.Health == "unavailable") {
+		return cmp.Or(now.Summary, now.Reason)
+	}
+	return ""
+}
+
+// status prefers the view of a node that is ready, as vtopctl status does.
+func (s *Server) status() (status, error) {
+	return shared(&s.cache, "status", func() (status, error) {
+		nodes := s.cfg.Fleet
+		got, err := fleet.Ask(s.life, nodes, fleet.AskTime, adminapi.GetStatus, adminapi.None{})
+		if err != nil {
+			return status{}, err
+		}
+		if nodes.Add(got.Nodes); !got.Ready {
+			if other, err := adminapi.GetStatus.Call(s.life, nodes.Ready(s.life), adminapi.None{}); err == nil {
+				got = other
+			}
+		}
+		return status{got, nodes.ProbeUnreachable(s.life, got.Nodes)}, nil
+	})
+}

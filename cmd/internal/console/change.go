@@ -1,0 +1,204 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// maxForm limits the body of a form in bytes.
+const maxForm = 8 << 20
+
+// A change has three steps at one URL: a form, the dry run that the form posts to, and the confirmation, which posts
+// the values of the dry run again. The last two make the same plan, but only the confirmation applies it.
+type change struct {
+	Title, Section string
+	Fields         []field
+	plan           func(*Server, context.Context, url.Values) (*plan, error)
+}
+
+// field is an input of a form. Parameters that are not fields come from the URL.
+type field struct {
+	Name, Label, Hint string
+	// Lines makes it a text area, and Choices a selection.
+	Lines   bool
+	Choices []string
+}
+
+// flagName finds the flags in a message that vtopctl shares.
+var flagName = regexp.MustCompile(`--[a-z-]+`)
+
+// inItsWords replaces the flags in a problem with the labels of the fields that have their names.
+func (c change) inItsWords(problem *adminapi.Error) *adminapi.Error {
+	if problem == nil {
+		return nil
+	}
+	label := func(flag string) string {
+		if i := slices.IndexFunc(c.Fields, func(f field) bool { return "--"+f.Name == flag }); i >= 0 {
+			return "“" + c.Fields[i].Label + "”"
+		}
+		return flag
+	}
+	return &adminapi.Error{Message: flagName.ReplaceAllStringFunc(problem.Message, label),
+		Hint: flagName.ReplaceAllStringFunc(problem.Hint, label)}
+}
+
+// plan is the result of a dry run.
+type plan struct {
+	// Effects says in sentences what would happen. Table has details, with its header first.
+	Effects []string
+	Table   [][]string
+	// Command is the vtopctl command that does the same.
+	Command string
+	// Confirm, if set, is a name that the operator must type, because something is destroyed or interrupted.
+	Confirm string
+	// Subject identifies the thing to change, if its name could pass to another one after the dry run.
+	Subject string
+	// apply returns the page that shows the result.
+	apply func(context.Context) (string, error)
+}
+
+func (p *plan) say(format string, args ...any) {
+	p.Effects = append(p.Effects, fmt.Sprintf(format, args...))
+}
+
+// quote adds lines that vtopctl prints too. An empty one is left out.
+func (p *plan) quote(lines ...string) {
+	for _, line := range lines {
+		if word, _, _ := strings.Cut(line, " "); word != "" && !strings.ContainsAny(word, "./=") { // not a name
+			line = strings.ToUpper(line[:1]) + line[1:]
+		}
+		if line != "" {
+			p.say("%s.", line)
+		}
+	}
+}
+
+// shortened limits the table to one page.
+func (p plan) shortened() *plan {
+	if more := len(p.Table) - 1 - pageSize; more > 0 {
+		p.Table = append(p.Table[:pageSize+1:pageSize+1], []string{"and " + count(int64(more)) + " more"})
+	}
+	return &p
+}
+
+type changePage struct {
+	change
+	// Subject names what the URL has selected.
+	Subject string
+	Action  string
+	Form    url.Values
+	Plan    *plan
+	Problem *adminapi.Error
+}
+
+func (s *Server) change(w http.ResponseWriter, r *http.Request) {
+	c, ok := changes[r.PathValue("name")]
+	if !ok {
+		s.fail(w, "", adminapi.Errorf(adminapi.CodeNotFound, "page %s not found", r.URL.Path))
+		return
+	}
+	if !s.mayChange() {
+		s.fail(w, c.Section, adminapi.Errorf(adminapi.CodeNotAllowed, "this console is read-only").
+			WithHint("start it without --read-only, and with a certificate that has the role admin"))
+		return
+	}
+	p := changePage{change: c, Action: r.URL.RequestURI(), Form: r.URL.Query()}
+	p.Subject = cmp.Or(p.Form.Get("group"), p.Form.Get("node"),
+		strings.TrimSuffix(p.Form.Get("topic")+"/"+p.Form.Get("range"), "/"))
+	if r.Method == http.MethodPost || len(c.Fields) == 0 { // the plans without a form only read
+		r.Body = http.MaxBytesReader(w, r.Body, maxForm)
+		next, err := s.step(r, &p)
+		if p.Problem = c.inItsWords(problemOf(err)); err == nil && next != "" {
+			http.Redirect(w, r, next, http.StatusSeeOther)
+			return
+		}
+	}
+	s.render(w, http.StatusOK, c.Section, "change", p)
+}
+
+// step makes the plan. If the request confirms it, step applies it and returns the next page.
+func (s *Server) step(r *http.Request, p *changePage) (next string, err error) {
+	if err := r.ParseForm(); err != nil {
+		return "", invalid("the form can't be read: %v", err)
+	}
+	confirmed := r.PostForm.Has("planned")
+	if !confirmed {
+		maps.Copy(p.Form, r.PostForm)
+	} else if p.Form, err = url.ParseQuery(r.PostForm.Get("planned")); err != nil {
+		return "", invalid("the form can't be read: %v", err)
+	}
+	// A change continues if the browser leaves.
+	ctx, cancel := context.WithTimeout(s.life, fleet.AskLong)
+	defer cancel()
+	s.cache.forget()
+	planned, err := p.plan(s, ctx, p.Form)
+	if err != nil {
+		return "", err
+	}
+	p.Plan = planned.shortened()
+	switch typed := input.Trim(r.PostForm.Get("confirm")); {
+	case !confirmed:
+		return "", nil
+	case r.PostForm.Get("subject") != planned.Subject:
+		return "", invalid("the name belongs to something else than in the dry run: nothing was changed")
+	case r.PostForm.Has("confirm") != (planned.Confirm != ""):
+		return "", invalid("the dry run is out of date, so nothing was changed: check this new one")
+	case typed != planned.Confirm:
+		return "", invalid("%q is not %s: nothing was changed", typed, planned.Confirm)
+	}
+	defer s.cache.forget()
+	return planned.apply(ctx)
+}
+
+// once makes a call that must not be repeated.
+func once[Req, Resp any](ctx context.Context, s *Server, route adminapi.Route[Req, Resp], req Req) (Resp, error) {
+	return route.Call(ctx, s.cfg.Fleet.Ready(ctx), req)
+}
+
+// calling returns the apply of a plan that makes one call.
+func calling[Req, Resp any](s *Server, route adminapi.Route[Req, Resp], req Req,
+	next string) func(context.Context) (string, error) {
+	return func(ctx context.Context) (string, error) {
+		_, err := once(ctx, s, route, req)
+		return next, err
+	}
+}
+
+// command returns a line for a shell or nothing. flags has names and values; a flag with an empty value is left out.
+func (s *Server) command(verb string, args []string, flags ...string) string {
+	if strings.Contains(strings.Join(slices.Concat(args, flags), ""), "\x00") {
+		return "" // no argument of a program can have it
+	}
+	var names, options []string
+	for _, arg := range args {
+		names = append(names, display.ShellWord(arg))
+	}
+	for flag := range slices.Chunk(flags, 2) {
+		if strings.HasPrefix(flag[1], "-") { // it must not look like another flag
+			options = append(options, "--"+flag[0]+"="+display.ShellWord(flag[1]))
+		} else if flag[1] != "" {
+			options = append(options, "--"+flag[0], display.ShellWord(flag[1]))
+		}
+	}
+	options = append(options, s.cfg.AdminFlags...)
+	if verb == "drill" || verb == "topic consume" || strings.HasPrefix(verb, "topic produce") {
+		options = append(options, s.cfg.KafkaFlags...)
+	}
+	words := slices.Concat(names, options)
+	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
+		words = slices.Concat(options, []string{"--"}, names)
+	}
+	return strings.Join(append([]string{"vtopctl", verb}, words...), " ")
+}

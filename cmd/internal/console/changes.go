@@ -1,0 +1,66 @@
+package console
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/drill"
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// changes has all that the console can change, by the name in the URL.
+var changes = map[string]change{
+	"create": {"Create a topic", "topics", []field{{Name: "topic", Label: "Name"},
+		{Name: "ranges", Label: "Ranges", Hint: "empty for the cluster's default"},
+		{Name: "replicas", Label: "Replicas", Hint: "empty for the cluster's default"},
+		{Name: "config", Label: "Settings", Hint: "one on each line, such as retention.ms=7d", Lines: true},
+	}, (*Server).planCreate},
+	"configure": {"Change settings", "topics", []field{
+		{Name: "config", Label: "Set", Hint: "one on each line, such as retention.ms=7d", Lines: true},
+		{Name: "unset", Label: "Reset to the default", Hint: "names of settings"},
+	}, (*Server).planConfigure},
+	"ranges":   {"Add ranges", "topics", []field{{Name: "ranges", Label: "New number of ranges"}}, (*Server).planRanges},
+	"replicas": {"Change replicas", "topics", []field{{Name: "replicas", Label: "Replicas"}}, (*Server).planReplicas},
+	"delete":   {"Delete the topic", "topics", nil, (*Server).planDelete},
+	"undelete": {"Undelete a topic", "topics", []field{{Name: "topic", Label: "Name"},
+		{Name: "as", Label: "New name", Hint: "empty for the same"},
+		{Name: "id", Label: "Topic id", Hint: "empty for the topic of that name that was deleted last"},
+	}, (*Server).planUndelete},
+	"produce": {"Write a record", "topics", []field{{Name: "key", Label: "Key", Hint: "empty for none"},
+		{Name: "value", Label: "Value", Lines: true},
+		{Name: "headers", Label: "Headers", Hint: "NAME=VALUE on each line", Lines: true},
+		{Name: "range", Label: "Range", Hint: "empty to let the key choose"},
+	}, (*Server).planProduce},
+	"resend": {"Send the record again", "topics", nil, (*Server).planResend},
+	"reset": {"Reset offsets", "groups", []field{{Name: "topic", Label: "Topic"},
+		{Name: "range", Label: "Range", Hint: "empty for all"},
+		{Name: "to", Label: "To", Hint: "earliest, latest, an offset, 2026-02-14T08:00:00Z or -1h"},
+	}, (*Server).planReset},
+	"drain":   {"Drain the node", "overview", nil, (*Server).planDrain},
+	"undrain": {"Cancel the drain", "overview", nil, (*Server).planUndrain},
+	"repair": {"Repair a replica", "leases", []field{{Name: "node", Label: "Node", Hint: "where to build the replica"},
+		{Name: "replace", Label: "Replace", Hint: "node whose replica to remove; empty for none"},
+	}, (*Server).planRepair},
+	"drill": {"Start a drill", "drills", []field{{Name: "kind", Label: "Drill", Choices: drill.Kinds()},
+		{Name: "duration", Label: "Duration", Hint: "such as 2m"},
+		{Name: "interval", Label: "Time between faults", Hint: "such as 10s"},
+	}, (*Server).planDrill},
+	"stop-drill": {"Stop the drill", "drills", nil, (*Server).planStopDrill},
+}
+
+// linesOf returns the lines of a text area that are not blank.
+func linesOf(text string) []string {
+	return slices.DeleteFunc(strings.Split(strings.ReplaceAll(text, "\r\n", "\n"), "\n"), func(line string) bool {
+		return input.Clean(line) == ""
+	})
+}
+
+// rangeArg returns TOPIC or TOPIC/N.
+func rangeArg(r adminapi.RangeRequest) string {
+	if r.Range == adminapi.AllRanges {
+		return r.Topic
+	}
+	return display.RangeName(r.Topic, r.Range)
+}

@@ -1,0 +1,68 @@
+package console
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+type groupsPage struct {
+	list[adminapi.Group]
+	// Most is the largest lag, which fills the chart.
+	Most int64
+}
+
+// groups lists the largest lag first.
+func (s *Server) groups(r *http.Request) (p groupsPage, _ error) {
+	groups, err := query(s, adminapi.ListGroups, adminapi.None{})
+	groups = slices.SortedFunc(slices.Values(groups), func(a, b adminapi.Group) int {
+		return cmp.Or(cmp.Compare(display.TotalLag(b), display.TotalLag(a)), strings.Compare(a.Group, b.Group))
+	})
+	p.list, p.Most = searched(r, groups, pageSize, groupText), 1
+	if len(groups) > 0 {
+		p.Most = max(1, display.TotalLag(groups[0]))
+	}
+	return p, err
+}
+
+func groupText(g adminapi.Group) string {
+	if g.Rebalance != nil {
+		return g.Group + " Rebalancing " + g.State
+	}
+	return g.Group + " " + g.State
+}
+
+func memberText(m adminapi.GroupMember) string {
+	return strings.Join(append([]string{m.ID, m.InstanceID, m.ClientID, m.ClientHost}, m.Assigned...), " ")
+}
+
+type groupPage struct {
+	Name    string
+	Detail  *adminapi.GroupDetail
+	Offsets list[adminapi.GroupOffset]
+	Members list[adminapi.GroupMember]
+	Most    int64
+	// Topic is the topic that a reset proposes.
+	Topic string
+}
+
+func (s *Server) group(r *http.Request) (p groupPage, err error) {
+	if p.Name, err = required(r, "group"); err != nil {
+		return p, err
+	}
+	if p.Detail, err = query(s, adminapi.GetGroup, adminapi.GroupRequest{ID: p.Name}); err != nil {
+		return p, err
+	}
+	p.Offsets = searched(r, p.Detail.CommittedDetail, pageSize, func(o adminapi.GroupOffset) string {
+		return display.RangeName(o.Topic, o.Range)
+	})
+	p.Members, p.Most = searchedAt(r, "members", p.Detail.MembersDetail, 20, memberText), 1
+	for _, o := range p.Detail.CommittedDetail {
+		p.Most, p.Topic = max(p.Most, o.Lag), cmp.Or(p.Topic, o.Topic)
+	}
+	return p, nil
+}

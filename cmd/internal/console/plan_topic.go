@@ -1,0 +1,212 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cmd/internal/deletion"
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/defaults"
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/topicconfig"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// The calls that change a topic have no dry run, so these plans use the limits and checks that the nodes use.
+
+func (s *Server) planCreate(_ context.Context, form url.Values) (*plan, error) {
+	r, err := rangeOf(form)
+	ranges, rangesErr := number("ranges", form.Get("ranges"), 0, fsm.MaxRangesPerTopic)
+	replicas, replicasErr := number("replicas", form.Get("replicas"), 0, fsm.MaxReplicas)
+	config, configErr := input.Settings(linesOf(form.Get("config")))
+	if err := cmp.Or(err, rangesErr, replicasErr, configErr); err != nil {
+		return nil, err
+	} else if err := s.validate(config, int(replicas)); err != nil {
+		return nil, err
+	}
+	if r.Topic == fsm.OffsetsTopic.Name {
+		return nil, invalid("%s is an internal topic: choose another name", r.Topic)
+	} else if _, err := s.topicOf(form); !fleet.HasCode(err, adminapi.CodeNotFound) {
+		return nil, cmp.Or(err, invalid("topic %s already exists", r.Topic))
+	}
+	req := adminapi.CreateTopicRequest{Name: r.Topic, Ranges: int(ranges), Replicas: int(replicas), Config: config}
+	flags := append([]string{"ranges", countFlag(ranges), "replicas", countFlag(replicas)}, settingFlags(config)...)
+	table := [][]string{{"Setting", "Value"}}
+	for _, name := range slices.Sorted(maps.Keys(config)) {
+		table = append(table, []string{name, config[name]})
+	}
+	p := &plan{Table: table, Command: s.command("topic create", []string{r.Topic}, flags...),
+		apply: calling(s, adminapi.CreateTopic, req, link("/topic", "topic", r.Topic))}
+	p.say("Topic %s is created. Ranges: %s. Replicas: %s.", r.Topic, cmp.Or(countFlag(ranges), "the cluster's default"),
+		cmp.Or(countFlag(replicas), "the cluster's default"))
+	s.warnOfNodes(p, replicas)
+	return p, nil
+}
+
+func (s *Server) planConfigure(ctx context.Context, form url.Values) (*plan, error) {
+	t, err := s.topicOf(form)
+	set, setErr := input.Settings(linesOf(form.Get("config")))
+	if err := cmp.Or(err, setErr); err != nil {
+		return nil, err
+	}
+	req := adminapi.ConfigureTopicRequest{TopicRequest: adminapi.TopicRequest{Topic: t.Name}, Set: set,
+		Delete: input.Words(form.Get("unset"))}
+	preview, after := deletion.Predict(ctx, s.cfg.Fleet.Ready(ctx), req), defaults.Changed(t.Config, set, req.Delete)
+	if err := cmp.Or(preview.Refusal, s.validate(set, 0)); err != nil {
+		return nil, err
+	}
+	p := &plan{Subject: t.ID, Table: compareSettings(t.Topic, after),
+		Command: s.command("topic alter", []string{t.Name},
+			append(settingFlags(set), "delete-config", strings.Join(req.Delete, ","))...),
+		apply: calling(s, adminapi.ConfigureTopic, req, link("/settings", "topic", t.Name))}
+	if len(p.Table) == 1 {
+		return nil, invalid("nothing to change: topic %s already has these settings", t.Name)
+	}
+	p.quote(display.Deletion(preview)...)
+	if preview.Deletes() {
+		p.Confirm = t.Name
+	}
+	return p, nil
+}
+
+func (s *Server) planRanges(_ context.Context, form url.Values) (*plan, error) {
+	t, err := s.topicOf(form)
+	n, numberErr := number("ranges", form.Get("ranges"), 0, fsm.MaxRangesPerTopic)
+	if err := cmp.Or(err, numberErr); err != nil {
+		return nil, err
+	} else if int(n) <= t.Ranges {
+		return nil, invalid("%d ranges: want more than the %d that %s has", n, t.Ranges, t.Name)
+	}
+	req := adminapi.AddRangesRequest{TopicRequest: adminapi.TopicRequest{Topic: t.Name}, Ranges: int(n)}
+	p := &plan{Subject: t.ID, Confirm: t.Name, Command: s.command("topic alter", []string{t.Name}, "ranges", countFlag(n)),
+		apply: calling(s, adminapi.AddRanges, req, link("/topic", "topic", t.Name))}
+	p.say("Topic %s grows from %d to %d ranges. Ranges can't be removed again.", t.Name, t.Ranges, n)
+	p.say("New records of a key may go to another range, so consumers may see them before the older ones.")
+	return p, nil
+}
+
+func (s *Server) planReplicas(_ context.Context, form url.Values) (*plan, error) {
+	t, err := s.topicOf(form)
+	n, numberErr := number("replicas", form.Get("replicas"), 0, fsm.MaxReplicas)
+	if err := cmp.Or(err, numberErr); err != nil {
+		return nil, err
+	} else if n == 0 {
+		return nil, invalid("replicas %q: want 1 or more", form.Get("replicas"))
+	} else if err := topicconfig.Validate(t.Config, int(n)); err != nil {
+		return nil, err
+	}
+	req := adminapi.AlterTopicRequest{TopicRequest: adminapi.TopicRequest{Topic: t.Name}, ReplicationFactor: int(n)}
+	p := &plan{Subject: t.ID, Command: s.command("topic alter", []string{t.Name}, "replicas", countFlag(n)),
+		apply: calling(s, adminapi.AlterTopic, req, link("/topic", "topic", t.Name))}
+	p.say("The replication factor of %s changes from %d to %d. One replica has %s.", t.Name, t.ReplicationFactor, n,
+		display.Size(display.OrUnknown(t.Usage).Bytes))
+	s.warnOfNodes(p, n)
+	if int(n) < t.ReplicationFactor {
+		p.say("Copies are deleted, so the topic survives fewer failures.")
+		p.Confirm = t.Name
+	}
+	return p, nil
+}
+
+func (s *Server) planDelete(ctx context.Context, form url.Values) (*plan, error) {
+	t, err := s.topicOf(form)
+	if err != nil {
+		return nil, err
+	}
+	key, _ := topicconfig.Lookup(vtop.DeletionProtection)
+	if value, _ := (defaults.Layers{Topic: t.Config, Cluster: t.Defaults}).Value(key); value == "true" {
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "topic %s is protected from deletion", t.Name).
+			WithHint("change its setting %s to false first", key.Name)
+	}
+	p := &plan{Subject: t.ID, Confirm: t.Name, Command: s.command("topic delete", []string{t.Name}),
+		apply: calling(s, adminapi.DeleteTopic, adminapi.TopicRequest{Topic: t.Name}, "/topics")}
+	_, prospect := display.UndoProspect(ctx, s.cfg.Fleet, t.Name)
+	p.say("This deletes topic %s and all its records; %s.", t.Name, prospect)
+	u := display.OrUnknown(t.Usage)
+	p.say("Records: %s. Size: %s. Clients now write %s and read %s.", display.RecordCount(u.Records, u.Compacted),
+		display.Size(u.Bytes), display.BytesPerSecond(u.ProducedBytes), display.BytesPerSecond(u.FetchedBytes))
+	return p, nil
+}
+
+func (s *Server) planUndelete(ctx context.Context, form url.Values) (*plan, error) {
+	r, err := rangeOf(form)
+	if err != nil {
+		return nil, err
+	}
+	req := adminapi.UndeleteRequest{Topic: r.Topic, As: input.Clean(form.Get("as")), ID: input.Clean(form.Get("id"))}
+	p := &plan{Command: s.command("topic undelete", []string{req.Topic}, "as", req.As, "id", req.ID),
+		apply: calling(s, adminapi.UndeleteTopic, req, link("/topics", "q", cmp.Or(req.As, req.Topic)))}
+	req.DryRun = true
+	restore, err := once(ctx, s, adminapi.UndeleteTopic, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range restore.Topics {
+		if restore.Point == nil {
+			p.say("Topic %s comes back from the nodes' disks, so nothing is downloaded.", t.Name)
+			continue
+		}
+		p.say("Topic %s comes back as it was at %s, with %s, %s (%s) and the offsets of %s.", t.Name,
+			clock(restore.Point.Time), display.Counted(int64(t.Ranges), "range"), display.Counted(t.Offsets, "offset"),
+			display.Size(t.Bytes), display.Counted(int64(t.Groups), "group"))
+	}
+	p.quote(restore.Notes...)
+	return p, nil
+}
+
+// validate checks settings as the cluster will.
+func (s *Server) validate(config map[string]string, replicas int) error {
+	now, err := s.status()
+	if err != nil {
+		return err
+	}
+	return topicconfig.ValidateAt(uint32(now.FeatureLevel), config, replicas)
+}
+
+func (s *Server) warnOfNodes(p *plan, replicas int64) {
+	if now, err := s.status(); err == nil && replicas > int64(len(now.Nodes)) {
+		p.say("Warning: the cluster has only %s, so it will refuse this.", display.Counted(int64(len(now.Nodes)), "node"))
+	}
+}
+
+// compareSettings returns a table of the settings that differ once a topic has the settings config.
+func compareSettings(t adminapi.Topic, config map[string]string) [][]string {
+	rows := [][]string{{"Setting", "Before", "After"}}
+	for _, key := range topicconfig.Keys() {
+		text := func(own map[string]string) string {
+			value, source := defaults.Layers{Topic: own, Cluster: t.Defaults, Replicas: t.ReplicationFactor}.Value(key)
+			if source != defaults.FromTopic {
+				value += " (default)"
+			}
+			return value
+		}
+		if before, after := text(t.Config), text(config); before != after {
+			rows = append(rows, []string{key.Name, before, after})
+		}
+	}
+	return rows
+}
+
+// settingFlags returns the flags for command.
+func settingFlags(settings map[string]string) (flags []string) {
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		flags = append(flags, "config", name+"="+settings[name])
+	}
+	return flags
+}
+
+// countFlag is the value of a flag whose default is 0.
+func countFlag(n int64) string {
+	if n == 0 {
+		return ""
+	}
+	return strconv.FormatInt(n, 10)
+}

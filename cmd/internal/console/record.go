@@ -1,0 +1,210 @@
+package console
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// The limits of what is shown of one key, value or header, in bytes.
+const (
+	rowBytes    = 200
+	textBytes   = 64 << 10
+	binaryBytes = 4 << 10
+	maxHeaders  = 100
+	// maxDepth limits the JSON that is indented, because its size grows with the square of its depth.
+	maxDepth = 16
+)
+
+// content is a key, a value or a header as it is shown.
+type content struct {
+	// Kind is null, empty, text, JSON or binary.
+	Kind, Text string
+	Size       int64
+	Cut        bool
+}
+
+// head returns the start of data without a broken character at its end, and whether that is text.
+func head(data []byte, limit int) (_ []byte, isText bool) {
+	n := min(len(data), limit)
+	for back := 0; n < len(data) && back < utf8.UTFMax-1 && !utf8.RuneStart(data[n]); back++ {
+		n--
+	}
+	return data[:n], utf8.Valid(data[:n]) && !bytes.ContainsFunc(data[:n], func(c rune) bool {
+		return c < ' ' && !strings.ContainsRune("\t\n\r\x1b", c)
+	})
+}
+
+// brief returns one line of data.
+func brief(data []byte) content {
+	start, isText := head(data, rowBytes)
+	c := content{Kind: "text", Size: int64(len(data))}
+	switch {
+	case data == nil:
+		c.Kind = "null"
+	case len(data) == 0:
+		c.Kind = "empty"
+	case isText:
+		c.Text = plain.Line(string(start))
+	default:
+		start = start[:min(len(start), rowBytes/4)]
+		c.Kind, c.Text = "binary", fmt.Sprintf("% x", start)
+	}
+	c.Cut = len(start) < len(data)
+	return c
+}
+
+// full formats data for the page of its record.
+func full(data []byte) content {
+	c := brief(data)
+	start, isText := head(data, textBytes)
+	var indented bytes.Buffer
+	switch depth := depthOf(start); {
+	case len(data) == 0:
+	case !isText:
+		start = start[:min(len(start), binaryBytes)]
+		c.Kind, c.Text = "binary", hex.Dump(start)
+	case len(start) == len(data) && depth > 0 && depth <= maxDepth && json.Indent(&indented, data, "", "  ") == nil:
+		c.Kind, c.Text = "JSON", indented.String()
+	default:
+		c.Text = string(start)
+	}
+	c.Cut = len(start) < len(data)
+	return c
+}
+
+// depthOf returns how deep the brackets of a JSON text are nested.
+func depthOf(text []byte) (most int) {
+	depth, quoted := 0, false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case quoted:
+		case c == '[' || c == '{':
+			depth++
+			most = max(most, depth)
+		case c == ']' || c == '}':
+			depth--
+		}
+	}
+	return most
+}
+
+// recordRow is a record in a list. It keeps none of the record's memory.
+type recordRow struct {
+	Topic       string
+	Range       int32
+	Offset      int64
+	Time        time.Time
+	Key, Value  content
+	Uncommitted string
+	// InTransaction marks a record that may be aborted or open.
+	InTransaction bool
+	// Event is set for a record of the audit trail.
+	Event audit.Event
+}
+
+func rowOf(r *records.Record, uncommitted, isEvent bool) recordRow {
+	row := recordRow{Topic: r.Topic, Range: r.Partition, Offset: r.Offset, Time: r.Timestamp, Key: brief(r.Key),
+		Value: brief(r.Value)}
+	if uncommitted {
+		row.Uncommitted, row.InTransaction = "on", r.Attrs.IsTransactional()
+	}
+	if isEvent && (len(r.Value) > textBytes || json.Unmarshal(r.Value, &row.Event) != nil) {
+		row.Event = audit.Event{Detail: row.Value.Text}
+	}
+	return row
+}
+
+// oneRecord is a records.Sink that keeps the record of a query for one offset.
+type oneRecord struct{ *records.Record }
+
+// Write implements records.Sink.
+func (o *oneRecord) Write(r *records.Record) error {
+	o.Record = records.Clone(r)
+	return nil
+}
+
+// Flush implements records.Sink.
+func (o *oneRecord) Flush() error { return nil }
+
+// readRecord reads the record that the parameters topic, range and offset name.
+func (s *Server) readRecord(ctx context.Context, params url.Values) (*records.Record, error) {
+	r, err := oneRangeOf(params)
+	if err != nil {
+		return nil, err
+	}
+	offset, err := number("offset", params.Get("offset"), 0, math.MaxInt64-1)
+	if err != nil {
+		return nil, err
+	}
+	var found oneRecord
+	_, err = s.consume(ctx, records.Query{Topic: r.Topic, Range: r.Range, From: records.AtOffset(offset),
+		Until: records.AtOffset(offset + 1), Committed: params.Get("uncommitted") == ""}, &found, records.Observer{})
+	if err == nil && found.Record == nil {
+		err = adminapi.Errorf(adminapi.CodeNotFound, "%s has no record at offset %d", display.RangeName(r.Topic, r.Range),
+			offset).WithHint("it is deleted, compacted, not committed, or the marker of a transaction")
+	}
+	return found.Record, err
+}
+
+// hidden reports whether the readers of committed records don't get a record, which readRecord has returned for params.
+func (s *Server) hidden(ctx context.Context, params url.Values, r *records.Record) (bool, error) {
+	if !r.Attrs.IsTransactional() || params.Get("uncommitted") == "" {
+		return false, nil
+	}
+	params = maps.Clone(params)
+	params.Del("uncommitted")
+	_, err := s.readRecord(ctx, params)
+	if fleet.HasCode(err, adminapi.CodeNotFound) {
+		return true, nil
+	}
+	return false, err
+}
+
+const hiddenText = "Readers of committed records don't get this record: its transaction is aborted or open, or an " +
+	"earlier one is open."
+
+type recordPage struct {
+	recordRow
+	Warning     string
+	Headers     [][2]content
+	MoreHeaders int
+}
+
+func (s *Server) record(r *http.Request) (p recordPage, _ error) {
+	found, err := s.readRecord(r.Context(), r.URL.Query())
+	if err != nil {
+		return p, err
+	}
+	p.recordRow = rowOf(found, r.FormValue("uncommitted") != "", false)
+	p.Key, p.Value, p.MoreHeaders = full(found.Key), full(found.Value), max(0, len(found.Headers)-maxHeaders)
+	if hidden, err := s.hidden(r.Context(), r.URL.Query(), found); err != nil {
+		return p, err
+	} else if hidden {
+		p.Warning = hiddenText
+	}
+	for _, h := range found.Headers[:len(found.Headers)-p.MoreHeaders] {
+		p.Headers = append(p.Headers, [2]content{brief(append([]byte{}, h.Key...)), brief(h.Value)})
+	}
+	return p, nil
+}

@@ -1,0 +1,90 @@
+package console
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+const (
+	// maxReads limits the searches, tails and downloads in progress. Each holds one response of each leader.
+	maxReads = 16
+	// shownRecords is the number of records that a search finds, and keptRows the number that a page keeps.
+	shownRecords = 100
+	keptRows     = 500
+	// sendEvery is the time between two messages of a stream, and writeTime how long a browser may take to accept one.
+	sendEvery = 200 * time.Millisecond
+	writeTime = 30 * time.Second
+)
+
+// parseSearch reads the form of the records page. Without a start, it selects the newest records.
+func parseSearch(params url.Values, now time.Time) (q records.Query, _ error) {
+	r, err := rangeOf(params)
+	if err != nil {
+		return q, err
+	}
+	q = records.Query{Topic: r.Topic, Range: r.Range, Follow: params.Get("follow") != "",
+		Committed: params.Get("uncommitted") == ""}
+	if q.Filter.Text, err = records.NewSubstring(params.Get("text"), params.Get("anycase") != ""); err != nil {
+		return q, invalid("text: %v", err)
+	}
+	if key := params.Get("key"); key != "" {
+		q.Filter.Key = []byte(key)
+	}
+	if text := params.Get("header"); input.Clean(text) != "" {
+		h, _, err := records.ParseHeader(text)
+		if err != nil {
+			return q, invalidField(err)
+		}
+		q.Filter.Headers = []records.Header{h}
+	}
+	switch from := input.Clean(params.Get("from")); {
+	case from == "":
+		q.Last = shownRecords
+	case !q.Follow:
+		q.Limit = shownRecords
+		fallthrough
+	default:
+		if q.From, err = records.ParsePosition("from", withZone(from), now); err != nil {
+			return q, invalidField(err)
+		}
+	}
+	return q, nil
+}
+
+// invalidField converts an error about a flag to one about the field of the same name.
+func invalidField(err error) error { return invalid("%s", strings.TrimPrefix(err.Error(), "--")) }
+
+// withZone makes a time as the pages show it valid for vtopctl, which wants the zone. Other texts stay as they are.
+func withZone(text string) string {
+	if t, err := time.Parse(time.DateTime, input.Clean(text)); err == nil {
+		return t.Format(time.RFC3339)
+	}
+	return text
+}
+
+// searchPage has no records: its script gets them from Stream.
+type searchPage struct {
+	Form             url.Values
+	Topic            string
+	Problem          *adminapi.Error
+	Stream, Download string
+	// NewestFirst puts each record above the earlier ones.
+	NewestFirst bool
+}
+
+func newSearchPage(params url.Values) searchPage {
+	q, err := parseSearch(params, time.Now())
+	return searchPage{Form: params, Topic: params.Get("topic"), Problem: problemOf(err), NewestFirst: q.Limit == 0,
+		Stream: "/records/stream?" + params.Encode(), Download: "/records/download?" + params.Encode()}
+}
+
+func (s *Server) search(r *http.Request) (searchPage, error) {
+	_, err := required(r, "topic")
+	return newSearchPage(r.URL.Query()), err
+}

@@ -1,0 +1,190 @@
+// Package console serves the cluster's state to a browser, as pages that are rendered here.
+//
+// It is a client like any other: it calls the admin port with the operator's certificate, and the Kafka port with the
+// operator's login. A page is a function that returns its data, and a template of the same name in pages/. GET changes
+// nothing; all changes go through change.go.
+package console
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"html/template"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"runtime"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/transport/tlsid"
+)
+
+const defaultPort = 9643
+
+// ClientID is the console's name as a Kafka client.
+const ClientID = "vtop-console"
+
+// headroomBytes is allocated and never used, so that the garbage collector waits for that much more garbage. Otherwise
+// a search starts it after every few responses, and each time it marks all templates. A higher GOGC would do the same,
+// but would also multiply the memory of many searches.
+const headroomBytes = 48 << 20
+
+// Config configures a console.
+type Config struct {
+	Fleet *fleet.Fleet
+	// Kafka has the login. Without Bootstrap, the console uses the addresses that the nodes advertise.
+	Kafka records.Cluster
+	// AdminFlags and KafkaFlags make the commands that pages show reach the same cluster. They are quoted for a shell.
+	AdminFlags, KafkaFlags []string
+	// Explain, if set, adds a hint to an error of package records.
+	Explain func(error) error
+	// Listen is HOST:PORT. If it is empty, the console uses Port (9643) on loopback, or else a free port.
+	Listen string
+	Port   int
+	// TLS has the certificate for browsers. An address other than loopback needs it, and ReadOnly.
+	TLS      tlsid.Files
+	ReadOnly bool
+	// Announce receives each link. Out receives the result of a drill that no page can show any more.
+	Announce func(Link)
+	Out      io.Writer
+}
+
+// Server is a console.
+type Server struct {
+	cfg       Config
+	listener  net.Listener
+	guard     *guard
+	templates map[string]*template.Template
+	cache     cache
+	load      load
+	drills    drills
+	// reads has an item for each read of records that is in progress.
+	reads chan struct{}
+
+	// life ends when Serve stops. work counts the goroutines that outlive their request.
+	life context.Context
+	work sync.WaitGroup
+}
+
+// Listen opens the console's port. It does not contact the cluster, so the console also opens while that is down.
+func Listen(cfg Config) (*Server, error) {
+	s := &Server{cfg: cfg, reads: make(chan struct{}, maxReads)}
+	s.guard = &guard{announce: cfg.Announce, shared: cfg.ReadOnly, token: rand.Text(), session: rand.Text()}
+	s.templates = parseTemplates(s.mayChange())
+	var err error
+	if (cfg.TLS.Cert == "") != (cfg.TLS.Key == "") {
+		return nil, errors.New("--listen-tls-cert and --listen-tls-key go together")
+	} else if cfg.TLS.Cert != "" {
+		s.guard.certificate, err = tlsid.NewReloader(cfg.TLS, func(c tlsid.Certificates) (*tls.Certificate, error) {
+			own, err := c.Own, error(nil)
+			own.Leaf, err = x509.ParseCertificate(own.Certificate[0])
+			return &own, err
+		})
+		if err != nil {
+			return nil, fmt.Errorf("--listen-tls-cert: %w", err)
+		}
+	}
+	if s.listener, err = cfg.listen(); err != nil {
+		return nil, err
+	}
+	s.guard.setAddress(cfg.Listen, s.listener.Addr().(*net.TCPAddr))
+	if c := s.guard.certificate; c != nil {
+		s.listener = tls.NewListener(s.listener, &tls.Config{MinVersion: tls.VersionTLS12,
+			GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.Current(), nil }})
+	}
+	return s, nil
+}
+
+func (c Config) listen() (net.Listener, error) {
+	if c.Listen == "" {
+		if l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(cmp.Or(c.Port, defaultPort))); err == nil {
+			return l, nil
+		}
+		return net.Listen("tcp", "127.0.0.1:0")
+	}
+	addr, err := net.ResolveTCPAddr("tcp", input.Clean(c.Listen))
+	if err != nil {
+		return nil, fmt.Errorf("--listen %q: %w; want HOST:PORT, such as 127.0.0.1:%d", c.Listen, err, defaultPort)
+	}
+	if !addr.IP.IsLoopback() && (c.TLS.Cert == "" || !c.ReadOnly) {
+		return nil, fmt.Errorf("--listen %s is open to the network: add --read-only, --listen-tls-cert and "+
+			"--listen-tls-key, or listen on 127.0.0.1", c.Listen)
+	}
+	return net.Listen("tcp", addr.String())
+}
+
+// Serve announces the link, and serves until ctx ends. It then stops a running drill, and waits for its checks.
+func (s *Server) Serve(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer s.work.Wait()
+	defer cancel()
+	defer runtime.KeepAlive(make([]byte, headroomBytes))
+	s.life = ctx
+	server := &http.Server{Handler: s.guard.wrap(s.routes()), ReadHeaderTimeout: 5 * time.Second,
+		IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 256 << 10, ErrorLog: log.New(io.Discard, "", 0),
+		BaseContext: func(net.Listener) context.Context { return ctx }}
+	s.work.Go(func() { s.cfg.Fleet.Learn(ctx) })
+	s.guard.announceFirst()
+	failed := make(chan error, 1)
+	go func() { failed <- server.Serve(s.listener) }()
+	select {
+	case err := <-failed:
+		return errors.Join(err, server.Close())
+	case <-ctx.Done():
+	}
+	if s.drills.current().Running {
+		fmt.Fprintln(s.cfg.Out, "stopping the drill, and waiting for the cluster to recover")
+	}
+	grace, stop := context.WithTimeout(context.Background(), 2*time.Second)
+	defer stop()
+	if server.Shutdown(grace) != nil {
+		return server.Close()
+	}
+	return nil
+}
+
+func (s *Server) mayChange() bool { return !s.cfg.ReadOnly && s.cfg.Fleet.MayChange() }
+
+func (s *Server) routes() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("GET /{$}", page(s, "overview", "overview", s.overview))
+	mux.Handle("GET /topics", page(s, "topics", "topics", s.topics))
+	mux.Handle("GET /topic", page(s, "topics", "topic", s.topic))
+	mux.Handle("GET /settings", page(s, "topics", "settings", s.settings))
+	mux.Handle("GET /records", page(s, "topics", "records", s.search))
+	mux.Handle("GET /record", page(s, "topics", "record", s.record))
+	mux.Handle("GET /groups", page(s, "groups", "groups", s.groups))
+	mux.Handle("GET /group", page(s, "groups", "group", s.group))
+	mux.Handle("GET /leases", page(s, "leases", "leases", s.leases))
+	mux.Handle("GET /range", page(s, "leases", "range", s.oneRange))
+	mux.Handle("GET /repairs", page(s, "leases", "repairs", s.repairs))
+	mux.Handle("GET /transactions", page(s, "transactions", "transactions", s.transactions))
+	mux.Handle("GET /transaction", page(s, "transactions", "transaction", s.transaction))
+	mux.Handle("GET /access", page(s, "access", "access", s.access))
+	mux.Handle("GET /users", page(s, "access", "users", s.users))
+	mux.Handle("GET /check", page(s, "access", "check", s.check))
+	mux.Handle("GET /audit", page(s, "access", "audit", s.audit))
+	mux.Handle("GET /drills", page(s, "drills", "drills", s.drill))
+	mux.HandleFunc("GET /drills/report", s.drillReport)
+	mux.HandleFunc("GET /records/stream", s.streamRecords)
+	mux.HandleFunc("GET /records/download", s.downloadRecords)
+	mux.HandleFunc("GET /record/download", s.downloadRecord)
+	mux.HandleFunc("GET /change/{name}", s.change)
+	mux.HandleFunc("POST /change/{name}", s.change)
+	mux.Handle("GET /static/{file}", http.FileServerFS(static))
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		s.fail(w, "", adminapi.Errorf(adminapi.CodeNotFound, "page %s not found", r.URL.Path))
+	})
+	return mux
+}

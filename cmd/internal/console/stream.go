@@ -1,0 +1,127 @@
+package console
+
+import (
+	"cmp"
+	"encoding/json"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/internal/plain"
+)
+
+// message is one line of a stream. Rows and Problem are HTML; the other fields are text.
+type message struct {
+	// Clear removes the rows of earlier messages.
+	Clear   bool     `json:"clear,omitempty"`
+	Rows    []string `json:"rows,omitempty"`
+	Status  string   `json:"status"`
+	Note    string   `json:"note,omitempty"`
+	Problem string   `json:"problem,omitempty"`
+	// Next links to the records after these.
+	Next string `json:"next,omitempty"`
+	Done bool   `json:"done,omitempty"`
+}
+
+// stream is a records.Sink that sends rows to a page. If a tail gets more records for one message than the page keeps,
+// it leaves out the older ones, and says so.
+type stream struct {
+	server   *Server
+	w        http.ResponseWriter
+	query    records.Query
+	template string
+	rows     []recordRow
+	next     message
+	sentAt   time.Time
+	skipped  int64
+	offset   int64 // of the last record
+	// candidates counts the rows that are shown until a search from the end has its result.
+	candidates int
+	err        error
+}
+
+func (st *stream) rowOf(r *records.Record) recordRow {
+	return rowOf(r, !st.query.Committed, st.template == "auditRow")
+}
+
+// candidate shows a match early, so that the operator need not wait for the end of a long search.
+func (st *stream) candidate(r *records.Record) {
+	if st.candidates < shownRecords {
+		st.rows, st.candidates = append(st.rows, st.rowOf(r)), st.candidates+1
+	}
+}
+
+// Write implements records.Sink.
+func (st *stream) Write(r *records.Record) error {
+	if st.candidates > 0 {
+		st.rows, st.candidates, st.next.Clear = nil, 0, true
+	}
+	if len(st.rows) == keptRows {
+		st.rows, st.skipped = st.rows[1:], st.skipped+1
+	}
+	st.rows, st.offset = append(st.rows, st.rowOf(r)), r.Offset
+	return nil
+}
+
+// Flush implements records.Sink.
+func (st *stream) Flush() error { return st.err }
+
+func (st *stream) progress(p records.Progress) {
+	if time.Since(st.sentAt) < sendEvery {
+		return
+	}
+	if st.next.Status = display.SearchText(p); st.next.Status == "" && st.query.Follow {
+		st.next.Status = "following: " + display.Counted(p.Matched, "record")
+	}
+	if st.candidates > 0 && p.Remaining > 0 {
+		st.next.Status += "; not sorted yet"
+	}
+	st.send()
+}
+
+func (st *stream) send() {
+	for _, row := range st.rows {
+		text, err := st.server.execute("parts", st.template, row)
+		st.next.Rows, st.err = append(st.next.Rows, text), cmp.Or(st.err, err)
+	}
+	if st.skipped > 0 {
+		st.next.Status += "; " + count(st.skipped) + " came too fast to be shown"
+	}
+	control := http.NewResponseController(st.w)
+	st.err = cmp.Or(st.err, control.SetWriteDeadline(time.Now().Add(writeTime)), json.NewEncoder(st.w).Encode(st.next),
+		control.Flush(), control.SetWriteDeadline(time.Time{}))
+	st.rows, st.next, st.sentAt = nil, message{}, time.Now()
+}
+
+// streamRecords runs a search until it is complete, or the browser closes the connection.
+func (s *Server) streamRecords(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	st := &stream{server: s, w: w, template: "recordRow"}
+	if r.FormValue("view") == "audit" {
+		st.template = "auditRow"
+	}
+	var done records.Progress
+	var err error
+	if st.query, err = parseSearch(r.URL.Query(), time.Now()); err == nil {
+		done, err = s.consume(r.Context(), st.query, st, records.Observer{Progress: st.progress, Candidate: st.candidate,
+			Note: func(text string) { st.next.Note = plain.Line(text) }})
+	}
+	st.next.Done, st.next.Status = true, display.Counted(done.Matched, "record")
+	switch {
+	case err != nil:
+		st.next.Problem, _ = s.execute("parts", "problem", problemOf(err)) // it has only two texts
+		st.next.Status = "failed after " + st.next.Status
+	case done.Matched == 0:
+		st.next.Status = display.NothingFound(done)
+	case done.Matched < shownRecords:
+	case st.query.Last > 0:
+		st.next.Status = "the newest " + st.next.Status
+	case st.query.Range == records.AnyRange:
+		st.next.Status = "the first " + st.next.Status + "; choose a range to read on"
+	default:
+		st.next.Next = with(r, "/records", "from", strconv.FormatInt(st.offset+1, 10))
+	}
+	st.send()
+}

@@ -1,0 +1,120 @@
+package console
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/internal/defaults"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+type topicsPage struct {
+	list[adminapi.TopicUsage]
+	Sort string
+	// Backups is nil if the cluster does not answer. Restore is the running restore, or the last one if it has failed.
+	Backups *adminapi.Backups
+	Restore *adminapi.Restore
+}
+
+func (s *Server) topics(r *http.Request) (topicsPage, error) {
+	topics, err := query(s, adminapi.ListTopicUsage, adminapi.None{})
+	if err != nil {
+		return topicsPage{}, err
+	}
+	order := r.FormValue("sort")
+	if value := display.TopicOrders[order]; value != nil {
+		topics = slices.SortedStableFunc(slices.Values(topics), func(a, b adminapi.TopicUsage) int {
+			return cmp.Compare(value(display.OrUnknown(b.Usage)), value(display.OrUnknown(a.Usage)))
+		})
+	}
+	p := topicsPage{list: searched(r, topics, pageSize, func(t adminapi.TopicUsage) string { return t.Name }), Sort: order}
+	p.Backups, _ = query(s, adminapi.GetBackups, adminapi.None{})
+	if last, err := query(s, adminapi.GetRestore, adminapi.None{}); err == nil && last.State != adminapi.RestoreNone &&
+		last.State != adminapi.RestoreDone {
+		p.Restore = last
+	}
+	return p, nil
+}
+
+func (s *Server) topicOf(params url.Values) (*adminapi.TopicDetail, error) {
+	r, err := rangeOf(params)
+	if err != nil {
+		return nil, err
+	}
+	return query(s, adminapi.GetTopic, adminapi.TopicRequest{Topic: r.Topic})
+}
+
+type topicPage struct {
+	*adminapi.TopicDetail
+	List    list[adminapi.Lease]
+	Sizes   map[int32]int64
+	Clients list[adminapi.KafkaClient]
+	// NoClients says why the clients are not known.
+	NoClients *adminapi.Error
+}
+
+func (s *Server) topic(r *http.Request) (p topicPage, err error) {
+	if p.TopicDetail, err = s.topicOf(r.URL.Query()); err != nil {
+		return p, err
+	}
+	p.List, p.Sizes = searched(r, p.Leases, pageSize, leaseText), map[int32]int64{}
+	for _, l := range p.List.Items {
+		p.Sizes[l.Range] = adminapi.Unknown
+	}
+	for _, u := range p.RangeUsage {
+		p.Sizes[u.Range] = u.Bytes
+	}
+	clients, err := query(s, adminapi.ListClients, adminapi.ClientsRequest{Topic: p.Name, Recent: true})
+	if p.NoClients = problemOf(err); err == nil {
+		p.Clients = searchedAt(r, "clients", clients.Clients, 10, clientText)
+	}
+	return p, nil
+}
+
+func clientText(c adminapi.KafkaClient) string {
+	return strings.Join([]string{c.ClientID, c.Software, c.Principal, c.Host}, " ")
+}
+
+func leaseText(l adminapi.Lease) string {
+	return display.RangeName(l.Topic, l.Range) + " " + l.Holder + " " + display.LeaseState(l)
+}
+
+// setting has an empty Value unless the topic has set it.
+type setting struct {
+	Name, Value, Default, Doc string
+	FromCluster               bool
+}
+
+type settingsPage struct {
+	Topic    string
+	Settings []setting
+}
+
+// settings lists the settings that the topic has set first, and those without an effect last.
+func (s *Server) settings(r *http.Request) (p settingsPage, _ error) {
+	t, err := s.topicOf(r.URL.Query())
+	if err != nil {
+		return p, err
+	}
+	inherited := defaults.Layers{Cluster: t.Defaults, Replicas: t.ReplicationFactor}
+	all := defaults.Layers{Topic: t.Config, Cluster: t.Defaults, Replicas: t.ReplicationFactor}
+	var own, others, idle []setting
+	for _, key := range all.Keys() {
+		value, source := inherited.Value(key)
+		row := setting{Name: key.Name, Default: value, Doc: key.Doc, FromCluster: source == defaults.FromCluster}
+		switch value, source := all.Value(key); {
+		case source == defaults.FromTopic:
+			row.Value = cmp.Or(value, `""`)
+			own = append(own, row)
+		case strings.HasPrefix(key.Doc, "No effect"):
+			idle = append(idle, row)
+		default:
+			others = append(others, row)
+		}
+	}
+	return settingsPage{t.Name, slices.Concat(own, others, idle)}, nil
+}

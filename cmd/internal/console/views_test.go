@@ -1,0 +1,139 @@
+package console
+
+import (
+	"fmt"
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+func TestLoad_ComparesReadings(t *testing.T) {
+	reading := func(in, fast, all int) counters {
+		return parseCounters(fmt.Sprintf("# HELP text\n%s{topic=\"a\"} %d\n%s0.001\"} %d\n%[3]s0.003\"} %[5]d\n"+
+			"%[3]s+Inf\"} %[5]d\nother 7\n", producedSeries, in, latencySeries, fast, all))
+	}
+	from, to := time.Unix(0, 0), time.Unix(2, 0)
+	got := between(map[string]counters{"n1": reading(1000, 10, 10), "restarted": reading(9000, 90, 90)},
+		map[string]counters{"n1": reading(3000, 35, 110), "restarted": reading(200, 0, 0), "new": reading(5000, 9, 9)},
+		from, to)
+	if got.in != 1100 || got.out != 0 || math.Abs(got.p50-5.0/3) > 1e-9 {
+		t.Errorf("got %+v, want 1100 B/s in, nothing out, and a median of 1.67 ms", got)
+	}
+	if got := between(nil, nil, from, to); got != (sample{to, -1, -1, -1, -1}) {
+		t.Errorf("without readings, got %+v, want unknown values", got)
+	}
+}
+
+func TestLoad_ReadsOnceForEachStatus(t *testing.T) {
+	var l load
+	first, second := &adminapi.Status{}, &adminapi.Status{}
+	began, during := l.begin(first), l.begin(second)
+	l.add(time.Now(), nil)
+	if again, next := l.begin(first), l.begin(second); !began || during || again || !next {
+		t.Errorf("a reading began first: %t, during another: %t, again: %t, next: %t", began, during, again, next)
+	}
+}
+
+func TestPlan_ShowsOnePageOfItsTable(t *testing.T) {
+	got := plan{Table: make([][]string, 1+10_000)}.shortened().Table
+	if len(got) != 52 || got[51][0] != "and 9,950 more" {
+		t.Errorf("got %d rows, the last is %q", len(got), got[len(got)-1])
+	}
+}
+
+func TestEpochs_PauseIncludesLeasesThatNeverServed(t *testing.T) {
+	change := func(epoch int32, why string, second int64) adminapi.LeaseChange {
+		return adminapi.LeaseChange{Epoch: epoch, Why: why, At: time.Unix(second, 0)}
+	}
+	got := epochsOf([]adminapi.LeaseChange{change(3, "started", 17), change(3, "granted: too slow", 16),
+		change(2, "granted: n1 left", 11), change(1, "released", 10), change(1, "started", 1)})
+	if len(got) != 3 || got[0].Pause != "7s" || got[0].Reason != "too slow" || !got[0].Ended.IsZero() ||
+		!got[1].Started.IsZero() || got[2].Ended.Unix() != 10 || got[2].Pause != "" {
+		t.Errorf("got %+v", got)
+	}
+	// The holder may have been dead for most of its epoch.
+	got = epochsOf([]adminapi.LeaseChange{change(2, "started", 101), change(2, "granted: n1 restarted", 100),
+		change(1, "started", 2), change(1, "granted: new", 1)})
+	if got[0].Pause != "at least 1s" || got[1].Pause != "1s" {
+		t.Errorf("after a failure, got %+v", got)
+	}
+}
+
+func TestPaged_ShowsEachItemOnce(t *testing.T) {
+	items := strings.Fields("a1 b2 A3 a4 a5 c6 a7")
+	var seen []string
+	for next := "/list?q=a&page=-4"; next != ""; {
+		l := searched(httptest.NewRequest(http.MethodGet, next, nil), items, 2, strings.Clone)
+		seen, next = append(seen, l.Items...), l.Next
+	}
+	if got := strings.Join(seen, " "); got != "a1 A3 a4 a5 a7" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestCommand_QuotesNames(t *testing.T) {
+	s := &Server{cfg: Config{AdminFlags: []string{"--endpoint=n1"}, KafkaFlags: []string{"--kafka-user=eve"}}}
+	if got := s.command("drill", []string{"repair"}); got != "vtopctl drill repair --endpoint=n1 --kafka-user=eve" {
+		t.Errorf("got %s, want the console's flags", got)
+	}
+	got := s.command("group offsets reset", []string{"-it's", "orders"}, "to", "-1h", "absent", "")
+	if want := `vtopctl group offsets reset --to=-1h --endpoint=n1 -- '-it'\''s' orders`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestContent_Kinds(t *testing.T) {
+	for data, want := range map[string]string{"": "empty", `{"a":"[["}`: "JSON", "{no": "text", "\xff": "binary",
+		strings.Repeat("€", textBytes): "text", strings.Repeat("[", 5000) + strings.Repeat("]", 5000): "text"} {
+		if got := full(append([]byte{}, data...)); got.Kind != want || got.Cut != (len(data) > textBytes) {
+			t.Errorf("%.20q is %s (cut: %t), want %s", data, got.Kind, got.Cut, want)
+		}
+	}
+}
+
+// No record, metric or search makes the console panic, and a record never adds markup or control characters to a row.
+func FuzzInput(f *testing.F) {
+	for _, seed := range []string{"<script>\u202e", `{"detail":"<b>"}`, "topic=a&from=-1h&header==", latencySeries + " 1"} {
+		f.Add([]byte(seed))
+	}
+	s := &Server{templates: parseTemplates(true)}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		full(data)
+		between(map[string]counters{"n": {}}, map[string]counters{"n": parseCounters(string(data))}, time.Time{}, time.Now())
+		params, _ := url.ParseQuery(string(data))
+		newSearchPage(params)
+		for _, name := range []string{"recordRow", "auditRow"} {
+			text, err := s.execute("parts", name, rowOf(&records.Record{Key: data, Value: data}, false, true))
+			rest := regexp.MustCompile(`</?(tr|td|span|a)( class="[a-z ]+"| href="[^"<>]+")?>`).ReplaceAllString(text, "")
+			if err != nil || strings.ContainsAny(rest, "<>") || plain.Lines(text) != text {
+				t.Errorf("got %q, %v", text, err)
+			}
+		}
+	})
+}
+
+func TestParseSearch_SpeaksOfTheForm(t *testing.T) {
+	at := time.Date(2026, 2, 14, 8, 0, 0, 0, time.UTC)
+	parse := func(name, value string) (records.Query, error) {
+		return parseSearch(url.Values{"topic": {"t"}, name: {value}}, at.Add(time.Hour))
+	}
+	want, _ := parse("from", "2026-02-14T08:00:00Z")
+	if got, err := parse("from", clock(at)); err != nil || !reflect.DeepEqual(got.From, want.From) {
+		t.Errorf("a time as pages show it: got %v and %v, want %v", got.From, err, want.From)
+	}
+	for name, value := range map[string]string{"from": "yesterdayish", "header": "="} {
+		if _, err := parse(name, value); err == nil || strings.Contains(err.Error(), "--"+name) {
+			t.Errorf("%s %q: got %v, want an error without a flag", name, value, err)
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package records
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// numbers is a Sink that keeps the keys, which are numbers.
+type numbers []int
+
+func (n *numbers) Write(r *Record) error {
+	i, err := strconv.Atoi(string(r.Key))
+	*n = append(*n, i)
+	return err
+}
+
+func (*numbers) Flush() error { return nil }
+
+// numbered starts a broker whose topic t has the keys from 0 to before total, in the order of their times. Each value
+// is compressed in a batch of its own, and the first and the last say "edge".
+func numbered(t *testing.T, ranges, total, size int) (*kfake.Cluster, Cluster) {
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(int32(ranges), "t"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(broker.Close)
+	cluster := Cluster{Bootstrap: broker.ListenAddrs()}
+	client, err := cluster.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	for i := range total {
+		r := &Record{Topic: "t", Partition: int32(i % ranges), Key: []byte(strconv.Itoa(i)),
+			Value: bytes.Repeat([]byte{'.'}, size), Timestamp: time.Unix(int64(1e9+i), 0)}
+		if i == 0 || i == total-1 {
+			copy(r.Value, "edge")
+		}
+		if err := client.ProduceSync(t.Context(), r).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return broker, cluster
+}
+
+func consumed(t *testing.T, cluster Cluster, q Query, observer Observer) (got numbers) {
+	t.Helper()
+	q.Topic, q.Range = "t", AnyRange
+	if _, err := Consume(t.Context(), cluster, q, &got, observer); err != nil {
+		t.Fatal(err)
+	}
+	return got
+}
+
+// The records need several responses, each response several pieces, and the newest 60 exceed sortedBytes.
+func TestConsume_LargeRecordsComeOnceAndInOrder(t *testing.T) {
+	const ranges, total = 3, 90
+	_, cluster := numbered(t, ranges, total, 900<<10)
+	for _, last := range []int{0, 5, 60} {
+		got, from := consumed(t, cluster, Query{Last: last}, Observer{}), (total-last)%total
+		next := map[int]int{from % ranges: from, (from + 1) % ranges: from + 1, (from + 2) % ranges: from + 2}
+		for _, i := range got {
+			if next[i%ranges] != i {
+				t.Fatalf("last %d: got %v, want each key from %d once, and those of a range in order", last, got, from)
+			}
+			next[i%ranges] += ranges
+		}
+		if len(got) != total-from || last == 5 && !slices.IsSorted(got) {
+			t.Errorf("last %d: got %v", last, got)
+		}
+	}
+}
+
+func TestConsume_DistantMatchesNeedNoSecondRead(t *testing.T) {
+	broker, cluster := numbered(t, 1, 50, 10)
+	var fetches atomic.Int64
+	broker.ControlKey(kmsg.Fetch.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+		fetches.Add(1)
+		return nil, nil, false
+	})
+	var early numbers
+	edge, _ := NewSubstring("edge", false)
+	got := consumed(t, cluster, Query{Last: 100, Filter: Filter{Text: edge}},
+		Observer{Candidate: func(r *Record) { _ = early.Write(r) }})
+	if want := (numbers{0, 49}); !slices.Equal(got, want) || !slices.Equal(early, want) || fetches.Load() != 1 {
+		t.Errorf("got %v and the candidates %v from %d requests, want %v from one", got, early, fetches.Load(), want)
+	}
+}

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os/signal"
+	"syscall"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/vtop-log/vtop/cmd/internal/console"
+	"github.com/vtop-log/vtop/cmd/internal/display"
+)
+
+const consoleHelp = `Serves the console on this machine, and prints a link to it. The link works once; then a new one is printed.
+The console uses your certificate and your Kafka login, so roles, ACLs and the audit trail apply as for any command.
+
+With --read-only, it changes nothing, and its link works for several browsers. To serve other machines, add --listen,
+--listen-tls-cert and --listen-tls-key. Everyone with the link can then read the records that your login can read.
+
+` + kafkaLoginHelp + `
+
+Exit codes: 0 stopped with Ctrl-C, 1 failed, 2 usage error.`
+
+func consoleCommand(o *options) *cobra.Command {
+	var cfg console.Config
+	var login kafkaLogin
+	cmd := &cobra.Command{
+		Use: "console", Short: "See and manage the cluster in a browser", Long: consoleHelp, Args: cobra.NoArgs,
+		Example: `  vtopctl console
+  vtopctl console --read-only --listen :9643 --listen-tls-cert screen.crt --listen-tls-key screen.key`,
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if cfg.Fleet, err = o.fleet(); err != nil {
+				return err
+			}
+			if cfg.Kafka.Options, err = login.clientOptions(cmd); err != nil {
+				return err
+			}
+			cfg.Kafka.Bootstrap, cfg.Kafka.Advisor = login.bootstrap, advisor{o, login.userName(), console.ClientID}
+			cfg.Explain, cfg.Out = login.failure, cmd.ErrOrStderr()
+			signal.Ignore(syscall.SIGPIPE) // a script may read only the first link
+			cfg.Announce = func(link console.Link) { _ = o.print(cmd, link, func(w io.Writer) { fmt.Fprintln(w, link) }) }
+			cfg.AdminFlags, cfg.KafkaFlags = givenFlags(o.flags), givenFlags(&login.flags)
+			server, err := console.Listen(cfg)
+			if err != nil {
+				return usagef("%w", err)
+			}
+			if err := server.Serve(cmd.Context()); err != nil {
+				return &exitError{exitFailed, err}
+			}
+			return nil
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&cfg.Listen, "listen", "", "HOST:PORT to serve on (default 127.0.0.1:9643, or else a free port)")
+	flags.BoolVar(&cfg.ReadOnly, "read-only", false, "offer no changes, and print a link that can be shared")
+	flags.StringVar(&cfg.TLS.Cert, "listen-tls-cert", "", "certificate that the console presents to browsers")
+	flags.StringVar(&cfg.TLS.Key, "listen-tls-key", "", "private key for --listen-tls-cert")
+	login.bind(cmd)
+	return cmd
+}
+
+// givenFlags returns the flags of a connection that are on the command line. None of them has a secret as its value.
+func givenFlags(flags *pflag.FlagSet) (words []string) {
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Changed && f.Name != "output" {
+			words = append(words, "--"+f.Name+"="+display.ShellWord(f.Value.String()))
+		}
+	})
+	return words
+}
