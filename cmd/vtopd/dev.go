@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -125,7 +126,12 @@ func runDev(ctx context.Context, out io.Writer, dataDir string, count, portBase 
 		fmt.Fprintln(out, "stopping")
 	}()
 	for _, n := range nodes {
-		group.Go(func() error { return n.supervise(running, out, exe, nodes) })
+		group.Go(func() error {
+			if err := n.supervise(running, out, exe, nodes); running.Err() == nil {
+				return err
+			}
+			return nil // it must not hide the error that has stopped the nodes
+		})
 	}
 	group.Go(func() error {
 		defer stopNodes()
@@ -134,7 +140,7 @@ func runDev(ctx context.Context, out io.Writer, dataDir string, count, portBase 
 			return err
 		}
 		printDevTable(out, nodes)
-		return serveDevConsole(ctx, out, nodes)
+		return cmp.Or(serveDevConsole(ctx, out, nodes), ctx.Err())
 	})
 	err = group.Wait()
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {

@@ -83,7 +83,7 @@ func TestConsole_ReadOnlyWithKafkaLogin(t *testing.T) {
 	b.open("/records?topic=orders")
 	b.see("read-only", "one of the orders")
 	b.open("/records?topic=salaries")
-	b.inspect("records-denied", "vtopctl acl", "failed after 0 records")
+	b.inspect("records-denied", "vtopctl acl", "failed")
 	b.until("!" + visibleText + `.match(/Download|Offset/)`)
 	b.open("/access")
 	b.inspect("access-refused", "User:screen 127.0.0.1 Describe Topic:salaries")

@@ -234,6 +234,9 @@ func (b *browser) inspect(name string, texts ...string) {
 		if got := b.value(`document.documentElement.scrollWidth - innerWidth`); got != "0" {
 			b.t.Errorf("%s is %s px too wide for %d px", name, got, width)
 		}
+		if got := b.value(`[...document.querySelectorAll(".table")].some(t => t.scrollWidth > t.clientWidth)`); got != "false" {
+			b.t.Errorf("%s has a table that is too wide for %d px", name, width)
+		}
 		if dir := os.Getenv("VTOP_SCREENSHOTS"); dir != "" {
 			b.save(filepath.Join(dir, fmt.Sprintf("%s-%d", name, width)))
 		}

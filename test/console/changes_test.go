@@ -126,7 +126,7 @@ func createTopic(b *browser, c *harness.Cluster) {
 	b.apply()
 	b.see("orders/2", "serving")
 	b.click("Settings")
-	b.inspect("settings", "retention.ms 86400000 604800000")
+	b.inspect("settings", "retention.ms 86400000 1 day 604800000 7 days")
 	b.click("Records")
 	b.inspect("empty-records", "no records")
 }

@@ -65,6 +65,8 @@ func rangeWithoutLeader(b *browser, _ *harness.Cluster) {
 	b.inspect("topic-unavailable", "needs n1")
 	b.open("/groups")
 	b.inspect("groups-unknown", "billing 2,995", "cautious ?")
+	b.click("billing")
+	b.inspect("group-forecast", "It will lose unread records of orders in about")
 	b.open("/")
 	b.inspect("unavailable", "To do:")
 }

@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/records"
@@ -28,8 +29,22 @@ func (d *download) Write(r *records.Record) error {
 		attach(d.w, d.name)
 	}
 	d.line = append(records.AppendJSON(d.line[:0], r), '\n')
-	_, err := d.w.Write(d.line)
-	return err
+	return writeSteadily(d.w, d.line)
+}
+
+// writeSteadily fails if the browser accepts nothing for writeTime, so that a paused download ends its read.
+func writeSteadily(w http.ResponseWriter, data []byte) error {
+	const pieceBytes = 64 << 10
+	control := http.NewResponseController(w)
+	for piece := range slices.Chunk(data, pieceBytes) {
+		if err := control.SetWriteDeadline(time.Now().Add(writeTime)); err != nil {
+			return err
+		}
+		if _, err := w.Write(piece); err != nil {
+			return err
+		}
+	}
+	return control.SetWriteDeadline(time.Time{})
 }
 
 // Flush implements records.Sink.
@@ -62,7 +77,7 @@ func (s *Server) downloadRecord(w http.ResponseWriter, r *http.Request) {
 	name := fmt.Sprintf("%s-%d-%d", found.Topic, found.Partition, found.Offset)
 	if r.FormValue("part") == "value" {
 		attach(w, name+".bin")
-		_, _ = w.Write(found.Value) // fails only if the browser has disconnected
+		_ = writeSteadily(w, found.Value) // fails only if the browser has disconnected
 	} else {
 		_ = (&download{w: w, name: name + ".jsonl"}).Write(found)
 	}

@@ -23,7 +23,7 @@ const (
 	maxGap   = 30 * time.Second
 )
 
-// counters has the series of one node's metrics that the charts need.
+// counters has the series of one node's metrics that the charts need. It is nil if a live node did not respond.
 type counters map[string]float64
 
 func parseCounters(text string) counters {
@@ -39,6 +39,16 @@ func parseCounters(text string) counters {
 		}
 	}
 	return out
+}
+
+// countsBytes is false for a node with --metrics-max-topics 0.
+func (c counters) countsBytes() bool {
+	for name := range c {
+		if strings.HasPrefix(name, producedSeries) {
+			return true
+		}
+	}
+	return false
 }
 
 // sample is the load between two readings, in bytes per second and milliseconds. A negative value is unknown.
@@ -81,15 +91,18 @@ func (l *load) add(at time.Time, nodes map[string]counters) {
 
 // between compares the nodes that are in both readings. A counter that has fallen belongs to a new process.
 func between(before, now map[string]counters, from, to time.Time) sample {
-	s, buckets, compared := sample{at: to}, map[float64]float64{}, false
+	s, buckets, compared, complete := sample{at: to}, map[float64]float64{}, false, true
 	for node, series := range now {
-		if before[node] == nil {
+		was, wasAlive := before[node]
+		if !wasAlive {
 			continue
 		}
-		compared = true
+		if compared, complete = true, complete && was.countsBytes() && series.countsBytes(); was == nil {
+			continue
+		}
 		for name, v := range series {
-			if was := before[node][name]; v >= was {
-				v -= was
+			if v >= was[name] {
+				v -= was[name]
 			}
 			if bound, ok := strings.CutPrefix(name, latencySeries); ok {
 				seconds, _ := strconv.ParseFloat(strings.TrimSuffix(bound, `"}`), 64)
@@ -101,7 +114,7 @@ func between(before, now map[string]counters, from, to time.Time) sample {
 			}
 		}
 	}
-	if !compared {
+	if !compared || !complete {
 		s.in, s.out = -1, -1
 	}
 	s.p50, s.p99 = quantile(buckets, 0.5), quantile(buckets, 0.99)

@@ -26,7 +26,7 @@ func (s *Server) overview(*http.Request) (overviewPage, error) {
 	return overviewPage{now, s.load.charts()}, nil
 }
 
-// scrape returns the counters of the nodes that respond.
+// scrape returns the counters of the nodes that are alive.
 func (s *Server) scrape(nodes []adminapi.Node) map[string]counters {
 	ctx, cancel := context.WithTimeout(s.life, fleet.AskTime)
 	defer cancel()
@@ -38,12 +38,13 @@ func (s *Server) scrape(nodes []adminapi.Node) map[string]counters {
 			continue
 		}
 		wg.Go(func() {
+			var found counters
 			if text, err := adminapi.MetricsPage.Get(ctx, s.cfg.Fleet.Client(n.AdminAddr)); err == nil {
-				found := parseCounters(string(text))
-				mu.Lock()
-				defer mu.Unlock()
-				out[n.Name] = found
+				found = parseCounters(string(text))
 			}
+			mu.Lock()
+			defer mu.Unlock()
+			out[n.Name] = found
 		})
 	}
 	wg.Wait()

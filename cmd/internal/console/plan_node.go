@@ -64,9 +64,15 @@ func (s *Server) planRepair(ctx context.Context, form url.Values) (*plan, error)
 			return nil, invalid("%s on %s: %s: %s", j.Range, j.Destination, cmp.Or(j.Outcome, j.Step),
 				cmp.Or(j.Cause, "no new repair is needed"))
 		}
-		p.say("%s copies %s of %s (%s) from %s, and later records from the leader.", j.Destination,
-			display.Counted(int64(j.Segments), "segment"), j.Range, display.Size(j.BytesTotal),
-			cmp.Or(strings.Join(j.Sources, ", "), "its peers"))
+		p.say("%s repairs its replica of %s.", j.Destination, j.Range)
+		if j.Segments > 0 {
+			p.say("It copies up to %s (%s), and later records from the leader.",
+				display.Counted(int64(j.Segments), "sealed segment"), display.Size(j.BytesTotal))
+		}
+		if len(j.Sources) > 0 {
+			p.say("Sources: %s.", strings.Join(j.Sources, ", "))
+		}
+		p.quote(j.Reason, j.Waiting)
 		if j.Replaces != "" {
 			p.say("The replica on %s is removed.", j.Replaces)
 			p.Confirm = j.Range

@@ -96,8 +96,8 @@ func (s *Server) planResend(ctx context.Context, form url.Values) (*plan, error)
 	p := &plan{apply: s.producing(to, records.Input{Format: records.JSON}, records.AppendJSON(nil, found)),
 		Command: s.command("topic consume", []string{rangeArg(to)}, flags...) + " | " +
 			s.command("topic produce", []string{rangeArg(to)})}
-	p.say("The record at offset %d is appended to %s again, with the same key, value, headers and timestamp.",
-		found.Offset, rangeArg(to))
+	p.say("The record at offset %d is appended to %s again, with the same key, value and headers. It keeps its "+
+		"timestamp, unless the topic has message.timestamp.type=LogAppendTime.", found.Offset, rangeArg(to))
 	hidden, err := s.hidden(ctx, form, found)
 	if hidden {
 		p.say("%s They will get the copy.", hiddenText)

@@ -133,6 +133,9 @@ func (s *Server) planDelete(ctx context.Context, form url.Values) (*plan, error)
 	u := display.OrUnknown(t.Usage)
 	p.say("Records: %s. Size: %s. Clients now write %s and read %s.", display.RecordCount(u.Records, u.Compacted),
 		display.Size(u.Bytes), display.BytesPerSecond(u.ProducedBytes), display.BytesPerSecond(u.FetchedBytes))
+	if len(u.Silent) > 0 {
+		p.say("These figures are incomplete: no response from %s.", strings.Join(u.Silent, ", "))
+	}
 	return p, nil
 }
 
@@ -159,6 +162,7 @@ func (s *Server) planUndelete(ctx context.Context, form url.Values) (*plan, erro
 			display.Size(t.Bytes), display.Counted(int64(t.Groups), "group"))
 	}
 	p.quote(restore.Notes...)
+	p.Subject = strings.Join(restore.Notes, " ") // they change when another topic of that name is deleted
 	return p, nil
 }
 
@@ -180,7 +184,7 @@ func (s *Server) warnOfNodes(p *plan, replicas int64) {
 // compareSettings returns a table of the settings that differ once a topic has the settings config.
 func compareSettings(t adminapi.Topic, config map[string]string) [][]string {
 	rows := [][]string{{"Setting", "Before", "After"}}
-	for _, key := range topicconfig.Keys() {
+	for _, key := range topicconfig.Listed(defaults.Changed(t.Config, config, nil)) {
 		text := func(own map[string]string) string {
 			value, source := defaults.Layers{Topic: own, Cluster: t.Defaults, Replicas: t.ReplicationFactor}.Value(key)
 			if source != defaults.FromTopic {

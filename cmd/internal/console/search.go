@@ -17,6 +17,7 @@ const (
 	// shownRecords is the number of records that a search finds, and keptRows the number that a page keeps.
 	shownRecords = 100
 	keptRows     = 500
+	keptNotes    = 5
 	// sendEvery is the time between two messages of a stream, and writeTime how long a browser may take to accept one.
 	sendEvery = 200 * time.Millisecond
 	writeTime = 30 * time.Second

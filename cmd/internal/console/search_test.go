@@ -45,3 +45,15 @@ func TestStream_LeavesOutOnlyWhatThePageWouldDrop(t *testing.T) {
 		t.Errorf("got %d rows and the status %q", len(m.Rows), m.Status)
 	}
 }
+
+func TestStream_SendsNotesImmediatelyAndKeepsSeveral(t *testing.T) {
+	w := httptest.NewRecorder()
+	st := &stream{w: w}
+	for _, text := range strings.Fields("a b c d e f") {
+		w.Body.Reset()
+		st.note(text)
+	}
+	if got := w.Body.String(); !strings.Contains(got, `"note":"b\nc\nd\ne\nf"`) {
+		t.Errorf("got %s, want the last five notes", got)
+	}
+}

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"html"
 	"io"
 	"net/http"
 	"net/http/cookiejar"
@@ -18,15 +19,17 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// world is a console in front of a node that answers every call with an empty object, and counts the calls by path.
+// world is a console in front of a node that answers each call as answers says, or else with a nearly empty
+// object. It counts the calls by path.
 type world struct {
 	t     *testing.T
 	base  string
 	links chan string
 	jar   http.CookieJar
 
-	mu    sync.Mutex
-	calls map[string]int
+	mu      sync.Mutex
+	calls   map[string]int
+	answers map[string]string
 }
 
 func newWorld(t *testing.T, cfg Config) *world {
@@ -35,7 +38,7 @@ func newWorld(t *testing.T, cfg Config) *world {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.calls[r.Method+" "+r.URL.Path]++
-		_, _ = io.WriteString(out, `{"name":"orders","summary":"All is well","ready":true}`)
+		_, _ = io.WriteString(out, cmp.Or(w.answers[r.URL.Path], `{"name":"orders","summary":"All is well","ready":true}`))
 	}))
 	t.Cleanup(node.Close)
 	cfg.Fleet, cfg.Out, cfg.Listen = fleet.New([]string{node.Listener.Addr().String()}, nil), io.Discard, "127.0.0.1:0"
@@ -58,8 +61,9 @@ func newWorld(t *testing.T, cfg Config) *world {
 
 func (w *world) newBrowser() { w.jar, _ = cookiejar.New(nil) }
 
-// want sends a request, which is a POST if it has a form, and checks the status code. headers has names and values.
-func (w *world) want(code int, path, form string, headers ...string) {
+// want sends a request, which is a POST if it has a form. It checks the status code, and returns the page. headers has
+// names and values.
+func (w *world) want(code int, path, form string, headers ...string) string {
 	w.t.Helper()
 	req, _ := http.NewRequest(http.MethodGet, w.base+path, strings.NewReader(form))
 	if form != "" {
@@ -79,6 +83,7 @@ func (w *world) want(code int, path, form string, headers ...string) {
 	if got := resp.Header.Get("Content-Security-Policy"); resp.StatusCode != code || got != policy {
 		w.t.Errorf("%s %q: got %s with the policy %q, want %d: %.300s", path, headers, resp.Status, got, code, body)
 	}
+	return html.UnescapeString(string(body))
 }
 
 func (w *world) wantCalls(call string, n int) {

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"net/http"
 	"strconv"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
@@ -28,12 +30,15 @@ type message struct {
 // stream is a records.Sink that sends rows to a page. If a tail gets more records for one message than the page keeps,
 // it leaves out the older ones, and says so.
 type stream struct {
+	// mu protects all fields, because a records.Observer must be safe for concurrent use.
+	mu       sync.Mutex
 	server   *Server
 	w        http.ResponseWriter
 	query    records.Query
 	template string
 	rows     []recordRow
 	next     message
+	notes    []string
 	sentAt   time.Time
 	skipped  int64
 	offset   int64 // of the last record
@@ -48,6 +53,8 @@ func (st *stream) rowOf(r *records.Record) recordRow {
 
 // candidate shows a match early, so that the operator need not wait for the end of a long search.
 func (st *stream) candidate(r *records.Record) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
 	if st.candidates < shownRecords {
 		st.rows, st.candidates = append(st.rows, st.rowOf(r)), st.candidates+1
 	}
@@ -55,6 +62,8 @@ func (st *stream) candidate(r *records.Record) {
 
 // Write implements records.Sink.
 func (st *stream) Write(r *records.Record) error {
+	st.mu.Lock()
+	defer st.mu.Unlock()
 	if st.candidates > 0 {
 		st.rows, st.candidates, st.next.Clear = nil, 0, true
 	}
@@ -66,9 +75,23 @@ func (st *stream) Write(r *records.Record) error {
 }
 
 // Flush implements records.Sink.
-func (st *stream) Flush() error { return st.err }
+func (st *stream) Flush() error {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return st.err
+}
+
+// note is sent immediately, because it may say why the search does not move. The page shows the last keptNotes.
+func (st *stream) note(text string) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.notes = append(st.notes[max(0, len(st.notes)+1-keptNotes):], plain.Line(text))
+	st.write(message{Note: strings.Join(st.notes, "\n")})
+}
 
 func (st *stream) progress(p records.Progress) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
 	if time.Since(st.sentAt) < sendEvery {
 		return
 	}
@@ -89,10 +112,14 @@ func (st *stream) send() {
 	if st.skipped > 0 {
 		st.next.Status += "; " + count(st.skipped) + " came too fast to be shown"
 	}
-	control := http.NewResponseController(st.w)
-	st.err = cmp.Or(st.err, control.SetWriteDeadline(time.Now().Add(writeTime)), json.NewEncoder(st.w).Encode(st.next),
-		control.Flush(), control.SetWriteDeadline(time.Time{}))
+	st.write(st.next)
 	st.rows, st.next, st.sentAt = nil, message{}, time.Now()
+}
+
+func (st *stream) write(m message) {
+	control := http.NewResponseController(st.w)
+	st.err = cmp.Or(st.err, control.SetWriteDeadline(time.Now().Add(writeTime)), json.NewEncoder(st.w).Encode(m),
+		control.Flush(), control.SetWriteDeadline(time.Time{}))
 }
 
 // streamRecords runs a search until it is complete, or the browser closes the connection.
@@ -106,13 +133,15 @@ func (s *Server) streamRecords(w http.ResponseWriter, r *http.Request) {
 	var err error
 	if st.query, err = parseSearch(r.URL.Query(), time.Now()); err == nil {
 		done, err = s.consume(r.Context(), st.query, st, records.Observer{Progress: st.progress, Candidate: st.candidate,
-			Note: func(text string) { st.next.Note = plain.Line(text) }})
+			Note: st.note})
 	}
+	st.mu.Lock()
+	defer st.mu.Unlock()
 	st.next.Done, st.next.Status = true, display.Counted(done.Matched, "record")
 	switch {
 	case err != nil:
 		st.next.Problem, _ = s.execute("parts", "problem", problemOf(err)) // it has only two texts
-		st.next.Status = "failed after " + st.next.Status
+		st.next.Status = strings.TrimSuffix("failed after "+st.next.Status, " after 0 records")
 	case done.Matched == 0:
 		st.next.Status = display.NothingFound(done)
 	case done.Matched < shownRecords:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -44,7 +45,8 @@ func epochsOf(changes []adminapi.LeaseChange) (out []epoch) {
 			if e.Started = c.At; !stopped.IsZero() {
 				e.Pause = max(0, c.At.Sub(stopped)).String()
 			}
-			if e.Pause != "" && !released && c.Epoch != changes[len(changes)-1].Epoch {
+			first := c.Epoch == changes[len(changes)-1].Epoch && len(changes) < fsm.MaxLeaseChanges
+			if e.Pause != "" && !released && !first {
 				e.Pause = "at least " + e.Pause
 			}
 			stopped, released = time.Time{}, false

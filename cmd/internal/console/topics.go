@@ -2,12 +2,16 @@ package console
 
 import (
 	"cmp"
+	"math"
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/defaults"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -15,8 +19,12 @@ import (
 type topicsPage struct {
 	list[adminapi.TopicUsage]
 	Sort string
-	// Backups is nil if the cluster does not answer. Restore is the running restore, or the last one if it has failed.
-	Backups *adminapi.Backups
+	// Silent has the nodes whose part of the figures is missing.
+	Silent []string
+	// Deleted has topics that wait for their last backup.
+	Deleted     []string
+	CanUndelete bool
+	// Restore is the running restore, or the last one if it has failed.
 	Restore *adminapi.Restore
 }
 
@@ -32,7 +40,17 @@ func (s *Server) topics(r *http.Request) (topicsPage, error) {
 		})
 	}
 	p := topicsPage{list: searched(r, topics, pageSize, func(t adminapi.TopicUsage) string { return t.Name }), Sort: order}
-	p.Backups, _ = query(s, adminapi.GetBackups, adminapi.None{})
+	for _, t := range p.Items {
+		p.Silent = append(p.Silent, display.OrUnknown(t.Usage).Silent...)
+	}
+	p.Silent = slices.Compact(slices.Sorted(slices.Values(p.Silent)))
+	if b, err := query(s, adminapi.GetBackups, adminapi.None{}); err == nil { // the list is useful without it
+		p.CanUndelete = b.Undelete
+		for _, hidden := range b.DeletedTopics[:min(len(b.DeletedTopics), pageSize)] {
+			name, _ := fsm.FormerName(hidden)
+			p.Deleted = append(p.Deleted, name)
+		}
+	}
 	if last, err := query(s, adminapi.GetRestore, adminapi.None{}); err == nil && last.State != adminapi.RestoreNone &&
 		last.State != adminapi.RestoreDone {
 		p.Restore = last
@@ -53,8 +71,9 @@ type topicPage struct {
 	List    list[adminapi.Lease]
 	Sizes   map[int32]int64
 	Clients list[adminapi.KafkaClient]
-	// NoClients says why the clients are not known.
-	NoClients *adminapi.Error
+	// NoClients says why the clients are not known. SilentOnClients has the nodes whose clients are missing.
+	NoClients       *adminapi.Error
+	SilentOnClients []string
 }
 
 func (s *Server) topic(r *http.Request) (p topicPage, err error) {
@@ -70,7 +89,7 @@ func (s *Server) topic(r *http.Request) (p topicPage, err error) {
 	}
 	clients, err := query(s, adminapi.ListClients, adminapi.ClientsRequest{Topic: p.Name, Recent: true})
 	if p.NoClients = problemOf(err); err == nil {
-		p.Clients = searchedAt(r, "clients", clients.Clients, 10, clientText)
+		p.Clients, p.SilentOnClients = searchedAt(r, "clients", clients.Clients, 10, clientText), clients.Silent
 	}
 	return p, nil
 }
@@ -87,6 +106,23 @@ func leaseText(l adminapi.Lease) string {
 type setting struct {
 	Name, Value, Default, Doc string
 	FromCluster               bool
+}
+
+// inUnits spells out a large number of milliseconds or bytes. It is empty for other values.
+func inUnits(name, value string) string {
+	const day = 24 * time.Hour
+	n, err := strconv.ParseInt(value, 10, 64)
+	switch d := time.Duration(n) * time.Millisecond; {
+	case err != nil || n < 1000 || n == math.MaxInt64:
+	case strings.HasSuffix(name, ".bytes"):
+		return display.Size(n)
+	case !strings.HasSuffix(name, ".ms"):
+	case n%day.Milliseconds() == 0 || n > 365*day.Milliseconds():
+		return display.Counted(n/day.Milliseconds(), "day")
+	default:
+		return d.String()
+	}
+	return ""
 }
 
 type settingsPage struct {

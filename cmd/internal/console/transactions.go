@@ -23,6 +23,8 @@ type transactionPage struct {
 	List list[string]
 	// Readers read a topic of the transaction. Nodes don't report which of them use read_committed.
 	Readers list[adminapi.KafkaClient]
+	// Silent has the nodes whose readers are missing.
+	Silent  []string
 	Pending list[adminapi.PendingOffset]
 }
 
@@ -53,6 +55,6 @@ func (s *Server) transaction(r *http.Request) (p transactionPage, _ error) {
 		}
 	}
 	p.List, p.Readers = paged(r, "page", p.RangeList, pageSize), paged(r, "clients", readers, 20)
-	p.Pending = paged(r, "offsets", p.Offsets, pageSize)
+	p.Pending, p.Silent = paged(r, "offsets", p.Offsets, pageSize), clients.Silent
 	return p, nil
 }

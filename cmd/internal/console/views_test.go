@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -31,6 +32,27 @@ func TestLoad_ComparesReadings(t *testing.T) {
 	}
 	if got := between(nil, nil, from, to); got != (sample{to, -1, -1, -1, -1}) {
 		t.Errorf("without readings, got %+v, want unknown values", got)
+	}
+}
+
+func TestLoad_UnknownThroughputIsNotZero(t *testing.T) {
+	known := counters{producedSeries + "{}": 1}
+	for name, other := range map[string]counters{"no topic metrics": {latencySeries + `1"}`: 1}, "no response": nil} {
+		readings := map[string]counters{"n1": known, "n2": other}
+		if got := between(readings, readings, time.Unix(0, 0), time.Unix(2, 0)); got.in != -1 || got.out != -1 {
+			t.Errorf("%s: got %+v, want an unknown throughput", name, got)
+		}
+	}
+}
+
+func TestEpochs_OldestOfACutHistoryMayFollowAFailure(t *testing.T) {
+	var changes []adminapi.LeaseChange
+	for i := range int32(fsm.MaxLeaseChanges) {
+		changes = append(changes, adminapi.LeaseChange{Epoch: 20 - i/2, Why: []string{"started", "granted"}[i%2],
+			At: time.Unix(int64(100-i), 0)})
+	}
+	if got := epochsOf(changes); got[len(got)-1].Pause != "at least 1s" {
+		t.Errorf("got %+v", got[len(got)-1])
 	}
 }
 

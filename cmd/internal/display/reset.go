@@ -27,8 +27,12 @@ func RefuseTimeAsOffset(ctx context.Context, nodes *fleet.Fleet, req adminapi.Re
 	if slices.ContainsFunc(resets, func(r adminapi.OffsetReset) bool { return r.After >= req.Offset }) {
 		return nil
 	}
-	return errors.Join(adminapi.Errorf(adminapi.CodeInvalid, "--to %s looks like a time or a date, not an offset: write "+
-		"--to %s for that time, or --to latest for the end", input.Clean(typed), at.Format(time.RFC3339Nano)), err)
+	refusal := adminapi.Errorf(adminapi.CodeInvalid, "--to %s looks like a time or a date, not an offset: write "+
+		"--to %s for that time, or --to latest for the end", input.Clean(typed), at.Format(time.RFC3339Nano))
+	if cause, ok := errors.AsType[*adminapi.Error](err); ok {
+		refusal.Hint = cause.Hint
+	}
+	return errors.Join(refusal, err)
 }
 
 // Clamping names the ranges that end before the requested offset. It is empty if none does.

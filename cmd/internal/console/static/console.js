@@ -10,6 +10,14 @@ const byId = (id) => document.getElementById(id);
 const liveParts = (root) => [...root.querySelectorAll("[data-live]")];
 const namesOf = (parts) => parts.map((part) => part.dataset.live).join();
 
+// label gives each cell the title of its column, for screens on which console.css shows a row as a paragraph.
+function label(root) {
+  for (const table of root.querySelectorAll("table")) {
+    const titles = [...table.tHead.rows[0].cells].map((cell) => cell.textContent.trim());
+    table.querySelectorAll("td").forEach((cell) => (cell.dataset.label = titles[cell.cellIndex]));
+  }
+}
+
 // replace keeps the keyboard's focus and the scroll positions, and leaves a part alone while text in it is selected.
 function replace(part, fresh) {
   const selection = getSelection();
@@ -35,6 +43,7 @@ async function refresh() {
   if (!page.querySelector("main")) {
     throw new Error("not logged in");
   }
+  label(page);
   const [parts, fresh] = [liveParts(document), liveParts(page)];
   if (namesOf(parts) !== namesOf(fresh)) { // the cluster has failed, or is back
     document.title = page.title;
@@ -140,5 +149,6 @@ if (location.pathname.startsWith("/change/")) {
     ?.focus({ preventScroll: true });
 }
 
+label(document);
 keepFresh();
 search();
