@@ -216,7 +216,7 @@ func (f *consumeFlags) parsePositions(cmd *cobra.Command, now time.Time) (err er
 	return err
 }
 
-// maxLast limits the memory for the search of --last, which is 24 bytes for each record and range.
+// maxLast limits the memory for the search of --last, which is 32 bytes for each record and range.
 const maxLast = 1_000_000
 
 func positive(cmd *cobra.Command, flag, text string, most int64) (int64, error) {

@@ -84,6 +84,9 @@ func loseMajority(b *browser, c *harness.Cluster) {
 	b.inspect("no-majority", "To do:")
 	b.open("/topics")
 	b.inspect("no-majority-topics", "Topics", "majority")
+	b.open("/records?topic=orders")
+	b.inspect("no-majority-records", "This page may be out of date", "majority")
+	b.open("/topics")
 	c.Nodes[2].Kill()
 	b.inspect("down", "The cluster can't answer", "is vtopd running there?")
 	for _, n := range c.Nodes {

@@ -5,6 +5,7 @@ package console
 import (
 	"crypto/sha256"
 	"fmt"
+	"net/url"
 	"strings"
 
 	"github.com/chromedp/chromedp"
@@ -32,7 +33,13 @@ func findRecords(b *browser, c *harness.Cluster) {
 	b.see("1 record ", "order-1234")
 	b.open("/records?topic=orders&text=nowhere")
 	b.see("no match in 3,000 records")
-	b.open("/records?topic=orders&range=1&from=20")
+	b.open("/records?topic=orders&key=order-17+&header=shop:+s17")
+	b.see("no match", `The key "order-17 " is compared exactly`, `The header's value " s17" is compared exactly`)
+	b.open("/records?topic=orders&key=" + url.QueryEscape(fmt.Sprintf("hex % x", "order-17")))
+	b.see("1 record ", "order-17 ")
+	b.open("/records?topic=orders&from=2001-02-03+04:05")
+	b.see("the first 100 records of all ranges")
+	b.open("/records?topic=orders&range=orders/1&from=20")
 	b.click("Later records")
 	b.until(`document.querySelector("tbody a")?.textContent == "120"`)
 	b.open("/records?topic=orders&from=yesterdayish")
@@ -82,6 +89,8 @@ func writeRecords(b *browser, c *harness.Cluster) {
 	b.value(`setTimeout(() => history.back())`)
 	b.see("Show a dry run") // not the browser's page for a POST that it can't repeat
 	b.value(`setTimeout(() => history.forward())`)
+	b.click("Send again")
+	b.click("Back")
 	b.click("Send again")
 	b.inspect("resend", "| vtopctl topic produce orders/")
 	b.apply()

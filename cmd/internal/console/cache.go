@@ -92,7 +92,9 @@ func (s *Server) outage() string {
 	if err == nil {
 		return ""
 	}
-	if now, err := s.status(); err == nil && (!now.Ready || now.Health == "unavailable") {
+	if now, err := s.status(); err != nil {
+		return "No node responds."
+	} else if !now.Ready || now.Health == "unavailable" {
 		return cmp.Or(now.Summary, now.Reason)
 	}
 	return ""

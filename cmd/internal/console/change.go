@@ -97,10 +97,11 @@ type changePage struct {
 	change
 	// Subject names what the URL has selected.
 	Subject string
-	Action  string
-	Form    url.Values
-	Plan    *plan
-	Problem *adminapi.Error
+	// Action is the URL of the change, and Back that of the page that it comes from.
+	Action, Back string
+	Form         url.Values
+	Plan         *plan
+	Problem      *adminapi.Error
 }
 
 func (s *Server) change(w http.ResponseWriter, r *http.Request) {
@@ -117,6 +118,7 @@ func (s *Server) change(w http.ResponseWriter, r *http.Request) {
 	p := changePage{change: c, Action: r.URL.RequestURI(), Form: r.URL.Query()}
 	p.Subject = cmp.Or(p.Form.Get("group"), p.Form.Get("node"),
 		strings.TrimSuffix(p.Form.Get("topic")+"/"+p.Form.Get("range"), "/"))
+	p.Back = pageBefore(r.PathValue("name"), c.Section, p.Form)
 	if r.Method == http.MethodPost || len(c.Fields) == 0 { // the plans without a form only read
 		r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 		next, err := s.step(r, &p)
@@ -126,6 +128,17 @@ func (s *Server) change(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	s.render(w, http.StatusOK, c.Section, "change", p)
+}
+
+// pageBefore returns the page of the thing that the URL of a change names.
+func pageBefore(name, section string, params url.Values) string {
+	for _, page := range [][2]string{{"group", "/group"}, {"offset", "/record"}, {"range", "/range"},
+		{"topic", "/topic"}} {
+		if params.Has(page[0]) && name != "create" && name != "undelete" {
+			return page[1] + "?" + params.Encode()
+		}
+	}
+	return "/" + strings.TrimPrefix(section, "overview")
 }
 
 // step makes the plan. If the request confirms it, step applies it and returns the next page.

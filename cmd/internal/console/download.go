@@ -54,7 +54,7 @@ func (d *download) Flush() error { return nil }
 func (s *Server) downloadRecords(w http.ResponseWriter, r *http.Request) {
 	q, err := parseSearch(r.URL.Query(), time.Now())
 	d := &download{w: w, name: q.Topic + ".jsonl"}
-	if q.Last, q.Limit, q.Follow = 0, 0, false; err == nil {
+	if q.First, q.Last, q.Limit, q.Follow = 0, 0, 0, false; err == nil {
 		_, err = s.consume(r.Context(), q, d, records.Observer{})
 	}
 	switch {

@@ -92,7 +92,8 @@ func rangeOf(params url.Values) (adminapi.RangeRequest, error) {
 		return adminapi.RangeRequest{}, invalid(`invalid topic %.260q: a name has 1 to 249 letters, digits, dots, dashes `+
 			`and underscores, and is not "." or ".."`, topic)
 	}
-	index, err := number("range", params.Get("range"), adminapi.AllRanges, math.MaxInt32)
+	index, err := number("range", strings.TrimPrefix(input.Clean(params.Get("range")), topic+"/"), adminapi.AllRanges,
+		math.MaxInt32)
 	return adminapi.RangeRequest{Topic: topic, Range: int32(index)}, err
 }
 

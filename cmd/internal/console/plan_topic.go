@@ -47,6 +47,7 @@ func (s *Server) planCreate(_ context.Context, form url.Values) (*plan, error) {
 		apply: calling(s, adminapi.CreateTopic, req, link("/topic", "topic", r.Topic))}
 	p.say("Topic %s is created. Ranges: %s. Replicas: %s.", r.Topic, cmp.Or(countFlag(ranges), "the cluster's default"),
 		cmp.Or(countFlag(replicas), "the cluster's default"))
+	p.quote(deletion.Limits(config)...)
 	s.warnOfNodes(p, replicas)
 	return p, nil
 }

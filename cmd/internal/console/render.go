@@ -67,8 +67,7 @@ func (s *Server) execute(file, name string, data any) (string, error) {
 
 func (s *Server) render(w http.ResponseWriter, code int, section, name string, data any) {
 	outage := ""
-	// The first two show the whole status. The streams of the others outlast an outage, and report it themselves.
-	if !slices.Contains([]string{"overview", "failure", "records", "audit"}, name) {
+	if name != "overview" && name != "failure" { // these show the complete status
 		outage = s.outage()
 	}
 	text, err := s.execute(name, "layout", struct {

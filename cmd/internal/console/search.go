@@ -1,6 +1,8 @@
 package console
 
 import (
+	"encoding/hex"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -34,9 +36,7 @@ func parseSearch(params url.Values, now time.Time) (q records.Query, _ error) {
 	if q.Filter.Text, err = records.NewSubstring(params.Get("text"), params.Get("anycase") != ""); err != nil {
 		return q, invalid("text: %v", err)
 	}
-	if key := params.Get("key"); key != "" {
-		q.Filter.Key = []byte(key)
-	}
+	q.Filter.Key = parseKey(params.Get("key"))
 	if text := params.Get("header"); input.Clean(text) != "" {
 		h, _, err := records.ParseHeader(text)
 		if err != nil {
@@ -47,10 +47,12 @@ func parseSearch(params url.Values, now time.Time) (q records.Query, _ error) {
 	switch from := input.Clean(params.Get("from")); {
 	case from == "":
 		q.Last = shownRecords
-	case !q.Follow:
-		q.Limit = shownRecords
-		fallthrough
 	default:
+		if !q.Follow && q.Range == records.AnyRange {
+			q.First = shownRecords
+		} else if !q.Follow {
+			q.Limit = shownRecords
+		}
 		if q.From, err = records.ParsePosition("from", withZone(from), now); err != nil {
 			return q, invalidField(err)
 		}
@@ -58,13 +60,43 @@ func parseSearch(params url.Values, now time.Time) (q records.Query, _ error) {
 	return q, nil
 }
 
+// parseKey also reads a binary key as the list of records shows it: hex 00 ff. It returns nil for an empty text.
+func parseKey(text string) []byte {
+	if digits, ok := strings.CutPrefix(text, "hex "); ok {
+		if key, err := hex.DecodeString(strings.Join(strings.Fields(digits), "")); err == nil && len(key) > 0 {
+			return key
+		}
+	}
+	if text == "" {
+		return nil
+	}
+	return []byte(text)
+}
+
+// whyNoMatch names the spaces and quotes of a search, which are often pasted by accident.
+func whyNoMatch(params url.Values, f records.Filter) (notes []string) {
+	check := func(what, text string) {
+		if text != strings.Trim(input.Trim(text), `"'`) {
+			notes = append(notes, fmt.Sprintf("The %s %q is compared exactly, with its spaces and quotes.", what, text))
+		}
+	}
+	check("key", params.Get("key"))
+	check("text", params.Get("text"))
+	for _, h := range f.Headers {
+		check("header's value", string(h.Value))
+	}
+	return notes
+}
+
 // invalidField converts an error about a flag to one about the field of the same name.
 func invalidField(err error) error { return invalid("%s", strings.TrimPrefix(err.Error(), "--")) }
 
 // withZone makes a time as the pages show it valid for vtopctl, which wants the zone. Other texts stay as they are.
 func withZone(text string) string {
-	if t, err := time.Parse(time.DateTime, input.Clean(text)); err == nil {
-		return t.Format(time.RFC3339)
+	for _, layout := range []string{time.DateTime, "2006-01-02 15:04"} {
+		if t, err := time.Parse(layout, input.Clean(text)); err == nil {
+			return t.Format(time.RFC3339)
+		}
 	}
 	return text
 }
@@ -81,8 +113,9 @@ type searchPage struct {
 
 func newSearchPage(params url.Values) searchPage {
 	q, err := parseSearch(params, time.Now())
-	return searchPage{Form: params, Topic: params.Get("topic"), Problem: problemOf(err), NewestFirst: q.Limit == 0,
-		Stream: "/records/stream?" + params.Encode(), Download: "/records/download?" + params.Encode()}
+	return searchPage{Form: params, Topic: params.Get("topic"), Problem: problemOf(err),
+		NewestFirst: q.Limit == 0 && q.First == 0,
+		Stream:      "/records/stream?" + params.Encode(), Download: "/records/download?" + params.Encode()}
 }
 
 func (s *Server) search(r *http.Request) (searchPage, error) {

@@ -42,7 +42,7 @@ type stream struct {
 	sentAt   time.Time
 	skipped  int64
 	offset   int64 // of the last record
-	// candidates counts the rows that are shown until a search from the end has its result.
+	// candidates counts the rows that are shown until a search of all ranges, or from the end, has its result.
 	candidates int
 	err        error
 }
@@ -144,11 +144,12 @@ func (s *Server) streamRecords(w http.ResponseWriter, r *http.Request) {
 		st.next.Status = strings.TrimSuffix("failed after "+st.next.Status, " after 0 records")
 	case done.Matched == 0:
 		st.next.Status = display.NothingFound(done)
+		st.next.Note = strings.Join(append(st.notes, whyNoMatch(r.URL.Query(), st.query.Filter)...), "\n")
 	case done.Matched < shownRecords:
 	case st.query.Last > 0:
 		st.next.Status = "the newest " + st.next.Status
-	case st.query.Range == records.AnyRange:
-		st.next.Status = "the first " + st.next.Status + "; choose a range to read on"
+	case st.query.First > 0:
+		st.next.Status = "the first " + st.next.Status + " of all ranges; to read on, choose a range or a later time"
 	default:
 		st.next.Next = with(r, "/records", "from", strconv.FormatInt(st.offset+1, 10))
 	}

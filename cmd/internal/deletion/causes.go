@@ -61,3 +61,8 @@ func inWords(d time.Duration) string {
 	}
 	return d.String()
 }
+
+// Limits explains the settings of a new topic that keep fewer records than the built-in defaults.
+func Limits(config map[string]string) []string {
+	return change{topicconfig.Parse(nil), topicconfig.Parse(config)}.causes()
+}

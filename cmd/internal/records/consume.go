@@ -18,7 +18,7 @@ type Progress struct {
 	// Passed offsets are done, and Remaining ones exist but are not read yet. Not every offset holds a record.
 	Passed, Remaining int64
 	// Read records were compared with the filter, and Matched ones were written to the sink. During the search for
-	// Query.Last, Matched counts the matches that will be written.
+	// Query.First or Query.Last, Matched counts the matches that will be written.
 	Read, Matched int64
 	// Committed counts what a group has moved past.
 	Committed Commits
@@ -42,8 +42,8 @@ type Observer struct {
 	Note func(string)
 	// Progress is called a few times a second or more often.
 	Progress func(Progress)
-	// Candidate receives the matches that a search for Query.Last meets, before it knows which are the newest. They come
-	// in no order, and are valid only during the call.
+	// Candidate receives the matches that a search for Query.First or Query.Last meets, before it knows which it
+	// writes. They come in no order, and are valid only during the call.
 	Candidate func(*Record)
 }
 
@@ -103,6 +103,9 @@ func (c *consumer) readAlone(ctx context.Context) error {
 	spans, err := c.firstSpans(ctx, ranges)
 	if err == nil {
 		err = c.checkOffset(&c.query, spans)
+	}
+	if err == nil && c.query.First > 0 {
+		return c.writeFirst(ctx, spans)
 	}
 	if err == nil && c.query.Last > 0 {
 		err = c.writeLast(ctx, spans)
@@ -171,7 +174,7 @@ func (c *consumer) write(r *Record) error {
 		return err
 	}
 	c.matched++
-	if at := c.cursors[r.Partition]; at != nil { // writeLast may write records that it has kept
+	if at := c.cursors[r.Partition]; at != nil { // writeMarks may write records that it has kept
 		at.matched++
 	}
 	return nil

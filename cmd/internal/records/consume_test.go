@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -92,5 +93,37 @@ func TestConsume_DistantMatchesNeedNoSecondRead(t *testing.T) {
 		Observer{Candidate: func(r *Record) { _ = early.Write(r) }})
 	if want := (numbers{0, 49}); !slices.Equal(got, want) || !slices.Equal(early, want) || fetches.Load() != 1 {
 		t.Errorf("got %v and the candidates %v from %d requests, want %v from one", got, early, fetches.Load(), want)
+	}
+}
+
+func TestConsume_FirstTakesTheEarliestOfAllRanges(t *testing.T) {
+	for name, c := range map[string]struct{ total, size, first int }{
+		"small records": {300, 10, 10}, "more than exist": {7, 10, 100}, "more than sortedBytes": {60, 900 << 10, 45},
+	} {
+		_, cluster := numbered(t, 3, c.total, c.size)
+		got := consumed(t, cluster, Query{From: AtTime(time.Unix(1e9+2, 0)), First: c.first}, Observer{})
+		var want numbers
+		for i := 2; i < min(c.total, 2+c.first); i++ {
+			want = append(want, i)
+		}
+		if c.size*c.first > sortedBytes { // they are sorted only in parts
+			slices.Sort(got)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", name, got, want)
+		}
+	}
+}
+
+// A record that is sent again keeps its timestamp.
+func TestConsume_AnOldTimestampDoesNotHideTheNewestRecordsOfItsRange(t *testing.T) {
+	_, cluster := numbered(t, 2, 20, 10)
+	in := Input{Format: JSON}.Open(strings.NewReader(`{"key":"100","value":"again","timestamp":1000000000000}`))
+	if _, err := Produce(t.Context(), cluster, Target{Topic: "t", Range: 1}, in, Observer{}); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := consumed(t, cluster, Query{Last: 4}, Observer{}),
+		(numbers{17, 18, 19, 100}); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -18,6 +18,9 @@ type Query struct {
 	From Position
 	// Last, if positive, replaces From: the read starts with the newest Last matching records of the topic.
 	Last int
+	// First, if positive, selects only that many matching records from From on: the earliest of all ranges, in the order
+	// of their times. It can't be combined with Follow or Group.
+	First int
 	// Until is the first position not to read. The zero value sets no limit.
 	Until Position
 	// Follow waits for new records. Otherwise the read ends where each range ended when it began.
