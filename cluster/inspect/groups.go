@@ -23,7 +23,7 @@ func (a *Admin) listGroups(ctx context.Context, n *cluster.Node, _ adminapi.None
 	holders := lookup.Convert(slices.Collect(state.Coordinators()),
 		func(c *fsm.Coordinator) vtop.NodeName { return c.Holder })
 	topics := survey.TopicsRead(state, slices.Collect(state.Groups())...)
-	p, states := a.lookAtGroups(ctx, n, adminapi.LocalRequest{Topics: topics}, holders...)
+	p, states := a.lookAtGroups(ctx, n, adminapi.LocalRequest{Topics: topics, Bounds: true}, holders...)
 	var out []adminapi.Group
 	for g := range p.State.Groups() {
 		described, _ := p.DescribeGroup(g, group.StoredMembers(p.State, g.ID), states)

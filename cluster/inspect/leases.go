@@ -3,6 +3,9 @@ package inspect
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -72,4 +75,26 @@ func transferRefusal(err error, name string) error {
 
 func (a *Admin) listOutages(ctx context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.Outage, error) {
 	return a.diagnose(ctx, n, adminapi.LocalRequest{Leases: true}).Outages(), nil
+}
+
+func (a *Admin) getLeases(ctx context.Context, n *cluster.Node,
+	req adminapi.LeasesRequest) (out []*adminapi.LeaseDetail, _ error) {
+	var ranges []adminapi.RangeRequest
+	var topics, names []string
+	for _, name := range strings.Split(req.Ranges, ",") {
+		topic, number, _ := strings.Cut(name, "/")
+		index, err := strconv.ParseUint(number, 10, 31)
+		if err != nil || topic == adminapi.AllTopics {
+			return nil, adminapi.Errorf(adminapi.CodeInvalid, "range %q: want TOPIC/N, for example orders/0", name)
+		}
+		ranges = append(ranges, adminapi.RangeRequest{Topic: topic, Range: int32(index)})
+		topics, names = append(topics, topic), append(names, fmt.Sprintf("%s/%d", topic, index))
+	}
+	d := a.diagnose(ctx, n, adminapi.LocalRequest{Topics: strings.Join(topics, ","), Only: strings.Join(names, ",")})
+	for _, r := range ranges {
+		if l, err := d.GetLease(ctx, r); err == nil { // it fails only for a range that does not exist
+			out = append(out, l)
+		}
+	}
+	return out, nil
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -58,7 +59,7 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 			out.ClusterProblems = *found
 		}
 	}
-	out.Ranges, out.Leases = localRanges(n, state, req)
+	describeRanges(out, n, state, req)
 	out.Problems = a.localProblems(n, state)
 	if req.Readers {
 		out.Forecasts, out.Rebalances = a.forecasts(0), longRebalances(n)
@@ -87,25 +88,34 @@ func freeBytes(n uint64) int64 {
 	return int64(n)
 }
 
-// localRanges describes the replicas that a request selects.
-func localRanges(n *cluster.Node, state *fsm.State,
-	req adminapi.LocalRequest) (details []adminapi.LocalRange, _ adminapi.RangeGroups[adminapi.LocalLease]) {
+// describeRanges adds the replicas that a request selects.
+func describeRanges(out *adminapi.Local, n *cluster.Node, state *fsm.State, req adminapi.LocalRequest) {
 	leases := map[vtop.Range]adminapi.LocalLease{}
 	topics, timeLeft := strings.Split(req.Topics, ","), n.TimeLeft()
+	only := strings.Split(req.Only, ",")
+	out.Bounds = map[string][]adminapi.LocalBounds{}
 	for t := range state.StoredTopics() {
-		detailed := req.Topics == adminapi.AllTopics || slices.Contains(topics, t.Name)
+		selected := req.Topics == adminapi.AllTopics || slices.Contains(topics, t.Name)
+		detailed := selected && !req.Bounds
 		for r := range state.RangesOfTopic(t.ID) {
-			if !detailed && (!req.Leases || r.Lease.Holder != n.Self()) {
+			if !detailed && (!selected && !req.Leases || r.Lease.Holder != n.Self()) {
+				continue
+			}
+			if req.Only != "" && !slices.Contains(only, t.Name+"/"+strconv.Itoa(int(r.ID.Index))) {
 				continue
 			}
 			if local, ok := localRange(n, r, timeLeft); ok && detailed {
-				details = append(details, local)
+				out.Ranges = append(out.Ranges, local)
 			} else if ok {
 				leases[r.ID] = summarize(r, &local)
+				if selected {
+					out.Bounds[local.TopicID] = append(out.Bounds[local.TopicID],
+						adminapi.LocalBounds{int64(local.Range), local.LogStart, local.HighWatermark})
+				}
 			}
 		}
 	}
-	return details, adminapi.GroupRanges(leases)
+	out.Leases = adminapi.GroupRanges(leases)
 }
 
 // summarize keeps what the status needs of a holder's replica. reportedRanges reverses it.

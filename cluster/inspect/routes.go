@@ -66,6 +66,7 @@ func (a *Admin) handleTopics(mux *adminapi.Server) {
 	adminapi.CountLocalUnread.Handle(mux, whenReady(a, localUnread))
 	adminapi.ListLeases.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.ListLeases))
 	adminapi.ListOutages.Handle(mux, whenReady(a, a.listOutages))
+	adminapi.GetLeases.Handle(mux, whenReady(a, a.getLeases))
 	adminapi.GetLease.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.GetLease))
 	adminapi.GetTopicLeases.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.GetTopicLeases))
 	adminapi.TransferLease.Handle(mux, whenReady(a, a.transferLease))

@@ -81,7 +81,8 @@ func BenchmarkConsolePages(b *testing.B) {
 		{"/records/stream?topic=t7", "first"}, {"/record?topic=t7&range=0&offset=0", "first"}, {"/groups", "of 5000"},
 		{"/group?group=g7", "t7/0"}, {"/leases", "of 10000"}, {"/leases?unavailable=on", "All ranges take writes"},
 		{"/range?topic=t7&range=0", "leading"}, {"/repairs", "Preferred"}, {"/transactions", "No transaction"},
-		{"/access", "no ACLs"}, {"/", "10000 of 10000"}}
+		{"/access", "no ACLs"}, {"/users", "No user"}, {"/check?type=Topic&user=a&name=t7", "refused"},
+		{"/audit", "--audit-topic"}, {"/drills", "leader-kill"}, {"/leases?q=/99", "of 100"}, {"/", "10000 of 10000"}}
 	var status []time.Duration
 	took := map[string][]time.Duration{}
 	for range 3 {

@@ -41,6 +41,7 @@ func TestConsole_DailyWork(t *testing.T) {
 	step("writeRecords", writeRecords)
 	step("largeRecord", largeRecord)
 	step("resetGroup", resetGroup)
+	step("shortCallsAgree", shortCallsAgree)
 	step("busyPages", busyPages)
 	step("stuckRebalance", stuckRebalance)
 	step("slowRepair", slowRepair)

@@ -6,6 +6,10 @@ import "github.com/vtop-log/vtop"
 type LocalRequest struct {
 	// Topics asks for Local.Ranges of some topics: their names with commas between them, or AllTopics.
 	Topics string `query:"topics"`
+	// Only limits Topics to some ranges: TOPIC/N with commas between them. Older nodes ignore it.
+	Only string `query:"only"`
+	// Bounds asks for only the Local.Leases and Local.Bounds of Topics, which are much smaller. Older nodes ignore it.
+	Bounds bool `query:"bounds"`
 	// Leases asks for Local.Leases.
 	Leases bool `query:"leases"`
 	// Readers asks for Local.Forecasts and Local.Rebalances.
@@ -42,6 +46,8 @@ type Local struct {
 	Ranges []LocalRange `json:"ranges"`
 	// Leases summarizes the ranges whose lease this node holds.
 	Leases RangeGroups[LocalLease] `json:"leases"`
+	// Bounds has the offsets of the ranges in Leases, by topic id.
+	Bounds map[string][]LocalBounds `json:"bounds,omitempty"`
 	// Problems are those that only this node sees.
 	Problems []Problem `json:"problems"`
 	// GossipFaults are the gossip ports that this node can't reach.
@@ -65,6 +71,9 @@ type Local struct {
 	// Deprecated: Pins is always empty. See ListPins.
 	Pins []Pin `json:"pins,omitempty"`
 }
+
+// LocalBounds has the number of a range, its log start and its high watermark.
+type LocalBounds [3]int64
 
 // LocalFullDisk is a data disk without room for records.
 type LocalFullDisk struct {

@@ -51,6 +51,8 @@ var (
 	GetLease   = Route[RangeRequest, *LeaseDetail]{"GET", "/v1/leases/{topic}/{range}", Viewers}
 	// ListOutages names the ranges that take no writes. It is much cheaper than ListLeases.
 	ListOutages = Route[None, []Outage]{"GET", "/v1/outages", Viewers}
+	// GetLeases returns the details of some ranges, in the order of the request. It leaves out those that don't exist.
+	GetLeases = Route[LeasesRequest, []*LeaseDetail]{"GET", "/v1/lease-details", Viewers}
 	// GetTopicLeases returns the details of every range of a topic.
 	GetTopicLeases = Route[TopicRequest, []*LeaseDetail]{"GET", "/v1/leases/{topic}", Viewers}
 	// TransferLease returns once the new holder serves, or says why it does not.

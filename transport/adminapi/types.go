@@ -4,7 +4,10 @@
 // Offsets and counts are -1 where the answering node could not learn them: unknown is never shown as 0 (I12).
 package adminapi
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Unknown is the value of an offset, lag or count that could not be determined.
 const Unknown = -1
@@ -261,6 +264,19 @@ type CreateTopicRequest struct {
 	Ranges   int               `json:"ranges"`
 	Replicas int               `json:"replicas"`
 	Config   map[string]string `json:"config,omitempty"`
+}
+
+// LeasesRequest names up to 25 ranges: TOPIC/N with commas between them.
+type LeasesRequest struct {
+	Ranges string `query:"ranges"`
+}
+
+func (r LeasesRequest) check() error {
+	const most = 25 // more long names would not fit into the URL of a call between nodes
+	if n := strings.Count(r.Ranges, ",") + 1; n > most {
+		return Errorf(CodeInvalid, "%d ranges: want at most %d in one call", n, most)
+	}
+	return nil
 }
 
 // Outage names a range that takes no writes.

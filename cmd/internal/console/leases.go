@@ -25,7 +25,7 @@ type leasesPage struct {
 
 var windows = map[string]time.Duration{"5m": 5 * time.Minute, "1h": time.Hour, "24h": 24 * time.Hour}
 
-// leases asks only for the history of the topics on the page.
+// leases asks only for the history of the ranges on the page.
 func (s *Server) leases(r *http.Request) (p leasesPage, _ error) {
 	p.Window, p.Unavailable = r.FormValue("window"), r.FormValue("unavailable") != ""
 	ranges, err := s.ranges(p.Unavailable)
@@ -35,24 +35,32 @@ func (s *Server) leases(r *http.Request) (p leasesPage, _ error) {
 	p.list = searched(r, ranges, timelineRows, func(r adminapi.RangeRequest) string {
 		return display.RangeName(r.Topic, r.Range)
 	})
-	details := make([]*adminapi.LeaseDetail, len(p.Items))
-	var group errgroup.Group
-	for i, item := range p.Items {
-		group.Go(func() error {
-			all, err := query(s, adminapi.GetTopicLeases, adminapi.TopicRequest{Topic: item.Topic})
-			if at := slices.IndexFunc(all, func(l *adminapi.LeaseDetail) bool { return l.Range == item.Range }); at >= 0 {
-				details[i] = all[at]
-			}
-			if fleet.HasCode(err, adminapi.CodeNotFound) { // the topic was just deleted
-				return nil
-			}
-			return err
-		})
-	}
-	err = group.Wait()
-	details = slices.DeleteFunc(details, func(l *adminapi.LeaseDetail) bool { return l == nil })
+	details, err := s.detailsOf(p.Items)
 	p.Timeline = newTimeline(details, windows[p.Window], time.Now())
 	return p, err
+}
+
+// detailsOf leaves out the ranges that were just deleted.
+func (s *Server) detailsOf(ranges []adminapi.RangeRequest) ([]*adminapi.LeaseDetail, error) {
+	if len(ranges) == 0 {
+		return nil, nil
+	}
+	names := make([]string, len(ranges))
+	for i, r := range ranges {
+		names[i] = display.RangeName(r.Topic, r.Range)
+	}
+	details, err := query(s, adminapi.GetLeases, adminapi.LeasesRequest{Ranges: strings.Join(names, ",")})
+	if !fleet.HasCode(err, adminapi.CodeNotFound) {
+		return details, err
+	}
+	for _, r := range ranges { // the node runs an older release
+		if l, err := query(s, adminapi.GetLease, r); err == nil {
+			details = append(details, l)
+		} else if !fleet.HasCode(err, adminapi.CodeNotFound) {
+			return nil, err
+		}
+	}
+	return details, nil
 }
 
 // ranges lists all ranges, or those that take no writes.
@@ -61,6 +69,9 @@ func (s *Server) ranges(unavailable bool) (out []adminapi.RangeRequest, _ error)
 		outages, err := query(s, adminapi.ListOutages, adminapi.None{})
 		for _, o := range outages {
 			out = append(out, adminapi.RangeRequest(o))
+		}
+		if fleet.HasCode(err, adminapi.CodeNotFound) {
+			err = invalid("this filter needs a newer vtopd: use vtopctl lease list --unavailable")
 		}
 		return out, err
 	}

@@ -115,8 +115,8 @@ func (sv *Survey) starting(name vtop.NodeName) bool {
 	return ok && uptime < StartTime && sv.Unstarted[name] == nil
 }
 
-// ReportedRanges returns the replicas that a node has reported. Those that it has only summarized have no offsets and
-// no replica id, and list only the followers that do not follow.
+// ReportedRanges returns the replicas that a node has reported. Those that it has only summarized have no replica id
+// and no offsets except their bounds, and list only the followers that do not follow.
 func ReportedRanges(state *fsm.State, l *adminapi.Local) map[vtop.Range]*adminapi.LocalRange {
 	out := map[vtop.Range]*adminapi.LocalRange{}
 	for id, lease := range l.Leases.ByRange() {
@@ -131,6 +131,14 @@ func ReportedRanges(state *fsm.State, l *adminapi.Local) map[vtop.Range]*adminap
 		}
 		add(lease.NotFollowing, "does not follow")
 		add(lease.Connecting, "")
+	}
+	for topic, bounds := range l.Bounds {
+		id, _ := vtop.ParseUUID(topic) // an invalid id has no ranges
+		for _, b := range bounds {
+			if r := out[vtop.Range{Topic: id, Index: int32(b[0])}]; r != nil {
+				r.LogStart, r.HighWatermark = b[1], b[2]
+			}
+		}
 	}
 	for i, r := range l.Ranges {
 		if id, err := vtop.ParseUUID(r.TopicID); err == nil {
