@@ -47,6 +47,7 @@ func TestConsole_DailyWork(t *testing.T) {
 	step("slowRepair", slowRepair)
 	step("markupStaysText", markupStaysText)
 	step("alterAndDelete", alterAndDelete)
+	step("keyboardAlone", keyboardAlone)
 	step("dryRunsRefuse", dryRunsRefuse)
 	step("commandsDoTheSame", commandsDoTheSame)
 	ctl(t, c, "", "topic", "create", "fragile", "--ranges", "9", "--replicas", "1")
