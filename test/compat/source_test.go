@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"cmp"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -89,20 +90,31 @@ func exitCodes(t *testing.T, b, _ *build) set {
 	return out
 }
 
+// formerHomes has the packages with JSON of vtopctl that the console shares, and where the releases have that JSON.
+var formerHomes = map[string]string{
+	"cmd/internal/deletion": "cmd/vtopctl/internal/deletion",
+	"cmd/internal/display":  "cmd/vtopctl",
+	"cmd/internal/records":  "cmd/vtopctl/internal/records",
+}
+
 // fields returns the JSON fields of the admin API, the drill report and vtopctl, with the type that has them. Types
 // that are not exported may be renamed, so their fields are listed under the package.
 func fields(t *testing.T, b, _ *build) set {
 	out, declared := set{}, map[string]ast.Expr{} // by directory and name
-	for name, text := range b.files(t, "transport/adminapi", "drill", "cmd/vtopctl") {
+	for name, text := range b.files(t, "transport/adminapi", "drill", "cmd") {
+		dir := cmp.Or(formerHomes[path.Dir(name)], path.Dir(name))
+		if strings.HasPrefix(dir, "cmd/") && !strings.HasPrefix(dir, "cmd/vtopctl") {
+			continue
+		}
 		file, err := parser.ParseFile(token.NewFileSet(), name, text, 0)
 		must(t, err)
 		for node := range ast.Preorder(file) {
 			switch node := node.(type) {
 			case *ast.TypeSpec:
-				declared[path.Dir(name)+"."+node.Name.Name] = node.Type
+				declared[dir+"."+node.Name.Name] = node.Type
 			case *ast.Field:
 				if field := jsonName(node); field != "" {
-					out[strings.TrimSuffix(path.Dir(name), "/audit")+" "+field] = true
+					out[strings.TrimSuffix(dir, "/audit")+" "+field] = true
 				}
 			}
 		}
