@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -64,6 +65,8 @@ The cluster keeps its backups in the directory backups, next to those of the nod
 the console, which shows the cluster in a browser.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			// A script may stop reading at "ready". Unlike signal.Ignore, this is not passed on to the nodes.
+			signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 			return runDev(cmd.Context(), cmd.OutOrStdout(), dataDir, nodes, portBase)
 		},
 	}

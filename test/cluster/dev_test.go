@@ -192,3 +192,25 @@ func TestDev_RealFileThroughKcatSurvivesKillOfTheLeader(t *testing.T) {
 	consume("after a restart of all")
 	stopDev(t, dev)
 }
+
+// A script may stop reading at "ready", as grep -m1 does. The link to the console and "stopping" come after that.
+func TestDev_OutlivesTheReaderOfItsOutput(t *testing.T) {
+	const base = "31092" // above the ports of the harness, and below those that the kernel gives out
+	cmd := exec.Command(harness.Binary(t, "vtopd"), "dev", "--nodes", "1", "--port-base", base, "--data-dir", t.TempDir())
+	cmd.SysProcAttr, cmd.Stderr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}, os.Stderr
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stopDev(t, cmd)
+	defer out.Close()
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		if strings.HasPrefix(lines.Text(), "ready") {
+			return
+		}
+	}
+	t.Error("vtopd dev did not print that it is ready")
+}
