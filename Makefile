@@ -147,7 +147,7 @@ cluster-features: build ## test topics, groups, security, monitoring and the com
 repair-test: build ## test seal, repair, drain and healing with real processes
 	$(PROCESS_TEST) $(SHORTEN) ./test/repair
 
-store-test: build ## test backups and restores with real processes and SeaweedFS, which it installs (needs micromamba)
+store-test: build ## test backups, restores and tiering with real processes and SeaweedFS, which it installs (needs micromamba)
 	$(PROCESS_TEST) ./test/backup
 
 console-test: build ## test the console in Chromium, which it installs (Debian, root), against real nodes

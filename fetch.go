@@ -19,6 +19,8 @@ type FetchSpec struct {
 	LastFetchedEpoch Epoch
 	// Committed stops at the last stable offset, and lists the aborted transactions (read_committed).
 	Committed bool
+	// Wait waits for records that only the object store has. Otherwise the result is empty until they have arrived.
+	Wait bool
 }
 
 // FetchResult is the result of a fetch.

@@ -4,6 +4,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/cluster/internal/restore"
+	"github.com/vtop-log/vtop/cluster/internal/tiering"
 )
 
 // BackupSettings say where and how often the cluster is backed up.
@@ -20,7 +21,8 @@ func (c *Core) startBackups() {
 		Started:  c.started, Log: c.log.Named("backup"),
 	}, c.mux)
 	c.restores = restore.Start(restore.Config{Config: c.backups.Config, Yield: c.backups.Yield, Alive: c.Alive,
-		Sites: c.sites, Log: c.log.Named("restore")}, c.mux)
+		StoreAt: c.backups.StoreAt, Sites: c.sites, Log: c.log.Named("restore")}, c.mux)
+	c.tiers.Start(c.backups, c.log.Named("tiering"))
 }
 
 // Backups returns the node's part in backups.
@@ -28,3 +30,6 @@ func (c *Core) Backups() *backup.Service { return c.backups }
 
 // Restores returns the node's part in restores.
 func (c *Core) Restores() *restore.Service { return c.restores }
+
+// Tiering returns the node's part in tiering.
+func (c *Core) Tiering() *tiering.Service { return &c.tiers }

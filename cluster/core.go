@@ -16,6 +16,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
 	"github.com/vtop-log/vtop/cluster/internal/restore"
+	"github.com/vtop-log/vtop/cluster/internal/tiering"
 	"github.com/vtop-log/vtop/cluster/internal/txn"
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/repair"
@@ -46,6 +47,7 @@ type Core struct {
 	control  *controller.Controller
 	backups  *backup.Service
 	restores *restore.Service
+	tiers    tiering.Service
 
 	// joined is set once the node is a member of its cluster and its incarnation is final. The same step sets the
 	// next five fields.
@@ -130,7 +132,7 @@ func (c *Core) start(env Env) (err error) {
 		CaughtUp: func() bool { return c.joined.Load() && env.CaughtUp() }, CatchUp: env.CatchUp, Diverged: env.Diverged,
 		DiskFull:   func(node vtop.NodeName) bool { return c.Verdict(node).Health.NoSpace },
 		RepairHold: c.cfg.RepairHold, RepairRate: c.cfg.RepairRate, TargetInterval: env.Tuning.TargetInterval,
-		Now: c.clock.Now, Expiry: c.clock.Expiry, BeforeMarkers: env.BeforeMarkers, Log: c.log,
+		Now: c.clock.Now, Expiry: c.clock.Expiry, BeforeMarkers: env.BeforeMarkers, Tiers: &c.tiers, Log: c.log,
 	})
 	if err != nil {
 		return err
@@ -219,6 +221,7 @@ func (c *Core) follows(r vtop.Range) repair.Following {
 // the store must still work. If ctx ends first, the remaining steps are skipped as in a crash. A Node calls it itself.
 func (c *Core) Stop(ctx context.Context) (err error) {
 	if c.backups != nil {
+		c.tiers.Close()
 		c.restores.Close()
 		c.backups.Close()
 	}

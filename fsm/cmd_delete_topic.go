@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/feature"
@@ -43,7 +42,7 @@ func (c *DeleteTopic) apply(d *draft) Outcome {
 	}
 	switch {
 	case topic.Hidden():
-	case topic.protected() && feature.Enabled(feature.DeletionProtection, d.s.cluster.Level):
+	case topic.isSet(vtop.DeletionProtection) && feature.Enabled(feature.DeletionProtection, d.s.cluster.Level):
 		return Outcome{Refusal: refusef(CodeProtected, "topic %q is protected from deletion: first run vtopctl topic alter "+
 			"%[1]s --config %s=false", topic.Name, vtop.DeletionProtection)}
 	case c.Keep:
@@ -52,10 +51,6 @@ func (c *DeleteTopic) apply(d *draft) Outcome {
 		d.removeTopic(topic, c.At)
 	}
 	return Outcome{}
-}
-
-func (t *Topic) protected() bool {
-	return strings.EqualFold(strings.TrimSpace(t.Settings()[vtop.DeletionProtection]), "true")
 }
 
 func (d *draft) removeTopic(topic *Topic, at int64) {

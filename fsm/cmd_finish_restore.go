@@ -14,10 +14,10 @@ import (
 //	op            52, since level 7
 //	proposed by   the Raft leader, once all replicas are on their disks, except those of the nodes Absent
 //	precondition  the restore is running, and has this many parts of Load; a majority of each range is on nodes that are
-//	              neither absent nor gone
-//	effect        creates the topics with their catalogues, epoch tables, due markers and offsets. Adds those settings,
-//	              users and quotas that don't exist by now, and all ACLs; the ACL mode never becomes weaker. The time
-//	              from the point until At counts for no retention
+//	              neither absent nor gone. If tiered segments borrow from the cluster's own folder, the point is kept
+//	effect        creates the topics with their tiers, catalogues, epoch tables, due markers and offsets. Adds those
+//	              settings, users and quotas that don't exist by now, and all ACLs; the ACL mode never becomes weaker.
+//	              The time from the point until At counts for no retention
 //	refused       CodeConflict for other parts; CodeNoMajority; CodeInvalid if the parts contradict one another;
 //	              CodeLimit
 //	a repeat      changes nothing and succeeds
@@ -85,7 +85,8 @@ func (r *restoring) run() *Refusal {
 		}
 	}
 	for _, part := range r.s.parts {
-		if refusal := firstRefused(part.Segments, r.addSegment); refusal != nil {
+		refusal := cmp.Or(firstRefused(part.Segments, r.addSegment), firstRefused(part.Tiered, r.addTiered))
+		if refusal != nil {
 			return refusal
 		}
 	}
@@ -117,8 +118,8 @@ func (r *restoring) addRange(in RestoredRange) *Refusal {
 		last.Epoch += skippedEpochs
 	}
 	rg := &Range{ID: in.ID, ConfigVersion: 1, QuorumPosition: NoOffset, LastEpoch: max(last.Epoch, r.s.firstEpoch),
-		Epochs: in.Epochs.Trim(in.LogStart), LogStart: in.LogStart, CatalogueEnd: in.LogStart, RestoredIndex: r.index}
-	rg.RestoredEpoch, rg.Compaction.Progress = rg.LastEpoch, in.Progress
+		LogStart: in.LogStart, CatalogueEnd: in.LogStart, RestoredIndex: r.index, Tier: in.Tier}
+	rg.Epochs, rg.RestoredEpoch, rg.Compaction.Progress = in.Epochs.Trim(rg.Start()), rg.LastEpoch, in.Progress
 	marks := slices.Clone(in.Progress.Marks)
 	for i := range marks {
 		marks[i].At = r.postponed(marks[i].At)
@@ -149,6 +150,20 @@ func (r *restoring) addSegment(seg Segment) *Refusal {
 	return nil
 }
 
+func (r *restoring) addTiered(seg TieredSegment) *Refusal {
+	if r.created[seg.Range] == nil {
+		return refusef(CodeInvalid, "tiered segment %d of unknown range %s", seg.Base, seg.Range)
+	}
+	own := func(l Lender) bool { return l.Store == "" && l.Cluster == r.s.cluster.ID }
+	if r.job.Source == r.s.cluster.ID && slices.ContainsFunc(seg.Lenders, own) && !r.s.Backups().Keeps(r.job.Point.ID) {
+		return refusef(CodeInvalid, "the cluster does not keep the point, so its tiered segments may be deleted: restore a "+
+			"later one. If the store and the cluster disagree, run vtopctl store claim first")
+	}
+	seg.Index, seg.SealedAt = r.index, r.postponed(seg.SealedAt)
+	r.s.tiered.Set(&seg)
+	return nil
+}
+
 func (r *restoring) addTopic(t RestoreTopic, config map[string]string) *Refusal {
 	r.putTopic(&Topic{ID: t.ID, Name: t.Name, Config: config, ConfigVersion: 1, Ranges: int32(len(t.Ranges)),
 		CreatedAt: r.At})
@@ -157,6 +172,9 @@ func (r *restoring) addTopic(t RestoreTopic, config map[string]string) *Refusal 
 		rg := r.created[id]
 		if delete(r.created, id); rg == nil {
 			return refusef(CodeInvalid, "the parts of the restore lack range %s", r.s.RangeName(id))
+		}
+		if err := r.s.checkTier(rg); err != nil {
+			return refusef(CodeInvalid, "range %s: %v", r.s.RangeName(id), err)
 		}
 		rg.Target, rg.Factor = t.Ranges[id.Index], max(t.Factor, int32(len(replicas)))
 		rg.Floor, rg.LogEnd = rg.CatalogueEnd, rg.CatalogueEnd
@@ -257,5 +275,5 @@ func (r *restoring) checkTotals() *Refusal {
 	if r.s.txns.unmarked > MaxUnmarkedRanges {
 		return refusef(CodeLimit, "%d ranges would wait for a marker, at most %d", r.s.txns.unmarked, MaxUnmarkedRanges)
 	}
-	return cmp.Or(r.s.admitsTopics(0), r.admitsPlacement(nil))
+	return cmp.Or(r.s.admitsTopics(0), r.admitsPlacement(nil), r.s.admitsTiered(0))
 }

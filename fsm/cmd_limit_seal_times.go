@@ -40,5 +40,13 @@ func (c *LimitSealTimes) apply(d *draft) Outcome {
 			d.ranges[c.Range] = struct{}{}
 		}
 	}
+	for _, seg := range slices.Collect(d.s.TieredFrom(c.Range, 0)) {
+		if seg.SealedAt > c.Latest {
+			limited := *seg
+			limited.SealedAt = c.Latest
+			d.s.tiered.Set(&limited)
+			d.ranges[c.Range] = struct{}{}
+		}
+	}
 	return Outcome{}
 }

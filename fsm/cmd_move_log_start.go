@@ -13,10 +13,10 @@ import (
 //	proposed by   the lease holder, for retention or for a client's DeleteRecords
 //	precondition  Epoch is the lease's and has started; Start is at or below the floor; retention does not delete what an
 //	              active repair still has to copy, unless Overtakes gives a reason
-//	effect        the log start rises to Start; it never falls. Catalogue entries and epoch table entries that end at or
-//	              below it are removed. Repairs that were still copying below Start store the reason. With the feature
-//	              unread-records, each group whose committed offset is below Start stores the offsets that it missed,
-//	              unless they are all Empty
+//	effect        the log start rises to Start; it never falls. Entries of the tier, the catalogue and the epoch table
+//	              that end at or below it are removed. Repairs that were still copying below Start store the reason. With
+//	              the feature unread-records, each group whose committed offset is below Start stores the offsets that it
+//	              missed, unless they are all Empty
 //	refused       CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeAboveFloor (I1); CodeConflict (a repair)
 //	a repeat      changes nothing and succeeds
 type MoveLogStart struct {
@@ -54,39 +54,39 @@ func (c *MoveLogStart) apply(d *draft) Outcome {
 			"cannot move the log start of %s to %d: only records below the floor %d are known to be committed",
 			d.s.RangeName(c.Range), c.Start, old.Floor)}
 	}
-	if c.Start <= old.LogStart {
+	if c.Start <= old.Start() {
 		return Outcome{}
 	}
-	if refusal := c.passRepairs(d); refusal != nil {
-		return Outcome{Refusal: refusal}
+	if c.Retention && c.Start > old.LogStart {
+		if refusal := d.passRepairs(c.Range, c.Start, c.Overtakes); refusal != nil {
+			return Outcome{Refusal: refusal}
+		}
 	}
 	r := old.clone()
-	r.LogStart = c.Start
-	r.Epochs = r.Epochs.Trim(c.Start)
+	r.LogStart = max(r.LogStart, c.Start)
+	d.trimTier(r, c.Start)
+	r.Epochs = r.Epochs.Trim(r.Start())
 	d.putRange(r)
 	d.dropSegments(c.Range, c.Start)
 	if feature.Enabled(feature.UnreadRecords, d.s.cluster.Level) {
-		d.noteUnread(c, old.LogStart)
+		d.noteUnread(c, old.Start())
 	}
 	return Outcome{}
 }
 
-// passRepairs refuses retention where a repair still copies, or notes on the repair why retention did not wait.
-func (c *MoveLogStart) passRepairs(d *draft) *Refusal {
-	if !c.Retention {
-		return nil
-	}
-	for _, job := range slices.Collect(d.s.ActiveRepairs(c.Range)) {
-		if !job.Keeps() || job.CopiedTo >= c.Start {
+// passRepairs refuses a new LogStart where a repair still copies, or notes on the repair why retention did not wait.
+func (d *draft) passRepairs(id vtop.Range, start vtop.Offset, overtakes string) *Refusal {
+	for _, job := range slices.Collect(d.s.ActiveRepairs(id)) {
+		if !job.Keeps() || job.CopiedTo >= start {
 			continue
 		}
-		if c.Overtakes == "" {
+		if overtakes == "" {
 			return refusef(CodeConflict,
 				"retention of %s cannot move the log start to %d: repair %d to node %q has copied up to %d", job.Name,
-				c.Start, job.ID, job.Destination, job.CopiedTo)
+				start, job.ID, job.Destination, job.CopiedTo)
 		}
 		job = job.clone()
-		job.Overtaken = c.Overtakes
+		job.Overtaken = overtakes
 		d.putRepair(job)
 	}
 	return nil

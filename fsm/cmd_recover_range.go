@@ -42,7 +42,7 @@ import (
 // may be lost. So the catalogue is emptied, no learner stays, and the next leader registers the segments that it has.
 //
 // With Empty instead of Keep, no replica is left to continue from, so all records are lost. The range continues with a
-// new, empty replica on that node. Its first offset is To, so that no offset is used twice.
+// new, empty replica on that node. Its first offset is To, so that no offset is used twice. Tiered segments stay.
 type RecoverRange struct {
 	Range vtop.Range `cbor:"1,keyasint,omitempty"`
 	// Keep is the replica to continue from.
@@ -161,7 +161,7 @@ func (c *RecoverRange) startEmpty(d *draft, r *Range) {
 		At: c.At,
 	}, MaxLostOffsets)
 	r.LogStart, r.Floor, r.LogEnd, r.SettleMark = c.To, c.To, c.To, c.To
-	r.Epochs, r.Acked = r.Epochs.Trim(c.To), nil
+	r.Epochs, r.Acked = r.Epochs.Trim(r.Start()), nil
 	r.ConfigVersion++
 	d.dropSegments(r.ID, c.To)
 	d.putRange(r)

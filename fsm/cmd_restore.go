@@ -140,6 +140,9 @@ func (c *LoadRestore) check(s *shape) {
 		s.must(seg.Base >= 0 && seg.End > seg.Base && seg.Bytes > 0, "invalid segment [%d, %d) of %d bytes", seg.Base,
 			seg.End, seg.Bytes)
 	}
+	for i := range p.Tiered {
+		s.stored(&p.Tiered[i].StoredSegment)
+	}
 	for _, o := range p.Offsets {
 		s.groupItem(&GroupItem{Group: o.Group, Epoch: 1, PutOffsets: []GroupOffset{o.GroupOffset}})
 	}

@@ -71,7 +71,7 @@ func (e EpochStart) apply(d *draft, at int64) *Refusal {
 	if err != nil {
 		return refusef(CodeConflict, "%s: %v", d.s.RangeName(e.Range), err)
 	}
-	if table = table.Trim(old.LogStart); len(table) > MaxEpochs {
+	if table = table.Trim(old.Start()); len(table) > MaxEpochs {
 		return refusef(CodeLimit, "epoch table of %s would have %d entries, at most %d", d.s.RangeName(e.Range), len(table),
 			MaxEpochs)
 	}

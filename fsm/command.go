@@ -68,6 +68,8 @@ var commands = map[Op]commandType{
 	52: {reflect.TypeFor[FinishRestore](), feature.Restore, repeatHarmless, usesReserve},
 	53: {reflect.TypeFor[DropTopic](), feature.Undelete, repeatHarmless, usesReserve},
 	54: {reflect.TypeFor[UndeleteTopic](), feature.Undelete, repeatHarmless, usesReserve},
+	55: {reflect.TypeFor[TierSegments](), feature.Tiering, repeatHarmless, usesReserve},
+	56: {reflect.TypeFor[OwnSegments](), feature.Tiering, repeatHarmless, waitsForSpace},
 }
 
 // commandType is one row of the table of commands.

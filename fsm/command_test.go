@@ -95,12 +95,20 @@ func samples() []Command {
 			Topics:  []RestoreTopic{{From: uuid(3), ID: uuid(4), Name: "lines", Ranges: places, Factor: 3, FirstReplica: 5}},
 			Cluster: true, Offsets: true, Users: true, Set: map[string]string{"a": "1"}, NextProducerID: 7, Bytes: 8}},
 		&ReportRestore{ID: 1, Copied: 2, Waiting: "why"},
-		&LoadRestore{ID: 1, Load: 2, Number: 3, Part: everyPart()},
+		&LoadRestore{ID: 1, Load: 2, Number: 3, Part: everyTieredPart()},
 		&FailRestore{ID: 1, Failure: "why", At: 2},
 		&FinishRestore{ID: 1, Load: 2, Parts: 3, Absent: []vtop.NodeName{"n1"}, At: 4},
 		&DropTopic{ID: uuid(3), Deletion: 4, Point: 5},
 		&UndeleteTopic{ID: uuid(3), Deletion: 4, Name: "lines", At: 5},
+		&TierSegments{Range: rangeID(3, 1), Epoch: 2, Point: 3, Segments: []StoredSegment{borrowed(1, 9)}, Overtakes: "why"},
+		&OwnSegments{Range: rangeID(3, 1), Ends: []vtop.Offset{9}},
 	}
+}
+
+func everyTieredPart() RestorePart {
+	part := everyPart()
+	part.Ranges[0].Tier, part.Tiered = Tier{1, 2, 3, 4}, []TieredSegment{{rangeID(3, 1), borrowed(1, 2)}}
+	return part
 }
 
 func everyPart() RestorePart {
@@ -108,7 +116,7 @@ func everyPart() RestorePart {
 	return RestorePart{
 		Topics: []RestoredTopic{{uuid(3), map[string]string{"a": "1"}}},
 		Ranges: []RestoredRange{{r, 2, vtop.EpochTable{{Epoch: 3, Start: 1}},
-			CompactionProgress{9, 2, []CompactionMark{{9, 10}}}}},
+			CompactionProgress{9, 2, []CompactionMark{{9, 10}}}, Tier{}}},
 		Segments: []Segment{{r, 1, 9, 70, [32]byte{3}, 2, 3, 4}}, Markers: []DueMarker{{r, 1, 2, 3, true, 4}},
 		Offsets:  []RestoredOffset{{"g", GroupOffset{r, 5, 3, "m", 6}}},
 		Defaults: map[string]string{"b": "2"}, ACLs: []acl.Entry{mayRead("a")}, ACLMode: acl.Enforce,

@@ -1,5 +1,7 @@
 package fsm
 
+import "strings"
+
 // auditTopic is the name of the audit trail's topic.
 const auditTopic = "vtop.audit"
 
@@ -22,6 +24,11 @@ func (t *Topic) Settings() map[string]string {
 		return t.Config
 	}
 	return t.withDefaults
+}
+
+// isSet reports whether a boolean setting is true.
+func (t *Topic) isSet(name string) bool {
+	return strings.EqualFold(strings.TrimSpace(t.Settings()[name]), "true")
 }
 
 // inherit prepares the Settings of a topic that is not published yet, so that a write need not merge two maps.

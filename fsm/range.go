@@ -134,7 +134,7 @@ type Range struct {
 	Epochs vtop.EpochTable `cbor:"13,keyasint,omitempty"`
 	// Floor is the offset below which all records are committed permanently (I1). Only RecoverRange can lower it.
 	Floor vtop.Offset `cbor:"14,keyasint,omitempty"`
-	// LogStart is at or below Floor, and never falls.
+	// LogStart is the first offset that replicas must have. It is at or below Floor, and never falls. Clients see Start.
 	LogStart vtop.Offset `cbor:"15,keyasint,omitempty"`
 	// SettleMark is the offset that QuorumPosition must reach before the voters may change again: the leader's log end
 	// when it proposed the last change, or the start of the present epoch.
@@ -162,6 +162,8 @@ type Range struct {
 	// index of that if the records came from a point, whose open spans belong to no open transaction. Otherwise it is 0.
 	RestoredIndex uint64     `cbor:"26,keyasint,omitempty" since:"restore"`
 	RestoredEpoch vtop.Epoch `cbor:"27,keyasint,omitempty" since:"restore"`
+
+	Tier Tier `cbor:"28,keyasint,omitempty,omitzero" since:"tiering"`
 }
 
 // ReplicaEnd is an offset of one replica's log.

@@ -118,8 +118,8 @@ func checkEpochs(r *Range) error {
 			return fmt.Errorf("I8: epoch table entry %+v after %+v: out of order", e, r.Epochs[i-1])
 		}
 	}
-	if len(r.Epochs.Trim(r.LogStart)) != len(r.Epochs) {
-		return fmt.Errorf("I13: epoch table %v is not trimmed to log start %d", r.Epochs, r.LogStart)
+	if len(r.Epochs.Trim(r.Start())) != len(r.Epochs) {
+		return fmt.Errorf("I13: epoch table %v is not trimmed to log start %d", r.Epochs, r.Start())
 	}
 	return nil
 }

@@ -185,6 +185,7 @@ func (d *draft) deleteRange(r *Range) {
 		d.s.held.Delete(nodeReplica{rep.Node, r.ID, rep.ID})
 	}
 	d.dropSegments(r.ID, math.MaxInt64)
+	d.trimTier(r.clone(), math.MaxInt64)
 	d.repairsOfDeleted(r.ID)
 	d.dropMarkers(r.ID, math.MaxUint64)
 }

@@ -123,6 +123,9 @@ func TestCommands_AppliedTwice(t *testing.T) {
 	}
 	w.ok(&BeginPoint{ID: 2})
 	c.apply(w.s, &EndPoint{Point: w.s.Backups().Open})
+	tiered := tieredWorld(t)
+	c.apply(tiered.s, tierOf(tiered, stored(9, 14)))
+	c.apply(borrowingWorld(t).s, &OwnSegments{Range: restored, Ends: []vtop.Offset{3}})
 	begin := beginRestore()
 	for _, cmd := range []Command{begin, &ReportRestore{ID: begin.ID, Copied: 1}, loadRestore()} {
 		c.apply(w.s, cmd)

@@ -133,6 +133,9 @@ type RestorePart struct {
 	Users        []User             `cbor:"9,keyasint,omitempty"`
 	ACLs         []acl.Entry        `cbor:"10,keyasint,omitempty"`
 	ACLMode      acl.Mode           `cbor:"11,keyasint,omitempty"`
+
+	// Tiered get the Raft index of FinishRestore as their Index, so that no earlier sweep finds their copies dead.
+	Tiered []TieredSegment `cbor:"12,keyasint,omitempty" since:"tiering"`
 }
 
 // RestoredTopic has the settings of a topic.
@@ -147,6 +150,7 @@ type RestoredRange struct {
 	LogStart vtop.Offset        `cbor:"2,keyasint,omitempty"`
 	Epochs   vtop.EpochTable    `cbor:"3,keyasint,omitempty"`
 	Progress CompactionProgress `cbor:"4,keyasint,omitempty"`
+	Tier     Tier               `cbor:"5,keyasint,omitempty,omitzero" since:"tiering"`
 }
 
 // RestoredOffset is an offset of a group.
@@ -157,7 +161,7 @@ type RestoredOffset struct {
 
 // RestoredEnd returns the offset below which the records are from before a restore or an undelete, or 0. Their
 // producers may begin again with any sequence number. The range must have started an epoch since. The result comes from
-// the epoch table, so it is exact only above LogStart: once those records are deleted, it can rise up to LogStart.
+// the epoch table, so it is exact only above Start: once those records are deleted, it can rise up to Start.
 func (r *Range) RestoredEnd() vtop.Offset {
 	if r.RestoredEpoch == vtop.NoEpoch {
 		return 0

@@ -32,6 +32,7 @@ type State struct {
 	backups      *Backups
 	restoreTables
 	hiddenTables
+	tiered tree[*TieredSegment]
 
 	// forkMu is only for fork: copying a tree changes a mark in it that readers never use.
 	forkMu sync.Mutex
@@ -51,7 +52,7 @@ type domain struct {
 
 var domains = []domain{
 	clusterDomain, nodeDomain, topicDomain, rangeDomain, catalogueDomain, repairDomain, groupDomain, groupConfigDomain,
-	quotaDomain, accessDomain, transactionDomain, backupDomain, restoreDomain, hiddenDomain,
+	quotaDomain, accessDomain, transactionDomain, backupDomain, restoreDomain, hiddenDomain, tierDomain,
 }
 
 // NewState returns an empty state.

@@ -47,6 +47,8 @@ import (
 //   - From v11, a client that names its rack reads from a replica in that rack (fetch_rack.go).
 //   - Every pass over the ranges authorizes them again. A request that waits gets no record that arrives after the
 //     client has lost its permission, and fails within recheckACLs.
+//   - Records that only the object store has are returned once they have arrived. Other ranges don't wait for them. If
+//     the store fails, the range gets KAFKA_STORAGE_ERROR.
 //   - With read_committed, the batches end at the last stable offset. The response lists the aborted transactions that
 //     overlap them, sorted by their first offsets, and the client drops those records.
 
@@ -58,6 +60,7 @@ type fetch struct {
 	quota  int          // maximum record bytes under the client's quota and the free memory
 	ranges []vtop.Range // the requested ranges that exist, for Watch
 	near   rackFetch
+	tier   tierFetch
 	turn   turn
 	entry  int   // the position in the request of the range that the pass reads
 	small  bool  // the pass has no memory reserved: see attemptSmall
@@ -109,8 +112,9 @@ func (c *conn) answerFetch(f *frame) error {
 	}
 	w.saveTurn()
 	c.chargeFetch(f, out)
+	w.tier.charge(c)
 	c.countFetched(w.reads)
-	c.fetchSize = len(out.b)
+	c.fetchSize = max(len(out.b), w.tier.room)
 	began := time.Now()
 	err = w.send(out)
 	c.paceFetch(time.Since(began))
@@ -171,7 +175,8 @@ func (w *fetch) wait() (out *buffer, err error) {
 		if s.node.State().Access().Mode() == acl.Enforce && time.Until(until) > recheckACLs {
 			until = time.Now().Add(recheckACLs)
 		}
-		if err := watch.wait(c, w.near.beforeWait(c, until), w.bytes > 0); err != nil {
+		until = w.tier.beforeWait(c, w.near.beforeWait(c, until))
+		if err := w.tier.watcher(&watch, len(w.ranges)).wait(c, until, w.bytes > 0); err != nil {
 			return nil, err
 		}
 	}
@@ -249,7 +254,7 @@ func (w *fetch) pass(out *buffer) {
 	w.bytes, w.final, w.promoting, w.leadBy, w.outdated = 0, false, false, false, false
 	w.ranges, w.leaders, w.doubtful, w.reads = w.ranges[:0], w.leaders[:0], w.doubtful[:0], w.reads[:0]
 	w.near.followed, w.behind, w.gapBytes = w.near.followed[:0], false, 0
-	w.entry, w.turn = 0, turn{first: w.turn.first, spare: w.turn.spare}
+	w.entry, w.turn, w.tier = 0, turn{first: w.turn.first, spare: w.turn.spare}, tierFetch{}
 	clear(w.read)
 	e.begin(w.frame.corr, 0, len(w.req.Topics))
 	for i := range w.req.Topics {
@@ -307,6 +312,7 @@ func (w *fetch) part(e *fetchEncoder, v *view, r vtop.Range, t *kmsg.FetchReques
 		LastFetchedEpoch: vtop.Epoch(p.LastFetchedEpoch),   // -1 before v12
 		Committed:        e.committed,
 	}
+	tiered := w.tier.admit(w.conn, v, r, &spec)
 	var referred *fsm.Node
 	result, err := readPastGaps(spec, e.b, func(spec vtop.FetchSpec, dst []byte) (result vtop.FetchResult, err error) {
 		result, referred, err = w.near.read(v, r, spec, dst)
@@ -324,7 +330,9 @@ func (w *fetch) part(e *fetchEncoder, v *view, r vtop.Range, t *kmsg.FetchReques
 	}
 	n := len(result.Dst) - len(e.b)
 	e.b = result.Dst
-	w.bytes += n
+	if w.bytes += n; tiered {
+		w.tier.bytes += n
+	}
 	if n > 0 && batch.Batch(e.b[e.records:]).Count() == 0 {
 		w.gapBytes += n // readPastGaps returns such a batch only alone
 	}

@@ -19,8 +19,8 @@ import (
 //   - An ordinary timestamp returns the first record that is not older than it.
 //   - -1 returns the high watermark. -2 returns the log start. -3 (v7) returns the record with the greatest timestamp.
 //   - With read_committed (v2), -1 returns the last stable offset, and a search finds no record at or above it.
-//   - vtop has no tiered storage, so -4 (v8, earliest local) returns the log start. -5 (v9, latest tiered) and -6
-//     (v11, earliest pending upload) return -1.
+//   - -4 (v8) returns the first offset that the disks have. -5 (v9) returns the last one that only the store has, or
+//     -1. -6 (v11, earliest pending upload) is like -4 for a tiered topic, and otherwise -1.
 //   - Any other special timestamp, or one that is too new for the request's version, gets UNSUPPORTED_VERSION.
 //   - v0 is served only for -1 and -2, and returns at most one offset. Burrow 1.2 sends no other version.
 //   - If the request lists a range twice, both entries get INVALID_REQUEST.
@@ -196,11 +196,10 @@ func (c *call) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Ran
 	switch p.Timestamp {
 	case latestTimestamp:
 		at, err = c.visibleOffset(r, epoch, committed)
-	case earliestTimestamp, earliestLocalTimestamp:
+	case earliestTimestamp:
 		at, err = c.node.StartOffset(r, epoch)
-	case latestTieredTimestamp, pendingUploadTimestamp:
-		_, err = c.node.StartOffset(r, epoch) // called only for its leader checks
-		at = vtop.EpochOffset{Epoch: -1, Offset: -1}
+	case earliestLocalTimestamp, latestTieredTimestamp, pendingUploadTimestamp:
+		at, err = c.tierOffset(r, epoch, p.Timestamp)
 	default:
 		var found vtop.TimeOffset
 		var ok bool

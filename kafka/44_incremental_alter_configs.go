@@ -132,6 +132,9 @@ func (c *call) alterTopic(ctx context.Context, change configChange, validateOnly
 	}
 	after := defaults.Changed(t.Config, set, unset)
 	err = topicconfig.ValidateAt(uint32(c.node.State().Cluster().Level), after, viewOf(c.node).replicaCount(t))
+	if state := c.node.State(); err == nil && state.TieredBytes(t.ID) > 0 {
+		err = topicconfig.ValidateTiered(t.Settings(), defaults.Changed(state.DefaultsOf(t.Name), after, nil))
+	}
 	if err != nil || validateOnly || len(set)+len(unset) == 0 {
 		return err
 	}

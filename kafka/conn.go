@@ -81,17 +81,18 @@ type conn struct {
 	mute muteUntil // the reader pauses until this time
 
 	// Owned by the writer.
-	produceResp kmsg.ProduceResponse
-	refusals    refusals
-	readable    allowedTopics
-	timer       *time.Timer
-	fetchSize   int          // size of the last Fetch response, used to size the next buffer
-	fetchRanges []vtop.Range // memory for the ranges of the next fetch
-	fetchReads  []rangeRead
-	fetchTurns  []uint64 // keys of the positions whose turn is next, oldest first
-	fetchCap    int      // maximum record bytes per response; shrinks for a slow reader
-	reading     standing // how fast the client has read its last Fetch response
-	failures    int      // consecutive responses that had only errors
+	produceResp  kmsg.ProduceResponse
+	refusals     refusals
+	readable     allowedTopics
+	timer        *time.Timer
+	fetchSize    int          // size of the last Fetch response, used to size the next buffer
+	fetchRanges  []vtop.Range // memory for the ranges of the next fetch
+	fetchReads   []rangeRead
+	fetchTurns   []uint64  // keys of the positions whose turn is next, oldest first
+	tierPauseEnd time.Time // see tierFetch
+	fetchCap     int       // maximum record bytes per response; shrinks for a slow reader
+	reading      standing  // how fast the client has read its last Fetch response
+	failures     int       // consecutive responses that had only errors
 }
 
 // The sizes of the buffers that an idle connection keeps.

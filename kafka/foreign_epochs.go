@@ -24,7 +24,7 @@ func epochAfterRange(state *fsm.State, o *fsm.GroupOffset) bool {
 func epochBeforeRange(state *fsm.State, o *fsm.GroupOffset) bool {
 	rg, ok := state.Range(o.Range)
 	return ok && len(rg.LostOffsets) == 0 && len(rg.Epochs) > 0 && o.LeaderEpoch < rg.Epochs[0].Epoch &&
-		o.Offset > max(rg.Epochs[0].Start, rg.LogStart)
+		o.Offset > max(rg.Epochs[0].Start, rg.Start())
 }
 
 // dropForeignEpochs removes the epochs that are too low from a commit of a tool. A member keeps them: it has read a

@@ -28,10 +28,11 @@ type Server struct {
 	// Set once.
 	cfg  Config
 	node Node
-	// levels, transactions, transactionalData and orderedData are nil if the Node is none.
+	// levels, transactions, transactionalData, tiers and orderedData are nil if the Node is none.
 	levels            levelRaiser
 	transactions      transactionNode
 	transactionalData transactionalData
+	tiers             tiers
 	orderedData       orderedData
 	log               hclog.Logger
 	audit             *audit.Trail
@@ -84,6 +85,7 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 	s.levels, _ = node.(levelRaiser)
 	s.transactions, _ = node.(transactionNode)
 	s.transactionalData, _ = node.(transactionalData)
+	s.tiers, _ = node.(tiers)
 	s.orderedData, _ = node.(orderedData)
 	if s.audit == nil {
 		s.audit = audit.New(log)

@@ -55,6 +55,9 @@ func (c *call) alterDefaults(ctx context.Context, change configChange, validateO
 	}
 	err = defaults.Validate(uint32(v.state.Cluster().Level), v.state.Defaults(), set, unset,
 		int(c.server.defaultReplicas(v)))
+	if err == nil && c.server.tiers != nil {
+		err = defaults.ValidateTiers(v.state, set, unset, c.server.tiers.whyNoTiering())
+	}
 	if err != nil {
 		return refusef(kerr.InvalidRequest, "%v", err)
 	}

@@ -45,15 +45,16 @@ func (l *Log) Aborted(batches []byte) ([]vtop.AbortedSpan, error) {
 	if !records && !markers {
 		return nil, nil
 	}
-	spans, err := l.abortedBetween(batch.Batch(batches).BaseOffset(), last.LastOffset()+1)
+	spans, err := l.AbortedBetween(batch.Batch(batches).BaseOffset(), last.LastOffset()+1)
 	if !records {
 		err = nil // no record depends on the list; compaction keeps markers for longer than their spans
 	}
 	return spans, err
 }
 
-// abortedBetween returns the aborted spans that overlap the offsets from `from` to `to`, exclusive.
-func (l *Log) abortedBetween(from, to vtop.Offset) (spans []vtop.AbortedSpan, _ error) {
+// AbortedBetween returns the aborted spans that begin below `to` and end at or above `from`, which must be in the log.
+// Its errors are those of Aborted.
+func (l *Log) AbortedBetween(from, to vtop.Offset) (spans []vtop.AbortedSpan, _ error) {
 	lists, err := l.abortLists(from, to)
 	if err != nil {
 		return nil, err

@@ -37,7 +37,7 @@ func TestAborted_LoadsOnlyTheListsThatItReturns(t *testing.T) {
 		for _, s := range l.Segments()[:20] {
 			lists, err := l.abortLists(s.Base, s.End)
 			ok(t, err)
-			spans, err := l.abortedBetween(s.Base, s.End)
+			spans, err := l.AbortedBetween(s.Base, s.End)
 			ok(t, err)
 			if len(spans) != 2 || len(lists) > 2 {
 				t.Fatalf("%s, segment %d: %d lists for %d spans, want 2 spans", when, s.Base, len(lists), len(spans))

@@ -51,7 +51,7 @@ func (r *SealedReader) input() compact.Input {
 
 // Aborted implements compact.Spans. Its errors are those of Log.Aborted.
 func (r *SealedReader) Aborted() ([]vtop.AbortedSpan, error) {
-	return r.log.abortedBetween(r.info.Base, r.info.End)
+	return r.log.AbortedBetween(r.info.Base, r.info.End)
 }
 
 // Prepare compacts adjacent sealed segments into one prepared segment. It has the bounds and epochs of the inputs, the

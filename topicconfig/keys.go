@@ -60,7 +60,7 @@ const (
 	noFlush    = "No effect: every record is synced to disk before it is acknowledged."
 	noIndex    = "No effect: vtop chooses the size of its indexes."
 	noThrottle = "No effect: repairs adapt their rate to the client load."
-	noTiers    = "No effect: vtop has no tiered storage."
+	noCopyLag  = "No effect: backups upload every segment."
 )
 
 // keys has the topic settings of Kafka 4.4 with their types and defaults, sorted by name.
@@ -88,8 +88,10 @@ var keys = []Key{
 	{Name: "follower.replication.throttled.replicas", Type: TypeList, Doc: noThrottle},
 	{Name: "index.interval.bytes", Type: TypeInt, Default: "4096", max: maxInt, Doc: noIndex},
 	{Name: "leader.replication.throttled.replicas", Type: TypeList, Doc: noThrottle},
-	{Name: "local.retention.bytes", Type: TypeLong, Default: "-2", min: -2, max: maxLong, Doc: noTiers},
-	{Name: "local.retention.ms", Type: TypeLong, Default: "-2", min: -2, max: maxLong, Doc: noTiers},
+	{Name: LocalRetentionBytes, Type: TypeLong, Default: "-2", min: -2, max: maxLong,
+		Doc: "Bytes that the disks keep per range of a tiered topic; negative for all that retention keeps."},
+	{Name: LocalRetentionMs, Type: TypeLong, Default: "-2", min: -2, max: maxLong,
+		Doc: "Milliseconds for which the disks keep a sealed segment of a tiered topic; negative for no limit."},
 	{Name: MaxCompactionLagMs, Type: TypeLong, Default: unlimited, min: 1, max: maxLong,
 		Doc: "Milliseconds after which a record is due for compaction, regardless of min.cleanable.dirty.ratio."},
 	{Name: MaxDecompressedBytes, Type: TypeInt, Default: "2147483639", min: 1, max: maxInt - 8,
@@ -110,11 +112,14 @@ var keys = []Key{
 		Doc: "At most the majority of the replicas. acks=all always waits for that majority, whatever the value."},
 	{Name: "preallocate", Type: TypeBoolean, Default: "false",
 		Doc: "No effect: vtop reserves space ahead of its writes by itself."},
-	{Name: "remote.copy.lag.bytes", Type: TypeLong, Default: "-1", min: -1, max: maxLong, Doc: noTiers},
-	{Name: "remote.copy.lag.ms", Type: TypeLong, Default: "0", min: -1, max: maxLong, Doc: noTiers},
-	{Name: "remote.log.copy.disable", Type: TypeBoolean, Default: "false", Doc: noTiers},
-	{Name: "remote.log.delete.on.disable", Type: TypeBoolean, Default: "false", Doc: noTiers},
-	{Name: "remote.storage.enable", Type: TypeBoolean, Default: "false", Doc: noTiers},
+	{Name: "remote.copy.lag.bytes", Type: TypeLong, Default: "-1", min: -1, max: maxLong, Doc: noCopyLag},
+	{Name: "remote.copy.lag.ms", Type: TypeLong, Default: "0", min: -1, max: maxLong, Doc: noCopyLag},
+	{Name: RemoteCopyDisable, Type: TypeBoolean, Default: "false",
+		Doc: "With true, no more segments leave the disks. Those that have left stay readable."},
+	{Name: RemoteDeleteOnDisable, Type: TypeBoolean, Default: "false",
+		Doc: "With true, remote.storage.enable=false deletes the records that only the store has."},
+	{Name: RemoteStorageEnable, Type: TypeBoolean, Default: "false",
+		Doc: "With true, segments beyond the local retention leave the disks for the store. It needs --store."},
 	{Name: RetentionBytes, Type: TypeLong, Default: "-1", min: math.MinInt64, max: maxLong,
 		Doc: "Bytes kept per range; negative for no limit."},
 	{Name: RetentionMs, Type: TypeLong, Default: "604800000", max: maxLong, minusOne: "no limit",

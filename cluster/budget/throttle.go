@@ -62,18 +62,23 @@ func (b *Throttle) Rate() float64 {
 	return b.rate
 }
 
-// Take reserves n bytes and waits until they are available. If ctx ends first, it undoes the reservation and returns
-// the cause.
-func (b *Throttle) Take(ctx context.Context, n int) error {
+// Reserve takes n bytes, and returns the time until they are available.
+func (b *Throttle) Reserve(n int) (pause time.Duration) {
 	b.mu.Lock()
+	defer b.mu.Unlock()
 	b.refillLocked(time.Now())
 	b.tokens -= float64(n)
 	b.taken += int64(n)
-	pause := time.Duration(0)
 	if b.tokens < 0 {
 		pause, b.waited = time.Duration(-b.tokens/b.rate*float64(time.Second)), true
 	}
-	b.mu.Unlock()
+	return pause
+}
+
+// Take reserves n bytes and waits until they are available. If ctx ends first, it undoes the reservation and returns
+// the cause.
+func (b *Throttle) Take(ctx context.Context, n int) error {
+	pause := b.Reserve(n)
 	if pause == 0 {
 		return context.Cause(ctx)
 	}

@@ -40,6 +40,7 @@ type Admin struct {
 	// traffic is nil until the Kafka server exists.
 	traffic atomic.Pointer[traffic.Table]
 	readers readerWatch
+	filling fillWatch
 	// certs and drills are not changed once the port is open.
 	certs  []portCertificate
 	drills Drills

@@ -208,8 +208,8 @@ func localSegments(_ context.Context, n *cluster.Node, req adminapi.RangeRequest
 	if err != nil {
 		return nil, err
 	}
-	out := []adminapi.Segment{}
-	for _, s := range segments {
+	out := tieredSegments(n.State(), r)
+	for _, s := range aboveTier(r, segments) {
 		seg := adminapi.Segment{
 			Node: string(n.Self()), Base: int64(s.Base), End: int64(s.End), SizeBytes: s.Bytes, State: s.State.String(),
 			File: s.FileName(), Reason: s.Hole,

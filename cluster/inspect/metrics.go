@@ -70,6 +70,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	c.collectGroups(out)
 	c.collectBackups(c.node.State(), out)
+	c.collectTiers(c.node.State(), out)
 	c.collectTransactions(c.node.State(), out)
 	stalled, failing := c.node.Disk()
 	out.gauge("disk_stalled_seconds", stalled.Seconds(), "Age of the oldest unfinished disk write.")

@@ -34,10 +34,13 @@ type watchedRange struct {
 }
 
 // WatchReaders observes how consumer groups advance, until ctx ends. The status needs that to predict which groups will
-// lose unread records.
+// lose unread records. It also observes a disk that fills because tiering is stuck.
 func (a *Admin) WatchReaders(ctx context.Context) {
 	for wait.Sleep(ctx, wait.UntilTick(readersEvery)) == nil {
 		a.forecasts(0)
+		if n, err := a.ready(); err == nil {
+			a.filling.observe(n)
+		}
 	}
 }
 
@@ -64,7 +67,7 @@ func (a *Admin) forecasts(maxAge time.Duration) []adminapi.Forecast {
 			r, _ := state.Range(vtop.Range{Topic: t.ID, Index: index})
 			if end, leads := leaderEnd(n, r); leads {
 				w.ranges[r.ID] = cmp.Or(before[r.ID], new(watchedRange))
-				w.ranges[r.ID].observe(offsets, r.LogStart, end, now)
+				w.ranges[r.ID].observe(offsets, r.Start(), end, now)
 				found = append(found, w.ranges[r.ID].forecasts(n, state, r, offsets, &w.search, now)...)
 			}
 		}
@@ -129,7 +132,11 @@ func (w *watchedRange) forecasts(n *cluster.Node, state *fsm.State, r *fsm.Range
 func retainedOf(n *cluster.Node, state *fsm.State, t *fsm.Topic, r *fsm.Range, now time.Time) *retained {
 	log := &retained{config: topicconfig.Parse(t.Settings())}
 	log.segments, _ = n.Segments(r.ID) // a replica that was just deleted has none
+	log.segments = withTiered(state, r, log.segments)
 	log.sealedAt = func(s storage.SegmentInfo) time.Time {
+		if tiered, ok := state.TieredAt(r.ID, s.Base); ok {
+			return time.UnixMilli(tiered.SealedAt)
+		}
 		if sealed, ok := state.SegmentAt(r.ID, s.End-1); ok {
 			return time.UnixMilli(sealed.SealedAt)
 		}

@@ -42,6 +42,7 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 	}
 	addBackups(n, s)
 	addRestore(n, s)
+	s.Tiering = tierNotes(n)
 	p.FillStatus(s, n.Meta().Copies())
 	return s, nil
 }

@@ -86,7 +86,11 @@ func configureTopic(ctx context.Context, n *cluster.Node, req adminapi.Configure
 	after := diagnosis.DescribeTopic(state, t)
 	after.Config = defaults.Changed(t.Config, req.Set, req.Delete)
 	level := uint32(state.Cluster().Level)
-	if err := topicconfig.ValidateAt(level, after.Config, min(after.Replicas, after.ReplicationFactor)); err != nil {
+	err = topicconfig.ValidateAt(level, after.Config, min(after.Replicas, after.ReplicationFactor))
+	if err == nil && state.TieredBytes(t.ID) > 0 {
+		err = topicconfig.ValidateTiered(t.Settings(), defaults.Changed(state.DefaultsOf(t.Name), after.Config, nil))
+	}
+	if err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)

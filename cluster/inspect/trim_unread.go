@@ -52,7 +52,7 @@ func localUnread(ctx context.Context, n *cluster.Node, req adminapi.LocalUnreadR
 func unreadBefore(state *fsm.State, r *fsm.Range, end vtop.Offset, empty *fsm.EmptyOffsets) map[string]int64 {
 	out := map[string]int64{}
 	for id, o := range state.OffsetsOn(r.ID) {
-		from := max(r.LogStart, o.Offset)
+		from := max(r.Start(), o.Offset)
 		if records := int64(end-from) - empty.From(from); o.Offset >= 0 && records > 0 {
 			out[id] = records
 		}

@@ -107,13 +107,13 @@ func usageOf(state *fsm.State, t *fsm.Topic,
 	}
 	var ranges []adminapi.RangeUsage
 	for r := range state.RangesOfTopic(t.ID) {
-		size := adminapi.Size{Bytes: adminapi.Unknown, Records: adminapi.Unknown}
+		size := adminapi.Size{Bytes: adminapi.Unknown, Records: adminapi.Unknown, TieredBytes: r.Tier.Bytes}
 		var rates adminapi.Rates
 		for _, replica := range reports[r.ID.Index] {
 			rates.Add(replica.Rates)
 			size.DiskBytes += replica.Bytes
 			if replica.End != adminapi.Unknown {
-				size.Bytes, size.Records = replica.Bytes, max(0, replica.End-int64(r.LogStart))
+				size.Bytes, size.Records = replica.Bytes, max(0, replica.End-int64(r.Start()))
 			} else if size.Records == adminapi.Unknown {
 				size.Bytes = max(size.Bytes, replica.Bytes)
 			}
@@ -126,7 +126,7 @@ func usageOf(state *fsm.State, t *fsm.Topic,
 		ranges = append(ranges, adminapi.RangeUsage{Range: r.ID.Index, Size: size, Rates: rates})
 		out.Rates.Add(rates)
 		out.Size = adminapi.Size{Bytes: lookup.SumKnown(out.Bytes, size.Bytes), DiskBytes: out.DiskBytes + size.DiskBytes,
-			Records: lookup.SumKnown(out.Records, size.Records)}
+			Records: lookup.SumKnown(out.Records, size.Records), TieredBytes: out.TieredBytes + size.TieredBytes}
 	}
 	slices.Sort(out.Silent)
 	return out, ranges

@@ -175,7 +175,7 @@ func (e *Engine) DeleteRecords(ctx context.Context, r vtop.Range, before vtop.Of
 	if before < 0 || before > hw {
 		return -1, fmt.Errorf("%w: %d is above the high watermark %d of range %s", vtop.ErrOffsetOutOfRange, before, hw, r)
 	}
-	if start := ld.log.Start(); before <= start {
+	if start := ld.visibleStart(); before <= start {
 		return start, nil
 	}
 	if rg, ok := e.machine.State().Range(r); !ok || rg.Floor < before {
@@ -194,5 +194,5 @@ func (e *Engine) DeleteRecords(ctx context.Context, r vtop.Range, before vtop.Of
 	if rg, ok := e.machine.State().Range(r); ok {
 		e.followLogStart(ld.slot, rg, ld.log)
 	}
-	return ld.log.Start(), nil
+	return ld.visibleStart(), nil
 }

@@ -45,6 +45,8 @@ type Config struct {
 	// contradicts, and the offset below which the replica knows its records to be committed. After an error, the log is
 	// not truncated. Optional.
 	Diverged func(r vtop.Range, log *storage.Log, from, known vtop.Offset) error
+	// Tiers has the segments that have left the disks. It is required if the metadata has any.
+	Tiers Tiers
 	// RepairRate limits the repair jobs that this node requests, in bytes per second. With 0, the rate adapts to the
 	// client load.
 	RepairRate int64

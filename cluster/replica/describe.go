@@ -42,7 +42,7 @@ func (e *Engine) Describe(r vtop.Range) (Description, error) {
 	if !ok {
 		return Description{}, fmt.Errorf("%w: %s", vtop.ErrUnknownRange, r)
 	}
-	d := Description{Range: r, Epoch: rg.Lease.Epoch, HighWatermark: -1, LogEnd: -1, LogStart: rg.LogStart}
+	d := Description{Range: r, Epoch: rg.Lease.Epoch, HighWatermark: -1, LogEnd: -1, LogStart: rg.Start()}
 	s := e.slots.get(r, false)
 	var ld *leadership
 	own := ReplicaDescription{State: "unknown", LogEnd: -1, Durable: -1, Lag: -1}

@@ -198,7 +198,11 @@ func (e *Engine) leaderDuties(ctx context.Context, st *fsm.State, rg *fsm.Range,
 	if full == "" && e.Compactor.Running(ld.r) {
 		return alarm{busy: true}
 	}
-	next = next.or(e.retain(ctx, st, rg, ld, cfg, hold))
+	tiering := topicconfig.ParseTiering(topic.Settings())
+	next = next.or(e.retain(ctx, st, rg, ld, cfg, tiering.Drop, hold)).or(e.tierDuties(st, rg, ld, tiering, hold))
+	if rg.Tiered() {
+		return next // compaction would not see the older values of a key
+	}
 	busy, at := e.Compactor.Lead(ld.ctx, ld.log, ld.epoch, hold.until)
 	return next.or(alarm{busy: busy, expiry: at})
 }

@@ -11,7 +11,8 @@ import (
 )
 
 // An offset is empty if it holds nothing for a reader: a marker, an aborted record, or a record that compaction has
-// removed. A group loses nothing when such an offset is deleted. What cannot be read counts as a record (I12).
+// removed. A group loses nothing when such an offset is deleted. What is not on the disk, or cannot be read,
+// counts as a record (I12).
 
 const (
 	emptyReadBytes = 64 << 10
@@ -71,7 +72,7 @@ func (e *Engine) NextRecord(ctx context.Context, r vtop.Range, from vtop.Offset)
 		return from, false
 	}
 	scan, end := emptyScan{log: ld.log}, min(ld.highWatermark(), ld.log.Stable())
-	for from = max(from, ld.log.Start()); from < end && ctx.Err() == nil; {
+	for from = max(from, ld.visibleStart()); from < end && ctx.Err() == nil; {
 		next, first, err := scan.read(from, end)
 		if err != nil || first < next || next == from {
 			return first, true

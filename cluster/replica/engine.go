@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/compaction"
+	"github.com/vtop-log/vtop/cluster/internal/tierread"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
@@ -64,6 +65,8 @@ func New(cfg Config) (*Engine, error) {
 		agenda: newAgenda(),
 	}
 	e.ctx, e.cancel = context.WithCancelCause(context.Background())
+	e.tier = tierread.NewReader(e.ctx, tierread.Config{Store: cfg.Tiers, Limits: cfg.Store.ProducerLimits(),
+		Wake: e.watches.moved, Go: e.goroutine})
 	e.promoter, e.reporter, e.adder = newPromoter(e), newReporter(e.env), newAdder(e.env)
 	e.sender = &sender{env: e.env, reporter: e.reporter, peers: make(map[vtop.NodeName]*peer)}
 	e.Receiver = &Receiver{env: e.env}

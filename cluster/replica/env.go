@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/tierread"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
@@ -27,6 +28,7 @@ type env struct {
 	slots   *slotTable
 	agenda  *agenda
 	watches *watches
+	tier    *tierread.Reader
 	slow    *work // ranges that need a slow step
 
 	ready atomic.Bool // this node has caught up with the metadata

@@ -112,7 +112,7 @@ func (fr *FollowerReads) FetchFollower(p Permit, spec vtop.FetchSpec, dst []byte
 	limit, stable, err := min(high, log.End()), log.Stable(), errAskLeader
 	res := vtop.FetchResult{HighWatermark: high, LogStart: p.start, Unstable: high - lastStable(high, stable, p.stable)}
 	if spec.Offset >= limit || fr.compactor.Readable(log, spec.Offset) {
-		res.Dst, res.Aborted, err = readVisible(log, spec, limit, stable, dst)
+		res.Dst, res.Aborted, err = fr.readRange(log, spec, limit, stable, dst)
 	}
 	if err != nil && !errors.Is(err, vtop.ErrOffsetOutOfRange) {
 		now := time.Now()

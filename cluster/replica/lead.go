@@ -114,7 +114,7 @@ func (l *leadership) admit(base, last vtop.Offset, acks int16, done func(vtop.Ap
 		l.all.add(w)
 	default:
 		l.mu.Unlock()
-		done(vtop.AppendResult{Base: base, LogStart: l.log.Start()})
+		done(vtop.AppendResult{Base: base, LogStart: l.visibleStart()})
 		return
 	}
 	l.mu.Unlock()
@@ -167,7 +167,7 @@ func (l *leadership) raiseLocked(ready []waiter) []waiter {
 func (l *leadership) answer(ready []waiter, moved bool) {
 	l.slot.touch() // the quorum has changed, so the floor may need a report
 	if len(ready) > 0 {
-		start := l.log.Start()
+		start := l.visibleStart()
 		err := l.slot.engine.machine.Leases().Hold(l.r, l.epoch, vtop.FenceLead, nothing)
 		if err != nil {
 			err = fmt.Errorf("%w: %w", vtop.ErrNotLeader, err)

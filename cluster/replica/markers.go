@@ -124,7 +124,7 @@ func (l *leadership) endRestoredSpans(w storage.Markers, st *fsm.State, rg *fsm.
 		}
 	}
 	// Once no restored record is left, a span below end may be a later one whose first records were trimmed.
-	if end := rg.RestoredEnd(); end > rg.LogStart {
+	if end := rg.RestoredEnd(); end > rg.Start() {
 		l.abortSpans(w, func(first vtop.Offset, _ fsm.Producer) bool { return first < end })
 	}
 }

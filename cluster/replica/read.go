@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/tierread"
 	"github.com/vtop-log/vtop/storage"
 )
 
@@ -75,7 +76,7 @@ func (e *Engine) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fetc
 	if err := checkRead(r, spec.LastFetchedEpoch, ld.epoch); err != nil {
 		return res, err
 	}
-	hw, start := ld.highWatermark(), ld.log.Start()
+	hw, start := ld.highWatermark(), ld.visibleStart()
 	stable := ld.log.Stable()
 	res.LogStart = start
 	if hw >= ld.start {
@@ -101,7 +102,7 @@ func (e *Engine) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fetc
 	if spec.Offset < hw && !e.Compactor.Readable(ld.log, spec.Offset) {
 		return res, nil
 	}
-	res.Dst, res.Aborted, err = readVisible(ld.log, spec, hw, stable, dst)
+	res.Dst, res.Aborted, err = e.readRange(ld.log, spec, hw, stable, dst)
 	return res, err
 }
 
@@ -182,7 +183,7 @@ func (e *Engine) StartOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOf
 	if err != nil {
 		return vtop.EpochOffset{Epoch: -1, Offset: -1}, err
 	}
-	start := ld.log.Start()
+	start := ld.visibleStart()
 	return vtop.EpochOffset{Epoch: e.ownerOf(r, start, ld.epoch), Offset: start}, nil
 }
 
@@ -206,11 +207,11 @@ func (e *Engine) OffsetForTime(r vtop.Range, clientEpoch vtop.Epoch,
 	if !ld.settled() {
 		return vtop.TimeOffset{}, false, fmt.Errorf("%w: range %s", vtop.ErrOffsetNotAvailable, r)
 	}
-	find := ld.log.OffsetForTime
+	find := e.findTime
 	if ts == vtop.MaxTimestamp {
-		find = func(_ int64, limit vtop.Offset) (vtop.Offset, int64, bool, error) { return latest(ld.log, limit) }
+		find = e.latest
 	}
-	o, when, found, err := find(ts, ld.highWatermark())
+	o, when, found, err := find(ld.log, ts, ld.highWatermark())
 	if err != nil || !found {
 		return vtop.TimeOffset{}, false, err
 	}
@@ -218,12 +219,16 @@ func (e *Engine) OffsetForTime(r vtop.Range, clientEpoch vtop.Epoch,
 }
 
 // latest finds the first record below limit that has the greatest timestamp. It is a binary search over timestamps,
-// with about 60 index lookups at most.
-func latest(log *storage.Log, limit vtop.Offset) (o vtop.Offset, when int64, found bool, err error) {
-	o, when, found, err = log.OffsetForTime(0, limit)
+// with about 60 index lookups at most. It begins with the latest time of the tier, so that few of them need the store.
+func (e *Engine) latest(log *storage.Log, _ int64,
+	limit vtop.Offset) (o vtop.Offset, when int64, found bool, err error) {
+	from := tierread.MaxTime(e.machine.State(), log.Range())
+	if o, when, found, err = e.findTime(log, from, limit); from > 0 && !found && err == nil {
+		o, when, found, err = e.findTime(log, 0, limit) // that record is below the log start
+	}
 	for high := int64(math.MaxInt64); err == nil && found && when < high; {
 		mid := when + (high-when)/2 + 1
-		at, t, later, lookErr := log.OffsetForTime(mid, limit)
+		at, t, later, lookErr := e.findTime(log, mid, limit)
 		switch {
 		case lookErr != nil:
 			return 0, 0, false, lookErr
@@ -246,7 +251,7 @@ func (e *Engine) EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.Epo
 	if err := checkRead(r, epoch, ld.epoch); err != nil {
 		return vtop.EpochOffset{Epoch: -1, Offset: -1}, err
 	}
-	return e.epochEnd(r, epoch, ld.log.Start(), ld.log.End()), nil
+	return e.epochEnd(r, epoch, ld.visibleStart(), ld.log.End()), nil
 }
 
 func (e *env) epochEnd(r vtop.Range, epoch vtop.Epoch, logStart, logEnd vtop.Offset) vtop.EpochOffset {
@@ -254,7 +259,7 @@ func (e *env) epochEnd(r vtop.Range, epoch vtop.Epoch, logStart, logEnd vtop.Off
 	if !ok {
 		return vtop.EpochOffset{Epoch: -1, Offset: -1}
 	}
-	return rg.Epochs.End(epoch, max(logStart, rg.LogStart), logEnd)
+	return rg.Epochs.End(epoch, max(logStart, rg.Start()), logEnd)
 }
 
 // Watch sends on wake, without blocking, whenever the high watermark, the log start or the lease of one of the ranges

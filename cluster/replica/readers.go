@@ -96,7 +96,7 @@ func (e *Engine) Watermarks(_ context.Context, _ transport.Caller,
 		// A follower whose catalogue is outdated cannot know which of its segments compaction has replaced.
 		current := item.CompactionRounds >= e.compactionRounds(r)
 		if err == nil && current && ld.settled() && ld.admitReaders(vtop.ReplicaID(item.ReplicaId)) {
-			hw, start := ld.highWatermark(), ld.log.Start()
+			hw, start := ld.highWatermark(), ld.visibleStart()
 			res.Permitted, res.HighWatermark, res.LogStart = true, int64(hw), int64(start)
 			res.Unstable = int64(hw - lastStable(hw, ld.log.Stable(), start))
 		}

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"iter"
 	"math"
 	"slices"
 	"sync"
@@ -16,26 +17,27 @@ import (
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
-// retain applies retention by time and by size: it moves the log start past the oldest catalogued segments. A segment's
+// retain applies retention by time and by size: it moves the log start past the oldest sealed segments. A segment's
 // age counts from when it was sealed. Retention by size keeps at least the configured bytes, with the exception that
 // limitWatch describes. Nothing expires by time while the clock is not trusted.
 //
 // Segments that a running repair has yet to copy are kept; the metadata checks that again, because a repair may begin
-// at any moment. So are segments from the oldest open transaction on. The result says when to call retain again.
+// at any moment. So are segments from the oldest open transaction on. With dropTier, all tiered segments are deleted.
+// The result says when to call retain again.
 func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership, cfg topicconfig.Config,
-	hold hold) (next alarm) {
+	dropTier bool, hold hold) (next alarm) {
 	oversize := ld.slot.limit.oversize(cfg, e.lacksSpace(rg))
-	last, ok := st.LastSegment(ld.r) // seal times never decrease along a range
+	lastSealed, ok := lastSealTime(st, rg)
 	if !ok {
 		return next
 	}
 	clock, doubt := e.cfg.Expiry()
-	start, left := rg.LogStart, bytesAbove(ld.log, rg.LogStart)
-	limit := min(rg.Floor, hold.until, ld.log.Stable())
-	for seg := range st.Catalogue(ld.r) {
-		if seg.Base < rg.LogStart && seg.End <= rg.LogStart {
-			continue
-		}
+	start, left := rg.Start(), rg.Tier.Bytes+bytesAbove(ld.log, rg.LogStart)
+	if rg.Tiered() && dropTier {
+		start, left, next.busy = rg.LogStart, left-rg.Tier.Bytes, true
+	}
+	limit := min(rg.Floor, max(hold.until, rg.LogStart), ld.log.Stable())
+	for seg := range sealedAbove(st, rg, start) {
 		old := doubt == nil && cfg.RetentionTime >= 0 && clock.Now.Sub(time.UnixMilli(seg.SealedAt)) > cfg.RetentionTime
 		many := cfg.RetentionBytes >= 0 && (left-seg.Bytes >= cfg.RetentionBytes || seg.Bytes > oversize)
 		next.busy = next.busy || old || many
@@ -47,24 +49,58 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 		}
 		start, left = seg.End, left-seg.Bytes
 	}
-	if start > rg.LogStart {
+	if start > rg.Start() {
 		move := e.deletion(ctx, ld, start)
 		move.Retention = true
 		if start > hold.overtakes {
 			move.Overtakes = fsm.Clip(hold.why)
 		}
 		if ld.propose(ctx, move) {
-			e.log.Info("retention moved the log start", "range", st.RangeName(ld.r), "from", rg.LogStart, "to", start,
+			e.log.Info("retention moved the log start", "range", st.RangeName(ld.r), "from", rg.Start(), "to", start,
 				"overtakes", move.Overtakes)
 		}
 	}
-	if doubt != nil || time.UnixMilli(last.SealedAt).Sub(clock.Now) > wallclock.Tolerance {
+	if doubt != nil || lastSealed.Sub(clock.Now) > wallclock.Tolerance {
 		next.busy = true
 		if doubt == nil && clock.Proven {
-			e.limitSealTimes(ctx, ld, last, clock.Now)
+			e.limitSealTimes(ctx, ld, lastSealed, clock.Now)
 		}
 	}
 	return next
+}
+
+// sealedPart is what retention needs to know of a tiered or catalogued segment.
+type sealedPart struct {
+	End             vtop.Offset
+	Bytes, SealedAt int64
+}
+
+// sealedAbove iterates over the tiered segments that end above an offset, and then over the catalogue.
+func sealedAbove(st *fsm.State, rg *fsm.Range, start vtop.Offset) iter.Seq[sealedPart] {
+	return func(yield func(sealedPart) bool) {
+		for seg := range st.TieredFrom(rg.ID, start) {
+			if !yield(sealedPart{seg.End, seg.Bytes, seg.SealedAt}) {
+				return
+			}
+		}
+		for seg := range st.Catalogue(rg.ID) {
+			if !yield(sealedPart{seg.End, seg.Bytes, seg.SealedAt}) {
+				return
+			}
+		}
+	}
+}
+
+// lastSealTime returns the latest seal time of the catalogue and of the first tiered segment, which retention waits
+// for. Seal times never decrease along a catalogue.
+func lastSealTime(st *fsm.State, rg *fsm.Range) (at time.Time, ok bool) {
+	if first, tiered := st.TieredAt(rg.ID, 0); tiered {
+		at, ok = time.UnixMilli(first.SealedAt), true
+	}
+	if last, sealed := st.LastSegment(rg.ID); sealed && (!ok || last.SealedAt > at.UnixMilli()) {
+		at, ok = time.UnixMilli(last.SealedAt), true
+	}
+	return at, ok
 }
 
 // deletion returns the command that moves the log start, with the fields that the feature level allows.
@@ -229,10 +265,10 @@ func (w *repairWatch) check(st *fsm.State, rg *fsm.Range, now, wall time.Time, l
 
 // limitSealTimes corrects seal times in the future, which come from a clock that was ahead. Otherwise retention by time
 // would keep these segments, and all later ones, until that time.
-func (e *Engine) limitSealTimes(ctx context.Context, ld *leadership, last *fsm.Segment, now time.Time) {
+func (e *Engine) limitSealTimes(ctx context.Context, ld *leadership, last, now time.Time) {
 	if ld.propose(ctx, &fsm.LimitSealTimes{Range: ld.r, Epoch: ld.epoch, Latest: now.UnixMilli()}) {
 		e.log.Warn("segments had a seal time in the future: they count as sealed now", "range", e.name(ld.r),
-			"sealed_at", time.UnixMilli(last.SealedAt).UTC(), "now", now.UTC())
+			"sealed_at", last.UTC(), "now", now.UTC())
 	}
 }
 

@@ -64,7 +64,7 @@ func (l *leadership) admitTransactional(w storage.Markers, id string, implicitOn
 func (e *Engine) StableOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error) {
 	ld, at, err := e.end(r, clientEpoch)
 	if err == nil {
-		at.Offset = lastStable(at.Offset, ld.log.Stable(), ld.log.Start())
+		at.Offset = lastStable(at.Offset, ld.log.Stable(), ld.visibleStart())
 	}
 	return at, err
 }

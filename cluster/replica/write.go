@@ -97,7 +97,7 @@ func (e *Engine) append(r vtop.Range, clientEpoch vtop.Epoch, acks int16, b batc
 		e.Pressure.appended.Add(uint64(len(b)))
 	}
 	if acks == 0 {
-		done(vtop.AppendResult{Base: base, LogStart: ld.log.Start()})
+		done(vtop.AppendResult{Base: base, LogStart: ld.visibleStart()})
 		return
 	}
 	ld.admit(base, last, acks, done)

@@ -32,7 +32,7 @@ func segmentListCommand(o *options) *cobra.Command {
 			return show(o, cmd, adminapi.ListSegments, adminapi.SegmentsRequest{RangeRequest: r, Node: node},
 				func(w io.Writer, segments []adminapi.Segment) {
 					table(w, "NODE BASE END BYTES STATE CATALOGUED SEALED ROOT", segments, func(s adminapi.Segment) row {
-						return row{s.Node, s.Base, s.End, s.SizeBytes, s.State, s.Catalogued, s.SealedAt,
+						return row{orDash(s.Node), s.Base, s.End, s.SizeBytes, s.State, s.Catalogued, s.SealedAt,
 							s.Root[:min(len(s.Root), 16)]}
 					})
 				})

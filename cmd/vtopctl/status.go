@@ -120,6 +120,9 @@ func statusHead(s *adminapi.Status, running []string) string {
 	if s.Backup != "" {
 		text += wrapped("", s.Backup)
 	}
+	for _, note := range s.Tiering {
+		text += wrapped("", note)
+	}
 	starting := slices.DeleteFunc(slices.Clone(s.Nodes), func(n adminapi.Node) bool { return !n.Starting })
 	if len(starting) > 2 {
 		return text + fmt.Sprintf("%d nodes have just started and are catching up\n", len(starting))

@@ -80,15 +80,24 @@ func drawUsage(w io.Writer, t *adminapi.TopicDetail) {
 	u := t.Usage
 	fmt.Fprintf(w, "size %s (%s on all disks), %s records\n", display.Size(u.Bytes), display.Size(u.DiskBytes),
 		display.RecordCount(u.Records, u.Compacted))
+	header := "RANGE BYTES RECORDS RECORDS-IN IN OUT"
+	if u.TieredBytes > 0 {
+		header += " TIERED"
+		fmt.Fprintf(w, "tiered: another %s are only in the store\n", display.Size(u.TieredBytes))
+	}
 	fmt.Fprintf(w, "in %s (records: %s), out %s; vtopctl client list --recent --topic %s shows the clients\n",
 		display.BytesPerSecond(u.ProducedBytes), display.RecordsPerSecond(u.ProducedRecords),
 		display.BytesPerSecond(u.FetchedBytes), t.Name)
 	drawSilent(w, u.Silent)
 	fmt.Fprintln(w)
-	table(w, "RANGE BYTES RECORDS RECORDS-IN IN OUT", t.RangeUsage, func(r adminapi.RangeUsage) row {
-		return row{display.RangeName(t.Name, r.Range), display.Size(r.Bytes), display.RecordCount(r.Records, u.Compacted),
+	table(w, header, t.RangeUsage, func(r adminapi.RangeUsage) row {
+		cells := row{display.RangeName(t.Name, r.Range), display.Size(r.Bytes), display.RecordCount(r.Records, u.Compacted),
 			display.RecordsPerSecond(r.ProducedRecords), display.BytesPerSecond(r.ProducedBytes),
 			display.BytesPerSecond(r.FetchedBytes)}
+		if u.TieredBytes > 0 {
+			cells = append(cells, display.Size(r.TieredBytes))
+		}
+		return cells
 	})
 }
 

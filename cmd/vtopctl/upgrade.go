@@ -123,6 +123,7 @@ already has that level, the command succeeds.`,
 				default:
 					fmt.Fprintf(w, "finalized: the cluster is at feature level %d\n", u.Level)
 				}
+				drawUpgradeNotes(w, u)
 			})
 		},
 	}
@@ -141,8 +142,15 @@ func checkNoneIsNewer(u *adminapi.Upgrade) error {
 	return nil
 }
 
+func drawUpgradeNotes(w io.Writer, u *adminapi.Upgrade) {
+	for _, note := range u.Notes {
+		fmt.Fprint(w, wrapped("note: ", note))
+	}
+}
+
 func drawUpgrade(w io.Writer, u *adminapi.Upgrade) {
 	fmt.Fprintf(w, "feature level %d\n", u.Level)
+	drawUpgradeNotes(w, u)
 	fmt.Fprint(w, wrapped("next step: ", u.NextStep), "\n")
 	table(w, "NODE VERSION MAX-LEVEL ANSWERS", u.Nodes, func(n adminapi.NodeBuild) row {
 		return row{n.Node, orDash(n.Version), n.MaxLevel, cmp.Or(n.Error, "yes")}

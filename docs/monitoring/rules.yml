@@ -209,6 +209,14 @@ groups:
           summary: 'The last complete backup is over 30 minutes old, or none exists.'
           description: '"vtopctl store status" has the last failure, and "vtopctl store check" tests the store from every node.'
 
+      - alert: VtopTieringFails
+        expr: vtop_tier_failures > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} cannot move segments to the store, or read them from it.'
+          description: '"vtopctl status" has the cause, and says how long the disk will last.'
+
       - alert: VtopRequestsRefused
         expr: sum by (job, result) (rate(vtop_audit_events_total{result=~"denied|unauthenticated"}[5m])) > 0.1
         for: 10m

@@ -475,3 +475,18 @@ tests:
               summary: 'The last complete backup is over 30 minutes old, or none exists.'
               description: '"vtopctl store status" has the last failure, and "vtopctl store check" tests the store from every node.'
       - {alertname: VtopBackupOld, eval_time: 70m, exp_alerts: []}
+
+  - name: tiering fails
+    interval: 1m
+    input_series:
+      - {series: 'vtop_tier_failures{job="vtop", instance="n1"}', values: '0x5 2x20 0x10'}
+    alert_rule_test:
+      - {alertname: VtopTieringFails, eval_time: 12m, exp_alerts: []}
+      - alertname: VtopTieringFails
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'n1 cannot move segments to the store, or read them from it.'
+              description: '"vtopctl status" has the cause, and says how long the disk will last.'
+      - {alertname: VtopTieringFails, eval_time: 30m, exp_alerts: []}

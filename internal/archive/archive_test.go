@@ -51,11 +51,11 @@ func TestFrame_EveryChangedByteIsDamage(t *testing.T) {
 }
 
 func TestFrame_ANewerVersionIsNotDamage(t *testing.T) {
-	b := appendFrame(nil, pointMagic, nil)[:frameHead]
-	b[11]++
+	b := appendFrame(nil, pointMagic, firstVersion, nil)[:frameHead]
+	b[11] = tieredVersion + 1
 	sum := blake3.Sum256(b)
 	if _, err := readFrame(bytes.NewReader(append(b, sum[:]...)), pointMagic); !errors.Is(err, feature.ErrNewer) || Lost(err) {
-		t.Errorf("version 2 gives %v", err)
+		t.Errorf("the next version gives %v", err)
 	}
 }
 
@@ -72,7 +72,7 @@ func FuzzPoint(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		object := appendFrame(appendFrame(nil, summaryMagic, body), pointMagic, body)
+		object := appendFrame(appendFrame(nil, summaryMagic, firstVersion, body), pointMagic, firstVersion, body)
 		if _, err := decodeSummary(bytes.NewReader(object)); err != nil && !Lost(err) {
 			t.Fatal(err)
 		}
@@ -100,7 +100,7 @@ func FuzzHeader(f *testing.F) {
 		f.Add(body)
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if h, err := readHeader(bytes.NewReader(appendFrame(nil, objectMagic, body))); err == nil && h.Manifest == nil {
+		if h, err := readHeader(bytes.NewReader(appendFrame(nil, objectMagic, firstVersion, body))); err == nil && h.Manifest == nil {
 			t.Fatal("a header has no manifest")
 		}
 	})

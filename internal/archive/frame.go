@@ -19,12 +19,14 @@ import (
 // that. Every later version keeps this layout.
 const (
 	summaryMagic, pointMagic, objectMagic = "vtopsumm", "vtoppont", "vtopsegm"
-	version                               = 1
 	frameHead, hashSize                   = 16, 32
 	maxBody                               = 1 << 30
 )
 
-func appendFrame(b []byte, magic string, body []byte) []byte {
+// The versions of a frame. Only a point with tiered segments has the second, so that older builds read all others.
+const firstVersion, tieredVersion = 1, 2
+
+func appendFrame(b []byte, magic string, version uint32, body []byte) []byte {
 	start := len(b)
 	b = append(slices.Grow(b, frameHead+len(body)+hashSize), magic...)
 	b = binary.BigEndian.AppendUint32(b, version)
@@ -50,8 +52,8 @@ func readFrame(r io.Reader, magic string) ([]byte, error) {
 	if blake3.Sum256(b[:end]) != [hashSize]byte(b[end:]) {
 		return nil, fmt.Errorf("%w: the hash does not match", vtop.ErrDamaged)
 	}
-	if found := binary.BigEndian.Uint32(b[8:]); found != version {
-		return nil, fmt.Errorf("it %w", feature.NewerFormat(found, version))
+	if found := binary.BigEndian.Uint32(b[8:]); found < firstVersion || found > tieredVersion {
+		return nil, fmt.Errorf("it %w", feature.NewerFormat(found, tieredVersion))
 	}
 	return b[frameHead:end], nil
 }

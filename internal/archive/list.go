@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/zeebo/blake3"
 
@@ -79,4 +80,42 @@ func (in Inventory) Check(key string, size int64) error {
 		return fmt.Errorf("object %s: %w: it has %d bytes, want %d", key, vtop.ErrDamaged, found, size)
 	}
 	return nil
+}
+
+// Listing looks for objects in a store. It lists the segments of a cluster when it first needs them.
+type Listing struct {
+	store   objstore.Store
+	objects Inventory
+	listed  []string
+}
+
+// NewListing returns a listing that has listed nothing yet.
+func NewListing(store objstore.Store) *Listing { return &Listing{store: store, objects: Inventory{}} }
+
+// List adds a folder. Check then takes the objects below it from this list.
+func (l *Listing) List(ctx context.Context, folder string) error {
+	l.listed = append(l.listed, folder+"/")
+	return l.store.List(ctx, folder, l.objects.Add)
+}
+
+// Check returns nil if one of the places in this store has an object of the size. Otherwise it returns the error of
+// Inventory.Check for the first place, or the store's.
+func (l *Listing) Check(ctx context.Context, places []Place, size int64) error {
+	elsewhere := ""
+	for _, p := range places {
+		if p.Store != "" {
+			elsewhere = "; it was not copied yet from " + p.Store
+			continue
+		}
+		if !slices.ContainsFunc(l.listed, func(folder string) bool { return strings.HasPrefix(p.Key, folder) }) {
+			key, _ := ParseObjectKey(p.Key) // callers pass only such keys
+			if err := l.List(ctx, SegmentsFolder(key.Cluster)); err != nil {
+				return err
+			}
+		}
+		if l.objects.Check(p.Key, size) == nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("%w%s", l.objects.Check(places[0].Key, size), elsewhere)
 }

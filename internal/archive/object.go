@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/objstore"
@@ -23,7 +24,7 @@ type Header struct {
 func (h Header) encode() []byte {
 	encoded := h.Manifest.Encode()
 	body := append(binary.BigEndian.AppendUint32(nil, uint32(len(encoded))), encoded...)
-	return appendFrame(nil, objectMagic, append(body, h.Before...))
+	return appendFrame(nil, objectMagic, firstVersion, append(body, h.Before...))
 }
 
 // Write stores a segment under the object's key. It sets Size first.
@@ -51,10 +52,15 @@ func OpenObject(ctx context.Context, store objstore.Store, key string, o Object)
 }
 
 func openObject(ctx context.Context, store objstore.Store, key string, o Object, limit int64) (*Reader, error) {
-	body, err := store.Get(ctx, key, limit)
+	body, err := store.Get(ctx, key, 0, limit)
 	if err != nil {
 		return nil, err
 	}
+	return NewReader(body, key, o)
+}
+
+// NewReader is OpenObject for a download that has begun. It closes body after an error.
+func NewReader(body io.ReadCloser, key string, o Object) (*Reader, error) {
 	h, err := readHeader(body)
 	if m := h.Manifest; err == nil && (m.Root != o.Root || m.Base != o.Base || m.End != o.End || m.Size != o.Bytes) {
 		err = fmt.Errorf("%w: it contains offsets %d to %d with root %x", vtop.ErrDamaged, m.Base, m.End-1, m.Root)
@@ -105,8 +111,8 @@ func (r *Reader) UnverifiedChunks(take func(i int, chunk []byte) error) error {
 	buf := make([]byte, min(r.Manifest.Size, manifest.ChunkSize))
 	for i := range r.Manifest.Chunks {
 		_, length := r.Manifest.ChunkRange(i)
-		_, err := io.ReadFull(r.body, buf[:length])
-		if err = truncated(err); err == nil {
+		err := ReadPart(r.body, buf[:length])
+		if err == nil {
 			err = take(i, buf[:length])
 		}
 		if err != nil {
@@ -114,6 +120,43 @@ func (r *Reader) UnverifiedChunks(take func(i int, chunk []byte) error) error {
 		}
 	}
 	return nil
+}
+
+// ReadPart fills buf with the next bytes of an object. If the object ends first, the error is vtop.ErrDamaged.
+func ReadPart(r io.Reader, buf []byte) error {
+	_, err := io.ReadFull(r, buf)
+	return truncated(err)
+}
+
+// Index verifies every chunk and every batch of the segment. It returns the index of the manifest, also for a segment
+// that was sealed without one. It calls pace before each read.
+func (r *Reader) Index(pace func(bytes int) error) ([]manifest.IndexEntry, error) {
+	m := r.Manifest
+	computed, err := manifest.ComputeIndexed(sequential{r.body, pace}, m.Size, m.Base, nil)
+	if err == nil && !slices.Equal(computed.Chunks, m.Chunks) {
+		err = fmt.Errorf("%w: a chunk does not match its hash", vtop.ErrDamaged)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("object %s: %w", r.key, err)
+	}
+	return computed.Index, nil
+}
+
+// sequential is an io.ReaderAt for a caller that reads every byte once, in order.
+type sequential struct {
+	body io.Reader
+	pace func(bytes int) error
+}
+
+func (s sequential) ReadAt(p []byte, _ int64) (int, error) {
+	err := s.pace(len(p))
+	if err == nil {
+		err = ReadPart(s.body, p)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return len(p), nil
 }
 
 // Close ends the download.

@@ -48,6 +48,7 @@ type Topic struct {
 
 // Range is one range of a point.
 type Range struct {
+	// LogStart is that of the replicas. Clients see Start.
 	LogStart vtop.Offset     `cbor:"1,keyasint,omitempty"`
 	Epochs   vtop.EpochTable `cbor:"2,keyasint,omitempty"`
 	// Objects are contiguous, and the first contains LogStart: sealed segments, then slices. An empty range has none.
@@ -58,6 +59,9 @@ type Range struct {
 	Offsets []GroupOffset   `cbor:"6,keyasint,omitempty"`
 	// Stale says why the range is as in an earlier point; empty if it is up to date.
 	Stale string `cbor:"7,keyasint,omitempty"`
+	// Tier has the segments below LogStart that only the store has. The first ends above TierStart.
+	TierStart vtop.Offset         `cbor:"8,keyasint,omitempty"`
+	Tier      []fsm.StoredSegment `cbor:"9,keyasint,omitempty"`
 }
 
 // GroupOffset is what one group has committed for a range. The fields are those of fsm.GroupOffset.
@@ -120,7 +124,7 @@ func (p *Point) Ranges() iter.Seq2[vtop.Range, *Range] {
 	}
 }
 
-// Objects iterates over all objects that the point refers to, with their keys.
+// Objects iterates over the objects that a restore copies to the disks, with their keys. Tiered has the others.
 func (p *Point) Objects() iter.Seq2[string, Object] {
 	return func(yield func(string, Object) bool) {
 		for id, r := range p.Ranges() {
@@ -136,6 +140,9 @@ func (p *Point) Objects() iter.Seq2[string, Object] {
 // check returns an error unless the objects of each range continue one another from its log start.
 func (p *Point) check() error {
 	for id, r := range p.Ranges() {
+		if err := r.checkTier(); err != nil {
+			return fmt.Errorf("range %s: %w", id, err)
+		}
 		next := r.LogStart
 		for i, o := range r.Objects {
 			if o.Base > next || i > 0 && o.Base < next || o.End <= next || o.Bytes <= 0 || o.Size <= o.Bytes {

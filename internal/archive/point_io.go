@@ -29,7 +29,12 @@ func (p *Point) Encode() ([]byte, error) {
 		summary.Names[t.Name] = t.ID
 	}
 	head, err := Marshal(summary)
-	return appendFrame(appendFrame(nil, summaryMagic, head), pointMagic, body), err
+	version := uint32(firstVersion)
+	for range p.Tiered() {
+		version = tieredVersion
+		break
+	}
+	return appendFrame(appendFrame(nil, summaryMagic, firstVersion, head), pointMagic, version, body), err
 }
 
 // WriteAndCompare stores an object, and reads it back.
@@ -37,7 +42,7 @@ func WriteAndCompare(ctx context.Context, store objstore.Store, key string, obje
 	if err := objstore.PutBytes(ctx, store, key, object); err != nil {
 		return err
 	}
-	body, err := store.Get(ctx, key, int64(len(object)))
+	body, err := store.Get(ctx, key, 0, int64(len(object)))
 	if err != nil {
 		return err
 	}
@@ -65,7 +70,7 @@ func ReadPoint(ctx context.Context, store objstore.Store, key PointKey) (*Point,
 
 func readAt[T interface{ Key() PointKey }](ctx context.Context, store objstore.Store, key PointKey,
 	decode func(io.Reader) (T, error)) (none T, _ error) {
-	r, err := store.Get(ctx, key.String(), objstore.All)
+	r, err := store.Get(ctx, key.String(), 0, objstore.All)
 	if err != nil {
 		return none, err
 	}

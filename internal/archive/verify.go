@@ -43,17 +43,17 @@ type Problem struct {
 // check could not be completed.
 func Verify(ctx context.Context, store objstore.Store, keys []PointKey, deep bool,
 	progress func(done, total int64)) (*Verdict, error) {
-	v := &verifier{store: store, objects: map[string]Object{}, bad: map[string]error{}}
+	v := &verifier{store: store, objects: map[string]Object{}, borrowed: map[string][]Place{}, bad: map[string]error{}}
 	for _, key := range keys {
 		p, err := ReadPoint(ctx, store, key)
 		switch {
 		case err == nil:
-			maps.Insert(v.objects, p.Objects())
+			v.add(p)
 		case !Lost(err):
 			return nil, err
 		}
 	}
-	if err := v.checkSizes(ctx, keys); err != nil {
+	if err := v.checkSizes(ctx); err != nil {
 		return nil, err
 	}
 	if deep {
@@ -67,23 +67,44 @@ func Verify(ctx context.Context, store objstore.Store, keys []PointKey, deep boo
 type verifier struct {
 	store   objstore.Store
 	objects map[string]Object
-	bytes   int64
-	bad     map[string]error
+	// borrowed has the places of the objects that may not be at their own keys yet.
+	borrowed map[string][]Place
+	bytes    int64
+	bad      map[string]error
 }
 
-func (v *verifier) checkSizes(ctx context.Context, keys []PointKey) error {
-	stored, listed := Inventory{}, map[vtop.ClusterID]bool{}
-	for _, key := range keys {
-		if !listed[key.Cluster] {
-			if err := v.store.List(ctx, SegmentsFolder(key.Cluster), stored.Add); err != nil {
-				return err
-			}
-			listed[key.Cluster] = true
+func (v *verifier) add(p *Point) {
+	maps.Insert(v.objects, p.Objects())
+	for seg := range p.Tiered() {
+		places := Places(p.Cluster, seg)
+		if v.objects[places[0].Key] = ObjectOf(&seg.StoredSegment); len(places) > 1 {
+			v.borrowed[places[0].Key] = places
 		}
 	}
+}
+
+// open reads an object from the first of its places in this store that has it.
+func (v *verifier) open(ctx context.Context, key string) (*Reader, error) {
+	r, err := OpenObject(ctx, v.store, key, v.objects[key])
+	for _, p := range v.borrowed[key] {
+		if errors.Is(err, objstore.ErrNotFound) && p.Store == "" && p.Key != key {
+			r, err = OpenObject(ctx, v.store, p.Key, v.objects[key])
+		}
+	}
+	return r, err
+}
+
+func (v *verifier) checkSizes(ctx context.Context) error {
+	stored := NewListing(v.store)
 	for key, o := range v.objects {
-		if err := stored.Check(key, o.Size); err != nil {
+		places := v.borrowed[key]
+		if places == nil {
+			places = []Place{{Key: key}}
+		}
+		if err := stored.Check(ctx, places, o.Size); Lost(err) {
 			v.bad[key] = err
+		} else if err != nil {
+			return err
 		}
 		v.bytes += o.Size
 	}
@@ -100,8 +121,7 @@ func (v *verifier) checkHashes(ctx context.Context, progress func(done, total in
 		if ctx.Err() != nil {
 			return
 		}
-		o := v.objects[keys[i]]
-		r, err := OpenObject(ctx, v.store, keys[i], o)
+		r, err := v.open(ctx, keys[i])
 		if err == nil {
 			err = r.Chunks(func(chunk []byte) {
 				mu.Lock()
@@ -164,7 +184,11 @@ func (v *verifier) problemsOf(p *Point) iter.Seq2[string, string] {
 			names[t.ID] = t.Name
 		}
 		for id, r := range p.Ranges() {
-			for _, o := range r.Objects {
+			var objects []Object
+			for i := range r.Tier {
+				objects = append(objects, ObjectOf(&r.Tier[i]))
+			}
+			for _, o := range append(objects, r.Objects...) {
 				key := o.Key(p.Cluster, id)
 				if bad := v.bad[key]; bad != nil &&
 					!yield(key, fmt.Sprintf("%s/%d, offsets %d to %d: %v", names[id.Topic], id.Index, o.Base, o.End-1, bad)) {

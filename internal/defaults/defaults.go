@@ -37,8 +37,8 @@ var brokerNames = map[string]string{
 	"file.delete.delay.ms":             "log.segment.delete.delay.ms",
 	"flush.messages":                   "log.flush.interval.messages",
 	"index.interval.bytes":             "log.index.interval.bytes",
-	"local.retention.bytes":            "log.local.retention.bytes",
-	"local.retention.ms":               "log.local.retention.ms",
+	topicconfig.LocalRetentionBytes:    "log.local.retention.bytes",
+	topicconfig.LocalRetentionMs:       "log.local.retention.ms",
 	"preallocate":                      "log.preallocate",
 	"remote.copy.lag.bytes":            "log.remote.copy.lag.bytes",
 	"remote.copy.lag.ms":               "log.remote.copy.lag.ms",
@@ -102,6 +102,10 @@ func Validate(level uint32, current, set map[string]string, unset []string, repl
 	}
 	if err := topicconfig.ValidateAt(level, Changed(current, set, unset), replicas); err != nil {
 		return err
+	}
+	if err := topicconfig.CheckTiering(Changed(current, set, unset)); err != nil &&
+		topicconfig.CheckTiering(current) == nil {
+		return fmt.Errorf("%w: %w", topicconfig.ErrInvalid, err)
 	}
 	if topicconfig.Parse(map[string]string{topicconfig.RetentionMs: set[topicconfig.RetentionMs]}).RetentionTime == 0 {
 		return fmt.Errorf("%w: a default retention time of 0 would delete the records of every topic: use -1 for no limit",

@@ -57,6 +57,8 @@ const (
 	Undelete
 	// DeletionProtection is the topic setting vtop.deletion.protection.
 	DeletionProtection
+	// Tiering are tiered segments in the metadata, their commands, and version 2 of a point.
+	Tiering
 )
 
 // The levels of this build.
@@ -64,7 +66,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 7
+	Max = 8
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -97,6 +99,8 @@ var table = [...]struct {
 	Restore:            {7, "restore", "backups can be restored into the cluster"},
 	Undelete:           {7, "undelete", "a deleted topic gets a last backup, from which it can be undeleted"},
 	DeletionProtection: {7, "deletion-protection", "topics may have the setting vtop.deletion.protection"},
+
+	Tiering: {8, "tiering", "with remote.storage.enable=true, old segments leave the disks for the store"},
 }
 
 // All returns the features, ordered by level.

@@ -126,15 +126,18 @@ func (b *bucket) Put(ctx context.Context, key string, size int64, open func() io
 }
 
 // Get implements Store. It also works with a server that ignores the range.
-func (b *bucket) Get(ctx context.Context, key string, limit int64) (io.ReadCloser, error) {
+func (b *bucket) Get(ctx context.Context, key string, offset, limit int64) (io.ReadCloser, error) {
 	var opt minio.GetObjectOptions
 	if limit != All {
-		opt.Set("Range", fmt.Sprint("bytes=0-", limit-1))
+		opt.Set("Range", fmt.Sprint("bytes=", offset, "-", offset+limit-1))
+	} else if offset > 0 {
+		opt.Set("Range", fmt.Sprint("bytes=", offset, "-"))
 	}
 	var body io.ReadCloser
+	var header http.Header
 	r, err := b.retry(ctx, "read", key, func(r *request) (err error) {
-		body, _, _, err = b.client.GetObject(r.ctx, b.bucket, b.prefix+key, opt)
-		if minio.ToErrorResponse(err).StatusCode == http.StatusRequestedRangeNotSatisfiable { // the object is empty
+		body, _, header, err = b.client.GetObject(r.ctx, b.bucket, b.prefix+key, opt)
+		if minio.ToErrorResponse(err).StatusCode == http.StatusRequestedRangeNotSatisfiable { // the object is shorter
 			body, err = http.NoBody, nil
 		}
 		return err
@@ -142,7 +145,24 @@ func (b *bucket) Get(ctx context.Context, key string, limit int64) (io.ReadClose
 	if err != nil {
 		return nil, err
 	}
+	if err := seek(newDownload(r, body, All), header.Get("Content-Range"), offset); err != nil {
+		_ = body.Close()
+		r.end()
+		return nil, fmt.Errorf("%w (read s3://%s/%s)", err, b.bucket, b.prefix+key)
+	}
 	return newDownload(r, body, limit), nil
+}
+
+// seek advances the body of a response to the requested offset, or to its end.
+func seek(body io.Reader, contentRange string, offset int64) error {
+	if contentRange == "" {
+		_, err := io.Copy(io.Discard, io.LimitReader(body, offset))
+		return err
+	}
+	if !strings.HasPrefix(contentRange, fmt.Sprint("bytes ", offset, "-")) {
+		return fmt.Errorf("the store answered with the range %.40q, want one from byte %d", contentRange, offset)
+	}
+	return nil
 }
 
 // List implements Store.

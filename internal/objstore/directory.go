@@ -69,7 +69,7 @@ func (d *directory) Put(ctx context.Context, key string, size int64, open func()
 }
 
 // Get implements Store.
-func (d *directory) Get(ctx context.Context, key string, limit int64) (io.ReadCloser, error) {
+func (d *directory) Get(ctx context.Context, key string, offset, limit int64) (io.ReadCloser, error) {
 	r := newRequest(ctx, d.opt.Stall)
 	body, pipe := io.Pipe()
 	context.AfterFunc(r.ctx, func() { _ = body.Close() })
@@ -77,7 +77,7 @@ func (d *directory) Get(ctx context.Context, key string, limit int64) (io.ReadCl
 		f, size, err := d.files.open(key)
 		if report <- err; err == nil {
 			defer f.Close()
-			pipe.CloseWithError(copyBytes(pipe, io.NewSectionReader(f, 0, size), min(size, limit)))
+			pipe.CloseWithError(copyBytes(pipe, io.NewSectionReader(f, offset, size), min(max(size-offset, 0), limit)))
 		}
 	}); err != nil {
 		r.end()

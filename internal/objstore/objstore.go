@@ -22,8 +22,9 @@ type Store interface {
 	// Put stores an object. It may call open several times, and each reader must return the same size bytes. After an
 	// error, the complete object may still appear.
 	Put(ctx context.Context, key string, size int64, open func() io.Reader) error
-	// Get returns the first bytes of an object: at most limit, which must be positive. The caller must close the reader.
-	Get(ctx context.Context, key string, limit int64) (io.ReadCloser, error)
+	// Get returns the bytes of an object from an offset on: at most limit, which must be positive. The caller must close
+	// the reader.
+	Get(ctx context.Context, key string, offset, limit int64) (io.ReadCloser, error)
 	// List calls found for each object below a folder, in any order, and possibly more than once.
 	List(ctx context.Context, folder string, found func(Entry)) error
 	// Folders returns the names of the folders at the top.
@@ -32,7 +33,7 @@ type Store interface {
 	Delete(ctx context.Context, key string) error
 }
 
-// All is the limit with which Get returns a complete object.
+// All is the limit with which Get returns the rest of an object.
 const All int64 = 1<<63 - 1
 
 // Entry is one object in a list.

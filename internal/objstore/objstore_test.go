@@ -59,10 +59,10 @@ func put(t *testing.T, s Store, key, text string) error {
 	return PutBytes(t.Context(), s, key, []byte(text))
 }
 
-func get(t *testing.T, s Store, key string) (string, error) { return getFirst(t, s, key, All) }
+func get(t *testing.T, s Store, key string) (string, error) { return getPart(t, s, key, 0, All) }
 
-func getFirst(t *testing.T, s Store, key string, limit int64) (string, error) {
-	r, err := s.Get(t.Context(), key, limit)
+func getPart(t *testing.T, s Store, key string, offset, limit int64) (string, error) {
+	r, err := s.Get(t.Context(), key, offset, limit)
 	if err != nil {
 		return "", err
 	}
@@ -87,8 +87,13 @@ func TestStore_Contract(t *testing.T) {
 			t.Errorf("%s: read %q, %v", name, text, err)
 		}
 		for key, want := range map[string]string{"ab/c": "34", "a/b/one": "1", "a/empty": ""} {
-			if text, err := getFirst(t, s, key, 2); text != want || err != nil {
+			if text, err := getPart(t, s, key, 0, 2); text != want || err != nil {
 				t.Errorf("%s: the first two bytes of %s are %q, %v", name, key, text, err)
+			}
+		}
+		for part, want := range map[[2]int64]string{{1, 1}: "4", {1, 9}: "45", {2, All}: "5", {3, 1}: "", {9, 1}: ""} {
+			if text, err := getPart(t, s, "ab/c", part[0], part[1]); text != want || err != nil {
+				t.Errorf("%s: the part %d of 345 is %q, %v", name, part, text, err)
 			}
 		}
 		if _, err := get(t, s, "a/gone"); !errors.Is(err, ErrNotFound) {
@@ -100,6 +105,21 @@ func TestStore_Contract(t *testing.T) {
 		if got, err := s.Folders(ctx); err != nil || !slices.Equal(got, []string{"a", "ab"}) {
 			t.Errorf("%s: the folders are %v, %v", name, got, err)
 		}
+	}
+}
+
+func TestBucket_RefusesAnotherRangeThanItAskedFor(t *testing.T) {
+	s := serve(t, 0, func(_ http.ResponseWriter, r *http.Request) bool {
+		if r.Method == http.MethodGet {
+			r.Header.Set("Range", "bytes=0-0")
+		}
+		return false
+	})
+	if err := put(t, s, "a", "12"); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := getPart(t, s, "a", 1, 1); err == nil {
+		t.Errorf("the second byte of 12 is %q", text)
 	}
 }
 

@@ -154,9 +154,9 @@ func (b books) check(at time.Time, staff []*teller) error {
 }
 
 // openBank starts the tellers, a group that reads the ledger, and a client that asks for three points a second.
-func openBank(c *harness.Cluster) (staff []*teller, stop func()) {
+func openBank(c *harness.Cluster, ledgerSettings ...string) (staff []*teller, stop func()) {
 	createTopic(c, "balances", 2, "cleanup.policy=compact", "segment.ms=1000", "min.cleanable.dirty.ratio=0.01")
-	createTopic(c, "ledger", accounts, "segment.ms=3000")
+	createTopic(c, "ledger", accounts, append([]string{"segment.ms=3000"}, ledgerSettings...)...)
 	ctx, cancel := context.WithCancel(c.T.Context())
 	var running sync.WaitGroup
 	for i := range tellers {
@@ -192,13 +192,13 @@ type cached struct {
 	objects map[string][]byte
 }
 
-func (c cached) Get(ctx context.Context, key string, limit int64) (io.ReadCloser, error) {
+func (c cached) Get(ctx context.Context, key string, offset, limit int64) (io.ReadCloser, error) {
 	if c.objects[key] == nil {
-		body := must(c.Store.Get(ctx, key, objstore.All))
+		body := must(c.Store.Get(ctx, key, 0, objstore.All))
 		defer body.Close()
 		c.objects[key] = must(io.ReadAll(body))
 	}
-	return io.NopCloser(io.LimitReader(bytes.NewReader(c.objects[key]), limit)), nil
+	return io.NopCloser(io.LimitReader(bytes.NewReader(c.objects[key][offset:]), limit)), nil
 }
 
 // testBank kills the Raft leader and the leaders of ranges in turn. Then it destroys the cluster, and reads every

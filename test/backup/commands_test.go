@@ -146,6 +146,10 @@ func TestStored_ThisBuild(t *testing.T) {
 			must(0, cl.EndTransaction(ctx, outcome == "committed"))
 		}
 	}
+	createTopic(c, "tiered", 1, tiered("retention.ms=-1")...)
+	produce(c, "tiered", "old")
+	awaitTier(c, "tiered")
+	produce(c, "tiered", "new")
 	createTopic(c, "deleted", 1)
 	produce(c, "deleted", "last")
 	ctl(c, 0, "topic", "delete", "deleted")

@@ -57,6 +57,9 @@ func TestStored_EveryVersionIsRestored(t *testing.T) {
 			ctl(c, 0, "restore", "--from", dir, "--topic", "deleted")
 			wantRecords(c, "deleted", "0:last")
 		}
+		if name == "store-2" {
+			wantRecords(c, "tiered", "0:old 1:new")
+		}
 		destroy(c)
 	}
 }

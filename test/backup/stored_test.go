@@ -15,8 +15,9 @@ const storedKey = "dGhlIGJhY2t1cCBrZXkgb2YgdGhlIHRlc3RzIDAwMDE=\n"
 // storedDir has one store for each change of the format. TestStored_ThisBuild records them. Never change one.
 const storedDir = "../../internal/archive/testdata"
 
-// storedStores are of version 1. Since feature level 7, a point can have a deleted topic.
-var storedStores = []string{"store-1", "store-1-level-7"}
+// storedStores are named by their version. Since feature level 7, a point can have a deleted topic. Version 2 has a
+// tiered one.
+var storedStores = []string{"store-1", "store-1-level-7", "store-2"}
 
 // checkStored compares the last point of a store with what TestStored_ThisBuild has done.
 func checkStored(t *testing.T, s store) {

@@ -79,7 +79,7 @@ func run(t *testing.T, seed uint64, faults []fault, rep *report) {
 			t.Logf("run it again: %s", line)
 		}
 	})
-	w := newWorld(t, rep)
+	w := newWorld(t, seed, rep)
 	for what, why := range w.missing {
 		t.Logf("this machine has no %s: %s", what, why)
 	}
@@ -95,6 +95,7 @@ func run(t *testing.T, seed uint64, faults []fault, rep *report) {
 	var background sync.WaitGroup
 	background.Go(func() { w.supervise(ctx) })
 	background.Go(func() { w.watchLeases(ctx) })
+	background.Go(func() { w.store.run(ctx) })
 	end := sync.OnceFunc(func() { cancel(); background.Wait() })
 	defer end()
 	for _, r := range plan(seed, faults) {
@@ -103,6 +104,9 @@ func run(t *testing.T, seed uint64, faults []fault, rep *report) {
 		}
 	}
 	w.load.stop()
+	if err := w.checkStore(); err != nil {
+		t.Error(err)
+	}
 	after, err := w.backTo(before)
 	if err != nil {
 		t.Error(err)

@@ -60,10 +60,12 @@ func (w *world) createTopics() {
 	mib, keep := "1048576", "4194304"
 	w.createTopic(exact, exactRanges, map[string]*string{"segment.bytes": &mib})
 	w.createTopic(plain, plainRanges, nil)
-	w.createTopic(trim, trimRanges, map[string]*string{"segment.bytes": &mib, "retention.bytes": &keep})
+	w.createTopic(trim, trimRanges, map[string]*string{"segment.bytes": &mib, "retention.bytes": &keep,
+		"remote.storage.enable": new("true"), "local.retention.bytes": &mib})
 	w.createTopic(keyed, 1, map[string]*string{"segment.bytes": &mib, "segment.ms": new("2000"),
 		"cleanup.policy": new("compact"), "min.cleanable.dirty.ratio": new("0"), "delete.retention.ms": new("5000")})
-	w.createTopic(accounts, accountRanges, map[string]*string{"segment.ms": new("3000")})
+	w.createTopic(accounts, accountRanges, map[string]*string{"segment.ms": new("3000"),
+		"remote.storage.enable": new("true"), "local.retention.ms": new("1000")})
 	w.createTopic(reported, reportedRanges, nil)
 }
 

@@ -43,6 +43,8 @@ type world struct {
 	adm     *kadm.Client
 	// release is the directory of the older binaries in a run with mixed versions, and otherwise empty.
 	release string
+	// store is nil in such a run.
+	store *store
 
 	// claims ensure that a node has one fault at a time, and that the supervisor leaves it alone meanwhile.
 	claims [nodes]sync.Mutex
@@ -62,7 +64,7 @@ type world struct {
 	stalls int     // restarts after the disk watchdog ended a process
 }
 
-func newWorld(t *testing.T, rep *report) *world {
+func newWorld(t *testing.T, seed uint64, rep *report) *world {
 	t.Helper()
 	w := &world{t: t, missing: map[need]string{}, report: rep, began: time.Now()}
 	if r, mixed := releaseOfRun(t); mixed {
@@ -80,6 +82,7 @@ func newWorld(t *testing.T, rep *report) *world {
 	if w.disks != nil {
 		opt.Dir = func(i int) string { return filepath.Join(w.disks[i].Dir, "data") }
 	}
+	w.startStore(seed, &opt)
 	w.c = harness.Start(t, opt)
 	for len(w.c.Nodes) < nodes {
 		n := w.c.AddNode()

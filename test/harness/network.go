@@ -64,7 +64,7 @@ func TryNetwork(t testing.TB, nodes int) (*Network, error) {
 func (n *Network) build() error {
 	steps := [][]string{
 		{"link", "add", n.bridge(), "type", "bridge"},
-		{"addr", "add", n.subnet + ".254/24", "dev", n.bridge()},
+		{"addr", "add", n.TestHost() + "/24", "dev", n.bridge()},
 		{"link", "set", n.bridge(), "up"},
 	}
 	for i := range n.size {
@@ -125,6 +125,9 @@ func sweepNetworks() {
 		_ = exec.Command("ip", "link", "del", l.Name).Run()
 	}
 }
+
+// TestHost is the address at which the nodes reach the test process.
+func (n *Network) TestHost() string { return n.subnet + ".254" }
 
 func (n *Network) bridge() string { return n.id + "br" }
 

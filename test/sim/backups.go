@@ -17,13 +17,15 @@ import (
 
 const backupInterval, backupKeep = time.Second, 6 * time.Second
 
-// RunBackups is like RunTransactions, in a cluster that takes backups all the time.
+// RunBackups is like RunTransactions, in a cluster that takes backups all the time. In a third of the runs, the topic
+// is tiered.
 func RunBackups(seed uint64) Result {
 	p := newPlan(seed)
 	p.planTransactions(seed)
 	if _, set := p.config["segment.ms"]; !set && seed%2 == 0 {
 		p.config["segment.ms"] = "2500" // so that segments replace slices
 	}
+	p.planTiering(seed)
 	w := newWorld(seed, p)
 	w.history = history.NewTransactions()
 	w.bucket = &bucket{world: w, rng: simnet.Rand(seed, "bucket"), content: objects{}}
@@ -84,13 +86,16 @@ func (o *oracle) ackedEnds() []int64 {
 	return ends
 }
 
-// checkDeletionLocked fails if a point in the store needs an object.
+// checkDeletionLocked fails if a point in the store or a tiered segment needs an object.
 func (b *bucket) checkDeletionLocked(key string) {
+	if b.tiered[key] {
+		b.world.oracle.fail("object %s is deleted, but its segment is tiered", key)
+	}
 	for _, p := range b.points {
 		if _, kept := b.content[p.Key().String()]; !kept {
 			continue
 		}
-		for needed := range p.Objects() {
+		for needed := range backupcheck.Needed(p.Point) {
 			if needed == key {
 				b.world.oracle.fail("object %s is deleted, but point %s needs it", key, p.Key().Name())
 			}
@@ -126,7 +131,7 @@ func (b *bucket) leftoverLocked() string {
 	needed := map[string]bool{}
 	for _, p := range b.points {
 		if _, needed[p.Key().String()] = b.content[p.Key().String()]; needed[p.Key().String()] {
-			for key := range p.Objects() {
+			for key := range backupcheck.Needed(p.Point) {
 				if needed[key] = true; b.content[key] == nil {
 					return key + " is missing"
 				}

@@ -36,6 +36,9 @@ func (c *committedReader) run(ctx context.Context) {
 		if c.rng.IntN(30) == 0 {
 			c.at -= vtop.Offset(c.rng.Int64N(min(int64(c.at), 200) + 1))
 		}
+		if c.world.plan.tiered && c.rng.IntN(40) == 0 {
+			c.at = vtop.Offset(c.rng.Int64N(int64(c.at) + 1))
+		}
 		if c.known[c.r].Holder == "" || c.fetch(ctx) != nil {
 			c.refresh(ctx, c.r)
 		}

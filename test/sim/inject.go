@@ -287,7 +287,7 @@ func (w *world) compare(ctx context.Context) {
 		}) {
 			return
 		}
-		w.oracle.settled(rg.ID, rg.LogStart, all)
+		w.oracle.settled(rg.ID, rg.Start(), all)
 		want := w.process(rg.Lease.Holder).store.Get(rg.ID)
 		for _, rep := range rg.Replicas {
 			if rep.Node != rg.Lease.Holder {
@@ -307,11 +307,12 @@ func (w *world) compare(ctx context.Context) {
 func (w *world) readAll(rg *fsm.Range) (out map[vtop.Offset]string, ok bool) {
 	out = map[vtop.Offset]string{}
 	leader := w.process(rg.Lease.Holder)
-	c := &reader{client: newClient(w, "last"), r: rg.ID, at: rg.LogStart, last: -1}
+	c := &reader{client: newClient(w, "last"), r: rg.ID, at: rg.Start(), last: -1}
 	for c.at < rg.Floor {
 		res, err := leader.engine().Fetch(rg.ID, vtop.FetchSpec{Offset: c.at, MaxBytes: 1 << 16, AtLeastOne: true,
-			ClientEpoch: -1, LastFetchedEpoch: -1}, nil)
-		if errors.Is(err, vtop.ErrNotLeader) || errors.Is(err, vtop.ErrNotReady) {
+			ClientEpoch: -1, LastFetchedEpoch: -1, Wait: true}, nil)
+		storeFailed := errors.Is(err, vtop.ErrStorage) && w.plan.tiered
+		if storeFailed || errors.Is(err, vtop.ErrNotLeader) || errors.Is(err, vtop.ErrNotReady) {
 			return nil, false
 		}
 		at := c.at

@@ -49,7 +49,7 @@ type oracle struct {
 
 // counts measure the activity of a run, to detect runs that test nothing.
 type counts struct {
-	acked, read, grants, repairs, seals, cuts, kills, lost, compactions, commits int
+	acked, read, grants, repairs, seals, cuts, kills, lost, compactions, commits, tiered int
 	// transactions counts the committed ones, and readCommitted their records that readers got.
 	transactions, aborts, readCommitted int
 }
@@ -119,6 +119,7 @@ func (o *oracle) decided(index uint64, cmd fsm.Command, out fsm.Outcome, before,
 	}
 	if b := o.world.bucket; b != nil {
 		b.decided(before.Backups(), after.Backups())
+		b.noteTier(after)
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -127,6 +128,8 @@ func (o *oracle) decided(index uint64, cmd fsm.Command, out fsm.Outcome, before,
 		o.counts.grants += len(c.Items)
 	case *fsm.RegisterSegment:
 		o.counts.seals++
+	case *fsm.TierSegments:
+		o.counts.tiered += max(after.TieredCount()-before.TieredCount(), 0)
 	case *fsm.CompactSegments:
 		o.counts.compactions += len(c.Round.Steps)
 	case *fsm.MarkReplicasLost:
@@ -141,6 +144,7 @@ func (o *oracle) decided(index uint64, cmd fsm.Command, out fsm.Outcome, before,
 			o.failLocked("K3: range %d at %d: floor %d to %d, log start %d to %d", now.ID.Index, index, was.Floor, now.Floor,
 				was.LogStart, now.LogStart)
 		}
+		o.startLocked(index, was, now)
 		o.leasesLocked(index, was, now)
 		if now.Floor > was.Floor {
 			o.majorityLocked(now, now.Floor, fmt.Sprintf("floor %d", now.Floor))
@@ -251,6 +255,8 @@ func brief(cmd fsm.Command, out fsm.Outcome) string {
 			text += fmt.Sprintf(" %s %d:%d", c.Node, it.Range.Index, it.ReplicaID)
 		}
 		text += " " + c.Reason
+	case *fsm.TierSegments:
+		text = fmt.Sprintf("%d: %d", c.Range.Index, c.Segments[len(c.Segments)-1].End)
 	case *fsm.MoveLogStart:
 		text = fmt.Sprintf("%d: %d", c.Range.Index, c.Start)
 	case *fsm.ReleaseLeases:
@@ -333,7 +339,7 @@ func (o *oracle) add(fn func(*counts)) {
 func (c *counts) plus(d counts) {
 	c.acked, c.read, c.grants, c.repairs = c.acked+d.acked, c.read+d.read, c.grants+d.grants, c.repairs+d.repairs
 	c.seals, c.cuts, c.kills, c.lost = c.seals+d.seals, c.cuts+d.cuts, c.kills+d.kills, c.lost+d.lost
-	c.compactions, c.commits = c.compactions+d.compactions, c.commits+d.commits
+	c.compactions, c.commits, c.tiered = c.compactions+d.compactions, c.commits+d.commits, c.tiered+d.tiered
 	c.transactions, c.aborts = c.transactions+d.transactions, c.aborts+d.aborts
 	c.readCommitted += d.readCommitted
 }

@@ -10,12 +10,12 @@ import (
 
 // plan is the size of a run and its schedule of faults, derived from the seed.
 type plan struct {
-	hosts, ranges int
-	replicas      int // of each range, in the beginning
-	config        map[string]string
-	readers       int
-	compacted     bool
-	events        []event
+	hosts, ranges     int
+	replicas          int // of each range, in the beginning
+	config            map[string]string
+	readers           int
+	compacted, tiered bool
+	events            []event
 	// transactionalIDs is 0 in a run without transactions.
 	transactionalIDs int
 }

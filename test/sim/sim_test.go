@@ -95,7 +95,7 @@ func runInChild(t *testing.T, seed int) (c counts) {
 	}
 	if _, after, ok := strings.Cut(string(out), countsMark); ok {
 		if _, err := fmt.Sscan(after, &c.acked, &c.read, &c.grants, &c.repairs, &c.seals, &c.cuts, &c.kills,
-			&c.lost, &c.compactions, &c.commits, &c.transactions, &c.aborts, &c.readCommitted); err != nil {
+			&c.lost, &c.compactions, &c.commits, &c.transactions, &c.aborts, &c.readCommitted, &c.tiered); err != nil {
 			t.Errorf("seed %d: %v", seed, err)
 		}
 	}
@@ -114,7 +114,11 @@ func TestTransactionRuns(t *testing.T) {
 }
 
 // TestBackupRuns is the simulation with transactions and an object store.
-func TestBackupRuns(t *testing.T) { scenario{RunBackups, "sim-backups"}.runSeeds(t, 6) }
+func TestBackupRuns(t *testing.T) {
+	if total, ran := (scenario{RunBackups, "sim-backups"}).runSeeds(t, 6); total.tiered == 0 && !t.Failed() && ran >= 6 {
+		t.Fatalf("%d runs have tiered no segment", ran)
+	}
+}
 
 func (s scenario) runSeeds(t *testing.T, defaultRuns int) (total counts, ran int) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
@@ -145,7 +149,8 @@ func (s scenario) runSeeds(t *testing.T, defaultRuns int) (total counts, ran int
 	t.Logf("%d runs in %s: %+v", ran, time.Since(began).Round(time.Millisecond), total)
 	if runs == 1 {
 		fmt.Println(countsMark, total.acked, total.read, total.grants, total.repairs, total.seals, total.cuts, total.kills,
-			total.lost, total.compactions, total.commits, total.transactions, total.aborts, total.readCommitted)
+			total.lost, total.compactions, total.commits, total.transactions, total.aborts, total.readCommitted,
+			total.tiered)
 	}
 	if total.acked < 5*ran && !t.Failed() && runs > 1 {
 		t.Fatalf("only %d records were acknowledged in %d runs: too few to test anything", total.acked, ran)

@@ -26,9 +26,9 @@ func (o objects) Put(_ context.Context, key string, _ int64, open func() io.Read
 }
 
 // Get implements objstore.Store.
-func (o objects) Get(_ context.Context, key string, limit int64) (io.ReadCloser, error) {
+func (o objects) Get(_ context.Context, key string, offset, limit int64) (io.ReadCloser, error) {
 	if b, ok := o[key]; ok {
-		return io.NopCloser(io.LimitReader(bytes.NewReader(b), limit)), nil
+		return io.NopCloser(io.LimitReader(bytes.NewReader(b[min(offset, int64(len(b))):]), limit)), nil
 	}
 	return nil, objstore.ErrNotFound
 }
@@ -67,6 +67,8 @@ type bucket struct {
 	// points has the finished points, and acked the end of each range's acknowledged records when the last one began.
 	points []finishedPoint
 	acked  []int64
+	// tiered has the keys of the tiered segments.
+	tiered map[string]bool
 }
 
 // storeFault is what happens to one request. All other values mean that it succeeds.
@@ -153,8 +155,8 @@ func (c bucketClient) Put(ctx context.Context, key string, _ int64, open func() 
 }
 
 // Get implements objstore.Store.
-func (c bucketClient) Get(ctx context.Context, key string, limit int64) (r io.ReadCloser, err error) {
-	if failed := c.send(ctx, "GET", key, 0, func() { r, err = c.content.Get(ctx, key, limit) }); failed != nil {
+func (c bucketClient) Get(ctx context.Context, key string, offset, limit int64) (r io.ReadCloser, err error) {
+	if failed := c.send(ctx, "GET", key, 0, func() { r, err = c.content.Get(ctx, key, offset, limit) }); failed != nil {
 		return nil, failed
 	}
 	return r, err

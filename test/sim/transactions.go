@@ -93,9 +93,11 @@ func (w *world) readCommitted(r vtop.Range) (log history.Log, _ error) {
 	if leader == nil {
 		return log, vtop.ErrNotLeader
 	}
-	log.Start = int64(rg.LogStart)
-	for at := rg.LogStart; ; {
-		res, err := leader.engine().Fetch(r, committedFetch(at, 1<<16, vtop.AnyEpoch), nil)
+	log.Start = int64(rg.Start())
+	for at := rg.Start(); ; {
+		spec := committedFetch(at, 1<<16, vtop.AnyEpoch)
+		spec.Wait = true
+		res, err := leader.engine().Fetch(r, spec, nil)
 		if err != nil {
 			return log, err
 		}

@@ -70,6 +70,8 @@ type RestoredTopic struct {
 	// Offsets counts the offsets of all ranges, and Bytes is the size of one replica of each. Both may be Unknown.
 	Offsets int64 `json:"offsets"`
 	Bytes   int64 `json:"bytes"`
+	// TieredBytes is the size of the segments that are not downloaded, because only the store is to have them.
+	TieredBytes int64 `json:"tiered_bytes,omitempty"`
 	// Groups counts the groups that get their offsets back.
 	Groups int `json:"groups"`
 }

@@ -50,6 +50,8 @@ type Status struct {
 	Upgrade string `json:"upgrade,omitempty"`
 	// Backup says in one line how old the last complete backup is. It is empty if the cluster never had a store.
 	Backup string `json:"backup,omitempty"`
+	// Tiering names the settings for tiering that cannot work, and a running copy of restored records. Neither is a problem.
+	Tiering []string `json:"tiering,omitempty"`
 }
 
 // Recovery is one run of vtopd recover.
@@ -387,13 +389,16 @@ type SegmentsRequest struct {
 	Node string `query:"node"`
 }
 
+// SegmentTiered is the state of a segment that only the store has.
+const SegmentTiered = "tiered"
+
 // Segment is one line of the segment list of one replica.
 type Segment struct {
 	Node      string `json:"node"`
 	Base      int64  `json:"base"`
 	End       int64  `json:"end"`
 	SizeBytes int64  `json:"size_bytes"`
-	// State is tail, closed, sealed or damaged.
+	// State is tail, closed, sealed or damaged; or SegmentTiered, without a Node, and with the key of its object as File.
 	State string `json:"state"`
 	// Root is the BLAKE3 root in hexadecimal; empty before sealing.
 	Root string `json:"root,omitempty"`

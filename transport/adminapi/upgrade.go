@@ -24,6 +24,8 @@ type Upgrade struct {
 	Nodes []NodeBuild `json:"nodes"`
 	// Pending are the features of the responding node's version that the cluster's level does not enable.
 	Pending []Feature `json:"pending_features"`
+	// Notes say what finalizing changes for the stored data.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // NodeBuild is the vtopd that a node runs.

@@ -23,6 +23,8 @@ type Size struct {
 	DiskBytes int64 `json:"disk_bytes"`
 	// Records is the number of offsets from the log start to the end. After compaction, fewer records are left.
 	Records int64 `json:"records"`
+	// TieredBytes is the size of the segments that only the store has. Bytes does not include them.
+	TieredBytes int64 `json:"tiered_bytes,omitempty"`
 }
 
 // Usage is the size and the traffic of a topic.

@@ -29,7 +29,7 @@ func (u *uploader) findAnchor(ctx context.Context, o *order) error {
 	if u.anchored.Load() == o.Index {
 		return nil
 	}
-	body, err := u.Store.Get(ctx, o.Anchor, 1)
+	body, err := u.Store.Get(ctx, o.Anchor, 0, 1)
 	if errors.Is(err, objstore.ErrNotFound) {
 		err = u.notShared()
 	}

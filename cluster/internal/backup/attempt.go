@@ -146,6 +146,7 @@ func (a *attempt) finish(ctx context.Context, p *archive.Point) error {
 			return fmt.Errorf("node %s does not see an upload; do all nodes have the same store? %w", a.Self, err)
 		}
 	}
+	a.findLost(p, stored)
 	if err := archive.WriteAndCompare(ctx, a.Store, p.Key().String(), object); err != nil {
 		return err
 	}

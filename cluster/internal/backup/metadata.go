@@ -64,6 +64,7 @@ func summarize(p *archive.Point, now *fsm.State) {
 		if r.Stale != "" {
 			p.Stale++
 		}
+		p.Bytes += r.TierSums().Bytes
 		for _, o := range r.Objects {
 			p.Bytes += o.Bytes
 		}

@@ -22,6 +22,9 @@ type order struct {
 	Cut     *cutOrder       `cbor:"4,keyasint,omitempty"`
 	// Anchor is a key that the receiver's store must have.
 	Anchor string `cbor:"5,keyasint,omitempty"`
+
+	// sameKey writes Segment under the key that it has. It is never sent.
+	sameKey bool
 }
 
 // result is the response.

@@ -87,6 +87,9 @@ func (s *Service) planPurges(st *fsm.State, points []*archive.Summary,
 		}
 	}
 	switch _, exists := st.TopicByName(name); {
+	case lends(st, purges):
+		return nil, fmt.Errorf("a restored topic still needs the objects of %q. Try again when vtopctl status mentions "+
+			"neither a restore nor a copy of tiered records", name)
 	case doubt > 0:
 		return nil, fmt.Errorf("node %s has started recently, so it cannot know yet whether a copy of this cluster needs "+
 			"the topic. Try again in %s; or if no copy exists, run vtopctl store claim", s.Self, doubt.Round(time.Second))

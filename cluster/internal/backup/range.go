@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -73,8 +74,32 @@ func (b *rangeBackup) run(ctx context.Context) error {
 // giveUp makes the range stale. The attempt continues with the others, so it returns nil.
 func (b *rangeBackup) giveUp(cause error) error {
 	*b.out = b.stock.lastCopy(b.rg.ID)
+	if sealed := b.sealedCopy(); sealed.End() > b.out.End() {
+		sealed.Offsets = b.out.Offsets
+		*b.out = sealed
+	}
 	b.out.Stale = textOf(cause)
 	return nil
+}
+
+// sealedCopy returns a range of a tiered topic up to its first segment that the store lacks, and otherwise an empty one.
+// Full disks can keep a range from being read, and only segments in a point can leave them. The copy has no due
+// markers, because they may be for later transactions than those that it ends with.
+func (b *rangeBackup) sealedCopy() (r archive.Range) {
+	topic, _ := b.st.Topic(b.rg.ID.Topic)
+	if !b.rg.Tiered() && !topicconfig.ParseTiering(topic.Settings()).Moves() {
+		return r
+	}
+	r.SetStart(b.st, b.rg)
+	for seg := range b.st.Catalogue(b.rg.ID) {
+		o, stored := b.stock.object(b.rg, seg)
+		if !stored {
+			break
+		}
+		r.Objects = append(r.Objects, o)
+	}
+	r.Epochs = epochsUpTo(b.rg.Epochs, nil, r.End())
+	return r
 }
 
 // try uploads the range. view is the point's state, or a later one if the log no longer has all its segments. That is
@@ -107,8 +132,9 @@ func (b *rangeBackup) try(ctx context.Context, view *fsm.State) error {
 		}
 		objects = append(objects, slice)
 	}
-	b.out.LogStart, b.out.Objects, b.out.Progress = seen.LogStart, objects, seen.Compaction.Progress
-	b.out.Epochs = epochsUpTo(b.rg.Epochs, res.Epochs, b.out.End()).Trim(seen.LogStart)
+	b.out.SetStart(view, seen)
+	b.out.Objects, b.out.Progress = objects, seen.Compaction.Progress
+	b.out.Epochs = epochsUpTo(b.rg.Epochs, res.Epochs, b.out.End()).Trim(seen.Start())
 	return nil
 }
 

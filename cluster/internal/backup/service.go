@@ -79,6 +79,8 @@ type Service struct {
 	onSince atomic.Pointer[time.Time]
 	// claimed is set once an operator has claimed the store through this process.
 	claimed atomic.Bool
+	lost    atomic.Pointer[map[vtop.Range]LostObject]
+	others  otherStores
 }
 
 // Start starts the service, and adds its handler to mux. It does not wait for the store.
@@ -110,7 +112,7 @@ func (s *Service) OnFor() time.Duration {
 	return 0
 }
 
-// Yield waits until the node's clients allow some bytes of a restore. Restores share the rate of the uploads.
+// Yield waits until the node's clients allow some bytes of a restore or of tiering, which share the uploads' rate.
 func (s *Service) Yield(ctx context.Context, bytes int) error {
 	s.uploader.wrote.Store(true)
 	return s.uploader.yield(ctx, bytes)

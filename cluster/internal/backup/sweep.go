@@ -19,9 +19,9 @@ const (
 	maxFailedDeletes = 100
 )
 
-// dead is the one rule that deletes segments and slices. referenced has the objects of the kept points. st has no open
-// point, unless the object is purged. No later point can refer to a dead object, so its deletion may be delayed for any
-// time.
+// dead is the one rule that deletes segments and slices. referenced has the objects of the kept points and of the
+// tiers. st has no open point, unless the object is purged. No later point or tier can refer to a dead object, so its
+// deletion may be delayed for any time.
 func dead(st *fsm.State, referenced archive.Inventory, purges []archive.Purge, name string) bool {
 	key, ours := archive.ParseObjectKey(name)
 	if !ours || referenced.Has(name) || awaitsPoint(st, key) {
@@ -65,6 +65,9 @@ func (s sweep) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// A restore can have borrowed from a point before that expired.
+	addTiered(referenced, s.cluster(), s.st.TieredSegments())
+	addTiered(referenced, s.cluster(), s.Machine.State().TieredSegments())
 	purges, err := archive.ListPurges(ctx, s.Store, s.cluster())
 	if err != nil {
 		return err
@@ -114,6 +117,7 @@ func (s sweep) referenced(ctx context.Context, gone []uint64) (archive.Inventory
 		for key, o := range p.Objects() {
 			objects.Add(objstore.Entry{Key: key, Size: o.Size})
 		}
+		addTiered(objects, p.Cluster, p.Tiered())
 	}
 	return objects, nil
 }

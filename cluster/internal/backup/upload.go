@@ -55,9 +55,10 @@ func (u *uploader) followProducers(ctx context.Context) {
 	}
 }
 
-// yield waits until the node's clients allow some bytes of work. Without clients, there is no limit.
+// yield waits until the node's clients allow some bytes of work. Without clients, there is no limit. Nor is there one
+// while the disk is full: it takes no writes, and tiering can free it only after the uploads.
 func (u *uploader) yield(ctx context.Context, bytes int) error {
-	if u.quiet.Load() && u.Engine.Pressure.Level() == 0 {
+	if u.quiet.Load() && (u.Engine.Pressure.Level() == 0 || u.Disk.Admits() != nil) {
 		return ctx.Err()
 	}
 	return u.pacer.Take(ctx, bytes, 0)
@@ -113,7 +114,7 @@ func (u *uploader) logOf(id vtop.Range) (*storage.Log, error) {
 	return nil, fmt.Errorf("%w: no replica of %s", vtop.ErrUnknownRange, id)
 }
 
-// write stores an object under a new key, and returns its complete reference.
+// write stores an object under a new key unless the order has sameKey, and returns its complete reference.
 func (u *uploader) write(ctx context.Context, o *order, object archive.Object, h archive.Header,
 	data io.ReaderAt) (archive.Object, error) {
 	if err := u.findAnchor(ctx, o); err != nil {
@@ -123,7 +124,9 @@ func (u *uploader) write(ctx context.Context, o *order, object archive.Object, h
 	defer u.writing.Add(-1)
 	defer u.wrote.Store(true)
 	source := &pacedReader{data: data, yield: func(bytes int) error { return u.yield(ctx, bytes) }}
-	object.Index, object.Nonce = o.Index, rand.Uint64()
+	if !o.sameKey {
+		object.Index, object.Nonce = o.Index, rand.Uint64()
+	}
 	if err := object.Write(ctx, u.Store, u.cluster(), o.Range, h, source); err != nil {
 		return object, cmp.Or[error](source.failure, storeError{err})
 	}

@@ -1,4 +1,4 @@
-// Package pace limits background work that must keep up with the producers: compaction and backups.
+// Package pace limits background work that must keep up with the producers: compaction, backups and tiered reads.
 package pace
 
 import (
@@ -53,8 +53,15 @@ func (p *Pacer) Wrote(bytes int64) {
 
 // Take waits until the bytes fit the rate. sourcePressure is the load of the node that sent them, or 0.
 func (p *Pacer) Take(ctx context.Context, bytes, sourcePressure int) error {
+	return p.observed(sourcePressure).Take(ctx, bytes)
+}
+
+// Reserve is Take for a caller that does the waiting itself.
+func (p *Pacer) Reserve(bytes int) time.Duration { return p.observed(0).Reserve(bytes) }
+
+func (p *Pacer) observed(sourcePressure int) *budget.Budget {
 	p.Wrote(0) // lets the average decay
 	b := p.budget.Load()
 	b.Observe(max(p.pressure(), sourcePressure))
-	return b.Take(ctx, bytes)
+	return b
 }

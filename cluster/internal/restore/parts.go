@@ -31,8 +31,10 @@ func (p *parts) next(bytes int) *fsm.RestorePart {
 	return &p.list[len(p.list)-1]
 }
 
-// partsOf returns the metadata that a restore brings. topics are in the order of the restore's.
-func partsOf(job *fsm.Restore, point *archive.Point, topics []*archive.Topic, users []fsm.User) []fsm.RestorePart {
+// partsOf returns the metadata that a restore brings. topics are in the order of the restore's. ownStore is the URL of
+// the cluster's store.
+func partsOf(job *fsm.Restore, point *archive.Point, topics []*archive.Topic, users []fsm.User,
+	ownStore string) []fsm.RestorePart {
 	p := &parts{list: make([]fsm.RestorePart, 1)}
 	if job.Cluster {
 		p.addSettings(point, users)
@@ -43,7 +45,13 @@ func partsOf(job *fsm.Restore, point *archive.Point, topics []*archive.Topic, us
 		part.Topics = append(part.Topics, fsm.RestoredTopic{ID: job.Topics[i].ID, Config: config})
 		for index := range t.Ranges {
 			id := vtop.Range{Topic: job.Topics[i].ID, Index: int32(index)}
-			if p.addRange(id, &t.Ranges[index]); job.Offsets {
+			p.addRange(id, &t.Ranges[index])
+			for _, seg := range t.Ranges[index].Tier {
+				from := &fsm.TieredSegment{Range: vtop.Range{Topic: t.ID, Index: id.Index}, StoredSegment: seg}
+				seg.Lenders = lendersOf(job.Source, from, job.Store, ownStore)
+				p.addTiered(fsm.TieredSegment{Range: id, StoredSegment: seg})
+			}
+			if job.Offsets {
 				p.addOffsets(id, &t.Ranges[index])
 			}
 		}
@@ -60,8 +68,10 @@ func configBytes(config map[string]string) (bytes int) {
 
 func (p *parts) addRange(id vtop.Range, r *archive.Range) {
 	part := p.next(24 * (len(r.Epochs) + len(r.Progress.Marks)))
+	tier := r.TierSums()
+	tier.Borrowed = tier.Bytes
 	part.Ranges = append(part.Ranges,
-		fsm.RestoredRange{ID: id, LogStart: r.LogStart, Epochs: r.Epochs, Progress: r.Progress})
+		fsm.RestoredRange{ID: id, LogStart: r.LogStart, Epochs: r.Epochs, Progress: r.Progress, Tier: tier})
 	for _, o := range r.Objects { // a slice becomes an ordinary segment
 		part = p.next(0)
 		part.Segments = append(part.Segments, fsm.Segment{Range: id, Base: o.Base, End: o.End, Bytes: o.Bytes, Root: o.Root,
@@ -71,6 +81,15 @@ func (p *parts) addRange(id vtop.Range, r *archive.Range) {
 		due.Range, part = id, p.next(0)
 		part.Markers = append(part.Markers, due)
 	}
+}
+
+func (p *parts) addTiered(seg fsm.TieredSegment) {
+	bytes := itemBytes
+	for _, l := range seg.Lenders {
+		bytes += itemBytes + len(l.Store)
+	}
+	part := p.next(bytes)
+	part.Tiered = append(part.Tiered, seg)
 }
 
 func (p *parts) addOffsets(id vtop.Range, r *archive.Range) {

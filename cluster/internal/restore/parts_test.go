@@ -15,19 +15,23 @@ func TestParts_OfALargePointFitTheirCommands(t *testing.T) {
 	const segments, groups = 120_000, 3000
 	r := archive.Range{Epochs: vtop.EpochTable{{Epoch: 1}}}
 	for i := range vtop.Offset(segments) {
-		r.Objects = append(r.Objects,
-			archive.Object{Base: i, End: i + 1, Bytes: 1 << 30, Root: [32]byte{1}, SealedAt: 1 << 40})
+		o := archive.Object{Base: i, End: i + 1, Bytes: 1 << 30, Root: [32]byte{1}, SealedAt: 1 << 40, Size: 1 << 31}
+		if i < segments/2 {
+			r.Tier, r.LogStart = append(r.Tier, o.Stored(1<<40)), o.End
+		} else {
+			r.Objects = append(r.Objects, o)
+		}
 	}
 	for i := range groups {
 		r.Offsets = append(r.Offsets, archive.GroupOffset{Group: fmt.Sprint(i), Metadata: strings.Repeat("m", 4096)})
 	}
 	id := vtop.NewUUID()
-	begin := &fsm.BeginRestore{RestorePlan: fsm.RestorePlan{ID: 1, Source: id, Point: fsm.Point{ID: 1, Index: 1},
+	begin := &fsm.BeginRestore{RestorePlan: fsm.RestorePlan{ID: 1, Source: vtop.NewUUID(), Point: fsm.Point{ID: 1, Index: 1},
 		Offsets: true, Topics: []fsm.RestoreTopic{{ID: id, Name: "orders", Ranges: [][]vtop.NodeName{{"n1"}}}}}}
 	cmds := []fsm.Command{&fsm.BootstrapCluster{ID: id, Level: fsm.LevelMax}, &fsm.RegisterNode{Name: "n1",
 		Identity: fsm.Identity{Storage: id, RaftID: "n1", Incarnation: 1, BootNonce: id, MaxLevel: fsm.LevelMax}}, begin}
 	parts := partsOf(&fsm.Restore{RestorePlan: begin.RestorePlan}, nil, []*archive.Topic{{Ranges: []archive.Range{r}}},
-		nil)
+		nil, "")
 	for i, part := range parts {
 		load := &fsm.LoadRestore{ID: 1, Load: 1, Number: i, Part: part}
 		if encoded, err := fsm.Encode(load); err != nil || len(encoded) > partBytes {

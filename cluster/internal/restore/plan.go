@@ -156,7 +156,7 @@ func (p *planner) add(t *archive.Topic, name string) {
 	described := adminapi.RestoredTopic{Name: name, From: t.Name, Ranges: len(t.Ranges)}
 	groups := map[string]bool{}
 	for _, r := range t.Ranges {
-		described.Offsets += int64(r.End() - r.LogStart)
+		described.Offsets += int64(r.End() - r.Start())
 		for _, o := range r.Objects {
 			described.Bytes += o.Bytes
 		}
@@ -201,7 +201,7 @@ func (p *planner) begin(ctx context.Context) (*adminapi.RestorePlan, error) {
 		cmd.NextProducerID += skippedProducerIDs
 	}
 	p.out.Point = new(archive.Describe(p.point.Cluster, p.point.Point))
-	if err := cmp.Or(p.checkLevel(), p.place(cmd), p.addSettings(cmd)); err != nil {
+	if err := cmp.Or(p.checkLevel(), p.place(cmd), p.addSettings(cmd), p.planTiers()); err != nil {
 		return nil, err
 	}
 	if running := p.st.Restore(); running.Running() && sameRestore(running.RestorePlan, cmd.RestorePlan) && !p.req.DryRun {
@@ -218,7 +218,7 @@ func (p *planner) begin(ctx context.Context) (*adminapi.RestorePlan, error) {
 	if err := p.checkObjects(ctx); err != nil {
 		return nil, err
 	}
-	if err := checkProducers(ctx, p.store, p.st, p.point, p.topics); err != nil {
+	if err := p.checkProducers(ctx, p.store, p.st, p.point, p.topics); err != nil {
 		return nil, err
 	}
 	if p.req.DryRun {
@@ -304,26 +304,35 @@ func addLoad(sites []placement.Site, ranges [][]vtop.NodeName) {
 
 // checkObjects looks for missing and truncated objects before anything is downloaded.
 func (p *planner) checkObjects(ctx context.Context) error {
-	listing, cancel := context.WithTimeout(ctx, listTime)
+	limited, cancel := context.WithTimeout(ctx, listTime)
 	defer cancel()
-	folder, stored := archive.SegmentsFolder(p.point.Cluster), archive.Inventory{}
+	err := p.findObjects(limited)
+	if err != nil && limited.Err() != nil && ctx.Err() == nil {
+		p.notef("the store was not listed within %s, so a missing object is found only by the download", listTime)
+		return nil
+	}
+	return err
+}
+
+func (p *planner) findObjects(ctx context.Context) error {
+	folder, stored := archive.SegmentsFolder(p.point.Cluster), archive.NewListing(p.store)
 	if len(p.topics) == 1 {
 		folder += "/" + p.topics[0].ID.String()
 	}
-	if err := p.store.List(listing, folder, stored.Add); listing.Err() != nil && ctx.Err() == nil {
-		p.notef("the store was not listed within %s, so a missing object is found only by the download", listTime)
-		return nil
-	} else if err != nil {
+	if err := stored.List(ctx, folder); err != nil {
 		return err
 	}
 	for _, t := range p.topics {
 		for i, r := range t.Ranges {
 			for _, o := range r.Objects {
 				key := o.Key(p.point.Cluster, vtop.Range{Topic: t.ID, Index: int32(i)})
-				if err := stored.Check(key, o.Size); err != nil {
+				if err := stored.Check(ctx, []archive.Place{{Key: key}}, o.Size); err != nil {
 					return refusef("offsets %d to %d of %s/%d: %w. %s", o.Base, o.End-1, t.Name, i, err, brokenPointAdvice)
 				}
 			}
+		}
+		if err := p.checkTiered(ctx, stored, t); err != nil {
+			return err
 		}
 	}
 	return nil

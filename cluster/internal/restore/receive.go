@@ -37,10 +37,12 @@ type adoption struct {
 	// First is nil for an empty range. Roots is the hash of the roots of all segments.
 	First *archive.Object `cbor:"3,keyasint,omitempty"`
 	Roots [32]byte        `cbor:"4,keyasint"`
+	// Tiered has the producer state of a range that has only tiered segments. Its Range is not set.
+	Tiered *fsm.TieredSegment `cbor:"5,keyasint,omitempty"`
 }
 
 func adoptionOf(r *archive.Range) *adoption {
-	a, roots := &adoption{LogStart: r.LogStart, End: r.End()}, blake3.New()
+	a, roots := &adoption{LogStart: r.LogStart, End: r.End(), Tiered: lastTiered(vtop.Range{}, r)}, blake3.New()
 	for _, o := range r.Objects {
 		_, _ = roots.Write(o.Root[:]) // writing to a hash never fails
 	}
@@ -171,6 +173,13 @@ func (r receiver) adopt(ctx context.Context, o *adoption) error {
 			err = nil // Adopt finishes what is committed
 		}
 		if err != nil {
+			return err
+		}
+	}
+	if o.Tiered != nil {
+		var err error
+		seg := &fsm.TieredSegment{Range: r.from, StoredSegment: o.Tiered.StoredSegment}
+		if a.Producers, err = r.producersAfter(ctx, r.store, r.job.Source, seg); err != nil {
 			return err
 		}
 	}

@@ -76,14 +76,14 @@ func (s *Service) run(ctx context.Context, job *fsm.Restore) error {
 			return err
 		}
 	}
-	if err := checkProducers(ctx, store, s.Machine.State(), p, topics); err != nil {
+	if err := s.checkProducers(ctx, store, s.Machine.State(), p, topics); err != nil {
 		return err
 	}
 	absent, err := newCopier(s, job, topics).run(ctx)
 	if err != nil {
 		return err
 	}
-	return s.finish(ctx, job, partsOf(job, p, topics, users), absent)
+	return s.finish(ctx, job, partsOf(job, p, topics, users, s.URL), absent)
 }
 
 // topicsOf returns the point's topics in the order of the restore's.

@@ -20,6 +20,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/transport"
 )
@@ -29,7 +30,9 @@ type Config struct {
 	*backup.Config
 	// Yield waits until the node's clients allow some bytes of a download.
 	Yield func(ctx context.Context, bytes int) error
-	Alive func(vtop.NodeName) bool
+	// StoreAt is that of backup.Service.
+	StoreAt func(url string) (objstore.Store, error)
+	Alive   func(vtop.NodeName) bool
 	// Sites returns the nodes that can get replicas. With absent, it includes those that are down.
 	Sites func(st *fsm.State, absent bool) []placement.Site
 	Log   hclog.Logger
@@ -38,8 +41,7 @@ type Config struct {
 // Service is one node's part in restores. It is safe for concurrent use.
 type Service struct {
 	Config
-	source source
-	stop   func()
+	stop func()
 }
 
 // Start starts the service, and adds its handler to mux.
@@ -67,6 +69,18 @@ func (s *Service) Cancel(ctx context.Context) error {
 
 func (s *Service) fail(ctx context.Context, job *fsm.Restore, why string) error {
 	return s.propose(ctx, &fsm.FailRestore{ID: job.ID, Failure: fsm.Clip(why), At: s.Clock.Now().UnixMilli()})
+}
+
+// open returns the store at a URL, or a refusal.
+func (s *Service) open(url string) (objstore.Store, error) {
+	store, err := s.StoreAt(url)
+	switch {
+	case err == nil:
+		return store, nil
+	case url == "":
+		return nil, refusef("%w: name the one with the backups with --from", err)
+	}
+	return nil, refusal{err}
 }
 
 // propose returns a refusal as an error.

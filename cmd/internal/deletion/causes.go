@@ -21,6 +21,9 @@ func (c change) causes() (out []string) {
 	if limit := c.after.RetentionBytes; c.lowersBytes() || c.exposesTail() && !c.lowersTime() {
 		out = append(out, fmt.Sprintf("retention.bytes=%d means %s for each range", limit, humanize.IBytes(uint64(limit))))
 	}
+	if c.dropsTier {
+		out = append(out, "without remote.storage.enable, remote.log.delete.on.disable=true deletes the tiered records")
+	}
 	if c.startsCompaction() {
 		return append(out, "with compact in cleanup.policy, older values of each key are deleted, and new records need a key")
 	}
@@ -64,5 +67,5 @@ func inWords(d time.Duration) string {
 
 // Limits explains the settings of a new topic that keep fewer records than the built-in defaults.
 func Limits(config map[string]string) []string {
-	return change{topicconfig.Parse(nil), topicconfig.Parse(config)}.causes()
+	return change{before: topicconfig.Parse(nil), after: topicconfig.Parse(config)}.causes()
 }

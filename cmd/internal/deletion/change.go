@@ -17,16 +17,22 @@ import (
 //
 // Settings such as min.cleanable.dirty.ratio don't count as deleting. They only decide when compaction removes records
 // that it may remove already.
-type change struct{ before, after topicconfig.Config }
+type change struct {
+	before, after topicconfig.Config
+	// dropsTier says that the change deletes all tiered records.
+	dropsTier bool
+}
 
 func newChange(t adminapi.Topic, req adminapi.ConfigureTopicRequest) change {
 	after := t
 	after.Config = defaults.Changed(t.Config, req.Set, req.Delete)
-	return change{configOf(t), configOf(after)}
+	return changeOf(t, after)
 }
 
-func configOf(t adminapi.Topic) topicconfig.Config {
-	return topicconfig.Parse(defaults.Changed(t.Defaults, t.Config, nil))
+func changeOf(before, after adminapi.Topic) change {
+	was, will := defaults.Changed(before.Defaults, before.Config, nil), defaults.Changed(after.Defaults, after.Config, nil)
+	return change{topicconfig.Parse(was), topicconfig.Parse(will),
+		topicconfig.ParseTiering(will).Drop && !topicconfig.ParseTiering(was).Drop}
 }
 
 // lowered reports whether a limit becomes stricter. A negative limit means none.

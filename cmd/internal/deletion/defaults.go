@@ -25,7 +25,7 @@ func PredictDefaults(ctx context.Context, node *adminapi.Client, req adminapi.De
 			after.Defaults = defaults.Changed(t.Defaults, req.Set, req.Delete)
 		}
 		previews[i] = &Preview{Topic: t.Name}
-		previews[i].predict(ctx, node, change{configOf(t), configOf(after)})
+		previews[i].predict(ctx, node, changeOf(t, after))
 	}
 	return slices.DeleteFunc(previews, func(p *Preview) bool { return !p.Deletes() }), err
 }

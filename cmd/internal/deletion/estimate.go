@@ -78,7 +78,7 @@ func (c change) fate(loss *Loss, s adminapi.Segment, age time.Duration, left int
 	bySize := closes && (c.lowersBytes() || c.exposesTail() && s.State == "tail")
 	protected := !s.Catalogued || age < c.before.MinCompactionLag
 	switch {
-	case c.lowersTime() && outlives(c.after.RetentionTime),
+	case c.lowersTime() && outlives(c.after.RetentionTime), c.dropsTier && s.State == adminapi.SegmentTiered,
 		bySize && left-s.SizeBytes >= c.after.RetentionBytes:
 		return &loss.Expired
 	case bySize && s.SizeBytes > c.after.RetentionBytes:

@@ -32,7 +32,11 @@ var limits = producers.Limits{Max: 10_000, Expiry: vtop.ProducerExpiry}
 func Read(ctx context.Context, store objstore.Store, p *archive.Point, id vtop.Range, r *archive.Range) (_ *Log, err error) {
 	log := &Log{r: r}
 	var state []byte
-	for i, o := range r.Objects {
+	var objects []archive.Object
+	for i := range r.Tier {
+		objects = append(objects, archive.ObjectOf(&r.Tier[i]))
+	}
+	for i, o := range append(objects, r.Objects...) {
 		object, err := archive.OpenObject(ctx, store, o.Key(p.Cluster, id), o)
 		if err != nil {
 			return nil, err
@@ -80,7 +84,7 @@ func (l *Log) Committed(found func(batch.Record)) error {
 	}
 	for _, b := range slices.DeleteFunc(batches, func(b batch.Batch) bool { return b == nil }) {
 		if err := b.Records(64<<20, func(rec batch.Record) error {
-			if rec.Offset >= l.r.LogStart {
+			if rec.Offset >= l.r.Start() {
 				found(rec)
 			}
 			return nil
@@ -117,6 +121,15 @@ func Objects(ctx context.Context, store objstore.Store) (map[string]int64, error
 	return sizes, err
 }
 
+// Needed returns the objects of a point by their own keys, including those of tiered segments.
+func Needed(p *archive.Point) map[string]archive.Object {
+	objects := maps.Collect(p.Objects())
+	for seg := range p.Tiered() {
+		objects[archive.Places(p.Cluster, seg)[0].Key] = archive.ObjectOf(&seg.StoredSegment)
+	}
+	return objects
+}
+
 // Leftovers returns an error unless each reference of each point has its object, and the store has no other object.
 func Leftovers(ctx context.Context, store objstore.Store) error {
 	stored, err := Objects(ctx, store)
@@ -134,7 +147,7 @@ func Leftovers(ctx context.Context, store objstore.Store) error {
 			return err
 		}
 		delete(left, name)
-		for object, o := range p.Objects() {
+		for object, o := range Needed(p) {
 			if delete(left, object); stored[object] != o.Size {
 				return fmt.Errorf("point %s needs %s with %d bytes, but it has %d", key.Name(), object, o.Size, stored[object])
 			}

@@ -2,13 +2,23 @@
 package faultys3
 
 import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"io"
+	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"regexp"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
@@ -22,6 +32,7 @@ type Server struct {
 	// URL names the store with the faults, and HealthyURL the same store without them.
 	URL, HealthyURL string
 	fault           atomic.Pointer[Fault]
+	faulty          http.HandlerFunc
 }
 
 // Start serves on loopback until the test ends.
@@ -32,7 +43,8 @@ func Start(t testing.TB) *Server {
 	}
 	s, s3 := new(Server), gofakes3.New(backend).Server()
 	s.Inject(None)
-	s.URL = listen(t, func(w http.ResponseWriter, r *http.Request) { (*s.fault.Load())(w, r, s3) })
+	s.faulty = func(w http.ResponseWriter, r *http.Request) { (*s.fault.Load())(w, r, s3) }
+	s.URL = listen(t, s.faulty)
 	s.HealthyURL = listen(t, s3.ServeHTTP)
 	return s
 }
@@ -44,6 +56,36 @@ func listen(t testing.TB, h http.HandlerFunc) string {
 		server.Close()
 	})
 	return "s3://backups?endpoint=" + server.URL
+}
+
+// ListenTLS also serves the store with its faults at another address of this machine. A client trusts the server if its
+// SSL_CERT_FILE is certFile.
+func (s *Server) ListenTLS(t testing.TB, ip string) (url, certFile string) {
+	check := func(err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	public, private, err := ed25519.GenerateKey(nil)
+	check(err)
+	const month = 30 * 24 * time.Hour // tests shift the clocks of clients
+	template := &x509.Certificate{IPAddresses: []net.IP{net.ParseIP(ip)}, NotBefore: time.Now().Add(-month),
+		NotAfter: time.Now().Add(month)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	check(err)
+	certFile = filepath.Join(t.TempDir(), "store.crt")
+	check(os.WriteFile(certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
+	listener, err := net.Listen("tcp", net.JoinHostPort(ip, "0"))
+	check(err)
+	server := &httptest.Server{
+		Listener: listener,
+		// Idle connections are closed soon, so that a test can count the goroutines and files of an idle client.
+		Config: &http.Server{Handler: s.faulty, IdleTimeout: time.Second, ErrorLog: log.New(io.Discard, "", 0)},
+		TLS:    &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}},
+	}
+	server.StartTLS()
+	t.Cleanup(func() { server.CloseClientConnections(); server.Close() })
+	return "s3://backups?endpoint=" + server.URL, certFile
 }
 
 // Inject sets the fault of all later requests.

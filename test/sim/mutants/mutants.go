@@ -96,7 +96,7 @@ var All = []Mutant{
 	}},
 	{"answer a duplicate from the table", 200, []Edit{{
 		"cluster/replica/write.go", "		base, last = dup.Base, dup.Last\n",
-		"		done(vtop.AppendResult{Base: dup.Base, LogStart: ld.log.Start()})\n		return\n",
+		"		done(vtop.AppendResult{Base: dup.Base, LogStart: ld.visibleStart()})\n		return\n",
 	}}},
 	{"do not look for duplicates", 60, []Edit{{
 		"storage/append.go", "if c.batch.ProducerID() != batch.NoProducer {", "if c.batch.ProducerID() < -1 {",

@@ -31,6 +31,8 @@ func usages(state *fsm.State) []usage {
 			"delete the settings of unused groups with kafka-configs"},
 		{"topics", "topics", int64(state.TopicCount()), fsm.MaxTopics, "new topics", deleteTopics},
 		{"ranges", "ranges", int64(state.RangeCount()), fsm.MaxRanges, "new topics and ranges", deleteTopics},
+		{"tiered segments", "tiered segments", int64(state.TieredCount()), fsm.MaxTieredSegments, "moves to the store",
+			"lower the retention of tiered topics, and raise their segment.bytes"},
 		{"users", "users", int64(users), fsm.MaxUsers, "new users", "delete unused users with 'vtopctl user delete'"},
 		{"ACLs", "ACLs", int64(state.Access().ACLs().Len()), fsm.MaxACLs, "new ACLs",
 			"replace ACLs for single names with ACLs for a prefix"},

@@ -38,7 +38,7 @@ func (d Diagnosis) leasesOf(t *fsm.Topic) []adminapi.Lease {
 func (d Diagnosis) Lease(t *fsm.Topic, r *fsm.Range) adminapi.Lease {
 	out := adminapi.Lease{
 		Topic: t.Name, Range: r.ID.Index, Holder: string(r.Lease.Holder), Epoch: int32(r.LastEpoch),
-		Floor: int64(r.Floor), LogStart: int64(r.LogStart), HighWatermark: adminapi.Unknown, LogEnd: adminapi.Unknown,
+		Floor: int64(r.Floor), LogStart: int64(r.Start()), HighWatermark: adminapi.Unknown, LogEnd: adminapi.Unknown,
 	}
 	leader := d.LeaderReport(r)
 	out.State, out.Reason = d.StateOf(r, leader)

@@ -51,6 +51,8 @@ const (
 	ListenersDiffer = "listeners_differ"
 	Journal         = "journal_failing"
 	CompactionStuck = "compaction_stuck"
+	TieringStuck    = "tiering_stuck"
+	TierUnreadable  = "tier_unreadable"
 	Opening         = "replicas_opening"
 	SetAside        = "committed_set_aside"
 	// A damaged replica has a bad sealed segment; the others are unusable.

@@ -77,6 +77,9 @@ func (p *Planner) startEmpty(ctx context.Context, r *fsm.Range,
 		Lost:    []adminapi.LostOffsets{{From: int64(r.LogStart), To: int64(to), Promised: true}},
 		Voters:  []adminapi.RecoverVoter{}, Warnings: []adminapi.Reason{},
 	}
+	if r.Tiered() {
+		plan.LogStart = int64(r.Start())
+	}
 	for _, v := range r.Voters() {
 		plan.Voters = append(plan.Voters,
 			adminapi.RecoverVoter{Node: string(v.Node), ReplicaID: uint64(v.ID), State: "unknown", LogEnd: adminapi.Unknown,
@@ -144,7 +147,7 @@ func (p *Planner) recoverPlan(ctx context.Context, r *fsm.Range,
 	name := p.State.RangeName(r.ID)
 	plan = &adminapi.RecoverPlan{
 		Range: name, From: string(rep.Node), ReplicaID: uint64(rep.ID), ConfigVersion: r.ConfigVersion, Floor: int64(r.Floor),
-		LogStart: int64(r.LogStart),
+		LogStart: int64(r.Start()),
 		Lost:     []adminapi.LostOffsets{}, Voters: []adminapi.RecoverVoter{}, Warnings: []adminapi.Reason{},
 	}
 	end, last, err := p.node.LogEnd(ctx, rep.Node, r.ID, rep.ID)

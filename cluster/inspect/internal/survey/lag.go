@@ -79,9 +79,9 @@ func (sv *Survey) Bounds(id vtop.Range) (start, end int64) {
 		return adminapi.Unknown, adminapi.Unknown
 	}
 	if leader := sv.LeaderReport(r); leader != nil && leader.Role == "leading" {
-		return max(int64(r.LogStart), leader.LogStart), leader.HighWatermark
+		return max(int64(r.Start()), leader.LogStart), leader.HighWatermark
 	}
-	return int64(r.LogStart), adminapi.Unknown
+	return int64(r.Start()), adminapi.Unknown
 }
 
 // groupOffsets describes the positions of a group, and adds up their lag.

@@ -109,8 +109,8 @@ func (o *observed) check(topics []adminapi.RestoredTopic, stored map[string]*arc
 
 func (o *observed) checkRange(name string, want *archive.Range, replicas int, r *Report) {
 	// The log may be longer, by the markers of the transactions that the point has left open.
-	if l, ok := o.leases[name]; !ok || l.LogStart != int64(want.LogStart) || l.Floor < int64(want.End()) {
-		r.differf("%s has the offsets from %d to %d, want %d to %d", name, l.LogStart, l.Floor, want.LogStart, want.End())
+	if l, ok := o.leases[name]; !ok || l.LogStart != int64(want.Start()) || l.Floor < int64(want.End()) {
+		r.differf("%s has the offsets from %d to %d, want %d to %d", name, l.LogStart, l.Floor, want.Start(), want.End())
 	}
 	for _, object := range want.Objects {
 		root, found := hex.EncodeToString(object.Root[:]), o.roots[segmentID{name, int64(object.Base)}]

@@ -3,9 +3,11 @@
 package restoredrill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -96,7 +98,32 @@ func (d *drill) run(ctx context.Context, dir string) error {
 	}
 	d.report.RecoveryTimeMS = time.Since(d.report.Started).Milliseconds()
 	d.Progress("comparing the records and offsets with the point")
-	return compare(ctx, d.admin, point, plan, d.report)
+	return cmp.Or(compare(ctx, d.admin, point, plan, d.report), d.checkTiers(ctx, point, plan))
+}
+
+// checkTiers looks for the objects of tiered segments, which a restore does not download.
+func (d *drill) checkTiers(ctx context.Context, p *archive.Point, plan *adminapi.RestorePlan) error {
+	restored, stored := map[vtop.TopicID]bool{}, archive.NewListing(d.Store)
+	for _, t := range p.Contents {
+		restored[t.ID] = slices.ContainsFunc(plan.Topics, func(r adminapi.RestoredTopic) bool { return r.From == t.Name })
+	}
+	var bytes int64
+	for seg := range p.Tiered() {
+		if !restored[seg.Range.Topic] {
+			continue
+		}
+		if err := stored.Check(ctx, archive.Places(p.Cluster, seg), seg.Size); archive.Lost(err) {
+			d.report.differf("tiered offsets %d to %d: %v", seg.Base, seg.End-1, err)
+		} else if err != nil {
+			return err
+		}
+		bytes += seg.Bytes
+	}
+	if bytes > 0 {
+		d.report.Notes = append(d.report.Notes, size(bytes)+" of tiered records were not read, only checked for the sizes "+
+			"of their objects: vtopctl backup verify --deep reads them")
+	}
+	return nil
 }
 
 // readPoint reads the expected values from the store, independently of the scratch cluster.
