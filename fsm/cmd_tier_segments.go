@@ -1,12 +1,16 @@
 package fsm
 
-import "github.com/vtop-log/vtop"
+import (
+	"strings"
+
+	"github.com/vtop-log/vtop"
+)
 
 // TierSegments lets the replicas of a range delete their oldest segments. Clients then read those from the store.
 //
 //	op            55, since level 8
 //	proposed by   the lease holder, after it has read the objects back
-//	precondition  Epoch is the lease's and has started; the topic has remote.storage.enable=true; Point is the last
+//	precondition  Epoch is the lease's and has started; the topic's settings allow it; Point is the last
 //	              point and is kept, so that no sweep can have found the objects dead; Segments are the first ones of the
 //	              catalogue; no active repair still has to copy them, unless Overtakes gives a reason
 //	effect        the segments move from the catalogue to the tier, and LogStart rises to their end. The log start that
@@ -60,8 +64,9 @@ func (c *TierSegments) apply(d *draft) Outcome {
 
 func (c *TierSegments) fits(s *State, r *Range) *Refusal {
 	name := s.RangeName(r.ID)
-	if topic, _ := s.Topic(r.ID.Topic); !topic.isSet("remote.storage.enable") {
-		return refusef(CodeStaleConfig, "cannot tier %s: its topic does not have remote.storage.enable=true", name)
+	if topic, _ := s.Topic(r.ID.Topic); !topic.isSet("remote.storage.enable") ||
+		topic.isSet("remote.log.copy.disable") || strings.Contains(topic.Settings()["cleanup.policy"], "compact") {
+		return refusef(CodeStaleConfig, "cannot tier %s: the settings of its topic no longer allow that", name)
 	}
 	if b := s.Backups(); b.Last.ID != c.Point || !b.Keeps(c.Point) {
 		return refusef(CodeConflict, "cannot tier %s: point %x is not the last one", name, c.Point)

@@ -71,6 +71,11 @@ func TestTierSegments_KeepsTheStartAndItsEpoch(t *testing.T) {
 }
 
 func TestTierSegments_Refusals(t *testing.T) {
+	setting := func(name, value string) func(*world, *TierSegments) {
+		return func(w *world, _ *TierSegments) {
+			w.ok(&AlterTopicConfig{Topic: tierRange.Topic, Set: map[string]string{name: value}})
+		}
+	}
 	for _, c := range []struct {
 		code   Code
 		change func(*world, *TierSegments)
@@ -80,9 +85,9 @@ func TestTierSegments_Refusals(t *testing.T) {
 		{CodeConflict, func(w *world, _ *TierSegments) { w.ok(&UpdatePoints{Forget: []uint64{20}}) }},
 		{CodeGap, func(_ *world, c *TierSegments) { c.Segments[0].Root[1]++ }},
 		{CodeGap, func(_ *world, c *TierSegments) { c.Segments = append(c.Segments, stored(14, 20)) }},
-		{CodeStaleConfig, func(w *world, _ *TierSegments) {
-			w.ok(&AlterTopicConfig{Topic: tierRange.Topic, Delete: []string{"remote.storage.enable"}})
-		}},
+		{CodeStaleConfig, setting("remote.storage.enable", "false")},
+		{CodeStaleConfig, setting("remote.log.copy.disable", "true")},
+		{CodeStaleConfig, setting("cleanup.policy", "delete, compact")},
 	} {
 		w := tieredWorld(t)
 		cmd := tierOf(w, stored(9, 14))

@@ -111,6 +111,7 @@ func (f *flusher) runJob(job *flushJob) error {
 	}
 	s.ioSlots <- struct{}{}
 	defer func() { <-s.ioSlots }()
+	defer s.wrote(job.bytes)
 	return job.run()
 }
 

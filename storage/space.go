@@ -42,8 +42,19 @@ func (s *Store) checkSpaceAbove(reserve uint64, bytes int64) error {
 // Space returns the last measured free space and the size of the reserve.
 func (s *Store) Space() (free, reserve uint64) { return s.free.Load(), s.reserve.Load() }
 
+// leastUnmeasured keeps a tiny reserve from causing a measurement after every write.
+const leastUnmeasured = 1 << 20
+
+// wrote measures the free space early if the logs could otherwise run through the reserve before the next probe.
+func (s *Store) wrote(bytes int64) {
+	if s.unmeasured.Add(uint64(bytes)) >= max(s.reserve.Load()/4, leastUnmeasured) {
+		_ = s.measureSpace() // the next probe reports a failure
+	}
+}
+
 // measureSpace updates the free space and the reserve.
 func (s *Store) measureSpace() error {
+	s.unmeasured.Store(0)
 	free, total, err := s.fs.Free(s.dir)
 	if err != nil {
 		return fmt.Errorf("%w: free space of %s: %w", vtop.ErrStorage, s.dir, err)

@@ -58,6 +58,8 @@ type Store struct {
 	buffered atomic.Int64
 	// free is the last measured free space. reserve is the amount that must stay free.
 	free, reserve atomic.Uint64
+	// unmeasured counts the bytes that logs have written since free was measured.
+	unmeasured atomic.Uint64
 
 	// previous says how far the files of the previous process are trusted. Set once.
 	previous trust

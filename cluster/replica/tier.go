@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/internal/tierread"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -29,12 +30,20 @@ type Tiers interface {
 // visibleStart returns the log start that clients see. The log follows the state, so it is read first.
 func (e *env) visibleStart(log *storage.Log) vtop.Offset {
 	start := log.Start()
-	if st := e.machine.State(); start > 0 && st.TieredCount() > 0 {
-		if rg, ok := st.Range(log.Range()); ok && rg.Tiered() {
+	if st := e.machine.State(); start > 0 && st.Backups().Last.ID != 0 || st.TieredCount() > 0 {
+		if rg, ok := st.Range(log.Range()); ok && (rg.Tiered() || start > rg.LogStart && mayBeTiered(st, rg)) {
 			return rg.Start()
 		}
 	}
 	return start
+}
+
+// mayBeTiered reports whether records that the log lacks, but the metadata expects there, may be in the store. That happens
+// if a recovery of the metadata has lost the command that tiered them.
+func mayBeTiered(st *fsm.State, rg *fsm.Range) bool {
+	topic, _ := st.Topic(rg.ID.Topic)
+	return rg.Tiered() || feature.Enabled(feature.Tiering, st.Cluster().Level) && st.Backups().Last.ID != 0 &&
+		topicconfig.ParseTiering(topic.Settings()).Moves()
 }
 
 func (l *leadership) visibleStart() vtop.Offset { return l.slot.engine.visibleStart(l.log) }
@@ -48,10 +57,10 @@ func (e *env) readRange(log *storage.Log, spec vtop.FetchSpec, hw, stable vtop.O
 	}
 	st := e.machine.State()
 	rg, ok := st.Range(log.Range())
-	if !ok || !rg.Tiered() || spec.Offset < rg.Start() {
+	if !ok || spec.Offset < rg.Start() || !mayBeTiered(st, rg) {
 		return dst, nil, err
 	}
-	if spec.Offset >= rg.LogStart { // a recovery of the metadata has lost the command that tiered it
+	if spec.Offset >= rg.LogStart {
 		return dst, nil, fmt.Errorf("%w: offset %d of range %s is neither on the disk nor in the tier", vtop.ErrStorage,
 			spec.Offset, rg.ID)
 	}
@@ -125,7 +134,7 @@ func (e *Engine) tierDuties(st *fsm.State, rg *fsm.Range, ld *leadership, cfg to
 	until, left := rg.LogStart, bytesAbove(ld.log, rg.LogStart)
 	limit := min(hold.until, ld.log.Stable())
 	for seg := range st.Catalogue(ld.r) {
-		if seg.End <= ld.log.Start() { // see readRange
+		if seg.End <= ld.log.Start() { // see mayBeTiered
 			until = seg.End
 			continue
 		}

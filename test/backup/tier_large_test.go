@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
@@ -61,13 +62,18 @@ func TestTier_FiveTimesTheDisks(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Dir: func(i int) string { return filepath.Join(disks[i].Dir, "data") },
 		Flags: storeFlags(t, url, "--backup-interval", "1s", "--disk-reserve", "16MiB")})
 	createTopic(c, "old", 1, "remote.storage.enable=true", "local.retention.bytes=8388608", "segment.bytes=8388608")
-	cl := bulkClient(c)
+	cl, began := bulkClient(c), time.Now()
 	for from := int64(0); from < records; from += 1000 {
 		if produceNumbered(t, cl, "old", from, min(from+1000, records)); from == 30_000 {
 			killLeader(c, "old")
 		}
+		c.Eventually(limit, "the disks have room", func() error { // the store is slower than this producer
+			_, onDisk := segments(c, "old")
+			return unless(len(onDisk) <= 7, fmt.Sprint(len(onDisk), " segments are local"))
+		})
 	}
 
+	t.Logf("written after %s", time.Since(began))
 	brokers := strings.Join(c.Bootstrap(), ",")
 	commands := map[string]*exec.Cmd{
 		"librdkafka": exec.Command("kcat", "-b", brokers, "-C", "-t", "old", "-u", "-E", "-f", `%k\t%s\n`),

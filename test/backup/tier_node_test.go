@@ -264,3 +264,70 @@ func TestTier_ARestoreKeepsTheProducerState(t *testing.T) {
 		t.Errorf("the producer state is %x, want %x", got, want)
 	}
 }
+
+func TestTier_APurgeSparesWhatADeletedTopicHasBorrowed(t *testing.T) {
+	n, s3, _ := startOnFaultyS3(t, rarely)
+	r := n.create("old", tiered()...)
+	n.sealEach(r, "a")
+	n.backUp()
+	n.awaitTiered(r, 1)
+	n.backUp()
+	s3.Inject(faultys3.On("PUT .*/segments/", faultys3.Refuse(http.StatusForbidden, "AccessDenied")))
+	must(0, n.restore(adminapi.RestoreRequest{Topics: []string{"old"}, As: "copy"}))
+	n.remove(n.rangeOf("copy"))
+	n.remove(r)
+	_, _, err := n.Backups().Claim(t.Context())
+	must(0, err)
+	_, err = n.Backups().Purge(t.Context(), "old")
+	refused(t, err, "copy/0", "purge that topic first")
+	must(n.Backups().Purge(t.Context(), "copy"))
+	must(n.Backups().Purge(t.Context(), "old"))
+}
+
+func TestTier_ARestoreRefusesSettingsThatDeleteTheTier(t *testing.T) {
+	n, _, _ := startOnFaultyS3(t, rarely)
+	r := n.create("old", tiered("remote.log.delete.on.disable=true")...)
+	n.sealEach(r, "a")
+	n.backUp()
+	n.awaitTiered(r, 1)
+	n.backUp()
+	for name, value := range map[string]string{"remote.storage.enable": "false", "cleanup.policy": "compact"} {
+		refused(t, n.restore(adminapi.RestoreRequest{Topics: []string{"old"}, As: "copy",
+			Config: map[string]string{name: value}}), "has tiered records", name)
+	}
+}
+
+// Something else changes the store, so it must not get the only copy of more records.
+func TestTier_StopsWhileTheStoreLacksAPoint(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, t.TempDir(), 0)
+	n := startNodeWith(t, cluster.BackupSettings{Store: s, Interval: often, Keep: time.Hour})
+	r := n.create("old", tiered()...)
+	n.backUp()
+	n.backUp()
+	must(0, s.Delete(t.Context(), s.points()[0].String()))
+	n.awaitStuck("Put the point back")
+	n.sealEach(r, "a")
+	if n.awaitTrouble("store claim"); n.State().TieredCount() > 0 {
+		t.Error("a segment is tiered")
+	}
+	_, _, err := n.Backups().Claim(t.Context())
+	must(0, err)
+	n.awaitTiered(r, 1)
+}
+
+// A recovery of the metadata can lose the command that has tiered a segment. Its records must not count as deleted.
+func TestTier_RecordsThatOnlyTheDiskHasDroppedAreNotSkipped(t *testing.T) {
+	n, _, _ := startOnFaultyS3(t, rarely)
+	r := n.create("old", "remote.storage.enable=true", "local.retention.ms=3600000")
+	n.sealEach(r, "a", "b")
+	n.backUp()
+	must(0, n.Backups().Disk.Get(r).SetLogStart(1))
+	res, err := n.Engine().Fetch(r, vtop.FetchSpec{AtLeastOne: true, ClientEpoch: vtop.AnyEpoch, LastFetchedEpoch: -1}, nil)
+	if errors.Is(err, vtop.ErrOffsetOutOfRange) || res.LogStart != 0 {
+		t.Errorf("the log starts at %d: %v", res.LogStart, err)
+	}
+	n.write(r, "c")
+	n.awaitTiered(r, 1)
+	n.wantFetched("old", "a b c")
+}

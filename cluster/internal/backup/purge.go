@@ -58,6 +58,9 @@ func (s *Service) findPurges(ctx context.Context, name string) (map[vtop.TopicID
 		return nil, nil, err
 	}
 	purges, err := s.planPurges(st, points, name)
+	if err == nil && st.Restore() != nil {
+		err = s.checkDeletedBorrowers(ctx, st, keys, purges)
+	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", ErrNoPurge, err)
 	}

@@ -74,12 +74,20 @@ func (b *rangeBackup) run(ctx context.Context) error {
 // giveUp makes the range stale. The attempt continues with the others, so it returns nil.
 func (b *rangeBackup) giveUp(cause error) error {
 	*b.out = b.stock.lastCopy(b.rg.ID)
-	if sealed := b.sealedCopy(); sealed.End() > b.out.End() {
+	if sealed := b.sealedCopy(); sealed.End() > sealedEnd(b.out) {
 		sealed.Offsets = b.out.Offsets
 		*b.out = sealed
 	}
 	b.out.Stale = textOf(cause)
 	return nil
+}
+
+// sealedEnd returns the end of a range without its slices.
+func sealedEnd(r *archive.Range) vtop.Offset {
+	if i := slices.IndexFunc(r.Objects, archive.Object.IsSlice); i >= 0 {
+		return max(r.Objects[i].Base, r.LogStart)
+	}
+	return r.End()
 }
 
 // sealedCopy returns a range of a tiered topic up to its first segment that the store lacks, and otherwise an empty one.

@@ -110,7 +110,7 @@ func (s sweep) referenced(ctx context.Context, gone []uint64) (archive.Inventory
 		}
 		p, err := archive.ReadPoint(ctx, s.Store, archive.KeyOf(s.cluster(), kept))
 		if archive.Lost(err) {
-			return nil, fmt.Errorf("%w. Put the point back, or delete it and run vtopctl store claim", err)
+			return nil, fmt.Errorf("%w: %w. Put the point back, or delete it and run vtopctl store claim", errMissing, err)
 		} else if err != nil {
 			return nil, err
 		}

@@ -2,6 +2,8 @@ package backup
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"iter"
 	"slices"
 
@@ -24,14 +26,49 @@ func addTiered(objects archive.Inventory, cluster vtop.ClusterID, segments iter.
 
 // lends reports whether a tiered segment borrows from a topic that is to be purged, or a restore may be about to.
 func lends(st *fsm.State, purges map[vtop.TopicID]archive.Purge) bool {
-	purged := func(topic vtop.TopicID) bool { return purges[topic].Topic == topic }
 	for seg := range st.TieredSegments() {
-		if slices.ContainsFunc(seg.Lenders, func(l fsm.Lender) bool { return purged(l.Topic) }) {
+		if borrowsFrom(seg, purges) {
 			return true
 		}
 	}
 	r := st.Restore()
-	return r.Running() && slices.ContainsFunc(r.Topics, func(t fsm.RestoreTopic) bool { return purged(t.From) })
+	return r.Running() && slices.ContainsFunc(r.Topics, func(t fsm.RestoreTopic) bool { return has(purges, t.From) })
+}
+
+func has(purges map[vtop.TopicID]archive.Purge, topic vtop.TopicID) bool {
+	_, purged := purges[topic]
+	return purged
+}
+
+// borrowsFrom reports whether a segment of a topic that stays has a lender that is purged.
+func borrowsFrom(seg *fsm.TieredSegment, purges map[vtop.TopicID]archive.Purge) bool {
+	return !has(purges, seg.Range.Topic) &&
+		slices.ContainsFunc(seg.Lenders, func(l fsm.Lender) bool { return has(purges, l.Topic) })
+}
+
+// checkDeletedBorrowers refuses purges that would take records from a topic that was deleted before it had copied them.
+func (s *Service) checkDeletedBorrowers(ctx context.Context, st *fsm.State, keys []archive.PointKey,
+	purges map[vtop.TopicID]archive.Purge) error {
+	stored := archive.NewListing(s.Store)
+	for _, key := range keys {
+		p, err := archive.ReadPoint(ctx, s.Store, key)
+		if errors.Is(err, objstore.ErrNotFound) { // it has expired meanwhile
+			continue
+		} else if err != nil {
+			return err
+		}
+		for seg := range p.Tiered() {
+			if _, exists := st.Topic(seg.Range.Topic); exists || !borrowsFrom(seg, purges) {
+				continue
+			}
+			if err := stored.Check(ctx, archive.Places(p.Cluster, seg)[:1], seg.Size); archive.Lost(err) {
+				return fmt.Errorf("the backups of %s still need its objects: purge that topic first", st.RangeName(seg.Range))
+			} else if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // LostObject is the object of a tiered segment that the store does not list. End is the segment's.

@@ -3,6 +3,7 @@ package restore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/dustin/go-humanize"
@@ -10,7 +11,9 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/defaults"
 	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/topicconfig"
 )
 
 // Tiered segments are not downloaded. The restored ranges borrow their objects, until package tiering has copied them.
@@ -70,6 +73,9 @@ func (p *planner) planTiers() error {
 					"cluster", t.Name, fsm.MaxLenders)
 			}
 		}
+		if err := p.checkTierSettings(t); err != nil && p.out.Topics[i].TieredBytes > 0 {
+			return refusef("%s has tiered records, but %w: change that with --config", t.Name, err)
+		}
 		bytes += p.out.Topics[i].TieredBytes
 	}
 	switch size := humanize.IBytes(uint64(bytes)); {
@@ -79,6 +85,24 @@ func (p *planner) planTiers() error {
 	default:
 		p.notef("%s of tiered records are read from the backup until they are copied: keep it while vtopctl status "+
 			"mentions that copy", size)
+	}
+	return nil
+}
+
+// checkTierSettings looks at the settings that a topic gets. They can differ from the point's by --config, and by the
+// defaults of this cluster.
+func (p *planner) checkTierSettings(t *archive.Topic) error {
+	then := defaults.Changed(p.point.Defaults, t.Config, nil)
+	now := defaults.Changed(then, p.req.Config, nil)
+	if len(p.req.Topics) > 0 {
+		now = defaults.Changed(defaults.Changed(p.st.Defaults(), t.Config, nil), p.req.Config, nil)
+	}
+	switch {
+	case topicconfig.ParseTiering(now).Drop && !topicconfig.ParseTiering(then).Drop:
+		return fmt.Errorf("%s=true without %s=true would delete them", topicconfig.RemoteDeleteOnDisable,
+			topicconfig.RemoteStorageEnable)
+	case topicconfig.Parse(now).Compact && !topicconfig.Parse(then).Compact:
+		return fmt.Errorf("its %s would have compact", topicconfig.CleanupPolicy)
 	}
 	return nil
 }

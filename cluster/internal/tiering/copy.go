@@ -26,16 +26,16 @@ func (s *Service) copy(ctx context.Context, o offer) (failure error) {
 	} else if err != nil {
 		return err
 	}
-	cmd, bytes, tried := &fsm.OwnSegments{Range: o.Range}, int64(0), 0
+	cmd, bytes := &fsm.OwnSegments{Range: o.Range}, int64(0)
 	for seg := range st.TieredFrom(o.Range, 0) {
 		if len(seg.Lenders) == 0 {
 			continue
 		}
 		err := s.copyObject(ctx, seg)
-		if failure, tried = cmp.Or(failure, err), tried+1; err == nil {
+		if failure = cmp.Or(failure, err); err == nil {
 			cmd.Ends, bytes = append(cmd.Ends, seg.End), bytes+seg.Bytes
 		}
-		if err != nil && !archive.Lost(err) || bytes >= turnBytes || tried == turnSegments {
+		if err != nil && !archive.Lost(err) || bytes >= turnBytes || len(cmd.Ends) == turnSegments {
 			break
 		}
 	}
@@ -94,7 +94,8 @@ func (s *Service) transfer(ctx context.Context, from archive.Place, key string, 
 	return nil
 }
 
-// download is the body of an upload. It is opened anew each time that the store reads it from its start.
+// download is the body of an upload. It is opened anew each time that the store reads it from its start. A
+// store never reads after it has given up a request, so no lock is needed.
 type download struct {
 	open  func() (io.ReadCloser, error)
 	yield func(bytes int) error

@@ -71,6 +71,9 @@ func (p *Planner) startEmpty(ctx context.Context, r *fsm.Range,
 		}
 	}
 	to := max(r.Floor, r.LogEnd)
+	if r.Tiered() { // only a gap tells readers that the new log lacks the markers of the tier's open spans
+		to = max(to, r.LogStart+1)
+	}
 	plan := &adminapi.RecoverPlan{
 		Range: name, From: req.From, ConfigVersion: r.ConfigVersion, Floor: int64(r.Floor), LogStart: int64(to),
 		KeepEnd: int64(to),
