@@ -157,7 +157,8 @@ func (d *draft) trimTier(r *Range, start vtop.Offset) {
 }
 
 func (s *shape) stored(seg *StoredSegment) {
-	s.must(seg.Fits(0, 0, math.MaxInt64), "invalid tiered segment [%d, %d) of %d bytes, with %d lenders", seg.Base, seg.End,
+	s.must(seg.Fits(0, 0, math.MaxInt64), "invalid tiered segment [%d, %d) of %d bytes, with %d lenders", seg.Base,
+		seg.End,
 		seg.Bytes, len(seg.Lenders))
 	for _, l := range seg.Lenders {
 		s.text("store", l.Store)

@@ -118,7 +118,8 @@ func TestMoveLogStart_TrimsTheTierFirst(t *testing.T) {
 
 func TestRecoverRange_KeepsTheTier(t *testing.T) {
 	w := tieredWorld(t)
-	w.ok(&RecoverRange{Range: tierRange, Empty: "n1", Config: 1, Epoch: w.rng(tierRange).LastEpoch, To: 20, Reason: "all are lost"})
+	w.ok(&RecoverRange{Range: tierRange, Empty: "n1", Config: 1, Epoch: w.rng(tierRange).LastEpoch, To: 20,
+		Reason: "all are lost"})
 	w.wantTier(tierRange, 0, 20, 5, 9)
 }
 

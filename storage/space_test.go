@@ -23,7 +23,8 @@ func TestAppend_KeepsTheReserveWithoutAProbe(t *testing.T) {
 			mustFlush(t, l)
 		}
 	}
-	if free, _, _ = fsys.Free(testDir); !errors.Is(err, vtop.ErrNoSpace) || errors.Is(err, vtop.ErrStorage) || free < reserve/2 {
+	if free, _, _ = fsys.Free(testDir); !errors.Is(err, vtop.ErrNoSpace) || errors.Is(err,
+		vtop.ErrStorage) || free < reserve/2 {
 		t.Errorf("writes end with %v, and leave %d bytes of a reserve of %d", err, free, reserve)
 	}
 }

@@ -117,7 +117,8 @@ func tierNotes(n *cluster.Node) (notes []string) {
 		byReason[why] = append(byReason[why], t.Name)
 	}
 	for _, why := range reasons[:min(len(reasons), namedTopics)] {
-		notes = append(notes, fmt.Sprintf("The settings for tiering of %s cannot work: %s", listTopicNames(byReason[why]), why))
+		notes = append(notes, fmt.Sprintf("The settings for tiering of %s cannot work: %s", listTopicNames(byReason[why]),
+			why))
 	}
 	if borrowed := borrowedBytes(st); borrowed > 0 {
 		notes = append(notes, humanize.IBytes(uint64(borrowed))+" of restored tiered records wait for their copy to this "+
@@ -147,7 +148,7 @@ func borrowedBytes(st *fsm.State) (bytes int64) {
 	return bytes
 }
 
-// finalizeNotes says what the feature level of tiering means for topics that asked for it before. level is the one before
+// finalizeNotes says what the feature level of tiering means for topics that have asked for it. level is the one before
 // an upgrade is finalized.
 func finalizeNotes(n *cluster.Node, level fsm.Level) []string {
 	var names []string
@@ -163,9 +164,9 @@ func finalizeNotes(n *cluster.Node, level fsm.Level) []string {
 	if n.Backups().Store == nil {
 		when = ", once the nodes have a --store"
 	}
-	return []string{fmt.Sprintf("From feature level %d, topics with remote.storage.enable=true will be tiered%s: %s. Only "+
-		"the store then has their segments beyond local.retention.ms and local.retention.bytes. To prevent that, set "+
-		"remote.storage.enable=false", feature.Tiering.Level(), when, listTopicNames(names))}
+	return []string{fmt.Sprintf("From feature level %d, topics with remote.storage.enable=true will be tiered%s: %s. "+
+		"Only the store then has their segments beyond local.retention.ms and local.retention.bytes. To prevent that, "+
+		"set remote.storage.enable=false", feature.Tiering.Level(), when, listTopicNames(names))}
 }
 
 // withTiered puts the tiered segments of a range in front of those of a replica.

@@ -38,8 +38,8 @@ func (e *env) visibleStart(log *storage.Log) vtop.Offset {
 	return start
 }
 
-// mayBeTiered reports whether records that the log lacks, but the metadata expects there, may be in the store. That happens
-// if a recovery of the metadata has lost the command that tiered them.
+// mayBeTiered reports whether records that the log lacks, but the metadata expects there, may be in the store. That
+// happens if a recovery of the metadata has lost the command that tiered them.
 func mayBeTiered(st *fsm.State, rg *fsm.Range) bool {
 	topic, _ := st.Topic(rg.ID.Topic)
 	return rg.Tiered() || feature.Enabled(feature.Tiering, st.Cluster().Level) && st.Backups().Last.ID != 0 &&

@@ -54,7 +54,8 @@ func TestFrame_ANewerVersionIsNotDamage(t *testing.T) {
 	b := appendFrame(nil, pointMagic, firstVersion, nil)[:frameHead]
 	b[11] = tieredVersion + 1
 	sum := blake3.Sum256(b)
-	if _, err := readFrame(bytes.NewReader(append(b, sum[:]...)), pointMagic); !errors.Is(err, feature.ErrNewer) || Lost(err) {
+	if _, err := readFrame(bytes.NewReader(append(b, sum[:]...)), pointMagic); !errors.Is(err,
+		feature.ErrNewer) || Lost(err) {
 		t.Errorf("the next version gives %v", err)
 	}
 }
@@ -100,7 +101,8 @@ func FuzzHeader(f *testing.F) {
 		f.Add(body)
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if h, err := readHeader(bytes.NewReader(appendFrame(nil, objectMagic, firstVersion, body))); err == nil && h.Manifest == nil {
+		if h, err := readHeader(bytes.NewReader(appendFrame(nil, objectMagic, firstVersion,
+			body))); err == nil && h.Manifest == nil {
 			t.Fatal("a header has no manifest")
 		}
 	})

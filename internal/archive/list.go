@@ -32,7 +32,10 @@ func ListPoints(ctx context.Context, store objstore.Store, cluster vtop.ClusterI
 		}
 		keys = append(keys, more...)
 	}
-	slices.SortFunc(keys, func(a, b PointKey) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Index, b.Index)) })
+	slices.SortFunc(keys, func(a, b PointKey) int {
+		return cmp.Or(cmp.Compare(a.At, b.At),
+			cmp.Compare(a.Index, b.Index))
+	})
 	return keys, nil
 }
 

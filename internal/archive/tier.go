@@ -20,7 +20,7 @@ func (o Object) Stored(maxTime int64) fsm.StoredSegment {
 		Generation: o.Generation, MaxTime: maxTime, Index: o.Index, Nonce: o.Nonce, Size: o.Size}
 }
 
-// Place is where the object of a tiered segment may be. Store is a URL, or empty for the store of the segment's cluster.
+// Place is where the object of a tiered segment may be. Store is a URL, or empty for the cluster's own store.
 type Place struct{ Store, Key string }
 
 // Places returns the own place of a cluster's tiered segment, and then those of its lenders.

@@ -39,7 +39,10 @@ func serve(t *testing.T, stall time.Duration, fault func(http.ResponseWriter, *h
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := Open(at, Options{Stall: stall, Credentials: func() (Keys, error) { return Keys{ID: "id", Secret: secret}, nil }})
+	s, err := Open(at, Options{Stall: stall, Credentials: func() (Keys, error) {
+		return Keys{ID: "id", Secret: secret},
+			nil
+	}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +102,8 @@ func TestStore_Contract(t *testing.T) {
 		if _, err := get(t, s, "a/gone"); !errors.Is(err, ErrNotFound) {
 			t.Errorf("%s: a deleted object gives %v", name, err)
 		}
-		if got, err := list(t, s, "a"); err != nil || !slices.Equal(got, []Entry{{Key: "a/b/one", Size: 1}, {Key: "a/empty"}}) {
+		if got, err := list(t, s, "a"); err != nil || !slices.Equal(got,
+			[]Entry{{Key: "a/b/one", Size: 1}, {Key: "a/empty"}}) {
 			t.Errorf("%s: listed %v, %v", name, got, err)
 		}
 		if got, err := s.Folders(ctx); err != nil || !slices.Equal(got, []string{"a", "ab"}) {

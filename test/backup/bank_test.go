@@ -138,7 +138,8 @@ func (b books) check(at time.Time, staff []*teller) error {
 		for n, aborted := range w.aborted {
 			halves, acked := b.halves[fmt.Sprint(w.name, "/", n)], w.committed[n]
 			if halves != 0 && (halves != 2 || aborted) || halves == 0 && !acked.IsZero() && acked.Before(at) {
-				return fmt.Errorf("transfer %d of %s has %d halves; aborted: %t; committed at %s", n, w.name, halves, aborted, acked)
+				return fmt.Errorf("transfer %d of %s has %d halves; aborted: %t; committed at %s", n, w.name, halves, aborted,
+					acked)
 			}
 			if halves > 0 {
 				last = max(last, n)

@@ -46,7 +46,8 @@ const tierRecord = 64 << 10
 // fillRange creates a topic with one range, and writes records of tierRecord bytes.
 func fillRange(c *harness.Cluster, topic string, records int64, settings ...string) {
 	createTopic(c, topic, 1, settings...)
-	cl, value := client(c, kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(4*tierRecord)), make([]byte, tierRecord)
+	cl, value := client(c, kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(4*tierRecord)),
+		make([]byte, tierRecord)
 	defer cl.Close()
 	must(rand.Read(value))
 	all := make([]*kgo.Record, records)

@@ -49,13 +49,17 @@ func TestCommands_WrongKeysAreNamedAndNeverShown(t *testing.T) {
 	if strings.Contains(shown, keySecret) {
 		t.Error("an output, a log, the process list or Raft's log has the secret")
 	}
-	contains(t, ctl(c, 1, "backup", "list", "--from", strings.Replace(url, "backups", "typo", 1), "--store-credentials", keys),
+	contains(t, ctl(c, 1, "backup", "list", "--from", strings.Replace(url, "backups", "typo", 1), "--store-credentials",
+		keys),
 		"s3://typo/vtop/tests")
 }
 
 func TestCommands_NodesWithDifferentStores(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir(), ""}
-	c := harness.Start(t, harness.Options{Nodes: 3, NodeFlags: func(i int) []string { return []string{"--store", dirs[i]} }})
+	c := harness.Start(t, harness.Options{Nodes: 3, NodeFlags: func(i int) []string {
+		return []string{"--store",
+			dirs[i]}
+	}})
 	contains(t, ctl(c, 1, "store", "check"), "n1: ok", "all nodes need the same store", "n3: it has no store")
 	c.Nodes[2].Stop(limit)
 	dirs[2] = t.TempDir()
@@ -75,7 +79,8 @@ func TestCommands_NodesWithDifferentSettings(t *testing.T) {
 	flags := [][]string{same, same, {"--backup-keep", "1h", "--backup-key-file", privateFile(t, "A"+storedKey[1:])}}
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--store", t.TempDir()},
 		NodeFlags: func(i int) []string { return flags[i] }})
-	contains(t, ctl(c, 1, "store", "check"), "n2: ok", "n3: it differs from node n1 in --backup-keep and --backup-key-file")
+	contains(t, ctl(c, 1, "store", "check"), "n2: ok",
+		"n3: it differs from node n1 in --backup-keep and --backup-key-file")
 }
 
 func TestCommands_EveryNodeNamesAStoreThatHangs(t *testing.T) {
@@ -105,7 +110,10 @@ func TestCommands_VerifyNamesWhatIsDamagedOrMissing(t *testing.T) {
 	ctl(c, 0, "backup", "now")
 	contains(t, ctl(c, 3, "backup", "verify"), "lacks the point "+first.Name(), "A newer one is intact")
 	ctl(c, 0, "backup", "verify", "--deep", "--last")
-	awaitBackups(c, "a report of the point", func(b adminapi.Backups) bool { return strings.Contains(b.Stuck, first.Name()) })
+	awaitBackups(c, "a report of the point", func(b adminapi.Backups) bool {
+		return strings.Contains(b.Stuck,
+			first.Name())
+	})
 
 	ctl(c, 0, "backup", "now")
 	must(0, s.Delete(t.Context(), s.lastPoint().Key().String()))

@@ -323,7 +323,8 @@ func TestTier_RecordsThatOnlyTheDiskHasDroppedAreNotSkipped(t *testing.T) {
 	n.sealEach(r, "a", "b")
 	n.backUp()
 	must(0, n.Backups().Disk.Get(r).SetLogStart(1))
-	res, err := n.Engine().Fetch(r, vtop.FetchSpec{AtLeastOne: true, ClientEpoch: vtop.AnyEpoch, LastFetchedEpoch: -1}, nil)
+	res, err := n.Engine().Fetch(r, vtop.FetchSpec{AtLeastOne: true, ClientEpoch: vtop.AnyEpoch, LastFetchedEpoch: -1},
+		nil)
 	if errors.Is(err, vtop.ErrOffsetOutOfRange) || res.LogStart != 0 {
 		t.Errorf("the log starts at %d: %v", res.LogStart, err)
 	}

@@ -337,7 +337,8 @@ func TestTier_OutlivesAllReplicas(t *testing.T) {
 	n.Stop(limit)
 	must(0, os.RemoveAll(dir))
 	n.Start()
-	eventuallyCtl(c, n, "range", "recover", "old/0", "--from", n.Name, "--empty", "--accept-data-loss", "--confirm", "old/0")
+	eventuallyCtl(c, n, "range", "recover", "old/0", "--from", n.Name, "--empty", "--accept-data-loss", "--confirm",
+		"old/0")
 	c.WaitInSync("old", limit)
 	if got := kcat(c, "", "-C", "-t", "old", "-e", "-f", "%o "); len(got) != 250 {
 		t.Errorf("librdkafka reads %d records, want the 250 tiered ones", len(got))

@@ -3,7 +3,10 @@
 package console
 
 import (
+	"errors"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/vtop-log/vtop/test/harness"
 )
@@ -41,4 +44,27 @@ func TestConsole_Undelete(t *testing.T) {
 		t.Errorf("the command brought back %q", got)
 	}
 	b.refuses("undelete?topic=absent", "absent")
+}
+
+func TestConsole_TieredRecords(t *testing.T) {
+	browserPath(t)
+	c := harness.Start(t, harness.Options{Nodes: 1, Flags: []string{"--store", t.TempDir(), "--backup-interval", "1s"}})
+	ctl(t, c, "", "topic", "create", "old", "--ranges", "1", "--config", "remote.storage.enable=true",
+		"--config", "local.retention.ms=0")
+	ctl(t, c, "in the store\n", "topic", "produce", "old")
+	ctl(t, c, "", "seal", "old/0")
+	ctl(t, c, "on the disk\n", "topic", "produce", "old")
+	c.Eventually(time.Minute, "the segment is tiered", func() error {
+		if got := ctl(t, c, "", "topic", "describe", "old"); !strings.Contains(got, "only in the store") {
+			return errors.New(got)
+		}
+		return nil
+	})
+	b := newBrowser(t, start(t, c.Nodes[0].CtlCommand("console", "--listen", "127.0.0.1:0")))
+	b.open("/topic?topic=old")
+	b.inspect("tiered-topic", "Only in the store")
+	b.click("old/0")
+	b.inspect("tiered-range", "tiered", "tail")
+	b.click("Records")
+	b.see("in the store", "on the disk")
 }

@@ -50,7 +50,8 @@ type Status struct {
 	Upgrade string `json:"upgrade,omitempty"`
 	// Backup says in one line how old the last complete backup is. It is empty if the cluster never had a store.
 	Backup string `json:"backup,omitempty"`
-	// Tiering names the settings for tiering that cannot work, and a running copy of restored records. Neither is a problem.
+	// Tiering names the settings for tiering that cannot work, and a running copy of restored records. Neither is a
+	// problem.
 	Tiering []string `json:"tiering,omitempty"`
 }
 

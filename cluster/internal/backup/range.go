@@ -90,7 +90,7 @@ func sealedEnd(r *archive.Range) vtop.Offset {
 	return r.End()
 }
 
-// sealedCopy returns a range of a tiered topic up to its first segment that the store lacks, and otherwise an empty one.
+// sealedCopy returns a range of a tiered topic up to its first segment that the store lacks; of others, nothing.
 // Full disks can keep a range from being read, and only segments in a point can leave them. The copy has no due
 // markers, because they may be for later transactions than those that it ends with.
 func (b *rangeBackup) sealedCopy() (r archive.Range) {

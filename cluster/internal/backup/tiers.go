@@ -88,8 +88,8 @@ func (s *Service) findLost(p *archive.Point, stored archive.Inventory) {
 	s.lost.Store(&lost)
 }
 
-// Lost returns the newest lost object of each range in the last point. Only the Raft leader knows any. The map is shared:
-// do not write to it.
+// Lost returns the newest lost object of each range in the last point. Only the Raft leader knows any. The map is
+// shared: do not write to it.
 func (s *Service) Lost() map[vtop.Range]LostObject {
 	if lost := s.lost.Load(); lost != nil && s.Leads() {
 		return *lost

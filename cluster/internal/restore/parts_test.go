@@ -26,7 +26,8 @@ func TestParts_OfALargePointFitTheirCommands(t *testing.T) {
 		r.Offsets = append(r.Offsets, archive.GroupOffset{Group: fmt.Sprint(i), Metadata: strings.Repeat("m", 4096)})
 	}
 	id := vtop.NewUUID()
-	begin := &fsm.BeginRestore{RestorePlan: fsm.RestorePlan{ID: 1, Source: vtop.NewUUID(), Point: fsm.Point{ID: 1, Index: 1},
+	begin := &fsm.BeginRestore{RestorePlan: fsm.RestorePlan{ID: 1, Source: vtop.NewUUID(),
+		Point:   fsm.Point{ID: 1, Index: 1},
 		Offsets: true, Topics: []fsm.RestoreTopic{{ID: id, Name: "orders", Ranges: [][]vtop.NodeName{{"n1"}}}}}}
 	cmds := []fsm.Command{&fsm.BootstrapCluster{ID: id, Level: fsm.LevelMax}, &fsm.RegisterNode{Name: "n1",
 		Identity: fsm.Identity{Storage: id, RaftID: "n1", Incarnation: 1, BootNonce: id, MaxLevel: fsm.LevelMax}}, begin}

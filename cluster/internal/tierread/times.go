@@ -35,7 +35,11 @@ func (r *Reader) search(st *fsm.State, seg *fsm.TieredSegment, from vtop.Offset,
 	var batches []byte
 	for next := max(from, index[first].Offset); next < seg.End && !found && err == nil; {
 		spec := vtop.FetchSpec{Offset: next, MaxBytes: chunkSize, AtLeastOne: true}
-		if err := r.await(func() (err error) { batches, err = r.read(st, seg, spec, seg.End, batches[:0]); return err }); err != nil {
+		if err := r.await(func() (err error) {
+			batches, err = r.read(st, seg, spec, seg.End,
+				batches[:0])
+			return err
+		}); err != nil {
 			return at, false, err
 		}
 		for rest := batch.Batch(batches); len(rest) > 0 && !found && err == nil; rest = rest[rest.Size():] {

@@ -29,7 +29,8 @@ type Log struct {
 var limits = producers.Limits{Max: 10_000, Expiry: vtop.ProducerExpiry}
 
 // Read downloads a range. It also checks the epoch table, and that each object continues the last one's producer state.
-func Read(ctx context.Context, store objstore.Store, p *archive.Point, id vtop.Range, r *archive.Range) (_ *Log, err error) {
+func Read(ctx context.Context, store objstore.Store, p *archive.Point, id vtop.Range, r *archive.Range) (_ *Log,
+	err error) {
 	log := &Log{r: r}
 	var state []byte
 	var objects []archive.Object
