@@ -58,8 +58,8 @@ func CheckTiering(config map[string]string) error {
 		case isTrue(config, RemoteCopyDisable):
 			return fmt.Errorf("%s=%d has no effect with %s=true: set it to %d", key[0], local, RemoteCopyDisable, likeTotal)
 		case total >= 0 && (local < 0 || local > total):
-			return fmt.Errorf("%s=%d exceeds %s=%d, which limits the disks and the store together: lower it", key[0], local,
-				key[1], total)
+			return fmt.Errorf("%s=%d exceeds %s=%d, which limits the disks and the store together: lower the local "+
+				"limit", key[0], local, key[1], total)
 		}
 	}
 	return nil

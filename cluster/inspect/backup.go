@@ -33,7 +33,7 @@ func withBackups[Req, Resp any](a *Admin,
 		if err := n.Backups().WhyOff(); err != nil {
 			return out, adminapi.Errorf(adminapi.CodeConflict, "%v", err)
 		}
-		if out, err = answer(ctx, n, req); errors.Is(err, backup.ErrNoPurge) {
+		if out, err = answer(ctx, n, req); errors.Is(err, backup.ErrNoPurge) || errors.Is(err, backup.ErrNoClaim) {
 			return out, adminapi.Errorf(adminapi.CodeConflict, "%v", err)
 		}
 		return out, lookup.Refusal(err)
@@ -111,11 +111,15 @@ func addBackups(n *cluster.Node, s *adminapi.Status) {
 	if s.Backup = "No complete backup yet"; b.Complete.ID != 0 {
 		s.Backup = "Last complete backup: " + phrase.Roughly(age) + " ago"
 	}
-	s.Problems = append(s.Problems, backupProblems(b, service.Settings, min(age, service.OnFor()))...)
+	s.Problems = append(s.Problems, backupProblems(n.State(), service.Settings, min(age, service.OnFor()))...)
 }
 
 // backupProblems describes the failures of backups. waited is how long the node has expected a new point.
-func backupProblems(b fsm.Backups, settings backup.Settings, waited time.Duration) (out []adminapi.Problem) {
+func backupProblems(st *fsm.State, settings backup.Settings, waited time.Duration) (out []adminapi.Problem) {
+	b, unaffected := st.Backups(), "writes and reads are not affected"
+	if st.TieredCount() > 0 {
+		unaffected = "writes continue, but only the store has the tiered records"
+	}
 	add := func(kind, message, hint string) {
 		out = append(out, adminapi.Problem{Kind: kind, Subject: "store " + settings.URL, Message: message, Hint: hint})
 	}
@@ -123,7 +127,7 @@ func backupProblems(b fsm.Backups, settings backup.Settings, waited time.Duratio
 	case strings.HasPrefix(b.Failure, backup.Partial):
 		add(kind.BackupFailing, "backups fail: "+b.Failure, "make the ranges available; the backup is then repeated")
 	case b.Failure != "":
-		add(kind.BackupFailing, "backups fail: "+b.Failure, "run vtopctl store check; writes and reads are not affected")
+		add(kind.BackupFailing, "backups fail: "+b.Failure, "run vtopctl store check; "+unaffected)
 	case waited > 3*settings.Interval+30*time.Second:
 		add(kind.BackupFailing, "no backup was completed for "+phrase.Roughly(waited),
 			"the store may be too slow: see vtopctl store status and vtopctl store check")

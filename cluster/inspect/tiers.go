@@ -51,9 +51,13 @@ func (a *Admin) tierProblem(n *cluster.Node, st *fsm.State, t tiering.Trouble, w
 		p.Hint += ". Put a lost object back, or give up its records with vtopctl topic trim"
 	default:
 		p.Kind, p.Message = kind.TierUnreadable, fmt.Sprintf("tiered records of %s cannot be read: %v", where, t.Err)
+		if t.Kind == tiering.Reading {
+			p.Message += fmt.Sprintf(" (%s ago)", phrase.Roughly(time.Since(t.At)))
+		}
 		if archive.Lost(t.Err) {
-			p.Hint = fmt.Sprintf("check --store, and that its volume is mounted. Put the object back; or give up all "+
-				"records up to its end with vtopctl topic trim %s --before %d", st.RangeName(t.Range), t.End)
+			p.Hint = fmt.Sprintf("check --store, and that its volume is mounted. Put the object back; the next read or "+
+				"backup then ends this report. Or save what is readable, and give up all records up to its end with vtopctl "+
+				"topic trim %s --before %d", st.RangeName(t.Range), t.End)
 		}
 	}
 	return p

@@ -64,7 +64,9 @@ func (a *Admin) trimTopic(ctx context.Context, n *cluster.Node, req adminapi.Tri
 		p = a.plan(ctx, n, adminapi.LocalRequest{Topics: req.Topic}) // an end that was found may be a later one
 		for _, r := range ranges {
 			offset, ok := at[r.ID]
-			if !ok {
+			if !ok && r.Tiered() {
+				return nil, planner.NoTimeInTier(p.State, r)
+			} else if !ok {
 				return nil, planner.NoLeaderToTrim(p.State, r)
 			}
 			req.Offsets[r.ID.Index] = offset

@@ -135,7 +135,8 @@ func brokenAdvice(v *archive.Verdict) string {
 	}) {
 		return "Put back what is missing, or run vtopctl store claim and then vtopctl backup now"
 	}
-	return "Delete any damaged object, and run vtopctl backup now: it uploads again what the cluster still has"
+	return "Delete any damaged object, and run vtopctl backup now: it uploads again what the disks still have. Keep " +
+		"one that vtopctl segment list calls tiered: it is the only copy, and its other chunks are readable"
 }
 
 func drawVerdict(w io.Writer, v *archive.Verdict) {

@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/defaults"
 	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -37,6 +38,9 @@ func topicCreateCommand(o *options) *cobra.Command {
 			}
 			return show(o, cmd, adminapi.CreateTopic, req, func(w io.Writer, t *adminapi.TopicDetail) {
 				fmt.Fprintf(w, "topic %s created: %d ranges, %d replicas, id %s\n", t.Name, t.Ranges, t.Replicas, t.ID)
+				if err := topicconfig.CheckTiering(defaults.Changed(t.Defaults, t.Config, nil)); err != nil {
+					warnf(cmd, "%v", err)
+				}
 			})
 		},
 	}

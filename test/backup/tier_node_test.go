@@ -332,3 +332,22 @@ func TestTier_RecordsThatOnlyTheDiskHasDroppedAreNotSkipped(t *testing.T) {
 	n.awaitTiered(r, 1)
 	n.wantFetched("old", "a b c")
 }
+
+func TestTier_ALostStoreIsNeitherRestoredNorClaimed(t *testing.T) {
+	n, _, s := startOnFaultyS3(t, rarely)
+	r := n.create("old", tiered()...)
+	n.sealEach(r, "a")
+	n.backUp()
+	n.awaitTiered(r, 1)
+	n.backUp()
+	must(0, s.Delete(t.Context(), n.tierKey(r, 0)))
+	refused(t, n.restore(adminapi.RestoreRequest{Topics: []string{"old"}, As: "copy", DryRun: true}), "its newest object")
+	for _, key := range s.keys("") {
+		must(0, s.Delete(t.Context(), key))
+	}
+	_, _, err := n.Backups().Claim(t.Context())
+	refused(t, err, "only copy", "old/0")
+	must(n.Engine().DeleteRecords(t.Context(), r, 1))
+	_, _, err = n.Backups().Claim(t.Context())
+	must(0, err)
+}

@@ -184,7 +184,8 @@ func TestTier_Settings(t *testing.T) {
 	contains(t, ctl(plain, 2, "defaults", "alter", "--config", "remote.storage.enable=true"), "has no store")
 
 	c := startTiering(t, 1, t.TempDir())
-	createTopic(c, "keyed", 1, tiered("cleanup.policy=compact")...)
+	contains(t, ctl(c, 0, "topic", "create", "keyed", "--config", "remote.storage.enable=true", "--config",
+		"cleanup.policy=compact"), "warning: a compacted topic cannot be tiered")
 	createTopic(c, "large", 1, tiered("retention.bytes=4", "local.retention.bytes=5")...)
 	contains(t, ctl(c, 0, "status"), "keyed cannot work: a compacted topic", "large cannot work: local.retention.bytes=5")
 	createTopic(c, "old", 1, tiered()...)
@@ -254,6 +255,7 @@ func TestTier_TheStoreIsDown(t *testing.T) {
 	tail := client(c, kgo.ConsumeTopics("old"), kgo.ConsumeResetOffset(kgo.NewOffset().At(350)))
 	wantNumbered(t, tail.PollRecords(ctx, 1).Records(), 350, 351)
 	awaitStatus(c, "tiered records of old/0 cannot be read", "cannot leave the disks", "503")
+	contains(t, ctl(c, 2, "topic", "trim", "old", "--before", "-2h", "--dry-run"), "cannot read the tiered records")
 	produceNumbered(t, cl, "old", 600, 1000)
 	awaitStatus(c, "disk will be full in about")
 

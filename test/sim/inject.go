@@ -341,7 +341,8 @@ func (w *world) readAll(rg *fsm.Range) (out map[vtop.Offset]string, ok bool) {
 // same compares one replica with the leader's, byte by byte and segment by segment (K5, I9).
 func (w *world) same(rg *fsm.Range, want *storage.Log, p *process, rep fsm.Replica) {
 	got := p.store.Get(rg.ID)
-	for from := rg.LogStart; from < rg.Floor; {
+	latest, _ := w.ledger.now().Range(rg.ID) // segments can be tiered while readAll waits for the store
+	for from := latest.LogStart; from < rg.Floor; {
 		a, next, _, err1 := want.Read(from, 1<<16, rg.Floor, nil)
 		b, _, _, err2 := got.Read(from, 1<<16, rg.Floor, nil)
 		n := min(len(a), len(b))

@@ -91,6 +91,9 @@ func setOf(lists ...[]uint64) map[uint64]bool {
 	return set
 }
 
+// ErrNoClaim marks the refusal of a claim.
+var ErrNoClaim = errors.New("cannot claim the store")
+
 // Claim accepts the store as it is. Unknown points with this cluster's id become its own, and expire like the others.
 // Points that the store lacks are forgotten. It returns the numbers of both.
 func (s *Service) Claim(ctx context.Context) (claimed, forgotten int, _ error) {
@@ -98,6 +101,11 @@ func (s *Service) Claim(ctx context.Context) (claimed, forgotten int, _ error) {
 	keys, err := archive.ListPoints(ctx, s.Store, s.cluster())
 	if err = cmp.Or(err, s.CatchUp(ctx)); err != nil {
 		return 0, 0, err
+	}
+	if tiered := ownTiered(s.Machine.State()); len(keys) == 0 && tiered != "" {
+		return 0, 0, fmt.Errorf("%w: the store is empty, but should have the only copy of records of %s. Check --store, and "+
+			"that its volume is mounted. If it is lost, first delete all tiered records, by turning tiering off", ErrNoClaim,
+			tiered)
 	}
 	b, cmd := s.Machine.State().Backups(), new(fsm.UpdatePoints)
 	for _, p := range before.Points {

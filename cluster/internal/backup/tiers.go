@@ -71,6 +71,16 @@ func (s *Service) checkDeletedBorrowers(ctx context.Context, st *fsm.State, keys
 	return nil
 }
 
+// ownTiered names a range with a tiered segment that is only in the cluster's own folder, or returns "".
+func ownTiered(st *fsm.State) string {
+	for r := range st.Ranges() {
+		if r.Tier.Bytes > r.Tier.Borrowed {
+			return st.RangeName(r.ID)
+		}
+	}
+	return ""
+}
+
 // LostObject is the object of a tiered segment that the store does not list. End is the segment's.
 type LostObject struct {
 	End vtop.Offset

@@ -107,17 +107,25 @@ func (p *planner) checkTierSettings(t *archive.Topic) error {
 	return nil
 }
 
-// checkTiered notes the first lost object of a topic. That does not stop the restore, because no other point has it.
+// checkTiered notes the first lost object of a topic. That does not stop the restore, because no other point has it;
+// unless a range ends with it.
 func (p *planner) checkTiered(ctx context.Context, stored *archive.Listing, t *archive.Topic) error {
+	noted := false
 	for i, r := range t.Ranges {
 		for _, seg := range r.Tier {
-			tiered := &fsm.TieredSegment{Range: vtop.Range{Topic: t.ID, Index: int32(i)}, StoredSegment: seg}
-			err := stored.Check(ctx, archive.Places(p.point.Cluster, tiered), seg.Size)
-			if archive.Lost(err) {
-				p.notef("the tiered offsets %d to %d of %s/%d may be unreadable: %v", seg.Base, seg.End-1, t.Name, i, err)
-				return nil
-			} else if err != nil {
+			places := archive.Places(p.point.Cluster,
+				&fsm.TieredSegment{Range: vtop.Range{Topic: t.ID, Index: int32(i)}, StoredSegment: seg})
+			elsewhere := slices.ContainsFunc(places, func(at archive.Place) bool { return at.Store != "" })
+			switch err := stored.Check(ctx, places, seg.Size); {
+			case err == nil:
+			case !archive.Lost(err):
 				return err
+			case seg.End == r.End() && !elsewhere:
+				return refusef("%s/%d cannot continue without the state of its producers, which is in its newest object: %w. "+
+					"Put that back, or restore the other topics with --topic", t.Name, i, err)
+			case !noted:
+				noted = true
+				p.notef("the tiered offsets %d to %d of %s/%d may be unreadable: %v", seg.Base, seg.End-1, t.Name, i, err)
 			}
 		}
 	}

@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/backup"
@@ -21,8 +22,8 @@ const pointPause = time.Minute
 type mover struct {
 	*Service
 
-	// mu is held while a point is read.
-	mu sync.Mutex
+	// turn guards the other fields. It is held while a point is read, so it is not a mutex.
+	turn *semaphore.Weighted
 	// sealed has the objects of the catalogued segments in the point with that id.
 	point  uint64
 	sealed map[segmentID]*candidate
@@ -86,8 +87,10 @@ func (m *mover) move(ctx context.Context, o offer) (err error) {
 
 // lastPoint returns the id and the candidates of the last point. Without a point, it returns none.
 func (m *mover) lastPoint(ctx context.Context) (uint64, map[segmentID]*candidate, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	if err := m.turn.Acquire(ctx, 1); err != nil {
+		return 0, nil, err
+	}
+	defer m.turn.Release(1)
 	b := m.Machine.State().Backups()
 	switch {
 	case !b.Keeps(b.Last.ID):
@@ -125,8 +128,10 @@ func (m *mover) askForPoint(ctx context.Context) error {
 		return fmt.Errorf("backups fail: %s", b.Failure)
 	}
 	recent := m.Clock.Now().Sub(time.UnixMilli(b.Last.At)).Abs() < pointPause
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	if err := m.turn.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer m.turn.Release(1)
 	if !recent && b.Open.ID == 0 && !b.Progress.Running && b.Requested <= b.Last.Index &&
 		time.Since(m.asked) >= pointPause {
 		m.asked = time.Now()

@@ -11,6 +11,7 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/backup"
@@ -39,7 +40,7 @@ func (s *Service) Start(backups *backup.Service, log hclog.Logger) {
 	s.downloads, s.responses = pace.New(s.Engine.Pressure.Level), pace.New(s.Engine.Pressure.Level)
 	s.moves.init(s, Moving)
 	s.copies.init(s, Copying)
-	m := &mover{Service: s}
+	m := &mover{Service: s, turn: semaphore.NewWeighted(1)}
 	s.stop = parallel.Background(context.Background(), s.followProducers,
 		func(ctx context.Context) { s.moves.run(ctx, m.move) }, func(ctx context.Context) { s.copies.run(ctx, s.copy) })
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/archive"
 )
 
 // TroubleKind says what has failed for a range.
@@ -34,7 +35,8 @@ type Trouble struct {
 	// End is the end of the segment, for Lost and Reading.
 	End vtop.Offset
 	Err error
-	at  time.Time
+	// At is the time of the failure, except for Lost.
+	At time.Time
 }
 
 // troubles has at most one entry for each range and kind (I13).
@@ -60,7 +62,7 @@ func (s *Service) note(n Trouble) {
 		}
 		return
 	}
-	if n.at = time.Now(); n.at.Sub(old.at) > troubleTime {
+	if n.At = time.Now(); n.At.Sub(old.At) > troubleTime {
 		s.log.Warn("tiering fails", "range", s.Machine.State().RangeName(n.Range), "error", n.Err)
 	}
 	if t.last == nil {
@@ -75,8 +77,10 @@ func (s *Service) Troubles() []Trouble {
 	over := func(n Trouble) bool {
 		rg, exists := st.Range(n.Range)
 		switch {
-		case !exists || n.Kind != Lost && time.Since(n.at) > troubleTime:
+		case !exists || n.Kind != Lost && time.Since(n.At) > troubleTime:
 			return true
+		case n.Kind == Reading && !archive.Lost(n.Err) && st.Backups().Last.At > n.At.UnixMilli():
+			return true // the store is back
 		case n.Kind == Lost || n.Kind == Reading:
 			return n.End <= rg.Start()
 		}

@@ -3,9 +3,12 @@ package records
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/vtop-log/vtop/wait"
 )
@@ -45,6 +48,9 @@ func (s *session) withOutage(ctx context.Context, err error, verb string, ranges
 	}
 	if cause := s.outage(ctx, ranges...); cause != "" {
 		return fmt.Errorf("can't %s %s: %s", verb, s.topic, cause)
+	}
+	if errors.Is(err, kerr.KafkaStorageError) && verb == "read" {
+		return fmt.Errorf("%w (a disk or the store of tiered records fails: see vtopctl status)", err)
 	}
 	return err
 }

@@ -37,7 +37,9 @@ func (p *Planner) Resets(req adminapi.ResetRequest, times func([]*fsm.Range) map
 	}
 	for _, r := range ranges {
 		to, ok := at[r.ID]
-		if !ok {
+		if !ok && r.Tiered() {
+			return nil, nil, NoTimeInTier(p.State, r)
+		} else if !ok {
 			return nil, nil, adminapi.Errorf(adminapi.CodeUnavailable, "no offset for %s/%d at %s: its leader did not respond",
 				t.Name, r.ID.Index, req.Time.Format(time.RFC3339Nano)).
 				WithHint("nothing was changed; retry, or see vtopctl lease show %s/%d", t.Name, r.ID.Index)

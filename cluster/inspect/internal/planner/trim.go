@@ -43,3 +43,10 @@ func NoLeaderToTrim(state *fsm.State, r *fsm.Range) error {
 	return adminapi.Errorf(adminapi.CodeUnavailable, "%s has no leader that responds", state.RangeName(r.ID)).
 		WithHint("nothing was changed; retry, or see vtopctl lease show %s", state.RangeName(r.ID))
 }
+
+// NoTimeInTier is the error for a failed search by time in a tiered range.
+func NoTimeInTier(state *fsm.State, r *fsm.Range) error {
+	return adminapi.Errorf(adminapi.CodeUnavailable, "cannot search %s by time: its leader did not respond, or cannot "+
+		"read the tiered records", state.RangeName(r.ID)).
+		WithHint("nothing was changed; see vtopctl status. An offset works without the store")
+}
