@@ -183,7 +183,7 @@ func (c *Cluster) segmentsBelow(n *Node, l Lease) (map[string][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(files) == 0 {
+	if len(files) == 0 && !startsAtOrAfter(filepath.Dir(pattern), l.Floor) {
 		return nil, fmt.Errorf("no segment matches %s", pattern)
 	}
 	out := map[string][]byte{}
@@ -204,6 +204,16 @@ func (c *Cluster) segmentsBelow(n *Node, l Lease) (map[string][]byte, error) {
 		}
 	}
 	return out, nil
+}
+
+// startsAtOrAfter reports whether the replica in dir has a producer snapshot at offset or later. A replica whose
+// records are all tiered has only that snapshot: the next segment is created with its first batch.
+func startsAtOrAfter(dir string, offset int64) bool {
+	entries, err := os.ReadDir(dir)
+	return err == nil && slices.ContainsFunc(entries, func(e os.DirEntry) bool {
+		name, ok := strings.CutSuffix(e.Name(), ".producers")
+		return ok && SegmentBase(name+".log") >= offset
+	})
 }
 
 // belowFloor truncates b after its last complete batch that ends at or below floor.
