@@ -113,7 +113,7 @@ func TestFetch_NeverReturnsOrSkipsDamage(t *testing.T) {
 	for name, object := range map[string][]byte{"header": flipped(40), "chunk": flipped(len(intact) / 2),
 		"truncated": intact[:len(intact)-1], "missing": nil} {
 		if must(0, os.WriteFile(filepath.Join(w.dir, key), object, 0o600)); object == nil {
-			must(0, w.store.Delete(t.Context(), key))
+			must(0, os.Remove(filepath.Join(w.dir, key)))
 		}
 		r, st := w.open(0, w.end)
 		var got []byte

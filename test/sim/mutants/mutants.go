@@ -106,8 +106,8 @@ var All = []Mutant{
 		"known || seg.Base < rg.CatalogueEnd",
 	}}},
 	{"serve above the high watermark", 100, []Edit{{
-		"cluster/replica/read.go", "	hw, start := ld.highWatermark(), ld.log.Start()\n",
-		"	hw, start := ld.log.End(), ld.log.Start()\n",
+		"cluster/replica/read.go", "	hw, start := ld.highWatermark(), ld.visibleStart()\n",
+		"	hw, start := ld.log.End(), ld.visibleStart()\n",
 	}}},
 	{"report the end before the epoch's start is committed", 1500, []Edit{{
 		"cluster/replica/read.go", "	if hw >= ld.start {\n		res.HighWatermark = hw",
