@@ -255,7 +255,7 @@ func TestTier_TheStoreIsDown(t *testing.T) {
 	tail := client(c, kgo.ConsumeTopics("old"), kgo.ConsumeResetOffset(kgo.NewOffset().At(350)))
 	wantNumbered(t, tail.PollRecords(ctx, 1).Records(), 350, 351)
 	awaitStatus(c, "tiered records of old/0 cannot be read", "cannot leave the disks", "503")
-	contains(t, ctl(c, 2, "topic", "trim", "old", "--before", "-2h", "--dry-run"), "cannot read the tiered records")
+	contains(t, ctl(c, 1, "topic", "trim", "old", "--before", "-2h", "--dry-run"), "cannot read the tiered records")
 	produceNumbered(t, cl, "old", 600, 1000)
 	awaitStatus(c, "disk will be full in about")
 
