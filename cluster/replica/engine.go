@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -66,7 +67,7 @@ func New(cfg Config) (*Engine, error) {
 	}
 	e.ctx, e.cancel = context.WithCancelCause(context.Background())
 	e.tier = tierread.NewReader(e.ctx, tierread.Config{Store: cfg.Tiers, Limits: cfg.Store.ProducerLimits(),
-		Wake: e.watches.moved, Go: e.goroutine})
+		Memory: debug.SetMemoryLimit(-1), Wake: e.watches.moved, Go: e.goroutine})
 	e.promoter, e.reporter, e.adder = newPromoter(e), newReporter(e.env), newAdder(e.env)
 	e.sender = &sender{env: e.env, reporter: e.reporter, peers: make(map[vtop.NodeName]*peer)}
 	e.Receiver = &Receiver{env: e.env}

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxChunks limits the cache of chunks, including those that are on their way (I13). It is 256 MiB.
-	maxChunks = 256
+	// The cache has room for minChunks to maxChunks of 1 MiB, including those that are on their way (I13).
+	minChunks, maxChunks = 16, 256
 	// aheadChunks is how far the downloads run ahead of a reader, in requests of runChunks.
 	aheadChunks, runChunks = 24, 4
 	// patience is how long a chunk waits for the reader that has asked for it.
@@ -61,6 +61,9 @@ func (c *chunk) useAt(now time.Time) use {
 	return c.use
 }
 
+// chunkLimit returns how many chunks the cache may have: a quarter of the memory.
+func (r *Reader) chunkLimit() int { return int(min(max(r.Memory/4/chunkSize, minChunks), maxChunks)) }
+
 // chunkLocked returns a chunk of a segment, or nil if it has to be downloaded.
 func (r *Reader) chunkLocked(seg *fsm.TieredSegment, number int) *chunk {
 	c := r.chunks[chunkID{idOf(seg), number}]
@@ -82,6 +85,10 @@ func (r *Reader) requestLocked(seg *fsm.TieredSegment, m *manifest.Manifest, fir
 	}
 	if len(missing) == 0 {
 		return true
+	}
+	// A batch that is larger than the cache must still be readable.
+	for n := 0; n < len(missing) && len(r.slots) < max(r.chunkLimit(), end-first); n++ {
+		r.slots = append(r.slots, new(chunk))
 	}
 	free := r.roomLocked(len(missing), limit, func(c *chunk) bool {
 		return c.id.segmentID == idOf(seg) && c.id.number >= first && c.id.number < end && r.chunks[c.id] == c
@@ -109,16 +116,13 @@ func (r *Reader) requestLocked(seg *fsm.TieredSegment, m *manifest.Manifest, fir
 // the readers that have nothing.
 func (r *Reader) roomLocked(count int, limit use, keep func(*chunk) bool) []*chunk {
 	now := time.Now()
-	for added := 0; added < count && len(r.slots) < maxChunks; added++ {
-		r.slots = append(r.slots, new(chunk))
-	}
 	var free []*chunk
 	for _, c := range r.slots {
 		if c.useAt(now) < limit && !keep(c) {
 			free = append(free, c)
 		}
 	}
-	if len(free) < count || limit < awaited && len(r.slots)-len(free)+count > maxChunks/2 {
+	if len(free) < count || limit < awaited && len(r.slots)-len(free)+count > r.chunkLimit()/2 {
 		return nil
 	}
 	slices.SortStableFunc(free, func(a, b *chunk) int {

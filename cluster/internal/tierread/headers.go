@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxHeaderBytes limits the cached headers, and maxLoading those that are on their way (I13).
-	maxHeaderBytes, maxLoading = 64 << 20, 256
+	// maxLoading limits the headers that are on their way (I13).
+	maxLoading = 256
 	// What a header costs in memory: for itself, for each chunk, and for each span.
 	headerCost, chunkCost, spanCost = 1024, 56, 64
 )
@@ -45,6 +45,9 @@ func (l layout) cost() int64 {
 	}
 	return int64(headerCost + chunkCost*len(l.manifest.Chunks) + spanCost*(len(l.aborts)+len(l.open)))
 }
+
+// headerLimit returns how many bytes the cached headers may take: a quarter of what the chunks may (I13).
+func (r *Reader) headerLimit() int64 { return int64(r.chunkLimit()) * chunkSize / 4 }
 
 // layoutLocked returns the layout of a segment, or starts its download and returns errLoading.
 func (r *Reader) layoutLocked(seg *fsm.TieredSegment) (layout, error) {
@@ -91,7 +94,7 @@ func (r *Reader) loadHeader(seg *fsm.TieredSegment, h *header) {
 	defer r.unlockAndWake(seg.Range)
 	h.layout, h.err, h.at, h.place = l, err, time.Now(), r.recent.PushFront(h)
 	r.loading, r.headerBytes = r.loading-1, r.headerBytes+h.cost()
-	for r.headerBytes > maxHeaderBytes && r.recent.Len() > 1 {
+	for r.headerBytes > r.headerLimit() && r.recent.Len() > 1 {
 		r.dropHeaderLocked(r.recent.Back().Value.(*header))
 	}
 }

@@ -42,6 +42,8 @@ type Store interface {
 type Config struct {
 	Store  Store
 	Limits producers.Limits
+	// Memory is the limit of the Go runtime, in bytes. A low one makes the caches smaller.
+	Memory int64
 	// Wake makes the waiting fetches of a range read again. It must not block.
 	Wake func(vtop.Range)
 	// Go runs a download in a goroutine, unless the node is stopping.

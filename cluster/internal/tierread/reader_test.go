@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -151,6 +152,21 @@ func TestFetch_ManyReadersProgressInBoundedMemory(t *testing.T) {
 	for range 2 * maxChunks {
 		w.seal(true, records(0, 1, 10))
 	}
+	for memory, slots := range map[int64]int{math.MaxInt64: 256, 1 << 30: 256, 192 << 20: 48, 1 << 20: 16} {
+		w.memory = memory
+		readAllAtOnce(t, w, slots)
+	}
+}
+
+func TestFetch_ReadsABatchThatIsLargerThanTheCache(t *testing.T) {
+	w := newWorld(t)
+	w.seal(true, records(0, 1, 10), records(0, 1, 20*chunkSize), records(0, 1, 10))
+	w.memory = 1 << 20
+	readAllAtOnce(t, w, 21)
+}
+
+// readAllAtOnce starts a reader for each batch. Afterwards, the cache must have at most so many slots.
+func readAllAtOnce(t *testing.T, w *world, slots int) {
 	r, st := w.open(0, w.end)
 	var wg sync.WaitGroup
 	for _, b := range w.batches {
@@ -164,8 +180,8 @@ func TestFetch_ManyReadersProgressInBoundedMemory(t *testing.T) {
 	wg.Wait()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.slots) > maxChunks || len(r.chunks) > maxChunks {
-		t.Errorf("the cache has %d slots and %d chunks, at most %d", len(r.slots), len(r.chunks), maxChunks)
+	if len(r.slots) > slots || len(r.chunks) > slots {
+		t.Errorf("the cache has %d slots and %d chunks, at most %d", len(r.slots), len(r.chunks), slots)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -41,6 +42,8 @@ type world struct {
 
 	end   vtop.Offset
 	state *producers.Table
+	// memory is the Config.Memory of new readers.
+	memory int64
 	// requests counts the downloads.
 	requests atomic.Int64
 }
@@ -48,7 +51,7 @@ type world struct {
 func newWorld(t *testing.T) *world {
 	dir := t.TempDir()
 	return &world{t: t, dir: dir, store: must(objstore.Open(must(objstore.Parse(dir)), objstore.Options{})),
-		state: producers.New(limits)}
+		state: producers.New(limits), memory: math.MaxInt64}
 }
 
 // append adds a batch to the history. It returns the span that the batch aborts.
@@ -118,7 +121,7 @@ func (w *world) open(start, local vtop.Offset) (*Reader, *fsm.State) {
 	}
 	var wg sync.WaitGroup
 	w.t.Cleanup(wg.Wait)
-	return NewReader(w.t.Context(), Config{Store: w, Limits: limits, Wake: func(vtop.Range) {},
+	return NewReader(w.t.Context(), Config{Store: w, Limits: limits, Memory: w.memory, Wake: func(vtop.Range) {},
 		Go: func(fn func()) bool { wg.Go(fn); return true }}), st
 }
 
