@@ -21,9 +21,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/vtop-log/vtop/cluster/budget"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -127,12 +129,26 @@ func BenchmarkTierRead(tb *testing.B) {
 	f.report(tb)
 }
 
-// BenchmarkTierLatency compares a producer next to 200 readers of tiered records with the same producer alone.
+// downloadPlainly reads objects for 5 seconds at a rate in bytes a second, without a node.
+func (b *bench) downloadPlainly(objects []adminapi.Segment, rate float64) {
+	const part = 2 << 20
+	s, throttle := openStore(b, b.url, 0), budget.NewThrottle(rate)
+	for i, began := 0, time.Now(); time.Since(began) < 5*time.Second; i++ {
+		must(0, throttle.Take(b.Context(), part))
+		body := must(s.Get(b.Context(), objects[i%2].File, int64(i/2%30)*part, part))
+		must(io.Copy(io.Discard, body))
+		must(0, body.Close())
+	}
+}
+
+// BenchmarkTierLatency compares a producer next to 200 readers of tiered records with the same producer alone. The
+// store shares the cores, so it also measures what a plain download at the readers' rate does to the producer.
 func BenchmarkTierLatency(tb *testing.B) {
 	url, _ := seaweed(tb)
 	b, records := startTierBench(tb, url)
 	createTopic(b.c, "live", 1)
 	f, n := figures{}, b.c.Nodes[0]
+	objects, _ := segments(b.c, "old")
 	for range benchTurns {
 		without := b.p99During(func() { time.Sleep(5 * time.Second) })
 		ctx, stopWriting := context.WithCancel(b.Context())
@@ -155,6 +171,7 @@ func BenchmarkTierLatency(tb *testing.B) {
 		stopWriting()
 		writer.Wait()
 		f.add("p99-200-readers/without", during/without)
+		f.add("p99-plain-download/without", b.p99During(func() { b.downloadPlainly(objects, fetched/5) })/without)
 		f.add("p99-without-ms", without)
 		f.add("readers-MiB/s", fetched/5/(1<<20))
 	}
@@ -196,7 +213,7 @@ func BenchmarkTierGrowth(b *testing.B) {
 }
 
 // BenchmarkTierMemory reports the peak memory of a node while 20 readers go through a topic as large as its cache, and
-// at ten times the segments and the readers.
+// at ten times the segments and the readers. "live" is the heap after a garbage collection at the end.
 func BenchmarkTierMemory(b *testing.B) {
 	c := harness.Start(b, harness.Options{Nodes: 1, Flags: storeFlags(b, b.TempDir(), "--backup-interval", "24h")})
 	for _, scale := range []int64{1, 10} {
@@ -210,5 +227,7 @@ func BenchmarkTierMemory(b *testing.B) {
 				fmt.Sprint(records/readers), "-X", "queued.max.messages.kbytes=4096", "-f", "%o ")
 		})
 		b.ReportMetric(float64(c.Nodes[0].PeakRSS())/(1<<20), fmt.Sprintf("peak-MiB-%dx", scale))
+		must(0, must(http.Get("http://"+c.Nodes[0].Admin+"/debug/pprof/heap?gc=1")).Body.Close())
+		b.ReportMetric(must(c.Nodes[0].Metric("go_memstats_heap_alloc_bytes"))/(1<<20), fmt.Sprintf("live-MiB-%dx", scale))
 	}
 }
