@@ -17,6 +17,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/tiering"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/defaults"
 	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -139,6 +140,8 @@ func whyNotTiered(st *fsm.State, t *fsm.Topic, off error) string {
 		}
 	} else if st.TieredCount() > 0 && st.TieredBytes(t.ID) > 0 && topicconfig.Parse(t.Settings()).Compact {
 		return "compaction waits until no tiered record is left"
+	} else if err := defaults.CheckLocalLimits(t.Config, t.Settings()); err != nil {
+		return err.Error()
 	}
 	return ""
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -38,7 +39,8 @@ func topicCreateCommand(o *options) *cobra.Command {
 			}
 			return show(o, cmd, adminapi.CreateTopic, req, func(w io.Writer, t *adminapi.TopicDetail) {
 				fmt.Fprintf(w, "topic %s created: %d ranges, %d replicas, id %s\n", t.Name, t.Ranges, t.Replicas, t.ID)
-				if err := topicconfig.CheckTiering(defaults.Changed(t.Defaults, t.Config, nil)); err != nil {
+				settings := defaults.Changed(t.Defaults, t.Config, nil)
+				if err := cmp.Or(topicconfig.CheckTiering(settings), defaults.CheckLocalLimits(t.Config, settings)); err != nil {
 					warnf(cmd, "%v", err)
 				}
 			})

@@ -188,6 +188,9 @@ func TestTier_Settings(t *testing.T) {
 		"cleanup.policy=compact"), "warning: a compacted topic cannot be tiered")
 	createTopic(c, "large", 1, tiered("retention.bytes=4", "local.retention.bytes=5")...)
 	contains(t, ctl(c, 0, "status"), "keyed cannot work: a compacted topic", "large cannot work: local.retention.bytes=5")
+	contains(t, ctl(c, 0, "topic", "create", "forgot", "--config", "local.retention.ms=1h"),
+		"warning: local.retention.ms has no effect without remote.storage.enable=true")
+	contains(t, ctl(c, 0, "status"), "forgot cannot work: local.retention.ms has no effect")
 	createTopic(c, "old", 1, tiered()...)
 	cl := bulkClient(c)
 	produceNumbered(t, cl, "old", 0, 150)
