@@ -46,6 +46,7 @@ func (p *Pressure) Appended() uint64 { return p.appended.Load() }
 // Level returns the client load from 0 to 100; transfers slow down when it is high. Level measures two waits: how
 // long batches have waited for their acknowledgement, and how long logs have waited for an fsync. The result is the
 // longest wait, as a percentage of 50 ms. It is at least 25 while clients write, and 100 if the store refuses writes.
+// Batches that wait for disk space don't count, because the transfers may be what frees it.
 func (p *Pressure) Level() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -57,7 +58,9 @@ func (p *Pressure) Level() int {
 	behind := make(map[vtop.Range]backlog)
 	for _, s := range p.agenda.slots() {
 		if ld := s.leading.Load(); ld != nil {
-			oldest = max(oldest, ld.oldest(now))
+			if waited := ld.oldest(now); waited > oldest && !p.AwaitsSpace(s.r) {
+				oldest = waited
+			}
 		}
 		log := s.opened()
 		if log == nil {
@@ -85,6 +88,12 @@ func (p *Pressure) Level() int {
 		p.last = 100
 	}
 	return p.last
+}
+
+// AwaitsSpace reports whether full disks keep a range that this node leads from committing records.
+func (p *Pressure) AwaitsSpace(r vtop.Range) bool {
+	rg, ok := p.machine.State().Range(r)
+	return ok && p.lacksSpace(rg)
 }
 
 // oldest returns how long the oldest waiting batch has waited.

@@ -141,7 +141,7 @@ func (e *Engine) watchLimit(st *fsm.State, rg *fsm.Range, s *slot, log *storage.
 }
 
 // lacksSpace reports whether full disks would keep a range from taking writes while this node leads it.
-func (e *Engine) lacksSpace(rg *fsm.Range) bool {
+func (e *env) lacksSpace(rg *fsm.Range) bool {
 	if e.store.Admits() != nil {
 		return true
 	}

@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"net/http"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/faultys3"
 )
 
 // pacedConsumer checks that a process prints the keys of produceNumbered, each once and in order. It reads the output
@@ -112,4 +114,32 @@ func killLeader(c *harness.Cluster, topic string) {
 	leader.Kill()
 	leader.Start()
 	c.WaitInSync(topic, limit)
+}
+
+// The leader has room, but its last records wait for full followers. Only a point lets those delete segments, so it
+// must not wait for these records.
+func TestTier_FreesFullFollowers(t *testing.T) {
+	t.Parallel()
+	s3, sizes := faultys3.Start(t), []int64{256 << 20, 112 << 20, 112 << 20}
+	var dirs []string
+	for _, bytes := range sizes {
+		dirs = append(dirs, filepath.Join(harness.NewMemoryDisk(t, bytes).Dir, "data"))
+	}
+	c := harness.Start(t, harness.Options{Nodes: 3, Dir: func(i int) string { return dirs[i] },
+		Flags: storeFlags(t, s3.URL, "--backup-interval", "1s", "--disk-reserve", "16MiB")})
+	createTopic(c, "old", 1, tiered()...)
+	c.LeadAt("old", 0, c.Nodes[0])
+	s3.Inject(faultys3.Refuse(http.StatusServiceUnavailable, "SlowDown"))
+	const records = 10_000
+	cl, written := bulkClient(c), make(chan struct{})
+	defer time.AfterFunc(limit, cl.Close).Stop() // no context ends a write that may have arrived
+	go func() {
+		defer close(written)
+		produceNumbered(t, cl, "old", 0, records)
+	}()
+	awaitStatus(c, "needs disk space on n2 or n3")
+	s3.Inject(faultys3.None)
+	if <-written; !t.Failed() {
+		wantNumbered(t, readAll(c, "old"), 0, records)
+	}
 }

@@ -42,7 +42,9 @@ func produceNumbered(t testing.TB, cl *kgo.Client, topic string, from, to int64)
 		records = append(records, &kgo.Record{Topic: topic, Key: fmt.Append(nil, i), Value: make([]byte, numbered),
 			Timestamp: timeOf(i)})
 	}
-	must(0, cl.ProduceSync(ctx, records...).FirstErr())
+	if err := cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		t.Fatalf("write the records %d to %d: %v", from, to-1, err)
+	}
 }
 
 var firstTime = time.Now().Add(-time.Hour).Truncate(time.Second)

@@ -14,8 +14,8 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// commitTime limits the wait for a majority.
-const commitTime = 10 * time.Second
+// commitTime limits the wait for a majority. Meanwhile, the disks are checked every spaceCheck.
+const commitTime, spaceCheck = 10 * time.Second, 500 * time.Millisecond
 
 // cutOrder asks for the records of a range above its catalogue, up to the point's cut. The offsets and decisions are
 // those of the point's metadata.
@@ -104,7 +104,10 @@ func (u *uploader) committedEnd(ctx context.Context, rg *fsm.Range) (*storage.Lo
 		if committed, err := u.Engine.EndOffset(rg.ID, rg.Lease.Epoch); err != nil || committed.Offset >= end {
 			return log, end, err
 		}
-		if !moved.Wait(ctx) {
+		if u.Engine.Pressure.AwaitsSpace(rg.ID) { // tiering frees the disks only after this point
+			return nil, 0, fmt.Errorf("full disks keep a majority from storing offset %d", end-1)
+		}
+		if !moved.WaitAtMost(ctx, spaceCheck) && ctx.Err() != nil {
 			return nil, 0, fmt.Errorf("no majority has offset %d", end-1)
 		}
 	}
