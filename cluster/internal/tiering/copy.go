@@ -94,7 +94,7 @@ func (s *Service) transfer(ctx context.Context, from archive.Place, key string, 
 	return nil
 }
 
-// download is the body of an upload. It is opened anew each time that the store reads it from its start. A
+// download is the body of an upload. It is opened again each time that the store reads it from its start. A
 // store never reads after it has given up a request, so no lock is needed.
 type download struct {
 	open  func() (io.ReadCloser, error)
