@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/floorpack"
 )
 
 // ReportFloors reports how far the records of ranges are committed.
@@ -20,6 +21,8 @@ import (
 //	a repeat      changes nothing and succeeds
 type ReportFloors struct {
 	Items []FloorReport `cbor:"1,keyasint,omitempty"`
+	// Packed replaces Items by a shorter encoding: see State.PackFloors.
+	Packed []byte `cbor:"2,keyasint,omitempty" since:"packed-floors"`
 }
 
 // FloorReport is one item of ReportFloors.
@@ -52,6 +55,12 @@ func (f FloorReport) Equal(o FloorReport) bool {
 }
 
 func (c *ReportFloors) check(s *shape) {
+	if len(c.Packed) > 0 {
+		_, err := floorpack.Decode(c.Packed, MaxItems)
+		s.must(err == nil, "%v", err)
+		s.must(len(c.Items) == 0, "the command has both items and packed ones")
+		return
+	}
 	s.items(len(c.Items))
 	for _, f := range c.Items {
 		s.rangeID(f.Range)
@@ -78,16 +87,19 @@ func (s *shape) acked(f FloorReport) {
 }
 
 func (c *ReportFloors) apply(d *draft) Outcome {
+	if len(c.Packed) > 0 {
+		return d.applyPacked(c.Packed)
+	}
 	return eachItem(c.Items, func(f FloorReport) Item {
-		return Item{Range: f.Range, Epoch: f.Epoch, Refusal: f.apply(d)}
+		r, refusal := d.leading(f.Range, f.Epoch, f.Config)
+		if refusal == nil {
+			f.applyTo(d, r)
+		}
+		return Item{Range: f.Range, Epoch: f.Epoch, Refusal: refusal}
 	})
 }
 
-func (f FloorReport) apply(d *draft) *Refusal {
-	old, refusal := d.leading(f.Range, f.Epoch, f.Config)
-	if refusal != nil {
-		return refusal
-	}
+func (f FloorReport) applyTo(d *draft, old *Range) {
 	if f.Marked > 0 {
 		d.dropMarkers(f.Range, f.Marked)
 	}
@@ -101,5 +113,4 @@ func (f FloorReport) apply(d *draft) *Refusal {
 		!slices.Equal(r.Acked, old.Acked) || !slices.Equal(r.Lagging, old.Lagging) {
 		d.putRange(r)
 	}
-	return nil
 }

@@ -64,7 +64,7 @@ func (e *Engine) checkTimeouts(now time.Time) {
 func (e *Engine) ReportFloors(ctx context.Context) error {
 	var items []fsm.FloorReport
 	var of []*leadership
-	for ld := range e.activeLeaderships {
+	for _, ld := range slices.SortedFunc(e.activeLeaderships, func(a, b *leadership) int { return a.r.Compare(b.r) }) {
 		if item, ok := ld.floorReport(); ok {
 			items, of = append(items, item), append(of, ld)
 		}
@@ -81,7 +81,7 @@ func (e *Engine) ReportFloors(ctx context.Context) error {
 }
 
 func (e *Engine) reportFloors(ctx context.Context, items []fsm.FloorReport, of []*leadership) error {
-	out, err := e.propose(ctx, &fsm.ReportFloors{Items: items})
+	out, err := e.propose(ctx, e.machine.State().PackFloors(items))
 	if err != nil {
 		if e.ctx.Err() == nil {
 			e.log.Debug("cannot report floors", "ranges", len(items), "error", err)

@@ -59,6 +59,8 @@ const (
 	DeletionProtection
 	// Tiering are tiered segments in the metadata, their commands, and version 2 of a point.
 	Tiering
+	// PackedFloors is the field Packed of the command ReportFloors.
+	PackedFloors
 )
 
 // The levels of this build.
@@ -66,7 +68,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 8
+	Max = 9
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -101,6 +103,8 @@ var table = [...]struct {
 	DeletionProtection: {7, "deletion-protection", "topics may have the setting vtop.deletion.protection"},
 
 	Tiering: {8, "tiering", "with remote.storage.enable=true, old segments leave the disks for the store"},
+
+	PackedFloors: {9, "packed-floors", "busy ranges cause less traffic in Raft"},
 }
 
 // All returns the features, ordered by level.

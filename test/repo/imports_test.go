@@ -43,7 +43,9 @@ var layers = []struct {
 	{"acl", nil, "ACLs are values and pure functions, for the state machine, the Kafka API and vtopctl"},
 	{"credential", nil, "vtopctl derives credentials, the state machine stores them, and the Kafka API verifies them"},
 	{"audit", []string{"wait"}, "the Kafka API and the admin API both report to the audit trail"},
-	{"fsm", []string{"", "acl", "credential"}, "the state machine is pure: no disk, network or sibling"},
+	{"internal/floorpack", []string{""}, "a node without metadata must read the floors in its Raft log too"},
+	{"fsm", []string{"", "acl", "credential", "internal/floorpack"},
+		"the state machine is pure: no disk, network or sibling"},
 	{"auth", []string{"acl", "credential", "fsm", "wait"}, "logins need the users, but not the Kafka protocol"},
 	{"storage/vfs", nil, "a file system knows nothing of what is kept on it"},
 	{"storage/internal/lane", nil, "the lane knows only sizes and times"},
@@ -66,7 +68,7 @@ var layers = []struct {
 	{"cluster/protocol/...", []string{"", "cluster/protocol/..."}, "the protocol core is pure"},
 	{"cluster/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
 		"loglimit", "wait", "acl", "credential", "audit", "internal/traffic", "internal/defaults", "internal/objstore",
-		"internal/archive"}, "one node put together"},
+		"internal/archive", "internal/floorpack"}, "one node put together"},
 	{"kafka/...", []string{"", "batch", "topicconfig", "fsm", "cluster/...", "kafka/...", "loglimit", "wait",
 		"transport/tlsid", "auth", "acl", "credential", "audit", "internal/traffic", "internal/resend", "internal/defaults"},
 		"the Kafka API is built on the node; all ports reload their certificates in one way"},
@@ -95,7 +97,7 @@ var layers = []struct {
 		"the daemon wires all"},
 	{"test/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
 		"kafka/...", "drill/...", "test/...", "wait", "acl", "credential", "audit", "internal/resend", "internal/defaults",
-		"internal/objstore", "internal/archive"},
+		"internal/objstore", "internal/archive", "internal/floorpack"},
 		"tests may use everything, and nobody uses them"},
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/floorpack"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -241,6 +242,10 @@ func brief(cmd fsm.Command, out fsm.Outcome) string {
 		}
 	case *fsm.ReportFloors:
 		for _, it := range c.Items {
+			text += fmt.Sprintf(" %d:%d", it.Range.Index, it.Floor)
+		}
+		packed, _ := floorpack.Decode(c.Packed, fsm.MaxItems) // an error is in the refusal
+		for _, it := range packed {
 			text += fmt.Sprintf(" %d:%d", it.Range.Index, it.Floor)
 		}
 	case *fsm.RegisterSegment:

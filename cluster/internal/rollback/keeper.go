@@ -47,7 +47,8 @@ type Keeper struct {
 	dir string
 	log hclog.Logger
 
-	mu     sync.Mutex
+	mu sync.Mutex
+	// floors has the topic ids as the reports have them, so some are short (floorpack.Short).
 	floors map[vtop.Range]floor
 	kept   []Kept
 }

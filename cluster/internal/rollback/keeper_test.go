@@ -12,11 +12,12 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/floorpack"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-var orders = vtop.Range{Topic: vtop.UUID{1}, Index: 2}
+var orders = vtop.Range{Topic: vtop.UUID{1, 15: 1}, Index: 2}
 
 type openFence struct{}
 
@@ -82,6 +83,27 @@ func TestKeepRecords_OnlyIfTheFirstWasCommitted(t *testing.T) {
 		must(t, k.KeepEntries(floorAt(t, c.floor, 1), 1, 1, 0))
 		if must(t, k.KeepRecords(orders, log, c.from, c.known)); len(k.List()) != c.want {
 			t.Errorf("%s: kept %+v, want %d files", name, k.List(), c.want)
+		}
+	}
+}
+
+// A packed report names its topic by a short id, and the keeper has no state in which to look that up.
+func TestKeepRecords_BelowAPackedFloor(t *testing.T) {
+	log, _ := fourRecords(t)
+	short := vtop.Range{Topic: floorpack.Short(orders.Topic), Index: orders.Index}
+	data, err := fsm.Encode(&fsm.ReportFloors{
+		Packed: floorpack.Encode([]floorpack.Item{{Range: short, Epoch: 1, Config: 1, Floor: 2}})})
+	must(t, err)
+	entries, fsys := raft.NewInmemStore(), vfs.NewCrashFS(1)
+	must(t, entries.StoreLog(&raft.Log{Index: 1, Term: 1, Data: data}))
+	must(t, open(t, fsys).KeepEntries(entries, 1, 1, 0))
+	k := open(t, fsys)
+	for _, c := range []struct {
+		from vtop.Offset
+		want int
+	}{{2, 0}, {1, 1}} {
+		if must(t, k.KeepRecords(orders, log, c.from, 0)); len(k.List()) != c.want {
+			t.Errorf("from offset %d: kept %+v, want %d files", c.from, k.List(), c.want)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/floorpack"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/layout"
 )
@@ -49,7 +50,7 @@ func (k *Keeper) KeepRecords(r vtop.Range, log *storage.Log, from, known vtop.Of
 // another one: it was written after an operator had accepted a loss.
 func (k *Keeper) wasCommitted(r vtop.Range, at vtop.Offset, runs []vtop.EpochRun) bool {
 	k.mu.Lock()
-	f, ok := k.floors[r]
+	whole, short := k.floors[r], k.floors[vtop.Range{Topic: floorpack.Short(r.Topic), Index: r.Index}]
 	k.mu.Unlock()
 	epoch := vtop.NoEpoch
 	for _, run := range runs {
@@ -57,7 +58,7 @@ func (k *Keeper) wasCommitted(r vtop.Range, at vtop.Offset, runs []vtop.EpochRun
 			epoch = run.Epoch
 		}
 	}
-	return ok && at < f.below && epoch <= f.epoch
+	return at < whole.below && epoch <= whole.epoch || at < short.below && epoch <= short.epoch
 }
 
 // NoteState remembers the floors of a state that is about to be replaced.
@@ -69,10 +70,16 @@ func (k *Keeper) NoteState(state *fsm.State) {
 
 // noteCommand remembers the floors that a command reports.
 func (k *Keeper) noteCommand(cmd fsm.Command) {
-	if report, ok := cmd.(*fsm.ReportFloors); ok {
-		for _, item := range report.Items {
-			k.noteFloor(item.Range, floor{item.Epoch, item.Floor})
-		}
+	report, ok := cmd.(*fsm.ReportFloors)
+	if !ok {
+		return
+	}
+	for _, item := range report.Items {
+		k.noteFloor(item.Range, floor{item.Epoch, item.Floor})
+	}
+	packed, _ := floorpack.Decode(report.Packed, fsm.MaxItems) // an invalid report proves nothing
+	for _, item := range packed {
+		k.noteFloor(item.Range, floor{item.Epoch, item.Floor})
 	}
 }
 
