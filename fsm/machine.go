@@ -136,9 +136,11 @@ func (m *Machine) ApplyCommands(index uint64, cmds ...Command) []Outcome {
 // publish updates the cells of the changed ranges, then publishes the state. In this order, nobody can hold a lease
 // that the published state no longer has.
 func (m *Machine) publish(s *State, c Change) {
-	for _, id := range c.Ranges {
-		r, _ := s.Range(id) // nil if the range was deleted
-		m.leases.set(id, r)
+	if !c.FloorsOnly { // floors change no lease
+		for _, id := range c.Ranges {
+			r, _ := s.Range(id) // nil if the range was deleted
+			m.leases.set(id, r)
+		}
 	}
 	m.state.Store(s)
 	m.moments.published(s)

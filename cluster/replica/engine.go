@@ -123,7 +123,10 @@ func (e *Engine) observe(c fsm.Change) {
 // replica that leads or follows, has all that it acknowledged (I10), and has nothing to delete below the log start.
 func (e *Engine) absorbFloor(r vtop.Range) bool {
 	s := e.slots.get(r, false)
-	if s == nil || s.leading.Load() == nil && s.following.Load() == nil {
+	if s == nil {
+		return true // most ranges of a large cluster are elsewhere, and the change that adds a replica here queues it
+	}
+	if s.leading.Load() == nil && s.following.Load() == nil {
 		return false
 	}
 	log := s.opened()

@@ -44,6 +44,13 @@ func TestFloor_NeedsNoSlowStep(t *testing.T) {
 	}
 }
 
+func TestFloor_OfARangeOnOtherNodesNeedsNoWork(t *testing.T) {
+	_, _, s := floorCluster(t)
+	if !s.engine.absorbFloor(vtop.Range{Topic: uuid()}) {
+		t.Error("the floor of a range without a replica here is queued for the slow step")
+	}
+}
+
 // I10.
 func TestFloor_RevealsMissingRecords(t *testing.T) {
 	c, r, _ := floorCluster(t)
