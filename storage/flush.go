@@ -85,11 +85,21 @@ func (f *flusher) hasWorkLocked() bool {
 func (f *flusher) run() {
 	l := f.log
 	defer l.store.flushers.Done()
+	growStack(0)
 	job := flushJob{dir: &l.replicaDir, files: l.store.files, writes: l.store.writes, onSync: l.store.opt.OnSync,
 		lane: l.store.lane, log: l.log}
 	for f.takeJob(&job) {
 		f.finishJob(&job, f.runJob(&job))
 	}
+}
+
+// growStack gives a new goroutine the stack that a round needs. Growing it in the middle of the round has to adjust
+// every frame, which took 3 % of a node's CPU time with small writes.
+//
+//go:noinline
+func growStack(i int) byte {
+	var frame [5 << 10]byte
+	return frame[i]
 }
 
 // newLane returns the lane for a store's large rounds.
