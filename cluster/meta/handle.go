@@ -61,7 +61,7 @@ func (m *Meta) handleIdentify(ctx context.Context, _ transport.Caller,
 // handlePropose proposes the command with this node's Raft server. If the error matches ErrNotRaftLeader,
 // vtop.ErrNotReady or vtop.ErrOverloaded, the command was certainly not proposed. After vtop.ErrTimeout this is
 // unknown.
-func (m *Meta) handlePropose(ctx context.Context, _ transport.Caller,
+func (m *Meta) handlePropose(ctx context.Context, from transport.Caller,
 	req *peerpb.ProposeRequest) (*peerpb.ProposeResponse, error) {
 	s := m.server.Load()
 	if s == nil || s.Raft.State() != raft.Leader {
@@ -84,6 +84,8 @@ func (m *Meta) handlePropose(ctx context.Context, _ transport.Caller,
 		out = fsm.Outcome{Refusal: refusal} // a refusal without an index means that the command was not proposed
 	case err != nil:
 		return nil, forCaller(err)
+	default:
+		s.AnnounceCommit(from.Name, out.Index)
 	}
 	raw, err := fsm.EncodeResult(out)
 	if err != nil {

@@ -80,7 +80,8 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		MaxPool: raftMaxPool, MaxRPCsInFlight: 1, Timeout: raftIOTimeout,
 	})
 	n.trans = &watchedTransport{NetworkTransport: network, progress: cfg.Progress, idle: idle,
-		beforeSnapshot: kept.beforeSnapshot, in: make(chan raft.RPC), done: make(chan struct{})}
+		beforeSnapshot: kept.beforeSnapshot, in: make(chan raft.RPC), done: make(chan struct{}),
+		news: commitNews{followers: map[vtop.NodeName]*follower{}}}
 	stable := &stableStore{StableStore: cfg.DB.Votes, log: n.log, closed: ctx.Done(), fatal: func(err error) {
 		cfg.Fail(fmt.Errorf("%s: store Raft's term: %w", cfg.DB.Path(), err))
 	}}

@@ -24,6 +24,7 @@ type watchedTransport struct {
 
 	unreachable unreachable
 	acks        leaderAcks
+	news        commitNews
 }
 
 // Consumer implements raft.Transport.
@@ -48,6 +49,7 @@ func (t *watchedTransport) AppendEntries(id raft.ServerID, target raft.ServerAdd
 	stored := uint64(0)
 	if resp.Success {
 		t.idle.accepted(id, req)
+		t.announce(t.news.accepted(id, target, req))
 		stored = min(req.PrevLogEntry+uint64(len(req.Entries)), req.LeaderCommitIndex)
 	}
 	t.progress(id, stored, resp.Term)
