@@ -35,8 +35,8 @@ import (
 // never had a majority.
 //
 // All members may lose their disks while other nodes of their cluster are running. Those nodes call the addresses
-// of the missing ones. So an empty node first listens for Config.BootstrapWait. If it gets a call from a cluster,
-// it does not bootstrap another one.
+// of the missing ones (knock.go). So an empty node first listens for Config.BootstrapWait. If it gets a call from a
+// cluster, it does not bootstrap another one.
 //
 // Every step can be repeated after a crash. The coordinator's own pledge is its record of the attempt.
 
@@ -51,6 +51,8 @@ type bootstrapper struct {
 
 // findCluster returns when the node belongs to a cluster.
 func (bs *bootstrapper) findCluster() (clusterState, error) {
+	listened := time.AfterFunc(bs.cfg.BootstrapWait-time.Since(bs.began), bs.retryNow.Send)
+	defer listened.Stop()
 	err := bs.retry(func(log *loglimit.Repeats) (bool, error) {
 		if bs.cluster.get().Cluster != "" {
 			return true, nil
@@ -114,6 +116,9 @@ const callerMemory = time.Minute
 
 func (bs *bootstrapper) recordCall(from transport.Caller) {
 	bs.lastCall.Store(&foreignCall{from, time.Now()})
+	if p := bs.cluster.get().Pledge; p != nil && p.Cluster == from.Cluster.String() {
+		bs.retryNow.Send() // the coordinator has decided
+	}
 }
 
 func (bs *bootstrapper) calledRecently() bool {

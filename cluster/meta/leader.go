@@ -20,9 +20,14 @@ const LogLeading = "this node is the Raft leader"
 
 // watchLeadership follows Raft's state. The state and the term are read again after each possible change.
 func (m *Meta) watchLeadership(s *raftnode.Node) {
+	var leader vtop.NodeName
 	for running := true; running; running = s.WaitForChange() {
 		s.AdaptElectionTimeout()
 		m.updateReadyTerm(s)
+		if now := s.LeaderName(); now != leader {
+			leader = now
+			m.retryNow.Send() // the node may be waiting to be registered
+		}
 	}
 }
 

@@ -85,7 +85,7 @@ func Open(ctx context.Context, cfg Config) (*Meta, error) {
 // newMeta connects the parts. It opens and starts nothing.
 func newMeta(cfg Config) *Meta {
 	p := &process{cfg: cfg, log: cfg.Log.Named("meta"), machine: cfg.Machine, fatal: make(chan error, 1),
-		joined: newLatch(), caughtUp: newLatch(), reconcileNow: wait.NewSignal()}
+		joined: newLatch(), caughtUp: newLatch(), reconcileNow: wait.NewSignal(), retryNow: wait.NewSignal()}
 	p.setStatus("starting")
 	addrs := &addresses{process: p, candidates: newCandidates()}
 	m := &Meta{process: p, addrs: addrs, proposals: semaphore.NewWeighted(maxProposals)}

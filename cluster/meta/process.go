@@ -41,6 +41,8 @@ type process struct {
 	joined, caughtUp *latch
 	// reconcileNow wakes reconcileLoop.
 	reconcileNow wait.Signal
+	// retryNow ends a pause of retry, because its next try may succeed.
+	retryNow wait.Signal
 }
 
 // db returns the open stores. They are replaced only before Raft starts.
@@ -72,12 +74,15 @@ func (pr *process) waitFor(log *loglimit.Repeats, text string, args ...any) {
 
 // retry calls try until it is done or fails, with growing pauses. It ends when the node closes.
 func (pr *process) retry(try func(log *loglimit.Repeats) (done bool, err error)) error {
-	pause, log := wait.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}, loglimit.NewRepeats(pr.log)
+	pause, log := wait.Backoff{Min: 10 * time.Millisecond, Max: 2 * time.Second}, loglimit.NewRepeats(pr.log)
 	for {
 		if done, err := try(log); done || err != nil {
 			return err
 		}
-		if err := pause.Sleep(pr.ctx); err != nil {
+		if pr.retryNow.WaitAtMost(pr.ctx, pause.Next()) {
+			pause.Reset()
+		}
+		if err := context.Cause(pr.ctx); err != nil {
 			return err
 		}
 	}

@@ -31,6 +31,7 @@ func (m *Meta) bringUp() error {
 		return fmt.Errorf("write cluster id %s into the data directory: %w", id, err)
 	}
 	m.cfg.Who.update(func(s *transport.Self) { s.Cluster, s.Generation = id, st.Generation })
+	m.group.Go(m.knock)
 	if err := m.admission.checkDisk(); err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func defaults() config {
 			PeerBind:        "127.0.0.1:" + defaultPeerPort,
 			GossipBind:      "127.0.0.1:9641",
 			BootstrapExpect: 1,
-			BootstrapWait:   3 * time.Second,
+			BootstrapWait:   900 * time.Millisecond,
 			LeaseTime:       10 * time.Second,
 			NodeTimeout:     3 * time.Second,
 			RaftHeartbeat:   time.Second,

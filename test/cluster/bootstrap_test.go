@@ -39,7 +39,7 @@ func TestBootstrap_FiveNodesInAnyOrderFormOneCluster(t *testing.T) {
 // All initial voters lose their disks at the same time, while two other nodes keep running. They must not bootstrap a
 // second cluster.
 func TestBootstrap_EmptiedVotersFormNoSecondCluster(t *testing.T) {
-	c := harness.New(t, harness.Options{Nodes: 3, Flags: append([]string{"--bootstrap-wait", "3s"}, steady...)})
+	c := harness.New(t, harness.Options{Nodes: 3, Flags: steady, BootstrapWait: true})
 	c.AddNode()
 	c.AddNode()
 	for _, n := range c.Nodes {

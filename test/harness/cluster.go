@@ -36,6 +36,8 @@ type Options struct {
 	// Balance enables automatic balancing of replicas. It is paused by default, because most tests place replicas
 	// themselves.
 	Balance bool
+	// BootstrapWait keeps the default of --bootstrap-wait. Otherwise empty nodes don't wait.
+	BootstrapWait bool
 	// TLS creates certificates with vtopctl cert, and uses them on the peer and admin ports.
 	TLS bool
 	// Bin is the first value of every Node.Bin.

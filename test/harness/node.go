@@ -66,7 +66,10 @@ func (n *Node) Args() []string {
 	args := []string{
 		"--node-id", n.Name, "--data-dir", n.Dir,
 		"--kafka-addr", n.Kafka, "--peer-addr", n.Peer, "--gossip-addr", n.Gossip, "--admin-addr", n.Admin,
-		"--join", c.founders(), "--bootstrap-expect", strconv.Itoa(c.opt.Nodes), "--bootstrap-wait", "0s",
+		"--join", c.founders(), "--bootstrap-expect", strconv.Itoa(c.opt.Nodes),
+	}
+	if !c.opt.BootstrapWait {
+		args = append(args, "--bootstrap-wait", "0s")
 	}
 	if c.certs != "" {
 		base := filepath.Join(c.certs, n.Name)

@@ -2,8 +2,8 @@
 // library, so check this list after each upgrade of it.
 //
 //  1. A server without a configuration votes for any candidate. It is kept from voting (transport.go).
-//  2. A follower waits for one to two timeouts, even if the leader's process is known to be gone. It starts the
-//     election early (earlyelection.go).
+//  2. A follower waits for one to two timeouts, even if the leader's process is known to be gone, or there has never
+//     been a leader. It starts the election early (earlyelection.go).
 //  3. On slow disks, each election ends the one before it. The timeout grows while elections fail (electiontimeout.go).
 //  4. The pause after a failed append grows to ten seconds, and nothing ends it. The failure is reported only when the
 //     server is back (unreachable.go).
@@ -18,4 +18,5 @@
 //  12. A leader that no other node can connect to keeps its role. It resigns (unfitleader.go).
 //  13. A leader whose disk hangs keeps its role. It disconnects from Raft (unfitleader.go).
 //  14. Raft logs several lines per second about a peer that is down. They are counted as duplicates (noisylog.go).
+//  15. A follower learns of a commit only after a pause. The one that has proposed is told at once (commitnews.go).
 package raftnode

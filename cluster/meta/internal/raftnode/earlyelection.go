@@ -46,6 +46,7 @@ func (n *Node) HintLeaderDead(name vtop.NodeName) {
 }
 
 func (n *Node) hintLoop() {
+	n.electFirst()
 	for {
 		select {
 		case <-n.ctx.Done():
@@ -60,6 +61,23 @@ func (n *Node) hintLoop() {
 			default:
 				n.ElectEarly(id)
 			}
+		}
+	}
+}
+
+// electFirst starts the first election of a new cluster as soon as a majority of its founders runs.
+func (n *Node) electFirst() {
+	if len(n.cfg.Founders) == 0 || n.Raft.CurrentTerm() > 1 {
+		return
+	}
+	for start := time.Now(); time.Since(start) < hintFor && n.Raft.CurrentTerm() == 1; {
+		if c, _ := n.Poll(nil); c.canWin && !c.Busy && time.Since(start) >= time.Duration(c.rank)*hintStagger {
+			n.log.Info("starting the first Raft election")
+			n.StartElection(n.leaderLease())
+			return
+		}
+		if wait.Sleep(n.ctx, hintPulse) != nil {
+			return
 		}
 	}
 }

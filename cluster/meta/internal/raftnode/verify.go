@@ -3,6 +3,7 @@ package raftnode
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -45,15 +46,34 @@ func (n *Node) VerifyLeader(ctx context.Context) error {
 	}
 }
 
+// Silent returns the other servers that have not answered this leader lately; nil if this server does not lead.
+func (n *Node) Silent() []raft.Server {
+	if n.Raft.State() != raft.Leader {
+		return nil
+	}
+	servers, acks := slices.Clone(n.Servers()), &n.trans.acks
+	acks.mu.Lock()
+	defer acks.mu.Unlock()
+	return slices.DeleteFunc(servers, func(s raft.Server) bool {
+		return s.ID == n.id || time.Since(acks.latest[s.ID].at) < n.hintSilent()
+	})
+}
+
 // request identifies an append or a heartbeat of this server. Numbers rise in the order of sending.
 type request struct{ term, number uint64 }
+
+// answer has the number of a request, and the time of the last answer to any request.
+type answer struct {
+	number uint64
+	at     time.Time
+}
 
 // leaderAcks records which servers have accepted this one as their leader, and when. The zero value is ready to use.
 type leaderAcks struct {
 	mu   sync.Mutex
 	sent uint64
 	// latest has the newest request that each server has answered in that request's term. It is cleared with each term.
-	latest map[raft.ServerID]uint64
+	latest map[raft.ServerID]answer
 	term   uint64
 	// more is closed by the next answer. It is nil while no caller waits.
 	more chan struct{}
@@ -75,9 +95,9 @@ func (a *leaderAcks) add(id raft.ServerID, r request) {
 		return
 	}
 	if r.term > a.term || a.latest == nil {
-		a.term, a.latest = r.term, map[raft.ServerID]uint64{}
+		a.term, a.latest = r.term, map[raft.ServerID]answer{}
 	}
-	a.latest[id] = max(a.latest[id], r.number)
+	a.latest[id] = answer{max(a.latest[id].number, r.number), time.Now()}
 	if a.more != nil {
 		close(a.more)
 		a.more = nil
@@ -90,7 +110,7 @@ func (a *leaderAcks) count(voters []raft.Server, self raft.ServerID, asked reque
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, v := range voters {
-		if v.ID == self || a.term == asked.term && a.latest[v.ID] > asked.number {
+		if v.ID == self || a.term == asked.term && a.latest[v.ID].number > asked.number {
 			n++
 		}
 	}
