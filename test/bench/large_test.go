@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strconv"
 	"strings"
 	"syscall"
@@ -60,10 +59,7 @@ type largeCluster struct {
 
 // startLarge creates topics of 1,000 ranges, and measures the answers before and afterwards.
 func startLarge(b *testing.B, usual int) *largeCluster {
-	count, err := strconv.Atoi(cmp.Or(os.Getenv("VTOP_RANGES"), strconv.Itoa(usual)))
-	if err != nil || count < 1 {
-		b.Fatalf("VTOP_RANGES is %q, want a number from 1", os.Getenv("VTOP_RANGES"))
-	}
+	count := countFrom(b, "VTOP_RANGES", usual, 1)
 	c := &largeCluster{Cluster: harness.Start(b, harness.Options{Nodes: 3})}
 	c.step("\nempty cluster", func() {})
 	empty, _ := c.metadata(func() {})

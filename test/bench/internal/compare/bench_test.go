@@ -35,7 +35,7 @@ func BenchmarkQuick(b *testing.B) {
 
 // BenchmarkKafka is make bench-peers PEER=kafka.
 func BenchmarkKafka(b *testing.B) {
-	plan, deadline := ReadPlan(b, Rows, 5), time.Now().Add(PeerLimit)
+	plan, deadline := ReadPlan(b, KafkaRows(), 5), time.Now().Add(PeerLimit)
 	plain, syncing := StartApache(b)
 	plan.Run(b, deadline, StartVtop(b, "vtop", ""), plain, syncing)
 }

@@ -47,10 +47,12 @@ func CreateTopic(t testing.TB, seeds []string, topic string, ranges int32, setti
 		_, err := kadm.NewClient(client).CreateTopic(ctx, ranges, nodes, settings, topic)
 		return err
 	})
+	var records []*kgo.Record
 	for i := range ranges {
-		if err := client.ProduceSync(ctx, &kgo.Record{Partition: i}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		records = append(records, &kgo.Record{Partition: i})
+	}
+	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		t.Fatal(err)
 	}
 }
 

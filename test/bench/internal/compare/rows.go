@@ -24,10 +24,11 @@ const (
 	needsProducers need = iota
 	needsKafkaTopics
 	needsTransactions
+	needsVtop
 )
 
 // Rows lists all rows in the order in which they run. Small writes come first, because a disk can stall long after
-// bulk writes. Transactions come last, because Kafka's replicas then also follow its internal topics.
+// bulk writes. Transactions come late, because Kafka's replicas then also follow its internal topics.
 var Rows = []Row{
 	{"sync", "one synchronous producer, 1 KiB", time.Second, 2, needsProducers, synchronous},
 	{"steady-500", "500 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(500)},
@@ -46,6 +47,13 @@ var Rows = []Row{
 		transacting(secondGeneration, 1)},
 	{"txn-many", "50 transactional producers, second generation", 2 * time.Second, 4, needsTransactions,
 		transacting(secondGeneration, manyProducers)},
+	{"floors", "one record for each of 10,000 ranges", 0, 8, needsVtop, floors(10_000)},
+	{"start", "an empty cluster, until its first acknowledgement", 0, 4, needsVtop, starting},
+}
+
+// KafkaRows returns the rows for another system with Kafka's protocol.
+func KafkaRows() []Row {
+	return slices.DeleteFunc(slices.Clone(Rows), func(r Row) bool { return r.needs == needsVtop })
 }
 
 // ProducerRows returns the rows for a system that does not speak Kafka's protocol.

@@ -5,6 +5,7 @@ package compare
 import (
 	"math"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -15,8 +16,11 @@ func TestRows_MeasureEveryFigure(t *testing.T) {
 	systems := []*System{StartVtop(t, "vtop", ""), StartRelay(t)}
 	for _, row := range Rows {
 		row.length = 100 * time.Millisecond
+		if row.Name == "floors" {
+			row.prepare = floors(30)
+		}
 		result := Plan{Rounds: 1}.runRow(t, row, 0, systems)
-		if text := result.String(); !strings.Contains(text, "MB/s") && !strings.Contains(text, "p99") {
+		if text := result.String(); !regexp.MustCompile("MB/s|p99|acknowledgement, s|log/range").MatchString(text) {
 			t.Errorf("%s has neither bytes nor times:\n%s", row.Name, text)
 		}
 		for _, c := range result.columns {

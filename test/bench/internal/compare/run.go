@@ -44,14 +44,14 @@ func (p Plan) runRow(t testing.TB, r Row, allowed time.Duration, systems []*Syst
 	var entrants []*entrant
 	fmt.Fprint(os.Stderr, "  warming up")
 	for _, s := range systems {
-		if r.needs == needsTransactions && len(s.transactional) == 0 {
+		if r.needs == needsTransactions && len(s.transactional) == 0 || r.needs == needsVtop && s.cluster == nil {
 			continue
 		}
 		e := &entrant{TB: t, machine: m, system: s, length: r.length}
 		defer e.leave()
 		e.guarded(func() { e.turn = r.prepare(e) })
 		e.guarded(e.turn)
-		if p.ProfileDir != "" && s == systems[0] {
+		if p.ProfileDir != "" && s == systems[0] && r.needs != needsVtop {
 			fmt.Fprint(os.Stderr, ", profiling")
 			e.recordTurns(filepath.Join(p.ProfileDir, r.Name))
 		}
