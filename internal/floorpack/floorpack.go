@@ -33,7 +33,8 @@ type Item struct {
 type Details struct {
 	LogEnd, Quorum vtop.Offset
 	Marked         uint64
-	// Acked has an offset for each replica of the range, in the order of their ids. Lagging has a bit for each.
+	// Acked has an offset for each replica of the range, in the order of their ids; those at its end may be missing if
+	// they are None. Lagging has a bit for each replica.
 	Acked   []vtop.Offset
 	Lagging uint16
 }
@@ -109,14 +110,49 @@ func appendTopic(b []byte, last, id vtop.TopicID) []byte {
 	return append(append(b, 0), id[:]...)
 }
 
+// The details begin with their shape. Its lowest bit says whether the rare values follow, and the others have a place
+// for each replica.
+const (
+	hasRare   = 1
+	placeBits = 2
+)
+
+// The places at which a replica's log can end.
+const (
+	nowhere = iota
+	atFloor
+	atLogEnd
+	elsewhere
+)
+
+func placeOf(end, floor, logEnd vtop.Offset) uint64 {
+	switch end {
+	case None:
+		return nowhere
+	case floor:
+		return atFloor
+	case logEnd:
+		return atLogEnd
+	}
+	return elsewhere
+}
+
 func appendDetails(b []byte, floor vtop.Offset, d *Details) []byte {
+	shape := flag(hasRare, d.Quorum != floor || d.Marked != 0 || d.Lagging != 0)
+	for i, end := range d.Acked {
+		shape |= placeOf(end, floor, d.LogEnd) << (1 + placeBits*i)
+	}
+	b = binary.AppendUvarint(b, shape)
 	b = binary.AppendUvarint(b, uint64(d.LogEnd-floor))
-	b = binary.AppendUvarint(b, d.Marked)
-	b = binary.AppendUvarint(b, uint64(d.Lagging))
-	b = appendBelow(b, d.LogEnd, d.Quorum)
-	b = binary.AppendUvarint(b, uint64(len(d.Acked)))
+	if shape&hasRare != 0 {
+		b = appendBelow(b, d.LogEnd, d.Quorum)
+		b = binary.AppendUvarint(b, d.Marked)
+		b = binary.AppendUvarint(b, uint64(d.Lagging))
+	}
 	for _, end := range d.Acked {
-		b = appendBelow(b, d.LogEnd, end)
+		if placeOf(end, floor, d.LogEnd) == elsewhere {
+			b = appendBelow(b, d.LogEnd, end)
+		}
 	}
 	return b
 }
@@ -211,13 +247,21 @@ func (r *reader) topic(last vtop.TopicID) (id vtop.TopicID) {
 }
 
 func (r *reader) details(floor vtop.Offset) *Details {
-	d := &Details{LogEnd: floor + vtop.Offset(r.number("the log end above the floor", 0, uint64(math.MaxInt64-floor)))}
-	d.Marked = r.number("the index of the markers", 0, math.MaxUint64)
-	d.Lagging = uint16(r.number("the set of lagging replicas", 0, math.MaxUint16))
-	d.Quorum = r.below(d.LogEnd)
-	d.Acked = make([]vtop.Offset, r.number("the number of replicas", 0, MaxReplicas))
-	for i := range d.Acked {
-		d.Acked[i] = r.below(d.LogEnd)
+	shape := r.number("the shape of the details", 0, 1<<(1+placeBits*MaxReplicas)-1)
+	above := r.number("the log end above the floor", 0, uint64(math.MaxInt64-floor))
+	d := &Details{LogEnd: floor + vtop.Offset(above), Quorum: floor}
+	if shape&hasRare != 0 {
+		d.Quorum = r.below(d.LogEnd)
+		d.Marked = r.number("the index of the markers", 0, math.MaxUint64)
+		d.Lagging = uint16(r.number("the set of lagging replicas", 0, math.MaxUint16))
+	}
+	ends := [...]vtop.Offset{nowhere: None, atFloor: floor, atLogEnd: d.LogEnd}
+	for places := shape >> 1; places != 0; places >>= placeBits {
+		if place := places % (1 << placeBits); place == elsewhere {
+			d.Acked = append(d.Acked, r.below(d.LogEnd))
+		} else {
+			d.Acked = append(d.Acked, ends[place])
+		}
 	}
 	return d
 }

@@ -1,6 +1,7 @@
 package floorpack
 
 import (
+	"bytes"
 	"encoding/hex"
 	"math"
 	"reflect"
@@ -18,7 +19,9 @@ var (
 		{Range: vtop.Range{Topic: short}, Epoch: 1, Config: 1, Floor: 100},
 		{Range: vtop.Range{Topic: short, Index: 3}, Epoch: 2, Config: 1, Floor: 99},
 		{Range: vtop.Range{Topic: whole, Index: 1}, Epoch: 2, Config: 5, Floor: 99,
-			Details: &Details{LogEnd: 104, Quorum: 99, Marked: 9, Acked: []vtop.Offset{104, 99, None}, Lagging: 4}},
+			Details: &Details{LogEnd: 104, Quorum: 99, Marked: 9, Acked: []vtop.Offset{104, 99, 90}, Lagging: 4}},
+		{Range: vtop.Range{Topic: whole, Index: 2}, Epoch: 2, Config: 5, Floor: 100,
+			Details: &Details{LogEnd: 101, Quorum: 100, Acked: []vtop.Offset{None, 101}}},
 	}
 )
 
@@ -26,7 +29,8 @@ var (
 func TestEncode_FollowsTheFormat(t *testing.T) {
 	const want = "01" + "8002" + "c801" +
 		"32" + "02" + "01" +
-		"1d" + "00" + "00000200000000000000000000000007" + "05" + "00" + "05" + "09" + "04" + "06" + "03" + "010600"
+		"1d" + "00" + "00000200000000000000000000000007" + "05" + "00" + "6d" + "05" + "060904" + "0f" +
+		"18" + "02" + "10" + "01"
 	if got := hex.EncodeToString(Encode(sample)); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
@@ -34,7 +38,7 @@ func TestEncode_FollowsTheFormat(t *testing.T) {
 
 func TestDecode_ReadsAnyOrderAndTheLargestValues(t *testing.T) {
 	const most = math.MaxInt64
-	items := append(sample[:3:3], sample[1], sample[0], sample[0],
+	items := append(sample[:4:4], sample[1], sample[0], sample[0],
 		Item{Range: vtop.Range{Topic: vtop.TopicID{255, 255, 255, 255}, Index: math.MaxInt32}, Epoch: math.MaxInt32,
 			Config: math.MaxUint64, Floor: most},
 		Item{Epoch: 1, Config: 1, Details: &Details{LogEnd: most, Quorum: None, Acked: []vtop.Offset{0, most}}})
@@ -52,7 +56,7 @@ func TestDecode_RefusesInvalidItems(t *testing.T) {
 		"the head is":                    Encode([]Item{{Range: vtop.Range{Index: -1}, Epoch: 1, Config: 1}}),
 		"the log end above the floor":    with(Details{LogEnd: 4}),
 		"a distance from the log end":    with(Details{LogEnd: 5, Acked: []vtop.Offset{6}}),
-		"the number of replicas is 17":   with(Details{LogEnd: 5, Acked: make([]vtop.Offset, MaxReplicas+1)}),
+		"the shape of the details":       with(Details{LogEnd: 5, Acked: make([]vtop.Offset, MaxReplicas+1)}),
 		"the topic id has 3 bytes":       Encode(sample[2:])[:5],
 		"the floor is incomplete":        Encode(sample)[:4],
 		"more than 2 items":              Encode(sample),
@@ -70,7 +74,8 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if again, err := Decode(Encode(items), 100); err != nil || !reflect.DeepEqual(again, items) {
+		shortest := Encode(items)
+		if again, err := Decode(shortest, 100); err != nil || !bytes.Equal(Encode(again), shortest) {
 			t.Fatalf("error %v, got\n%+v, want\n%+v", err, again, items)
 		}
 		for _, item := range items {
