@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -87,9 +88,10 @@ func (bs *bootstrapper) bootstrapStep(answers []answer, log *loglimit.Repeats) e
 		return nil
 	case bs.calledRecently():
 		c := bs.lastCall.Load().from
+		host, _, _ := net.SplitHostPort(c.Addr) // the port is that of one connection
 		bs.waitFor(log, "not bootstrapping a cluster, because an existing cluster is calling this address: this "+
 			"node's disk may have been emptied. Add a node of that cluster to --join to join it",
-			"cluster", c.Cluster.String(), "node", string(c.Name), "at", c.Addr)
+			"cluster", c.Cluster.String(), "node", string(c.Name), "at", host)
 		return nil
 	case time.Since(bs.began) < bs.cfg.BootstrapWait:
 		bs.setStatus("listening for nodes of an existing cluster before bootstrapping a new one")
