@@ -96,7 +96,7 @@ func TestDocs_TablesHaveTheRowsOfTheirCommands(t *testing.T) {
 		page, heading string
 		rows          []Row
 	}{
-		{"docs/performance.md", "Next to Kafka", Rows},
+		{"docs/performance.md", "Next to Kafka", KafkaRows()},
 		{"docs/performance.md", "Next to the machine's limit", Rows},
 		{"docs/performance.md", "Next to NATS JetStream", ProducerRows()},
 		{"docs/internals/benchmarks.md", "Rows", Rows},
