@@ -24,10 +24,12 @@ type idleLog struct {
 	mu sync.Mutex
 	// last is the index of the last entry whose write has begun.
 	last      uint64
-	nextWrite chan struct{} // closed when the next write begins
+	nextWrite chan struct{} // closed when the next write or a transfer begins
 	// informed has the followers that know that all entries up to last are committed, with the term in which they
 	// have confirmed it.
 	informed map[raft.ServerID]uint64
+	// transfers counts the leadership transfers in progress.
+	transfers int
 }
 
 func newIdleLog(log raft.LogStore) *idleLog {
@@ -44,6 +46,21 @@ func (l *idleLog) StoreLogs(entries []*raft.Log) error {
 		l.mu.Unlock()
 	}
 	return l.LogStore.StoreLogs(entries)
+}
+
+// suspend releases the delayed messages, and delays no others until resume is called. A leadership transfer may wait for
+// such a message, and gives up after an election timeout.
+func (l *idleLog) suspend() (resume func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	close(l.nextWrite)
+	l.nextWrite = make(chan struct{})
+	l.transfers++
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.transfers--
+	}
 }
 
 // commitsAll reports whether req says only that the complete log is committed. The caller holds mu.
@@ -64,7 +81,7 @@ func (l *idleLog) accepted(id raft.ServerID, req *raft.AppendEntriesRequest) {
 func (l *idleLog) delay(id raft.ServerID, req *raft.AppendEntriesRequest, stop <-chan struct{}) {
 	l.mu.Lock()
 	term, informed := l.informed[id]
-	repeat, nextWrite := informed && term == req.Term && l.commitsAll(req), l.nextWrite
+	repeat, nextWrite := informed && term == req.Term && l.commitsAll(req) && l.transfers == 0, l.nextWrite
 	l.mu.Unlock()
 	if !repeat {
 		return

@@ -42,3 +42,27 @@ func TestIdleLog_DelaysOnlyWhatAFollowerKnows(t *testing.T) {
 		send("the next commit index", "a", empty(1, 8, 8), 0)
 	})
 }
+
+// A transfer waits for the append that it has triggered, even if that has no news.
+func TestIdleLog_DelaysNothingDuringATransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newIdleLog(raft.NewInmemStore())
+		if err := l.StoreLogs([]*raft.Log{{Index: 1, Term: 1}}); err != nil {
+			t.Fatal(err)
+		}
+		repeat := &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 1, LeaderCommitIndex: 1}
+		l.accepted("b", repeat)
+		began, sent := time.Now(), make(chan struct{})
+		go func() { l.delay("b", repeat, nil); close(sent) }()
+		synctest.Wait()
+		resume := l.suspend()
+		<-sent
+		if l.delay("b", repeat, nil); time.Since(began) != 0 {
+			t.Errorf("messages were delayed by %s during the transfer", time.Since(began))
+		}
+		resume()
+		if l.delay("b", repeat, nil); time.Since(began) == 0 {
+			t.Error("a repeated message is not delayed after the transfer")
+		}
+	})
+}

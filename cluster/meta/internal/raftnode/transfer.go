@@ -31,6 +31,8 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 		return err
 	}
 	n.trans.unreachable.transferTerm.Store(n.Raft.CurrentTerm())
+	resume := n.trans.idle.suspend()
+	defer resume()
 	err = Await(ctx, func() error {
 		return n.Raft.LeadershipTransferToServer(target.ID, target.Address).Error()
 	})
