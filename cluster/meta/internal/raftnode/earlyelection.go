@@ -65,13 +65,14 @@ func (n *Node) hintLoop() {
 	}
 }
 
-// electFirst starts the first election of a new cluster as soon as a majority of its founders runs.
+// electFirst starts the first election of a new cluster as soon as a majority of its founders runs. Only the first
+// founder does so: they all start at the same moment, and a second candidate would ignore the winner for a timeout.
 func (n *Node) electFirst() {
-	if len(n.cfg.Founders) == 0 || n.Raft.CurrentTerm() > 1 {
+	if len(n.cfg.Founders) == 0 || n.cfg.Founders[0].ID != n.id {
 		return
 	}
 	for start := time.Now(); time.Since(start) < hintFor && n.Raft.CurrentTerm() == 1; {
-		if c, _ := n.Poll(nil); c.canWin && !c.Busy && time.Since(start) >= time.Duration(c.rank)*hintStagger {
+		if c, _ := n.Poll(nil); c.canWin && !c.Busy {
 			n.log.Info("starting the first Raft election")
 			n.StartElection(n.leaderLease())
 			return
