@@ -162,7 +162,9 @@ func (e *PeerError) Unwrap() error {
 // NotRaftLeader returns the error of a node that cannot propose. leader may be nil.
 func NotRaftLeader(self vtop.NodeName, leader *peerpb.LeaderHint) error {
 	text := fmt.Sprintf("not the Raft leader: node %q does not know the leader either", self)
-	if leader.GetName() != "" {
+	if leader != nil && leader.GetName() == string(self) {
+		text = fmt.Sprintf("not the Raft leader: node %q has won the election, and is not ready yet", self)
+	} else if leader.GetName() != "" {
 		text = fmt.Sprintf("not the Raft leader: according to node %q, it is node %q at %s", self, leader.GetName(),
 			leader.GetPeerAddr())
 	}

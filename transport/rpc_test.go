@@ -126,6 +126,17 @@ func TestCall_NotRaftLeaderNamesTheLeader(t *testing.T) {
 	}
 }
 
+// A new leader refuses calls until it has applied the entries of earlier terms.
+func TestNotRaftLeader_OfANewLeader(t *testing.T) {
+	err := NotRaftLeader("b", &peerpb.LeaderHint{Name: "b", PeerAddr: "10.0.0.2:9640"})
+	if want := `node "b" has won the election, and is not ready yet`; !strings.Contains(err.Error(), want) {
+		t.Errorf("got %q, want %q in it", err, want)
+	}
+	if !errors.Is(err, ErrNotRaftLeader) || LeaderOf(err).GetName() != "b" {
+		t.Errorf("%v names the leader %v, want b", err, LeaderOf(err))
+	}
+}
+
 func TestCall_RefusedUntilAHandlerIsSet(t *testing.T) {
 	w := newWorld(t, false)
 	a, b := w.node("a", clusterA), w.node("b", clusterA)
