@@ -54,6 +54,8 @@ type memberList struct {
 	// alive are the members that memberlist has reported, by member name. memberlist's own list can't be used,
 	// because memberlist modifies the nodes that it returns.
 	alive map[string]NodeMeta
+	// addr is this member's address, as memberlist reports it when it starts.
+	addr string
 	// fresh is the number of members that joined since minute.
 	fresh  int
 	minute time.Time
@@ -175,8 +177,12 @@ func (g *memberList) record(n *memberlist.Node, alive bool) {
 	} else {
 		delete(g.alive, n.Name)
 	}
+	if m == g.self {
+		g.addr = n.Address()
+	}
+	// A member at this node's address ran here before the disk was emptied. The others have not missed it yet.
+	conflict := m.Name == g.self.Name && m.Storage != g.self.Storage && n.Address() != g.addr
 	g.mu.Unlock()
-	conflict := m.Name == g.self.Name && m.Storage != g.self.Storage
 	if m.Name != g.self.Name || conflict {
 		g.send(event{meta: m, addr: n.Address(), alive: alive, conflict: conflict})
 	}

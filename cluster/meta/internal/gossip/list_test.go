@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/memberlist"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/transport/transporttest"
@@ -63,6 +65,25 @@ func TestGossip_MembersDuringUpdates(t *testing.T) {
 	}
 	close(stop)
 	reader.Wait()
+}
+
+// The others still list a node whose disk was emptied a moment ago. That entry is no second node with its name.
+func TestGossip_PredecessorIsNoConflict(t *testing.T) {
+	here := transporttest.FreeAddr(t)
+	g := startTestGossip(t, "a", here)
+	for i, addr := range []string{here, transporttest.FreeAddr(t)} {
+		other := g.self
+		other.Storage[1] = byte(i + 1)
+		meta, err := other.Encode()
+		if err != nil {
+			t.Fatal(err)
+		}
+		at := netip.MustParseAddrPort(addr)
+		g.NotifyJoin(&memberlist.Node{Name: other.member(), Addr: at.Addr().AsSlice(), Port: at.Port(), Meta: meta})
+		if got, want := len(g.events) > 0 && (<-g.events).conflict, addr != here; got != want {
+			t.Errorf("the node at %s sees its name at %s: conflict is %t, want %t", here, addr, got, want)
+		}
+	}
 }
 
 // A host that sends invalid data to the gossip port, from a thousand different ports, causes only one log line
