@@ -21,6 +21,9 @@ func (ad *admission) openRaftDir() (*raftdb.DB, error) {
 	return raftdb.Unusable(ad.cfg.RaftDir, err), nil
 }
 
+// ifVotersAreLost is the last remedy for a node that waits for a Raft leader.
+const ifVotersAreLost = "if most Raft voters are lost permanently, see 'vtopd recover'"
+
 // rebuild replaces damaged or old Raft state. raft.db is moved away, and the node joins as a new Raft server,
 // which gets the metadata from the leader. First the node waits until the other nodes have a leader that can
 // commit without it, because until then its files may be the last copy.
@@ -34,7 +37,7 @@ func (ad *admission) rebuild() error {
 			return true, ad.refuseIfCopy() // the leader knows the registered address of this node
 		}
 		ad.waitFor(log, "not taking part in Raft: waiting until the other nodes have a leader, to get the metadata from it",
-			"reason", reason, "remedy", "start the other nodes; if most Raft voters are lost permanently, see 'vtopd recover'")
+			"reason", reason, "remedy", "start the other nodes; "+ifVotersAreLost)
 		return false, nil
 	})
 	if err != nil {

@@ -90,8 +90,8 @@ func (bs *bootstrapper) bootstrapStep(answers []answer, log *loglimit.Repeats) e
 		c := bs.lastCall.Load().from
 		host, _, _ := net.SplitHostPort(c.Addr) // the port is that of one connection
 		bs.waitFor(log, "not bootstrapping a cluster, because an existing cluster is calling this address: this "+
-			"node's disk may have been emptied. Add a node of that cluster to --join to join it",
-			"cluster", c.Cluster.String(), "node", string(c.Name), "at", host)
+			"node's disk may have been emptied", "cluster", c.Cluster.String(), "node", string(c.Name), "at", host,
+			"remedy", "if this persists, add a node of that cluster to --join; "+ifVotersAreLost)
 		return nil
 	case time.Since(bs.began) < bs.cfg.BootstrapWait:
 		bs.setStatus("listening for nodes of an existing cluster before bootstrapping a new one")
@@ -177,7 +177,8 @@ func (bs *bootstrapper) joinFound(st clusterState, clusters map[string][]string,
 			return err
 		}
 	}
-	bs.waitFor(log, "found a cluster, waiting until it has a leader", "cluster", describe(clusters))
+	bs.waitFor(log, "found a cluster, waiting until it has a leader", "cluster", describe(clusters),
+		"remedy", "start its other nodes; "+ifVotersAreLost)
 	return nil
 }
 

@@ -127,7 +127,10 @@ func TestBootstrap_NodesThatAClusterCallsDoNotBootstrap(t *testing.T) {
 			if id := b.disk.cluster(); !id.IsZero() {
 				t.Fatalf("%s has bootstrapped cluster %s", b.name, id)
 			}
-			if contains(b.meta.Status(), "an existing cluster is calling") {
+			if status := b.meta.Status(); contains(status, "an existing cluster is calling") {
+				if !contains(status, "vtopd recover") {
+					t.Fatalf("%s does not say what helps if the cluster has lost its majority: %s", b.name, status)
+				}
 				waiting++
 			}
 		}
