@@ -1,7 +1,5 @@
 package vtop
 
-import "time"
-
 // AppendResult is the result of appending one record batch.
 type AppendResult struct {
 	// Base is the offset of the batch's first record; for a duplicate of an earlier batch, the offset of the original. It
@@ -15,6 +13,3 @@ type AppendResult struct {
 	// the duplicate.
 	Err error
 }
-
-// ProducerExpiry is how long a range remembers an idempotent producer that sends nothing.
-const ProducerExpiry = 7 * 24 * time.Hour

@@ -5,17 +5,16 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/cluster/internal/restore"
 	"github.com/vtop-log/vtop/cluster/internal/tiering"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/inside"
 )
 
-// BackupSettings say where and how often the cluster is backed up.
-type BackupSettings = backup.Settings
-
-// MaxBackupKeep is the highest value of BackupSettings.Keep.
-const MaxBackupKeep = backup.MaxKeep
+// SetBackup gives the node an object store. It is for vtopd, as are the other methods that take an inside.Key.
+func (c *Config) SetBackup(_ inside.Key, settings archive.Settings) { c.backup = settings }
 
 func (c *Core) startBackups() {
 	c.backups = backup.Start(backup.Config{
-		Settings: c.cfg.Backup, Self: c.cfg.Name, Machine: c.machine, Disk: c.store, Engine: c.engine, Peers: c.env.Network,
+		Settings: c.cfg.backup, Self: c.cfg.Name, Machine: c.machine, Disk: c.store, Engine: c.engine, Peers: c.env.Network,
 		Clock: c.clock, Leads: c.env.Quorum.IsLeader, Propose: c.env.Quorum.Propose, CatchUp: c.env.CatchUp,
 		DiskFull: func(node vtop.NodeName) bool { return c.Verdict(node).Health.NoSpace },
 		Started:  c.started, Log: c.log.Named("backup"),
@@ -26,10 +25,10 @@ func (c *Core) startBackups() {
 }
 
 // Backups returns the node's part in backups.
-func (c *Core) Backups() *backup.Service { return c.backups }
+func (c *Core) Backups(inside.Key) *backup.Service { return c.backups }
 
 // Restores returns the node's part in restores.
-func (c *Core) Restores() *restore.Service { return c.restores }
+func (c *Core) Restores(inside.Key) *restore.Service { return c.restores }
 
 // Tiering returns the node's part in tiering.
-func (c *Core) Tiering() *tiering.Service { return &c.tiers }
+func (c *Core) Tiering(inside.Key) *tiering.Service { return &c.tiers }

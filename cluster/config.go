@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -84,8 +85,8 @@ type Config struct {
 	// never expire.
 	OffsetRetention time.Duration
 
-	// Backup configures the object store. The zero value means that the node has none.
-	Backup BackupSettings
+	// backup configures the object store. The zero value means that the node has none.
+	backup archive.Settings
 
 	// FS holds the data directory. nil selects the real file system.
 	FS  vfs.FS

@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+
+	"github.com/vtop-log/vtop/internal/limits"
 )
 
 // Limits of backups (I13). Beyond them, the oldest points are forgotten. The cluster then takes those for the points of
 // a copy, so it deletes nothing until an operator claims them.
 const (
-	// MaxPoints limits the finished points that the state lists.
-	MaxPoints = 2000
-	// maxAbandonedPoints limits the unfinished ones. Older ones count as expired.
+	// maxAbandonedPoints limits the unfinished points that the state lists. Older ones count as expired.
 	maxAbandonedPoints = 64
 	// maxExpiredPoints limits those that wait for their deletion.
 	maxExpiredPoints = 50_000
@@ -126,7 +126,7 @@ func (s *State) loadBackups(b *Backups) error {
 
 func (s *State) checkBackups() error {
 	b := s.Backups()
-	if len(b.Points) > MaxPoints || len(b.Abandoned) > maxAbandonedPoints || len(b.Expired) > maxExpiredPoints {
+	if len(b.Points) > limits.Points || len(b.Abandoned) > maxAbandonedPoints || len(b.Expired) > maxExpiredPoints {
 		return fmt.Errorf("I13: %d points, %d abandoned and %d expired", len(b.Points), len(b.Abandoned), len(b.Expired))
 	}
 	if b.HoldsCompaction && b.Open.ID == 0 {

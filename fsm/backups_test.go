@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"github.com/vtop-log/vtop/internal/limits"
 )
 
 func backupWorld(t *testing.T) *world {
@@ -44,13 +46,13 @@ func TestEndPoint_OnlyTheLastBegunPoint(t *testing.T) {
 // A store that refuses deletions must not end the backups.
 func TestEndPoint_ContinuesAtTheLimit(t *testing.T) {
 	w, claim := backupWorld(t), new(UpdatePoints)
-	for id := range uint64(MaxPoints - len(w.s.Backups().Points)) {
+	for id := range uint64(limits.Points - len(w.s.Backups().Points)) {
 		claim.Claim = append(claim.Claim, Point{ID: 100 + id, Index: 1})
 	}
 	w.ok(claim)
 	w.takePoint(2, 0)
 	w.takePoint(3, 1)
-	if b := w.s.Backups(); len(b.Points) != MaxPoints || b.Last.ID != 3 || b.Complete.ID != 2 {
+	if b := w.s.Backups(); len(b.Points) != limits.Points || b.Last.ID != 3 || b.Complete.ID != 2 {
 		t.Errorf("%d points; the last is %d, and the last complete one %d", len(b.Points), b.Last.ID, b.Complete.ID)
 	}
 	var saved bytes.Buffer

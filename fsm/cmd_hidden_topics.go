@@ -79,7 +79,7 @@ func (c *DropTopic) apply(d *draft) Outcome {
 		return Outcome{}
 	}
 	b.Final = appendCapped(slices.DeleteFunc(slices.Clone(b.Final), func(id uint64) bool { return !b.Keeps(id) }), c.Point,
-		MaxFinalPoints)
+		maxFinalPoints)
 	return d.putBackups(b)
 }
 

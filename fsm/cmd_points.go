@@ -1,6 +1,10 @@
 package fsm
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/vtop-log/vtop/internal/limits"
+)
 
 // RequestPoint asks the Raft leader to take a point now.
 //
@@ -113,7 +117,7 @@ func (c *EndPoint) apply(d *draft) Outcome {
 	case b.Open.ID != c.Point.ID || b.Open.Index != c.Point.Index:
 		return Outcome{Refusal: refusef(CodeConflict, "cannot finish point %x: it is not open", c.Point.ID)}
 	default:
-		b.Points = appendCapped(b.Points, c.Point, MaxPoints)
+		b.Points = appendCapped(b.Points, c.Point, limits.Points)
 		b.Last, b.Open, b.HoldsCompaction = c.Point, Point{}, false
 		if c.Point.Stale == 0 {
 			b.Complete = c.Point
@@ -130,7 +134,7 @@ func (c *EndPoint) apply(d *draft) Outcome {
 //	precondition  none
 //	effect        adds the points Claim, moves the points Expire to Backups.Expired, and removes the points Forget from
 //	              both lists. It replaces Backups.Stuck. Backups.Last stays, because its index must never fall
-//	refused       CodeLimit (MaxPoints)
+//	refused       CodeLimit (limits.Points)
 //	a repeat      changes nothing
 type UpdatePoints struct {
 	Claim  []Point  `cbor:"1,keyasint,omitempty"`
@@ -140,7 +144,7 @@ type UpdatePoints struct {
 }
 
 func (c *UpdatePoints) check(s *shape) {
-	s.atMost("claimed points", len(c.Claim), MaxPoints)
+	s.atMost("claimed points", len(c.Claim), limits.Points)
 	s.atMost("expired points", max(len(c.Expire), len(c.Forget)), maxExpiredPoints)
 	s.text("reason", c.Stuck)
 	for _, p := range c.Claim {
@@ -169,9 +173,9 @@ func (c *UpdatePoints) apply(d *draft) Outcome {
 			b.Points, placed[p.ID] = append(b.Points, p), true
 		}
 	}
-	if len(b.Points) > MaxPoints {
+	if len(b.Points) > limits.Points {
 		return Outcome{Refusal: refusef(CodeLimit, "%d points would exist, at most %d: delete old ones from the store",
-			len(b.Points), MaxPoints)}
+			len(b.Points), limits.Points)}
 	}
 	return d.putBackups(b)
 }

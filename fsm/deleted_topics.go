@@ -13,8 +13,8 @@ import (
 // A cluster with a store keeps a deleted topic until a point has all its records. Such a topic is hidden: it has
 // another name, clients don't see it, and its ranges take no writes. In all other ways its ranges are ordinary ones.
 
-// MaxFinalPoints limits the points that are kept for the sake of deleted topics. Older ones are thinned like any other.
-const MaxFinalPoints = 500
+// maxFinalPoints limits the points that are kept for the sake of deleted topics. Older ones are thinned like any other.
+const maxFinalPoints = 500
 
 // hiddenMark joins the former name of a hidden topic and the Raft index of its deletion. No client can choose that
 // name.

@@ -4,10 +4,8 @@ import (
 	"sort"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/limits"
 )
-
-// MaxEmptyCounts limits the counts of one EmptyOffsets (I13).
-const MaxEmptyCounts = 1000
 
 // EmptyOffsets says how many offsets below a new log start hold nothing for a reader: markers, aborted records, and
 // records that compaction has removed. Only the log shows that, so the leader counts them for the groups' offsets.
@@ -39,8 +37,8 @@ func (e *EmptyOffsets) From(from vtop.Offset) (count int64) {
 }
 
 func (s *shape) emptyOffsets(e *EmptyOffsets, start vtop.Offset) {
-	s.must(len(e.Counts) > 0 && len(e.Counts) <= MaxEmptyCounts, "%d counts of empty offsets: must be 1 to %d",
-		len(e.Counts), MaxEmptyCounts)
+	s.must(len(e.Counts) > 0 && len(e.Counts) <= limits.EmptyCounts, "%d counts of empty offsets: must be 1 to %d",
+		len(e.Counts), limits.EmptyCounts)
 	last := vtop.Offset(-1)
 	for _, c := range e.Counts {
 		s.must(c.From > last, "the empty offsets from %d are out of order", c.From)

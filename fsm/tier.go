@@ -6,14 +6,7 @@ import (
 	"math"
 
 	"github.com/vtop-log/vtop"
-)
-
-// Limits of tiering (I13).
-const (
-	// MaxTieredSegments limits those of the cluster. Further segments stay on the disks.
-	MaxTieredSegments = 500_000
-	// MaxLenders limits a chain of restores, each of a point whose cluster had not copied its objects yet.
-	MaxLenders = 8
+	"github.com/vtop-log/vtop/internal/limits"
 )
 
 // Tier sums up the segments of a range that only the store has. They lie below Range.LogStart, so replication and
@@ -70,7 +63,7 @@ func (seg *StoredSegment) borrowed() int64 {
 // Fits reports whether the segment is valid, begins at or above previous, ends above start, and lies below end.
 func (seg *StoredSegment) Fits(previous, start, end vtop.Offset) bool {
 	return seg.Base >= previous && seg.End > max(seg.Base, start) && seg.End <= end && seg.Bytes > 0 &&
-		seg.Size > seg.Bytes && len(seg.Lenders) <= MaxLenders
+		seg.Size > seg.Bytes && len(seg.Lenders) <= limits.Lenders
 }
 
 // TieredSegment is one segment of a Tier. They follow each other without a gap, except where RecoverRange has given up
@@ -136,9 +129,9 @@ func (s *State) TieredBytes(topic vtop.TopicID) (bytes int64) {
 }
 
 func (s *State) admitsTiered(more int) *Refusal {
-	if total := s.tiered.Len() + more; total > MaxTieredSegments {
+	if total := s.tiered.Len() + more; total > limits.TieredSegments {
 		return refusef(CodeLimit, "the cluster would have %d tiered segments, at most %d: lower the retention, and raise "+
-			"segment.bytes", total, MaxTieredSegments)
+			"segment.bytes", total, limits.TieredSegments)
 	}
 	return nil
 }
@@ -180,7 +173,7 @@ func (s *State) checkTiers() error {
 		}
 		counted += int(r.Tier.Segments)
 	}
-	if counted != s.tiered.Len() || counted > MaxTieredSegments {
+	if counted != s.tiered.Len() || counted > limits.TieredSegments {
 		return fmt.Errorf("%d tiered segments exist, and the ranges have %d", s.tiered.Len(), counted)
 	}
 	return nil

@@ -11,9 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/defaults"
+	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -122,7 +122,7 @@ func (s *Server) producerSettings() []nodeSetting {
 	longest := cmp.Or(s.cfg.MaxTransactionTimeout, defaultMaxTransactionTimeout)
 	all := []nodeSetting{
 		intSetting("transaction.max.timeout.ms", longest.Milliseconds(), "--transaction-max-timeout"),
-		intSetting("producer.id.expiration.ms", vtop.ProducerExpiry.Milliseconds(), ""),
+		intSetting("producer.id.expiration.ms", limits.ProducerExpiry.Milliseconds(), ""),
 	}
 	if s.transactions != nil {
 		if coordinator, err := s.transactions.Transactions(); err == nil {

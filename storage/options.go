@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/writejournal"
@@ -87,7 +88,7 @@ const (
 	maxSegmentBytes     = 1 << 30
 	// producerExpiry is how long an inactive producer is remembered, measured in batch timestamps. It must be the same
 	// on all nodes, like Options.MaxProducers.
-	producerExpiry = vtop.ProducerExpiry
+	producerExpiry = limits.ProducerExpiry
 	// openParallel is how many replicas are recovered in parallel, so that their reads and syncs overlap.
 	openParallel = 8
 )

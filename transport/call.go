@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/limits"
 )
 
 // Call is one call between nodes, with the types of its messages. The table of calls is in calls.go.
@@ -20,7 +21,7 @@ type Method struct {
 	maxRequest int
 	// bulk calls may be slow or large, so they have their own connections.
 	bulk bool
-	// long calls wait for something outside the cluster, for up to MaxLongCall. They have their own connections, so that
+	// long calls wait for something outside the cluster, for up to limits.LongCall. They have their own connections, so that
 	// they never delay a promotion or a repair.
 	long bool
 
@@ -31,7 +32,7 @@ type Method struct {
 // timeLimit is the longest time of a call, on both sides.
 func (m *Method) timeLimit() time.Duration {
 	if m.long {
-		return MaxLongCall
+		return limits.LongCall
 	}
 	return maxCallTime
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
@@ -23,7 +24,7 @@ func TestLongCall_HasItsOwnTimeAndConnections(t *testing.T) {
 	})
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	ctx, cancel := context.WithTimeout(t.Context(), MaxLongCall)
+	ctx, cancel := context.WithTimeout(t.Context(), limits.LongCall)
 	defer cancel()
 	for range bulkConns {
 		calls.Go(func() { _, _ = BackUp.CallAt(ctx, a.client, b.target(), &peerpb.BackUpRequest{}) })

@@ -22,10 +22,8 @@ const (
 	bodyTimeout = 30 * time.Second
 	// keepAliveIdle is how long an unused HTTP connection is kept.
 	keepAliveIdle = 90 * time.Second
-	// maxCallTime limits a call on the receiving side, whatever deadline the caller has.
+	// maxCallTime limits a call on the receiving side, whatever deadline the caller has. See also Method.long.
 	maxCallTime = 2 * time.Minute
-	// MaxLongCall is that limit for BackUp and Restore, which can move gigabytes.
-	MaxLongCall = 12 * time.Hour
 
 	// MaxFrame is the most raw data in an append or reset frame, in bytes.
 	MaxFrame = 64 << 20

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/limits"
 )
 
 // maxHeader limits the headers of a request in bytes.
@@ -97,7 +98,7 @@ func (m *Mux) bound(next http.Handler) http.Handler {
 		defer m.calls.Add(-1)
 		limit := maxCallTime
 		if slices.ContainsFunc(methods, func(m *Method) bool { return m.long && m.path == r.URL.Path }) {
-			limit = MaxLongCall
+			limit = limits.LongCall
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(limit + bodyTimeout)) // or the write fails
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), limit)

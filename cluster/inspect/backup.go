@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -30,7 +31,7 @@ func (a *Admin) handleBackups(mux *adminapi.Server) {
 func withBackups[Req, Resp any](a *Admin,
 	answer func(context.Context, *cluster.Node, Req) (Resp, error)) func(context.Context, Req) (Resp, error) {
 	return whenReady(a, func(ctx context.Context, n *cluster.Node, req Req) (out Resp, err error) {
-		if err := n.Backups().WhyOff(); err != nil {
+		if err := n.Backups(inside.Key{}).WhyOff(); err != nil {
 			return out, adminapi.Errorf(adminapi.CodeConflict, "%v", err)
 		}
 		if out, err = answer(ctx, n, req); errors.Is(err, backup.ErrNoPurge) || errors.Is(err, backup.ErrNoClaim) {
@@ -41,7 +42,7 @@ func withBackups[Req, Resp any](a *Admin,
 }
 
 func getBackups(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.Backups, error) {
-	st, settings := n.State(), n.Backups().Settings
+	st, settings := n.State(), n.Backups(inside.Key{}).Settings
 	b, id := st.Backups(), st.Cluster().ID
 	out := &adminapi.Backups{
 		Store: settings.URL, ClusterID: id.String(), IntervalMS: settings.Interval.Milliseconds(),
@@ -50,10 +51,10 @@ func getBackups(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.
 		UploadedBytes: b.Progress.Uploaded, WaitingBytes: b.Progress.Waiting,
 		Failure: b.Failure, FailedIndex: b.Failed, Stuck: b.Stuck,
 	}
-	if err := n.Backups().WhyOff(); err != nil {
+	if err := n.Backups(inside.Key{}).WhyOff(); err != nil {
 		out.Off = err.Error()
 	}
-	out.Undelete = n.Backups().WhyNoUndelete() == nil
+	out.Undelete = n.Backups(inside.Key{}).WhyNoUndelete() == nil
 	for t := range st.HiddenTopics() {
 		out.DeletedTopics = append(out.DeletedTopics, t.Name)
 	}
@@ -85,22 +86,22 @@ func checkStore(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminap
 			nodes = append(nodes, node.Name)
 		}
 	}
-	return n.Backups().Check(ctx, nodes), nil
+	return n.Backups(inside.Key{}).Check(ctx, nodes), nil
 }
 
 func claimStore(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.StoreClaim, error) {
-	claimed, forgotten, err := n.Backups().Claim(ctx)
+	claimed, forgotten, err := n.Backups(inside.Key{}).Claim(ctx)
 	return &adminapi.StoreClaim{Claimed: claimed, Forgotten: forgotten}, err
 }
 
 func purgeTopic(ctx context.Context, n *cluster.Node, req adminapi.TopicRequest) (*adminapi.Purged, error) {
-	deleted, err := n.Backups().Purge(ctx, req.Topic)
+	deleted, err := n.Backups(inside.Key{}).Purge(ctx, req.Topic)
 	return &adminapi.Purged{Objects: deleted.Objects, Bytes: deleted.Bytes}, err
 }
 
 // addBackups adds the age of the last complete point to the status, and the problems of the store.
 func addBackups(n *cluster.Node, s *adminapi.Status) {
-	b, service := n.State().Backups(), n.Backups()
+	b, service := n.State().Backups(), n.Backups(inside.Key{})
 	if off := service.WhyOff(); off != nil {
 		if service.Store != nil || b.Last.ID != 0 {
 			s.Backup = "No backups: " + off.Error()
@@ -115,7 +116,7 @@ func addBackups(n *cluster.Node, s *adminapi.Status) {
 }
 
 // backupProblems describes the failures of backups. waited is how long the node has expected a new point.
-func backupProblems(st *fsm.State, settings backup.Settings, waited time.Duration) (out []adminapi.Problem) {
+func backupProblems(st *fsm.State, settings archive.Settings, waited time.Duration) (out []adminapi.Problem) {
 	b, unaffected := st.Backups(), "writes and reads are not affected"
 	if st.TieredCount() > 0 {
 		unaffected = "writes continue, but only the store has the tiered records"
@@ -140,7 +141,7 @@ func backupProblems(st *fsm.State, settings backup.Settings, waited time.Duratio
 
 func (c *Collector) collectBackups(state *fsm.State, out scrape) {
 	b := state.Backups()
-	out.gauge("backup_enabled", lookup.Truth(c.node.Backups().Store != nil), "1 if this node has a store for backups.")
+	out.gauge("backup_enabled", lookup.Truth(c.node.Backups(inside.Key{}).Store != nil), "1 if this node has a store for backups.")
 	out.gauge("backup_last_point_timestamp_seconds", float64(b.Complete.At)/1000,
 		"Time of the last complete backup, or 0 before the first.")
 	out.gauge("backup_failing", lookup.Truth(b.Failure != ""), "1 if the last attempt to take a backup failed or was partial.")

@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/internal/restore"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -24,17 +25,17 @@ func getRestore(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.
 }
 
 func beginRestore(ctx context.Context, n *cluster.Node, req adminapi.RestoreRequest) (*adminapi.RestorePlan, error) {
-	plan, err := n.Restores().Begin(ctx, req)
+	plan, err := n.Restores(inside.Key{}).Begin(ctx, req)
 	return plan, restoreError(err)
 }
 
 func cancelRestore(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.Restore, error) {
-	err := n.Restores().Cancel(ctx)
+	err := n.Restores(inside.Key{}).Cancel(ctx)
 	return restore.Describe(n.State()), restoreError(err)
 }
 
 func undeleteTopic(ctx context.Context, n *cluster.Node, req adminapi.UndeleteRequest) (*adminapi.RestorePlan, error) {
-	plan, err := n.Restores().Undelete(ctx, req)
+	plan, err := n.Restores(inside.Key{}).Undelete(ctx, req)
 	return plan, restoreError(err)
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/storage"
 )
 
@@ -53,7 +54,7 @@ func countEmpty(ctx context.Context, log *storage.Log, positions []vtop.Offset, 
 			}
 			at = next
 		}
-		if end = from; scan.empty > before && len(counts) < fsm.MaxEmptyCounts {
+		if end = from; scan.empty > before && len(counts) < limits.EmptyCounts {
 			counts = append(counts, fsm.EmptyCount{From: from, Count: scan.empty})
 		}
 	}

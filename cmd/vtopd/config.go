@@ -17,6 +17,7 @@ import (
 	"github.com/vtop-log/vtop/auth"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/transport/tlsid"
@@ -27,7 +28,8 @@ import (
 type config struct {
 	// Config has the node's settings as the operator gave them. nodeConfig completes them.
 	cluster.Config
-	kafka kafka.Config
+	kafka  kafka.Config
+	backup archive.Settings
 
 	// kafkaAddr and Advertise.Kafka are lists: see listeners.
 	kafkaAddr, adminAddr string
@@ -77,8 +79,8 @@ func defaults() config {
 			ScrubRate:       8 << 20,
 			RepairHold:      2 * time.Minute,
 			OffsetRetention: 7 * 24 * time.Hour,
-			Backup:          cluster.BackupSettings{Interval: 5 * time.Minute, Keep: 7 * 24 * time.Hour},
 		},
+		backup:                archive.Settings{Interval: 5 * time.Minute, Keep: 7 * 24 * time.Hour},
 		kafka:                 kafka.DefaultConfig(),
 		kafkaAddr:             "127.0.0.1:9092",
 		adminAddr:             "127.0.0.1:9642",

@@ -27,6 +27,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/diskreserve"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/loglimit"
@@ -237,7 +238,9 @@ func testWrite(dir string) error {
 // nodeConfig adds what the node needs in addition to the operator's settings.
 func (d *daemon) nodeConfig() cluster.Config {
 	c, given := d.cfg.Config, d.cfg.Advertise
-	c.Backup.Open = d.cfg.storeAt
+	backup := d.cfg.backup
+	backup.Open = d.cfg.storeAt
+	c.SetBackup(inside.Key{}, backup)
 	c.Advertise = fsm.Addresses{
 		Kafka: d.listeners[0].advertised(), Peer: cmp.Or(given.Peer, c.PeerBind),
 		Gossip: cmp.Or(given.Gossip, c.GossipBind), Admin: cmp.Or(given.Admin, d.cfg.adminAddr),

@@ -6,20 +6,20 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/internal/objstore"
 )
 
 // bindStoreFlags binds the settings of backups.
 func bindStoreFlags(f *pflag.FlagSet, c *config) {
-	f.Var(input.TextFlag(&c.Backup.URL), "store",
+	f.Var(input.TextFlag(&c.backup.URL), "store",
 		"where to keep backups: a directory that all nodes share, or s3://BUCKET/PREFIX?endpoint=URL&region=REGION")
 	f.Var(input.PathFlag(&c.storeCredentials), "store-credentials",
 		"file with aws_access_key_id and aws_secret_access_key (default: the variables of those names, in capitals)")
-	f.Var(input.DurationFlag(&c.Backup.Interval), "backup-interval", "time between two backups")
-	f.Var(input.DurationFlag(&c.Backup.Keep), "backup-keep",
+	f.Var(input.DurationFlag(&c.backup.Interval), "backup-interval", "time between two backups")
+	f.Var(input.DurationFlag(&c.backup.Keep), "backup-keep",
 		"how long to keep backups, including the records of deleted topics")
 	f.Var(input.PathFlag(&c.backupKeyFile), "backup-key-file",
 		"file with 32 bytes in base64 that encrypt users' password hashes; without it, backups omit them")
@@ -27,7 +27,7 @@ func bindStoreFlags(f *pflag.FlagSet, c *config) {
 
 // checkStore validates the settings of backups, and loads their secrets. It does not contact the store.
 func (c *config) checkStore(refuse refuser) {
-	b := &c.Backup
+	b := &c.backup
 	if b.URL != "" {
 		if err := c.openStore(); err != nil {
 			refuse("--store: %w", err)
@@ -39,9 +39,9 @@ func (c *config) checkStore(refuse refuser) {
 	if b.Interval < time.Second {
 		refuse("--backup-interval %s: want 1s or more", b.Interval)
 	}
-	if b.Keep < b.Interval || b.Keep > cluster.MaxBackupKeep {
+	if b.Keep < b.Interval || b.Keep > limits.BackupKeep {
 		refuse("--backup-keep %s: want at least --backup-interval %s, and at most %d days", b.Keep, b.Interval,
-			cluster.MaxBackupKeep/(24*time.Hour))
+			limits.BackupKeep/(24*time.Hour))
 	}
 	if c.backupKeyFile != "" {
 		var err error
@@ -53,12 +53,12 @@ func (c *config) checkStore(refuse refuser) {
 }
 
 func (c *config) openStore() error {
-	at, err := objstore.Parse(c.Backup.URL)
+	at, err := objstore.Parse(c.backup.URL)
 	if err != nil {
 		return err
 	}
-	c.Backup.URL = at.String()
-	c.Backup.Store, err = c.storeAt(c.Backup.URL)
+	c.backup.URL = at.String()
+	c.backup.Store, err = c.storeAt(c.backup.URL)
 	return err
 }
 

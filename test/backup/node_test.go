@@ -17,7 +17,9 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
@@ -36,16 +38,18 @@ const rarely, often = time.Hour, 200 * time.Millisecond
 
 // startNode starts a node that keeps its points for one interval.
 func startNode(t testing.TB, s objstore.Store, interval time.Duration) node {
-	return startNodeWith(t, cluster.BackupSettings{Store: s, Interval: interval, Keep: interval})
+	return startNodeWith(t, archive.Settings{Store: s, Interval: interval, Keep: interval})
 }
 
-func startNodeWith(t testing.TB, settings cluster.BackupSettings) node {
+func startNodeWith(t testing.TB, settings archive.Settings) node {
 	peer, gossip, dir := transporttest.FreeAddr(t), transporttest.FreeAddr(t), t.TempDir()
-	n := node{must(cluster.Start(cluster.Config{
+	cfg := cluster.Config{
 		Name: "n1", DataDir: dir, PeerBind: peer, GossipBind: gossip, Join: []string{peer}, BootstrapExpect: 1,
 		Advertise:   fsm.Addresses{Peer: peer, Gossip: gossip, Kafka: "127.0.0.1:1"},
-		OnDiskStall: func(time.Duration) {}, Log: hclog.NewNullLogger(), Backup: settings,
-	})), t, dir}
+		OnDiskStall: func(time.Duration) {}, Log: hclog.NewNullLogger(),
+	}
+	cfg.SetBackup(inside.Key{}, settings)
+	n := node{must(cluster.Start(cfg)), t, dir}
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
 		defer cancel()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
 )
@@ -177,10 +178,10 @@ func TestStore_AnEmptyOneNeedsAClaim(t *testing.T) {
 	if contains(t, n.request()(), "none of this cluster's points"); len(s.keys("")) > 0 {
 		t.Errorf("the store has %q", s.keys(""))
 	}
-	_, err := n.Backups().Purge(t.Context(), "orders")
+	_, err := n.Backups(inside.Key{}).Purge(t.Context(), "orders")
 	contains(t, fmt.Sprint(err), "none of this cluster's points")
-	contains(t, n.Backups().Check(t.Context(), nil).Disagreement, "none of this cluster's points")
-	if _, forgotten, err := n.Backups().Claim(t.Context()); forgotten == 0 || err != nil {
+	contains(t, n.Backups(inside.Key{}).Check(t.Context(), nil).Disagreement, "none of this cluster's points")
+	if _, forgotten, err := n.Backups(inside.Key{}).Claim(t.Context()); forgotten == 0 || err != nil {
 		t.Fatalf("forgot %d points: %v", forgotten, err)
 	}
 	n.backUp()

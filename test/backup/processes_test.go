@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -30,7 +29,7 @@ func storeFlags(t testing.TB, url string, more ...string) []string {
 
 // seaweed starts a real S3 server, and returns the URL of a store on it.
 func seaweed(t testing.TB) (url string, client *minio.Core) {
-	client, err := external.StartSeaweed(t, "backups", keyID, keySecret)
+	client, err := runSeaweed(t, "backups", keyID, keySecret)
 	if err != nil {
 		t.Fatalf("start SeaweedFS: %v", err)
 	}

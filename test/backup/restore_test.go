@@ -14,9 +14,9 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/test/harness"
@@ -26,7 +26,7 @@ import (
 
 // startTarget starts an empty node without a store of its own. Every URL means s to it.
 func startTarget(t testing.TB, s objstore.Store, key string) node {
-	settings := cluster.BackupSettings{Open: func(string) (objstore.Store, error) { return s, nil }}
+	settings := archive.Settings{Open: func(string) (objstore.Store, error) { return s, nil }}
 	if key != "" {
 		settings.Key = must(archive.ReadKey(privateFile(t, key)))
 	}
@@ -35,10 +35,10 @@ func startTarget(t testing.TB, s objstore.Store, key string) node {
 
 // restore returns the refusal of a restore, or the failure with which it ends.
 func (n node) restore(req adminapi.RestoreRequest) error {
-	if n.Backups().Store == nil {
+	if n.Backups(inside.Key{}).Store == nil {
 		req.From = "/source"
 	}
-	_, err := n.Restores().Begin(n.t.Context(), req)
+	_, err := n.Restores(inside.Key{}).Begin(n.t.Context(), req)
 	return cmp.Or(err, n.awaitRestore())
 }
 
@@ -67,7 +67,7 @@ func (n node) wantValues(topic, want string) {
 		end, err = n.Engine().EndOffset(r, vtop.AnyEpoch)
 		return err
 	})
-	log := n.Backups().Disk.Get(r)
+	log := n.Backups(inside.Key{}).Disk.Get(r)
 	for at := log.Start(); at < end.Offset; {
 		batches, next, _, err := log.ReadPeer(at, 1<<20, end.Offset, nil)
 		must(0, err)
@@ -127,7 +127,7 @@ func TestRestore_ToEachPointInTime(t *testing.T) {
 	must(target.Propose(t.Context(), &fsm.AlterDefaults{Set: map[string]string{"retention.bytes": "5000000"}}))
 	dry := one
 	dry.From, dry.DryRun = "/source", true
-	contains(t, fmt.Sprint(must(target.Restores().Begin(t.Context(), dry)).Notes), "retention.bytes=5000000, but were none")
+	contains(t, fmt.Sprint(must(target.Restores(inside.Key{}).Begin(t.Context(), dry)).Notes), "retention.bytes=5000000, but were none")
 	must(0, target.restore(one))
 	target.write(target.rangeOf("before"), "x")
 	target.wantValues("before", "a b c x")
@@ -171,7 +171,7 @@ func TestRestore_NeedsTheKeyOfThePasswords(t *testing.T) {
 	refused(t, startTarget(t, s, "").restore(adminapi.RestoreRequest{}), "has no --backup-key-file")
 	target := startTarget(t, s, "A"+storedKey[1:])
 	refused(t, target.restore(adminapi.RestoreRequest{}), "another key", "--without-passwords")
-	plan := must(target.Restores().Begin(t.Context(), adminapi.RestoreRequest{From: "/source", WithoutPasswords: true}))
+	plan := must(target.Restores(inside.Key{}).Begin(t.Context(), adminapi.RestoreRequest{From: "/source", WithoutPasswords: true}))
 	must(0, target.awaitRestore())
 	_, exists := target.State().Access().User("alice")
 	if contains(t, fmt.Sprint(plan.Notes), "create them again: alice"); exists ||
@@ -189,7 +189,7 @@ func TestRestore_WaitsForTheStoreUntilItIsCancelled(t *testing.T) {
 	target := startTarget(t, openStore(t, s3.URL, limit), "")
 	begin := func() *adminapi.RestorePlan {
 		s3.Inject(faultys3.On("GET .*"+stuck.Topic.String()+"/0/", faultys3.Refuse(http.StatusForbidden, "AccessDenied")))
-		plan := must(target.Restores().Begin(t.Context(), adminapi.RestoreRequest{From: "/source"}))
+		plan := must(target.Restores(inside.Key{}).Begin(t.Context(), adminapi.RestoreRequest{From: "/source"}))
 		target.await("a report", func(fsm.Backups) bool {
 			job := target.State().Restore()
 			return strings.Contains(job.Waiting, "AccessDenied") && job.Copied > 0
@@ -201,7 +201,7 @@ func TestRestore_WaitsForTheStoreUntilItIsCancelled(t *testing.T) {
 	}
 	_, err := target.CreateTopic(t.Context(), "quick", 1, 1, nil)
 	refused(t, err, "is being restored")
-	must(0, target.Restores().Cancel(t.Context()))
+	must(0, target.Restores(inside.Key{}).Cancel(t.Context()))
 	target.wantNoReplicas()
 
 	begin()

@@ -8,9 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
@@ -116,7 +117,7 @@ func TestSweep_DeletesNothingWhileAKeptPointIsMissing(t *testing.T) {
 	s3 := faultys3.Start(t)
 	s := openStore(t, s3.HealthyURL, 0)
 	s3.Inject(faultys3.On("GET .*/checks/$", denied)) // a sweep that fails is repeated after every point
-	n := startNodeWith(t, cluster.BackupSettings{Store: openStore(t, s3.URL, 0), Interval: often, Keep: time.Hour})
+	n := startNodeWith(t, archive.Settings{Store: openStore(t, s3.URL, 0), Interval: often, Keep: time.Hour})
 	r := n.create("orders")
 	n.write(r, "a")
 	n.backUp()
@@ -129,7 +130,7 @@ func TestSweep_DeletesNothingWhileAKeptPointIsMissing(t *testing.T) {
 	}
 	n.awaitStuck("store claim")
 	s.awaitKeys("-slice", 1)
-	if _, forgotten, err := n.Backups().Claim(t.Context()); forgotten != len(points) || err != nil {
+	if _, forgotten, err := n.Backups(inside.Key{}).Claim(t.Context()); forgotten != len(points) || err != nil {
 		t.Fatalf("forgot %d of %d points: %v", forgotten, len(points), err)
 	}
 	s.awaitKeys("-slice", 0)
@@ -138,12 +139,12 @@ func TestSweep_DeletesNothingWhileAKeptPointIsMissing(t *testing.T) {
 // A copy of the cluster has run for weeks.
 func TestClaim_MorePointsThanTheMetadataLists(t *testing.T) {
 	n, _, s := startOnFaultyS3(t, often)
-	for id := range uint64(fsm.MaxPoints + 1) {
+	for id := range uint64(limits.Points + 1) {
 		p := &archive.Point{Cluster: n.State().Cluster().ID, Point: fsm.Point{ID: id + 1, Index: 1, At: 1}}
 		must(0, objstore.PutBytes(t.Context(), s, p.Key().String(), must(p.Encode())))
 	}
 	n.awaitStuck("Stop any copy")
-	if claimed, _, err := n.Backups().Claim(t.Context()); claimed != fsm.MaxPoints+1 || err != nil {
+	if claimed, _, err := n.Backups(inside.Key{}).Claim(t.Context()); claimed != limits.Points+1 || err != nil {
 		t.Fatalf("claimed %d points: %v", claimed, err)
 	}
 	s.awaitKeys("/points/1970", 0)
@@ -154,17 +155,17 @@ func TestPurge_RemovesOnlyDeletedTopicsOfTheName(t *testing.T) {
 	old := n.create("orders")
 	n.write(old, "private")
 	n.backUp()
-	_, err := n.Backups().Purge(t.Context(), "orders")
+	_, err := n.Backups(inside.Key{}).Purge(t.Context(), "orders")
 	contains(t, fmt.Sprint(err), "exists; delete it first")
 	must(0, n.DeleteTopic(t.Context(), old.Topic))
 	n.write(n.create("orders"), "new")
 	n.backUp()
 
 	s3.Inject(faultys3.On("DELETE ", denied))
-	_, err = n.Backups().Purge(t.Context(), "orders")
+	_, err = n.Backups(inside.Key{}).Purge(t.Context(), "orders")
 	contains(t, fmt.Sprint(err), "purge again")
 	s3.Inject(faultys3.None)
-	deleted := must(n.Backups().Purge(t.Context(), "orders"))
+	deleted := must(n.Backups(inside.Key{}).Purge(t.Context(), "orders"))
 	if v, left := s.verify(), s.keys("/segments/"); deleted.Objects != 1 || len(left) != 1 || len(v.Broken) > 0 {
 		t.Errorf("deleted %+v and left %q: %+v", deleted, left, v)
 	}
@@ -179,7 +180,7 @@ func TestPurge_ATopicThatOnlyAFailedAttemptHas(t *testing.T) {
 	contains(t, n.request()(), "AccessDenied")
 	must(0, n.DeleteTopic(t.Context(), r.Topic))
 	n.request()()
-	if deleted := must(n.Backups().Purge(t.Context(), "orders")); deleted.Objects == 0 || len(s.keys("/segments/")) > 0 {
+	if deleted := must(n.Backups(inside.Key{}).Purge(t.Context(), "orders")); deleted.Objects == 0 || len(s.keys("/segments/")) > 0 {
 		t.Errorf("deleted %+v, and left %q", deleted, s.keys("/segments/"))
 	}
 }

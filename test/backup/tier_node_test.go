@@ -12,9 +12,9 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
@@ -38,7 +38,7 @@ func (n node) sealEach(r vtop.Range, values ...string) {
 func (n node) awaitTiered(r vtop.Range, segments int32) {
 	n.t.Helper()
 	n.awaitRange(r, "tiered segments", func(rg *fsm.Range) bool {
-		log := n.Backups().Disk.Get(r)
+		log := n.Backups(inside.Key{}).Disk.Get(r)
 		return rg.Tier.Segments == segments && rg.Tier.Borrowed == 0 && log != nil && log.Start() == rg.LogStart
 	})
 }
@@ -84,7 +84,7 @@ func (n node) awaitTrouble(part string) {
 	n.t.Helper()
 	harness.Eventually(n.t, limit, "a trouble with "+part, func() error {
 		var errs []error
-		for _, t := range n.Tiering().Troubles() {
+		for _, t := range n.Tiering(inside.Key{}).Troubles() {
 			if errs = append(errs, t.Err); strings.Contains(t.Err.Error(), part) {
 				return nil
 			}
@@ -193,7 +193,7 @@ func TestTier_AnUndeletedTopicKeepsWhatItBorrows(t *testing.T) {
 	t.Parallel()
 	s3 := faultys3.Start(t)
 	s := openStore(t, s3.HealthyURL, 0)
-	n := startNodeWith(t, cluster.BackupSettings{Store: openStore(t, s3.URL, limit), URL: s3.URL, Interval: often,
+	n := startNodeWith(t, archive.Settings{Store: openStore(t, s3.URL, limit), URL: s3.URL, Interval: often,
 		Keep: 3 * time.Second})
 	former := n.create("old", tiered()...)
 	n.sealEach(former, "a", "b")
@@ -202,9 +202,9 @@ func TestTier_AnUndeletedTopicKeepsWhatItBorrows(t *testing.T) {
 	n.remove(former)
 	must(n.undelete(adminapi.UndeleteRequest{Topic: "old"}))
 	n.awaitTrouble("AccessDenied")
-	_, _, err := n.Backups().Claim(t.Context()) // a young process refuses any purge
+	_, _, err := n.Backups(inside.Key{}).Claim(t.Context()) // a young process refuses any purge
 	must(0, err)
-	_, err = n.Backups().Purge(t.Context(), "old")
+	_, err = n.Backups(inside.Key{}).Purge(t.Context(), "old")
 	refused(t, err, "still needs")
 	restored := n.State().Restore().Ended
 	n.await("the earlier points expire", func(b fsm.Backups) bool {
@@ -229,7 +229,7 @@ func TestTier_ARestoreCopiesOnlyIntactObjects(t *testing.T) {
 	key, own := n.tierKey(r, 0), openStore(t, t.TempDir(), 0)
 	object := s.bytes(key)
 	s.put(key, withLastByteChanged(object))
-	target := startNodeWith(t, cluster.BackupSettings{Store: own, URL: "/own", Interval: often, Keep: time.Hour,
+	target := startNodeWith(t, archive.Settings{Store: own, URL: "/own", Interval: often, Keep: time.Hour,
 		Open: func(string) (objstore.Store, error) { return s, nil }})
 	harness.Eventually(t, limit, "a restore", func() error { // the source's points expire quickly
 		return target.restore(adminapi.RestoreRequest{From: "/source"})
@@ -259,8 +259,8 @@ func TestTier_ARestoreKeepsTheProducerState(t *testing.T) {
 	target := startTarget(t, s, "")
 	must(0, target.restore(adminapi.RestoreRequest{}))
 	target.wantFetched("old", "a b")
-	want := must(n.Backups().Disk.Get(r).ProducersAt(2))
-	if got := must(target.Backups().Disk.Get(r).ProducersAt(2)); !bytes.Equal(got, want) || len(want) == 0 {
+	want := must(n.Backups(inside.Key{}).Disk.Get(r).ProducersAt(2))
+	if got := must(target.Backups(inside.Key{}).Disk.Get(r).ProducersAt(2)); !bytes.Equal(got, want) || len(want) == 0 {
 		t.Errorf("the producer state is %x, want %x", got, want)
 	}
 }
@@ -276,12 +276,12 @@ func TestTier_APurgeSparesWhatADeletedTopicHasBorrowed(t *testing.T) {
 	must(0, n.restore(adminapi.RestoreRequest{Topics: []string{"old"}, As: "copy"}))
 	n.remove(n.rangeOf("copy"))
 	n.remove(r)
-	_, _, err := n.Backups().Claim(t.Context())
+	_, _, err := n.Backups(inside.Key{}).Claim(t.Context())
 	must(0, err)
-	_, err = n.Backups().Purge(t.Context(), "old")
+	_, err = n.Backups(inside.Key{}).Purge(t.Context(), "old")
 	refused(t, err, "copy/0", "purge that topic first")
-	must(n.Backups().Purge(t.Context(), "copy"))
-	must(n.Backups().Purge(t.Context(), "old"))
+	must(n.Backups(inside.Key{}).Purge(t.Context(), "copy"))
+	must(n.Backups(inside.Key{}).Purge(t.Context(), "old"))
 }
 
 func TestTier_ARestoreRefusesSettingsThatDeleteTheTier(t *testing.T) {
@@ -301,7 +301,7 @@ func TestTier_ARestoreRefusesSettingsThatDeleteTheTier(t *testing.T) {
 func TestTier_StopsWhileTheStoreLacksAPoint(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, t.TempDir(), 0)
-	n := startNodeWith(t, cluster.BackupSettings{Store: s, Interval: often, Keep: time.Hour})
+	n := startNodeWith(t, archive.Settings{Store: s, Interval: often, Keep: time.Hour})
 	r := n.create("old", tiered()...)
 	n.backUp()
 	n.backUp()
@@ -311,7 +311,7 @@ func TestTier_StopsWhileTheStoreLacksAPoint(t *testing.T) {
 	if n.awaitTrouble("store claim"); n.State().TieredCount() > 0 {
 		t.Error("a segment is tiered")
 	}
-	_, _, err := n.Backups().Claim(t.Context())
+	_, _, err := n.Backups(inside.Key{}).Claim(t.Context())
 	must(0, err)
 	n.awaitTiered(r, 1)
 }
@@ -322,7 +322,7 @@ func TestTier_RecordsThatOnlyTheDiskHasDroppedAreNotSkipped(t *testing.T) {
 	r := n.create("old", "remote.storage.enable=true", "local.retention.ms=3600000")
 	n.sealEach(r, "a", "b")
 	n.backUp()
-	must(0, n.Backups().Disk.Get(r).SetLogStart(1))
+	must(0, n.Backups(inside.Key{}).Disk.Get(r).SetLogStart(1))
 	res, err := n.Engine().Fetch(r, vtop.FetchSpec{AtLeastOne: true, ClientEpoch: vtop.AnyEpoch, LastFetchedEpoch: -1},
 		nil)
 	if errors.Is(err, vtop.ErrOffsetOutOfRange) || res.LogStart != 0 {
@@ -345,9 +345,9 @@ func TestTier_ALostStoreIsNeitherRestoredNorClaimed(t *testing.T) {
 	for _, key := range s.keys("") {
 		must(0, s.Delete(t.Context(), key))
 	}
-	_, _, err := n.Backups().Claim(t.Context())
+	_, _, err := n.Backups(inside.Key{}).Claim(t.Context())
 	refused(t, err, "only copy", "old/0")
 	must(n.Engine().DeleteRecords(t.Context(), r, 1))
-	_, _, err = n.Backups().Claim(t.Context())
+	_, _, err = n.Backups(inside.Key{}).Claim(t.Context())
 	must(0, err)
 }

@@ -77,9 +77,9 @@ func sendFirstBatchesWithoutALease(t *testing.T, c *harness.Cluster, host *repor
 func TestDelivery_TransactionOnADelayedNode(t *testing.T) {
 	host := reporters.Start(t, reporters.Librdkafka)
 	c := harness.New(t, harness.Options{Nodes: 3, Flags: steady})
-	var proxies []*harness.PeerProxy
+	var proxies []*peerProxy
 	for _, n := range c.Nodes {
-		proxies = append(proxies, harness.NewPeerProxy(n))
+		proxies = append(proxies, newPeerProxy(t, n))
 		n.Start()
 	}
 	c.WaitReady()
@@ -99,7 +99,7 @@ func TestDelivery_TransactionOnADelayedNode(t *testing.T) {
 	flushProducers(t, p)
 	// AddPartitionsToTxn waits 0.5 s for the delayed node, which then tries for 1 s to verify each batch. So the second
 	// batch is sent before the first is refused, and the delay ends before the second is refused.
-	proxies[delayed.Index].Hold(2 * time.Second)
+	proxies[delayed.Index].hold(2 * time.Second)
 	p.Send("t", 1)
 	time.Sleep(1200 * time.Millisecond)
 	p.Send("t", 1)

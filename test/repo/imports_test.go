@@ -14,7 +14,8 @@ const module = "github.com/vtop-log/vtop"
 const featureTable = "internal/feature"
 
 // everywhere lists the packages that all others may import.
-var everywhere = []string{featureTable, "internal/diskreserve", "internal/input", "internal/parallel", "internal/plain"}
+var everywhere = []string{featureTable, "internal/diskreserve", "internal/input", "internal/inside", "internal/limits",
+	"internal/parallel", "internal/plain"}
 
 // layers lists for each package all packages of this module that it may import. A prefix ending in "/..." includes the
 // packages below it. All other imports are forbidden: packages import only lower layers, never siblings, and nothing
@@ -32,6 +33,8 @@ var layers = []struct {
 	{featureTable, nil, "the table of feature levels is below everything that has a format, so all may import it"},
 	{"internal/diskreserve", nil, "the store, Raft and the daemon each keep one of the reserves of a disk"},
 	{"internal/input", nil, "all that reads what people type or save uses one set of parsers"},
+	{"internal/inside", nil, "any package may close a method to other modules"},
+	{"internal/limits", nil, "constants that all layers share"},
 	{"internal/origin", nil, "the admin port and the console refuse foreign web pages by the same rules"},
 	{"internal/doctest", nil, "tests of any package compare the docs with its tables"},
 	{"internal/parallel", nil, "all loops with a limited number of goroutines use one function"},

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/test/history"
@@ -17,9 +16,9 @@ import (
 
 const backupInterval, backupKeep = time.Second, 6 * time.Second
 
-// RunBackups is like RunTransactions, in a cluster that takes backups all the time. In a third of the runs, the topic
+// runBackups is like RunTransactions, in a cluster that takes backups all the time. In a third of the runs, the topic
 // is tiered.
-func RunBackups(seed uint64) Result {
+func runBackups(seed uint64) Result {
 	p := newPlan(seed)
 	p.planTransactions(seed)
 	if _, set := p.config["segment.ms"]; !set && seed%2 == 0 {
@@ -40,7 +39,7 @@ func RunBackups(seed uint64) Result {
 	})
 }
 
-func (p *process) backupSettings() (s cluster.BackupSettings) {
+func (p *process) backupSettings() (s archive.Settings) {
 	if b := p.host.world.bucket; b != nil {
 		s.URL, s.Interval, s.Keep = "/bucket", backupInterval, backupKeep
 		s.Store = bucketClient{bucket: b, p: p}

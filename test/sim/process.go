@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/internal/resend"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/test/simnet"
@@ -154,8 +155,8 @@ func (p *process) startCore() error {
 	w := p.host.world
 	cfg := cluster.Config{
 		Name: p.host.name, NodeTimeout: 2 * time.Second, LeaseTime: 4 * time.Second, HealAfter: 8 * time.Second, Log: p.log,
-		Backup: p.backupSettings(),
 	}
+	cfg.SetBackup(inside.Key{}, p.backupSettings())
 	core, err := cluster.StartCore(cfg, p.machine, p.store, p.mux, cluster.Env{
 		Self: p.self, Clock: w.clock,
 		Quorum: quorum{p}, Voters: w.names, CaughtUp: p.caughtUp, CatchUp: p.readMetadata, VoterGone: func(vtop.NodeName) {},

@@ -115,7 +115,7 @@ func TestTransactionRuns(t *testing.T) {
 
 // TestBackupRuns is the simulation with transactions and an object store.
 func TestBackupRuns(t *testing.T) {
-	if total, ran := (scenario{RunBackups, "sim-backups"}).runSeeds(t, 6); total.tiered == 0 && !t.Failed() && ran >= 6 {
+	if total, ran := (scenario{runBackups, "sim-backups"}).runSeeds(t, 6); total.tiered == 0 && !t.Failed() && ran >= 6 {
 		t.Fatalf("%d runs have tiered no segment", ran)
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/test/simnet"
 )
 
@@ -231,7 +232,7 @@ func TestPoint_RetentionOutrunsTheStore(t *testing.T) {
 	runWithStore(t, func(ctx context.Context, w *world) {
 		w.leader(func(p *process) {
 			set := map[string]string{"retention.ms": "4000", "segment.ms": "1000"}
-			if _, err := p.core.Load().Backups().Propose(ctx, &fsm.AlterTopicConfig{Topic: w.topic, Set: set}); err != nil {
+			if _, err := p.core.Load().Backups(inside.Key{}).Propose(ctx, &fsm.AlterTopicConfig{Topic: w.topic, Set: set}); err != nil {
 				w.oracle.fail("set the retention: %v", err)
 			}
 		})

@@ -70,7 +70,7 @@ func (s *Service) handleCheck(ctx context.Context, from transport.Caller,
 	return &peerpb.CheckStoreResponse{Failure: textOf(err)}, nil
 }
 
-func (s Settings) differingFlags(req *peerpb.CheckStoreRequest) (flags []string) {
+func (s *Config) differingFlags(req *peerpb.CheckStoreRequest) (flags []string) {
 	sameKey := len(req.GetKeyProof()) == 0
 	if s.Key != nil {
 		_, err := s.Key.Open(nil, nil, req.GetKeyProof(), nil)

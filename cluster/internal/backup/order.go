@@ -7,6 +7,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
@@ -68,7 +69,7 @@ func (e nodeError) Is(target error) bool {
 
 // send gives an order to a node, which may be this one.
 func (s *Service) send(ctx context.Context, node vtop.NodeName, o *order) (res *result, err error) {
-	ctx, cancel := context.WithTimeout(ctx, transport.MaxLongCall)
+	ctx, cancel := context.WithTimeout(ctx, limits.LongCall)
 	defer cancel()
 	if node == s.Self {
 		res = s.obey(ctx, o)

@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/internal/objstore"
 )
 
@@ -24,7 +25,7 @@ var (
 )
 
 // settleTime is how long a cluster that may be a copy gives its original to write a point, before it deletes anything.
-func (s Settings) settleTime() time.Duration { return 3 * s.Interval }
+func (s *Config) settleTime() time.Duration { return 3 * s.Interval }
 
 // untilSureOf returns the time until this process would have noticed an original with which it shares what existed at a
 // time, in Unix milliseconds.
@@ -114,7 +115,7 @@ func (s *Service) Claim(ctx context.Context) (claimed, forgotten int, _ error) {
 		}
 	}
 	unknown := foreign(before, foreign(b, keys))
-	if len(b.Points)+len(unknown) > fsm.MaxPoints-crowded { // the metadata cannot list them all until the next sweep
+	if len(b.Points)+len(unknown) > limits.Points-crowded { // the metadata cannot list them all until the next sweep
 		if cmd.Expire, err = s.expiredWith(b, unknown); err != nil {
 			return 0, 0, err
 		}

@@ -8,7 +8,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"crypto/cipher"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -20,29 +19,16 @@ import (
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 )
 
-// Settings are the operator's choices. They should be the same on all nodes.
-type Settings struct {
-	// Store is nil if the node has none. URL names it.
-	Store objstore.Store
-	URL   string
-	// Interval is the time between two points, and Keep the age at which a point expires. A store needs both.
-	Interval, Keep time.Duration
-	// Key encrypts the credentials of users. Without one, a point does not have them.
-	Key cipher.AEAD
-	// Open returns the store at another URL, for a restore. If it is nil, only Store can be read.
-	Open func(url string) (objstore.Store, error)
-}
-
 // Config is what the service needs from its node. All fields are required.
 type Config struct {
-	Settings
+	archive.Settings
 	Self    vtop.NodeName
 	Machine *fsm.Machine
 	Disk    *storage.Store

@@ -13,8 +13,6 @@ const (
 	allFor, hourlyFor = 2 * time.Hour, 48 * time.Hour
 	// maxRecent limits the points that are kept only because they are recent.
 	maxRecent = 120
-	// MaxKeep keeps the number of points below fsm.MaxPoints.
-	MaxKeep = 400 * 24 * time.Hour
 )
 
 // expired returns the ids of the points that are no longer kept. The last one and the last complete one stay. The

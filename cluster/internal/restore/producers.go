@@ -7,13 +7,14 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/storage/producers"
 )
 
 // anyProducers are limits that every stored producer state meets.
-var anyProducers = producers.Limits{Max: 1 << 24, Expiry: vtop.ProducerExpiry}
+var anyProducers = producers.Limits{Max: 1 << 24, Expiry: limits.ProducerExpiry}
 
 // checkProducers refuses the topics of another cluster that know the producer id of one of this cluster's transactional
 // ids. A log would take the other producer's markers for that id's, and skip the real ones. Ids that are allocated

@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/staging"
@@ -54,7 +55,7 @@ func adoptionOf(r *archive.Range) *adoption {
 
 // send gives an order to a node, which may be this one.
 func (s *Service) send(ctx context.Context, node vtop.NodeName, o *order) error {
-	ctx, cancel := context.WithTimeout(ctx, transport.MaxLongCall)
+	ctx, cancel := context.WithTimeout(ctx, limits.LongCall)
 	defer cancel()
 	if node == s.Self {
 		return s.obey(ctx, o)

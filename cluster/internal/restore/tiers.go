@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/defaults"
+	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -68,9 +69,9 @@ func (p *planner) planTiers() error {
 	for i, t := range p.topics {
 		for _, r := range t.Ranges {
 			p.out.Topics[i].TieredBytes += r.TierSums().Bytes
-			if slices.ContainsFunc(r.Tier, func(seg fsm.StoredSegment) bool { return len(seg.Lenders) == fsm.MaxLenders }) {
+			if slices.ContainsFunc(r.Tier, func(seg fsm.StoredSegment) bool { return len(seg.Lenders) == limits.Lenders }) {
 				return refusef("%s was restored %d times without copying its tiered records: restore a point of an earlier "+
-					"cluster", t.Name, fsm.MaxLenders)
+					"cluster", t.Name, limits.Lenders)
 			}
 		}
 		if err := p.checkTierSettings(t); err != nil && p.out.Topics[i].TieredBytes > 0 {

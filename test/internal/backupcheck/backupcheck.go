@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/storage/producers"
 )
@@ -26,7 +27,7 @@ type Log struct {
 	producers *producers.Table
 }
 
-var limits = producers.Limits{Max: 10_000, Expiry: vtop.ProducerExpiry}
+var producerLimits = producers.Limits{Max: 10_000, Expiry: limits.ProducerExpiry}
 
 // Read downloads a range. It also checks the epoch table, and that each object continues the last one's producer state.
 func Read(ctx context.Context, store objstore.Store, p *archive.Point, id vtop.Range, r *archive.Range) (_ *Log,
@@ -55,13 +56,13 @@ func Read(ctx context.Context, store objstore.Store, p *archive.Point, id vtop.R
 		}
 		state = object.Manifest.Producers
 	}
-	log.producers, err = producers.Decode(limits, state)
+	log.producers, err = producers.Decode(producerLimits, state)
 	return log, err
 }
 
 func sameProducers(a, b []byte) bool {
-	first, errA := producers.Decode(limits, a)
-	second, errB := producers.Decode(limits, b)
+	first, errA := producers.Decode(producerLimits, a)
+	second, errB := producers.Decode(producerLimits, b)
 	return errA == nil && errB == nil && bytes.Equal(first.Encode(), second.Encode())
 }
 

@@ -1,7 +1,7 @@
 package mutants
 
-// Backups lists the mutants of the simulation with a store.
-var Backups = []Mutant{
+// backups lists the mutants of the simulation with a store.
+var backups = []Mutant{
 	{"a cut includes later commits", 20, []Edit{{
 		"cluster/internal/backup/cut.go", "	return m.Commit && ", "	return false && ",
 	}}},

@@ -16,7 +16,7 @@ const root = "../../.."
 
 // TestMutants_StillApply keeps the list in step with the code.
 func TestMutants_StillApply(t *testing.T) {
-	for _, m := range slices.Concat(All, Transactions, Backups, Metadata) {
+	for _, m := range slices.Concat(All, Transactions, backups, Metadata) {
 		if _, err := Overlay(root, t.TempDir(), m.Edits); err != nil {
 			t.Errorf("%s: %v", m.Name, err)
 		}
@@ -55,7 +55,7 @@ func TestMutants_AreFound(t *testing.T) {
 			t.Run(m.Name, func(t *testing.T) { findInSim(t, m, "TestTransactionRuns") })
 		}
 	}
-	for _, m := range Backups {
+	for _, m := range backups {
 		if selected("backups: " + m.Name) {
 			t.Run(m.Name, func(t *testing.T) { findInSim(t, m, "TestBackupRuns") })
 		}

@@ -6,6 +6,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -31,7 +32,7 @@ func usages(state *fsm.State) []usage {
 			"delete the settings of unused groups with kafka-configs"},
 		{"topics", "topics", int64(state.TopicCount()), fsm.MaxTopics, "new topics", deleteTopics},
 		{"ranges", "ranges", int64(state.RangeCount()), fsm.MaxRanges, "new topics and ranges", deleteTopics},
-		{"tiered segments", "tiered segments", int64(state.TieredCount()), fsm.MaxTieredSegments, "moves to the store",
+		{"tiered segments", "tiered segments", int64(state.TieredCount()), limits.TieredSegments, "moves to the store",
 			"lower the retention of tiered topics, and raise their segment.bytes"},
 		{"users", "users", int64(users), fsm.MaxUsers, "new users", "delete unused users with 'vtopctl user delete'"},
 		{"ACLs", "ACLs", int64(state.Access().ACLs().Len()), fsm.MaxACLs, "new ACLs",

@@ -1,4 +1,6 @@
-package harness
+//go:build cluster
+
+package cluster
 
 import (
 	"context"
@@ -6,26 +8,29 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"testing"
 	"time"
+
+	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/transport/transporttest"
 )
 
-// PeerProxy is a TCP proxy in front of a node's peer port. It can delay the bytes that other nodes send on the
+// peerProxy is a TCP proxy in front of a node's peer port. It can delay the bytes that other nodes send on the
 // connections that they open, which include the Raft leader's entries. It needs neither root nor netem.
-type PeerProxy struct {
+type peerProxy struct {
 	heldUntil atomic.Pointer[time.Time]
 	wg        sync.WaitGroup
 }
 
-// NewPeerProxy makes the node advertise a proxy, which runs until the test ends. Call it before the node starts.
-func NewPeerProxy(n *Node) *PeerProxy {
-	t := n.cluster.T
+// newPeerProxy makes the node advertise a proxy, which runs until the test ends. Call it before the node starts.
+func newPeerProxy(t *testing.T, n *harness.Node) *peerProxy {
 	t.Helper()
-	listener, err := net.Listen("tcp", addrOn(t, "127.0.0.1"))
+	listener, err := net.Listen("tcp", transporttest.FreeAddr(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.Extra = append(n.Extra, "--peer-advertise", listener.Addr().String())
-	p, target := &PeerProxy{}, n.Peer
+	p, target := &peerProxy{}, n.Peer
 	p.wg.Go(func() {
 		for {
 			conn, err := listener.Accept()
@@ -39,10 +44,10 @@ func NewPeerProxy(n *Node) *PeerProxy {
 	return p
 }
 
-// Hold delays the bytes for the node until d has passed. It returns immediately.
-func (p *PeerProxy) Hold(d time.Duration) { p.heldUntil.Store(new(time.Now().Add(d))) }
+// hold delays the bytes for the node until d has passed. It returns immediately.
+func (p *peerProxy) hold(d time.Duration) { p.heldUntil.Store(new(time.Now().Add(d))) }
 
-func (p *PeerProxy) serve(ctx context.Context, peer net.Conn, target string) {
+func (p *peerProxy) serve(ctx context.Context, peer net.Conn, target string) {
 	defer peer.Close()
 	node, err := net.Dial("tcp", target)
 	if err != nil {

@@ -1,4 +1,6 @@
-package external
+//go:build cluster
+
+package backup
 
 import (
 	"errors"
@@ -13,17 +15,18 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
 
 const seaweedPackage = "seaweedfs=4.18"
 
-// StartSeaweed installs SeaweedFS from conda-forge, and runs it on loopback until the test ends. It returns a client
+// runSeaweed installs SeaweedFS from conda-forge, and runs it on loopback until the test ends. It returns a client
 // of its S3 port, which has one empty bucket and accepts only the given key.
-func StartSeaweed(t testing.TB, bucket, keyID, secret string) (*minio.Core, error) {
-	installed, err := cachedByKey("seaweedfs", []byte(seaweedPackage), func(dir string) error {
-		return Download("", "micromamba", "create", "-y", "-q", "-p", filepath.Join(dir, "env"), "--override-channels",
+func runSeaweed(t testing.TB, bucket, keyID, secret string) (*minio.Core, error) {
+	installed, err := external.Cached(strings.ReplaceAll(seaweedPackage, "=", "-"), nil, func(dir string) error {
+		return external.Download("", "micromamba", "create", "-y", "-q", "-p", filepath.Join(dir, "env"), "--override-channels",
 			"-c", "conda-forge", seaweedPackage)
 	})
 	if err != nil {
@@ -44,7 +47,7 @@ func StartSeaweed(t testing.TB, bucket, keyID, secret string) (*minio.Core, erro
 	}
 	cmd := exec.Command(filepath.Join(installed, "env", "bin", "weed"), args...)
 	cmd.Dir, cmd.Env = dir, []string{}
-	if _, err := Start(t, cmd, filepath.Join(dir, "log")); err != nil {
+	if _, err := external.Start(t, cmd, filepath.Join(dir, "log")); err != nil {
 		return nil, err
 	}
 	client, err := minio.NewCore("127.0.0.1:"+port, &minio.Options{Creds: credentials.NewStaticV4(keyID, secret, ""),

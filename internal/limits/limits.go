@@ -1,0 +1,26 @@
+// Package limits has the limits that several packages share, and that a later release may change. The value of an
+// exported constant is permanent, so they are here.
+package limits
+
+import "time"
+
+// These are rules of the state machine (I13). Another value needs a feature level.
+const (
+	// Points limits the finished points that the state lists.
+	Points = 2000
+	// TieredSegments limits those of the cluster. Further segments stay on the disks.
+	TieredSegments = 500_000
+	// Lenders limits a chain of restores, each of a point whose cluster had not copied its objects yet.
+	Lenders = 8
+	// EmptyCounts limits the counts of one fsm.EmptyOffsets.
+	EmptyCounts = 1000
+)
+
+const (
+	// BackupKeep is the highest value of --backup-keep. It keeps the number of points below Points.
+	BackupKeep = 400 * 24 * time.Hour
+	// LongCall limits the calls between nodes that can move gigabytes to or from a store.
+	LongCall = 12 * time.Hour
+	// ProducerExpiry is how long a range remembers an idempotent producer that sends nothing.
+	ProducerExpiry = 7 * 24 * time.Hour
+)
