@@ -54,7 +54,7 @@ style: ## advice on words, and on the lengths of lines and functions
 check-all: ## the long suites that .ci/run leaves out, one at a time (root; ".ci/install all" installs their tools)
 	@./tools/steps.sh "race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "sim-backups RUNS=20" "metasim RUNS=60" \
 		$(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") store-test console-test \
-		upgrade-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=617dbfb" package-test ecosystem-short
+		upgrade-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=0.2" package-test ecosystem-short
 
 # The rules of format 1 are left out: they start no goroutine, and are slow under the detector.
 # The short form also leaves out the other pure packages, and the tests that spend their time in one goroutine.
@@ -167,7 +167,7 @@ CHAOS = VTOP_BIN=$(CURDIR)/bin VTOP_CHAOS_SEED=$(SEED) VTOP_CHAOS_FAULTS=$(FAULT
 chaos: build ## inject every fault into clusters under load: SEED, RUNS=2, FAULTS=a,b, MIXED=1 (docs/internals/testing.md)
 	$(CHAOS) VTOP_CHAOS_RUNS=$(or $(RUNS),2) $(GO) test -tags cluster -count=1 -timeout 90m -v ./test/chaos
 
-chaos-mixed: build ## a short chaos run with half of the nodes on the latest release, or on MIXED=COMMIT
+chaos-mixed: build ## a short chaos run with half of the nodes on the latest release, or on MIXED=0.2
 	$(MAKE) -o build chaos RUNS=1 MIXED=$(or $(MIXED),1) FAULTS=kill-leader-of-both,kill-coordinator,power-one,wipe-disk,cut-raft-leader,flip-sealed
 
 chaos-long: build ## repeat chaos on new clusters for MINUTES=60, starting at SEED

@@ -5,7 +5,7 @@ import (
 	"math"
 )
 
-// This file keeps the names of release 991e954 working.
+// This file keeps the names of release 0.1 working.
 
 // MaxSize is the largest size in bytes that the length field can express.
 //

@@ -25,7 +25,7 @@ func (n *Node) migrate() error {
 	return migrationOf(n.cfg.FS, n.cfg.DataDir).Migrate(n.log, n.refuseOldPeers)
 }
 
-// refuseOldPeers fails if another node of the cluster still runs release 991e954. There is no way back from a
+// refuseOldPeers fails if another node of the cluster still runs release 0.1. There is no way back from a
 // migration, so an operator who upgrades node by node must be stopped before the first one.
 func (n *Node) refuseOldPeers(peers migrate.Peers) error {
 	self := transport.Self{Name: n.cfg.Name}
@@ -53,7 +53,7 @@ func (n *Node) refuseOldPeers(peers migrate.Peers) error {
 }
 
 // errFormat1 stops a command that works on the files of a stopped node.
-var errFormat1 = errors.New("has data format 1 (release 991e954), and nothing was changed: start this vtopd on it " +
+var errFormat1 = errors.New("has data format 1 (release 0.1), and nothing was changed: start this vtopd on it " +
 	"once, which migrates it without the other nodes, then stop it and run this command again")
 
 // refuseFormat1 fails for a data directory that is not migrated yet.

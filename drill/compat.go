@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/drill/audit"
 )
 
-// This file keeps the Go names and the JSON fields of release 991e954 working.
+// This file keeps the Go names and the JSON fields of release 0.1 working.
 
 // Deprecated: use Fault.
 type Blow = Fault
@@ -27,7 +27,7 @@ func (r Report) MarshalJSON() ([]byte, error) {
 }
 
 // withBothNames returns a copy in which each renamed field and its deprecated form agree. The deprecated fields count
-// only in a report without Faults, such as one that release 991e954 wrote.
+// only in a report without Faults, such as one that release 0.1 wrote.
 func (r Report) withBothNames() *Report {
 	if r.Faults == nil && r.Blows != nil {
 		r.Faults, r.Down.Faults = slices.Clone(r.Blows), r.Down.Blows

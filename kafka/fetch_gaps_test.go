@@ -37,7 +37,7 @@ func TestFetch_ReadsPastGaps(t *testing.T) {
 	}
 }
 
-// Release 617dbfb compacts "a:1 b:1", a new epoch, and "c:1 c:null" to the first two of these batches. kafka-go 0.4.51
+// Release 0.2 compacts "a:1 b:1", a new epoch, and "c:1 c:null" to the first two of these batches. kafka-go 0.4.51
 // continues at offset 1 after a response without any record, and at the end of the last batch otherwise.
 func TestFetch_RangeThatEndsWithoutARecord(t *testing.T) {
 	records := func(epoch vtop.Epoch, last vtop.Offset) batch.Batch {

@@ -150,6 +150,12 @@ for path in /usr/bin/vtopd /etc/vtop /var/lib/vtop; do
   [ ! -e "$path" ] || fail "$path exists: run this test on a machine where vtop is not installed"
 done
 
+step "the packages have the number of the release"
+number=$(bin/static/vtopd --version | sed 's/.* v\([0-9]*\.[0-9]*\).*/\1/')
+for version in "$(dpkg-deb --field bin/package/*.deb Version)" "$(rpm -qp --qf '%{VERSION}' bin/package/*.rpm)"; do
+  [[ $number != 0.0 && $version = "$number".* ]] || fail "a package has the version $version, and vtopd the number $number"
+done
+
 step "lintian"
 lintian --allow-root --fail-on error,warning bin/package/*.deb
 
@@ -163,7 +169,7 @@ chroot bin/static /vtopd --version
 chroot bin/static /vtopctl version
 
 cache=${VTOP_TEST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/vtop-tests}
-releases=$(sed -n 's/.*{Commit: "\([0-9a-f]*\)", Format: 2.*/\1/p' test/internal/release/release.go)
+releases=$(sed -n 's/.*, Commit: "\([0-9a-f]*\)", Format: 2.*/\1/p' test/internal/release/release.go)
 [ -n "$releases" ] || fail "found no release of format 2 in test/internal/release/release.go"
 declare -A release_packages=()
 for release in $releases; do

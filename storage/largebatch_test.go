@@ -10,7 +10,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Release 617dbfb takes a batch of more than 16 MiB for damage.
+// Release 0.2 takes a batch of more than 16 MiB for damage.
 func TestAppendLead_ALargeBatchWaitsForItsLevel(t *testing.T) {
 	s, l := newLogOn(t, vfs.NewCrashFS(1), func(o *Options) { o.MaxBatchBytes = 0 })
 	large := plainBatch(1, 16<<20, 1)

@@ -7,7 +7,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Release 991e954 takes an identity that it cannot read for damaged, and replaces it. But it first creates the
+// Release 0.1 takes an identity that it cannot read for damaged, and replaces it. But it first creates the
 // directory trash, and exits if that fails. So before the store records a level, it puts a file in that place, and from
 // then on uses the directory deleted.
 

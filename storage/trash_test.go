@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Release 991e954 must never see the new identity without the file that keeps it out.
+// Release 0.1 must never see the new identity without the file that keeps it out.
 func TestSetLevel_SurvivesAFaultAtEveryStep(t *testing.T) {
 	for step, done := 0, false; !done; step++ {
 		fsys, _ := stoppedLog(t)

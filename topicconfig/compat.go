@@ -1,6 +1,6 @@
 package topicconfig
 
-// This file keeps the names of release 991e954 working.
+// This file keeps the names of release 0.1 working.
 
 // BatchLimit returns the size limit of a batch in bytes.
 //

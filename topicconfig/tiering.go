@@ -42,7 +42,7 @@ func ParseTiering(config map[string]string) Tiering {
 	return t
 }
 
-// CheckTiering returns why the tiering that valid settings ask for cannot work, by Kafka's rules. Release 62ba44a
+// CheckTiering returns why the tiering that valid settings ask for cannot work, by Kafka's rules. Release 0.3
 // accepts such settings, so only a topic with tiered records refuses them: see ValidateTiered.
 func CheckTiering(config map[string]string) error {
 	if !isTrue(config, RemoteStorageEnable) {

@@ -66,7 +66,7 @@ func TestSilence_EndsWhenTheNodeReturns(t *testing.T) {
 	}
 }
 
-// Release 617dbfb stops at a command with a field that it does not know. Even a refused one would take a Raft index.
+// Release 0.2 stops at a command with a field that it does not know. Even a refused one would take a Raft index.
 func TestSilence_IsNotRecordedAtTheFirstLevel(t *testing.T) {
 	runAtLevel(t, fsm.LevelFirst, 3*time.Second, time.Hour, func(w *world) {
 		w.silenceN3()

@@ -110,7 +110,7 @@ func listTopicNames(names []string) string {
 }
 
 // tierNotes names the topics whose settings for tiering cannot work, and a running copy. Those are no problems: release
-// 62ba44a accepts such settings, and calls the cluster healthy.
+// 0.3 accepts such settings, and calls the cluster healthy.
 func tierNotes(n *cluster.Node) (notes []string) {
 	st, off := n.State(), n.Tiering(inside.Key{}).WhyOff()
 	var reasons []string

@@ -31,7 +31,7 @@ type addresses struct {
 	known *knownPeers
 	// candidates are reported addresses of peers that were not checked yet.
 	candidates *candidates
-	// oldPeer is set once a node of release 991e954 was reported in the log.
+	// oldPeer is set once a node of release 0.1 was reported in the log.
 	oldPeer atomic.Bool
 	// calling: a node is being asked why it has another Raft server id than expected.
 	calling atomic.Bool

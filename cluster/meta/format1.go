@@ -16,11 +16,11 @@ import (
 
 // A cluster that was migrated from data format 1 has two more duties (docs/internals/format.md):
 //
-//   - It keeps nodes of release 991e954 out. Their Raft would accept this node's messages and votes, but they can't
+//   - It keeps nodes of release 0.1 out. Their Raft would accept this node's messages and votes, but they can't
 //     apply its commands.
-//   - It drops the entries and the snapshot of format 1 as soon as it can, because release 617dbfb can't read them.
+//   - It drops the entries and the snapshot of format 1 as soon as it can, because release 0.2 can't read them.
 
-// refuseOld returns format1.ErrOldNode if the node that has answered at addr runs release 991e954. The error also
+// refuseOld returns format1.ErrOldNode if the node that has answered at addr runs release 0.1. The error also
 // stops a node that has no Raft state, because that node would otherwise join the old one or bootstrap next to it.
 func (as *addresses) refuseOld(ctx context.Context, addr string, resp *peerpb.IdentifyResponse) error {
 	if resp.GetNode().GetVersion() == as.cfg.Version {
@@ -48,7 +48,7 @@ func (as *addresses) refuseOldAt(ctx context.Context, addr string) error {
 	return nil
 }
 
-// refuseOldJoiner keeps a node of release 991e954 from registering.
+// refuseOldJoiner keeps a node of release 0.1 from registering.
 func (ad *admission) refuseOldJoiner(ctx context.Context, node *peerpb.NodeInfo) error {
 	if node.GetVersion() == ad.cfg.Version {
 		return nil
@@ -59,7 +59,7 @@ func (ad *admission) refuseOldJoiner(ctx context.Context, node *peerpb.NodeInfo)
 	return nil
 }
 
-// refuseOldServer is called before a Raft connection is opened. It asks only servers that may run release 991e954:
+// refuseOldServer is called before a Raft connection is opened. It asks only servers that may run release 0.1:
 // those that have not registered since the migration, and unknown ones while the log has entries of format 1.
 func (as *addresses) refuseOldServer(ctx context.Context, to transport.Target) error {
 	node, known := as.machine.State().Node(to.Name)

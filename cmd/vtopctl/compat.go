@@ -9,7 +9,7 @@ import (
 )
 
 // useFormerVariables takes each option that has neither a flag nor a VTOPCTL_ variable from the VTOP_ variable that
-// release 991e954 read, and warns once. vtopd has TLS variables of the same names, so they count only if they complete
+// release 0.1 read, and warns once. vtopd has TLS variables of the same names, so they count only if they complete
 // the three files.
 func (o *options) useFormerVariables() {
 	var former, current []string

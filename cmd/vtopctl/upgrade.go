@@ -27,7 +27,7 @@ func upgradeCommand(o *options) *cobra.Command {
   stop vtopd, replace it, and start it again
 
 Until you finalize, the cluster writes only what the old version reads, and any node can go back by the same steps.
-Release 991e954 is different: all nodes must stop first, and there is no way back.`
+Release 0.1 is different: all nodes must stop first, and there is no way back.`
 	return cmd
 }
 
@@ -81,7 +81,7 @@ func upgradeThroughOldNode(o *options, cmd *cobra.Command) (*adminapi.Upgrade, e
 			return theirs, nil
 		case fleet.HasCode(err, adminapi.CodeNotReady):
 			u.State, build.Error = adminapi.UpgradeMixed, "runs a newer vtopd, and has not joined"
-			u.NextStep = fmt.Sprintf("wait until %s has joined, or read its log. If the other nodes run release 991e954, "+
+			u.NextStep = fmt.Sprintf("wait until %s has joined, or read its log. If the other nodes run release 0.1, "+
 				"stop them all, and start them with the new vtopd", n.Name)
 		case !n.Alive:
 			build.Error = n.Condition

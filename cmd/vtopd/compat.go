@@ -13,7 +13,7 @@ import (
 )
 
 // bindAliases binds the names that the help does not show. --kafka-addr-advertise is an alias of --kafka-advertise, and
-// likewise for the other ports. --pin-idle is from release 991e954.
+// likewise for the other ports. --pin-idle is from release 0.1.
 func bindAliases(f *pflag.FlagSet, c *config) {
 	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(strings.Replace(name, "-addr-advertise", "-advertise", 1))

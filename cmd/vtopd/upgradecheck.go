@@ -179,7 +179,7 @@ func askStateHash(ctx context.Context, addr string, files tlsid.Files, node stri
 			return nil, fmt.Errorf("--tls-cert, --tls-key, --tls-ca: %w", err)
 		}
 	}
-	// A node that has passed the index hashes its current state. Release 991e954 requires both parameters.
+	// A node that has passed the index hashes its current state. Release 0.1 requires both parameters.
 	hash, err := adminapi.HashState.Call(ctx, adminapi.NewClient(addr, id),
 		adminapi.StateHashRequest{Index: 1, WaitMS: 1})
 	switch {
@@ -233,7 +233,7 @@ func (r *rehearsal) draw(out io.Writer) {
 			"run the check while the node runs")
 	}
 	if r.Migrates {
-		fmt.Fprintln(out, "format    1 (release 991e954): stop all nodes before you start this version on any of them. "+
+		fmt.Fprintln(out, "format    1 (release 0.1): stop all nodes before you start this version on any of them. "+
 			"There is no way back")
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Renamed)) {

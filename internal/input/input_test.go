@@ -141,7 +141,7 @@ func TestSettings(t *testing.T) {
 			"segment.ms=1,segment.ms=2": "twice"})
 }
 
-// What vtop prints of a value is read back as the same value, and the forms of release 617dbfb keep their meaning.
+// What vtop prints of a value is read back as the same value, and the forms of release 0.2 keep their meaning.
 func TestPrintedValuesAreReadBack(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {

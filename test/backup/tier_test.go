@@ -177,7 +177,7 @@ func TestTier_ClientsSeeOneLog(t *testing.T) {
 		t.TempDir()), "tiered records were not read")
 }
 
-// Release 62ba44a accepts every setting for tiering, so only a topic with tiered records refuses some.
+// Release 0.3 accepts every setting for tiering, so only a topic with tiered records refuses some.
 func TestTier_Settings(t *testing.T) {
 	t.Parallel()
 	plain := harness.Start(t, harness.Options{Nodes: 1})

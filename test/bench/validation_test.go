@@ -23,7 +23,7 @@ import (
 )
 
 // withoutValidation is the last release that did not read the records of a batch.
-var withoutValidation = release.Release{Commit: "617dbfb"}
+var withoutValidation = release.All[1]
 
 // BenchmarkValidation compares this build with a release that does not validate records, in alternating turns. It
 // prints the medians of the ratios of throughput, and the CPU time that the three nodes need for 1 GB of records.

@@ -26,7 +26,7 @@ const defaultSeed = 20_241
 //   - VTOP_CHAOS_MINUTES starts one cluster after another for that long.
 //   - VTOP_CHAOS_FAULTS is a comma-separated list of the faults to inject. Without it, even seeds skip the faults
 //     that are always injected alone.
-//   - VTOP_CHAOS_MIXED runs a release on half of the nodes. It is the commit, or 1 for the latest release.
+//   - VTOP_CHAOS_MIXED runs a release on half of the nodes. It is its number or commit, or 1 for the latest one.
 func TestChaos(t *testing.T) {
 	first, runs, minutes := number(t, "VTOP_CHAOS_SEED", defaultSeed), number(t, "VTOP_CHAOS_RUNS", 1),
 		number(t, "VTOP_CHAOS_MINUTES", 0)

@@ -30,7 +30,7 @@ const (
 )
 
 // losesFirstBatches lists the releases that can store a producer's second batch after they refused its first.
-var losesFirstBatches = []string{"617dbfb", "62ba44a"}
+var losesFirstBatches = []string{"0.2", "0.3"}
 
 // startHosts starts one process for each client library that can take part in the run.
 func (w *world) startHosts() []*reporters.Host {
@@ -40,7 +40,7 @@ func (w *world) startHosts() []*reporters.Host {
 			w.report.skipped[string(client)+" producers"] = why
 			w.t.Logf("no %s producers in this run: %s", client, why)
 		}
-		if r, mixed := releaseOfRun(w.t); mixed && slices.Contains(losesFirstBatches, r.Commit) {
+		if r, mixed := releaseOfRun(w.t); mixed && slices.Contains(losesFirstBatches, r.Number) {
 			skip(fmt.Sprintf("release %s can lose the first batches of a producer", r))
 			continue
 		}

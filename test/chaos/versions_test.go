@@ -23,7 +23,7 @@ func releaseOfRun(t *testing.T) (r release.Release, mixed bool) {
 		return release.Latest(), true
 	}
 	rolling := release.Rolling()
-	i := slices.IndexFunc(rolling, func(r release.Release) bool { return r.Commit == name })
+	i := slices.IndexFunc(rolling, func(r release.Release) bool { return r.Number == name || r.Commit == name })
 	if i < 0 {
 		t.Fatalf("VTOP_CHAOS_MIXED=%s: expected 1 or one of %v", name, rolling)
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 // comparisons lists the parts of the public surface. Each function returns what old offers and next lacks. planted is
-// something that 617dbfb offers and 991e954 lacks; both have the same exit codes.
+// something that 0.2 offers and 0.1 lacks; both have the same exit codes.
 var comparisons = []struct {
 	name    string
 	missing func(t *testing.T, old, next *build) []string

@@ -9,7 +9,7 @@ import (
 )
 
 // exceptions lists everything that a release offered and this build does not. A difference matches if it starts with
-// one of the prefixes. Only release 991e954 may have exceptions.
+// one of the prefixes. Only release 0.1 may have exceptions.
 var exceptions = []struct {
 	comparison string
 	prefixes   []string
@@ -18,28 +18,28 @@ var exceptions = []struct {
 	{"go", []string{
 		"./transport/adminapi.CreateTopic: changed from type to var", "./drill.Admin.CreateTopic: changed",
 		"./transport/adminapi.ResetOffsets: changed from type to var",
-	}, "617dbfb uses these names for routes; the types are CreateTopicRequest and ResetRequest"},
+	}, "release 0.2 uses these names for routes; the types are CreateTopicRequest and ResetRequest"},
 	{"fields", []string{"transport/adminapi.CreateTopic ", "transport/adminapi.ResetOffsets "},
 		"the same fields are in CreateTopicRequest and ResetRequest"},
 	{"go", []string{"./transport/adminapi.NewServer: changed", "./transport/adminapi.Listen: changed"},
-		"617dbfb has other parameters; NewHandlerServer takes those of the former NewServer"},
+		"release 0.2 has other parameters; NewHandlerServer takes those of the former NewServer"},
 	{"go", []string{
 		"./transport/adminapi.HealStatus.Paused: removed", "./transport/adminapi.HealStatus.Since: removed",
 		"./transport/adminapi.HealStatus.Why: removed",
-	}, "617dbfb embeds them in Pause: selectors and JSON work, and only composite literals must change"},
+	}, "release 0.2 embeds them in Pause: selectors and JSON work, and only composite literals must change"},
 	{"go", []string{
 		"./transport/adminapi.Local.Stuck: changed", "./transport/adminapi.LocalHealing.Stuck: changed",
 		"./transport/adminapi.LocalStuck: removed",
-	}, "617dbfb gives these fields another type"},
-	{"fields", []string{"transport/adminapi.LocalStuck "}, "617dbfb groups these ranges by their reason"},
+	}, "release 0.2 gives these fields another type"},
+	{"fields", []string{"transport/adminapi.LocalStuck "}, "release 0.2 groups these ranges by their reason"},
 	{"responses", []string{
 		"GET /v1/local .stuck list", "GET /v1/local .healing.stuck list", "GET /v1/local .problems list",
-	}, "617dbfb writes null if they are empty; this call is between nodes, and was never promised to scripts"},
+	}, "release 0.2 writes null if they are empty; this call is between nodes, and was never promised to scripts"},
 	{"go", []string{
 		"./transport/adminapi.OutcomeWhole: value changed", "./storage/manifest.StatusWhole: value changed",
-	}, `617dbfb reports "healthy", and the constants must match what is reported`},
+	}, `release 0.2 reports "healthy", and the constants must match what is reported`},
 	{"go", []string{"./drill.Progress.Event: added", "./drill.Progress.Tell: removed"},
-		"617dbfb renamed the method, and an interface may not gain one"},
+		"release 0.2 renamed the method, and an interface may not gain one"},
 	{"go", []string{
 		"./drill.Ack: changed", "./drill.Read: changed", "./drill.Breach: changed", "./drill.Span: changed",
 		"./drill.Leases: changed", "./drill.NewLeases: changed", "./drill.Report.Leases: changed",
@@ -47,7 +47,7 @@ var exceptions = []struct {
 		"./drill.(*Observer).Check: changed",
 	}, "apidiff reports an alias of a type in another package as a change; testdata/program shows that they work"},
 	{"go", []string{"./storage/vfs.FS.SyncFS: removed", "./storage/vfs.File.DropCached: added"},
-		"617dbfb changed these interfaces; package manifest works with vfs.OS() as before"},
+		"release 0.2 changed these interfaces; package manifest works with vfs.OS() as before"},
 	{"go", []string{
 		"./storage/vfs.(*CrashFS).SyncFS: removed", "./storage/vfs.OpSyncFS: removed", "./storage/vfs.Syncer: removed",
 		"./storage/vfs.Budget: removed", "./storage/vfs.NewBudget: removed", "./storage/vfs.StartWriteBack: removed",

@@ -17,10 +17,10 @@ import (
 
 const module = "github.com/vtop-log/vtop"
 
-// promisedBy991e954 matches the differences in the packages of that release that outside programs use, and in those
+// promisedByTheFirst matches the differences in the packages of that release that outside programs use, and in those
 // that their signatures name. A difference in the root package starts with a capital letter or a receiver. Later
 // releases promise every package that is not internal.
-var promisedBy991e954 = regexp.MustCompile(`^([A-Z(]|(\./|package ` + module + `/)` +
+var promisedByTheFirst = regexp.MustCompile(`^([A-Z(]|(\./|package ` + module + `/)` +
 	`(transport/adminapi|transport/tlsid|drill|batch|topicconfig|storage/manifest|storage/vfs)[.:])`)
 
 // risingLevel is the one constant that is meant to change: the highest feature level of the build.
@@ -31,7 +31,7 @@ func missingGoAPI(t *testing.T, old, next *build) (missing []string) {
 	out := mustRun(t, root(t), nil, apidiff(t), "-m", "-incompatible", old.goAPI(t), next.goAPI(t))
 	for line := range strings.Lines(out) {
 		change, ok := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "- ")
-		promised := old.commit != "991e954" || promisedBy991e954.MatchString(change)
+		promised := old.commit != "991e954" || promisedByTheFirst.MatchString(change)
 		if ok && promised && !strings.HasPrefix(change, risingLevel) {
 			missing = append(missing, change)
 		}

@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/release"
 )
 
 // gitEnv makes commits reproducible, and keeps Git away from the user's settings and from the network.
@@ -83,7 +85,8 @@ func TestVersion_DiffersHoweverItIsBuilt(t *testing.T) {
 	const program = `package main
 import ("os"; "` + module + `/cmd/internal/cli")
 func main() { os.Stdout.WriteString(cli.Version()); os.Stderr.WriteString("CONSTANT") }`
-	const commit, devel = `v0\.0\.0-20260102150405-[0-9a-f]{12}`, `v0\.0\.0-devel\+[0-9a-f]{12}`
+	next := fmt.Sprintf(`v0\.%d\.0-`, len(release.All)+1)
+	commit, devel := next+`20260102150405-[0-9a-f]{12}`, next+`devel\+[0-9a-f]{12}`
 	repo, binary := repository(t, map[string]string{"cmd/version/main.go": program}), filepath.Join(t.TempDir(), "version")
 	built := func(flags ...string) string {
 		mustRun(t, repo, gitEnv, "go", append(append([]string{"build", "-o", binary}, flags...),

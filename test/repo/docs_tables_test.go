@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop/internal/doctest"
+	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/test/internal/release"
 )
 
 // tablesOf returns the tables in the section of a page whose heading starts with title. Each has its header first.
@@ -55,6 +57,20 @@ func TestDocs_PictureShowsTheFigures(t *testing.T) {
 		"a typical pause of " + typical + " and a longest of " + longest + "](docs/drill-report.png)"} {
 		if !strings.Contains(doctest.Read(t, "README.md"), want) {
 			t.Errorf("README.md lacks the picture's figures: %q", want)
+		}
+	}
+}
+
+func TestDocs_ReleasesAreNumbered(t *testing.T) {
+	this := release.Release{Number: fmt.Sprint("0.", len(release.All)+1), Commit: "this one", Format: 2, Level: feature.Max}
+	rows, changelog := tablesOf(t, "docs/upgrade.md", "Releases")[0][1:], doctest.Read(t, "CHANGELOG.md")
+	for _, r := range append(slices.Clone(release.All), this) {
+		want := []string{r.Number, r.Commit, fmt.Sprint(r.Format), fmt.Sprint(r.Level)}
+		if !slices.ContainsFunc(rows, func(row []string) bool { return slices.Equal(row[:4], want) }) {
+			t.Errorf("the table of releases in docs/upgrade.md has no row %q", want)
+		}
+		if !strings.Contains(changelog, "\n## "+r.Number+"\n") {
+			t.Errorf("CHANGELOG.md has no section for release %s", r)
 		}
 	}
 }

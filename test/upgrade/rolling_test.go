@@ -181,7 +181,7 @@ func (o *rollout) verify() {
 // finalized. After that, the release can neither open a data directory nor join, unless it has this build's level.
 func TestRollingUpgrade_WithAWayBack(t *testing.T) {
 	for _, r := range release.Rolling() {
-		t.Run(r.Commit, func(t *testing.T) {
+		t.Run(r.String(), func(t *testing.T) {
 			o := startRollout(t, r)
 			n1, n2, n3 := o.c.Nodes[0], o.c.Nodes[1], o.c.Nodes[2]
 			ctl(t, n1, "upgrade status", 0, fmt.Sprint("feature level ", r.Level), "n3")

@@ -44,7 +44,7 @@ func startRelease(t *testing.T, r release.Release, opt harness.Options) *storedC
 	if r.Format > 1 {
 		return &storedCluster{Cluster: harness.Start(t, opt), t: t, release: r}
 	}
-	// Release 991e954 has neither --bootstrap-wait nor the balancing of replicas, which harness.Start pauses.
+	// Release 0.1 has neither --bootstrap-wait nor the balancing of replicas, which harness.Start pauses.
 	c := &storedCluster{Cluster: harness.New(t, opt), t: t, release: r}
 	for _, n := range c.Nodes {
 		at := slices.Index(n.Args(), "--bootstrap-wait")

@@ -63,7 +63,7 @@ func TestFormat1_NodeRefusesToRunNextToTheOldRelease(t *testing.T) {
 	replica := c.RangeDir("orders", 0, n)
 	n.Kill()
 	files := c.contents(n)
-	c.requireExit(n, "", 1, "runs release 991e954")
+	c.requireExit(n, "", 1, "runs release 0.1")
 	for _, args := range [][]string{
 		{"recover", "--data-dir", n.Dir},
 		{"recover", "--data-dir", n.Dir, "--join-generation", "2-8f3a01c2"},
@@ -80,7 +80,7 @@ func TestFormat1_NodeRefusesToRunNextToTheOldRelease(t *testing.T) {
 	if !maps.Equal(files, c.contents(n)) {
 		t.Error("the directory has changed")
 	}
-	c.requireExit(n.Twin(t.TempDir()), "", 1, "runs release 991e954")
+	c.requireExit(n.Twin(t.TempDir()), "", 1, "runs release 0.1")
 
 	// A migration that is committed, but not finished, keeps both releases out.
 	trash := filepath.Join(n.Dir, "store", "trash")
@@ -115,7 +115,7 @@ func TestFormat1_MigratedNodesKeepTheOldReleaseOut(t *testing.T) {
 	}
 	second.WaitReady()
 	last.WaitReady()
-	c.waitForLog(first, "runs release 991e954")
+	c.waitForLog(first, "runs release 0.1")
 	c.ctlOn(second, "topic", "create", "meanwhile", "--replicas", "2")
 	first.Kill()
 	if logHas(first, "meanwhile") == nil {
@@ -130,7 +130,7 @@ func TestFormat1_MigratedNodesKeepTheOldReleaseOut(t *testing.T) {
 	known := len(last.Log())
 	last.Start()
 	c.Eventually(storedLimit, "the old node logs why it is refused", func() error {
-		if !strings.Contains(last.Log()[known:], "runs release 991e954") {
+		if !strings.Contains(last.Log()[known:], "runs release 0.1") {
 			return errors.New(last.LogTail(2))
 		}
 		return nil
@@ -152,7 +152,7 @@ func TestFormat1_MigratedNodesKeepTheOldReleaseOut(t *testing.T) {
 	}
 }
 
-// Release 617dbfb can't apply entries of format 1, so it exits on a directory that still has them, without harming it.
+// Release 0.2 can't apply entries of format 1, so it exits on a directory that still has them, without harming it.
 // A node that was marked as restored, and a node that joins later, get the converted metadata from the others.
 func TestFormat1_OtherNodesAfterTheMigration(t *testing.T) {
 	c, before := startFormat1(t, harness.Options{})

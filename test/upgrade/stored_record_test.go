@@ -22,7 +22,7 @@ import (
 
 var format1File = flag.String("record-format1", "", "write cluster/internal/migrate/testdata/node.zip to this path")
 
-// This records the data directory for the tests of package migrate: one of three nodes of release 991e954 after a
+// This records the data directory for the tests of package migrate: one of three nodes of release 0.1 after a
 // kill. recorded.json has state hashes that the node reported, before and after its snapshot.
 func TestFormat1_RecordDirectory(t *testing.T) {
 	if *format1File == "" {

@@ -86,7 +86,7 @@ func TestStored_AfterAKill(t *testing.T) {
 }
 
 // stopAll sends SIGTERM to all nodes of the release at the same time. A node exits with 1 if it can't release its
-// leases because the others have stopped first. That is accepted of release 991e954. A later release is started and
+// leases because the others have stopped first. That is accepted of release 0.1. A later release is started and
 // stopped again, until all its nodes exit with 0.
 func (c *storedCluster) stopAll() {
 	c.t.Helper()

@@ -8,7 +8,7 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// This file keeps the clients of release 991e954 working. compat_server.go does the same for its servers.
+// This file keeps the clients of release 0.1 working. compat_server.go does the same for its servers.
 
 // OutcomeWhole is the former name of OutcomeHealthy. Its value is "healthy".
 //

@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/audit"
 )
 
-// This file keeps the handlers of release 991e954 working, such as a fake node in a program's tests.
+// This file keeps the handlers of release 0.1 working, such as a fake node in a program's tests.
 
 // Hooks are the pages of the admin port. A nil hook answers 404.
 //
@@ -23,7 +23,7 @@ type Hooks struct {
 }
 
 // NewHandlerServer returns a server for h, and for each other handler interface of this file that h implements. It has
-// an empty Guard and keeps no audit trail. Release 991e954 called this function NewServer.
+// an empty Guard and keeps no audit trail. Release 0.1 called this function NewServer.
 //
 // Deprecated: use NewServer and Route.Handle.
 func NewHandlerServer(h Handler, hooks Hooks) *Server {

@@ -74,7 +74,7 @@ var (
 	GetRepair   = Route[RepairID, *Repair]{"GET", "/v1/repairs/{id}", Viewers}
 	// CancelRepair returns the updated job. Cancelling a finished job changes nothing.
 	CancelRepair = Route[RepairID, *Repair]{"POST", "/v1/repairs/{id}/cancel", Admins}
-	// ListPins is for scripts of release 991e954. The list is empty, because a repair holds no segments open: retention
+	// ListPins is for scripts of release 0.1. The list is empty, because a repair holds no segments open: retention
 	// waits for it instead.
 	ListPins = Route[None, []Pin]{"GET", "/v1/pins", Viewers}
 

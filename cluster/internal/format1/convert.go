@@ -14,7 +14,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// Level is the MaxLevel of a node that has last registered with release 991e954. It is below every feature level.
+// Level is the MaxLevel of a node that has last registered with release 0.1. It is below every feature level.
 const Level fsm.Level = 0
 
 const (

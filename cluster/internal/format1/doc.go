@@ -1,4 +1,4 @@
-// Package format1 applies the Raft entries of data format 1 (release 991e954), and converts their result to the state
+// Package format1 applies the Raft entries of data format 1 (release 0.1), and converts their result to the state
 // of package fsm.
 //
 // The package is frozen. Its rules decide what committed entries meant, and every node must derive the same state from

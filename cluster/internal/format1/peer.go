@@ -9,10 +9,10 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// ErrOldNode means that a peer runs release 991e954.
-var ErrOldNode = errors.New("runs release 991e954 (data format 1), which cannot be in one cluster with a newer vtopd")
+// ErrOldNode means that a peer runs release 0.1.
+var ErrOldNode = errors.New("runs release 0.1 (data format 1), which cannot be in one cluster with a newer vtopd")
 
-// CheckPeer returns ErrOldNode if the node that has sent resp from addr runs release 991e954.
+// CheckPeer returns ErrOldNode if the node that has sent resp from addr runs release 0.1.
 //
 // That release has the same version of the peer protocol, so two other facts identify it. It never reports the end of
 // its Raft log, which other builds do as soon as they report an incarnation, unless their log is empty. And it does

@@ -14,7 +14,7 @@ const defaultRecorded = "testdata/random.log.gz"
 
 var recordedFile = flag.String("recorded", defaultRecorded, "logs that testdata/record.sh has written")
 
-// recordedEntry is a Raft entry, and the first bytes of the state hash that release 991e954 had after it.
+// recordedEntry is a Raft entry, and the first bytes of the state hash that release 0.1 had after it.
 type recordedEntry struct {
 	index      uint64
 	data, hash []byte
@@ -59,7 +59,7 @@ func replay(t testing.TB, log []recordedEntry) *State {
 	return s
 }
 
-// The logs and hashes come from the state machine of release 991e954. Now and then the state goes through a snapshot,
+// The logs and hashes come from the state machine of release 0.1. Now and then the state goes through a snapshot,
 // and is converted, which checks the invariants of format 2.
 func TestState_RecordedLogsReplayToTheirHashes(t *testing.T) {
 	ops := map[byte]bool{}

@@ -79,7 +79,7 @@ func addMessages[M proto.Message](f *frame, kind byte, messages ...M) {
 	}
 }
 
-// Encode returns the state as release 991e954 writes it into a snapshot.
+// Encode returns the state as release 0.1 writes it into a snapshot.
 func (s *State) Encode() ([]byte, error) {
 	f := newFrame(format)
 	addMessages(f, recordCluster, s.cluster)
@@ -116,7 +116,7 @@ func (s *State) grantedSlots() []*pb.CoordinatorRecord {
 	return slices.DeleteFunc(slices.Clone(s.coordinators[:]), func(c *pb.CoordinatorRecord) bool { return c.Epoch == 0 })
 }
 
-// Hash returns the state hash that a node of release 991e954 reports for this state.
+// Hash returns the state hash that a node of release 0.1 reports for this state.
 func (s *State) Hash() ([sha256.Size]byte, error) {
 	data, err := s.Encode()
 	return sha256.Sum256(data), err

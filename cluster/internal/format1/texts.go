@@ -2,7 +2,7 @@ package format1
 
 import "strings"
 
-// The texts that commands store in the state, exactly as release 991e954 wrote them. They are data, so the project's
+// The texts that commands store in the state, exactly as release 0.1 wrote them. They are data, so the project's
 // word list does not apply; the two that it would flag are written in two parts.
 const (
 	textAdmitted      = "replaced: "

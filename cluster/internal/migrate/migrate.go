@@ -1,4 +1,4 @@
-// Package migrate rewrites the files of a data directory from format 1 (release 991e954) to format 2. It touches no
+// Package migrate rewrites the files of a data directory from format 1 (release 0.1) to format 2. It touches no
 // segment, and leaves the commands and states of the metadata to package format1.
 //
 // A migration has three steps:
@@ -69,7 +69,7 @@ func (d Dir) Migrate(log hclog.Logger, allow func(Peers) error) (err error) {
 	if !d.committed() {
 		log.Info("migrating the data directory from format 1 to format 2", "dir", d.Path)
 		if err := d.prepare(files, allow); err != nil {
-			return fmt.Errorf("data directory %s was not migrated, and release 991e954 can still open it: %w", d.Path, err)
+			return fmt.Errorf("data directory %s was not migrated, and release 0.1 can still open it: %w", d.Path, err)
 		}
 		err = d.commit()
 	}
@@ -79,7 +79,7 @@ func (d Dir) Migrate(log hclog.Logger, allow func(Peers) error) (err error) {
 	if err != nil {
 		return fmt.Errorf("migrate data directory %s: %w: remove the cause and start this vtopd again", d.Path, err)
 	}
-	log.Info("migrated the data directory to format 2: never start release 991e954 on it again", "dir", d.Path,
+	log.Info("migrated the data directory to format 2: never start release 0.1 on it again", "dir", d.Path,
 		"took", time.Since(began).Round(time.Millisecond))
 	return nil
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// The hashes are those that the running node of release 991e954 reported. The first one needs the log from its start,
+// The hashes are those that the running node of release 0.1 reported. The first one needs the log from its start,
 // and the second one the snapshot and the entries after it.
 func TestReplay_RecordedLogReachesTheRecordedHashes(t *testing.T) {
 	files := recordedTree(t)
@@ -211,7 +211,7 @@ func TestMigrate_UnusualFiles(t *testing.T) {
 	after.editRaftDB(t, func(db *raftboltdb.BoltStore) error {
 		first, err := db.FirstIndex()
 		if first != 8001 {
-			t.Errorf("the log starts at %d, expected 8001: release 617dbfb counts a gap as damage", first)
+			t.Errorf("the log starts at %d, expected 8001: release 0.2 counts a gap as damage", first)
 		}
 		return err
 	})

@@ -17,7 +17,7 @@ import (
 type Replayed struct {
 	// ServerID is that of the node's Raft server.
 	ServerID string
-	// Hash is the state hash that release 991e954 reports at State.Index().
+	// Hash is the state hash that release 0.1 reports at State.Index().
 	Hash [sha256.Size]byte
 	// State is the result of the conversion to format 2, and Changes what that has renamed and cancelled.
 	State   *fsm.State
@@ -75,7 +75,7 @@ func (r *raftState) apply(until uint64) (*format1.State, error) {
 		if entry.Index <= applied || entry.Type != raft.LogCommand {
 			continue
 		}
-		// A Raft leader of release 617dbfb may have sent commands of format 2, which the node has stored.
+		// A Raft leader of release 0.2 may have sent commands of format 2, which the node has stored.
 		if entry.Index > until || len(entry.Data) > 0 && entry.Data[0] == 2 {
 			break
 		}

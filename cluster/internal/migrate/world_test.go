@@ -21,7 +21,7 @@ import (
 // tree has the contents of files by their path in a data directory. The names of directories end with a slash.
 type tree map[string]string
 
-// recordedTree is a data directory that release 991e954 left after a kill. TestFormat1_RecordDirectory in test/upgrade
+// recordedTree is a data directory that release 0.1 left after a kill. TestFormat1_RecordDirectory in test/upgrade
 // has written it.
 func recordedTree(t testing.TB) tree {
 	t.Helper()

@@ -8,29 +8,55 @@ import (
 	"os/exec"
 	"regexp"
 	"runtime/debug"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 )
 
-// Version returns one word that identifies this build. It is the version that Go derived from a tag or a commit. If no
-// commit describes the source, it ends with a fingerprint of the executable:
+// The number of the release that this source belongs to. docs/upgrade.md lists the earlier ones.
+const major, minor = 0, 4
+
+// Version returns one word that identifies this build. It is a Git tag, or the number of the release with the time and
+// the hash of the commit. If no commit describes the source, it ends with a fingerprint of the executable:
 //
-//	v1.2.0                                                   a tag
-//	v0.0.0-20260102150405-617dbfb01234                       another commit
-//	v0.0.0-20260102150405-617dbfb01234+dirty.5f0c2a91d3e7    a commit with changes
-//	v0.0.0-devel+5f0c2a91d3e7                                no Git information
+//	v0.4.0                                                   a tag
+//	v0.4.0-20260102150405-0123456789ab                       another commit
+//	v0.4.0-20260102150405-0123456789ab+dirty.5f0c2a91d3e7    a commit with changes
+//	v0.4.0-devel+5f0c2a91d3e7                                no Git information
 func Version() string { return version() }
 
 var version = sync.OnceValue(func() string {
-	info, ok := debug.ReadBuildInfo()
-	switch {
-	case !ok || info.Main.Version == "" || info.Main.Version == "(devel)":
-		return "v0.0.0-devel+" + fingerprint()
-	case strings.HasSuffix(info.Main.Version, "+dirty"):
-		return info.Main.Version + "." + fingerprint()
+	var fromGo string
+	if info, ok := debug.ReadBuildInfo(); ok {
+		fromGo = info.Main.Version
 	}
-	return info.Main.Version
+	return numbered(fromGo, fingerprint)
 })
+
+// pseudoVersion matches what Go derives for a commit without a tag: the number that follows the last tag, or 0.0.0,
+// and then the time and the hash.
+var pseudoVersion = regexp.MustCompile(`^v(\d+)\.(\d+)\.\d+-(?:.+\.)?(\d{14}-[0-9a-f]{12}.*)$`)
+
+// numbered turns the version from Go into that of Version. A commit after a tag of this release keeps Go's number, so
+// that it sorts above the tag.
+func numbered(fromGo string, fingerprint func() string) string {
+	release := fmt.Sprintf("v%d.%d.0-", major, minor)
+	if fromGo == "" || fromGo == "(devel)" {
+		return release + "devel+" + fingerprint()
+	}
+	if strings.HasSuffix(fromGo, "+dirty") {
+		fromGo += "." + fingerprint()
+	}
+	if m := pseudoVersion.FindStringSubmatch(fromGo); m != nil {
+		tagMajor, _ := strconv.Atoi(m[1])
+		tagMinor, _ := strconv.Atoi(m[2])
+		if slices.Compare([]int{tagMajor, tagMinor}, []int{major, minor}) < 0 {
+			return release + m[3]
+		}
+	}
+	return fromGo
+}
 
 // buildID matches the id that Go's linker writes near the start of an executable. It ends with a hash of the content.
 var buildID = regexp.MustCompile(`[\w-]{20}(/[\w-]{20}){3}`)

@@ -21,6 +21,8 @@ import (
 
 // Release is a released commit.
 type Release struct {
+	// Number is its name, such as 0.3.
+	Number string
 	Commit string
 	// Format is its data format. A cluster of format 1 must stop for an upgrade.
 	Format int
@@ -29,11 +31,11 @@ type Release struct {
 }
 
 // All lists the releases, oldest first. A new line adds a release to all tests of upgrades and compatibility. The
-// release also needs its files in the directory modules.
+// release also needs its files in the directory modules, and cmd/internal/cli/version.go the next number.
 var All = []Release{
-	{Commit: "991e954", Format: 1, Level: 1},
-	{Commit: "617dbfb", Format: 2, Level: 1},
-	{Commit: "62ba44a", Format: 2, Level: 3},
+	{Number: "0.1", Commit: "991e954", Format: 1, Level: 1},
+	{Number: "0.2", Commit: "617dbfb", Format: 2, Level: 1},
+	{Number: "0.3", Commit: "62ba44a", Format: 2, Level: 3},
 }
 
 // modules has COMMIT.mod and COMMIT.sum for each release. They replace its go.mod and go.sum, which may require
@@ -59,8 +61,8 @@ func Latest() Release { return All[len(All)-1] }
 // Has reports whether a cluster that the release has bootstrapped may use a feature.
 func (r Release) Has(f feature.Feature) bool { return feature.Enabled(f, r.Level) }
 
-// String returns the commit.
-func (r Release) String() string { return r.Commit }
+// String returns the number.
+func (r Release) String() string { return r.Number }
 
 // moduleFiles returns the go.mod and go.sum that the release is built with.
 func (r Release) moduleFiles() (mod, sum []byte, err error) {
@@ -79,7 +81,7 @@ func (r Release) Cached(name string, pins []string, fill func(dir string) error)
 		return "", err
 	}
 	digest := sha256.Sum256(slices.Concat(mod, sum))
-	return external.Cached(fmt.Sprintf("release-%s-%.6x-%s", r, digest, name), pins, fill)
+	return external.Cached(fmt.Sprintf("release-%s-%.6x-%s", r.Commit, digest, name), pins, fill)
 }
 
 // Source returns a directory with the release's files, and with go.mod and go.sum from the directory modules. All tests
@@ -138,7 +140,8 @@ func (r Release) repository(t testing.TB) string {
 		if os.Getenv("CI") != "" {
 			report = t.Fatalf
 		}
-		report("release %s is not in the Git history here (%v): use a complete clone, or run git fetch --unshallow", r, err)
+		report("release %s (commit %s) is not in the Git history here (%v): use a complete clone, or run git fetch --unshallow",
+			r, r.Commit, err)
 	}
 	return strings.TrimSpace(string(root))
 }

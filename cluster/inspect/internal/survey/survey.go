@@ -91,7 +91,7 @@ func (sv *Survey) Add(node *fsm.Node, generation vtop.Generation, l *adminapi.Lo
 	case l.Node != string(node.Name):
 		sv.OtherProcesses[node.Name] = fmt.Sprintf("its admin address %s is in use by node %s", node.Addresses.Admin, l.Node)
 	case l.StorageID == "": // every later release reports it
-		sv.OtherProcesses[node.Name] = "release 991e954 is running there, and cannot join: stop it and start the new vtopd"
+		sv.OtherProcesses[node.Name] = "release 0.1 is running there, and cannot join: stop it and start the new vtopd"
 	case l.StorageID != node.Storage.String():
 		sv.OtherProcesses[node.Name] = "vtopd is running there with an unregistered data directory"
 	case theirs != generation && theirs != 0: // a node that has just started does not know its generation yet

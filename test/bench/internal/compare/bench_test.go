@@ -21,7 +21,7 @@ func BenchmarkQuick(b *testing.B) {
 	plan := ReadPlan(b, Rows, 7)
 	name, bin := "baseline", os.Getenv("VTOP_BASELINE")
 	if bin == "" {
-		name, bin = "release "+release.Latest().Commit, release.Latest().Binaries(b)
+		name, bin = "release "+release.Latest().Number, release.Latest().Binaries(b)
 	}
 	for _, row := range plan.Rows {
 		plan.Rows = []Row{row}

@@ -1,4 +1,4 @@
-// This program uses the Go API of release 991e954. Its arguments are the admin address and the Kafka address of a
+// This program uses the Go API of release 0.1. Its arguments are the admin address and the Kafka address of a
 // node, an empty topic with one range, and the node's data directory. It panics if a call fails.
 package main
 
