@@ -241,8 +241,8 @@ func (p *transactor) end(ctx context.Context, t *transaction) error {
 	if t.commit {
 		t.Committing()
 	}
-	requests := 0
-	if p.rng.IntN(6) == 0 {
+	requests, held := 0, p.rng.IntN(6) == 0
+	if held {
 		requests++
 		request := p.ending(t.commit)
 		p.hold(p.coordinator, func(ctx context.Context, q *process) {
@@ -268,5 +268,7 @@ func (p *transactor) end(ctx context.Context, t *transaction) error {
 	if err == nil && p.implicit {
 		p.producer, p.sequences = next, map[vtop.Range]int32{}
 	}
+	// Without this, a late ending of the first generation rarely meets the first transaction of the second.
+	p.implicit = p.implicit || held && p.rng.IntN(2) == 0
 	return err
 }
