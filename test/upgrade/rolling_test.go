@@ -152,10 +152,11 @@ func wantWords(t *testing.T, what, text string, says ...string) {
 	}
 }
 
-// verify stops the load. No write may have failed, and no record may be missing for a reader or a group.
-func (o *rollout) verify() {
+// verify stops the load. No write may have failed, and no record may be missing for a reader or a group. It
+// returns what was acknowledged.
+func (o *rollout) verify() (acks, keyed []harness.Ack) {
 	o.t.Helper()
-	acks, keyed := o.orders.Stop(patience), o.keyed.Stop(patience)
+	acks, keyed = o.orders.Stop(patience), o.keyed.Stop(patience)
 	o.c.VerifyLedger("orders", acks)
 	ends := map[int32]int64{}
 	for _, l := range o.c.WaitCaughtUp("orders", patience) {
@@ -167,14 +168,20 @@ func (o *rollout) verify() {
 			o.t.Error(err)
 		}
 	}
-	read, err := o.c.ReadCompacted("keyed")
+	wantLatestValues(o.c, keyed)
+	return acks, keyed
+}
+
+func wantLatestValues(c *harness.Cluster, keyed []harness.Ack) {
+	c.T.Helper()
+	read, err := c.ReadCompacted("keyed")
 	if err == nil {
 		err = harness.CheckLatest(keyed, read)
 	}
 	if err != nil {
-		o.t.Error(err)
+		c.T.Error(err)
 	}
-	o.t.Logf("%d and %d records acknowledged; compaction has left %d of the latter", len(acks), len(keyed), len(read))
+	c.T.Logf("compaction has left %d of %d acknowledged records", len(read), len(keyed))
 }
 
 // Three nodes of a release are upgraded one by one under load. One goes back and is upgraded again, and the upgrade is
