@@ -51,8 +51,7 @@ func matrix(t *testing.T, name string, everyone []*client, all []feature, free [
 			}
 			t.Skipf("did not run: %v", err)
 		}
-		topic := func() string { return fmt.Sprintf("%s-%03d", name, run.Add(1)) }
-		judge(res, c, f, func() *cell { return &cell{t: t, target: open(t, lane), client: c, topic: topic()} })
+		judge(res, c, f, &cell{t: t, target: open(t, lane), client: c, topic: fmt.Sprintf("%s-%03d", name, run.Add(1))})
 	}
 	t.Run("alone", func(t *testing.T) {
 		for _, c := range clients {
@@ -82,24 +81,12 @@ func matrix(t *testing.T, name string, everyone []*client, all []feature, free [
 	}
 }
 
-// judge tests one feature with one client and records the result. It retries a failure once with a new topic, because
-// the machine may be shared. The page lists the tests that needed the retry.
-func judge(res *results, c *client, f feature, open func() *cell) {
-	x := open()
+// judge tests one feature with one client and records the result. Only a failure with a known cause is accepted.
+func judge(res *results, c *client, f feature, x *cell) {
 	err := x.try(f)
-	out := result{Client: c.name, Feature: f.name}
+	out := result{Client: c.name, Version: c.version, Feature: f.name}
 	var none unsupported
 	var absent notHere
-	why := ""
-	if err != nil && !errors.As(err, &none) && !errors.As(err, &absent) {
-		why = explained(res.server, c.name, f.name, err.Error())
-		if why == "" {
-			x.t.Logf("FAILED ONCE: %v", err)
-			out.Once = err.Error()
-			err = open().try(f)
-		}
-	}
-	out.Version = c.version
 	switch {
 	case err == nil:
 		out.Outcome = ok
@@ -113,10 +100,10 @@ func judge(res *results, c *client, f feature, open func() *cell) {
 		res.add(out)
 		x.t.Skipf("cannot be tested on this server: %s", string(absent))
 	default:
-		out.Outcome, out.Detail = failed, err.Error()
+		out.Outcome, out.Detail, out.Cause = failed, err.Error(), explained(res.server, c.name, f.name, err.Error())
 		res.add(out)
-		if why != "" {
-			x.t.Skipf("explained: %s: %v", why, err)
+		if out.Cause != "" {
+			x.t.Skipf("explained: %s: %v", out.Cause, err)
 		}
 		x.t.Error(err)
 	}

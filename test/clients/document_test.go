@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -54,7 +53,7 @@ func sections() []section {
 	for _, s := range servers() {
 		out = append(out, section{"## Against " + strings.Split(s.what, ",")[0], []string{"vtop", s.name},
 			func(b *strings.Builder, cells ...[]result) error {
-				return errors.Join(writeDifferences(b, s.name, s.what, cells[0], cells[1])...)
+				return errors.Join(writeDifferences(b, s.what, cells[0], cells[1])...)
 			}})
 	}
 	return append(out, section{"## Kafka's command-line tools", []string{"vtop-tools"}, writeTools},
@@ -104,8 +103,8 @@ func textOf(page, heading string) string {
 const docHead = `# Clients
 
 This page shows which features work with which Kafka clients. Each client runs with its own library and runtime
-against three vtopd processes. ` + "`make clients`" + ` runs the tests and generates this page. A failed test is retried
-once, and the page lists every test that needed the retry. The programs and the driver are in test/clients.
+against three vtopd processes. ` + "`make clients`" + ` runs the tests and generates this page. No test is retried.
+The programs and the driver are in test/clients.
 `
 
 const docPaused = `
@@ -145,6 +144,8 @@ The libraries use their default settings, with these exceptions:
 - The kafkajs program marks lz4js's blocks as independent. Otherwise Apache Kafka and vtop both refuse the batch.
 - kafkajs retries 30 times, at most 2 s apart. Its default of five retries ends after ten seconds, and a killed node may need
   that long to return on a busy machine.
+- kafkajs does not retry if its connection breaks during a login, and passes the error to the application. So the tests
+  kill a leader only after the consumer has its first record.
 - kafka-python polls for 2 s at a time. It permanently loses an assignment that arrives just as a poll times out.
 - sarama commits immediately after reading, and retries failed commits every 100 ms instead of every second.
 - kafka-go commits every 100 ms. A synchronous commit would retry on the connection to the dead coordinator, and then return
@@ -174,7 +175,6 @@ func writeResults(b *strings.Builder, cells ...[]result) error {
 	b.WriteString("\n## Versions and results\n")
 	writeVersions(b, allClients(), cells[0])
 	writeTable(b, allClients(), allFeatures(), cells[0])
-	writeReasons(b, "vtop", cells[0])
 	writeFeatures(b, allFeatures())
 	return nil
 }
@@ -190,19 +190,7 @@ func writeOld(b *strings.Builder, cells ...[]result) error {
 	b.WriteString(docOld)
 	writeVersions(b, oldClients(), cells[0])
 	writeTable(b, oldClients(), oldFeatures(), cells[0])
-	writeReasons(b, "old", cells[0])
 	return nil
-}
-
-// writeReasons writes the explanation of each failure once.
-func writeReasons(b *strings.Builder, server string, cells []result) {
-	var reasons []string
-	for _, c := range cells {
-		if why := explained(server, c.Client, c.Feature, c.Detail); why != "" && !slices.Contains(reasons, why) {
-			reasons = append(reasons, why)
-			fmt.Fprintf(b, "\n%s.\n", why)
-		}
-	}
 }
 
 func writeVersions(b *strings.Builder, clients []*client, cells []result) {
@@ -253,25 +241,14 @@ func writeTable(b *strings.Builder, clients []*client, features []feature, cells
 	for i, n := range notes {
 		fmt.Fprintf(b, "%d. %s\n", i+1, n)
 	}
-	writeOnce(b, cells)
 }
 
 // writeSecure writes the table for SCRAM over TLS.
 func writeSecure(b *strings.Builder, cells ...[]result) error {
 	b.WriteString(docSecure)
 	writeTable(b, allClients(), secureFeatures(), cells[0])
-	writeReasons(b, "secure", cells[0])
 	writeFeatures(b, refusalFeatures())
 	return nil
-}
-
-// writeOnce lists the cells that passed only on the retry.
-func writeOnce(b *strings.Builder, cells []result) {
-	for _, c := range cells {
-		if c.Outcome == ok && c.Once != "" {
-			fmt.Fprintf(b, "\n%s at %s passed the second time; the first: %s\n", c.Client, c.Feature, oneLine(c.Once))
-		}
-	}
 }
 
 func mark(r result, notes *[]string) string {
@@ -285,6 +262,8 @@ func mark(r result, notes *[]string) string {
 	text := oneLine(r.Detail)
 	if r.Outcome == lacks {
 		text = r.Client + ": " + text
+	} else if r.Cause != "" {
+		text = r.Cause
 	}
 	for i, n := range *notes {
 		if n == text {
@@ -308,7 +287,7 @@ func writeFeatures(b *strings.Builder, features []feature) {
 }
 
 // writeDifferences lists the cells whose result differs from vtop's, and returns an error for each unexplained one.
-func writeDifferences(b *strings.Builder, server, what string, ours, theirs []result) []error {
+func writeDifferences(b *strings.Builder, what string, ours, theirs []result) []error {
 	fmt.Fprintf(b, "\n## Against %s\n\n", what)
 	var rows []string
 	var open []error
@@ -322,7 +301,7 @@ func writeDifferences(b *strings.Builder, server, what string, ours, theirs []re
 			same++
 			continue
 		}
-		why := explained(server, r.Client, r.Feature, t.Detail)
+		why := t.Cause
 		if why == "" {
 			why = "not explained: " + oneLine(r.Detail+" "+t.Detail)
 			open = append(open, fmt.Errorf("%s at %s: %s here, %s there: %s", r.Client, r.Feature, r.Outcome, t.Outcome, why))
@@ -346,8 +325,6 @@ func writeTools(b *strings.Builder, cells ...[]result) error {
 		word := "yes"
 		if c.Outcome != ok {
 			word = "**no**: " + oneLine(c.Detail)
-		} else if c.Once != "" {
-			word += " (the second time; the first: " + oneLine(c.Once) + ")"
 		}
 		fmt.Fprintf(b, "| %s | %s |\n", c.Feature, word)
 	}
@@ -383,14 +360,14 @@ func writeFranz(b *strings.Builder, cells ...[]result) error {
 // server/client/feature, and failure is one for the error message. Both must match.
 var differences = []struct{ cells, failure, why string }{
 	{`old/sarama/(lease transfer|holder killed)`, `out of order sequence number|message out of sequence`,
-		"The idempotent producer of sarama 1.44 sends batches out of sequence when it retries after a leader change. " +
-			"Upgrade sarama"},
-	{`old/franz-go/coordinator killed`, `commit: unable to dial`,
-		"franz-go 1.18 returns the error of a commit to the application if it cannot connect to the dead coordinator"},
-	{`old/franz-go/txn failover`, `unable to dial`, "franz-go 1.18 does not retry EndTxn if it cannot connect"},
+		"The idempotent producer sends batches out of sequence when it retries after a leader change, and reports " +
+			"them as failed. Upgrade sarama"},
+	{`old/franz-go/(coordinator killed|txn failover)`, `reached the application: (commit: )?unable to dial`,
+		"The client does not retry a commit if it cannot connect to the dead coordinator, and returns the error to " +
+			"the application. Upgrade franz-go"},
 	{`.*/kafka-python/txn failover`, `(?s)the end of the operation: timed out.*ECONNREFUSED`,
-		"kafka-python 3.0 drops a request if it cannot connect to the transaction coordinator, so its commit never " +
-			"returns. It does the same on Apache Kafka"},
+		"The client drops a request if it cannot connect to the transaction coordinator, so its commit never " +
+			"returns. It does the same on Apache Kafka. Use confluent-kafka or aiokafka for transactions"},
 	{`kfake/(aiokafka|kafkajs)/txn fencing`, `Unknown error code 90|Unexpected error during batch delivery`,
 		"The commit fails, but with a code that the client does not know. vtop returns INVALID_PRODUCER_EPOCH in the " +
 			"versions before PRODUCER_FENCED"},

@@ -74,6 +74,10 @@ func fault(do disturb) func(x *cell) error {
 		} else if err != nil {
 			return err
 		}
+		reading := func(got []record) bool { return len(got) > 0 }
+		if err := read.untilRecords(stepTimeout, "the consumer has a record", reading); err != nil {
+			return fmt.Errorf("consume: %w (warnings: %s)", err, read.warnings())
+		}
 		if err := do(x, func(n int64) error { return x.grown(write, n) }); err != nil {
 			return fmt.Errorf("%w (producer warnings: %s)", err, write.warnings())
 		}

@@ -29,8 +29,8 @@ type result struct {
 	Feature string  `json:"feature"`
 	Outcome outcome `json:"outcome"`
 	Detail  string  `json:"detail,omitempty"`
-	// Once is the error of the first attempt, if the test was retried.
-	Once string `json:"once,omitempty"`
+	// Cause explains a known failure.
+	Cause string `json:"cause,omitempty"`
 }
 
 // results are those of one server.

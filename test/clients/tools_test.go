@@ -133,13 +133,7 @@ func toolMatrix(t *testing.T, name, jars string, tg target) {
 		}
 		t.Run(check.name, func(t *testing.T) {
 			topic, out := fmt.Sprintf("tool-%03d", i), result{Client: "Kafka tools", Feature: check.name, Outcome: ok}
-			err := tryTool(t, check, jars, tg, topic)
-			if err != nil {
-				t.Logf("FAILED ONCE: %v", err)
-				out.Once = err.Error()
-				err = tryTool(t, check, jars, tg, topic+"-again")
-			}
-			if err != nil {
+			if err := tryTool(t, check, jars, tg, topic); err != nil {
 				t.Error(err)
 				out.Outcome, out.Detail = failed, err.Error()
 			}

@@ -17,12 +17,18 @@ import (
 	"github.com/vtop-log/vtop/test/internal/release"
 )
 
-// tablesOf returns the tables in the section of a page whose heading starts with title. Each has its header first.
-func tablesOf(t *testing.T, page, title string) (tables [][][]string) {
+// sectionOf returns the section of a page whose heading starts with title.
+func sectionOf(t *testing.T, page, title string) string {
 	t.Helper()
 	_, section, _ := strings.Cut(doctest.Read(t, page), "# "+title)
 	section, _, _ = strings.Cut(section, "\n## ")
-	for _, text := range regexp.MustCompile(`(?m)(^\|.*\n)+`).FindAllString(section, -1) {
+	return section
+}
+
+// tablesOf returns the tables in such a section. Each has its header first.
+func tablesOf(t *testing.T, page, title string) (tables [][][]string) {
+	t.Helper()
+	for _, text := range regexp.MustCompile(`(?m)(^\|.*\n)+`).FindAllString(sectionOf(t, page, title), -1) {
 		var rows [][]string
 		for line := range strings.Lines(text) {
 			if !strings.HasPrefix(line, "| ---") {
@@ -140,6 +146,30 @@ func TestDocs_Clients(t *testing.T) {
 		rows = append(rows, []string{program[0], program[1], strings.Replace(result, "**works**", "works", 1), "–"})
 	}
 	doctest.Table(t, "docs/kafka.md", "clients", rows)
+
+	causes := [][]string{{"client", "cause and advice"}}
+	for title, versions := range map[string][][]string{"Versions": current[0], "With TLS": current[0],
+		"Consumers that": current[0], "Releases of 2024": old[0]} {
+		causes = append(causes, failures(t, report, title, versions)...)
+	}
+	slices.SortFunc(causes[1:], slices.Compare)
+	doctest.Table(t, "docs/kafka.md", "failing clients", slices.CompactFunc(causes, slices.Equal))
+}
+
+// failures returns the client and the footnote of each failed test in a section of the report.
+func failures(t *testing.T, report, title string, versions [][]string) (rows [][]string) {
+	tables := tablesOf(t, report, title)
+	results := tables[len(tables)-1]
+	for _, client := range versions[1:] {
+		for _, row := range results[1:] {
+			if note, failed := strings.CutPrefix(row[slices.Index(results[0], client[0])], "**no** ("); failed {
+				_, cause, _ := strings.Cut(sectionOf(t, report, title), "\n"+strings.TrimSuffix(note, ")")+". ")
+				cause, _, _ = strings.Cut(cause, "\n")
+				rows = append(rows, []string{client[0] + " " + client[1], cause})
+			}
+		}
+	}
+	return rows
 }
 
 // summary describes a client's column in tables that have one row for each feature.
