@@ -36,6 +36,8 @@ type transactor struct {
 	keys        map[vtop.Range]string
 	coordinator vtop.NodeName
 	connected   time.Time
+	// endingHeld says that the network has held back a request to end the last transaction.
+	endingHeld bool
 }
 
 // errCrashed ends an instance that has done nothing wrong.
@@ -120,7 +122,8 @@ func (p *transactor) transact(ctx context.Context) error {
 		}
 	}
 	// A client changes to the second generation between two transactions, when it learns that the cluster has it.
-	p.implicit = p.implicit || p.rng.IntN(12) == 0
+	// It does so more often while an ending is late, which would otherwise rarely meet that change.
+	p.implicit = p.implicit || p.rng.IntN(12) == 0 || p.endingHeld && p.rng.IntN(2) == 0
 	t := &transaction{Transaction: p.session.Begin(), commit: p.rng.IntN(3) > 0, keys: map[vtop.Range]string{}}
 	to := p.next + 1 + p.rng.Int64N(2)
 	t.Consumes(p.id, p.next, to)
@@ -241,8 +244,8 @@ func (p *transactor) end(ctx context.Context, t *transaction) error {
 	if t.commit {
 		t.Committing()
 	}
-	requests, held := 0, p.rng.IntN(6) == 0
-	if held {
+	requests := 0
+	if p.endingHeld = p.rng.IntN(6) == 0; p.endingHeld {
 		requests++
 		request := p.ending(t.commit)
 		p.hold(p.coordinator, func(ctx context.Context, q *process) {
@@ -268,7 +271,5 @@ func (p *transactor) end(ctx context.Context, t *transaction) error {
 	if err == nil && p.implicit {
 		p.producer, p.sequences = next, map[vtop.Range]int32{}
 	}
-	// Without this, a late ending of the first generation rarely meets the first transaction of the second.
-	p.implicit = p.implicit || held && p.rng.IntN(2) == 0
 	return err
 }
