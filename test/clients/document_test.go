@@ -146,6 +146,10 @@ The libraries use their default settings, with these exceptions:
   that long to return on a busy machine.
 - kafkajs does not retry if its connection breaks during a login, and passes the error to the application. So the tests
   kill a leader only after the consumer has its first record.
+- A kafkajs consumer disconnects only 1.5 s after its last Metadata request. If the list of brokers has just changed,
+  ` + "`disconnect`" + ` can hang and keep a CPU busy.
+- kafka-go's Writer tries 30 times. Its default of ten ends after about seven seconds, and it may need twelve to find a new
+  leader.
 - kafka-python polls for 2 s at a time. It permanently loses an assignment that arrives just as a poll times out.
 - sarama commits immediately after reading, and retries failed commits every 100 ms instead of every second.
 - kafka-go commits every 100 ms. A synchronous commit would retry on the connection to the dead coordinator, and then return

@@ -98,6 +98,10 @@ async function run(command, stop, config, { on, each }) {
       else write({ id: command.id, warn: 'restarts after: ' + payload.error })
     })
   })
+  let lastMetadata = 0
+  consumer.on(consumer.events.REQUEST, ({ payload }) => {
+    if (payload.apiName === 'Metadata') lastMetadata = Date.now()
+  })
   on(consumer)
   await consumer.connect()
   await consumer.subscribe({ topics: [command.topic], fromBeginning: !(command.op === 'group' && command.reset_to_end) })
@@ -112,6 +116,8 @@ async function run(command, stop, config, { on, each }) {
   })
   const ended = (async () => {
     while (!stop.asked && !(command.count && n >= command.count)) await sleep(20)
+    // disconnect never returns if kafkajs is replacing its fetchers, which it does when the list of brokers has changed.
+    while (stop.asked && Date.now() - lastMetadata < 1500) await sleep(20)
   })()
   await Promise.race([ended, crashed])
   await consumer.disconnect()

@@ -54,7 +54,9 @@ func (c client) Produce(ctx context.Context, cmd program.Command, _ *program.Out
 	w := &kafka.Writer{
 		Addr: kafka.TCP(c.seeds...), Topic: cmd.Topic, RequiredAcks: kafka.RequireAll, Compression: codecs[cmd.Codec],
 		BatchTimeout: 10 * time.Millisecond, Async: true,
-		// The default of ten tries, at most a second apart, is kept; so are all timeouts.
+		// The default of ten tries ends after 7.4 s. The Writer looks for a new leader only every 0 to 6 s, and may ask
+		// the dead node first.
+		MaxAttempts: 30,
 		Completion: func(m []kafka.Message, err error) {
 			mu.Lock()
 			defer mu.Unlock()
