@@ -382,6 +382,8 @@ var differences = []struct{ cells, failure, why string }{
 		`came as offset 0,|was reset to offset 0|committed offsets are|committed offset of range`,
 		"kfake reports an epoch as unknown if the next epoch has no records yet. The consumer assumes that the " +
 			"log was truncated, and restarts from the beginning. vtop returns the end offset from its epoch table"},
+	{`kfake/franz-go/coordinator killed`, `unable to join group session: unable to dial`,
+		"The client asked the node that kfake had just removed, and passed the refused connection to the application"},
 	{`kfake/(Java client|Kafka console tools)/topic`, `"configs" is null`,
 		"kfake omits the list of configs from the CreateTopics response if the request set none. The Java " +
 			"AdminClient requires the list, even if it is empty"},
