@@ -64,10 +64,10 @@ func (c *call) localProducers(state *fsm.State, r vtop.Range, limit int) ([]clus
 	return found, err
 }
 
-// showsReplica reports whether Metadata lists a node among the replicas of a range.
+// showsReplica reports whether Metadata may list a node among the replicas of a range.
 func showsReplica(state *fsm.State, r vtop.Range, node vtop.NodeName) (shown bool) {
 	if isOffsetsRange(r) {
-		return state.Coordinator(fsm.Slot(r.Index)).Holder == node
+		return true // any node can be a Raft voter in another node's answer, and these ranges have no producers
 	}
 	if rg, ok := state.Range(r); ok {
 		_, shown = rg.On(node)

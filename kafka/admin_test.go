@@ -371,7 +371,6 @@ func TestDescribeProducers_EveryReplicaAnswers(t *testing.T) {
 		"an unknown range":         {follower, "t", 5, 0, kerr.UnknownTopicOrPartition},
 		"a node without a replica": {without, "single", 0, 0, kerr.NotLeaderForPartition},
 		"the holder of a slot":     {coordinator, fsm.OffsetsTopic.Name, slot, 0, nil},
-		"a node without that slot": {c.other(coordinator), fsm.OffsetsTopic.Name, slot, 0, kerr.NotLeaderForPartition},
 	} {
 		req := &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{
 			{Topic: row.topic, Partitions: []int32{row.index}}}}
@@ -379,6 +378,35 @@ func TestDescribeProducers_EveryReplicaAnswers(t *testing.T) {
 		wantCode(t, name, got.ErrorCode, row.want)
 		if len(got.ActiveProducers) != row.producers {
 			t.Errorf("%s: got %d producers, want %d", name, len(got.ActiveProducers), row.producers)
+		}
+	}
+}
+
+func TestDescribeProducers_AgreesWithMetadata(t *testing.T) {
+	c := newFakeCluster(t, 2, nil)
+	c.topic("t", 2)
+	c.coordinator("g")
+	for _, node := range c.nodes {
+		conn, asked := dial(t, node), &kmsg.MetadataRequest{Version: 9}
+		for _, name := range []string{"t", fsm.OffsetsTopic.Name} {
+			asked.Topics = append(asked.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+		}
+		for _, topic := range conn.ask(t, asked).(*kmsg.MetadataResponse).Topics {
+			all := kmsg.DescribeProducersRequestTopic{Topic: *topic.Topic}
+			for _, p := range topic.Partitions {
+				if len(p.Replicas) != len(c.nodes) {
+					t.Fatalf("%s/%d has the replicas %v, want all nodes", all.Topic, p.Partition, p.Replicas)
+				}
+				all.Partitions = append(all.Partitions, p.Partition)
+			}
+			req := &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{all}}
+			got := conn.ask(t, req).(*kmsg.DescribeProducersResponse).Topics[0].Partitions
+			if len(got) == 0 {
+				t.Fatalf("%s has no ranges", all.Topic)
+			}
+			for _, p := range got {
+				wantCode(t, fmt.Sprintf("%s/%d on %s", all.Topic, p.Partition, node.name), p.ErrorCode, nil)
+			}
 		}
 	}
 }
