@@ -146,10 +146,14 @@ func runTransactionsTool(r *run) {
 	leader.Start()
 	leader.WaitReady()
 
-	nodes[r.coordinator(terminated.id)].Kill()
+	coordinator := nodes[r.coordinator(terminated.id)]
+	coordinator.Kill()
 	prints(r, nil, "forceTerminateTransaction", "--transactionalId", terminated.id)
 	prints(r, nil, "find-hanging", "--topic", "orders", "--max-transaction-timeout", "0")
 	prints(r, []cells{kept.listed("Ongoing")}, "describe", "--transactional-id", kept.id)
+	// The idle producers still know the dead node, and franz-go can return its refused connection as a commit's result.
+	coordinator.Start()
+	coordinator.WaitReady()
 	for _, p := range []openProducer{aborted, terminated} {
 		err := p.EndTransaction(r.t.Context(), kgo.TryCommit)
 		if !errors.Is(err, kerr.ProducerFenced) {
