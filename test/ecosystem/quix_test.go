@@ -29,6 +29,9 @@ var quixExactlyOnce = program{
 	settings: []setting{
 		{"processing_guarantee=exactly-once", exactlyOnceMode}, quixFromStart,
 		{"commit_interval=1", "The test is shorter. The default is 5 s."},
+		{"producer.metadata.recovery.strategy=none producer.connections.max.idle.ms=3000", "Otherwise librdkafka " +
+			"[can hang](../../docs/transactions.md#frameworks) once it has seen each node down. They are passed in " +
+			"`producer_extra_config`."},
 	},
 }
 

@@ -13,6 +13,7 @@ def count(_value, state):
 
 settings = dict(arg.split("=", 1) for arg in sys.argv[1:])
 settings["commit_interval"] = float(settings["commit_interval"])
-app = Application(consumer_group="counter", **settings)
+producer = {key.removeprefix("producer."): settings.pop(key) for key in list(settings) if key.startswith("producer.")}
+app = Application(consumer_group="counter", producer_extra_config=producer, **settings)
 app.dataframe(app.topic("words")).apply(count, stateful=True).to_topic(app.topic("counts"))
 app.run()
