@@ -47,8 +47,8 @@ func (e *Engine) Describe(r vtop.Range) (Description, error) {
 	var ld *leadership
 	own := ReplicaDescription{State: "unknown", LogEnd: -1, Durable: -1, Lag: -1}
 	if s != nil {
-		ld = s.leading.Load()
 		s.mu.Lock()
+		ld = s.leading.Load()
 		d.Role, d.Why, d.HighWatermark = s.role, s.why, s.committed
 		log := s.log
 		s.mu.Unlock()

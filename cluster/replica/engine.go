@@ -285,8 +285,8 @@ func (e *Engine) ensureLeading(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.R
 	s.mu.Lock()
 	s.promotion = nil
 	s.becomeLocked(RoleLeading, "")
-	s.mu.Unlock()
 	s.leading.Store(ld)
+	s.mu.Unlock()
 	e.decided.add(s.r) // runMarkers has ignored the decisions since markInherited
 	e.log.Info("leading", "range", st.RangeName(s.r), "epoch", ld.epoch, "start", ld.start, "high_watermark",
 		ld.highWatermark())

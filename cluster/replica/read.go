@@ -55,7 +55,7 @@ func (e *env) notLeading(s *slot) error {
 	s.mu.Lock()
 	role, why := s.role, s.why
 	s.mu.Unlock()
-	if role == RolePromoting {
+	if role == RolePromoting || role == RoleLeading { // the promotion may have ended since the caller looked
 		return fmt.Errorf("%w: this node is still becoming the leader of range %s: %s", vtop.ErrNotReady, s.r, why)
 	}
 	if _, ok := e.machine.State().Range(s.r); !ok {

@@ -100,7 +100,7 @@ func (rc *Receiver) follow(ctx context.Context, s *slot, st *fsm.State, rg *fsm.
 	if !rg.Lease.HeldBy(f.session.from.Name, f.session.from.Incarnation) && rg.Lease.Epoch == f.epoch {
 		return &vtop.FencedError{Range: s.r, Claimed: f.epoch, Applied: rg.Lease, Reason: "another process holds the lease"}
 	}
-	if old := s.following.Swap(nil); old != nil && old != f {
+	if old := s.following.Load(); old != nil && s.unlink(old, "a leader is connecting") && old != f {
 		old.active.Store(false)
 	}
 	if rg.Started && rg.Lease.Epoch == f.epoch {
@@ -152,9 +152,7 @@ func (rc *Receiver) unfollow(f *link, cause error) {
 		if errors.As(cause, &diverged) || errors.As(cause, &boundary) {
 			s.requireReconcile()
 		}
-		if s.following.CompareAndSwap(f, nil) {
-			s.become(RoleIdle, cause.Error())
-		}
+		s.unlink(f, cause.Error())
 	}
 	f.session.refuse(f, cause)
 }

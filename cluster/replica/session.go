@@ -55,8 +55,8 @@ func (s *session) forget(f *link, cause error) {
 	s.mu.Lock()
 	f.over = true
 	s.mu.Unlock()
-	if sl := s.receiver.slots.get(f.r, false); sl != nil && sl.following.CompareAndSwap(f, nil) {
-		sl.become(RoleIdle, cause.Error())
+	if sl := s.receiver.slots.get(f.r, false); sl != nil {
+		sl.unlink(f, cause.Error())
 	}
 }
 

@@ -26,6 +26,7 @@ type slot struct {
 	switching iolock.Mutex
 	limit     limitWatch
 
+	// leading and following change only under mu, together with role. Reading them needs no lock.
 	leading   atomic.Pointer[leadership]
 	following atomic.Pointer[link]
 	// touched is true if the slot is active and must stay so after the current visit: see agenda.
@@ -261,21 +262,33 @@ func (s *slot) stopLeading(cause error) {
 	if ld == nil {
 		return
 	}
-	s.leading.CompareAndSwap(ld, nil)
+	why := cause.Error()
+	s.mu.Lock()
+	if s.leading.CompareAndSwap(ld, nil) {
+		s.becomeLocked(RoleIdle, why)
+	}
+	s.mu.Unlock()
 	s.noteCommitted(ld.epoch, ld.highWatermark())
-	s.become(RoleIdle, cause.Error())
 	ld.stop(cause)
 	s.engine.log.Info("no longer leading", "range", s.engine.name(s.r), "epoch", ld.epoch, "reason", cause)
 }
 
 // stopFollowing ends the link to the leader if there is one.
 func (s *slot) stopFollowing(cause error) {
-	f := s.following.Load()
-	if f == nil || !s.following.CompareAndSwap(f, nil) {
-		return
+	if f := s.following.Load(); f != nil && s.unlink(f, cause.Error()) {
+		f.session.refuse(f, cause)
 	}
-	s.become(RoleIdle, cause.Error())
-	f.session.refuse(f, cause)
+}
+
+// unlink makes the replica idle if f is its link to the leader, and reports whether it was.
+func (s *slot) unlink(f *link, why string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.following.CompareAndSwap(f, nil) {
+		return false
+	}
+	s.becomeLocked(RoleIdle, why)
+	return true
 }
 
 // giveUp stops leading or promoting in an epoch whose lease this process still holds, and releases the lease.
