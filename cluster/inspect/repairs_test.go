@@ -271,6 +271,44 @@ func TestSubmitRepairs_LostDamagedAndAll(t *testing.T) {
 	wantRefusal(t, err, adminapi.CodeUnavailable)
 }
 
+// After a move that reports success, an operator may switch the old node off.
+func TestSubmitRepairs_DamagedVoterReplacesNoOther(t *testing.T) {
+	w := newWorld(t)
+	w.problems["n3"] = []adminapi.Problem{{Kind: kind.Damaged, Subject: "lines/0", Message: "segment 0: chunk 0"}}
+	req := moveTo("n3", "n2")
+	for _, req.DryRun = range []bool{true, false} {
+		_, err := w.survey().SubmitRepairs(t.Context(), req)
+		wantRefusal(t, err, adminapi.CodeConflict)
+	}
+	if w.state.ActiveRepairCount() != 0 || w.target() != "[n1 n2 n3]" {
+		t.Fatalf("got %d repairs and the target %s, want no change", w.state.ActiveRepairCount(), w.target())
+	}
+}
+
+// A finished move may be repeated, but its old node has nothing left to remove.
+func TestSubmitRepairs_PlanRemovesOnlyAReplicaThatExists(t *testing.T) {
+	damaged := []adminapi.Problem{{Kind: kind.Damaged, Subject: "lines/0", Message: "segment 0: chunk 0"}}
+	for name, c := range map[string]struct {
+		req      adminapi.RepairRequest
+		problems []adminapi.Problem
+		removes  string
+	}{
+		"a new move":                           {moveTo("n4", "n3"), nil, "n3"},
+		"a finished move":                      {moveTo("n3", "n4"), nil, ""},
+		"a finished move to a damaged replica": {moveTo("n3", "n4"), damaged, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.problems["n3"], c.req.DryRun = c.problems, true
+			plan, err := w.survey().SubmitRepairs(t.Context(), c.req)
+			must(t, err)
+			if got := plan[0].Replaces; got != c.removes {
+				t.Fatalf("the plan removes the replica of %q, want %q", got, c.removes)
+			}
+		})
+	}
+}
+
 func TestDescribeRepair_EndsWithWhatWasReadBack(t *testing.T) {
 	j := &fsm.RepairJob{ID: 4, Name: "lines/0", Step: fsm.RepairTransferring, Attempts: 2,
 		RepairProgress: fsm.NewRepairProgress()}

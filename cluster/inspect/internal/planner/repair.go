@@ -136,6 +136,10 @@ func (p *Planner) request(r *fsm.Range, req adminapi.RepairRequest) request {
 			rep.Node).
 			WithHint("start vtopd there, and it catches up; or move it: vtopctl repair %s --node OTHER --replace %s", name,
 				rep.Node)
+	case votes && damage != "" && slices.Contains(r.Target, w.replaces):
+		w.err = adminapi.Errorf(adminapi.CodeConflict,
+			"%s already has a replica of %s, which is damaged: it cannot replace %s", w.node, name, w.replaces).
+			WithHint("leave --replace out to repair the replica where it is, or choose a node without a replica")
 	case votes && damage != "":
 		w.holes, w.by.Reason = true, w.by.Reason+": "+damage
 	case votes && w.replaces != "" && w.replaces != rep.Node:
@@ -370,6 +374,9 @@ func (p *Planner) blank(w request) adminapi.Repair {
 		Name: p.State.RangeName(w.r.ID), Attempts: 1, RepairProgress: fsm.NewRepairProgress(),
 	}, p.Alive)
 	out.Step = ""
+	if !slices.Contains(w.r.Target, w.replaces) {
+		out.Replaces = "" // this request removes nothing: an earlier one may have made the move
+	}
 	return out
 }
 
