@@ -28,6 +28,8 @@ type Admin struct {
 	status atomic.Pointer[string]
 	// noRoomToStart is set while the status is that the disk is too full to start.
 	noRoomToStart atomic.Pointer[adminapi.LocalFullDisk]
+	// hadLeaseTime is set once /readyz has seen that the Raft leader acknowledged a heartbeat.
+	hadLeaseTime atomic.Bool
 	// hashing is held while the metadata is hashed.
 	hashing sync.Mutex
 	// hashTook is the duration of the last hash. differing holds the problems that WatchStates found.
@@ -108,8 +110,8 @@ func (a *Admin) serveHealthz(w http.ResponseWriter, _ *http.Request) {
 	_, _ = fmt.Fprintln(w, "ok")
 }
 
-// serveReadyz returns 200 once the node has joined, has caught up and knows a Raft leader. Otherwise it returns
-// 503 with the reason.
+// serveReadyz returns 200 once the node has joined, has caught up, knows a Raft leader and can serve clients.
+// Otherwise it returns 503 with the reason.
 func (a *Admin) serveReadyz(w http.ResponseWriter, _ *http.Request) {
 	n, err := a.ready()
 	if err != nil {
@@ -125,5 +127,12 @@ func (a *Admin) serveReadyz(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "the Kafka port is not open yet", http.StatusServiceUnavailable)
 		return
 	}
+	// Without lease time, a node that has logins or ACLs refuses its clients. Only the start waits for it: a late
+	// heartbeat must not take a running node out of a load balancer.
+	if !a.hadLeaseTime.Load() && n.TimeLeft() <= 0 {
+		http.Error(w, "waiting for the Raft leader to acknowledge a heartbeat", http.StatusServiceUnavailable)
+		return
+	}
+	a.hadLeaseTime.Store(true)
 	_, _ = fmt.Fprintln(w, "ready")
 }

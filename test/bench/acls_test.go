@@ -63,7 +63,12 @@ func createACLs(b *testing.B, c *harness.Cluster) {
 	}
 	results, err := kadm.NewClient(client).CreateACLs(b.Context(), kadm.NewACLs().Allow(acl.Anonymous).AllowHosts().
 		Topics(prefixes...).ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpAll))
-	if err != nil || slices.ContainsFunc(results, func(r kadm.CreateACLsResult) bool { return r.Err != nil }) {
+	if err != nil {
 		b.Fatalf("failed to create the ACLs: %v", err)
+	}
+	for _, r := range results {
+		if r.Err != nil {
+			b.Fatalf("failed to create the ACL for %s: %v: %s", r.Name, r.Err, r.ErrMessage)
+		}
 	}
 }
