@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 func FuzzDecode(f *testing.F) {
@@ -23,8 +24,12 @@ func FuzzDecode(f *testing.F) {
 			if err == nil && !bytes.Equal(m.Encode(), data) {
 				t.Fatal("one manifest has two encodings")
 			}
-			if err != nil && !errors.Is(err, vtop.ErrDamaged) {
-				t.Fatal(err)
+			want := vtop.ErrDamaged
+			if isIntactAndNewer(data) {
+				want = feature.ErrNewer
+			}
+			if err != nil && !errors.Is(err, want) {
+				t.Fatalf("got %v, want %v", err, want)
 			}
 			// Repeat with a valid CRC and root, to reach the checks after them.
 			if data = bytes.Clone(data); len(data) < headerSize+trailerSize {
@@ -36,6 +41,15 @@ func FuzzDecode(f *testing.F) {
 			binary.BigEndian.PutUint32(data[len(data)-4:], crc32.Checksum(data[:len(data)-4], crc32.MakeTable(crc32.Castagnoli)))
 		}
 	})
+}
+
+func isIntactAndNewer(data []byte) bool {
+	if len(data) < headerSize+trailerSize || !bytes.HasPrefix(data, []byte("vtopmani")) {
+		return false
+	}
+	end := len(data) - 4
+	return binary.BigEndian.Uint32(data[8:]) > versionIndexed &&
+		binary.BigEndian.Uint32(data[end:]) == crc32.Checksum(data[:end], crc32.MakeTable(crc32.Castagnoli))
 }
 
 // For any input, Walk either reports damage or accepts a valid sequence of batches.
