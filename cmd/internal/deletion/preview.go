@@ -3,6 +3,7 @@ package deletion
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -33,6 +34,9 @@ func (p *Preview) Deletes() bool { return p.Loss != Loss{} || p.LossUnknown != "
 
 // stepLimit limits each of the three steps of Predict, so that a node that hangs delays the change only briefly.
 const stepLimit = 5 * time.Second
+
+// replicaWait is how long measure waits for the leaders of a new topic to create their replicas.
+const replicaWait = time.Second
 
 // Predict never fails: the result names what could not be found out.
 func Predict(ctx context.Context, node *adminapi.Client, req adminapi.ConfigureTopicRequest) *Preview {
@@ -71,7 +75,17 @@ func (p *Preview) measure(ctx context.Context, node *adminapi.Client, c change) 
 		return nil
 	}
 	logs, errs := make([]rangeLog, len(leases)), make([]error, len(leases))
-	parallel.ForPeers(len(leases), func(i int) { logs[i], errs[i] = readLog(ctx, node, leases[i]) })
+	giveUp := time.Now().Add(replicaWait)
+	parallel.ForPeers(len(leases), func(i int) {
+		for {
+			logs[i], errs[i] = readLog(ctx, node, leases[i])
+			refusal, ok := errors.AsType[*adminapi.Error](errs[i])
+			if !ok || refusal.Code != adminapi.CodeNotFound || time.Now().After(giveUp) {
+				return
+			}
+			time.Sleep(replicaWait / 20)
+		}
+	})
 	ends, failed := map[int32]int64{}, 0
 	for i, l := range leases {
 		if errs[i] != nil {

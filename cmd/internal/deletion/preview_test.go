@@ -1,11 +1,16 @@
 package deletion
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -39,5 +44,30 @@ func TestPredict_NodeLacksARoute(t *testing.T) {
 			(p.LossUnknown+p.UnreadUnknown == "") != (missing == "") {
 			t.Errorf("without %q: got %+v, want %+v", missing, p, want)
 		}
+	}
+}
+
+func TestPredict_LeaderIsStillCreatingItsReplica(t *testing.T) {
+	mux := adminapi.NewServer(adminapi.Guard{}, audit.New(hclog.NewNullLogger()))
+	adminapi.ListTopics.Handle(mux, func(context.Context, adminapi.None) ([]adminapi.Topic, error) {
+		return []adminapi.Topic{{Name: "t"}}, nil
+	})
+	adminapi.GetTopicLeases.Handle(mux, func(context.Context, adminapi.TopicRequest) ([]*adminapi.LeaseDetail, error) {
+		return []*adminapi.LeaseDetail{{Lease: adminapi.Lease{Topic: "t"}}}, nil
+	})
+	var created atomic.Bool
+	adminapi.ListSegments.Handle(mux, func(context.Context, adminapi.SegmentsRequest) ([]adminapi.Segment, error) {
+		if !created.Swap(true) {
+			return nil, adminapi.Errorf(adminapi.CodeNotFound, "node n2 has no replica of t/0")
+		}
+		return nil, nil
+	})
+	server := httptest.NewServer(mux)
+	defer server.Close()
+
+	p := Predict(t.Context(), adminapi.NewClient(server.Listener.Addr().String(), nil), adminapi.ConfigureTopicRequest{
+		TopicRequest: adminapi.TopicRequest{Topic: "t"}, Set: map[string]string{"retention.ms": "7"}})
+	if p.Deletes() || !created.Load() {
+		t.Errorf("got %+v, want an empty topic that was measured and loses nothing", p)
 	}
 }
