@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -22,7 +23,13 @@ const (
 	caKeyFile  = "ca.key"
 )
 
-func certCommand() *cobra.Command {
+// certFiles names the files that a command has written.
+type certFiles struct {
+	Cert string `json:"cert_file"`
+	Key  string `json:"key_file"`
+}
+
+func certCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cert",
 		Short: "Create TLS certificates for a cluster",
@@ -38,11 +45,11 @@ func certCommand() *cobra.Command {
 An operator's certificate opens the admin port, so give Kafka clients one from --client.
 Don't copy ca.key to the nodes. You need it only to issue certificates.`,
 	}
-	cmd.AddCommand(certInitCommand(), certIssueCommand())
+	cmd.AddCommand(certInitCommand(o), certIssueCommand(o))
 	return cmd
 }
 
-func certInitCommand() *cobra.Command {
+func certInitCommand(o *options) *cobra.Command {
 	var dir, name string
 	var days int
 	cmd := &cobra.Command{
@@ -65,15 +72,16 @@ func certInitCommand() *cobra.Command {
 			if err := os.MkdirAll(dir, 0o700); err != nil {
 				return err
 			}
-			if err := writeNew(filepath.Join(dir, caKeyFile), key, 0o600); err != nil {
+			files := certFiles{Cert: filepath.Join(dir, caCertFile), Key: filepath.Join(dir, caKeyFile)}
+			if err := writeNew(files.Key, key, 0o600); err != nil {
 				return err
 			}
-			if err := writeNew(filepath.Join(dir, caCertFile), ca.CertPEM(), 0o644); err != nil {
+			if err := writeNew(files.Cert, ca.CertPEM(), 0o644); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "%s and %s made, valid until %s\n", filepath.Join(dir, caCertFile),
-				filepath.Join(dir, caKeyFile), display.Moment(ca.NotAfter()))
-			return nil
+			return o.print(cmd, files, func(w io.Writer) {
+				fmt.Fprintf(w, "%s and %s made, valid until %s\n", files.Cert, files.Key, display.Moment(ca.NotAfter()))
+			})
 		},
 	}
 	cmd.Flags().StringVar(&dir, "dir", "certs", "directory to write to")
@@ -100,7 +108,7 @@ type issueFlags struct {
 	operator, client bool
 }
 
-func certIssueCommand() *cobra.Command {
+func certIssueCommand(o *options) *cobra.Command {
 	f := issueFlags{role: "admin"}
 	cmd := &cobra.Command{
 		Use:   "issue NAME",
@@ -112,15 +120,17 @@ func certIssueCommand() *cobra.Command {
 				return usagef("%w", err)
 			}
 			base := filepath.Join(f.dir, args[0])
+			files := certFiles{Cert: base + ".crt", Key: base + ".key"}
 			// The key first: a certificate without its key would look like a finished pair.
-			if err := writeNew(base+".key", key, 0o600); err != nil {
+			if err := writeNew(files.Key, key, 0o600); err != nil {
 				return err
 			}
-			if err := writeNew(base+".crt", cert, 0o644); err != nil {
+			if err := writeNew(files.Cert, cert, 0o644); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "%s.crt and %s.key made for %s\n", base, base, holder)
-			return nil
+			return o.print(cmd, files, func(w io.Writer) {
+				fmt.Fprintf(w, "%s and %s made for %s\n", files.Cert, files.Key, holder)
+			})
 		},
 	}
 	cmd.Flags().StringVar(&f.dir, "dir", "certs", "directory of the authority; the certificate is written there")

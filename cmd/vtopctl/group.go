@@ -27,8 +27,11 @@ func groupDeleteCommand(o *options) *cobra.Command {
 			if _, err := call(o, cmd, adminapi.DeleteGroup, adminapi.GroupRequest{ID: args[0]}); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "group %s deleted\n", plain.Text(args[0]))
-			return nil
+			gone := struct {
+				Group   string `json:"group"`
+				Deleted bool   `json:"deleted"`
+			}{args[0], true}
+			return o.print(cmd, gone, func(w io.Writer) { fmt.Fprintf(w, "group %s deleted\n", plain.Text(args[0])) })
 		},
 	}
 }

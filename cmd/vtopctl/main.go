@@ -148,7 +148,7 @@ Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data
 	f.StringVar(&o.tls.CA, "tls-ca", os.Getenv(variableFor("tls-ca")), "certificate of the cluster's CA")
 	cmd.PersistentPreRunE = o.prepare
 	cmd.AddCommand(statusCommand(o), nodeCommand(o), topicCommand(o), groupCommand(o), leaseCommand(o), segmentCommand(o),
-		defaultsCommand(o), txnCommand(o), clientCommand(o), quotaCommand(o), certCommand(), userCommand(o), aclCommand(o),
+		defaultsCommand(o), txnCommand(o), clientCommand(o), quotaCommand(o), certCommand(o), userCommand(o), aclCommand(o),
 		sealCommand(o), repairCommand(o), healCommand(o), balanceCommand(o), scrubCommand(o), rangeCommand(o),
 		backupCommand(o), restoreCommand(o), storeCommand(o), gossipCommand(o), drillCommand(o), upgradeCommand(o),
 		consoleCommand(o), versionCommand(o))
