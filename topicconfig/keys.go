@@ -109,7 +109,8 @@ var keys = []Key{
 	{Name: MinCompactionLagMs, Type: TypeLong, Default: "0", max: maxLong,
 		Doc: "Milliseconds for which a segment is not compacted after it was sealed."},
 	{Name: MinInsyncReplicas, Type: TypeInt, Default: "1", min: 1, max: maxInt,
-		Doc: "At most the majority of the replicas. acks=all always waits for that majority, whatever the value."},
+		Doc: "At most the majority of the replicas. acks=all always waits for that majority, whatever the value. " +
+			"A topic that does not set it shows the majority."},
 	{Name: "preallocate", Type: TypeBoolean, Default: "false",
 		Doc: "No effect: vtop reserves space ahead of its writes by itself."},
 	{Name: "remote.copy.lag.bytes", Type: TypeLong, Default: "-1", min: -1, max: maxLong, Doc: noCopyLag},

@@ -67,7 +67,7 @@ Run the same command on every machine, with that machine's name and addresses:
   vtopd --node-id n1 --peer-addr 10.0.0.1:9640 ... --join 10.0.0.1:9640,10.0.0.2:9640,10.0.0.3:9640 --bootstrap-expect 3
 
 Flags override environment variables (--node-id is VTOP_NODE_ID), which override the file given by --config.
-On SIGTERM the node transfers its leases and exits within ten seconds, without losing data.
+On SIGTERM the node transfers its leases and exits without losing data, normally within ten seconds.
 
 Exit codes: 0 stopped on request, 1 failed, 2 invalid settings or damaged data directory,
 5 the disk hung for longer than --disk-stall-limit. A crash ends the process with a signal.`,

@@ -37,7 +37,7 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// stopLimit bounds an orderly stop, so that the process ends within ten seconds.
+// stopLimit bounds how long an orderly stop waits for other nodes and clients. Closing the store has no limit.
 const stopLimit = 9 * time.Second
 
 // auditFlushLimit is the part of stopLimit for appending the last events to the audit topic.
