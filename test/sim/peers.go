@@ -40,7 +40,7 @@ func (w peers) Invoke(ctx context.Context, to vtop.NodeName, m *transport.Method
 	})
 }
 
-// FetchRange implements transport.Peers. It sometimes corrupts a byte, to expose missing verification.
+// FetchRange implements transport.Peers. To expose missing verification, it often corrupts a byte: few runs fetch any.
 func (w peers) FetchRange(ctx context.Context, to vtop.NodeName, seg transport.SegmentRef, off int64,
 	buf []byte) (transport.Fetched, error) {
 	none := transport.Fetched{Pressure: transport.PressureUnknown}
@@ -50,7 +50,7 @@ func (w peers) FetchRange(ctx context.Context, to vtop.NodeName, seg transport.S
 	if err != nil {
 		return none, err
 	}
-	if len(got) > 0 && w.p.host.world.net.Chance(string(to), w.p.name(), 0.1) {
+	if len(got) > 0 && w.p.host.world.net.Chance(string(to), w.p.name(), 0.3) {
 		got[len(got)/2] ^= 0x40
 	}
 	return transport.Fetched{Bytes: copy(buf, got), Size: seg.Size, Pressure: 0}, nil

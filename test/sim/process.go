@@ -144,6 +144,11 @@ func (h *host) open() *process {
 
 func (p *process) damaged(d storage.Damage) {
 	p.host.world.trace.note("%s: damage: %+v", p.name(), d)
+	// No fault changes synced bytes, so vtop has stored wrong ones. A repair would hide that from the final comparison.
+	if d.Hole && !p.Dead() {
+		p.host.world.oracle.fail("I9: sealed segment %d of range %d on %s is damaged: %s", d.Base, d.Range.Index, p.name(),
+			d.Reason)
+	}
 	if core := p.core.Load(); core != nil {
 		core.Engine().Damaged(d)
 	}
