@@ -38,6 +38,8 @@ type transactor struct {
 	connected   time.Time
 	// endingHeld says that the network has held back a request to end the last transaction.
 	endingHeld bool
+	// firstGenerationOnly says that the client never changes to the second generation.
+	firstGenerationOnly bool
 }
 
 // errCrashed ends an instance that has done nothing wrong.
@@ -71,7 +73,8 @@ func (p *transactor) failed(ctx context.Context, err error) {
 
 // start begins an instance: it fences the earlier ones, and continues at the group's offset.
 func (p *transactor) start(ctx context.Context, timeout time.Duration) error {
-	p.implicit, p.sequences = p.rng.IntN(2) == 0, map[vtop.Range]int32{}
+	kind := p.rng.IntN(4)
+	p.implicit, p.firstGenerationOnly, p.sequences = kind == 0, kind == 1, map[vtop.Range]int32{}
 	if err := p.retry(ctx, func() (err error) {
 		p.session = p.world.history.Starting(p.id, timeout)
 		p.producer, err = p.init(ctx, timeout)
@@ -123,7 +126,9 @@ func (p *transactor) transact(ctx context.Context) error {
 	}
 	// A client changes to the second generation between two transactions, when it learns that the cluster has it.
 	// It does so more often while an ending is late, which would otherwise rarely meet that change.
-	p.implicit = p.implicit || p.rng.IntN(12) == 0 || p.endingHeld && p.rng.IntN(2) == 0
+	if !p.firstGenerationOnly {
+		p.implicit = p.implicit || p.rng.IntN(12) == 0 || p.endingHeld && p.rng.IntN(2) == 0
+	}
 	t := &transaction{Transaction: p.session.Begin(), commit: p.rng.IntN(3) > 0, keys: map[vtop.Range]string{}}
 	to := p.next + 1 + p.rng.Int64N(2)
 	t.Consumes(p.id, p.next, to)
@@ -216,7 +221,7 @@ func (p *transactor) abortWithBatchLeft(ctx context.Context, t *transaction) err
 		return err
 	}
 	w := p.writer()
-	p.hold(p.known[r].Holder, func(ctx context.Context, q *process) {
+	p.hold(p.known[r].Holder, 0, func(ctx context.Context, q *process) {
 		_, _ = q.produceIn(ctx, w, r, b) // nobody waits for the answer
 	})
 	if err := p.end(ctx, t); err != nil || p.implicit {
@@ -226,8 +231,8 @@ func (p *transactor) abortWithBatchLeft(ctx context.Context, t *transaction) err
 }
 
 // hold delivers a request late, unless the process that it was sent to has ended.
-func (p *transactor) hold(to vtop.NodeName, serve func(context.Context, *process)) {
-	delay := time.Duration(p.rng.IntN(1<<p.rng.IntN(11))) * time.Millisecond
+func (p *transactor) hold(to vtop.NodeName, atLeast time.Duration, serve func(context.Context, *process)) {
+	delay := atLeast + time.Duration(p.rng.IntN(1<<p.rng.IntN(11)))*time.Millisecond
 	if q := p.world.process(to); q != nil {
 		q.spawn(func(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -245,10 +250,11 @@ func (p *transactor) end(ctx context.Context, t *transaction) error {
 		t.Committing()
 	}
 	requests := 0
-	if p.endingHeld = p.rng.IntN(6) == 0; p.endingHeld {
+	if p.endingHeld = p.rng.IntN(4) == 0; p.endingHeld {
 		requests++
 		request := p.ending(t.commit)
-		p.hold(p.coordinator, func(ctx context.Context, q *process) {
+		// Most must outlast the reconnection and the repeated request, or they would not meet the next transaction.
+		p.hold(p.coordinator, time.Duration(p.rng.IntN(4))*40*time.Millisecond, func(ctx context.Context, q *process) {
 			_, _ = request(ctx, q) // nobody waits for the answer
 		})
 		if err := p.reconnect(ctx); err != nil {
