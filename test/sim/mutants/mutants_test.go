@@ -1,6 +1,7 @@
 package mutants
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,7 +13,10 @@ import (
 	"time"
 )
 
-const root = "../../.."
+const (
+	root       = "../../.."
+	simulation = "test/sim"
+)
 
 // TestMutants_StillApply keeps the list in step with the code.
 func TestMutants_StillApply(t *testing.T) {
@@ -76,7 +80,11 @@ func TestMutants_AreFound(t *testing.T) {
 func build(t *testing.T, name, pkg, test string, edits []Edit) *exec.Cmd {
 	t.Helper()
 	dir := t.TempDir()
-	list, err := Overlay(root, dir, edits)
+	replace := map[string]string{}
+	if pkg == simulation {
+		replace = deterministicRuntime(t)
+	}
+	list, err := extendOverlay(replace, root, dir, edits)
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
@@ -91,9 +99,32 @@ func build(t *testing.T, name, pkg, test string, edits []Edit) *exec.Cmd {
 	return run
 }
 
+// deterministicRuntime returns the files of Go's runtime that "make sim" replaces. Without them, it is a matter of
+// chance which seeds find a mutant.
+func deterministicRuntime(t *testing.T) map[string]string {
+	t.Helper()
+	write := exec.Command("go", "run", "./test/sim/overlay", "bin/sim")
+	write.Dir, write.Stderr = root, t.Output()
+	path, err := write.Output()
+	if err != nil {
+		t.Logf("using the normal runtime, so the result may not repeat: %v", err)
+		return map[string]string{}
+	}
+	list, err := os.ReadFile(strings.TrimSpace(string(path)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var overlay struct{ Replace map[string]string }
+	if err := json.Unmarshal(list, &overlay); err != nil {
+		t.Fatal(err)
+	}
+	return overlay.Replace
+}
+
 func findInSim(t *testing.T, m Mutant, test string) {
-	run := build(t, m.Name, "test/sim", test, m.Edits)
-	run.Env = append(os.Environ(), "VTOP_SIM_SEED=1", fmt.Sprintf("VTOP_SIM_RUNS=%d", m.Runs), "VTOP_SIM_TRACE=")
+	run := build(t, m.Name, simulation, test, m.Edits)
+	run.Env = append(os.Environ(), "VTOP_SIM_SEED=1", fmt.Sprintf("VTOP_SIM_RUNS=%d", m.Runs), "VTOP_SIM_TRACE=",
+		"VTOP_SIM_FRESH=1")
 	began := time.Now()
 	out, err := run.CombinedOutput()
 	found := seedOf.FindSubmatch(out)

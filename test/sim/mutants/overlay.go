@@ -11,7 +11,11 @@ import (
 // Overlay writes edited copies of the module's files to dir, and returns the file for the -overlay flag of go build.
 // root is the directory of the module.
 func Overlay(root, dir string, edits []Edit) (string, error) {
-	replace := map[string]string{}
+	return extendOverlay(map[string]string{}, root, dir, edits)
+}
+
+// extendOverlay is Overlay for a build that already replaces some files. It adds to replace.
+func extendOverlay(replace map[string]string, root, dir string, edits []Edit) (string, error) {
 	for _, e := range edits {
 		original, err := filepath.Abs(filepath.Join(root, e.File))
 		if err != nil {
