@@ -5,10 +5,23 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 fuzztime=${1:-60s}
 count=0
+output=$(mktemp)
+trap 'rm -f "$output"' EXIT
+
+# Go 1.26 sometimes reports the end of -fuzztime as a failure (golang/go#75804). The report then has only this line,
+# whereas a real one names a source line or an input.
+only_time_ended() {
+  [ "$(sed -n '/^--- FAIL/,/^FAIL$/p' "$output" | tail -n +2)" = $'    context deadline exceeded\nFAIL' ]
+}
+
 while IFS=: read -r file target; do
   dir=$(dirname "$file")
   echo "== ./$dir $target ($fuzztime)"
-  if ! go test -run '^$' -fuzz "^${target}\$" -fuzztime "$fuzztime" "./$dir" </dev/null; then
+  if go test -run '^$' -fuzz "^${target}\$" -fuzztime "$fuzztime" "./$dir" </dev/null | tee "$output"; then
+    :
+  elif only_time_ended; then
+    echo "no input failed: Go reported the end of -fuzztime as an error (golang/go#75804)"
+  else
     echo "FAILED: ./$dir $target; the input is under ./$dir/testdata/fuzz/$target" >&2
     exit 1
   fi
