@@ -89,10 +89,16 @@ func FuzzRewrite(f *testing.F) {
 		if b.Reseal(); b.CheckStored() != nil {
 			return
 		}
-		w := newWorld(eager)
-		w.seal(put("a", nil), b, put("a", nil), put("a", []byte("latest")))
-		if w.settle(t, DefaultMaxKeys); !bytes.Contains(w.bytes(), []byte("latest")) {
-			t.Fatal("the latest value is gone")
+		for _, aborted := range []bool{false, true} {
+			b.Stamp(0, 0) // seal changes the offset and the epoch
+			w := newWorld(eager)
+			w.seal(put("a", nil), b, put("a", nil), put("a", []byte("latest")))
+			if aborted {
+				w.aborted = []vtop.AbortedSpan{{ProducerID: b.ProducerID(), First: b.BaseOffset(), Marker: w.end}}
+			}
+			if w.settle(t, DefaultMaxKeys); !bytes.Contains(w.bytes(), []byte("latest")) {
+				t.Fatalf("aborted %t: the latest value is gone", aborted)
+			}
 		}
 	})
 }

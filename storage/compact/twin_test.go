@@ -88,7 +88,12 @@ type world struct {
 	end   vtop.Offset
 	epoch vtop.Epoch
 	now   int64
+	// aborted has the aborted transactions. All others have committed.
+	aborted []vtop.AbortedSpan
 }
+
+// Aborted implements Spans.
+func (w *world) Aborted() ([]vtop.AbortedSpan, error) { return w.aborted, nil }
 
 func newWorld(policy Policy) *world {
 	return &world{Log: Log{Policy: policy}, files: map[vtop.Offset][]byte{}, epoch: 1, now: 1}
@@ -108,7 +113,7 @@ func (w *world) seal(batches ...batch.Batch) []byte {
 
 func (w *world) inputs(segments []Segment) (out []Input) {
 	for _, s := range segments {
-		out = append(out, Input{Base: s.Base, End: s.End, Size: s.Bytes, Data: bytes.NewReader(w.files[s.Base])})
+		out = append(out, Input{Base: s.Base, End: s.End, Size: s.Bytes, Data: bytes.NewReader(w.files[s.Base]), Spans: w})
 	}
 	return out
 }
