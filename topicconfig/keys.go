@@ -41,7 +41,8 @@ var ownKeys = []Key{
 		Doc: "With true, the topic cannot be deleted. Retention and trimming still delete its records."},
 	{Name: ValidateRecords, Type: TypeBoolean, Default: "true", since: feature.ValidationSetting,
 		Doc: "With false, the leader checks only the header and the CRC of a batch. A faulty producer can then store " +
-			"records that consumers cannot read."},
+			"records that consumers cannot read. It has no effect with compaction, compression.type, or a lowered " +
+			"limit on timestamps or decompressed bytes."},
 }
 
 // MaxBatchBytes is the size of the largest batch, even if max.message.bytes is higher. Storage, transport and the Kafka
@@ -57,7 +58,7 @@ const (
 
 // The documentation of keys that have no effect for the same reason.
 const (
-	noFlush    = "No effect: every record is synced to disk before it is acknowledged."
+	noFlush    = "No effect: with acks=all, a majority syncs every record to disk before it is acknowledged."
 	noIndex    = "No effect: vtop chooses the size of its indexes."
 	noThrottle = "No effect: repairs adapt their rate to the client load."
 	noCopyLag  = "No effect: backups upload every segment."
@@ -95,7 +96,8 @@ var keys = []Key{
 	{Name: MaxCompactionLagMs, Type: TypeLong, Default: unlimited, min: 1, max: maxLong,
 		Doc: "Milliseconds after which a record is due for compaction, regardless of min.cleanable.dirty.ratio."},
 	{Name: MaxDecompressedBytes, Type: TypeInt, Default: "2147483639", min: 1, max: maxInt - 8,
-		Doc: "Largest record of a compressed batch, in bytes after decompression."},
+		Doc: "Largest record of a compressed batch, in bytes after decompression. " +
+			"The limit for a decompressed batch applies too."},
 	{Name: MaxMessageBytes, Type: TypeInt, Default: "1048588", max: maxInt,
 		Doc: "Largest record batch, in bytes after compression. A value above 64 MiB counts as 64 MiB."},
 	{Name: TimestampAfterMaxMs, Type: TypeLong, Default: "3600000", max: maxLong,
@@ -122,7 +124,7 @@ var keys = []Key{
 	{Name: RemoteStorageEnable, Type: TypeBoolean, Default: "false",
 		Doc: "With true, segments beyond the local retention leave the disks for the store. It needs --store."},
 	{Name: RetentionBytes, Type: TypeLong, Default: "-1", min: math.MinInt64, max: maxLong,
-		Doc: "Bytes kept per range; negative for no limit."},
+		Doc: "Bytes kept per range, plus up to one segment; negative for no limit."},
 	{Name: RetentionMs, Type: TypeLong, Default: "604800000", max: maxLong, minusOne: "no limit",
 		Doc: "Milliseconds for which a segment is kept after it was sealed. Timestamps of records do not matter."},
 	{Name: SegmentBytes, Type: TypeInt, Default: "1073741824", min: 1 << 20, max: maxInt,

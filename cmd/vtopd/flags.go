@@ -48,7 +48,8 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 		"how long a node keeps serving its ranges without contact to a confirmed Raft leader")
 	f.Var(input.DurationFlag(&c.NodeTimeout), "node-timeout",
 		"how long a node may be unresponsive before other nodes take over the ranges that it leads")
-	f.Var(input.DurationFlag(&c.RaftHeartbeat), "raft-heartbeat", "Raft heartbeat and election timeout")
+	f.Var(input.DurationFlag(&c.RaftHeartbeat), "raft-heartbeat",
+		"Raft heartbeat and election timeout; slow elections raise the latter up to four times")
 	f.Var(input.DurationFlag(&c.HealAfter), "heal-after",
 		"how long a node may be down before its replicas are rebuilt elsewhere, or a new node may take its name")
 	f.Var(input.DurationFlag(&c.DiskStallLimit), "disk-stall-limit",
@@ -62,7 +63,7 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 	f.Var(input.RateFlag(&c.ScrubRate), "scrub-rate",
 		"bytes per second at which sealed segments are checked for corruption in the background (0: off)")
 	f.Var(input.DurationFlag(&c.RepairHold), "repair-hold",
-		"how long a stalled repair may keep retention from deleting segments")
+		"how long a stalled repair may delay retention and compaction")
 	f.Var(input.DurationFlag(&c.OffsetRetention), "offsets-retention",
 		"how long to keep the offsets of an empty group, or of a topic that a group has dropped (negative: permanently)")
 	f.Var(input.DurationFlag(&c.kafka.MaxTransactionTimeout), "transaction-max-timeout",
@@ -104,13 +105,13 @@ func bindClientFlags(f *pflag.FlagSet, c *config) {
 	f.IntVar(&c.metricsMaxGroupSeries, "metrics-max-group-series", c.metricsMaxGroupSeries,
 		"maximum number of metric series about consumer groups on this node (0: no per-group metrics)")
 	f.IntVar(&c.kafka.MaxConnections, "kafka-max-connections", c.kafka.MaxConnections,
-		"maximum number of Kafka connections; additional ones are closed immediately")
+		"maximum number of Kafka connections; a further one replaces one without a login or a request, or is closed")
 	f.IntVar(&c.kafka.MaxConnectionsPerIP, "kafka-max-connections-per-ip", c.kafka.MaxConnectionsPerIP,
 		"maximum number of Kafka connections from one IP address (0: no limit)")
 	f.Var(input.SizeFlag(&c.kafka.MaxProduceFrame), "kafka-max-request",
 		"maximum size of a Produce request; a larger request closes the connection")
 	f.Var(input.SizeFlag(&c.kafka.RequestBytes), "kafka-request-memory",
-		"total memory for Kafka requests; when it is used up, the node pauses reading from clients")
+		"memory for Kafka requests, and as much again for work on them; when it is used up, the node pauses reading")
 	f.Var(input.SizeFlag(&c.kafka.ResponseBytes), "kafka-response-memory",
 		"total memory for records in Fetch responses; when it is used up, fetches wait")
 	f.Var(input.RateFlag(&c.kafka.ProduceQuota), "produce-quota",

@@ -20,7 +20,7 @@ func bindStoreFlags(f *pflag.FlagSet, c *config) {
 		"file with aws_access_key_id and aws_secret_access_key (default: the variables of those names, in capitals)")
 	f.Var(input.DurationFlag(&c.backup.Interval), "backup-interval", "time between two backups")
 	f.Var(input.DurationFlag(&c.backup.Keep), "backup-keep",
-		"how long to keep backups, including the records of deleted topics")
+		"how long to keep backups, including the records of deleted topics; the last complete one never expires")
 	f.Var(input.PathFlag(&c.backupKeyFile), "backup-key-file",
 		"file with 32 bytes in base64 that encrypt users' password hashes; without it, backups omit them")
 }
