@@ -43,12 +43,49 @@ func tablesOf(t *testing.T, page, title string) (tables [][][]string) {
 	return tables
 }
 
+// singleFigures splits a row of the comparison with Kafka into rows with one number for each of the three systems.
+func singleFigures(row []string) [][]string {
+	p50, p99, cpu := []string{row[0] + ": p50"}, []string{row[0] + ": p99"}, []string{row[0] + ": CPU"}
+	for _, cell := range row[1:4] {
+		if m := regexp.MustCompile(`^([\d.]+)/([\d.]+)( ms)$`).FindStringSubmatch(cell); m != nil {
+			p50, p99 = append(p50, m[1]+m[3]), append(p99, m[2]+m[3])
+		}
+	}
+	if m := regexp.MustCompile(`^(\S+), (\S+), (\S+)( .+)$`).FindStringSubmatch(row[5]); m != nil {
+		cpu = append(cpu, m[1]+m[4], m[2]+m[4], m[3]+m[4])
+	}
+	return [][]string{row[:4], p50, p99, cpu}
+}
+
 func TestDocs_ReadmeRepeatsTheFigures(t *testing.T) {
-	measured := slices.Concat(tablesOf(t, "docs/performance.md", "Next to Kafka")[0],
-		tablesOf(t, "docs/performance.md", "Failover")[0])
+	var measured [][]string
+	for _, row := range tablesOf(t, "docs/performance.md", "Next to Kafka")[0] {
+		measured = append(measured, singleFigures(row)...)
+	}
 	for _, row := range slices.Concat(tablesOf(t, "README.md", "Figures")...) {
-		if !slices.ContainsFunc(measured, func(m []string) bool { return slices.Equal(m[:len(row)], row) }) {
+		if !slices.ContainsFunc(measured, func(m []string) bool { return slices.Equal(m, row) }) {
 			t.Errorf("README.md has the figure %q, which is not a row of docs/performance.md", row)
+		}
+	}
+}
+
+// Each pattern has the README's wording and that of the performance page. It must find the same times in both.
+func TestDocs_ReadmeRepeatsTheFailoverTimes(t *testing.T) {
+	for _, pattern := range []string{
+		`median (\S+ m?s, or \S+ m?s) if that node also led Raft`,
+		`silent machine adds .--node-timeout., (\S+ s) by default`,
+		`franz-go's defaults.*?(?:take|at most) (\S+ m?s)`,
+	} {
+		find := func(page, title string) string {
+			text := strings.ReplaceAll(sectionOf(t, page, title), "\n", " ")
+			m := regexp.MustCompile(pattern).FindStringSubmatch(text)
+			if m == nil {
+				t.Fatalf("%s has no failover time that matches %q", page, pattern)
+			}
+			return m[1]
+		}
+		if got, want := find("README.md", "Figures"), find("docs/performance.md", "Failover"); got != want {
+			t.Errorf("README.md has the failover time %q, but docs/performance.md has %q", got, want)
 		}
 	}
 }
@@ -59,10 +96,12 @@ func TestDocs_PictureShowsTheFigures(t *testing.T) {
 	if got := fmt.Sprintf("%.8x", sha256.Sum256([]byte(doctest.Read(t, "docs/drill-report.png")))); got != hash {
 		t.Errorf("the picture has the hash %s, want %s: copy its new figures into this test and the docs", got, hash)
 	}
-	for _, want := range []string{"| median " + typical + ", longest " + longest + " |",
-		"a typical pause of " + typical + " and a longest of " + longest + "](docs/drill-report.png)"} {
-		if !strings.Contains(doctest.Read(t, "README.md"), want) {
-			t.Errorf("README.md lacks the picture's figures: %q", want)
+	for page, want := range map[string]string{
+		"docs/performance.md": "| median " + typical + ", longest " + longest + " |",
+		"README.md":           "a typical pause of " + typical + " and a longest of " + longest + "](docs/drill-report.png)",
+	} {
+		if !strings.Contains(doctest.Read(t, page), want) {
+			t.Errorf("%s lacks the picture's figures: %q", page, want)
 		}
 	}
 }
