@@ -23,7 +23,7 @@ import (
 //	         u64, transaction u64, FNV-1a of the 56 bytes before
 type boltFile struct {
 	file     io.ReaderAt
-	pageSize int
+	pageSize int // from the first meta page: that of the machine that has created the file
 	pages    uint64
 	seen     map[uint64]bool
 
@@ -32,7 +32,7 @@ type boltFile struct {
 }
 
 func newBoltFile(file io.ReaderAt) *boltFile {
-	return &boltFile{file: file, pageSize: os.Getpagesize(), seen: map[uint64]bool{}}
+	return &boltFile{file: file, seen: map[uint64]bool{}}
 }
 
 const (
@@ -79,6 +79,9 @@ func (b *boltFile) metas() (root uint64, err error) {
 		_, _ = sum.Write(meta[:boltMetaSize])
 		if stored := order.Uint64(meta[boltMetaSize:]); stored != sum.Sum64() {
 			return 0, fmt.Errorf("meta page %d: %w: stored %x, computed %x", i, errChecksum, stored, sum.Sum64())
+		}
+		if i == 0 {
+			b.pageSize = int(order.Uint32(meta[8:]))
 		}
 		transactions[i] = order.Uint64(meta[48:])
 		if i == 0 || transactions[1] > transactions[0] {

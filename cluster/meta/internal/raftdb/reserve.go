@@ -22,21 +22,21 @@ type Reserve struct {
 // Low reports whether the disk is full and most of the reserve is used.
 func (r *Reserve) Low() bool { return r.Full.Load() && r.Left.Load() < diskreserve.RaftLogLow }
 
-// refill allocates blocks after the last page of raft.db, as far as the disk has space. freeBytes is the size of
+// refill allocates blocks after the last page of raft.db, as far as the disk has space. freePages is the number of
 // bbolt's free pages.
-func (r *Reserve) refill(freeBytes int64, log hclog.Logger) {
+func (r *Reserve) refill(freePages int, log hclog.Logger) {
 	f, err := os.OpenFile(r.path, os.O_RDWR, 0)
 	if err != nil {
 		log.Warn("failed to reserve disk space for raft.db", "error", err)
 		return
 	}
 	defer f.Close()
-	db := boltFile{file: f, pageSize: os.Getpagesize()}
+	db := newBoltFile(f)
 	if _, err := db.metas(); err != nil {
 		return // the file is being written; the next attempt is in a second
 	}
 	end := int64(db.pages) * int64(db.pageSize)
-	left := func() int64 { return max(0, allocated(f)-end) + freeBytes }
+	left := func() int64 { return max(0, allocated(f)-end) + int64(freePages)*int64(db.pageSize) }
 	err = nil
 	if left() < diskreserve.RaftLog {
 		err = allocate(f, end, diskreserve.RaftLog)
@@ -53,6 +53,5 @@ func (r *Reserve) refill(freeBytes int64, log hclog.Logger) {
 
 // RefillReserve refills the reserve of raft.db.
 func (s *DB) RefillReserve(log hclog.Logger) {
-	stats := s.Bolt.Stats()
-	s.Reserve.refill(int64(stats.FreePageN)*int64(os.Getpagesize()), log)
+	s.Reserve.refill(s.Bolt.Stats().FreePageN, log)
 }
