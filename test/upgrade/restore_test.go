@@ -17,16 +17,14 @@ import (
 // One cluster of the latest release is upgraded under load, with one node taken back and upgraded again. It is then
 // finalized, backed up and destroyed. A new cluster must restore every record and offset that both versions wrote.
 func TestRollingUpgrade_ThenRestored(t *testing.T) {
-	o, store := startRollout(t, release.Latest()), t.TempDir()
+	o, store := startRollout(t, release.Latest().Binaries(t)), t.TempDir()
 	withStore := []string{"--store", store}
 	for _, n := range o.c.Nodes {
 		n.Extra = withStore
 		o.restart(n, "")
 	}
 	back := o.c.Nodes[1]
-	back.Extra = nil // the release does not know the flag
 	o.restart(back, o.old)
-	back.Extra = withStore
 	o.restart(back, "")
 	o.c.MustCtl("upgrade", "finalize")
 	o.c.MustCtl("backup", "now") // under load, so that the last point builds on an earlier one

@@ -36,8 +36,9 @@ type rollout struct {
 	topics        int
 }
 
-func startRollout(t *testing.T, r release.Release) *rollout {
-	o := &rollout{t: t, old: r.Binaries(t)}
+// startRollout starts the binaries in a directory. The empty one means this build.
+func startRollout(t *testing.T, bin string) *rollout {
+	o := &rollout{t: t, old: bin}
 	o.c = harness.Start(t, harness.Options{Nodes: 3, Bin: o.old})
 	createTopic(o.c, "orders", "--ranges", "3", "--config", "segment.bytes=1048576")
 	createTopic(o.c, "keyed", "--ranges", "1", "--config", "cleanup.policy=compact", "--config", "segment.ms=2000",
@@ -189,7 +190,7 @@ func wantLatestValues(c *harness.Cluster, keyed []harness.Ack) {
 func TestRollingUpgrade_WithAWayBack(t *testing.T) {
 	for _, r := range release.Rolling() {
 		t.Run(r.String(), func(t *testing.T) {
-			o := startRollout(t, r)
+			o := startRollout(t, r.Binaries(t))
 			n1, n2, n3 := o.c.Nodes[0], o.c.Nodes[1], o.c.Nodes[2]
 			ctl(t, n1, "upgrade status", 0, fmt.Sprint("feature level ", r.Level), "n3")
 			wantSafe(t, n1, "running", "equal to the old version's")

@@ -17,14 +17,15 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/backupcheck"
 	"github.com/vtop-log/vtop/test/internal/release"
 )
 
-// A backup has the segments that a release has written, and they restore. Before the upgrade is finalized, the store
-// stays empty.
+// A backup has the segments that a release has written, and they restore. If the release has no backups, the store
+// stays empty until the upgrade is finalized.
 func TestStored_IsBackedUp(t *testing.T) {
 	for _, r := range release.All {
 		t.Run(r.String(), func(t *testing.T) {
@@ -37,9 +38,11 @@ func TestStored_IsBackedUp(t *testing.T) {
 			}
 			c.startAll("")
 			c.requireHealthy()
-			_, refusal, _ := c.Nodes[0].Ctl("backup", "now")
-			if files, _ := os.ReadDir(dir); len(files) > 0 || !strings.Contains(refusal, "upgrade finalize") {
-				t.Fatalf("below the feature level, the store has %v, and a backup gives %q", files, refusal)
+			if !r.Has(feature.Backups) {
+				_, refusal, _ := c.Nodes[0].Ctl("backup", "now")
+				if files, _ := os.ReadDir(dir); len(files) > 0 || !strings.Contains(refusal, "upgrade finalize") {
+					t.Fatalf("below the feature level, the store has %v, and a backup gives %q", files, refusal)
+				}
 			}
 			c.MustCtl("upgrade", "finalize")
 			c.MustCtl("backup", "now")

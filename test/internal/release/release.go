@@ -36,6 +36,7 @@ var All = []Release{
 	{Number: "0.1", Commit: "991e954", Format: 1, Level: 1},
 	{Number: "0.2", Commit: "617dbfb", Format: 2, Level: 1},
 	{Number: "0.3", Commit: "62ba44a", Format: 2, Level: 3},
+	{Number: "0.4", Commit: "81a6100", Format: 2, Level: 9},
 }
 
 // modules has COMMIT.mod and COMMIT.sum for each release. They replace its go.mod and go.sum, which may require
@@ -57,6 +58,16 @@ func Rolling() []Release {
 
 // Latest returns the newest release.
 func Latest() Release { return All[len(All)-1] }
+
+// LastWithout returns the newest release that lacks a feature.
+func LastWithout(f feature.Feature) (last Release) {
+	for _, r := range All {
+		if !r.Has(f) {
+			last = r
+		}
+	}
+	return last
+}
 
 // Has reports whether a cluster that the release has bootstrapped may use a feature.
 func (r Release) Has(f feature.Feature) bool { return feature.Enabled(f, r.Level) }
