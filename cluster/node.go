@@ -49,7 +49,7 @@ type Node struct {
 // leader that was suspended beyond its deadline sees that its lease has expired.
 func monotonic() time.Duration {
 	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
+	if err := unix.ClockGettime(clockWithSuspend, &ts); err != nil {
 		panic(fmt.Sprintf("clock_gettime: %v", err)) // all supported systems have this clock
 	}
 	return time.Duration(ts.Nano())

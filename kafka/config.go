@@ -27,8 +27,8 @@ type Config struct {
 	FetchBytes int
 	// MaxInFlight limits the pending requests of one connection. At the limit, the server stops reading from it.
 	MaxInFlight int
-	// MaxConnections and MaxConnectionsPerIP limit the open connections; further ones are closed immediately.
-	// MaxConnectionsPerIP may be 0 for no limit.
+	// MaxConnections and MaxConnectionsPerIP limit the open connections; a further one is closed, unless it can
+	// replace one without a login or a request. MaxConnectionsPerIP may be 0 for no limit.
 	MaxConnections, MaxConnectionsPerIP int
 	// ProduceQuota and FetchQuota are the bytes per second that each client id may produce to and fetch from this
 	// node. A quota in the metadata overrides them. 0 means no limit.

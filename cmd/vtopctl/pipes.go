@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"runtime"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -24,6 +25,9 @@ func isPipe(info fs.FileInfo) bool {
 	return info != nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0
 }
 
+// seesParents is false on systems without /proc. There, ownInput cannot tell a pipe into this process from a loop's.
+var seesParents = runtime.GOOS == "linux"
+
 // ownInput reports whether an input was connected to this process alone. The commands of a loop share theirs with the
 // shell. A wrapper such as timeout, whose arguments end with ours, counts as this process. If /proc does not show the
 // parent, the input counts as shared.
@@ -33,7 +37,7 @@ func ownInput(in fs.FileInfo) bool {
 		return true
 	}
 	ours := []byte("\x00" + strings.Join(os.Args[1:], "\x00") + "\x00")
-	for dir := fmt.Sprint("/proc/", os.Getppid()); ; {
+	for dir := fmt.Sprint("/proc/", os.Getppid()); seesParents; {
 		args, _ := os.ReadFile(dir + "/cmdline") // after an error, the process is no wrapper
 		status, _ := os.ReadFile(dir + "/status")
 		above := parentID.FindSubmatch(status)
@@ -43,13 +47,15 @@ func ownInput(in fs.FileInfo) bool {
 		}
 		dir = "/proc/" + string(above[1])
 	}
+	return false
 }
 
 var parentID = regexp.MustCompile(`(?m)^PPid:\s+(\d+)`)
 
 // readerLeft reports whether the reader of a pipe has closed it, or does so within a moment.
 func readerLeft(pipe *os.File) bool {
-	const moment = 20                                                // milliseconds
-	n, _ := unix.Poll([]unix.PollFd{{Fd: int32(pipe.Fd())}}, moment) // without events, it reports only errors
+	const moment = 20 // milliseconds
+	// Linux reports a closed pipe in any case, but macOS watches only descriptors that have an event.
+	n, _ := unix.Poll([]unix.PollFd{{Fd: int32(pipe.Fd()), Events: unix.POLLHUP}}, moment)
 	return n > 0
 }

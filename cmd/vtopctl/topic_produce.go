@@ -209,8 +209,13 @@ func (f *produceFlags) checkTransaction(cmd *cobra.Command) error {
 }
 
 // open opens all files before anything is written. They stay open until the process ends, because a read may block.
-func (f *produceFlags) open(cmd *cobra.Command) (files []records.File, _ error) {
-	if f.single = cmd.Flags().Changed("value") || f.oneTombstone(cmd); f.single {
+func (f *produceFlags) open(cmd *cobra.Command) (files []records.File, err error) {
+	if f.single = cmd.Flags().Changed("value"); !f.single {
+		if f.single, err = f.oneTombstone(cmd); err != nil {
+			return nil, err
+		}
+	}
+	if f.single {
 		return []records.File{{Reader: strings.NewReader(f.value)}}, nil
 	}
 	stdin := records.File{Name: "standard input", Reader: cmd.InOrStdin()}
@@ -240,19 +245,22 @@ func (f *produceFlags) open(cmd *cobra.Command) (files []records.File, _ error) 
 
 // oneTombstone reports whether --key and --tombstone stand for one record. In a loop, standard input has the keys for
 // the next turns, and must not be read. But a pipe into this command alone has the values of the key.
-func (f *produceFlags) oneTombstone(cmd *cobra.Command) bool {
+func (f *produceFlags) oneTombstone(cmd *cobra.Command) (bool, error) {
 	in := statOf(os.Stdin)
 	switch {
 	case f.in.Key == nil || len(f.files) > 0:
-		return false
+		return false, nil
 	case in == nil || in.Mode()&fs.ModeCharDevice != 0: // a terminal, or /dev/null
-		return f.in.Tombstones
+		return f.in.Tombstones, nil
 	}
 	onlyTombstone := f.in.Tombstones && f.in.Format == records.Auto && f.in.Delimiter == nil && f.in.Lines == nil
 	switch {
 	case ownInput(in):
 		f.in.ExpectsEmpty = onlyTombstone
-		return false
+		return false, nil
+	case onlyTombstone && !seesParents: // a wrong guess would delete a key instead of writing its value
+		return false, usagef("cannot tell on this system whether standard input has the values of --key, or belongs to a " +
+			"loop: add --value '' to write one tombstone, or --file - to read values")
 	case onlyTombstone:
 		fmt.Fprintln(cmd.ErrOrStderr(), "note: writing one tombstone without reading standard input; --file - reads "+
 			"values from it, and --value '' avoids this note")
@@ -260,7 +268,7 @@ func (f *produceFlags) oneTombstone(cmd *cobra.Command) bool {
 		fmt.Fprintln(cmd.ErrOrStderr(), "note: reading the values of --key from an input that may belong to a loop; "+
 			"--value writes one record, and --file - avoids this note")
 	}
-	return onlyTombstone
+	return onlyTombstone, nil
 }
 
 func drawProduced(w io.Writer, p records.Produced) {

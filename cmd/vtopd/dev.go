@@ -24,6 +24,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/vtop-log/vtop/cmd/internal/child"
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -160,15 +161,28 @@ func portsFree(nodes []*devNode) error {
 	}
 	for _, n := range nodes {
 		for _, port := range []int{n.kafka, n.peer, n.gossip, n.admin} {
-			l, err := net.Listen("tcp", loopbackAddr(port))
-			if err != nil {
+			if err := portFree(port); err != nil {
 				return fmt.Errorf("node %s can't use port %d: %w; stop the program that uses it (Kafka, or another vtopd dev), "+
 					"or choose other ports: vtopd dev --port-base %d", n.name, port, err, otherBase)
 			}
-			if err := l.Close(); err != nil {
-				return err
-			}
 		}
+	}
+	return nil
+}
+
+// portFree also tries to connect. macOS lets a node listen on loopback while another program, such as Kafka, listens on
+// all addresses. The node would then take over that program's local clients.
+func portFree(port int) error {
+	l, err := net.Listen("tcp", loopbackAddr(port))
+	if err != nil {
+		return err
+	}
+	if err := l.Close(); err != nil {
+		return err
+	}
+	if other, err := net.DialTimeout("tcp", loopbackAddr(port), time.Second); err == nil {
+		_ = other.Close()
+		return syscall.EADDRINUSE
 	}
 	return nil
 }
@@ -236,10 +250,9 @@ func (n *devNode) runOnce(ctx context.Context, out io.Writer, exe string, args [
 	defer logFile.Close()
 	cmd := exec.CommandContext(ctx, exe, args...)
 	cmd.Stdout, cmd.Stderr = logFile, logFile
-	cmd.SysProcAttr = child.Attributes()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = devStopLimit
-	if err := cmd.Start(); err != nil {
+	if err := child.Start(cmd); err != nil {
 		return err
 	}
 	if n.pid.Swap(int64(cmd.Process.Pid)) != 0 {
@@ -285,10 +298,7 @@ func printDevTable(out io.Writer, nodes []*devNode) {
 			loopbackAddr(n.peer), n.logPath())
 	}
 	_ = w.Flush()
-	ctl := "go run ./cmd/vtopctl"
-	if _, err := exec.LookPath("vtopctl"); err == nil {
-		ctl = "vtopctl"
-	}
+	ctl := vtopctlCommand(os.Args[0])
 	if nodes[0].kafka != devPortBase {
 		ctl += " --endpoint " + loopbackAddr(nodes[0].admin)
 	}
@@ -299,4 +309,16 @@ func printDevTable(out io.Writer, nodes []*devNode) {
   %[2]s drill leader-kill
 Kafka clients connect to %[1]s. Ctrl-C stops the cluster.
 `, loopbackAddr(nodes[0].kafka), ctl)
+}
+
+// vtopctlCommand returns how the user runs vtopctl, given how they have run vtopd: installed, from an unpacked archive,
+// or from a checkout.
+func vtopctlCommand(vtopd string) string {
+	dir, _ := filepath.Split(vtopd)
+	for _, path := range []string{"vtopctl", dir + "vtopctl"} {
+		if _, err := exec.LookPath(path); err == nil {
+			return display.ShellWord(path)
+		}
+	}
+	return "go run ./cmd/vtopctl"
 }

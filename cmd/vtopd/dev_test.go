@@ -79,3 +79,19 @@ func TestDev_PortBaseMovesAllPorts(t *testing.T) {
 		t.Errorf("the suggested commands don't reach the cluster:\n%s", &out)
 	}
 }
+
+func TestDev_SuggestsAVtopctlThatExists(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("PATH", "")
+	if err := errors.Join(os.Mkdir("my vtop", 0o700), os.WriteFile("my vtop/vtopctl", nil, 0o700),
+		os.WriteFile("vtopctl", nil, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	for vtopd, want := range map[string]string{
+		"./vtopd": "./vtopctl", "my vtop/vtopd": "'my vtop/vtopctl'", "go-build/exe/vtopd": "go run ./cmd/vtopctl",
+	} {
+		if got := vtopctlCommand(vtopd); got != want {
+			t.Errorf("%s dev suggests %s, want %s", vtopd, got, want)
+		}
+	}
+}

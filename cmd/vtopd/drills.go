@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -232,7 +233,7 @@ func restartParent(pid int) error {
 		return err
 	}
 	signal.Reset()
-	if err := syscall.Dup2(2, 1); err != nil { // standard output was the pipe to the parent
+	if err := unix.Dup2(2, 1); err != nil { // standard output was the pipe to the parent
 		return err
 	}
 	syscall.CloseOnExec(3)

@@ -116,3 +116,16 @@ func TestVersion_IsPrinted(t *testing.T) {
 		t.Errorf("got %q, %v", out, err)
 	}
 }
+
+func TestCheckConfig_WarnsOfAnOpenKafkaPort(t *testing.T) {
+	const public = "--kafka-addr 0.0.0.0:9092 --kafka-advertise n1:9092"
+	for flags, want := range map[string]bool{"": false, public: true, public + " --kafka-sasl-mechanisms SCRAM-SHA-512": false} {
+		var stderr strings.Builder
+		cmd := rootCommand()
+		cmd.SetErr(&stderr)
+		cmd.SetArgs(strings.Fields("--check-config --node-id n1 " + flags))
+		if err := cmd.Execute(); err != nil || strings.Contains(stderr.String(), "without authentication") != want {
+			t.Errorf("with %q: %v, %q; want a warning: %t", flags, err, &stderr, want)
+		}
+	}
+}

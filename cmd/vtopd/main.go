@@ -9,8 +9,10 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/child"
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/internal/plain"
@@ -91,9 +93,9 @@ Exit codes: 0 stopped on request, 1 failed, 2 invalid settings or damaged data d
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
 			if checkOnly {
-				return checkConfig(cmd, c)
+				return checkConfig(cmd, c, log)
 			}
-			return run(cmd.Context(), c)
+			return run(child.UntilParentEnds(cmd.Context()), c)
 		},
 	}
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
@@ -109,7 +111,7 @@ Exit codes: 0 stopped on request, 1 failed, 2 invalid settings or damaged data d
 
 // checkConfig finishes the checks of a normal start without opening a port or writing a file, so it is safe to use
 // while the node runs.
-func checkConfig(cmd *cobra.Command, c config) error {
+func checkConfig(cmd *cobra.Command, c config, log hclog.Logger) error {
 	_, listeners, err := c.loadFiles()
 	if err != nil {
 		return err
@@ -118,6 +120,7 @@ func checkConfig(cmd *cobra.Command, c config) error {
 		if err := l.checkKafkaCertificate(l.kafka.TLS); err != nil {
 			return fmt.Errorf("%w: %w", errUsage, c.sources.explain(l.explain(err)))
 		}
+		warnIfOpen(log, l.kafkaAddr, l.kafka)
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "configuration is valid: node %s, data directory %s\n", c.Name, c.DataDir)
 	return nil

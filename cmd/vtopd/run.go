@@ -10,6 +10,7 @@ import (
 	"net/http/pprof"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,6 +57,9 @@ func run(ctx context.Context, c config) error {
 		if err := l.checkKafkaCertificate(l.kafka.TLS); err != nil {
 			log.Warn("the certificate of the Kafka port does not fit", "error", l.explain(err))
 		}
+	}
+	if runtime.GOOS != "linux" {
+		log.Warn("this system is supported only for development: run production nodes on Linux", "system", runtime.GOOS)
 	}
 	raiseTimerSlack(log)
 	warnIfShared(log, c.DataDir, c.JournalDir)

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/pflag"
 
+	"github.com/vtop-log/vtop/cmd/internal/child"
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/kafka"
@@ -19,7 +20,7 @@ import (
 const variablePrefix = "VTOP_"
 
 // otherVariables have vtopd's prefix, but are not settings: images set the version, and vtopctl reads the endpoint.
-var otherVariables = []string{"VTOP_VERSION", "VTOP_ENDPOINT", envSuccessor}
+var otherVariables = []string{"VTOP_VERSION", "VTOP_ENDPOINT", envSuccessor, child.LifelineVariable}
 
 // warnOfStrayVariables logs each variable that looks like a setting but is not one. It is no error, because other
 // programs may use the same prefix. The value may be a secret, so it is not logged.

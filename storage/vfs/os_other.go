@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fdatasync falls back to fsync on other systems.
+// fdatasync falls back to fsync on other systems. On macOS, Go uses F_FULLFSYNC, which flushes the disk's cache.
 func fdatasync(f *os.File) error { return f.Sync() }
 
 // blockSize returns the unit of the block counts.

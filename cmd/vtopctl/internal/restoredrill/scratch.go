@@ -14,9 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/vtop-log/vtop/cmd/internal/child"
+	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -95,8 +94,8 @@ func (s *scratch) startNode(ctx context.Context, cfg Config, name string, addres
 		return err
 	}
 	defer log.Close()
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, child.Attributes()
-	if err := cmd.Start(); err != nil {
+	cmd.Stdout, cmd.Stderr = log, log
+	if err := child.Start(cmd); err != nil {
 		return err
 	}
 	s.running.Go(func() {
@@ -135,11 +134,11 @@ var errNoRoom = errors.New("too little disk space")
 
 // checkRoom keeps the drill from filling a disk that others may need.
 func checkRoom(dir string, bytes int64) error {
-	var fs unix.Statfs_t
-	if err := unix.Statfs(dir, &fs); err != nil {
+	available, _, err := vfs.OS().Free(dir)
+	if err != nil {
 		return err
 	}
-	if free := int64(fs.Bavail) * int64(fs.Bsize); bytes > free-free/5 { //nolint:unconvert // the types differ by system
+	if free := int64(available); bytes > free-free/5 {
 		return fmt.Errorf("%w: the restore writes %s, and may use four fifths of the %s that are free in %s. Choose another "+
 			"--dir, or only some topics with --topic", errNoRoom, size(bytes), size(free), filepath.Dir(dir))
 	}
