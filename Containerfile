@@ -1,6 +1,7 @@
-# An image with vtopd and vtopctl and nothing else. See docs/install.md.
+# An image with vtopd, vtopctl and CA certificates. See docs/install.md.
 #   make static && podman build -t vtop -f Containerfile bin/static
 FROM scratch
+COPY root /
 COPY vtopd vtopctl /usr/bin/
 COPY --chown=65532:65532 data /var/lib/vtop
 USER 65532:65532

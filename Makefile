@@ -14,6 +14,7 @@ PROCESS_TEST = VTOP_BIN=$(or $(VTOP_BIN),$(CURDIR)/bin) $(TEST) -tags=cluster -c
 .PHONY: check-all style smoke-test release-test cluster-disks cluster-failover cluster-features
 .PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-quick bench-peers sim-backups store-test console-test
 .PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
+.PHONY: release artifact-test arm-test platforms
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
 
 # Without cgo, as in the packages: see cmd/vtopd/timerslack_linux.go.
@@ -29,10 +30,14 @@ install: ## copy the binaries from "make build" to PREFIX/bin (default /usr/loca
 	mkdir -p "$(DESTDIR)$(PREFIX)/bin"
 	install -m 0755 bin/vtopd bin/vtopctl "$(DESTDIR)$(PREFIX)/bin"
 
-# The empty directory becomes the data directory of the container image, which has no mkdir.
-static: ## build static binaries in bin/static, for packages and the Containerfile
-	mkdir -p bin/static/data
-	CGO_ENABLED=0 $(GO) build -ldflags '-s -w' -o bin/static/ ./cmd/vtopd ./cmd/vtopctl
+static: ## build static binaries for Linux in bin/static, for packages and the Containerfile
+	./packaging/static.sh linux "$$($(GO) env GOARCH)" bin/static
+
+release: ## build archives, packages, an OCI image and checksums for all platforms in bin/release (needs buildah)
+	./packaging/release.sh
+
+artifact-test: release ## run clusters from an archive and the image; lint the workflows and the compose file (root)
+	./packaging/test-release.sh
 
 package: static ## build a deb and an rpm in bin/package
 	./packaging/build.sh
@@ -54,7 +59,7 @@ style: ## advice on words, and on the lengths of lines and functions
 check-all: ## the long suites that .ci/run leaves out, one at a time (root; ".ci/install all" installs their tools)
 	@./tools/steps.sh "race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "sim-backups RUNS=20" "metasim RUNS=60" \
 		$(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") store-test console-test \
-		upgrade-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=0.2" package-test ecosystem-short
+		upgrade-test arm-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=0.2" package-test artifact-test ecosystem-short
 
 # The rules of format 1 are left out: they start no goroutine, and are slow under the detector.
 # The short form also leaves out the other pure packages, and the tests that spend their time in one goroutine.
@@ -76,10 +81,18 @@ fmt:
 vet:
 	$(GO) vet -tags cluster,style ./...
 	$(GO) vet -C $(NATS_MODULE) -tags cluster ./...
+	$(GO) vet -C tools ./...
+
+# The programs and their unit tests. The suites in test/ need Linux.
+platforms: ## type-check and vet the code for linux/arm64 and darwin/arm64
+	packages=$$($(GO) list ./... | grep -v /test/) && for os in linux darwin; do \
+		CGO_ENABLED=0 GOOS=$$os GOARCH=arm64 $(GO) vet $$packages || exit; done
 
 lint:
 	GOGC=400 $(STATICCHECK) -tags cluster,style ./...
-	staticcheck=$$($(GO) tool -modfile=tools/go.mod -n staticcheck) && cd $(NATS_MODULE) && "$$staticcheck" -tags cluster ./...
+	staticcheck=$$($(GO) tool -modfile=tools/go.mod -n staticcheck) && \
+		(cd $(NATS_MODULE) && "$$staticcheck" -tags cluster ./...) && (cd tools && "$$staticcheck" ./...) && \
+		CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 "$$staticcheck" $(sort $(dir $(shell find . -name '*_darwin.go')))
 
 generated:
 	./tools/generate.sh --check
@@ -155,12 +168,15 @@ console-test: build ## test the console in Chromium, which it installs (Debian, 
 	$(PROCESS_TEST) ./test/console
 
 release-test: build ## the part of upgrade-test that compares the API and opens the stored data and backups of every release
-	$(PROCESS_TEST) -run='^(TestCompat|TestStored_AfterACleanStop|TestGoldenFiles_|TestRecordings_)' \
+	$(PROCESS_TEST) -run='^(TestCompat|TestStored_AfterACleanStop|TestStored_BackupAndTiers|TestGoldenFiles_|TestRecordings_)' \
 		./test/compat ./test/upgrade
 	$(PROCESS_TEST) -run='^TestStored_EveryVersion' ./test/backup
 
 upgrade-test: build ## test stored data, upgrades and interfaces against every release (needs the Git history)
-	$(PROCESS_TEST) ./test/upgrade ./test/compat
+	$(PROCESS_TEST) -skip='^TestArm_' ./test/upgrade ./test/compat
+
+arm-test: build ## run the Arm binaries in a cluster with amd64 nodes (needs qemu-user)
+	$(PROCESS_TEST) -run='^TestArm_' ./test/upgrade
 
 CHAOS = VTOP_BIN=$(CURDIR)/bin VTOP_CHAOS_SEED=$(SEED) VTOP_CHAOS_FAULTS=$(FAULTS) VTOP_CHAOS_MIXED=$(MIXED)
 

@@ -1,27 +1,29 @@
 #!/usr/bin/env bash
-# Builds the deb and the rpm in bin/package from the binaries in bin/static. Run it with "make package".
+# Usage: build.sh [ARCH PROGRAMS OUT]
+# Builds the deb and the rpm in the directory OUT from the binaries in the directory PROGRAMS. The version and the
+# completions come from those in bin/static, which run on this machine. Run it with "make package" or "make release".
 set -euo pipefail
 cd "$(dirname "$0")/.."
 go=${GO:-go}
 nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3
 
+ARCH=${1:-$("$go" env GOARCH)} PROGRAMS=${2:-bin/static} OUT=${3:-bin/package}
 # v1.2.3-rc.1 becomes 1.2.3~rc.1, which both package managers sort before 1.2.3.
 VERSION=$(bin/static/vtopd --version | sed 's/.* v\?//; s/^devel$/0.0.0-devel/; s/-/~/; s/-/./g')
-ARCH=$("$go" env GOARCH)
 MAINTAINER=${MAINTAINER:-$(git log -1 --format='%an <%ae>')} ||
   { echo 'outside a Git checkout, set MAINTAINER="Name <address>"' >&2; exit 1; }
-export VERSION ARCH MAINTAINER
+export ARCH PROGRAMS OUT VERSION MAINTAINER
 
-rm -rf bin/package
-mkdir -p bin/package
-bin/static/vtopctl completion bash >bin/package/vtopctl.bash
-gzip -9n >bin/package/changelog.gz <<END
+mkdir -p "$OUT"
+rm -f "$OUT"/vtop_*.deb "$OUT"/vtop-*.rpm
+bin/static/vtopctl completion bash >"$OUT/vtopctl.bash"
+gzip -9n >"$OUT/changelog.gz" <<END
 vtop ($VERSION) unstable; urgency=medium
 
   * See CHANGELOG.md in the source tree.
 
- -- $MAINTAINER  $(date -R)
+ -- $MAINTAINER  $(date -uR -d "@${SOURCE_DATE_EPOCH:-$(date +%s)}")
 END
 for format in deb rpm; do
-  "$go" run "$nfpm" package --config packaging/nfpm.yaml --packager "$format" --target bin/package/
+  "$go" run "$nfpm" package --config packaging/nfpm.yaml --packager "$format" --target "$OUT/"
 done

@@ -1,4 +1,4 @@
-# The deb and rpm packages. packaging/build.sh sets the variables and creates the files in bin/package.
+# The deb and rpm packages. packaging/build.sh sets the variables and creates the files in OUT.
 name: vtop
 version: ${VERSION}
 version_schema: none
@@ -13,14 +13,14 @@ description: |
   replicas. This package contains the server vtopd, its systemd unit, and the
   administration tool vtopctl.
 contents:
-  - {src: bin/static/vtopd, dst: /usr/bin/vtopd, file_info: {mode: 0755}}
-  - {src: bin/static/vtopctl, dst: /usr/bin/vtopctl, file_info: {mode: 0755}}
+  - {src: "${PROGRAMS}/vtopd", expand: true, dst: /usr/bin/vtopd, file_info: {mode: 0755}}
+  - {src: "${PROGRAMS}/vtopctl", expand: true, dst: /usr/bin/vtopctl, file_info: {mode: 0755}}
   - {src: packaging/vtopd.toml, dst: /etc/vtop/vtopd.toml, type: config|noreplace, file_info: {mode: 0644}}
   - {src: packaging/vtopd.service, dst: /usr/lib/systemd/system/vtopd.service}
-  - {src: bin/package/vtopctl.bash, dst: /usr/share/bash-completion/completions/vtopctl}
+  - {src: "${OUT}/vtopctl.bash", expand: true, dst: /usr/share/bash-completion/completions/vtopctl}
   - {src: README.md, dst: /usr/share/doc/vtop/README.md}
   - {src: docs, dst: /usr/share/doc/vtop/docs, type: tree}
-  - {src: bin/package/changelog.gz, dst: /usr/share/doc/vtop/changelog.gz, packager: deb}
+  - {src: "${OUT}/changelog.gz", expand: true, dst: /usr/share/doc/vtop/changelog.gz, packager: deb}
   - {src: packaging/lintian-overrides, dst: /usr/share/lintian/overrides/vtop, packager: deb}
 scripts:
   postinstall: packaging/postinstall.sh

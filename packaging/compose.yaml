@@ -1,0 +1,64 @@
+# Three nodes on one machine, for development: no TLS and no logins. docs/install.md says how to build the image.
+#   docker compose -f packaging/compose.yaml up --wait
+# Kafka clients use 127.0.0.1:9092 on the host, and n1:9092 in a container on this network.
+name: vtop
+
+x-node: &node
+  image: ${VTOP_IMAGE:-vtop}
+  restart: unless-stopped
+  stop_grace_period: 30s # a node transfers its leases before it exits
+  healthcheck:
+    test: [CMD, vtopctl, status]
+    interval: 5s
+    start_period: 1m
+
+x-settings: &settings
+  VTOP_KAFKA_ADDR: 0.0.0.0:9092,0.0.0.0:9093 # for containers, and for the host
+  VTOP_PEER_ADDR: 0.0.0.0:9640
+  VTOP_GOSSIP_ADDR: 0.0.0.0:9641
+  VTOP_ADMIN_ADDR: 0.0.0.0:9642
+  VTOP_JOIN: n1,n2,n3
+  VTOP_BOOTSTRAP_EXPECT: "3"
+  VTOP_ALLOW_PLAINTEXT: "true"
+
+services:
+  n1:
+    <<: *node
+    environment:
+      <<: *settings
+      VTOP_NODE_ID: n1
+      VTOP_KAFKA_ADVERTISE: n1:9092,127.0.0.1:9092
+      VTOP_PEER_ADVERTISE: n1:9640
+      VTOP_GOSSIP_ADVERTISE: n1:9641
+      VTOP_ADMIN_ADVERTISE: n1:9642
+    ports: ["127.0.0.1:9092:9093"]
+    volumes: ["n1:/var/lib/vtop"]
+
+  n2:
+    <<: *node
+    environment:
+      <<: *settings
+      VTOP_NODE_ID: n2
+      VTOP_KAFKA_ADVERTISE: n2:9092,127.0.0.1:9192
+      VTOP_PEER_ADVERTISE: n2:9640
+      VTOP_GOSSIP_ADVERTISE: n2:9641
+      VTOP_ADMIN_ADVERTISE: n2:9642
+    ports: ["127.0.0.1:9192:9093"]
+    volumes: ["n2:/var/lib/vtop"]
+
+  n3:
+    <<: *node
+    environment:
+      <<: *settings
+      VTOP_NODE_ID: n3
+      VTOP_KAFKA_ADVERTISE: n3:9092,127.0.0.1:9292
+      VTOP_PEER_ADVERTISE: n3:9640
+      VTOP_GOSSIP_ADVERTISE: n3:9641
+      VTOP_ADMIN_ADVERTISE: n3:9642
+    ports: ["127.0.0.1:9292:9093"]
+    volumes: ["n3:/var/lib/vtop"]
+
+volumes:
+  n1:
+  n2:
+  n3:
