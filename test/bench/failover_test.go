@@ -101,6 +101,42 @@ func firstUnder(b *testing.B, c *harness.Cluster, ledger *harness.Ledger, old, n
 	return time.Time{}
 }
 
+// BenchmarkSilentLeader freezes the holder of a range, whose connections stay open like those of a machine without
+// power. It prints the time to the next acknowledged record for a client that gives up on a request after a moment, and
+// for one with franz-go's defaults.
+func BenchmarkSilentLeader(b *testing.B) {
+	const rounds = 5
+	c := harness.Start(b, harness.Options{Nodes: 3})
+	makeTopic(b, c.Bootstrap(), "ledger", 1)
+	impatient := []kgo.Opt{kgo.ProduceRequestTimeout(100 * time.Millisecond),
+		kgo.RequestTimeoutOverhead(100 * time.Millisecond)}
+	for _, onLeader := range []bool{false, true} {
+		var times [2][]time.Duration
+		for range rounds * b.N {
+			victim, before := c.PlaceHolder("ledger", onLeader)
+			var ledgers []*harness.Ledger
+			for _, opt := range []harness.LedgerOptions{{Client: impatient}, {Plain: true}} {
+				opt.Ranges, opt.Size, opt.InFlight = 1, 100, 8
+				ledgers = append(ledgers, harness.StartLedger(b, c.Bootstrap(), "ledger", opt))
+				ledgers[len(ledgers)-1].WaitMore(50, time.Minute)
+			}
+			frozen := time.Now()
+			victim.Pause()
+			for i, ledger := range ledgers {
+				ledger.WaitMore(50, time.Minute)
+				ledger.Stop(time.Minute)
+				_, after := c.Holder("ledger", 0)
+				took := firstUnder(b, c, ledger, before.Epoch, after.Epoch).Sub(frozen)
+				times[i] = append(times[i], took.Round(time.Millisecond))
+				slices.Sort(times[i])
+			}
+			victim.Resume()
+			c.WaitInSync("ledger", time.Minute)
+		}
+		fmt.Printf("silent holder, Raft leader %t: short timeouts %v, defaults %v\n", onLeader, times[0], times[1])
+	}
+}
+
 // BenchmarkCostFirstProduce measures the time from kill -9 of a holder to the next acknowledged record, for clients
 // with franz-go's defaults. The reference is a client that repeats Metadata requests without a pause. Every second
 // holder is also the Raft leader. For each client that needs more than a second, it prints when the client's

@@ -73,7 +73,8 @@ func TestDocs_ReadmeRepeatsTheFigures(t *testing.T) {
 func TestDocs_ReadmeRepeatsTheFailoverTimes(t *testing.T) {
 	for _, pattern := range []string{
 		`median (\S+ m?s, or \S+ m?s) if that node also led Raft`,
-		`silent machine adds .--node-timeout., (\S+ s) by default`,
+		`silent machine[^|]*\|? median (\S+ s)`,
+		`silent machine.*? (\d+ to \d+ s)`,
 		`franz-go's defaults.*?(?:take|at most) (\S+ m?s)`,
 	} {
 		find := func(page, title string) string {
