@@ -34,11 +34,15 @@ func TestDocs_Settings(t *testing.T) {
 	doctest.Table(t, doctest.Reference, "settings", rows)
 }
 
-// Each example of the security page extends the configuration of the install page.
+// Each example of the security page extends the configuration of the install page, and may change its mechanisms.
 func TestDocs_ConfigurationLoads(t *testing.T) {
 	base := strings.Join(doctest.Blocks(t, "docs/install.md", "toml"), "")
 	base = strings.Replace(base, "THE-GOSSIP-KEY", strings.Repeat("A", 32), 1)
 	for _, more := range append(doctest.Blocks(t, "docs/security.md", "toml"), "") {
+		base := base
+		if key := "kafka-sasl-mechanisms ="; strings.Contains(more, key) {
+			base = strings.Replace(base, key, "# "+key, 1)
+		}
 		file := filepath.Join(t.TempDir(), "vtopd.toml")
 		if err := os.WriteFile(file, []byte(base+more), 0o600); err != nil {
 			t.Fatal(err)
