@@ -25,7 +25,7 @@ func isPipe(info fs.FileInfo) bool {
 	return info != nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0
 }
 
-// seesParents is false on systems without /proc. There, ownInput cannot tell a pipe into this process from a loop's.
+// seesParents is false on systems without /proc. There, ownInput takes a pipe into this process for a loop's.
 var seesParents = runtime.GOOS == "linux"
 
 // ownInput reports whether an input was connected to this process alone. The commands of a loop share theirs with the

@@ -259,7 +259,7 @@ func (f *produceFlags) oneTombstone(cmd *cobra.Command) (bool, error) {
 		f.in.ExpectsEmpty = onlyTombstone
 		return false, nil
 	case onlyTombstone && !seesParents: // a wrong guess would delete a key instead of writing its value
-		return false, usagef("cannot tell on this system whether standard input has the values of --key, or belongs to a " +
+		return false, usagef("this system does not show whether standard input has the values of --key, or belongs to a " +
 			"loop: add --value '' to write one tombstone, or --file - to read values")
 	case onlyTombstone:
 		fmt.Fprintln(cmd.ErrOrStderr(), "note: writing one tombstone without reading standard input; --file - reads "+
