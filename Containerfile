@@ -3,7 +3,7 @@
 FROM scratch
 COPY root /
 COPY vtopd vtopctl /usr/bin/
-COPY --chown=65532:65532 data /var/lib/vtop
+COPY --chown=65532:65532 data /var/lib
 USER 65532:65532
 ENV PATH=/usr/bin VTOP_DATA_DIR=/var/lib/vtop
 WORKDIR /var/lib/vtop

@@ -6,6 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 go=${GO:-go}
 nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3
+umask 022
 
 ARCH=${1:-$("$go" env GOARCH)} PROGRAMS=${2:-bin/static} OUT=${3:-bin/package}
 # v1.2.3-rc.1 becomes 1.2.3~rc.1, which both package managers sort before 1.2.3.
@@ -15,7 +16,11 @@ MAINTAINER=${MAINTAINER:-$(git log -1 --format='%an <%ae>')} ||
 export ARCH PROGRAMS OUT VERSION MAINTAINER
 
 mkdir -p "$OUT"
-rm -f "$OUT"/vtop_*.deb "$OUT"/vtop-*.rpm
+rm -rf "$OUT"/vtop_*.deb "$OUT"/vtop-*.rpm "$OUT/files"
+# The packages must not inherit the modes of a private checkout.
+mkdir "$OUT/files"
+cp -R README.md docs packaging/{vtopd.service,lintian-overrides} "$OUT/files"
+chmod -R u=rwX,go=rX "$OUT/files"
 bin/static/vtopctl completion bash >"$OUT/vtopctl.bash"
 gzip -9n >"$OUT/changelog.gz" <<END
 vtop ($VERSION) unstable; urgency=medium

@@ -13,13 +13,14 @@ x-node: &node
     start_period: 1m
 
 x-settings: &settings
-  VTOP_KAFKA_ADDR: 0.0.0.0:9092,0.0.0.0:9093 # for containers, and for the host
+  VTOP_KAFKA_ADDR: 0.0.0.0:9093,0.0.0.0:9092 # for the host, and for containers
   VTOP_PEER_ADDR: 0.0.0.0:9640
   VTOP_GOSSIP_ADDR: 0.0.0.0:9641
   VTOP_ADMIN_ADDR: 0.0.0.0:9642
   VTOP_JOIN: n1,n2,n3
   VTOP_BOOTSTRAP_EXPECT: "3"
   VTOP_ALLOW_PLAINTEXT: "true"
+  VTOPCTL_BOOTSTRAP: n1:9092,n2:9092,n3:9092 # vtopctl would use the first listener
 
 services:
   n1:
@@ -27,11 +28,11 @@ services:
     environment:
       <<: *settings
       VTOP_NODE_ID: n1
-      VTOP_KAFKA_ADVERTISE: n1:9092,127.0.0.1:9092
+      VTOP_KAFKA_ADVERTISE: 127.0.0.1:9092,n1:9092
       VTOP_PEER_ADVERTISE: n1:9640
       VTOP_GOSSIP_ADVERTISE: n1:9641
       VTOP_ADMIN_ADVERTISE: n1:9642
-    ports: ["127.0.0.1:9092:9093"]
+    ports: ["127.0.0.1:9092:9093", "127.0.0.1:9642:9642"]
     volumes: ["n1:/var/lib/vtop"]
 
   n2:
@@ -39,11 +40,11 @@ services:
     environment:
       <<: *settings
       VTOP_NODE_ID: n2
-      VTOP_KAFKA_ADVERTISE: n2:9092,127.0.0.1:9192
+      VTOP_KAFKA_ADVERTISE: 127.0.0.1:9192,n2:9092
       VTOP_PEER_ADVERTISE: n2:9640
       VTOP_GOSSIP_ADVERTISE: n2:9641
       VTOP_ADMIN_ADVERTISE: n2:9642
-    ports: ["127.0.0.1:9192:9093"]
+    ports: ["127.0.0.1:9192:9093", "127.0.0.1:9742:9642"]
     volumes: ["n2:/var/lib/vtop"]
 
   n3:
@@ -51,11 +52,11 @@ services:
     environment:
       <<: *settings
       VTOP_NODE_ID: n3
-      VTOP_KAFKA_ADVERTISE: n3:9092,127.0.0.1:9292
+      VTOP_KAFKA_ADVERTISE: 127.0.0.1:9292,n3:9092
       VTOP_PEER_ADVERTISE: n3:9640
       VTOP_GOSSIP_ADVERTISE: n3:9641
       VTOP_ADMIN_ADVERTISE: n3:9642
-    ports: ["127.0.0.1:9292:9093"]
+    ports: ["127.0.0.1:9292:9093", "127.0.0.1:9842:9642"]
     volumes: ["n3:/var/lib/vtop"]
 
 volumes:

@@ -16,12 +16,12 @@ contents:
   - {src: "${PROGRAMS}/vtopd", expand: true, dst: /usr/bin/vtopd, file_info: {mode: 0755}}
   - {src: "${PROGRAMS}/vtopctl", expand: true, dst: /usr/bin/vtopctl, file_info: {mode: 0755}}
   - {src: packaging/vtopd.toml, dst: /etc/vtop/vtopd.toml, type: config|noreplace, file_info: {mode: 0644}}
-  - {src: packaging/vtopd.service, dst: /usr/lib/systemd/system/vtopd.service}
+  - {src: "${OUT}/files/vtopd.service", expand: true, dst: /usr/lib/systemd/system/vtopd.service}
   - {src: "${OUT}/vtopctl.bash", expand: true, dst: /usr/share/bash-completion/completions/vtopctl}
-  - {src: README.md, dst: /usr/share/doc/vtop/README.md}
-  - {src: docs, dst: /usr/share/doc/vtop/docs, type: tree}
+  - {src: "${OUT}/files/README.md", expand: true, dst: /usr/share/doc/vtop/README.md}
+  - {src: "${OUT}/files/docs", expand: true, dst: /usr/share/doc/vtop/docs, type: tree}
   - {src: "${OUT}/changelog.gz", expand: true, dst: /usr/share/doc/vtop/changelog.gz, packager: deb}
-  - {src: packaging/lintian-overrides, dst: /usr/share/lintian/overrides/vtop, packager: deb}
+  - {src: "${OUT}/files/lintian-overrides", expand: true, dst: /usr/share/lintian/overrides/vtop, packager: deb}
 scripts:
   postinstall: packaging/postinstall.sh
   preremove: packaging/preremove.sh

@@ -30,8 +30,8 @@ trap 'images rmi --all --force >/dev/null || true; rm -rf "$work"' EXIT
 archive() {
   local name=vtop_${version}_${os}_$arch
   mkdir "$work/$name"
-  cp -R "$programs"/{vtopd,vtopctl} ./*.md docs packaging/{vtopd.toml,compose.yaml} "$work/$name"
-  [ "$os" != linux ] || cp packaging/vtopd.service "$work/$name"
+  cp "$programs"/{vtopd,vtopctl} "$work/$name"
+  git ls-files -z '*.md' docs packaging/{vtopd.toml,vtopd.service,compose.yaml} | xargs -0 cp --parents -t "$work/$name"
   tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mode=go=rX --mtime="@$SOURCE_DATE_EPOCH" -c "$name" |
     gzip -n >"$out/$name.tar.gz"
 }

@@ -10,6 +10,7 @@ CGO_ENABLED=0 GOOS=$os GOARCH=$arch "$go" build -trimpath -ldflags '-s -w' -o "$
 [ "$os" = linux ] || exit 0
 
 # The image has no mkdir. "vtopd upgrade-check" and "vtopctl drill restore" need /tmp.
-mkdir -p "$dir/data" "$dir/root/tmp" "$dir/root/etc/ssl/certs"
+mkdir -p "$dir/data/vtop" "$dir"/root/{tmp,var/lib,etc/ssl/certs}
+chmod 0750 "$dir/data/vtop"
 chmod 1777 "$dir/root/tmp"
 GOOS='' GOARCH='' "$go" run -C tools ./cacerts >"$dir/root/etc/ssl/certs/ca-certificates.crt"

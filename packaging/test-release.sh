@@ -2,7 +2,7 @@
 # Tests the files in bin/release, the compose file and the workflows. Run it as root with "make artifact-test".
 #
 # No container engine takes part. In private mount, PID and network namespaces, each service of the compose file gets
-# the image's files, user and variables, and a network namespace of its own. socat publishes its port.
+# the image's files, user and variables, and a network namespace of its own. socat publishes its ports.
 set -euo pipefail
 
 step() { echo "artifact-test: $*"; }
@@ -34,6 +34,7 @@ check_programs() {
   expect "$arch" dpkg-deb --field bin/release/*"_$arch.deb" Architecture
   expect "$2" rpm -qp --qf '%{ARCH}' bin/release/*".$2.rpm"
   dpkg-deb --extract bin/release/*"_$arch.deb" "$work/deb-$arch"
+  expect "" find "$work/deb-$arch" "$work/linux-$arch" ! -perm -o=r
   skopeo --override-arch "$arch" copy --quiet "oci-archive:$(echo bin/release/*_oci.tar)" "oci:$work/oci:$arch"
   expect "linux/$arch" skopeo inspect --format '{{.Os}}/{{.Architecture}}' "oci:$work/oci:$arch"
   umoci unpack --image "$work/oci:$arch" "$work/image-$arch"
@@ -70,7 +71,7 @@ inside() {
 }
 
 start_service() {
-  local name=$1 address=$2
+  local name=$1 address=$2 host published target
   cp -a "$work/image-$native/rootfs" "$work/$name"
   mkdir "$work/$name"/{proc,dev}
   mount --bind "$work/$name/proc" "$work/$name/proc" # unshare needs a mount point
@@ -79,8 +80,9 @@ start_service() {
   ip netns add "$name"
   ip link add "$name" up master services type veth peer eth0 netns "$name"
   ip -n "$name" -batch - <<<"link set lo up"$'\n'"link set eth0 up"$'\n'"address add $address/24 dev eth0"
-  socat "TCP-LISTEN:$(of_service "$name" '.ports[0] | "\(.published),bind=\(.host_ip)"'),reuseaddr,fork" \
-    "TCP:$address:$(of_service "$name" '.ports[0].target')" &
+  while read -r host published target; do
+    socat "TCP-LISTEN:$published,bind=$host,reuseaddr,fork" "TCP:$address:$target" &
+  done < <(of_service "$name" '.ports[] | "\(.host_ip) \(.published) \(.target)"')
   inside "$name" "$(of_image '.args[0]')" >"$work/$name.log" 2>&1 &
 }
 
@@ -100,7 +102,10 @@ check_image() {
   for range in 0 1 2; do # each has another leader
     echo "from the host" | timeout 120 kcat -P -b 127.0.0.1:9092 -t greetings -p "$range"
     expect "from the host" inside n2 vtopctl topic consume "greetings/$range" -o raw
+    expect "from the host" "$work/linux-$native/vtopctl" topic consume "greetings/$range" -o raw
   done
+  expect "*No problems*" "$work/linux-$native/vtopctl" status
+  expect 750 stat -c %a "$work/n1/var/lib/vtop"
   expect "*"$'\n'"safe to upgrade*" inside n3 vtopd upgrade-check
 }
 

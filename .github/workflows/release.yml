@@ -43,6 +43,7 @@ jobs:
       - name: Draft the release
         env:
           GH_TOKEN: ${{ github.token }}
+          PRERELEASE: ${{ contains(github.ref_name, '-') }}
         run: |
-          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "vtop ${GITHUB_REF_NAME#v}" \
+          gh release create "$GITHUB_REF_NAME" --prerelease="$PRERELEASE" --draft --verify-tag --title "vtop ${GITHUB_REF_NAME#v}" \
             --notes "See the [changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)." bin/release/*
