@@ -69,7 +69,7 @@ func TestLifeline_OtherInputsAreIgnored(t *testing.T) {
 	piped, wrapped := inRole("child"), inRole("child")
 	piped.Stdin = strings.NewReader("")
 	wrapped.Env = append(wrapped.Env, LifelineVariable+"=1")
-	for name, cmd := range map[string]*exec.Cmd{"a pipe of another supervisor": piped, "/dev/null from a wrapper": wrapped} {
+	for name, cmd := range map[string]*exec.Cmd{"a pipe from a shell": piped, "/dev/null from a wrapper": wrapped} {
 		if out, err := cmd.Output(); err != nil || string(out) != "independent\n" {
 			t.Errorf("%s: the child prints %q (%v), want independent", name, out, err)
 		}
