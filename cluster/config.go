@@ -36,6 +36,8 @@ type Config struct {
 	Join            []string
 	BootstrapExpect int
 	BootstrapWait   time.Duration
+	// DNSCacheTime is that of meta.Config.
+	DNSCacheTime time.Duration
 
 	// TLS is the node's identity on the peer port; nil means plaintext.
 	TLS       *tlsid.Identity

@@ -12,10 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/catchup"
+	"github.com/vtop-log/vtop/cluster/internal/foreign"
 	"github.com/vtop-log/vtop/cluster/internal/rollback"
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
@@ -30,6 +33,9 @@ type Node struct {
 	client *transport.Client
 	meta   *meta.Meta
 	disk   *liveness.Disk
+	// foreign has the nodes of other clusters that this node has met.
+	foreign foreign.Nodes
+	catchUp catchup.Watch
 
 	// opened is set after meta and the core; the peer port accepts connections before that.
 	opened       atomic.Bool
@@ -95,6 +101,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	}
 	n.wg.Go(n.recheckPeers)
 	n.wg.Go(n.joinWhenRegistered)
+	n.wg.Go(n.watchCatchUp)
 	n.wg.Go(n.scrub)
 	n.wg.Go(n.watchDisk)
 	n.wg.Go(func() { n.meta.ResignIfUnreachable(n.ctx, n.belief.HasHeartbeatMajority, monotonic) })
@@ -126,7 +133,7 @@ func (n *Node) openStore() (err error) {
 
 func (n *Node) openPeerPlane() (err error) {
 	opt := transport.Options{Self: n.who.Self, TLS: n.cfg.TLS, Log: n.cfg.Log, Admit: n.admit,
-		AllowTransfer: n.allowTransfer, Heard: n.heard, Refused: n.auditRefusal}
+		AllowTransfer: n.allowTransfer, Heard: n.heard, Foreign: n.foreign.Note, Refused: n.auditRefusal}
 	if files := n.cfg.OpenFiles; files > 0 && files < 512 { // few files: silent connections must not take them all
 		opt.MaxPending = max(files/2, 16)
 	}
@@ -147,8 +154,8 @@ func (n *Node) openMeta() (err error) {
 		},
 		RaftDir: filepath.Join(n.cfg.DataDir, "raft"), StateDir: stateDir(n.cfg.DataDir),
 		Addresses: n.cfg.Advertise, GossipBind: n.cfg.GossipBind, GossipKey: n.cfg.GossipKey,
-		Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, BootstrapWait: n.cfg.BootstrapWait, Rack: n.cfg.Rack,
-		Version:          n.cfg.Version,
+		Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, BootstrapWait: n.cfg.BootstrapWait,
+		DNSCacheTime: n.cfg.DNSCacheTime, Rack: n.cfg.Rack, Version: n.cfg.Version,
 		HeartbeatTimeout: n.cfg.RaftHeartbeat, HealAfter: n.cfg.HealAfter,
 		Level: fsm.Level(id.Level), Keeper: n.keeper,
 		Machine: n.machine, Peers: n.client, Raft: n.mux.Raft(), Log: n.cfg.Log,
@@ -299,6 +306,12 @@ func (n *Node) closeParts(ctx context.Context) error {
 
 // SetAside lists the committed data that the cluster has lost, and that this node has kept.
 func (n *Node) SetAside() []rollback.Kept { return n.keeper.List() }
+
+// ForeignNodes lists the nodes of other clusters that this node is in contact with.
+func (n *Node) ForeignNodes(inside.Key) []foreign.Node { return n.foreign.Recent() }
+
+// BootstrapExpect is that of the node's Config.
+func (n *Node) BootstrapExpect(inside.Key) int { return n.cfg.BootstrapExpect }
 
 // Meta returns this node's part of the Raft group and of gossip. The node closes it.
 func (n *Node) Meta() *meta.Meta { return n.meta }

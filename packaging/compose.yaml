@@ -19,6 +19,7 @@ x-settings: &settings
   VTOP_ADMIN_ADDR: 0.0.0.0:9642
   VTOP_JOIN: n1,n2,n3
   VTOP_BOOTSTRAP_EXPECT: "3"
+  VTOP_DNS_CACHE_TIME: 0s # all nodes are in VTOP_JOIN, so no others can have their old addresses
   VTOP_ALLOW_PLAINTEXT: "true"
   VTOPCTL_BOOTSTRAP: n1:9092,n2:9092,n3:9092 # vtopctl would use the first listener
 

@@ -40,6 +40,7 @@ func (m *Mux) checkSender(c *conn, h *peerpb.Hello, a Access) (Caller, error) {
 	if m.opt.Heard != nil && !from.Cluster.IsZero() && self.Cluster.IsZero() {
 		m.opt.Heard(from)
 	}
+	m.opt.noteForeign(self, from)
 	if err := checkHello(self, h, from); err != nil {
 		return from, err
 	}

@@ -65,6 +65,9 @@ type Options struct {
 	// Heard is called for every caller that belongs to a cluster while this node belongs to none. It must not block.
 	// Optional.
 	Heard func(from Caller)
+	// Foreign is called for every caller, and every node that answers a call, whose cluster or generation differs from
+	// this node's. One of the two may have no cluster. It must not block. Optional.
+	Foreign func(self Self, peer Caller)
 	// Refused is called for every peer whose certificate or identity a Mux refuses. It must not block. Optional.
 	Refused func(Refusal)
 	// MaxConns limits the accepted connections of a Mux; default 4096. Further connections are closed.
@@ -91,6 +94,13 @@ func (o Options) withDefaults() (Options, error) {
 		o.Dialer = &net.Dialer{KeepAlive: 15 * time.Second}
 	}
 	return o, nil
+}
+
+// noteForeign calls Foreign if the peer is of another cluster or generation.
+func (o *Options) noteForeign(self Self, peer Caller) {
+	if o.Foreign != nil && (peer.Cluster != self.Cluster || peer.Generation != self.Generation) {
+		o.Foreign(self, peer)
+	}
 }
 
 // Purpose is the purpose of a stream.

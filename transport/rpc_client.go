@@ -166,7 +166,7 @@ func (e *exchange) Do(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkAnswer(self, to, resp.Header, used.Load()); err != nil {
+	if err := e.client.checkAnswer(self, to, resp.Header, used.Load()); err != nil {
 		_ = resp.Body.Close() // the response is from the wrong node
 		return nil, err
 	}
@@ -175,19 +175,20 @@ func (e *exchange) Do(req *http.Request) (*http.Response, error) {
 
 // checkAnswer checks that the response is from the node that was called, and that both nodes have the same generation.
 // It does not compare the clusters: the other node does that, because Identify is allowed between clusters.
-func checkAnswer(self Self, to Target, header http.Header, c *conn) error {
+func (c *Client) checkAnswer(self Self, to Target, header http.Header, used *conn) error {
 	hello, err := helloFromHeaders(header)
 	if err != nil {
 		return err
 	}
 	var proven vtop.NodeName
-	if c != nil {
-		proven = c.name
+	if used != nil {
+		proven = used.name
 	}
 	from, err := responderOf(hello, to, proven)
 	if err != nil {
 		return err
 	}
+	c.opt.noteForeign(self, from)
 	return sameGeneration(self, from)
 }
 

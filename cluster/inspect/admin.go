@@ -109,30 +109,3 @@ func (a *Admin) admitNode(name vtop.NodeName) error {
 func (a *Admin) serveHealthz(w http.ResponseWriter, _ *http.Request) {
 	_, _ = fmt.Fprintln(w, "ok")
 }
-
-// serveReadyz returns 200 once the node has joined, has caught up, knows a Raft leader and can serve clients.
-// Otherwise it returns 503 with the reason.
-func (a *Admin) serveReadyz(w http.ResponseWriter, _ *http.Request) {
-	n, err := a.ready()
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		return
-	}
-	if _, ok := n.RaftLeader(); !ok {
-		http.Error(w, "no Raft leader is known: a majority of the Raft voters must run and reach one another",
-			http.StatusServiceUnavailable)
-		return
-	}
-	if a.kafkaPortClosed() {
-		http.Error(w, "the Kafka port is not open yet", http.StatusServiceUnavailable)
-		return
-	}
-	// Without lease time, a node that has logins or ACLs refuses its clients. Only the start waits for it: a late
-	// heartbeat must not take a running node out of a load balancer.
-	if !a.hadLeaseTime.Load() && n.TimeLeft() <= 0 {
-		http.Error(w, "waiting for the Raft leader to acknowledge a heartbeat", http.StatusServiceUnavailable)
-		return
-	}
-	a.hadLeaseTime.Store(true)
-	_, _ = fmt.Fprintln(w, "ready")
-}

@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -35,6 +36,8 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 		RaftLeaderContact: knowsLeader && n.Meta().HasLeaderContact(),
 		GossipFaults:      lookup.Convert(n.Meta().GossipFaults(), localGossipFault),
 		Stuck:             adminapi.GroupRanges(n.Stuck()),
+		MovesDrainedVotes: true,
+		BootstrapExpect:   n.BootstrapExpect(inside.Key{}),
 	}
 	if err := n.Ready(); err != nil {
 		out.Reason = err.Error()

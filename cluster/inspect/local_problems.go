@@ -8,10 +8,12 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/phrase"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -23,6 +25,7 @@ const openingGrace = 5 * time.Second
 func (a *Admin) localProblems(n *cluster.Node, state *fsm.State) []adminapi.Problem {
 	out := append(a.CertificateProblems(time.Now()), a.connectionProblems()...)
 	out = append(out, a.memoryProblems()...)
+	out = append(out, diagnosis.OtherClusterProblems(n.ForeignNodes(inside.Key{}))...)
 	out = append(out, listenerProblems(n, state)...)
 	out = append(out, setAsideProblems(state, n.SetAside())...)
 	if doubt := n.ClockDoubt(); doubt != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
 )
 
 // Collector reads the metrics of a node on each scrape. The number of series is bounded: no label names a topic
@@ -82,6 +83,8 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		"1 while time-based retention is suspended because the Raft voters do not confirm the wall clock.")
 	out.gauge("lease_time_left_seconds", max(0, c.node.TimeLeft().Seconds()),
 		"Time until the leases of this node expire unless the Raft leader renews them.")
+	out.gauge("other_cluster_nodes", float64(len(c.node.ForeignNodes(inside.Key{}))),
+		"Nodes of another cluster that call this node, or answer at an address that it calls.")
 	out.gauge("raft_leader", lookup.Truth(c.node.Meta().IsLeader()), "1 if this node is the Raft leader.")
 	for name, text := range c.node.Meta().Stats() {
 		if v, err := strconv.ParseFloat(text, 64); err == nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -32,6 +33,8 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 		s.Ready, s.Reason, s.Health = false, err.Error(), "unavailable"
 		s.Problems = append(s.Problems, a.fullVoters(ctx, startingNode{n})...)
 		s.Summary = diagnosis.NotReadySummary(startingNode{n}, s)
+		s.Problems = append(s.Problems, diagnosis.OtherClusterProblems(n.ForeignNodes(inside.Key{}))...)
+		diagnosis.WarnOfOtherCluster(s)
 		return s, nil
 	}
 	_, open := state.TransactionCount()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -35,9 +34,8 @@ import (
 // a member knows the cluster and reports it to the next coordinator, or no member knows it, and then that cluster
 // never had a majority.
 //
-// All members may lose their disks while other nodes of their cluster are running. Those nodes call the addresses
-// of the missing ones (knock.go). So an empty node first listens for Config.BootstrapWait. If it gets a call from a
-// cluster, it does not bootstrap another one.
+// All members may lose their disks while other nodes of their cluster are running. So they first listen for calls of
+// such nodes (bootstrap_listen.go).
 //
 // Every step can be repeated after a crash. The coordinator's own pledge is its record of the attempt.
 
@@ -48,12 +46,13 @@ type bootstrapper struct {
 	// began is when the node started to listen for calls of an existing cluster. lastCall is the latest of them.
 	began    time.Time
 	lastCall atomic.Pointer[foreignCall]
+	// met are the members of a possible bootstrap, which have all been known since metAt. Only the run loop uses them.
+	met   []member
+	metAt time.Time
 }
 
 // findCluster returns when the node belongs to a cluster.
 func (bs *bootstrapper) findCluster() (clusterState, error) {
-	listened := time.AfterFunc(bs.cfg.BootstrapWait-time.Since(bs.began), bs.retryNow.Send)
-	defer listened.Stop()
 	err := bs.retry(func(log *loglimit.Repeats) (bool, error) {
 		if bs.cluster.get().Cluster != "" {
 			return true, nil
@@ -86,46 +85,18 @@ func (bs *bootstrapper) bootstrapStep(answers []answer, log *loglimit.Repeats) e
 	case bs.cfg.HoldsData:
 		bs.waitFor(log, "waiting for the cluster of this data directory to answer", "asked", addressesOf(answers))
 		return nil
-	case bs.calledRecently():
-		c := bs.lastCall.Load().from
-		host, _, _ := net.SplitHostPort(c.Addr) // the port is that of one connection
-		bs.waitFor(log, "not bootstrapping a cluster, because an existing cluster is calling this address: this "+
-			"node's disk may have been emptied", "cluster", c.Cluster.String(), "node", string(c.Name), "at", host,
-			"remedy", "if this persists, add a node of that cluster to --join; "+ifVotersAreLost)
+	case bs.cfg.BootstrapExpect == 0 && !bs.calledRecently():
+		bs.waitFor(log, "waiting for a cluster to join: --bootstrap-expect is 0, so this node never bootstraps one",
+			"asked", addressesOf(answers), "remedy", "add a running node of the cluster to --join; for a new cluster, "+
+				"set --bootstrap-expect to the number of its first nodes")
 		return nil
-	case time.Since(bs.began) < bs.cfg.BootstrapWait:
-		bs.setStatus("listening for nodes of an existing cluster before bootstrapping a new one")
-		return nil
-	case bs.cfg.BootstrapExpect == 0:
-		bs.waitFor(log, "waiting for a cluster to join; --bootstrap-expect is not set, so none is bootstrapped", "asked",
-			addressesOf(answers))
-		return nil
+	case bs.lastCall.Load() != nil:
+		return bs.waitForCaller(st, log)
 	case st.Pledge != nil && st.Pledge.Coordinator != bs.name():
 		bs.waitFor(log, "waiting for the coordinator of the bootstrap to decide", "bootstrap", st.Pledge.String())
 		return nil
 	}
 	return bs.coordinate(st, answers, log)
-}
-
-// foreignCall is a call from a node of a cluster, while this node belongs to none.
-type foreignCall struct {
-	from transport.Caller
-	at   time.Time
-}
-
-// callerMemory is how long such a call prevents an empty node from bootstrapping a cluster.
-const callerMemory = time.Minute
-
-func (bs *bootstrapper) recordCall(from transport.Caller) {
-	bs.lastCall.Store(&foreignCall{from, time.Now()})
-	if p := bs.cluster.get().Pledge; p != nil && p.Cluster == from.Cluster.String() {
-		bs.retryNow.Send() // the coordinator has decided
-	}
-}
-
-func (bs *bootstrapper) calledRecently() bool {
-	c := bs.lastCall.Load()
-	return c != nil && time.Since(c.at) <= callerMemory
 }
 
 // resolvePledge checks whether the bootstrap to which this node is pledged has become a cluster, or was given up
@@ -204,11 +175,14 @@ func (bs *bootstrapper) coordinate(st clusterState, answers []answer, log *logli
 		bs.waitFor(log, "cluster is not bootstrapped yet: "+reason)
 		return nil
 	}
+	members = choose(members, joined, bs.name(), bs.cfg.BootstrapExpect)
+	if !bs.hasListened(members) {
+		return nil
+	}
 	if first := slices.Min(joined); first < bs.name() {
 		bs.waitFor(log, "waiting for the coordinator to bootstrap the cluster", "coordinator", string(first))
 		return nil
 	}
-	members = choose(members, joined, bs.name(), bs.cfg.BootstrapExpect)
 	attempt := st.Pledge
 	if attempt == nil || !slices.EqualFunc(attempt.Members, members, member.sameDisk) {
 		attempt = &bootstrap{Cluster: vtop.NewUUID().String(), Coordinator: bs.name(), Members: members}
@@ -216,7 +190,7 @@ func (bs *bootstrapper) coordinate(st clusterState, answers []answer, log *logli
 			return err
 		}
 	}
-	if !bs.collectPledges(attempt, log) {
+	if !bs.collectPledges(attempt, log) || bs.lastCall.Load() != nil {
 		return nil
 	}
 	if _, err := bs.cluster.decide(attempt.Cluster); err != nil {
@@ -280,6 +254,9 @@ func (bs *bootstrapper) whyUnfit(a answer, byName map[vtop.NodeName]member) stri
 	case !a.resp.GetEmpty():
 		return fmt.Sprintf("node %q at %s has data of an unknown cluster: empty its data directory or remove it "+
 			"from --join", f.Name, a.addr)
+	case a.resp.GetBootstrapExpect() == 0:
+		return fmt.Sprintf("node %q at %s has --bootstrap-expect 0, so it waits for an existing cluster: add a running "+
+			"node of that cluster to --join, or give all nodes of a new cluster the same value", f.Name, a.addr)
 	case int(a.resp.GetBootstrapExpect()) != bs.cfg.BootstrapExpect:
 		return fmt.Sprintf("node %q at %s has --bootstrap-expect %d, but this node has %d: use the same value",
 			f.Name, a.addr, a.resp.GetBootstrapExpect(), bs.cfg.BootstrapExpect)
@@ -412,7 +389,9 @@ func (bs *bootstrapper) handlePledge(_ context.Context, from transport.Caller,
 	refuse := func(reason string) *peerpb.PledgeResponse {
 		return &peerpb.PledgeResponse{Reason: reason, Node: bs.nodeInfo(), Pledge: st.Pledge.pb()}
 	}
-	switch {
+	switch why := bs.whyNoPledge(b); {
+	case st.Cluster == "" && why != "":
+		return refuse(why), nil
 	case st.Cluster == "" && !bs.isEmpty(st):
 		return refuse(fmt.Sprintf("node %q holds data of a cluster", bs.name())), nil
 	case int(req.GetBootstrapExpect()) != bs.cfg.BootstrapExpect:

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/votes"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -18,7 +19,7 @@ const (
 	clusterVersion = 1
 	maxClusterFile = 64 << 10
 	maxMembers     = 64
-	maxVoters      = 5
+	maxVoters      = votes.Max
 	maxTextLength  = 255
 )
 

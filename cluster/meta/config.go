@@ -66,11 +66,14 @@ type Config struct {
 	// BootstrapExpect is the number of nodes that bootstrap a cluster together. With 0, this node never
 	// bootstraps a cluster. With 1 and without Join, it does so immediately.
 	BootstrapExpect int
-	// BootstrapWait is how long an empty node listens after its start before it bootstraps a cluster. If the node
-	// has lost its disk, its cluster may still exist, and the other nodes of that cluster will call it.
+	// BootstrapWait is how long empty nodes listen after they have found each other, before they bootstrap a cluster.
+	// If they have lost their disks, their cluster may still exist, and the other nodes of that cluster will call them.
 	BootstrapWait time.Duration
-	Rack          string
-	Version       string
+	// DNSCacheTime is how long other nodes may resolve a host name to its old address. Nodes with names add it to
+	// BootstrapWait, unless that is 0. It has no default.
+	DNSCacheTime time.Duration
+	Rack         string
+	Version      string
 
 	// HeartbeatTimeout is also Raft's election timeout; default 1 s.
 	HeartbeatTimeout time.Duration

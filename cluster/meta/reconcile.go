@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/votes"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 	"github.com/vtop-log/vtop/fsm"
@@ -44,6 +45,8 @@ type nodeView struct {
 	server raft.ServerID
 	addr   string
 	gone   bool
+	// draining: the node gets no vote. drained: it also has no replica left, and gives up its vote.
+	draining, drained bool
 	// answers: the node answers, and has this server id.
 	answers bool
 	// steady: the node answered and was caught up at several checks in a row.
@@ -62,10 +65,12 @@ const (
 	addNonvoter
 	addVoter
 	demoteVoter
+	// resign transfers the leadership, so that the next leader can demote this server.
+	resign
 )
 
 func (k changeKind) String() string {
-	return [...]string{"none", "remove", "add as non-voter", "make a voter", "demote to non-voter"}[k]
+	return [...]string{"none", "remove", "add as non-voter", "make a voter", "demote to non-voter", "resign"}[k]
 }
 
 // change is a change of the Raft configuration, with its reason.
@@ -82,7 +87,9 @@ type change struct {
 // It never changes the address of a server in the configuration. Addresses are looked up by server id
 // (ServerAddr), and Raft's replication would read the field while the change writes it.
 func (v view) decide() change {
-	for _, rule := range []func() change{v.stale, v.missing, v.longGone, v.surplus, v.promotion} {
+	for _, rule := range []func() change{
+		v.stale, v.missing, v.longGone, v.drained, v.surplus, v.promotion, v.thirdVoter,
+	} {
 		if c := rule(); c.kind != noChange {
 			return c
 		}
@@ -198,10 +205,15 @@ func (v view) surplus() change {
 	return change{}
 }
 
-// ready returns the non-voters that could vote, sorted by server id.
+// couldVote reports whether s, the server of this node, is a non-voter that is fit to vote.
+func (n nodeView) couldVote(s raft.Server) bool {
+	return s.Suffrage != raft.Voter && n.answers && n.steady && !n.gone
+}
+
+// ready returns the non-voters that could vote and are not draining, sorted by server id.
 func (v view) ready() (out []raft.Server) {
 	for _, s := range v.servers {
-		if n, ok := v.node(s.ID); ok && s.Suffrage != raft.Voter && n.answers && n.steady && !n.gone {
+		if n, _ := v.node(s.ID); n.couldVote(s) && !n.draining {
 			out = append(out, s)
 		}
 	}
@@ -281,6 +293,12 @@ func (m *Meta) reconcile(s *raftnode.Node, w *leaderChecks) changeKind {
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, changeTimeout)
 	defer cancel()
+	if c.kind == resign {
+		if err := s.TransferLeadership(ctx); err != nil {
+			m.log.Warn("this node is drained, but transferring the Raft leadership failed", "error", err)
+		}
+		return noChange
+	}
 	err := raftnode.Await(ctx, func() error { return c.apply(s, servers) })
 	if err != nil {
 		m.log.Warn("failed to change the Raft configuration", "change", c.kind.String(), "server", string(c.server),
@@ -315,9 +333,13 @@ func (c change) propose(r *raft.Raft, index uint64) raft.Future {
 	}
 }
 
-// probeNodes asks every registered node for the status of its Raft server.
+// probeNodes asks every registered node for the status of its Raft server. It leaves the address of a removed node to
+// other clusters, unless --join still has it: an empty node there then learns where this cluster is.
 func (m *Meta) probeNodes(s *raftnode.Node, w *leaderChecks) {
-	nodes := slices.Collect(m.machine.State().Nodes())
+	nodes := slices.DeleteFunc(slices.Collect(m.machine.State().Nodes()), func(n *fsm.Node) bool {
+		return n.State == fsm.NodeGone && !m.isMember(raft.ServerID(n.RaftID)) &&
+			!slices.Contains(m.cfg.Join, n.Addresses.Peer)
+	})
 	results := make([]raftnode.ServerStatus, len(nodes))
 	parallel.ForPeers(len(nodes), func(i int) { results[i] = s.Probe(m.ctx, raft.ServerID(nodes[i].RaftID)) })
 	w.health = map[raft.ServerID]raftnode.ServerStatus{}
@@ -335,15 +357,20 @@ func (m *Meta) probeNodes(s *raftnode.Node, w *leaderChecks) {
 	}
 }
 
+// registeredView returns what the metadata says about a node.
+func registeredView(st *fsm.State, n *fsm.Node) nodeView {
+	return nodeView{
+		name: n.Name, server: raft.ServerID(n.RaftID), addr: n.Addresses.Peer, gone: n.State == fsm.NodeGone,
+		draining: n.State == fsm.NodeDraining, drained: votes.Drained(st, n),
+	}
+}
+
 func (m *Meta) view(w *leaderChecks, servers []raft.Server) view {
 	v := view{self: m.db().ServerID, servers: servers, patience: min(m.cfg.HealAfter, voteAway)}
 	now, st := time.Now(), m.machine.State()
 	for n := range st.Nodes() {
-		id := raft.ServerID(n.RaftID)
-		nv := nodeView{
-			name: n.Name, server: id, addr: n.Addresses.Peer, gone: n.State == fsm.NodeGone,
-			answers: w.health[id].Answers, steady: w.steady[id] >= steadyChecks,
-		}
+		id, nv := raft.ServerID(n.RaftID), registeredView(st, n)
+		nv.answers, nv.steady = w.health[id].Answers, w.steady[id] >= steadyChecks
 		if nv.answers && w.health[id].Storage == n.Storage {
 			delete(w.since, n.Name)
 		} else if _, missed := w.since[n.Name]; !missed {

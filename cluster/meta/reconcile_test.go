@@ -26,7 +26,7 @@ func parseServers(text string) (out []raft.Server) {
 
 // nodes parses "a1 b1! c2+ d1x e1>": registered nodes. They are alive and steady, except for '!' dead, '?' alive
 // but not steady, 'x' removed, '+' dead for longer than the patience, 'r' dead and being replaced by a repair,
-// 'R' alive and being replaced, '>' at another address.
+// 'R' alive and being replaced, '>' at another address, 'd' draining, 'e' draining and empty.
 func parseNodes(text string) (out []nodeView) {
 	for _, f := range strings.Fields(text) {
 		n := nodeView{name: vtop.NodeName(f[:1]), server: raft.ServerID(f[:1] + "/" + f[1:2]), addr: f[:1] + ":1",
@@ -45,6 +45,8 @@ func parseNodes(text string) (out []nodeView) {
 				n.answers, n.steady, n.replaced = false, false, true
 			case 'R':
 				n.replaced = true
+			case 'd', 'e':
+				n.draining, n.drained = true, mark == 'e'
 			case '>':
 				n.addr = f[:1] + ":2"
 			}

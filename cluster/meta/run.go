@@ -39,7 +39,14 @@ func (m *Meta) bringUp() error {
 	if err := m.start(st); err != nil {
 		return err
 	}
-	return m.admission.register()
+	if err := m.admission.register(); err != nil {
+		return err
+	}
+	if m.cfg.BootstrapExpect > 0 {
+		m.log.Info("the cluster exists: set --bootstrap-expect 0, so that this node never bootstraps another one after "+
+			"it loses its disk", "bootstrap_expect", m.cfg.BootstrapExpect)
+	}
+	return nil
 }
 
 // start starts Raft, gossip and their loops.

@@ -51,12 +51,13 @@ func nodeDrainCommand(o *options) *cobra.Command {
 		Short: "Move all leases and replicas off a node",
 		Long: `Marks a node as draining. Its leases move to other voters immediately. Each replica is rebuilt on another node, and is
 removed only when the new replica votes, so no range ever has fewer copies. The drain continues if the node restarts or
-you interrupt this command. When the node is empty, you can stop and remove it. --cancel makes it active again.
+you interrupt this command. The empty node then gives up its Raft vote, unless fewer than three voters would remain.
+When the command has succeeded, you can stop and remove the node. --cancel makes it active again.
 
 To stop a node temporarily, don't drain it: check node safe-to-stop, then stop it.
 
-Exit codes: 0 the node is empty (with --no-wait: marked), 1 no other node can take a replica, 2 usage error or no
-response, 3 refused.`,
+Exit codes: 0 the node may be stopped (with --no-wait: it is marked), 1 no other node can take a replica, or a vote that
+Raft needs, 2 usage error or no response, 3 refused.`,
 		Example: "  vtopctl node drain n2\n  vtopctl node drain n2 --dry-run",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -83,7 +84,7 @@ response, 3 refused.`,
 	return cmd
 }
 
-// awaitDrain updates d until the node is empty, or all its remaining replicas are stuck.
+// awaitDrain updates d until the drain is done, or all that remains is stuck.
 func (w *waiter) awaitDrain(cmd *cobra.Command, d *adminapi.DrainResult) error {
 	stays := fmt.Sprintf("node %s stays draining: `vtopctl node drain %[1]s` waits again, `--cancel` ends it", d.Node)
 	return awaitLine(w, cmd, d, drainLine, stays, func(ctx context.Context) (*adminapi.DrainResult, error) {
@@ -91,10 +92,13 @@ func (w *waiter) awaitDrain(cmd *cobra.Command, d *adminapi.DrainResult) error {
 	})
 }
 
-// drainVerdict returns an error if a replica can't be moved to any node.
+// drainVerdict returns an error if a replica, or a Raft vote that is needed, can't be moved to any node.
 func drainVerdict(d *adminapi.DrainResult) error {
 	if d.Done || len(d.Stuck) == 0 {
 		return nil
+	}
+	if d.RaftVote != "" {
+		return exitf(exitFailed, "%s must keep running, because Raft needs its vote", d.Node)
 	}
 	var stays string
 	if d.State == "draining" { // a dry run leaves the node active
@@ -116,6 +120,9 @@ func (w *waiter) awaitEmpty(cmd *cobra.Command, node string) error {
 }
 
 func drainLine(d *adminapi.DrainResult) string {
+	if d.RaftVote == "moving" {
+		return d.Node + ": no replicas left, waiting for its Raft vote to move"
+	}
 	if d.Done || len(d.Repairs) == 0 && max(d.LeasesLeft, d.ReplicasLeft) <= len(d.Stuck) {
 		return ""
 	}
@@ -131,10 +138,18 @@ func drawDrain(w io.Writer, d *adminapi.DrainResult) {
 	if d.Done {
 		fmt.Fprintf(w, "%s is %s and empty: it may be stopped, and then removed with vtopctl node remove %s\n", d.Node,
 			d.State, d.Node)
+		if d.RaftVote != "" {
+			fmt.Fprintf(w, "%s is still a Raft voter, because no other node can take its vote. Without it, one more "+
+				"failure may stop all writes\n", d.Node)
+		}
 		return
 	}
-	fmt.Fprintf(w, "%s is %s: %d leases and %d replicas left, %d repairs under way\n", d.Node, d.State, d.LeasesLeft,
-		d.ReplicasLeft, len(d.Repairs))
+	if d.RaftVote != "" {
+		fmt.Fprintf(w, "%s is %s and empty, but still a Raft voter: don't stop it yet\n", d.Node, d.State)
+	} else {
+		fmt.Fprintf(w, "%s is %s: %d leases and %d replicas left, %d repairs under way\n", d.Node, d.State, d.LeasesLeft,
+			d.ReplicasLeft, len(d.Repairs))
+	}
 	if d.State == "draining" {
 		drawReasons(w, "nowhere to go:", d.Stuck)
 	}

@@ -117,6 +117,9 @@ func statusHead(s *adminapi.Status, running []string) string {
 	if s.Upgrade != "" {
 		text += wrapped("", s.Upgrade)
 	}
+	if s.Bootstrap != "" {
+		text += wrapped("", s.Bootstrap)
+	}
 	if s.Backup != "" {
 		text += wrapped("", s.Backup)
 	}

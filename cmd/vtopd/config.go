@@ -71,6 +71,7 @@ func defaults() config {
 			GossipBind:      "127.0.0.1:9641",
 			BootstrapExpect: 1,
 			BootstrapWait:   900 * time.Millisecond,
+			DNSCacheTime:    35 * time.Second, // 30 s in the DNS of Kubernetes, and 5 s for a lookup that is lost
 			LeaseTime:       10 * time.Second,
 			NodeTimeout:     3 * time.Second,
 			RaftHeartbeat:   time.Second,
@@ -114,8 +115,11 @@ func (c *config) validate() error {
 			refuse("--join: %w", err)
 		}
 	}
-	if c.BootstrapExpect < 1 {
-		refuse("--bootstrap-expect %d: want the number of initial nodes, 1 or more", c.BootstrapExpect)
+	if c.BootstrapExpect < 0 {
+		refuse("--bootstrap-expect %d: want the number of initial nodes, or 0 to never bootstrap", c.BootstrapExpect)
+	}
+	if c.DNSCacheTime < 0 {
+		refuse("--dns-cache-time %s: want 0s or more", c.DNSCacheTime)
 	}
 	if c.BootstrapExpect > 1 && len(c.Join) == 0 {
 		refuse("--bootstrap-expect %d needs --join with the peer addresses of the initial nodes", c.BootstrapExpect)

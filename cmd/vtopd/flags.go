@@ -38,9 +38,11 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 	f.Var(input.WordsFlag(&c.Join), "join",
 		"peer addresses (HOST:PORT) of the initial nodes; use the same list on every node")
 	f.IntVar(&c.BootstrapExpect, "bootstrap-expect", c.BootstrapExpect,
-		"number of empty nodes that bootstrap a new cluster together")
+		"number of empty nodes that bootstrap a new cluster together; 0 never does, so set it once the cluster exists")
 	f.Var(input.DurationFlag(&c.BootstrapWait), "bootstrap-wait",
-		"how long an empty node waits for an existing cluster to contact it before it bootstraps a new one")
+		"how long empty nodes wait for an existing cluster to contact them before they bootstrap a new one")
+	f.Var(input.DurationFlag(&c.DNSCacheTime), "dns-cache-time",
+		"how long a host name may resolve to its old address; with names, it is added to a --bootstrap-wait above 0s")
 	bindTLSFlags(f, c)
 	f.Var(input.KeywordFlag(&c.logLevel), "log-level", "lowest level to log: trace, debug, info, warn or error")
 	f.Var(input.KeywordFlag(&c.logFormat), "log-format", "format of the log: text or json")

@@ -67,6 +67,7 @@ func rootCommand() *cobra.Command {
 
 Run the same command on every machine, with that machine's name and addresses:
   vtopd --node-id n1 --peer-addr 10.0.0.1:9640 ... --join 10.0.0.1:9640,10.0.0.2:9640,10.0.0.3:9640 --bootstrap-expect 3
+Once the cluster exists, change the last value to 0. Nodes that lose their disks then never bootstrap another one.
 
 Flags override environment variables (--node-id is VTOP_NODE_ID), which override the file given by --config.
 On SIGTERM the node transfers its leases and exits without losing data, normally within ten seconds.

@@ -5,7 +5,6 @@ package cluster
 import (
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -47,30 +46,12 @@ func TestBootstrap_EmptiedVotersFormNoSecondCluster(t *testing.T) {
 	}
 	c.WaitReady()
 	oneCluster(t, c)
-	for _, n := range c.Nodes[:3] {
-		n.Kill()
-		if err := os.RemoveAll(n.Dir); err != nil {
-			t.Fatal(err)
-		}
-	}
+	old := clusterOf(t, c.Nodes[0])
+	killAndEmpty(t, c.Nodes[:3])
 	for _, n := range c.Nodes[:3] {
 		n.Start()
 	}
-	for _, n := range c.Nodes[:3] {
-		c.Eventually(time.Minute, n.Name+" to discover its cluster", func() error {
-			s, err := n.Status()
-			if err != nil {
-				return err
-			}
-			if s.ClusterID != "" || s.Ready {
-				t.Fatalf("%s belongs to cluster %q, ready %t", n.Name, s.ClusterID, s.Ready)
-			}
-			if !strings.Contains(s.Reason, "cluster") {
-				return fmt.Errorf("%s", s.Reason)
-			}
-			return nil
-		})
-	}
+	waitForOldCluster(c, c.Nodes[:3], old)
 }
 
 func wipeAndStart(t *testing.T, n *harness.Node) {

@@ -168,7 +168,7 @@ func commandResults(t *testing.T, b, _ *build) set {
 				b.results.addJSON("vtopctl "+line+": ", []byte(stdout))
 			}
 		}
-		for _, arg := range []string{"--no-such-flag", "--bootstrap-expect=0", "--config=/absent", "no-such-command"} {
+		for _, arg := range []string{"--no-such-flag", "--bootstrap-expect=-1", "--config=/absent", "no-such-command"} {
 			_, code := b.run(t, nil, "vtopd", arg, "--default-ranges=0")
 			b.results[fmt.Sprintf("vtopd %s: exit %d", arg, code)] = true
 		}

@@ -79,7 +79,7 @@ func flags(t *testing.T, b, old *build) set {
 
 // variableProbes lists command lines whose output may show the effect of a variable.
 var variableProbes = map[string][][]string{
-	"vtopd": {{"--bootstrap-expect=0"}, {"--default-ranges=0"}, {"--check-config"}},
+	"vtopd": {{"--bootstrap-expect=-1"}, {"--default-ranges=0"}, {"--check-config"}},
 	"vtopctl": {
 		{"--help"},
 		{"status", "--tls-key=/absent", "--tls-ca=/absent"},
@@ -132,8 +132,8 @@ func keys(t *testing.T, b, old *build) set {
 		for _, value := range values {
 			line := f.name + " = " + value
 			must(t, os.WriteFile(file, []byte(line), 0o600))
-			if text, _ := b.run(t, nil, "vtopd", "--config", file, "--bootstrap-expect=0"); strings.Contains(text,
-				"--bootstrap-expect 0") {
+			if text, _ := b.run(t, nil, "vtopd", "--config", file, "--bootstrap-expect=-1"); strings.Contains(text,
+				"--bootstrap-expect -1") {
 				out[line] = true
 			}
 		}

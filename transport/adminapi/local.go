@@ -40,6 +40,11 @@ type Local struct {
 	Verdicts   []LocalVerdict `json:"verdicts"`
 	// RaftLeaderContact is true if the node has just had a message from the Raft leader, or is that leader.
 	RaftLeaderContact bool `json:"raft_leader_contact,omitempty"`
+	// MovesDrainedVotes is false in the response of an older vtopd, which as the Raft leader leaves a drained node its
+	// vote.
+	MovesDrainedVotes bool `json:"moves_drained_votes,omitempty"`
+	// BootstrapExpect is the node's --bootstrap-expect. An older vtopd does not report it.
+	BootstrapExpect int `json:"bootstrap_expect,omitempty"`
 	// Stuck says why ranges have no holder.
 	Stuck RangeGroups[string] `json:"stuck"`
 	// Ranges are the replicas of this node.

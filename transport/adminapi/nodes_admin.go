@@ -19,9 +19,12 @@ type DrainResult struct {
 	ReplicasLeft int    `json:"replicas_left"`
 	// Repairs are the jobs that move its replicas away.
 	Repairs []uint64 `json:"repairs"`
-	// Stuck lists the replicas that can't be moved, with the reasons.
+	// Stuck lists the replicas that can't be moved, with the reasons. The subject "metadata" is the node's Raft vote.
 	Stuck []Reason `json:"stuck"`
-	// Done: nothing is left on the node; it may be stopped and removed.
+	// RaftVote is set if the node has no replica left, but is still a Raft voter. It is "moving", or "kept" if too few
+	// other nodes can vote.
+	RaftVote string `json:"raft_vote,omitempty"`
+	// Done: nothing is left on the node, and Raft does not need it; it may be stopped and removed.
 	Done bool `json:"done"`
 }
 

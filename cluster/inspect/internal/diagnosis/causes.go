@@ -14,6 +14,7 @@ import (
 
 // urgency orders the kinds of problems so that causes come before their symptoms. Other kinds follow them.
 var urgency = []string{
+	kind.OtherCluster,
 	kind.FullDisk, kind.NoRaftLeader, kind.CertRefused, kind.NetworkCut, kind.DiskStalled, kind.NodeDown, kind.NodePending,
 	kind.NodeUnfit, kind.ReplicaLost, kind.Quarantined, kind.Failed, kind.NoMajority, kind.Unavailable, kind.Unreadable,
 	kind.SetAside,
@@ -89,6 +90,8 @@ func (d Diagnosis) groupProblems(problems []adminapi.Problem) (groups [][]admina
 		switch problem.Kind {
 		case kind.NodeDown:
 			key[1] = d.Condition(vtop.NodeName(problem.Node))
+		case kind.OtherCluster: // several nodes meet the same cluster
+			key[1] = ""
 		case kind.CertEnding: // certificates that were issued together expire together
 			key[1] = ""
 		case kind.Rebalancing, kind.UnreadExpiring, kind.TransactionOpen: // each needs its own action

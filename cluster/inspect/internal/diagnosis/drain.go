@@ -48,6 +48,7 @@ func (d Diagnosis) GetDrain(_ context.Context, req adminapi.NodeRequest) (*admin
 		}
 	}
 	out.Done = n.State != fsm.NodeActive && out.LeasesLeft == 0 && out.ReplicasLeft == 0
+	d.addVote(n, out)
 	return out, nil
 }
 

@@ -16,7 +16,7 @@ import (
 // FillStatus fills in the status: first every single problem, then their root causes, then the summary.
 func (d Diagnosis) FillStatus(s *adminapi.Status, copies []meta.Copy) {
 	s.Nodes, s.Access = d.Nodes(), AclStatus(d.State.Access())
-	s.Upgrade = d.upgradeNote()
+	s.Upgrade, s.Bootstrap = d.upgradeNote(), d.bootstrapNote()
 	d.CheckRaft(s)
 	d.CheckNodes(s)
 	d.CheckNetwork(s)
@@ -42,6 +42,7 @@ func (d Diagnosis) FillStatus(s *adminapi.Status, copies []meta.Copy) {
 		s.Causes = append(s.Causes, c.Cause)
 	}
 	s.Summary = d.summary(s, outages, found)
+	WarnOfOtherCluster(s)
 	switch {
 	case len(outages) > 0:
 		s.Health = "unavailable"

@@ -6,6 +6,7 @@ const (
 	NoRaftLeader    = "no_raft_leader"
 	MetadataDiffers = "metadata_differs"
 	Limit           = "limit_near"
+	OtherCluster    = "other_cluster"
 	NetworkCut      = "network_cut"
 	GossipBlocked   = "gossip_blocked"
 	FullDisk        = "disk_full"

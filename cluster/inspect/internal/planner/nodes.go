@@ -73,6 +73,10 @@ func (p *Planner) RemoveNode(ctx context.Context, req adminapi.NodeRequest) (*ad
 			"node %s is alive and active: it could receive replicas during the removal", name).
 			WithHint("vtopctl node drain %s first, then stop it, then remove it", name)
 	}
+	if err == nil && p.RaftNeeds(name) { // the other nodes refuse a removed one, even while it votes
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "Raft would lose its majority without node %s", name).
+			WithHint("vtopctl node drain %s moves its vote, or says what that needs", name)
+	}
 	if err == nil {
 		_, err = p.propose(ctx, removal)
 	}
