@@ -74,7 +74,7 @@ func (c *call) describeResource(q *kmsg.DescribeConfigsRequestResource) ([]kmsg.
 		if !ok {
 			return nil, fmt.Errorf("%w: %q", vtop.ErrUnknownRange, q.ResourceName)
 		}
-		return viewOf(c.node).topicConfigs(t), nil
+		return c.disguiseOwnSettings(t.ID, viewOf(c.node).topicConfigs(t)), nil
 	case kmsg.ConfigResourceTypeGroupConfig:
 		return c.groupConfigs(q.ResourceName)
 	case kmsg.ConfigResourceTypeBroker:

@@ -55,7 +55,7 @@ type configChange struct {
 	kind kmsg.ConfigResourceType
 	name string
 	ops  []configOp
-	// resetOthers also deletes the settings that ops does not set.
+	// resetOthers also deletes the settings that ops does not set, except vtop's own (settings_own.go).
 	resetOthers bool
 }
 
@@ -72,7 +72,7 @@ func (change configChange) String() string {
 		parts = append(parts, part)
 	}
 	if change.resetOthers {
-		parts = append(parts, "delete all other settings")
+		parts = append(parts, "delete all other settings of Kafka")
 	}
 	return strings.Join(parts, ", ")
 }
@@ -126,7 +126,7 @@ func (c *call) alterTopic(ctx context.Context, change configChange, validateOnly
 	if err != nil {
 		return err
 	}
-	set, unset, err := change.resolve(t.Config)
+	set, unset, err := change.resolve(t.Config, c.node.State().DefaultsOf(t.Name))
 	if err != nil {
 		return err
 	}
@@ -135,10 +135,16 @@ func (c *call) alterTopic(ctx context.Context, change configChange, validateOnly
 	if state := c.node.State(); err == nil && state.TieredBytes(t.ID) > 0 {
 		err = topicconfig.ValidateTiered(t.Settings(), defaults.Changed(state.DefaultsOf(t.Name), after, nil))
 	}
-	if err != nil || validateOnly || len(set)+len(unset) == 0 {
+	if err != nil || validateOnly {
 		return err
 	}
-	return c.node.AlterTopicConfig(ctx, t.ID, set, unset)
+	if len(set)+len(unset) > 0 {
+		err = c.node.AlterTopicConfig(ctx, t.ID, set, unset)
+	}
+	if err == nil && change.resetOthers && c.frame.client == terraformClient {
+		c.server.declared.record(t.ID, set)
+	}
+	return err
 }
 
 func (c *call) alterGroup(ctx context.Context, change configChange, validateOnly bool) error {
@@ -146,15 +152,17 @@ func (c *call) alterGroup(ctx context.Context, change configChange, validateOnly
 	if err != nil {
 		return err
 	}
-	set, unset, err := change.resolve(c.node.State().GroupConfig(change.name))
+	set, unset, err := change.resolve(c.node.State().GroupConfig(change.name), nil)
 	if err != nil {
 		return err
 	}
 	return groups.AlterSettings(ctx, &fsm.AlterGroupConfig{Group: change.name, Set: set, Delete: unset}, validateOnly)
 }
 
-// resolve returns the keys to set and to delete, given the current settings. Each key may appear only once.
-func (change configChange) resolve(current map[string]string) (set map[string]string, unset []string, err error) {
+// resolve returns the keys to set and to delete, given the current settings and the defaults below them. Each key may
+// appear only once.
+func (change configChange) resolve(current, inherited map[string]string) (set map[string]string, unset []string,
+	err error) {
 	set = map[string]string{}
 	seen := map[string]bool{}
 	for _, op := range change.ops {
@@ -178,7 +186,7 @@ func (change configChange) resolve(current map[string]string) (set map[string]st
 		seen[op.Name] = true
 	}
 	for _, name := range slices.Sorted(maps.Keys(current)) {
-		if change.resetOthers && !seen[name] {
+		if change.resetOthers && !seen[name] && !survivesReset(name, current[name], inherited) {
 			unset = append(unset, name)
 		}
 	}

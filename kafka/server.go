@@ -51,6 +51,7 @@ type Server struct {
 	turns     turnTable
 	resends   resend.Table
 	traffic   traffic.Table
+	declared  declarationTable
 	quotas    clientQuotas
 	logins    serverLogins
 	remoteLog *loglimit.ByAddress // rate-limits the log lines that remote hosts cause

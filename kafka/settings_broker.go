@@ -49,7 +49,7 @@ func longSetting(name string, n int64, flag string) nodeSetting {
 func (c *call) brokerConfigs(n *fsm.Node) (out []described) {
 	v := viewOf(c.node)
 	fixed := c.nodeSettings(n)
-	layers := defaults.Layers{Cluster: v.state.Defaults(), Replicas: int(c.server.defaultReplicas(v))}
+	layers := defaults.OfCluster(v.state.Defaults(), int(c.server.defaultReplicas(v)))
 	for _, key := range layers.Keys() {
 		entry := describeKey(key, layers)
 		if entry.Name = defaults.BrokerName(key.Name); defaults.InKafka(key.Name) || !entry.IsDefault {

@@ -49,7 +49,7 @@ func (c *call) alterDefaults(ctx context.Context, change configChange, validateO
 			"follow the same settings: change the cluster default (kafka-configs --entity-default)", change.name)
 	}
 	v := viewOf(c.node)
-	set, unset, err := change.resolve(v.state.Defaults())
+	set, unset, err := change.resolve(v.state.Defaults(), nil)
 	if err != nil || len(set)+len(unset) == 0 {
 		return err
 	}

@@ -3,7 +3,6 @@ package kafka
 import (
 	"math"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -45,14 +44,7 @@ func wholeUnits(ms int64, unit time.Duration) int64 {
 func (v *view) topicConfigs(t *fsm.Topic) (out []described) {
 	layers := defaults.Layers{Topic: t.Config, Cluster: v.state.DefaultsOf(t.Name), Replicas: v.factor(t)}
 	for _, key := range layers.Keys() {
-		entry := describeKey(key, layers)
-		// Tools compare this setting with the in-sync replicas to decide whether a node may stop. Others compare it with
-		// what they have set. So a value below the majority is shown only while it leads to the right decision.
-		majority := strconv.Itoa(layers.Majority())
-		if key.Name == topicconfig.MinInsyncReplicas && *entry.Value != majority && v.lacksSpare(t) {
-			entry.Value = &majority
-		}
-		out = append(out, entry)
+		out = append(out, describeKey(key, layers))
 	}
 	return out
 }
@@ -77,7 +69,7 @@ func describeKey(key topicconfig.Key, layers defaults.Layers) described {
 	switch name, otherUnit := inHours[key.Name]; {
 	case name != "" && source == defaults.FromCluster: // Kafka lists it only then
 		add(name, hours(value), defaults.BuiltIn)
-	case !otherUnit && (defaults.InKafka(key.Name) || strings.HasPrefix(key.Name, "vtop.")):
+	case !otherUnit && (defaults.InKafka(key.Name) || isOwnSetting(key.Name)):
 		add(defaults.BrokerName(key.Name), value, defaults.BuiltIn)
 	}
 	return entry
@@ -89,15 +81,4 @@ func (v *view) factor(t *fsm.Topic) int {
 		return min(len(r.Voters()), int(r.Factor))
 	}
 	return 0
-}
-
-// lacksSpare reports whether a range of the topic cannot lose another replica.
-func (v *view) lacksSpare(t *fsm.Topic) bool {
-	var lists replicaLists
-	for r := range v.ranges(t) {
-		if lists.fill(v, r); len(lists.inSync) <= len(lists.all)/2+1 {
-			return true
-		}
-	}
-	return false
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func listDefaults(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.Setting, error) {
-	return diagnosis.DescribeSettings(defaults.Layers{Cluster: n.State().Defaults(), Replicas: n.ReplicasFor(0)}), nil
+	return diagnosis.DescribeSettings(defaults.OfCluster(n.State().Defaults(), n.ReplicasFor(0))), nil
 }
 
 func alterDefaults(ctx context.Context, n *cluster.Node, req adminapi.DefaultsRequest) ([]adminapi.Setting, error) {
@@ -30,7 +30,7 @@ func alterDefaults(ctx context.Context, n *cluster.Node, req adminapi.DefaultsRe
 	}
 	if req.DryRun {
 		after := defaults.Changed(state.Defaults(), req.Set, req.Delete)
-		return diagnosis.DescribeSettings(defaults.Layers{Cluster: after, Replicas: replicas}), nil
+		return diagnosis.DescribeSettings(defaults.OfCluster(after, replicas)), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()

@@ -77,11 +77,10 @@ func (f *configureFlags) alterDefaults(o *options, cmd *cobra.Command) error {
 		return err
 	}
 	req.DryRun = true
-	after, err := adminapi.AlterDefaults.Call(cmd.Context(), node, req)
-	if err != nil {
+	if _, err := adminapi.AlterDefaults.Call(cmd.Context(), node, req); err != nil {
 		return err
 	}
-	warnOfDefaults(cmd.ErrOrStderr(), req.Set, after)
+	warnOfDefaults(cmd.ErrOrStderr(), req.Set)
 	previews, err := deletion.PredictDefaults(cmd.Context(), node, req)
 	switch {
 	case cmd.Context().Err() != nil:
@@ -104,14 +103,12 @@ func (f *configureFlags) alterDefaults(o *options, cmd *cobra.Command) error {
 }
 
 // warnOfDefaults names values that are valid, but probably not meant.
-func warnOfDefaults(w io.Writer, set map[string]string, after []adminapi.Setting) {
+func warnOfDefaults(w io.Writer, set map[string]string) {
 	if limit := topicconfig.ParseProduce(set).MaxBatch; limit < 1<<10 {
 		fmt.Fprintf(w, "warning: max.message.bytes=%d is in bytes and refuses most writes; add a unit, as in 8MiB\n", limit)
 	}
-	for _, s := range after {
-		if s.Name == topicconfig.MinInsyncReplicas && set[s.Name] != "" && set[s.Name] != s.Value {
-			fmt.Fprintf(w, "warning: %s has no effect: a write always needs a majority of the replicas\n", s.Name)
-		}
+	if name := topicconfig.MinInsyncReplicas; set[name] != "" {
+		fmt.Fprintf(w, "warning: %s has no effect: a write always needs a majority of the replicas\n", name)
 	}
 }
 

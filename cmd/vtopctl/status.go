@@ -117,13 +117,10 @@ func statusHead(s *adminapi.Status, running []string) string {
 	if s.Upgrade != "" {
 		text += wrapped("", s.Upgrade)
 	}
-	if s.Bootstrap != "" {
-		text += wrapped("", s.Bootstrap)
-	}
 	if s.Backup != "" {
 		text += wrapped("", s.Backup)
 	}
-	for _, note := range s.Tiering {
+	for _, note := range slices.Concat(s.Tiering, s.Notes) {
 		text += wrapped("", note)
 	}
 	starting := slices.DeleteFunc(slices.Clone(s.Nodes), func(n adminapi.Node) bool { return !n.Starting })

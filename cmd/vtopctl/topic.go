@@ -43,6 +43,7 @@ func topicCreateCommand(o *options) *cobra.Command {
 				if err := cmp.Or(topicconfig.CheckTiering(settings), defaults.CheckLocalLimits(t.Config, settings)); err != nil {
 					warnf(cmd, "%v", err)
 				}
+				warnOfMinimum(cmd, t.Config, t.ReplicationFactor)
 			})
 		},
 	}

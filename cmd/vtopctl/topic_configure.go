@@ -10,7 +10,9 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/deletion"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/defaults"
 	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -63,9 +65,17 @@ func (f *configureFlags) run(o *options, cmd *cobra.Command, topic adminapi.Topi
 	if err != nil {
 		return notStarted(err)
 	}
+	warnOfMinimum(cmd, settings, t.ReplicationFactor)
 	return o.print(cmd, t, func(w io.Writer) {
 		fmt.Fprintf(w, "topic %s: %s\n", t.Name, cmp.Or(configText(t.Config), "all settings have their defaults"))
 	})
+}
+
+// warnOfMinimum warns if the settings of a topic have a min.insync.replicas that the majority overrides.
+func warnOfMinimum(cmd *cobra.Command, settings map[string]string, replicas int) {
+	if (defaults.Layers{Topic: settings, Replicas: replicas}).MinimumBelowMajority() {
+		warnf(cmd, "%s %s", topicconfig.MinInsyncReplicas, defaults.MajorityApplies)
+	}
 }
 
 var errIncompleteDryRun = usagef("the dry run is incomplete: see vtopctl status")

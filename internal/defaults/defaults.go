@@ -129,6 +129,13 @@ type Layers struct {
 	Topic, Cluster map[string]string
 	// Replicas is the replication factor.
 	Replicas int
+	// noTopic is set if the layers describe the cluster defaults themselves.
+	noTopic bool
+}
+
+// OfCluster returns the layers of the cluster defaults. replicas is the replication factor of new topics.
+func OfCluster(defaults map[string]string, replicas int) Layers {
+	return Layers{Cluster: defaults, Replicas: replicas, noTopic: true}
 }
 
 // Keys returns the settings to list.
@@ -144,12 +151,26 @@ func (l Layers) Value(key topicconfig.Key) (string, Source) {
 	}
 	value, set := l.Cluster[key.Name]
 	value = key.Normalize(value)
-	if key.Name == topicconfig.MinInsyncReplicas { // one default cannot be the majority of every topic
+	if key.Name == topicconfig.MinInsyncReplicas {
+		// Restart scripts compare this setting with the in-sync replicas. So a topic that does not set it shows its own
+		// majority: one default cannot be that of every topic.
 		key.Default = strconv.Itoa(l.Majority())
-		set = value == key.Default
+		set = set && (l.noTopic || value == key.Default)
 	}
 	if set {
 		return value, FromCluster
 	}
 	return key.Default, BuiltIn
 }
+
+// MinimumBelowMajority reports whether min.insync.replicas is described with a value below the majority.
+func (l Layers) MinimumBelowMajority() bool {
+	key, _ := topicconfig.Lookup(topicconfig.MinInsyncReplicas)
+	value, _ := l.Value(key)
+	n, err := strconv.Atoi(value)
+	return err == nil && n < l.Majority()
+}
+
+// MajorityApplies completes a warning that begins with min.insync.replicas, if MinimumBelowMajority is true.
+const MajorityApplies = "has no effect: a write always needs a majority of the replicas. Remove the setting, because " +
+	"it makes kafka-topics --at-min-isr-partitions miss ranges that cannot lose another replica"

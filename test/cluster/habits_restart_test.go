@@ -28,7 +28,8 @@ func (s shell) awaitInSync(n *harness.Node, want int, topics ...kmsg.MetadataReq
 	})
 }
 
-// kafka-topics --at-min-isr-partitions agrees with node safe-to-stop.
+// kafka-topics --at-min-isr-partitions agrees with node safe-to-stop, unless a topic has set a lower minimum. The status
+// names such topics.
 func (s shell) minimumInSync() {
 	s.topic("x-plain", 1)
 	s.topic("x-one", 1, "--config", "min.insync.replicas=1")
@@ -43,7 +44,9 @@ func (s shell) minimumInSync() {
 
 	last.Stop(dailyLimit)
 	s.awaitInSync(first, 2)
-	s.prints(atMinimum, "__consumer_offsets x-one x-plain\n")
+	s.prints(atMinimum, "__consumer_offsets x-plain\n")
+	s.expect(0, s.tool("ConfigCommand")+"--topic x-one --describe", ` min.insync.replicas=1 `, "")
+	s.expect(0, "vtopctl status", `min.insync.replicas of x-one has no effect`, "")
 	s.do("! vtopctl node safe-to-stop n2")
 	s.do("vtopctl topic copy x-one copy-of-one; vtopctl topic describe copy-of-one | grep 'config min.insync.replicas=1'")
 	last.Start()

@@ -48,14 +48,13 @@ type Status struct {
 	Access *ACLStatus `json:"access,omitempty"`
 	// Upgrade says in one line that versions differ, or that an upgrade can be finalized. Neither is a problem.
 	Upgrade string `json:"upgrade,omitempty"`
-	// Bootstrap says in one line which nodes could bootstrap a second cluster if they lost their disks. That is not a
-	// problem.
-	Bootstrap string `json:"bootstrap,omitempty"`
 	// Backup says in one line how old the last complete backup is. It is empty if the cluster never had a store.
 	Backup string `json:"backup,omitempty"`
 	// Tiering names the settings for tiering that cannot work, and a running copy of restored records. Neither is a
 	// problem.
 	Tiering []string `json:"tiering,omitempty"`
+	// Notes name what an operator should know, but is no problem: a setting without effect, or paused balancing.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // Recovery is one run of vtopd recover.

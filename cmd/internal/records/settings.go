@@ -18,7 +18,7 @@ func (s *session) settings(ctx context.Context, node kmsg.Requestor) (settings, 
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic,
 		ResourceName: s.topic}}
-	req.IncludeSynonyms = true // they have min.insync.replicas as it was set
+	req.IncludeSynonyms = true // in release 0.4, only they always have min.insync.replicas as it was set
 	resp, err := req.RequestWith(ctx, node)
 	found := settings{map[string]string{}, map[string]string{}}
 	for i := 0; err == nil && i < len(resp.Resources); i++ {

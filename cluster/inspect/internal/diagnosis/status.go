@@ -16,7 +16,7 @@ import (
 // FillStatus fills in the status: first every single problem, then their root causes, then the summary.
 func (d Diagnosis) FillStatus(s *adminapi.Status, copies []meta.Copy) {
 	s.Nodes, s.Access = d.Nodes(), AclStatus(d.State.Access())
-	s.Upgrade, s.Bootstrap = d.upgradeNote(), d.bootstrapNote()
+	s.Upgrade, s.Notes = d.upgradeNote(), d.notes()
 	d.CheckRaft(s)
 	d.CheckNodes(s)
 	d.CheckNetwork(s)
