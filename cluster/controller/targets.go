@@ -229,7 +229,8 @@ func (h *targeter) noMajority(r *fsm.Range) string {
 		"'vtopctl range recover'", able, len(voters))
 }
 
-// replaceGone replaces a node of the target that is gone, or one that is draining and has no replica yet.
+// replaceGone replaces a node of the target that is gone, or one that is draining and has no replica yet. If no node
+// can replace it and the target is too large, it leaves the node to drop.
 func (h *targeter) replaceGone(r *fsm.Range) (aim, bool) {
 	for _, node := range r.Target {
 		why := h.gone(node)
@@ -237,7 +238,8 @@ func (h *targeter) replaceGone(r *fsm.Range) (aim, bool) {
 			why = fmt.Sprintf("%s is draining", node)
 		}
 		if why != "" {
-			return h.replace(r, node, aim{origin: fsm.OriginHeal, reason: why}), true
+			a := h.replace(r, node, aim{origin: fsm.OriginHeal, reason: why})
+			return a, a.stuck == "" || len(r.Target) <= int(r.Factor)
 		}
 	}
 	return aim{}, false

@@ -465,3 +465,17 @@ func TestTargets_LowerFactorDropsTheNodeThatIsDown(t *testing.T) {
 		w.wantTarget("n2", "n1")
 	})
 }
+
+// Without a spare node, a lower replication factor is the only way to get rid of a node that is gone.
+func TestTargets_LowerFactorDropsTheNodeThatIsGone(t *testing.T) {
+	runHealing(t, healAfter, func(w *world) {
+		w.pass(time.Second)
+		w.started(10)
+		w.target("n2", "n3", "n1")
+		w.hush("n3")
+		w.pass(2 * healAfter)
+		w.factor(2, "n2", "n3", "n1")
+		w.pass(3 * time.Second)
+		w.wantTarget("n2", "n1")
+	})
+}
