@@ -120,6 +120,24 @@ func TestRunner_HoleOfALostReplica(t *testing.T) {
 	})
 }
 
+// Every job waits for the leader for a moment. A reason for waiting would make the status report it as stuck.
+func TestRunner_ReportsARoutineWaitOnlyIfItLasts(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, "d")
+		w.segments(1, 200_000)
+		w.start()
+		id := w.submit(func(*order) {})
+		w.awaitStep(id, fsm.RepairCatchingUp)
+		w.follow(w.dest.Get(w.rng))
+		w.awaitStep(id, fsm.RepairPromoting)
+		time.Sleep(routineTime / 2)
+		if got := w.job(id).Waiting; got != "" {
+			t.Errorf("the job reports %q", got)
+		}
+		w.await(id, "waiting for the leader", func(j *fsm.RepairJob) bool { return strings.Contains(j.Waiting, "voter") })
+	})
+}
+
 // The destination may be the leader by the time its job waits for the removal of the replaced voter. The job must
 // report that reason, and not that this node leads.
 func TestRunner_ReportsTheReasonWhenTheDestinationLeads(t *testing.T) {

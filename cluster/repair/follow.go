@@ -34,7 +34,7 @@ func (t *task) catchingUp(_ context.Context, s jobState) decision {
 	if moved {
 		return decision{pause: followPause}
 	}
-	return t.failAdoptedIfStalled(s, decision{why: t.whyBehind(s, durable), pause: followPause})
+	return t.failAdoptedIfStalled(s, awaitLeader(t.whyBehind(s, durable)))
 }
 
 // failAdoptedIfStalled is failIfStalled for a job that has a learner. The job does not time out while most voters of
@@ -56,7 +56,7 @@ func (t *task) replica(s jobState) (*storage.Log, decision, bool) {
 	switch {
 	case log == nil || log.ReplicaID() != s.job.Replica:
 		t.r.cfg.Wake(t.rng)
-		return nil, retryAfter(followPause, "the directory of replica %d does not exist yet", s.job.Replica), false
+		return nil, awaitLeader(fmt.Sprintf("the directory of replica %d does not exist yet", s.job.Replica)), false
 	case log.Err() != nil:
 		return nil, waiting("replica %d on this node: %v", s.job.Replica, log.Err()), false
 	}
@@ -92,10 +92,10 @@ func (t *task) promoting(_ context.Context, s jobState) decision {
 		}
 	}
 	if why := t.whyNotVoter(s, rep); why != "" {
-		return t.failAdoptedIfStalled(s, decision{why: why, pause: followPause})
+		return t.failAdoptedIfStalled(s, awaitLeader(why))
 	}
 	if durable < s.rg.Floor {
-		return t.failAdoptedIfStalled(s, decision{why: t.whyBehind(s, durable), pause: followPause})
+		return t.failAdoptedIfStalled(s, awaitLeader(t.whyBehind(s, durable)))
 	}
 	return t.readBack(s, log)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/budget"
+	"github.com/vtop-log/vtop/cluster/internal/repairwait"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/staging"
@@ -89,7 +90,7 @@ func (t *task) takeLocal(ctx context.Context, s jobState, area *staging.Area, ow
 	for i, seg := range missing {
 		if time.Since(reportedAt) > reportPause {
 			reportedAt = time.Now()
-			t.p.Waiting = fmt.Sprintf("looking for intact segments on this node's disk: %d of %d checked",
+			t.p.Waiting = fmt.Sprintf("%s on this node's disk: %d of %d checked", repairwait.Scanning,
 				len(t.list.Segments)-len(missing)+i, len(t.list.Segments))
 			t.r.report.record(s.job, t.p)
 		}
@@ -149,8 +150,8 @@ func (t *task) adopting(ctx context.Context, s jobState) decision {
 	rep, ok := s.rg.On(t.r.cfg.Self)
 	if !ok {
 		_, why := t.leader(s)
-		return t.failIfStalled(waiting("%s",
-			cmp.Or(why, fmt.Sprintf("the leader %q has not added the replica yet", s.rg.Lease.Holder))))
+		return t.failIfStalled(decision{routine: true,
+			why: cmp.Or(why, fmt.Sprintf("the leader %q has not added the replica yet", s.rg.Lease.Holder))})
 	}
 	if len(t.list.Segments) == 0 {
 		// The range has no sealed segments. The engine creates an empty directory, and the leader replicates all

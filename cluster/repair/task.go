@@ -12,6 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/budget"
+	"github.com/vtop-log/vtop/cluster/internal/repairwait"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/wait"
@@ -47,6 +48,8 @@ type task struct {
 	moved time.Time
 	read  vtop.Offset
 	meter meter
+	// routineSince is when the job began its present series of routine waits. It is zero at the start of a step.
+	routineSince time.Time
 }
 
 // view is the part of a range's state whose change wakes a waiting task early.
@@ -85,9 +88,9 @@ func (t *task) dueLocked(st *fsm.State, now time.Time) time.Duration {
 
 // awaitTurnLocked reports that the job is queued behind other jobs.
 func (t *task) awaitTurnLocked(job *fsm.RepairJob, following bool) {
-	why := fmt.Sprintf("waits for its turn: node %q receives at most %d replicas at a time", t.r.cfg.Self, maxReceiving)
+	why := fmt.Sprintf("%s: node %q receives at most %d replicas at a time", repairwait.Turn, t.r.cfg.Self, maxReceiving)
 	if following {
-		why = fmt.Sprintf("waits for its turn: %d replicas on node %q wait to become voters", maxFollowing, t.r.cfg.Self)
+		why = fmt.Sprintf("%s: %d replicas on node %q wait to become voters", repairwait.Turn, maxFollowing, t.r.cfg.Self)
 	}
 	if p := job.RepairProgress; p.Waiting != why { // report only changes, because many jobs may be queued
 		p.BytesPerSecond, p.ActiveSources, p.Waiting = 0, nil, why
@@ -110,6 +113,8 @@ type decision struct {
 	// attempt, or 0 for exponential backoff.
 	why   string
 	pause time.Duration
+	// routine is set for a wait that every job has. Its reason is reported only after routineTime.
+	routine bool
 	// Set if the job ends.
 	outcome fsm.RepairOutcome
 	cause   string
@@ -123,6 +128,12 @@ func waiting(format string, args ...any) decision { return decision{why: fmt.Spr
 func retryAfter(pause time.Duration, format string, args ...any) decision {
 	return decision{why: fmt.Sprintf(format, args...), pause: pause}
 }
+
+// routineTime is how long the leader may take for its part of a step before the job counts as stuck.
+const routineTime = 5 * time.Second
+
+// awaitLeader makes the job wait until the leader has sent records, or has changed the replicas.
+func awaitLeader(why string) decision { return decision{why: why, pause: followPause, routine: true} }
 
 func fail(outcome fsm.RepairOutcome, format string, args ...any) decision {
 	return decision{step: fsm.RepairFailed, outcome: outcome, cause: fmt.Sprintf(format, args...)}
@@ -202,7 +213,7 @@ func (t *task) advance(ctx context.Context, job *fsm.RepairJob, next decision) b
 	err := t.r.report.advance(ctx, job, next.step, p)
 	switch {
 	case err == nil:
-		t.failures, t.moved = 0, time.Now()
+		t.failures, t.moved, t.routineSince = 0, time.Now(), time.Time{}
 	case errors.Is(err, errJobChanged):
 		t.version = 0
 	case ctx.Err() == nil:
@@ -224,7 +235,12 @@ func (t *task) sourcesAt(step fsm.RepairStep) []vtop.NodeName {
 
 // rest reports why the job waits, and returns how long to wait.
 func (t *task) rest(job *fsm.RepairJob, next decision) time.Duration {
-	t.p.Waiting = fsm.Clip(next.why)
+	if !next.routine || t.routineSince.IsZero() {
+		t.routineSince = time.Now()
+	}
+	if t.p.Waiting = fsm.Clip(next.why); next.routine && time.Since(t.routineSince) < routineTime {
+		t.p.Waiting = ""
+	}
 	if next.step != 0 {
 		t.p.Waiting = fsm.Clip(fmt.Sprintf("the metadata refused the step %s: %s", next.step, t.p.LastError))
 	}
