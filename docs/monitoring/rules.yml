@@ -58,6 +58,22 @@ groups:
           summary: 'A node started with a different data directory than the registered one.'
           description: 'Check that its disk is mounted. "vtopctl status" names the node.'
 
+      - alert: VtopOperationStuck
+        expr: max by (job, operation) (vtop_operations_stuck) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'An operation cannot go on: {{ $labels.operation }}.'
+          description: '"vtopctl status" has the cause and the next step.'
+
+      - alert: VtopCompactionStuck
+        expr: vtop_compaction_stuck > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Compaction keeps failing on {{ $labels.instance }}, so its replicas grow.'
+          description: '"vtopctl status" names the ranges and the cause.'
+
   - name: vtop-nodes
     rules:
       - alert: VtopDiskAlmostFull
@@ -208,6 +224,14 @@ groups:
         annotations:
           summary: 'The last complete backup is over 30 minutes old, or none exists.'
           description: '"vtopctl store status" has the last failure, and "vtopctl store check" tests the store from every node.'
+
+      - alert: VtopBackupsNotExpiring
+        expr: max by (job) (vtop_backup_deletion_stuck) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Expired backups are not deleted, so the store keeps growing.'
+          description: '"vtopctl status" has the cause.'
 
       - alert: VtopTieringFails
         expr: vtop_tier_failures > 0

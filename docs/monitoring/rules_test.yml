@@ -490,3 +490,51 @@ tests:
               summary: 'n1 cannot move segments to the store, or read them from it.'
               description: '"vtopctl status" has the cause, and says how long the disk will last.'
       - {alertname: VtopTieringFails, eval_time: 30m, exp_alerts: []}
+
+  - name: VtopOperationStuck
+    interval: 1m
+    input_series:
+      # The Raft leader changes at minute 28. A repair waits for only five minutes.
+      - {series: 'vtop_operations_stuck{job="vtop", instance="n1", operation="drain"}', values: '0x19 4x7 0x40'}
+      - {series: 'vtop_operations_stuck{job="vtop", instance="n2", operation="drain"}', values: '0x27 4x11 0x30'}
+      - {series: 'vtop_operations_stuck{job="vtop", instance="n2", operation="repair"}', values: '0x31 1x4 0x30'}
+    alert_rule_test:
+      - {alertname: VtopOperationStuck, eval_time: 25m, exp_alerts: []}
+      - alertname: VtopOperationStuck
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, operation: drain}
+            exp_annotations:
+              summary: 'An operation cannot go on: drain.'
+              description: '"vtopctl status" has the cause and the next step.'
+      - {alertname: VtopOperationStuck, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopCompactionStuck
+    interval: 1m
+    input_series:
+      - {series: 'vtop_compaction_stuck{job="vtop", instance="n1"}', values: '0x19 2x19 0x30'}
+    alert_rule_test:
+      - {alertname: VtopCompactionStuck, eval_time: 25m, exp_alerts: []}
+      - alertname: VtopCompactionStuck
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'Compaction keeps failing on n1, so its replicas grow.'
+              description: '"vtopctl status" names the ranges and the cause.'
+      - {alertname: VtopCompactionStuck, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopBackupsNotExpiring
+    interval: 1m
+    input_series:
+      - {series: 'vtop_backup_deletion_stuck{job="vtop", instance="n1"}', values: '0x19 1x19 0x30'}
+    alert_rule_test:
+      - {alertname: VtopBackupsNotExpiring, eval_time: 25m, exp_alerts: []}
+      - alertname: VtopBackupsNotExpiring
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop}
+            exp_annotations:
+              summary: 'Expired backups are not deleted, so the store keeps growing.'
+              description: '"vtopctl status" has the cause.'
+      - {alertname: VtopBackupsNotExpiring, eval_time: 50m, exp_alerts: []}

@@ -18,7 +18,8 @@ var urgency = []string{
 	kind.FullDisk, kind.NoRaftLeader, kind.CertRefused, kind.NetworkCut, kind.DiskStalled, kind.NodeDown, kind.NodePending,
 	kind.NodeUnfit, kind.ReplicaLost, kind.Quarantined, kind.Failed, kind.NoMajority, kind.Unavailable, kind.Unreadable,
 	kind.SetAside,
-	kind.Damaged, kind.MetadataDiffers, kind.CertExpired, kind.NoCoordinator, kind.UnderReplicated,
+	kind.Damaged, kind.MetadataDiffers, kind.CertExpired, kind.NoCoordinator, kind.DrainStuck, kind.MoveStuck,
+	kind.FactorStuck, kind.HealStuck, kind.UnderReplicated,
 }
 
 func rank(kind string) int {
@@ -62,7 +63,7 @@ func (d Diagnosis) rootCauses(problems []adminapi.Problem, outages []*outage) (o
 	for _, group := range d.groupProblems(withoutUnreadableSymptoms(problems)) {
 		switch first := group[0]; first.Kind {
 		case kind.NoMajority, kind.Unavailable: // the outages cover them
-		case kind.UnderReplicated, kind.NoCoordinator, kind.RepairStuck:
+		case kind.UnderReplicated, kind.NoCoordinator, kind.RepairStuck, kind.HealStuck:
 			symptoms = append(symptoms, group)
 		case kind.NodeUnfit:
 			if d.Condition(vtop.NodeName(first.Node)) != adminapi.NodeCutOff { // otherwise network_cut covers it
@@ -96,6 +97,8 @@ func (d Diagnosis) groupProblems(problems []adminapi.Problem) (groups [][]admina
 			key[1] = ""
 		case kind.Rebalancing, kind.UnreadExpiring, kind.TransactionOpen: // each needs its own action
 			key[1] = problem.Message
+		case kind.DrainStuck, kind.HealStuck, kind.MoveStuck, kind.FactorStuck: // and so does each obstacle
+			key[1] += problem.Message
 		}
 		if _, ok := index[key]; !ok {
 			index[key] = len(groups)
@@ -158,6 +161,10 @@ func (d Diagnosis) causeOf(group []adminapi.Problem) *cause {
 		c.nodes = []vtop.NodeName{node}
 	case kind.UnderReplicated, kind.NoCoordinator, kind.Rebalancing, kind.UnreadExpiring, kind.TransactionOpen:
 		c.Message = first.Message
+	case kind.DrainStuck, kind.MoveStuck, kind.FactorStuck:
+		c.Message, c.brief, c.action = first.Subject+" "+first.Message, first.Subject+" cannot go on", "see below"
+	case kind.HealStuck: // as a symptom, it has no hint of its own
+		c.Message = phrase.WithAction(first.Subject+" "+first.Message, first.Hint)
 	case kind.RepairStuck:
 		if len(group) > 1 {
 			c.Message = fmt.Sprintf("%d repairs on %s are waiting; the first: %s", len(group), node, first.Message)

@@ -117,14 +117,14 @@ func (d Diagnosis) CheckCopies(s *adminapi.Status) {
 	}
 }
 
-// CheckRepairs reports repairs that make no progress. It also reports paused healing, which is easy to forget.
+// CheckRepairs reports repairs that cannot go on. It also reports paused healing, which is easy to forget.
 func (d Diagnosis) CheckRepairs(s *adminapi.Status) {
-	for _, r := range d.ActiveRepairs(func(*fsm.RepairJob) bool { return true }) {
-		if r.Waiting != "" {
+	for j := range d.State.Repairs() {
+		if why := d.whyRepairStuck(j); why != "" {
 			s.Problems = append(s.Problems, adminapi.Problem{
-				Kind: kind.RepairStuck, Subject: fmt.Sprintf("repair %d of %s on %s", r.ID, r.Range, r.Destination),
-				Node: r.Destination, Range: r.Range, Message: r.Waiting,
-				Hint: fmt.Sprintf("see vtopctl repair status %d, or stop it with vtopctl repair cancel %d", r.ID, r.ID),
+				Kind: kind.RepairStuck, Subject: fmt.Sprintf("repair %d of %s on %s", j.ID, j.Name, j.Destination),
+				Node: string(j.Destination), Range: j.Name, Message: why,
+				Hint: fmt.Sprintf("see vtopctl repair status %d, or stop it with vtopctl repair cancel %d", j.ID, j.ID),
 			})
 		}
 	}

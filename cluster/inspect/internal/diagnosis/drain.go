@@ -17,13 +17,14 @@ import (
 func (d Diagnosis) whyUnmovable(node vtop.NodeName) []adminapi.Reason {
 	out := []adminapi.Reason{}
 	sites, racks := d.Sites()
+	full := d.exceptFull()
 	for r := range d.State.RangesOf(node) {
 		if !slices.Contains(r.Target, node) || len(r.Target) > int(r.Factor) {
 			continue // the replica is removed without a replacement
 		}
 		if _, why := placement.Home(sites, racks, r.Target, node); why != "" {
 			out = append(out, adminapi.Reason{
-				Subject: d.State.RangeName(r.ID), Message: why,
+				Subject: d.State.RangeName(r.ID), Message: why + full,
 				Hint: "add a node, start a node that is down, or delete the topic if it is not needed",
 			})
 		}

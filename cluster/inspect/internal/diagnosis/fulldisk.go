@@ -52,6 +52,15 @@ func (d Diagnosis) fullAmong(s shortfall) shortfall {
 	return shortfall{min(s.count, len(full)), full}
 }
 
+// exceptFull completes a sentence about the nodes that may receive replicas. It is empty if no disk is full.
+func (d Diagnosis) exceptFull() string {
+	full := slices.DeleteFunc(lookup.Members(d.State), func(name vtop.NodeName) bool { return !d.Full(name) })
+	if len(full) == 0 {
+		return ""
+	}
+	return ", except those with a full disk: " + strings.Join(lookup.NodeNames(full), ", ")
+}
+
 // freeSpace returns the action for a shortfall of full nodes. A deleted topic frees nothing on a node that cannot
 // start.
 func (d Diagnosis) freeSpace(s shortfall) string {

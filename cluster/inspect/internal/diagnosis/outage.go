@@ -49,8 +49,13 @@ func (d Diagnosis) remedy(s shortfall) string {
 		return "wait for " + phrase.AllOf(lookup.NodeNames(starting)) + " to catch up"
 	case left == 1 && len(down) > 1 && len(down) == len(s.from):
 		return "start one of them"
+	case len(down) >= left:
+		return "start " + shortfall{left, down}.String()
 	case len(down) > 0:
-		return "start " + shortfall{min(left, len(down)), down}.String()
+		others := slices.DeleteFunc(slices.Clone(s.from), func(name vtop.NodeName) bool {
+			return slices.Contains(down, name) || slices.Contains(starting, name)
+		})
+		return fmt.Sprintf("start %s, and bring back %s", shortfall{len(down), down}, shortfall{left - len(down), others})
 	case len(by[adminapi.NodeUnreachable]) > 0:
 		return "check the network and " + phrase.Plural(len(s.from), "that machine", "those machines")
 	}
@@ -75,6 +80,8 @@ type outage struct {
 	action string
 	// nodes are the nodes whose problems cause the outage.
 	nodes []vtop.NodeName
+	// lacks is set if the outage ends once some nodes are back.
+	lacks shortfall
 	// noMajority is set if too few voters are usable; transient if a failover is in progress; unknown if the
 	// ranges probably take writes, but their holder has not confirmed it (I12).
 	noMajority, transient, unknown bool
@@ -107,6 +114,7 @@ func (d Diagnosis) apparentOutage(r *fsm.Range) *outage {
 	case oneOfTwo && !d.Alive(survivor):
 		short = shortfall{1, []vtop.NodeName{survivor}}
 		o.needs, o.action, o.nodes, o.noMajority = short.String(), d.remedy(short), short.from, true
+		o.lacks = short
 	case short.count > len(short.from):
 		o.needs, o.action = "recovery, because too many replicas are lost", "see vtopctl range recover --help"
 		if oneOfTwo {
@@ -129,6 +137,7 @@ func (d Diagnosis) apparentOutage(r *fsm.Range) *outage {
 		o.needs, o.action, o.transient = takeOver, checkAgain, true
 	case short.count > 0:
 		o.needs, o.action, o.nodes, o.noMajority = short.String(), d.remedy(short), short.from, true
+		o.lacks = short
 		if i := slices.IndexFunc(short.from, d.Alive); i >= 0 && d.Damage(holder, r) != "" {
 			o.needs += fmt.Sprintf(" (%s is running, but the leader has a damaged segment)", short.from[i])
 		}
@@ -234,17 +243,23 @@ func (o *outage) String() string {
 
 const seeRecover = "see vtopd recover --help"
 
-// whyNoRaftLeader explains why no Raft leader is known, and returns the one thing to do.
-func (d Diagnosis) whyNoRaftLeader() (reason, action string) {
-	if other := d.NodeWithRaftLeader(); other != "" {
-		return fmt.Sprintf("%s is cut off from the Raft leader", d.Node.Self()), fmt.Sprintf("ask %s with --endpoint", other)
-	}
+// raftLacks returns the voters that this node needs for a Raft majority. Starting one without Raft data does not help.
+func (d Diagnosis) raftLacks() shortfall {
 	lost := d.VotersWithoutRaftData()
 	isLost := func(name vtop.NodeName) bool { return slices.Contains(lost, name) }
 	short := raftShortfall(d.Node, func(name vtop.NodeName) bool {
 		return d.Locals[name] != nil && !d.CutBetween(d.Node.Self(), name) && !isLost(name)
 	})
 	short.from = slices.DeleteFunc(short.from, isLost)
+	return short
+}
+
+// whyNoRaftLeader explains why no Raft leader is known, and returns the one thing to do.
+func (d Diagnosis) whyNoRaftLeader() (reason, action string) {
+	if other := d.NodeWithRaftLeader(); other != "" {
+		return fmt.Sprintf("%s is cut off from the Raft leader", d.Node.Self()), fmt.Sprintf("ask %s with --endpoint", other)
+	}
+	lost, short := d.VotersWithoutRaftData(), d.raftLacks()
 	if impossible := short.count > len(short.from); impossible && len(lost) > 0 {
 		return fmt.Sprintf("Raft has no majority, because %s lost %s Raft data", phrase.AllOf(lookup.NodeNames(lost)),
 			phrase.Plural(len(lost), "its", "their")), seeRecover

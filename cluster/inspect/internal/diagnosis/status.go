@@ -26,6 +26,7 @@ func (d Diagnosis) FillStatus(s *adminapi.Status, copies []meta.Copy) {
 	if !d.MayBeOutdated() {
 		d.CheckCopies(s)
 		d.CheckSlots(s)
+		d.CheckOperations(s)
 	}
 	d.CheckRepairs(s)
 	d.CheckRebalances(s)

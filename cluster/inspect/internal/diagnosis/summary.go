@@ -35,7 +35,7 @@ func (d Diagnosis) summary(s *adminapi.Status, outages []*outage, found causes) 
 			impact = fmt.Sprintf("Writes stop within %s", d.Node.LeaseTime())
 		}
 		reason, action := d.whyNoRaftLeader()
-		return phrase.WithAction(impact+": "+reason, action)
+		return phrase.WithAction(impact+": "+reason, d.remedyForAll(d.raftLacks(), action, outages))
 	case len(outages) > 0 && outages[0].unknown:
 		o := outages[0]
 		return phrase.WithAction(fmt.Sprintf("Availability of %s is unknown: %s", phrase.Counted(len(o.ranges), "range"),
@@ -45,8 +45,12 @@ func (d Diagnosis) summary(s *adminapi.Status, outages []*outage, found causes) 
 		return phrase.WithAction(impact+": "+outages[0].reason(), outages[0].action)
 	case len(outages) > 1:
 		o, n := outages[0], len(outages[0].ranges)
+		action := o.action
+		if o.lacks.count < len(o.lacks.from) { // the choice matters for the other ranges
+			action = d.remedyForAll(o.lacks, action, outages)
+		}
 		return phrase.WithAction(fmt.Sprintf("%s: %d of them %s %s", impact, n, phrase.Plural(n, "needs", "need"), o.needs),
-			o.action)
+			action)
 	}
 	for _, problem := range s.Problems {
 		if problem.Kind == kind.Unreadable {

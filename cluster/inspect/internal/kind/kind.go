@@ -33,6 +33,14 @@ const (
 	UnreadExpiring  = "unread_records_expiring"
 )
 
+// Operations that cannot go on. See also RepairStuck and RestoreWaiting.
+const (
+	DrainStuck  = "drain_stuck"
+	HealStuck   = "heal_stuck"
+	MoveStuck   = "move_stuck"
+	FactorStuck = "replication_factor_stuck"
+)
+
 // Problems of backups.
 const (
 	BackupFailing  = "backup_failing"

@@ -168,13 +168,19 @@ func (sv *Survey) NoSpace(name vtop.NodeName) bool {
 	return l != nil && (l.Node == "" || l.FullDisk.FreeBytes < l.FullDisk.NeededBytes)
 }
 
+// Full reports whether a node has no space, by its own response or by the Raft leader's verdict.
+func (sv *Survey) Full(name vtop.NodeName) bool {
+	verdict, _ := sv.Verdict(name)
+	return verdict.NoSpace || sv.NoSpace(name)
+}
+
 // Sites returns the nodes that may receive replicas, and the racks of all nodes.
 func (sv *Survey) Sites() ([]placement.Site, map[vtop.NodeName]string) {
 	var out []placement.Site
 	racks := map[vtop.NodeName]string{}
 	for n := range sv.State.Nodes() {
 		racks[n.Name] = n.Rack
-		if n.State != fsm.NodeActive || !sv.Alive(n.Name) {
+		if n.State != fsm.NodeActive || !sv.Alive(n.Name) || sv.Full(n.Name) {
 			continue
 		}
 		out = append(out, placement.Site{Name: n.Name, Rack: n.Rack, Replicas: lookup.Count(sv.State.RangesOf(n.Name))})
