@@ -47,3 +47,39 @@ func TestStatus_AFollowerIsBehindADamagedLeader(t *testing.T) {
 		t.Errorf("%s: %+v", s.Summary, s.Causes)
 	}
 }
+
+func TestSubmitRepairs_SaysWhenReplaceRemovesNothing(t *testing.T) {
+	for name, c := range map[string]struct {
+		damaged []vtop.NodeName
+		req     adminapi.RepairRequest
+		warning string
+	}{
+		"another replica has the segment": {[]vtop.NodeName{"n1", "n2"}, moveTo("n4", "n2"), ""},
+		"no replica has the segment": {[]vtop.NodeName{"n1", "n2", "n3"}, moveTo("n4", "n2"),
+			"n2 keeps its replica"},
+		"the node to replace has no replica": {[]vtop.NodeName{"n3"}, moveTo("n3", "n4"), "--replace removes nothing"},
+	} {
+		for _, c.req.DryRun = range []bool{true, false} {
+			p := newWorld(t).survey()
+			for _, node := range c.damaged {
+				damageAt(p, node, 10)
+			}
+			got, err := p.SubmitRepairs(t.Context(), c.req)
+			if must(t, err); !strings.Contains(got[0].Warning, c.warning) || c.warning == "" && got[0].Warning != "" {
+				t.Errorf("%s: the warning is %q, want %q", name, got[0].Warning, c.warning)
+			}
+		}
+	}
+}
+
+// The cluster starts to repair a damaged segment by itself. Cancelling that repair would not make the move possible.
+func TestSubmitRepairs_DamagedVoterInRepairReplacesNoOther(t *testing.T) {
+	w := newWorld(t)
+	w.problems["n3"] = []adminapi.Problem{{Kind: kind.Damaged, Subject: "lines/0", Message: "a bad chunk"}}
+	_, err := w.survey().SubmitRepairs(t.Context(), repairOf("n3"))
+	must(t, err)
+	_, err = w.survey().SubmitRepairs(t.Context(), moveTo("n3", "n2"))
+	if wantRefusal(t, err, adminapi.CodeConflict); !strings.Contains(err.Error(), "it cannot replace n2") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -202,7 +202,7 @@ func drawPlan(w io.Writer, j *adminapi.Repair) {
 	}
 	fmt.Fprintf(w, "  sealed end %s now; later records come from the leader's log\n", display.Number(j.SealedEnd))
 	if j.Replaces != "" {
-		fmt.Fprintf(w, "  the replica of %s would be removed\n", j.Replaces)
+		fmt.Fprintf(w, "  the replica of %s would be removed, once the new one is complete and votes\n", j.Replaces)
 	}
 	if j.Reason != "" {
 		fmt.Fprintf(w, "  %s\n", j.Reason)

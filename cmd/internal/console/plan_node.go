@@ -74,7 +74,7 @@ func (s *Server) planRepair(ctx context.Context, form url.Values) (*plan, error)
 		}
 		p.quote(j.Reason, j.Waiting)
 		if j.Replaces != "" {
-			p.say("The replica on %s is removed.", j.Replaces)
+			p.say("The replica on %s is removed, once the new one is complete and votes.", j.Replaces)
 			p.Confirm = j.Range
 		}
 		if j.Warning != "" {

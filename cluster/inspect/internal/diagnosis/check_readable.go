@@ -14,22 +14,28 @@ import (
 
 // checkReadable reports the first damaged segment of a range's leader that no running node can replace.
 func (d Diagnosis) checkReadable(s *adminapi.Status, r *fsm.Range) {
-	leader := d.LeaderReport(r)
-	if leader == nil {
-		return
-	}
-	for _, hole := range leader.Holes {
-		offset := max(hole.Base, leader.LogStart)
-		intact := func(rep fsm.Replica) bool { return rep.Lost == "" && canRead(d.OwnReport(r, rep), offset) }
-		if offset >= hole.End || slices.ContainsFunc(r.Replicas, intact) {
-			continue
-		}
+	if offset, found := d.FirstUnreadable(r); found {
 		s.Problems = append(s.Problems, adminapi.Problem{
 			Kind: kind.Unreadable, Subject: d.State.RangeName(r.ID), Hint: d.unreadableHint(r),
 			Message: fmt.Sprintf("consumers are stuck at offset %d: no running node has an intact copy of that segment", offset),
 		})
-		return
 	}
+}
+
+// FirstUnreadable returns the first offset that is damaged on the leader, and intact on no running node.
+func (d Diagnosis) FirstUnreadable(r *fsm.Range) (offset int64, found bool) {
+	leader := d.LeaderReport(r)
+	if leader == nil {
+		return 0, false
+	}
+	for _, hole := range leader.Holes {
+		offset = max(hole.Base, leader.LogStart)
+		intact := func(rep fsm.Replica) bool { return rep.Lost == "" && canRead(d.OwnReport(r, rep), offset) }
+		if offset < hole.End && !slices.ContainsFunc(r.Replicas, intact) {
+			return offset, true
+		}
+	}
+	return 0, false
 }
 
 // canRead reports whether a replica has the offset in a segment without known damage.

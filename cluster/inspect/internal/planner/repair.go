@@ -26,7 +26,8 @@ type request struct {
 	// replaces is the node that it replaces in the target. add raises the replication factor instead.
 	replaces vtop.NodeName
 	add      bool
-	// warning is set if the node chose replaces or add, because the request had neither.
+	// warning is set if the node chose replaces or add, because the request had neither, or if the replica that
+	// it replaces is not removed.
 	warning string
 	// nothing says why there is nothing to repair, err why the request is refused.
 	nothing string
@@ -120,15 +121,23 @@ func (p *Planner) request(r *fsm.Range, req adminapi.RepairRequest) request {
 	for _, s := range req.Sources {
 		w.by.Sources = append(w.by.Sources, vtop.NodeName(s))
 	}
-	if job, ok := p.State.ActiveRepair(r.ID, w.node); ok {
+	rep, votes := r.VoterOn(w.node)
+	damage, unusable := p.Damage(w.node, r), p.WhyUnusable(w.node, r)
+	job, running := p.State.ActiveRepair(r.ID, w.node)
+	if votes && damage != "" && slices.Contains(r.Target, w.replaces) && (!running || job.Holes) {
+		w.err = adminapi.Errorf(adminapi.CodeConflict,
+			"%s already has a replica of %s, which is damaged: it cannot replace %s", w.node, name, w.replaces).
+			WithHint("leave --replace out to repair the replica where it is, or choose a node without a replica")
+		return w
+	}
+	w.warning = p.whyNotRemoved(w, name)
+	if running {
 		w.err = joins(job, w, name)
 		return w
 	}
 	if w.err = p.sourcesVote(r, w.by.Sources, name); w.err != nil {
 		return w
 	}
-	rep, votes := r.VoterOn(w.node)
-	damage, unusable := p.Damage(w.node, r), p.WhyUnusable(w.node, r)
 	switch {
 	case votes && p.OwnReport(r, rep) == nil:
 		w.err = adminapi.Errorf(adminapi.CodeUnavailable,
@@ -136,10 +145,6 @@ func (p *Planner) request(r *fsm.Range, req adminapi.RepairRequest) request {
 			rep.Node).
 			WithHint("start vtopd there, and it catches up; or move it: vtopctl repair %s --node OTHER --replace %s", name,
 				rep.Node)
-	case votes && damage != "" && slices.Contains(r.Target, w.replaces):
-		w.err = adminapi.Errorf(adminapi.CodeConflict,
-			"%s already has a replica of %s, which is damaged: it cannot replace %s", w.node, name, w.replaces).
-			WithHint("leave --replace out to repair the replica where it is, or choose a node without a replica")
 	case votes && damage != "":
 		w.holes, w.by.Reason = true, w.by.Reason+": "+damage
 	case votes && w.replaces != "" && w.replaces != rep.Node:
@@ -156,6 +161,23 @@ func (p *Planner) request(r *fsm.Range, req adminapi.RepairRequest) request {
 		w.makeRoom(req.Topic, name)
 	}
 	return w
+}
+
+// whyNotRemoved returns a warning if damage keeps a request from removing the replica that it replaces.
+func (p *Planner) whyNotRemoved(w request, name string) string {
+	if w.replaces == "" {
+		return ""
+	}
+	_, has := w.r.On(w.replaces)
+	if !has && p.Damage(w.node, w.r) != "" {
+		return fmt.Sprintf("%s has no replica of %s, so --replace removes nothing. The damaged segments on %s are "+
+			"repaired where they are", w.replaces, name, w.node)
+	}
+	if offset, found := p.FirstUnreadable(w.r); found && has {
+		return fmt.Sprintf("no running node has an intact copy of offset %d of %s, so the repair cannot finish, and %s "+
+			"keeps its replica, until that segment is restored or deleted. See vtopctl status", offset, name, w.replaces)
+	}
+	return ""
 }
 
 // makeRoom decides how a node gets into a target that is full: in the place of a lost replica, or else as one more.
