@@ -81,7 +81,8 @@ func (l tool) replace(values map[string]string) {
 func (l tool) delete(name string) {
 	l.t.Helper()
 	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: l.kind, ResourceName: l.name, Configs: []configOp{{Name: name, Op: kmsg.IncrementalAlterConfigOpDelete}},
+		ResourceType: l.kind, ResourceName: l.name,
+		Configs: []configOp{{Name: name, Op: kmsg.IncrementalAlterConfigOpDelete}},
 	}}}
 	resp, err := req.RequestWith(testContext(l.t), l.broker)
 	if mustSucceed(l.t, err); resp.Resources[0].ErrorCode != 0 {

@@ -22,7 +22,8 @@ func TestStatus_NotesAreNoProblems(t *testing.T) {
 		w := newWorld(t)
 		w.apply(c.change)
 		s := w.status(w.survey())
-		if got := strings.Join(s.Notes, "\n"); s.Health != "ok" || !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
+		got := strings.Join(s.Notes, "\n")
+		if s.Health != "ok" || !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: health %s, notes %q, want %q", name, s.Health, got, c.want)
 		}
 	}

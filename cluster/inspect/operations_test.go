@@ -94,7 +94,8 @@ var operations = map[string]struct {
 		p.Stuck = map[vtop.Range]string{{Topic: uuid(7)}: "no voter is alive and healthy"}
 		return p
 	}, "drain_stuck", []string{"solo/0 has no leader"}},
-	"a drain whose destination is down": {func(w *world) *planner.Planner { return w.drain("n3").moveToN4().without("n4") },
+	"a drain whose destination is down": {
+		func(w *world) *planner.Planner { return w.drain("n3").moveToN4().without("n4") },
 		"drain_stuck repair_stuck", []string{"its destination n4 is not alive", "repair cancel 1"}},
 	"a drain whose repair has failed": {func(w *world) *planner.Planner {
 		return w.drain("n3").moveToN4().reportRepair(fsm.RepairFailed, "bad data").without()

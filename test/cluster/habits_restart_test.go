@@ -28,8 +28,8 @@ func (s shell) awaitInSync(n *harness.Node, want int, topics ...kmsg.MetadataReq
 	})
 }
 
-// kafka-topics --at-min-isr-partitions agrees with node safe-to-stop, unless a topic has set a lower minimum. The status
-// names such topics.
+// kafka-topics --at-min-isr-partitions agrees with node safe-to-stop, unless a topic has set a lower minimum. The
+// status names such topics.
 func (s shell) minimumInSync() {
 	s.topic("x-plain", 1)
 	s.topic("x-one", 1, "--config", "min.insync.replicas=1")

@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -48,4 +49,18 @@ func TestTopicSettings_OfDeclarativeTools(t *testing.T) {
 	d.ok(err)
 	d.eventually(`retention.ms=9000000.*vtop.deletion.protection=true`, "topic describe pair")
 	d.want(3, "is protected", "", "topic delete pair --yes")
+}
+
+// Without a spare node, healing is stuck until the replication factor is lowered.
+func TestStatus_NamesStuckHealing(t *testing.T) {
+	flags := append(slices.Clone(steady), "--heal-after", "2s")
+	d := daily{t: t, c: harness.Start(t, harness.Options{Nodes: 3, Flags: flags})}
+	d.topic("orders", 2)
+	d.c.Nodes[2].Kill()
+	d.eventually(`the rebuild of the replicas of n3 cannot go on`, "status")
+	t.Log(d.want(0, "", "", "status"))
+	d.metric(`vtop_operations_stuck{operation="heal"}`, 2)
+	d.want(0, "", "", "topic alter orders --replicas 2")
+	d.eventually(`n3 is removed`, "node remove n3")
+	d.eventually("No problems", "status")
 }

@@ -1,5 +1,5 @@
-// Package repairwait tells a repair job that is busy or queued from one that is stuck. Both kinds store a text in the
-// metadata as their reason for waiting, so its first words decide.
+// Package repairwait decides whether a repair job is stuck. A job that is busy or queued also stores a text in the
+// metadata as its reason for waiting, so the first words decide.
 package repairwait
 
 import "strings"

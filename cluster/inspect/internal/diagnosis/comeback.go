@@ -18,8 +18,8 @@ func (s shortfall) implies(other shortfall) bool {
 	return useful >= other.count
 }
 
-// remedyForAll returns the action that ends a shortfall and all outages that lack nodes. That is the given action, which
-// ends the shortfall, unless it leaves ranges without a majority.
+// remedyForAll returns the action that ends a shortfall and all outages that lack nodes. That is the given action,
+// which ends the shortfall, unless it leaves ranges without a majority.
 func (d Diagnosis) remedyForAll(first shortfall, action string, outages []*outage) string {
 	needs, enough := []shortfall{first}, true
 	for _, o := range outages {
@@ -34,8 +34,8 @@ func (d Diagnosis) remedyForAll(first shortfall, action string, outages []*outag
 	return d.remedy(shortfall{len(nodes), nodes})
 }
 
-// cover returns a few nodes that end all shortfalls, sorted. It takes first what a shortfall leaves no choice about, and
-// then the node that helps most.
+// cover returns a few nodes that end all shortfalls, sorted. It takes first what a shortfall leaves no choice about,
+// and then the node that helps most.
 func cover(needs []shortfall) (chosen []vtop.NodeName) {
 	for _, s := range needs {
 		if s.count == len(s.from) {

@@ -42,7 +42,7 @@ type nodeFacts struct{ active, draining, present, full, gone bool }
 
 func (n nodeFacts) takesReplicas() bool { return n.active && n.present && !n.full }
 
-// obstacleFinder finds what holds operations up. It looks at each node and each repair once, so that a range costs little.
+// obstacleFinder finds what holds operations up. It looks at each node only once, so that a range costs little.
 type obstacleFinder struct {
 	Diagnosis
 	nodes map[vtop.NodeName]nodeFacts
