@@ -1,10 +1,12 @@
 package inspect
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -56,6 +58,12 @@ func TestDrain_IsDoneOnlyIfRaftCanSpareTheNode(t *testing.T) {
 		if got.RaftVote != row.vote || got.Done != (row.vote == "kept" && row.stuck == "") ||
 			(hint == "") != (row.stuck == "") || !strings.Contains(hint, row.stuck) {
 			t.Errorf("%s: %+v", row.name, got)
+		}
+		var s adminapi.Status
+		p.CheckOperations(&s)
+		named := slices.ContainsFunc(s.Problems, func(p adminapi.Problem) bool { return p.Subject == "the drain of n2" })
+		if counted := p.StuckOperations()[kind.DrainStuck] > 0; named != (row.stuck != "") || counted != named {
+			t.Errorf("%s: counted %t, and the status has %+v", row.name, counted, s.Problems)
 		}
 	}
 }

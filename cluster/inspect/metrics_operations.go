@@ -26,6 +26,7 @@ func (c *Collector) collectOperations(out scrape) {
 	if n := c.node; n.Ready() == nil && n.Meta().IsLeader() {
 		sv := survey.New(n)
 		sv.RaftLeader, sv.Stuck = &adminapi.Local{Healing: &adminapi.LocalHealing{Limit: n.Healing().Limit}}, n.Stuck()
+		sv.RaftLeader.MovesDrainedVotes = true
 		sv.Locals = map[vtop.NodeName]*adminapi.Local{n.Self(): sv.RaftLeader}
 		for node := range sv.State.Nodes() {
 			sv.RaftLeader.Verdicts = append(sv.RaftLeader.Verdicts, verdictOf(n, node.Name))

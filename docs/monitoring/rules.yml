@@ -58,6 +58,14 @@ groups:
           summary: 'A node started with a different data directory than the registered one.'
           description: 'Check that its disk is mounted. "vtopctl status" names the node.'
 
+      - alert: VtopTwoClusters
+        expr: max by (job) (vtop_other_cluster_nodes) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Two clusters claim one address, so clients may write to either.'
+          description: '"vtopctl status" names the nodes of the other cluster.'
+
       - alert: VtopOperationStuck
         expr: max by (job, operation) (vtop_operations_stuck) > 0
         for: 10m

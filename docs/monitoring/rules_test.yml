@@ -538,3 +538,18 @@ tests:
               summary: 'Expired backups are not deleted, so the store keeps growing.'
               description: '"vtopctl status" has the cause.'
       - {alertname: VtopBackupsNotExpiring, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopTwoClusters
+    interval: 1m
+    input_series:
+      - {series: 'vtop_other_cluster_nodes{job="vtop", instance="n1"}', values: '0x19 2x9 0x30'}
+    alert_rule_test:
+      - {alertname: VtopTwoClusters, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopTwoClusters
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: vtop}
+            exp_annotations:
+              summary: 'Two clusters claim one address, so clients may write to either.'
+              description: '"vtopctl status" names the nodes of the other cluster.'
+      - {alertname: VtopTwoClusters, eval_time: 40m, exp_alerts: []}

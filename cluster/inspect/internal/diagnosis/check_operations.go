@@ -137,15 +137,17 @@ func (d Diagnosis) CheckOperations(s *adminapi.Status) {
 		s.Problems = append(s.Problems, adminapi.Problem{Kind: b.kind, Subject: b.String(), Node: string(b.node),
 			Message: fmt.Sprintf("cannot go on for %s: %s", ranges, reason), Hint: action})
 	}
+	s.Problems = append(s.Problems, d.stuckVotes()...)
 }
 
-// StuckOperations counts, for each kind of problem, the ranges or repairs that cannot go on. It needs only the response
-// of the Raft leader.
+// StuckOperations counts, for each kind of problem, the ranges, votes or repairs that cannot go on. It needs only the
+// response of the Raft leader.
 func (d Diagnosis) StuckOperations() map[string]int {
 	o, counts := d.newObstacleFinder(), map[string]int{}
 	for _, b := range o.blockages() {
 		counts[b.kind] += b.ranges
 	}
+	counts[kind.DrainStuck] += len(d.stuckVotes())
 	for j := range d.State.Repairs() {
 		if d.whyRepairStuck(j) != "" {
 			counts[kind.RepairStuck]++

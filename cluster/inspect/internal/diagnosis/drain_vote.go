@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/phrase"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
@@ -22,8 +23,11 @@ const (
 // addVote adds the Raft vote of a node without replicas to its drain. The drain is not done while the vote is moving,
 // or if Raft needs it.
 func (d Diagnosis) addVote(n *fsm.Node, out *adminapi.DrainResult) {
+	if !votes.Drained(d.State, n) {
+		return
+	}
 	voters := survey.RaftVoters(d.Node)
-	if !votes.Drained(d.State, n) || !slices.Contains(voters, n.Name) {
+	if !slices.Contains(voters, n.Name) {
 		return
 	}
 	oldLeader := d.RaftLeader != nil && !d.RaftLeader.MovesDrainedVotes
@@ -39,6 +43,20 @@ func (d Diagnosis) addVote(n *fsm.Node, out *adminapi.DrainResult) {
 	if why, needed := d.whyVoteIsNeeded(n.Name, voters); needed {
 		out.Stuck, out.Done = append(out.Stuck, why), false
 	}
+}
+
+// stuckVotes returns a problem for each drained node whose vote cannot move, although Raft needs it.
+func (d Diagnosis) stuckVotes() (out []adminapi.Problem) {
+	for n := range d.State.Nodes() {
+		var drain adminapi.DrainResult
+		d.addVote(n, &drain)
+		for _, why := range drain.Stuck {
+			op := operation{kind.DrainStuck, n.Name}
+			out = append(out, adminapi.Problem{Kind: op.kind, Subject: op.String(), Node: string(n.Name),
+				Message: "cannot go on: " + why.Message, Hint: why.Hint + "; " + op.wayOut()})
+		}
+	}
+	return out
 }
 
 func (d Diagnosis) groupOf(drained vtop.NodeName, voters []vtop.NodeName) votes.Group {
