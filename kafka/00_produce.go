@@ -17,6 +17,7 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/repeat"
 	"github.com/vtop-log/vtop/internal/resend"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -40,6 +41,8 @@ import (
 //     has reached the log gets no other error, even if the lease has moved: clients would report it as not stored.
 //   - If the range does not know a producer, a sequence number above 0 gets NOT_ENOUGH_REPLICAS until the client's
 //     retry shows that no earlier batch is missing (I14, produce_order.go).
+//   - A batch with the sequence number of a stored one, but other records, is no duplicate. It gets NOT_ENOUGH_REPLICAS
+//     for two seconds, and is then stored (package repeat).
 //   - From v10, a client that asks the wrong node receives the current leader (KIP-951). v13 uses topic ids.
 //   - With message.timestamp.type=LogAppendTime, the batch gets the time from Node.Now and a new CRC before
 //     admission. The response to a duplicate has the current time, while the stored records keep their original time.
@@ -328,6 +331,8 @@ func (a *admission) confirmed(r vtop.Range, err error) error {
 // the time is up.
 func (a *admission) waitFor(r vtop.Range, err error) bool {
 	switch {
+	case errors.Is(err, repeat.ErrReused):
+		return false
 	case errors.Is(err, vtop.ErrOverloaded):
 		return a.conn.waitRoom(r, a.roomBy)
 	case errors.Is(err, vtop.ErrNotLeader):

@@ -35,13 +35,13 @@ type wire struct {
 
 func (w *wire) Write(b []byte) (int, error) { w.written += len(b); return len(b), nil }
 
-type repeat struct {
+type sameFrame struct {
 	frame []byte
 	at    int
 	left  int
 }
 
-func (r *repeat) Read(b []byte) (int, error) {
+func (r *sameFrame) Read(b []byte) (int, error) {
 	if r.left == 0 {
 		return 0, io.EOF
 	}
@@ -90,7 +90,7 @@ func BenchmarkProduce(b *testing.B) {
 				b.SetBytes(int64(len(frame)))
 				b.ReportAllocs()
 				b.ResetTimer()
-				s.firstPortConn(&wire{nullConn: nullConn{&repeat{frame: frame, left: b.N}}}, "bench").serve()
+				s.firstPortConn(&wire{nullConn: nullConn{&sameFrame{frame: frame, left: b.N}}}, "bench").serve()
 			})
 		}
 	}
@@ -104,7 +104,7 @@ func BenchmarkFetch(b *testing.B) {
 			b.SetBytes(int64(size))
 			b.ReportAllocs()
 			b.ResetTimer()
-			s.firstPortConn(&wire{nullConn: nullConn{&repeat{frame: frame, left: b.N}}}, "bench").serve()
+			s.firstPortConn(&wire{nullConn: nullConn{&sameFrame{frame: frame, left: b.N}}}, "bench").serve()
 		})
 	}
 }
@@ -133,7 +133,7 @@ func BenchmarkFetch_QuietRanges(b *testing.B) {
 				req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
 			}
 			frame := encodeRequest(req, 1)
-			w := &wire{nullConn: nullConn{&repeat{frame: frame, left: b.N}}}
+			w := &wire{nullConn: nullConn{&sameFrame{frame: frame, left: b.N}}}
 			b.ReportAllocs()
 			b.ResetTimer()
 			s.firstPortConn(w, "bench").serve()
@@ -155,7 +155,7 @@ func TestProduce_AllocatesNothingForEachBatch(t *testing.T) {
 			records := batch.Build(batch.Spec{Records: []batch.Record{{Value: make([]byte, size)}}})
 			frame := encodeRequest(manyRanges(version, sinkTopic(s), ranges, records), 1)
 			return testing.AllocsPerRun(3, func() {
-				s.firstPortConn(&wire{nullConn: nullConn{&repeat{frame: frame, left: requests}}}, "test").serve()
+				s.firstPortConn(&wire{nullConn: nullConn{&sameFrame{frame: frame, left: requests}}}, "test").serve()
 			}) / requests
 		}
 		one, many, large := cost(1, 100), cost(50, 100), cost(1, 500<<10)

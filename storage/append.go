@@ -9,6 +9,8 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/repeat"
 	"github.com/vtop-log/vtop/storage/producers"
 )
 
@@ -16,7 +18,9 @@ import (
 // written; the OnDurable callback reports when the batch is synced.
 //
 // The caller must have validated b with batch.Check. AppendLead stamps the base offset and epoch into b, then copies
-// it. If an idempotent producer sent the batch before, nothing is appended and dup holds the original offsets.
+// it. If an idempotent producer sent the batch before, nothing is appended and dup holds the original offsets. Only
+// such a call may read the disk, to compare the records. Other records with the same sequence number get
+// vtop.ErrOverloaded for two seconds, and are then appended.
 //
 // Errors: vtop.ErrFenced, ErrNoSpace, ErrOverloaded, ErrNotReady (an exclusive operation is running), ErrStorage,
 // ErrReplicaLost, ErrOutOfOrderSequence, ErrStaleProducerEpoch, ErrTransactionOpen, ErrBatchTooLarge.
@@ -37,31 +41,38 @@ func (l *Log) AppendInOrder(e vtop.Epoch, b batch.Batch, admit Admit,
 			b.Attributes())
 	}
 	call := l.store.leadCalls.Get().(*leadCall)
-	call.log, call.epoch, call.batch, call.admit, call.oldest, call.base = l, e, b, admit, oldest, 0
+	call.log, call.epoch, call.batch, call.admit, call.oldest = l, e, b, admit, oldest
 	err = l.store.opt.Fence.Hold(l.rng, e, vtop.FenceLead, call.fn)
-	if twin := call.twin; twin != nil && err == nil { // the read must not hold the locks (I4)
-		if l.stores(b, twin) {
-			call.dup = twin
-		} else {
+	if call.hasTwin && err == nil { // the comparison must not hold the locks (I4)
+		twin := call.twin
+		stored, loan := l.lendTwin(twin)
+		call.verdict, err = l.store.repeats.Decide(l.rng, b, twin, stored, time.Now())
+		loan.Return()
+		if call.verdict == repeat.Duplicate {
+			call.dup = &producers.Duplicate{Base: twin.Base, Last: twin.Last}
+		} else if err == nil {
 			err = l.store.opt.Fence.Hold(l.rng, e, vtop.FenceLead, call.fn)
 		}
 	}
 	base, dup = call.base, call.dup
-	call.log, call.batch, call.admit, call.dup, call.twin = nil, nil, nil, nil, nil
+	*call = leadCall{fn: call.fn}
 	l.store.leadCalls.Put(call)
 	return base, dup, err
 }
 
-// stores reports whether the log has a batch at some offsets. If it cannot be read, storing it twice is the lesser
-// harm.
-func (l *Log) stores(b batch.Batch, at *producers.Duplicate) bool {
-	stored, _, _, err := l.Read(at.Base, len(b), at.Last+1, nil)
-	return err == nil && len(stored) == len(b) && batch.Batch(stored).CRC() == b.CRC()
+// lendTwin returns a batch as it was appended, also from below the log start. It returns nil if the batch is deleted,
+// only in the tier, damaged or changed by compaction.
+func (l *Log) lendTwin(twin repeat.Twin) (batch.Batch, Loan) {
+	read, _, _, loan, err := l.lend(readSpec{from: twin.Base, maxBytes: 1, limit: twin.Last + 1, belowStart: true}, nil)
+	if stored := batch.Batch(read); err == nil && len(stored) > 0 && stored.BaseOffset() == twin.Base &&
+		stored.LastOffset() == twin.Last && vtop.Offset(stored.Count()) == twin.Last-twin.Base+1 {
+		return stored, loan
+	}
+	return nil, loan
 }
 
 // SetRestoredEnd makes the leader's appends ignore what producers have written below an offset: see
-// producers.Table.CheckSince. A batch that may be a retry of one of those is compared with it, and only that append
-// reads the disk.
+// producers.Table.CheckSince. A batch counts as a retry of one of those only if it has the same length and CRC.
 func (l *Log) SetRestoredEnd(end vtop.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -89,9 +100,12 @@ type leadCall struct {
 	oldest bool
 	base   vtop.Offset
 	dup    *producers.Duplicate
-	// twin is a restored batch that the new one may repeat. The run that sets it appends nothing, and the next ignores it.
-	twin *producers.Duplicate
-	fn   func() error
+	// twin is a stored batch that the new one may repeat. The run that sets it appends nothing, and the next one follows
+	// the verdict.
+	twin    repeat.Twin
+	hasTwin bool
+	verdict repeat.Verdict
+	fn      func() error
 }
 
 func newLeadCall() any {
@@ -115,19 +129,8 @@ func (c *leadCall) run() error {
 		}
 	}
 	if c.batch.ProducerID() != batch.NoProducer {
-		if l.restoredEnd > 0 && c.twin == nil {
-			if c.twin = l.producers.RestoredTwin(c.batch, l.restoredEnd); c.twin != nil {
-				return nil
-			}
-		}
-		dup, known, err := l.producers.CheckSince(c.batch, l.restoredEnd)
-		if dup != nil || err != nil {
-			c.dup = dup
+		if isNew, err := c.checkProducer(); !isNew || err != nil {
 			return err
-		}
-		if b := c.batch; !c.oldest && b.BaseSequence() != 0 && !known {
-			return fmt.Errorf("%w: producer %d begins with sequence %d; retry from its oldest unacknowledged batch",
-				vtop.ErrUnknownProducer, b.ProducerID(), b.BaseSequence())
 		}
 	}
 	if err := l.admitLocked(len(c.batch), false); err != nil {
@@ -136,6 +139,30 @@ func (c *leadCall) run() error {
 	c.base = l.end
 	l.assignLocked(c.epoch, c.batch)
 	return nil
+}
+
+// checkProducer applies the rules for an idempotent producer, and reports whether the batch is to be appended.
+func (c *leadCall) checkProducer() (isNew bool, _ error) {
+	l, b := c.log, c.batch
+	switch twin, found := l.producers.Twin(inside.Key{}, b, l.restoredEnd); {
+	case !found:
+		c.verdict = repeat.ByNumbers
+	case !c.hasTwin:
+		c.twin, c.hasTwin = twin, true
+		return false, nil
+	case twin != c.twin: // another request was faster, so the verdict is out of date
+		return false, repeat.Refuse(b, twin)
+	}
+	dup, known, err := l.producers.CheckAfter(inside.Key{}, c.verdict, b, l.restoredEnd)
+	if dup != nil || err != nil {
+		c.dup = dup
+		return false, err
+	}
+	if !c.oldest && b.BaseSequence() != 0 && !known {
+		return false, fmt.Errorf("%w: producer %d begins with sequence %d; retry from its oldest unacknowledged batch",
+			vtop.ErrUnknownProducer, b.ProducerID(), b.BaseSequence())
+	}
+	return true, nil
 }
 
 // assignLocked gives an admitted batch the next offsets and appends it, in a new segment if the tail is full.

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/repeat"
 	"github.com/vtop-log/vtop/storage/internal/lane"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/journal"
@@ -44,6 +45,8 @@ type Store struct {
 	pieces sync.Pool
 	// leadCalls pools leadCall.
 	leadCalls sync.Pool
+	// repeats judges the batches that have the sequence number of a stored one.
+	repeats repeat.Judge
 	// ioSlots limits how many flushes do I/O at the same time.
 	ioSlots chan struct{}
 	// largeSlots keeps large rounds, which may wait for the lane, from taking all ioSlots.

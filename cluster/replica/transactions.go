@@ -28,7 +28,7 @@ func (e *Engine) writeTransactional(w Write, done func(vtop.AppendResult)) {
 		var marked bool
 		base, dup, err := ld.log.AppendInOrder(ld.epoch, w.Batch, func(m storage.Markers) error {
 			wrote, err := ld.admitTransactional(m, w.TransactionalID, w.ImplicitOnly, w.Batch)
-			marked = marked || wrote // a retry across a restore is admitted twice
+			marked = marked || wrote // a retry is admitted twice
 			return err
 		}, w.Oldest)
 		if marked {

@@ -10,9 +10,9 @@ import (
 	"github.com/vtop-log/vtop/storage/producers"
 )
 
-// Append adds one validated batch to a range that this node leads. It does no disk I/O, except for a retry across a
-// restore. It writes the offset and epoch into b and copies b before it returns. done is called exactly once, possibly
-// before Append returns, and never under a lock of this package:
+// Append adds one validated batch to a range that this node leads. It does no disk I/O, except to compare a retry
+// with its original. It writes the offset and epoch into b and copies b before it returns. done is called exactly
+// once, possibly before Append returns, and never under a lock of this package:
 //
 //	acks  0: when the batch is admitted;
 //	acks  1: when it is durable on this node;

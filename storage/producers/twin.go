@@ -1,0 +1,53 @@
+package producers
+
+import (
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/repeat"
+)
+
+// Twin returns the stored batch that b may be a retry of. Batches below since were restored.
+func (t *Table) Twin(_ inside.Key, b batch.Batch, since vtop.Offset) (twin repeat.Twin, found bool) {
+	p := t.byID[b.ProducerID()]
+	if p == nil || p.epoch != b.ProducerEpoch() {
+		return repeat.Twin{}, false
+	}
+	for _, old := range p.current(since) {
+		if old.firstSeq == b.BaseSequence() {
+			return repeat.Twin{Base: old.base, Last: old.last, Ended: b.IsTransactional() && old.base < p.first}, true
+		}
+	}
+	if since > 0 {
+		if old := t.RestoredTwin(b, since); old != nil {
+			return repeat.Twin{Base: old.Base, Last: old.Last, Restored: true}, true
+		}
+	}
+	return repeat.Twin{}, false
+}
+
+// CheckAfter is CheckSince after the verdict on the twin of b, if it has one. Only a twin can be a duplicate.
+func (t *Table) CheckAfter(_ inside.Key, verdict repeat.Verdict, b batch.Batch,
+	since vtop.Offset) (dup *Duplicate, known bool, err error) {
+	if p := t.byID[b.ProducerID()]; p != nil {
+		if verdict == repeat.Store {
+			return nil, true, t.checkSpan(p, b)
+		}
+		if current := p.current(since); len(current) > 0 {
+			since = current[0].base
+		}
+	}
+	return t.CheckSince(b, since)
+}
+
+// current returns the batches that the producer may retry: those from since on, and from the last one that has reused a
+// sequence number.
+func (p *producer) current(since vtop.Offset) []producedBatch {
+	from := p.count
+	for ; from > 0 && p.last[from-1].base >= since; from-- {
+		if from < p.count && batch.AddSequence(p.last[from-1].lastSeq, 1) != p.last[from].firstSeq {
+			break
+		}
+	}
+	return p.last[from:p.count]
+}
