@@ -17,7 +17,6 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/repeat"
 	"github.com/vtop-log/vtop/internal/resend"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -42,7 +41,7 @@ import (
 //   - If the range does not know a producer, a sequence number above 0 gets NOT_ENOUGH_REPLICAS until the client's
 //     retry shows that no earlier batch is missing (I14, produce_order.go).
 //   - A batch with the sequence number of a stored one, but other records, is no duplicate. It gets NOT_ENOUGH_REPLICAS
-//     for two seconds, and is then stored (package repeat).
+//     for two seconds, and is then stored (produce_repeat.go).
 //   - From v10, a client that asks the wrong node receives the current leader (KIP-951). v13 uses topic ids.
 //   - With message.timestamp.type=LogAppendTime, the batch gets the time from Node.Now and a new CRC before
 //     admission. The response to a duplicate has the current time, while the stored records keep their original time.
@@ -201,6 +200,7 @@ func (c *conn) admitProduce(f *frame) error {
 		a.topic(p, &req.Topics[i])
 	}
 	a.finishTransactional()
+	a.admitWaived()
 	a.noteRefusals(p)
 	f.release()
 	req.Topics = nil // they point into the buffer that was just released
@@ -225,6 +225,8 @@ type admission struct {
 	catchUpErr     error // the Raft leader did not answer
 	// txn is set if the request has a transactional id.
 	txn *transactionalWrite
+	// reused has the parts that were refused for a reused sequence number.
+	reused []reusedPart
 }
 
 // catchUp brings the applied state up to date. It is called at most once for a request.
@@ -306,7 +308,7 @@ func (a *admission) admit(part *producePart, b batch.Batch) error {
 		if a.write(part, b); !part.refused() {
 			return nil
 		}
-		if !a.mayBegin(part) && !a.waitFor(r, part.result.Err) {
+		if a.setAside(part, b) || !a.mayBegin(part) && !a.waitFor(r, part.result.Err) {
 			part.result.Err = a.confirmed(r, part.result.Err)
 			return part.result.Err
 		}
@@ -331,8 +333,6 @@ func (a *admission) confirmed(r vtop.Range, err error) error {
 // the time is up.
 func (a *admission) waitFor(r vtop.Range, err error) bool {
 	switch {
-	case errors.Is(err, repeat.ErrReused):
-		return false
 	case errors.Is(err, vtop.ErrOverloaded):
 		return a.conn.waitRoom(r, a.roomBy)
 	case errors.Is(err, vtop.ErrNotLeader):

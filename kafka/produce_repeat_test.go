@@ -100,6 +100,14 @@ func TestProduce_ReusedSequenceIsNoRetry(t *testing.T) {
 			k.expectRead(12, name+"-recreated", 0, "b/1/1")
 		})
 	}
+	t.Run("two requests would wait for each other", func(t *testing.T) {
+		k := refusedInPart(t, n, batch.CodecNone, "both", "both-recreated")
+		k.expectSent(kerr.NotEnoughReplicas, "c", "both", "both-recreated")
+		k.expectSent(nil, "b", "both-recreated", "both")
+		k.expectSent(nil, "c", "both", "both-recreated")
+		k.expectRead(12, "both", 0, "a b c/3/3")
+		k.expectRead(12, "both-recreated", 0, "c b c/3/3")
+	})
 	t.Run("the application gives b up", func(t *testing.T) {
 		t.Parallel()
 		k := refusedInPart(t, n, batch.CodecNone, "abandoned", "abandoned-recreated")

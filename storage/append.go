@@ -151,7 +151,7 @@ func (c *leadCall) checkProducer() (isNew bool, _ error) {
 		c.twin, c.hasTwin = twin, true
 		return false, nil
 	case twin != c.twin: // another request was faster, so the verdict is out of date
-		return false, repeat.Refuse(b, twin)
+		return false, l.store.repeats.Refuse(l.rng, b, twin)
 	}
 	dup, known, err := l.producers.CheckAfter(inside.Key{}, c.verdict, b, l.restoredEnd)
 	if dup != nil || err != nil {

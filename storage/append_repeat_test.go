@@ -32,7 +32,7 @@ func TestAppendLead_ComparesARepeatWhereverItsTwinIs(t *testing.T) {
 		t.Helper()
 		wantDuplicate(t, l, e, attempt(0, "b", 2, batch.CodecZstd), 0)
 		_, _, err := l.AppendLead(e, attempt(0, "c", 1, batch.CodecGzip))
-		wantErr(t, err, repeat.ErrReused)
+		wantErr(t, err, vtop.ErrOverloaded)
 	}
 	expect(1)
 	_, err := l.CloseTail(1)

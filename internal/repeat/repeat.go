@@ -23,14 +23,34 @@ const (
 	maxProducers = 1 << 14
 )
 
-// ErrReused is the temporary refusal of a batch. It matches vtop.ErrOverloaded, so callers retry after a pause. The
-// Kafka API must leave that to the client, which sends the real retry only after this response.
-var ErrReused error = reusedError{}
+// Refusal is the temporary error for a reused sequence number. It matches vtop.ErrOverloaded, so callers retry after a
+// pause. The Kafka API must leave that to the client, which sends the real retry only after this response.
+type Refusal struct {
+	judge    *Judge
+	at       place
+	sequence int32
+	twin     vtop.Offset
+}
 
-type reusedError struct{}
+func (r *Refusal) Error() string {
+	return fmt.Sprintf("producer %d sends sequence %d, which is in use for other records at offset %d; retry",
+		r.at.producer.id, r.sequence, r.twin)
+}
 
-func (reusedError) Error() string { return "the sequence number is in use for other records" }
-func (reusedError) Unwrap() error { return vtop.ErrOverloaded }
+func (r *Refusal) Unwrap() error { return vtop.ErrOverloaded }
+
+// Waive ends the wait if the producer has made a real retry in another range since the refused batch's request arrived.
+// The request is then the retry that others wait for. If it waited for them in turn, none could succeed.
+func (r *Refusal) Waive(arrived time.Time) bool {
+	j := r.judge
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.retried[r.at.producer].Before(arrived) {
+		return false
+	}
+	put(&j.refused, r.at, wait{sequence: r.sequence})
+	return true
+}
 
 // Twin is a stored batch with the producer, epoch and first sequence number of a new one.
 type Twin struct {
@@ -57,22 +77,32 @@ type Judge struct {
 	decoding sync.Mutex
 
 	mu      sync.Mutex
-	refused map[producer]refusal
+	refused map[place]wait
+	// retried has the time of each producer's last real retry.
+	retried map[producer]time.Time
 }
 
 type producer struct {
-	r     vtop.Range
 	id    int64
 	epoch int16
 }
 
-type refusal struct {
-	sequence int32
-	since    time.Time
+type place struct {
+	producer producer
+	r        vtop.Range
 }
 
-// Decide returns the verdict on b, or ErrReused. stored is the twin's batch, or nil if it cannot be read any more. Decide
-// may decompress both, so the caller must hold no lock.
+func placeOf(r vtop.Range, b batch.Batch) place {
+	return place{producer{b.ProducerID(), b.ProducerEpoch()}, r}
+}
+
+type wait struct {
+	sequence int32
+	until    time.Time
+}
+
+// Decide returns the verdict on b, or a *Refusal. stored is the twin's batch, or nil if it cannot be read any more.
+// Decide may decompress both, so the caller must hold no lock.
 func (j *Judge) Decide(r vtop.Range, b batch.Batch, twin Twin, stored batch.Batch, now time.Time) (Verdict, error) {
 	switch {
 	case stored == nil:
@@ -85,37 +115,37 @@ func (j *Judge) Decide(r vtop.Range, b batch.Batch, twin Twin, stored batch.Batc
 	}
 	// The next transaction may write the records of an aborted one again. A late copy of the old request has their time.
 	again := twin.Ended && stored.BaseTimestamp() != b.BaseTimestamp()
-	if !again && !j.differ(stored, b) {
-		return ByNumbers, nil
-	}
-	if j.waited(producer{r, b.ProducerID(), b.ProducerEpoch()}, b.BaseSequence(), now) {
-		return Store, nil
-	}
-	return ByNumbers, Refuse(b, twin)
-}
-
-// Refuse returns ErrReused with the details.
-func Refuse(b batch.Batch, twin Twin) error {
-	return fmt.Errorf("%w: producer %d sends sequence %d, which the batch at offset %d has; retry", ErrReused,
-		b.ProducerID(), b.BaseSequence(), twin.Base)
-}
-
-// waited reports whether the sequence number has been refused for long enough. The entry stays afterwards: a request for
-// several ranges succeeds only when none of them waits.
-func (j *Judge) waited(p producer, sequence int32, now time.Time) bool {
+	reused := again || j.differ(stored, b)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	switch first, known := j.refused[p]; {
-	case known && first.sequence == sequence:
-		return now.Sub(first.since) >= Wait
-	case j.refused == nil:
-		j.refused = map[producer]refusal{}
-	case !known && len(j.refused) >= maxProducers:
-		for random := range j.refused {
-			delete(j.refused, random)
+	at := placeOf(r, b)
+	switch w, known := j.refused[at]; {
+	case !reused:
+		put(&j.retried, at.producer, now)
+		return ByNumbers, nil
+	case !known || w.sequence != b.BaseSequence():
+		put(&j.refused, at, wait{b.BaseSequence(), now.Add(Wait)})
+	case !now.Before(w.until): // the entry stays, because the request may still fail in another range
+		return Store, nil
+	}
+	return ByNumbers, j.Refuse(r, b, twin)
+}
+
+// Refuse returns a *Refusal. It takes no lock.
+func (j *Judge) Refuse(r vtop.Range, b batch.Batch, twin Twin) error {
+	return &Refusal{j, placeOf(r, b), b.BaseSequence(), twin.Base}
+}
+
+// put sets an entry. In a full map, it replaces a random one.
+func put[K comparable, V wait | time.Time](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = map[K]V{}
+	}
+	if _, known := (*m)[key]; !known && len(*m) >= maxProducers {
+		for random := range *m {
+			delete(*m, random)
 			break
 		}
 	}
-	j.refused[p] = refusal{sequence, now}
-	return false
+	(*m)[key] = value
 }

@@ -49,7 +49,7 @@ func TestJudge_ComparesTheRecords(t *testing.T) {
 			stored.SetAppendTime(77)
 			for _, codec := range codecs {
 				verdict, err := new(Judge).Decide(vtop.Range{}, build(codec, 1, c.records...), Twin{}, stored, time.Now())
-				if verdict != ByNumbers || errors.Is(err, ErrReused) != c.differ {
+				if verdict != ByNumbers || errors.Is(err, vtop.ErrOverloaded) != c.differ {
 					t.Errorf("%s, %s after %s: verdict %d, error %v", name, codec, storedCodec, verdict, err)
 				}
 			}
@@ -71,7 +71,7 @@ func TestJudge_KindsOfTwins(t *testing.T) {
 		"restored":                       {Twin{Restored: true}, original, original, Duplicate, nil},
 		"restored, with another time":    {Twin{Restored: true}, original, later, ByNumbers, nil},
 		"a late copy from a transaction": {Twin{Ended: true}, original, original, ByNumbers, nil},
-		"a transaction that is repeated": {Twin{Ended: true}, original, later, ByNumbers, ErrReused},
+		"a transaction that is repeated": {Twin{Ended: true}, original, later, ByNumbers, vtop.ErrOverloaded},
 	} {
 		if got, err := new(Judge).Decide(vtop.Range{}, c.b, c.twin, c.stored, time.Now()); got != c.want ||
 			!errors.Is(err, c.err) {
@@ -102,5 +102,26 @@ func TestJudge_StoresAfterTheWait(t *testing.T) {
 	}
 	if len(j.refused) != maxProducers {
 		t.Errorf("%d entries, want %d", len(j.refused), maxProducers)
+	}
+}
+
+func TestRefusal_IsWaivedOnlyForARetry(t *testing.T) {
+	var j Judge
+	b, c := build(batch.CodecNone, 1, record(1, "k", "b")), build(batch.CodecNone, 1, record(1, "k", "c"))
+	now := time.Now()
+	_, err := j.Decide(vtop.Range{}, b, Twin{}, c, now)
+	refusal, _ := errors.AsType[*Refusal](err)
+	if refusal.Waive(now) {
+		t.Error("waived without a retry")
+	}
+	if _, err := j.Decide(vtop.Range{Index: 1}, b, Twin{}, b, now); err != nil {
+		t.Fatal(err)
+	}
+	if refusal.Waive(now.Add(1)) {
+		t.Error("waived for the retry in an earlier request")
+	}
+	waived := refusal.Waive(now)
+	if verdict, err := j.Decide(vtop.Range{}, b, Twin{}, c, now); !waived || verdict != Store {
+		t.Errorf("waived: %t, verdict %d, error %v", waived, verdict, err)
 	}
 }
