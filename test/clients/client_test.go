@@ -19,10 +19,13 @@ type client struct {
 	madeByProducing bool
 	// sendsOffsetsLate marks a client that sends the offsets of a transaction only as part of its commit.
 	sendsOffsetsLate bool
-	argv, env        []string
-	version          string
-	once             sync.Once
-	missing          error // of prepare
+	// retriesCalls marks a client that retries a call and not a batch. It takes new sequence numbers for that, so
+	// overlapping calls can fail, or store records twice in spite of idempotence.
+	retriesCalls bool
+	argv, env    []string
+	version      string
+	once         sync.Once
+	missing      error // of prepare
 }
 
 // prepared prepares the client once, and returns an error if it can't run.
@@ -42,7 +45,7 @@ func allClients() []*client {
 		{name: "franz-go", prepare: golang(newest, "franz"), sendsOffsetsLate: true},
 		{name: "sarama", prepare: golang(newest, "sarama"), sendsOffsetsLate: true},
 		{name: "kafka-go", prepare: golang(newest, "kafkago")},
-		{name: "kafkajs", prepare: kafkajs},
+		{name: "kafkajs", prepare: kafkajs, retriesCalls: true},
 		{name: "Java client", prepare: java(newest)},
 		{name: "Kafka console tools", prepare: console(newest)},
 	}

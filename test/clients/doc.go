@@ -15,6 +15,7 @@
 //	{"id":4,"op":"group","topic":"t","group":"g","protocol":"classic","instance":""}
 //	{"id":5,"op":"stop","of":4}
 //	{"id":6,"op":"transact","topic":"t","transactional_id":"x","first":0,"count":100,"endings":["abort","commit"]}
+//	{"id":7,"op":"spread","topics":["t","u"],"per_second":120,"apart":false}
 //
 // produce writes the values first, first+1, … with acks=all to a topic with one range. Without count, it runs until
 // stop. codec is empty, gzip, snappy, lz4 or zstd. consume reads all ranges from the start, without a group. group
@@ -24,6 +25,11 @@
 // transact runs one transaction of count values for each ending, with one producer. The last transaction stays open
 // until stop. With "source" and "group", a member of the group reads the values from that topic, and the transaction
 // includes its offset. consume with "committed":true uses read_committed.
+//
+// spread writes the values 0, 1, … to the topics in turn until stop, with idempotence if the library has it. It sends
+// one value for each topic at a time, in one call if the library has such a call, and does not wait for earlier sends.
+// With "apart", which only kafkajs knows, each call has one topic and waits for that topic's previous call. spread
+// reports each delivered value as a record, and each failure as a warning.
 //
 // With "reset_to_end":true, a consumer that has lost its position continues at the end, as most libraries do by
 // default. consume still begins at the start, and ignores the field if its library cannot separate the two.

@@ -372,6 +372,10 @@ var differences = []struct{ cells, failure, why string }{
 	{`.*/kafka-python/txn failover`, `(?s)the end of the operation: timed out.*ECONNREFUSED`,
 		"The client drops a request if it cannot connect to the transaction coordinator, so its commit never " +
 			"returns. It does the same on Apache Kafka. Use confluent-kafka or aiokafka for transactions"},
+	{`.*/kafkajs/six ranges move`, `^\d+ of \d+ delivered records are missing`,
+		"If a call has records for several ranges and a leader changes, the client can report records as delivered " +
+			"that it has not written. It does the same on Apache Kafka. Send to one range in each call, and wait for " +
+			"that range's previous call"},
 	{`kfake/(aiokafka|kafkajs)/txn fencing`, `Unknown error code 90|Unexpected error during batch delivery`,
 		"The commit fails, but with a code that the client does not know. vtop returns INVALID_PRODUCER_EPOCH in the " +
 			"versions before PRODUCER_FENCED"},

@@ -41,6 +41,9 @@ type command struct {
 	TransactionalID string   `json:"transactional_id,omitempty"`
 	Endings         []string `json:"endings,omitempty"`
 	Source          string   `json:"source,omitempty"`
+
+	Topics []string `json:"topics,omitempty"`
+	Apart  bool     `json:"apart,omitempty"`
 }
 
 // event is one line from a program.

@@ -66,7 +66,7 @@ func allFeatures() []feature {
 			"twice, without errors, lost records or duplicates", fault(moveTwice), false},
 		{"holder killed", "the same while the leader is killed (kill -9)", fault(killHolder), false},
 	}
-	return slices.Concat(out, groupFeatures(), transactionFeatures())
+	return slices.Concat(out, spreadFeatures(), groupFeatures(), transactionFeatures())
 }
 
 // value returns the value of record id, as the programs generate it.

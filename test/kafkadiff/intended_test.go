@@ -63,6 +63,16 @@ var intendedDifferences = []intended{
 	{when: "A producer that a partition does not know begins with a sequence above 0",
 		kafka: "stores the batch, even if an earlier one is missing",
 		vtop:  "NOT_ENOUGH_REPLICAS, and [stores the client's retry](guarantees.md#idempotent-producers)"},
+	{when: "A batch has the sequence number of a recent one, but other records",
+		kafka: "acknowledges it without storing it, or returns OUT_OF_ORDER_SEQUENCE_NUMBER if the count differs",
+		vtop:  "NOT_ENOUGH_REPLICAS for two seconds, and then [stores it](guarantees.md#idempotent-producers)",
+		matches: func(d *difference) bool {
+			p, _ := d.step.action.(produce)
+			stored := d.kafkaAnswer["Appended"] == "0" && d.vtopAnswer["Appended"] != "0"
+			return p.Sequence == "zero" && (stored || d.codes("NONE", "NOT_ENOUGH_REPLICAS") ||
+				d.codes("OUT_OF_ORDER_SEQUENCE_NUMBER", "NOT_ENOUGH_REPLICAS"))
+		},
+		diverges: func(d *difference) bool { return d.kafkaAnswer["Appended"] != d.vtopAnswer["Appended"] }},
 	{when: "The leader changes after it has appended a batch",
 		kafka: "NOT_LEADER_OR_FOLLOWER", vtop: "REQUEST_TIMED_OUT, because the batch may be stored"},
 	{when: "A batch decompresses to more than [the limits](#validation-of-batches)",

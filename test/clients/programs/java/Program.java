@@ -89,6 +89,7 @@ public final class Program {
       switch (command.get("op").asText()) {
         case "create_topic" -> createTopic(command);
         case "produce" -> done.put("acked", produce(command, stop));
+        case "spread" -> spread(command, stop);
         case "consume" -> consume(command, stop);
         case "group" -> group(command, stop);
         case "transact" -> transact(command, stop);
@@ -151,6 +152,27 @@ public final class Program {
       throw failed.get();
     }
     return acked.get();
+  }
+
+  private static void spread(JsonNode command, Stop stop) throws Exception {
+    JsonNode topics = command.get("topics");
+    try (KafkaProducer<byte[], byte[]> producer =
+        new KafkaProducer<>(config(), new ByteArraySerializer(), new ByteArraySerializer())) {
+      for (int n = 0; !stop.asked; Thread.sleep(1000L * topics.size() / command.get("per_second").asInt())) {
+        for (JsonNode topic : topics) {
+          byte[] value = value(n++);
+          producer.send(new ProducerRecord<>(topic.asText(), value), (metadata, e) -> {
+            ObjectNode event = JSON.createObjectNode().put("id", command.get("id").asInt());
+            if (e == null) {
+              event.putArray("records").addArray().add(0).add(-1).add(new String(value, StandardCharsets.UTF_8));
+            } else {
+              event.put("warn", e.toString());
+            }
+            write(event);
+          });
+        }
+      }
+    }
   }
 
   private static byte[] value(int id) {

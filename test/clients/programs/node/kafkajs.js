@@ -87,6 +87,23 @@ async function produce(command, stop) {
   return acked
 }
 
+async function spread(command, stop) {
+  const { id, topics } = command
+  const producer = open(id).producer({ idempotent: true, maxInFlightRequests: 1 })
+  await producer.connect()
+  const send = topicMessages => producer.sendBatch({ topicMessages }).then(
+    () => write({ id, records: topicMessages.map(({ messages }) => [0, -1, messages[0].value]) }),
+    e => write({ id, warn: `${e.name}: ${e.message}` }))
+  const calls = [], last = {}
+  const inTurn = one => (last[one.topic] = Promise.resolve(last[one.topic]).then(() => send([one])))
+  for (let n = 0; !stop.asked; await sleep((1000 * topics.length) / command.per_second)) {
+    const round = topics.map(topic => ({ topic, messages: [{ value: value(n++) }] }))
+    calls.push(...(command.apart ? round.map(inTurn) : [send(round)]))
+  }
+  await Promise.all(calls)
+  await producer.disconnect()
+}
+
 // run consumes until stop or count. A crash from which kafkajs does not restart counts as an application error.
 // `on` is called with the consumer before it runs, and `each` with the records read.
 async function run(command, stop, config, { on, each }) {
@@ -186,7 +203,7 @@ async function readSource(command, stop) {
   return read
 }
 
-const ops = { create_topic, produce, consume, group, transact }
+const ops = { create_topic, produce, spread, consume, group, transact }
 const stops = {}
 
 async function serve(command) {

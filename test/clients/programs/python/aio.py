@@ -46,6 +46,15 @@ class Client:
         return len(futures)
 
     @blocking
+    async def spread(self, command, stop, out):
+        rounds = program.rounds(command, stop)
+        async with AIOKafkaProducer(**self.common, linger_ms=5, enable_idempotence=True) as producer:
+            while pairs := await asyncio.to_thread(next, rounds, None):
+                for topic, value in pairs:
+                    future = await producer.send(topic, value)
+                    future.add_done_callback(lambda done, value=value: out.outcome(value, done.exception()))
+
+    @blocking
     async def consume(self, command, stop, out):
         async with AIOKafkaConsumer(**self.common, auto_offset_reset=program.reset_policy(command),
                                     isolation_level=program.isolation(command)) as consumer:

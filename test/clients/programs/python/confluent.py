@@ -44,6 +44,17 @@ class Client:
             raise RuntimeError("%d records failed, %d unanswered: %s" % (len(failed), left, failed[:1]))
         return acked
 
+    def spread(self, command, stop, out):
+        producer = Producer({**self.common, "enable.idempotence": True, "error_cb": out.warn})
+        for pairs in program.rounds(command, stop):
+            for topic, value in pairs:
+                try:
+                    producer.produce(topic, value=value, on_delivery=lambda err, m: out.outcome(m.value(), err))
+                except KafkaException as e:
+                    out.outcome(value, e)
+            producer.poll(0)
+        producer.flush(180)
+
     def consume(self, command, stop, out):
         # read_committed is the default of librdkafka.
         consumer = Consumer({

@@ -45,6 +45,18 @@ class Client:
         producer.close()
         return len(futures)
 
+    def spread(self, command, stop, out):
+        idempotence = {"enable_idempotence": True} if "enable_idempotence" in KafkaProducer.DEFAULT_CONFIG else {}
+        producer = KafkaProducer(**self.common, acks="all", linger_ms=5,
+                                 retries=KafkaProducer.DEFAULT_CONFIG["retries"] or 600, **idempotence)
+        for pairs in program.rounds(command, stop):
+            for topic, value in pairs:
+                future = producer.send(topic, value=value)
+                future.add_callback(lambda _, value=value: out.outcome(value, None))
+                future.add_errback(lambda error: out.outcome(None, error))
+        producer.flush()
+        producer.close()
+
     def consume(self, command, stop, out):
         level = setting(KafkaConsumer, "isolation_level", "read_committed", "read_committed") if command.get("committed") else {}
         consumer = KafkaConsumer(**self.common, group_id=None, auto_offset_reset=program.reset_policy(command), **level)

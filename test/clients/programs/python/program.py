@@ -44,6 +44,13 @@ class Out:
         if records:
             self.write(records=[[r, offset, value.decode()] for r, offset, value in records])
 
+    def outcome(self, value, error):
+        """Reports that a record was delivered, or why it has failed."""
+        if error:
+            self.warn(repr(error))
+        else:
+            self.records([(0, -1, value)])
+
     def warn(self, text):
         self.write(warn=str(text))
 
@@ -80,6 +87,13 @@ def values(command, stop):
                 return
         yield _value(command.get("first", 0) + n)
         n += 1
+
+
+def rounds(command, stop):
+    """Yield the rounds of a spread command. A round has a topic and a value for each topic."""
+    source = values(command, stop)
+    while pairs := list(zip(command["topics"], source)):
+        yield pairs
 
 
 def _run(client, command, stop):

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
@@ -82,6 +83,25 @@ func (c client) Produce(ctx context.Context, cmd program.Command, _ *program.Out
 	mu.Lock()
 	defer mu.Unlock()
 	return acked, errors.Join(failed, err)
+}
+
+func (c client) Spread(ctx context.Context, cmd program.Command, out *program.Out) error {
+	cl, err := c.open()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	program.Rounds(ctx, cmd, func(values [][]byte) {
+		for i, value := range values {
+			cl.Produce(context.Background(), &kgo.Record{Topic: cmd.Topics[i], Value: value}, func(_ *kgo.Record, err error) {
+				out.Outcome(value, err)
+				if errors.Is(err, kerr.UnknownTopicID) { // the manual's way to continue with a topic that was created again
+					go cl.PurgeTopicsFromProducing(cmd.Topics[i])
+				}
+			})
+		}
+	})
+	return cl.Flush(context.Background())
 }
 
 func (c client) Consume(ctx context.Context, cmd program.Command, out *program.Out) error {

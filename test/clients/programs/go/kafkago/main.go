@@ -79,6 +79,28 @@ func (c client) Produce(ctx context.Context, cmd program.Command, _ *program.Out
 	return acked, errors.Join(failed, wrong, err)
 }
 
+func (c client) Spread(ctx context.Context, cmd program.Command, out *program.Out) error {
+	w := &kafka.Writer{
+		Addr: kafka.TCP(c.seeds...), RequiredAcks: kafka.RequireAll, BatchTimeout: 10 * time.Millisecond, Async: true,
+		MaxAttempts: 30, // see Produce
+		Completion: func(messages []kafka.Message, err error) {
+			for _, m := range messages {
+				out.Outcome(m.Value, err)
+			}
+		},
+	}
+	program.Rounds(ctx, cmd, func(values [][]byte) {
+		var messages []kafka.Message
+		for i, value := range values {
+			messages = append(messages, kafka.Message{Topic: cmd.Topics[i], Value: value})
+		}
+		if err := w.WriteMessages(context.Background(), messages...); err != nil {
+			out.Outcome(nil, err)
+		}
+	})
+	return w.Close()
+}
+
 func (c client) reader(topic string) kafka.ReaderConfig {
 	return kafka.ReaderConfig{Brokers: c.seeds, Topic: topic, MinBytes: 1, MaxBytes: 1 << 20,
 		MaxWait: 500 * time.Millisecond}

@@ -37,6 +37,8 @@ type Command struct {
 	TransactionalID string   `json:"transactional_id"`
 	Endings         []string `json:"endings"`
 	Source          string   `json:"source"`
+
+	Topics []string `json:"topics"`
 }
 
 // Record is a record as an application got it: range, offset and value.
@@ -156,6 +158,11 @@ func run(ctx context.Context, client Client, cmd Command, w *writer) {
 		err = Unsupported("its producer has no transactions")
 		if t, ok := client.(Transactor); ok {
 			err = t.Transact(ctx, cmd, out)
+		}
+	case "spread":
+		err = Unsupported("its producer writes to one topic")
+		if s, ok := client.(Spreader); ok {
+			err = s.Spread(ctx, cmd, out)
 		}
 	default:
 		err = fmt.Errorf("no such operation: %q", cmd.Op)

@@ -102,6 +102,32 @@ func (c client) Produce(ctx context.Context, cmd program.Command, _ *program.Out
 	return acked, failed
 }
 
+func (c client) Spread(ctx context.Context, cmd program.Command, out *program.Out) error {
+	p, err := sarama.NewAsyncProducer(c.seeds, producerConfig(true))
+	if err != nil {
+		return err
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for m := range p.Successes() {
+			out.Outcome(m.Value.(sarama.ByteEncoder), nil)
+		}
+	})
+	wg.Go(func() {
+		for err := range p.Errors() {
+			out.Outcome(nil, err)
+		}
+	})
+	program.Rounds(ctx, cmd, func(values [][]byte) {
+		for i, value := range values {
+			p.Input() <- &sarama.ProducerMessage{Topic: cmd.Topics[i], Value: sarama.ByteEncoder(value)}
+		}
+	})
+	p.AsyncClose()
+	wg.Wait()
+	return nil
+}
+
 func (c client) Consume(ctx context.Context, cmd program.Command, out *program.Out) error {
 	cfg := config()
 	cfg.Consumer.Return.Errors = true
