@@ -376,6 +376,9 @@ var differences = []struct{ cells, failure, why string }{
 		"If a call has records for several ranges and a leader changes, the client can report records as delivered " +
 			"that it has not written. It does the same on Apache Kafka. Send to one range in each call, and wait for " +
 			"that range's previous call"},
+	{`(apache|kfake)/kafkajs/topic recreated`, `^\d+ of \d+ delivered records are missing`,
+		"After an error in one range, the client gives the sequence numbers of its other ranges to new records, which " +
+			"pass for a retry. vtop compares the records"},
 	{`kfake/(aiokafka|kafkajs)/txn fencing`, `Unknown error code 90|Unexpected error during batch delivery`,
 		"The commit fails, but with a code that the client does not know. vtop returns INVALID_PRODUCER_EPOCH in the " +
 			"versions before PRODUCER_FENCED"},
