@@ -120,6 +120,10 @@ var operations = map[string]struct {
 		"move_stuck", []string{"assigned to n2, which is down", "start n2"}},
 	"a higher factor that is about to start": {
 		func(w *world) *planner.Planner { return w.assign(4, "n1", "n2", "n3").without() }, "", nil},
+	"a topic that was created with too few nodes": {func(w *world) *planner.Planner {
+		w.apply(&fsm.CreateTopic{ID: uuid(7), Name: "wide", Factor: 5, Ranges: [][]vtop.NodeName{{"n1", "n2", "n3", "n4"}}})
+		return w.without()
+	}, "", nil},
 	"a higher factor while the other node is full": {
 		func(w *world) *planner.Planner { return w.assign(4, "n1", "n2", "n3").withFullDisks("n4") },
 		"replication_factor_stuck", []string{"n4 has a full disk"}},

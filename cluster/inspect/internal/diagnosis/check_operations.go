@@ -80,13 +80,19 @@ func (o *obstacleFinder) operationsOf(r *fsm.Range, ops []operation) []operation
 			moves = true
 		}
 	}
-	if len(r.Target) != int(r.Factor) {
+	if len(r.Target) > int(r.Factor) || len(r.Target) < int(r.Factor) && o.hasOtherMember(r) {
 		add(kind.FactorStuck, "")
 	}
 	if moves && len(ops) == 0 { // otherwise the move is a step of another operation
 		add(kind.MoveStuck, "")
 	}
 	return ops
+}
+
+// hasOtherMember reports whether the cluster has a node outside the range's target. If not, the range is as large as
+// the cluster allows: a topic with the default replication factor on a single node is no operation.
+func (o *obstacleFinder) hasOtherMember(r *fsm.Range) bool {
+	return slices.ContainsFunc(o.members, func(n vtop.NodeName) bool { return !slices.Contains(r.Target, n) })
 }
 
 func hasLostReplica(r *fsm.Range, node vtop.NodeName) bool {

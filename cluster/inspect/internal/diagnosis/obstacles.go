@@ -46,8 +46,8 @@ func (n nodeFacts) takesReplicas() bool { return n.active && n.present && !n.ful
 type obstacleFinder struct {
 	Diagnosis
 	nodes map[vtop.NodeName]nodeFacts
-	// homes are the nodes that take replicas.
-	homes []vtop.NodeName
+	// members are the nodes that were not removed, and homes those that take replicas.
+	members, homes []vtop.NodeName
 	// last has the newest repair that has added a replica to each range, or has tried to.
 	last map[vtop.Range]*fsm.RepairJob
 	// blocked is set if stuck repairs take up the limit for automatic ones.
@@ -55,7 +55,8 @@ type obstacleFinder struct {
 }
 
 func (d Diagnosis) newObstacleFinder() *obstacleFinder {
-	o := &obstacleFinder{Diagnosis: d, nodes: map[vtop.NodeName]nodeFacts{}, last: map[vtop.Range]*fsm.RepairJob{}}
+	o := &obstacleFinder{Diagnosis: d, nodes: map[vtop.NodeName]nodeFacts{}, last: map[vtop.Range]*fsm.RepairJob{},
+		members: lookup.Members(d.State)}
 	for n := range d.State.Nodes() {
 		verdict, _ := d.Verdict(n.Name)
 		facts := nodeFacts{active: n.State == fsm.NodeActive, draining: n.State == fsm.NodeDraining,
@@ -227,7 +228,7 @@ func (o *obstacleFinder) explain(b *blockage) (reason, action string) {
 // explainNoHome says of each node other than leaving why it cannot take a replica of a range.
 func (o *obstacleFinder) explainNoHome(r *fsm.Range, leaving vtop.NodeName) (reason, action string) {
 	var have, absent, full, draining []vtop.NodeName
-	for _, name := range lookup.Members(o.State) {
+	for _, name := range o.members {
 		switch n := o.nodes[name]; {
 		case name == leaving:
 		case slices.Contains(r.Target, name):
