@@ -100,6 +100,10 @@ var operations = map[string]struct {
 	"a drain whose repair has failed": {func(w *world) *planner.Planner {
 		return w.drain("n3").moveToN4().reportRepair(fsm.RepairFailed, "bad data").without()
 	}, "drain_stuck", []string{"repair 1 on n4 has failed", "bad data"}},
+	"a drain whose repair was cancelled": {func(w *world) *planner.Planner {
+		w.drain("n3").moveToN4().apply(&fsm.CancelRepairs{IDs: []fsm.RepairID{1}, Reason: "by an operator", At: 2})
+		return w.without()
+	}, "drain_stuck", []string{"repair 1 on n4 was cancelled", "drain n3 --cancel"}},
 	"a drain behind stuck repairs": {func(w *world) *planner.Planner {
 		w.addTopic("orders", 1, "n1", "n2")
 		p := w.moveToN4().reportRepair(fsm.RepairQueued, "source offline: n1").drain("n2").without()

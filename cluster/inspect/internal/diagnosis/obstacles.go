@@ -139,10 +139,12 @@ func (o *obstacleFinder) find(r *fsm.Range, op operation) obstacle {
 	return o.keepsOldReplica(r)
 }
 
-// lastAttemptFailed reports whether the controller pauses before it tries the operation again.
+// lastAttemptFailed reports whether the controller pauses before it tries the operation again. A cancelled repair may
+// be from an earlier drain, so it counts only if the range is not waiting for its turn.
 func (o *obstacleFinder) lastAttemptFailed(r *fsm.Range, op operation) bool {
 	j := o.last[r.ID]
-	return j != nil && j.Step == fsm.RepairFailed && j.Origin != fsm.OriginOperator && j.Replace == op.node
+	return j != nil && j.Origin != fsm.OriginOperator && j.Replace == op.node &&
+		(j.Step == fsm.RepairFailed || j.Step == fsm.RepairCancelled && o.State.ActiveRepairCount() == 0)
 }
 
 // needsHome reports whether the next step of an operation is to find another node for the range's target.
@@ -219,6 +221,10 @@ func (o *obstacleFinder) explain(b *blockage) (reason, action string) {
 			fmt.Sprintf("resolve that, or run vtopctl repair cancel %d to let the cluster choose again", j.ID)
 	case repairFailed:
 		j := o.last[r.ID]
+		if j.Step == fsm.RepairCancelled {
+			return fmt.Sprintf("repair %d on %s was cancelled, and is tried again within ten minutes", j.ID, j.Destination),
+				"wait, or choose the node with vtopctl repair and --replace"
+		}
 		return fmt.Sprintf("repair %d on %s has failed, and is tried again later: %s", j.ID, j.Destination, j.Cause),
 			fmt.Sprintf("resolve that; vtopctl repair status %d has the details", j.ID)
 	}
