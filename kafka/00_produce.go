@@ -385,7 +385,9 @@ func (c *conn) answerProduce(f *frame, out *buffer) error {
 	failed := error(nil)
 	for _, part := range p.parts[:p.used] {
 		rp := c.partAnswer(part)
-		f.note(rp.ErrorCode != 0)
+		if f.note(rp.ErrorCode != 0); rp.ErrorCode == 0 {
+			c.server.noteAcknowledged(part, f.version)
+		}
 		if f.version >= 10 {
 			c.hintLeader(resp, &rp, part.r)
 		}

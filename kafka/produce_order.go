@@ -51,7 +51,11 @@ func (a *admission) mayBegin(part *producePart) bool {
 	if part.oldest || !errors.Is(part.result.Err, vtop.ErrUnknownProducer) {
 		return false
 	}
-	position := a.conn.server.resends.Position(a.attemptOf(part))
+	s := a.conn.server
+	position := s.resends.Position(a.attemptOf(part))
+	if position == resend.Unproven && s.acknowledged.Precedes(part.stream(), part.attempt.Sequence) {
+		position = resend.Oldest
+	}
 	if position == resend.AfterFinal {
 		part.result.Err = fmt.Errorf("producer %d sends sequence %d, but an earlier batch was refused: %w",
 			part.attempt.Producer.ID, part.attempt.Sequence, vtop.ErrOutOfOrderSequence)
@@ -72,6 +76,23 @@ func (a *admission) noteRefusals(p *produceCall) {
 			s.resends.Failed(a.attemptOf(part), final)
 		}
 	}
+}
+
+// lastKafkajsVersion is the highest version of Produce that kafkajs sends.
+const lastKafkajsVersion = 7
+
+// noteAcknowledged lets the producer's next batch begin without a refusal, if the range forgets the producer. kafkajs
+// needs that: after an error it distributes the messages of a call again, and can lose some. Clients with later versions
+// lose nothing by a retry, so their writes don't pay for the table.
+func (s *Server) noteAcknowledged(part *producePart, version int16) {
+	if version <= lastKafkajsVersion && part.idempotent() {
+		s.acknowledged.Note(part.stream(), part.attempt.Sequence, part.records)
+	}
+}
+
+func (part *producePart) stream() resend.Stream {
+	producer := part.attempt.Producer
+	return resend.Stream{Topic: part.topic.name, Index: part.index, ID: producer.ID, Epoch: producer.Epoch}
 }
 
 // attemptOf completes the attempt of a refused part from the newest state, because the admission may have caught up.

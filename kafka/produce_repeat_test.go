@@ -66,8 +66,8 @@ func (k *kafkajs) sendUntilDelivered(values, topic string) {
 	})
 }
 
-// refusedInPart returns a producer whose b is stored in the topic kept, and was refused in the topic recreated.
-func refusedInPart(t *testing.T, n *realNode, codec batch.Codec, kept, recreated string) *kafkajs {
+// afterRecreation returns a producer that has written a to both topics. The second was then created again.
+func afterRecreation(t *testing.T, n *realNode, codec batch.Codec, kept, recreated string) *kafkajs {
 	k := &kafkajs{rawProducer: n.connect(t, ""), codec: codec, next: map[string]int32{}}
 	k.ID, k.Epoch = 7, 0
 	n.topic(t, kept)
@@ -77,8 +77,37 @@ func refusedInPart(t *testing.T, n *realNode, codec batch.Codec, kept, recreated
 		t.Fatal(err)
 	}
 	n.topic(t, recreated)
+	return k
+}
+
+// refusedInPart returns a producer whose b is stored in the topic kept, and was refused in the topic recreated.
+func refusedInPart(t *testing.T, n *realNode, codec batch.Codec, kept, recreated string) *kafkajs {
+	k := afterRecreation(t, n, codec, kept, recreated)
+	k.next[recreated]++ // another leader has acknowledged a batch
 	k.expectSent(kerr.NotEnoughReplicas, "b", kept, recreated)
 	return k
+}
+
+// As on Apache Kafka, no error makes kafkajs distribute the messages of its call again.
+func TestProduce_AcknowledgedProducerContinuesInARecreatedTopic(t *testing.T) {
+	n := startRealNode(t)
+	k := afterRecreation(t, n, batch.CodecNone, "kept", "recreated")
+	k.expectSent(nil, "b", "kept", "recreated")
+	k.expectSent(nil, "c", "kept")
+	k.expectRead(12, "kept", 0, "a b c/3/3")
+	k.expectRead(12, "recreated", 0, "b/1/1")
+}
+
+// I14: the acknowledgement of a lets only b begin, even if c arrives first.
+func TestProduce_NoBatchOvertakesInARecreatedTopic(t *testing.T) {
+	n := startRealNode(t)
+	k := afterRecreation(t, n, batch.CodecNone, "kept", "recreated")
+	k.next["recreated"] = 2
+	k.expectSent(kerr.NotEnoughReplicas, "c", "recreated")
+	k.next["recreated"] = 1
+	k.expectSent(nil, "b", "recreated")
+	k.expectSent(nil, "c", "recreated")
+	k.expectRead(12, "recreated", 0, "b c/2/2")
 }
 
 func TestProduce_ReusedSequenceIsNoRetry(t *testing.T) {

@@ -49,12 +49,15 @@ type Server struct {
 	encoded   rangeCache
 	pings     pingTable
 	turns     turnTable
-	resends   resend.Table
 	traffic   traffic.Table
 	declared  declarationTable
 	quotas    clientQuotas
 	logins    serverLogins
 	remoteLog *loglimit.ByAddress // rate-limits the log lines that remote hosts cause
+
+	// resends and acknowledged show with which batch an unknown producer may begin (produce_order.go).
+	resends      resend.Table
+	acknowledged resend.Acknowledged
 
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
