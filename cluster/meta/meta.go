@@ -30,6 +30,7 @@ type Meta struct {
 	admission    *admission
 
 	proposals *semaphore.Weighted // in flight
+	removals  *semaphore.Weighted // the one removal of a node that the leader is applying
 	// barriers commits a Raft barrier while this node leads. reads asks the Raft leader for its read index.
 	barriers *sharedCall[struct{}]
 	reads    *sharedCall[uint64]
@@ -88,7 +89,8 @@ func newMeta(cfg Config) *Meta {
 		joined: newLatch(), caughtUp: newLatch(), reconcileNow: wait.NewSignal(), retryNow: wait.NewSignal()}
 	p.setStatus("starting")
 	addrs := &addresses{process: p, candidates: newCandidates()}
-	m := &Meta{process: p, addrs: addrs, proposals: semaphore.NewWeighted(maxProposals)}
+	m := &Meta{process: p, addrs: addrs, proposals: semaphore.NewWeighted(maxProposals),
+		removals: semaphore.NewWeighted(1)}
 	m.bootstrapper = &bootstrapper{process: p, addrs: addrs, began: time.Now()}
 	m.admission = &admission{process: p, addrs: addrs, leader: m, refused: newLatch()}
 	return m

@@ -26,7 +26,8 @@ var errNotProposed = errors.New("not proposed")
 // on this node. If the state machine refuses the command, the outcome has the refusal, and the error is nil.
 //
 // Errors:
-//   - *fsm.Refusal: the command was not proposed, because it is invalid or needs another feature level.
+//   - *fsm.Refusal: the command was not proposed, because it is invalid, needs another feature level, or removes a node
+//     that Raft needs.
 //   - vtop.ErrTimeout: it is unknown whether the command was or will be applied. Check the state before you
 //     repeat it.
 //   - vtop.ErrNotReady: the command was not proposed, because no leader was found in time.
@@ -115,6 +116,9 @@ func (m *Meta) proposeHere(ctx context.Context, s *raftnode.Node, cmd fsm.Comman
 	}
 	if err := m.hasRoomFor(cmd); err != nil {
 		return fsm.Outcome{}, err
+	}
+	if removal, ok := cmd.(*fsm.RemoveNode); ok {
+		return m.applyRemoval(ctx, s, removal.Name, raw)
 	}
 	return m.apply(ctx, s, raw)
 }
