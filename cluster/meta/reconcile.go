@@ -45,6 +45,8 @@ type nodeView struct {
 	server raft.ServerID
 	addr   string
 	gone   bool
+	// version is that of the node's build.
+	version string
 	// draining: the node gets no vote. drained: it also has no replica left, and gives up its vote.
 	draining, drained bool
 	// answers: the node answers, and has this server id.
@@ -361,7 +363,7 @@ func (m *Meta) probeNodes(s *raftnode.Node, w *leaderChecks) {
 func registeredView(st *fsm.State, n *fsm.Node) nodeView {
 	return nodeView{
 		name: n.Name, server: raft.ServerID(n.RaftID), addr: n.Addresses.Peer, gone: n.State == fsm.NodeGone,
-		draining: n.State == fsm.NodeDraining, drained: votes.Drained(st, n),
+		draining: n.State == fsm.NodeDraining, drained: votes.Drained(st, n), version: n.Version,
 	}
 }
 

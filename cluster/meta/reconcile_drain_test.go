@@ -110,6 +110,19 @@ func TestView_HasRole(t *testing.T) {
 	}
 }
 
+// During an upgrade, the leader may be of a release that leaves a drained node its vote.
+func TestView_HasRoleUnderAnotherRelease(t *testing.T) {
+	v := view{self: "a/1", servers: parseServers("-a1 b1 c1 d1"), nodes: parseNodes("a1 b1e c1 d1"),
+		patience: time.Minute}
+	v.nodes[0].version, v.nodes[2].version, v.nodes[3].version = "v0.5.0", "v0.4.0", "v0.5.0"
+	if !v.ledBy("c").hasRole() {
+		t.Error("the node waits for a vote that the leader may never move")
+	}
+	if v.ledBy("d").hasRole() {
+		t.Error("the node does not wait for a vote that the leader moves")
+	}
+}
+
 // With real Raft servers, five voters become three, and then one. The leader is drained each time.
 func TestReconcile_DrainsShrinkTheCluster(t *testing.T) {
 	t.Parallel()

@@ -2,9 +2,11 @@ package meta
 
 import (
 	"context"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/internal/parallel"
 )
@@ -23,6 +25,8 @@ func (m *Meta) HasRaftRole(ctx context.Context, _ inside.Key) bool {
 		nv.answers, nv.steady = true, true
 		v.nodes = append(v.nodes, nv)
 	}
+	leader, _ := m.LeaderName()
+	v = v.ledBy(leader)
 	if v.hasRole() {
 		return true // even if all nodes are running
 	}
@@ -32,6 +36,19 @@ func (m *Meta) HasRaftRole(ctx context.Context, _ inside.Key) bool {
 		}
 	})
 	return v.hasRole()
+}
+
+// ledBy returns a view in which no node counts as drained, if the leader runs another version. Releases before 0.5
+// leave a drained node its vote, so an upgrade would wait for that vote without end.
+func (v view) ledBy(leader vtop.NodeName) view {
+	self, _ := v.node(v.self)
+	if l, known := v.byName(leader); known && l.version != self.version {
+		v.nodes = slices.Clone(v.nodes)
+		for i := range v.nodes {
+			v.nodes[i].drained = false
+		}
+	}
+	return v
 }
 
 // hasRole reports whether the server self has its final role: it votes, or the voters are about to stay as they are.
