@@ -51,7 +51,7 @@ type Identity struct {
 	Rack        string           `cbor:"6,keyasint,omitempty"`
 	// MaxLevel is the highest feature level that the build understands.
 	MaxLevel Level `cbor:"7,keyasint,omitempty"`
-	// Version is the version of the build, for display only.
+	// Version is the version of the build. No rule of the state machine may depend on it.
 	Version string `cbor:"8,keyasint,omitempty"`
 }
 

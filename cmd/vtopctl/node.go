@@ -139,7 +139,7 @@ func drawDrain(w io.Writer, d *adminapi.DrainResult) {
 		fmt.Fprintf(w, "%s is %s and empty: it may be stopped, and then removed with vtopctl node remove %s\n", d.Node,
 			d.State, d.Node)
 		if d.RaftVote != "" {
-			fmt.Fprintf(w, "%s is still a Raft voter, because no other node can take its vote. Without it, one more "+
+			fmt.Fprintf(w, "%s is still a Raft voter, because its vote cannot move now. Without it, one more "+
 				"failure may stop all writes\n", d.Node)
 		}
 		return
