@@ -82,8 +82,8 @@ func (a *admission) noteRefusals(p *produceCall) {
 const lastKafkajsVersion = 7
 
 // noteAcknowledged lets the producer's next batch begin without a refusal, if the range forgets the producer. kafkajs
-// needs that: after an error it distributes the messages of a call again, and can lose some. Clients with later versions
-// lose nothing by a retry, so their writes don't pay for the table.
+// needs that: after an error it distributes the messages of a call again, and can lose some. Clients with later
+// versions lose nothing by a retry, so their writes don't pay for the table.
 func (s *Server) noteAcknowledged(part *producePart, version int16) {
 	if version <= lastKafkajsVersion && part.idempotent() {
 		s.acknowledged.Note(part.stream(), part.attempt.Sequence, part.records)
