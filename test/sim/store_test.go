@@ -48,12 +48,17 @@ func runWithStore(t *testing.T, scenario func(ctx context.Context, w *world)) {
 
 // produceFor writes four records a second to each range.
 func (w *world) produceFor(ctx context.Context, d time.Duration) {
-	var clients sync.WaitGroup
 	end := time.Now().Add(d)
+	w.produceWhile(ctx, func() bool { return time.Now().Before(end) })
+}
+
+// produceWhile is like produceFor, and ends when more returns false. Several goroutines call more.
+func (w *world) produceWhile(ctx context.Context, more func() bool) {
+	var clients sync.WaitGroup
 	for i := range w.plan.ranges {
 		p := &producer{client: newClient(w, fmt.Sprint("p", i)), r: w.r(i), id: int64(i + 1), idempotent: true}
 		clients.Go(func() {
-			for seq := int32(0); time.Now().Before(end) && simnet.Sleep(ctx, 250*time.Millisecond) == nil; seq++ {
+			for seq := int32(0); more() && simnet.Sleep(ctx, 250*time.Millisecond) == nil; seq++ {
 				b, values := p.build(seq, 1)
 				if base, ok := p.insist(ctx, b); ok {
 					p.acknowledged(base, values, -1)
@@ -93,16 +98,29 @@ func (r storeRequest) step() string {
 	return text
 }
 
-// throughAllSteps takes points until some have expired, and then checks the store. script
-// receives the requests once a point exists that the next one can build on.
+// throughAllSteps takes points until a sweep has reached the objects of an expired one, and then checks the store.
+// script receives the requests once a point exists that the next one can build on.
 func (w *world) throughAllSteps(ctx context.Context, script func(storeRequest) storeFault) {
+	var swept atomic.Bool
 	w.bucket.follow(func(r storeRequest) storeFault {
 		if len(w.ledger.now().Backups().Points) == 0 {
 			return succeeds
 		}
+		if r.verb == "DELETE" && strings.HasPrefix(r.key, archive.SegmentsFolder(w.cluster)) {
+			swept.Store(true)
+		}
 		return script(r)
 	})
-	w.produceFor(ctx, 2*backupKeep)
+	// The seed does not fix the time of that sweep, so no fixed duration is sure to include it.
+	began := time.Now()
+	w.produceWhile(ctx, func() bool {
+		took := time.Since(began)
+		return took < 2*backupKeep || !swept.Load() && took < 20*backupKeep
+	})
+	if !swept.Load() {
+		w.oracle.fail("no sweep has deleted a segment or slice in %s", time.Since(began))
+		return
+	}
 	why := ""
 	if !w.await(ctx, "healthy replicas", settleLimit, func() bool { why = w.missing(); return why == "" }) {
 		w.oracle.fail("missing at the end: %s", why)
