@@ -61,6 +61,16 @@ const (
 	Tiering
 	// PackedFloors is the field Packed of the command ReportFloors.
 	PackedFloors
+	// HeldPoints is the list in the metadata of the points that stay because records were lost after them.
+	HeldPoints
+	// StoreViews is the list in the metadata of the nodes that have found a point in their store, and its call.
+	StoreViews
+	// OutlivedPurges is the list in a point of the purges that don't apply to it.
+	OutlivedPurges
+	// HiddenPendingOffsets is the rule that the offsets of an open transaction stay with a hidden topic.
+	HiddenPendingOffsets
+	// FinalPointID is the id of a deleted topic's last point in its tombstone.
+	FinalPointID
 )
 
 // The levels of this build.
@@ -68,7 +78,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 9
+	Max = 10
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -105,6 +115,12 @@ var table = [...]struct {
 	Tiering: {8, "tiering", "with remote.storage.enable=true, old segments leave the disks for the store"},
 
 	PackedFloors: {9, "packed-floors", "busy ranges cause less traffic in Raft"},
+
+	HeldPoints:           {10, "held-points", "the last backup before a loss is not thinned"},
+	StoreViews:           {10, "store-views", "a segment leaves the disks only if the nodes of all replicas see the store"},
+	OutlivedPurges:       {10, "outlived-purges", "a purge that a recovery has undone leaves new backups alone"},
+	HiddenPendingOffsets: {10, "hidden-pending-offsets", "an undelete brings back the offsets of open transactions"},
+	FinalPointID:         {10, "final-point-id", "an undelete uses only the backup that was taken for its topic"},
 }
 
 // All returns the features, ordered by level.
