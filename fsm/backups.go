@@ -44,6 +44,10 @@ type Backups struct {
 	Expired []uint64 `cbor:"12,keyasint,omitempty"`
 	// Final has the ids of the points that are the last ones of deleted topics. They are not thinned.
 	Final []uint64 `cbor:"13,keyasint,omitempty" since:"undelete"`
+	// Held has the kept or open points after which records were lost.
+	Held []HeldPoint `cbor:"14,keyasint,omitempty" since:"held-points"`
+	// Views says which nodes have seen the store that has Last.
+	Views []StoreView `cbor:"15,keyasint,omitempty" since:"store-views"`
 }
 
 // Point describes one backup of the cluster.

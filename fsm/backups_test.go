@@ -21,6 +21,9 @@ func (w *world) takePoint(id uint64, stale int32) {
 	w.ok(&BeginPoint{ID: id, After: w.s.Backups().Last.ID})
 	end := &EndPoint{Point: w.s.Backups().Open}
 	end.Point.Stale = stale
+	for n := range w.s.Nodes() {
+		end.Views = append(end.Views, StoreView{Node: n.Name})
+	}
 	w.ok(end)
 }
 

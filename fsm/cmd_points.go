@@ -87,8 +87,8 @@ func (c *ReportPoint) apply(d *draft) Outcome {
 //	op            46, since level 6
 //	proposed by   the Raft leader, once the store has the point and all its objects; or after a failure
 //	precondition  without Abandon: Point is open
-//	effect        adds the point and makes it the last one. With Abandon, it abandons the point if that is open. Both
-//	              replace Backups.Failure
+//	effect        adds the point, makes it the last one, and replaces Backups.Views. With Abandon, it abandons the point
+//	              if that is open. Both replace Backups.Failure
 //	refused       CodeConflict
 //	a repeat      changes nothing
 type EndPoint struct {
@@ -96,12 +96,18 @@ type EndPoint struct {
 	Abandon bool   `cbor:"2,keyasint,omitempty"`
 	Failure string `cbor:"3,keyasint,omitempty"`
 	// Failed is the index of the state from which an abandoned attempt started. It answers all requests up to there.
-	Failed uint64 `cbor:"4,keyasint,omitempty"`
+	Failed uint64      `cbor:"4,keyasint,omitempty"`
+	Views  []StoreView `cbor:"5,keyasint,omitempty" since:"store-views"`
 }
 
 func (c *EndPoint) check(s *shape) {
 	if s.text("failure", c.Failure); !c.Abandon {
 		s.point(c.Point)
+	}
+	s.atMost("views", len(c.Views), MaxNodes)
+	for _, v := range c.Views {
+		s.utf8("node name", string(v.Node), MaxName)
+		s.text("failure", v.Failure)
 	}
 }
 
@@ -118,7 +124,7 @@ func (c *EndPoint) apply(d *draft) Outcome {
 		return Outcome{Refusal: refusef(CodeConflict, "cannot finish point %x: it is not open", c.Point.ID)}
 	default:
 		b.Points = appendCapped(b.Points, c.Point, limits.Points)
-		b.Last, b.Open, b.HoldsCompaction = c.Point, Point{}, false
+		b.Last, b.Open, b.HoldsCompaction, b.Views = c.Point, Point{}, false, c.Views
 		if c.Point.Stale == 0 {
 			b.Complete = c.Point
 		}
@@ -130,17 +136,20 @@ func (c *EndPoint) apply(d *draft) Outcome {
 // UpdatePoints lets points expire, and brings their lists in line with the store.
 //
 //	op            47, since level 6
-//	proposed by   the Raft leader, before and after it deletes points; any node for an operator who claims the store
+//	proposed by   the Raft leader, before and after it deletes points, and to hold one; any node for an operator who
+//	              claims the store
 //	precondition  none
 //	effect        adds the points Claim, moves the points Expire to Backups.Expired, and removes the points Forget from
-//	              both lists. It replaces Backups.Stuck. Backups.Last stays, because its index must never fall
+//	              both lists. It holds those of Hold that are kept, and replaces Backups.Stuck. Backups.Last stays,
+//	              because its index must never fall. If that point is forgotten, so are the nodes' views of the store
 //	refused       CodeLimit (limits.Points)
 //	a repeat      changes nothing
 type UpdatePoints struct {
-	Claim  []Point  `cbor:"1,keyasint,omitempty"`
-	Expire []uint64 `cbor:"2,keyasint,omitempty"`
-	Forget []uint64 `cbor:"3,keyasint,omitempty"`
-	Stuck  string   `cbor:"4,keyasint,omitempty"`
+	Claim  []Point     `cbor:"1,keyasint,omitempty"`
+	Expire []uint64    `cbor:"2,keyasint,omitempty"`
+	Forget []uint64    `cbor:"3,keyasint,omitempty"`
+	Stuck  string      `cbor:"4,keyasint,omitempty"`
+	Hold   []HeldPoint `cbor:"5,keyasint,omitempty" since:"held-points"`
 }
 
 func (c *UpdatePoints) check(s *shape) {
@@ -149,6 +158,10 @@ func (c *UpdatePoints) check(s *shape) {
 	s.text("reason", c.Stuck)
 	for _, p := range c.Claim {
 		s.point(p)
+	}
+	s.atMost("held points", len(c.Hold), limits.Points)
+	for _, h := range c.Hold {
+		s.text("reason", h.Reason)
 	}
 }
 
@@ -168,6 +181,9 @@ func (c *UpdatePoints) apply(d *draft) Outcome {
 	if placed[b.Complete.ID] {
 		b.Complete = Point{}
 	}
+	if placed[b.Last.ID] {
+		b.Views = nil
+	}
 	for _, p := range kept {
 		if !placed[p.ID] {
 			b.Points, placed[p.ID] = append(b.Points, p), true
@@ -177,5 +193,6 @@ func (c *UpdatePoints) apply(d *draft) Outcome {
 		return Outcome{Refusal: refusef(CodeLimit, "%d points would exist, at most %d: delete old ones from the store",
 			len(b.Points), limits.Points)}
 	}
+	b.hold(c.Hold...)
 	return d.putBackups(b)
 }

@@ -25,7 +25,8 @@ import (
 //	              If the floor was above From, it falls to From; no other command lowers it. Catalogue entries that end
 //	              above From are removed, and the catalogue continues where the first of them began. [From, To) is added
 //	              to LostOffsets. The configuration version rises. Repair jobs whose replica was removed fail.
-//	              Open transactions with the range are aborted. If the floor falls, its earlier due markers are dropped
+//	              Open transactions with the range are aborted. If the floor falls, its earlier due markers are dropped.
+//	              From level 10, the last points are held
 //	refused       CodeUnknownRange; CodeStaleConfig; CodeStaleEpoch; CodeUnknownReplica; CodeBelowFloor (From is below
 //	              the log start: the replica has no record of the range); CodeConflict (the floor is above To: the range
 //	              still gets records, so measure again)
@@ -57,7 +58,7 @@ type RecoverRange struct {
 	To   vtop.Offset `cbor:"7,keyasint,omitempty"`
 	// Reason is required. It is displayed to operators.
 	Reason string `cbor:"8,keyasint,omitempty"`
-	// At is for display only: Unix milliseconds by the proposer's clock.
+	// At is in Unix milliseconds by the proposer's clock. The hold of the last points counts from it.
 	At int64 `cbor:"9,keyasint,omitempty"`
 }
 
@@ -83,6 +84,7 @@ func (c *RecoverRange) apply(d *draft) Outcome {
 		return Outcome{Refusal: refusal}
 	}
 	d.recoverTransactionsOn(c.Range, c.Empty == "" && c.From < old.Floor)
+	d.holdLastPoints("a range was recovered", c.At)
 	r := old.clone()
 	if c.Empty != "" {
 		c.startEmpty(d, r)

@@ -12,7 +12,8 @@ import (
 //	proposed by   the lease holder, after it has read the objects back
 //	precondition  Epoch is the lease's and has started; the topic's settings allow it; Point is the last
 //	              point and is kept, so that no sweep can have found the objects dead; Segments are the first ones of the
-//	              catalogue; no active repair still has to copy them, unless Overtakes gives a reason
+//	              catalogue; no active repair still has to copy them, unless Overtakes gives a reason. From level 10,
+//	              the nodes of all replicas have seen the store
 //	effect        the segments move from the catalogue to the tier, and LogStart rises to their end. The log start that
 //	              clients see and the epoch table stay
 //	refused       CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeStaleConfig; CodeConflict; CodeGap; CodeLimit
@@ -70,6 +71,9 @@ func (c *TierSegments) fits(s *State, r *Range) *Refusal {
 	}
 	if b := s.Backups(); b.Last.ID != c.Point || !b.Keeps(c.Point) {
 		return refusef(CodeConflict, "cannot tier %s: point %x is not the last one", name, c.Point)
+	}
+	if unseen := s.Backups().Unseen(r, s.cluster.Level); len(unseen) > 0 {
+		return refusef(CodeConflict, "cannot tier %s: node %s has not seen the store", name, unseen[0].Node)
 	}
 	next := r.LogStart
 	for _, seg := range c.Segments {

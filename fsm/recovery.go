@@ -49,7 +49,7 @@ type Survivor struct {
 	Others []vtop.NodeName
 	// Replicas lists the replicas on the disk of Node.
 	Replicas map[vtop.Range]SurvivingReplica
-	// At is for display only: Unix milliseconds.
+	// At is in Unix milliseconds. The hold of the last points counts from it.
 	At int64
 }
 
@@ -110,7 +110,7 @@ type RangeRecovery struct {
 // become gone, and their replicas are lost. All leases end. All counters skip ahead, so that no number is used twice.
 // A range without a majority continues from the survivor's replica if no other surviving node has one; the loss is
 // recorded as RecoverRange does. Open transactions commit if Survivor.Committed says so, and abort otherwise. Every
-// transactional id gets a new producer id.
+// transactional id gets a new producer id. The last points are held.
 //
 // index is the index of the new state. It must be higher than that of every entry that led to s.
 func (s *State) Recover(index uint64, from Survivor) (*State, []RangeRecovery, error) {
@@ -121,6 +121,7 @@ func (s *State) Recover(index uint64, from Survivor) (*State, []RangeRecovery, e
 	d.index, d.s.index = index, index
 	r := recovering{draft: d, from: from,
 		reason: fmt.Sprintf("the metadata was recovered from %q without this node", from.Node)}
+	r.keepPoints()
 	lost := r.loseNodes()
 	r.endTransactions()
 	var fates []RangeRecovery

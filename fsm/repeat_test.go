@@ -99,7 +99,7 @@ func rareCommands(w *world) []Command {
 		&BeginPoint{ID: 1},
 		&ReportPoint{ID: 1, ReleaseCompaction: true},
 		&EndPoint{Point: Point{ID: 1}, Abandon: true, Failure: "down"},
-		&UpdatePoints{Claim: []Point{{ID: 9, Index: 1}}, Expire: []uint64{8}},
+		&UpdatePoints{Claim: []Point{{ID: 9, Index: 1}}, Expire: []uint64{8}, Hold: []HeldPoint{{9, 1, "a loss"}}},
 	)
 }
 
@@ -122,7 +122,7 @@ func TestCommands_AppliedTwice(t *testing.T) {
 		w.ok(cmd)
 	}
 	w.ok(&BeginPoint{ID: 2})
-	c.apply(w.s, &EndPoint{Point: w.s.Backups().Open})
+	c.apply(w.s, &EndPoint{Point: w.s.Backups().Open, Views: []StoreView{{Node: "n1"}}})
 	tiered := tieredWorld(t)
 	c.apply(tiered.s, tierOf(tiered, stored(9, 14)))
 	c.apply(borrowingWorld(t).s, &OwnSegments{Range: restored, Ends: []vtop.Offset{3}})

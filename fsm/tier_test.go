@@ -76,6 +76,13 @@ func TestTierSegments_Refusals(t *testing.T) {
 			w.ok(&AlterTopicConfig{Topic: tierRange.Topic, Set: map[string]string{name: value}})
 		}
 	}
+	seenBy := func(views ...StoreView) func(*world, *TierSegments) {
+		return func(w *world, c *TierSegments) {
+			w.ok(&BeginPoint{ID: 21, After: 20})
+			w.ok(&EndPoint{Point: w.s.Backups().Open, Views: views})
+			c.Point = 21
+		}
+	}
 	for _, c := range []struct {
 		code   Code
 		change func(*world, *TierSegments)
@@ -83,6 +90,8 @@ func TestTierSegments_Refusals(t *testing.T) {
 		{CodeStaleEpoch, func(_ *world, c *TierSegments) { c.Epoch-- }},
 		{CodeConflict, func(w *world, _ *TierSegments) { w.takePoint(21, 0) }},
 		{CodeConflict, func(w *world, _ *TierSegments) { w.ok(&UpdatePoints{Forget: []uint64{20}}) }},
+		{CodeConflict, seenBy(StoreView{Node: "n1"}, StoreView{Node: "n2"})},
+		{CodeConflict, seenBy(StoreView{Node: "n1"}, StoreView{Node: "n2"}, StoreView{Node: "n3", Failure: "not found"})},
 		{CodeGap, func(_ *world, c *TierSegments) { c.Segments[0].Root[1]++ }},
 		{CodeGap, func(_ *world, c *TierSegments) { c.Segments = append(c.Segments, stored(14, 20)) }},
 		{CodeStaleConfig, setting("remote.storage.enable", "false")},

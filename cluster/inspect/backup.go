@@ -3,6 +3,7 @@ package inspect
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -46,7 +47,7 @@ func getBackups(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.
 	b, id := st.Backups(), st.Cluster().ID
 	out := &adminapi.Backups{
 		Store: settings.URL, ClusterID: id.String(), IntervalMS: settings.Interval.Milliseconds(),
-		KeepMS: settings.Keep.Milliseconds(), Points: []adminapi.Point{},
+		KeepMS:        settings.Keep.Milliseconds(),
 		Running:       b.Open.ID != 0 || b.Progress.Running,
 		UploadedBytes: b.Progress.Uploaded, WaitingBytes: b.Progress.Waiting,
 		Failure: b.Failure, FailedIndex: b.Failed, Stuck: b.Stuck,
@@ -67,11 +68,21 @@ func getBackups(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.
 	if b.Complete.ID != 0 {
 		out.LastComplete = new(archive.Describe(id, b.Complete))
 	}
-	for _, p := range b.Points {
-		out.Points = append(out.Points, archive.Describe(id, p))
-	}
+	service := n.Backups(inside.Key{})
+	out.Points, out.BeforeLosses = service.Describe(backup.HoldsOf(st), b.Points...), service.LastHeld(st)
+	out.OtherStores = otherStores(st)
 	slices.SortStableFunc(out.Points, func(a, b adminapi.Point) int { return a.Time.Compare(b.Time) })
 	return out, nil
+}
+
+// otherStores returns the nodes that have answered that they don't see the store.
+func otherStores(st *fsm.State) (nodes []adminapi.NodeStoreCheck) {
+	for _, v := range st.Backups().Views {
+		if n, ok := st.Node(v.Node); ok && n.State != fsm.NodeGone && v.Failure != "" && !v.Silent {
+			nodes = append(nodes, adminapi.NodeStoreCheck{Node: string(v.Node), Error: v.Failure})
+		}
+	}
+	return nodes
 }
 
 func requestPoint(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.PointRequested, error) {
@@ -90,8 +101,22 @@ func checkStore(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminap
 }
 
 func claimStore(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.StoreClaim, error) {
-	claimed, forgotten, err := n.Backups(inside.Key{}).Claim(ctx)
-	return &adminapi.StoreClaim{Claimed: claimed, Forgotten: forgotten}, err
+	return n.Backups(inside.Key{}).Claim(ctx)
+}
+
+type recoverHandler = func(context.Context, adminapi.RecoverRequest) (*adminapi.RecoverPlan, error)
+
+// namingBackup adds to the plan of a recovery the point from which lost records can be restored.
+func namingBackup(a *Admin, plan recoverHandler) recoverHandler {
+	return whenReady(a,
+		func(ctx context.Context, n *cluster.Node, req adminapi.RecoverRequest) (*adminapi.RecoverPlan, error) {
+			_, before, _ := lookup.RangeNamed(n.State(), req.RangeRequest) // the plan reports an unknown range
+			out, err := plan(ctx, req)
+			if err == nil && before != nil {
+				out.Backup = n.Backups(inside.Key{}).LastCopy(ctx, before, out.Applied)
+			}
+			return out, err
+		})
 }
 
 func purgeTopic(ctx context.Context, n *cluster.Node, req adminapi.TopicRequest) (*adminapi.Purged, error) {
@@ -132,6 +157,11 @@ func backupProblems(st *fsm.State, settings archive.Settings, waited time.Durati
 	case waited > 3*settings.Interval+30*time.Second:
 		add(kind.BackupFailing, "no backup was completed for "+phrase.Roughly(waited),
 			"the store may be too slow: see vtopctl store status and vtopctl store check")
+	}
+	if others := otherStores(st); len(others) > 0 && b.Failure == "" {
+		add(kind.BackupFailing, fmt.Sprintf("%s cannot find the last backup, such as %s: %s",
+			phrase.Counted(len(others), "node"), others[0].Node, others[0].Error),
+			"give all nodes the same --store, and run vtopctl backup now; until then, their records stay on the disks")
 	}
 	if b.Stuck != "" {
 		add(kind.BackupsKept, "expired backups are not deleted: "+b.Stuck, "resolve that soon, or the store keeps growing")

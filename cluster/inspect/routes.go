@@ -97,7 +97,7 @@ func (a *Admin) handleRepairs(mux *adminapi.Server) {
 		func(ctx context.Context, n *cluster.Node, req adminapi.SealRequest) (*adminapi.SealResult, error) {
 			return seal(ctx, n, req)
 		}))
-	adminapi.RecoverRange.Handle(mux, planning(a, ofTopic, (*planner.Planner).RecoverRange))
+	adminapi.RecoverRange.Handle(mux, namingBackup(a, planning(a, ofTopic, (*planner.Planner).RecoverRange)))
 	adminapi.SubmitRepairs.Handle(mux, planning(a, ofTopic, (*planner.Planner).SubmitRepairs))
 	adminapi.ListRepairs.Handle(mux, whenReady(a, listRepairs))
 	adminapi.GetRepair.Handle(mux, whenReady(a, getRepair))

@@ -121,6 +121,7 @@ func drawRecover(w io.Writer, p *adminapi.RecoverPlan) {
 		return row{v.Node, v.ReplicaID, v.Alive, v.State, v.LogEnd, v.Reason}
 	})
 	drawReasons(w, "warnings:", p.Warnings)
+	drawRangeBackup(w, p)
 	if p.Applied {
 		fmt.Fprintf(w, "to add replicas again: vtopctl repair %s --node NODE\n", p.Range)
 	}

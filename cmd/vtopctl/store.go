@@ -20,8 +20,9 @@ settings. If the keys may read the bucket's lifecycle rules, it also looks for r
 
 Exit codes: 0 all is well, 1 a check failed, 2 usage error or no response, 3 refused: the cluster takes no backups.`
 
-const storeClaimHelp = `Accepts the store as it is. Unknown points with this cluster's id become its own, and expire like the others. Points
-that the store lacks are forgotten. Stop any copy of this cluster first, or give it another store.`
+const storeClaimHelp = `Accepts the store as it is. Unknown points with this cluster's id become its own. They may have records that the
+cluster has lost, so they stay for all of --backup-keep from now, and the last one is named. Points that the store lacks
+are forgotten. Stop any copy of this cluster first, or give it another store.`
 
 func storeCommand(o *options) *cobra.Command {
 	check := &cobra.Command{
@@ -31,10 +32,7 @@ func storeCommand(o *options) *cobra.Command {
 		},
 	}
 	claim := showCommand(o, "claim", "Accept a new store, or one that a copy of this cluster has used",
-		adminapi.ClaimStore, func(w io.Writer, c *adminapi.StoreClaim) {
-			fmt.Fprintf(w, "claimed %s, and forgot %d that the store lacks\n", display.Counted(int64(c.Claimed), "point"),
-				c.Forgotten)
-		})
+		adminapi.ClaimStore, drawClaim)
 	claim.Long = storeClaimHelp
 	return parentCommand("store", "Check the bucket or directory that has the backups", check, claim,
 		showCommand(o, "status", "Show the store, the last backup and the last failure", adminapi.GetBackups, drawBackups))
@@ -79,6 +77,10 @@ func drawBackups(w io.Writer, b *adminapi.Backups) {
 			display.Size(p.Bytes))
 	}
 	note("last complete point", last)
+	drawBeforeLosses(w, b.BeforeLosses)
+	for _, n := range b.OtherStores {
+		note(n.Node+" cannot find the last point", n.Error)
+	}
 	if b.Running {
 		fmt.Fprintln(w, backupProgress(b))
 	}

@@ -92,6 +92,7 @@ func (o *recoverOptions) run(ctx context.Context, out io.Writer, log hclog.Logge
 	if ids, _ := m.State.TransactionCount(); ids > 0 {
 		drawTransactions(out, r, m.LastIndex)
 	}
+	o.node.drawBackups(ctx, out, m.State)
 	var id *tlsid.Identity
 	if o.node.tls.Cert != "" {
 		if id, err = tlsid.Load(o.node.tls); err != nil {

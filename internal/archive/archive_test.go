@@ -52,7 +52,7 @@ func TestFrame_EveryChangedByteIsDamage(t *testing.T) {
 
 func TestFrame_ANewerVersionIsNotDamage(t *testing.T) {
 	b := appendFrame(nil, pointMagic, firstVersion, nil)[:frameHead]
-	b[11] = tieredVersion + 1
+	b[11] = lastVersion + 1
 	sum := blake3.Sum256(b)
 	if _, err := readFrame(bytes.NewReader(append(b, sum[:]...)), pointMagic); !errors.Is(err,
 		feature.ErrNewer) || Lost(err) {

@@ -34,7 +34,7 @@ func TestPoint_HasTheFieldsOfItsVersion(t *testing.T) {
 	for _, typ := range []reflect.Type{reflect.TypeFor[Summary](), reflect.TypeFor[Point](), reflect.TypeFor[fsm.User]()} {
 		visit(typ)
 	}
-	if want, err := os.ReadFile(fmt.Sprint(storedDir, "/fields-", tieredVersion)); got.String() != string(want) {
+	if want, err := os.ReadFile(fmt.Sprint(storedDir, "/fields-", lastVersion)); got.String() != string(want) {
 		t.Errorf("a new field needs a new version (%v). The fields are:\n%s", err, &got)
 	}
 }

@@ -23,8 +23,11 @@ const (
 	maxBody                               = 1 << 30
 )
 
-// The versions of a frame. Only a point with tiered segments has the second, so that older builds read all others.
-const firstVersion, tieredVersion = 1, 2
+// The versions of a frame. A point has the lowest that has its fields, so that older builds read as many as possible.
+const (
+	firstVersion, tieredVersion, outlivedVersion = 1, 2, 3
+	lastVersion                                  = outlivedVersion
+)
 
 func appendFrame(b []byte, magic string, version uint32, body []byte) []byte {
 	start := len(b)
@@ -52,8 +55,8 @@ func readFrame(r io.Reader, magic string) ([]byte, error) {
 	if blake3.Sum256(b[:end]) != [hashSize]byte(b[end:]) {
 		return nil, fmt.Errorf("%w: the hash does not match", vtop.ErrDamaged)
 	}
-	if found := binary.BigEndian.Uint32(b[8:]); found < firstVersion || found > tieredVersion {
-		return nil, fmt.Errorf("it %w", feature.NewerFormat(found, tieredVersion))
+	if found := binary.BigEndian.Uint32(b[8:]); found < firstVersion || found > lastVersion {
+		return nil, fmt.Errorf("it %w", feature.NewerFormat(found, lastVersion))
 	}
 	return b[frameHead:end], nil
 }

@@ -32,11 +32,23 @@ func ListPoints(ctx context.Context, store objstore.Store, cluster vtop.ClusterI
 		}
 		keys = append(keys, more...)
 	}
-	slices.SortFunc(keys, func(a, b PointKey) int {
-		return cmp.Or(cmp.Compare(a.At, b.At),
-			cmp.Compare(a.Index, b.Index))
-	})
+	slices.SortFunc(keys, ByTime)
 	return keys, nil
+}
+
+// ByTime orders points, oldest first.
+func ByTime(a, b PointKey) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Index, b.Index)) }
+
+// LastOf returns the last of some points, and then the last complete one if that is another.
+func LastOf[P any](points []P, partial func(P) bool) (last []P) {
+	for _, p := range slices.Backward(points) {
+		if !partial(p) {
+			return append(last, p)
+		} else if len(last) == 0 {
+			last = append(last, p)
+		}
+	}
+	return last
 }
 
 // listParsed returns the keys of the finished objects in a folder that parse accepts, each once.

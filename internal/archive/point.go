@@ -35,6 +35,8 @@ type Point struct {
 	// Users names all users. Credentials is empty unless the cluster had a key to encrypt them with.
 	Users       []string `cbor:"11,keyasint,omitempty"`
 	Credentials []byte   `cbor:"12,keyasint,omitempty"`
+	// Outlived are purges that don't apply to the point, although its index is not above theirs.
+	Outlived []Purge `cbor:"13,keyasint,omitempty"`
 }
 
 // Topic is one topic of a point.

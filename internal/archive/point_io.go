@@ -34,6 +34,9 @@ func (p *Point) Encode() ([]byte, error) {
 		version = tieredVersion
 		break
 	}
+	if len(p.Outlived) > 0 {
+		version = outlivedVersion
+	}
 	return appendFrame(appendFrame(nil, summaryMagic, firstVersion, head), pointMagic, version, body), err
 }
 
@@ -61,11 +64,16 @@ func WriteAndCompare(ctx context.Context, store objstore.Store, key string, obje
 //
 // Errors: objstore.ErrNotFound, vtop.ErrDamaged, feature.ErrNewer, the store's.
 func ReadPoint(ctx context.Context, store objstore.Store, key PointKey) (*Point, error) {
-	p, err := readAt(ctx, store, key, decodePoint)
+	p, err := ReadUnpurged(ctx, store, key)
 	if err != nil {
 		return nil, err
 	}
 	return p, p.dropPurged(ctx, store)
+}
+
+// ReadUnpurged is ReadPoint with the purged topics, whose objects may be gone.
+func ReadUnpurged(ctx context.Context, store objstore.Store, key PointKey) (*Point, error) {
+	return readAt(ctx, store, key, decodePoint)
 }
 
 func readAt[T interface{ Key() PointKey }](ctx context.Context, store objstore.Store, key PointKey,

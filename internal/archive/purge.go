@@ -14,9 +14,9 @@ import (
 // Purge removes a topic from all points of a cluster up to a Raft index. Points never change, so it is an empty object
 // of its own, which ReadPoint applies.
 type Purge struct {
-	Cluster vtop.ClusterID
-	Topic   vtop.TopicID
-	Index   uint64
+	Cluster vtop.ClusterID `cbor:"1,keyasint,omitempty"`
+	Topic   vtop.TopicID   `cbor:"2,keyasint,omitempty"`
+	Index   uint64         `cbor:"3,keyasint,omitempty"`
 }
 
 // PurgesFolder has the purges of a cluster.
@@ -51,6 +51,7 @@ func ListPurges(ctx context.Context, store objstore.Store, cluster vtop.ClusterI
 // dropPurged removes the purged topics from Contents.
 func (p *Point) dropPurged(ctx context.Context, store objstore.Store) error {
 	purges, err := ListPurges(ctx, store, p.Cluster)
+	purges = slices.DeleteFunc(purges, func(purge Purge) bool { return slices.Contains(p.Outlived, purge) })
 	p.Contents = slices.DeleteFunc(p.Contents, func(t Topic) bool {
 		return slices.ContainsFunc(purges, func(by Purge) bool { return by.Topic == t.ID && by.Index >= p.Index })
 	})

@@ -181,8 +181,8 @@ func TestStore_AnEmptyOneNeedsAClaim(t *testing.T) {
 	_, err := n.Backups(inside.Key{}).Purge(t.Context(), "orders")
 	contains(t, fmt.Sprint(err), "none of this cluster's points")
 	contains(t, n.Backups(inside.Key{}).Check(t.Context(), nil).Disagreement, "none of this cluster's points")
-	if _, forgotten, err := n.Backups(inside.Key{}).Claim(t.Context()); forgotten == 0 || err != nil {
-		t.Fatalf("forgot %d points: %v", forgotten, err)
+	if forgotten := must(n.Backups(inside.Key{}).Claim(t.Context())).Forgotten; forgotten == 0 {
+		t.Fatal("the claim forgot no point")
 	}
 	n.backUp()
 	s.wantValues("orders", "a")

@@ -130,8 +130,8 @@ func TestSweep_DeletesNothingWhileAKeptPointIsMissing(t *testing.T) {
 	}
 	n.awaitStuck("store claim")
 	s.awaitKeys("-slice", 1)
-	if _, forgotten, err := n.Backups(inside.Key{}).Claim(t.Context()); forgotten != len(points) || err != nil {
-		t.Fatalf("forgot %d of %d points: %v", forgotten, len(points), err)
+	if forgotten := must(n.Backups(inside.Key{}).Claim(t.Context())).Forgotten; forgotten != len(points) {
+		t.Fatalf("forgot %d of %d points", forgotten, len(points))
 	}
 	s.awaitKeys("-slice", 0)
 }
@@ -144,8 +144,8 @@ func TestClaim_MorePointsThanTheMetadataLists(t *testing.T) {
 		must(0, objstore.PutBytes(t.Context(), s, p.Key().String(), must(p.Encode())))
 	}
 	n.awaitStuck("Stop any copy")
-	if claimed, _, err := n.Backups(inside.Key{}).Claim(t.Context()); claimed != limits.Points+1 || err != nil {
-		t.Fatalf("claimed %d points: %v", claimed, err)
+	if c := must(n.Backups(inside.Key{}).Claim(t.Context())); c.Claimed != limits.Points+1 || c.Last == nil {
+		t.Fatalf("the claim is %+v", c)
 	}
 	s.awaitKeys("/points/1970", 0)
 }

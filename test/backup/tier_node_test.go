@@ -202,7 +202,7 @@ func TestTier_AnUndeletedTopicKeepsWhatItBorrows(t *testing.T) {
 	n.remove(former)
 	must(n.undelete(adminapi.UndeleteRequest{Topic: "old"}))
 	n.awaitTrouble("AccessDenied")
-	_, _, err := n.Backups(inside.Key{}).Claim(t.Context()) // a young process refuses any purge
+	_, err := n.Backups(inside.Key{}).Claim(t.Context()) // a young process refuses any purge
 	must(0, err)
 	_, err = n.Backups(inside.Key{}).Purge(t.Context(), "old")
 	refused(t, err, "still needs")
@@ -276,7 +276,7 @@ func TestTier_APurgeSparesWhatADeletedTopicHasBorrowed(t *testing.T) {
 	must(0, n.restore(adminapi.RestoreRequest{Topics: []string{"old"}, As: "copy"}))
 	n.remove(n.rangeOf("copy"))
 	n.remove(r)
-	_, _, err := n.Backups(inside.Key{}).Claim(t.Context())
+	_, err := n.Backups(inside.Key{}).Claim(t.Context())
 	must(0, err)
 	_, err = n.Backups(inside.Key{}).Purge(t.Context(), "old")
 	refused(t, err, "copy/0", "purge that topic first")
@@ -311,7 +311,7 @@ func TestTier_StopsWhileTheStoreLacksAPoint(t *testing.T) {
 	if n.awaitTrouble("store claim"); n.State().TieredCount() > 0 {
 		t.Error("a segment is tiered")
 	}
-	_, _, err := n.Backups(inside.Key{}).Claim(t.Context())
+	_, err := n.Backups(inside.Key{}).Claim(t.Context())
 	must(0, err)
 	n.awaitTiered(r, 1)
 }
@@ -345,9 +345,9 @@ func TestTier_ALostStoreIsNeitherRestoredNorClaimed(t *testing.T) {
 	for _, key := range s.keys("") {
 		must(0, s.Delete(t.Context(), key))
 	}
-	_, _, err := n.Backups(inside.Key{}).Claim(t.Context())
+	_, err := n.Backups(inside.Key{}).Claim(t.Context())
 	refused(t, err, "only copy", "old/0")
 	must(n.Engine().DeleteRecords(t.Context(), r, 1))
-	_, _, err = n.Backups(inside.Key{}).Claim(t.Context())
+	_, err = n.Backups(inside.Key{}).Claim(t.Context())
 	must(0, err)
 }

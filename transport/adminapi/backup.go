@@ -18,6 +18,10 @@ type Backups struct {
 	Points       []Point `json:"points"`
 	Last         *Point  `json:"last,omitempty"`
 	LastComplete *Point  `json:"last_complete,omitempty"`
+	// BeforeLosses has the last and the last complete point before each recent loss of records, the latest loss first.
+	BeforeLosses []Point `json:"before_losses,omitempty"`
+	// OtherStores has the nodes that have not found the last point in their own store.
+	OtherStores []NodeStoreCheck `json:"other_stores,omitempty"`
 	// Running says that a backup is being taken. It has uploaded UploadedBytes, and at least WaitingBytes are left.
 	Running       bool  `json:"running"`
 	UploadedBytes int64 `json:"uploaded_bytes"`
@@ -44,6 +48,23 @@ type Point struct {
 	// State is complete or partial. StaleRanges counts the ranges that make the point partial.
 	State       string `json:"state"`
 	StaleRanges int32  `json:"stale_ranges"`
+	// Hold is set while the point is kept because it may have the only copy of records.
+	Hold *PointHold `json:"hold,omitempty"`
+}
+
+// PointHold says that a point is not deleted before Until. Reason is what happened at the time Since.
+type PointHold struct {
+	Since  time.Time `json:"since"`
+	Until  time.Time `json:"until"`
+	Reason string    `json:"reason"`
+}
+
+// RangeBackup names a point that has the offsets of a range from From (inclusive) to To (exclusive). Both are Unknown if
+// the store has not answered.
+type RangeBackup struct {
+	Point Point `json:"point"`
+	From  int64 `json:"from"`
+	To    int64 `json:"to"`
 }
 
 // PointRequested is the response to RequestPoint. The requested point is the first with a higher index.
@@ -70,6 +91,11 @@ type NodeStoreCheck struct {
 type StoreClaim struct {
 	Claimed   int `json:"claimed"`
 	Forgotten int `json:"forgotten"`
+	// Expired counts the claimed points that are not kept, because they were too many.
+	Expired int `json:"expired,omitempty"`
+	// Last is the newest claimed point, and LastComplete the newest that is not partial.
+	Last         *Point `json:"last,omitempty"`
+	LastComplete *Point `json:"last_complete,omitempty"`
 }
 
 // Purged counts the objects that a purge has deleted.

@@ -46,6 +46,8 @@ type RecoverPlan struct {
 	Voters []RecoverVoter `json:"voters"`
 	// Warnings lists checks that could not be made, and better choices for From.
 	Warnings []Reason `json:"warnings"`
+	// Backup is the point that has the most records of the range, if any has some.
+	Backup *RangeBackup `json:"backup,omitempty"`
 	// Applied is false in a dry run.
 	Applied bool `json:"applied"`
 	// Epoch is the first epoch after the recovery. It is set if Applied is true.

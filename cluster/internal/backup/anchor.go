@@ -2,8 +2,6 @@ package backup
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
@@ -29,17 +27,9 @@ func (u *uploader) findAnchor(ctx context.Context, o *order) error {
 	if u.anchored.Load() == o.Index {
 		return nil
 	}
-	body, err := u.Store.Get(ctx, o.Anchor, 0, 1)
-	if errors.Is(err, objstore.ErrNotFound) {
-		err = u.notShared()
-	}
-	if err != nil {
+	if err := u.lookFor(ctx, o.Anchor); err != nil {
 		return storeError{err}
 	}
 	u.anchored.Store(o.Index)
-	return body.Close()
-}
-
-func (c *Config) notShared() error {
-	return fmt.Errorf("its store %s lacks an object that another node has written: all nodes need the same store", c.URL)
+	return nil
 }

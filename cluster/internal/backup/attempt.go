@@ -51,6 +51,10 @@ func (a *attempt) run(ctx context.Context, before *fsm.State) (_ *archive.Point,
 	if a.stock, err = takeStock(ctx, a.Config, before); err != nil {
 		return nil, err
 	}
+	purges, err := archive.ListPurges(ctx, a.Store, a.cluster())
+	if err != nil {
+		return nil, err
+	}
 	removeAnchor, err := a.placeAnchor(ctx, before)
 	if err != nil {
 		return nil, err
@@ -73,6 +77,11 @@ func (a *attempt) run(ctx context.Context, before *fsm.State) (_ *archive.Point,
 		err = a.addRecords(ctx, st, p)
 	}
 	if err != nil {
+		return nil, err
+	}
+	outlive(p, purges, st.Cluster().Level)
+	summarize(p, a.Machine.State())
+	if err := a.holdIfShorter(ctx, p); err != nil {
 		return nil, err
 	}
 	a.stock = nil // frees its memory
@@ -132,7 +141,6 @@ func (a *attempt) addRecords(ctx context.Context, st *fsm.State, p *archive.Poin
 
 // finish writes the point, once the store lists all its objects.
 func (a *attempt) finish(ctx context.Context, p *archive.Point) error {
-	summarize(p, a.Machine.State())
 	object, err := p.Encode()
 	if err != nil {
 		return err
@@ -150,7 +158,8 @@ func (a *attempt) finish(ctx context.Context, p *archive.Point) error {
 	if err := archive.WriteAndCompare(ctx, a.Store, p.Key().String(), object); err != nil {
 		return err
 	}
-	if err := a.propose(ctx, &fsm.EndPoint{Point: p.Point, Failure: whyPartial(p)}); err != nil {
+	end := &fsm.EndPoint{Point: p.Point, Failure: whyPartial(p), Views: a.askForViews(ctx, p.Key().String())}
+	if err := a.propose(ctx, end); err != nil {
 		return fmt.Errorf("finish the point: %w", err)
 	}
 	return nil

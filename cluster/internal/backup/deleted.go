@@ -52,8 +52,9 @@ func (a *attempt) dropBackedUp(ctx context.Context, p *archive.Point) (all bool)
 		complete[t.Name] = t.Complete() && !a.undecided[t.ID]
 	}
 	all = true
-	for t := range a.Machine.State().HiddenTopics() {
-		dropped := complete[t.Name] &&
+	st := a.Machine.State()
+	for t := range st.HiddenTopics() {
+		dropped := complete[t.Name] && !hasOtherStore(st, t.ID) &&
 			a.propose(ctx, &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index, Point: p.ID}) == nil
 		all = all && (dropped || t.Deletion.Index > p.Index)
 	}

@@ -36,10 +36,10 @@ func TestWhyNotWait_ForADayOrUntilADiskIsFull(t *testing.T) {
 // Thinning would keep only the first point of that day.
 func TestExpired_KeepsTheLastPointOfADeletedTopic(t *testing.T) {
 	b := fsm.Backups{Points: []fsm.Point{{ID: 1, At: 1}, {ID: 2, At: 2}, {ID: 3, At: 3}}, Final: []uint64{2}}
-	if gone := expired(b, time.UnixMilli(0).Add(6*day), 7*day); len(gone) != 1 || gone[0] != 3 {
+	if gone := expired(b, nil, time.UnixMilli(0).Add(6*day), 7*day); len(gone) != 1 || gone[0] != 3 {
 		t.Errorf("after 6 of 7 days, %v expire, want only 3", gone)
 	}
-	if gone := expired(b, time.UnixMilli(0).Add(8*day), 7*day); len(gone) != 3 {
+	if gone := expired(b, nil, time.UnixMilli(0).Add(8*day), 7*day); len(gone) != 3 {
 		t.Errorf("after 8 of 7 days, %v expire, want all", gone)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// order is the request of transport.BackUp. Either Segment or Cut is set.
+// order is the request of transport.BackUp. One of Segment, Cut and Look is set.
 type order struct {
 	Range vtop.Range `cbor:"1,keyasint"`
 	// Index is a Raft index that the receiver applies first, and puts into the keys.
@@ -23,6 +23,8 @@ type order struct {
 	Cut     *cutOrder       `cbor:"4,keyasint,omitempty"`
 	// Anchor is a key that the receiver's store must have.
 	Anchor string `cbor:"5,keyasint,omitempty"`
+	// Look only asks for the anchor. It needs the feature StoreViews.
+	Look bool `cbor:"6,keyasint,omitempty"`
 
 	// sameKey writes Segment under the key that it has. It is never sent.
 	sameKey bool
@@ -40,6 +42,8 @@ type result struct {
 	Store   bool   `cbor:"6,keyasint,omitempty"`
 	// End is not below the cut, and committed. It is also set after a failure, if it is known.
 	End vtop.Offset `cbor:"7,keyasint,omitempty"`
+	// OtherStore answers only Look: the node has no store, or one without the anchor.
+	OtherStore bool `cbor:"8,keyasint,omitempty"`
 }
 
 var (
@@ -133,6 +137,8 @@ func (s *Service) obey(ctx context.Context, o *order) *result {
 	case err != nil:
 	case s.Store == nil:
 		err = storeError{errNoStore}
+	case o.Look:
+		err = s.lookFor(ctx, o.Anchor)
 	case o.Segment != nil:
 		res.Segment, err = s.uploader.uploadSegment(ctx, o)
 	case o.Cut != nil:
@@ -143,7 +149,8 @@ func (s *Service) obey(ctx context.Context, o *order) *result {
 	if err == nil {
 		return res
 	}
-	res = &result{Failure: err.Error(), End: res.End, Store: errors.Is(err, errStore) && ctx.Err() == nil}
+	res = &result{Failure: err.Error(), End: res.End, Store: errors.Is(err, errStore) && ctx.Err() == nil,
+		OtherStore: o.Look && (s.Store == nil || errors.Is(err, errNotShared))}
 	for _, cause := range []error{errGone, storage.ErrNoSegment, storage.ErrWrongRoot, storage.ErrCompacted,
 		vtop.ErrOffsetOutOfRange} {
 		res.Gone = res.Gone || errors.Is(err, cause)

@@ -12,7 +12,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/internal/objstore"
 )
 
@@ -90,55 +89,6 @@ func setOf(lists ...[]uint64) map[uint64]bool {
 		set[id] = true
 	}
 	return set
-}
-
-// ErrNoClaim marks the refusal of a claim.
-var ErrNoClaim = errors.New("cannot claim the store")
-
-// Claim accepts the store as it is. Unknown points with this cluster's id become its own, and expire like the others.
-// Points that the store lacks are forgotten. It returns the numbers of both.
-func (s *Service) Claim(ctx context.Context) (claimed, forgotten int, _ error) {
-	before := s.Machine.State().Backups()
-	keys, err := archive.ListPoints(ctx, s.Store, s.cluster())
-	if err = cmp.Or(err, s.CatchUp(ctx)); err != nil {
-		return 0, 0, err
-	}
-	if tiered := ownTiered(s.Machine.State()); len(keys) == 0 && tiered != "" {
-		return 0, 0, fmt.Errorf("%w: the store is empty, but should have the only copy of records of %s. Check --store, and "+
-			"that its volume is mounted. If it is lost, first delete all tiered records, by turning tiering off", ErrNoClaim,
-			tiered)
-	}
-	b, cmd := s.Machine.State().Backups(), new(fsm.UpdatePoints)
-	for _, p := range before.Points {
-		if !slices.Contains(keys, archive.KeyOf(s.cluster(), p)) {
-			cmd.Forget = append(cmd.Forget, p.ID)
-		}
-	}
-	unknown := foreign(before, foreign(b, keys))
-	if len(b.Points)+len(unknown) > limits.Points-crowded { // the metadata cannot list them all until the next sweep
-		if cmd.Expire, err = s.expiredWith(b, unknown); err != nil {
-			return 0, 0, err
-		}
-	}
-	summaries, err := archive.ReadSummaries(ctx, s.Store, foreign(fsm.Backups{Expired: cmd.Expire}, unknown))
-	if err != nil {
-		return 0, 0, err
-	}
-	for _, p := range summaries {
-		cmd.Claim = append(cmd.Claim, p.Point)
-	}
-	s.claimed.Store(true)
-	return len(unknown), len(cmd.Forget), s.propose(ctx, cmd)
-}
-
-// expiredWith returns the points that would expire if the cluster had some more.
-func (s *Service) expiredWith(b fsm.Backups, more []archive.PointKey) ([]uint64, error) {
-	clock, err := s.Clock.Expiry()
-	b.Points = slices.Clone(b.Points)
-	for _, key := range more {
-		b.Points = append(b.Points, key.Point())
-	}
-	return expired(b, clock.Now, s.Keep), err
 }
 
 // isDisagreement reports whether the text of an error comes from comparing the store's list with the metadata.

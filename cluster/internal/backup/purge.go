@@ -1,14 +1,17 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // ErrNoPurge marks the refusal of a purge.
@@ -18,7 +21,7 @@ var ErrNoPurge = errors.New("cannot purge")
 // is interrupted, a repeat or a sweep deletes the rest.
 func (s *Service) Purge(ctx context.Context, name string) (total Deleted, _ error) {
 	purges, st, err := s.findPurges(ctx, name)
-	if err == nil && len(hiddenAs(st, name)) > 0 { // only after the checks, because a refused purge changes nothing
+	for err == nil && len(hiddenAs(st, name)) > 0 { // only after the checks, because a refused purge changes nothing
 		for _, t := range hiddenAs(st, name) {
 			if err := s.propose(ctx, &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index}); err != nil {
 				return total, fmt.Errorf("remove %s: %w", t.Name, err)
@@ -26,13 +29,13 @@ func (s *Service) Purge(ctx context.Context, name string) (total Deleted, _ erro
 		}
 		purges, st, err = s.findPurges(ctx, name)
 	}
+	if err == nil {
+		err = s.writePurges(ctx, purges, name)
+	}
 	if err != nil {
 		return total, err
 	}
 	for _, purge := range purges {
-		if err := purge.Write(ctx, s.Store); err != nil {
-			return total, err
-		}
 		deleted, err := deleteWhere(ctx, s.Store, archive.SegmentsFolder(s.cluster())+"/"+purge.Topic.String(),
 			func(key string) bool { return dead(st, nil, []archive.Purge{purge}, key) })
 		if err != nil {
@@ -41,6 +44,47 @@ func (s *Service) Purge(ctx context.Context, name string) (total Deleted, _ erro
 		total = Deleted{total.Objects + deleted.Objects, total.Bytes + deleted.Bytes}
 	}
 	return total, nil
+}
+
+// writePurges stores purges, and then looks for restores again. A restore reads the purges after it has begun, so one of
+// the two always sees the other.
+func (s *Service) writePurges(ctx context.Context, purges map[vtop.TopicID]archive.Purge, name string) error {
+	earlier, err := archive.ListPurges(ctx, s.Store, s.cluster())
+	if err != nil {
+		return err
+	}
+	for id, purge := range purges {
+		for slices.Contains(earlier, purge) { // a point may have outlived that one
+			purge.Index++
+		}
+		if purges[id] = purge; err == nil {
+			err = purge.Write(ctx, s.Store)
+		}
+	}
+	if err = cmp.Or(err, s.CatchUp(ctx)); err == nil && lends(s.Machine.State(), purges) {
+		return fmt.Errorf("the points no longer have %q, but a restore has begun meanwhile and may need its objects. Purge "+
+			"again when vtopctl status mentions neither a restore nor a copy of tiered records", name)
+	}
+	return err
+}
+
+// outlive exempts a new point from the purges of its topics that were in the store before it began. Those are from
+// another history, whose Raft indexes can be above this one's.
+func outlive(p *archive.Point, earlier []archive.Purge, level fsm.Level) {
+	for _, purge := range earlier {
+		i := slices.IndexFunc(p.Contents, func(t archive.Topic) bool { return t.ID == purge.Topic })
+		if i < 0 || purge.Index < p.Index {
+			continue
+		}
+		err := feature.Require(feature.OutlivedPurges, level, "a backup of a topic that was purged before a recovery")
+		if err == nil {
+			p.Outlived = append(p.Outlived, purge)
+			continue
+		}
+		for j := range p.Contents[i].Ranges {
+			p.Contents[i].Ranges[j].Stale = err.Error()
+		}
+	}
 }
 
 // findPurges plans the purges in a state that agrees with the store.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -130,6 +131,9 @@ func (s *scheduler) tidy(ctx context.Context, finished bool) {
 	} else if err == nil {
 		err = checkComplete(b, s.cluster(), points)
 	}
+	if isDisagreement(textOf(err)) && len(b.Points) > limits.Points-crowded {
+		s.expireWithoutDeleting(ctx, st)
+	}
 	stuck := ""
 	switch {
 	case err == nil && due:
@@ -143,5 +147,14 @@ func (s *scheduler) tidy(ctx context.Context, finished bool) {
 	}
 	if stuck != b.Stuck {
 		_ = s.propose(ctx, &fsm.UpdatePoints{Stuck: stuck}) // or after the next point
+	}
+}
+
+// expireWithoutDeleting keeps the list of points below its limit while the store waits for a claim. Otherwise the cluster
+// would forget its oldest points, and the claim could not tell them from those of another history.
+func (s *scheduler) expireWithoutDeleting(ctx context.Context, st *fsm.State) {
+	if clock, err := s.Clock.Expiry(); err == nil {
+		cmd := &fsm.UpdatePoints{Expire: s.expiredIn(st, clock.Now), Stuck: st.Backups().Stuck}
+		_ = s.propose(ctx, cmd) // or after the next point
 	}
 }

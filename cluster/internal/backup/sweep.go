@@ -54,10 +54,7 @@ func (s sweep) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	gone := expired(s.st.Backups(), clock.Now, s.Keep)
-	if r := s.st.Restore(); r.Running() {
-		gone = slices.DeleteFunc(gone, func(id uint64) bool { return id == r.Point.ID })
-	}
+	gone := s.expiredIn(s.st, clock.Now)
 	referenced, err := s.referenced(ctx, gone)
 	if err == nil {
 		err = s.deletePoints(ctx, gone)
@@ -65,10 +62,10 @@ func (s sweep) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// A restore can have borrowed from a point before that expired.
-	addTiered(referenced, s.cluster(), s.st.TieredSegments())
-	addTiered(referenced, s.cluster(), s.Machine.State().TieredSegments())
 	purges, err := archive.ListPurges(ctx, s.Store, s.cluster())
+	if err == nil {
+		err = s.addBorrowed(ctx, referenced)
+	}
 	if err != nil {
 		return err
 	}
@@ -78,6 +75,26 @@ func (s sweep) run(ctx context.Context) error {
 		s.Log.Info("deleted expired backups", "points", len(gone), "objects", deleted.Objects, "bytes", deleted.Bytes)
 	}
 	return cmp.Or(err, s.forgetPurges(ctx), s.deleteOldProbes(ctx, clock.Now))
+}
+
+// addBorrowed adds the tiers, and what a running restore may add to them. A restore can have begun from a point just
+// before that expired or was purged. A later one finds its point or topic gone.
+func (s sweep) addBorrowed(ctx context.Context, referenced archive.Inventory) error {
+	if err := s.CatchUp(ctx); err != nil {
+		return err
+	}
+	now := s.Machine.State()
+	addTiered(referenced, s.cluster(), s.st.TieredSegments())
+	addTiered(referenced, s.cluster(), now.TieredSegments())
+	r := now.Restore()
+	if !r.Running() || r.Source != s.cluster() || !now.Backups().Keeps(r.Point.ID) {
+		return nil // such a restore cannot borrow from the cluster's folder
+	}
+	p, err := archive.ReadUnpurged(ctx, s.Store, archive.KeyOf(r.Source, r.Point))
+	if err == nil {
+		addTiered(referenced, p.Cluster, p.Tiered())
+	}
+	return err
 }
 
 // deletePoints lets points expire, and then deletes them and all other points that are not kept.

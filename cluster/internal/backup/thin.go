@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -15,16 +14,22 @@ const (
 	maxRecent = 120
 )
 
+// expiredIn returns the expired points of a state, except that of a running restore.
+func (c *Config) expiredIn(st *fsm.State, now time.Time) []uint64 {
+	return slices.DeleteFunc(expired(st.Backups(), HoldsOf(st), now, c.Keep),
+		func(id uint64) bool { return st.Restore().Running() && id == st.Restore().Point.ID })
+}
+
 // expired returns the ids of the points that are no longer kept. The last one and the last complete one stay. The
-// last point of a deleted topic is not thinned.
-func expired(b fsm.Backups, now time.Time, keep time.Duration) (ids []uint64) {
+// last point of a deleted topic is not thinned, and neither is a held one.
+func expired(b fsm.Backups, holds Holds, now time.Time, keep time.Duration) (ids []uint64) {
 	type period struct {
 		length time.Duration
 		number int64
 		// Partial points are thinned separately: during a long outage of one range, the others are only in them.
 		partial bool
 	}
-	points := slices.SortedStableFunc(slices.Values(b.Points), func(a, b fsm.Point) int { return cmp.Compare(a.At, b.At) })
+	points := byTime(b.Points)
 	covered := map[period]bool{}
 	for i, p := range points {
 		age := now.Sub(time.UnixMilli(p.At))
@@ -37,7 +42,8 @@ func expired(b fsm.Backups, now time.Time, keep time.Duration) (ids []uint64) {
 		covered[in] = covered[in] || first
 		recent := age <= min(allFor, keep) && len(points)-i <= maxRecent
 		final := age <= keep && slices.Contains(b.Final, p.ID)
-		if !first && !recent && !final && p.ID != b.Complete.ID && p.ID != b.Last.ID {
+		held := holds.until(p, keep).After(now)
+		if !first && !recent && !final && !held && p.ID != b.Complete.ID && p.ID != b.Last.ID {
 			ids = append(ids, p.ID)
 		}
 	}

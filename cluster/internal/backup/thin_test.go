@@ -18,7 +18,7 @@ func TestExpired_ThinsByAge(t *testing.T) {
 		now = now.Add(5 * time.Minute)
 		b.Last = fsm.Point{ID: id + 1, At: now.UnixMilli()}
 		b.Points = append(b.Points, b.Last)
-		for _, gone := range expired(b, now, 7*day) {
+		for _, gone := range expired(b, nil, now, 7*day) {
 			b.Points = slices.DeleteFunc(b.Points, func(p fsm.Point) bool { return p.ID == gone })
 		}
 	}
@@ -39,7 +39,19 @@ func TestExpired_KeepsTheLastCompletePointAndThinsPartialOnes(t *testing.T) {
 	points := []fsm.Point{{ID: 1, At: at(9 * day)}, {ID: 2, At: at(8 * day)}, {ID: 3, At: at(4 * day), Stale: 1},
 		{ID: 4, At: at(4*day - time.Hour), Stale: 1}, {ID: 5, At: at(4*day - 2*time.Hour), Stale: 1}}
 	b := fsm.Backups{Points: points, Complete: points[1], Last: points[4]}
-	if gone := expired(b, time.UnixMilli(at(0)), 7*day); !slices.Equal(gone, []uint64{1, 4}) {
+	if gone := expired(b, nil, time.UnixMilli(at(0)), 7*day); !slices.Equal(gone, []uint64{1, 4}) {
 		t.Errorf("the points %v expire, want 1 and 4", gone)
+	}
+}
+
+// The cluster was down for ten days before it was recovered, so the hold counts from then.
+func TestExpired_AHeldPointStaysForAllOfKeepAfterTheLoss(t *testing.T) {
+	at := func(days time.Duration) int64 { return (days * day).Milliseconds() }
+	points := []fsm.Point{{ID: 1, At: at(100)}, {ID: 2, At: at(100) + 1}, {ID: 3, At: at(110)}}
+	b, holds := fsm.Backups{Points: points, Complete: points[2], Last: points[2]}, Holds{2: {ID: 2, Since: at(110)}}
+	for now, want := range map[int64][]uint64{at(117) - 1: {1}, at(117): {1, 2}} {
+		if gone := expired(b, holds, time.UnixMilli(now), 7*day); !slices.Equal(gone, want) {
+			t.Errorf("at %d, the points %v expire, want %v", now, gone, want)
+		}
 	}
 }

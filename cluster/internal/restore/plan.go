@@ -78,6 +78,7 @@ func (s *Service) Begin(ctx context.Context, req adminapi.RestoreRequest) (*admi
 		p.add(t, cmp.Or(req.As, name))
 		p.noteDeletion(name)
 	}
+	p.noteLosses()
 	return p.begin(ctx)
 }
 

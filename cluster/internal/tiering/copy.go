@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/objstore"
@@ -18,11 +19,13 @@ var errNoPoint = errors.New("the cluster has no backup yet")
 // one, so that the cluster gets all others.
 func (s *Service) copy(ctx context.Context, o offer) (failure error) {
 	st := s.Machine.State()
-	if rg, ok := st.Range(o.Range); !ok || rg.Lease.Holder != s.Self || rg.Tier.Borrowed == 0 {
+	rg, ok := st.Range(o.Range)
+	if !ok || rg.Lease.Holder != s.Self || rg.Tier.Borrowed == 0 {
 		return nil
 	}
-	if err := s.findLastPoint(ctx, st); errors.Is(err, errNoPoint) && st.Backups().Failure == "" {
-		return nil // it is about to take one
+	err := cmp.Or(s.findLastPoint(ctx, st), backup.CheckSeen(st, rg))
+	if (errors.Is(err, errNoPoint) || errors.Is(err, backup.ErrNotAsked)) && st.Backups().Failure == "" {
+		return nil // the next point ends that
 	} else if err != nil {
 		return err
 	}

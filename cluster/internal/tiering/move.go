@@ -1,6 +1,7 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +48,8 @@ type candidate struct {
 // move tiers the first segments of an offer.
 func (m *mover) move(ctx context.Context, o offer) (err error) {
 	st := m.Machine.State()
-	if rg, ok := st.Range(o.Range); !ok || rg.Lease.Epoch != o.Epoch {
+	rg, ok := st.Range(o.Range)
+	if !ok || rg.Lease.Epoch != o.Epoch {
 		return nil
 	}
 	if b := st.Backups(); backup.Disagrees(b) {
@@ -56,6 +58,11 @@ func (m *mover) move(ctx context.Context, o offer) (err error) {
 	point, sealed, err := m.lastPoint(ctx)
 	if err != nil {
 		return err
+	}
+	if unseen := backup.CheckSeen(st, rg); errors.Is(unseen, backup.ErrNotAsked) {
+		return m.askForPoint(ctx)
+	} else if unseen != nil {
+		return cmp.Or(m.askForPoint(ctx), unseen) // the nodes look again for each point
 	}
 	cmd, bytes := o.TierSegments, int64(0)
 	for _, seg := range st.SegmentsIn(o.Range, 0, o.until) {
@@ -121,7 +128,7 @@ func (m *mover) lastPoint(ctx context.Context) (uint64, map[segmentID]*candidate
 	return m.point, sealed, nil
 }
 
-// askForPoint is called for a segment that the last point lacks. It returns the failure of the backups, if any.
+// askForPoint is called for a segment that waits for a new point. It returns the failure of the backups, if any.
 func (m *mover) askForPoint(ctx context.Context) error {
 	b := m.Machine.State().Backups()
 	if b.Failure != "" {
