@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
@@ -158,11 +160,17 @@ func TestStored_ThisBuild(t *testing.T) {
 	produce(c, "tiered", "old")
 	awaitTier(c, "tiered")
 	produce(c, "tiered", "new")
+	createTopic(c, "outlived", 1)
+	s := openStore(t, dir, 0)
+	lostPurge := archive.Purge{Cluster: s.points()[0].Cluster, Topic: must(vtop.ParseUUID(must(c.TopicID("outlived")))),
+		Index: 1 << 40}
+	must(0, lostPurge.Write(ctx, s))
+	produce(c, "outlived", "again")
 	createTopic(c, "deleted", 1)
 	produce(c, "deleted", "last")
 	ctl(c, 0, "topic", "delete", "deleted")
 	awaitBackups(c, "its last point", func(b adminapi.Backups) bool { return len(b.DeletedTopics) == 0 })
-	if checkStored(t, openStore(t, dir, 0)); *record != "" && !t.Failed() {
+	if checkStored(t, s); *record != "" && !t.Failed() {
 		must(0, os.Mkdir(filepath.Join(storedDir, *record), 0o755)) // never replace a recorded store
 		must(0, os.CopyFS(filepath.Join(storedDir, *record), os.DirFS(dir)))
 	}

@@ -57,8 +57,11 @@ func TestStored_EveryVersionIsRestored(t *testing.T) {
 			ctl(c, 0, "restore", "--from", dir, "--topic", "deleted")
 			wantRecords(c, "deleted", "0:last")
 		}
-		if name == "store-2" {
+		if name >= "store-2" {
 			wantRecords(c, "tiered", "0:old 1:new")
+		}
+		if name >= "store-3" {
+			wantRecords(c, "outlived", "0:again")
 		}
 		destroy(c)
 	}

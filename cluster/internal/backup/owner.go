@@ -20,7 +20,7 @@ var (
 	errMissing = errors.New("the store lacks a point")
 	// errOtherStore keeps a mount point without its volume from filling the disk below it.
 	errOtherStore = errors.New("the store has none of this cluster's points. Check --store, and that its volume is " +
-		"mounted. To begin again in an empty store, run vtopctl store claim")
+		"mounted. If the points are lost, or to begin again in an empty store, run vtopctl store claim")
 )
 
 // settleTime is how long a cluster that may be a copy gives its original to write a point, before it deletes anything.
