@@ -17,8 +17,8 @@ import (
 //	              directories only if they find one. Epochs of new topics begin above the highest one used here. The
 //	              lease view refuses its ranges from now on. Open transactions lose its ranges and their pending offsets
 //	              for it, and can still commit. Its due markers are removed.
-//	              With Keep, the topic is hidden instead: it loses only its name, its offsets and its leases.
-//	              DropTopic does the rest
+//	              With Keep, the topic is hidden instead: it loses only its name, its offsets and its leases. From
+//	              level 10, pending offsets stay. DropTopic does the rest
 //	refused       CodeUnknownRange; CodeProtected
 //	a repeat      changes nothing and succeeds while the topic is hidden, or the tombstone exists
 type DeleteTopic struct {

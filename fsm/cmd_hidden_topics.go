@@ -9,13 +9,16 @@ import (
 )
 
 // hide is DeleteTopic with Keep. The leases end, so every write that is ever acknowledged is in the next leader's log,
-// and that leader accepts no more. Open transactions keep its ranges, so that their endings reach the log.
+// and that leader accepts no more. Open transactions keep its ranges, so that their endings reach the log, and from
+// level 10 their offsets.
 func (d *draft) hide(old *Topic, at int64) {
 	for group, o := range d.s.OffsetsOf(old.ID) {
 		d.s.hiddenOffsets.Set(&RestoredOffset{group, *o})
 	}
 	d.dropOffsetsOf(old.ID, at)
-	d.dropPendingOf(old.ID)
+	if !d.s.hidesPending() {
+		d.dropPendingOf(old.ID)
+	}
 	topic := *old
 	topic.Name, topic.Deletion = fmt.Sprint(old.Name, hiddenMark, d.index), &Deletion{Index: d.index, At: at}
 	d.rename(old, &topic, "the topic was deleted", at,
@@ -123,7 +126,7 @@ func (c *UndeleteTopic) apply(d *draft) Outcome {
 		r.LastEpoch = max(r.LastEpoch, d.s.firstEpoch) // another topic may have had the name meanwhile
 		r.RestoredIndex, r.RestoredEpoch = 0, r.LastEpoch
 	})
-	refusal = firstRefused(d.unhide(old), func(o *RestoredOffset) *Refusal { return d.restoreOffset(*o, c.At) })
+	refusal = firstRefused(d.unhide(old), func(o *RestoredOffset) *Refusal { return d.bringBack(o, c.At) })
 	if refusal != nil {
 		d.s = before
 	}

@@ -16,11 +16,12 @@ import (
 //	              the group exists or Header is set; the epoch of the group does not fall
 //	effect        per item: Delete removes the group with its members and offsets. Otherwise Header replaces the group's
 //	              header, and members and offsets are removed, added or replaced. Offsets of ranges that do not exist
-//	              are ignored, because deleting a topic removes its offsets, too
+//	              are ignored, because deleting a topic removes its offsets, too. From level 10, those of a hidden topic
+//	              are set aside for an undelete
 //	refused       CodeUnknownNode; CodeStaleIncarnation; per item: CodeStaleEpoch (another process holds the slot now);
 //	              CodeOvertaken (propose it again with a new sequence); CodeUnknownGroup; CodeConflict (the group's
 //	              epoch would fall, or a part is missing); CodeLimit; CodePendingOffsets (Delete); with Writer:
-//	              CodeUnknownProducer, CodeProducerFenced, CodeTransactionState
+//	              CodeUnknownProducer, CodeProducerFenced, CodeTransactionState, CodeUnknownRange
 //	a repeat      changes nothing and succeeds with a new sequence; with the old one it is refused with CodeOvertaken.
 //	              Only TransactionInit without a producer raises the epoch again
 //

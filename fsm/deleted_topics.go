@@ -41,7 +41,7 @@ func FormerName(name string) (former string, hidden bool) {
 type hiddenTables struct {
 	// hidden orders them by the index of their deletion.
 	hidden treeMap[uint64, vtop.TopicID]
-	// hiddenOffsets has what groups had committed for them, by range and group.
+	// hiddenOffsets has what groups have committed for them, by range and group.
 	hiddenOffsets tree[*RestoredOffset]
 }
 
@@ -88,7 +88,7 @@ func (s *State) DeletedTopics(name string) (all []*Tombstone) {
 	return all
 }
 
-// HiddenOffsets returns the offsets that groups had for a topic when it was hidden, by range and group.
+// HiddenOffsets returns the offsets that groups have committed for a hidden topic, by range and group.
 func (s *State) HiddenOffsets(topic vtop.TopicID) (offsets []*RestoredOffset) {
 	first := &RestoredOffset{GroupOffset: GroupOffset{Range: vtop.Range{Topic: topic}}}
 	s.hiddenOffsets.Ascend(first, func(o *RestoredOffset) bool {

@@ -253,6 +253,8 @@ func (d *draft) updateGroup(i *GroupItem, at int64) *Refusal {
 	for _, o := range i.PutOffsets {
 		if d.s.readable(o.Range) {
 			d.putOffset(c.group.ID, o, at)
+		} else if d.s.setsAside(o.Range) {
+			d.setAside(c.group.ID, o, at)
 		}
 		for _, older := range d.s.pendingAt(i.Group, o.Range) {
 			d.dropPending(older)

@@ -91,7 +91,8 @@ func (s *State) checkPendingOffsets() error {
 	for o := range all(s.txns.pending) {
 		t, open := s.txns.open.Get(o.Transaction)
 		_, exists := s.Group(o.Group)
-		if !open || !exists || !t.Open.HasSlot(GroupSlot(o.Group)) || !s.readable(o.Range) || o.LeaderEpoch < 0 ||
+		stored := s.readable(o.Range) || s.setsAside(o.Range)
+		if !open || !exists || !t.Open.HasSlot(GroupSlot(o.Group)) || !stored || o.LeaderEpoch < 0 ||
 			len(o.Metadata) > MaxOffsetMetadata {
 			return fmt.Errorf("invalid pending offset %+v; transaction is open: %t, group exists: %t", *o, open, exists)
 		}

@@ -13,6 +13,9 @@ func (d *draft) sendOffsets(i *GroupItem, at int64) *Refusal {
 	if !w.Implicit && (t.Open == nil || !t.Open.HasSlot(slot)) {
 		return refusef(CodeTransactionState, "group %q was not added to a transaction of %q", i.Group, w.ID)
 	}
+	if refusal := firstRefused(i.PutOffsets, d.s.admitsPending); refusal != nil {
+		return refusal
+	}
 	header := &GroupItem{Group: i.Group, Header: i.Header}
 	c, refusal := d.s.groupWith(header)
 	if refusal != nil {
@@ -61,6 +64,10 @@ func (d *draft) commitPending(o *PendingOffset, at int64) {
 		if other.Order < o.Order {
 			d.dropPending(other)
 		}
+	}
+	if d.s.setsAside(o.Range) {
+		d.setAside(o.Group, o.GroupOffset, at)
+		return
 	}
 	if old, ok := d.s.Offset(o.Group, o.Range); ok {
 		d.s.groups.bytes -= old.bytes()

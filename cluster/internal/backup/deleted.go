@@ -33,12 +33,15 @@ func hasHidden(st *fsm.State) bool {
 	return false
 }
 
-// undecidedTopics returns the topics that open transactions have.
+// undecidedTopics returns the topics for which open transactions have ranges or offsets.
 func undecidedTopics(st *fsm.State) map[vtop.TopicID]bool {
 	topics := map[vtop.TopicID]bool{}
 	for t := range st.OpenTransactions() {
 		for _, r := range t.Open.Ranges {
 			topics[r.Topic] = true
+		}
+		for o := range st.PendingOffsetsOf(t.ID) {
+			topics[o.Range.Topic] = true
 		}
 	}
 	return topics
