@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // FinishRestore creates everything that a restore brings, in one entry. So no client sees a topic without the offsets
@@ -114,7 +115,7 @@ func (r *restoring) addRange(in RestoredRange) *Refusal {
 	if !r.job.has(in.ID.Topic) || r.created[in.ID] != nil || last.Epoch > math.MaxInt32-2*skippedEpochs {
 		return refusef(CodeInvalid, "range %s is unexpected, or its epoch %d is too high", in.ID, last.Epoch)
 	}
-	if r.job.Source != r.s.cluster.ID { // clients may know later epochs of the source
+	if r.job.Source != r.s.cluster.ID || r.isOfACopy(in.ID, last.Epoch) { // clients may know later epochs of the source
 		last.Epoch += skippedEpochs
 	}
 	rg := &Range{ID: in.ID, ConfigVersion: 1, QuorumPosition: NoOffset, LastEpoch: max(last.Epoch, r.s.firstEpoch),
@@ -126,6 +127,20 @@ func (r *restoring) addRange(in RestoredRange) *Refusal {
 	}
 	rg.Compaction.Progress.Marks, r.created[in.ID] = marks, rg
 	return nil
+}
+
+// isOfACopy reports whether this cluster never had the source of a new range, or not up to its last epoch. The point is
+// then of a copy of the cluster, or from before a rollback.
+func (r *restoring) isOfACopy(id vtop.Range, last vtop.Epoch) bool {
+	if !feature.Enabled(feature.CopyEpochs, r.s.cluster.Level) {
+		return false
+	}
+	i, _ := r.job.find(id.Topic)
+	from := vtop.Range{Topic: r.job.Topics[i].From, Index: id.Index}
+	if source, exists := r.s.Range(from); exists {
+		return last > source.LastEpoch
+	}
+	return !r.s.Deleted(from.Topic) || last > r.s.firstEpoch
 }
 
 func (r *restoring) addSegment(seg Segment) *Refusal {

@@ -188,3 +188,33 @@ func TestDeleteTopic_Protected(t *testing.T) {
 	w.ok(&AlterTopicConfig{Topic: r0.Topic, Set: map[string]string{vtop.DeletionProtection: "false"}})
 	w.ok(&DeleteTopic{ID: r0.Topic})
 }
+
+func TestFinishRestore_SkipsTheEpochsOfACopy(t *testing.T) {
+	for name, row := range map[string]struct {
+		from           vtop.TopicID
+		leases         int
+		deleted, skips bool
+	}{
+		"the cluster's own topic":        {r0.Topic, 6, false, false},
+		"its own deleted topic":          {r0.Topic, 6, true, false},
+		"a topic that only the copy has": {uuid(7), 6, true, true},
+		"later epochs of a topic":        {r0.Topic, 1, false, true},
+		"later epochs of a deleted one":  {r0.Topic, 1, true, true},
+	} {
+		w := txnWorld(t)
+		for range row.leases {
+			w.grant("n1")
+		}
+		if row.deleted {
+			w.ok(&DeleteTopic{ID: r0.Topic})
+		}
+		begin := beginRestore()
+		begin.Source, begin.Topics[0].From = w.s.Cluster().ID, row.from
+		w.ok(begin)
+		w.ok(loadRestore())
+		w.ok(finishRestore())
+		if epoch := w.rng(restored).LastEpoch; (epoch > skippedEpochs) != row.skips {
+			t.Errorf("%s: the range continues after epoch %d", name, epoch)
+		}
+	}
+}

@@ -71,6 +71,8 @@ const (
 	HiddenPendingOffsets
 	// FinalPointID is the id of a deleted topic's last point in its tombstone.
 	FinalPointID
+	// CopyEpochs is the rule that a restore from a copy of the cluster skips epochs, like one from another cluster.
+	CopyEpochs
 )
 
 // The levels of this build.
@@ -121,6 +123,7 @@ var table = [...]struct {
 	OutlivedPurges:       {10, "outlived-purges", "a purge that a recovery has undone leaves new backups alone"},
 	HiddenPendingOffsets: {10, "hidden-pending-offsets", "an undelete brings back the offsets of open transactions"},
 	FinalPointID:         {10, "final-point-id", "an undelete uses only the backup that was taken for its topic"},
+	CopyEpochs:           {10, "copy-epochs", "a topic that is restored from a copy of the cluster skips its epochs"},
 }
 
 // All returns the features, ordered by level.

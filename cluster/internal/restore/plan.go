@@ -23,7 +23,8 @@ import (
 
 const (
 	// skippedProducerIDs is far more than another cluster can have allocated since its point.
-	skippedProducerIDs = 1_000_000_000
+	// A random multiple is skipped, so that neither a recovery that loses the restore nor a copy allocates the same ids.
+	skippedProducerIDs, maxSkips = 1_000_000_000, 1000
 	// listTime limits the search for missing objects. The download finds the others.
 	listTime = 20 * time.Second
 	// settleTime limits the wait for a Raft leader, and for all nodes to be alive.
@@ -62,6 +63,11 @@ func (s *Service) Begin(ctx context.Context, req adminapi.RestoreRequest) (*admi
 	if p.point, err = archive.ReadPoint(ctx, p.store, key); err != nil {
 		return nil, refusef("%w. To take another point, use --at or --point", err)
 	}
+	if err := s.CatchUp(ctx); err != nil { // the point may be newer than the state
+		return nil, err
+	}
+	p.st = s.Machine.State()
+	p.noteUnknownPoint()
 	if len(req.Topics) == 0 {
 		if p.addAllTopics(); len(p.topics) == 0 && key.Cluster == p.st.Cluster().ID {
 			return nil, refusef("the point %s is one of this cluster, and has no topics: check --from and --at", key.Name())
@@ -198,8 +204,8 @@ func (p *planner) begin(ctx context.Context) (*adminapi.RestorePlan, error) {
 		ID: rand.Uint64() | 1, Store: p.out.Store, Source: p.point.Cluster, Point: p.point.Point, Cluster: whole,
 		Offsets: whole || p.req.Groups, Set: p.req.Config, NextProducerID: p.point.NextProducerID,
 	}}
-	if cmd.Source != p.st.Cluster().ID {
-		cmd.NextProducerID += skippedProducerIDs
+	if p.isOtherHistory() {
+		cmd.NextProducerID += skippedProducerIDs + rand.Int64N(maxSkips*skippedProducerIDs)
 	}
 	p.out.Point = new(archive.Describe(p.point.Cluster, p.point.Point))
 	if err := cmp.Or(p.checkLevel(), p.place(cmd), p.addSettings(cmd), p.planTiers()); err != nil {
@@ -227,6 +233,23 @@ func (p *planner) begin(ctx context.Context) (*adminapi.RestorePlan, error) {
 	}
 	p.out.ID = idText(cmd.ID)
 	return p.out, p.propose(ctx, cmd)
+}
+
+// isOtherHistory reports whether the point has something that this cluster never had, so that clients may have producer
+// ids from after it. A copy of the cluster has the same id.
+func (p *planner) isOtherHistory() bool {
+	return p.point.Cluster != p.st.Cluster().ID || p.point.NextProducerID > p.st.NextProducerID() ||
+		slices.ContainsFunc(p.topics, func(t *archive.Topic) bool {
+			_, exists := p.st.Topic(t.ID)
+			return !exists && !p.st.Deleted(t.ID)
+		})
+}
+
+// noteUnknownPoint warns that the last point with the cluster's id need not be the cluster's.
+func (p *planner) noteUnknownPoint() {
+	if b := p.st.Backups(); p.point.Cluster == p.st.Cluster().ID && !b.Keeps(p.point.ID) && b.Open.ID != p.point.ID {
+		p.notef("the point has this cluster's id, but is not in its list: it may be of a copy, or from before a recovery")
+	}
 }
 
 func idText(id uint64) string { return fmt.Sprintf("%016x", id) }
