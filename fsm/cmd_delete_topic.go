@@ -48,12 +48,13 @@ func (c *DeleteTopic) apply(d *draft) Outcome {
 	case c.Keep:
 		d.hide(topic, c.At)
 	default:
-		d.removeTopic(topic, c.At)
+		d.removeTopic(topic, c.At, 0)
 	}
 	return Outcome{}
 }
 
-func (d *draft) removeTopic(topic *Topic, at int64) {
+// removeTopic leaves only a tombstone. point is the id of a hidden topic's last point, or 0.
+func (d *draft) removeTopic(topic *Topic, at int64, point uint64) {
 	for _, r := range slices.Collect(d.s.RangesOfTopic(topic.ID)) {
 		d.s.firstEpoch = max(d.s.firstEpoch, r.LastEpoch)
 		d.deleteRange(r)
@@ -66,6 +67,9 @@ func (d *draft) removeTopic(topic *Topic, at int64) {
 	stone := &Tombstone{Topic: topic.ID, Index: d.index, DeletedAt: at}
 	if stone.Name, _ = FormerName(topic.Name); topic.Hidden() {
 		stone.HiddenAt = topic.Deletion.Index
+		if feature.Enabled(feature.FinalPointID, d.s.cluster.Level) {
+			stone.Point, stone.NoPoint = point, point == 0
+		}
 	}
 	d.addTombstone(stone)
 }

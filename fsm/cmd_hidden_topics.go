@@ -58,7 +58,7 @@ func (d *draft) unhide(topic *Topic) []*RestoredOffset {
 //	proposed by   the Raft leader, once a point has the topic or the cluster cannot wait any longer; any node for a purge
 //	precondition  none
 //	effect        if the topic was hidden at the Raft index Deletion and still is: as DeleteTopic without Keep. Point is
-//	              added to Backups.Final
+//	              added to Backups.Final, and from level 10 recorded in the tombstone
 //	refused       never
 //	a repeat      changes nothing
 type DropTopic struct {
@@ -76,7 +76,7 @@ func (c *DropTopic) apply(d *draft) Outcome {
 		return Outcome{}
 	}
 	d.unhide(topic)
-	d.removeTopic(topic, topic.Deletion.At)
+	d.removeTopic(topic, topic.Deletion.At, c.Point)
 	b := d.s.Backups()
 	if c.Point == 0 || slices.Contains(b.Final, c.Point) {
 		return Outcome{}

@@ -218,3 +218,18 @@ func TestFinishRestore_SkipsTheEpochsOfACopy(t *testing.T) {
 		}
 	}
 }
+
+func TestDropTopic_RecordsItsPointFromLevel10(t *testing.T) {
+	for _, row := range []struct {
+		level       Level
+		point, want uint64
+		none        bool
+	}{{10, 8, 8, false}, {10, 0, 0, true}, {9, 8, 0, false}, {9, 0, 0, false}} {
+		w := txnWorld(t)
+		w.s.cluster.Level = row.level
+		w.ok(&DropTopic{ID: r0.Topic, Deletion: w.hide().Deletion, Point: row.point})
+		if stone := slices.Collect(w.s.Tombstones())[0]; stone.Point != row.want || stone.NoPoint != row.none {
+			t.Errorf("%+v leaves %+v", row, stone)
+		}
+	}
+}

@@ -35,6 +35,10 @@ type Tombstone struct {
 	DeletedAt int64  `cbor:"4,keyasint,omitempty"`
 	// HiddenAt is the Raft index at which the topic was hidden before, or 0.
 	HiddenAt uint64 `cbor:"5,keyasint,omitempty" since:"undelete"`
+	// Point is the id of the point that has all records of the hidden topic. NoPoint says that it was removed without one.
+	// Below level 10, neither is set.
+	Point   uint64 `cbor:"6,keyasint,omitempty" since:"final-point-id"`
+	NoPoint bool   `cbor:"7,keyasint,omitempty" since:"final-point-id"`
 }
 
 // topicTables is the part of a State for topics.

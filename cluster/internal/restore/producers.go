@@ -36,10 +36,7 @@ func (s *Service) checkProducers(ctx context.Context, store objstore.Store, st *
 	var ranges []vtop.Range
 	stored := map[vtop.TopicID]*archive.Topic{}
 	for _, t := range topics {
-		stored[t.ID] = t
-		for i := range t.Ranges {
-			ranges = append(ranges, vtop.Range{Topic: t.ID, Index: int32(i)})
-		}
+		stored[t.ID], ranges = t, append(ranges, rangesOf(t)...)
 	}
 	return parallel.Each(ctx, ranges, 4*downloads, func(ctx context.Context, id vtop.Range) error {
 		t := stored[id.Topic]
@@ -64,6 +61,13 @@ func (s *Service) checkProducers(ctx context.Context, store objstore.Store, st *
 }
 
 const clashAdvice = "Restore into a new cluster, and copy the records from there"
+
+func rangesOf(t *archive.Topic) (ranges []vtop.Range) {
+	for i := range t.Ranges {
+		ranges = append(ranges, vtop.Range{Topic: t.ID, Index: int32(i)})
+	}
+	return ranges
+}
 
 // rangeEnd is what a range of a point knows of its producers.
 type rangeEnd struct {

@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -97,28 +98,52 @@ func (p *planner) unhide(ctx context.Context, t *fsm.Topic, name string) error {
 	return p.propose(ctx, cmd)
 }
 
-// findFinal reads the point that has all records of a deleted topic: the last final one from while it was hidden. No
-// earlier one may stand in for it, because that can lack records or the endings of transactions.
+// findFinal reads the point that has all records of a deleted topic. No other one may stand in for it, because that can
+// lack records or the endings of transactions.
 func (p *planner) findFinal(ctx context.Context, deleted *fsm.Tombstone) (_ *archive.Topic, err error) {
 	if p.Store == nil {
 		return nil, refusef("topic %q cannot be undeleted, because node %s has no --store", deleted.Name, p.Self)
 	}
 	p.store = p.Store
-	b := p.st.Backups()
-	var final fsm.Point
-	for _, point := range b.Points {
-		if point.Index > final.Index && point.Index < deleted.Index && slices.Contains(b.Final, point.ID) {
-			final = point
-		}
-	}
-	if deleted.HiddenAt != 0 && final.Index > deleted.HiddenAt {
+	if final := finalPoint(p.st.Backups(), deleted); final.ID != 0 {
 		if p.point, err = archive.ReadPoint(ctx, p.store, archive.KeyOf(p.st.Cluster().ID, final)); err != nil {
 			return nil, classify(err)
 		}
 		if i := slices.IndexFunc(p.point.Contents, func(t archive.Topic) bool { return t.ID == deleted.Topic }); i >= 0 {
-			return &p.point.Contents[i], nil
+			t := &p.point.Contents[i]
+			if deleted.Point == 0 {
+				err = p.checkDecided(ctx, t, deleted.Name)
+			}
+			return t, err
 		}
 	}
 	return nil, refusef("no backup has all records of the deleted topic %q: it has expired, was purged, or was never "+
 		"taken. vtopctl restore --topic %[1]s --groups looks for an earlier one", deleted.Name)
+}
+
+// finalPoint returns the kept point that a tombstone names, or zero. One from below level 10 names none, and gets the
+// last final point from while its topic was hidden. Backups.Final has no claimed points, so their indexes don't count.
+func finalPoint(b fsm.Backups, deleted *fsm.Tombstone) (final fsm.Point) {
+	guess := deleted.Point == 0 && !deleted.NoPoint && deleted.HiddenAt != 0
+	for _, point := range b.Points {
+		if point.ID == deleted.Point || guess && point.Index > max(final.Index, deleted.HiddenAt) &&
+			point.Index < deleted.Index && slices.Contains(b.Final, point.ID) {
+			final = point
+		}
+	}
+	return final
+}
+
+// checkDecided refuses a guessed point in which the topic still waited for a transaction. That is the final point of
+// another topic.
+func (p *planner) checkDecided(ctx context.Context, t *archive.Topic, name string) error {
+	return parallel.Each(ctx, rangesOf(t), 4*downloads, func(ctx context.Context, id vtop.Range) error {
+		end, err := p.endOf(ctx, p.store, p.point.Cluster, id, &t.Ranges[id.Index])
+		if err == nil && end.hasUndecided() {
+			return refusef("no backup has all records of the deleted topic %q: a transaction was open in its last point. "+
+				"To count that as aborted, run vtopctl restore --topic %s --as %[1]s --groups --point %[3]s", name, t.Name,
+				p.point.Key().Name())
+		}
+		return classify(err)
+	})
 }
