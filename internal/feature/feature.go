@@ -119,7 +119,7 @@ var table = [...]struct {
 	PackedFloors: {9, "packed-floors", "busy ranges cause less traffic in Raft"},
 
 	HeldPoints:           {10, "held-points", "the last backup before a loss is not thinned"},
-	StoreViews:           {10, "store-views", "a segment leaves the disks only if the nodes of all replicas see the store"},
+	StoreViews:           {10, "store-views", "a segment is tiered only if all its nodes have seen the store"},
 	OutlivedPurges:       {10, "outlived-purges", "a purge that a recovery has undone leaves new backups alone"},
 	HiddenPendingOffsets: {10, "hidden-pending-offsets", "an undelete brings back the offsets of open transactions"},
 	FinalPointID:         {10, "final-point-id", "an undelete uses only the backup that was taken for its topic"},
