@@ -89,6 +89,7 @@ type Config struct {
 
 	// backup configures the object store. The zero value means that the node has none.
 	backup archive.Settings
+	host   host
 
 	// FS holds the data directory. nil selects the real file system.
 	FS  vfs.FS
@@ -116,5 +117,8 @@ func (c *Config) withDefaults() {
 	c.Groups = cmp.Or(c.Groups, group.DefaultLimits())
 	if c.FS == nil {
 		c.FS = vfs.OS()
+	}
+	if c.host.clock == nil {
+		c.host.clock = monotonic
 	}
 }

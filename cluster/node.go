@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/catchup"
 	"github.com/vtop-log/vtop/cluster/internal/foreign"
@@ -51,16 +49,6 @@ type Node struct {
 	wg     sync.WaitGroup
 }
 
-// monotonic is the clock for lease deadlines and failure detection. It includes time spent suspended, so that a
-// leader that was suspended beyond its deadline sees that its lease has expired.
-func monotonic() time.Duration {
-	var ts unix.Timespec
-	if err := unix.ClockGettime(clockWithSuspend, &ts); err != nil {
-		panic(fmt.Sprintf("clock_gettime: %v", err)) // all supported systems have this clock
-	}
-	return time.Duration(ts.Nano())
-}
-
 // Start opens the data directory and the peer port, and begins to bootstrap, join or rejoin the cluster in the
 // background; see Ready. An error indicates a problem with the directory, the ports or the settings.
 func Start(cfg Config) (_ *Node, err error) {
@@ -76,7 +64,7 @@ func Start(cfg Config) (_ *Node, err error) {
 			err = errors.Join(err, n.closeParts(context.Background()))
 		}
 	}()
-	n.machine = fsm.New(fsm.Options{Clock: monotonic, OnFault: cfg.OnFault, Log: cfg.Log})
+	n.machine = fsm.New(fsm.Options{Clock: cfg.host.clock, OnFault: cfg.OnFault, Log: cfg.Log})
 	if err := meta.FindNewer(filepath.Join(cfg.DataDir, "raft"), stateDir(cfg.DataDir)); err != nil {
 		return nil, fmt.Errorf("%w: %w", storage.ErrBadDirectory, err)
 	}
@@ -94,7 +82,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	}
 	n.disk = liveness.StartDisk(liveness.DiskConfig{
 		Probe: n.store.Probe, InFlight: n.meta.LogStall, Interval: probeInterval, Limit: cfg.DiskStallLimit,
-		OnStall: n.endHung, Clock: monotonic, Log: cfg.Log.Named("disk"),
+		OnStall: n.endHung, Clock: cfg.host.clock, Log: cfg.Log.Named("disk"),
 	})
 	if err := n.startCore(); err != nil {
 		return nil, err
@@ -104,7 +92,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	n.wg.Go(n.watchCatchUp)
 	n.wg.Go(n.scrub)
 	n.wg.Go(n.watchDisk)
-	n.wg.Go(func() { n.meta.ResignIfUnreachable(n.ctx, n.belief.HasHeartbeatMajority, monotonic) })
+	n.wg.Go(func() { n.meta.ResignIfUnreachable(n.ctx, n.belief.HasHeartbeatMajority, cfg.host.clock) })
 	n.wg.Go(n.watchClock)
 	n.wg.Go(n.recordLevel)
 	return n, nil
@@ -133,11 +121,12 @@ func (n *Node) openStore() (err error) {
 
 func (n *Node) openPeerPlane() (err error) {
 	opt := transport.Options{Self: n.who.Self, TLS: n.cfg.TLS, Log: n.cfg.Log, Admit: n.admit,
-		AllowTransfer: n.allowTransfer, Heard: n.heard, Foreign: n.foreign.Note, Refused: n.auditRefusal}
+		AllowTransfer: n.allowTransfer, Heard: n.heard, Foreign: n.foreign.Note, Refused: n.auditRefusal,
+		Dialer: n.cfg.host.dialer}
 	if files := n.cfg.OpenFiles; files > 0 && files < 512 { // few files: silent connections must not take them all
 		opt.MaxPending = max(files/2, 16)
 	}
-	if n.mux, err = transport.Listen(n.cfg.PeerBind, opt); err != nil {
+	if n.mux, err = n.cfg.host.listen(n.cfg.PeerBind, opt); err != nil {
 		return fmt.Errorf("peer port: %w", err)
 	}
 	n.client, err = transport.NewClient(opt)
@@ -169,7 +158,7 @@ func (n *Node) openMeta() (err error) {
 // startCore starts the core on Raft and the peer port, and adds the other handlers of that port.
 func (n *Node) startCore() error {
 	if err := n.start(Env{
-		Self: n.who.Self, Clock: monotonic,
+		Self: n.who.Self, Clock: n.cfg.host.clock, Dialer: n.cfg.host.dialer,
 		Quorum: n.meta, Voters: n.voterNames, CaughtUp: n.meta.CaughtUp, CatchUp: n.meta.CatchUp,
 		VoterGone: n.meta.HintLeaderDead,
 		Network:   n.peers(), Address: n.peerAddress, DialHeartbeat: n.dialHeartbeat,
