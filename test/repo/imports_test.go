@@ -105,7 +105,7 @@ var layers = []struct {
 		"the daemon wires all"},
 	{"test/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
 		"kafka/...", "drill/...", "test/...", "wait", "acl", "credential", "audit", "internal/resend", "internal/defaults",
-		"internal/objstore", "internal/archive", "internal/floorpack"},
+		"internal/objstore", "internal/archive", "internal/floorpack", "internal/inside"},
 		"tests may use everything, and nobody uses them"},
 }
 

@@ -1,0 +1,118 @@
+package opsim
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+func (s *site) restart() error {
+	s.note("restart")
+	return s.whileStopped(func() error { return nil })
+}
+
+func (s *site) keepSnapshot() (err error) {
+	if len(s.model.topics) == 0 || s.hasSnapshot() && !s.chance(3) {
+		return errSkipped
+	}
+	s.note("take a snapshot of the disk")
+	s.snapshot, err = s.takeSnapshot()
+	return err
+}
+
+// hasSnapshot reports whether the cluster has a snapshot whose tiered records the store must still have.
+func (s *site) hasSnapshot() bool { return s.snapshot != nil && time.Since(s.snapshot.at) < keep-time.Hour }
+
+// rollBack continues from the snapshot, with or without vtopd recover.
+func (s *site) rollBack() error {
+	if !s.hasSnapshot() {
+		return errSkipped
+	}
+	withRecover := s.chance(2)
+	s.note(fmt.Sprintf("roll back to the snapshot (vtopd recover: %t)", withRecover))
+	s.world.counts["a disk is rolled back"]++
+	if err := s.whileStopped(func() error {
+		s.model, s.settled = s.snapshot.model.clone(), s.snapshot.model.clone()
+		if err := replaceDir(s.snapshot.dir, s.dir); err != nil || !withRecover {
+			return err
+		}
+		return s.runRecover()
+	}); err != nil || s.chance(2) {
+		return err
+	}
+	return s.claim()
+}
+
+func (s *site) recoverMetadata() error {
+	s.note("vtopd recover")
+	return s.whileStopped(s.runRecover)
+}
+
+// runRecover is vtopd recover. It fences all producers.
+func (s *site) runRecover() error {
+	recovery, err := cluster.PlanRecovery(s.dir, nil, s.world.log)
+	if err != nil {
+		return err
+	}
+	for _, p := range s.model.producers {
+		s.model.fence(p)
+	}
+	return errors.Join(recovery.Apply(), recovery.Close())
+}
+
+// clone starts a second cluster on a copy of the disk. It gets the same store, a copy of it, or an empty one.
+func (s *site) clone() error {
+	w := s.world
+	if len(w.sites) > 1 || len(s.model.topics) == 0 {
+		return errSkipped
+	}
+	disk, err := s.takeSnapshot()
+	if err != nil {
+		return err
+	}
+	st, kind := s.store, "the same store"
+	if !s.chance(3) {
+		st, kind = w.newStore(), "an empty store"
+	}
+	if st != s.store && (len(disk.tiered) > 0 || s.chance(2)) {
+		st.copyFrom(s.store)
+		kind = "a copy of the store"
+	} else if st != s.store {
+		for _, t := range disk.model.deleted() {
+			t.unprotected = true
+		}
+	}
+	c := w.newSite(st, disk.model)
+	s.note(fmt.Sprintf("clone to %s, with %s (%s)", c.name, kind, st.url))
+	w.counts["a clone starts"]++
+	c.dir, w.sites = disk.dir, append(w.sites, c)
+	if st != s.store {
+		return inOrder(c.start, c.claim)
+	}
+	return inOrder(c.start, c.backUp, s.backUp) // each cluster recognizes the other by a point
+}
+
+// claim claims the store. It first stops any other cluster that uses the store, permanently.
+func (s *site) claim() error {
+	w := s.world
+	if err := w.settle(); err != nil {
+		return err
+	}
+	for _, other := range w.sitesWith(s.store) {
+		if other == s {
+			continue
+		}
+		other.note("stop permanently")
+		w.sites = slices.DeleteFunc(w.sites, func(listed *site) bool { return listed == other })
+		if err := other.stop(); err != nil {
+			return err
+		}
+	}
+	s.note("store claim")
+	_, err := call(s.node, adminapi.ClaimStore, "", adminapi.None{})
+	return err
+}
