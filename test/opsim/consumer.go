@@ -66,7 +66,7 @@ func (n *node) consume(r vtop.Range, committed bool) (got []delivery, _ error) {
 // markers returns the offset of each transactional record's marker, by the offset of the record.
 func (n *node) markers(r vtop.Range) (map[vtop.Offset]vtop.Offset, error) {
 	markers, open := map[vtop.Offset]vtop.Offset{}, map[int64][]vtop.Offset{}
-	return markers, n.scan(r, false, func(b batch.Batch) error {
+	err := n.scan(r, false, func(b batch.Batch) error {
 		if id := b.ProducerID(); b.IsControl() {
 			for _, offset := range open[id] {
 				markers[offset] = b.BaseOffset()
@@ -77,6 +77,7 @@ func (n *node) markers(r vtop.Range) (map[vtop.Offset]vtop.Offset, error) {
 		}
 		return nil
 	})
+	return markers, err
 }
 
 // scan fetches a range from its start, and calls found for each batch that a consumer does not drop.

@@ -2,6 +2,7 @@ package opsim
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -25,17 +26,25 @@ func (v view) holdings() (all []holding) {
 // a live topic or in some point of the store, until that point is older than keep or the topic is purged.
 func (w *world) checkCopies(st *store) error {
 	held := w.heldWith(st)
-	for i := len(st.points) - 1; i >= 0; i-- {
-		p := st.points[i]
+	for _, p := range slices.Backward(st.points) {
 		if !p.complete || time.Since(p.at()) >= keep || st.bucket.has(p.key) {
 			continue
 		}
-		for id, t := range p.contents {
-			for _, h := range t.holdings() {
-				if !held[h] && !p.purged[id] {
-					return fmt.Errorf("the only copy of record %s (committed: %t) of %s is deleted: %s had it %s ago, and "+
-						"points are kept for %s", h.value, h.committed, t.name, p.name, time.Since(p.at()).Round(time.Second), keep)
-				}
+		if err := p.checkHeld(held); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkHeld returns an error if a record of a deleted point is held nowhere else.
+func (p *point) checkHeld(held map[holding]bool) error {
+	age := time.Since(p.at()).Round(time.Second)
+	for id, t := range p.contents {
+		for _, h := range t.holdings() {
+			if !held[h] && !p.purged[id] {
+				return fmt.Errorf("the only copy of record %s of %s (committed: %t) is deleted: %s had it %s ago, "+
+					"and points are kept for %s", h.value, t.name, h.committed, p.name, age, keep)
 			}
 		}
 	}

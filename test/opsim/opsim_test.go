@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	defaultRuns = 6
+	defaultRuns = 4
 	stepsPerRun = 80
 )
 

@@ -64,6 +64,9 @@ func (p *point) restorable() []*topic {
 // checkNewPoints compares the points that the cluster has written during the last action with the model.
 func (s *site) checkNewPoints() (err error) {
 	for _, key := range s.uploads.newPoints() {
+		if !s.store.bucket.has(key) { // it is from the last moment before a pause, and has expired
+			continue
+		}
 		p := &point{key: key, name: s.world.newName("point"), purged: map[vtop.TopicID]bool{},
 			complete: !key.Partial && s.node.State().Backups().Keeps(key.ID)}
 		s.note("has written " + p.name)

@@ -41,6 +41,8 @@ type snapshot struct {
 	model *model
 	// tiered has the topics of which the disk lacks records, because they are in the store.
 	tiered map[vtop.TopicID]bool
+	// hidden has the deleted topics that still wait for their last point.
+	hidden map[vtop.TopicID]bool
 }
 
 func (w *world) newSite(st *store, m *model) *site {
@@ -84,14 +86,29 @@ func (s *site) whileStopped(work func() error) error {
 
 // takeSnapshot stops the cluster to copy its disk.
 func (s *site) takeSnapshot() (*snapshot, error) {
-	c, n := &snapshot{dir: s.world.newDir(), tiered: map[vtop.TopicID]bool{}}, s.node
+	c := &snapshot{dir: s.world.newDir(), tiered: map[vtop.TopicID]bool{}, hidden: map[vtop.TopicID]bool{}}
+	n := s.node
 	return c, s.whileStopped(func() error {
 		c.at, c.model = time.Now(), s.model.clone()
 		for seg := range n.State().TieredSegments() {
 			c.tiered[seg.Range.Topic] = true
 		}
+		for t := range n.State().HiddenTopics() {
+			c.hidden[t.ID] = true
+		}
 		return replaceDir(s.dir, c.dir)
 	})
+}
+
+// resume returns the model of a cluster that starts on the snapshot now. A hidden topic waits at most a day.
+func (c *snapshot) resume() *model {
+	m := c.model.clone()
+	for _, t := range m.deleted() {
+		if c.hidden[t.id] && time.Since(t.deletedAt) >= day {
+			t.unprotected = true
+		}
+	}
+	return m
 }
 
 // replaceDir makes one directory a copy of another.

@@ -25,7 +25,9 @@ func (s *site) keepSnapshot() (err error) {
 }
 
 // hasSnapshot reports whether the cluster has a snapshot whose tiered records the store must still have.
-func (s *site) hasSnapshot() bool { return s.snapshot != nil && time.Since(s.snapshot.at) < keep-time.Hour }
+func (s *site) hasSnapshot() bool {
+	return s.snapshot != nil && time.Since(s.snapshot.at) < keep-time.Hour
+}
 
 // rollBack continues from the snapshot, with or without vtopd recover.
 func (s *site) rollBack() error {
@@ -36,7 +38,7 @@ func (s *site) rollBack() error {
 	s.note(fmt.Sprintf("roll back to the snapshot (vtopd recover: %t)", withRecover))
 	s.world.counts["a disk is rolled back"]++
 	if err := s.whileStopped(func() error {
-		s.model, s.settled = s.snapshot.model.clone(), s.snapshot.model.clone()
+		s.model, s.settled = s.snapshot.resume(), s.snapshot.resume()
 		if err := replaceDir(s.snapshot.dir, s.dir); err != nil || !withRecover {
 			return err
 		}
@@ -74,18 +76,7 @@ func (s *site) clone() error {
 	if err != nil {
 		return err
 	}
-	st, kind := s.store, "the same store"
-	if !s.chance(3) {
-		st, kind = w.newStore(), "an empty store"
-	}
-	if st != s.store && (len(disk.tiered) > 0 || s.chance(2)) {
-		st.copyFrom(s.store)
-		kind = "a copy of the store"
-	} else if st != s.store {
-		for _, t := range disk.model.deleted() {
-			t.unprotected = true
-		}
-	}
+	st, kind := s.storeForClone(disk)
 	c := w.newSite(st, disk.model)
 	s.note(fmt.Sprintf("clone to %s, with %s (%s)", c.name, kind, st.url))
 	w.counts["a clone starts"]++
@@ -94,6 +85,22 @@ func (s *site) clone() error {
 		return inOrder(c.start, c.claim)
 	}
 	return inOrder(c.start, c.backUp, s.backUp) // each cluster recognizes the other by a point
+}
+
+// storeForClone chooses the store of a clone, and describes it. An empty one lacks the points of deleted topics.
+func (s *site) storeForClone(disk *snapshot) (st *store, kind string) {
+	if s.chance(3) {
+		return s.store, "the same store"
+	}
+	st = s.world.newStore()
+	if len(disk.tiered) > 0 || s.chance(2) {
+		st.copyFrom(s.store)
+		return st, "a copy of the store"
+	}
+	for _, t := range disk.model.deleted() {
+		t.unprotected = true
+	}
+	return st, "an empty store"
 }
 
 // claim claims the store. It first stops any other cluster that uses the store, permanently.

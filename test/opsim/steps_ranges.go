@@ -22,8 +22,8 @@ func (s *site) loseReplica() error {
 	})
 }
 
-// loseLastRecords writes to a topic, puts the replica from before that back, and recovers the range from it. In a larger
-// cluster, that would be the replica of a follower that lags.
+// loseLastRecords writes to a topic, puts the replica from before that back, and recovers the range from it. In a
+// larger cluster, that would be the replica of a follower that lags.
 func (s *site) loseLastRecords() error {
 	t := s.liveTopic()
 	if t == nil {

@@ -1,7 +1,6 @@
 package opsim
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -64,8 +63,8 @@ func (s *site) prepareFor(pause time.Duration) error {
 		}
 	}
 	if err := await("remove the deleted topics", func() error {
-		for t := range s.node.State().HiddenTopics() {
-			return fmt.Errorf("%s is still hidden", t.Name)
+		if hidden := slices.Collect(s.node.State().HiddenTopics()); len(hidden) > 0 {
+			return fmt.Errorf("%s is still hidden", hidden[0].Name)
 		}
 		return nil
 	}); err != nil {
@@ -78,7 +77,7 @@ func (s *site) prepareFor(pause time.Duration) error {
 func (s *site) awaitPointAfter(at time.Time) error {
 	return await("take the next points", func() error {
 		if b := s.node.State().Backups(); b.Last.At < at.UnixMilli() {
-			return errors.New("the last point is too old; the last failure is: " + b.Failure)
+			return fmt.Errorf("the last one is too old, and the last failure is %q", b.Failure)
 		}
 		return nil
 	})

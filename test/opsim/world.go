@@ -81,7 +81,8 @@ func (w *world) settle() error {
 
 func (w *world) check() error {
 	for _, s := range w.sites {
-		if err := inOrder(s.checkTopics, s.store.checkOldPoints, func() error { return w.checkCopies(s.store) }); err != nil {
+		checkCopies := func() error { return w.checkCopies(s.store) }
+		if err := inOrder(s.checkTopics, s.store.checkOldPoints, checkCopies); err != nil {
 			return err
 		}
 	}
