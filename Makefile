@@ -12,7 +12,7 @@ TEST         = $(GO) run ./test/internal/runtests $(TESTFLAGS)
 PROCESS_TEST = VTOP_BIN=$(or $(VTOP_BIN),$(CURDIR)/bin) $(TEST) -tags=cluster -count=1 -p=1 -timeout=30m
 
 .PHONY: check-all style smoke-test release-test cluster-disks cluster-failover cluster-features
-.PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-quick bench-peers sim-backups store-test console-test
+.PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-quick bench-peers sim-backups sim-operator store-test console-test
 .PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
 .PHONY: release artifact-test arm-test platforms
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
@@ -58,7 +58,7 @@ style: ## advice on words, and on the lengths of lines and functions
 
 check-all: ## the long suites that .ci/run leaves out, one at a time (root; ".ci/install all" installs their tools)
 	@./tools/steps.sh "race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "sim-backups RUNS=20" "metasim RUNS=60" \
-		$(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") store-test console-test \
+		"sim-operator RUNS=20" $(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") store-test console-test \
 		upgrade-test arm-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=0.2" package-test artifact-test ecosystem-short
 
 # The rules of format 1 are left out: they start no goroutine, and are slow under the detector.
@@ -122,6 +122,10 @@ sim-transactions: ## the same with transactions: RUNS=300, starting at SEED=1
 
 sim-backups: ## the same with transactions and a store that fails: RUNS=300, starting at SEED=1
 	@$(MAKE) --no-print-directory sim SIM_TEST=TestBackupRuns RUNS=$(or $(RUNS),300)
+
+sim-operator: ## mix deletions, restores, recoveries and clones with clients: RUNS=100, starting at SEED=1
+	VTOP_OPSIM_SEED=$(or $(SEED),1) VTOP_OPSIM_RUNS=$(or $(RUNS),100) \
+	$(GO) test -count=1 -timeout 60m -v -run '^TestRuns$$' ./test/opsim | grep -v '^=== '; exit $${PIPESTATUS[0]}
 
 metasim: ## simulate the Raft group on disks that lose data: RUNS=250, starting at SEED=1
 	VTOP_METASIM_SEED=$(or $(SEED),1) VTOP_METASIM_RUNS=$(or $(RUNS),250) GOMAXPROCS=1 \
