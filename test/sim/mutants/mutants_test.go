@@ -20,7 +20,7 @@ const (
 
 // TestMutants_StillApply keeps the list in step with the code.
 func TestMutants_StillApply(t *testing.T) {
-	for _, m := range slices.Concat(All, Transactions, backups, Metadata) {
+	for _, m := range slices.Concat(All, Transactions, backups, Metadata, operator) {
 		if _, err := Overlay(root, t.TempDir(), m.Edits); err != nil {
 			t.Errorf("%s: %v", m.Name, err)
 		}
@@ -67,6 +67,11 @@ func TestMutants_AreFound(t *testing.T) {
 	for _, m := range Metadata {
 		if selected(m.Name) {
 			t.Run(m.Name, func(t *testing.T) { findInMetasim(t, m) })
+		}
+	}
+	for _, m := range operator {
+		if selected("operator: " + m.Name) {
+			t.Run(m.Name, func(t *testing.T) { findInOpsim(t, m) })
 		}
 	}
 	for _, m := range slices.Concat(InOrders, Upgrades) {
@@ -139,7 +144,7 @@ func findInSim(t *testing.T, m Mutant, test string) {
 		firstFailure(string(out)))
 }
 
-// runOf finds the seed and the failure of a run of the metadata simulation.
+// runOf finds the seed and the failure of a run of test/metasim or test/opsim.
 var runOf = regexp.MustCompile(`seed (\d+): (.*)`)
 
 func findInMetasim(t *testing.T, m Mutant) {
@@ -153,6 +158,24 @@ func findInMetasim(t *testing.T, m Mutant) {
 		t.Fatalf("not found in %d runs, %s: %v\n%.600s", m.Runs, time.Since(began).Round(time.Second), err, out)
 	}
 	t.Logf("found in run %s of %d, %s: %.200s", found[1], m.Runs, time.Since(began).Round(time.Second), found[2])
+}
+
+// findInOpsim runs one seed at a time, so that it can stop at the first failure.
+func findInOpsim(t *testing.T, m Mutant) {
+	began := time.Now()
+	built := build(t, m.Name, "test/opsim", "TestRuns", m.Edits)
+	for seed := 1; seed <= m.Runs; seed++ {
+		run := exec.Command(built.Path, built.Args[1:]...)
+		run.Dir, run.Env = built.Dir, append(os.Environ(), fmt.Sprintf("VTOP_OPSIM_SEED=%d", seed), "VTOP_OPSIM_RUNS=1")
+		out, err := run.CombinedOutput()
+		if found := runOf.FindSubmatch(out); found != nil {
+			t.Logf("found in run %d of %d, %s: %.200s", seed, m.Runs, time.Since(began).Round(time.Second), found[2])
+			return
+		} else if err != nil {
+			t.Fatalf("run %d has ended without a finding: %v\n%.600s", seed, err, out)
+		}
+	}
+	t.Fatalf("not found in %d runs, %s", m.Runs, time.Since(began).Round(time.Second))
 }
 
 // findElsewhere expects the named test to fail with an ordinary test failure.
