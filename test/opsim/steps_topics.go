@@ -133,6 +133,11 @@ func (s *site) purgeTopic() error {
 	if t == nil {
 		return errSkipped
 	}
+	if !s.chance(3) { // a node that has started recently refuses a purge without this
+		if err := s.claim(); err != nil {
+			return err
+		}
+	}
 	return s.act("backup purge "+t.name, func() error {
 		_, err := call(s.node, adminapi.PurgeTopic, t.name, adminapi.TopicRequest{})
 		if isRefusal(err) {
