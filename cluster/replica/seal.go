@@ -126,7 +126,8 @@ func (src *Source) awaitSealed(ctx context.Context, ld *leadership, end vtop.Off
 	for {
 		if ld.highWatermark() >= end {
 			ld.catalogue(ctx)
-			if rg, ok := src.machine.State().Range(ld.r); ok && rg.CatalogueEnd >= end && sealedBelow(ld.log, end) {
+			rg, ok := src.machine.State().Range(ld.r)
+			if ok && max(rg.CatalogueEnd, rg.LogStart) >= end && sealedBelow(ld.log, end) {
 				return nil
 			}
 		}

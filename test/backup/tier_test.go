@@ -350,6 +350,7 @@ func TestTier_OutlivesAllReplicas(t *testing.T) {
 	if got := kcat(c, "", "-C", "-t", "old", "-e", "-f", "%o "); len(got) != 250 {
 		t.Errorf("librdkafka reads %d records, want the 250 tiered ones", len(got))
 	}
+	ctl(c, 0, "seal", "old/0") // nothing is in the catalogue, and nothing is left to seal
 	produce(c, "old", "later")
 	awaitTier(c, "old")
 	got := readAll(c, "old")
