@@ -5,6 +5,7 @@ package backup
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/faultys3"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -199,5 +201,32 @@ func TestViews_ANodeThatIsDown(t *testing.T) {
 	awaitTier(c, "old")
 	if text := ctl(c, 0, "store", "status"); strings.Contains(text, "cannot find") {
 		t.Error(text)
+	}
+}
+
+// The operator has changed --store, and on the followers it names something that cannot be read.
+func TestViews_NodesThatRestartWithAnUnreadableStore(t *testing.T) {
+	dir, hangs := t.TempDir(), faultys3.Start(t)
+	hold(t, hangs, "GET ")
+	urls := []string{dir, dir, dir}
+	c := harness.Start(t, harness.Options{Nodes: 3,
+		NodeFlags: func(i int) []string { return storeFlags(t, urls[i], "--backup-interval", "1s") }})
+	createTopic(c, "old", 1, tiered()...)
+	awaitPoint(c)
+	leader, others := c.RaftLeader(), []string{filepath.Join(dir, "missing"), hangs.URL}
+	for i, n := range c.Nodes {
+		if n != leader {
+			n.Stop(limit)
+			urls[i], others = others[0], others[1:]
+			n.Start()
+			c.WaitInSync("old", limit)
+		}
+	}
+	c.LeadAt("old", 0, leader)
+	awaitStatus(c, "2 nodes cannot find the last backup")
+	produceNumbered(t, bulkClient(c), "old", 0, 150)
+	awaitStatus(c, "has a replica, but has not seen the store")
+	if inStore, _ := segments(c, "old"); len(inStore) > 0 {
+		t.Fatalf("%d segments have left the disks", len(inStore))
 	}
 }

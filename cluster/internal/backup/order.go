@@ -42,7 +42,7 @@ type result struct {
 	Store   bool   `cbor:"6,keyasint,omitempty"`
 	// End is not below the cut, and committed. It is also set after a failure, if it is known.
 	End vtop.Offset `cbor:"7,keyasint,omitempty"`
-	// OtherStore answers only Look: the node has no store, or one without the anchor.
+	// OtherStore answers only Look: the node's store lacks the anchor, or this process has never found a point in it.
 	OtherStore bool `cbor:"8,keyasint,omitempty"`
 }
 
@@ -138,7 +138,7 @@ func (s *Service) obey(ctx context.Context, o *order) *result {
 	case s.Store == nil:
 		err = storeError{errNoStore}
 	case o.Look:
-		err = s.lookFor(ctx, o.Anchor)
+		err = s.look(ctx, o.Anchor)
 	case o.Segment != nil:
 		res.Segment, err = s.uploader.uploadSegment(ctx, o)
 	case o.Cut != nil:
@@ -150,7 +150,7 @@ func (s *Service) obey(ctx context.Context, o *order) *result {
 		return res
 	}
 	res = &result{Failure: err.Error(), End: res.End, Store: errors.Is(err, errStore) && ctx.Err() == nil,
-		OtherStore: o.Look && (s.Store == nil || errors.Is(err, errNotShared))}
+		OtherStore: o.Look && (!s.sawStore.Load() || errors.Is(err, errNotShared))}
 	for _, cause := range []error{errGone, storage.ErrNoSegment, storage.ErrWrongRoot, storage.ErrCompacted,
 		vtop.ErrOffsetOutOfRange} {
 		res.Gone = res.Gone || errors.Is(err, cause)

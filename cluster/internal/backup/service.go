@@ -65,8 +65,10 @@ type Service struct {
 	onSince atomic.Pointer[time.Time]
 	// claimed is set once an operator has claimed the store through this process.
 	claimed atomic.Bool
-	lost    atomic.Pointer[map[vtop.Range]LostObject]
-	others  otherStores
+	// sawStore is set once this process has written or found a point. A restart can change --store.
+	sawStore atomic.Bool
+	lost     atomic.Pointer[map[vtop.Range]LostObject]
+	others   otherStores
 }
 
 // Start starts the service, and adds its handler to mux. It does not wait for the store.

@@ -23,6 +23,7 @@ const secondLookTime = 2 * time.Second
 
 // askForViews has all nodes look for a point that this node has written.
 func (a *attempt) askForViews(ctx context.Context, key string) (views []fsm.StoreView) {
+	a.sawStore.Store(true)
 	st := a.Machine.State()
 	if !feature.Enabled(feature.StoreViews, st.Cluster().Level) {
 		return nil
@@ -58,6 +59,23 @@ func (a *attempt) viewOf(ctx context.Context, node vtop.NodeName, key string, se
 		return fsm.StoreView{Node: node, Failure: "it does not respond", Silent: true}
 	}
 	return fsm.StoreView{Node: node}
+}
+
+// look answers viewOf. A process that has yet to see its store gives up before the caller does, because silence would
+// keep the view of an earlier process.
+func (s *Service) look(ctx context.Context, key string) error {
+	if deadline, ok := ctx.Deadline(); ok && !s.sawStore.Load() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)*3/4)
+		defer cancel()
+	}
+	err := s.lookFor(ctx, key)
+	if err == nil {
+		s.sawStore.Store(true)
+	} else if ctx.Err() != nil {
+		err = fmt.Errorf("its store %s does not respond", s.URL)
+	}
+	return err
 }
 
 // errNotShared matches the error of a node that has another store than the others.
