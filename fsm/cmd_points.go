@@ -141,7 +141,8 @@ func (c *EndPoint) apply(d *draft) Outcome {
 //	precondition  none
 //	effect        adds the points Claim, moves the points Expire to Backups.Expired, and removes the points Forget from
 //	              both lists. It holds those of Hold that are kept, and replaces Backups.Stuck. Backups.Last stays,
-//	              because its index must never fall. If that point is forgotten, so are the nodes' views of the store
+//	              because its index must never fall. If that point is forgotten, so are the nodes' views of the store.
+//	              From level 10, an earlier point replaces a forgotten Backups.Complete
 //	refused       CodeLimit (limits.Points)
 //	a repeat      changes nothing
 type UpdatePoints struct {
@@ -179,7 +180,7 @@ func (c *UpdatePoints) apply(d *draft) Outcome {
 		placed[id] = true
 	}
 	if placed[b.Complete.ID] {
-		b.Complete = Point{}
+		b.Complete = d.s.earlierComplete(placed)
 	}
 	if placed[b.Last.ID] {
 		b.Views = nil

@@ -25,6 +25,21 @@ func (d *draft) holdLastPoints(reason string, at int64) {
 	d.putBackups(b)
 }
 
+// earlierComplete returns the point that replaces Backups.Complete, or zero. While a range is unavailable, no new point
+// is complete, and that one may have its only copy.
+func (s *State) earlierComplete(gone map[uint64]bool) (last Point) {
+	if !feature.Enabled(feature.HeldPoints, s.cluster.Level) {
+		return last
+	}
+	b := s.Backups()
+	for _, p := range b.Points {
+		if !gone[p.ID] && p.Stale == 0 && last.At <= p.At && p.At <= b.Complete.At {
+			last = p
+		}
+	}
+	return last
+}
+
 // hold adds to Held, and removes the points that are neither kept nor open. Of two holds of a point, the later stays.
 func (b *Backups) hold(more ...HeldPoint) {
 	latest := map[uint64]HeldPoint{}

@@ -57,3 +57,12 @@ func TestUpdatePoints_ANewStoreIsUnseen(t *testing.T) {
 		t.Errorf("the views are %+v", w.s.Backups().Views)
 	}
 }
+
+// The store has lost the last complete point, and a range is unavailable. The one before it may have the only copy.
+func TestUpdatePoints_AnEarlierPointBecomesTheLastCompleteOne(t *testing.T) {
+	w := heldWorld(t)
+	w.ok(&UpdatePoints{Forget: []uint64{21}, Claim: []Point{{ID: 30, Index: 1, At: 1 << 50}}})
+	if got := w.s.Backups().Complete.ID; got != 20 {
+		t.Errorf("the last complete point is %d, want 20", got)
+	}
+}

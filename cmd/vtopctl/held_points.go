@@ -36,6 +36,9 @@ func drawClaim(w io.Writer, c *adminapi.StoreClaim) {
 	}
 	fmt.Fprintf(w, "to get back records that this cluster lacks: vtopctl restore --topic TOPIC --as NEW-NAME --point %s\n",
 		c.Last.Name)
+	if c.Claimed > 1 {
+		fmt.Fprintln(w, "if the cluster has gone back more than once, vtopctl store status names the earlier points too")
+	}
 }
 
 // drawRangeBackup names the point that has the most of a range that is recovered.

@@ -230,3 +230,31 @@ func TestViews_NodesThatRestartWithAnUnreadableStore(t *testing.T) {
 		t.Fatalf("%d segments have left the disks", len(inStore))
 	}
 }
+
+// The cluster goes back to the same disk twice before the claim. Only the end of the first history has the record.
+func TestLoss_OneClaimAfterTwoReturns(t *testing.T) {
+	c := startTiering(t, 1, t.TempDir(), "--backup-interval", "1h")
+	createTopic(c, "orders", 1)
+	takePoints(c, 1)
+	n, copied := c.Nodes[0], t.TempDir()
+	n.Stop(limit)
+	must(0, os.CopyFS(copied, os.DirFS(n.Dir)))
+	n.Start()
+	n.WaitReady()
+	produce(c, "orders", "a")
+	takePoints(c, 10)
+	want := awaitBackups(c, "the last point", func(adminapi.Backups) bool { return true }).LastComplete.Name
+	for range 2 {
+		destroy(c)
+		must(0, os.CopyFS(n.Dir, os.DirFS(copied)))
+		n.Start()
+		n.WaitReady()
+		takePoints(c, 2)
+	}
+	restore := []string{"restore", "--topic", "orders", "--as", "before", "--dry-run"}
+	contains(t, ctl(c, 0, restore...), "run vtopctl store claim")
+	contains(t, ctl(c, 0, "store", "claim"), "vtopctl store status")
+	takePoints(c, 1)
+	contains(t, ctl(c, 0, "store", "status"), want)
+	contains(t, ctl(c, 0, restore...), want)
+}

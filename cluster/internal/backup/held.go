@@ -87,7 +87,9 @@ func (s *Config) LastHeld(st *fsm.State) (points []adminapi.Point) {
 		}
 	}
 	for _, held := range byLoss {
-		points = append(points, s.Describe(holds, lastOf(held)...)...)
+		for _, history := range histories(held) {
+			points = append(points, s.Describe(holds, lastOf(history)...)...)
+		}
 	}
 	slices.SortFunc(points, func(a, b adminapi.Point) int {
 		return cmp.Or(b.Hold.Since.Compare(a.Hold.Since), b.Time.Compare(a.Time))
@@ -95,12 +97,27 @@ func (s *Config) LastHeld(st *fsm.State) (points []adminapi.Point) {
 	return points
 }
 
+// maxHistories limits the histories of one claim that are named. Copies that run side by side look like many.
+const maxHistories = 8
+
+// histories splits points where their Raft index falls, because the cluster has gone back there. They are in order of
+// time. It returns the latest parts.
+func histories(points []fsm.Point) (parts [][]fsm.Point) {
+	for i := len(points) - 1; i >= 0 && len(parts) < maxHistories; i-- {
+		if i == 0 || points[i].Index <= points[i-1].Index {
+			parts, points = append(parts, points[i:]), points[:i]
+		}
+	}
+	return parts
+}
+
 // holdIfShorter holds the last points if a new one lacks records of theirs that may never return.
 func (a *attempt) holdIfShorter(ctx context.Context, p *archive.Point) error {
 	st := a.Machine.State()
 	b := st.Backups()
 	reason := whyShorter(a.stock.last, maps.Collect(p.Ranges()), slices.Contains(b.Final, b.Last.ID))
-	if reason == "" || !feature.Enabled(feature.HeldPoints, st.Cluster().Level) {
+	held := slices.ContainsFunc(b.Held, func(h fsm.HeldPoint) bool { return h.ID == b.Last.ID })
+	if reason == "" || reason == unnoticedLoss && held || !feature.Enabled(feature.HeldPoints, st.Cluster().Level) {
 		return nil
 	}
 	return a.propose(ctx, &fsm.UpdatePoints{Stuck: b.Stuck,
@@ -116,7 +133,24 @@ func whyShorter(last, next map[vtop.Range]*archive.Range, final bool) (reason st
 			return "a topic was deleted"
 		case r != nil && r.Stale != "" && r.End() < old.End():
 			reason = "a range became unreadable"
+		case r != nil && wentBack(old, r):
+			reason = cmp.Or(reason, unnoticedLoss)
 		}
 	}
 	return reason
+}
+
+// unnoticedLoss is the reason for a hold that no recovery explains. The floor lags, so a range whose replicas return to
+// an older state can serve as if it had lost nothing.
+const unnoticedLoss = "a range lost records"
+
+// wentBack reports whether a range ends before an older copy of it, or has another record where that ends.
+func wentBack(old, r *archive.Range) bool {
+	last := old.End() - 1
+	if last < max(old.Start(), r.Start()) {
+		return false
+	}
+	was, knew := old.Epochs.At(last)
+	is, knows := r.Epochs.At(last)
+	return r.End() <= last || knew && knows && was != is
 }

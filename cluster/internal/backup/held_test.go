@@ -11,7 +11,13 @@ import (
 func TestWhyShorter_OnlyRecordsThatMayBeLost(t *testing.T) {
 	id := vtop.Range{Topic: vtop.NewUUID()}
 	upTo := func(end vtop.Offset, stale string) map[vtop.Range]*archive.Range {
-		return map[vtop.Range]*archive.Range{id: {Objects: []archive.Object{{End: end}}, Stale: stale}}
+		return map[vtop.Range]*archive.Range{id: {Objects: []archive.Object{{End: end}}, Stale: stale,
+			Epochs: vtop.EpochTable{{Epoch: 1}}}}
+	}
+	withEpochAt := func(start vtop.Offset) map[vtop.Range]*archive.Range {
+		next := upTo(9, "")
+		next[id].Epochs = append(next[id].Epochs, vtop.EpochStart{Epoch: 2, Start: start})
+		return next
 	}
 	for name, c := range map[string]struct {
 		next  map[vtop.Range]*archive.Range
@@ -21,6 +27,9 @@ func TestWhyShorter_OnlyRecordsThatMayBeLost(t *testing.T) {
 		"the range has grown":                  {upTo(9, ""), false, ""},
 		"it is as in the last point":           {upTo(5, "down"), false, ""},
 		"it ends with its last sealed segment": {upTo(4, "down"), true, "a range became unreadable"},
+		"it has gone back":                     {upTo(4, ""), false, unnoticedLoss},
+		"a later epoch has begun at its end":   {withEpochAt(5), false, ""},
+		"a later epoch has replaced a record":  {withEpochAt(4), false, unnoticedLoss},
 		"its topic is gone":                    {nil, false, "a topic was deleted"},
 		"its topic has a final point":          {nil, true, ""},
 	} {

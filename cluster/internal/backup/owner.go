@@ -91,6 +91,9 @@ func setOf(lists ...[]uint64) map[uint64]bool {
 	return set
 }
 
+// AwaitsClaim reports whether the store has points that the cluster does not know.
+func AwaitsClaim(b fsm.Backups) bool { return strings.HasPrefix(b.Stuck, errCopy.Error()) }
+
 // isDisagreement reports whether the text of an error comes from comparing the store's list with the metadata.
 func isDisagreement(text string) bool {
 	return strings.HasPrefix(text, errCopy.Error()) || strings.HasPrefix(text, errMissing.Error())

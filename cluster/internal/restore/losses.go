@@ -1,6 +1,9 @@
 package restore
 
-import "github.com/vtop-log/vtop/internal/archive"
+import (
+	"github.com/vtop-log/vtop/cluster/internal/backup"
+	"github.com/vtop-log/vtop/internal/archive"
+)
 
 // namedLosses limits the points that noteLosses names.
 const namedLosses = 4
@@ -9,6 +12,9 @@ const namedLosses = 4
 func (p *planner) noteLosses() {
 	if p.Store == nil || p.out.Store != p.URL || p.point.Cluster != p.st.Cluster().ID || p.req.Point != "" {
 		return
+	}
+	if b := p.st.Backups(); backup.AwaitsClaim(b) {
+		p.notef("the point may lack records from before a recovery: %s", b.Stuck)
 	}
 	named := 0
 	for _, held := range p.LastHeld(p.st) {
