@@ -16,7 +16,7 @@ import (
 // holdText says how long a point stays.
 func holdText(p adminapi.Point) string {
 	if p.Hold == nil {
-		return "it is thinned like any other until vtopctl upgrade finalize, so restore from it now"
+		return "it is thinned like any other, even after a later vtopctl upgrade finalize, so restore from it now"
 	}
 	return "it stays until " + archive.TimeText(p.Hold.Until.UnixMilli())
 }

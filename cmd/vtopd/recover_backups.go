@@ -23,7 +23,9 @@ func (c *config) drawBackups(ctx context.Context, out io.Writer, st *fsm.State) 
 		return
 	}
 	keys, err := c.listPoints(ctx, st)
+	known := ""
 	if err != nil {
+		known = " that this disk knows"
 		for _, p := range b.Points {
 			keys = append(keys, archive.KeyOf(st.Cluster().ID, p))
 		}
@@ -32,12 +34,12 @@ func (c *config) drawBackups(ctx context.Context, out io.Writer, st *fsm.State) 
 	fmt.Fprintln(out)
 	last := archive.LastOf(keys, func(k archive.PointKey) bool { return k.Partial })
 	for i, key := range last {
-		fmt.Fprintf(out, "backups   the last %spoint is %s\n", []string{"", "complete "}[i], key.Name())
+		fmt.Fprintf(out, "backups   the last %spoint%s is %s\n", []string{"", "complete "}[i], known, key.Name())
 	}
 	switch {
 	case err != nil:
 		fmt.Fprintf(out, "backups   the store may have points that this disk does not know, but was not read: %s\n"+
-			"          If vtopctl status reports such points, run vtopctl store claim, which names the last one.\n",
+			"          If vtopctl status reports such points, vtopctl store claim names the last. Use that point below.\n",
 			plain.Line(err.Error()))
 	case len(keys) == 0:
 		fmt.Fprintf(out, "backups   %s has no point of this cluster\n", c.backup.URL)

@@ -258,3 +258,14 @@ func TestLoss_OneClaimAfterTwoReturns(t *testing.T) {
 	contains(t, ctl(c, 0, "store", "status"), want)
 	contains(t, ctl(c, 0, restore...), want)
 }
+
+// Without the store, an old disk would name a point from long before the loss.
+func TestLoss_RecoverWithoutTheStoreSaysWhatItKnows(t *testing.T) {
+	c := startTiering(t, 3, t.TempDir())
+	takePoints(c, 2)
+	for _, n := range c.Nodes {
+		n.Kill()
+	}
+	plan := exec.CommandContext(t.Context(), harness.Binary(t, "vtopd"), "recover", "--data-dir", c.Nodes[0].Dir)
+	contains(t, string(must(plan.CombinedOutput())), "the last point that this disk knows is ", "Use that point below")
+}
