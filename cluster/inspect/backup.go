@@ -113,10 +113,30 @@ func namingBackup(a *Admin, plan recoverHandler) recoverHandler {
 			_, before, _ := lookup.RangeNamed(n.State(), req.RangeRequest) // the plan reports an unknown range
 			out, err := plan(ctx, req)
 			if err == nil && before != nil {
-				out.Backup = n.Backups(inside.Key{}).LastCopy(ctx, before, out.Applied)
+				addBackup(ctx, n.Backups(inside.Key{}), before, out)
 			}
 			return out, err
 		})
+}
+
+func addBackup(ctx context.Context, backups *backup.Service, r *fsm.Range, plan *adminapi.RecoverPlan) {
+	var err error
+	if plan.Backup, err = backups.LastCopy(ctx, r, plan.Applied); err != nil {
+		plan.Warnings = append(plan.Warnings, adminapi.Reason{Subject: "store", Hint: "run vtopctl backup verify",
+			Message: "a point that may have lost records cannot be read: " + err.Error()})
+	}
+	addLostInBackup(plan)
+}
+
+// addLostInBackup lists the offsets that only the point has. The floor lags, but its records were committed.
+func addLostInBackup(plan *adminapi.RecoverPlan) {
+	known := plan.KeepEnd
+	for _, lost := range plan.Lost {
+		known = max(known, lost.To)
+	}
+	if plan.Backup != nil && plan.Backup.To > known {
+		plan.Lost = append(plan.Lost, adminapi.LostOffsets{From: known, To: plan.Backup.To, Promised: true})
+	}
 }
 
 func purgeTopic(ctx context.Context, n *cluster.Node, req adminapi.TopicRequest) (*adminapi.Purged, error) {

@@ -16,7 +16,7 @@ import (
 // holdText says how long a point stays.
 func holdText(p adminapi.Point) string {
 	if p.Hold == nil {
-		return "it is thinned like any other, even after a later vtopctl upgrade finalize, so restore from it now"
+		return "below feature level 10 it is thinned like any other, so restore from it now"
 	}
 	return "it stays until " + archive.TimeText(p.Hold.Until.UnixMilli())
 }
@@ -34,11 +34,11 @@ func drawClaim(w io.Writer, c *adminapi.StoreClaim) {
 	if p := c.LastComplete; p != nil && p.Name != c.Last.Name {
 		fmt.Fprintf(w, "the last complete one is %s; %s\n", p.Name, holdText(*p))
 	}
+	for _, p := range c.Earlier {
+		fmt.Fprintf(w, "the cluster has also gone back after %s; %s\n", p.Name, holdText(p))
+	}
 	fmt.Fprintf(w, "to get back records that this cluster lacks: vtopctl restore --topic TOPIC --as NEW-NAME --point %s\n",
 		c.Last.Name)
-	if c.Claimed > 1 {
-		fmt.Fprintln(w, "if the cluster has gone back more than once, vtopctl store status names the earlier points too")
-	}
 }
 
 // drawRangeBackup names the point that has the most of a range that is recovered.
@@ -56,8 +56,9 @@ func drawRangeBackup(w io.Writer, plan *adminapi.RecoverPlan) {
 		fmt.Fprintf(w, "; %s", holdText(b.Point))
 	}
 	topic := plan.Range[:strings.LastIndex(plan.Range, "/")]
-	fmt.Fprintf(w, "\nto get them back: vtopctl restore --topic %s --as %s --point %s\n", display.ShellWord(topic),
-		display.ShellWord(topic+"-restored"), b.Point.Name)
+	name, _, _ := strings.Cut(topic, "@") // a deleted topic has a suffix
+	fmt.Fprintf(w, "\nto get them back: vtopctl restore --topic %s --as %.200s-restored --point %s\n",
+		display.ShellWord(topic), display.ShellWord(name), b.Point.Name)
 }
 
 func drawBeforeLosses(w io.Writer, points []adminapi.Point) {

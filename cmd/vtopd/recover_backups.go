@@ -16,7 +16,7 @@ import (
 // listTimeout limits the look at the store, which a recovery does not depend on.
 const listTimeout = 10 * time.Second
 
-// drawBackups names the last point before a recovery. The metadata of an old disk does not know it, so it asks the store.
+// drawBackups names the last point before a recovery. An old disk does not know it, so it asks the store.
 func (c *config) drawBackups(ctx context.Context, out io.Writer, st *fsm.State) {
 	b := st.Backups()
 	if c.backup.URL == "" && b.Last.ID == 0 {

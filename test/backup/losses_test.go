@@ -253,7 +253,7 @@ func TestLoss_OneClaimAfterTwoReturns(t *testing.T) {
 	}
 	restore := []string{"restore", "--topic", "orders", "--as", "before", "--dry-run"}
 	contains(t, ctl(c, 0, restore...), "run vtopctl store claim")
-	contains(t, ctl(c, 0, "store", "claim"), "vtopctl store status")
+	contains(t, ctl(c, 0, "store", "claim"), "has also gone back after "+want)
 	takePoints(c, 1)
 	contains(t, ctl(c, 0, "store", "status"), want)
 	contains(t, ctl(c, 0, restore...), want)

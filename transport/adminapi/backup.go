@@ -59,8 +59,8 @@ type PointHold struct {
 	Reason string    `json:"reason"`
 }
 
-// RangeBackup names a point that has the offsets of a range from From (inclusive) to To (exclusive). Both are Unknown if
-// the store has not answered.
+// RangeBackup names a point that has the offsets of a range from From (inclusive) to To (exclusive). Both are Unknown
+// if the store has not answered.
 type RangeBackup struct {
 	Point Point `json:"point"`
 	From  int64 `json:"from"`
@@ -96,6 +96,8 @@ type StoreClaim struct {
 	// Last is the newest claimed point, and LastComplete the newest that is not partial.
 	Last         *Point `json:"last,omitempty"`
 	LastComplete *Point `json:"last_complete,omitempty"`
+	// Earlier has the same for each earlier history among the claimed points, the latest first.
+	Earlier []Point `json:"earlier,omitempty"`
 }
 
 // Purged counts the objects that a purge has deleted.

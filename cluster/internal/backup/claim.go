@@ -58,12 +58,21 @@ func (s *Service) Claim(ctx context.Context) (*adminapi.StoreClaim, error) {
 		return nil, err
 	}
 	out := &adminapi.StoreClaim{Claimed: len(unknown), Forgotten: len(cmd.Forget), Expired: len(unknown) - len(cmd.Claim)}
-	for _, p := range s.Describe(HoldsOf(s.Machine.State()), lastOf(cmd.Claim)...) {
-		if out.Last = cmp.Or(out.Last, &p); p.StaleRanges == 0 {
-			out.LastComplete = &p
+	s.nameEnds(cmd.Claim, out)
+	return out, nil
+}
+
+// nameEnds adds the last points of each history to the result of a claim.
+func (s *Service) nameEnds(claimed []fsm.Point, out *adminapi.StoreClaim) {
+	holds := HoldsOf(s.Machine.State())
+	for i, history := range histories(claimed) {
+		ends := s.Describe(holds, lastOf(history)...)
+		if i > 0 {
+			out.Earlier = append(out.Earlier, ends...)
+		} else if out.Last = &ends[0]; ends[len(ends)-1].StaleRanges == 0 {
+			out.LastComplete = &ends[len(ends)-1]
 		}
 	}
-	return out, nil
 }
 
 // findTiered returns an error if a store without points has none of the cluster's tiered segments either. One of them
@@ -84,8 +93,8 @@ func (s *Service) findTiered(ctx context.Context) error {
 		tiered)
 }
 
-// makeRoom returns the points that must expire so that the metadata can list the unknown ones: first its own, as a sweep
-// would choose them, and then unknown ones.
+// makeRoom returns the points that must expire so that the metadata can list the unknown ones: first its own, as a
+// sweep would choose them, and then unknown ones.
 func (s *Service) makeRoom(st *fsm.State, unknown []archive.PointKey) (ids []uint64, _ error) {
 	room := limits.Points - crowded - len(st.Backups().Points)
 	if room < min(len(unknown), maxClaimed) {

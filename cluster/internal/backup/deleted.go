@@ -56,12 +56,27 @@ func (a *attempt) dropBackedUp(ctx context.Context, p *archive.Point) (all bool)
 	}
 	all = true
 	st := a.Machine.State()
+	a.backedUp.Store(&backedUp{p.ID, complete})
 	for t := range st.HiddenTopics() {
 		dropped := complete[t.Name] && !hasOtherStore(st, t.ID) &&
 			a.propose(ctx, &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index, Point: p.ID}) == nil
 		all = all && (dropped || t.Deletion.Index > p.Index)
 	}
 	return all
+}
+
+// backedUp says which topics the last point of this process has, with the endings of their transactions.
+type backedUp struct {
+	point    uint64
+	complete map[string]bool
+}
+
+// finalFor returns the id of a kept point that has all of a hidden topic, or 0. b may be nil.
+func (b *backedUp) finalFor(st *fsm.State, t *fsm.Topic) uint64 {
+	if b == nil || !b.complete[t.Name] || !st.Backups().Keeps(b.point) {
+		return 0
+	}
+	return b.point
 }
 
 // hiddenAs returns the hidden topics that had a name.
@@ -82,7 +97,8 @@ func (s *Service) limitHidden(ctx context.Context) {
 		}
 		for t := range st.HiddenTopics() {
 			why := s.whyNotWait(st, t)
-			if why != "" && s.propose(ctx, &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index}) == nil {
+			cmd := &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index, Point: s.backedUp.Load().finalFor(st, t)}
+			if why != "" && s.propose(ctx, cmd) == nil && cmd.Point == 0 {
 				s.Log.Warn("removed a deleted topic without its last backup: it cannot be undeleted", "topic", t.Name,
 					"reason", why)
 			}

@@ -43,3 +43,16 @@ func TestExpired_KeepsTheLastPointOfADeletedTopic(t *testing.T) {
 		t.Errorf("after 8 of 7 days, %v expire, want all", gone)
 	}
 }
+
+// A topic that has waited in vain for a node with another store can still be undeleted.
+func TestFinalFor_AKeptPointWithTheTopic(t *testing.T) {
+	st, _ := fsm.NewState().Apply(1, &fsm.BootstrapCluster{ID: vtop.NewUUID(), Level: fsm.LevelMax},
+		&fsm.UpdatePoints{Claim: []fsm.Point{{ID: 7, Index: 1}}})
+	topic := &fsm.Topic{Name: "orders@deleted-1"}
+	has := map[string]bool{topic.Name: true}
+	for last, want := range map[*backedUp]uint64{nil: 0, {7, has}: 7, {8, has}: 0, {7, nil}: 0} {
+		if got := last.finalFor(st, topic); got != want {
+			t.Errorf("after %+v, the final point is %d, want %d", last, got, want)
+		}
+	}
+}

@@ -120,8 +120,9 @@ func (a *attempt) holdIfShorter(ctx context.Context, p *archive.Point) error {
 	if reason == "" || reason == unnoticedLoss && held || !feature.Enabled(feature.HeldPoints, st.Cluster().Level) {
 		return nil
 	}
-	return a.propose(ctx, &fsm.UpdatePoints{Stuck: b.Stuck,
-		Hold: []fsm.HeldPoint{{ID: b.Last.ID, Since: p.At, Reason: reason}, {ID: b.Complete.ID, Since: p.At, Reason: reason}}})
+	return a.propose(ctx, &fsm.UpdatePoints{Stuck: b.Stuck, Hold: []fsm.HeldPoint{
+		{ID: b.Last.ID, Since: p.At, Reason: reason}, {ID: b.Complete.ID, Since: p.At, Reason: reason},
+	}})
 }
 
 // whyShorter compares the ranges of the last point with those of the next. A final point stays anyway, so the next may

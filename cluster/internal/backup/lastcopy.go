@@ -16,10 +16,11 @@ import (
 const maxCandidates, searchTime = 6, 4 * time.Second
 
 // LastCopy returns the point that has the most records of a range, or nil if none has any. r is the range before its
-// recovery, which may be applied by now. If the store does not answer, it names the likeliest point.
-func (s *Service) LastCopy(ctx context.Context, r *fsm.Range, applied bool) (best *adminapi.RangeBackup) {
+// recovery, which may be applied by now. The error is that of a point that may have more, but could not be read. If the
+// store does not answer at all, the result is the likeliest point.
+func (s *Service) LastCopy(ctx context.Context, r *fsm.Range, applied bool) (best *adminapi.RangeBackup, _ error) {
 	if s.Store == nil {
-		return nil
+		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchTime)
 	defer cancel()
@@ -36,14 +37,15 @@ func (s *Service) LastCopy(ctx context.Context, r *fsm.Range, applied bool) (bes
 			best = &adminapi.RangeBackup{Point: described[i], From: int64(found.Start()), To: int64(found.End())}
 		}
 	}
-	if best == nil && cmp.Or(errs...) != nil {
-		return &adminapi.RangeBackup{Point: described[0], From: adminapi.Unknown, To: adminapi.Unknown}
+	err := cmp.Or(errs...)
+	if best == nil && err != nil && !archive.Lost(err) {
+		best = &adminapi.RangeBackup{Point: described[0], From: adminapi.Unknown, To: adminapi.Unknown}
 	}
-	return best
+	return best, err
 }
 
-// candidates returns the points that a recovery holds or will hold, and other held ones, the latest first. It leaves out
-// those from before an earlier recovery of the range, because they have other records at its offsets.
+// candidates returns the points that a recovery holds or will hold, and other held ones, the latest first. It leaves
+// out those from before an earlier recovery of the range, because they have other records at its offsets.
 func candidates(b fsm.Backups, holds Holds, r *fsm.Range, applied bool) (points []fsm.Point) {
 	var recovered int64
 	for _, lost := range r.LostOffsets {

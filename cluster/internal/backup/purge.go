@@ -46,8 +46,8 @@ func (s *Service) Purge(ctx context.Context, name string) (total Deleted, _ erro
 	return total, nil
 }
 
-// writePurges stores purges, and then looks for restores again. A restore reads the purges after it has begun, so one of
-// the two always sees the other.
+// writePurges stores purges, and then looks for restores again. A restore reads the purges after it has begun, so
+// one of the two always sees the other.
 func (s *Service) writePurges(ctx context.Context, purges map[vtop.TopicID]archive.Purge, name string) error {
 	earlier, err := archive.ListPurges(ctx, s.Store, s.cluster())
 	if err != nil {

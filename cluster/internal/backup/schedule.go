@@ -150,8 +150,8 @@ func (s *scheduler) tidy(ctx context.Context, finished bool) {
 	}
 }
 
-// expireWithoutDeleting keeps the list of points below its limit while the store waits for a claim. Otherwise the cluster
-// would forget its oldest points, and the claim could not tell them from those of another history.
+// expireWithoutDeleting keeps the list of points below its limit while the store waits for a claim. Otherwise the
+// cluster would forget its oldest points, and the claim would take them for those of another history.
 func (s *scheduler) expireWithoutDeleting(ctx context.Context, st *fsm.State) {
 	if clock, err := s.Clock.Expiry(); err == nil {
 		cmd := &fsm.UpdatePoints{Expire: s.expiredIn(st, clock.Now), Stuck: st.Backups().Stuck}

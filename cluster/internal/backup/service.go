@@ -67,6 +67,7 @@ type Service struct {
 	claimed atomic.Bool
 	// sawStore is set once this process has written or found a point. A restart can change --store.
 	sawStore atomic.Bool
+	backedUp atomic.Pointer[backedUp]
 	lost     atomic.Pointer[map[vtop.Range]LostObject]
 	others   otherStores
 }

@@ -98,7 +98,7 @@ func (p *planner) unhide(ctx context.Context, t *fsm.Topic, name string) error {
 	return p.propose(ctx, cmd)
 }
 
-// findFinal reads the point that has all records of a deleted topic. No other one may stand in for it, because that can
+// findFinal reads the point that has all records of a deleted topic. No other one may replace it, because that can
 // lack records or the endings of transactions.
 func (p *planner) findFinal(ctx context.Context, deleted *fsm.Tombstone) (_ *archive.Topic, err error) {
 	if p.Store == nil {
