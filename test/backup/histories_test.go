@@ -4,12 +4,14 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
@@ -141,12 +143,12 @@ func (h afterTxnOffsetCommit) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, _ kgo
 }
 
 // copyAll copies "in" to "out" in one transaction, up to the value last. beforeEnd and afterOffsets may be nil.
-func copyAll(c *harness.Cluster, last string, beforeEnd, afterOffsets func()) (committed bool) {
+func copyAll(c *harness.Cluster, last string, beforeEnd, afterOffsets func(), opts ...kgo.Opt) (committed bool) {
 	ctx, cancel := context.WithTimeout(c.T.Context(), limit)
 	defer cancel()
-	session := must(kgo.NewGroupTransactSession(kgo.SeedBrokers(c.Bootstrap()...), kgo.TransactionalID("app"),
+	session := must(kgo.NewGroupTransactSession(append(opts, kgo.SeedBrokers(c.Bootstrap()...), kgo.TransactionalID("app"),
 		kgo.ConsumerGroup("app"), kgo.ConsumeTopics("in"), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.WithHooks(afterTxnOffsetCommit{afterOffsets})))
+		kgo.WithHooks(afterTxnOffsetCommit{afterOffsets}))...))
 	defer session.Close()
 	must(0, session.Begin())
 	for done := false; !done; {
@@ -192,6 +194,77 @@ func TestUndelete_AnApplicationCopiesEachRecordOnce(t *testing.T) {
 			copyAll(c, "c", nil, nil)
 			wantCommitted(c, "out", "a b c")
 		})
+	}
+}
+
+// Up to TxnOffsetCommit 5, offsets name their topic, so those of the deleted topic could go to the new one.
+func TestUndelete_TheTopicIsCreatedAgainDuringATransaction(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 1, Flags: []string{"--store", t.TempDir()}})
+	createTopic(c, "in", 1)
+	createTopic(c, "out", 1)
+	id, byName := must(c.TopicID("in")), kgo.MaxVersions(kversion.V3_7_0())
+	produce(c, "in", "a")
+	copyAll(c, "a", func() {
+		ctl(c, 0, "topic", "delete", "in")
+		createTopic(c, "in", 1)
+	}, nil, byName)
+	produce(c, "in", "new")
+	if !copyAll(c, "new", nil, nil, byName) {
+		t.Error("a transaction of the new topic has not committed")
+	}
+	ctl(c, 0, "topic", "delete", "in")
+	ctl(c, 0, "topic", "undelete", "in", "--id", id)
+	produce(c, "in", "b")
+	copyAll(c, "b", nil, nil, byName)
+	wantCommitted(c, "out", "new a b")
+}
+
+// sendOffset sends offset 1 of "in" by the topic's name, and returns the error of that range.
+func sendOffset(c *harness.Cluster, cl *kgo.Client, leaderEpoch int32) error {
+	id, epoch, err := cl.ProducerID(c.T.Context())
+	must(0, err)
+	add := &kmsg.AddOffsetsToTxnRequest{TransactionalID: "app", ProducerID: id, ProducerEpoch: epoch, Group: "app"}
+	must(0, kerr.ErrorForCode(must(add.RequestWith(c.T.Context(), cl)).ErrorCode))
+	req := &kmsg.TxnOffsetCommitRequest{TransactionalID: "app", ProducerID: id, ProducerEpoch: epoch, Group: "app",
+		Generation: -1, Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: "in",
+			Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 1, LeaderEpoch: leaderEpoch}}}}}
+	return kerr.ErrorForCode(must(req.RequestWith(c.T.Context(), cl)).Topics[0].Partitions[0].ErrorCode)
+}
+
+func TestUndelete_OffsetsForANameThatIsTakenAgain(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 1, Flags: []string{"--store", t.TempDir()}})
+	createTopic(c, "out", 1)
+	createTopic(c, "in", 1)
+	produce(c, "in", "a")
+	for steps, want := range map[string]error{
+		"begin delete create":         kerr.IllegalGeneration,
+		"read delete begin create":    kerr.IllegalGeneration,
+		"begin delete create read":    nil,
+		"delete begin create":         nil,
+		"read begin delete undelete":  nil,
+		"begin delete await undelete": nil,
+	} {
+		cl, leaderEpoch := client(c, kgo.TransactionalID("app"), kgo.MaxVersions(kversion.V3_7_0())), int32(-1)
+		for _, step := range strings.Fields(steps) {
+			switch step {
+			case "begin":
+				must(0, cl.BeginTransaction())
+				must(cl.ProduceSync(t.Context(), &kgo.Record{Topic: "out"}).First())
+			case "create":
+				createTopic(c, "in", 1)
+				produce(c, "in", "a")
+			case "read":
+				leaderEpoch = readAll(c, "in")[0].LeaderEpoch
+			case "await":
+				awaitBackups(c, "the last point", func(b adminapi.Backups) bool { return len(b.DeletedTopics) == 0 })
+			default:
+				ctl(c, 0, "topic", step, "in")
+			}
+		}
+		if err := sendOffset(c, cl, leaderEpoch); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", steps, err, want)
+		}
+		must(0, cl.EndTransaction(t.Context(), kgo.TryAbort))
 	}
 }
 
