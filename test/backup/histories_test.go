@@ -178,6 +178,7 @@ func TestUndelete_AnApplicationCopiesEachRecordOnce(t *testing.T) {
 			remove := func() {
 				ctl(c, 0, "topic", "delete", "in")
 				if ctl(c, 0, "backup", "now"); name == "before the commit" {
+					contains(t, ctl(c, 0, "txn", "describe", "app"), "in@deleted-")
 					ctl(c, 0, "topic", "undelete", "in")
 				}
 			}

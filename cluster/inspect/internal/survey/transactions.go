@@ -58,7 +58,7 @@ func (all Producers) Detail(state *fsm.State, t *fsm.Transaction, now time.Time)
 		out.RangeList = append(out.RangeList, state.RangeName(r))
 	}
 	for o := range state.PendingOffsetsOf(t.ID) {
-		if topic, ok := state.ReadableTopic(o.Range.Topic); ok {
+		if topic, ok := state.Topic(o.Range.Topic); ok { // a hidden one waits for these offsets
 			out.Offsets = append(out.Offsets,
 				adminapi.PendingOffset{Group: o.Group, Topic: topic.Name, Range: o.Range.Index, Offset: int64(o.Offset)})
 		}
