@@ -19,10 +19,10 @@ func backupWorld(t *testing.T) *world {
 
 func (w *world) takePoint(id uint64, stale int32) {
 	w.ok(&BeginPoint{ID: id, After: w.s.Backups().Last.ID})
-	end := &EndPoint{Point: w.s.Backups().Open}
+	end := &EndPoint{Point: w.s.Backups().Open, Views: new(StoreViews)}
 	end.Point.Stale = stale
 	for n := range w.s.Nodes() {
-		end.Views = append(end.Views, StoreView{Node: n.Name})
+		end.Views.Nodes = append(end.Views.Nodes, StoreView{Node: n.Name})
 	}
 	w.ok(end)
 }

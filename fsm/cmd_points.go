@@ -96,16 +96,17 @@ type EndPoint struct {
 	Abandon bool   `cbor:"2,keyasint,omitempty"`
 	Failure string `cbor:"3,keyasint,omitempty"`
 	// Failed is the index of the state from which an abandoned attempt started. It answers all requests up to there.
-	Failed uint64      `cbor:"4,keyasint,omitempty"`
-	Views  []StoreView `cbor:"5,keyasint,omitempty" since:"store-views"`
+	Failed uint64 `cbor:"4,keyasint,omitempty"`
+	// Views is a pointer, because programs may compare commands with ==.
+	Views *StoreViews `cbor:"5,keyasint,omitempty" since:"store-views"`
 }
 
 func (c *EndPoint) check(s *shape) {
 	if s.text("failure", c.Failure); !c.Abandon {
 		s.point(c.Point)
 	}
-	s.atMost("views", len(c.Views), MaxNodes)
-	for _, v := range c.Views {
+	s.atMost("views", len(c.Views.list()), MaxNodes)
+	for _, v := range c.Views.list() {
 		s.utf8("node name", string(v.Node), MaxName)
 		s.text("failure", v.Failure)
 	}
@@ -124,7 +125,7 @@ func (c *EndPoint) apply(d *draft) Outcome {
 		return Outcome{Refusal: refusef(CodeConflict, "cannot finish point %x: it is not open", c.Point.ID)}
 	default:
 		b.Points = appendCapped(b.Points, c.Point, limits.Points)
-		b.Last, b.Open, b.HoldsCompaction, b.Views = c.Point, Point{}, false, c.Views
+		b.Last, b.Open, b.HoldsCompaction, b.Views = c.Point, Point{}, false, c.Views.list()
 		if c.Point.Stale == 0 {
 			b.Complete = c.Point
 		}

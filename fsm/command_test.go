@@ -90,7 +90,7 @@ func samples() []Command {
 		&BeginPoint{ID: 1, After: 2, At: 3},
 		&ReportPoint{ID: 1, Progress: PointProgress{2, 3, true}, ReleaseCompaction: true},
 		&EndPoint{Point: Point{1, 2, 3, 4, 5, 6}, Abandon: true, Failure: "down", Failed: 7,
-			Views: []StoreView{{"n1", "down", true}}},
+			Views: &StoreViews{[]StoreView{{"n1", "down", true}}}},
 		&UpdatePoints{Forget: []uint64{7}, Expire: []uint64{8}, Claim: []Point{{1, 2, 3, 4, 5, 6}}, Stuck: "a copy runs",
 			Hold: []HeldPoint{{1, 2, "a loss"}}},
 		&BeginRestore{At: 9, RestorePlan: RestorePlan{ID: 1, Store: "/s", Source: uuid(2), Point: Point{1, 2, 3, 4, 5, 6},

@@ -122,7 +122,7 @@ func TestCommands_AppliedTwice(t *testing.T) {
 		w.ok(cmd)
 	}
 	w.ok(&BeginPoint{ID: 2})
-	c.apply(w.s, &EndPoint{Point: w.s.Backups().Open, Views: []StoreView{{Node: "n1"}}})
+	c.apply(w.s, &EndPoint{Point: w.s.Backups().Open, Views: &StoreViews{[]StoreView{{Node: "n1"}}}})
 	tiered := tieredWorld(t)
 	c.apply(tiered.s, tierOf(tiered, stored(9, 14)))
 	c.apply(borrowingWorld(t).s, &OwnSegments{Range: restored, Ends: []vtop.Offset{3}})

@@ -15,6 +15,18 @@ type StoreView struct {
 	Silent  bool   `cbor:"3,keyasint,omitempty"`
 }
 
+// StoreViews has one view for each node.
+type StoreViews struct {
+	Nodes []StoreView `cbor:"1,keyasint,omitempty"`
+}
+
+func (v *StoreViews) list() []StoreView {
+	if v == nil {
+		return nil
+	}
+	return v.Nodes
+}
+
 // Unseen returns the views of the nodes that have a replica of a range, and have not seen the store. The view of a node
 // that was not asked yet has no Failure. Below the feature level, no node is asked, and the result is empty.
 func (b Backups) Unseen(r *Range, level Level) (views []StoreView) {

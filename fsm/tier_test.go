@@ -79,7 +79,7 @@ func TestTierSegments_Refusals(t *testing.T) {
 	seenBy := func(views ...StoreView) func(*world, *TierSegments) {
 		return func(w *world, c *TierSegments) {
 			w.ok(&BeginPoint{ID: 21, After: 20})
-			w.ok(&EndPoint{Point: w.s.Backups().Open, Views: views})
+			w.ok(&EndPoint{Point: w.s.Backups().Open, Views: &StoreViews{views}})
 			c.Point = 21
 		}
 	}

@@ -27,10 +27,13 @@ func drawClaim(w io.Writer, c *adminapi.StoreClaim) {
 	if c.Expired > 0 {
 		fmt.Fprintf(w, "%d of them expire now: they are too many, and later points follow them closely\n", c.Expired)
 	}
-	if c.Last == nil {
-		return
+	if c.Ends != nil {
+		drawClaimedEnds(w, c.Ends)
 	}
-	fmt.Fprintf(w, "the last claimed point is %s; %s\n", c.Last.Name, holdText(*c.Last))
+}
+
+func drawClaimedEnds(w io.Writer, c *adminapi.ClaimedEnds) {
+	fmt.Fprintf(w, "the last claimed point is %s; %s\n", c.Last.Name, holdText(c.Last))
 	if p := c.LastComplete; p != nil && p.Name != c.Last.Name {
 		fmt.Fprintf(w, "the last complete one is %s; %s\n", p.Name, holdText(*p))
 	}

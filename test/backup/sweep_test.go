@@ -144,7 +144,7 @@ func TestClaim_MorePointsThanTheMetadataLists(t *testing.T) {
 		must(0, objstore.PutBytes(t.Context(), s, p.Key().String(), must(p.Encode())))
 	}
 	n.awaitStuck("Stop any copy")
-	if c := must(n.Backups(inside.Key{}).Claim(t.Context())); c.Claimed != limits.Points+1 || c.Last == nil {
+	if c := must(n.Backups(inside.Key{}).Claim(t.Context())); c.Claimed != limits.Points+1 || c.Ends == nil {
 		t.Fatalf("the claim is %+v", c)
 	}
 	s.awaitKeys("/points/1970", 0)

@@ -93,10 +93,16 @@ type StoreClaim struct {
 	Forgotten int `json:"forgotten"`
 	// Expired counts the claimed points that are not kept, because they were too many.
 	Expired int `json:"expired,omitempty"`
-	// Last is the newest claimed point, and LastComplete the newest that is not partial.
-	Last         *Point `json:"last,omitempty"`
+	// Ends is set if a point was claimed.
+	Ends *ClaimedEnds `json:"ends,omitempty"`
+}
+
+// ClaimedEnds names the claimed points that have the most records.
+type ClaimedEnds struct {
+	// Last is the newest claimed point, and LastComplete the newest of its history that is not partial.
+	Last         Point  `json:"last"`
 	LastComplete *Point `json:"last_complete,omitempty"`
-	// Earlier has the same for each earlier history among the claimed points, the latest first.
+	// Earlier has the same for each earlier history, the latest first.
 	Earlier []Point `json:"earlier,omitempty"`
 }
 

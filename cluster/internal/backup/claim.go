@@ -57,22 +57,25 @@ func (s *Service) Claim(ctx context.Context) (*adminapi.StoreClaim, error) {
 	if err := s.propose(ctx, cmd); err != nil {
 		return nil, err
 	}
-	out := &adminapi.StoreClaim{Claimed: len(unknown), Forgotten: len(cmd.Forget), Expired: len(unknown) - len(cmd.Claim)}
-	s.nameEnds(cmd.Claim, out)
-	return out, nil
+	return &adminapi.StoreClaim{Claimed: len(unknown), Forgotten: len(cmd.Forget), Expired: len(unknown) - len(cmd.Claim),
+		Ends: s.endsOf(cmd.Claim)}, nil
 }
 
-// nameEnds adds the last points of each history to the result of a claim.
-func (s *Service) nameEnds(claimed []fsm.Point, out *adminapi.StoreClaim) {
+// endsOf returns the last points of each history among some claimed ones, or nil.
+func (s *Service) endsOf(claimed []fsm.Point) (out *adminapi.ClaimedEnds) {
 	holds := HoldsOf(s.Machine.State())
-	for i, history := range histories(claimed) {
+	for _, history := range histories(claimed) {
 		ends := s.Describe(holds, lastOf(history)...)
-		if i > 0 {
+		if out != nil {
 			out.Earlier = append(out.Earlier, ends...)
-		} else if out.Last = &ends[0]; ends[len(ends)-1].StaleRanges == 0 {
-			out.LastComplete = &ends[len(ends)-1]
+			continue
+		}
+		out = &adminapi.ClaimedEnds{Last: ends[0]}
+		if p := &ends[len(ends)-1]; p.StaleRanges == 0 {
+			out.LastComplete = p
 		}
 	}
+	return out
 }
 
 // findTiered returns an error if a store without points has none of the cluster's tiered segments either. One of them

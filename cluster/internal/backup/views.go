@@ -22,12 +22,13 @@ import (
 const secondLookTime = 2 * time.Second
 
 // askForViews has all nodes look for a point that this node has written.
-func (a *attempt) askForViews(ctx context.Context, key string) (views []fsm.StoreView) {
+func (a *attempt) askForViews(ctx context.Context, key string) *fsm.StoreViews {
 	a.sawStore.Store(true)
 	st := a.Machine.State()
 	if !feature.Enabled(feature.StoreViews, st.Cluster().Level) {
 		return nil
 	}
+	var views []fsm.StoreView
 	for n := range st.Nodes() {
 		if n.State != fsm.NodeGone {
 			views = append(views, fsm.StoreView{Node: n.Name})
@@ -38,7 +39,7 @@ func (a *attempt) askForViews(ctx context.Context, key string) (views []fsm.Stor
 			views[i] = a.viewOf(ctx, node, key, slices.Contains(st.Backups().Views, views[i]))
 		}
 	})
-	return views
+	return &fsm.StoreViews{Nodes: views}
 }
 
 // viewOf asks one node. If that has seen the store, only a clear answer changes its view: tiering must continue while
