@@ -5,8 +5,8 @@ import (
 
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
-	"github.com/vtop-log/vtop/cluster/inspect/internal/phrase"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
-	"github.com/vtop-log/vtop/cluster/inspect/internal/phrase"
 	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/phrase"
 	"github.com/vtop-log/vtop/internal/traffic"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )

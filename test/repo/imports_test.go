@@ -15,7 +15,7 @@ const featureTable = "internal/feature"
 
 // everywhere lists the packages that all others may import.
 var everywhere = []string{featureTable, "internal/diskreserve", "internal/input", "internal/inside", "internal/limits",
-	"internal/parallel", "internal/plain"}
+	"internal/parallel", "internal/phrase", "internal/plain"}
 
 // layers lists for each package all packages of this module that it may import. A prefix ending in "/..." includes the
 // packages below it. All other imports are forbidden: packages import only lower layers, never siblings, and nothing
@@ -38,6 +38,7 @@ var layers = []struct {
 	{"internal/origin", nil, "the admin port and the console refuse foreign web pages by the same rules"},
 	{"internal/doctest", nil, "tests of any package compare the docs with its tables"},
 	{"internal/parallel", nil, "all loops with a limited number of goroutines use one function"},
+	{"internal/phrase", nil, "nodes and vtopctl count and list things in the same words"},
 	{"internal/plain", nil, "all that prints a client's text uses one filter"},
 	{"internal/traffic", []string{""}, "the Kafka API counts what clients do, and the admin API reads it"},
 	{"internal/resend", []string{""}, "the Kafka API and the simulation order a producer's batches by one rule"},

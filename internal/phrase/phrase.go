@@ -1,4 +1,4 @@
-// Package phrase has the pieces of English that the messages of the admin API share.
+// Package phrase has the pieces of English that messages for operators share.
 package phrase
 
 import (
