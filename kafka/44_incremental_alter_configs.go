@@ -131,7 +131,8 @@ func (c *call) alterTopic(ctx context.Context, change configChange, validateOnly
 		return err
 	}
 	after := defaults.Changed(t.Config, set, unset)
-	err = topicconfig.ValidateAt(uint32(c.node.State().Cluster().Level), after, viewOf(c.node).replicaCount(t))
+	replicas := defaults.ReplicasToCheck(t.Config, after, viewOf(c.node).replicaCount(t))
+	err = topicconfig.ValidateAt(uint32(c.node.State().Cluster().Level), after, replicas)
 	if state := c.node.State(); err == nil && state.TieredBytes(t.ID) > 0 {
 		err = topicconfig.ValidateTiered(t.Settings(), defaults.Changed(state.DefaultsOf(t.Name), after, nil))
 	}

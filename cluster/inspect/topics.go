@@ -86,7 +86,8 @@ func configureTopic(ctx context.Context, n *cluster.Node, req adminapi.Configure
 	after := diagnosis.DescribeTopic(state, t)
 	after.Config = defaults.Changed(t.Config, req.Set, req.Delete)
 	level := uint32(state.Cluster().Level)
-	err = topicconfig.ValidateAt(level, after.Config, min(after.Replicas, after.ReplicationFactor))
+	replicas := defaults.ReplicasToCheck(t.Config, after.Config, min(after.Replicas, after.ReplicationFactor))
+	err = topicconfig.ValidateAt(level, after.Config, replicas)
 	if err == nil && state.TieredBytes(t.ID) > 0 {
 		err = topicconfig.ValidateTiered(t.Settings(), defaults.Changed(state.DefaultsOf(t.Name), after.Config, nil))
 	}

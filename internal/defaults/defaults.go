@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -81,6 +83,23 @@ func Changed(settings, set map[string]string, unset []string) map[string]string 
 	}
 	maps.Copy(after, set)
 	return after
+}
+
+// For is fsm.State.DefaultsOf for defaults that are not those of a state.
+func For(topic string, defaults map[string]string) map[string]string {
+	if name, _ := fsm.FormerName(topic); name == audit.Topic {
+		return nil
+	}
+	return defaults
+}
+
+// ReplicasToCheck returns the number of replicas with which to validate a change of a topic's settings. It is 0 if
+// min.insync.replicas stays as it is: a restored topic can have fewer replicas, which must not block other changes.
+func ReplicasToCheck(before, after map[string]string, replicas int) int {
+	if before[topicconfig.MinInsyncReplicas] == after[topicconfig.MinInsyncReplicas] {
+		return 0
+	}
+	return replicas
 }
 
 // Validate checks a change of the current defaults in a cluster whose new topics get the given number of replicas.

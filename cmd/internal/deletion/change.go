@@ -81,5 +81,6 @@ func validate(t adminapi.Topic, req adminapi.ConfigureTopicRequest) error {
 		_, known := topicconfig.Lookup(name)
 		return !known
 	})
-	return topicconfig.Validate(defaults.Changed(stored, req.Set, req.Delete), min(t.Replicas, t.ReplicationFactor))
+	after := defaults.Changed(stored, req.Set, req.Delete)
+	return topicconfig.Validate(after, defaults.ReplicasToCheck(stored, after, min(t.Replicas, t.ReplicationFactor)))
 }
