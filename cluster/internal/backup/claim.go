@@ -7,17 +7,23 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/internal/limits"
+	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // maxClaimed limits the points that one claim holds, because every sweep reads them. A cluster with the default
 // settings keeps fewer, unless it finds a copy of itself.
 const maxClaimed = 750
+
+// dropTime limits awaitDroppedTiers.
+const dropTime = 15 * time.Second
 
 // ErrNoClaim marks the refusal of a claim.
 var ErrNoClaim = errors.New("cannot claim the store")
@@ -81,6 +87,7 @@ func (s *Service) endsOf(claimed []fsm.Point) (out *adminapi.ClaimedEnds) {
 // findTiered returns an error if a store without points has none of the cluster's tiered segments either. One of them
 // proves that it is the right store.
 func (s *Service) findTiered(ctx context.Context) error {
+	s.awaitDroppedTiers(ctx)
 	st, stored := s.Machine.State(), archive.NewListing(s.Store)
 	tiered := ownTiered(st)
 	if tiered == "" {
@@ -94,6 +101,19 @@ func (s *Service) findTiered(ctx context.Context) error {
 	return fmt.Errorf("%w: the store is empty, but should have the only copy of records of %s. Check --store, and "+
 		"that its volume is mounted. If it is lost, first delete all tiered records, by turning tiering off", ErrNoClaim,
 		tiered)
+}
+
+// awaitDroppedTiers gives the leaders of ranges a moment to delete the tiered segments that the operator has just given up.
+func (s *Service) awaitDroppedTiers(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, dropTime)
+	defer cancel()
+	for t := range s.Machine.State().Topics() {
+		for topicconfig.ParseTiering(t.Settings()).Drop && s.Machine.State().TieredBytes(t.ID) > 0 {
+			if wait.Sleep(ctx, tryPause) != nil {
+				return
+			}
+		}
+	}
 }
 
 // makeRoom returns the points that must expire so that the metadata can list the unknown ones: first its own, as a
