@@ -6,13 +6,14 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/limits"
 )
 
 // How far the counters skip ahead when the metadata is recovered. Raft entries that only the lost nodes had may have
 // assigned numbers, and clients and disks that saw those numbers still exist. Each step is far more than such entries
 // can have used.
 const (
-	skippedEpochs      = 1_000_000
+	skippedEpochs      = limits.SkippedEpochs
 	skippedReplicas    = 1_000_000
 	skippedBrokers     = MaxNodes
 	skippedProducerIDs = 1_000_000_000

@@ -2,12 +2,14 @@ package archive
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -19,6 +21,16 @@ func Describe(cluster vtop.ClusterID, p fsm.Point) adminapi.Point {
 	}
 	return adminapi.Point{Name: KeyOf(cluster, p).Name(), ClusterID: cluster.String(), Time: time.UnixMilli(p.At).UTC(),
 		Index: p.Index, Topics: p.Topics, Bytes: p.Bytes, State: state, StaleRanges: p.Stale}
+}
+
+// ReadDescribed is ReadPoint for a point that a node has described.
+func ReadDescribed(ctx context.Context, store objstore.Store, p *adminapi.Point) (*Point, error) {
+	cluster, _ := vtop.ParseUUID(p.ClusterID) // an error makes the next one
+	key, ok := ParsePointKey(PointsFolder(cluster) + "/" + p.Name)
+	if !ok {
+		return nil, fmt.Errorf("vtopd has named the unknown point %q: use the same version of vtopd and vtopctl", p.Name)
+	}
+	return ReadPoint(ctx, store, key)
 }
 
 // TimeText returns a time in Unix milliseconds as operators see and type it.

@@ -51,6 +51,17 @@ func LastOf[P any](points []P, partial func(P) bool) (last []P) {
 	return last
 }
 
+// Histories splits the points of a cluster where their Raft index falls, because the cluster has gone back there. They
+// are in order of time. The latest part comes first.
+func Histories[P any](points []P, index func(P) uint64) (parts [][]P) {
+	for i := len(points) - 1; i >= 0; i-- {
+		if i == 0 || index(points[i]) <= index(points[i-1]) {
+			parts, points = append(parts, points[i:]), points[:i]
+		}
+	}
+	return parts
+}
+
 // listParsed returns the keys of the finished objects in a folder that parse accepts, each once.
 func listParsed[K comparable](ctx context.Context, store objstore.Store, folder string,
 	parse func(string) (K, bool)) (keys []K, err error) {

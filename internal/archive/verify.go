@@ -30,6 +30,11 @@ type Verdict struct {
 	// Intact names the others, and Partial those of them that are partial. All lists are oldest first.
 	Intact  []string `json:"intact_points"`
 	Partial []string `json:"partial_points"`
+	// Empty names the intact points without records.
+	Empty []string `json:"empty_points"`
+	// Newest is the last intact point, or nil. The caller may say in Lacking which topics of its cluster that lacks.
+	Newest  *Point `json:"-"`
+	Lacking string `json:"lacking,omitempty"`
 }
 
 // Problem is one missing or damaged object. Message includes the key.
@@ -83,25 +88,32 @@ func (v *verifier) add(p *Point) {
 	}
 }
 
-// open reads an object from the first of its places in this store that has it.
-func (v *verifier) open(ctx context.Context, key string) (*Reader, error) {
-	r, err := OpenObject(ctx, v.store, key, v.objects[key])
-	for _, p := range v.borrowed[key] {
-		if errors.Is(err, objstore.ErrNotFound) && p.Store == "" && p.Key != key {
-			r, err = OpenObject(ctx, v.store, p.Key, v.objects[key])
+func (v *verifier) placesOf(key string) []Place {
+	if places := v.borrowed[key]; places != nil {
+		return places
+	}
+	return []Place{{Key: key}}
+}
+
+// ReadObject verifies an object at the first of its places in this store that has it. take is that of Reader.Chunks.
+func ReadObject(ctx context.Context, store objstore.Store, places []Place, o Object, take func(chunk []byte)) error {
+	r, err := OpenObject(ctx, store, places[0].Key, o)
+	for _, p := range places[1:] {
+		if errors.Is(err, objstore.ErrNotFound) && p.Store == "" {
+			r, err = OpenObject(ctx, store, p.Key, o)
 		}
 	}
-	return r, err
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	return r.Chunks(take)
 }
 
 func (v *verifier) checkSizes(ctx context.Context) error {
 	stored := NewListing(v.store)
 	for key, o := range v.objects {
-		places := v.borrowed[key]
-		if places == nil {
-			places = []Place{{Key: key}}
-		}
-		if err := stored.Check(ctx, places, o.Size); Lost(err) {
+		if err := stored.Check(ctx, v.placesOf(key), o.Size); Lost(err) {
 			v.bad[key] = err
 		} else if err != nil {
 			return err
@@ -121,16 +133,12 @@ func (v *verifier) checkHashes(ctx context.Context, progress func(done, total in
 		if ctx.Err() != nil {
 			return
 		}
-		r, err := v.open(ctx, keys[i])
-		if err == nil {
-			err = r.Chunks(func(chunk []byte) {
-				mu.Lock()
-				defer mu.Unlock()
-				done += int64(len(chunk))
-				progress(done, v.bytes)
-			})
-			r.Close()
-		}
+		err := ReadObject(ctx, v.store, v.placesOf(keys[i]), v.objects[keys[i]], func(chunk []byte) {
+			mu.Lock()
+			defer mu.Unlock()
+			done += int64(len(chunk))
+			progress(done, v.bytes)
+		})
 		mu.Lock()
 		defer mu.Unlock()
 		if Lost(err) {
@@ -145,7 +153,7 @@ func (v *verifier) checkHashes(ctx context.Context, progress func(done, total in
 // verdict reads the points again. A cluster deletes a point before its objects, so one that still exists is broken.
 func (v *verifier) verdict(ctx context.Context, keys []PointKey) (*Verdict, error) {
 	out := &Verdict{Objects: len(v.objects), Bytes: v.bytes, Problems: []Problem{}, Broken: []string{}, Intact: []string{},
-		Partial: []string{}}
+		Partial: []string{}, Empty: []string{}}
 	problems := map[string]string{}
 	for _, key := range keys {
 		p, err := ReadPoint(ctx, v.store, key)
@@ -166,6 +174,9 @@ func (v *verifier) verdict(ctx context.Context, keys []PointKey) (*Verdict, erro
 			continue
 		}
 		out.Intact = append(out.Intact, key.Name())
+		if out.Newest = p; !p.HasRecords() {
+			out.Empty = append(out.Empty, key.Name())
+		}
 		if key.Partial {
 			out.Partial = append(out.Partial, key.Name())
 		}
@@ -184,11 +195,7 @@ func (v *verifier) problemsOf(p *Point) iter.Seq2[string, string] {
 			names[t.ID] = t.Name
 		}
 		for id, r := range p.Ranges() {
-			var objects []Object
-			for i := range r.Tier {
-				objects = append(objects, ObjectOf(&r.Tier[i]))
-			}
-			for _, o := range append(objects, r.Objects...) {
+			for o := range r.Segments() {
 				key := o.Key(p.Cluster, id)
 				if bad := v.bad[key]; bad != nil &&
 					!yield(key, fmt.Sprintf("%s/%d, offsets %d to %d: %v", names[id.Topic], id.Index, o.Base, o.End-1, bad)) {

@@ -14,6 +14,8 @@ const (
 	Lenders = 8
 	// EmptyCounts limits the counts of one fsm.EmptyOffsets.
 	EmptyCounts = 1000
+	// SkippedEpochs is how far the epochs skip ahead in a recovery of the metadata, and in a restore of another history.
+	SkippedEpochs = 1_000_000
 )
 
 const (

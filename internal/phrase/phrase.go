@@ -14,8 +14,10 @@ func AllOf(names []string) string { return english.WordSeries(names, "and") }
 func AnyOf(names []string) string { return english.WordSeries(names, "or") }
 
 // SomeOf lists the first names and counts the rest.
-func SomeOf(names []string) string {
-	const shown = 3
+func SomeOf(names []string) string { return UpTo(3, names) }
+
+// UpTo is SomeOf with another number of names.
+func UpTo(shown int, names []string) string {
 	if len(names) <= shown {
 		return AllOf(names)
 	}

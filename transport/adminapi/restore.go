@@ -9,7 +9,7 @@ type RestoreRequest struct {
 	// Cluster is the id of the cluster whose points count. It is needed if several can be meant.
 	Cluster string `json:"cluster,omitempty"`
 	// At selects the last complete point up to that time, and Point the one with that name. With neither, it is the
-	// last complete one.
+	// last complete one. With Topics, only those must be complete. At must not be in the future.
 	At    time.Time `json:"at,omitzero"`
 	Point string    `json:"point,omitempty"`
 	// Topics is empty for the complete cluster. As is another name for a single topic. Groups adds the topics' offsets.
@@ -59,6 +59,8 @@ type RestorePlan struct {
 	Cluster *RestoredCluster `json:"cluster,omitempty"`
 	// Notes say what will differ from the point.
 	Notes []string `json:"notes"`
+	// NewerPoints repeats the note about the points that follow Point, up to the requested time; empty if none does.
+	NewerPoints string `json:"newer_points,omitempty"`
 }
 
 // RestoredTopic is one topic of a RestorePlan. From is its name in the point.

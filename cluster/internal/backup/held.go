@@ -100,15 +100,10 @@ func (s *Config) LastHeld(st *fsm.State) (points []adminapi.Point) {
 // maxHistories limits the histories of one claim that are named. Copies that run side by side look like many.
 const maxHistories = 8
 
-// histories splits points where their Raft index falls, because the cluster has gone back there. They are in order of
-// time. It returns the latest parts.
-func histories(points []fsm.Point) (parts [][]fsm.Point) {
-	for i := len(points) - 1; i >= 0 && len(parts) < maxHistories; i-- {
-		if i == 0 || points[i].Index <= points[i-1].Index {
-			parts, points = append(parts, points[i:]), points[:i]
-		}
-	}
-	return parts
+// histories returns the latest parts of archive.Histories.
+func histories(points []fsm.Point) [][]fsm.Point {
+	parts := archive.Histories(points, func(p fsm.Point) uint64 { return p.Index })
+	return parts[:min(len(parts), maxHistories)]
 }
 
 // holdIfShorter holds the last points if a new one lacks records of theirs that may never return.

@@ -13,7 +13,8 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// choose returns the point that a request selects, and all points of its cluster. self is the target cluster.
+// choose returns the point that a request selects by the keys alone, and all points of its cluster, even if none of
+// them fits. self is the target cluster.
 func choose(keys []archive.PointKey, self vtop.ClusterID,
 	req adminapi.RestoreRequest) (chosen archive.PointKey, all []archive.PointKey, err error) {
 	if req.Point != "" {
@@ -28,7 +29,7 @@ func choose(keys []archive.PointKey, self vtop.ClusterID,
 	}
 	complete := slices.DeleteFunc(slices.Clone(all), func(k archive.PointKey) bool { return k.Partial })
 	if len(complete) == 0 {
-		return chosen, nil, refusef("all points are partial, so transactions may be torn. To accept that, use --point %s",
+		return chosen, all, refusef("all points are partial, so transactions may be torn. To accept that, use --point %s",
 			all[len(all)-1].Name())
 	}
 	for _, key := range slices.Backward(complete) {
@@ -36,7 +37,7 @@ func choose(keys []archive.PointKey, self vtop.ClusterID,
 			return key, all, nil
 		}
 	}
-	return chosen, nil, refusef("%s is before the first complete point, which is of %s",
+	return chosen, all, refusef("%s is before the first complete point, which is of %s",
 		archive.TimeText(req.At.UnixMilli()), archive.TimeText(complete[0].At))
 }
 

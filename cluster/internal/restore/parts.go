@@ -7,7 +7,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/defaults"
 )
 
 const (
@@ -31,8 +30,8 @@ func (p *parts) next(bytes int) *fsm.RestorePart {
 	return &p.list[len(p.list)-1]
 }
 
-// partsOf returns the metadata that a restore brings. topics are in the order of the restore's. ownStore is the URL of
-// the cluster's store.
+// partsOf returns the metadata that a restore brings. topics are in the order of the restore's, and have their new
+// settings. ownStore is the URL of the cluster's store.
 func partsOf(job *fsm.Restore, point *archive.Point, topics []*archive.Topic, users []fsm.User,
 	ownStore string) []fsm.RestorePart {
 	p := &parts{list: make([]fsm.RestorePart, 1)}
@@ -40,9 +39,8 @@ func partsOf(job *fsm.Restore, point *archive.Point, topics []*archive.Topic, us
 		p.addSettings(point, users)
 	}
 	for i, t := range topics {
-		config := defaults.Changed(t.Config, job.Set, nil)
-		part := p.next(configBytes(config))
-		part.Topics = append(part.Topics, fsm.RestoredTopic{ID: job.Topics[i].ID, Config: config})
+		part := p.next(configBytes(t.Config))
+		part.Topics = append(part.Topics, fsm.RestoredTopic{ID: job.Topics[i].ID, Config: t.Config})
 		for index := range t.Ranges {
 			id := vtop.Range{Topic: job.Topics[i].ID, Index: int32(index)}
 			p.addRange(id, &t.Ranges[index])

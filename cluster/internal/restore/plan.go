@@ -56,36 +56,20 @@ func (s *Service) Begin(ctx context.Context, req adminapi.RestoreRequest) (*admi
 	if len(keys) == 0 {
 		return nil, refusef("node %s: %w", s.Self, archive.NoPoint(p.out.Store, req.Cluster))
 	}
-	key, all, err := choose(keys, p.st.Cluster().ID, req)
-	if err != nil {
+	if err := (&search{planner: p, keys: keys}).run(ctx); err != nil {
 		return nil, err
 	}
-	if p.point, err = archive.ReadPoint(ctx, p.store, key); err != nil {
-		return nil, refusef("%w. To take another point, use --at or --point", err)
-	}
-	if err := s.CatchUp(ctx); err != nil { // the point may be newer than the state
-		return nil, err
-	}
-	p.st = s.Machine.State()
-	p.noteUnknownPoint()
-	if len(req.Topics) == 0 {
-		if p.addAllTopics(); len(p.topics) == 0 && key.Cluster == p.st.Cluster().ID {
-			return nil, refusef("the point %s is one of this cluster, and has no topics: check --from and --at", key.Name())
-		}
-	}
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(req.Topics))) {
-		t := findTopic(p.point, name)
-		if t == nil {
-			return nil, lacksTopic(ctx, p.store, p.point, all, name)
-		}
-		if err := checkName(name, cmp.Or(req.As, name)); err != nil {
-			return nil, err
-		}
-		p.add(t, cmp.Or(req.As, name))
-		p.noteDeletion(name)
-	}
-	p.noteLosses()
 	return p.begin(ctx)
+}
+
+// addNamed adds a topic that the request names.
+func (p *planner) addNamed(t *archive.Topic, name string) error {
+	if err := checkName(name, cmp.Or(p.req.As, name)); err != nil {
+		return err
+	}
+	p.add(t, cmp.Or(p.req.As, name))
+	p.noteDeletion(name)
+	return nil
 }
 
 // checkName keeps other records out of the audit trail.
@@ -186,7 +170,7 @@ func (p *planner) add(t *archive.Topic, name string) {
 func (p *planner) addAllTopics() {
 	for i := range p.point.Contents {
 		t := &p.point.Contents[i]
-		if _, hidden := fsm.FormerName(t.Name); hidden {
+		if t.Deleted() {
 			continue
 		}
 		name := t.Name
@@ -208,7 +192,7 @@ func (p *planner) begin(ctx context.Context) (*adminapi.RestorePlan, error) {
 		cmd.NextProducerID += skippedProducerIDs + rand.Int64N(maxSkips*skippedProducerIDs)
 	}
 	p.out.Point = new(archive.Describe(p.point.Cluster, p.point.Point))
-	if err := cmp.Or(p.checkLevel(), p.place(cmd), p.addSettings(cmd), p.planTiers()); err != nil {
+	if err := cmp.Or(p.checkLevel(), p.place(cmd), p.addSettings(cmd), p.planTopicSettings(cmd), p.planTiers()); err != nil {
 		return nil, err
 	}
 	if running := p.st.Restore(); running.Running() && sameRestore(running.RestorePlan, cmd.RestorePlan) && !p.req.DryRun {

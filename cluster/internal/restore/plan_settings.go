@@ -15,8 +15,7 @@ import (
 func (p *planner) addSettings(cmd *fsm.BeginRestore) error {
 	if !cmd.Cluster {
 		if now, then := p.st.Defaults(), p.point.Defaults; !maps.Equal(now, then) {
-			p.notef("the cluster defaults are %s, but were %s. They may delete records; --config overrides them",
-				defaultsText(now), defaultsText(then))
+			p.notef("the cluster defaults are %s, but were %s", defaultsText(now), defaultsText(then))
 		}
 		return nil
 	}

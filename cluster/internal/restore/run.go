@@ -83,15 +83,16 @@ func (s *Service) run(ctx context.Context, job *fsm.Restore) error {
 	if err != nil {
 		return err
 	}
+	here := s.target(&job.RestorePlan, s.Machine.State())
+	for i, t := range topics {
+		t.Config = here.settingsOf(p, t, job.Topics[i]).own
+	}
 	return s.finish(ctx, job, partsOf(job, p, topics, users, s.URL), absent)
 }
 
 // topicsOf returns the point's topics in the order of the restore's.
 func topicsOf(job *fsm.Restore, p *archive.Point) ([]*archive.Topic, error) {
-	byID := map[vtop.TopicID]*archive.Topic{}
-	for i := range p.Contents {
-		byID[p.Contents[i].ID] = &p.Contents[i]
-	}
+	byID := p.TopicsByID()
 	topics := make([]*archive.Topic, len(job.Topics))
 	for i, t := range job.Topics {
 		if topics[i] = byID[t.From]; topics[i] == nil || len(topics[i].Ranges) != len(t.Ranges) {

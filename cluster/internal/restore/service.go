@@ -1,7 +1,7 @@
 // Package restore brings the points of package backup back into a cluster. Section 19 of docs/internals/protocol.md has
 // the rules.
 //
-// Any node chooses a point (choose.go), and plans and begins a restore (plan.go, undelete.go). The Raft leader runs it
+// Any node chooses a point (search.go), and plans and begins a restore (plan.go, undelete.go). The Raft leader runs it
 // (run.go): on its orders, each node downloads its replicas (copy.go, receive.go). It then proposes the point's
 // metadata (parts.go).
 package restore

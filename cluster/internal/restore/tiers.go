@@ -11,7 +11,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/defaults"
 	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -74,9 +73,6 @@ func (p *planner) planTiers() error {
 					"cluster", t.Name, limits.Lenders)
 			}
 		}
-		if err := p.checkTierSettings(t); err != nil && p.out.Topics[i].TieredBytes > 0 {
-			return refusef("%s has tiered records, but %w: change that with --config", t.Name, err)
-		}
 		bytes += p.out.Topics[i].TieredBytes
 	}
 	switch size := humanize.IBytes(uint64(bytes)); {
@@ -84,20 +80,14 @@ func (p *planner) planTiers() error {
 	case p.Store == nil:
 		p.notef("%s of tiered records stay in the backup, because the nodes have no --store to copy them to: keep it", size)
 	default:
-		p.notef("%s of tiered records are read from the backup until they are copied: keep it while vtopctl status "+
-			"mentions that copy", size)
+		p.notef("%s of tiered records are read from the backup until they are copied: keep it until vtopctl backup "+
+			"safe-to-delete agrees", size)
 	}
 	return nil
 }
 
-// checkTierSettings looks at the settings that a topic gets. They can differ from the point's by --config, and by the
-// defaults of this cluster.
-func (p *planner) checkTierSettings(t *archive.Topic) error {
-	then := defaults.Changed(p.point.Defaults, t.Config, nil)
-	now := defaults.Changed(then, p.req.Config, nil)
-	if len(p.req.Topics) > 0 {
-		now = defaults.Changed(defaults.Changed(p.st.Defaults(), t.Config, nil), p.req.Config, nil)
-	}
+// checkTierSettings compares the settings that a topic with tiered records had with those that it gets.
+func checkTierSettings(then, now map[string]string) error {
 	switch {
 	case topicconfig.ParseTiering(now).Drop && !topicconfig.ParseTiering(then).Drop:
 		return fmt.Errorf("%s=true without %s=true would delete them", topicconfig.RemoteDeleteOnDisable,

@@ -1,0 +1,124 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/archive/coverage"
+)
+
+// Without --cluster, single topics come from the cluster's own backups, and a complete restore from those of another.
+// This file checks that guess.
+
+// guessed reports whether chooseCluster has passed over the points of a cluster.
+func (s *search) guessed() bool {
+	return s.req.Point == "" && len(s.all) > 0 && len(s.all) < len(s.keys)
+}
+
+// namesakes returns the last topic with each requested name, of each cluster that was not chosen.
+func (s *search) namesakes(ctx context.Context) (found []sighting) {
+	seen := map[vtop.ClusterID]bool{s.all[0].Cluster: true}
+	for _, key := range slices.Backward(s.keys) {
+		if seen[key.Cluster] {
+			continue
+		}
+		seen[key.Cluster] = true
+		topics := s.topicsIn(ctx, ofCluster(s.keys, key.Cluster))
+		for _, name := range s.req.Topics {
+			if i := slices.IndexFunc(topics, func(t sighting) bool { return t.named([]string{name}) }); i >= 0 {
+				found = append(found, sighting{topics[i].id, name, topics[i].point})
+			}
+		}
+	}
+	return found
+}
+
+func choicesText(topics []sighting) string {
+	var choices []string
+	for _, t := range topics[:min(len(topics), namedTopics)] {
+		choices = append(choices, fmt.Sprintf("--cluster %s has %s until %s", t.point.Cluster, t.name,
+			archive.TimeText(t.point.At)))
+	}
+	return strings.Join(choices, "; ")
+}
+
+// withOtherClusters adds to a refusal the other clusters that have a requested topic.
+func (s *search) withOtherClusters(ctx context.Context, err error) error {
+	if !s.guessed() || !errors.Is(err, ErrRefused) {
+		return err
+	}
+	if others := s.namesakes(ctx); len(others) > 0 {
+		return refusef("%w. Those are this cluster's own backups; %s", err, choicesText(others))
+	}
+	return err
+}
+
+// checkOtherClusters asks for --cluster if the guess is doubtful, and otherwise names the alternatives.
+func (s *search) checkOtherClusters(ctx context.Context) error {
+	if !s.guessed() {
+		return nil
+	}
+	self := s.st.Cluster().ID
+	if len(s.req.Topics) == 0 {
+		if own := withoutAuditTrail(s.topicsIn(ctx, ofCluster(s.keys, self))); len(own) > 0 {
+			s.notef("the point is of another cluster, but this one has backups with topics too: %s", choicesText(own[:1]))
+		}
+		return nil
+	}
+	others, doubt := s.withOtherRecords(ctx, s.namesakes(ctx))
+	if doubt {
+		return refusef("the store has topics of that name from several clusters, so choose one: %s; --cluster %s is this "+
+			"one", choicesText(others), self)
+	}
+	if len(others) > 0 {
+		s.notef("the point is this cluster's own, and lacks records that another has under that name: %s",
+			choicesText(others))
+	}
+	return nil
+}
+
+// withOtherRecords returns the namesakes that have records which the chosen topics lack. doubt says that the operator
+// may well mean one of them, which this cluster has never restored.
+func (s *search) withOtherRecords(ctx context.Context, namesakes []sighting) (others []sighting, doubt bool) {
+	chosen := new(archive.Point)
+	for _, t := range s.topics { // without their names, so that deleted ones count
+		chosen.Contents = append(chosen.Contents, archive.Topic{ID: t.ID, Ranges: t.Ranges})
+	}
+	own := coverage.Of(chosen, s.Clock.Now())
+	var p *archive.Point
+	for _, other := range namesakes {
+		if p == nil || p.Key() != other.point {
+			if p = s.read(ctx, other.point); p != nil {
+				own.Link(p)
+			}
+		}
+		_, restored := s.st.Topic(other.id)
+		if p != nil {
+			t := findTopic(p, other.name)
+			if t == nil || own.Missing(p, t) == 0 {
+				continue
+			}
+			restored = restored || own.Restored(t)
+		}
+		others, doubt = append(others, other), doubt || !restored && !s.st.Deleted(other.id) && s.mayBeMeant(other)
+	}
+	return others, doubt
+}
+
+// mayBeMeant looks for three signs that this cluster replaces the other one, and that only a client has created the
+// topic here. Each alone is normal among clusters that share a store.
+func (s *search) mayBeMeant(other sighting) bool {
+	points := ofCluster(s.keys, other.point.Cluster)
+	last := points[len(points)-1].At
+	_, exists := s.st.TopicByName(other.name)
+
+	stopped := last < s.st.Cluster().CreatedAt || s.Clock.Now().Sub(time.UnixMilli(last)) > 3*s.Interval
+	namesStore, deletedHere := s.req.From != "", !exists
+	return stopped && (namesStore || deletedHere) || namesStore && deletedHere
+}

@@ -1,0 +1,198 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/phrase"
+)
+
+const (
+	// searchTime limits the search among partial points, and again the look at the points that were not chosen.
+	searchTime = 12 * time.Second
+	// clockSkew is how far the operator's clock may be ahead of the node's.
+	clockSkew = time.Minute
+	// summariesAtOnce limits the memory of a search, because each summary names all topics.
+	summariesAtOnce = 32
+	// namedTopics limits the topics in one message.
+	namedTopics = 10
+)
+
+// search finds the point of a request. It also reads other points, to say what that one leaves out (omissions.go), and
+// whether another cluster may be meant (other_clusters.go).
+type search struct {
+	*planner
+	// keys are the points of all clusters, and all those of the chosen one. Both are oldest first.
+	keys, all []archive.PointKey
+	// unread is set once a note says that a point could not be read.
+	unread bool
+}
+
+// run sets the planner's point, and adds its topics.
+func (s *search) run(ctx context.Context) error {
+	err := s.checkTime()
+	if err != nil {
+		return err
+	}
+	if err = s.findPoint(ctx); err == nil {
+		err = s.addTopics(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, searchTime)
+	defer cancel()
+	if err != nil {
+		return s.withOtherClusters(ctx, err)
+	}
+	if err := s.checkOtherClusters(ctx); err != nil {
+		return err
+	}
+	return s.noteOmissions(ctx)
+}
+
+// checkTime refuses a time in the future, which would select the newest point. Unless a later point exists: then a
+// clock is wrong, or was.
+func (s *search) checkTime() error {
+	at, now := s.req.At, s.Clock.Now()
+	if !at.After(now.Add(clockSkew)) || at.UnixMilli() <= s.keys[len(s.keys)-1].At {
+		return nil
+	}
+	return refusef("--at %s is %s in the future: it is %s on node %s. Check the year and the time zone; Z means UTC. "+
+		"For the newest point, leave out --at", archive.TimeText(at.UnixMilli()), phrase.Roughly(at.Sub(now)),
+		archive.TimeText(now.UnixMilli()), s.Self)
+}
+
+func (s *search) findPoint(ctx context.Context) (err error) {
+	var key archive.PointKey
+	key, s.all, err = choose(s.keys, s.st.Cluster().ID, s.req)
+	if s.point = s.findPartial(ctx, s.after(key)); s.point != nil {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if s.point, err = archive.ReadPoint(ctx, s.store, key); err != nil {
+		return refusef("%w. To take another point, use --at or --point", err)
+	}
+	return nil
+}
+
+// after returns the points of the chosen cluster that follow one, up to the requested time.
+func (s *search) after(key archive.PointKey) []archive.PointKey {
+	return slices.DeleteFunc(slices.Clone(s.all), func(k archive.PointKey) bool {
+		return archive.ByTime(k, key) <= 0 || !s.req.At.IsZero() && k.At > s.req.At.UnixMilli()
+	})
+}
+
+func (s *search) upToChosen() []archive.PointKey { return s.all[:slices.Index(s.all, s.point.Key())+1] }
+
+// findPartial returns the last of some partial points in which all requested topics are complete, or nil.
+func (s *search) findPartial(ctx context.Context, keys []archive.PointKey) *archive.Point {
+	if len(s.req.Topics) == 0 || s.req.Point != "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, searchTime)
+	defer cancel()
+	for _, key := range slices.Backward(keys) {
+		if p := s.read(ctx, key); p != nil && hasComplete(p, s.req.Topics) {
+			s.notef("the point is partial, but only in other topics")
+			return p
+		} else if ctx.Err() != nil {
+			break
+		}
+	}
+	return nil
+}
+
+func hasComplete(p *archive.Point, topics []string) bool {
+	return !slices.ContainsFunc(topics, func(name string) bool {
+		t := findTopic(p, name)
+		return t == nil || !t.Complete()
+	})
+}
+
+func (s *search) addTopics(ctx context.Context) error {
+	if err := s.CatchUp(ctx); err != nil { // the point may be newer than the state
+		return err
+	}
+	s.st = s.Machine.State()
+	if s.noteUnknownPoint(); len(s.req.Topics) == 0 {
+		s.addAllTopics()
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(s.req.Topics))) {
+		t := findTopic(s.point, name)
+		if t == nil {
+			return lacksTopic(ctx, s.store, s.point, s.all, name)
+		}
+		if err := s.addNamed(t, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// read returns a point that the restore can do without, or nil.
+func (s *search) read(ctx context.Context, key archive.PointKey) *archive.Point {
+	p, err := archive.ReadPoint(ctx, s.store, key)
+	if s.noteUnread(err); err != nil {
+		return nil
+	}
+	return p
+}
+
+// noteUnread reports the first point that could not be read. One that has expired meanwhile does not count.
+func (s *search) noteUnread(err error) {
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) && !s.unread {
+		s.unread = true
+		s.notef("not all other points could be read, so one may have more than these notes say: %v", err)
+	}
+}
+
+// sighting is a topic in the last point that has it.
+type sighting struct {
+	id    vtop.TopicID
+	name  string
+	point archive.PointKey
+}
+
+// named reports whether the topic has one of some names, or had it until its deletion.
+func (t sighting) named(names []string) bool {
+	former, _ := fsm.FormerName(t.name)
+	return slices.Contains(names, former)
+}
+
+func (t sighting) flags() string {
+	return fmt.Sprintf("--topic %s --as NEW-NAME --point %s", t.name, t.point.Name())
+}
+
+// topicsIn returns the topics of some points of one cluster, except purged ones. Those of later points come first.
+func (s *search) topicsIn(ctx context.Context, keys []archive.PointKey) (topics []sighting) {
+	purges, err := archive.ListPurges(ctx, s.store, keys[0].Cluster)
+	s.noteUnread(err)
+	purgedUpTo := map[vtop.TopicID]uint64{}
+	for _, purge := range purges {
+		purgedUpTo[purge.Topic] = max(purgedUpTo[purge.Topic], purge.Index)
+	}
+	newestFirst := slices.Clone(keys)
+	slices.Reverse(newestFirst)
+	seen := map[vtop.TopicID]bool{}
+	for some := range slices.Chunk(newestFirst, summariesAtOnce) {
+		summaries, err := archive.ReadSummaries(ctx, s.store, some)
+		s.noteUnread(err)
+		for _, p := range summaries {
+			known := len(topics)
+			for name, id := range p.Names {
+				if !seen[id] && p.Index > purgedUpTo[id] {
+					topics, seen[id] = append(topics, sighting{id, name, p.Key()}), true
+				}
+			}
+			slices.SortFunc(topics[known:], func(a, b sighting) int { return cmp.Compare(a.name, b.name) })
+		}
+	}
+	return topics
+}

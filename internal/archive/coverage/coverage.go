@@ -1,0 +1,154 @@
+// Package coverage finds the records that some points have, and that a point of another cluster lacks. It reads no
+// objects.
+//
+// Equal names, ids, offsets and epochs prove nothing: two clusters that were restored from one point have all of them
+// for different records. But a restore keeps the root of every segment. So two ranges count as equal up to the last root
+// that they share, as far as their epoch tables agree. In doubt, a record counts as missing.
+package coverage
+
+import (
+	"strings"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/limits"
+	"github.com/vtop-log/vtop/topicconfig"
+)
+
+// Comparison compares one point with the old points of one history. Pass all of those to Link before Missing.
+type Comparison struct {
+	now    time.Time
+	byID   map[vtop.Range]*present
+	byRoot map[root][]*present
+	// equalTo has for each old range the present ones that come from it, and the offset up to which they do.
+	equalTo map[vtop.Range]map[*present]vtop.Offset
+}
+
+type root struct {
+	index int32
+	hash  [32]byte
+}
+
+// present is a range of the point that should have the records.
+type present struct {
+	*archive.Range
+	// spans are the offsets that it has. A recovery can leave gaps between them.
+	spans        []span
+	bytes        int64
+	compactedEnd vtop.Offset
+}
+
+type span struct{ from, to vtop.Offset }
+
+// Of returns a comparison with the topics of a point. Deleted ones don't count, because they will expire.
+func Of(p *archive.Point, now time.Time) *Comparison {
+	c := &Comparison{now: now, byID: map[vtop.Range]*present{}, byRoot: map[root][]*present{},
+		equalTo: map[vtop.Range]map[*present]vtop.Offset{}}
+	for _, t := range p.Contents {
+		for i := 0; i < len(t.Ranges) && !t.Deleted(); i++ {
+			c.add(vtop.Range{Topic: t.ID, Index: int32(i)}, &present{Range: &t.Ranges[i]})
+		}
+	}
+	return c
+}
+
+func (c *Comparison) add(id vtop.Range, r *present) {
+	c.byID[id] = r
+	for o := range r.Segments() {
+		key := root{id.Index, o.Root}
+		c.byRoot[key] = append(c.byRoot[key], r)
+		if n := len(r.spans); n > 0 && r.spans[n-1].to == o.Base {
+			r.spans[n-1].to = o.End
+		} else {
+			r.spans = append(r.spans, span{max(o.Base, r.Start()), o.End})
+		}
+		if r.bytes += o.Bytes; o.Generation > 0 {
+			r.compactedEnd = o.End
+		}
+	}
+}
+
+// Link finds the ranges that were restored from an old point.
+func (c *Comparison) Link(old *archive.Point) {
+	for id, r := range old.Ranges() {
+		if c.equalTo[id] == nil {
+			c.equalTo[id] = map[*present]vtop.Offset{}
+		}
+		ends := c.equalTo[id]
+		if same := c.byID[id]; same != nil { // compaction changes the roots, so only the epochs are left to compare
+			ends[same] = max(ends[same], min(same.compactedEnd, lastSkip(same.Epochs)))
+		}
+		for o := range r.Segments() {
+			for _, found := range c.byRoot[root{id.Index, o.Root}] {
+				ends[found] = max(ends[found], o.End)
+			}
+		}
+	}
+}
+
+// lastSkip returns the offset at which the epochs have last skipped ahead, as they do in a restore, or 0.
+func lastSkip(epochs vtop.EpochTable) vtop.Offset {
+	for i := len(epochs) - 1; i > 0; i-- {
+		if epochs[i].Epoch-epochs[i-1].Epoch >= limits.SkippedEpochs {
+			return epochs[i].Start
+		}
+	}
+	return 0
+}
+
+// Restored reports whether the point has a topic that comes from an old one.
+func (c *Comparison) Restored(t *archive.Topic) bool {
+	for i := range t.Ranges {
+		if len(c.equalTo[vtop.Range{Topic: t.ID, Index: int32(i)}]) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// Missing counts the offsets of a topic of an old point that the point lacks. Records that were restored and have
+// expired by their old settings don't count.
+func (c *Comparison) Missing(old *archive.Point, t *archive.Topic) (offsets int64) {
+	limit := topicconfig.Parse(old.SettingsOf(t))
+	if strings.HasSuffix(t.Name, "-repartition") { // Kafka Streams trims these as soon as it has read them
+		limit.RetentionBytes = 0
+	}
+	for i := range t.Ranges {
+		r := &t.Ranges[i]
+		least := r.Length()
+		for copied, end := range c.equalTo[vtop.Range{Topic: t.ID, Index: int32(i)}] {
+			least = min(least, c.missingIn(copied, r, min(end, divergence(copied.Epochs, r)), limit))
+		}
+		offsets += least
+	}
+	return offsets
+}
+
+// divergence returns the first offset of a range to which a table gives another epoch, or else the range's end.
+func divergence(epochs vtop.EpochTable, r *archive.Range) vtop.Offset {
+	runs := make([]vtop.EpochRun, len(r.Epochs))
+	for i, e := range r.Epochs {
+		runs[i] = vtop.EpochRun(e)
+	}
+	if at, differs := epochs.Cut(runs, r.End()); differs {
+		return at
+	}
+	return r.End()
+}
+
+func (c *Comparison) missingIn(r *present, old *archive.Range, equalTo vtop.Offset, limit topicconfig.Config) int64 {
+	full := limit.RetentionBytes >= 0 && r.bytes >= limit.RetentionBytes
+	var missing vtop.Offset
+	for o := range old.Segments() {
+		from := max(o.Base, old.Start())
+		if full || limit.RetentionTime >= 0 && c.now.Sub(time.UnixMilli(o.SealedAt)) >= limit.RetentionTime {
+			from = max(from, r.Start())
+		}
+		missing += max(o.End-from, 0)
+		for _, s := range r.spans {
+			missing -= max(min(o.End, s.to, equalTo)-max(from, s.from), 0)
+		}
+	}
+	return int64(missing)
+}
