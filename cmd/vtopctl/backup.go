@@ -19,7 +19,7 @@ import (
 
 func backupCommand(o *options) *cobra.Command {
 	return parentCommand("backup", "Take, list, verify and purge backups", backupNowCommand(o), backupListCommand(o),
-		backupVerifyCommand(o), backupPurgeCommand(o))
+		backupVerifyCommand(o), backupPurgeCommand(o), backupSafeCommand(o))
 }
 
 const backupNowHelp = `Takes a backup that has every record acknowledged before this command, and waits until the store has it.

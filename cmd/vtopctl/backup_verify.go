@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/phrase"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -20,8 +21,9 @@ import (
 const backupVerifyHelp = `Checks that every object of every point exists with its size. With --deep, it also downloads each object once and
 checks every hash. vtopctl reads the store itself, so it needs access to it. With --from, it needs no cluster.
 
-Exit codes: 0 all points are intact, 1 the store has no point or could not be read, 2 usage error or no response,
-3 an object, or a point that the cluster keeps, is missing or damaged.`
+Exit codes: 0 all points are intact, 1 the store has no point, could not be read, or its points have no records although
+the cluster may have some, 2 usage error or no response, 3 an object, or a point that the cluster keeps, is missing or
+damaged.`
 
 // lacksPoint begins the problem of a point that only the cluster's metadata has.
 const lacksPoint = "the store lacks the point "
@@ -45,11 +47,14 @@ func backupVerifyCommand(o *options) *cobra.Command {
 			if err == nil {
 				err = o.print(cmd, v, func(w io.Writer) { drawVerdict(w, v) })
 			}
-			if err == nil && len(v.Broken) > 0 {
+			if err != nil {
+				return err
+			}
+			if len(v.Broken) > 0 {
 				return exitf(exitRefused, "found %s. %s", display.Counted(int64(len(v.Broken)), "broken point"),
 					brokenAdvice(v))
 			}
-			return err
+			return checkVerifiedRecords(o, cmd, f, v)
 		},
 	}
 	f.add(cmd)
@@ -66,15 +71,37 @@ func verifyStore(o *options, cmd *cobra.Command, f verifyFlags) (*archive.Verdic
 	if f.last {
 		keys = newestPoints(keys)
 	}
+	v, err := archive.Verify(cmd.Context(), store, keys, f.deep, readProgress(o, cmd))
+	return v, storeExit(err)
+}
+
+// readProgress returns the function that shows the progress of archive.Verify.
+func readProgress(o *options, cmd *cobra.Command) func(done, total int64) {
 	out, _ := o.progressOut(cmd)
 	shown := time.Now()
-	v, err := archive.Verify(cmd.Context(), store, keys, f.deep, func(done, total int64) {
+	return func(done, total int64) {
 		if time.Since(shown) > 5*time.Second {
 			shown = time.Now()
 			fmt.Fprintf(out, "read %s of %s\n", display.Size(done), display.Size(total))
 		}
-	})
-	return v, storeExit(err)
+	}
+}
+
+// checkVerifiedRecords fails if the points have no records, unless the cluster has none either, as after its
+// installation.
+func checkVerifiedRecords(o *options, cmd *cobra.Command, f verifyFlags, v *archive.Verdict) error {
+	const nothing = "the points have no records, so none was checked"
+	switch {
+	case len(v.Empty) < len(v.Intact):
+		return nil
+	case f.given(cmd):
+		return exitf(exitFailed, "%s: check --from and --cluster, or run vtopctl backup now", nothing)
+	}
+	ranges, err := rangesWithRecords(o, cmd, adminapi.RangeRequest{Range: adminapi.AllRanges})
+	if len(ranges) > 0 {
+		return exitf(exitFailed, "%s. The cluster has some in %s: run vtopctl backup now", nothing, phrase.SomeOf(ranges))
+	}
+	return err
 }
 
 // newestPoints keeps each cluster's newest point, and its newest complete one. keys are oldest first.
@@ -107,10 +134,14 @@ func verifyOfCluster(o *options, cmd *cobra.Command, f verifyFlags) (*archive.Ve
 	} else if err != nil {
 		return nil, err
 	}
-	after, err := call(o, cmd, adminapi.GetBackups, adminapi.None{})
+	cluster, err := askLive(o, cmd)
 	if err != nil {
 		return nil, err
 	}
+	if v.Newest != nil {
+		v.Lacking, _ = cluster.Lacking(v.Newest, nil)
+	}
+	after := cluster.Backups
 	for i, p := range after.Points {
 		if f.last && i < len(after.Points)-1 && (after.LastComplete == nil || p.Name != after.LastComplete.Name) {
 			continue
@@ -151,6 +182,12 @@ func drawVerdict(w io.Writer, v *archive.Verdict) {
 	}
 	if n := len(v.Intact); n > 0 && slices.Contains(v.Partial, v.Intact[n-1]) {
 		fmt.Fprintf(w, "the point %s is partial, so transactions may be torn; %s\n", v.Intact[n-1], lastComplete(v))
+	}
+	if n := len(v.Intact); n > 0 && slices.Contains(v.Empty, v.Intact[n-1]) {
+		fmt.Fprintf(w, "the point %s has no records\n", v.Intact[n-1])
+	}
+	if v.Lacking != "" {
+		fmt.Fprintln(w, v.Lacking)
 	}
 	fmt.Fprintf(w, "checked %s with %s (%s): %d broken\n", display.Counted(int64(len(v.Intact)+len(v.Broken)), "point"),
 		display.Counted(int64(v.Objects), "object"), display.Size(v.Bytes), len(v.Broken))

@@ -14,8 +14,6 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/restoredrill"
 	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/objstore"
-	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 const drillRestoreHelp = `Proves that the last complete backup restores. The drill starts a scratch cluster on this machine's loopback address,
@@ -25,7 +23,10 @@ point, reports the recovery point and the recovery time, and removes the scratch
 It only reads the store. With --from, it needs no cluster. While it runs, all users of this machine can read the
 records.
 
-Exit codes: 0 passed, 1 the backup did not restore or differs, 2 the drill could not begin, 130 interrupted.`
+A point without records proves nothing. Neither does one that lacks all of the cluster's topics, or restored ones.
+
+Exit codes: 0 passed, 1 the backup did not restore, differs or proves nothing, 2 the drill could not begin,
+130 interrupted.`
 
 // maxScratchNodes is enough for the usual replication factors.
 const maxScratchNodes = 5
@@ -81,10 +82,10 @@ func prepareRestoreDrill(o *options, cmd *cobra.Command, cfg *restoredrill.Confi
 		return usagef("the drill needs vtopd: put it next to vtopctl or into PATH, or name it with --vtopd: %w", err)
 	}
 	if !f.given(cmd) {
-		b, err := call(o, cmd, adminapi.GetBackups, adminapi.None{})
-		if err != nil {
+		if cfg.Live, err = askLive(o, cmd); err != nil {
 			return notStarted(err)
 		}
+		b := cfg.Live.Backups
 		if f.from, f.cluster = b.Store, b.ClusterID; b.Store == "" {
 			return usagef("the cluster has no store: name one with --from")
 		}
@@ -98,9 +99,8 @@ func prepareRestoreDrill(o *options, cmd *cobra.Command, cfg *restoredrill.Confi
 		return usagef("the store has the backups of several clusters: choose one of those in vtopctl backup list --from " +
 			"with --cluster")
 	}
-	at, err := objstore.Parse(f.from)
-	cfg.From, cfg.Cluster, cfg.Credentials = at.String(), f.cluster, f.credentials
-	return err
+	cfg.From, cfg.Cluster, cfg.Credentials = f.from, f.cluster, f.credentials
+	return nil
 }
 
 func findVtopd(given string) (string, error) {

@@ -20,6 +20,9 @@ import (
 const restoreHelp = `Restores a backup into an empty cluster of any size or, with --topic, single topics into a running one. Nothing is
 overwritten. The topics appear together, once all their records are on the disks.
 
+It takes the last complete point; with --topic, the last one in which those topics are complete. Its notes say what
+other points have in addition, so begin with --dry-run.
+
 The nodes read the store with their own --store-credentials and --backup-key-file, so all must see a directory. They
 continue after a crash, and without vtopctl. To wait again, repeat the command, or run restore status --wait.
 
@@ -45,7 +48,11 @@ func restoreCommand(o *options) *cobra.Command {
 				return err
 			}
 			plan, err := call(o, cmd, adminapi.BeginRestore, req)
-			return followRestore(w, cmd, plan, req.DryRun, err)
+			result := restoreResult{RestorePlan: plan, DryRun: req.DryRun}
+			if req.As == "" {
+				result.NextSteps = applicationSteps
+			}
+			return followRestore(w, cmd, result, err)
 		},
 	}
 	f := cmd.Flags()
@@ -93,16 +100,34 @@ type restoreResult struct {
 	*adminapi.RestorePlan
 	DryRun  bool              `json:"dry_run"`
 	Restore *adminapi.Restore `json:"restore,omitempty"`
+	// NextSteps is empty for an undelete and for a new name, which take nothing from an application.
+	NextSteps []string `json:"next_steps,omitempty"`
+}
+
+// applicationSteps reset what applications remember from after the point. The cluster cannot see that state.
+var applicationSteps = []string{
+	"Kafka Streams: stop all instances, and delete the application's folder in state.dir on each. Unless its internal " +
+		"topics and offsets are from this point too, run kafka-streams-application-reset",
+	"Flink: start from a savepoint or checkpoint from before the point, or without state",
+	"Kafka Connect: restart all workers. Reset offsets that are not from this point, such as a standalone worker's file",
+	"other clients: restart them, and move positions that they store outside of vtop back to the point",
+}
+
+func drawNextSteps(w io.Writer, steps []string) {
+	if len(steps) > 0 {
+		fmt.Fprintf(w, "reset the applications that used these topics after the point, or their results can be wrong:\n  %s\n",
+			strings.Join(steps, "\n  "))
+	}
 }
 
 // followRestore prints the answer to a request for a restore, and waits for the restore.
-func followRestore(w *waiter, cmd *cobra.Command, plan *adminapi.RestorePlan, dryRun bool, refusal error) error {
+func followRestore(w *waiter, cmd *cobra.Command, result restoreResult, refusal error) error {
 	if fleet.HasCode(refusal, adminapi.CodeExists) {
 		return &exitError{exitRefused, refusal}
 	} else if refusal != nil {
 		return notStarted(refusal)
 	}
-	result := restoreResult{RestorePlan: plan, DryRun: dryRun}
+	plan := result.RestorePlan
 	if w.output != "json" {
 		drawRestorePlan(plain.Writer{Out: cmd.OutOrStdout()}, plan)
 	}
@@ -126,8 +151,13 @@ func (r restoreResult) drawEnd(w io.Writer) {
 		fmt.Fprintf(w, "topic %s is back\n", r.Topics[0].Name)
 	case r.Restore == nil:
 		fmt.Fprintln(w, "the restore has begun: see vtopctl restore status")
+		drawNextSteps(w, r.NextSteps)
 	case r.Restore.State == adminapi.RestoreDone:
 		fmt.Fprintln(w, restoreSummary(r.Restore))
+		if r.Cluster != nil {
+			fmt.Fprintln(w, "keep the old backups until vtopctl backup safe-to-delete agrees")
+		}
+		drawNextSteps(w, r.NextSteps)
 	}
 }
 
@@ -176,7 +206,10 @@ func restoreSummary(r *adminapi.Restore) string {
 }
 
 func restoreFailure(r *adminapi.Restore) error {
-	if r.State == adminapi.RestoreFailed {
+	switch r.State {
+	case adminapi.RestoreNone:
+		return exitf(exitFailed, "no restore has begun, so nothing was restored: run vtopctl restore")
+	case adminapi.RestoreFailed:
 		return exitf(exitFailed, "the restore has created nothing: %s", r.Failure)
 	}
 	return nil
@@ -187,7 +220,8 @@ func restoreStatusCommand(o *options) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the running or last restore", Args: cobra.NoArgs,
-		Long: "Shows the running or last restore. With --wait, the exit code is that of vtopctl restore.",
+		Long: "Shows the running or last restore.\n\n" +
+			"With --wait, the exit code is that of vtopctl restore, or 1 if none has begun.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := call(o, cmd, adminapi.GetRestore, adminapi.None{})
 			if wait && fleet.RetryElsewhere(err) {
@@ -219,6 +253,7 @@ func drawRestore(w io.Writer, r *adminapi.Restore) {
 	switch r.State {
 	case adminapi.RestoreDone:
 		fmt.Fprintln(w, restoreSummary(r))
+		drawNextSteps(w, applicationSteps)
 	case adminapi.RestoreFailed:
 		fmt.Fprintln(w, "it has created nothing:", plain.Line(r.Failure))
 	case adminapi.RestoreStarting:

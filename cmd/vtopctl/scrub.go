@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/internal/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -25,7 +26,8 @@ The command prints a result for each segment of each replica:
   bad      the segment is damaged; the node repairs it from a healthy replica
   unknown  not verified: the catalogue has no hash for it, or the node did not respond
 
-Exit codes: 0 all are ok, 1 some are unknown and none is bad, 2 usage error or incomplete response, 3 some are bad.`,
+Exit codes: 0 all are ok, 1 some are unknown and none is bad, or the ranges have records but no sealed segment on the
+disks, 2 usage error or incomplete response, 3 some are bad.`,
 		Example: "  vtopctl scrub\n  vtopctl scrub orders --max-rate 50MB/s\n  vtopctl scrub orders/0 -o json",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -53,12 +55,27 @@ Exit codes: 0 all are ok, 1 some are unknown and none is bad, 2 usage error or i
 					sum.Bad)
 			case sum.Unknown > 0:
 				return exitf(exitFailed, "%d segments could not be compared", sum.Unknown)
+			case sum.OK == 0:
+				return explainEmptyScrub(o, cmd, r)
 			}
 			return nil
 		},
 	}
 	cmd.Flags().Var(&rate, "max-rate", "maximum read rate per node, such as 50MB/s (default: chosen by the node)")
 	return cmd
+}
+
+// explainEmptyScrub fails unless the ranges have nothing that could be damaged (I12).
+func explainEmptyScrub(o *options, cmd *cobra.Command, of adminapi.RangeRequest) error {
+	ranges, err := rangesWithRecords(o, cmd, of)
+	if len(ranges) > 0 {
+		return exitf(exitFailed, "nothing was checked, because the records of %s are in no sealed segment on the disks. Run "+
+			"vtopctl seal first or, for tiered records, vtopctl backup verify --deep", phrase.SomeOf(ranges))
+	}
+	if err == nil {
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: nothing was checked, because the ranges have no records")
+	}
+	return err
 }
 
 // scrubOut prints results as they arrive, because there may be too many to keep in memory.

@@ -28,15 +28,25 @@ func (f *storeFlags) given(cmd *cobra.Command) bool {
 	return cmd.Flags().Changed("from") || f.cluster != ""
 }
 
-// open returns the store and its points, of which it has at least one.
-func (f *storeFlags) open(ctx context.Context) (objstore.Store, []archive.PointKey, error) {
+// connect returns the store, and gives from the form that messages show.
+func (f *storeFlags) connect() (objstore.Store, error) {
 	at, err := objstore.Parse(f.from)
 	if err != nil {
-		return nil, nil, usagef("--from: %w", err)
+		return nil, usagef("--from: %w", err)
 	}
 	store, err := objstore.Open(at, objstore.Options{Credentials: objstore.CredentialsFrom(f.credentials, os.Getenv)})
 	if err != nil {
-		return nil, nil, usagef("%w", err)
+		return nil, usagef("%w", err)
+	}
+	f.from = at.String()
+	return store, nil
+}
+
+// open returns the store and its points, of which it has at least one.
+func (f *storeFlags) open(ctx context.Context) (objstore.Store, []archive.PointKey, error) {
+	store, err := f.connect()
+	if err != nil {
+		return nil, nil, err
 	}
 	var cluster vtop.ClusterID
 	if f.cluster != "" {
@@ -46,7 +56,7 @@ func (f *storeFlags) open(ctx context.Context) (objstore.Store, []archive.PointK
 	}
 	keys, err := archive.ListPoints(ctx, store, cluster)
 	if err == nil && len(keys) == 0 {
-		err = archive.NoPoint(at.String(), f.cluster)
+		err = archive.NoPoint(f.from, f.cluster)
 	}
 	return store, keys, storeExit(err)
 }

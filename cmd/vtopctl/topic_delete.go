@@ -65,7 +65,7 @@ func topicUndeleteCommand(o *options) *cobra.Command {
 			}
 			req.Topic = args[0]
 			plan, err := call(o, cmd, adminapi.UndeleteTopic, req)
-			return followRestore(w, cmd, plan, req.DryRun, err)
+			return followRestore(w, cmd, restoreResult{RestorePlan: plan, DryRun: req.DryRun}, err)
 		},
 	}
 	cmd.Flags().Var(input.TextFlag(&req.As), "as", "give the topic another name")

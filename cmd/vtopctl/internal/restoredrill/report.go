@@ -34,6 +34,8 @@ type Report struct {
 	GroupOffsets int     `json:"group_offsets"`
 	Differences  int     `json:"differences"`
 	Topics       []Topic `json:"topics"`
+	// Insufficient says that the point was not restored, because it has too little to prove anything.
+	Insufficient bool `json:"insufficient,omitempty"`
 	// Notes say what was not tested. Failures has the first differences, or the error of the restore.
 	Notes    []string `json:"notes"`
 	Failures []string `json:"failures"`
@@ -45,6 +47,13 @@ type Topic struct {
 	Segments     int  `json:"segments"`
 	GroupOffsets int  `json:"group_offsets"`
 	Equal        bool `json:"equal"`
+}
+
+// note adds a text, unless it is empty.
+func (r *Report) note(text string) {
+	if text != "" {
+		r.Notes = append(r.Notes, text)
+	}
 }
 
 func (r *Report) failf(format string, args ...any) {
@@ -63,6 +72,8 @@ func (r *Report) Verdict() string {
 	switch {
 	case r.Passed:
 		return "The backup restores, and matches its point"
+	case r.Insufficient:
+		return "The backup lacks what the drill should prove"
 	case r.Differences > 0:
 		return "The restored cluster differs from the backup"
 	}

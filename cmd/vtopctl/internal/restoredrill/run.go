@@ -7,14 +7,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/live"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/phrase"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
@@ -29,6 +30,8 @@ type Config struct {
 	Store         objstore.Store
 	From, Cluster string
 	Topics        []string
+	// Live is the cluster that has taken the backup, or nil if only its store is known.
+	Live *live.Cluster
 	// Vtopd is the path of the program, and Nodes the number of its processes. Credentials and KeyFile are the values of
 	// --store-credentials and --backup-key-file, or empty.
 	Vtopd                string
@@ -54,7 +57,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		Started: began.UTC(), RecoveryPointMS: adminapi.Unknown, RecoveryTimeMS: adminapi.Unknown,
 		Topics: []Topic{}, Notes: []string{}, Failures: []string{}}}
 	if cfg.Keep {
-		d.report.Notes = append(d.report.Notes, "the scratch cluster's data is in "+cluster.dir)
+		d.report.note("the scratch cluster's data is in " + cluster.dir)
 	}
 	if err = d.run(ctx, cluster.dir); ctx.Err() != nil || errors.Is(err, errNoRoom) {
 		return nil, errors.Join(ctx.Err(), err)
@@ -84,9 +87,12 @@ func (d *drill) run(ctx context.Context, dir string) error {
 	if err := checkRoom(dir, plan.Bytes); err != nil {
 		return err
 	}
-	point, err := d.readPoint(ctx, plan.Point)
+	point, err := archive.ReadDescribed(ctx, d.Store, plan.Point) // independently of the scratch cluster
 	if err != nil {
 		return err
+	}
+	if d.checkScope(point, plan); d.report.Insufficient {
+		return nil
 	}
 	req.Point, req.DryRun = plan.Point.Name, false
 	if plan, err = adminapi.BeginRestore.Call(ctx, d.admin, req); err != nil {
@@ -98,51 +104,49 @@ func (d *drill) run(ctx context.Context, dir string) error {
 	}
 	d.report.RecoveryTimeMS = time.Since(d.report.Started).Milliseconds()
 	d.Progress("comparing the records and offsets with the point")
-	return cmp.Or(compare(ctx, d.admin, point, plan, d.report), d.checkTiers(ctx, point, plan))
+	return cmp.Or(compare(ctx, d.admin, point, plan, d.report), d.checkTiers(ctx, point))
 }
 
-// checkTiers looks for the objects of tiered segments, which a restore does not download.
-func (d *drill) checkTiers(ctx context.Context, p *archive.Point, plan *adminapi.RestorePlan) error {
-	restored, stored := map[vtop.TopicID]bool{}, archive.NewListing(d.Store)
-	for _, t := range p.Contents {
-		restored[t.ID] = slices.ContainsFunc(plan.Topics, func(r adminapi.RestoredTopic) bool { return r.From == t.Name })
-	}
-	var bytes int64
-	for seg := range p.Tiered() {
-		if !restored[seg.Range.Topic] {
-			continue
+// checkScope fails a drill that would prove nothing, and notes what any other leaves out.
+func (d *drill) checkScope(p *archive.Point, plan *adminapi.RestorePlan) {
+	r := d.report
+	if r.note(plan.NewerPoints); d.Live != nil {
+		if text, grave := d.Live.Lacking(p, d.Topics); grave {
+			r.failf("%s", text)
+		} else {
+			r.note(text)
 		}
-		if err := stored.Check(ctx, archive.Places(p.Cluster, seg), seg.Size); archive.Lost(err) {
-			d.report.differf("tiered offsets %d to %d: %v", seg.Base, seg.End-1, err)
-		} else if err != nil {
-			return err
+	}
+	var empty []string
+	filled := false
+	for _, t := range plan.Topics {
+		switch {
+		case t.From == audit.Topic && len(d.Topics) == 0: // an empty cluster has one too
+		case t.Offsets == 0:
+			empty = append(empty, t.From)
+		default:
+			filled = true
 		}
-		bytes += seg.Bytes
 	}
-	if bytes > 0 {
-		d.report.Notes = append(d.report.Notes, size(bytes)+" of tiered records were not read, only checked for the sizes "+
-			"of their objects: vtopctl backup verify --deep reads them")
+	const remedy = "so nothing can be compared: run vtopctl backup now once the cluster has records"
+	switch {
+	case !filled && len(empty) == 0:
+		r.failf("the point has no topics, %s", remedy)
+	case !filled:
+		r.failf("the point has no records of %s, %s", phrase.SomeOf(empty), remedy)
+	case len(empty) > 0:
+		r.note("the point has no records of " + phrase.SomeOf(empty))
 	}
-	return nil
-}
-
-// readPoint reads the expected values from the store, independently of the scratch cluster.
-func (d *drill) readPoint(ctx context.Context, p *adminapi.Point) (*archive.Point, error) {
-	cluster, _ := vtop.ParseUUID(p.ClusterID) // an error makes the next one
-	key, ok := archive.ParsePointKey(archive.PointsFolder(cluster) + "/" + p.Name)
-	if !ok {
-		return nil, fmt.Errorf("vtopd has chosen the unknown point %q: use the same version of vtopd and vtopctl", p.Name)
-	}
-	return archive.ReadPoint(ctx, d.Store, key)
+	r.Insufficient = len(r.Failures) > 0
 }
 
 func (d *drill) noteUsers(p *archive.Point, plan *adminapi.RestorePlan) {
 	switch {
 	case plan.Cluster == nil || len(plan.Cluster.MissingUsers) == 0:
 	case len(p.Credentials) == 0:
-		d.report.Notes = append(d.report.Notes, "the backup has no passwords, because the nodes have no --backup-key-file")
+		d.report.note("the backup has no passwords, because the nodes have no --backup-key-file")
 	default:
-		d.report.Notes = append(d.report.Notes, "the passwords were not tested: pass --backup-key-file")
+		d.report.note("the passwords were not tested: pass --backup-key-file")
 	}
 }
 

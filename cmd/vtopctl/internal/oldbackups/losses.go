@@ -1,0 +1,147 @@
+package oldbackups
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/archive/coverage"
+	"github.com/vtop-log/vtop/internal/phrase"
+)
+
+// findLosses lists what only the old points have. Not only the last one counts, because the old cluster may have lost
+// records before its end.
+func (c *Check) findLosses(ctx context.Context, own *archive.Point, a *Answer) error {
+	own = c.withoutDeleted(own)
+	for _, history := range archive.Histories(c.Points, func(k archive.PointKey) uint64 { return k.Index }) {
+		found := coverage.Of(own, c.Now)
+		var readable []archive.PointKey
+		for _, key := range slices.Backward(history) {
+			switch p, err := archive.ReadPoint(ctx, c.OldStore, key); {
+			case archive.Lost(err):
+				addf(&a.OnlyCopy, "possibly the records of a point that cannot be read: %v", err)
+			case err != nil:
+				return err
+			default:
+				found.Link(p)
+				readable = append(readable, key)
+			}
+		}
+		if err := c.compare(ctx, own, found, readable, a); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withoutDeleted leaves out the topics that the cluster has deleted since a point.
+func (c *Check) withoutDeleted(p *archive.Point) *archive.Point {
+	exists := map[string]bool{}
+	for _, t := range c.Live.Topics {
+		exists[t.ID] = true
+	}
+	rest := *p
+	rest.Contents = slices.DeleteFunc(slices.Clone(p.Contents), func(t archive.Topic) bool { return !exists[t.ID.String()] })
+	return &rest
+}
+
+// loss is the point that has the most missing offsets of a topic.
+type loss struct {
+	topic, point string
+	offsets      int64
+}
+
+// compare reads the points of one history again, newest first, because they may not fit into memory together.
+func (c *Check) compare(ctx context.Context, own *archive.Point, found *coverage.Comparison, keys []archive.PointKey,
+	a *Answer) error {
+	losses := map[vtop.TopicID]loss{}
+	for _, key := range keys {
+		old, err := archive.ReadPoint(ctx, c.OldStore, key)
+		if err != nil {
+			return err
+		}
+		if key == c.last() {
+			a.OnlyCopy = append(a.OnlyCopy, missingMetadata(old, own)...)
+		}
+		for i := range old.Contents {
+			t := &old.Contents[i]
+			if n := found.Missing(old, t); n > losses[t.ID].offsets {
+				losses[t.ID] = loss{t.Name, key.Name(), n}
+			}
+		}
+	}
+	for _, l := range slices.SortedFunc(maps.Values(losses), func(a, b loss) int { return cmp.Compare(a.topic, b.topic) }) {
+		addf(&a.OnlyCopy, "%s of %s, in --point %s", phrase.Counted(int(l.offsets), "offset"), l.topic, l.point)
+	}
+	return nil
+}
+
+// missingMetadata lists what an old point has besides records, and the new one lacks. Values may have changed since.
+func missingMetadata(old, own *archive.Point) (missing []string) {
+	for _, kind := range []struct {
+		what     string
+		old, own []string
+	}{
+		{"empty topics", topicNames(old, true), topicNames(own, false)},
+		{"offsets of groups", groupOffsets(old), groupOffsets(own)},
+		{"settings of groups", slices.Sorted(maps.Keys(old.GroupConfigs)), slices.Sorted(maps.Keys(own.GroupConfigs))},
+		{"cluster defaults", slices.Sorted(maps.Keys(old.Defaults)), slices.Sorted(maps.Keys(own.Defaults))},
+		{"users", old.Users, own.Users},
+		{"ACLs", aclTexts(old), aclTexts(own)},
+		{"quotas", quotaNames(old), quotaNames(own)},
+	} {
+		if names := without(kind.old, kind.own); len(names) > 0 {
+			addf(&missing, "%s: %s", kind.what, phrase.SomeOf(names))
+		}
+	}
+	if len(old.Credentials) > 0 && len(own.Credentials) == 0 && len(own.Users) > 0 {
+		addf(&missing, "passwords, because this cluster's nodes have no --backup-key-file")
+	}
+	return missing
+}
+
+func without(names, others []string) []string {
+	sorted := slices.Sorted(slices.Values(others))
+	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), func(name string) bool {
+		_, found := slices.BinarySearch(sorted, name)
+		return found
+	})
+}
+
+func topicNames(p *archive.Point, onlyEmpty bool) (names []string) {
+	for _, t := range p.Contents {
+		if !t.Deleted() && (!onlyEmpty || t.Length() == 0) {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
+func groupOffsets(p *archive.Point) (names []string) {
+	for _, t := range p.Contents {
+		for i := 0; i < len(t.Ranges) && !t.Deleted(); i++ {
+			for _, o := range t.Ranges[i].Offsets {
+				names = append(names, o.Group+" for "+t.Name)
+			}
+		}
+	}
+	return names
+}
+
+func aclTexts(p *archive.Point) (texts []string) {
+	for _, e := range p.ACLs {
+		texts = append(texts, e.String())
+	}
+	return texts
+}
+
+func quotaNames(p *archive.Point) (names []string) {
+	for _, q := range p.Quotas {
+		names = append(names, fmt.Sprintf("user %q with client id %q", q.Entity.User.Name, q.Entity.Client.Name))
+	}
+	return names
+}

@@ -1,0 +1,172 @@
+//go:build cluster
+
+package backup
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// A restore brings back what the operator meant, or says what it leaves out.
+
+// startOn starts a cluster of one node that takes points only for a reason.
+func startOn(t *testing.T, store string) *harness.Cluster {
+	return startTiering(t, 1, store, "--backup-interval", "1h")
+}
+
+func clusterID(c *harness.Cluster) string {
+	return awaitBackups(c, "the id", func(adminapi.Backups) bool { return true }).ClusterID
+}
+
+// writeTopic creates a topic with one range, writes some records, and takes a point.
+func writeTopic(c *harness.Cluster, topic, values string, settings ...string) {
+	createTopic(c, topic, 1, settings...)
+	for value := range strings.FieldsSeq(values) {
+		produce(c, topic, value)
+	}
+	takePoints(c, 1)
+}
+
+// lostCluster leaves a store with a backup of "orders", which has the records a and b.
+func lostCluster(t *testing.T) (store, id string) {
+	store = t.TempDir()
+	c := startOn(t, store)
+	defer destroy(c)
+	writeTopic(c, "orders", "a b")
+	return store, clusterID(c)
+}
+
+// deleteTopic returns once the topic has had its last point.
+func deleteTopic(c *harness.Cluster, topic string) {
+	ctl(c, 0, "topic", "delete", topic)
+	awaitBackups(c, "the last point", func(b adminapi.Backups) bool { return len(b.DeletedTopics) == 0 })
+}
+
+// namedPoint returns the first point that an output advises.
+func namedPoint(t *testing.T, output string) string {
+	t.Helper()
+	found := regexp.MustCompile(`--point (\d[\w.-]+\w)`).FindStringSubmatch(output)
+	if found == nil {
+		t.Fatalf("no point is named in:\n%s", output)
+	}
+	return found[1]
+}
+
+func TestMeant_NewerPointsArePartial(t *testing.T) {
+	dir := t.TempDir()
+	old := startOn(t, dir)
+	createTopic(old, "orders", 1, tiered()...)
+	produceNumbered(t, bulkClient(old), "orders", 0, 10)
+	writeTopic(old, "broken", "x")
+	n, replica := old.Nodes[0], old.RangeDir("broken", 0, old.Nodes[0])
+	n.Stop(limit)
+	must(0, os.RemoveAll(replica))
+	n.Start()
+	eventuallyCtl(old, n, "topic", "create", "young")
+	produceNumbered(t, bulkClient(old), "orders", 10, 1000)
+	contains(t, ctl(old, 1, "backup", "now"), "-partial")
+	destroy(old)
+
+	single := harness.Start(t, harness.Options{Nodes: 1})
+	contains(t, ctl(single, 0, "restore", "--from", dir, "--topic", "orders,broken", "--dry-run"), "990 more offsets of orders")
+	ctl(single, 0, "restore", "--from", dir, "--topic", "orders")
+	wantNumbered(t, readAll(single, "orders"), 0, 1000)
+	contains(t, ctl(single, 0, "drill", "restore", "--from", dir), "990 more offsets of orders")
+
+	c := startOn(t, dir)
+	notes := ctl(c, 0, "restore", "--from", dir)
+	contains(t, notes, "990 more offsets of orders", "the topic young", "broken")
+	produceNumbered(t, bulkClient(c), "orders", 10, 1100) // other records at the same offsets
+	takePoints(c, 1)
+	contains(t, ctl(c, 0, "restore", "--from", dir, "--topic", "orders", "--as", "all", "--dry-run"), "--cluster")
+	contains(t, ctl(c, 3, "backup", "safe-to-delete"), "990 offsets of orders", "young", namedPoint(t, notes))
+	ctl(c, 0, "restore", "--topic", "orders", "--as", "all", "--point", namedPoint(t, notes))
+	ctl(c, 0, "restore", "--topic", "young", "--point", namedPoint(t, notes))
+	takePoints(c, 1)
+	eventuallyCtl(c, c.Nodes[0], "backup", "safe-to-delete")
+}
+
+func TestMeant_AClientHasCreatedTheTopicInTheNewCluster(t *testing.T) {
+	dir, old := lostCluster(t)
+	c := startOn(t, dir)
+	takePoints(c, 1)
+	contains(t, ctl(c, 3, "restore", "--from", dir, "--topic", "orders"), "--cluster "+old)
+	writeTopic(c, "orders", "stray")
+	contains(t, ctl(c, 3, "restore", "--from", dir, "--topic", "orders", "--as", "old"), "--cluster "+old)
+	contains(t, ctl(c, 0, "restore", "--topic", "orders", "--as", "old", "--dry-run"), "--cluster "+old)
+	deleteTopic(c, "orders")
+	contains(t, ctl(c, 3, "restore", "--from", dir, "--topic", "orders"), "--cluster "+old, "--cluster "+clusterID(c))
+	contains(t, ctl(c, 3, "restore", "--topic", "orders"), "--cluster "+old)
+	contains(t, ctl(c, 0, "restore", "--from", dir, "--dry-run"), "of cluster "+old, "--cluster "+clusterID(c))
+	ctl(c, 0, "restore", "--from", dir, "--topic", "orders", "--cluster", old)
+	produce(c, "orders", "c")
+	takePoints(c, 1)
+	ctl(c, 0, "restore", "--from", dir, "--topic", "orders", "--as", "copy") // the own topic continues the old one
+	wantRecords(c, "copy", "0:a 1:b 2:c")
+}
+
+func TestMeant_ClustersThatShareAStoreGetTheirOwnTopics(t *testing.T) {
+	dir := t.TempDir()
+	one, other := startOn(t, dir), startOn(t, dir)
+	writeTopic(one, "orders", "a")
+	writeTopic(other, "orders", "x y")
+	ctl(one, 0, "restore", "--from", dir, "--topic", "orders", "--as", "copy")
+	wantRecords(one, "copy", "0:a")
+	deleteTopic(one, "orders")
+	ctl(one, 0, "restore", "--topic", "orders")
+	wantRecords(one, "orders", "0:a")
+}
+
+func TestMeant_TopicsWereDeletedBeforeTheLastPoint(t *testing.T) {
+	dir := t.TempDir()
+	old, c := startOn(t, dir), harness.Start(t, harness.Options{Nodes: 1})
+	writeTopic(old, "orders", "a b")
+	deleteTopic(old, "orders")
+	takePoints(old, 1)
+	contains(t, ctl(c, 3, "restore", "--from", dir), "has no topics", "--point ")
+	writeTopic(old, "orders", "stray")
+	contains(t, ctl(c, 0, "restore", "--from", dir, "--dry-run"), "--topic orders@deleted-")
+	notes := ctl(c, 0, "restore", "--from", dir, "--topic", "orders", "--dry-run")
+	ctl(c, 0, "restore", "--from", dir, "--topic", "orders", "--point", namedPoint(t, notes))
+	wantRecords(c, "orders", "0:a 1:b")
+}
+
+func TestMeant_ATimeThatLiesAhead(t *testing.T) {
+	dir, _ := lostCluster(t)
+	c := startOn(t, dir)
+	for _, at := range []time.Time{time.Now().AddDate(1, 0, 0), time.Now().Add(30 * time.Minute)} {
+		contains(t, ctl(c, 3, "restore", "--at", at.Format(time.RFC3339)), "in the future", "year", "zone")
+	}
+	contains(t, ctl(c, 0, "restore", "--at", "now"), "after the last point", "Kafka Streams", "Flink", "Connect")
+}
+
+func TestMeant_SettingsKeepTheRecordsAndWork(t *testing.T) {
+	dir := t.TempDir()
+	old := startTiering(t, 3, dir)
+	ctl(old, 0, "defaults", "alter", "--config", "retention.ms=-1")
+	writeTopic(old, "orders", "a b", "min.insync.replicas=2")
+	destroy(old)
+
+	c := startOn(t, t.TempDir())
+	ctl(c, 0, "defaults", "alter", "--config", "retention.ms=1000")
+	restore := func(code int, flags ...string) string {
+		return ctl(c, code, append([]string{"restore", "--from", dir, "--topic", "orders"}, flags...)...)
+	}
+	contains(t, restore(0, "--replicas", "1"), "orders gets retention.ms=-1", "min.insync.replicas")
+	contains(t, restore(0, "--as", "short", "--config", "retention.ms=2000"), "retention deletes records of short")
+	c.Eventually(limit, "retention", func() error {
+		_, lease := c.Holder("short", 0)
+		return unless(lease.LogStart == 2, "the records still exist")
+	})
+	wantRecords(c, "orders", "0:a 1:b")
+	for _, topic := range []string{"orders", "short"} { // the second one waits for two more nodes
+		ctl(c, 0, "topic", "alter", topic, "--config", "max.message.bytes=2000000")
+	}
+	contains(t, restore(3, "--as", "other", "--replicas", "1", "--config", "min.insync.replicas=2"), "majority")
+}
