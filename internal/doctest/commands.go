@@ -18,10 +18,25 @@ var (
 
 // Blocks returns the code blocks of a page that are marked with one of the languages, such as "toml" or "sh run". In
 // the result, continued lines are joined, and "go run ./cmd/NAME" is NAME.
-func Blocks(t *testing.T, page string, languages ...string) (blocks []string) {
+func Blocks(t *testing.T, page string, languages ...string) []string {
 	t.Helper()
+	return blocksIn(Read(t, page), languages)
+}
+
+// Steps returns the blocks marked "sh" below a second-level heading of a page, like Blocks.
+func Steps(t *testing.T, page, heading string) []string {
+	t.Helper()
+	_, rest, found := strings.Cut(Read(t, page), "\n## "+heading+"\n")
+	if !found {
+		t.Fatalf("%s has no section %q", page, heading)
+	}
+	section, _, _ := strings.Cut(rest, "\n## ")
+	return blocksIn(section, []string{"sh"})
+}
+
+func blocksIn(text string, languages []string) (blocks []string) {
 	plain := strings.NewReplacer("\\\n", "", "go run ./cmd/", "")
-	for _, m := range fenced.FindAllStringSubmatch(Read(t, page), -1) {
+	for _, m := range fenced.FindAllStringSubmatch(text, -1) {
 		if slices.Contains(languages, m[1]) {
 			blocks = append(blocks, plain.Replace(m[2]))
 		}

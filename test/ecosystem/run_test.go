@@ -37,6 +37,10 @@ type run struct {
 }
 
 func newRun(t *testing.T, row *row) *run {
+	return newRunOn(t, row, harness.Options{Nodes: 3, Balance: true})
+}
+
+func newRunOn(t *testing.T, row *row, opt harness.Options) *run {
 	r := &run{t: t, row: row, running: map[string]*external.Process{}}
 	dir, err := os.MkdirTemp("", fmt.Sprintf("vtop-test-%d-", os.Getpid()))
 	r.must(err)
@@ -47,7 +51,7 @@ func newRun(t *testing.T, row *row) *run {
 			t.Error(err)
 		}
 	})
-	r.dir, r.cluster = dir, harness.Start(t, harness.Options{Nodes: 3, Balance: true})
+	r.dir, r.cluster = dir, harness.Start(t, opt)
 	r.vtop = newClient(r, r.cluster.Bootstrap())
 	return r
 }
