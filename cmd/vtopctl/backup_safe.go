@@ -30,7 +30,8 @@ func backupSafeCommand(o *options) *cobra.Command {
 	check := new(oldbackups.Check)
 	cmd := &cobra.Command{
 		Use: "safe-to-delete", Short: "Check whether the backups of a replaced cluster may be deleted", Long: backupSafeHelp,
-		Example: "  vtopctl backup safe-to-delete\n  vtopctl backup safe-to-delete --from /mnt/old-backups", Args: cobra.NoArgs,
+		Example: "  vtopctl backup safe-to-delete\n  vtopctl backup safe-to-delete --from /mnt/old-backups",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := refuseEmpty(cmd, "from", "cluster"); err != nil {
 				return err

@@ -74,7 +74,8 @@ func TestMeant_NewerPointsArePartial(t *testing.T) {
 	destroy(old)
 
 	single := harness.Start(t, harness.Options{Nodes: 1})
-	contains(t, ctl(single, 0, "restore", "--from", dir, "--topic", "orders,broken", "--dry-run"), "990 more offsets of orders")
+	contains(t, ctl(single, 0, "restore", "--from", dir, "--topic", "orders,broken", "--dry-run"),
+		"990 more offsets of orders")
 	ctl(single, 0, "restore", "--from", dir, "--topic", "orders")
 	wantNumbered(t, readAll(single, "orders"), 0, 1000)
 	contains(t, ctl(single, 0, "drill", "restore", "--from", dir), "990 more offsets of orders")

@@ -83,7 +83,8 @@ func (s *shop) follow(steps []string) {
 	script := strings.NewReplacer("/var/lib/kafka-streams", r.path("state"), "localhost:9092", r.vtop.bootstrap(),
 		"kafka-streams-application-reset.sh", "java -cp '"+r.kafkaJars()+"/*' org.apache.kafka.tools.StreamsResetter",
 	).Replace(strings.Join(steps, ""))
-	if out, err := exec.CommandContext(r.t.Context(), "timeout", "180", "bash", "-ec", script).CombinedOutput(); err != nil {
+	cmd := exec.CommandContext(r.t.Context(), "timeout", "180", "bash", "-ec", script)
+	if out, err := cmd.CombinedOutput(); err != nil {
 		r.t.Fatalf("%s: %v\n%s", script, err, out)
 	}
 }

@@ -5,13 +5,16 @@ package upgrade
 import (
 	"os"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/release"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // One cluster of the latest release is upgraded under load, with one node taken back and upgraded again. It is then
@@ -52,6 +55,28 @@ func TestRollingUpgrade_ThenRestored(t *testing.T) {
 	}
 	ctl(t, restored.Nodes[0], transactCommand(t, "after"), 0, "is committed")
 	wantEqualStates(restored)
+	restored.MustCtl("backup", "now")
+	restored.MustCtl("backup", "safe-to-delete")
+}
+
+// An upgraded node plans the restore, but a Raft leader of release 0.4 gives the topic its settings.
+func TestMixed_ARestoredTopicKeepsItsRetention(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3, Bin: release.LastWithout(feature.HeldPoints).Binaries(t),
+		Flags: []string{"--store", t.TempDir()}})
+	c.MustCtl("defaults", "alter", "--config", "retention.ms=-1")
+	c.MustCtl("topic", "create", "orders")
+	c.MustCtl("backup", "now")
+	c.MustCtl("defaults", "alter", "--config", "retention.ms=1000")
+	n := c.Nodes[(slices.Index(c.Nodes, c.RaftLeader())+1)%len(c.Nodes)]
+	n.Stop(patience)
+	n.Bin = ""
+	n.Start()
+	n.WaitReady()
+	n.CtlJSON(new(adminapi.RestorePlan), "restore", "--topic", "orders", "--as", "copy")
+	var restored adminapi.Topic
+	if n.CtlJSON(&restored, "topic", "describe", "copy"); restored.Config["retention.ms"] != "-1" {
+		t.Errorf("the restored topic has the settings %v, want retention.ms=-1", restored.Config)
+	}
 }
 
 // groupOffsets returns the offsets of a rollout's groups, for each of the three ranges.

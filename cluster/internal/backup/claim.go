@@ -103,7 +103,7 @@ func (s *Service) findTiered(ctx context.Context) error {
 		tiered)
 }
 
-// awaitDroppedTiers gives the leaders of ranges a moment to delete the tiered segments that the operator has just given up.
+// awaitDroppedTiers gives the leaders of ranges a moment to delete the tiered segments that were just given up.
 func (s *Service) awaitDroppedTiers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, dropTime)
 	defer cancel()

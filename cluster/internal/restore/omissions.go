@@ -29,7 +29,8 @@ func (s *search) noteOmissions(ctx context.Context) error {
 
 // checkNotEmpty refuses a point without topics, if it is this cluster's or if another one has some.
 func (s *search) checkNotEmpty(ctx context.Context) error {
-	if len(s.req.Topics) > 0 || slices.ContainsFunc(s.topics, func(t *archive.Topic) bool { return t.Name != audit.Topic }) {
+	ordinary := func(t *archive.Topic) bool { return t.Name != audit.Topic }
+	if len(s.req.Topics) > 0 || slices.ContainsFunc(s.topics, ordinary) {
 		return nil
 	}
 	name := s.point.Key().Name()

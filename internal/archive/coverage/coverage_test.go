@@ -38,6 +38,7 @@ func pointOf(id byte, name string, r archive.Range) *archive.Point {
 
 func TestComparison_Missing(t *testing.T) {
 	own := func(segments string) *archive.Point { return pointOf(1, "orders", log(segments)) }
+	byAge, bySize := map[string]string{"retention.ms": "1"}, map[string]string{"retention.bytes": "200"}
 	gap := log("__c|")
 	gap.Tier = []fsm.StoredSegment{log("a").Objects[0].Stored(0)}
 	for name, c := range map[string]struct {
@@ -58,9 +59,9 @@ func TestComparison_Missing(t *testing.T) {
 		"lost before the restored point":      {old: "ab", restored: "a|cd", own: own("a|cd|"), want: 10},
 		"lost between the tier and the log":   {old: "abc", own: pointOf(1, "orders", gap), want: 10},
 		"deleted before its time":             {old: "ab", own: own("_b|"), want: 10},
-		"expired by age":                      {old: "ab", defaults: map[string]string{"retention.ms": "1"}, own: own("__|x")},
-		"expired by size":                     {old: "ab", defaults: map[string]string{"retention.bytes": "200"}, own: own("_b|x")},
-		"old, but never restored":             {old: "ab", defaults: map[string]string{"retention.ms": "1"}, own: own("_|"), want: 10},
+		"expired by age":                      {old: "ab", defaults: byAge, own: own("__|x")},
+		"expired by size":                     {old: "ab", defaults: bySize, own: own("_b|x")},
+		"old, but never restored":             {old: "ab", defaults: byAge, own: own("_|"), want: 10},
 	} {
 		old, found := own(c.old), Of(c.own, time.UnixMilli(1000))
 		old.Defaults = c.defaults

@@ -45,7 +45,8 @@ func (c *Check) withoutDeleted(p *archive.Point) *archive.Point {
 		exists[t.ID] = true
 	}
 	rest := *p
-	rest.Contents = slices.DeleteFunc(slices.Clone(p.Contents), func(t archive.Topic) bool { return !exists[t.ID.String()] })
+	rest.Contents = slices.DeleteFunc(slices.Clone(p.Contents),
+		func(t archive.Topic) bool { return !exists[t.ID.String()] })
 	return &rest
 }
 
@@ -74,7 +75,8 @@ func (c *Check) compare(ctx context.Context, own *archive.Point, found *coverage
 			}
 		}
 	}
-	for _, l := range slices.SortedFunc(maps.Values(losses), func(a, b loss) int { return cmp.Compare(a.topic, b.topic) }) {
+	byTopic := func(a, b loss) int { return cmp.Compare(a.topic, b.topic) }
+	for _, l := range slices.SortedFunc(maps.Values(losses), byTopic) {
 		addf(&a.OnlyCopy, "%s of %s, in --point %s", phrase.Counted(int(l.offsets), "offset"), l.topic, l.point)
 	}
 	return nil

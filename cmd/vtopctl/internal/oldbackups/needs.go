@@ -13,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// checkStopped looks for signs that the old cluster still runs. Its folder then has the only copy of its tiered records.
+// checkStopped looks for signs that the old cluster still runs. Its folder then has the only copy of tiered records.
 func (c *Check) checkStopped(a *Answer) {
 	at, restore := time.UnixMilli(c.last().At), c.Live.Restore
 	age, quiet := max(c.Now.Sub(at), 0), 3*time.Duration(c.Live.Backups.IntervalMS)*time.Millisecond

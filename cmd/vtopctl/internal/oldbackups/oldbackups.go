@@ -1,4 +1,4 @@
-// Package oldbackups decides whether the backups of a cluster that was replaced may be deleted. The new cluster must have
+// Package oldbackups decides whether the backups of a replaced cluster may be deleted. The new cluster must have
 // an intact point of its own that needs none of their objects (needs.go), and that has all that they have (losses.go).
 package oldbackups
 

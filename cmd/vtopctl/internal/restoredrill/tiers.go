@@ -8,7 +8,7 @@ import (
 	"github.com/vtop-log/vtop/internal/archive"
 )
 
-// checkTiers looks for the objects of tiered segments, which a restore does not download. It reads the first one of each
+// checkTiers looks for the objects of tiered segments, which a restore does not download. It reads the first of each
 // topic that has no other segments, so that no topic passes unread.
 func (d *drill) checkTiers(ctx context.Context, p *archive.Point) error {
 	rows, stored := map[vtop.TopicID]*Topic{}, archive.NewListing(d.Store)
