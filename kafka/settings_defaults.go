@@ -61,7 +61,10 @@ func (c *call) alterDefaults(ctx context.Context, change configChange, validateO
 	if err != nil {
 		return refusef(kerr.InvalidRequest, "%v", err)
 	}
-	if !validateOnly {
+	if validateOnly {
+		return nil
+	}
+	if err = defaults.KeepForDeleted(ctx, v.state, set, unset, c.node.AlterTopicConfig); err == nil {
 		_, err = c.node.ChangeAccess(ctx, &fsm.AlterDefaults{Set: set, Delete: unset})
 	}
 	return err

@@ -34,6 +34,9 @@ func alterDefaults(ctx context.Context, n *cluster.Node, req adminapi.DefaultsRe
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
+	if err := defaults.KeepForDeleted(ctx, state, req.Set, req.Delete, n.AlterTopicConfig); err != nil {
+		return nil, lookup.Refusal(err)
+	}
 	if _, err := n.ChangeAccess(ctx, &fsm.AlterDefaults{Set: req.Set, Delete: req.Delete}); err != nil {
 		return nil, lookup.Refusal(err)
 	}

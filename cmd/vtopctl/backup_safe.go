@@ -17,7 +17,8 @@ import (
 
 const backupSafeHelp = `After a restore from another cluster, checks whether that cluster's folder in the store may be deleted. This cluster
 must have a complete point of its own that is intact, needs no object of that folder, and has all that the old points
-have. Records that have expired by their old retention don't count.
+have. In restored topics, records don't count that retention or compaction may delete by both the old and the present
+settings. Neither do trimmed ones of Kafka Streams' topics *-repartition.
 
 It deletes nothing. vtopctl reads the stores itself, and downloads this cluster's point to check every hash.
 
@@ -61,6 +62,7 @@ func backupSafeCommand(o *options) *cobra.Command {
 	f.Lookup("from").Usage = "the store with the old backups (default: that of the last restore)"
 	f.Lookup("cluster").Usage = "id of the old cluster, if that store has several"
 	f.Var(input.PathFlag(&oldCredentials), "from-credentials", "file with the keys of the old store, if they differ")
+	f.BoolVar(&check.Stopped, "stopped", false, "the old cluster no longer runs, so don't wait for it to miss points")
 	f.BoolVar(&check.SizesOnly, "sizes-only", false, "don't download this cluster's point; check only its objects' sizes")
 	return cmd
 }

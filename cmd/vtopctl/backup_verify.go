@@ -90,7 +90,7 @@ func readProgress(o *options, cmd *cobra.Command) func(done, total int64) {
 // checkVerifiedRecords fails if the points have no records, unless the cluster has none either, as after its
 // installation.
 func checkVerifiedRecords(o *options, cmd *cobra.Command, f verifyFlags, v *archive.Verdict) error {
-	const nothing = "the points have no records, so none was checked"
+	const nothing = "the points have no records of existing topics, so none was checked"
 	switch {
 	case len(v.Empty) < len(v.Intact):
 		return nil

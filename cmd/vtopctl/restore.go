@@ -115,8 +115,8 @@ var applicationSteps = []string{
 
 func drawNextSteps(w io.Writer, steps []string) {
 	if len(steps) > 0 {
-		fmt.Fprintf(w, "reset the applications that used these topics after the point, or their results can be wrong:\n  %s\n",
-			strings.Join(steps, "\n  "))
+		fmt.Fprintf(w, "reset the applications that used these topics after the point, or their results can be wrong:\n"+
+			"  %s\n", strings.Join(steps, "\n  "))
 	}
 }
 
@@ -253,6 +253,7 @@ func drawRestore(w io.Writer, r *adminapi.Restore) {
 	switch r.State {
 	case adminapi.RestoreDone:
 		fmt.Fprintln(w, restoreSummary(r))
+		fmt.Fprint(w, "unless this was an undelete or had --as, ")
 		drawNextSteps(w, applicationSteps)
 	case adminapi.RestoreFailed:
 		fmt.Fprintln(w, "it has created nothing:", plain.Line(r.Failure))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -40,7 +41,7 @@ disks, 2 usage error or incomplete response, 3 some are bad.`,
 			if err != nil {
 				return err
 			}
-			out := &scrubOut{w: cmd.OutOrStdout(), json: o.output == "json"}
+			out := &scrubOut{w: cmd.OutOrStdout(), json: o.output == "json", ranges: map[string]bool{}}
 			sum, err := adminapi.ScrubRanges.Call(cmd.Context(), c, req, out.verdict)
 			if err := out.end(sum, err); err != nil {
 				return notStarted(err)
@@ -55,27 +56,31 @@ disks, 2 usage error or incomplete response, 3 some are bad.`,
 					sum.Bad)
 			case sum.Unknown > 0:
 				return exitf(exitFailed, "%d segments could not be compared", sum.Unknown)
-			case sum.OK == 0:
-				return explainEmptyScrub(o, cmd, r)
 			}
-			return nil
+			return reportUnscrubbed(o, cmd, r, out.ranges)
 		},
 	}
 	cmd.Flags().Var(&rate, "max-rate", "maximum read rate per node, such as 50MB/s (default: chosen by the node)")
 	return cmd
 }
 
-// explainEmptyScrub fails unless the ranges have nothing that could be damaged (I12).
-func explainEmptyScrub(o *options, cmd *cobra.Command, of adminapi.RangeRequest) error {
+// reportUnscrubbed names the ranges with records of which no segment was checked. It fails if that is all (I12).
+func reportUnscrubbed(o *options, cmd *cobra.Command, of adminapi.RangeRequest, checked map[string]bool) error {
 	ranges, err := rangesWithRecords(o, cmd, of)
-	if len(ranges) > 0 {
-		return exitf(exitFailed, "nothing was checked, because the records of %s are in no sealed segment on the disks. Run "+
-			"vtopctl seal first or, for tiered records, vtopctl backup verify --deep", phrase.SomeOf(ranges))
-	}
-	if err == nil {
+	left := slices.DeleteFunc(slices.Clone(ranges), func(name string) bool { return checked[name] })
+	why := fmt.Sprintf("the records of %s are in no sealed segment on the disks. Run vtopctl seal first or, for tiered "+
+		"records, vtopctl backup verify --deep", phrase.SomeOf(left))
+	switch {
+	case err != nil && len(checked) == 0:
+		return err
+	case len(left) > 0 && len(left) == len(ranges):
+		return exitf(exitFailed, "nothing was checked, because %s", why)
+	case len(left) > 0:
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: some ranges were not checked, because", why)
+	case len(checked) == 0:
 		fmt.Fprintln(cmd.ErrOrStderr(), "note: nothing was checked, because the ranges have no records")
 	}
-	return err
+	return nil
 }
 
 // scrubOut prints results as they arrive, because there may be too many to keep in memory.
@@ -83,10 +88,13 @@ type scrubOut struct {
 	w     io.Writer
 	json  bool
 	count int
+	// ranges has those with a result.
+	ranges map[string]bool
 }
 
 func (s *scrubOut) verdict(v adminapi.ScrubVerdict) error {
 	s.count++
+	s.ranges[v.Range] = true
 	if !s.json {
 		_, err := fmt.Fprintf(s.w, "%-8s%-24s%-14s%-12s%12s  %s\n", v.Verdict, v.Range, v.Node, display.Number(v.Base),
 			display.Size(v.Bytes),

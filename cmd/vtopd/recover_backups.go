@@ -44,7 +44,7 @@ func (c *config) drawBackups(ctx context.Context, out io.Writer, st *fsm.State) 
 	case len(keys) == 0:
 		fmt.Fprintf(out, "backups   %s has no point of this cluster\n", c.backup.URL)
 	case !b.Keeps(last[0].ID):
-		fmt.Fprintln(out, "          This disk does not know it, so run vtopctl store claim once the cluster runs.")
+		fmt.Fprintln(out, "          This disk lacks the last point, so run vtopctl store claim once the cluster runs.")
 	}
 	if len(keys) > 0 {
 		fmt.Fprintf(out, "          The last point before a recovery stays for all of --backup-keep. To get lost records "+

@@ -53,9 +53,11 @@ func (p *Point) TopicsByID() map[vtop.TopicID]*Topic {
 	return byID
 }
 
-// HasRecords reports whether the point has any besides the audit trail, which an empty cluster writes too.
+// HasRecords reports whether the point has any besides those of deleted topics and of the audit trail, which an
+// empty cluster has too.
 func (p *Point) HasRecords() bool {
-	return slices.ContainsFunc(p.Contents, func(t Topic) bool { return t.Name != audit.Topic && t.Length() > 0 })
+	return slices.ContainsFunc(p.Contents,
+		func(t Topic) bool { return t.Name != audit.Topic && !t.Deleted() && t.Length() > 0 })
 }
 
 // SettingsOf returns the settings that were in effect for one of the point's topics. The map is the caller's.

@@ -85,14 +85,16 @@ func TestManual_BadRecordsWereWritten(t *testing.T) {
 	takePoints(c, 1)
 
 	m := openManual(t, c.Nodes[0], "backup.md", "Bad records were written")
-	contains(t, m.next(0, exampleTime, before), "first")
-	m.next(0, exampleTime, before)
+	checked := m.next(0, exampleTime, before)
+	contains(t, checked, "first")
+	m.next(0, examplePoint, strings.Fields(checked)[1])
 	m.next(0, "1000", "2")
 	wantRecords(c, "orders", "0:first 1:good")
 	contains(t, readAsBilling(c), "good")
 }
 
 // withLaggingNode returns a stopped cluster. n3 has the record a, the last point also b, and the other nodes also c.
+// A group has read all three.
 func withLaggingNode(t *testing.T) (c *harness.Cluster, replicas []string) {
 	c = startTiering(t, 3, t.TempDir(), "--backup-interval", "1h")
 	writeTopic(c, "orders", "a")
@@ -104,6 +106,7 @@ func withLaggingNode(t *testing.T) (c *harness.Cluster, replicas []string) {
 	produce(c, "orders", "b")
 	takePoints(c, 1)
 	produce(c, "orders", "c")
+	ctl(c, 0, "topic", "consume", "orders", "--group", "billing", "--num", "3")
 	for _, n := range c.Running() {
 		n.Kill()
 	}
@@ -122,7 +125,9 @@ func TestManual_ARangeIsLost(t *testing.T) {
 	m := openManual(t, c.Nodes[0], "backup.md", "A range is lost")
 	m.next(0, examplePoint, namedPoint(t, m.next(0)))
 	m.next(0, "1000", "1")
+	m.next(0, "1000", "1")
 	wantRecords(c, "orders", "0:a 1:b")
+	contains(t, readAsBilling(c), " b\n")
 }
 
 func TestManual_TheMajorityIsLost(t *testing.T) {
@@ -133,17 +138,18 @@ func TestManual_TheMajorityIsLost(t *testing.T) {
 	n.Start()
 	n.WaitReady()
 	m.next(0)
-	t.Log(ctl(c, 0, "lease", "show", "orders/0"))
+	contains(t, ctl(c, 0, "lease", "show", "orders/0"), "LOST [1, ")
 	m.next(0, examplePoint, point, "1000", "1")
 	wantRecords(c, "orders", "0:a 1:b")
 }
 
 func TestManual_TheClusterIsLost(t *testing.T) {
 	dir, old := lostCluster(t)
-	c := startOn(t, dir)
+	c := startTiering(t, 1, dir)
 	m := openManual(t, c.Nodes[0], "backup.md", "The cluster is lost")
 	m.next(0, "/mnt/backups", dir)
 	m.next(0, "/mnt/backups", dir)
+	eventuallyCtl(c, c.Nodes[0], "backup", "safe-to-delete") // until the old cluster has missed its points
 	contains(t, m.next(0), "you may delete the folder "+old)
 	must(0, os.RemoveAll(filepath.Join(dir, old)))
 	destroy(c)

@@ -48,6 +48,26 @@ func deleteTopic(c *harness.Cluster, topic string) {
 	awaitBackups(c, "the last point", func(b adminapi.Backups) bool { return len(b.DeletedTopics) == 0 })
 }
 
+// loseReplicas restarts the only node without the files of some topics.
+func loseReplicas(c *harness.Cluster, topics ...string) {
+	n, dirs := c.Nodes[0], []string{}
+	for _, topic := range topics {
+		dirs = append(dirs, c.RangeDir(topic, 0, n))
+	}
+	n.Stop(limit)
+	for _, dir := range dirs {
+		must(0, os.RemoveAll(dir))
+	}
+	n.Start()
+}
+
+func awaitLogStart(c *harness.Cluster, topic string, want int64) {
+	c.Eventually(limit, "retention", func() error {
+		_, lease := c.Holder(topic, 0)
+		return unless(lease.LogStart == want, "the records still exist")
+	})
+}
+
 // namedPoint returns the first point that an output advises.
 func namedPoint(t *testing.T, output string) string {
 	t.Helper()
@@ -64,11 +84,8 @@ func TestMeant_NewerPointsArePartial(t *testing.T) {
 	createTopic(old, "orders", 1, tiered()...)
 	produceNumbered(t, bulkClient(old), "orders", 0, 10)
 	writeTopic(old, "broken", "x")
-	n, replica := old.Nodes[0], old.RangeDir("broken", 0, old.Nodes[0])
-	n.Stop(limit)
-	must(0, os.RemoveAll(replica))
-	n.Start()
-	eventuallyCtl(old, n, "topic", "create", "young")
+	loseReplicas(old, "broken")
+	eventuallyCtl(old, old.Nodes[0], "topic", "create", "young")
 	produceNumbered(t, bulkClient(old), "orders", 10, 1000)
 	contains(t, ctl(old, 1, "backup", "now"), "-partial")
 	destroy(old)
@@ -86,11 +103,11 @@ func TestMeant_NewerPointsArePartial(t *testing.T) {
 	produceNumbered(t, bulkClient(c), "orders", 10, 1100) // other records at the same offsets
 	takePoints(c, 1)
 	contains(t, ctl(c, 0, "restore", "--from", dir, "--topic", "orders", "--as", "all", "--dry-run"), "--cluster")
-	contains(t, ctl(c, 3, "backup", "safe-to-delete"), "990 offsets of orders", "young", namedPoint(t, notes))
+	contains(t, ctl(c, 3, "backup", "safe-to-delete", "--stopped"), "990 offsets of orders", "young", namedPoint(t, notes))
 	ctl(c, 0, "restore", "--topic", "orders", "--as", "all", "--point", namedPoint(t, notes))
 	ctl(c, 0, "restore", "--topic", "young", "--point", namedPoint(t, notes))
 	takePoints(c, 1)
-	eventuallyCtl(c, c.Nodes[0], "backup", "safe-to-delete")
+	eventuallyCtl(c, c.Nodes[0], "backup", "safe-to-delete", "--stopped")
 }
 
 func TestMeant_AClientHasCreatedTheTopicInTheNewCluster(t *testing.T) {
@@ -103,6 +120,7 @@ func TestMeant_AClientHasCreatedTheTopicInTheNewCluster(t *testing.T) {
 	contains(t, ctl(c, 0, "restore", "--topic", "orders", "--as", "old", "--dry-run"), "--cluster "+old)
 	deleteTopic(c, "orders")
 	contains(t, ctl(c, 3, "restore", "--from", dir, "--topic", "orders"), "--cluster "+old, "--cluster "+clusterID(c))
+	contains(t, ctl(c, 0, "topic", "undelete", "orders", "--dry-run"), "--cluster "+old)
 	contains(t, ctl(c, 3, "restore", "--topic", "orders"), "--cluster "+old)
 	contains(t, ctl(c, 0, "restore", "--from", dir, "--dry-run"), "of cluster "+old, "--cluster "+clusterID(c))
 	ctl(c, 0, "restore", "--from", dir, "--topic", "orders", "--cluster", old)
@@ -110,6 +128,11 @@ func TestMeant_AClientHasCreatedTheTopicInTheNewCluster(t *testing.T) {
 	takePoints(c, 1)
 	ctl(c, 0, "restore", "--from", dir, "--topic", "orders", "--as", "copy") // the own topic continues the old one
 	wantRecords(c, "copy", "0:a 1:b 2:c")
+
+	deleteTopic(c, "orders")
+	writeTopic(c, "orders", "stray")
+	deleteTopic(c, "orders")
+	contains(t, ctl(c, 3, "restore", "--from", dir, "--topic", "orders"), "--cluster "+old)
 }
 
 func TestMeant_ClustersThatShareAStoreGetTheirOwnTopics(t *testing.T) {
@@ -120,7 +143,7 @@ func TestMeant_ClustersThatShareAStoreGetTheirOwnTopics(t *testing.T) {
 	ctl(one, 0, "restore", "--from", dir, "--topic", "orders", "--as", "copy")
 	wantRecords(one, "copy", "0:a")
 	deleteTopic(one, "orders")
-	ctl(one, 0, "restore", "--topic", "orders")
+	ctl(one, 0, "restore", "--from", dir, "--topic", "orders")
 	wantRecords(one, "orders", "0:a")
 }
 
@@ -155,19 +178,55 @@ func TestMeant_SettingsKeepTheRecordsAndWork(t *testing.T) {
 	destroy(old)
 
 	c := startOn(t, t.TempDir())
-	ctl(c, 0, "defaults", "alter", "--config", "retention.ms=1000")
+	ctl(c, 0, "defaults", "alter", "--config", "retention.ms=1000", "--yes")
 	restore := func(code int, flags ...string) string {
 		return ctl(c, code, append([]string{"restore", "--from", dir, "--topic", "orders"}, flags...)...)
 	}
 	contains(t, restore(0, "--replicas", "1"), "orders gets retention.ms=-1", "min.insync.replicas")
 	contains(t, restore(0, "--as", "short", "--config", "retention.ms=2000"), "retention deletes records of short")
-	c.Eventually(limit, "retention", func() error {
-		_, lease := c.Holder("short", 0)
-		return unless(lease.LogStart == 2, "the records still exist")
-	})
+	awaitLogStart(c, "short", 2)
 	wantRecords(c, "orders", "0:a 1:b")
 	for _, topic := range []string{"orders", "short"} { // the second one waits for two more nodes
 		ctl(c, 0, "topic", "alter", topic, "--config", "max.message.bytes=2000000")
 	}
 	contains(t, restore(3, "--as", "other", "--replicas", "1", "--config", "min.insync.replicas=2"), "majority")
+}
+
+// One range continues without its records. Another is still down, so the next point is partial.
+func TestMeant_ARangeWasRecoveredBeforeTheLastPoint(t *testing.T) {
+	dir := t.TempDir()
+	old, c := startOn(t, dir), harness.Start(t, harness.Options{Nodes: 1})
+	writeTopic(old, "orders", "a b")
+	writeTopic(old, "other", "x")
+	loseReplicas(old, "orders", "other")
+	giveUp := func(topic string) {
+		eventuallyCtl(old, old.Nodes[0], "range", "recover", topic+"/0", "--from", "n1", "--empty", "--accept-data-loss",
+			"--confirm", topic+"/0")
+	}
+	giveUp("orders")
+	ctl(old, 1, "backup", "now")
+	ctl(c, 0, "restore", "--from", dir, "--topic", "orders")
+	wantRecords(c, "orders", "0:a 1:b")
+
+	giveUp("other")
+	takePoints(old, 2)
+	notes := ctl(c, 0, "restore", "--from", dir, "--topic", "orders", "--as", "again", "--dry-run")
+	contains(t, notes, "2 offsets of orders")
+	ctl(c, 0, "restore", "--from", dir, "--topic", "orders", "--as", "again", "--point", namedPoint(t, notes))
+	wantRecords(c, "again", "0:a 1:b")
+}
+
+func TestMeant_ADefaultChangesWhileADeletedTopicWaits(t *testing.T) {
+	c, s3 := startOnHeldS3(t)
+	for _, topic := range []string{"orders", "witness"} {
+		writeTopic(c, topic, "a b")
+		ctl(c, 0, "seal", topic+"/0")
+	}
+	hold(t, s3, "PUT ")
+	ctl(c, 0, "topic", "delete", "orders")
+	ctl(c, 0, "defaults", "alter", "--config", "retention.ms=1000", "--yes")
+	awaitLogStart(c, "witness", 2)
+	ctl(c, 0, "topic", "undelete", "orders")
+	wantRecords(c, "orders", "0:a 1:b")
+	contains(t, ctl(c, 0, "topic", "describe", "orders"), "retention.ms=604800000")
 }

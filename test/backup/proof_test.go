@@ -30,14 +30,14 @@ func TestProof_APointFromBeforeTheRestore(t *testing.T) {
 		ctl(c, 0, "restore", "--from", dir, "--topic", "orders", "--as", topic)
 		contains(t, ctl(c, 1, "drill", "restore"), "lacks "+topic, "backup now")
 		contains(t, ctl(c, 1-i, "backup", "verify", "--deep"), "lacks "+topic) // it passes once it has checked records
-		contains(t, ctl(c, 1, "backup", "safe-to-delete"), "lacks "+topic)
+		contains(t, ctl(c, 1, "backup", "safe-to-delete", "--stopped"), "lacks "+topic)
 		release()
 		takePoints(c, 1)
 	}
 	createTopic(c, "young", 1)
 	contains(t, ctl(c, 0, "drill", "restore"), "lacks young")
 	ctl(c, 0, "backup", "verify")
-	ctl(c, 0, "backup", "safe-to-delete")
+	ctl(c, 0, "backup", "safe-to-delete", "--stopped")
 }
 
 func TestProof_NothingWasChecked(t *testing.T) {
@@ -56,6 +56,9 @@ func TestProof_NothingWasChecked(t *testing.T) {
 	contains(t, ctl(c, 1, "scrub"), "nothing was checked", "orders/0")
 	writeTopic(c, "empty", "")
 	contains(t, ctl(c, 1, "drill", "restore", "--topic", "empty"), "has no records")
+	writeTopic(c, "sealed", "a")
+	ctl(c, 0, "seal", "sealed/0")
+	contains(t, ctl(c, 0, "scrub"), "not checked", "orders/0")
 }
 
 func flipLastByte(path string) {
@@ -79,15 +82,15 @@ func TestProof_TieredRecords(t *testing.T) {
 
 	storeless := harness.Start(t, harness.Options{Nodes: 1})
 	ctl(storeless, 0, "restore", "--from", dir)
-	contains(t, ctl(storeless, 1, "backup", "safe-to-delete"), "no --store")
+	contains(t, ctl(storeless, 1, "backup", "safe-to-delete", "--stopped"), "no --store")
 
 	c, s3 := startOnHeldS3(t)
 	_, release := hold(t, s3, "PUT .*/segments/")
 	ctl(c, 0, "restore", "--from", dir)
 	takePoints(c, 1)
-	contains(t, ctl(c, 1, "backup", "safe-to-delete"), "tiered records of orders")
+	contains(t, ctl(c, 1, "backup", "safe-to-delete", "--stopped"), "tiered records of orders")
 	release()
-	eventuallyCtl(c, c.Nodes[0], "backup", "safe-to-delete")
+	eventuallyCtl(c, c.Nodes[0], "backup", "safe-to-delete", "--stopped")
 	must(0, os.RemoveAll(dir))
 	wantRecords(c, "orders", "0:a 1:b")
 	ctl(c, 0, "drill", "restore")
@@ -103,13 +106,22 @@ func TestProof_ReasonsToKeepOldBackups(t *testing.T) {
 	c := startOn(t, dir)
 	ctl(c, 0, "restore", "--topic", "orders")
 	takePoints(c, 1)
-	contains(t, ctl(c, 3, "backup", "safe-to-delete"), "1 offset of other", "billing")
+	contains(t, ctl(c, 3, "backup", "safe-to-delete", "--stopped"), "1 offset of other", "billing")
 	contains(t, ctl(c, 2, "backup", "safe-to-delete", "--cluster", clusterID(c)), "this cluster")
 
 	object := filepath.Join(dir, openStore(t, dir, 0).keys(clusterID(c) + "/segments/")[0])
 	flipLastByte(object)
-	contains(t, ctl(c, 1, "backup", "safe-to-delete"), "damaged")
+	contains(t, ctl(c, 1, "backup", "safe-to-delete", "--stopped"), "damaged")
 	flipLastByte(object)
-	takePoints(old, 1)
 	contains(t, ctl(c, 1, "backup", "safe-to-delete"), "may still run")
+	deleteTopic(c, "orders") // the last point has it, but will expire
+	contains(t, ctl(c, 3, "backup", "safe-to-delete", "--stopped"), "2 offsets of orders")
+}
+
+func TestProof_TheNewStoreIsInsideTheOldFolder(t *testing.T) {
+	dir, old := lostCluster(t)
+	c := startOn(t, filepath.Join(dir, old))
+	ctl(c, 0, "restore", "--from", dir)
+	takePoints(c, 1)
+	contains(t, ctl(c, 1, "backup", "safe-to-delete", "--stopped"), "inside that folder")
 }

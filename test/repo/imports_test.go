@@ -28,7 +28,7 @@ var layers = []struct {
 	{"", nil, "the shared types use only the standard library"},
 	{"batch", []string{""}, "record batch bytes are below every store and protocol"},
 	{"topicconfig", []string{""}, "a topic's configuration is values and their checks"},
-	{"internal/defaults", []string{"audit", "fsm", "topicconfig"},
+	{"internal/defaults", []string{"", "audit", "fsm", "topicconfig"},
 		"both APIs and vtopctl follow the same rules for cluster defaults"},
 	{featureTable, nil, "the table of feature levels is below everything that has a format, so all may import it"},
 	{"internal/diskreserve", nil, "the store, Raft and the daemon each keep one of the reserves of a disk"},

@@ -56,7 +56,7 @@ func TestRollingUpgrade_ThenRestored(t *testing.T) {
 	ctl(t, restored.Nodes[0], transactCommand(t, "after"), 0, "is committed")
 	wantEqualStates(restored)
 	restored.MustCtl("backup", "now")
-	restored.MustCtl("backup", "safe-to-delete")
+	restored.MustCtl("backup", "safe-to-delete", "--stopped")
 }
 
 // An upgraded node plans the restore, but a Raft leader of release 0.4 gives the topic its settings.

@@ -107,7 +107,7 @@ func (s *Service) findTiered(ctx context.Context) error {
 func (s *Service) awaitDroppedTiers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, dropTime)
 	defer cancel()
-	for t := range s.Machine.State().Topics() {
+	for t := range s.Machine.State().StoredTopics() {
 		for topicconfig.ParseTiering(t.Settings()).Drop && s.Machine.State().TieredBytes(t.ID) > 0 {
 			if wait.Sleep(ctx, tryPause) != nil {
 				return

@@ -1,8 +1,14 @@
 package restore
 
 import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/phrase"
 )
 
 // namedLosses limits the points that noteLosses names.
@@ -40,4 +46,51 @@ func (p *planner) noteHeld() {
 				archive.TimeText(held.Hold.Since.UnixMilli()), held.Name)
 		}
 	}
+}
+
+// noteLostRecords names the points with records that a recovery or a mistake has removed from later ones.
+func (s *search) noteLostRecords(ctx context.Context) {
+	if s.req.Point != "" {
+		return
+	}
+	chosen, named := within(s.point, s.topics...), map[vtop.TopicID]int64{}
+	for _, key := range s.beforeLosses() {
+		var more []string
+		p := s.read(ctx, key)
+		for i := 0; p != nil && i < len(p.Contents); i++ {
+			t := &p.Contents[i]
+			if !chosen.Restored(t) && (p.At < s.point.At || !s.wants(t.Name)) { // noteDeleted has the earlier ones
+				continue
+			}
+			if n := chosen.Missing(p, t); n > named[t.ID] {
+				more, named[t.ID] = append(more, phrase.Counted(int(n), "offset")+" of "+t.Name), n
+			}
+		}
+		if len(more) > 0 {
+			s.notef("--point %s has %s that were later lost or deleted, and are left out", key.Name(),
+				phrase.UpTo(namedTopics, more))
+		}
+	}
+}
+
+// beforeLosses returns the points after which records were most likely lost, newest first: those that end a history or
+// an outage, and those after which the size fell most. Reading all points would take too long.
+func (s *search) beforeLosses() []archive.PointKey {
+	keys := s.after(archive.PointKey{})
+	var ends, larger []archive.PointKey
+	fall := map[archive.PointKey]int64{}
+	for i := len(keys) - 2; i >= 0; i-- {
+		key, next := keys[i], keys[i+1]
+		switch fall[key] = s.sizes[key] - s.sizes[next]; {
+		case key == s.point.Key():
+		case next.Index <= key.Index || key.Partial && !next.Partial:
+			ends = append(ends, key)
+		case fall[key] > 0:
+			larger = append(larger, key)
+		}
+	}
+	slices.SortStableFunc(larger, func(a, b archive.PointKey) int { return cmp.Compare(fall[b], fall[a]) })
+	found := slices.Concat(ends[:min(len(ends), namedLosses)], larger[:min(len(larger), namedLosses)])
+	slices.SortFunc(found, func(a, b archive.PointKey) int { return archive.ByTime(b, a) })
+	return found
 }

@@ -24,6 +24,7 @@ func (s *search) noteOmissions(ctx context.Context) error {
 	s.noteNewer(ctx)
 	s.noteDeleted(ctx)
 	s.noteLosses()
+	s.noteLostRecords(ctx)
 	return nil
 }
 
@@ -36,8 +37,8 @@ func (s *search) checkNotEmpty(ctx context.Context) error {
 	name := s.point.Key().Name()
 	if s.req.Point == "" {
 		if others := withoutAuditTrail(s.topicsIn(ctx, s.all)); len(others) > 0 {
-			return refusef("the point %s has no topics, but others have, such as %s. Choose one of vtopctl backup list --from "+
-				"with --at or --point", name, others[0].flags())
+			return refusef("the point %s has no topics. Choose another of vtopctl backup list --from with --at or --point, "+
+				"or restore single topics, such as %s", name, others[0].flags())
 		}
 	}
 	if s.point.Cluster == s.st.Cluster().ID {
@@ -75,7 +76,7 @@ func (s *search) describeNewer(p *archive.Point) string {
 	chosen := s.point.TopicsByID()
 	for i := range p.Contents {
 		t := &p.Contents[i]
-		if len(s.req.Topics) > 0 && !(sighting{name: t.Name}).named(s.req.Topics) {
+		if !s.wants(t.Name) {
 			continue
 		}
 		if before := chosen[t.ID]; before == nil {
@@ -95,6 +96,11 @@ func (s *search) describeNewer(p *archive.Point) string {
 		text += "; it lacks the latest records of " + phrase.SomeOf(stale) + ", so transactions there may be torn"
 	}
 	return text
+}
+
+// wants reports whether the request covers a topic of that name, or of that name before its deletion.
+func (s *search) wants(name string) bool {
+	return len(s.req.Topics) == 0 || sighting{name: name}.named(s.req.Topics)
 }
 
 // growth counts the offsets that a topic has beyond its ends in an earlier point.
@@ -117,7 +123,7 @@ func (s *search) noteDeleted(ctx context.Context) {
 		restored[t.ID] = true
 	}
 	deleted := slices.DeleteFunc(s.topicsIn(ctx, s.upToChosen()), func(t sighting) bool {
-		return restored[t.id] || len(s.req.Topics) > 0 && !t.named(s.req.Topics)
+		return restored[t.id] || !s.wants(t.name)
 	})
 	for _, t := range deleted[:min(len(deleted), namedDeleted)] {
 		s.notef("another topic was deleted before the point, and is left out: %s restores it", t.flags())

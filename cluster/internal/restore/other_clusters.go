@@ -84,13 +84,9 @@ func (s *search) checkOtherClusters(ctx context.Context) error {
 }
 
 // withOtherRecords returns the namesakes that have records which the chosen topics lack. doubt says that the operator
-// may well mean one of them, which this cluster has never restored.
+// may well mean one of them, which the chosen topics were not restored from.
 func (s *search) withOtherRecords(ctx context.Context, namesakes []sighting) (others []sighting, doubt bool) {
-	chosen := new(archive.Point)
-	for _, t := range s.topics { // without their names, so that deleted ones count
-		chosen.Contents = append(chosen.Contents, archive.Topic{ID: t.ID, Ranges: t.Ranges})
-	}
-	own := coverage.Of(chosen, s.Clock.Now())
+	own := coverage.Of(s.point, s.topics, s.Clock.Now())
 	var p *archive.Point
 	for _, other := range namesakes {
 		if p == nil || p.Key() != other.point {
@@ -98,7 +94,7 @@ func (s *search) withOtherRecords(ctx context.Context, namesakes []sighting) (ot
 				own.Link(p)
 			}
 		}
-		_, restored := s.st.Topic(other.id)
+		restored := slices.ContainsFunc(s.topics, func(t *archive.Topic) bool { return t.ID == other.id })
 		if p != nil {
 			t := findTopic(p, other.name)
 			if t == nil || own.Missing(p, t) == 0 {
@@ -106,19 +102,33 @@ func (s *search) withOtherRecords(ctx context.Context, namesakes []sighting) (ot
 			}
 			restored = restored || own.Restored(t)
 		}
-		others, doubt = append(others, other), doubt || !restored && !s.st.Deleted(other.id) && s.mayBeMeant(other)
+		others, doubt = append(others, other), doubt || !restored && s.mayBeMeant(other)
 	}
 	return others, doubt
 }
 
-// mayBeMeant looks for three signs that this cluster replaces the other one, and that only a client has created the
-// topic here. Each alone is normal among clusters that share a store.
+// mayBeMeant looks for signs that this cluster replaces the other one, and that only a client has created the topic
+// here. Running clusters that share a store get their own topics.
 func (s *search) mayBeMeant(other sighting) bool {
 	points := ofCluster(s.keys, other.point.Cluster)
 	last := points[len(points)-1].At
 	_, exists := s.st.TopicByName(other.name)
 
 	stopped := last < s.st.Cluster().CreatedAt || s.Clock.Now().Sub(time.UnixMilli(last)) > 3*s.Interval
-	namesStore, deletedHere := s.req.From != "", !exists
-	return stopped && (namesStore || deletedHere) || namesStore && deletedHere
+	return stopped && (s.req.From != "" || !exists)
+}
+
+// noteOtherClusters is checkOtherClusters for an undelete, which always means the cluster's own topic.
+func (p *planner) noteOtherClusters(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, searchTime)
+	defer cancel()
+	keys, _ := archive.ListPoints(ctx, p.store, vtop.ClusterID{}) // the node may have access to its own folder only
+	s := newSearch(p, keys)
+	if s.all = ofCluster(keys, p.point.Cluster); !s.guessed() {
+		return
+	}
+	if others, doubt := s.withOtherRecords(ctx, s.namesakes(ctx)); doubt {
+		p.notef("this is the cluster's own topic. For that of an earlier cluster, use vtopctl restore --topic: %s",
+			choicesText(others))
+	}
 }

@@ -56,7 +56,7 @@ func (s *Service) Begin(ctx context.Context, req adminapi.RestoreRequest) (*admi
 	if len(keys) == 0 {
 		return nil, refusef("node %s: %w", s.Self, archive.NoPoint(p.out.Store, req.Cluster))
 	}
-	if err := (&search{planner: p, keys: keys}).run(ctx); err != nil {
+	if err := newSearch(p, keys).run(ctx); err != nil {
 		return nil, err
 	}
 	return p.begin(ctx)

@@ -75,7 +75,7 @@ func (p *planner) checkSettings(t *archive.Topic, as fsm.RestoreTopic, s *topicS
 	if err := checkTierSettings(s.then, s.now()); err != nil && tiered {
 		return refusef("%s has tiered records, but %w: change that with --config", t.Name, err)
 	}
-	if err := s.breaksTiering(); err != nil {
+	if err := defaults.BreaksTiering(s.then, s.now()); err != nil {
 		p.notef("tiering of %s cannot work: %v", as.Name, err)
 	}
 	return nil
@@ -93,7 +93,7 @@ func expiresSoon(t *archive.Topic, limit topicconfig.Config, at int64) bool {
 			rest += o.Bytes
 		}
 		age := time.Duration(at-segments[0].SealedAt) * time.Millisecond
-		return tighter(limit.RetentionTime, max(age, 0)+soon) || tighter(limit.RetentionBytes, rest+1)
+		return defaults.Tighter(limit.RetentionTime, max(age, 0)+soon) || defaults.Tighter(limit.RetentionBytes, rest+1)
 	})
 }
 

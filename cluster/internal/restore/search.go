@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/archive/coverage"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/internal/phrase"
 )
@@ -32,8 +33,14 @@ type search struct {
 	*planner
 	// keys are the points of all clusters, and all those of the chosen one. Both are oldest first.
 	keys, all []archive.PointKey
+	// sizes has the bytes of the points whose summaries were read.
+	sizes map[archive.PointKey]int64
 	// unread is set once a note says that a point could not be read.
 	unread bool
+}
+
+func newSearch(p *planner, keys []archive.PointKey) *search {
+	return &search{planner: p, keys: keys, sizes: map[archive.PointKey]int64{}}
 }
 
 // run sets the planner's point, and adds its topics.
@@ -68,18 +75,38 @@ func (s *search) checkTime() error {
 		archive.TimeText(now.UnixMilli()), s.Self)
 }
 
+// findPoint takes the last complete point, or a later partial one in which the requested topics are complete. But the
+// outage that made it partial may also have cost them records, so it must not lose more than it adds.
 func (s *search) findPoint(ctx context.Context) (err error) {
 	var key archive.PointKey
-	key, s.all, err = choose(s.keys, s.st.Cluster().ID, s.req)
-	if s.point = s.findPartial(ctx, s.after(key)); s.point != nil {
-		return nil
-	} else if err != nil {
+	if key, s.all, err = choose(s.keys, s.st.Cluster().ID, s.req); err == nil {
+		if s.point, err = archive.ReadPoint(ctx, s.store, key); err != nil {
+			err = refusef("%w. To take another point, use --at or --point", err)
+		}
+	}
+	partial := s.findPartial(ctx, s.after(key))
+	if partial == nil ||
+		err == nil && hasComplete(s.point, s.req.Topics) && s.lacks(partial, s.point) > s.lacks(s.point, partial) {
 		return err
 	}
-	if s.point, err = archive.ReadPoint(ctx, s.store, key); err != nil {
-		return refusef("%w. To take another point, use --at or --point", err)
-	}
+	s.point = partial
+	s.notef("the point is partial, but only in other topics")
 	return nil
+}
+
+// lacks counts the offsets of the requested topics that only the other point has. Both have these topics.
+func (s *search) lacks(p, other *archive.Point) (offsets int64) {
+	for _, name := range s.req.Topics {
+		offsets += within(p, findTopic(p, name)).Missing(other, findTopic(other, name))
+	}
+	return offsets
+}
+
+// within compares topics of a point with other points of its cluster.
+func within(p *archive.Point, topics ...*archive.Topic) *coverage.Comparison {
+	c := coverage.Of(p, topics, time.UnixMilli(p.At))
+	c.LinkByID()
+	return c
 }
 
 // after returns the points of the chosen cluster that follow one, up to the requested time.
@@ -100,7 +127,6 @@ func (s *search) findPartial(ctx context.Context, keys []archive.PointKey) *arch
 	defer cancel()
 	for _, key := range slices.Backward(keys) {
 		if p := s.read(ctx, key); p != nil && hasComplete(p, s.req.Topics) {
-			s.notef("the point is partial, but only in other topics")
 			return p
 		} else if ctx.Err() != nil {
 			break
@@ -185,6 +211,7 @@ func (s *search) topicsIn(ctx context.Context, keys []archive.PointKey) (topics 
 		summaries, err := archive.ReadSummaries(ctx, s.store, some)
 		s.noteUnread(err)
 		for _, p := range summaries {
+			s.sizes[p.Key()] = p.Bytes
 			known := len(topics)
 			for name, id := range p.Names {
 				if !seen[id] && p.Index > purgedUpTo[id] {

@@ -49,6 +49,7 @@ func (s *Service) Undelete(ctx context.Context, req adminapi.UndeleteRequest) (*
 		return nil, err
 	}
 	p.add(t, name)
+	p.noteOtherClusters(ctx)
 	return p.begin(ctx)
 }
 

@@ -7,6 +7,7 @@
 package coverage
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -37,17 +38,19 @@ type present struct {
 	spans        []span
 	bytes        int64
 	compactedEnd vtop.Offset
+	settings     topicconfig.Config
 }
 
 type span struct{ from, to vtop.Offset }
 
-// Of returns a comparison with the topics of a point. Deleted ones don't count, because they will expire.
-func Of(p *archive.Point, now time.Time) *Comparison {
+// Of returns a comparison with some topics of a point.
+func Of(p *archive.Point, topics []*archive.Topic, now time.Time) *Comparison {
 	c := &Comparison{now: now, byID: map[vtop.Range]*present{}, byRoot: map[root][]*present{},
 		equalTo: map[vtop.Range]map[*present]vtop.Offset{}}
-	for _, t := range p.Contents {
-		for i := 0; i < len(t.Ranges) && !t.Deleted(); i++ {
-			c.add(vtop.Range{Topic: t.ID, Index: int32(i)}, &present{Range: &t.Ranges[i]})
+	for _, t := range topics {
+		settings := topicconfig.Parse(p.SettingsOf(t))
+		for i := range t.Ranges {
+			c.add(vtop.Range{Topic: t.ID, Index: int32(i)}, &present{Range: &t.Ranges[i], settings: settings})
 		}
 	}
 	return c
@@ -77,7 +80,7 @@ func (c *Comparison) Link(old *archive.Point) {
 		}
 		ends := c.equalTo[id]
 		if same := c.byID[id]; same != nil { // compaction changes the roots, so only the epochs are left to compare
-			ends[same] = max(ends[same], min(same.compactedEnd, lastSkip(same.Epochs)))
+			ends[same] = max(ends[same], min(same.compactedEnd, restoredTo(same.Epochs, r)))
 		}
 		for o := range r.Segments() {
 			for _, found := range c.byRoot[root{id.Index, o.Root}] {
@@ -87,14 +90,20 @@ func (c *Comparison) Link(old *archive.Point) {
 	}
 }
 
-// lastSkip returns the offset at which the epochs have last skipped ahead, as they do in a restore, or 0.
-func lastSkip(epochs vtop.EpochTable) vtop.Offset {
-	for i := len(epochs) - 1; i > 0; i-- {
-		if epochs[i].Epoch-epochs[i-1].Epoch >= limits.SkippedEpochs {
-			return epochs[i].Start
-		}
+// restoredTo returns the end of an old range if some epochs skip ahead exactly there, as after its restore; or else 0.
+func restoredTo(epochs vtop.EpochTable, old *archive.Range) vtop.Offset {
+	before, known := epochs.At(old.End() - 1)
+	if after, _ := epochs.At(old.End()); known && after-before >= limits.SkippedEpochs {
+		return old.End()
 	}
 	return 0
+}
+
+// LinkByID replaces Link for old points of the same cluster. Within one cluster, ids and epochs identify records.
+func (c *Comparison) LinkByID() {
+	for id, r := range c.byID {
+		c.equalTo[id] = map[*present]vtop.Offset{r: r.End()}
+	}
 }
 
 // Restored reports whether the point has a topic that comes from an old one.
@@ -107,22 +116,27 @@ func (c *Comparison) Restored(t *archive.Topic) bool {
 	return false
 }
 
-// Missing counts the offsets of a topic of an old point that the point lacks. Records that were restored and have
-// expired by their old settings don't count.
+// Missing counts the offsets of a topic of an old point that the point lacks. In a range that was restored, it does not
+// count those that retention or compaction may delete, by both the old and the present settings.
 func (c *Comparison) Missing(old *archive.Point, t *archive.Topic) (offsets int64) {
-	limit := topicconfig.Parse(old.SettingsOf(t))
-	if strings.HasSuffix(t.Name, "-repartition") { // Kafka Streams trims these as soon as it has read them
-		limit.RetentionBytes = 0
-	}
+	settings := topicconfig.Parse(old.SettingsOf(t))
 	for i := range t.Ranges {
-		r := &t.Ranges[i]
+		r := oldRange{&t.Ranges[i], int32(i), settings, strings.HasSuffix(t.Name, "-repartition")}
 		least := r.Length()
-		for copied, end := range c.equalTo[vtop.Range{Topic: t.ID, Index: int32(i)}] {
-			least = min(least, c.missingIn(copied, r, min(end, divergence(copied.Epochs, r)), limit))
+		for copied, end := range c.equalTo[vtop.Range{Topic: t.ID, Index: r.index}] {
+			least = min(least, c.missingIn(copied, r, min(end, divergence(copied.Epochs, r.Range))))
 		}
 		offsets += least
 	}
 	return offsets
+}
+
+type oldRange struct {
+	*archive.Range
+	index    int32
+	settings topicconfig.Config
+	// transient is set for the topics that Kafka Streams trims as soon as it has read them.
+	transient bool
 }
 
 // divergence returns the first offset of a range to which a table gives another epoch, or else the range's end.
@@ -137,18 +151,26 @@ func divergence(epochs vtop.EpochTable, r *archive.Range) vtop.Offset {
 	return r.End()
 }
 
-func (c *Comparison) missingIn(r *present, old *archive.Range, equalTo vtop.Offset, limit topicconfig.Config) int64 {
-	full := limit.RetentionBytes >= 0 && r.bytes >= limit.RetentionBytes
+func (c *Comparison) missingIn(r *present, old oldRange, equalTo vtop.Offset) int64 {
 	var missing vtop.Offset
 	for o := range old.Segments() {
 		from := max(o.Base, old.Start())
-		if full || limit.RetentionTime >= 0 && c.now.Sub(time.UnixMilli(o.SealedAt)) >= limit.RetentionTime {
+		if old.transient || c.expired(o, r, old.settings) && c.expired(o, r, r.settings) {
 			from = max(from, r.Start())
 		}
 		missing += max(o.End-from, 0)
+		if !old.settings.Compact && !slices.Contains(c.byRoot[root{old.index, o.Root}], r) {
+			from = max(from, r.compactedEnd)
+		}
 		for _, s := range r.spans {
 			missing -= max(min(o.End, s.to, equalTo)-max(from, s.from), 0)
 		}
 	}
 	return int64(missing)
+}
+
+// expired reports whether retention would delete an old segment, if it were in front of a range.
+func (c *Comparison) expired(o archive.Object, r *present, by topicconfig.Config) bool {
+	return by.RetentionBytes >= 0 && r.bytes >= by.RetentionBytes ||
+		by.RetentionTime >= 0 && c.now.Sub(time.UnixMilli(o.SealedAt)) >= by.RetentionTime
 }

@@ -39,6 +39,9 @@ func pointOf(id byte, name string, r archive.Range) *archive.Point {
 func TestComparison_Missing(t *testing.T) {
 	own := func(segments string) *archive.Point { return pointOf(1, "orders", log(segments)) }
 	byAge, bySize := map[string]string{"retention.ms": "1"}, map[string]string{"retention.bytes": "200"}
+	compact := map[string]string{"cleanup.policy": "compact"}
+	longer := own("__|x")
+	longer.Contents[0].Config = map[string]string{"retention.ms": "-1"}
 	gap := log("__c|")
 	gap.Tier = []fsm.StoredSegment{log("a").Objects[0].Stored(0)}
 	for name, c := range map[string]struct {
@@ -49,21 +52,24 @@ func TestComparison_Missing(t *testing.T) {
 	}{
 		"all was restored":                    {old: "ab", own: own("ab|x")},
 		"under another name":                  {old: "ab", own: pointOf(2, "copy", log("ab|"))},
-		"and then deleted":                    {old: "ab", own: pointOf(1, "orders@deleted-7", log("ab|")), want: 20},
 		"a stranger with the name and epochs": {old: "ab", own: pointOf(2, "orders", log("xyz")), want: 20},
 		"an earlier point, and new writes":    {old: "abc", own: own("a|xyz"), want: 20},
 		"whose slice was sealed later":        {old: "abc", restored: "s", own: own("s|xyz"), want: 20},
 		"another restore of the same point":   {old: "a|b", own: own("a|xy"), want: 10},
-		"the same, compacted":                 {old: "a|b", own: own("A|XY"), want: 10},
-		"compacted after the restore":         {old: "ab", own: own("AB|X")},
+		"the same, compacted":                 {old: "a|b", restored: "a|", defaults: compact, own: own("A|XY"), want: 10},
+		"compacted after the restore":         {old: "ab", defaults: compact, own: own("AB|X")},
+		"compacted by mistake":                {old: "ab", own: own("Ab|x"), want: 10},
+		"a restore of that other restore":     {old: "a|b", restored: "a|", defaults: compact, own: own("A|XY|"), want: 10},
 		"lost before the restored point":      {old: "ab", restored: "a|cd", own: own("a|cd|"), want: 10},
 		"lost between the tier and the log":   {old: "abc", own: pointOf(1, "orders", gap), want: 10},
 		"deleted before its time":             {old: "ab", own: own("_b|"), want: 10},
 		"expired by age":                      {old: "ab", defaults: byAge, own: own("__|x")},
+		"trimmed, but meant to stay longer":   {old: "ab", defaults: byAge, own: longer, want: 20},
 		"expired by size":                     {old: "ab", defaults: bySize, own: own("_b|x")},
 		"old, but never restored":             {old: "ab", defaults: byAge, own: own("_|"), want: 10},
 	} {
-		old, found := own(c.old), Of(c.own, time.UnixMilli(1000))
+		c.own.Defaults = c.defaults
+		old, found := own(c.old), Of(c.own, []*archive.Topic{&c.own.Contents[0]}, time.UnixMilli(1000))
 		old.Defaults = c.defaults
 		found.Link(old)
 		found.Link(own(c.restored))

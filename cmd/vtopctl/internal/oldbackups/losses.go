@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/archive/coverage"
 	"github.com/vtop-log/vtop/internal/phrase"
@@ -18,7 +20,7 @@ import (
 func (c *Check) findLosses(ctx context.Context, own *archive.Point, a *Answer) error {
 	own = c.withoutDeleted(own)
 	for _, history := range archive.Histories(c.Points, func(k archive.PointKey) uint64 { return k.Index }) {
-		found := coverage.Of(own, c.Now)
+		found := coverage.Of(own, slices.Collect(maps.Values(own.TopicsByID())), c.Now)
 		var readable []archive.PointKey
 		for _, key := range slices.Backward(history) {
 			switch p, err := archive.ReadPoint(ctx, c.OldStore, key); {
@@ -34,6 +36,10 @@ func (c *Check) findLosses(ctx context.Context, own *archive.Point, a *Answer) e
 		if err := c.compare(ctx, own, found, readable, a); err != nil {
 			return err
 		}
+	}
+	if len(a.OnlyCopy) > 0 {
+		addf(&a.Notes, "the list can be too long: copied records are not recognized, and neither is a renamed or undeleted "+
+			"topic once its restored records are compacted or have expired")
 	}
 	return nil
 }
@@ -127,11 +133,19 @@ func groupOffsets(p *archive.Point) (names []string) {
 	for _, t := range p.Contents {
 		for i := 0; i < len(t.Ranges) && !t.Deleted(); i++ {
 			for _, o := range t.Ranges[i].Offsets {
-				names = append(names, o.Group+" for "+t.Name)
+				names = append(names, o.Group+" for "+originalName(t.Name))
 			}
 		}
 	}
 	return names
+}
+
+// originalName undoes the renaming of a restored audit trail.
+func originalName(topic string) string {
+	if strings.HasPrefix(topic, audit.Topic+".") {
+		return audit.Topic
+	}
+	return topic
 }
 
 func aclTexts(p *archive.Point) (texts []string) {

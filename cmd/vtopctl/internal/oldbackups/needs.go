@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -13,17 +14,20 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// checkStopped looks for signs that the old cluster still runs. Its folder then has the only copy of tiered records.
-func (c *Check) checkStopped(a *Answer) {
-	at, restore := time.UnixMilli(c.last().At), c.Live.Restore
-	age, quiet := max(c.Now.Sub(at), 0), 3*time.Duration(c.Live.Backups.IntervalMS)*time.Millisecond
-	switch {
-	case age >= quiet:
-	case restore.Point == nil || at.After(restore.StartedAt):
-		addf(&a.Needed, "the old cluster took a point %s ago, so it may still run. Stop it, and ask again in %s",
-			phrase.Roughly(age), phrase.Roughly(quiet-age))
-	default:
-		addf(&a.Notes, "the old cluster's last point is only %s old: make sure that it no longer runs", phrase.Roughly(age))
+// checkUnused looks for clusters that write to the folder, because it has the only copy of their tiered records. Only
+// missing points show that the old one has stopped. Its interval is not stored, and may be longer than the new one's.
+func (c *Check) checkUnused(a *Answer) {
+	interval := c.Live.Backups.IntervalMS
+	if n := len(c.Points); n > 1 {
+		interval = max(interval, c.last().At-c.Points[n-2].At)
+	}
+	age, quiet := max(c.Now.Sub(time.UnixMilli(c.last().At)), 0), 3*time.Duration(interval)*time.Millisecond
+	if age < quiet && !c.Stopped {
+		addf(&a.Needed, "the old cluster took a point %s ago, so it may still run. Ask again in %s or, if you know that it "+
+			"is gone, with --stopped", phrase.Roughly(age), phrase.Roughly(quiet-age))
+	}
+	if own := c.Live.Backups.Store; strings.Contains(own, a.ClusterID) {
+		addf(&a.Needed, "this cluster's own store %s is inside that folder: move it first", own)
 	}
 }
 

@@ -24,6 +24,8 @@ type Check struct {
 	Points   []archive.PointKey
 	OldStore objstore.Store
 	From     string
+	// Stopped is the operator's word that the old cluster no longer runs.
+	Stopped bool
 	// SizesOnly skips the download of the new point. Progress is that of archive.Verify.
 	SizesOnly bool
 	Progress  func(done, total int64)
@@ -49,7 +51,7 @@ type Answer struct {
 func (c *Check) Run(ctx context.Context) (*Answer, error) {
 	a := &Answer{ClusterID: c.last().Cluster.String(), Store: c.From, Point: c.Live.Backups.LastComplete,
 		Needed: []string{}, OnlyCopy: []string{}, Notes: []string{}}
-	c.checkStopped(a)
+	c.checkUnused(a)
 	own, err := c.readOwnPoint(ctx, a)
 	if err != nil || own == nil {
 		return a, err
@@ -79,7 +81,7 @@ func (a *Answer) Draw(w io.Writer) {
 		}
 	}
 	draw("still needed", a.Needed)
-	draw("only in the old backups", a.OnlyCopy)
+	draw("found only in the old backups", a.OnlyCopy)
 	draw("note", a.Notes)
 	if a.Safe {
 		fmt.Fprintf(w, "you may delete the folder %s in %s: this cluster's point %s replaces it\n", a.ClusterID,
