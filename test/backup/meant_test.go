@@ -230,3 +230,12 @@ func TestMeant_ADefaultChangesWhileADeletedTopicWaits(t *testing.T) {
 	wantRecords(c, "orders", "0:a 1:b")
 	contains(t, ctl(c, 0, "topic", "describe", "orders"), "retention.ms=604800000")
 }
+
+// Another topic grows, so the sizes of the points don't show the loss.
+func TestMeant_ATopicWasTrimmedBeforeTheLastPoint(t *testing.T) {
+	c := startOn(t, t.TempDir())
+	writeTopic(c, "orders", "a b")
+	ctl(c, 0, "topic", "trim", "orders", "--before", "end", "--yes")
+	writeTopic(c, "busy", "a b c d")
+	contains(t, ctl(c, 0, "restore", "--topic", "orders", "--as", "copy", "--dry-run"), "2 offsets of orders")
+}

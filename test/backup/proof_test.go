@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/test/harness"
@@ -124,4 +125,25 @@ func TestProof_TheNewStoreIsInsideTheOldFolder(t *testing.T) {
 	ctl(c, 0, "restore", "--from", dir)
 	takePoints(c, 1)
 	contains(t, ctl(c, 1, "backup", "safe-to-delete", "--stopped"), "inside that folder")
+}
+
+// The point is older than the retention of its topic, which pauses until the restore.
+func TestProof_RecordsOfAnOldPointAreTrimmed(t *testing.T) {
+	dir, _ := lostCluster(t)
+	s := openStore(t, dir, 0)
+	p, month := s.lastPoint(), (30 * 24 * time.Hour).Milliseconds()
+	must(0, os.RemoveAll(filepath.Join(dir, archive.PointsFolder(p.Cluster))))
+	p.At -= month
+	for _, r := range p.Ranges() {
+		for i := range r.Objects {
+			r.Objects[i].SealedAt -= month
+		}
+	}
+	must(0, archive.WriteAndCompare(t.Context(), s, p.Key().String(), must(p.Encode())))
+
+	c := startOn(t, dir)
+	ctl(c, 0, "restore")
+	ctl(c, 0, "topic", "trim", "orders", "--before", "end", "--yes")
+	takePoints(c, 1)
+	contains(t, ctl(c, 3, "backup", "safe-to-delete"), "2 offsets of orders")
 }

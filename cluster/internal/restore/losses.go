@@ -74,7 +74,7 @@ func (s *search) noteLostRecords(ctx context.Context) {
 }
 
 // beforeLosses returns the points after which records were most likely lost, newest first: those that end a history or
-// an outage, and those after which the size fell most. Reading all points would take too long.
+// an outage, those after which the size fell most, and a sample. Reading all points would take too long.
 func (s *search) beforeLosses() []archive.PointKey {
 	keys := s.after(archive.PointKey{})
 	var ends, larger []archive.PointKey
@@ -90,7 +90,18 @@ func (s *search) beforeLosses() []archive.PointKey {
 		}
 	}
 	slices.SortStableFunc(larger, func(a, b archive.PointKey) int { return cmp.Compare(fall[b], fall[a]) })
-	found := slices.Concat(ends[:min(len(ends), namedLosses)], larger[:min(len(larger), namedLosses)])
+	found := slices.Concat(ends[:min(len(ends), namedLosses)], larger[:min(len(larger), namedLosses)], s.sample())
 	slices.SortFunc(found, func(a, b archive.PointKey) int { return archive.ByTime(b, a) })
+	return slices.Compact(found)
+}
+
+// sample returns some points before the chosen one: the last, the last complete one, and ever fewer of the older ones.
+func (s *search) sample() []archive.PointKey {
+	earlier := s.upToChosen()
+	earlier = earlier[:len(earlier)-1]
+	found := archive.LastOf(earlier, func(k archive.PointKey) bool { return k.Partial })
+	for back := 2; back <= len(earlier); back *= 2 {
+		found = append(found, earlier[len(earlier)-back])
+	}
 	return found
 }

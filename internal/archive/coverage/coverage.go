@@ -24,6 +24,8 @@ type Comparison struct {
 	byRoot map[root][]*present
 	// equalTo has for each old range the present ones that come from it, and the offset up to which they do.
 	equalTo map[vtop.Range]map[*present]vtop.Offset
+	// oldStart is the offset below which the old cluster has itself deleted the records of a range.
+	oldStart map[vtop.Range]vtop.Offset
 }
 
 type root struct {
@@ -43,10 +45,10 @@ type present struct {
 
 type span struct{ from, to vtop.Offset }
 
-// Of returns a comparison with some topics of a point.
+// Of returns a comparison with some topics of a point. The old segments have aged until now.
 func Of(p *archive.Point, topics []*archive.Topic, now time.Time) *Comparison {
 	c := &Comparison{now: now, byID: map[vtop.Range]*present{}, byRoot: map[root][]*present{},
-		equalTo: map[vtop.Range]map[*present]vtop.Offset{}}
+		equalTo: map[vtop.Range]map[*present]vtop.Offset{}, oldStart: map[vtop.Range]vtop.Offset{}}
 	for _, t := range topics {
 		settings := topicconfig.Parse(p.SettingsOf(t))
 		for i := range t.Ranges {
@@ -78,6 +80,7 @@ func (c *Comparison) Link(old *archive.Point) {
 		if c.equalTo[id] == nil {
 			c.equalTo[id] = map[*present]vtop.Offset{}
 		}
+		c.oldStart[id] = max(c.oldStart[id], r.Start())
 		ends := c.equalTo[id]
 		if same := c.byID[id]; same != nil { // compaction changes the roots, so only the epochs are left to compare
 			ends[same] = max(ends[same], min(same.compactedEnd, restoredTo(same.Epochs, r)))
@@ -102,7 +105,7 @@ func restoredTo(epochs vtop.EpochTable, old *archive.Range) vtop.Offset {
 // LinkByID replaces Link for old points of the same cluster. Within one cluster, ids and epochs identify records.
 func (c *Comparison) LinkByID() {
 	for id, r := range c.byID {
-		c.equalTo[id] = map[*present]vtop.Offset{r: r.End()}
+		c.equalTo[id], c.oldStart[id] = map[*present]vtop.Offset{r: r.End()}, r.Start()
 	}
 }
 
@@ -121,9 +124,10 @@ func (c *Comparison) Restored(t *archive.Topic) bool {
 func (c *Comparison) Missing(old *archive.Point, t *archive.Topic) (offsets int64) {
 	settings := topicconfig.Parse(old.SettingsOf(t))
 	for i := range t.Ranges {
-		r := oldRange{&t.Ranges[i], int32(i), settings, strings.HasSuffix(t.Name, "-repartition")}
+		id := vtop.Range{Topic: t.ID, Index: int32(i)}
+		r := oldRange{&t.Ranges[i], id, settings, strings.HasSuffix(t.Name, "-repartition")}
 		least := r.Length()
-		for copied, end := range c.equalTo[vtop.Range{Topic: t.ID, Index: r.index}] {
+		for copied, end := range c.equalTo[id] {
 			least = min(least, c.missingIn(copied, r, min(end, divergence(copied.Epochs, r.Range))))
 		}
 		offsets += least
@@ -133,7 +137,7 @@ func (c *Comparison) Missing(old *archive.Point, t *archive.Topic) (offsets int6
 
 type oldRange struct {
 	*archive.Range
-	index    int32
+	id       vtop.Range
 	settings topicconfig.Config
 	// transient is set for the topics that Kafka Streams trims as soon as it has read them.
 	transient bool
@@ -155,11 +159,12 @@ func (c *Comparison) missingIn(r *present, old oldRange, equalTo vtop.Offset) in
 	var missing vtop.Offset
 	for o := range old.Segments() {
 		from := max(o.Base, old.Start())
-		if old.transient || c.expired(o, r, old.settings) && c.expired(o, r, r.settings) {
+		if old.transient || c.expired(o, r, old.settings) && (o.End <= c.oldStart[old.id] || c.expired(o, r, r.settings)) {
 			from = max(from, r.Start())
 		}
 		missing += max(o.End-from, 0)
-		if !old.settings.Compact && !slices.Contains(c.byRoot[root{old.index, o.Root}], r) {
+		mayCompact := old.settings.Compact && (c.age(o) >= old.settings.MinCompactionLag || o.Generation > 0)
+		if !mayCompact && !slices.Contains(c.byRoot[root{old.id.Index, o.Root}], r) {
 			from = max(from, r.compactedEnd)
 		}
 		for _, s := range r.spans {
@@ -169,8 +174,13 @@ func (c *Comparison) missingIn(r *present, old oldRange, equalTo vtop.Offset) in
 	return int64(missing)
 }
 
-// expired reports whether retention would delete an old segment, if it were in front of a range.
+// expired reports whether retention would delete an old segment, if it were in front of a range. A compacted range may
+// have been larger.
 func (c *Comparison) expired(o archive.Object, r *present, by topicconfig.Config) bool {
-	return by.RetentionBytes >= 0 && r.bytes >= by.RetentionBytes ||
-		by.RetentionTime >= 0 && c.now.Sub(time.UnixMilli(o.SealedAt)) >= by.RetentionTime
+	return by.RetentionBytes >= 0 && (r.bytes >= by.RetentionBytes || by.Compact) ||
+		by.RetentionTime >= 0 && c.age(o) >= by.RetentionTime
+}
+
+func (c *Comparison) age(o archive.Object) time.Duration {
+	return max(c.now.Sub(time.UnixMilli(o.SealedAt)), 0)
 }

@@ -65,8 +65,13 @@ func TestComparison_Missing(t *testing.T) {
 		"deleted before its time":             {old: "ab", own: own("_b|"), want: 10},
 		"expired by age":                      {old: "ab", defaults: byAge, own: own("__|x")},
 		"trimmed, but meant to stay longer":   {old: "ab", defaults: byAge, own: longer, want: 20},
-		"expired by size":                     {old: "ab", defaults: bySize, own: own("_b|x")},
-		"old, but never restored":             {old: "ab", defaults: byAge, own: own("_|"), want: 10},
+		"expired before the restored point":   {old: "ab", restored: "__", defaults: byAge, own: longer},
+		"compacted before its time": {old: "ab", own: own("AB|"), want: 20,
+			defaults: map[string]string{"cleanup.policy": "compact", "min.compaction.lag.ms": "5000"}},
+		"compacted below the limit of size": {old: "ab", own: own("_B|"),
+			defaults: map[string]string{"cleanup.policy": "compact,delete", "retention.bytes": "200"}},
+		"expired by size":         {old: "ab", defaults: bySize, own: own("_b|x")},
+		"old, but never restored": {old: "ab", defaults: byAge, own: own("_|"), want: 10},
 	} {
 		c.own.Defaults = c.defaults
 		old, found := own(c.old), Of(c.own, []*archive.Topic{&c.own.Contents[0]}, time.UnixMilli(1000))

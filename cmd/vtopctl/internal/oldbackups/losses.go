@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/audit"
@@ -20,7 +21,7 @@ import (
 func (c *Check) findLosses(ctx context.Context, own *archive.Point, a *Answer) error {
 	own = c.withoutDeleted(own)
 	for _, history := range archive.Histories(c.Points, func(k archive.PointKey) uint64 { return k.Index }) {
-		found := coverage.Of(own, slices.Collect(maps.Values(own.TopicsByID())), c.Now)
+		found := coverage.Of(own, slices.Collect(maps.Values(own.TopicsByID())), c.Now.Add(-c.pause()))
 		var readable []archive.PointKey
 		for _, key := range slices.Backward(history) {
 			switch p, err := archive.ReadPoint(ctx, c.OldStore, key); {
@@ -42,6 +43,15 @@ func (c *Check) findLosses(ctx context.Context, own *archive.Point, a *Answer) e
 			"topic once its restored records are compacted or have expired")
 	}
 	return nil
+}
+
+// pause returns for how long retention has paused before the restore. After another restore, it is only an estimate.
+func (c *Check) pause() time.Duration {
+	r, from := c.Live.Restore, time.UnixMilli(c.last().At)
+	if r.Point != nil && r.Point.ClusterID == c.last().Cluster.String() {
+		from = r.Point.Time
+	}
+	return max(r.EndedAt.Sub(from), 0)
 }
 
 // withoutDeleted leaves out the topics that the cluster has deleted since a point.
