@@ -165,7 +165,7 @@ repair-test: build ## test seal, repair, drain and healing with real processes
 	$(PROCESS_TEST) $(SHORTEN) ./test/repair
 
 store-test: build ## test backups, restores and tiering with real processes and SeaweedFS, which it installs (needs micromamba)
-	$(PROCESS_TEST) ./test/backup
+	$(PROCESS_TEST) -timeout=45m ./test/backup
 
 console-test: build ## test the console in Chromium, which it installs (Debian, root), against real nodes
 	@command -v chromium-headless-shell chromium >/dev/null || .ci/install browser

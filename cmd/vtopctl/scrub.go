@@ -68,8 +68,8 @@ disks, 2 usage error or incomplete response, 3 some are bad.`,
 func reportUnscrubbed(o *options, cmd *cobra.Command, of adminapi.RangeRequest, checked map[string]bool) error {
 	ranges, err := rangesWithRecords(o, cmd, of)
 	left := slices.DeleteFunc(slices.Clone(ranges), func(name string) bool { return checked[name] })
-	why := fmt.Sprintf("the records of %s are in no sealed segment on the disks. Run vtopctl seal first or, for tiered "+
-		"records, vtopctl backup verify --deep", phrase.SomeOf(left))
+	why := fmt.Sprintf("the records of %s are in no sealed segment on the disks. Run vtopctl seal, and scrub a few "+
+		"seconds later. For tiered records, run vtopctl backup verify --deep", phrase.SomeOf(left))
 	switch {
 	case err != nil && len(checked) == 0:
 		return err
