@@ -31,12 +31,14 @@ import (
 //     offset (I7).
 //   - As for Produce, the node catches up with the metadata before it rejects a range that it does not lead or know,
 //     and waits up to Config.LeaderWait for a range that is about to get a leader.
+//   - Tiered ranges are searched in parallel, because each may wait for the store.
 //   - From v4 the client's leader epoch is checked.
 
 func runListOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
 	state, unready := c.awaitLeading(req)
 	named, confirmed := timesNamed(req), c.confirm(state, req)
 	c.reserve(searchMemory(state, req))
+	searched := c.searchTiers(state, req, named)
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		rt := kmsg.NewListOffsetsResponseTopic()
@@ -53,7 +55,7 @@ func runListOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffset
 			case err != nil:
 				rp.ErrorCode = c.readCode(err)
 			default:
-				c.listOffset(&rp, r, p, req.IsolationLevel == 1, confirmed[r])
+				c.listOffset(&rp, r, p, req.IsolationLevel == 1, confirmed[r], searched[r])
 			}
 			rt.Partitions = append(rt.Partitions, rp)
 		}
@@ -61,11 +63,13 @@ func runListOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffset
 	}
 }
 
+// searches reports whether an entry of a request asks for a record by its time.
+func searches(p kmsg.ListOffsetsRequestTopicPartition) bool {
+	return p.Timestamp >= 0 || p.Timestamp == vtop.MaxTimestamp
+}
+
 // searchMemory returns the size of the largest batch that a search by time may read for the request.
 func searchMemory(state *fsm.State, req *kmsg.ListOffsetsRequest) (size int) {
-	searches := func(p kmsg.ListOffsetsRequestTopicPartition) bool {
-		return p.Timestamp >= 0 || p.Timestamp == vtop.MaxTimestamp
-	}
 	for i := range req.Topics {
 		if t, ok := state.TopicByName(req.Topics[i].Topic); ok && slices.ContainsFunc(req.Topics[i].Partitions, searches) {
 			size = max(size, topicconfig.ParseProduce(t.Settings()).MaxBatch)
@@ -178,18 +182,27 @@ func (c *call) visibleOffset(r vtop.Range, epoch vtop.Epoch, committed bool) (vt
 	return c.node.EndOffset(r, epoch)
 }
 
-// visibleTime is like Node.OffsetForTime, but finds no record at or above visibleOffset.
-func (c *call) visibleTime(r vtop.Range, epoch vtop.Epoch, ts int64, committed bool) (vtop.TimeOffset, bool, error) {
-	at, found, err := c.node.OffsetForTime(r, epoch, ts)
-	if !found || !committed || err != nil {
-		return at, found, err
-	}
-	end, err := c.visibleOffset(r, epoch, committed)
-	return at, at.Offset < end.Offset, err
+// timeSearch is the result of Node.OffsetForTime.
+type timeSearch struct {
+	at    vtop.TimeOffset
+	found bool
+	err   error
 }
 
+// visibleTime is like Node.OffsetForTime, but finds no record at or above visibleOffset. It may run concurrently.
+func (c *call) visibleTime(r vtop.Range, p *kmsg.ListOffsetsRequestTopicPartition, committed bool) *timeSearch {
+	epoch := vtop.Epoch(p.CurrentLeaderEpoch)
+	at, found, err := c.node.OffsetForTime(r, epoch, p.Timestamp)
+	if !found || !committed || err != nil {
+		return &timeSearch{at, found, err}
+	}
+	end, err := c.visibleOffset(r, epoch, committed)
+	return &timeSearch{at, at.Offset < end.Offset, err}
+}
+
+// listOffset answers one entry. search is nil unless searchTiers has done that part.
 func (c *call) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Range,
-	p *kmsg.ListOffsetsRequestTopicPartition, committed bool, confirmed error) {
+	p *kmsg.ListOffsetsRequestTopicPartition, committed bool, confirmed error, search *timeSearch) {
 	epoch, version := vtop.Epoch(p.CurrentLeaderEpoch), c.frame.version // the epoch is -1 before v4
 	var at vtop.EpochOffset
 	var err error
@@ -201,10 +214,11 @@ func (c *call) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Ran
 	case earliestLocalTimestamp, latestTieredTimestamp, pendingUploadTimestamp:
 		at, err = c.tierOffset(r, epoch, p.Timestamp)
 	default:
-		var found vtop.TimeOffset
-		var ok bool
-		if found, ok, err = c.visibleTime(r, epoch, p.Timestamp, committed); err == nil && ok {
-			rp.Timestamp, at = found.Timestamp, vtop.EpochOffset{Epoch: found.Epoch, Offset: found.Offset}
+		if search == nil {
+			search = c.visibleTime(r, p, committed)
+		}
+		if err = search.err; err == nil && search.found {
+			rp.Timestamp, at = search.at.Timestamp, vtop.EpochOffset{Epoch: search.at.Epoch, Offset: search.at.Offset}
 		} else {
 			at = vtop.EpochOffset{Epoch: -1, Offset: -1}
 		}

@@ -1,8 +1,11 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -11,6 +14,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -66,23 +70,33 @@ func (a *Admin) localOffsets(ctx context.Context, n *cluster.Node,
 	if err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "topic id %q: %v", req.TopicID, err)
 	}
-	engine := n.Engine()
-	out := []adminapi.LocalOffset{}
-	for r := range n.State().RangesOfTopic(id) {
-		if r.Lease.Holder != n.Self() {
-			continue
-		}
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		if o, err := offsetAt(engine, r.ID, req.At); err == nil {
-			out = append(out, adminapi.LocalOffset{Range: r.ID.Index, Offset: int64(o)})
-		} else {
-			a.log.Debug("failed to look up an offset by time", "range", r.ID.String(), "error", err)
-		}
+	led := slices.DeleteFunc(slices.Collect(n.State().RangesOfTopic(id)),
+		func(r *fsm.Range) bool { return r.Lease.Holder != n.Self() })
+	searches := 1
+	if slices.ContainsFunc(led, (*fsm.Range).Tiered) {
+		searches = tieredSearches
 	}
+	var mu sync.Mutex
+	out := []adminapi.LocalOffset{}
+	if err := parallel.Each(ctx, led, searches, func(_ context.Context, r *fsm.Range) error {
+		o, err := offsetAt(n.Engine(), r.ID, req.At)
+		if err != nil {
+			a.log.Debug("failed to look up an offset by time", "range", r.ID.String(), "error", err)
+			return nil
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		out = append(out, adminapi.LocalOffset{Range: r.ID.Index, Offset: int64(o)})
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+	slices.SortFunc(out, func(a, b adminapi.LocalOffset) int { return cmp.Compare(a.Range, b.Range) })
 	return out, nil
 }
+
+// tieredSearches is the number of ranges that are searched at a time if they may wait for the store (I13).
+const tieredSearches = 32
 
 // offsetAt returns the offset of the first record at or after a time, or the end offset. It reads the end
 // first: a record that is written between the two lookups may be newer than the time, and must not be skipped.

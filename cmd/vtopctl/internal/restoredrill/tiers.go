@@ -5,8 +5,43 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/parallel"
 )
+
+// tierReads is the number of tiered objects that are read at the same time.
+const tierReads = 16
+
+// tierCheck is a tiered segment that is to be read, or one that err says is lost.
+type tierCheck struct {
+	seg    *fsm.TieredSegment
+	row    *Topic
+	places []archive.Place
+	err    error
+}
+
+// readTiered reads the objects of checks, and reports the lost ones.
+func (d *drill) readTiered(ctx context.Context, checks []*tierCheck) error {
+	if err := parallel.Each(ctx, checks, tierReads, func(ctx context.Context, c *tierCheck) error {
+		if c.err == nil {
+			c.err = archive.ReadObject(ctx, d.Store, c.places, archive.ObjectOf(&c.seg.StoredSegment), func([]byte) {})
+		}
+		if archive.Lost(c.err) {
+			return nil
+		}
+		return c.err
+	}); err != nil {
+		return err
+	}
+	for _, c := range checks {
+		if c.err != nil {
+			c.row.Equal = false
+			d.report.differf("tiered offsets %d to %d: %v", c.seg.Base, c.seg.End-1, c.err)
+		}
+	}
+	return nil
+}
 
 // checkTiers looks for the objects of tiered segments, which a restore does not download. It reads the first of each
 // topic that has no other segments, so that no topic passes unread.
@@ -18,27 +53,30 @@ func (d *drill) checkTiers(ctx context.Context, p *archive.Point) error {
 		}
 	}
 	var unread, borrowed int64
+	var checks []*tierCheck
 	for seg := range p.Tiered() {
-		row, places := rows[seg.Range.Topic], archive.Places(p.Cluster, seg)
-		if row == nil {
+		c := &tierCheck{seg: seg, row: rows[seg.Range.Topic], places: archive.Places(p.Cluster, seg)}
+		if c.row == nil {
 			continue
 		}
-		err := stored.Check(ctx, places, seg.Size)
-		if err == nil && stored.Check(ctx, places[:1], seg.Size) != nil {
+		c.err = stored.Check(ctx, c.places, seg.Size)
+		if c.err == nil && stored.Check(ctx, c.places[:1], seg.Size) != nil {
 			borrowed += seg.Bytes
 		}
-		if err == nil && row.Segments == 0 {
-			err = archive.ReadObject(ctx, d.Store, places, archive.ObjectOf(&seg.StoredSegment), func([]byte) {})
-			row.Segments, d.report.Segments = 1, d.report.Segments+1
-		} else {
+		switch {
+		case c.err != nil && !archive.Lost(c.err):
+			return c.err
+		case c.err == nil && c.row.Segments == 0:
+			c.row.Segments, d.report.Segments, checks = 1, d.report.Segments+1, append(checks, c)
+		case c.err != nil:
+			checks = append(checks, c)
+			fallthrough
+		default:
 			unread += seg.Bytes
 		}
-		if archive.Lost(err) {
-			row.Equal = false
-			d.report.differf("tiered offsets %d to %d: %v", seg.Base, seg.End-1, err)
-		} else if err != nil {
-			return err
-		}
+	}
+	if err := d.readTiered(ctx, checks); err != nil {
+		return err
 	}
 	if unread > 0 {
 		d.report.note(size(unread) + " of tiered records were not read, only checked for the sizes of their objects: " +
