@@ -15,7 +15,7 @@ const (
 	// maxAbandonedPoints limits the unfinished points that the state lists. Older ones count as expired.
 	maxAbandonedPoints = 64
 	// maxExpiredPoints limits those that wait for their deletion.
-	maxExpiredPoints = 50_000
+	maxExpiredPoints = limits.ExpiredPoints
 )
 
 // Backups says which points the cluster has written to its store. The points themselves, and the objects that they

@@ -50,7 +50,7 @@ func getBackups(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.
 		KeepMS:        settings.Keep.Milliseconds(),
 		Running:       b.Open.ID != 0 || b.Progress.Running,
 		UploadedBytes: b.Progress.Uploaded, WaitingBytes: b.Progress.Waiting,
-		Failure: b.Failure, FailedIndex: b.Failed, Stuck: b.Stuck,
+		Failure: b.Failure, FailedIndex: b.Failed, Stuck: b.Stuck, ExpiredPoints: len(b.Expired),
 	}
 	if err := n.Backups(inside.Key{}).WhyOff(); err != nil {
 		out.Off = err.Error()

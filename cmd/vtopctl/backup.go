@@ -7,12 +7,14 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -46,6 +48,9 @@ func takeBackup(w *waiter, cmd *cobra.Command) error {
 	if err := awaitLine(w, cmd, b, func(*adminapi.Backups) string {
 		if taken() || b.Failure != "" && b.FailedIndex >= asked.Index {
 			return ""
+		}
+		if strings.Contains(b.Failure, objstore.ErrUnavailable.Error()) {
+			return backupProgress(b) + "; " + plain.Line(b.Failure)
 		}
 		return backupProgress(b)
 	}, "the backup continues: see vtopctl store status", func(ctx context.Context) (*adminapi.Backups, error) {
@@ -98,7 +103,7 @@ func backupListCommand(o *options) *cobra.Command {
 
 // listStored prints the points of a store that can be read, and returns an error for the others.
 func listStored(o *options, cmd *cobra.Command, f storeFlags) error {
-	store, keys, err := f.open(cmd.Context())
+	store, keys, err := f.open(cmd)
 	if err != nil {
 		return err
 	}
@@ -136,7 +141,7 @@ func backupPurgeCommand(o *options) *cobra.Command {
 		Long: `Removes all deleted topics with this name permanently from all backups. A topic that exists is not affected.
 If standard input is a terminal, you must type the name to confirm, unless you pass --yes.
 
-Exit codes: 0 purged, 1 the store failed, 2 usage error or no response, 3 refused: nothing was purged.`,
+Exit codes: 0 purged, 1 the store failed or has locked some objects, 2 usage error or no response, 3 refused: nothing was purged.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !yes && terminal(cmd.InOrStdin()) {
 				fmt.Fprintf(cmd.ErrOrStderr(), "This permanently removes the deleted topic %s from all backups.\n",

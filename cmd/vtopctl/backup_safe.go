@@ -40,12 +40,15 @@ func backupSafeCommand(o *options) *cobra.Command {
 			if check.Live, err = askLive(o, cmd); err != nil {
 				return notStarted(err)
 			}
-			if own := (storeFlags{from: check.Live.Backups.Store, credentials: old.credentials}); own.from != "" {
-				if check.OwnStore, err = own.connect(); err != nil {
+			if own := old; check.Live.Backups.Store != "" {
+				own.from = check.Live.Backups.Store
+				if check.OwnStore, err = own.connect(cmd); err != nil {
 					return err
 				}
 			}
-			old.credentials = cmp.Or(oldCredentials, old.credentials)
+			if oldCredentials != "" {
+				old.credentials, old.identity = oldCredentials, false
+			}
 			if err := findOldBackups(cmd, old, check); err != nil {
 				return err
 			}
@@ -73,7 +76,7 @@ func findOldBackups(cmd *cobra.Command, f storeFlags, check *oldbackups.Check) (
 	if f.from = cmp.Or(f.from, check.Live.Restore.Store, self.Store); f.from == "" {
 		return usagef("the cluster has no store, and has had no restore: name the old backups with --from")
 	}
-	if check.OldStore, check.Points, err = f.open(cmd.Context()); err != nil {
+	if check.OldStore, check.Points, err = f.open(cmd); err != nil {
 		return err
 	}
 	check.From = f.from

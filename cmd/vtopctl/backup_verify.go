@@ -64,7 +64,7 @@ func backupVerifyCommand(o *options) *cobra.Command {
 }
 
 func verifyStore(o *options, cmd *cobra.Command, f verifyFlags) (*archive.Verdict, error) {
-	store, keys, err := f.open(cmd.Context())
+	store, keys, err := f.open(cmd)
 	if err != nil {
 		return nil, err
 	}

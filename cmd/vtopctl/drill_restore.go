@@ -90,7 +90,7 @@ func prepareRestoreDrill(o *options, cmd *cobra.Command, cfg *restoredrill.Confi
 			return usagef("the cluster has no store: name one with --from")
 		}
 	}
-	store, keys, err := f.open(cmd.Context())
+	store, keys, err := f.open(cmd)
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func prepareRestoreDrill(o *options, cmd *cobra.Command, cfg *restoredrill.Confi
 		return usagef("the store has the backups of several clusters: choose one of those in vtopctl backup list --from " +
 			"with --cluster")
 	}
-	cfg.From, cfg.Cluster, cfg.Credentials = f.from, f.cluster, f.credentials
+	cfg.From, cfg.Cluster, cfg.Credentials, cfg.Identity = f.from, f.cluster, f.credentials, f.identity
 	return nil
 }
 

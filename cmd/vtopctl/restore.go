@@ -23,7 +23,7 @@ overwritten. The topics appear together, once all their records are on the disks
 It takes the last complete point; with --topic, the last one in which those topics are complete. Its notes say what
 other points have in addition, so begin with --dry-run.
 
-The nodes read the store with their own --store-credentials and --backup-key-file, so all must see a directory. They
+The nodes read the store with their own credentials and --backup-key-file, so all must see a directory. They
 continue after a crash, and without vtopctl. To wait again, repeat the command, or run restore status --wait.
 
 ` + restoreExitHelp

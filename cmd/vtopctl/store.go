@@ -16,9 +16,9 @@ import (
 )
 
 const storeCheckHelp = `Writes, reads, lists and deletes a test object from every node, and checks that all nodes have the same store and
-settings. If the keys may read the bucket's lifecycle rules, it also looks for rules that delete or archive the backups.
+settings. It also looks for lifecycle rules that delete or archive the backups, and lists what it could not check.
 
-Exit codes: 0 all is well, 1 a check failed, 2 usage error or no response, 3 refused: the cluster takes no backups.`
+Exit codes: 0 no check failed, 1 a check failed, 2 usage error or no response, 3 refused: the cluster takes no backups.`
 
 const storeClaimHelp = `Accepts the store as it is. Unknown points with this cluster's id become its own. They may have records that the
 cluster has lost, so they stay for all of --backup-keep from now, and the last one is named. Points that the store lacks
@@ -41,6 +41,12 @@ func storeCommand(o *options) *cobra.Command {
 func drawStoreCheck(w io.Writer, c *adminapi.StoreCheck) {
 	for _, n := range c.Nodes {
 		fmt.Fprintf(w, "%s: %s\n", n.Node, plain.Line(cmp.Or(n.Error, "ok")))
+	}
+	for _, text := range c.Unchecked {
+		fmt.Fprintln(w, "not checked:", plain.Line(text))
+	}
+	for _, text := range c.Notes {
+		fmt.Fprintln(w, "note:", plain.Line(text))
 	}
 }
 
@@ -71,6 +77,9 @@ func drawBackups(w io.Writer, b *adminapi.Backups) {
 	}
 	fmt.Fprintf(w, "points: %d, taken every %s and kept for %s\n", len(b.Points), milliseconds(b.IntervalMS),
 		milliseconds(b.KeepMS))
+	if b.ExpiredPoints > 0 {
+		fmt.Fprintf(w, "expired points that stay until the store lets vtop delete them: %d\n", b.ExpiredPoints)
+	}
 	last := "none"
 	if p := b.LastComplete; p != nil {
 		last = fmt.Sprintf("%s (%s ago), %s", pointTime(*p), max(time.Since(p.Time), 0).Round(time.Second),

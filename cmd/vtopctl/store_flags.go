@@ -3,7 +3,10 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
+	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -11,16 +14,24 @@ import (
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/plain"
 )
 
 // storeFlags name a store that vtopctl reads itself.
-type storeFlags struct{ from, cluster, credentials string }
+type storeFlags struct {
+	from, cluster, credentials string
+	identity                   bool
+}
+
+// storePatience is longer than a node's, because a command that fails has to begin again.
+const storePatience = 2 * time.Minute
 
 func (f *storeFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.from, "from", "", "read this store instead of asking a cluster")
 	cmd.Flags().StringVar(&f.cluster, "cluster", "", "with --from: only the points of the cluster with this id")
 	cmd.Flags().Var(input.PathFlag(&f.credentials), "store-credentials",
 		"file with the bucket's keys, as for vtopd (default: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY)")
+	cmd.Flags().BoolVar(&f.identity, "store-identity", false, "get the bucket's keys from the role of this pod or instance")
 }
 
 // given reports whether the command reads a store without asking a cluster.
@@ -29,12 +40,17 @@ func (f *storeFlags) given(cmd *cobra.Command) bool {
 }
 
 // connect returns the store, and gives from the form that messages show.
-func (f *storeFlags) connect() (objstore.Store, error) {
+func (f *storeFlags) connect(cmd *cobra.Command) (objstore.Store, error) {
 	at, err := objstore.Parse(f.from)
 	if err != nil {
 		return nil, usagef("--from: %w", err)
 	}
-	store, err := objstore.Open(at, objstore.Options{Credentials: objstore.CredentialsFrom(f.credentials, os.Getenv)})
+	opt, err := objstore.Access(f.credentials, f.identity, os.Getenv)
+	if err != nil {
+		return nil, usagef("%w", err)
+	}
+	opt.Patience, opt.Waiting = storePatience, waitingNote(cmd)
+	store, err := objstore.Open(at, opt)
 	if err != nil {
 		return nil, usagef("%w", err)
 	}
@@ -42,9 +58,23 @@ func (f *storeFlags) connect() (objstore.Store, error) {
 	return store, nil
 }
 
+// waitingNote returns the function that says why a command waits for the store, at most every ten seconds.
+func waitingNote(cmd *cobra.Command) func(error) {
+	var mu sync.Mutex
+	var shown time.Time
+	return func(err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if time.Since(shown) > 10*time.Second {
+			shown = time.Now()
+			fmt.Fprintln(cmd.ErrOrStderr(), "waiting for the store:", plain.Line(err.Error()))
+		}
+	}
+}
+
 // open returns the store and its points, of which it has at least one.
-func (f *storeFlags) open(ctx context.Context) (objstore.Store, []archive.PointKey, error) {
-	store, err := f.connect()
+func (f *storeFlags) open(cmd *cobra.Command) (objstore.Store, []archive.PointKey, error) {
+	store, err := f.connect(cmd)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -54,7 +84,7 @@ func (f *storeFlags) open(ctx context.Context) (objstore.Store, []archive.PointK
 			return nil, nil, usagef("--cluster: %w", err)
 		}
 	}
-	keys, err := archive.ListPoints(ctx, store, cluster)
+	keys, err := archive.ListPoints(cmd.Context(), store, cluster)
 	if err == nil && len(keys) == 0 {
 		err = archive.NoPoint(f.from, f.cluster)
 	}

@@ -34,7 +34,7 @@ type config struct {
 	// kafkaAddr and Advertise.Kafka are lists: see listeners.
 	kafkaAddr, adminAddr string
 	listenerSettings     []string
-	storeCredentials     string
+	store                storeConfig
 	backupKeyFile        string
 	transferAllow        []string
 

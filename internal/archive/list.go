@@ -75,13 +75,14 @@ func listParsed[K comparable](ctx context.Context, store objstore.Store, folder 
 }
 
 // Inventory is a set of objects with their sizes. It has hashes of the keys, which take a tenth of the memory.
-type Inventory map[keyHash]int64
+type Inventory map[KeyHash]int64
 
-type keyHash [16]byte
+// KeyHash stands for the key of an object.
+type KeyHash [16]byte
 
-func hashOf(key string) keyHash {
+func hashOf(key string) KeyHash {
 	sum := blake3.Sum256([]byte(key))
-	return keyHash(sum[:])
+	return KeyHash(sum[:])
 }
 
 // Add adds an object, unless it is unfinished.

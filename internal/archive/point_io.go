@@ -118,7 +118,7 @@ func Lost(err error) bool {
 // an error, it still returns the others.
 func ReadSummaries(ctx context.Context, store objstore.Store, keys []PointKey) ([]*Summary, error) {
 	found, errs := make([]*Summary, len(keys)), make([]error, len(keys))
-	parallel.For(len(keys), 4*downloads, func(i int) {
+	parallel.For(len(keys), downloads, func(i int) {
 		if found[i], errs[i] = readAt(ctx, store, keys[i], decodeSummary); errors.Is(errs[i], objstore.ErrNotFound) {
 			errs[i] = nil
 		}

@@ -16,7 +16,7 @@ import (
 )
 
 // downloads is the number of objects that Verify reads at the same time.
-const downloads = 4
+const downloads = 16
 
 // Verdict is the result of Verify.
 type Verdict struct {
@@ -48,7 +48,8 @@ type Problem struct {
 // check could not be completed.
 func Verify(ctx context.Context, store objstore.Store, keys []PointKey, deep bool,
 	progress func(done, total int64)) (*Verdict, error) {
-	v := &verifier{store: store, objects: map[string]Object{}, borrowed: map[string][]Place{}, bad: map[string]error{}}
+	v := &verifier{store: store, objects: map[string]Object{}, borrowed: map[string][]Place{}, bad: map[string]error{},
+		read: map[PointKey]bool{}}
 	for _, key := range keys {
 		p, err := ReadPoint(ctx, store, key)
 		switch {
@@ -76,9 +77,12 @@ type verifier struct {
 	borrowed map[string][]Place
 	bytes    int64
 	bad      map[string]error
+	// read has the points whose objects are checked.
+	read map[PointKey]bool
 }
 
 func (v *verifier) add(p *Point) {
+	v.read[p.Key()] = true
 	maps.Insert(v.objects, p.Objects())
 	for seg := range p.Tiered() {
 		places := Places(p.Cluster, seg)
@@ -154,16 +158,19 @@ func (v *verifier) checkHashes(ctx context.Context, progress func(done, total in
 func (v *verifier) verdict(ctx context.Context, keys []PointKey) (*Verdict, error) {
 	out := &Verdict{Objects: len(v.objects), Bytes: v.bytes, Problems: []Problem{}, Broken: []string{}, Intact: []string{},
 		Partial: []string{}, Empty: []string{}}
-	problems := map[string]string{}
+	problems, missing := map[string]string{}, map[PointKey]bool{}
 	for _, key := range keys {
 		p, err := ReadPoint(ctx, v.store, key)
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
+			missing[key] = true
 			continue
 		case Lost(err):
 			problems[key.String()] = err.Error()
 		case err != nil:
 			return nil, err
+		case !v.read[key]:
+			return nil, fmt.Errorf("the point %s could not be read at first, so it was not checked: %s", key.Name(), unsteady)
 		default:
 			for object, message := range v.problemsOf(p) {
 				problems[object], err = message, vtop.ErrDamaged
@@ -184,7 +191,29 @@ func (v *verifier) verdict(ctx context.Context, keys []PointKey) (*Verdict, erro
 	for _, key := range slices.Sorted(maps.Keys(problems)) {
 		out.Problems = append(out.Problems, Problem{key, problems[key]})
 	}
-	return out, nil
+	return out, v.checkExpired(ctx, missing)
+}
+
+const unsteady = "the store has changed its answer. Check that it is available, and verify again"
+
+// checkExpired returns an error unless points that were not found have expired. Then their clusters still have others.
+// A mount point without its volume has none.
+func (v *verifier) checkExpired(ctx context.Context, missing map[PointKey]bool) error {
+	listed := map[vtop.ClusterID]bool{}
+	for key := range missing {
+		if listed[key.Cluster] {
+			continue
+		}
+		listed[key.Cluster] = true
+		now, err := ListPoints(ctx, v.store, key.Cluster)
+		if err != nil {
+			return err
+		}
+		if len(now) == 0 || slices.ContainsFunc(now, func(k PointKey) bool { return missing[k] }) {
+			return fmt.Errorf("a point of cluster %s was not found, but has not expired: %s", key.Cluster, unsteady)
+		}
+	}
+	return nil
 }
 
 // problemsOf describes the bad objects of a point.

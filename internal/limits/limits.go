@@ -8,6 +8,8 @@ import "time"
 const (
 	// Points limits the finished points that the state lists.
 	Points = 2000
+	// ExpiredPoints limits those that wait for their deletion.
+	ExpiredPoints = 50_000
 	// TieredSegments limits those of the cluster. Further segments stay on the disks.
 	TieredSegments = 500_000
 	// Lenders limits a chain of restores, each of a point whose cluster had not copied its objects yet.

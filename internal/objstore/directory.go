@@ -3,6 +3,7 @@ package objstore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -58,6 +59,9 @@ func (d *directory) explain(verb, key string, err error) error {
 	}
 	if withPath, ok := err.(*fs.PathError); ok {
 		err = withPath.Err
+	}
+	if errors.Is(err, errStalled) {
+		err = fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	return fmt.Errorf("%w (%s %s)", err, verb, d.files.path(key))
 }

@@ -68,7 +68,7 @@ func (d files) create(name string) (f vfs.File, err error) {
 	if err := d.mounted(); err != nil {
 		return nil, err
 	}
-	for range attempts {
+	for range leastAttempts {
 		if err = d.fs.MkdirAll(filepath.Dir(name)); err == nil {
 			f, err = d.fs.Create(name)
 		}

@@ -19,14 +19,18 @@ import (
 // Location is a parsed store URL. It contains no secret.
 type Location struct {
 	text string
-	// dir is set for a directory, and the other fields for a bucket. prefix is empty, or ends with a slash.
+	// dir is set for a directory, and the other fields for a bucket. prefix is empty, or ends with a slash. region is
+	// empty and defaultEndpoint is true unless the URL has those parameters.
 	dir                    string
 	bucket, prefix, region string
 	endpoint               *url.URL
+	defaultEndpoint        bool
 }
 
 // String returns a text that Parse reads as the same location, from any working directory.
 func (at Location) String() string { return at.text }
+
+const defaultRegion = "us-east-1"
 
 var (
 	errForm    = errors.New("want a directory, or s3://BUCKET/PREFIX?endpoint=https://HOST&region=REGION")
@@ -72,12 +76,12 @@ func parseBucket(text string) (Location, error) {
 	if err != nil {
 		return Location{}, fmt.Errorf("a parameter is unknown, repeated or empty: %w", errForm)
 	}
-	at := Location{text: text, bucket: u.Host, region: cmp.Or(query.Get("region"), "us-east-1")}
-	if !regionName.MatchString(at.region) {
+	at := Location{text: text, bucket: u.Host, region: query.Get("region"), defaultEndpoint: !query.Has("endpoint")}
+	if at.region != "" && !regionName.MatchString(at.region) {
 		return Location{}, errors.New("invalid region: want a name such as eu-west-1, and & between the parameters")
 	}
 	at.prefix = strings.TrimLeft(path.Clean("/"+u.Path)+"/", "/")
-	at.endpoint, err = parseEndpoint(cmp.Or(query.Get("endpoint"), "s3."+at.region+".amazonaws.com"))
+	at.endpoint, err = parseEndpoint(cmp.Or(query.Get("endpoint"), "s3."+cmp.Or(at.region, defaultRegion)+".amazonaws.com"))
 	return at, err
 }
 

@@ -1,5 +1,9 @@
 // Package objstore stores immutable objects by key, in an S3 bucket or a directory. It relies only on atomic writes of
 // complete objects, and on reads and lists that see earlier writes. It uses no conditional request.
+//
+// A request to a bucket (bucket.go, bucket_read.go) waits for its turn (lane.go), and is sent to the bucket's region
+// (route.go). Only the store's own answer counts (screen.go). The kind of a failure (failure.go) decides how long the
+// request is repeated (retry.go).
 package objstore
 
 import (
@@ -13,8 +17,14 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// ErrNotFound means that no object has the key.
-var ErrNotFound = errors.New("object not found")
+var (
+	// ErrNotFound means that the store itself has answered that no object has the key.
+	ErrNotFound = errors.New("object not found")
+	// ErrUnavailable marks a failure that may end without an operator. The request has been repeated already.
+	ErrUnavailable = errors.New("the store is unavailable")
+	// ErrLocked means that a retention rule or a hold of the bucket protects the object.
+	ErrLocked = errors.New("the bucket has locked the object")
+)
 
 // Store is a bucket with a prefix, or a directory. Keys are paths with slashes. It is safe for concurrent use. Every
 // call returns when its context ends, or when it has made no progress for some time.
@@ -46,17 +56,34 @@ type Entry struct {
 
 // Options are the settings of a store that are not part of its URL.
 type Options struct {
-	// Credentials are needed for a bucket.
+	// A bucket needs Credentials, or else an Identity.
 	Credentials Credentials
+	Identity    *Identity
+	// Variable returns an environment variable. It may be nil. No variable changes which store is used.
+	Variable func(name string) string
+	// Encryption is requested for each new object of a bucket.
+	Encryption Encryption
 	// Stall (30 s) is how long a request may make no progress.
 	Stall time.Duration
+	// Patience (15 s) is how long a request is repeated while a bucket is unavailable. Waiting may be nil. Otherwise it
+	// is called, concurrently, with each failure for which a request needs that time.
+	Patience time.Duration
+	Waiting  func(error)
 	// NodeReserve is the node's --disk-reserve, or 0 for the default. A directory leaves a multiple of it free.
 	NodeReserve uint64
 }
 
+func (opt Options) withDefaults() Options {
+	opt.Stall, opt.Patience = cmp.Or(opt.Stall, 30*time.Second), cmp.Or(opt.Patience, defaultPatience)
+	if opt.Variable == nil {
+		opt.Variable = func(string) string { return "" }
+	}
+	return opt
+}
+
 // Open returns the store at a location. It makes no request, so it succeeds while the store is down.
 func Open(at Location, opt Options) (Store, error) {
-	opt.Stall = cmp.Or(opt.Stall, 30*time.Second)
+	opt = opt.withDefaults()
 	if at.dir != "" {
 		return newDirectory(vfs.OS(), at.dir, opt), nil
 	}

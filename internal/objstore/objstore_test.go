@@ -39,10 +39,8 @@ func serve(t *testing.T, stall time.Duration, fault func(http.ResponseWriter, *h
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := Open(at, Options{Stall: stall, Credentials: func() (Keys, error) {
-		return Keys{ID: "id", Secret: secret},
-			nil
-	}})
+	s, err := Open(at, Options{Stall: stall, Patience: time.Millisecond,
+		Credentials: func() (Keys, error) { return Keys{ID: "id", Secret: secret}, nil }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -163,12 +161,12 @@ func TestBucket_AListContinuesAfterFailedPages(t *testing.T) {
 		}
 		return fails
 	})
-	for i := range 2 * attempts {
+	for i := range 2 * leastAttempts {
 		if err := put(t, s, fmt.Sprint("a/", i), "x"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got, err := list(t, s, "a"); err != nil || len(got) != 2*attempts || pages.Load() < 2*attempts {
+	if got, err := list(t, s, "a"); err != nil || len(got) != 2*leastAttempts || pages.Load() < 2*leastAttempts {
 		t.Errorf("%d requests list %v: %v", pages.Load(), got, err)
 	}
 }
@@ -182,6 +180,8 @@ func TestBucket_RetriesOnlyTemporaryFailures(t *testing.T) {
 			fmt.Fprintf(w, "<Error><Code>AccessDenied</Code><Message>%s is wrong</Message></Error>", secret)
 		case strings.HasSuffix(r.URL.Path, "/cut"):
 			w.Header().Set("Content-Length", "10")
+			w.Header().Set("Content-Type", "application/octet-stream")
+			w.Header().Set("ETag", `"1"`)
 			w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
 			fmt.Fprint(w, "half")
 		case n == 1: // accept the bytes, and never answer
@@ -306,26 +306,5 @@ func TestDirectory_LeavesRoomForANode(t *testing.T) {
 	}
 	if err := put(t, d, "a/purge", ""); err != nil {
 		t.Errorf("an empty object gives %v", err)
-	}
-}
-
-func TestExpiringRules(t *testing.T) {
-	const expires = "<Expiration><Days>30</Days></Expiration>"
-	s := serve(t, 0, func(w http.ResponseWriter, _ *http.Request) bool {
-		fmt.Fprint(w, "<LifecycleConfiguration>")
-		for _, rule := range [][4]string{
-			{"all", "Enabled", "", expires}, {"off", "Disabled", "", expires}, {"logs", "Enabled", "logs/", expires},
-			{"cold", "Enabled", "pre/", "<Transition><Days>9</Days><StorageClass>GLACIER</StorageClass></Transition>"},
-			{"old", "Enabled", "",
-				"<NoncurrentVersionExpiration><NoncurrentDays>9</NoncurrentDays></NoncurrentVersionExpiration>"},
-		} {
-			fmt.Fprintf(w, "<Rule><ID>%s</ID><Status>%s</Status><Filter><Prefix>%s</Prefix></Filter>%s</Rule>", rule[0],
-				rule[1], rule[2], rule[3])
-		}
-		fmt.Fprint(w, "</LifecycleConfiguration>")
-		return true
-	})
-	if got := ExpiringRules(t.Context(), s, "c"); !slices.Equal(got, []string{"all", "cold"}) {
-		t.Errorf("the rules are %q", got)
 	}
 }

@@ -10,7 +10,10 @@ import (
 	"time"
 )
 
-var errStalled = errors.New("no progress")
+var (
+	errStalled = errors.New("no progress")
+	errCut     = errors.New("the store closed the connection")
+)
 
 // request is one attempt to use a store. Its context ends if it makes no progress within the stall limit.
 type request struct {
@@ -19,8 +22,9 @@ type request struct {
 	timer  *time.Timer
 	stall  time.Duration
 
-	// mu is held while the request runs its caller's code.
-	mu sync.Mutex
+	// mu is held while the request runs its caller's code. unreadable is the error of the caller's reader.
+	mu         sync.Mutex
+	unreadable error
 }
 
 func newRequest(ctx context.Context, stall time.Duration) *request {
@@ -58,7 +62,11 @@ type upload struct {
 }
 
 func (u upload) Read(p []byte) (n int, err error) {
-	if ended := u.request.callBack(func() { n, err = u.data.Read(p) }); ended != nil {
+	if ended := u.request.callBack(func() {
+		if n, err = u.data.Read(p); err != nil && err != io.EOF {
+			u.request.unreadable = err
+		}
+	}); ended != nil {
 		return 0, ended
 	}
 	return n, err
@@ -82,7 +90,7 @@ func (d download) Read(p []byte) (int, error) {
 	defer d.request.timer.Stop()
 	n, err := d.data.Read(p)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		err = errors.New("the store closed the connection")
+		err = errCut
 	}
 	if err != nil && err != io.EOF {
 		err = cmp.Or(context.Cause(d.request.ctx), err)

@@ -1,6 +1,7 @@
 package objstore
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -62,7 +63,7 @@ var keyFiles = map[string]string{
 
 func TestCredentialsFrom_ReadsTheFileForEachRequest(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "keys")
-	current := CredentialsFrom(file, func(string) string { return "from the environment" })
+	current := CredentialsFrom(file, variables("AWS_ACCESS_KEY_ID", "other", "AWS_SECRET_ACCESS_KEY", "other"))
 	for text, want := range keyFiles {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -75,12 +76,46 @@ func TestCredentialsFrom_ReadsTheFileForEachRequest(t *testing.T) {
 	}
 }
 
+func TestCredentialsFrom_SelectsAProfile(t *testing.T) {
+	profile := func(name string) string {
+		return fmt.Sprintf("[%s]\r\naws_access_key_id = id\r\naws_secret_access_key = of %[1]s\r\n\r\n", name)
+	}
+	several := profile("default") + profile("backups") + profile("profile ops") + "[sso] ; login\nsso_role_name = a\n"
+	for _, c := range []struct{ text, profile, want string }{
+		{several, "backups", "of backups"}, {several, "", "of default"}, {several, "ops", "of profile ops"},
+		{several, "prod", `no profile "prod": set AWS_PROFILE to one of ["default" "backups" "ops" "sso"]`},
+		{several, "sso", `profile "sso": want the lines`},
+		// An existing node keeps its keys, whatever the variable says.
+		{profile("backups"), "default", "of backups"}, {profile("backups") + "[sso]\nregion = r\n", "sso", "of backups"},
+	} {
+		home := t.TempDir()
+		file := filepath.Join(home, ".aws", "credentials")
+		if err := errors.Join(os.Mkdir(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(c.text), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		sources := []Credentials{CredentialsFrom(file, variables("AWS_PROFILE", c.profile)),
+			CredentialsFrom("", variables("AWS_PROFILE", c.profile, "AWS_SHARED_CREDENTIALS_FILE", file))}
+		if c.profile != "" {
+			sources = append(sources, CredentialsFrom("", variables("AWS_PROFILE", c.profile, "HOME", home)))
+		}
+		for i, source := range sources {
+			if keys, err := source(); !strings.Contains(fmt.Sprint(keys.Secret, err), c.want) {
+				t.Errorf("source %d of the profile %q gives %q and %v, want %q", i, c.profile, keys.Secret, err, c.want)
+			}
+		}
+		if keys, _ := CredentialsFrom("", variables("AWS_PROFILE", c.profile, "AWS_SHARED_CREDENTIALS_FILE", file,
+			"AWS_ACCESS_KEY_ID", "id", "AWS_SECRET_ACCESS_KEY", "of the variable"))(); keys.Secret != "of the variable" {
+			t.Errorf("the profile %q replaces the keys in the variables", c.profile)
+		}
+	}
+}
+
 func FuzzParseKeys(f *testing.F) {
 	for text := range keyFiles {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if keys, err := parseKeys(text); err == nil && (keys.Secret == "" || !strings.Contains(text, keys.Secret)) {
+		if keys, err := parseKeys(text, "b"); err == nil && (keys.Secret == "" || !strings.Contains(text, keys.Secret)) {
 			t.Errorf("%q gives the secret %q", text, keys.Secret)
 		}
 	})

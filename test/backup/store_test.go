@@ -50,9 +50,11 @@ type store struct {
 	t testing.TB
 }
 
+// openStore returns a connection that reports an outage after a few attempts.
 func openStore(t testing.TB, url string, stall time.Duration) store {
 	keys := func() (objstore.Keys, error) { return objstore.Keys{ID: keyID, Secret: keySecret}, nil }
-	return store{must(objstore.Open(must(objstore.Parse(url)), objstore.Options{Credentials: keys, Stall: stall})), t}
+	opt := objstore.Options{Credentials: keys, Stall: stall, Patience: time.Millisecond}
+	return store{must(objstore.Open(must(objstore.Parse(url)), opt)), t}
 }
 
 func (s store) points() []archive.PointKey {

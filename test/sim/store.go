@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"math/rand/v2"
@@ -140,6 +141,9 @@ func (c bucketClient) send(ctx context.Context, verb, key string, latest time.Du
 		c.late.Go(func() { c.world.revive(context.Background(), c.p.host, 20*delay) })
 	}
 	if fault <= diesAfter && fault != arrivesTwice {
+		if delay%(2*time.Millisecond) == 0 { // a point waits for this kind, and is abandoned after the other
+			return fmt.Errorf("%w: %w", objstore.ErrUnavailable, errStoreTimeout)
+		}
 		return errStoreTimeout
 	}
 	return nil

@@ -31,6 +31,8 @@ type Backups struct {
 	FailedIndex uint64 `json:"failed_index,omitempty"`
 	// Stuck says why expired points are not deleted.
 	Stuck string `json:"stuck,omitempty"`
+	// ExpiredPoints counts the points that have expired but are not deleted yet, usually because the bucket locks them.
+	ExpiredPoints int `json:"expired_points,omitempty"`
 	// Undelete says that a topic that is deleted through this node gets a last point. DeletedTopics wait for theirs.
 	Undelete      bool     `json:"undelete"`
 	DeletedTopics []string `json:"deleted_topics,omitempty"`
@@ -79,6 +81,9 @@ type StoreCheck struct {
 	Disagreement string `json:"disagreement,omitempty"`
 	// ExpiringRules has the ids of the bucket's lifecycle rules that delete or archive the cluster's objects.
 	ExpiringRules []string `json:"expiring_rules,omitempty"`
+	// Unchecked says what could not be checked, and why. Notes describe settings of the bucket that are no fault.
+	Unchecked []string `json:"unchecked,omitempty"`
+	Notes     []string `json:"notes,omitempty"`
 }
 
 // NodeStoreCheck is the result of one node.

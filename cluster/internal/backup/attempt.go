@@ -33,11 +33,15 @@ type attempt struct {
 	anchor string
 	// undecided has the topics that open transactions have in the point's state.
 	undecided map[vtop.TopicID]bool
+	// stopReports may be called more than once.
+	stopReports func()
 
 	uploaded, waiting atomic.Int64
 	// released is set once compaction need not wait any more. impatient is set once a range has used up
 	// the patience.
 	released, impatient atomic.Bool
+	// outage is nil once it has been reported.
+	outage atomic.Pointer[outage]
 }
 
 func newAttempt(s *Service) *attempt { return &attempt{Service: s, id: rand.Uint64() | 1} }
@@ -47,7 +51,8 @@ func (a *attempt) run(ctx context.Context, before *fsm.State) (_ *archive.Point,
 	if err := a.WhyOff(); err != nil {
 		return nil, err
 	}
-	defer parallel.Background(ctx, a.report)()
+	a.stopReports = parallel.Background(ctx, a.report)
+	defer a.stopReports()
 	if a.stock, err = takeStock(ctx, a.Config, before); err != nil {
 		return nil, err
 	}
@@ -91,6 +96,7 @@ func (a *attempt) run(ctx context.Context, before *fsm.State) (_ *archive.Point,
 // report publishes the progress of a long attempt, and releases compaction.
 func (a *attempt) report(ctx context.Context) {
 	for range wait.Ticks(ctx, reportEvery) {
+		a.reportOutage(ctx)
 		b := a.Machine.State().Backups()
 		cmd := &fsm.ReportPoint{ID: a.id, ReleaseCompaction: b.HoldsCompaction && a.released.Load(),
 			Progress: fsm.PointProgress{Uploaded: a.uploaded.Load(), Waiting: max(a.waiting.Load(), 0), Running: true}}
@@ -146,7 +152,8 @@ func (a *attempt) finish(ctx context.Context, p *archive.Point) error {
 		return err
 	}
 	stored := archive.Inventory{}
-	if err := a.Store.List(ctx, archive.SegmentsFolder(p.Cluster), stored.Add); err != nil {
+	list := func() error { return a.Store.List(ctx, archive.SegmentsFolder(p.Cluster), stored.Add) }
+	if err := a.rideOut(ctx, list); err != nil {
 		return err
 	}
 	for key, o := range p.Objects() {
@@ -155,10 +162,12 @@ func (a *attempt) finish(ctx context.Context, p *archive.Point) error {
 		}
 	}
 	a.findLost(p, stored)
-	if err := archive.WriteAndCompare(ctx, a.Store, p.Key().String(), object); err != nil {
+	write := func() error { return archive.WriteAndCompare(ctx, a.Store, p.Key().String(), object) }
+	if err := a.rideOut(ctx, write); err != nil {
 		return err
 	}
 	end := &fsm.EndPoint{Point: p.Point, Failure: whyPartial(p), Views: a.askForViews(ctx, p.Key().String())}
+	a.stopReports() // a late report of an outage would mark the finished point as failed
 	if err := a.propose(ctx, end); err != nil {
 		return fmt.Errorf("finish the point: %w", err)
 	}

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path"
@@ -34,19 +35,18 @@ func (s *Service) Check(ctx context.Context, nodes []vtop.NodeName) *adminapi.St
 		req.KeyProof = s.Key.Seal(nil, nil, nil, nil)
 	}
 	shared := s.newProbeKey(s.Clock.Now())
-	if limited(ctx, func(ctx context.Context) error {
-		if _, _, disagreement, err := s.listBetween(ctx); err == nil {
-			out.Disagreement = textOf(disagreement)
-		}
-		out.ExpiringRules = objstore.ExpiringRules(ctx, s.Store, s.cluster().String())
-		return objstore.PutBytes(ctx, s.Store, shared, []byte(shared))
-	}) == nil { // otherwise this node's probe reports why
+	if s.inspect(ctx, shared, out) {
 		req.SharedKey = shared
-		defer limited(ctx, func(ctx context.Context) error { return s.Store.Delete(ctx, shared) }) // or a sweep does
 	}
 	parallel.For(len(nodes), len(nodes), func(i int) {
 		out.Nodes[i] = adminapi.NodeStoreCheck{Node: string(nodes[i]), Error: s.checkOn(ctx, nodes[i], req)}
 	})
+	// After a failure, a sweep deletes the object.
+	if req.SharedKey != "" &&
+		errors.Is(limited(ctx, func(ctx context.Context) error { return s.Store.Delete(ctx, shared) }), objstore.ErrLocked) {
+		out.Unchecked = append(out.Unchecked, "the right to delete, because the bucket locks new objects")
+		out.Notes = append(out.Notes, "expired points and purged records stay in the store until their locks end")
+	}
 	return out
 }
 
@@ -119,7 +119,7 @@ func (s *Service) probe(ctx context.Context, shared string) error {
 			return err
 		}
 		switch err := cmp.Or(s.Store.List(ctx, s.probeFolder(), listed.Add), s.Store.Delete(ctx, own)); {
-		case err != nil:
+		case err != nil && !errors.Is(err, objstore.ErrLocked): // Check reports a lock
 			return err
 		case !listed.Has(own):
 			return fmt.Errorf("the store does not list the new object %s", own)
@@ -130,13 +130,13 @@ func (s *Service) probe(ctx context.Context, shared string) error {
 	})
 }
 
-// deleteOldProbes deletes what interrupted checks have left.
+// deleteOldProbes deletes what interrupted checks have left, and what was locked then.
 func (c *Config) deleteOldProbes(ctx context.Context, now time.Time) error {
-	_, err := deleteWhere(ctx, c.Store, c.probeFolder(), func(key string) bool {
+	d, err := deleteWhere(ctx, c.Store, c.probeFolder(), func(key string) bool {
 		var at int64
 		var random uint64
 		_, _ = fmt.Sscanf(path.Base(key), probeName, &at, &random) // an error makes the comparison fail
 		return path.Base(key) == fmt.Sprintf(probeName, at, random) && now.Sub(time.UnixMilli(at)) > 10*probeTime
 	})
-	return err
+	return cmp.Or(err, d.failure)
 }

@@ -25,7 +25,7 @@ type cutOrder struct {
 	Sealed bool            `cbor:"2,keyasint,omitempty"`
 	Floor  vtop.Offset     `cbor:"3,keyasint,omitempty"`
 	Due    []fsm.DueMarker `cbor:"4,keyasint,omitempty"`
-	// Slices are those of the previous point that the store still has.
+	// Slices are those of the previous point that the store still has, or those of an earlier result for this point.
 	Slices []archive.Object `cbor:"5,keyasint,omitempty"`
 	// Epoch is the range's last epoch. End is that of an earlier result for this point, or 0.
 	Epoch vtop.Epoch  `cbor:"6,keyasint,omitempty"`

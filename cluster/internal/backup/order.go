@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/limits"
+	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
@@ -33,7 +35,7 @@ type order struct {
 // result is the response.
 type result struct {
 	Segment archive.Object `cbor:"1,keyasint,omitempty"`
-	// Slices are all those up to the cut; new ones have no SealedAt. Epochs is the leader's table.
+	// Slices are all those up to the cut, or up to a failure; new ones have no SealedAt. Epochs is the leader's table.
 	Slices []archive.Object `cbor:"2,keyasint,omitempty"`
 	Epochs vtop.EpochTable  `cbor:"3,keyasint,omitempty"`
 	// Failure is the text of an error. Gone and Store say whether it is errGone or errStore.
@@ -49,7 +51,7 @@ type result struct {
 var (
 	// errGone means that retention or compaction has deleted records before they were uploaded.
 	errGone = errors.New("records were deleted during the backup")
-	// errStore matches an error of the store. It ends an attempt, while other errors concern only one range.
+	// errStore matches an error of the store. It concerns the attempt, while other errors concern only one range.
 	errStore    = errors.New("the store failed")
 	errNoLeader = errors.New("the range has no leader")
 )
@@ -67,8 +69,10 @@ type nodeError struct {
 
 func (e nodeError) Error() string { return fmt.Sprintf("node %s: %s", e.node, e.Failure) }
 
+// Is recognizes an outage by its text, because the result has no field for it.
 func (e nodeError) Is(target error) bool {
-	return target == errGone && e.Gone || target == errStore && e.Store
+	return target == errGone && e.Gone || target == errStore && e.Store ||
+		target == objstore.ErrUnavailable && e.Store && strings.Contains(e.Failure, target.Error())
 }
 
 // send gives an order to a node, which may be this one.
@@ -149,8 +153,8 @@ func (s *Service) obey(ctx context.Context, o *order) *result {
 	if err == nil {
 		return res
 	}
-	res = &result{Failure: err.Error(), End: res.End, Store: errors.Is(err, errStore) && ctx.Err() == nil,
-		OtherStore: o.Look && (!s.sawStore.Load() || errors.Is(err, errNotShared))}
+	res = &result{Failure: err.Error(), Slices: res.Slices, End: res.End,
+		Store: errors.Is(err, errStore) && ctx.Err() == nil, OtherStore: o.Look && (!s.sawStore.Load() || errors.Is(err, errNotShared))}
 	for _, cause := range []error{errGone, storage.ErrNoSegment, storage.ErrWrongRoot, storage.ErrCompacted,
 		vtop.ErrOffsetOutOfRange} {
 		res.Gone = res.Gone || errors.Is(err, cause)

@@ -83,13 +83,7 @@ func foreign(b fsm.Backups, keys []archive.PointKey) []archive.PointKey {
 	return slices.DeleteFunc(slices.Clone(keys), func(k archive.PointKey) bool { return known[k.ID] })
 }
 
-func setOf(lists ...[]uint64) map[uint64]bool {
-	set := map[uint64]bool{}
-	for _, id := range slices.Concat(lists...) {
-		set[id] = true
-	}
-	return set
-}
+func setOf(lists ...[]uint64) map[uint64]bool { return keySet(slices.Concat(lists...)) }
 
 // AwaitsClaim reports whether the store has points that the cluster does not know.
 func AwaitsClaim(b fsm.Backups) bool { return strings.HasPrefix(b.Stuck, errCopy.Error()) }

@@ -12,6 +12,8 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/phrase"
 )
 
 // ErrNoPurge marks the refusal of a purge.
@@ -35,15 +37,39 @@ func (s *Service) Purge(ctx context.Context, name string) (total Deleted, _ erro
 	if err != nil {
 		return total, err
 	}
+	var all deletion
 	for _, purge := range purges {
-		deleted, err := deleteWhere(ctx, s.Store, archive.SegmentsFolder(s.cluster())+"/"+purge.Topic.String(),
-			func(key string) bool { return dead(st, nil, []archive.Purge{purge}, key) })
-		if err != nil {
-			return total, fmt.Errorf("some objects are left, so purge again: %w", err)
-		}
-		total = Deleted{total.Objects + deleted.Objects, total.Bytes + deleted.Bytes}
+		d, err := s.deletePurged(ctx, st, purge)
+		all = deletion{Deleted{all.Objects + d.Objects, all.Bytes + d.Bytes}, append(all.left, d.left...),
+			cmp.Or(all.lock, d.lock), cmp.Or(all.failure, err, d.failure)}
 	}
-	return total, nil
+	switch {
+	case all.failure != nil:
+		return all.Deleted, fmt.Errorf("some objects are left, so purge again: %w", all.failure)
+	case all.lock != nil:
+		return all.Deleted, fmt.Errorf("the points no longer have %q, but the store keeps %s of it. vtop deletes the rest "+
+			"once the lock has ended: %w", name, phrase.Counted(len(all.left), "object"), all.lock)
+	}
+	return all.Deleted, nil
+}
+
+// deletePurged deletes the objects of a purged topic. It then lists them again, because a deletion has an empty answer,
+// which a proxy can give too.
+func (s *Service) deletePurged(ctx context.Context, st *fsm.State, purge archive.Purge) (deletion, error) {
+	folder, deleted := archive.SegmentsFolder(s.cluster())+"/"+purge.Topic.String(), map[string]bool{}
+	d, err := deleteWhere(ctx, s.Store, folder, func(key string) bool {
+		deleted[key] = dead(st, nil, []archive.Purge{purge}, key)
+		return deleted[key]
+	})
+	if err != nil || len(d.left) > 0 {
+		return d, err
+	}
+	err = s.Store.List(ctx, folder, func(e objstore.Entry) {
+		if deleted[e.Key] {
+			d.failure = fmt.Errorf("the store still lists %s after its deletion", e.Key)
+		}
+	})
+	return d, err
 }
 
 // writePurges stores purges, and then looks for restores again. A restore reads the purges after it has begun, so

@@ -36,14 +36,17 @@ type rangeBackup struct {
 	out *archive.Range
 	// end is the log end that the first try has found.
 	end vtop.Offset
+	// slices are those that a try may use again: of the last point, and then also those of earlier tries.
+	slices []archive.Object
 }
 
 // run fills out. If the range stays unavailable, that becomes a stale copy.
 func (b *rangeBackup) run(ctx context.Context) error {
 	var tried time.Duration
+	b.slices = b.stock.slices(b.rg.ID)
 	for view := b.st; ; {
 		began := time.Now()
-		err := b.try(ctx, view)
+		err := b.rideOut(ctx, func() error { return b.try(ctx, view) })
 		now := b.Machine.State()
 		current, exists := now.Range(b.rg.ID)
 		switch {
@@ -125,10 +128,12 @@ func (b *rangeBackup) try(ctx context.Context, view *fsm.State) error {
 	}
 	res, err := b.sendToLeader(ctx, &order{Range: b.rg.ID, Index: b.st.Index(), Anchor: b.anchor, Cut: &cutOrder{
 		From: max(b.rg.CatalogueEnd, seen.LogStart), Sealed: len(objects) > 0, Floor: b.rg.Floor, Due: b.out.Due,
-		Slices: b.stock.slices(b.rg.ID), Epoch: b.rg.LastEpoch, End: b.end,
+		Slices: b.slices, Epoch: b.rg.LastEpoch, End: b.end,
 	}})
 	if failed, ok := errors.AsType[nodeError](err); ok {
-		b.end = cmp.Or(failed.End, b.end)
+		if b.end = cmp.Or(failed.End, b.end); failed.Store && len(failed.Slices) > 0 {
+			b.slices = failed.Slices
+		}
 	}
 	if err != nil {
 		return err

@@ -24,6 +24,7 @@ type scheduler struct {
 	// swept is when the last sweep succeeded, and unswept counts the attempts since then.
 	swept   time.Time
 	unswept int
+	locked  lockedPoints
 }
 
 func (s *scheduler) run(ctx context.Context) {
@@ -127,7 +128,7 @@ func (s *scheduler) tidy(ctx context.Context, finished bool) {
 	}
 	points, err := listOwnPoints(ctx, s.Store, st)
 	if err == nil && due {
-		err = sweep{s.Config, st, points}.run(ctx)
+		err = sweep{s.Config, st, points, &s.locked}.run(ctx)
 	} else if err == nil {
 		err = checkComplete(b, s.cluster(), points)
 	}

@@ -2,7 +2,8 @@
 // package archive the format.
 //
 // The Raft leader decides when (schedule.go), takes the points (attempt.go), and deletes what has expired (sweep.go).
-// On its orders (order.go), the leader of each range uploads segments (upload.go) and slices (slice.go).
+// On its orders (order.go), the leader of each range uploads segments (upload.go) and slices (slice.go). A point waits
+// for a store that is unavailable (outage.go), and a sweep spares the points that the store has locked (locked.go).
 package backup
 
 import (

@@ -147,7 +147,9 @@ func (c *slicer) upload(ctx context.Context, data []byte) error {
 	if slice.End > c.order.Cut.From { // below the log start, only the producer state is needed
 		slice, err = c.write(ctx, c.order, slice, archive.Header{Manifest: m, Before: c.before}, bytes.NewReader(data))
 	}
-	c.chain, c.next, c.before = append(c.chain, slice), m.End, m.Producers
+	if err == nil {
+		c.chain, c.next, c.before = append(c.chain, slice), m.End, m.Producers
+	}
 	return err
 }
 

@@ -4,19 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
-	"sync"
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/internal/objstore"
-	"github.com/vtop-log/vtop/internal/parallel"
-)
-
-const (
-	deletesInFlight = 32
-	// maxFailedDeletes end a sweep. Fewer don't, so that one locked object does not keep all others.
-	maxFailedDeletes = 100
 )
 
 // dead is the one rule that deletes segments and slices. referenced has the objects of the kept points and of the
@@ -41,12 +35,13 @@ func awaitsPoint(st *fsm.State, key archive.ObjectKey) bool {
 	return ok && seg.Root == key.Root
 }
 
-// sweep deletes the expired points, and then every dead object.
+// sweep deletes the expired points, and then every dead object. A point that cannot be deleted keeps its objects.
 type sweep struct {
 	*Config
 	// st has no open point. points are those that the store has listed after st, and all are the cluster's own.
 	st     *fsm.State
 	points []archive.PointKey
+	locked *lockedPoints
 }
 
 func (s sweep) run(ctx context.Context) error {
@@ -56,25 +51,40 @@ func (s sweep) run(ctx context.Context) error {
 	}
 	gone := s.expiredIn(s.st, clock.Now)
 	referenced, err := s.referenced(ctx, gone)
-	if err == nil {
-		err = s.deletePoints(ctx, gone)
+	if err != nil {
+		return err
 	}
+	points, left, err := s.deletePoints(ctx, gone)
 	if err != nil {
 		return err
 	}
 	purges, err := archive.ListPurges(ctx, s.Store, s.cluster())
+	if err == nil {
+		err = s.locked.addObjects(ctx, s.Store, left, purges, referenced)
+	}
 	if err == nil {
 		err = s.addBorrowed(ctx, referenced)
 	}
 	if err != nil {
 		return err
 	}
-	deleted, err := deleteWhere(ctx, s.Store, archive.SegmentsFolder(s.cluster()),
+	objects, err := deleteWhere(ctx, s.Store, archive.SegmentsFolder(s.cluster()),
 		func(name string) bool { return dead(s.st, referenced, purges, name) })
-	if len(gone)+deleted.Objects > 0 && err == nil {
-		s.Log.Info("deleted expired backups", "points", len(gone), "objects", deleted.Objects, "bytes", deleted.Bytes)
+	if points.Objects+objects.Objects > 0 {
+		s.Log.Info("deleted expired backups", "points", points.Objects, "objects", objects.Objects, "bytes", objects.Bytes,
+			"points_left", len(left))
 	}
-	return cmp.Or(err, s.forgetPurges(ctx), s.deleteOldProbes(ctx, clock.Now))
+	return cmp.Or(points.failure, err, objects.failure, s.forgetPurges(ctx), s.deleteOldProbes(ctx, clock.Now),
+		checkLockedPoints(len(left)))
+}
+
+// checkLockedPoints warns before the metadata forgets expired points. It would take those for the points of a copy.
+func checkLockedPoints(count int) error {
+	if count < limits.ExpiredPoints*9/10 {
+		return nil
+	}
+	return fmt.Errorf("the bucket has locked %d expired points, and from %d on nothing is deleted: raise "+
+		"--backup-interval, or shorten the lock", count, limits.ExpiredPoints)
 }
 
 // addBorrowed adds the tiers, and what a running restore may add to them. A restore can have begun from a point just
@@ -97,22 +107,46 @@ func (s sweep) addBorrowed(ctx context.Context, referenced archive.Inventory) er
 	return err
 }
 
-// deletePoints lets points expire, and then deletes them and all other points that are not kept.
-func (s sweep) deletePoints(ctx context.Context, gone []uint64) error {
-	b := s.st.Backups()
+// deletePoints lets points expire, and then deletes them and all other points that are not kept. It returns those that
+// the store may still have.
+func (s sweep) deletePoints(ctx context.Context, gone []uint64) (d deletion, left []archive.PointKey, err error) {
+	b, job := s.st.Backups(), s.st.Restore()
 	if len(gone) > 0 {
 		if err := s.propose(ctx, &fsm.UpdatePoints{Expire: gone, Stuck: b.Stuck}); err != nil {
-			return err
+			return d, nil, err
 		}
 	}
 	discarded := setOf(gone, b.Expired, b.Abandoned)
-	_, err := deleteWhere(ctx, s.Store, archive.PointsFolder(s.cluster()), func(name string) bool {
+	if d, err = deleteWhere(ctx, s.Store, archive.PointsFolder(s.cluster()), func(name string) bool {
 		key, ours := archive.ParsePointKey(name)
-		return ours && discarded[key.ID]
-	})
-	for _, deleted := range [][]uint64{gone, b.Expired} {
-		if err == nil && len(deleted) > 0 {
-			err = s.propose(ctx, &fsm.UpdatePoints{Forget: deleted, Stuck: b.Stuck})
+		return ours && discarded[key.ID] && !(job.Running() && job.Point.ID == key.ID)
+	}); err != nil {
+		return d, nil, err
+	}
+	// A deletion has an empty answer, which a proxy can give too. Only a list proves it.
+	if left, err = archive.ListPoints(ctx, s.Store, s.cluster()); err != nil {
+		return d, nil, err
+	} else if len(left) == 0 && len(b.Points) > len(gone) {
+		return d, nil, errOtherStore
+	}
+	for _, name := range d.left {
+		key, _ := archive.ParsePointKey(name) // it has matched above
+		left = append(left, key)
+	}
+	left = slices.DeleteFunc(slices.Collect(maps.Keys(keySet(left))), func(k archive.PointKey) bool { return !discarded[k.ID] })
+	slices.SortFunc(left, archive.ByTime)
+	return d, left, s.forgetPoints(ctx, left, gone, b.Expired)
+}
+
+// forgetPoints removes lists of expired points from the metadata, except those that are left.
+func (s sweep) forgetPoints(ctx context.Context, left []archive.PointKey, lists ...[]uint64) (err error) {
+	stays := map[uint64]bool{}
+	for _, key := range left {
+		stays[key.ID] = true
+	}
+	for _, ids := range lists {
+		if ids = slices.DeleteFunc(slices.Clone(ids), func(id uint64) bool { return stays[id] }); err == nil && len(ids) > 0 {
+			err = s.propose(ctx, &fsm.UpdatePoints{Forget: ids, Stuck: s.st.Backups().Stuck})
 		}
 	}
 	return err
@@ -131,54 +165,24 @@ func (s sweep) referenced(ctx context.Context, gone []uint64) (archive.Inventory
 		} else if err != nil {
 			return nil, err
 		}
-		for key, o := range p.Objects() {
-			objects.Add(objstore.Entry{Key: key, Size: o.Size})
-		}
-		addTiered(objects, p.Cluster, p.Tiered())
+		addPoint(objects, p)
 	}
 	return objects, nil
 }
 
+func addPoint(objects archive.Inventory, p *archive.Point) {
+	for key, o := range p.Objects() {
+		objects.Add(objstore.Entry{Key: key, Size: o.Size})
+	}
+	addTiered(objects, p.Cluster, p.Tiered())
+}
+
 // forgetPurges deletes the purges that apply to no point in the store.
 func (s sweep) forgetPurges(ctx context.Context) error {
-	_, err := deleteWhere(ctx, s.Store, archive.PurgesFolder(s.cluster()), func(name string) bool {
+	d, err := deleteWhere(ctx, s.Store, archive.PurgesFolder(s.cluster()), func(name string) bool {
 		purge, ours := archive.ParsePurge(name)
 		return ours && purge.Index <= s.st.Index() &&
 			!slices.ContainsFunc(s.points, func(k archive.PointKey) bool { return k.Index <= purge.Index })
 	})
-	return err
-}
-
-// Deleted counts objects.
-type Deleted struct {
-	Objects int
-	Bytes   int64
-}
-
-// deleteWhere lists a folder, and then deletes the objects that match.
-func deleteWhere(ctx context.Context, store objstore.Store, folder string,
-	match func(key string) bool) (total Deleted, failure error) {
-	var keys []string
-	if err := store.List(ctx, folder, func(e objstore.Entry) {
-		if match(e.Key) {
-			keys, total = append(keys, e.Key), Deleted{total.Objects + 1, total.Bytes + e.Size}
-		}
-	}); err != nil {
-		return total, err
-	}
-	var mu sync.Mutex
-	failures := 0
-	err := parallel.Each(ctx, keys, deletesInFlight, func(ctx context.Context, key string) error {
-		err := store.Delete(ctx, key)
-		mu.Lock()
-		defer mu.Unlock()
-		if err != nil {
-			failure, failures = cmp.Or(failure, err), failures+1
-		}
-		if failures < maxFailedDeletes {
-			return nil
-		}
-		return failure
-	})
-	return total, cmp.Or(failure, err)
+	return cmp.Or(err, d.failure)
 }

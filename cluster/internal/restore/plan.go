@@ -231,7 +231,11 @@ func (p *planner) isOtherHistory() bool {
 
 // noteUnknownPoint warns that the last point with the cluster's id need not be the cluster's.
 func (p *planner) noteUnknownPoint() {
-	if b := p.st.Backups(); p.point.Cluster == p.st.Cluster().ID && !b.Keeps(p.point.ID) && b.Open.ID != p.point.ID {
+	switch b := p.st.Backups(); {
+	case p.point.Cluster != p.st.Cluster().ID || b.Keeps(p.point.ID) || b.Open.ID == p.point.ID:
+	case slices.Contains(b.Expired, p.point.ID):
+		p.notef("the point has expired, but the store still has it")
+	default:
 		p.notef("the point has this cluster's id, but is not in its list: it may be of a copy, or from before a recovery")
 	}
 }

@@ -80,7 +80,9 @@ func (s *search) checkTime() error {
 func (s *search) findPoint(ctx context.Context) (err error) {
 	var key archive.PointKey
 	if key, s.all, err = choose(s.keys, s.st.Cluster().ID, s.req); err == nil {
-		if s.point, err = archive.ReadPoint(ctx, s.store, key); err != nil {
+		if s.point, err = archive.ReadPoint(ctx, s.store, key); errors.Is(err, objstore.ErrUnavailable) {
+			return refusef("node %s cannot read the store: %w", s.Self, err)
+		} else if err != nil {
 			err = refusef("%w. To take another point, use --at or --point", err)
 		}
 	}
@@ -159,7 +161,22 @@ func (s *search) addTopics(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return s.checkExpired()
+}
+
+// checkExpired refuses early what FinishRestore would refuse after the download: tiered records of an expired point of
+// this cluster. A bucket with a lock has many such points.
+func (s *search) checkExpired() error {
+	b := s.st.Backups()
+	tiered := func(t *archive.Topic) bool {
+		return slices.ContainsFunc(t.Ranges, func(r archive.Range) bool { return len(r.Tier) > 0 })
+	}
+	if s.point.Cluster != s.st.Cluster().ID || s.out.Store != s.URL || !slices.Contains(b.Expired, s.point.ID) ||
+		!slices.ContainsFunc(s.topics, tiered) {
+		return nil
+	}
+	return refusef("the point %s has expired, so its tiered records may be deleted while this cluster reads them. Restore "+
+		"it into a new cluster, or give --point one of those in vtopctl backup list", s.point.Key().Name())
 }
 
 // read returns a point that the restore can do without, or nil.

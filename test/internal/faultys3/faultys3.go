@@ -111,12 +111,19 @@ func Refuse(status int, code string) Fault {
 
 // On limits a fault to the requests that match a regular expression, such as "PUT .*/points/".
 func On(pattern string, f Fault) Fault {
-	re := regexp.MustCompile(pattern)
+	matches := matcher(pattern)
 	return func(w http.ResponseWriter, r *http.Request, s3 http.Handler) {
-		if re.MatchString(r.Method + " " + r.URL.Path + r.URL.Query().Get("prefix")) {
+		if matches(r) {
 			f(w, r, s3)
 		} else {
 			s3.ServeHTTP(w, r)
 		}
+	}
+}
+
+func matcher(pattern string) func(*http.Request) bool {
+	re := regexp.MustCompile(pattern)
+	return func(r *http.Request) bool {
+		return re.MatchString(r.Method + " " + r.URL.Path + r.URL.Query().Get("prefix"))
 	}
 }

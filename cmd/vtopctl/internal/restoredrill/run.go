@@ -37,6 +37,8 @@ type Config struct {
 	Vtopd                string
 	Nodes                int
 	Credentials, KeyFile string
+	// Identity is the value of --store-identity.
+	Identity bool
 	// Dir gets the scratch cluster's directory, which is removed unless Keep is set. Empty means the temporary directory.
 	Dir  string
 	Keep bool

@@ -84,6 +84,9 @@ func (s *scratch) startNode(ctx context.Context, cfg Config, name string, addres
 	if cfg.Credentials != "" {
 		cmd.Args = append(cmd.Args, "--store-credentials", cfg.Credentials)
 	}
+	if cfg.Identity {
+		cmd.Args = append(cmd.Args, "--store-identity")
+	}
 	if cfg.KeyFile != "" {
 		cmd.Args = append(cmd.Args, "--backup-key-file", cfg.KeyFile)
 	}

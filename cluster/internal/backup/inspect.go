@@ -1,0 +1,75 @@
+package backup
+
+import (
+	"context"
+	"slices"
+
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// inspect adds what this node finds out about the store itself. It writes the object shared, and reports whether that
+// has succeeded.
+func (s *Service) inspect(ctx context.Context, shared string, out *adminapi.StoreCheck) (wrote bool) {
+	var disagreement error
+	written, sampled, rules := &objstore.Inspection{Store: s.Store}, &objstore.Inspection{Store: s.Store},
+		&objstore.Inspection{Store: s.Store}
+	steps := []struct {
+		checks string
+		run    func(context.Context) error
+	}{
+		{"that all nodes have the same store",
+			func(ctx context.Context) error { return written.Put(ctx, shared, []byte(shared)) }},
+		{"that the store has this cluster's points, and no others",
+			func(ctx context.Context) (err error) { _, _, disagreement, err = s.listBetween(ctx); return err }},
+		{"whether the objects of the last point expire", func(ctx context.Context) error { return s.sample(ctx, sampled) }},
+		{"lifecycle rules that archive objects, or that delete them without announcing it. Allow " +
+			"s3:GetLifecycleConfiguration, or look at the rules yourself",
+			func(ctx context.Context) error { return rules.ReadRules(ctx, s.cluster().String()) }},
+	}
+	errs := make([]error, len(steps))
+	parallel.For(len(steps), len(steps), func(i int) { errs[i] = limited(ctx, steps[i].run) })
+	for i, err := range errs {
+		if err != nil {
+			out.Unchecked = append(out.Unchecked, steps[i].checks+": "+textOf(err))
+		}
+	}
+	out.Disagreement, out.Unchecked = textOf(disagreement), append(out.Unchecked, rules.Unchecked...)
+	out.ExpiringRules = slices.Compact(slices.Sorted(slices.Values(
+		slices.Concat(written.ExpiringRules, sampled.ExpiringRules, rules.ExpiringRules))))
+	if written.KeepsVersions {
+		out.Notes = append(out.Notes, "the bucket keeps old versions, so expired and purged records stay in it until a "+
+			"lifecycle rule deletes noncurrent versions")
+	}
+	return errs[0] == nil
+}
+
+// sample looks at the last point, and at its largest object.
+func (s *Service) sample(ctx context.Context, in *objstore.Inspection) error {
+	b := s.Machine.State().Backups()
+	if !b.Keeps(b.Last.ID) {
+		return nil
+	}
+	key := archive.KeyOf(s.cluster(), b.Last)
+	p, err := archive.ReadPoint(ctx, s.Store, key)
+	if err != nil {
+		return err
+	}
+	var largest objstore.Entry
+	for name, o := range p.Objects() {
+		if o.Size > largest.Size {
+			largest = objstore.Entry{Key: name, Size: o.Size}
+		}
+	}
+	for seg := range p.Tiered() {
+		if seg.Size > largest.Size && len(seg.Lenders) == 0 {
+			largest = objstore.Entry{Key: archive.Places(p.Cluster, seg)[0].Key, Size: seg.Size}
+		}
+	}
+	if err := in.Sample(ctx, key.String()); err != nil || largest.Key == "" {
+		return err
+	}
+	return in.Sample(ctx, largest.Key)
+}

@@ -1,0 +1,88 @@
+package backup
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/parallel"
+)
+
+// lockedReads is the number of locked points that are read at the same time.
+const lockedReads = 8
+
+// lockedPoints knows the objects of the expired points that the store has refused to delete. A lock defeats thinning,
+// so there can be thousands. Each is therefore read only once, and not by every sweep. The zero value knows none.
+type lockedPoints struct {
+	read map[archive.PointKey]bool
+	// purges were in the store when the points were read.
+	purges map[archive.Purge]bool
+	// lifetimes has the times of the first and the last point that refer to an object.
+	lifetimes map[archive.KeyHash]lifetime
+}
+
+type lifetime struct{ first, last int64 }
+
+// addObjects adds the objects of some points to referenced, and forgets all other points.
+func (l *lockedPoints) addObjects(ctx context.Context, store objstore.Store, points []archive.PointKey,
+	purges []archive.Purge, referenced archive.Inventory) error {
+	if present := keySet(purges); l.read == nil || len(points) == 0 || !maps.Equal(present, l.purges) {
+		*l = lockedPoints{map[archive.PointKey]bool{}, present, map[archive.KeyHash]lifetime{}}
+	}
+	locked := keySet(points)
+	maps.DeleteFunc(l.read, func(key archive.PointKey, _ bool) bool { return !locked[key] })
+	if err := l.readNew(ctx, store, points); err != nil {
+		return err
+	}
+	var times []int64
+	for key := range l.read {
+		times = append(times, key.At)
+	}
+	slices.Sort(times)
+	for object, life := range l.lifetimes {
+		if i, _ := slices.BinarySearch(times, life.first); i < len(times) && times[i] <= life.last {
+			referenced[object] = 0 // a sweep needs no size
+		} else {
+			delete(l.lifetimes, object)
+		}
+	}
+	return nil
+}
+
+// readNew skips a damaged point, which can neither be restored nor be deleted.
+func (l *lockedPoints) readNew(ctx context.Context, store objstore.Store, points []archive.PointKey) error {
+	var mu sync.Mutex
+	unread := slices.DeleteFunc(slices.Clone(points), func(key archive.PointKey) bool { return l.read[key] })
+	return parallel.Each(ctx, unread, lockedReads, func(ctx context.Context, key archive.PointKey) error {
+		p, err := archive.ReadPoint(ctx, store, key)
+		if archive.Lost(err) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		objects := archive.Inventory{}
+		addPoint(objects, p)
+		mu.Lock()
+		defer mu.Unlock()
+		for object := range objects {
+			life, known := l.lifetimes[object]
+			if !known {
+				life = lifetime{key.At, key.At}
+			}
+			l.lifetimes[object] = lifetime{min(life.first, key.At), max(life.last, key.At)}
+		}
+		l.read[key] = true
+		return nil
+	})
+}
+
+func keySet[T comparable](items []T) map[T]bool {
+	set := make(map[T]bool, len(items))
+	for _, item := range items {
+		set[item] = true
+	}
+	return set
+}

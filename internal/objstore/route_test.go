@@ -1,0 +1,102 @@
+package objstore
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+)
+
+func signedRegion(r *http.Request) string {
+	return strings.Split(r.Header.Get("Authorization"), "/")[2]
+}
+
+// These stores have their bucket in one region. The answers are those that S3 and MinIO document.
+func likeAWS(region string) func(*http.Request) (*http.Response, error) {
+	return func(r *http.Request) (*http.Response, error) {
+		if signedRegion(r) == region {
+			return nil, nil
+		}
+		return refuse(301, "PermanentRedirect", "use another endpoint", "X-Amz-Bucket-Region", region), nil
+	}
+}
+
+func likeMinIO(region string) func(*http.Request) (*http.Response, error) {
+	return func(r *http.Request) (*http.Response, error) {
+		if signedRegion(r) == region {
+			return nil, nil
+		}
+		return reply(400, "<Error><Code>AuthorizationHeaderMalformed</Code><Region>"+region+"</Region></Error>"), nil
+	}
+}
+
+func withoutHint(region string) func(*http.Request) (*http.Response, error) {
+	return func(r *http.Request) (*http.Response, error) {
+		if signedRegion(r) == region {
+			return nil, nil
+		}
+		return refuse(403, "SignatureDoesNotMatch", "signed for "+signedRegion(r)), nil
+	}
+}
+
+// reachable is a network in which only the hosts with a text can be reached.
+func reachable(part string, otherwise error) func(*http.Request) (*http.Response, error) {
+	return func(r *http.Request) (*http.Response, error) {
+		if strings.Contains(r.URL.Host, part) {
+			return nil, nil
+		}
+		return nil, otherwise
+	}
+}
+
+func TestRouter_FindsTheBucket(t *testing.T) {
+	const own, aws = "s3://backups?endpoint=https://s3.test", "backups.s3.%[1]s.amazonaws.com %[1]s"
+	ireland, virginia := fmt.Sprintf(aws, "eu-west-1"), fmt.Sprintf(aws, "us-east-1")
+	for name, c := range map[string]struct {
+		url       string
+		variables []string
+		store     func(*http.Request) (*http.Response, error)
+		// want has the host and the region of each request, for two writes; or a part of the error.
+		want []string
+	}{
+		"AWS_REGION": {"s3://backups", []string{"AWS_REGION", "eu-west-1"}, likeAWS("eu-west-1"), []string{ireland, ireland}},
+		"AWS_DEFAULT_REGION": {own, []string{"AWS_DEFAULT_REGION", ` "eu-west-1"`}, withoutHint("eu-west-1"),
+			[]string{"s3.test eu-west-1", "s3.test eu-west-1"}},
+		"the URL wins": {"s3://backups?region=eu-west-1", []string{"AWS_REGION", "us-west-2"}, likeAWS("eu-west-1"),
+			[]string{ireland, ireland}},
+		"the endpoint names it": {"s3://backups?endpoint=s3.eu-west-1.amazonaws.com", []string{"AWS_REGION", "us-west-2"},
+			likeAWS("eu-west-1"), []string{ireland, ireland}},
+		"AWS names it":   {"s3://backups", nil, likeAWS("eu-west-1"), []string{virginia, ireland, ireland}},
+		"MinIO names it": {own, nil, likeMinIO("home"), []string{"s3.test us-east-1", "s3.test home", "s3.test home"}},
+		"an existing node at AWS": {"s3://backups", []string{"AWS_REGION", "eu-west-1"}, likeAWS("us-east-1"),
+			[]string{ireland, virginia, virginia}},
+		"an existing node behind a firewall": {"s3://backups", []string{"AWS_REGION", "eu-west-1"},
+			reachable("us-east-1", syscall.ECONNREFUSED), []string{ireland, virginia, virginia}},
+		"an existing node with another store": {own, []string{"AWS_REGION", "eu-west-1"}, withoutHint("us-east-1"),
+			[]string{"s3.test eu-west-1", "s3.test us-east-1", "s3.test us-east-1"}},
+		"no variable names an endpoint": {"s3://backups", []string{"AWS_ENDPOINT_URL", "https://s3.test"},
+			reachable("s3.test", errors.New("no route")), []string{"no route. vtop ignores AWS_ENDPOINT_URL"}},
+		"only IPv6": {"s3://backups", nil, reachable("dualstack", syscall.ENETUNREACH), []string{virginia,
+			"backups.s3.dualstack.us-east-1.amazonaws.com us-east-1", "backups.s3.dualstack.us-east-1.amazonaws.com us-east-1"}},
+		"a wrong region in the URL": {"s3://backups?region=us-west-2", nil, likeAWS("eu-west-1"),
+			[]string{"Set region=eu-west-1 in the store's URL"}},
+		"no region works": {own, []string{"AWS_REGION", "eu-west-1"}, withoutHint("other"), []string{"signed for eu-west-1"}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, n := inMemory(t, c.url, Options{Variable: variables(c.variables...)})
+			var sent []string
+			n.fault = func(r *http.Request) (*http.Response, error) {
+				sent = append(sent, r.URL.Host+" "+signedRegion(r))
+				return c.store(r)
+			}
+			err := errors.Join(put(t, s, "a", "x"), put(t, s, "b", "x"))
+			if len(c.want) == 1 && !strings.Contains(fmt.Sprint(err), c.want[0]) ||
+				len(c.want) > 1 && (err != nil || fmt.Sprint(sent) != fmt.Sprint(c.want)) {
+				t.Errorf("%s: the requests %q give %v, want %q", name, sent, err, c.want)
+			}
+		})
+	}
+}

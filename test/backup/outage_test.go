@@ -1,0 +1,98 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/test/internal/faultys3"
+)
+
+// The outage begins at one step of the point, and lasts until the status has it.
+func TestOutage_APointKeepsItsSlices(t *testing.T) {
+	for name, step := range map[string]string{"the second slice": "PUT .*/0*1-.*-slice", "the list": "GET .*/segments/$",
+		"the point": "PUT .*/points/", "reading it back": "GET .*/points/."} {
+		t.Run(name, func(t *testing.T) {
+			n, s3, s := startOnFaultyS3(t, rarely)
+			r := n.create("orders", "max.message.bytes=32MiB")
+			n.backUp()
+			n.write(r, "a"+strings.Repeat(" ", 17<<20), "b")
+			outage := faultys3.From(step, time.Hour, faultys3.NoBackend, faultys3.None)
+			s3.Inject(func(w http.ResponseWriter, r *http.Request, s3 http.Handler) {
+				if n.State().Backups().Open.ID == 0 {
+					s3.ServeHTTP(w, r)
+				} else {
+					outage(w, r, s3)
+				}
+			})
+			result := n.request()
+			open := n.await("the outage", func(b fsm.Backups) bool { return strings.Contains(b.Failure, "HTTP 404") }).Open
+			s3.Inject(faultys3.None)
+			if failure := result(); failure != "" || n.State().Backups().Last.ID != open.ID || len(s.keys("-slice")) != 2 {
+				t.Errorf("the point %x ends with %q, and the slices are %q", open.ID, failure, s.keys("-slice"))
+			}
+			s.wantValues("orders", "a b")
+		})
+	}
+}
+
+func TestPurge_BelievesOnlyAList(t *testing.T) {
+	n, s3, s := startOnFaultyS3(t, rarely)
+	r := n.create("orders")
+	n.write(r, "private")
+	n.backUp()
+	must(0, n.DeleteTopic(t.Context(), r.Topic))
+	for _, fault := range []faultys3.Fault{faultys3.NoBackend,
+		func(w http.ResponseWriter, _ *http.Request, _ http.Handler) { w.WriteHeader(http.StatusNoContent) }} {
+		s3.Inject(faultys3.On("DELETE ", fault))
+		_, err := n.Backups(inside.Key{}).Purge(t.Context(), "orders")
+		contains(t, fmt.Sprint(err), "purge again")
+	}
+	s3.Inject(faultys3.None)
+	if deleted := must(n.Backups(inside.Key{}).Purge(t.Context(), "orders")); deleted.Objects != 1 || len(s.keys("/segments/")) > 0 {
+		t.Errorf("deleted %+v, and left %q", deleted, s.keys("/segments/"))
+	}
+}
+
+// unmounting is a store that looks empty during some of its reads, as a mount point without its volume does.
+type unmounting struct {
+	objstore.Store
+	reads       *atomic.Int32
+	first, last int32
+}
+
+func (u unmounting) Get(ctx context.Context, key string, offset, limit int64) (io.ReadCloser, error) {
+	if n := u.reads.Add(1); n >= u.first && n <= u.last {
+		return nil, objstore.ErrNotFound
+	}
+	return u.Store.Get(ctx, key, offset, limit)
+}
+
+func TestVerify_NeverPassesOverADamagedPoint(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, t.TempDir(), 0)
+	n := startNode(t, s, rarely)
+	n.write(n.create("orders"), "a")
+	n.backUp()
+	key := s.keys("-slice")[0]
+	s.put(key, withLastByteChanged(s.bytes(key)))
+	points := s.points()
+	for first := range int32(2*len(points) + 2) {
+		for length := range int32(3) {
+			v, err := archive.Verify(t.Context(), unmounting{s, new(atomic.Int32), first, first + length}, points[len(points)-1:],
+				true, func(_, _ int64) {})
+			if err == nil && len(v.Broken) == 0 {
+				t.Errorf("without the reads %d to %d, the verdict is %+v", first, first+length, v)
+			}
+		}
+	}
+}
