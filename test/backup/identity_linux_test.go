@@ -1,0 +1,171 @@
+//go:build cluster
+
+package backup
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/faultys3"
+)
+
+const isolatedVariable = "TEST_HAS_ONLY_LOOPBACK"
+
+// isolate runs the test again in a network namespace that has only loopback, and reports whether this is that run. The
+// library falls back to the metadata address of the cloud, which a test must never reach.
+func isolate(t *testing.T) bool {
+	if os.Getenv(isolatedVariable) != "" {
+		for _, link := range must(net.Interfaces()) {
+			if link.Flags&net.FlagUp != 0 {
+				t.Fatalf("the namespace is not new: %s is up", link.Name)
+			}
+		}
+		socket, loopback := must(unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)), must(unix.NewIfreq("lo"))
+		defer unix.Close(socket)
+		loopback.SetUint16(unix.IFF_UP)
+		must(0, unix.IoctlIfreq(socket, unix.SIOCSIFFLAGS, loopback))
+		return true
+	}
+	cmd := exec.CommandContext(t.Context(), must(os.Executable()), "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=10m")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+	if uid := os.Getuid(); uid != 0 {
+		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
+		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{HostID: uid, Size: 1}}
+		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}}
+	}
+	for _, variable := range os.Environ() {
+		if !strings.HasPrefix(variable, "AWS_") {
+			cmd.Env = append(cmd.Env, variable)
+		}
+	}
+	cmd.Env = append(cmd.Env, isolatedVariable+"=1")
+	switch out, err := cmd.CombinedOutput(); {
+	case cmd.ProcessState == nil:
+		t.Skipf("cannot create a network namespace: %v", err)
+	case err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()+" "):
+		t.Errorf("%v:\n%s", err, out)
+	}
+	return false
+}
+
+// identityService plays STS, the agent of a container and the metadata service of EC2.
+type identityService struct {
+	mu sync.Mutex
+	// expiry has the session tokens that it has issued.
+	expiry map[string]time.Time
+	hangs  bool
+}
+
+const proof, keyLifetime = "proof-of-the-pod", 6 * time.Second
+
+func (s *identityService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	const roles = "/latest/meta-data/iam/security-credentials/"
+	s.mu.Lock()
+	hangs := s.hangs
+	s.mu.Unlock()
+	hasProof := r.Header.Get("Authorization") == proof || r.Header.Get("X-Aws-Ec2-Metadata-Token") == proof ||
+		r.FormValue("WebIdentityToken") == proof
+	switch {
+	case hangs:
+		faultys3.Hang(w, r, nil)
+	case r.Method == http.MethodPut && r.URL.Path == "/latest/api/token":
+		_, _ = io.WriteString(w, proof)
+	case !hasProof:
+		w.WriteHeader(http.StatusUnauthorized)
+	case r.URL.Path == roles:
+		_, _ = io.WriteString(w, "vtop")
+	case r.Method == http.MethodPost:
+		s.issue(w, `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/">`+
+			"<AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>id</AccessKeyId><SecretAccessKey>%s</SecretAccessKey>"+
+			"<SessionToken>%s</SessionToken><Expiration>%s</Expiration></Credentials></AssumeRoleWithWebIdentityResult>"+
+			"</AssumeRoleWithWebIdentityResponse>")
+	default:
+		s.issue(w, `{"Code": "Success", "AccessKeyId": "id", "SecretAccessKey": %q, "Token": %q, "Expiration": %q}`)
+	}
+}
+
+func (s *identityService) issue(w io.Writer, format string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	token := fmt.Sprint("session-", len(s.expiry))
+	s.expiry[token] = time.Now().Add(keyLifetime)
+	fmt.Fprintf(w, format, keySecret, token, s.expiry[token].UTC().Format(time.RFC3339Nano))
+}
+
+// guard is the fault of a store that accepts only the service's keys, until they expire.
+func (s *identityService) guard(w http.ResponseWriter, r *http.Request, s3 http.Handler) {
+	s.mu.Lock()
+	valid := time.Now().Before(s.expiry[r.Header.Get("X-Amz-Security-Token")])
+	s.mu.Unlock()
+	if valid {
+		s3.ServeHTTP(w, r)
+	} else {
+		faultys3.Refuse(http.StatusBadRequest, "ExpiredToken")(w, r, s3)
+	}
+}
+
+func (s *identityService) issued() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.expiry)
+}
+
+func (s *identityService) hang(hangs bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hangs = hangs
+}
+
+func TestIdentity_OfPodsAndInstances(t *testing.T) {
+	if !isolate(t) {
+		return
+	}
+	file := privateFile(t, proof)
+	for name, variables := range map[string][]string{
+		"IRSA":         {"AWS_ENDPOINT_URL_STS=URL", "AWS_WEB_IDENTITY_TOKEN_FILE=" + file, "AWS_ROLE_ARN=arn:aws:iam::1:role/vtop"},
+		"Pod Identity": {"AWS_CONTAINER_CREDENTIALS_FULL_URI=URL/v1/credentials", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=" + file},
+		"ECS":          {"AWS_CONTAINER_CREDENTIALS_FULL_URI=URL/task", "AWS_CONTAINER_AUTHORIZATION_TOKEN=" + proof},
+		"EC2":          {"AWS_EC2_METADATA_SERVICE_ENDPOINT=URL/"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			service, s3 := &identityService{expiry: map[string]time.Time{}, hangs: true}, faultys3.Start(t)
+			server := httptest.NewServer(service)
+			t.Cleanup(server.Close)
+			s3.Inject(service.guard)
+			for _, variable := range variables {
+				name, value, _ := strings.Cut(variable, "=")
+				t.Setenv(name, strings.Replace(value, "URL", server.URL, 1))
+			}
+			c := harness.Start(t, harness.Options{Nodes: 1, Flags: []string{"--store", s3.URL, "--store-identity", "--backup-interval", "1s"}})
+			createTopic(c, "orders", 1)
+			produce(c, "orders", "a")
+			contains(t, ctl(c, 1, "store", "check"), "--store-identity gets no keys")
+
+			service.hang(false)
+			began := time.Now()
+			c.Eventually(limit, "two renewals", func() error { return unless(service.issued() >= 3, "too few keys") })
+			ctl(c, 0, "backup", "now")
+			if most := int(time.Since(began)/time.Second) + 1; service.issued() > most {
+				t.Errorf("%d keys were issued, want at most one for each second", service.issued())
+			}
+			ctl(c, 0, "drill", "restore", "--store-identity")
+			contains(t, ctl(c, 2, "backup", "verify"), "a bucket needs credentials", "--store-identity")
+			if log := c.Nodes[0].Log(); strings.Contains(log, keySecret) || strings.Contains(log, "session-") {
+				t.Errorf("the log has a secret:\n%s", log)
+			}
+		})
+	}
+}
