@@ -31,7 +31,8 @@ func (f *storeFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.cluster, "cluster", "", "with --from: only the points of the cluster with this id")
 	cmd.Flags().Var(input.PathFlag(&f.credentials), "store-credentials",
 		"file with the bucket's keys, as for vtopd (default: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY)")
-	cmd.Flags().BoolVar(&f.identity, "store-identity", false, "get the bucket's keys from the role of this pod or instance")
+	cmd.Flags().BoolVar(&f.identity, "store-identity", false,
+		"get the bucket's keys from the role of this pod or instance")
 }
 
 // given reports whether the command reads a store without asking a cluster.

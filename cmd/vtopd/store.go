@@ -30,7 +30,8 @@ func bindStoreFlags(f *pflag.FlagSet, c *config) {
 		"get the bucket's keys from the role of this pod, task or instance: IRSA, Pod Identity, ECS or EC2")
 	f.Var(input.TextFlag(&c.store.encryption), "store-encryption",
 		"encryption to request for new objects: AES256, aws:kms or aws:kms:dsse (default: that of the bucket)")
-	f.Var(input.TextFlag(&c.store.kmsKey), "store-kms-key", "ARN of the key for aws:kms (default: the one that AWS manages)")
+	f.Var(input.TextFlag(&c.store.kmsKey), "store-kms-key",
+		"ARN of the key for aws:kms (default: the one that AWS manages)")
 	f.Var(input.DurationFlag(&c.backup.Interval), "backup-interval", "time between two backups")
 	f.Var(input.DurationFlag(&c.backup.Keep), "backup-keep",
 		"how long to keep backups, including the records of deleted topics; the last complete one never expires")

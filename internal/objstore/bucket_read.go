@@ -24,7 +24,7 @@ func (b *bucket) Get(ctx context.Context, key string, offset, limit int64) (io.R
 // objectReader continues a download where it was cut.
 type objectReader struct {
 	call *call
-	// next is the offset of the next byte, and end the first one that is not wanted, or All.
+	// next is the offset of the next byte, and end that after the last requested one, or All.
 	next, end int64
 	// body began at the offset opened. header is that of its answer. size is the object's, or -1 if that did not say.
 	body         io.ReadCloser

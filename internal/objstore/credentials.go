@@ -69,8 +69,8 @@ func CredentialsFrom(file string, variable func(name string) string) Credentials
 	}
 }
 
-// CredentialsFile returns the given file. If that is empty and the variables have no keys either, it returns AWS's file,
-// but only if a variable asks for that.
+// CredentialsFile returns the given file. If that is empty and the variables have no keys either, it returns AWS's
+// file, but only if a variable asks for that.
 func CredentialsFile(given string, variable func(name string) string) string {
 	if _, ok := keysOf(variable); ok || given != "" {
 		return given

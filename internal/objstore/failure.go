@@ -39,7 +39,7 @@ type permanentError struct{ error }
 
 const (
 	proxyHint = "Check the endpoint, and any proxy in front of the store"
-	// maxMessage leaves room for the key in the texts of the status. maxRetryAfter limits the pause that a store can demand.
+	// maxMessage leaves room for the key in the texts of the status. maxRetryAfter limits a store's Retry-After.
 	maxMessage, maxRetryAfter = 520, 10 * time.Second
 )
 
@@ -78,7 +78,8 @@ func (c *call) explain(x *exchange, err error) *failure {
 	if message != doc.Code {
 		text += fmt.Sprintf(", code %.60q", hide(doc.Code))
 	}
-	if a.kind() == permanent && c.lane == b.writes && (lockCodes.MatchString(doc.Code) || lockPhrases.MatchString(message)) {
+	if a.kind() == permanent && c.lane == b.writes &&
+		(lockCodes.MatchString(doc.Code) || lockPhrases.MatchString(message)) {
 		return &failure{fmt.Errorf("%w: %s", ErrLocked, text), permanent, a}
 	}
 	return &failure{errors.New(text + c.hint(a)), a.kind(), a}
@@ -133,7 +134,8 @@ func (a *answer) retryAfter() time.Duration {
 
 // refusesKeys reports whether newer keys may be accepted. a may be nil.
 func (a *answer) refusesKeys() bool {
-	return a != nil && a.refusal != nil && (staleCodes.MatchString(a.refusal.Code) || a.refusal.Code == "InvalidAccessKeyId")
+	return a != nil && a.refusal != nil &&
+		(staleCodes.MatchString(a.refusal.Code) || a.refusal.Code == "InvalidAccessKeyId")
 }
 
 // hint returns the likeliest remedy for a refusal as a further sentence, or "".

@@ -23,7 +23,8 @@ const (
 	defaultLifetime = 10 * time.Minute
 )
 
-// Identity has the temporary keys of the pod, task or instance on which the process runs. It is safe for concurrent use.
+// Identity has the temporary keys of the pod, task or instance on which the process runs. It is safe for concurrent
+// use.
 type Identity struct {
 	// source names the service for messages. fetch asks it for keys, and for the time at which they expire.
 	source string

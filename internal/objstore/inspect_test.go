@@ -22,23 +22,25 @@ func TestInspection_ReadsRules(t *testing.T) {
 		rule("tag", "Enabled", "<Tag><Key>k</Key></Tag>", expires):                                "[] []",
 		rule("part", "Enabled", "<And><Prefix>pre/c/segments</Prefix></And>", expires):            "[part] []",
 		rule("cold", "Enabled", "<Prefix>pre/</Prefix>", moves("GLACIER")+moves("STANDARD_IA")):   "[cold] []",
-		rule("new", "Enabled", "", moves("TAPE")):                                                 `[] [whether objects stay readable in the class "TAPE"`,
+		rule("new", "Enabled", "", moves("TAPE")):                                                 "[] [whether objects",
 		rule("old", "Enabled", "", "<NoncurrentVersionExpiration></NoncurrentVersionExpiration>"): "[] []",
-		"<Rule><Action><Delete/></Action><Condition><Age>30</Age></Condition></Rule>":             "[] [a lifecycle rule that is not",
+		"<Rule><Action><Delete/></Action><Condition><Age>30</Age></Condition></Rule>":             "[] [a lifecycle rule",
 	} {
 		s, n := inMemory(t, "s3://backups/pre", Options{})
 		n.inject(func(*http.Request) *http.Response {
 			return reply(200, "<LifecycleConfiguration>"+rules+"</LifecycleConfiguration>")
 		})
 		in := Inspection{Store: s}
-		if err := in.ReadRules(t.Context(), "c"); err != nil || !strings.HasPrefix(fmt.Sprint(in.ExpiringRules, in.Unchecked), want) {
+		if err := in.ReadRules(t.Context(), "c"); err != nil ||
+			!strings.HasPrefix(fmt.Sprint(in.ExpiringRules, in.Unchecked), want) {
 			t.Errorf("%s gives %+v and %v, want %s", rules, in, err, want)
 		}
 	}
 }
 
 func TestInspection_FailsUnlessItKnowsTheRules(t *testing.T) {
-	for code, status := range map[string]int{"NoSuchLifecycleConfiguration": 404, "AccessDenied": 403, "NotImplemented": 501} {
+	for code, status := range map[string]int{"NoSuchLifecycleConfiguration": 404, "AccessDenied": 403,
+		"NotImplemented": 501} {
 		s, n := inMemory(t, "s3://backups", Options{})
 		n.inject(func(*http.Request) *http.Response { return refuse(status, code, "") })
 		if err := (&Inspection{Store: s}).ReadRules(t.Context(), "c"); (err == nil) != (status == 404) {

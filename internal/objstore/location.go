@@ -81,7 +81,8 @@ func parseBucket(text string) (Location, error) {
 		return Location{}, errors.New("invalid region: want a name such as eu-west-1, and & between the parameters")
 	}
 	at.prefix = strings.TrimLeft(path.Clean("/"+u.Path)+"/", "/")
-	at.endpoint, err = parseEndpoint(cmp.Or(query.Get("endpoint"), "s3."+cmp.Or(at.region, defaultRegion)+".amazonaws.com"))
+	aws := "s3." + cmp.Or(at.region, defaultRegion) + ".amazonaws.com"
+	at.endpoint, err = parseEndpoint(cmp.Or(query.Get("endpoint"), aws))
 	return at, err
 }
 

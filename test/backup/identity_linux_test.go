@@ -39,7 +39,8 @@ func isolate(t *testing.T) bool {
 		must(0, unix.IoctlIfreq(socket, unix.SIOCSIFFLAGS, loopback))
 		return true
 	}
-	cmd := exec.CommandContext(t.Context(), must(os.Executable()), "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=10m")
+	cmd := exec.CommandContext(t.Context(), must(os.Executable()), "-test.run=^"+t.Name()+"$", "-test.v",
+		"-test.timeout=10m")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	if uid := os.Getuid(); uid != 0 {
 		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
@@ -135,10 +136,12 @@ func TestIdentity_OfPodsAndInstances(t *testing.T) {
 	}
 	file := privateFile(t, proof)
 	for name, variables := range map[string][]string{
-		"IRSA":         {"AWS_ENDPOINT_URL_STS=URL", "AWS_WEB_IDENTITY_TOKEN_FILE=" + file, "AWS_ROLE_ARN=arn:aws:iam::1:role/vtop"},
-		"Pod Identity": {"AWS_CONTAINER_CREDENTIALS_FULL_URI=URL/v1/credentials", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=" + file},
-		"ECS":          {"AWS_CONTAINER_CREDENTIALS_FULL_URI=URL/task", "AWS_CONTAINER_AUTHORIZATION_TOKEN=" + proof},
-		"EC2":          {"AWS_EC2_METADATA_SERVICE_ENDPOINT=URL/"},
+		"IRSA": {"AWS_ENDPOINT_URL_STS=URL", "AWS_WEB_IDENTITY_TOKEN_FILE=" + file,
+			"AWS_ROLE_ARN=arn:aws:iam::1:role/vtop"},
+		"Pod Identity": {"AWS_CONTAINER_CREDENTIALS_FULL_URI=URL/v1/credentials",
+			"AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=" + file},
+		"ECS": {"AWS_CONTAINER_CREDENTIALS_FULL_URI=URL/task", "AWS_CONTAINER_AUTHORIZATION_TOKEN=" + proof},
+		"EC2": {"AWS_EC2_METADATA_SERVICE_ENDPOINT=URL/"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			service, s3 := &identityService{expiry: map[string]time.Time{}, hangs: true}, faultys3.Start(t)
@@ -149,7 +152,8 @@ func TestIdentity_OfPodsAndInstances(t *testing.T) {
 				name, value, _ := strings.Cut(variable, "=")
 				t.Setenv(name, strings.Replace(value, "URL", server.URL, 1))
 			}
-			c := harness.Start(t, harness.Options{Nodes: 1, Flags: []string{"--store", s3.URL, "--store-identity", "--backup-interval", "1s"}})
+			c := harness.Start(t, harness.Options{Nodes: 1,
+				Flags: []string{"--store", s3.URL, "--store-identity", "--backup-interval", "1s"}})
 			createTopic(c, "orders", 1)
 			produce(c, "orders", "a")
 			contains(t, ctl(c, 1, "store", "check"), "--store-identity gets no keys")

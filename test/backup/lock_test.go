@@ -21,11 +21,12 @@ var retained = faultys3.Refuse(http.StatusForbidden, "RetentionPolicyNotMet")
 func (n node) awaitSweep() {
 	n.t.Helper()
 	now := n.State().Index()
-	expired := n.await("the points expire", func(b fsm.Backups) bool { return len(b.Points) > 0 && b.Points[0].Index > now })
+	expired := n.await("the points expire",
+		func(b fsm.Backups) bool { return len(b.Points) > 0 && b.Points[0].Index > now })
 	n.await("the next point", func(b fsm.Backups) bool { return b.Last.Index > expired.Last.Index })
 }
 
-// The lock ends for all objects of the topic old. Of the topic young, it ends for the slice but not for the last points.
+// The lock ends for all objects of the topic old. Of the topic young, it ends for the slice, but not for all points.
 func TestLock_ALockedPointKeepsOnlyItsOwnObjects(t *testing.T) {
 	for name, c := range map[string]struct {
 		refusal faultys3.Fault
@@ -113,5 +114,6 @@ func TestLock_TieredRecordsOfAnExpiredPointAreRefusedEarly(t *testing.T) {
 	n.backUp()
 	name := archive.KeyOf(n.State().Cluster().ID, n.State().Backups().Last).Name()
 	n.awaitSweep()
-	refused(t, n.restore(adminapi.RestoreRequest{Point: name, Topics: []string{"old"}, As: "copy", DryRun: true}), "has expired")
+	refused(t, n.restore(adminapi.RestoreRequest{Point: name, Topics: []string{"old"}, As: "copy", DryRun: true}),
+		"has expired")
 }

@@ -58,7 +58,8 @@ func TestPurge_BelievesOnlyAList(t *testing.T) {
 		contains(t, fmt.Sprint(err), "purge again")
 	}
 	s3.Inject(faultys3.None)
-	if deleted := must(n.Backups(inside.Key{}).Purge(t.Context(), "orders")); deleted.Objects != 1 || len(s.keys("/segments/")) > 0 {
+	if deleted := must(n.Backups(inside.Key{}).Purge(t.Context(), "orders")); deleted.Objects != 1 ||
+		len(s.keys("/segments/")) > 0 {
 		t.Errorf("deleted %+v, and left %q", deleted, s.keys("/segments/"))
 	}
 }
@@ -88,8 +89,8 @@ func TestVerify_NeverPassesOverADamagedPoint(t *testing.T) {
 	points := s.points()
 	for first := range int32(2*len(points) + 2) {
 		for length := range int32(3) {
-			v, err := archive.Verify(t.Context(), unmounting{s, new(atomic.Int32), first, first + length}, points[len(points)-1:],
-				true, func(_, _ int64) {})
+			v, err := archive.Verify(t.Context(), unmounting{s, new(atomic.Int32), first, first + length},
+				points[len(points)-1:], true, func(_, _ int64) {})
 			if err == nil && len(v.Broken) == 0 {
 				t.Errorf("without the reads %d to %d, the verdict is %+v", first, first+length, v)
 			}

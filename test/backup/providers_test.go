@@ -46,6 +46,7 @@ func TestProviders_AProxyWithoutABackendIsAnOutage(t *testing.T) {
 	createTopic(c, "orders", 1)
 	produce(c, "orders", "a")
 	ctl(c, 0, "backup", "now")
+	id := "/segments/" + s.lastPoint().Contents[0].ID.String()
 	t.Run("restore", func(t *testing.T) {
 		outageFrom("GET .*-slice")
 		stdout, stderr, code := c.Nodes[0].Ctl("restore", "--topic", "orders", "--as", "copy")
@@ -59,9 +60,10 @@ func TestProviders_AProxyWithoutABackendIsAnOutage(t *testing.T) {
 		for _, key := range s.keys("/segments/") {
 			s.put(key, withLastByteChanged(s.bytes(key)))
 		}
-		s3.Inject(faultys3.On("GET .*/(points|segments)/.", faultys3.From("GET .*/segments/.", 8*time.Second,
+		points := s.points() // the outage hides the last one, and so the damage, from the first pass
+		s3.Inject(faultys3.On("GET .*/points/.", faultys3.From("GET .*"+points[len(points)-1].Name(), 8*time.Second,
 			faultys3.NoBackend, faultys3.None)))
-		stdout, stderr, code := c.Nodes[0].Ctl("backup", "verify", "--deep", "--store-credentials", keys)
+		stdout, stderr, code := c.Nodes[0].Ctl("backup", "verify", "--deep", "--from", s3.URL, "--store-credentials", keys)
 		if code != 3 {
 			t.Errorf("exit code %d", code)
 		}
@@ -69,7 +71,6 @@ func TestProviders_AProxyWithoutABackendIsAnOutage(t *testing.T) {
 	})
 	s3.Inject(faultys3.None)
 	t.Run("purge", func(t *testing.T) {
-		id := "/segments/" + s.lastPoint().Contents[1].ID.String()
 		ctl(c, 0, "topic", "delete", "orders")
 		outageFrom("DELETE ")
 		if contains(t, ctl(c, 0, "backup", "purge", "orders"), "purged 1 object"); len(s.keys(id)) > 0 {

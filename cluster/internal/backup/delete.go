@@ -34,7 +34,8 @@ type deletion struct {
 
 // deleteWhere lists a folder, and then deletes the objects that match. The error is that of the list. The oldest go
 // first, because a store may refuse young ones without saying that they are locked.
-func deleteWhere(ctx context.Context, store objstore.Store, folder string, match func(key string) bool) (d deletion, _ error) {
+func deleteWhere(ctx context.Context, store objstore.Store, folder string,
+	match func(key string) bool) (d deletion, _ error) {
 	type object struct {
 		objstore.Entry
 		index   uint64
@@ -49,7 +50,9 @@ func deleteWhere(ctx context.Context, store objstore.Store, folder string, match
 	}); err != nil {
 		return d, err
 	}
-	slices.SortFunc(objects, func(a, b *object) int { return cmp.Or(cmp.Compare(a.index, b.index), cmp.Compare(a.Key, b.Key)) })
+	slices.SortFunc(objects, func(a, b *object) int {
+		return cmp.Or(cmp.Compare(a.index, b.index), cmp.Compare(a.Key, b.Key))
+	})
 	var mu sync.Mutex
 	failures := 0
 	stopped := parallel.Each(ctx, objects, deletesInFlight, func(ctx context.Context, o *object) error {

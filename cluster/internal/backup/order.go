@@ -154,7 +154,8 @@ func (s *Service) obey(ctx context.Context, o *order) *result {
 		return res
 	}
 	res = &result{Failure: err.Error(), Slices: res.Slices, End: res.End,
-		Store: errors.Is(err, errStore) && ctx.Err() == nil, OtherStore: o.Look && (!s.sawStore.Load() || errors.Is(err, errNotShared))}
+		Store:      errors.Is(err, errStore) && ctx.Err() == nil,
+		OtherStore: o.Look && (!s.sawStore.Load() || errors.Is(err, errNotShared))}
 	for _, cause := range []error{errGone, storage.ErrNoSegment, storage.ErrWrongRoot, storage.ErrCompacted,
 		vtop.ErrOffsetOutOfRange} {
 		res.Gone = res.Gone || errors.Is(err, cause)

@@ -133,7 +133,8 @@ func (s sweep) deletePoints(ctx context.Context, gone []uint64) (d deletion, lef
 		key, _ := archive.ParsePointKey(name) // it has matched above
 		left = append(left, key)
 	}
-	left = slices.DeleteFunc(slices.Collect(maps.Keys(keySet(left))), func(k archive.PointKey) bool { return !discarded[k.ID] })
+	left = slices.DeleteFunc(slices.Collect(maps.Keys(keySet(left))),
+		func(k archive.PointKey) bool { return !discarded[k.ID] })
 	slices.SortFunc(left, archive.ByTime)
 	return d, left, s.forgetPoints(ctx, left, gone, b.Expired)
 }

@@ -175,8 +175,8 @@ func (s *search) checkExpired() error {
 		!slices.ContainsFunc(s.topics, tiered) {
 		return nil
 	}
-	return refusef("the point %s has expired, so its tiered records may be deleted while this cluster reads them. Restore "+
-		"it into a new cluster, or give --point one of those in vtopctl backup list", s.point.Key().Name())
+	return refusef("the point %s has expired, so its tiered records may be deleted while this cluster reads them. "+
+		"Restore it into a new cluster, or give --point one of those in vtopctl backup list", s.point.Key().Name())
 }
 
 // read returns a point that the restore can do without, or nil.
