@@ -92,29 +92,53 @@ func (b *bucket) put(ctx context.Context, key string, size int64, open func() io
 		return nil, err
 	}
 	opt := minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: b.opt.Encryption}
-	err = b.newCall(ctx, verbWrite, key).do(func(x *exchange) error {
+	c, status := b.newCall(ctx, verbWrite, key), 0
+	err = c.do(func(x *exchange) error {
 		_, err := x.client.PutObject(x.ctx, b.bucket, b.prefix+key, upload{x.request, open()}, size,
 			base64.StdEncoding.EncodeToString(sum), "", opt)
-		h = x.answer.header
+		if h, status = x.answer.header, x.answer.status; err == nil && !describesObject(h) {
+			x.timer.Stop()
+			return c.findInList(size)
+		}
 		return err
 	})
-	// An attempt whose answer was lost may have stored the object, and a lock then refuses the next one.
-	if errors.Is(err, ErrLocked) && b.has(ctx, key, size, sum) {
-		return h, nil
+	// A request whose answer was lost may have stored the object. A lock then refuses the next one, perhaps without
+	// naming the reason.
+	if errors.Is(err, ErrLocked) || status == http.StatusForbidden && !errors.Is(err, ErrUnavailable) {
+		if stored, failed := b.has(ctx, key, size, sum); stored || errors.Is(failed, ErrUnavailable) {
+			return h, failed
+		}
 	}
 	return h, err
 }
 
-// has reports whether an object is known to have a size and an MD5 sum.
-func (b *bucket) has(ctx context.Context, key string, size int64, sum []byte) bool {
+// findInList returns an error unless the store lists the call's object with a size.
+func (c *call) findInList(size int64) error {
+	listed := false
+	err := c.bucket.list(c.ctx, c.key, true, func(e Entry) { listed = listed || e.Key == c.key && e.Size == size })
+	if err != nil {
+		return permanentError{err} // the list has had the attempts
+	} else if !listed {
+		return fmt.Errorf("the answer of %s does not agree with its list. %s", c.bucket.endpoint.Host, proxyHint)
+	}
+	return nil
+}
+
+// has reports whether an object has a size and an MD5 sum.
+func (b *bucket) has(ctx context.Context, key string, size int64, sum []byte) (bool, error) {
 	body, err := b.Get(ctx, key, 0, All)
 	if err != nil {
-		return false
+		return false, err
 	}
 	defer body.Close()
 	stored, err := md5Of(body, size)
-	_, end := io.CopyN(io.Discard, body, 1)
-	return err == nil && end == io.EOF && bytes.Equal(stored, sum)
+	if err != nil {
+		return false, err
+	}
+	if _, err := io.CopyN(io.Discard, body, 1); err != io.EOF {
+		return false, err
+	}
+	return bytes.Equal(stored, sum), nil
 }
 
 func md5Of(r io.Reader, size int64) ([]byte, error) {

@@ -61,8 +61,9 @@ func (o *objectReader) open() error {
 // accept makes the body of an answer the source of the next bytes.
 func (o *objectReader) accept(body download, header http.Header) error {
 	size, err := objectSize(header, o.next)
-	if err == nil && (header.Get("ETag") == "" || !strings.Contains(header.Get("Content-Type"), "octet-stream")) {
-		err = o.findInList(size)
+	// A proxy's page would pass for a damaged object. But a tool that has copied the object may have changed its type.
+	if err == nil && (!describesObject(header) || !strings.Contains(header.Get("Content-Type"), "octet-stream")) {
+		err = o.call.findInList(size)
 	}
 	if err == nil && header.Get("Content-Range") == "" {
 		_, err = io.Copy(io.Discard, io.LimitReader(body, o.next))
@@ -77,8 +78,6 @@ func (o *objectReader) accept(body download, header http.Header) error {
 	return nil
 }
 
-func etagOf(h http.Header) string { return strings.Trim(strings.TrimPrefix(h.Get("ETag"), "W/"), `"`) }
-
 // objectSize returns the size of the object that an answer has a part of, or -1.
 func objectSize(header http.Header, offset int64) (int64, error) {
 	text := header.Get("Content-Length")
@@ -92,19 +91,6 @@ func objectSize(header http.Header, offset int64) (int64, error) {
 		return size, nil
 	}
 	return -1, nil
-}
-
-// findInList checks an answer that does not look like an object of vtop. It may be a proxy's page, which would pass for
-// a damaged object. But a tool that has copied the object may also have given it another type.
-func (o *objectReader) findInList(size int64) error {
-	c, listed := o.call, false
-	err := c.bucket.list(c.ctx, c.key, true, func(e Entry) { listed = listed || e.Key == c.key && e.Size == size })
-	if err != nil {
-		return permanentError{err} // the list has had the attempts
-	} else if !listed {
-		return fmt.Errorf("%s answered with other data than the object that it lists. %s", c.bucket.endpoint.Host, proxyHint)
-	}
-	return nil
 }
 
 // Read implements io.Reader.

@@ -138,6 +138,11 @@ var foreignAnswers = map[string]func() *http.Response{
 	"a missing error page": func() *http.Response {
 		return reply(404, "<Error><Code>NoSuchKey</Code><Key>error.html</Key></Error>")
 	},
+	"a static file without a type": func() *http.Response {
+		return reply(200, "soon", "ETag", `"5f3e1a2b-4"`, "Content-Type", "application/octet-stream",
+			"Last-Modified", time.Now().Format(http.TimeFormat))
+	},
+	"an empty 200 with a tag": func() *http.Response { return reply(200, "", "ETag", `W/"0-2jmj7l5r"`) },
 	"a static maintenance page": func() *http.Response {
 		return reply(200, page, "ETag", `"1"`, "Content-Type", "text/html", "Last-Modified", time.Now().Format(http.TimeFormat))
 	},
@@ -326,6 +331,23 @@ func TestBucket_WaitsOnceForAnOutage(t *testing.T) {
 			t.Errorf("%d requests give %v", n.requests, err)
 		}
 	})
+	inBubble(t, "a proxy's limit is no outage", func(t *testing.T, s Store, n *network) {
+		n.outage(time.Hour, func() *http.Response { return reply(413, page) })
+		if err := put(t, s, "a/c", "x"); !strings.Contains(fmt.Sprint(err), "accept bodies") || n.requests != 1 {
+			t.Errorf("%d requests give %v", n.requests, err)
+		}
+	})
+	inBubble(t, "a lock hides no outage", func(t *testing.T, s Store, n *network) {
+		n.inject(func(r *http.Request) *http.Response {
+			if r.Method == http.MethodPut {
+				return refuse(403, "RetentionPolicyNotMet", "")
+			}
+			return refuse(503, "SlowDown", "")
+		})
+		if err := put(t, s, "a/b", "0123456789"); !errors.Is(err, ErrUnavailable) {
+			t.Errorf("a repeated write gives %v", err)
+		}
+	})
 	inBubble(t, "an unreadable source is no outage", func(t *testing.T, s Store, n *network) {
 		var opened atomic.Int32
 		n.inject(func(*http.Request) *http.Response { return nil })
@@ -362,7 +384,7 @@ func TestBucket_RecognizesLocks(t *testing.T) {
 				t.Errorf("%d requests give %v", n.requests, err)
 			}
 			// That is what the repeat of a write gets, if the first answer was lost.
-			for text, stored := range map[string]bool{"0123456789": c.locked, "0123456780": false, "012": false} {
+			for text, stored := range map[string]bool{"0123456789": true, "0123456780": false, "012": false} {
 				if err := put(t, s, "a/b", text); (err == nil) != stored {
 					t.Errorf("a write of %q gives %v", text, err)
 				}

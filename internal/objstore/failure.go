@@ -63,6 +63,9 @@ func (c *call) explain(x *exchange, err error) *failure {
 		return shorten(b.signer.latest.Load().hide(x.keys.hide(text)), b.prefix+c.key)
 	}
 	switch {
+	case a.foreign && a.status == http.StatusRequestEntityTooLarge:
+		return &failure{fmt.Errorf("%s answered HTTP 413: let the proxy in front of the store accept bodies of the size of "+
+			"a segment", b.endpoint.Host), permanent, a}
 	case a.foreign:
 		page := hide(strings.Join(strings.Fields(string(a.body)), " "))
 		return &failure{fmt.Errorf("%s answered HTTP %d, but not as an S3 store does: %.80q. %s", b.endpoint.Host, a.status,

@@ -181,7 +181,7 @@ func TestBucket_RetriesOnlyTemporaryFailures(t *testing.T) {
 		case strings.HasSuffix(r.URL.Path, "/cut"):
 			w.Header().Set("Content-Length", "10")
 			w.Header().Set("Content-Type", "application/octet-stream")
-			w.Header().Set("ETag", `"1"`)
+			w.Header().Set("ETag", strings.Repeat("1", 32))
 			w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
 			fmt.Fprint(w, "half")
 		case n == 1: // accept the bytes, and never answer

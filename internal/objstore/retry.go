@@ -180,7 +180,7 @@ func (c *call) interrupted() error {
 	if c.last == nil {
 		return c.named(context.Cause(c.ctx))
 	}
-	return c.named(fmt.Errorf("%w; before that, %v", context.Cause(c.ctx), c.last.err))
+	return c.named(fmt.Errorf("%w; before that, %w: %v", context.Cause(c.ctx), ErrUnavailable, c.last.err))
 }
 
 // named puts the cause of an error first, because keys are long and the status clips its texts.

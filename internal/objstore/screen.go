@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"path"
+	"regexp"
 	"strings"
 )
 
@@ -91,14 +92,13 @@ func (a *answer) judge(req *http.Request) {
 			a.refusal = &doc
 		}
 	case a.status == http.StatusRequestedRangeNotSatisfiable:
-		a.foreign = !a.hasRequestID()
+		a.foreign = a.header.Get("X-Amz-Request-Id") == ""
 	case req.Method == http.MethodDelete:
 		a.foreign = a.status != http.StatusNoContent
 	case a.status != http.StatusOK, readsObject(req):
 		a.foreign = true
 	case req.Method == http.MethodPut:
-		a.foreign = !blank && (root == "" || strings.EqualFold(root, "html") || !a.hasRequestID()) ||
-			a.header.Get("ETag") == "" && !a.hasRequestID()
+		a.foreign = !blank && (root == "" || strings.EqualFold(root, "html")) // bucket.put checks the rest
 	case req.URL.Query().Has("lifecycle"):
 		a.foreign = root != "LifecycleConfiguration"
 	case req.URL.Query().Has("list-type"):
@@ -106,7 +106,15 @@ func (a *answer) judge(req *http.Request) {
 	}
 }
 
-func (a *answer) hasRequestID() bool { return a.header.Get("X-Amz-Request-Id") != "" }
+// objectTag matches the ETag that S3 gives to an object. Web servers have other forms.
+var objectTag = regexp.MustCompile(`^[[:xdigit:]]{32}(-\d+)?$`)
+
+func etagOf(h http.Header) string { return strings.Trim(strings.TrimPrefix(h.Get("ETag"), "W/"), `"`) }
+
+// describesObject reports whether a header is that of a store's object. If not, only a list can show that it is.
+func describesObject(h http.Header) bool {
+	return objectTag.MatchString(etagOf(h)) || etagOf(h) != "" && h.Get("X-Amz-Request-Id") != ""
+}
 
 // beyondEnd reports whether the store has answered that a range begins after the end of the object.
 func (a *answer) beyondEnd() bool {

@@ -117,3 +117,21 @@ func TestLock_TieredRecordsOfAnExpiredPointAreRefusedEarly(t *testing.T) {
 	refused(t, n.restore(adminapi.RestoreRequest{Point: name, Topics: []string{"old"}, As: "copy", DryRun: true}),
 		"has expired")
 }
+
+func TestLock_AnUnreadableLockedPointKeepsAllObjects(t *testing.T) {
+	n, s3, s := startOnFaultyS3(t, often)
+	r := n.create("orders")
+	n.write(r, "a")
+	s3.Inject(faultys3.On("GET .*/purges/$", denied)) // no point and no sweep gets far
+	contains(t, n.request()(), "AccessDenied")
+	p := &archive.Point{Cluster: n.State().Cluster().ID, Point: fsm.Point{ID: 1, Index: 1, At: 1}}
+	must(n.Propose(t.Context(), &fsm.UpdatePoints{Expire: []uint64{p.ID}}))
+	s.put(p.Key().String(), withLastByteChanged(must(p.Encode())))
+	s3.Inject(faultys3.On("DELETE .*/points/1970", retained))
+	n.backUp()
+	must(0, n.DeleteTopic(t.Context(), r.Topic))
+	n.awaitSweep()
+	if n.awaitStuck("can neither be deleted nor be read"); len(s.keys("-slice")) == 0 {
+		t.Error("the slice was deleted")
+	}
+}

@@ -10,11 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // The outage begins at one step of the point, and lasts until the status has it.
@@ -45,15 +47,41 @@ func TestOutage_APointKeepsItsSlices(t *testing.T) {
 	}
 }
 
+// pretends gives the answer of a write or a deletion that has succeeded, and does nothing.
+func pretends(w http.ResponseWriter, r *http.Request, _ http.Handler) {
+	if w.Header().Set("ETag", strings.Repeat("0", 32)); r.Method == http.MethodDelete {
+		w.WriteHeader(http.StatusNoContent)
+	}
+}
+
+func TestSweep_ReportsDeletionsWithoutEffect(t *testing.T) {
+	n, s3, _ := startOnFaultyS3(t, often)
+	s3.Inject(faultys3.On("DELETE ", pretends))
+	n.awaitStuck("still lists")
+	contains(t, n.Backups(inside.Key{}).Check(t.Context(), []vtop.NodeName{"n1"}).Nodes[0].Error, "still lists")
+}
+
+// The new cluster has an empty topic of the same name, so the restore must ask which one is meant.
+func TestRestore_ChoosesNothingDuringAnOutage(t *testing.T) {
+	n, s3, s := startOnFaultyS3(t, rarely)
+	old := startNode(t, s, rarely)
+	old.write(old.create("orders"), "a")
+	old.backUp()
+	n.create("orders")
+	n.backUp()
+	s3.Inject(faultys3.On("GET .*"+old.State().Cluster().ID.String()+"/points/.", faultys3.NoBackend))
+	refused(t, n.restore(adminapi.RestoreRequest{Topics: []string{"orders"}, As: "copy"}), "cannot read the store")
+}
+
 func TestPurge_BelievesOnlyAList(t *testing.T) {
 	n, s3, s := startOnFaultyS3(t, rarely)
 	r := n.create("orders")
 	n.write(r, "private")
 	n.backUp()
 	must(0, n.DeleteTopic(t.Context(), r.Topic))
-	for _, fault := range []faultys3.Fault{faultys3.NoBackend,
-		func(w http.ResponseWriter, _ *http.Request, _ http.Handler) { w.WriteHeader(http.StatusNoContent) }} {
-		s3.Inject(faultys3.On("DELETE ", fault))
+	for _, fault := range []faultys3.Fault{faultys3.On("PUT .*/purges/", pretends), faultys3.On("DELETE ", pretends),
+		faultys3.On("DELETE ", faultys3.NoBackend)} {
+		s3.Inject(fault)
 		_, err := n.Backups(inside.Key{}).Purge(t.Context(), "orders")
 		contains(t, fmt.Sprint(err), "purge again")
 	}

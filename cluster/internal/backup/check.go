@@ -114,15 +114,21 @@ func (s *Service) probe(ctx context.Context, shared string) error {
 		return errNoStore
 	}
 	return limited(ctx, func(ctx context.Context) error {
-		own, listed := s.newProbeKey(s.Clock.Now()), archive.Inventory{}
+		own, listed, left := s.newProbeKey(s.Clock.Now()), archive.Inventory{}, archive.Inventory{}
 		if err := archive.WriteAndCompare(ctx, s.Store, own, []byte(own)); err != nil {
 			return err
 		}
-		switch err := cmp.Or(s.Store.List(ctx, s.probeFolder(), listed.Add), s.Store.Delete(ctx, own)); {
+		err := cmp.Or(s.Store.List(ctx, s.probeFolder(), listed.Add), s.Store.Delete(ctx, own))
+		if err == nil {
+			err = s.Store.List(ctx, s.probeFolder(), left.Add)
+		}
+		switch {
 		case err != nil && !errors.Is(err, objstore.ErrLocked): // Check reports a lock
 			return err
 		case !listed.Has(own):
 			return fmt.Errorf("the store does not list the new object %s", own)
+		case left.Has(own):
+			return stillListed(own)
 		case shared != "" && !listed.Has(shared):
 			return s.notShared()
 		}

@@ -2,6 +2,8 @@ package backup
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -52,16 +54,16 @@ func (l *lockedPoints) addObjects(ctx context.Context, store objstore.Store, poi
 	return nil
 }
 
-// readNew skips a damaged point, which can neither be restored nor be deleted.
+// readNew fails on a damaged point, as a sweep does on a kept one: the damage may be only in the answer.
 func (l *lockedPoints) readNew(ctx context.Context, store objstore.Store, points []archive.PointKey) error {
 	var mu sync.Mutex
 	unread := slices.DeleteFunc(slices.Clone(points), func(key archive.PointKey) bool { return l.read[key] })
 	return parallel.Each(ctx, unread, lockedReads, func(ctx context.Context, key archive.PointKey) error {
 		p, err := archive.ReadPoint(ctx, store, key)
-		if archive.Lost(err) {
+		if errors.Is(err, objstore.ErrNotFound) {
 			return nil
 		} else if err != nil {
-			return err
+			return fmt.Errorf("an expired point can neither be deleted nor be read: %w", err)
 		}
 		objects := archive.Inventory{}
 		addPoint(objects, p)

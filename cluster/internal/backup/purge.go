@@ -66,7 +66,7 @@ func (s *Service) deletePurged(ctx context.Context, st *fsm.State, purge archive
 	}
 	err = s.Store.List(ctx, folder, func(e objstore.Entry) {
 		if deleted[e.Key] {
-			d.failure = fmt.Errorf("the store still lists %s after its deletion", e.Key)
+			d.failure = stillListed(e.Key)
 		}
 	})
 	return d, err
@@ -87,9 +87,23 @@ func (s *Service) writePurges(ctx context.Context, purges map[vtop.TopicID]archi
 			err = purge.Write(ctx, s.Store)
 		}
 	}
+	if err == nil {
+		err = s.findWritten(ctx, purges)
+	}
 	if err = cmp.Or(err, s.CatchUp(ctx)); err == nil && lends(s.Machine.State(), purges) {
 		return fmt.Errorf("the points no longer have %q, but a restore has begun meanwhile and may need its objects. Purge "+
 			"again when vtopctl status mentions neither a restore nor a copy of tiered records", name)
+	}
+	return err
+}
+
+// findWritten returns an error unless the store lists the purges. Without them, the deletions would break the points.
+func (s *Service) findWritten(ctx context.Context, purges map[vtop.TopicID]archive.Purge) error {
+	listed, err := archive.ListPurges(ctx, s.Store, s.cluster())
+	for _, purge := range purges {
+		if err == nil && !slices.Contains(listed, purge) {
+			err = fmt.Errorf("the store does not list the new object %s, so nothing was deleted: purge again", purge)
+		}
 	}
 	return err
 }

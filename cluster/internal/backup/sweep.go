@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/vtop-log/vtop/fsm"
@@ -116,10 +115,11 @@ func (s sweep) deletePoints(ctx context.Context, gone []uint64) (d deletion, lef
 			return d, nil, err
 		}
 	}
-	discarded := setOf(gone, b.Expired, b.Abandoned)
+	discarded, deleted := setOf(gone, b.Expired, b.Abandoned), map[string]bool{}
 	if d, err = deleteWhere(ctx, s.Store, archive.PointsFolder(s.cluster()), func(name string) bool {
 		key, ours := archive.ParsePointKey(name)
-		return ours && discarded[key.ID] && !(job.Running() && job.Point.ID == key.ID)
+		deleted[name] = ours && discarded[key.ID] && !(job.Running() && job.Point.ID == key.ID)
+		return deleted[name]
 	}); err != nil {
 		return d, nil, err
 	}
@@ -129,12 +129,20 @@ func (s sweep) deletePoints(ctx context.Context, gone []uint64) (d deletion, lef
 	} else if len(left) == 0 && len(b.Points) > len(gone) {
 		return d, nil, errOtherStore
 	}
+	listed := keySet(left)
 	for _, name := range d.left {
 		key, _ := archive.ParsePointKey(name) // it has matched above
-		left = append(left, key)
+		listed[key], deleted[name] = true, false
 	}
-	left = slices.DeleteFunc(slices.Collect(maps.Keys(keySet(left))),
-		func(k archive.PointKey) bool { return !discarded[k.ID] })
+	left = nil
+	for key := range listed {
+		if deleted[key.String()] {
+			d.Objects, d.failure = d.Objects-1, cmp.Or(d.failure, stillListed(key.String()))
+		}
+		if discarded[key.ID] {
+			left = append(left, key)
+		}
+	}
 	slices.SortFunc(left, archive.ByTime)
 	return d, left, s.forgetPoints(ctx, left, gone, b.Expired)
 }

@@ -90,7 +90,7 @@ func findTopic(p *archive.Point, name string) (found *archive.Topic) {
 // lacksTopic is the error for a topic that a point lacks. It names the last of the points that has it.
 func lacksTopic(ctx context.Context, store objstore.Store, p *archive.Point, all []archive.PointKey,
 	name string) error {
-	summaries, _ := archive.ReadSummaries(ctx, store, all) // only for the advice
+	summaries, err := archive.ReadSummaries(ctx, store, all)
 	for _, s := range slices.Backward(summaries) {
 		for stored := range s.Names {
 			if former, _ := fsm.FormerName(stored); former != name {
@@ -102,6 +102,10 @@ func lacksTopic(ctx context.Context, store objstore.Store, p *archive.Point, all
 			return refusef("the point of %s has no topic %q; the last one that has it is --point %s", archive.TimeText(p.At),
 				name, s.Key().Name())
 		}
+	}
+	if err != nil {
+		return refusef("the point of %s has no topic %q, and not all others could be read: %w", archive.TimeText(p.At), name,
+			err)
 	}
 	return refusef("no point of cluster %s has a topic %q", p.Cluster, name)
 }

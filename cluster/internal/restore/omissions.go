@@ -13,10 +13,7 @@ import (
 )
 
 // noteOmissions says what other points of the same cluster have, and the restore leaves out.
-func (s *search) noteOmissions(ctx context.Context) error {
-	if err := s.checkNotEmpty(ctx); err != nil {
-		return err
-	}
+func (s *search) noteOmissions(ctx context.Context) {
 	if last := s.all[len(s.all)-1]; s.req.At.UnixMilli() > last.At {
 		s.notef("--at is %s after the last point, so it leaves out no point. If it should, check its date and time zone",
 			phrase.Roughly(s.req.At.Sub(time.UnixMilli(last.At))))
@@ -25,7 +22,6 @@ func (s *search) noteOmissions(ctx context.Context) error {
 	s.noteDeleted(ctx)
 	s.noteLosses()
 	s.noteLostRecords(ctx)
-	return nil
 }
 
 // checkNotEmpty refuses a point without topics, if it is this cluster's or if another one has some.

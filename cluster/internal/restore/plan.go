@@ -51,7 +51,7 @@ func (s *Service) Begin(ctx context.Context, req adminapi.RestoreRequest) (*admi
 	}
 	keys, err := archive.ListPoints(ctx, p.store, source)
 	if err != nil {
-		return nil, refusef("node %s cannot read the store: %w", s.Self, err)
+		return nil, s.cannotRead(err)
 	}
 	if len(keys) == 0 {
 		return nil, refusef("node %s: %w", s.Self, archive.NoPoint(p.out.Store, req.Cluster))

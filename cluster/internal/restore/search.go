@@ -37,6 +37,8 @@ type search struct {
 	sizes map[archive.PointKey]int64
 	// unread is set once a note says that a point could not be read.
 	unread bool
+	// outage is set once the store has been unavailable for such a point.
+	outage error
 }
 
 func newSearch(p *planner, keys []archive.PointKey) *search {
@@ -55,12 +57,20 @@ func (s *search) run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, searchTime)
 	defer cancel()
 	if err != nil {
-		return s.withOtherClusters(ctx, err)
+		return cmp.Or(s.outage, s.withOtherClusters(ctx, err))
 	}
-	if err := s.checkOtherClusters(ctx); err != nil {
-		return err
+	// Notes can do without some points. The choice of the point and of its cluster cannot.
+	if err = s.checkOtherClusters(ctx); err == nil {
+		err = s.checkNotEmpty(ctx)
 	}
-	return s.noteOmissions(ctx)
+	if err = cmp.Or(s.outage, err); err == nil {
+		s.noteOmissions(ctx)
+	}
+	return err
+}
+
+func (s *Service) cannotRead(err error) error {
+	return refusef("node %s cannot read the store: %w", s.Self, err)
 }
 
 // checkTime refuses a time in the future, which would select the newest point. Unless a later point exists: then a
@@ -81,7 +91,7 @@ func (s *search) findPoint(ctx context.Context) (err error) {
 	var key archive.PointKey
 	if key, s.all, err = choose(s.keys, s.st.Cluster().ID, s.req); err == nil {
 		if s.point, err = archive.ReadPoint(ctx, s.store, key); errors.Is(err, objstore.ErrUnavailable) {
-			return refusef("node %s cannot read the store: %w", s.Self, err)
+			return s.cannotRead(err)
 		} else if err != nil {
 			err = refusef("%w. To take another point, use --at or --point", err)
 		}
@@ -190,6 +200,9 @@ func (s *search) read(ctx context.Context, key archive.PointKey) *archive.Point 
 
 // noteUnread reports the first point that could not be read. One that has expired meanwhile does not count.
 func (s *search) noteUnread(err error) {
+	if errors.Is(err, objstore.ErrUnavailable) {
+		s.outage = s.cannotRead(err)
+	}
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) && !s.unread {
 		s.unread = true
 		s.notef("not all other points could be read, so one may have more than these notes say: %v", err)
