@@ -7,13 +7,11 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/topicconfig"
 )
 
-// tierSearchMemory limits the parallel searches of all requests together (I13). Each holds a batch, and up to
-// tierSearchRead of others. So about 64 run with the default max.message.bytes. Beyond that, a request searches one
-// range itself, with the memory that it has reserved.
-const tierSearchMemory, tierSearchRead = 128 << 20, 1 << 20
+// maxTierSearches limits the parallel searches of all requests together (I13). Beyond that, a request searches one
+// range itself. They hold no records while they wait for the store, and the node limits those that read.
+const maxTierSearches = 64
 
 // searchTiers runs the searches by time of a request's tiered ranges.
 func (c *call) searchTiers(state *fsm.State, req *kmsg.ListOffsetsRequest,
@@ -29,7 +27,6 @@ func (c *call) searchTiers(state *fsm.State, req *kmsg.ListOffsetsRequest,
 		if !exists || c.authorizeTopic(t.Topic) != nil {
 			continue
 		}
-		memory := int64(topicconfig.ParseProduce(topic.Settings()).MaxBatch + tierSearchRead)
 		for _, p := range t.Partitions {
 			rg, exists := state.Range(vtop.Range{Topic: topic.ID, Index: p.Partition})
 			if !exists || !rg.Tiered() || !searches(p) || !hasTimestamp(req.Version, p.Timestamp) ||
@@ -41,9 +38,9 @@ func (c *call) searchTiers(state *fsm.State, req *kmsg.ListOffsetsRequest,
 			switch results[rg.ID] = result; {
 			case c.Err() != nil:
 				result.err = vtop.ErrClosed
-			case c.server.tierSearches.TryAcquire(memory):
+			case c.server.tierSearches.TryAcquire(1):
 				running.Go(func() {
-					defer c.server.tierSearches.Release(memory)
+					defer c.server.tierSearches.Release(1)
 					search()
 				})
 			default:

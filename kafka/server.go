@@ -56,7 +56,7 @@ type Server struct {
 	logins    serverLogins
 	remoteLog *loglimit.ByAddress // rate-limits the log lines that remote hosts cause
 
-	// tierSearches counts the memory of parallel searches by time (list_offsets_tier.go).
+	// tierSearches counts the parallel searches by time (list_offsets_tier.go).
 	tierSearches *semaphore.Weighted
 
 	// resends and acknowledged show with which batch an unknown producer may begin (produce_order.go).
@@ -86,7 +86,7 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 		remoteLog: loglimit.New(log.Named("kafka")),
 		quotas:    clientQuotas{limit: cfg.MaxConnections, byID: map[quotaKey]*clientQuota{}},
 		requests:  newBudget(cfg.RequestBytes), responses: newFetchBudget(cfg.ResponseBytes),
-		work: newBudget(cfg.RequestBytes), tierSearches: semaphore.NewWeighted(tierSearchMemory),
+		work: newBudget(cfg.RequestBytes), tierSearches: semaphore.NewWeighted(maxTierSearches),
 		draining: make(chan struct{}), listeners: map[net.Listener]int{}, conns: map[*conn]struct{}{},
 		perIP: map[string]int{}, topics: newTopicMetrics(cfg.MetricsMaxTopics, node.State),
 	}

@@ -95,7 +95,12 @@ func (e *env) findTime(log *storage.Log, ts int64, limit vtop.Offset) (vtop.Offs
 		if at, found, err := e.tier.OffsetForTime(st, rg, ts); found || err != nil {
 			return at.Offset, at.Timestamp, found, err
 		}
+		end := func() {}
+		if rg.Tiered() {
+			end = e.tier.BeginSearch()
+		}
 		offset, when, found, err := log.OffsetForTime(ts, limit)
+		end()
 		if now, ok := e.machine.State().Range(rg.ID); !ok || !now.Tiered() || now.LogStart == rg.LogStart {
 			return offset, when, found, err // or else the record may have moved from the disk to the tier meanwhile
 		}

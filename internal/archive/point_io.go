@@ -71,6 +71,38 @@ func ReadPoint(ctx context.Context, store objstore.Store, key PointKey) (*Point,
 	return p, p.dropPurged(ctx, store)
 }
 
+// At most pointsAhead points are read at a time, with about objectsAhead objects together.
+const pointsAhead, objectsAhead = 16, 200_000
+
+// EachPoint calls take with the results of ReadPoint, in the order of the keys, until take returns an error. It reads
+// several points at a time, unless they are large.
+func EachPoint(ctx context.Context, store objstore.Store, keys []PointKey,
+	take func(PointKey, *Point, error) error) error {
+	for n := 1; len(keys) > 0; {
+		some, largest := keys[:min(n, len(keys))], 1
+		points, errs := make([]*Point, len(some)), make([]error, len(some))
+		parallel.For(len(some), len(some), func(i int) { points[i], errs[i] = ReadPoint(ctx, store, some[i]) })
+		for i, key := range some {
+			if errs[i] == nil {
+				largest = max(largest, points[i].weight())
+			}
+			if err := take(key, points[i], errs[i]); err != nil {
+				return err
+			}
+		}
+		keys, n = keys[len(some):], max(min(2*n, pointsAhead, objectsAhead/largest), 1)
+	}
+	return nil
+}
+
+// weight counts the ranges and the objects of a point.
+func (p *Point) weight() (n int) {
+	for _, r := range p.Ranges() {
+		n += 1 + len(r.Objects) + len(r.Tier)
+	}
+	return n
+}
+
 // ReadUnpurged is ReadPoint with the purged topics, whose objects may be gone.
 func ReadUnpurged(ctx context.Context, store objstore.Store, key PointKey) (*Point, error) {
 	return readAt(ctx, store, key, decodePoint)

@@ -50,14 +50,15 @@ func Verify(ctx context.Context, store objstore.Store, keys []PointKey, deep boo
 	progress func(done, total int64)) (*Verdict, error) {
 	v := &verifier{store: store, objects: map[string]Object{}, borrowed: map[string][]Place{}, bad: map[string]error{},
 		read: map[PointKey]bool{}}
-	for _, key := range keys {
-		p, err := ReadPoint(ctx, store, key)
-		switch {
-		case err == nil:
+	if err := EachPoint(ctx, store, keys, func(_ PointKey, p *Point, err error) error {
+		if err == nil {
 			v.add(p)
-		case !Lost(err):
-			return nil, err
+		} else if !Lost(err) {
+			return err
 		}
+		return nil
+	}); err != nil {
+		return nil, err
 	}
 	if err := v.checkSizes(ctx); err != nil {
 		return nil, err
@@ -159,18 +160,17 @@ func (v *verifier) verdict(ctx context.Context, keys []PointKey) (*Verdict, erro
 	out := &Verdict{Objects: len(v.objects), Bytes: v.bytes, Problems: []Problem{}, Broken: []string{}, Intact: []string{},
 		Partial: []string{}, Empty: []string{}}
 	problems, missing := map[string]string{}, map[PointKey]bool{}
-	for _, key := range keys {
-		p, err := ReadPoint(ctx, v.store, key)
+	if err := EachPoint(ctx, v.store, keys, func(key PointKey, p *Point, err error) error {
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
 			missing[key] = true
-			continue
+			return nil
 		case Lost(err):
 			problems[key.String()] = err.Error()
 		case err != nil:
-			return nil, err
+			return err
 		case !v.read[key]:
-			return nil, fmt.Errorf("the point %s could not be read at first, so it was not checked: %s", key.Name(), unsteady)
+			return fmt.Errorf("the point %s could not be read at first, so it was not checked: %s", key.Name(), unsteady)
 		default:
 			for object, message := range v.problemsOf(p) {
 				problems[object], err = message, vtop.ErrDamaged
@@ -178,20 +178,28 @@ func (v *verifier) verdict(ctx context.Context, keys []PointKey) (*Verdict, erro
 		}
 		if err != nil {
 			out.Broken = append(out.Broken, key.Name())
-			continue
+		} else {
+			out.addIntact(p)
 		}
-		out.Intact = append(out.Intact, key.Name())
-		if out.Newest = p; !p.HasRecords() {
-			out.Empty = append(out.Empty, key.Name())
-		}
-		if key.Partial {
-			out.Partial = append(out.Partial, key.Name())
-		}
+		return nil
+	}); err != nil {
+		return nil, err
 	}
 	for _, key := range slices.Sorted(maps.Keys(problems)) {
 		out.Problems = append(out.Problems, Problem{key, problems[key]})
 	}
 	return out, v.checkExpired(ctx, missing)
+}
+
+func (v *Verdict) addIntact(p *Point) {
+	key := p.Key()
+	v.Intact = append(v.Intact, key.Name())
+	if v.Newest = p; !p.HasRecords() {
+		v.Empty = append(v.Empty, key.Name())
+	}
+	if key.Partial {
+		v.Partial = append(v.Partial, key.Name())
+	}
 }
 
 const unsteady = "the store has changed its answer. Check that it is available, and verify again"

@@ -8,10 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -28,11 +30,15 @@ type bucket struct {
 	reads, writes *lane
 }
 
+// dialTime is shorter than the library's limit, because one attempt may try several hosts.
+const dialTime = 10 * time.Second
+
 func openBucket(at Location, opt Options) (Store, error) {
 	network, err := minio.DefaultTransport(at.endpoint.Scheme == "https")
 	if err != nil {
 		return nil, err
 	}
+	network.DialContext = (&net.Dialer{Timeout: dialTime}).DialContext
 	return newBucket(at, opt, network)
 }
 

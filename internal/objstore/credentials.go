@@ -48,7 +48,7 @@ func Access(file string, identity bool, variable func(name string) string) (opt 
 // CredentialsFrom reads the file that CredentialsFile selects, for each request. Without one, it uses the variables
 // with the keys. It never asks for the machine's identity.
 func CredentialsFrom(file string, variable func(name string) string) Credentials {
-	file = CredentialsFile(file, variable)
+	given, file := file != "", CredentialsFile(file, variable)
 	return func() (Keys, error) {
 		if file == "" {
 			if keys, ok := keysOf(variable); ok {
@@ -61,7 +61,7 @@ func CredentialsFrom(file string, variable func(name string) string) Credentials
 		if err != nil {
 			return Keys{}, fmt.Errorf("read the store's credentials: %w", err)
 		}
-		keys, err := parseKeys(string(text), profileOf(variable))
+		keys, err := parseKeys(string(text), profileOf(variable), given)
 		if err != nil {
 			return Keys{}, fmt.Errorf("the store's credentials in %s: %w", file, err)
 		}
@@ -100,9 +100,9 @@ var keyLine = regexp.MustCompile(`(?i)^(?:export\s+)?(aws_\w+)[\s\pZ]*[=:]\s*("[
 // profileLine matches the heading of a profile, in AWS's credentials file or in its config file.
 var profileLine = regexp.MustCompile(`^\[\s*(?:profile\s+)?(.*?)\s*\]\s*(?:[#;].*)?$`)
 
-// parseKeys reads a file. The profile, which may be empty, counts only if the file has several sets of keys. So a
+// parseKeys reads a file. If that was given to vtop, the profile counts only if it has several sets of keys. So a
 // variable that is meant for another program does not take a node's keys away. Errors never quote a value.
-func parseKeys(text, profile string) (Keys, error) {
+func parseKeys(text, profile string, given bool) (Keys, error) {
 	sections, current := map[string][]string{}, ""
 	var all, names []string
 	for line := range strings.Lines(text) {
@@ -113,7 +113,7 @@ func parseKeys(text, profile string) (Keys, error) {
 		all, sections[current] = append(all, line), append(sections[current], line)
 	}
 	keys, err := keysIn(all)
-	if !errors.Is(err, errTwoValues) || len(names) < 2 {
+	if len(names) == 0 || given && !errors.Is(err, errTwoValues) {
 		return keys, err
 	}
 	profile = cmp.Or(profile, "default")

@@ -68,7 +68,7 @@ func (c *call) explain(x *exchange, err error) *failure {
 			"a segment", b.endpoint.Host), permanent, a}
 	case a.foreign:
 		page := hide(strings.Join(strings.Fields(string(a.body)), " "))
-		return &failure{fmt.Errorf("%s answered HTTP %d, but not as an S3 store does: %.80q. %s", b.endpoint.Host, a.status,
+		return &failure{fmt.Errorf("%s answered HTTP %d, but not as an S3 store does: %.80q. %s", x.host, a.status,
 			page, proxyHint), outage, a}
 	case a.refusal == nil:
 		return b.unanswered(err)

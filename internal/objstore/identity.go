@@ -74,8 +74,21 @@ func identityClient() *http.Client {
 		}
 		return http.ProxyFromEnvironment(req)
 	}
-	return &http.Client{Timeout: identityTime, Transport: &http.Transport{Proxy: proxy, DisableKeepAlives: true},
+	return &http.Client{Timeout: identityTime,
+		Transport:     trimmedToken{&http.Transport{Proxy: proxy, DisableKeepAlives: true}},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+}
+
+// trimmedToken removes the line end of a token file, which the library puts into a header.
+type trimmedToken struct{ network http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper.
+func (t trimmedToken) RoundTrip(req *http.Request) (*http.Response, error) {
+	if token := req.Header.Get("Authorization"); token != "" {
+		req = req.Clone(req.Context())
+		req.Header.Set("Authorization", strings.TrimSpace(token))
+	}
+	return t.network.RoundTrip(req)
 }
 
 // keys starts a renewal once half of the keys' lifetime has passed. It waits only if they have expired, so an outage of

@@ -62,7 +62,7 @@ func TestIdentity_RenewsEarlyAndOutlastsAnOutage(t *testing.T) {
 func TestIdentity_ReplacesKeysThatTheStoreRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var service issuer
-		s, n := inMemory(t, "s3://backups", Options{Identity: service.identity()})
+		s, n := inMemory(t, "s3://backups", Options{Identity: service.identity(), Patience: 2 * time.Minute})
 		n.inject(func(r *http.Request) *http.Response {
 			if strings.Contains(r.Header.Get("Authorization"), "key1/") {
 				return refuse(400, "ExpiredToken", "")
@@ -71,6 +71,12 @@ func TestIdentity_ReplacesKeysThatTheStoreRefuses(t *testing.T) {
 		})
 		if err := put(t, s, "a", "x"); err != nil || service.issued.Load() != 2 {
 			t.Errorf("with %d keys: %v", service.issued.Load(), err)
+		}
+		service.down.Store(true)
+		time.Sleep(2 * time.Hour)
+		time.AfterFunc(time.Minute, func() { service.down.Store(false) })
+		if err := put(t, s, "a", "x"); err != nil {
+			t.Errorf("after a minute without keys: %v", err)
 		}
 		service.down.Store(true)
 		time.Sleep(2 * time.Hour)

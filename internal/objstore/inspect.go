@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -12,6 +11,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 )
 
 // Inspection finds the settings of a bucket that affect backups. In a directory, it finds nothing.
@@ -23,6 +24,8 @@ type Inspection struct {
 	Unchecked []string
 	// KeepsVersions says that a deletion only hides an object.
 	KeepsVersions bool
+	// Encryption is that of the last sample, as the store reports it.
+	Encryption string
 }
 
 // Put writes an object, and looks at the header of the answer.
@@ -48,6 +51,7 @@ func (in *Inspection) Sample(ctx context.Context, key string) error {
 	}
 	if o, ok := body.(*objectReader); ok {
 		in.noteExpiry(o.header)
+		in.Encryption = strings.TrimSpace(o.header.Get(encrypt.SseGenericHeader) + " " + o.header.Get(encrypt.SseKmsKeyID))
 	}
 	return body.Close()
 }
@@ -97,7 +101,7 @@ func (in *Inspection) ReadRules(ctx context.Context, folder string) error {
 	for _, rule := range rules {
 		prefix := cmp.Or(rule.Prefix, rule.FilterPrefix, rule.AndPrefix)
 		overlaps := strings.HasPrefix(ours, prefix) || strings.HasPrefix(prefix, ours)
-		if rule.Status != "Disabled" && overlaps && len(rule.Tags)+len(rule.AndTags) == 0 {
+		if rule.Status != "Disabled" && overlaps && cmp.Or(slices.Concat(rule.Tags, rule.AndTags)...) == "" {
 			in.checkRule(rule)
 		}
 	}
@@ -108,7 +112,7 @@ func (in *Inspection) checkRule(rule lifecycleRule) {
 	doubt := ""
 	if rule.Status != "Enabled" {
 		doubt = "a lifecycle rule that is not in the format of S3. Look at the rules yourself"
-	} else if rule.Days > 0 || rule.Date != "" {
+	} else if rule.Days > 0 || rule.Date != "" && !strings.HasPrefix(rule.Date, "0001-") {
 		in.addRule(rule.ID)
 	}
 	for _, class := range rule.Classes {
@@ -135,9 +139,9 @@ func (b *bucket) lifecycleRules(ctx context.Context) ([]lifecycleRule, error) {
 		switch a := x.answer; {
 		case a.refusal != nil && a.refusal.Code == "NoSuchLifecycleConfiguration":
 			return nil
-		case a.status == http.StatusOK && rootOf(a.body) == "ListBucketResult":
-			return permanentError{errors.New("the store ignores the request for its rules")}
-		case a.status != http.StatusOK || a.foreign || a.refusal != nil:
+		case a.foreign: // some stores and proxies don't know the request
+			return permanentError{fmt.Errorf("%s answered HTTP %d without any rules", x.host, a.status)}
+		case a.status != http.StatusOK || a.refusal != nil:
 			return err
 		}
 		if err := xmlDecoder(x.answer.body).Decode(&config); err != nil {

@@ -16,15 +16,17 @@ func TestInspection_ReadsRules(t *testing.T) {
 		return "<Transition><Days>9</Days><StorageClass>" + class + "</StorageClass></Transition>"
 	}
 	for rules, want := range map[string]string{
-		rule("all", "Enabled", "", expires):                                                       "[all] []",
-		rule("off", "Disabled", "", expires):                                                      "[] []",
-		rule("logs", "Enabled", "<Prefix>logs/</Prefix>", expires):                                "[] []",
-		rule("tag", "Enabled", "<Tag><Key>k</Key></Tag>", expires):                                "[] []",
-		rule("part", "Enabled", "<And><Prefix>pre/c/segments</Prefix></And>", expires):            "[part] []",
-		rule("cold", "Enabled", "<Prefix>pre/</Prefix>", moves("GLACIER")+moves("STANDARD_IA")):   "[cold] []",
-		rule("new", "Enabled", "", moves("TAPE")):                                                 "[] [whether objects",
-		rule("old", "Enabled", "", "<NoncurrentVersionExpiration></NoncurrentVersionExpiration>"): "[] []",
-		"<Rule><Action><Delete/></Action><Condition><Age>30</Age></Condition></Rule>":             "[] [a lifecycle rule",
+		rule("all", "Enabled", "", expires):                                                        "[all] []",
+		rule("blank", "Enabled", "<Tag><Key></Key></Tag>", expires):                                "[blank] []",
+		rule("never", "Enabled", "", "<Expiration><Date>0001-01-01T00:00:00Z</Date></Expiration>"): "[] []",
+		rule("off", "Disabled", "", expires):                                                       "[] []",
+		rule("logs", "Enabled", "<Prefix>logs/</Prefix>", expires):                                 "[] []",
+		rule("tag", "Enabled", "<Tag><Key>k</Key></Tag>", expires):                                 "[] []",
+		rule("part", "Enabled", "<And><Prefix>pre/c/segments</Prefix></And>", expires):             "[part] []",
+		rule("cold", "Enabled", "<Prefix>pre/</Prefix>", moves("GLACIER")+moves("STANDARD_IA")):    "[cold] []",
+		rule("new", "Enabled", "", moves("TAPE")):                                                  "[] [whether objects",
+		rule("old", "Enabled", "", "<NoncurrentVersionExpiration></NoncurrentVersionExpiration>"):  "[] []",
+		"<Rule><Action><Delete/></Action><Condition><Age>30</Age></Condition></Rule>":              "[] [a lifecycle rule",
 	} {
 		s, n := inMemory(t, "s3://backups/pre", Options{})
 		n.inject(func(*http.Request) *http.Response {

@@ -98,7 +98,9 @@ func (c *call) repeat(send func(*exchange) error) (*exchange, error) {
 func (c *call) attempt(send func(*exchange) error) (_ *exchange, reported *failure) {
 	b := c.bucket
 	keys, err := b.keys(c.ctx)
-	if err != nil {
+	if err != nil && b.opt.Identity != nil && b.router.confirmed() {
+		return nil, &failure{err: err, kind: outage}
+	} else if err != nil {
 		return nil, &failure{err: err, kind: brief}
 	}
 	var tried []target

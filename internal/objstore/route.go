@@ -2,12 +2,10 @@ package objstore
 
 import (
 	"cmp"
-	"errors"
 	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
@@ -16,7 +14,7 @@ import (
 )
 
 // maxTargets limits the targets of one attempt (I13).
-const maxTargets = 4
+const maxTargets = 5
 
 // target is a way to address a bucket. The region signs the requests, and at AWS it also selects the host. The names
 // of buckets are unique across those regions, so all targets that work lead to the same bucket.
@@ -84,25 +82,36 @@ func (r *router) confirmed() bool { return r.working.Load() != nil }
 
 // alternative returns the route to try after the last of some targets has failed, or nil.
 func (r *router) alternative(tried []target, v verb, f *failure) *route {
-	next, atAWS := tried[len(tried)-1], s3utils.IsAmazonEndpoint(*r.at.endpoint)
-	refused := f.answer != nil && f.answer.refusal != nil && f.kind == permanent
-	if refused && f.answer.refusal.Code == "AccessDenied" && (atAWS || v == verbWrite) {
-		refused = false // a policy is the likelier cause, and another region may be unreachable
+	for _, next := range r.candidates(tried[len(tried)-1], v, f) {
+		if r.at.region != "" {
+			next.region = r.at.region
+		}
+		if !slices.Contains(tried, next) && len(tried) < maxTargets {
+			to, _ := r.routeTo(next) // it can fail only for the endpoint, which newRouter has accepted
+			return to
+		}
 	}
-	switch named := f.answer.namedRegion(); {
-	case atAWS && !next.dualStack && !r.confirmed() && errors.Is(f.err, syscall.ENETUNREACH):
-		next.dualStack = true // the machine has only IPv6
-	case r.at.region != "":
-	case named != "":
-		next.region = named
-	case !r.confirmed() && (refused || atAWS && f.answer == nil):
-		next.region = defaultRegion
+	return nil
+}
+
+// candidates returns the targets that may work where one has failed. Release 0.4 has used the default region and the
+// dual-stack names, so a firewall or a store may accept only those.
+func (r *router) candidates(last target, v verb, f *failure) []target {
+	a := f.answer
+	if named := a.namedRegion(); named != "" {
+		return []target{{named, last.dualStack}}
 	}
-	if slices.Contains(tried, next) || len(tried) == maxTargets {
-		return nil
+	switch {
+	case r.confirmed():
+	case s3utils.IsAmazonEndpoint(*r.at.endpoint) && (a == nil || a.foreign):
+		return []target{{last.region, true}, {defaultRegion, r.guess.dualStack}, {defaultRegion, true}}
+	case a == nil || a.status < http.StatusMultipleChoices || a.status > http.StatusForbidden:
+	case v == verbWrite && a.refusal != nil && a.refusal.Code == "AccessDenied":
+		// A node reads before it writes, so a policy is the cause.
+	default:
+		return []target{{defaultRegion, last.dualStack}}
 	}
-	to, _ := r.routeTo(next) // it can fail only for the endpoint, which newRouter has accepted
-	return to
+	return nil
 }
 
 // namedRegion returns the region in which a refusal says that the bucket is, or "". a may be nil.

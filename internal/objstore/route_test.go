@@ -55,6 +55,7 @@ func reachable(part string, otherwise error) func(*http.Request) (*http.Response
 func TestRouter_FindsTheBucket(t *testing.T) {
 	const own, aws = "s3://backups?endpoint=https://s3.test", "backups.s3.%[1]s.amazonaws.com %[1]s"
 	ireland, virginia := fmt.Sprintf(aws, "eu-west-1"), fmt.Sprintf(aws, "us-east-1")
+	dual := func(host string) string { return strings.Replace(host, "s3.", "s3.dualstack.", 1) }
 	for name, c := range map[string]struct {
 		url       string
 		variables []string
@@ -74,13 +75,20 @@ func TestRouter_FindsTheBucket(t *testing.T) {
 		"an existing node at AWS": {"s3://backups", []string{"AWS_REGION", "eu-west-1"}, likeAWS("us-east-1"),
 			[]string{ireland, virginia, virginia}},
 		"an existing node behind a firewall": {"s3://backups", []string{"AWS_REGION", "eu-west-1"},
-			reachable("us-east-1", syscall.ECONNREFUSED), []string{ireland, virginia, virginia}},
+			reachable("us-east-1", syscall.ECONNREFUSED), []string{ireland, dual(ireland), virginia, virginia}},
+		"an existing node behind a gateway": {own, []string{"AWS_REGION", "eu-west-1"},
+			func(r *http.Request) (*http.Response, error) {
+				if signedRegion(r) != "us-east-1" {
+					return reply(403, page), nil
+				}
+				return nil, nil
+			}, []string{"s3.test eu-west-1", "s3.test us-east-1", "s3.test us-east-1"}},
 		"an existing node with another store": {own, []string{"AWS_REGION", "eu-west-1"}, withoutHint("us-east-1"),
 			[]string{"s3.test eu-west-1", "s3.test us-east-1", "s3.test us-east-1"}},
 		"no variable names an endpoint": {"s3://backups", []string{"AWS_ENDPOINT_URL", "https://s3.test"},
 			reachable("s3.test", errors.New("no route")), []string{"no route. vtop ignores AWS_ENDPOINT_URL"}},
-		"only IPv6": {"s3://backups", nil, reachable("dualstack", syscall.ENETUNREACH), []string{virginia,
-			"backups.s3.dualstack.us-east-1.amazonaws.com us-east-1", "backups.s3.dualstack.us-east-1.amazonaws.com us-east-1"}},
+		"only IPv6": {"s3://backups?region=eu-west-1", nil, reachable("dualstack", syscall.ETIMEDOUT),
+			[]string{ireland, dual(ireland), dual(ireland)}},
 		"a wrong region in the URL": {"s3://backups?region=us-west-2", nil, likeAWS("eu-west-1"),
 			[]string{"Set region=eu-west-1 in the store's URL"}},
 		"no region works": {own, []string{"AWS_REGION", "eu-west-1"}, withoutHint("other"), []string{"signed for eu-west-1"}},

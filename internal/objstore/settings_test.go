@@ -99,8 +99,12 @@ func TestCredentialsFrom_SelectsAProfile(t *testing.T) {
 			sources = append(sources, CredentialsFrom("", variables("AWS_PROFILE", c.profile, "HOME", home)))
 		}
 		for i, source := range sources {
-			if keys, err := source(); !strings.Contains(fmt.Sprint(keys.Secret, err), c.want) {
-				t.Errorf("source %d of the profile %q gives %q and %v, want %q", i, c.profile, keys.Secret, err, c.want)
+			want := c.want
+			if i > 0 && c.text != several { // AWS's own file never lends the keys of another profile
+				want = fmt.Sprintf("profile %q", c.profile)
+			}
+			if keys, err := source(); !strings.Contains(fmt.Sprint(keys.Secret, err), want) {
+				t.Errorf("source %d of the profile %q gives %q and %v, want %q", i, c.profile, keys.Secret, err, want)
 			}
 		}
 		if keys, _ := CredentialsFrom("", variables("AWS_PROFILE", c.profile, "AWS_SHARED_CREDENTIALS_FILE", file,
@@ -115,7 +119,8 @@ func FuzzParseKeys(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if keys, err := parseKeys(text, "b"); err == nil && (keys.Secret == "" || !strings.Contains(text, keys.Secret)) {
+		if keys, err := parseKeys(text, "b", true); err == nil && (keys.Secret == "" ||
+			!strings.Contains(text, keys.Secret)) {
 			t.Errorf("%q gives the secret %q", text, keys.Secret)
 		}
 	})

@@ -139,7 +139,7 @@ func TestIdentity_OfPodsAndInstances(t *testing.T) {
 		"IRSA": {"AWS_ENDPOINT_URL_STS=URL", "AWS_WEB_IDENTITY_TOKEN_FILE=" + file,
 			"AWS_ROLE_ARN=arn:aws:iam::1:role/vtop"},
 		"Pod Identity": {"AWS_CONTAINER_CREDENTIALS_FULL_URI=URL/v1/credentials",
-			"AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=" + file},
+			"AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=" + privateFile(t, proof+"\n")},
 		"ECS": {"AWS_CONTAINER_CREDENTIALS_FULL_URI=URL/task", "AWS_CONTAINER_AUTHORIZATION_TOKEN=" + proof},
 		"EC2": {"AWS_EC2_METADATA_SERVICE_ENDPOINT=URL/"},
 	} {

@@ -196,7 +196,7 @@ func TestProviders_UsualSettingsOfAWS(t *testing.T) {
 func TestProviders_TieredRangesAreSearchedInParallel(t *testing.T) {
 	const ranges, each = 48, 42
 	c, s3, _ := startWithFaultyS3(t, 1)
-	createTopic(c, "old", ranges, tiered("retention.ms=-1")...)
+	createTopic(c, "old", ranges, tiered("retention.ms=-1", "max.message.bytes=104857600")...)
 	produceToAll(c, "old", ranges, each)
 	for index := range ranges {
 		ctl(c, 0, "seal", fmt.Sprint("old/", index))
@@ -240,4 +240,11 @@ func TestProviders_TieredRangesAreSearchedInParallel(t *testing.T) {
 		}
 		t.Logf("%s: %s", name, time.Since(began).Round(10*time.Millisecond))
 	}
+}
+
+// The server returns the encryption headers of an object, as S3 does.
+func TestProviders_TheCheckComparesEncryption(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: storeFlags(t, faultys3.Start(t).URL),
+		NodeFlags: func(i int) []string { return []string{"--store-kms-key", fmt.Sprint("alias/", i/2)} }})
+	contains(t, ctl(c, 1, "store", "check"), "n2: ok", `n3: its objects have the encryption "aws:kms alias/1"`)
 }

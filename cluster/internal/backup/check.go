@@ -108,32 +108,60 @@ func (c *Config) newProbeKey(at time.Time) string {
 	return c.probeFolder() + "/" + fmt.Sprintf(probeName, at.UnixMilli(), rand.Uint64())
 }
 
-// probe writes, reads, lists and deletes an object. The list must also have the key shared, unless that is empty.
+// probe writes, reads, lists and deletes an object. It compares that with the object shared, unless its key is empty.
 func (s *Service) probe(ctx context.Context, shared string) error {
 	if s.Store == nil {
 		return errNoStore
 	}
 	return limited(ctx, func(ctx context.Context) error {
-		own, listed, left := s.newProbeKey(s.Clock.Now()), archive.Inventory{}, archive.Inventory{}
-		if err := archive.WriteAndCompare(ctx, s.Store, own, []byte(own)); err != nil {
-			return err
-		}
-		err := cmp.Or(s.Store.List(ctx, s.probeFolder(), listed.Add), s.Store.Delete(ctx, own))
+		own := s.newProbeKey(s.Clock.Now())
+		hasShared, err := s.listsProbe(ctx, shared)
 		if err == nil {
-			err = s.Store.List(ctx, s.probeFolder(), left.Add)
+			err = archive.WriteAndCompare(ctx, s.Store, own, []byte(own))
 		}
-		switch {
-		case err != nil && !errors.Is(err, objstore.ErrLocked): // Check reports a lock
+		if err != nil {
 			return err
-		case !listed.Has(own):
-			return fmt.Errorf("the store does not list the new object %s", own)
-		case left.Has(own):
-			return stillListed(own)
-		case shared != "" && !listed.Has(shared):
-			return s.notShared()
 		}
-		return nil
+		listed, err := s.listsProbe(ctx, own)
+		switch {
+		case err != nil:
+		case !listed:
+			err = fmt.Errorf("the store does not list the new object %s", own)
+		case shared != "" && !hasShared:
+			err = s.notShared()
+		case shared != "":
+			err = s.compareEncryption(ctx, own, shared)
+		}
+		return cmp.Or(err, s.deleteProbe(ctx, own))
 	})
+}
+
+func (c *Config) listsProbe(ctx context.Context, key string) (listed bool, _ error) {
+	err := c.Store.List(ctx, c.probeFolder(), func(e objstore.Entry) { listed = listed || e.Key == key && !e.Unfinished })
+	return listed, err
+}
+
+// compareEncryption finds nodes whose settings differ, through their effect on two objects.
+func (c *Config) compareEncryption(ctx context.Context, own, shared string) error {
+	here, there := objstore.Inspection{Store: c.Store}, objstore.Inspection{Store: c.Store}
+	if err := cmp.Or(here.Sample(ctx, own), there.Sample(ctx, shared)); err != nil || here.Encryption == there.Encryption {
+		return err
+	}
+	return fmt.Errorf("its objects have the encryption %q, and those of another node %q: all nodes need the same "+
+		"--store-encryption and --store-kms-key", here.Encryption, there.Encryption)
+}
+
+// deleteProbe accepts a lock, which Check reports.
+func (c *Config) deleteProbe(ctx context.Context, key string) error {
+	if err := c.Store.Delete(ctx, key); errors.Is(err, objstore.ErrLocked) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if listed, err := c.listsProbe(ctx, key); err != nil || !listed {
+		return err
+	}
+	return stillListed(key)
 }
 
 // deleteOldProbes deletes what interrupted checks have left, and what was locked then.

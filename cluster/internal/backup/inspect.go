@@ -20,8 +20,12 @@ func (s *Service) inspect(ctx context.Context, shared string, out *adminapi.Stor
 		checks string
 		run    func(context.Context) error
 	}{
-		{"that all nodes have the same store",
-			func(ctx context.Context) error { return written.Put(ctx, shared, []byte(shared)) }},
+		{"that all nodes have the same store", func(ctx context.Context) error {
+			if _, err := s.listsProbe(ctx, shared); err != nil { // only a read finds the bucket's region in every case
+				return err
+			}
+			return written.Put(ctx, shared, []byte(shared))
+		}},
 		{"that the store has this cluster's points, and no others",
 			func(ctx context.Context) (err error) { _, _, disagreement, err = s.listBetween(ctx); return err }},
 		{"whether the objects of the last point expire", func(ctx context.Context) error { return s.sample(ctx, sampled) }},

@@ -6,15 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/objstore"
-	"github.com/vtop-log/vtop/internal/parallel"
 )
-
-// lockedReads is the number of locked points that are read at the same time.
-const lockedReads = 8
 
 // lockedPoints knows the objects of the expired points that the store has refused to delete. A lock defeats thinning,
 // so there can be thousands. Each is therefore read only once, and not by every sweep. The zero value knows none.
@@ -56,10 +51,8 @@ func (l *lockedPoints) addObjects(ctx context.Context, store objstore.Store, poi
 
 // readNew fails on a damaged point, as a sweep does on a kept one: the damage may be only in the answer.
 func (l *lockedPoints) readNew(ctx context.Context, store objstore.Store, points []archive.PointKey) error {
-	var mu sync.Mutex
 	unread := slices.DeleteFunc(slices.Clone(points), func(key archive.PointKey) bool { return l.read[key] })
-	return parallel.Each(ctx, unread, lockedReads, func(ctx context.Context, key archive.PointKey) error {
-		p, err := archive.ReadPoint(ctx, store, key)
+	return archive.EachPoint(ctx, store, unread, func(key archive.PointKey, p *archive.Point, err error) error {
 		if errors.Is(err, objstore.ErrNotFound) {
 			return nil
 		} else if err != nil {
@@ -67,8 +60,6 @@ func (l *lockedPoints) readNew(ctx context.Context, store objstore.Store, points
 		}
 		objects := archive.Inventory{}
 		addPoint(objects, p)
-		mu.Lock()
-		defer mu.Unlock()
 		for object := range objects {
 			life, known := l.lifetimes[object]
 			if !known {

@@ -163,20 +163,22 @@ func (s sweep) forgetPoints(ctx context.Context, left []archive.PointKey, lists 
 
 // referenced returns all objects of the kept points. It fails if one of those cannot be read.
 func (s sweep) referenced(ctx context.Context, gone []uint64) (archive.Inventory, error) {
-	objects := archive.Inventory{}
+	var keys []archive.PointKey
 	for _, kept := range s.st.Backups().Points {
 		if slices.Contains(gone, kept.ID) {
 			continue
 		}
-		p, err := archive.ReadPoint(ctx, s.Store, archive.KeyOf(s.cluster(), kept))
-		if archive.Lost(err) {
-			return nil, fmt.Errorf("%w: %w. Put the point back, or delete it and run vtopctl store claim", errMissing, err)
-		} else if err != nil {
-			return nil, err
-		}
-		addPoint(objects, p)
+		keys = append(keys, archive.KeyOf(s.cluster(), kept))
 	}
-	return objects, nil
+	objects := archive.Inventory{}
+	return objects, archive.EachPoint(ctx, s.Store, keys, func(_ archive.PointKey, p *archive.Point, err error) error {
+		if archive.Lost(err) {
+			return fmt.Errorf("%w: %w. Put the point back, or delete it and run vtopctl store claim", errMissing, err)
+		} else if err == nil {
+			addPoint(objects, p)
+		}
+		return err
+	})
 }
 
 func addPoint(objects archive.Inventory, p *archive.Point) {

@@ -50,10 +50,9 @@ func borrowsFrom(seg *fsm.TieredSegment, purges map[vtop.TopicID]archive.Purge) 
 func (s *Service) checkDeletedBorrowers(ctx context.Context, st *fsm.State, keys []archive.PointKey,
 	purges map[vtop.TopicID]archive.Purge) error {
 	stored := archive.NewListing(s.Store)
-	for _, key := range keys {
-		p, err := archive.ReadPoint(ctx, s.Store, key)
+	return archive.EachPoint(ctx, s.Store, keys, func(_ archive.PointKey, p *archive.Point, err error) error {
 		if errors.Is(err, objstore.ErrNotFound) { // it has expired meanwhile
-			continue
+			return nil
 		} else if err != nil {
 			return err
 		}
@@ -67,8 +66,8 @@ func (s *Service) checkDeletedBorrowers(ctx context.Context, st *fsm.State, keys
 				return err
 			}
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // ownTiered names a range with a tiered segment that is only in the cluster's own folder, or returns "".

@@ -24,6 +24,8 @@ import (
 const (
 	// maxRequests limits the downloads that run at the same time (I13).
 	maxRequests = 32
+	// maxSearches limits the searches by time that hold records (I13). Each has a chunk's worth, or one larger batch.
+	maxSearches = 4
 	// failurePause is how long a failed download answers for itself before it is tried again.
 	failurePause = time.Second
 	// waitTime limits a call that waits for the store, and pollTime the time between its tries.
@@ -55,6 +57,8 @@ type Reader struct {
 	Config
 	ctx      context.Context
 	requests *semaphore.Weighted
+	// searches has an element for each search that holds records.
+	searches chan struct{}
 	received atomic.Uint64
 
 	mu sync.Mutex
@@ -84,7 +88,8 @@ var errLoading = errors.New("the store has not answered yet")
 // NewReader returns a reader with empty caches. Its downloads end with ctx.
 func NewReader(ctx context.Context, cfg Config) *Reader {
 	return &Reader{Config: cfg, ctx: ctx, requests: semaphore.NewWeighted(maxRequests), headers: map[segmentID]*header{},
-		chunks: map[chunkID]*chunk{}, waiting: map[vtop.Range]struct{}{}, changed: make(chan struct{})}
+		chunks: map[chunkID]*chunk{}, waiting: map[vtop.Range]struct{}{}, changed: make(chan struct{}),
+		searches: make(chan struct{}, maxSearches)}
 }
 
 // Received counts the bytes of segments that were downloaded for readers.

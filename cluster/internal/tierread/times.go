@@ -32,23 +32,26 @@ func (r *Reader) search(st *fsm.State, seg *fsm.TieredSegment, from vtop.Offset,
 	}
 	index := l.manifest.Index
 	first := sort.Search(len(index)-1, func(i int) bool { return index[i].MaxTime >= ts })
-	var batches []byte
 	for next := max(from, index[first].Offset); next < seg.End && !found && err == nil; {
-		spec := vtop.FetchSpec{Offset: next, MaxBytes: chunkSize, AtLeastOne: true}
-		if err := r.await(func() (err error) {
-			batches, err = r.read(st, seg, spec, seg.End,
-				batches[:0])
-			return err
-		}); err != nil {
-			return at, false, err
-		}
-		for rest := batch.Batch(batches); len(rest) > 0 && !found && err == nil; rest = rest[rest.Size():] {
-			if next = rest.LastOffset() + 1; rest.MaxTimestamp() >= ts {
-				at, found, err = rest[:rest.Size()].Find(from, ts)
+		err = r.await(func() error {
+			defer r.BeginSearch()()
+			batches, err := r.read(st, seg, vtop.FetchSpec{Offset: next, MaxBytes: chunkSize, AtLeastOne: true}, seg.End, nil)
+			for rest := batch.Batch(batches); len(rest) > 0 && !found && err == nil; rest = rest[rest.Size():] {
+				if next = rest.LastOffset() + 1; rest.MaxTimestamp() >= ts {
+					at, found, err = rest[:rest.Size()].Find(from, ts)
+				}
 			}
-		}
+			return err
+		})
 	}
 	return at, found, err
+}
+
+// BeginSearch waits until one more search may hold records in memory, because many tiered ranges are searched at a
+// time. The caller must not wait for the store before it calls end.
+func (r *Reader) BeginSearch() (end func()) {
+	r.searches <- struct{}{}
+	return func() { <-r.searches }
 }
 
 // MaxTime returns the latest timestamp in the tiered segments of a range, or 0.

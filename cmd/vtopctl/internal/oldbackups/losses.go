@@ -23,8 +23,10 @@ func (c *Check) findLosses(ctx context.Context, own *archive.Point, a *Answer) e
 	for _, history := range archive.Histories(c.Points, func(k archive.PointKey) uint64 { return k.Index }) {
 		found := coverage.Of(own, slices.Collect(maps.Values(own.TopicsByID())), c.Now.Add(-c.pause()))
 		var readable []archive.PointKey
-		for _, key := range slices.Backward(history) {
-			switch p, err := archive.ReadPoint(ctx, c.OldStore, key); {
+		newestFirst := slices.Clone(history)
+		slices.Reverse(newestFirst)
+		link := func(key archive.PointKey, p *archive.Point, err error) error {
+			switch {
 			case archive.Lost(err):
 				addf(&a.OnlyCopy, "possibly the records of a point that cannot be read: %v", err)
 			case err != nil:
@@ -33,6 +35,10 @@ func (c *Check) findLosses(ctx context.Context, own *archive.Point, a *Answer) e
 				found.Link(p)
 				readable = append(readable, key)
 			}
+			return nil
+		}
+		if err := archive.EachPoint(ctx, c.OldStore, newestFirst, link); err != nil {
+			return err
 		}
 		if err := c.compare(ctx, own, found, readable, a); err != nil {
 			return err
@@ -76,8 +82,7 @@ type loss struct {
 func (c *Check) compare(ctx context.Context, own *archive.Point, found *coverage.Comparison, keys []archive.PointKey,
 	a *Answer) error {
 	losses := map[vtop.TopicID]loss{}
-	for _, key := range keys {
-		old, err := archive.ReadPoint(ctx, c.OldStore, key)
+	if err := archive.EachPoint(ctx, c.OldStore, keys, func(key archive.PointKey, old *archive.Point, err error) error {
 		if err != nil {
 			return err
 		}
@@ -90,6 +95,9 @@ func (c *Check) compare(ctx context.Context, own *archive.Point, found *coverage
 				losses[t.ID] = loss{t.Name, key.Name(), n}
 			}
 		}
+		return nil
+	}); err != nil {
+		return err
 	}
 	byTopic := func(a, b loss) int { return cmp.Compare(a.topic, b.topic) }
 	for _, l := range slices.SortedFunc(maps.Values(losses), byTopic) {
