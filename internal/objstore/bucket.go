@@ -30,7 +30,7 @@ type bucket struct {
 	reads, writes *lane
 }
 
-// dialTime is shorter than the library's limit, because one attempt may try several hosts.
+// dialTime is shorter than the library's limit, because a request may have to try several hosts.
 const dialTime = 10 * time.Second
 
 func openBucket(at Location, opt Options) (Store, error) {

@@ -397,7 +397,8 @@ func TestBucket_RequestsEncryption(t *testing.T) {
 	const arn = "arn:aws:kms:eu-west-1:111122223333:key/1"
 	key := strings.Repeat("k", 250)
 	denial := "User: arn:aws:sts::111122223333:assumed-role/" + strings.Repeat("r", 500) + " is not authorized " +
-		"to perform: s3:PutObject on resource: arn:aws:s3:::backups/" + key + " with an explicit deny in a resource-based policy"
+		"to perform: s3:PutObject on resource: arn:aws:s3:::backups/" + key +
+		" with an explicit deny in a resource-based policy"
 	for settings, want := range map[[2]string]string{
 		{"", ""}:       "resource-based policy\", code \"AccessDenied\". If the bucket's policy demands an encryption header",
 		{"aes256", ""}: "[AES256 ]", {"SSE-KMS", ""}: "[aws:kms ]", {"", arn}: "[aws:kms " + arn + "]",

@@ -1,6 +1,7 @@
 package objstore
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -8,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 func signedRegion(r *http.Request) string {
@@ -75,7 +77,7 @@ func TestRouter_FindsTheBucket(t *testing.T) {
 		"an existing node at AWS": {"s3://backups", []string{"AWS_REGION", "eu-west-1"}, likeAWS("us-east-1"),
 			[]string{ireland, virginia, virginia}},
 		"an existing node behind a firewall": {"s3://backups", []string{"AWS_REGION", "eu-west-1"},
-			reachable("us-east-1", syscall.ECONNREFUSED), []string{ireland, dual(ireland), virginia, virginia}},
+			reachable("us-east-1", syscall.ECONNREFUSED), []string{ireland, ireland, dual(virginia), dual(virginia)}},
 		"an existing node behind a gateway": {own, []string{"AWS_REGION", "eu-west-1"},
 			func(r *http.Request) (*http.Response, error) {
 				if signedRegion(r) != "us-east-1" {
@@ -88,7 +90,7 @@ func TestRouter_FindsTheBucket(t *testing.T) {
 		"no variable names an endpoint": {"s3://backups", []string{"AWS_ENDPOINT_URL", "https://s3.test"},
 			reachable("s3.test", errors.New("no route")), []string{"no route. vtop ignores AWS_ENDPOINT_URL"}},
 		"only IPv6": {"s3://backups?region=eu-west-1", nil, reachable("dualstack", syscall.ETIMEDOUT),
-			[]string{ireland, dual(ireland), dual(ireland)}},
+			[]string{ireland, ireland, dual(ireland), dual(ireland)}},
 		"a wrong region in the URL": {"s3://backups?region=us-west-2", nil, likeAWS("eu-west-1"),
 			[]string{"Set region=eu-west-1 in the store's URL"}},
 		"no region works": {own, []string{"AWS_REGION", "eu-west-1"}, withoutHint("other"), []string{"signed for eu-west-1"}},
@@ -106,5 +108,58 @@ func TestRouter_FindsTheBucket(t *testing.T) {
 				t.Errorf("%s: the requests %q give %v, want %q", name, sent, err, c.want)
 			}
 		})
+	}
+}
+
+func TestRouter_ReturnsToThePlainNames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, n := inMemory(t, "s3://backups?region=eu-west-1", Options{})
+		var host string
+		for _, c := range []struct{ reachable, want string }{{"dualstack", "dualstack"}, {"dualstack", "dualstack"},
+			{"", "s3.eu-west-1"}} {
+			n.fault = func(r *http.Request) (*http.Response, error) {
+				host = r.URL.Host
+				return reachable(c.reachable, syscall.ECONNRESET)(r)
+			}
+			if err := errors.Join(put(t, s, "a", "x"), put(t, s, "a", "x")); err != nil || !strings.Contains(host, c.want) {
+				t.Errorf("the last request went to %s, want %s: %v", host, c.want, err)
+			}
+			time.Sleep(2 * dualStackTime)
+		}
+	})
+}
+
+// Each call ends before a connection to the plain name times out.
+func TestRouter_ShortCallsReachTheOtherNamesToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, n := inMemory(t, "s3://backups", Options{Variable: variables("AWS_REGION", "eu-west-1")})
+		n.fault = func(r *http.Request) (*http.Response, error) {
+			if strings.Contains(r.URL.Host, "dualstack.us-east-1") {
+				return nil, nil
+			}
+			<-r.Context().Done()
+			return nil, r.Context().Err()
+		}
+		var err error
+		for range 3 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			err = s.Delete(ctx, "a")
+			cancel()
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestRouter_ARequestOnAWrongGuessFollowsAnotherOne(t *testing.T) {
+	s, n := inMemory(t, "s3://backups?endpoint=https://s3.test", Options{Variable: variables("AWS_REGION", "eu-west-1")})
+	router := s.(*bucket).router
+	n.fault = func(r *http.Request) (*http.Response, error) {
+		router.confirm(router.another(target{region: defaultRegion})) // as a concurrent request does
+		return withoutHint(defaultRegion)(r)
+	}
+	if _, err := list(t, s, "a"); err != nil {
+		t.Error(err)
 	}
 }

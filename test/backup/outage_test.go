@@ -63,14 +63,31 @@ func TestSweep_ReportsDeletionsWithoutEffect(t *testing.T) {
 
 // The new cluster has an empty topic of the same name, so the restore must ask which one is meant.
 func TestRestore_ChoosesNothingDuringAnOutage(t *testing.T) {
-	n, s3, s := startOnFaultyS3(t, rarely)
-	old := startNode(t, s, rarely)
+	t.Parallel()
+	s3 := faultys3.Start(t)
+	old := startNode(t, openStore(t, s3.HealthyURL, 0), rarely)
 	old.write(old.create("orders"), "a")
 	old.backUp()
+	s := openStore(t, s3.URL, 0)
+	n := startNodeWith(t, archive.Settings{Store: s, URL: s3.URL, Interval: rarely, Keep: rarely})
 	n.create("orders")
 	n.backUp()
-	s3.Inject(faultys3.On("GET .*"+old.State().Cluster().ID.String()+"/points/.", faultys3.NoBackend))
-	refused(t, n.restore(adminapi.RestoreRequest{Topics: []string{"orders"}, As: "copy"}), "cannot read the store")
+	for _, fault := range []faultys3.Fault{faultys3.NoBackend, faultys3.Hang} {
+		s3.Inject(faultys3.On("GET .*"+old.State().Cluster().ID.String()+"/points/.", fault))
+		refused(t, n.restore(adminapi.RestoreRequest{From: s3.URL, Topics: []string{"orders"}, As: "copy"}),
+			"cannot read the store", "--cluster")
+	}
+}
+
+func TestCheck_AFailedListIsNoLoss(t *testing.T) {
+	n, s3, _ := startOnFaultyS3(t, rarely)
+	n.create("orders")
+	n.backUp()
+	s3.Inject(faultys3.On("GET .*/points/$", denied))
+	c := n.Backups(inside.Key{}).Check(t.Context(), nil)
+	if contains(t, fmt.Sprint(c.Unchecked), "this cluster's points"); c.Disagreement != "" {
+		t.Error(c.Disagreement)
+	}
 }
 
 func TestPurge_BelievesOnlyAList(t *testing.T) {

@@ -166,7 +166,7 @@ func (c *Config) deleteProbe(ctx context.Context, key string) error {
 
 // deleteOldProbes deletes what interrupted checks have left, and what was locked then.
 func (c *Config) deleteOldProbes(ctx context.Context, now time.Time) error {
-	d, err := deleteWhere(ctx, c.Store, c.probeFolder(), func(key string) bool {
+	d, err := sweepWhere(ctx, c.Store, c.probeFolder(), func(key string) bool {
 		var at int64
 		var random uint64
 		_, _ = fmt.Sscanf(path.Base(key), probeName, &at, &random) // an error makes the comparison fail

@@ -13,7 +13,6 @@ import (
 // inspect adds what this node finds out about the store itself. It writes the object shared, and reports whether that
 // has succeeded.
 func (s *Service) inspect(ctx context.Context, shared string, out *adminapi.StoreCheck) (wrote bool) {
-	var disagreement error
 	written, sampled, rules := &objstore.Inspection{Store: s.Store}, &objstore.Inspection{Store: s.Store},
 		&objstore.Inspection{Store: s.Store}
 	steps := []struct {
@@ -26,8 +25,13 @@ func (s *Service) inspect(ctx context.Context, shared string, out *adminapi.Stor
 			}
 			return written.Put(ctx, shared, []byte(shared))
 		}},
-		{"that the store has this cluster's points, and no others",
-			func(ctx context.Context) (err error) { _, _, disagreement, err = s.listBetween(ctx); return err }},
+		{"that the store has this cluster's points, and no others", func(ctx context.Context) error {
+			_, _, disagreement, err := s.listBetween(ctx)
+			if err == nil {
+				out.Disagreement = textOf(disagreement)
+			}
+			return err
+		}},
 		{"whether the objects of the last point expire", func(ctx context.Context) error { return s.sample(ctx, sampled) }},
 		{"lifecycle rules that archive objects, or that delete them without announcing it. Allow " +
 			"s3:GetLifecycleConfiguration, or look at the rules yourself",
@@ -40,7 +44,7 @@ func (s *Service) inspect(ctx context.Context, shared string, out *adminapi.Stor
 			out.Unchecked = append(out.Unchecked, steps[i].checks+": "+textOf(err))
 		}
 	}
-	out.Disagreement, out.Unchecked = textOf(disagreement), append(out.Unchecked, rules.Unchecked...)
+	out.Unchecked = append(out.Unchecked, rules.Unchecked...)
 	out.ExpiringRules = slices.Compact(slices.Sorted(slices.Values(
 		slices.Concat(written.ExpiringRules, sampled.ExpiringRules, rules.ExpiringRules))))
 	if written.KeepsVersions {

@@ -67,7 +67,7 @@ func (s sweep) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	objects, err := deleteWhere(ctx, s.Store, archive.SegmentsFolder(s.cluster()),
+	objects, err := sweepWhere(ctx, s.Store, archive.SegmentsFolder(s.cluster()),
 		func(name string) bool { return dead(s.st, referenced, purges, name) })
 	if points.Objects+objects.Objects > 0 {
 		s.Log.Info("deleted expired backups", "points", points.Objects, "objects", objects.Objects, "bytes", objects.Bytes,
@@ -116,7 +116,7 @@ func (s sweep) deletePoints(ctx context.Context, gone []uint64) (d deletion, lef
 		}
 	}
 	discarded, deleted := setOf(gone, b.Expired, b.Abandoned), map[string]bool{}
-	if d, err = deleteWhere(ctx, s.Store, archive.PointsFolder(s.cluster()), func(name string) bool {
+	if d, err = sweepWhere(ctx, s.Store, archive.PointsFolder(s.cluster()), func(name string) bool {
 		key, ours := archive.ParsePointKey(name)
 		deleted[name] = ours && discarded[key.ID] && !(job.Running() && job.Point.ID == key.ID)
 		return deleted[name]
@@ -190,7 +190,7 @@ func addPoint(objects archive.Inventory, p *archive.Point) {
 
 // forgetPurges deletes the purges that apply to no point in the store.
 func (s sweep) forgetPurges(ctx context.Context) error {
-	d, err := deleteWhere(ctx, s.Store, archive.PurgesFolder(s.cluster()), func(name string) bool {
+	d, err := sweepWhere(ctx, s.Store, archive.PurgesFolder(s.cluster()), func(name string) bool {
 		purge, ours := archive.ParsePurge(name)
 		return ours && purge.Index <= s.st.Index() &&
 			!slices.ContainsFunc(s.points, func(k archive.PointKey) bool { return k.Index <= purge.Index })

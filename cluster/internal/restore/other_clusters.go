@@ -76,9 +76,26 @@ func (s *search) checkOtherClusters(ctx context.Context) error {
 		return refusef("the store has topics of that name from several clusters, so choose one: %s; --cluster %s is this "+
 			"one", choicesText(others), self)
 	}
+	if err := s.checkUnanswered(); err != nil {
+		return err
+	}
 	if len(others) > 0 {
 		s.notef("the point is this cluster's own, and lacks records that another has under that name: %s",
 			choicesText(others))
+	}
+	return nil
+}
+
+// checkUnanswered asks for --cluster if the points of a cluster that may be meant could not be read.
+func (s *search) checkUnanswered() error {
+	for id, err := range s.unanswered {
+		meant := func(name string) bool {
+			return s.mayBeMeant(sighting{name: name, point: archive.PointKey{Cluster: id}})
+		}
+		if id != s.point.Cluster && slices.ContainsFunc(s.req.Topics, meant) {
+			return refusef("cluster %s may have the topic too, but %w. Try again, or choose with --cluster; %s is this one",
+				id, s.cannotRead(err), s.st.Cluster().ID)
+		}
 	}
 	return nil
 }

@@ -37,12 +37,13 @@ type search struct {
 	sizes map[archive.PointKey]int64
 	// unread is set once a note says that a point could not be read.
 	unread bool
-	// outage is set once the store has been unavailable for such a point.
-	outage error
+	// unanswered has a failure for each cluster whose points the store has not returned in time.
+	unanswered map[vtop.ClusterID]error
 }
 
 func newSearch(p *planner, keys []archive.PointKey) *search {
-	return &search{planner: p, keys: keys, sizes: map[archive.PointKey]int64{}}
+	return &search{planner: p, keys: keys, sizes: map[archive.PointKey]int64{},
+		unanswered: map[vtop.ClusterID]error{}}
 }
 
 // run sets the planner's point, and adds its topics.
@@ -57,16 +58,24 @@ func (s *search) run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, searchTime)
 	defer cancel()
 	if err != nil {
-		return cmp.Or(s.outage, s.withOtherClusters(ctx, err))
+		return cmp.Or(s.outage(), s.withOtherClusters(ctx, err))
 	}
 	// Notes can do without some points. The choice of the point and of its cluster cannot.
 	if err = s.checkOtherClusters(ctx); err == nil {
 		err = s.checkNotEmpty(ctx)
 	}
-	if err = cmp.Or(s.outage, err); err == nil {
+	if err = cmp.Or(s.outage(), err); err == nil {
 		s.noteOmissions(ctx)
 	}
 	return err
+}
+
+// outage returns an error if the store was unavailable for a point of the chosen cluster.
+func (s *search) outage() error {
+	if len(s.all) > 0 && errors.Is(s.unanswered[s.all[0].Cluster], objstore.ErrUnavailable) {
+		return s.cannotRead(s.unanswered[s.all[0].Cluster])
+	}
+	return nil
 }
 
 func (s *Service) cannotRead(err error) error {
@@ -192,16 +201,16 @@ func (s *search) checkExpired() error {
 // read returns a point that the restore can do without, or nil.
 func (s *search) read(ctx context.Context, key archive.PointKey) *archive.Point {
 	p, err := archive.ReadPoint(ctx, s.store, key)
-	if s.noteUnread(err); err != nil {
+	if s.noteUnread(key.Cluster, err); err != nil {
 		return nil
 	}
 	return p
 }
 
 // noteUnread reports the first point that could not be read. One that has expired meanwhile does not count.
-func (s *search) noteUnread(err error) {
-	if errors.Is(err, objstore.ErrUnavailable) {
-		s.outage = s.cannotRead(err)
+func (s *search) noteUnread(cluster vtop.ClusterID, err error) {
+	if errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
+		s.unanswered[cluster] = cmp.Or(s.unanswered[cluster], err)
 	}
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) && !s.unread {
 		s.unread = true
@@ -229,7 +238,7 @@ func (t sighting) flags() string {
 // topicsIn returns the topics of some points of one cluster, except purged ones. Those of later points come first.
 func (s *search) topicsIn(ctx context.Context, keys []archive.PointKey) (topics []sighting) {
 	purges, err := archive.ListPurges(ctx, s.store, keys[0].Cluster)
-	s.noteUnread(err)
+	s.noteUnread(keys[0].Cluster, err)
 	purgedUpTo := map[vtop.TopicID]uint64{}
 	for _, purge := range purges {
 		purgedUpTo[purge.Topic] = max(purgedUpTo[purge.Topic], purge.Index)
@@ -239,7 +248,7 @@ func (s *search) topicsIn(ctx context.Context, keys []archive.PointKey) (topics 
 	seen := map[vtop.TopicID]bool{}
 	for some := range slices.Chunk(newestFirst, summariesAtOnce) {
 		summaries, err := archive.ReadSummaries(ctx, s.store, some)
-		s.noteUnread(err)
+		s.noteUnread(keys[0].Cluster, err)
 		for _, p := range summaries {
 			s.sizes[p.Key()] = p.Bytes
 			known := len(topics)
