@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/parallel"
 )
@@ -15,7 +14,7 @@ const tierReads = 16
 
 // tierCheck is a tiered segment that is to be read, or one that err says is lost.
 type tierCheck struct {
-	seg    *fsm.TieredSegment
+	object archive.Object
 	row    *Topic
 	places []archive.Place
 	err    error
@@ -25,7 +24,7 @@ type tierCheck struct {
 func (d *drill) readTiered(ctx context.Context, checks []*tierCheck) error {
 	if err := parallel.Each(ctx, checks, tierReads, func(ctx context.Context, c *tierCheck) error {
 		if c.err == nil {
-			c.err = archive.ReadObject(ctx, d.Store, c.places, archive.ObjectOf(&c.seg.StoredSegment), func([]byte) {})
+			c.err = archive.ReadObject(ctx, d.Store, c.places, c.object, func([]byte) {})
 		}
 		if archive.Lost(c.err) {
 			return nil
@@ -37,7 +36,7 @@ func (d *drill) readTiered(ctx context.Context, checks []*tierCheck) error {
 	for _, c := range checks {
 		if c.err != nil {
 			c.row.Equal = false
-			d.report.differf("tiered offsets %d to %d: %v", c.seg.Base, c.seg.End-1, c.err)
+			d.report.differf("tiered offsets %d to %d: %v", c.object.Base, c.object.End-1, c.err)
 		}
 	}
 	return nil
@@ -55,7 +54,8 @@ func (d *drill) checkTiers(ctx context.Context, p *archive.Point) error {
 	var unread, borrowed int64
 	var checks []*tierCheck
 	for seg := range p.Tiered() {
-		c := &tierCheck{seg: seg, row: rows[seg.Range.Topic], places: archive.Places(p.Cluster, seg)}
+		c := &tierCheck{object: archive.ObjectOf(&seg.StoredSegment), row: rows[seg.Range.Topic],
+			places: archive.Places(p.Cluster, seg)}
 		if c.row == nil {
 			continue
 		}
