@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
@@ -41,8 +42,10 @@ func certCommand(o *options) *cobra.Command {
   vtopctl cert issue alice --dir certs --operator
   vtopctl cert issue prometheus --dir certs --operator --role viewer
   vtopctl cert issue billing --dir certs --client
+  vtopctl cert issue screen --dir certs --server --host screen.example.com
 
-An operator's certificate opens the admin port, so give Kafka clients one from --client.
+A node's certificate opens the peer port, and an operator's the admin port. So give Kafka clients one from --client, and
+a console that serves browsers one from --server.
 Don't copy ca.key to the nodes. You need it only to issue certificates.`,
 	}
 	cmd.AddCommand(certInitCommand(o), certIssueCommand(o))
@@ -102,17 +105,17 @@ func validity(days int) (time.Duration, error) {
 }
 
 type issueFlags struct {
-	dir, role        string
-	hosts            []string
-	days             int
-	operator, client bool
+	dir, role                string
+	hosts                    []string
+	days                     int
+	operator, client, server bool
 }
 
 func certIssueCommand(o *options) *cobra.Command {
 	f := issueFlags{role: "admin"}
 	cmd := &cobra.Command{
 		Use:   "issue NAME",
-		Short: "Issue a certificate for a node, an operator or a Kafka client",
+		Short: "Issue a certificate for a node, an operator, a Kafka client or a console",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cert, key, holder, err := f.issue(cmd, args[0])
@@ -128,6 +131,10 @@ func certIssueCommand(o *options) *cobra.Command {
 			if err := writeNew(files.Cert, cert, 0o644); err != nil {
 				return err
 			}
+			if !f.operator && !f.client && !f.server {
+				fmt.Fprintln(cmd.ErrOrStderr(), "note: a node's certificate gives full access to the cluster, so keep it on "+
+					"that node; for a console, issue one with --server")
+			}
 			return o.print(cmd, files, func(w io.Writer) {
 				fmt.Fprintf(w, "%s and %s made for %s\n", files.Cert, files.Key, holder)
 			})
@@ -135,11 +142,13 @@ func certIssueCommand(o *options) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&f.dir, "dir", "certs", "directory of the authority; the certificate is written there")
 	cmd.Flags().StringSliceVar(&f.hosts, "host", nil,
-		"DNS name or IP address of the node, for Kafka clients and browsers; may be repeated")
+		"DNS name or IP address of the node or server, for Kafka clients and browsers; may be repeated")
 	cmd.Flags().IntVar(&f.days, "days", 397, "days of validity")
 	cmd.Flags().BoolVar(&f.operator, "operator", false, "issue the certificate for a user of vtopctl instead of a node")
 	cmd.Flags().BoolVar(&f.client, "client", false,
 		"issue the certificate for a Kafka client; it gives no access to the admin and peer ports")
+	cmd.Flags().BoolVar(&f.server, "server", false,
+		"issue a certificate that only serves, as for console --listen-tls-cert; it gives no access to any port")
 	cmd.Flags().Var(input.KeywordFlag(&f.role), "role",
 		"role of an operator: viewer may only read, admin may do everything")
 	completeFlag(cmd, "role", cobra.FixedCompletions([]string{"viewer", "admin"}, cobra.ShellCompDirectiveNoFileComp))
@@ -160,6 +169,10 @@ func (f *issueFlags) issue(cmd *cobra.Command, name string) (cert, key []byte, h
 		cert, key, err = ca.IssueClient(name, req.Valid, time.Now())
 		return cert, key, fmt.Sprintf("Kafka client %s, with the subject CN=%[1]s,O=%s", name, tlsid.ClientOrganization), err
 	}
+	if f.server {
+		cert, key, err = ca.IssueServer(inside.Key{}, req, time.Now())
+		return cert, key, fmt.Sprintf("server %s at %s", name, strings.Join(req.Hosts, ", ")), err
+	}
 	cert, key, err = ca.Issue(req, time.Now())
 	return cert, key, fmt.Sprintf("%s %s", req.Role, name), err
 }
@@ -169,6 +182,10 @@ func (f *issueFlags) request(cmd *cobra.Command, name string) (req tlsid.Request
 	switch known, ok := operatorRoles[f.role]; {
 	case !ok:
 		return req, fmt.Errorf("--role %q: want viewer or admin", f.role)
+	case f.server && (f.operator || f.client || cmd.Flags().Changed("role")):
+		return req, errors.New("a certificate that only serves has no role: omit --operator, --client and --role")
+	case f.server && len(f.hosts) == 0:
+		return req, errors.New("--server needs --host: the name or IP address that browsers use")
 	case f.client && (f.operator || cmd.Flags().Changed("role") || len(f.hosts) > 0):
 		return req, errors.New("a Kafka client's certificate has no role and no host: omit --operator, --role and --host")
 	case f.operator:

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/inside"
 )
 
 // Authority is the certificate authority of one cluster. Anyone who has its key can act as any node. So do not store
@@ -108,16 +109,32 @@ func (a *Authority) Issue(req Request, now time.Time) (cert, key []byte, err err
 		Subject: pkix.Name{Organization: []string{"vtop " + string(req.Role)}},
 		URIs:    []*url.URL{req.uri()},
 	}
-	if req.Role == Node {
-		tmpl.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+	if tmpl.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}; req.Role == Node {
+		tmpl.ExtKeyUsage = append(tmpl.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 	}
-	for _, h := range req.Hosts {
+	addHosts(tmpl, req.Hosts)
+	return a.sign(tmpl, req.Name, req.Valid, now)
+}
+
+func addHosts(tmpl *x509.Certificate, hosts []string) {
+	for _, h := range hosts {
 		if ip := net.ParseIP(h); ip != nil {
 			tmpl.IPAddresses = append(tmpl.IPAddresses, ip)
 		} else {
 			tmpl.DNSNames = append(tmpl.DNSNames, h)
 		}
 	}
+}
+
+// serverOrganization is the organization in the subject of a certificate from IssueServer.
+const serverOrganization = "vtop server"
+
+// IssueServer is Issue for a server other than a node, such as the console. It ignores the role. The certificate has
+// none, and no client can log in with it, so it opens no port of the cluster.
+func (a *Authority) IssueServer(_ inside.Key, req Request, now time.Time) (cert, key []byte, err error) {
+	tmpl := &x509.Certificate{Subject: pkix.Name{Organization: []string{serverOrganization}},
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
+	addHosts(tmpl, req.Hosts)
 	return a.sign(tmpl, req.Name, req.Valid, now)
 }
 
@@ -126,7 +143,8 @@ const ClientOrganization = "vtop client"
 
 // IssueClient is Issue for a Kafka client. The certificate has no role, so the peer and admin ports refuse it.
 func (a *Authority) IssueClient(name string, valid time.Duration, now time.Time) (cert, key []byte, err error) {
-	tmpl := &x509.Certificate{Subject: pkix.Name{Organization: []string{ClientOrganization}}}
+	tmpl := &x509.Certificate{Subject: pkix.Name{Organization: []string{ClientOrganization}},
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
 	return a.sign(tmpl, vtop.NodeName(name), valid, now)
 }
 
@@ -141,7 +159,6 @@ func (a *Authority) sign(tmpl *x509.Certificate, name vtop.NodeName, valid time.
 		return nil, nil, fmt.Errorf("create key: %w", err)
 	}
 	tmpl.Subject.CommonName, tmpl.KeyUsage = string(name), x509.KeyUsageDigitalSignature
-	tmpl.ExtKeyUsage = slices.Insert(tmpl.ExtKeyUsage, 0, x509.ExtKeyUsageClientAuth)
 	tmpl.NotBefore, tmpl.NotAfter = now.Add(-backdate), now.Add(valid)
 	if tmpl.NotAfter.After(a.cert.NotAfter) {
 		tmpl.NotAfter = a.cert.NotAfter

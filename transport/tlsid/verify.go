@@ -70,6 +70,10 @@ func subjectOf(c *x509.Certificate) (Subject, error) {
 		return Subject{}, fmt.Errorf("certificate of %q is for a Kafka client, and has no role on this port: issue one "+
 			"with 'vtopctl cert issue NAME --operator'", c.Subject.CommonName)
 	}
+	if len(found) == 0 && slices.Contains(c.Subject.Organization, serverOrganization) {
+		return Subject{}, fmt.Errorf("certificate of %q only serves browsers, and has no role on this port: issue one "+
+			"with 'vtopctl cert issue' without --server", c.Subject.CommonName)
+	}
 	if len(found) != 1 {
 		return Subject{}, fmt.Errorf("certificate of %q has %d vtop:// names, must have one: issue it with "+
 			"'vtopctl cert issue'", c.Subject.CommonName, len(found))
