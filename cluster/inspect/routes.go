@@ -29,6 +29,7 @@ func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminap
 	a.handleRestores(mux)
 
 	adminapi.ListGroups.Handle(mux, whenReady(a, a.listGroups))
+	adminapi.ListTopicGroups.Handle(mux, whenReady(a, a.listTopicGroups))
 	adminapi.GetGroup.Handle(mux, whenReady(a, a.getGroup))
 	adminapi.DeleteGroup.Handle(mux, whenReady(a, a.deleteGroup))
 	adminapi.ResetOffsets.Handle(mux, whenReady(a, a.resetOffsets))
@@ -63,7 +64,7 @@ func (a *Admin) handleTopics(mux *adminapi.Server) {
 	adminapi.AddRanges.Handle(mux, whenReady(a, addRanges))
 	adminapi.TrimTopic.Handle(mux, whenReady(a, a.trimTopic))
 	adminapi.TrimLocal.Handle(mux, whenReady(a, trimLocal))
-	adminapi.CountLocalUnread.Handle(mux, whenReady(a, localUnread))
+	adminapi.CountLocalUnread.Handle(mux, whenReady(a, a.countUnread))
 	adminapi.ListLeases.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.ListLeases))
 	adminapi.ListOutages.Handle(mux, whenReady(a, a.listOutages))
 	adminapi.GetLeases.Handle(mux, whenReady(a, a.getLeases))

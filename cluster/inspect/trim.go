@@ -49,6 +49,8 @@ func addRanges(ctx context.Context, n *cluster.Node, req adminapi.AddRangesReque
 
 // trimTopic checks all ranges before it changes any. The leaders then trim their ranges independently.
 func (a *Admin) trimTopic(ctx context.Context, n *cluster.Node, req adminapi.TrimRequest) (*adminapi.Trimmed, error) {
+	locals := make(chan map[vtop.NodeName]*adminapi.LocalUsage, 1)
+	go func() { locals <- a.usages(ctx, n, req.Topic) }()
 	p := a.plan(ctx, n, adminapi.LocalRequest{Topics: req.Topic})
 	t, err := trimmable(p.State, req.Topic, req.TopicID)
 	if err != nil {
@@ -76,6 +78,8 @@ func (a *Admin) trimTopic(ctx context.Context, n *cluster.Node, req adminapi.Tri
 	if err != nil {
 		return nil, err
 	}
+	usage, _ := usageOf(p.State, t, <-locals)
+	out.Gaps = usage.Compacted || usage.Gaps
 	unread := a.unreadByRange(ctx, p.State, t, out.Ranges)
 	if !req.DryRun {
 		a.trimOnLeaders(ctx, p.State, t, out)

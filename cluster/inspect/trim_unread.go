@@ -40,6 +40,20 @@ func (a *Admin) unreadByRange(ctx context.Context, state *fsm.State, t *fsm.Topi
 	return out
 }
 
+// countUnread is localUnread on the leader, if the request asks for that.
+func (a *Admin) countUnread(ctx context.Context, n *cluster.Node,
+	req adminapi.LocalUnreadRequest) (map[string]int64, error) {
+	if !req.Forward {
+		return localUnread(ctx, n, req)
+	}
+	state := n.State()
+	t, _, err := lookup.RangeNamed(state, req.RangeRequest)
+	if err != nil {
+		return nil, err
+	}
+	return a.unreadByRange(ctx, state, t, []adminapi.TrimmedRange{{Range: req.Range, After: req.Before}})[0], nil
+}
+
 func localUnread(ctx context.Context, n *cluster.Node, req adminapi.LocalUnreadRequest) (map[string]int64, error) {
 	state, end := n.State(), vtop.Offset(req.Before)
 	_, r, err := lookup.RangeNamed(state, req.RangeRequest)

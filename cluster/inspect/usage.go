@@ -74,11 +74,19 @@ func (a *Admin) localUsage(_ context.Context, n *cluster.Node, req adminapi.OfTo
 		replica := adminapi.LocalReplicaUsage{Range: r.ID.Index, Bytes: info.Bytes, End: adminapi.Unknown,
 			Rates: roundRates(rates[r.ID])}
 		if end, ok := leaderEnd(n, r); ok {
-			replica.End = int64(end)
+			replica.End, replica.Transactions = int64(end), hasTransactions(n, r.ID)
 		}
 		out.Topics[t.ID.String()] = append(out.Topics[t.ID.String()], replica)
 	}
 	return out, nil
+}
+
+// hasTransactions reports whether a transactional producer is among the recent ones of a range. The log does not count
+// its markers, so those of a producer that it has forgotten go unnoticed.
+func hasTransactions(n *cluster.Node, r vtop.Range) bool {
+	const recent = 1000
+	producers, _ := n.Producers(r, recent) // a replica that was just removed has none
+	return slices.ContainsFunc(producers, func(p cluster.Producer) bool { return p.Open || p.Marked })
 }
 
 // leaderEnd returns the high watermark of a range, if this node is its leader.
@@ -109,7 +117,9 @@ func usageOf(state *fsm.State, t *fsm.Topic,
 	for r := range state.RangesOfTopic(t.ID) {
 		size := adminapi.Size{Bytes: adminapi.Unknown, Records: adminapi.Unknown, TieredBytes: r.Tier.Bytes}
 		var rates adminapi.Rates
+		out.Gaps = out.Gaps || r.Compaction.End > r.Start()
 		for _, replica := range reports[r.ID.Index] {
+			out.Gaps = out.Gaps || replica.Transactions
 			rates.Add(replica.Rates)
 			size.DiskBytes += replica.Bytes
 			if replica.End != adminapi.Unknown {

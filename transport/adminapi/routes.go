@@ -95,6 +95,8 @@ var (
 	ResumeBalance = Route[None, *BalanceStatus]{"POST", "/v1/balance/resume", Admins}
 
 	ListGroups = Route[None, []Group]{"GET", "/v1/groups", Viewers}
+	// ListTopicGroups lists the groups that read a topic. Their offsets, lag and losses are those in that topic.
+	ListTopicGroups = Route[TopicRequest, []Group]{"GET", "/v1/topics/{topic}/groups", Viewers}
 	// GetGroup and DeleteGroup have the id as a query parameter, since it may be "..".
 	GetGroup         = Route[GroupRequest, *GroupDetail]{"GET", "/v1/group", Viewers}
 	DeleteGroup      = Route[GroupRequest, None]{"DELETE", "/v1/group", Admins | Nodes}

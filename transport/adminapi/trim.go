@@ -47,6 +47,8 @@ type Trimmed struct {
 	Ranges  []TrimmedRange `json:"ranges"`
 	// Unread has the number of deleted records that each group had not read.
 	Unread map[string]int64 `json:"unread_by_group"`
+	// Gaps is as in Usage. The numbers of records are then upper limits.
+	Gaps bool `json:"gaps,omitempty"`
 }
 
 // TrimmedRange has the log start of a range before and after a trim.
@@ -82,4 +84,6 @@ func (r LocalTrimRequest) changes() []change {
 type LocalUnreadRequest struct {
 	RangeRequest
 	Before int64 `query:"before"`
+	// Forward makes another node pass the call on to the leader. Without an answer of the leader, each offset counts.
+	Forward bool `query:"forward"`
 }

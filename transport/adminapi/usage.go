@@ -31,8 +31,10 @@ type Size struct {
 type Usage struct {
 	Size
 	Rates
-	// Compacted is true if Records is only an upper limit.
+	// Records is only an upper limit if the topic is Compacted, or has Gaps: offsets that may hold no record for a reader,
+	// because of transactions or of earlier compaction.
 	Compacted bool `json:"compacted"`
+	Gaps      bool `json:"gaps,omitempty"`
 	// Silent lists the nodes with replicas of the topic that did not respond. Their traffic is missing.
 	Silent []string `json:"silent_nodes,omitempty"`
 }
@@ -63,6 +65,8 @@ type LocalReplicaUsage struct {
 	Bytes int64 `json:"bytes"`
 	End   int64 `json:"end"`
 	Rates Rates `json:"rates,omitzero"`
+	// Transactions says that the replica remembers a transactional producer.
+	Transactions bool `json:"transactions,omitempty"`
 }
 
 // ClientsRequest selects clients.

@@ -22,9 +22,30 @@ const StateUnknown = "unknown"
 
 func (sv *Survey) DescribeGroup(g *fsm.Group, members []group.ConsumerMemberDescription,
 	states GroupStates) (adminapi.Group, []adminapi.GroupOffset) {
+	return sv.describeGroup(g, PositionsOf(sv.State, g.ID, members), states)
+}
+
+// DescribeGroupIn counts only what belongs to one topic. It returns false if the group does not read that.
+func (sv *Survey) DescribeGroupIn(t *fsm.Topic, g *fsm.Group, members []group.ConsumerMemberDescription,
+	states GroupStates) (adminapi.Group, bool) {
+	positions := slices.DeleteFunc(PositionsOf(sv.State, g.ID, members),
+		func(p position) bool { return p.Range.Topic != t.ID })
+	out, offsets := sv.describeGroup(g, positions, states)
+	out.Offsets = len(slices.DeleteFunc(offsets, func(o adminapi.GroupOffset) bool { return o.Offset < 0 }))
+	out.NeverRead = 0
+	for _, u := range g.UnreadTotals {
+		if u.Topic == t.Name {
+			out.NeverRead += u.Records
+		}
+	}
+	return out, len(positions) > 0
+}
+
+func (sv *Survey) describeGroup(g *fsm.Group, positions []position,
+	states GroupStates) (adminapi.Group, []adminapi.GroupOffset) {
 	c := sv.State.Coordinator(g.Slot)
 	local := states[c.Holder][plain.Valid(g.ID)]
-	offsets, lag := sv.groupOffsets(PositionsOf(sv.State, g.ID, members))
+	offsets, lag := sv.groupOffsets(positions)
 	return adminapi.Group{
 		Group: g.ID, Kind: g.Kind.String(), State: cmp.Or(local.State, StateUnknown), Epoch: g.Epoch,
 		Members: g.Members, Offsets: g.Offsets, EmptySince: lookup.TimeOf(g.EmptySince),
