@@ -3,7 +3,9 @@ package main
 import (
 	"fmt"
 	"io"
+	"os"
 	"os/signal"
+	"runtime/debug"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -11,24 +13,31 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/console"
 	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/internal/input"
 )
 
 const consoleHelp = `Serves the console on this machine, and prints a link to it. The link works once; then a new one is printed.
 The console uses your certificate and your Kafka login, so roles, ACLs and the audit trail apply as for any command.
 
+Each page names the cluster, with --label if you give one. A form only works in the console and the cluster that made it.
+
 With --read-only, it changes nothing, and its link works for several browsers. To serve other machines, add --listen,
---listen-tls-cert and --listen-tls-key. Everyone with the link can then read the records that your login can read.
+--listen-tls-cert and --listen-tls-key. vtopctl cert issue --server makes such a certificate. Everyone with the link can
+then read the records that your login can read.
 
 ` + kafkaLoginHelp + `
 
 Exit codes: 0 stopped with Ctrl-C, 1 failed, 2 usage error.`
+
+// consoleMemory is the size from which garbage is collected sooner, so that it does not double what large records need.
+const consoleMemory = 512 << 20
 
 func consoleCommand(o *options) *cobra.Command {
 	var cfg console.Config
 	var login kafkaLogin
 	cmd := &cobra.Command{
 		Use: "console", Short: "See and manage the cluster in a browser", Long: consoleHelp, Args: cobra.NoArgs,
-		Example: `  vtopctl console
+		Example: `  vtopctl console --label production
   vtopctl console --read-only --listen :9643 --listen-tls-cert screen.crt --listen-tls-key screen.key`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if cfg.Fleet, err = o.fleet(); err != nil {
@@ -39,9 +48,13 @@ func consoleCommand(o *options) *cobra.Command {
 			}
 			cfg.Kafka.Bootstrap, cfg.Kafka.Advisor = login.bootstrap, advisor{o, login.userName(), console.ClientID}
 			cfg.Explain, cfg.Out = login.failure, cmd.ErrOrStderr()
+			if os.Getenv("GOMEMLIMIT") == "" {
+				debug.SetMemoryLimit(consoleMemory)
+			}
 			signal.Ignore(syscall.SIGPIPE) // a script may read only the first link
 			cfg.Announce = func(link console.Link) { _ = o.print(cmd, link, func(w io.Writer) { fmt.Fprintln(w, link) }) }
 			cfg.AdminFlags, cfg.KafkaFlags = givenFlags(o.flags), givenFlags(&login.flags)
+			cfg.Endpoint = o.endpoint
 			server, err := console.Listen(cfg)
 			if err != nil {
 				return usagef("%w", err)
@@ -54,6 +67,7 @@ func consoleCommand(o *options) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&cfg.Listen, "listen", "", "HOST:PORT to serve on (default 127.0.0.1:9643, or else a free port)")
+	flags.Var(input.TextFlag(&cfg.Label), "label", "name of the cluster on each page, such as production")
 	flags.BoolVar(&cfg.ReadOnly, "read-only", false, "offer no changes, and print a link that can be shared")
 	flags.StringVar(&cfg.TLS.Cert, "listen-tls-cert", "", "certificate that the console presents to browsers")
 	flags.StringVar(&cfg.TLS.Key, "listen-tls-key", "", "private key for --listen-tls-cert")
@@ -61,10 +75,11 @@ func consoleCommand(o *options) *cobra.Command {
 	return cmd
 }
 
-// givenFlags returns the flags of a connection that are on the command line. None of them has a secret as its value.
+// givenFlags returns the flags of a connection that are on the command line or in a variable, which another shell may
+// set for another cluster. None of them has a secret as its value.
 func givenFlags(flags *pflag.FlagSet) (words []string) {
 	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Changed && f.Name != "output" {
+		if (f.Changed || os.Getenv(variableFor(f.Name)) != "") && f.Name != "output" {
 			words = append(words, "--"+f.Name+"="+display.ShellWord(f.Value.String()))
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -18,13 +19,13 @@ const lagHelp = `Lag is the number of offsets that the group can still read. Rec
 without a committed offset counts from its start. A question mark means that the leader of a range did not respond.`
 
 func groupListCommand(o *options) *cobra.Command {
-	order := "name"
+	order, topic := "name", ""
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the consumer groups with their lag", Args: cobra.NoArgs,
 		Long:    "Lists the consumer groups with their total lag.\n\n" + lagHelp,
-		Example: "  vtopctl group list --sort lag",
+		Example: "  vtopctl group list --sort lag\n  vtopctl group list --topic orders",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			groups, err := call(o, cmd, adminapi.ListGroups, adminapi.None{})
+			groups, err := listGroups(o, cmd, topic)
 			if err != nil {
 				return err
 			}
@@ -41,7 +42,17 @@ func groupListCommand(o *options) *cobra.Command {
 		},
 	}
 	addSort(cmd, &order, "name", "lag")
+	cmd.Flags().Var(input.TextFlag(&topic), "topic", "only the groups that read this topic, with their lag in it")
 	return cmd
+}
+
+func listGroups(o *options, cmd *cobra.Command, topic string) ([]adminapi.Group, error) {
+	if err := refuseEmpty(cmd, "topic"); err != nil {
+		return nil, err
+	} else if topic == "" {
+		return call(o, cmd, adminapi.ListGroups, adminapi.None{})
+	}
+	return call(o, cmd, adminapi.ListTopicGroups, adminapi.TopicRequest{Topic: topic})
 }
 
 func drawGroups(w io.Writer, groups []adminapi.Group) {

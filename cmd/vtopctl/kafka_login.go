@@ -246,6 +246,10 @@ func (k *kafkaLogin) cluster(o *options, cmd *cobra.Command) (records.Cluster, e
 			"port): %w", err))
 	}
 	c.Bootstrap = fleet.KafkaAddrs(nodes)
+	// Through a tunnel, an advertised address such as localhost:9092 can belong to another cluster.
+	if b, err := ask(cmd.Context(), o, adviceTime, adminapi.GetBackups, adminapi.None{}); err == nil {
+		c.ID = b.ClusterID
+	}
 	return c, nil
 }
 
@@ -278,7 +282,7 @@ func (k *kafkaLogin) failure(err error) error {
 		code = exitUsage
 	case errors.Is(err, records.ErrNotFound):
 		hint = "vtopctl topic list and vtopctl topic describe show the topics, their ranges and their offsets"
-	case errors.Is(err, records.ErrExists):
+	case errors.Is(err, records.ErrExists), errors.As(err, new(*records.Misplaced)):
 		code = exitRefused
 	case errors.Is(err, records.ErrDenied):
 		code, hint = exitRefused, "an operator sees the missing ACL with vtopctl acl status"

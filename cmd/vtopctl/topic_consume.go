@@ -15,6 +15,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/textsearch"
 	"github.com/vtop-log/vtop/internal/input"
 )
 
@@ -28,6 +29,10 @@ The records of one range are in order.
   2026-02-14T08:00:00Z  the first record with that timestamp or a later one; also -1h, -7d or @1771056000000
 
 --last N prints the newest N matching records of the whole topic. So --last 1 --key K finds the present value of a key.
+
+--grep and --regex find a text however JSON spells it, so Müller also finds M\u00fcller. --key, --header and --grep also
+take binary data as vtop shows it, if no record has that text itself. Their variants with -hex, -base64 and -escaped,
+such as --header-hex id=00ff, leave no doubt.
 
 --group joins a consumer group, starts at its offsets and commits what was read, so the group's other members will not
 get those records. That includes records that a filter drops, and all that fit into a pipe: use --num instead of head.
@@ -93,6 +98,7 @@ func topicConsumeCommand(o *options) *cobra.Command {
 	flags.StringVar(&f.text, "grep", "", "only records with this `text` in the key, the value or a header's value")
 	flags.StringVar(&f.regex, "regex", "", "like --grep, for a regular `expression` (RE2)")
 	flags.BoolVarP(&f.ignoreCase, "ignore-case", "i", false, "ignore the case of --grep or --regex")
+	addByteFlags(cmd, "key", "header", "grep")
 	addChoice(cmd, &f.format, "output", "o", "output format", "table", "json", "raw")
 	flags.AddFlag(aliasFlag(flags.Lookup("output"), "format"))
 	flags.StringVarP(&f.delimiter, "delimiter", "D", `\n`, "text after each value of -o raw; may be empty")
@@ -254,33 +260,50 @@ func cutSpan(text string, now time.Time) (from, until string, ok bool) {
 
 func (f *consumeFlags) parseFilter(cmd *cobra.Command) (err error) {
 	filter := &f.query.Filter
-	if cmd.Flags().Changed("key") {
-		filter.Key = []byte(f.key)
+	if filter.Key, err = encodedFlag(cmd, "key"); err != nil {
+		return err
+	} else if cmd.Flags().Changed("key") {
+		filter.TypeKey(f.key)
+	}
+	if filter.Headers, err = encodedHeaders(cmd); err != nil {
+		return err
 	}
 	for _, text := range f.headers {
 		h, err := headerArg(cmd, text)
 		if err != nil {
 			return err
 		}
-		filter.Headers = append(filter.Headers, h)
+		filter.TypeHeader(h)
 	}
+	return f.parseText(cmd)
+}
+
+func (f *consumeFlags) parseText(cmd *cobra.Command) error {
+	filter := &f.query.Filter
+	data, err := encodedFlag(cmd, "grep")
 	switch {
-	case f.text != "" && f.regex != "":
+	case err != nil:
+		return err
+	case (f.text != "" || data != nil) && f.regex != "":
 		return usagef("--grep and --regex both search the text: choose one")
 	case f.ignoreCase && f.text+f.regex == "":
 		return usagef("--ignore-case needs --grep or --regex")
+	case data != nil:
+		filter.Text = textsearch.Bytes(data)
 	case f.regex == "":
-		if filter.Text, err = records.NewSubstring(f.text, f.ignoreCase); err != nil {
+		if err := filter.TypeText(f.text, f.ignoreCase); err != nil {
 			return usagef("--grep: %w", err)
 		}
-		return nil
-	}
-	pattern := f.regex
-	if f.ignoreCase {
-		pattern = "(?i)" + pattern
-	}
-	if filter.Pattern, err = regexp.Compile(pattern); err != nil {
-		return usagef("--regex: %w; --grep searches for plain text", err)
+	default:
+		expression := f.regex
+		if f.ignoreCase {
+			expression = "(?i)" + expression
+		}
+		pattern, err := regexp.Compile(expression)
+		if err != nil {
+			return usagef("--regex: %w; --grep searches for plain text", err)
+		}
+		filter.Text = textsearch.Pattern(pattern)
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 const copyHelp = `Creates TARGET with the ranges, the replication factor and the settings of SOURCE, and copies the committed records
 that SOURCE has when the command starts. Records keep their range, order, key, value, headers and time. They get new
 offsets from 0, and the offsets of groups are not copied. At the end, the command reads TARGET back and compares it.
+It waits up to 10 seconds for transactions that are open when it starts.
 
 Until then, TARGET has settings that accept every record and delete none. After a failure, or to add newer records, run
 the command again. It continues if TARGET has the first records of SOURCE, and refuses any other existing topic.

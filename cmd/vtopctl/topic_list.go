@@ -15,8 +15,9 @@ import (
 )
 
 const usageHelp = `BYTES is the size of one replica, after compression. It includes deleted records until their segment is removed.
-RECORDS counts the offsets from the start to the end, so it is an upper limit (<=) for a compacted topic. Rates are
-averages over ten seconds. A question mark means that a node did not respond.`
+TIERED is what only the store has, in addition. RECORDS counts the offsets from the start to the end, so it is an upper
+limit (<=) after compaction or transactions. Rates are averages over ten seconds. A question mark means that a node did
+not respond.`
 
 func topicListCommand(o *options) *cobra.Command {
 	order := "name"
@@ -57,13 +58,21 @@ func addSort(cmd *cobra.Command, order *string, words ...string) {
 
 func drawTopics(w io.Writer, topics []adminapi.TopicUsage) {
 	var silent []string
-	table(w, "NAME RANGES REPLICAS BYTES RECORDS RECORDS-IN IN OUT CONFIG", topics, func(t adminapi.TopicUsage) row {
+	header := "NAME RANGES REPLICAS BYTES RECORDS RECORDS-IN IN OUT"
+	tiered := slices.ContainsFunc(topics, func(t adminapi.TopicUsage) bool { return t.Usage != nil && t.TieredBytes > 0 })
+	if tiered {
+		header += " TIERED"
+	}
+	table(w, header+" CONFIG", topics, func(t adminapi.TopicUsage) row {
 		u := display.OrUnknown(t.Usage)
 		silent = append(silent, u.Silent...)
-		return row{t.Name, t.Ranges, t.Replicas, display.Size(u.Bytes), display.RecordCount(u.Records, u.Compacted),
-			display.RecordsPerSecond(u.ProducedRecords), display.BytesPerSecond(u.ProducedBytes),
-			display.BytesPerSecond(u.FetchedBytes),
-			configText(t.Config)}
+		cells := row{t.Name, t.Ranges, t.Replicas, display.Size(u.Bytes),
+			display.RecordCount(u.Records, display.UpperLimit(u)), display.RecordsPerSecond(u.ProducedRecords),
+			display.BytesPerSecond(u.ProducedBytes), display.BytesPerSecond(u.FetchedBytes)}
+		if tiered {
+			cells = append(cells, display.Size(u.TieredBytes))
+		}
+		return append(cells, configText(t.Config))
 	})
 	drawSilent(w, silent)
 }
@@ -79,7 +88,7 @@ func drawSilent(w io.Writer, nodes []string) {
 func drawUsage(w io.Writer, t *adminapi.TopicDetail) {
 	u := t.Usage
 	fmt.Fprintf(w, "size %s (%s on all disks), %s records\n", display.Size(u.Bytes), display.Size(u.DiskBytes),
-		display.RecordCount(u.Records, u.Compacted))
+		display.RecordCount(u.Records, display.UpperLimit(u)))
 	header := "RANGE BYTES RECORDS RECORDS-IN IN OUT"
 	if u.TieredBytes > 0 {
 		header += " TIERED"
@@ -91,9 +100,9 @@ func drawUsage(w io.Writer, t *adminapi.TopicDetail) {
 	drawSilent(w, u.Silent)
 	fmt.Fprintln(w)
 	table(w, header, t.RangeUsage, func(r adminapi.RangeUsage) row {
-		cells := row{display.RangeName(t.Name, r.Range), display.Size(r.Bytes), display.RecordCount(r.Records, u.Compacted),
-			display.RecordsPerSecond(r.ProducedRecords), display.BytesPerSecond(r.ProducedBytes),
-			display.BytesPerSecond(r.FetchedBytes)}
+		cells := row{display.RangeName(t.Name, r.Range), display.Size(r.Bytes),
+			display.RecordCount(r.Records, display.UpperLimit(u)), display.RecordsPerSecond(r.ProducedRecords),
+			display.BytesPerSecond(r.ProducedBytes), display.BytesPerSecond(r.FetchedBytes)}
 		if u.TieredBytes > 0 {
 			cells = append(cells, display.Size(r.TieredBytes))
 		}

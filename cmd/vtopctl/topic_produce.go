@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -16,7 +17,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/cmd/internal/byteform"
 	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/partitioner"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/internal/input"
 )
@@ -32,6 +35,11 @@ Formats of the input:
   auto  json for records that topic consume printed, otherwise text; it refuses an input that only resembles either
 
 The key chooses the range, as in Kafka's Java client. Records without a key go to range 0, so they keep their order.
+In a compacted topic, a record replaces a key's value only in the same range, and other clients choose other ranges. So
+the command first looks for the keys, and refuses a record whose key is elsewhere. --range or --partitioner skips that.
+
+For binary data, --key, --value and --header have variants with -hex, -base64 and -escaped, such as --value-hex 00ff.
+
 The command stops at the first line that it can't write. It then lists the lines that are stored, and the value of
 --lines that writes the others.
 
@@ -42,7 +50,7 @@ producer with the same id is fenced.
 ` + kafkaLoginHelp + `
 
 Exit codes: 0 all records are written, 1 failed or topic not found, 2 usage error, invalid input or no response,
-3 refused by a login or an ACL, 130 interrupted.`
+3 refused by a login or an ACL, or because the key is in another range, 130 interrupted.`
 
 var codecs = map[string]batch.Codec{"none": batch.CodecNone, "gzip": batch.CodecGzip, "snappy": batch.CodecSnappy,
 	"lz4": batch.CodecLZ4, "zstd": batch.CodecZstd}
@@ -51,7 +59,7 @@ type produceFlags struct {
 	login                       kafkaLogin
 	in                          records.Input
 	target                      records.Target
-	lines, key, value           string
+	lines, key, value, chooser  string
 	separator, delimiter, codec string
 	files, headers              []string
 	// single says that the flags describe one record, so no input is read.
@@ -67,6 +75,7 @@ func topicProduceCommand(o *options) *cobra.Command {
   vtopctl topic produce orders --key order-17 --header source=manual --value '{"total": 5}'
   vtopctl topic produce prices --key-separator = --file prices.txt
   vtopctl topic produce prices --key apples --tombstone
+  vtopctl topic produce prices --key-hex 00000000000003e8 --tombstone --partitioner librdkafka
   vtopctl topic produce orders --file import.txt --transactional-id import-1
   vtopctl topic produce orders --file import.txt --lines 11-
   vtopctl topic consume orders -o json | jq 'select(.key == "order-17")' | vtopctl topic produce retries`,
@@ -84,7 +93,11 @@ func topicProduceCommand(o *options) *cobra.Command {
 	flags.StringArrayVarP(&f.headers, "header", "H", nil, "add a header NAME=VALUE to each record; may be repeated")
 	flags.BoolVarP(&f.in.Tombstones, "tombstone", "Z", false,
 		"write empty values as tombstones, which delete their keys; with --key and no input of its own, write one")
+	addByteFlags(cmd, "key", "value", "header")
 	addRangeFlag(cmd, "write all records to this range")
+	flags.StringVar(&f.chooser, "partitioner", "",
+		"choose the range of a key as this `client` does: java, librdkafka (also kcat) or sarama")
+	completeWords(cmd, "partitioner", "java", "librdkafka", "sarama")
 	flags.BoolVar(&f.in.KeepRanges, "keep-ranges", false,
 		"write records that topic consume printed to the ranges with the same numbers")
 	flags.BoolVar(&f.target.Create, "create", false, "create the topic with the cluster's defaults if it does not exist")
@@ -153,15 +166,8 @@ func (f *produceFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 func (f *produceFlags) parse(cmd *cobra.Command) (err error) {
 	flags := cmd.Flags()
 	f.target.Compression = codecs[f.codec]
-	if flags.Changed("key") {
-		f.in.Key = []byte(f.key)
-	}
-	for _, text := range f.headers {
-		h, err := headerArg(cmd, text)
-		if err != nil || h.Value == nil {
-			return usagef("--header %q: want NAME=VALUE", text)
-		}
-		f.in.Headers = append(f.in.Headers, h)
+	if err := cmp.Or(f.parseRecord(cmd), f.parsePartitioner(cmd)); err != nil {
+		return err
 	}
 	if f.in.KeySeparator, err = separatorFlag(cmd, "key-separator", f.separator); err != nil {
 		return err
@@ -174,7 +180,7 @@ func (f *produceFlags) parse(cmd *cobra.Command) (err error) {
 			return err
 		}
 	}
-	splits, one := f.separator+f.delimiter != "", flags.Changed("value")
+	splits, one := f.separator+f.delimiter != "", f.single
 	switch {
 	case one && (splits || flags.Changed("file") || flags.Changed("format")):
 		return usagef("--value is one record: it can't be combined with --file, --format, --key-separator or --delimiter")
@@ -196,6 +202,44 @@ func (f *produceFlags) parse(cmd *cobra.Command) (err error) {
 	return f.checkTransaction(cmd)
 }
 
+// parseRecord reads the key, the value and the headers.
+func (f *produceFlags) parseRecord(cmd *cobra.Command) (err error) {
+	if f.in.Key, err = encodedFlag(cmd, "key"); err != nil {
+		return err
+	} else if cmd.Flags().Changed("key") {
+		f.in.Key, f.in.OtherKey = []byte(f.key), byteform.Guess(f.key)
+	}
+	warnOfShownBytes(cmd, "value", f.value)
+	value, err := encodedFlag(cmd, "value")
+	if err != nil {
+		return err
+	} else if f.single = value != nil || cmd.Flags().Changed("value"); value != nil {
+		f.value = string(value)
+	}
+	for _, text := range f.headers {
+		h, err := headerArg(cmd, text)
+		if err != nil || h.Value == nil {
+			return usagef("--header %q: want NAME=VALUE", text)
+		}
+		warnOfShownBytes(cmd, "header", string(h.Value))
+		f.in.Headers = append(f.in.Headers, h)
+	}
+	encoded, err := encodedHeaders(cmd)
+	f.in.Headers = append(f.in.Headers, encoded...)
+	return err
+}
+
+func (f *produceFlags) parsePartitioner(cmd *cobra.Command) (err error) {
+	if !cmd.Flags().Changed("partitioner") {
+		return nil
+	} else if f.in.KeepRanges || f.target.Range != records.AnyRange {
+		return usagef("--partitioner has no effect with a range or --keep-ranges: choose one")
+	} else if f.target.Partitioner, err = partitioner.Parse(f.chooser); err != nil {
+		return usagef("--partitioner %w", err)
+	}
+	return nil
+}
+
 func (f *produceFlags) checkTransaction(cmd *cobra.Command) error {
 	switch t, given := f.target.Transaction, cmd.Flags().Changed; {
 	case t.ID == "" && given("transactional-id"):
@@ -210,7 +254,7 @@ func (f *produceFlags) checkTransaction(cmd *cobra.Command) error {
 
 // open opens all files before anything is written. They stay open until the process ends, because a read may block.
 func (f *produceFlags) open(cmd *cobra.Command) (files []records.File, err error) {
-	if f.single = cmd.Flags().Changed("value"); !f.single {
+	if !f.single {
 		if f.single, err = f.oneTombstone(cmd); err != nil {
 			return nil, err
 		}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"io"
 	"strconv"
@@ -82,9 +83,9 @@ func (p *recordPrinter) appendRow(dst []byte, r *records.Record) []byte {
 	if r.Timestamp.UnixMilli() >= 0 {
 		at = r.Timestamp.UTC().Format(recordTime)
 	}
-	if len(r.Value) > quotedPart && !plain.Safe(string(r.Value)) {
+	if len(r.Value) > quotedPart {
 		add(name, offset, at, key, "")
-		dst = p.spillQuoted(dst, r.Value)
+		dst = p.spillValue(dst, r.Value)
 	} else {
 		add(name, offset, at, key, recordText(r.Value, tombstone))
 	}
@@ -101,8 +102,15 @@ func (p *recordPrinter) appendRow(dst []byte, r *records.Record) []byte {
 // quotedPart is how much of a long value is quoted at a time.
 const quotedPart = 64 << 10
 
-// spillQuoted is strconv.AppendQuote, but writes all except the end of the line. An error stays in the writer.
-func (p *recordPrinter) spillQuoted(dst, data []byte) []byte {
+// spillValue is recordText for a long value, without a copy of it. It writes all except the end of the line. An error
+// stays in the writer.
+func (p *recordPrinter) spillValue(dst, data []byte) []byte {
+	if len(bytes.TrimSpace(data)) == len(data) && utf8.Valid(data) &&
+		!bytes.ContainsFunc(data, func(c rune) bool { return !strconv.IsPrint(c) }) {
+		_, _ = p.out.Write(dst)
+		_, _ = p.out.Write(data)
+		return dst[:0]
+	}
 	_, _ = p.out.Write(append(dst, '"'))
 	for len(data) > 0 {
 		n := min(quotedPart, len(data))

@@ -11,7 +11,6 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/input"
-	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -123,9 +122,9 @@ func drawTrim(w io.Writer, t *adminapi.Trimmed, summary string) {
 	table(w, "RANGE OLD-START NEW-START RECORDS", t.Ranges, func(r adminapi.TrimmedRange) row {
 		return row{display.RangeName(t.Topic, r.Range), r.Before, r.After, max(adminapi.Unknown, r.After-r.Before)}
 	})
-	fmt.Fprintf(w, summary, display.Counted(trimmedRecords(t), "record"))
+	fmt.Fprintf(w, summary, display.UpTo(trimmedRecords(t), t.Gaps)+display.Counted(trimmedRecords(t), "record"))
 	for _, id := range slices.Sorted(maps.Keys(t.Unread)) {
-		fmt.Fprintf(w, "group %s has not read %d of them\n", plain.Text(id), t.Unread[id])
+		fmt.Fprintln(w, display.Unread(id, t.Unread[id], t.Gaps))
 	}
 }
 

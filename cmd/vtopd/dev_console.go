@@ -16,6 +16,7 @@ func serveDevConsole(ctx context.Context, out io.Writer, nodes []*devNode) error
 		endpoints = append(endpoints, loopbackAddr(n.admin))
 	}
 	server, err := console.Listen(console.Config{Fleet: fleet.New(endpoints, nil), Port: nodes[0].admin + 1, Out: out,
+		Label: "dev", Endpoint: endpoints[0],
 		Announce: func(link console.Link) { fmt.Fprintln(out, link) }, AdminFlags: []string{"--endpoint=" + endpoints[0]}})
 	if err == nil {
 		err = server.Serve(ctx)

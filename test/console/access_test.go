@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/vtop-log/vtop/test/harness"
@@ -16,7 +17,11 @@ func TestConsole_TLSAndViewer(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, TLS: true, Flags: []string{"--audit-topic"}})
 	file := func(name string) string { return filepath.Join(c.CertDir(), name) }
 	ctl(t, c, "", "cert", "issue", "vera", "--operator", "--role", "viewer", "--dir", c.CertDir())
-	ctl(t, c, "", "cert", "issue", "screen", "--host", "127.0.0.1", "--dir", c.CertDir())
+	ctl(t, c, "", "cert", "issue", "screen", "--server", "--host", "127.0.0.1", "--dir", c.CertDir())
+	if out, err := c.Nodes[0].CtlCommand("status", "--tls-cert", file("screen.crt"), "--tls-key",
+		file("screen.key")).CombinedOutput(); err == nil || !strings.Contains(string(out), "only serves") {
+		t.Errorf("the screen's certificate as a login: got %v: %s", err, out)
+	}
 	serve := func(flags ...string) *browser {
 		return newBrowser(t, start(t, c.Nodes[0].CtlCommand(append(flags, "console", "--listen", "127.0.0.1:0",
 			"--listen-tls-cert", file("screen.crt"), "--listen-tls-key", file("screen.key"))...)))

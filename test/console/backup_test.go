@@ -19,6 +19,12 @@ func TestConsole_Undelete(t *testing.T) {
 	ctl(t, c, "after the backup\n", "topic", "produce", "orders")
 	b := newBrowser(t, start(t, c.Nodes[0].CtlCommand("console", "--listen", "127.0.0.1:0")))
 	b.inspect("backup-overview", "Last complete backup", " ago")
+	b.click("See the backups")
+	b.click("Take a backup")
+	b.see("vtopctl backup now")
+	b.apply()
+	b.until(`document.querySelectorAll("tbody tr").length >= 2`)
+	b.inspect("backups", "Last complete backup", "complete 1")
 	b.open("/change/delete?topic=orders")
 	b.inspect("backup-delete", "vtopctl topic undelete orders can undo this until")
 	b.fill("confirm", "orders")
@@ -61,6 +67,11 @@ func TestConsole_TieredRecords(t *testing.T) {
 		return nil
 	})
 	b := newBrowser(t, start(t, c.Nodes[0].CtlCommand("console", "--listen", "127.0.0.1:0")))
+	if got := strings.Fields(ctl(t, c, "", "topic", "list")); got[8] != "TIERED" || got[len(got)-3] == "0" {
+		t.Errorf("the list lacks the tiered bytes: %q", got)
+	}
+	b.open("/topics")
+	b.inspect("tiered-topics", " B tiered")
 	b.open("/topic?topic=old")
 	b.inspect("tiered-topic", "Only in the store")
 	b.click("old/0")

@@ -121,6 +121,6 @@ func (s *Server) audit(r *http.Request) (p auditPage, _ error) {
 	params := r.URL.Query()
 	params.Set("topic", audit.Topic)
 	params.Set("view", "audit")
-	p.searchPage = newSearchPage(params)
+	p.searchPage = s.newSearchPage(params)
 	return p, err
 }

@@ -90,6 +90,7 @@ func (s *Server) outage() string {
 		return fleet.Try(s.life, s.cfg.Fleet, freshFor, adminapi.ReadyPage.Get)
 	})
 	if err == nil {
+		_ = s.askID() // the page names the cluster that has answered last
 		return ""
 	}
 	if now, err := s.status(); err != nil {
@@ -113,6 +114,7 @@ func (s *Server) status() (status, error) {
 				got = other
 			}
 		}
+		s.identity.see(got.ClusterID)
 		return status{got, nodes.ProbeUnreachable(s.life, got.Nodes)}, nil
 	})
 }

@@ -24,34 +24,40 @@ const maxForm = 8 << 20
 // the values of the dry run again. The last two make the same plan, but only the confirmation applies it.
 type change struct {
 	Title, Section string
-	Fields         []field
+	Fields         fields
 	plan           func(*Server, context.Context, url.Values) (*plan, error)
 }
 
 // field is an input of a form. Parameters that are not fields come from the URL.
 type field struct {
 	Name, Label, Hint string
-	// Lines makes it a text area, and Choices a selection.
-	Lines   bool
-	Choices []string
+	// Lines makes it a text area, Choices a selection, and Check a check box.
+	Lines, Check bool
+	Choices      []string
+	// Formats adds a selection with the name NAME-format.
+	Formats []string
 }
+
+type fields []field
 
 // flagName finds the flags in a message that vtopctl shares.
 var flagName = regexp.MustCompile(`--[a-z-]+`)
 
-// inItsWords replaces the flags in a problem with the labels of the fields that have their names.
+// inTheirWords replaces the flags in a text with the labels of the fields that have their names.
+func (all fields) inTheirWords(text string) string {
+	return flagName.ReplaceAllStringFunc(text, func(flag string) string {
+		if i := slices.IndexFunc(all, func(f field) bool { return "--"+f.Name == flag }); i >= 0 {
+			return "“" + all[i].Label + "”"
+		}
+		return flag
+	})
+}
+
 func (c change) inItsWords(problem *adminapi.Error) *adminapi.Error {
 	if problem == nil {
 		return nil
 	}
-	label := func(flag string) string {
-		if i := slices.IndexFunc(c.Fields, func(f field) bool { return "--"+f.Name == flag }); i >= 0 {
-			return "“" + c.Fields[i].Label + "”"
-		}
-		return flag
-	}
-	return &adminapi.Error{Message: flagName.ReplaceAllStringFunc(problem.Message, label),
-		Hint: flagName.ReplaceAllStringFunc(problem.Hint, label)}
+	return &adminapi.Error{Message: c.Fields.inTheirWords(problem.Message), Hint: c.Fields.inTheirWords(problem.Hint)}
 }
 
 // plan is the result of a dry run.
@@ -65,6 +71,8 @@ type plan struct {
 	Confirm string
 	// Subject identifies the thing to change, if its name could pass to another one after the dry run.
 	Subject string
+	// Basis is what else must be as in the dry run.
+	Basis string
 	// apply returns the page that shows the result.
 	apply func(context.Context) (string, error)
 }
@@ -102,7 +110,16 @@ type changePage struct {
 	Form         url.Values
 	Plan         *plan
 	Problem      *adminapi.Error
+	Offers       []offer
+	// cluster is called when the page is rendered, so that the form and the page's header agree.
+	cluster func() clusterName
 }
+
+// Origin is the value of the form's field "cluster".
+func (p changePage) Origin() string { return p.cluster().origin() }
+
+// ClusterName is shown next to the button that applies the change.
+func (p changePage) ClusterName() string { return p.cluster().Name }
 
 func (s *Server) change(w http.ResponseWriter, r *http.Request) {
 	c, ok := changes[r.PathValue("name")]
@@ -115,14 +132,27 @@ func (s *Server) change(w http.ResponseWriter, r *http.Request) {
 			WithHint("start it without --read-only, and with a certificate that has the role admin"))
 		return
 	}
-	p := changePage{change: c, Action: r.URL.RequestURI(), Form: r.URL.Query()}
+	p := changePage{change: c, Action: r.URL.RequestURI(), Form: r.URL.Query(), cluster: s.clusterName}
 	p.Subject = cmp.Or(p.Form.Get("group"), p.Form.Get("node"),
 		strings.TrimSuffix(p.Form.Get("topic")+"/"+p.Form.Get("range"), "/"))
 	p.Back = pageBefore(r.PathValue("name"), c.Section, p.Form)
 	if r.Method == http.MethodPost || len(c.Fields) == 0 { // the plans without a form only read
 		r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-		next, err := s.step(r, &p)
-		if p.Problem = c.inItsWords(problemOf(err)); err == nil && next != "" {
+		confirmed, err := p.readForm(r)
+		if s.cache.forget(); err == nil {
+			err = s.askID()
+		}
+		if err == nil {
+			if err := s.checkOrigin(p.Form, confirmed); err != nil { // without the form, so that a second click does nothing
+				s.fail(w, c.Section, err)
+				return
+			}
+		}
+		var next string
+		if err == nil {
+			next, err = s.step(r, &p, confirmed)
+		}
+		if p.Problem, p.Offers = c.inItsWords(problemOf(err)), offersFor(err); err == nil && next != "" {
 			http.Redirect(w, r, next, http.StatusSeeOther)
 			return
 		}
@@ -132,6 +162,9 @@ func (s *Server) change(w http.ResponseWriter, r *http.Request) {
 
 // pageBefore returns the page of the thing that the URL of a change names.
 func pageBefore(name, section string, params url.Values) string {
+	if name == "produce" {
+		return link("/records", "topic", params.Get("topic"))
+	}
 	for _, page := range [][2]string{{"group", "/group"}, {"offset", "/record"}, {"range", "/range"},
 		{"topic", "/topic"}} {
 		if params.Has(page[0]) && name != "create" && name != "undelete" {
@@ -141,21 +174,42 @@ func pageBefore(name, section string, params url.Values) string {
 	return "/" + strings.TrimPrefix(section, "overview")
 }
 
-// step makes the plan. If the request confirms it, step applies it and returns the next page.
-func (s *Server) step(r *http.Request, p *changePage) (next string, err error) {
+// readForm puts the values of a request into p.Form.
+func (p *changePage) readForm(r *http.Request) (confirmed bool, err error) {
 	if err := r.ParseForm(); err != nil {
-		return "", invalid("the form can't be read: %v", err)
+		return false, invalid("the form can't be read: %v", err)
 	}
-	confirmed := r.PostForm.Has("planned")
-	if !confirmed {
+	var values url.Values
+	if confirmed = r.PostForm.Has("planned"); confirmed {
+		p.Form, err = url.ParseQuery(r.PostForm.Get("planned"))
+	} else if values, err = url.ParseQuery(r.PostForm.Get("offer")); r.Method == http.MethodPost {
+		for _, f := range p.Fields {
+			if f.Check { // a browser sends nothing for a box that is not ticked
+				p.Form.Del(f.Name)
+			}
+		}
 		maps.Copy(p.Form, r.PostForm)
-	} else if p.Form, err = url.ParseQuery(r.PostForm.Get("planned")); err != nil {
-		return "", invalid("the form can't be read: %v", err)
+		maps.Copy(p.Form, values)
+	}
+	if err != nil {
+		return false, invalid("the form can't be read: %v", err)
+	}
+	return confirmed, nil
+}
+
+// step makes the plan. If the request confirms it, step applies it and returns the next page.
+func (s *Server) step(r *http.Request, p *changePage, confirmed bool) (next string, err error) {
+	if r.PathValue("name") == "resend" { // see maxResend
+		select {
+		case s.alone <- struct{}{}:
+			defer func() { <-s.alone }()
+		case <-r.Context().Done():
+			return "", r.Context().Err()
+		}
 	}
 	// A change continues if the browser leaves.
 	ctx, cancel := context.WithTimeout(s.life, fleet.AskLong)
 	defer cancel()
-	s.cache.forget()
 	planned, err := p.plan(s, ctx, p.Form)
 	if err != nil {
 		return "", err
@@ -166,7 +220,7 @@ func (s *Server) step(r *http.Request, p *changePage) (next string, err error) {
 		return "", nil
 	case r.PostForm.Get("subject") != planned.Subject:
 		return "", invalid("the name belongs to something else than in the dry run: nothing was changed")
-	case r.PostForm.Has("confirm") != (planned.Confirm != ""):
+	case r.PostForm.Has("confirm") != (planned.Confirm != ""), r.PostForm.Get("basis") != planned.Basis:
 		return "", invalid("the dry run is out of date, so nothing was changed: check this new one")
 	case typed != planned.Confirm:
 		return "", invalid("%q is not %s: nothing was changed", typed, planned.Confirm)

@@ -1,6 +1,8 @@
 package console
 
 import (
+	"bufio"
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -11,74 +13,94 @@ import (
 
 // download is a records.Sink that writes JSON lines, as vtopctl topic consume -o json does.
 type download struct {
-	w       http.ResponseWriter
-	name    string
-	line    []byte
-	started bool
+	w    http.ResponseWriter
+	name string
+	line []byte
+	// out is nil until the response has started.
+	out *bufio.Writer
 }
 
-func attach(w http.ResponseWriter, name string) {
-	w.Header().Set("Content-Type", "application/octet-stream")
-	w.Header().Set("Content-Disposition", `attachment; filename="`+name+`"`) // the names of topics need no escapes
+// start begins the response, unless that is done.
+func (d *download) start() *bufio.Writer {
+	if d.out == nil {
+		d.w.Header().Set("Content-Type", "application/octet-stream")
+		d.w.Header().Set("Content-Disposition", `attachment; filename="`+d.name+`"`) // the names of topics need no escapes
+		d.out = bufio.NewWriterSize(steadyWriter{d.w}, pieceBytes)
+	}
+	return d.out
 }
 
 // Write implements records.Sink.
 func (d *download) Write(r *records.Record) error {
-	if !d.started {
-		d.started = true
-		attach(d.w, d.name)
-	}
-	d.line = append(records.AppendJSON(d.line[:0], r), '\n')
-	return writeSteadily(d.w, d.line)
-}
-
-// writeSteadily fails if the browser accepts nothing for writeTime, so that a paused download ends its read.
-func writeSteadily(w http.ResponseWriter, data []byte) error {
-	const pieceBytes = 64 << 10
-	control := http.NewResponseController(w)
-	for piece := range slices.Chunk(data, pieceBytes) {
-		if err := control.SetWriteDeadline(time.Now().Add(writeTime)); err != nil {
-			return err
-		}
-		if _, err := w.Write(piece); err != nil {
-			return err
-		}
-	}
-	return control.SetWriteDeadline(time.Time{})
+	d.line = append(records.SpillJSON(d.line[:0], r, d.start()), '\n')
+	_, err := d.out.Write(d.line)
+	return err
 }
 
 // Flush implements records.Sink.
-func (d *download) Flush() error { return nil }
+func (d *download) Flush() error {
+	if d.out == nil {
+		return nil
+	}
+	return d.out.Flush()
+}
+
+const pieceBytes = 64 << 10
+
+// steadyWriter fails if the browser accepts nothing for writeTime, so that a paused download ends its read.
+type steadyWriter struct{ w http.ResponseWriter }
+
+func (s steadyWriter) Write(data []byte) (n int, _ error) {
+	control := http.NewResponseController(s.w)
+	for piece := range slices.Chunk(data, pieceBytes) {
+		if err := control.SetWriteDeadline(time.Now().Add(writeTime)); err != nil {
+			return n, err
+		}
+		if _, err := s.w.Write(piece); err != nil {
+			return n, err
+		}
+		n += len(piece)
+	}
+	return n, control.SetWriteDeadline(time.Time{})
+}
+
+// finish ends a download with the error of its read.
+func (s *Server) finish(d *download, err error) {
+	if err == nil {
+		err = d.start().Flush()
+	}
+	if err != nil && d.out != nil {
+		panic(http.ErrAbortHandler) // so that the browser does not keep a part of the file as complete
+	} else if err != nil {
+		s.failDownload(d.w, err)
+	}
+}
 
 // downloadRecords writes all records that match a search, from its start or else from the oldest record.
 func (s *Server) downloadRecords(w http.ResponseWriter, r *http.Request) {
 	q, err := parseSearch(r.URL.Query(), time.Now())
 	d := &download{w: w, name: q.Topic + ".jsonl"}
-	if q.First, q.Last, q.Limit, q.Follow = 0, 0, 0, false; err == nil {
+	q.First, q.Last, q.Limit, q.Follow, q.Page = 0, 0, 0, false, nil
+	if err = cmp.Or(err, s.checkDownload(r.URL.Query())); err == nil {
 		_, err = s.consume(r.Context(), q, d, records.Observer{})
 	}
-	switch {
-	case err != nil && d.started:
-		panic(http.ErrAbortHandler) // so that the browser does not keep a part of the file as complete
-	case err != nil:
-		s.failDownload(w, err)
-	case !d.started:
-		attach(w, d.name)
-	}
+	s.finish(d, err)
 }
 
 // downloadRecord writes one record as a JSON line, or only the bytes of its value.
 func (s *Server) downloadRecord(w http.ResponseWriter, r *http.Request) {
-	found, err := s.readRecord(r.Context(), r.URL.Query())
-	if err != nil {
-		s.failDownload(w, err)
-		return
+	d := &download{w: w}
+	err := s.checkDownload(r.URL.Query())
+	if err == nil {
+		err = s.readRecord(r.Context(), r.URL.Query(), func(found *records.Record) error {
+			name := fmt.Sprintf("%s-%d-%d", found.Topic, found.Partition, found.Offset)
+			if d.name = name + ".jsonl"; r.FormValue("part") != "value" {
+				return d.Write(found)
+			}
+			d.name = name + ".bin"
+			_, err := d.start().Write(found.Value)
+			return err
+		})
 	}
-	name := fmt.Sprintf("%s-%d-%d", found.Topic, found.Partition, found.Offset)
-	if r.FormValue("part") == "value" {
-		attach(w, name+".bin")
-		_ = writeSteadily(w, found.Value) // fails only if the browser has disconnected
-	} else {
-		_ = (&download{w: w, name: name + ".jsonl"}).Write(found)
-	}
+	s.finish(d, err)
 }

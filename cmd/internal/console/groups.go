@@ -2,11 +2,14 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -19,14 +22,31 @@ type groupsPage struct {
 // groups lists the largest lag first.
 func (s *Server) groups(r *http.Request) (p groupsPage, _ error) {
 	groups, err := query(s, adminapi.ListGroups, adminapi.None{})
-	groups = slices.SortedFunc(slices.Values(groups), func(a, b adminapi.Group) int {
-		return cmp.Or(cmp.Compare(display.TotalLag(b), display.TotalLag(a)), strings.Compare(a.Group, b.Group))
-	})
+	groups = byLag(groups)
 	p.list, p.Most = searched(r, groups, pageSize, groupText), 1
 	if len(groups) > 0 {
 		p.Most = max(1, display.TotalLag(groups[0]))
 	}
 	return p, err
+}
+
+func byLag(groups []adminapi.Group) []adminapi.Group {
+	return slices.SortedFunc(slices.Values(groups), func(a, b adminapi.Group) int {
+		return cmp.Or(cmp.Compare(display.TotalLag(b), display.TotalLag(a)), strings.Compare(a.Group, b.Group))
+	})
+}
+
+// groupsOf returns the groups of the topic that the parameters name.
+func (s *Server) groupsOf(params url.Values) ([]adminapi.Group, error) {
+	r, err := rangeOf(params)
+	if err != nil {
+		return nil, err
+	}
+	groups, err := query(s, adminapi.ListTopicGroups, adminapi.TopicRequest{Topic: r.Topic})
+	if fleet.HasCode(err, adminapi.CodeNotFound) {
+		err = errors.New("the node's release can't list the groups of one topic: see the page Groups")
+	}
+	return groups, err
 }
 
 func groupText(g adminapi.Group) string {

@@ -17,7 +17,7 @@ import (
 func (s *Server) kafka() (records.Cluster, error) {
 	c := s.cfg.Kafka
 	c.Options = append(slices.Clip(c.Options), kgo.ClientID(ClientID))
-	if len(c.Bootstrap) > 0 {
+	if c.ID = s.clusterName().ID; len(c.Bootstrap) > 0 {
 		return c, nil
 	}
 	nodes, err := query(s, adminapi.ListNodes, adminapi.None{})
@@ -27,8 +27,8 @@ func (s *Server) kafka() (records.Cluster, error) {
 
 // explain gives an error of package records its hint and its code.
 func (s *Server) explain(err error) error {
-	if err == nil {
-		return nil
+	if _, ours := errors.AsType[*adminapi.Error](err); err == nil || ours {
+		return err
 	}
 	out := problemOf(err)
 	if s.cfg.Explain != nil {
@@ -41,7 +41,7 @@ func (s *Server) explain(err error) error {
 		out.Code = adminapi.CodeNotFound
 	case errors.Is(err, records.ErrInput):
 		out.Code = adminapi.CodeInvalid
-	case errors.Is(err, records.ErrDenied), errors.Is(err, records.ErrLogin):
+	case errors.Is(err, records.ErrDenied), errors.Is(err, records.ErrLogin), errors.Is(err, records.ErrOtherCluster):
 		out.Code = adminapi.CodeNotAllowed
 	}
 	return out

@@ -22,7 +22,7 @@ func (s *Server) planReset(ctx context.Context, form url.Values) (*plan, error) 
 	if err := display.RefuseTimeAsOffset(ctx, s.cfg.Fleet, req, to); err != nil {
 		return nil, err
 	}
-	p := &plan{Table: [][]string{{"Range", "Before", "After"}},
+	p := &plan{Table: [][]string{{"Range (partition)", "Before", "After"}},
 		Command: s.command("group offsets reset", []string{req.Group, rangeArg(r)}, "to", input.Clean(to)),
 		apply:   calling(s, adminapi.ResetOffsets, req, link("/group", "group", req.Group))}
 	req.DryRun = true
@@ -39,6 +39,9 @@ func (s *Server) planReset(ctx context.Context, form url.Values) (*plan, error) 
 		p.Table = append(p.Table, []string{display.RangeName(r.Topic, r.Range), before, count(r.After)})
 	}
 	p.say("Group %s reads %s again.", req.Group, display.Counted(again, "offset"))
+	if req.To == adminapi.ToTime {
+		p.say("It continues with the first record at or after %s UTC.", instant(req.Time))
+	}
 	p.quote(display.Clamping(req, resets), display.Skipping(ctx, s.cfg.Fleet, req, resets))
 	if req.To != adminapi.ToOffset {
 		p.say("The offsets are looked up again when you confirm. They can be higher by then, if records were written or " +

@@ -132,8 +132,9 @@ func (s *Server) planDelete(ctx context.Context, form url.Values) (*plan, error)
 	_, prospect := display.UndoProspect(ctx, s.cfg.Fleet, t.Name)
 	p.say("This deletes topic %s and all its records; %s.", t.Name, prospect)
 	u := display.OrUnknown(t.Usage)
-	p.say("Records: %s. Size: %s. Clients now write %s and read %s.", display.RecordCount(u.Records, u.Compacted),
-		display.Size(u.Bytes), display.BytesPerSecond(u.ProducedBytes), display.BytesPerSecond(u.FetchedBytes))
+	p.say("Records: %s. Size: %s. Clients now write %s and read %s.",
+		display.RecordCount(u.Records, display.UpperLimit(u)), display.Size(display.TotalBytes(u)),
+		display.BytesPerSecond(u.ProducedBytes), display.BytesPerSecond(u.FetchedBytes))
 	if len(u.Silent) > 0 {
 		p.say("These figures are incomplete: no response from %s.", strings.Join(u.Silent, ", "))
 	}

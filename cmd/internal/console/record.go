@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/cmd/internal/byteform"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/cmd/internal/records"
@@ -135,46 +136,42 @@ func rowOf(r *records.Record, uncommitted, isEvent bool) recordRow {
 	return row
 }
 
-// oneRecord is a records.Sink that keeps the record of a query for one offset.
-type oneRecord struct{ *records.Record }
+// visitor is a records.Sink. A record is valid only during the call, and counts in the budget of memory for as long.
+type visitor func(*records.Record) error
 
 // Write implements records.Sink.
-func (o *oneRecord) Write(r *records.Record) error {
-	o.Record = records.Clone(r)
-	return nil
-}
+func (v visitor) Write(r *records.Record) error { return v(r) }
 
 // Flush implements records.Sink.
-func (o *oneRecord) Flush() error { return nil }
+func (visitor) Flush() error { return nil }
 
-// readRecord reads the record that the parameters topic, range and offset name.
-func (s *Server) readRecord(ctx context.Context, params url.Values) (*records.Record, error) {
+// readRecord visits the record that the parameters topic, range and offset name.
+func (s *Server) readRecord(ctx context.Context, params url.Values, visit visitor) error {
 	r, err := oneRangeOf(params)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	offset, err := number("offset", params.Get("offset"), 0, math.MaxInt64-1)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	var found oneRecord
-	_, err = s.consume(ctx, records.Query{Topic: r.Topic, Range: r.Range, From: records.AtOffset(offset),
-		Until: records.AtOffset(offset + 1), Committed: params.Get("uncommitted") == ""}, &found, records.Observer{})
-	if err == nil && found.Record == nil {
+	done, err := s.consume(ctx, records.Query{Topic: r.Topic, Range: r.Range, From: records.AtOffset(offset),
+		Until: records.AtOffset(offset + 1), Committed: params.Get("uncommitted") == ""}, visit, records.Observer{})
+	if err == nil && done.Matched == 0 {
 		err = adminapi.Errorf(adminapi.CodeNotFound, "%s has no record at offset %d", display.RangeName(r.Topic, r.Range),
 			offset).WithHint("it is deleted, compacted, not committed, or the marker of a transaction")
 	}
-	return found.Record, err
+	return err
 }
 
-// hidden reports whether the readers of committed records don't get a record, which readRecord has returned for params.
-func (s *Server) hidden(ctx context.Context, params url.Values, r *records.Record) (bool, error) {
-	if !r.Attrs.IsTransactional() || params.Get("uncommitted") == "" {
+// hidden reports whether the readers of committed records don't get the record that readRecord has found for params.
+func (s *Server) hidden(ctx context.Context, params url.Values, transactional bool) (bool, error) {
+	if !transactional || params.Get("uncommitted") == "" {
 		return false, nil
 	}
 	params = maps.Clone(params)
 	params.Del("uncommitted")
-	_, err := s.readRecord(ctx, params)
+	err := s.readRecord(ctx, params, func(*records.Record) error { return nil })
 	if fleet.HasCode(err, adminapi.CodeNotFound) {
 		return true, nil
 	}
@@ -189,22 +186,40 @@ type recordPage struct {
 	Warning     string
 	Headers     [][2]content
 	MoreHeaders int
+	// TypedKey is the key as a field takes it, and KeyFormat its format. It is empty if the key is too long for a link.
+	TypedKey, KeyFormat string
+	ClusterID           string
 }
 
 func (s *Server) record(r *http.Request) (p recordPage, _ error) {
-	found, err := s.readRecord(r.Context(), r.URL.Query())
-	if err != nil {
-		return p, err
+	var hidden bool
+	err := s.readRecord(r.Context(), r.URL.Query(), func(found *records.Record) error {
+		p.recordRow = rowOf(found, r.FormValue("uncommitted") != "", false)
+		p.Key, p.Value, p.MoreHeaders = full(found.Key), full(found.Value), max(0, len(found.Headers)-maxHeaders)
+		for _, h := range found.Headers[:len(found.Headers)-p.MoreHeaders] {
+			p.Headers = append(p.Headers, [2]content{brief(append([]byte{}, h.Key...)), brief(h.Value)})
+		}
+		p.TypedKey, p.KeyFormat = typed(found.Key)
+		return nil
+	})
+	if err == nil {
+		hidden, err = s.hidden(r.Context(), r.URL.Query(), p.InTransaction)
 	}
-	p.recordRow = rowOf(found, r.FormValue("uncommitted") != "", false)
-	p.Key, p.Value, p.MoreHeaders = full(found.Key), full(found.Value), max(0, len(found.Headers)-maxHeaders)
-	if hidden, err := s.hidden(r.Context(), r.URL.Query(), found); err != nil {
-		return p, err
-	} else if hidden {
+	if p.ClusterID = s.clusterName().ID; hidden {
 		p.Warning = hiddenText
 	}
-	for _, h := range found.Headers[:len(found.Headers)-p.MoreHeaders] {
-		p.Headers = append(p.Headers, [2]content{brief(append([]byte{}, h.Key...)), brief(h.Value)})
+	return p, err
+}
+
+// typed returns the text and the format with which a field means a key.
+func typed(key []byte) (text, format string) {
+	switch {
+	case key == nil || len(key) > binaryBytes:
+		return "", ""
+	case len(key) == 0:
+		return `""`, string(byteform.Escaped)
+	case plain.Safe(string(key)):
+		return string(key), string(byteform.Text)
 	}
-	return p, nil
+	return fmt.Sprintf("hex % x", key), string(byteform.Hex)
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"embed"
 	"errors"
 	"fmt"
@@ -30,7 +31,7 @@ var (
 	static embed.FS
 )
 
-var sections = []string{"overview", "topics", "groups", "leases", "transactions", "access", "drills"}
+var sections = []string{"overview", "topics", "groups", "leases", "backups", "transactions", "access", "drills"}
 
 // parseTemplates returns each page with the layout and the parts that pages share.
 func parseTemplates(mayChange bool) map[string]*template.Template {
@@ -46,7 +47,8 @@ func parseTemplates(mayChange bool) map[string]*template.Template {
 		"pair":        func(a, b string) [2]string { return [2]string{a, b} },
 		"colour":      func(node int) int { return node % nodeColours },
 		"writable":    func(topic string) bool { return mayChange && topic != audit.Topic },
-		"last":        func(end int64) int64 { return end - 1 },
+		"instant":     instant, "span": span, "upperLimit": display.UpperLimit,
+		"last": func(end int64) int64 { return end - 1 },
 	}).ParseFS(pages, "pages/layout.html", "pages/parts.html"))
 	files, _ := fs.Glob(pages, "pages/*.html") // fails only for a bad pattern
 	out := map[string]*template.Template{}
@@ -72,8 +74,9 @@ func (s *Server) render(w http.ResponseWriter, code int, section, name string, d
 	}
 	text, err := s.execute(name, "layout", struct {
 		Section, Outage string
+		Cluster         clusterName
 		Data            any
-	}{section, outage, data})
+	}{section, outage, s.clusterName(), data})
 	if err != nil {
 		http.Error(w, "The page can't be rendered: "+err.Error(), http.StatusInternalServerError)
 		return
@@ -179,6 +182,19 @@ func clock(t time.Time) string {
 		return "–"
 	}
 	return t.UTC().Format("2006-01-02 15:04:05")
+}
+
+// instant is clock with milliseconds, for the times that select a record or a backup.
+func instant(t time.Time) string {
+	if t.IsZero() || t.UnixMilli() < 0 {
+		return "–"
+	}
+	return t.UTC().Format("2006-01-02 15:04:05.000")
+}
+
+// span formats a setting in milliseconds.
+func span(ms int64) string {
+	return cmp.Or(inUnits(".ms", fmt.Sprint(ms)), fmt.Sprint(ms, "ms"))
 }
 
 // count formats a number with separators. An unknown one is a question mark, never 0 (I12).

@@ -1,10 +1,11 @@
 package console
 
 import (
-	"encoding/hex"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -32,17 +33,19 @@ func parseSearch(params url.Values, now time.Time) (q records.Query, _ error) {
 		return q, err
 	}
 	q = records.Query{Topic: r.Topic, Range: r.Range, Follow: params.Get("follow") != "",
-		Committed: params.Get("uncommitted") == ""}
-	if q.Filter.Text, err = records.NewSubstring(params.Get("text"), params.Get("anycase") != ""); err != nil {
+		Committed: params.Get("uncommitted") == "", Shown: true}
+	if err = q.Filter.TypeText(params.Get("text"), params.Get("anycase") != ""); err != nil {
 		return q, invalid("text: %v", err)
 	}
-	q.Filter.Key = parseKey(params.Get("key"))
+	if key := params.Get("key"); key != "" {
+		q.Filter.TypeKey(key)
+	}
 	if text := params.Get("header"); input.Clean(text) != "" {
 		h, _, err := records.ParseHeader(text)
 		if err != nil {
 			return q, invalidField(err)
 		}
-		q.Filter.Headers = []records.Header{h}
+		q.Filter.TypeHeader(h)
 	}
 	switch from := input.Clean(params.Get("from")); {
 	case from == "":
@@ -57,20 +60,34 @@ func parseSearch(params url.Values, now time.Time) (q records.Query, _ error) {
 			return q, invalidField(err)
 		}
 	}
-	return q, nil
+	if !q.Follow {
+		q.Page, err = parsePage(params.Get("page"))
+	}
+	return q, err
 }
 
-// parseKey also reads a binary key as the list of records shows it: hex 00 ff. It returns nil for an empty text.
-func parseKey(text string) []byte {
-	if digits, ok := strings.CutPrefix(text, "hex "); ok {
-		if key, err := hex.DecodeString(strings.Join(strings.Fields(digits), "")); err == nil && len(key) > 0 {
-			return key
-		}
+// pageText is the parameter of a later page: an offset for each range. With the most ranges that a topic can have, it
+// still fits into the header of a request.
+func pageText(offsets []int64) string {
+	words := make([]string, len(offsets))
+	for i, offset := range offsets {
+		words[i] = strconv.FormatInt(offset, 10)
 	}
+	return strings.Join(words, ".")
+}
+
+func parsePage(text string) (offsets []int64, _ error) {
 	if text == "" {
-		return nil
+		return nil, nil
 	}
-	return []byte(text)
+	for word := range strings.SplitSeq(text, ".") {
+		offset, err := strconv.ParseUint(word, 10, 63)
+		if err != nil {
+			return nil, invalid("the address has an invalid page: search again")
+		}
+		offsets = append(offsets, int64(offset))
+	}
+	return offsets, nil
 }
 
 // whyNoMatch names the spaces and quotes of a search, which are often pasted by accident.
@@ -93,9 +110,9 @@ func invalidField(err error) error { return invalid("%s", strings.TrimPrefix(err
 
 // withZone makes a time as the pages show it valid for vtopctl, which wants the zone. Other texts stay as they are.
 func withZone(text string) string {
-	for _, layout := range []string{time.DateTime, "2006-01-02 15:04"} {
+	for _, layout := range []string{time.DateTime, "2006-01-02 15:04"} { // the first also reads a fraction of a second
 		if t, err := time.Parse(layout, input.Clean(text)); err == nil {
-			return t.Format(time.RFC3339)
+			return t.Format(time.RFC3339Nano)
 		}
 	}
 	return text
@@ -111,14 +128,18 @@ type searchPage struct {
 	NewestFirst bool
 }
 
-func newSearchPage(params url.Values) searchPage {
+func (s *Server) newSearchPage(params url.Values) searchPage {
 	q, err := parseSearch(params, time.Now())
+	all := maps.Clone(params)
+	if all.Del("page"); s.clusterName().ID != "" {
+		all.Set("cluster", s.clusterName().ID)
+	}
 	return searchPage{Form: params, Topic: params.Get("topic"), Problem: problemOf(err),
 		NewestFirst: q.Limit == 0 && q.First == 0,
-		Stream:      "/records/stream?" + params.Encode(), Download: "/records/download?" + params.Encode()}
+		Stream:      "/records/stream?" + params.Encode(), Download: "/records/download?" + all.Encode()}
 }
 
 func (s *Server) search(r *http.Request) (searchPage, error) {
 	_, err := required(r, "topic")
-	return newSearchPage(r.URL.Query()), err
+	return s.newSearchPage(r.URL.Query()), err
 }

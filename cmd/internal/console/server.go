@@ -43,6 +43,8 @@ const headroomBytes = 48 << 20
 // Config configures a console.
 type Config struct {
 	Fleet *fleet.Fleet
+	// Label names the cluster on each page. Without it, Endpoint does, which is the fleet's address as it was given.
+	Label, Endpoint string
 	// Kafka has the login. Without Bootstrap, the console uses the addresses that the nodes advertise.
 	Kafka records.Cluster
 	// AdminFlags and KafkaFlags make the commands that pages show reach the same cluster. They are quoted for a shell.
@@ -66,11 +68,14 @@ type Server struct {
 	listener  net.Listener
 	guard     *guard
 	templates map[string]*template.Template
+	identity  identity
 	cache     cache
 	load      load
 	drills    drills
 	// reads has an item for each read of records that is in progress.
 	reads chan struct{}
+	// alone has an item while a change runs that needs much memory.
+	alone chan struct{}
 
 	// life ends when Serve stops. work counts the goroutines that outlive their request.
 	life context.Context
@@ -79,7 +84,8 @@ type Server struct {
 
 // Listen opens the console's port. It does not contact the cluster, so the console also opens while that is down.
 func Listen(cfg Config) (*Server, error) {
-	s := &Server{cfg: cfg, reads: make(chan struct{}, maxReads)}
+	s := &Server{cfg: cfg, reads: make(chan struct{}, maxReads), alone: make(chan struct{}, 1)}
+	s.identity.console, s.cfg.Kafka.Budget = rand.Text(), records.NewBudget()
 	s.guard = &guard{announce: cfg.Announce, shared: cfg.ReadOnly, token: rand.Text(), session: rand.Text()}
 	s.templates = parseTemplates(s.mayChange())
 	var err error
@@ -94,6 +100,7 @@ func Listen(cfg Config) (*Server, error) {
 		if err != nil {
 			return nil, fmt.Errorf("--listen-tls-cert: %w", err)
 		}
+		warnOfRole(cfg.Out, s.guard.certificate.Current().Leaf)
 	}
 	if s.listener, err = cfg.listen(); err != nil {
 		return nil, err
@@ -104,6 +111,14 @@ func Listen(cfg Config) (*Server, error) {
 			GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.Current(), nil }})
 	}
 	return s, nil
+}
+
+// warnOfRole warns if the certificate for browsers also opens the cluster's ports.
+func warnOfRole(out io.Writer, leaf *x509.Certificate) {
+	if subject, err := tlsid.SubjectOf(tls.ConnectionState{PeerCertificates: []*x509.Certificate{leaf}}); err == nil {
+		fmt.Fprintf(out, "warning: --listen-tls-cert is the certificate of %s %s, so its key opens the cluster's ports; "+
+			"vtopctl cert issue NAME --server --host HOST makes one that only serves\n", subject.Role, subject.Name)
+	}
 }
 
 func (c Config) listen() (net.Listener, error) {
@@ -134,7 +149,10 @@ func (s *Server) Serve(ctx context.Context) error {
 	server := &http.Server{Handler: s.guard.wrap(s.routes()), ReadHeaderTimeout: 5 * time.Second,
 		IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 256 << 10, ErrorLog: log.New(io.Discard, "", 0),
 		BaseContext: func(net.Listener) context.Context { return ctx }}
-	s.work.Go(func() { s.cfg.Fleet.Learn(ctx) })
+	s.work.Go(func() {
+		s.cfg.Fleet.Learn(ctx)
+		_ = s.askID() // each page asks again
+	})
 	s.guard.announceFirst()
 	failed := make(chan error, 1)
 	go func() { failed <- server.Serve(s.listener) }()
@@ -169,6 +187,7 @@ func (s *Server) routes() http.Handler {
 	mux.Handle("GET /leases", page(s, "leases", "leases", s.leases))
 	mux.Handle("GET /range", page(s, "leases", "range", s.oneRange))
 	mux.Handle("GET /repairs", page(s, "leases", "repairs", s.repairs))
+	mux.Handle("GET /backups", page(s, "backups", "backups", s.backups))
 	mux.Handle("GET /transactions", page(s, "transactions", "transactions", s.transactions))
 	mux.Handle("GET /transaction", page(s, "transactions", "transaction", s.transaction))
 	mux.Handle("GET /access", page(s, "access", "access", s.access))

@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
+	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -26,6 +28,8 @@ type world struct {
 	base  string
 	links chan string
 	jar   http.CookieJar
+	// planned begins the values of a dry run of this console.
+	planned string
 
 	mu      sync.Mutex
 	calls   map[string]int
@@ -54,7 +58,7 @@ func newWorld(t *testing.T, cfg Config) *world {
 			t.Error(err)
 		}
 	})
-	w.base = s.guard.base
+	w.base, w.planned = s.guard.base, "planned=cluster%3D"+s.identity.console+"%2B%26"
 	w.newBrowser()
 	return w
 }
@@ -65,6 +69,7 @@ func (w *world) newBrowser() { w.jar, _ = cookiejar.New(nil) }
 // names and values.
 func (w *world) want(code int, path, form string, headers ...string) string {
 	w.t.Helper()
+	form = strings.Replace(form, "planned=topic", w.planned+"topic", 1)
 	req, _ := http.NewRequest(http.MethodGet, w.base+path, strings.NewReader(form))
 	if form != "" {
 		req.Method = http.MethodPost
@@ -138,6 +143,28 @@ func TestReadOnly_SharesItsLinkAndChangesNothing(t *testing.T) {
 		w.want(http.StatusForbidden, "/change/"+name, confirmed)
 	}
 	w.wantCalls("DELETE /v1/topics/orders", 0)
+}
+
+func TestChange_StaysWithItsConsoleAndCluster(t *testing.T) {
+	w := newWorld(t, Config{Label: "staging"})
+	answerAs := func(id string) {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.answers = map[string]string{"/v1/backups": `{"cluster_id":"` + id + `"}`}
+	}
+	w.want(http.StatusOK, <-w.links, "")
+	answerAs("one")
+	page := w.want(http.StatusOK, deleteOrders, "")
+	own := "confirm=orders&planned=" + url.QueryEscape(regexp.MustCompile(`name="planned" value="(.*?)"`).FindStringSubmatch(page)[1])
+	w.want(http.StatusForbidden, deleteOrders, "confirm=orders&planned=x%3D1%26topic%3Dorders") // of release 0.4
+	w.want(http.StatusForbidden, deleteOrders, strings.Replace(own, "cluster%3D", "cluster%3Dother", 1))
+	w.want(http.StatusForbidden, "/records/download?topic=orders&cluster=two", "")
+	w.want(http.StatusOK, deleteOrders, own)
+	answerAs("two") // the tunnel leads elsewhere
+	if page := w.want(http.StatusForbidden, deleteOrders, own); strings.Contains(page, "<strong>staging") {
+		t.Error("the other cluster has the label of the first")
+	}
+	w.wantCalls("DELETE /v1/topics/orders", 1)
 }
 
 // The node of this world names no Kafka port.

@@ -61,7 +61,15 @@ func (st *stream) candidate(r *records.Record) {
 }
 
 // Write implements records.Sink.
-func (st *stream) Write(r *records.Record) error {
+func (st *stream) Write(r *records.Record) error { return st.add(st.rowOf(r)) }
+
+// Keep implements records.Keeper.
+func (st *stream) Keep(r *records.Record) func() error {
+	row := st.rowOf(r)
+	return func() error { return st.add(row) }
+}
+
+func (st *stream) add(row recordRow) error {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if st.candidates > 0 {
@@ -70,7 +78,7 @@ func (st *stream) Write(r *records.Record) error {
 	if len(st.rows) == keptRows {
 		st.rows, st.skipped = st.rows[1:], st.skipped+1
 	}
-	st.rows, st.offset = append(st.rows, st.rowOf(r)), r.Offset
+	st.rows, st.offset = append(st.rows, row), row.Offset
 	return nil
 }
 
@@ -125,15 +133,16 @@ func (st *stream) write(m message) {
 // streamRecords runs a search until it is complete, or the browser closes the connection.
 func (s *Server) streamRecords(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
-	st := &stream{server: s, w: w, template: "recordRow"}
+	st, path := &stream{server: s, w: w, template: "recordRow"}, "/records"
 	if r.FormValue("view") == "audit" {
-		st.template = "auditRow"
+		st.template, path = "auditRow", "/audit"
 	}
 	var done records.Progress
+	var page []int64
 	var err error
 	if st.query, err = parseSearch(r.URL.Query(), time.Now()); err == nil {
 		done, err = s.consume(r.Context(), st.query, st, records.Observer{Progress: st.progress, Candidate: st.candidate,
-			Note: st.note})
+			Note: st.note, Page: func(offsets []int64) { page = offsets }})
 	}
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -146,12 +155,16 @@ func (s *Server) streamRecords(w http.ResponseWriter, r *http.Request) {
 		st.next.Status = display.NothingFound(done)
 		st.next.Note = strings.Join(append(st.notes, whyNoMatch(r.URL.Query(), st.query.Filter)...), "\n")
 	case done.Matched < shownRecords:
+	case st.query.Limit > 0:
+		st.next.Next = with(r, path, "from", strconv.FormatInt(st.offset+1, 10))
+	case st.query.Page != nil:
 	case st.query.Last > 0:
 		st.next.Status = "the newest " + st.next.Status
-	case st.query.First > 0:
-		st.next.Status = "the first " + st.next.Status + " of all ranges; to read on, choose a range or a later time"
 	default:
-		st.next.Next = with(r, "/records", "from", strconv.FormatInt(st.offset+1, 10))
+		st.next.Status = "the first " + st.next.Status + " of all ranges"
+	}
+	if err == nil && page != nil {
+		st.next.Next = with(r, path, "page", pageText(page))
 	}
 	st.send()
 }

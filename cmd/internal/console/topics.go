@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
@@ -74,12 +75,21 @@ type topicPage struct {
 	// NoClients says why the clients are not known. SilentOnClients has the nodes whose clients are missing.
 	NoClients       *adminapi.Error
 	SilentOnClients []string
+	// Groups has the largest lag first. NoGroups says why they are not known.
+	Groups   list[adminapi.Group]
+	NoGroups *adminapi.Error
 }
 
 func (s *Server) topic(r *http.Request) (p topicPage, err error) {
-	if p.TopicDetail, err = s.topicOf(r.URL.Query()); err != nil {
+	var groups []adminapi.Group
+	var groupsErr error
+	var asking sync.WaitGroup // both calls may wait for a node that is down
+	asking.Go(func() { groups, groupsErr = s.groupsOf(r.URL.Query()) })
+	p.TopicDetail, err = s.topicOf(r.URL.Query())
+	if asking.Wait(); err != nil {
 		return p, err
 	}
+	p.Groups, p.NoGroups = searchedAt(r, "groups", byLag(groups), 10, groupText), problemOf(groupsErr)
 	p.List, p.Sizes = searched(r, p.Leases, pageSize, leaseText), map[int32]int64{}
 	for _, l := range p.List.Items {
 		p.Sizes[l.Range] = adminapi.Unknown

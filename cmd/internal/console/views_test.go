@@ -133,7 +133,7 @@ func FuzzInput(f *testing.F) {
 		full(data)
 		between(map[string]counters{"n": {}}, map[string]counters{"n": parseCounters(string(data))}, time.Time{}, time.Now())
 		params, _ := url.ParseQuery(string(data))
-		newSearchPage(params)
+		new(Server).newSearchPage(params)
 		for _, name := range []string{"recordRow", "auditRow"} {
 			text, err := s.execute("parts", name, rowOf(&records.Record{Key: data, Value: data}, false, true))
 			rest := regexp.MustCompile(`</?(tr|td|span|a)( class="[a-z ]+"| href="[^"<>]+")?>`).ReplaceAllString(text, "")

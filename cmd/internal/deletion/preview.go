@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop/internal/parallel"
@@ -18,8 +19,9 @@ type Preview struct {
 	// Causes explains each limit that becomes stricter.
 	Causes []string `json:"causes,omitempty"`
 	Loss
-	// Compacted is true if the numbers of records are only upper limits.
+	// With Compacted or Gaps, as in adminapi.Usage, the numbers of records are only upper limits.
 	Compacted bool `json:"compacted"`
+	Gaps      bool `json:"gaps,omitempty"`
 	// Unread has the number of affected offsets that each group has not read.
 	Unread map[string]int64 `json:"unread_by_group,omitempty"`
 	// LossUnknown and UnreadUnknown say why Loss and Unread are incomplete, if they are.
@@ -60,9 +62,23 @@ func Predict(ctx context.Context, node *adminapi.Client, req adminapi.ConfigureT
 }
 
 func (p *Preview) predict(ctx context.Context, node *adminapi.Client, c change) {
-	if p.Causes, p.Compacted = c.causes(), c.before.Compact; len(p.Causes) > 0 {
-		p.countUnread(ctx, node, p.measure(ctx, node, c))
+	if p.Causes, p.Compacted = c.causes(), c.before.Compact; len(p.Causes) == 0 {
+		return
 	}
+	if ends := p.measure(ctx, node, c); len(ends) > 0 {
+		var gaps sync.WaitGroup
+		defer gaps.Wait()
+		gaps.Go(func() { p.Gaps = hasGaps(ctx, node, p.Topic) })
+		p.countUnread(ctx, node, ends)
+	}
+}
+
+// hasGaps is true in case of doubt.
+func hasGaps(ctx context.Context, node *adminapi.Client, topic string) bool {
+	ctx, cancel := context.WithTimeout(ctx, stepLimit)
+	defer cancel()
+	t, err := adminapi.GetTopic.Call(ctx, node, adminapi.TopicRequest{Topic: topic})
+	return err != nil || t.Usage != nil && t.Usage.Gaps
 }
 
 // measure adds up the loss of all ranges. For each affected range, it returns the offset at which the loss ends.

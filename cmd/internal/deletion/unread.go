@@ -27,7 +27,7 @@ func unreadByRange(ctx context.Context, node *adminapi.Client, topic string,
 	ends map[int32]int64) (map[string]int64, error) {
 	return sumCounts(slices.Collect(maps.Keys(ends)), func(index int32) (map[string]int64, error) {
 		return adminapi.CountLocalUnread.Call(ctx, node, adminapi.LocalUnreadRequest{
-			RangeRequest: adminapi.RangeRequest{Topic: topic, Range: index}, Before: ends[index]})
+			RangeRequest: adminapi.RangeRequest{Topic: topic, Range: index}, Before: ends[index], Forward: true})
 	})
 }
 

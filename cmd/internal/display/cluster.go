@@ -20,8 +20,8 @@ func OrUnknown(u *adminapi.Usage) *adminapi.Usage {
 
 // TopicOrders has the values by which topics can be sorted, the largest first.
 var TopicOrders = map[string]func(*adminapi.Usage) float64{
-	"bytes":   func(u *adminapi.Usage) float64 { return float64(u.Bytes) },
-	"size":    func(u *adminapi.Usage) float64 { return float64(u.Bytes) },
+	"bytes":   func(u *adminapi.Usage) float64 { return float64(TotalBytes(u)) },
+	"size":    func(u *adminapi.Usage) float64 { return float64(TotalBytes(u)) },
 	"records": func(u *adminapi.Usage) float64 { return float64(u.Records) },
 	"rate":    func(u *adminapi.Usage) float64 { return u.ProducedBytes + u.FetchedBytes },
 	"in":      func(u *adminapi.Usage) float64 { return u.ProducedBytes },

@@ -9,7 +9,6 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/deletion"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
-	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -17,22 +16,20 @@ import (
 func Deletion(p *deletion.Preview) (lines []string) {
 	line := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	part := func(a deletion.Amount, upperLimit bool, how string) {
-		records := Counted(a.Records, "record")
-		if upperLimit {
-			records = "up to " + records
-		}
+		records := UpTo(a.Records, upperLimit) + Counted(a.Records, "record")
 		if a.Records > 0 {
 			line("this change permanently deletes %s (%s) of %s%s", records, Size(a.Bytes), p.Topic, how)
 		}
 	}
+	bound := p.Compacted || p.Gaps
 	for _, cause := range p.Causes {
 		line("%s", cause)
 	}
-	part(p.Expired, p.Compacted, "")
-	part(p.Oversize, p.Compacted, " in segments larger than the limit, once newer records fill it or if disks are full")
+	part(p.Expired, bound, "")
+	part(p.Oversize, bound, " in segments larger than the limit, once newer records fill it or if disks are full")
 	part(p.Compactable, true, " by compaction, depending on their keys")
 	for _, id := range slices.Sorted(maps.Keys(p.Unread)) {
-		line("group %s has not read %d of them", plain.Text(id), p.Unread[id])
+		line("%s", Unread(id, p.Unread[id], bound || p.Compactable.Records > 0))
 	}
 	if p.UnreadUnknown != "" {
 		line("can't find all groups that have not read them: %s", p.UnreadUnknown)

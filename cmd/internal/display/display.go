@@ -60,9 +60,9 @@ func Counted(n int64, noun string) string {
 	return humanize.Comma(n) + " " + noun + "s"
 }
 
-// RecordCount formats a number of records, which is an upper limit in a compacted topic.
-func RecordCount(n int64, compacted bool) string {
-	if compacted && n > 0 {
+// RecordCount formats a number of records, which may be only an upper limit.
+func RecordCount(n int64, upperLimit bool) string {
+	if upperLimit && n > 0 {
 		return "<=" + Number(n)
 	}
 	return Number(n)

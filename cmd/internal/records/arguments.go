@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vtop-log/vtop/cmd/internal/byteform"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -95,4 +96,14 @@ func ParseHeader(text string) (h Header, warning string, _ error) {
 		warning = fmt.Sprintf("is read as the name %q with the value %q", h.Key, value)
 	}
 	return h, warning, nil
+}
+
+// ParseEncodedHeader reads NAME=VALUE, with the value in a form.
+func ParseEncodedHeader(text string, form byteform.Form) (h Header, err error) {
+	name, value, found := strings.Cut(text, "=")
+	if h.Key = input.Trim(name); h.Key == "" || !found {
+		return h, fmt.Errorf("%.80q: want NAME=VALUE", text)
+	}
+	h.Value, err = form.Decode(value)
+	return h, err
 }

@@ -32,6 +32,10 @@ type Cluster struct {
 	Patience time.Duration
 	// Advisor may be nil.
 	Advisor Advisor
+	// ID, unless it is empty, is the cluster that the ports must belong to.
+	ID string
+	// Budget, unless it is nil, limits the memory of all reads that have the same one.
+	Budget *Budget
 }
 
 // session is a client for one topic.
@@ -41,6 +45,10 @@ type session struct {
 	patience time.Duration
 	advisor  Advisor
 	observer Observer
+	// clusterID is Cluster.ID. large is a client without the limit of the budget, and nil without a budget.
+	clusterID string
+	budget    *Budget
+	large     *kgo.Client
 	// paused is the sum of the throttle times, until it is reported.
 	paused time.Duration
 	// outageAt is when a note last named an unavailable range.
@@ -70,12 +78,15 @@ type blueprint struct {
 
 // open connects and finds the topic. If that does not exist and create is not nil, open creates it.
 func (c Cluster) open(ctx context.Context, topic string, create *blueprint, o Observer) (*session, layout, error) {
-	client, err := c.client()
+	client, err := c.client(c.Budget.options()...)
 	if err != nil {
 		return nil, layout{}, err
 	}
 	s := &session{Client: client, topic: topic, patience: cmp.Or(c.Patience, defaultPatience), advisor: c.Advisor,
-		observer: o}
+		observer: o, clusterID: c.ID, budget: c.Budget}
+	if c.Budget != nil {
+		s.large, _ = c.client() // the options have passed above, and it connects only when it is used
+	}
 	var l layout
 	err = s.retry(ctx, func(ctx context.Context) (err error) {
 		if l, err = s.layout(ctx); create != nil && errors.Is(err, ErrNotFound) {
@@ -88,10 +99,17 @@ func (c Cluster) open(ctx context.Context, topic string, create *blueprint, o Ob
 		return err
 	})
 	if err != nil {
-		client.Close()
+		s.Close()
 		return nil, l, err
 	}
 	return s, l, nil
+}
+
+// Close closes the clients.
+func (s *session) Close() {
+	if s.Client.Close(); s.large != nil {
+		s.large.Close()
+	}
 }
 
 // create returns an error that can be retried once the topic exists, so that the caller looks for it again.
@@ -136,7 +154,7 @@ func (s *session) retry(ctx context.Context, step func(context.Context) error) e
 
 // final reports whether a request would fail again in the same way.
 func final(err error) bool {
-	for _, kind := range []error{ErrUnreachable, ErrLogin, ErrDenied, ErrNotFound, ErrInput} {
+	for _, kind := range []error{ErrUnreachable, ErrLogin, ErrDenied, ErrNotFound, ErrInput, ErrOtherCluster} {
 		if errors.Is(err, kind) {
 			return true
 		}

@@ -2,8 +2,12 @@ package records
 
 import (
 	"context"
+	"fmt"
 	"hash/maphash"
 	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop/wait"
 )
 
 // digest stands for the records of a range: their order, keys, values, headers and times. Two digests are comparable
@@ -45,6 +49,37 @@ func (s *side) everything(ctx context.Context) ([]span, error) {
 		ranges[i] = int32(i)
 	}
 	return s.spans(ctx, ranges, &Query{Committed: true})
+}
+
+// transactionTime is how long a copy waits for the transactions that are open when it begins.
+const transactionTime = 10 * time.Second
+
+// awaitTransactions is everything, once the transactions that hold records back have ended. It does not wait for later
+// ones, because a busy topic may always have one. A span is held only if its transaction outlasts transactionTime.
+func (s *side) awaitTransactions(ctx context.Context) ([]span, error) {
+	spans, err := s.everything(ctx)
+	for began, noted := time.Now(), false; err == nil && time.Since(began) < transactionTime; {
+		var held []int32
+		for _, sp := range spans {
+			if sp.held {
+				held = append(held, sp.index)
+			}
+		}
+		if held == nil {
+			break
+		} else if !noted && time.Since(began) > noteAfter {
+			noted = true
+			s.observer.note(fmt.Sprintf("waiting up to %s for an open transaction in %s/%d", transactionTime, s.topic, held[0]))
+		}
+		_ = wait.Sleep(ctx, retryPause) // the request checks the context
+		var stable map[int32]int64
+		stable, err = s.offsetsWith(ctx, held, atEnd, true)
+		for index, offset := range stable {
+			sp := &spans[index]
+			sp.held, sp.stop, sp.stable, sp.end = offset < sp.end, offset, offset, max(sp.end, offset)
+		}
+	}
+	return spans, err
 }
 
 // read visits the committed records of the spans.

@@ -1,9 +1,11 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // Sink receives the records that Consume finds. A record is valid only during Write.
@@ -11,6 +13,13 @@ type Sink interface {
 	Write(*Record) error
 	// Flush is called after each response. Offsets are committed only for records that were flushed.
 	Flush() error
+}
+
+// Keeper is a Sink that needs only a little of each record. Query.First and Query.Last then keep that until it is the
+// record's turn, instead of a copy.
+type Keeper interface {
+	// Keep returns a function that does what Write would do. It must not refer to the record.
+	Keep(*Record) (write func() error)
 }
 
 // Progress counts the work of Consume.
@@ -45,6 +54,8 @@ type Observer struct {
 	// Candidate receives the matches that a search for Query.First or Query.Last meets, before it knows which it
 	// writes. They come in no order, and are valid only during the call.
 	Candidate func(*Record)
+	// Page receives Query.Page for the next page, if Query.First or Query.Last may have left records out.
+	Page func(offsets []int64)
 }
 
 func (o Observer) note(text string) {
@@ -65,6 +76,8 @@ type consumer struct {
 	commits Commits
 	// known is the number of ranges for which a span was added.
 	known int
+	// unshown counts the records that match only with Query.Shown.
+	unshown int64
 }
 
 // Consume writes the records that a query selects to a sink. The records of one range are in order. It returns the
@@ -78,13 +91,19 @@ func Consume(ctx context.Context, cluster Cluster, q Query, sink Sink, observer 
 	if err := s.checkRange(l, q.Range); err != nil {
 		return Progress{}, err
 	}
-	c := &consumer{query: q, sink: sink}
-	c.scan = s.newScan(l, c.write, observer.note)
-	c.onlyCommitted = q.Committed
-	if q.Group != "" && !q.Peek {
+	commits := q.Group != "" && !q.Peek
+	q.Shown = q.Shown || q.Follow || commits
+	c := s.newConsumer(l, q, sink)
+	if commits {
 		err = c.readInGroup(ctx, cluster)
-	} else {
+	} else if err = c.readAlone(ctx); err == nil && c.matched == 0 && c.unshown > 0 {
+		q.Shown = true
+		c = s.newConsumer(c.layout, q, sink)
 		err = c.readAlone(ctx)
+	}
+	if !q.Shown && c.unshown > 0 {
+		c.note(fmt.Sprintf("other records have %s, which vtop shows as the same text; --key-hex and its like select them",
+			strings.Join(q.Filter.shown.names, " or ")))
 	}
 	if errors.Is(err, errEnough) || Malformed(err) && c.enough() {
 		err = nil
@@ -93,6 +112,13 @@ func Consume(ctx context.Context, cluster Cluster, q Query, sink Sink, observer 
 		err = flushErr
 	}
 	return c.progress(), err
+}
+
+func (s *session) newConsumer(l layout, q Query, sink Sink) *consumer {
+	c := &consumer{query: q, sink: sink}
+	c.scan = s.newScan(l, c.write, s.observer.note)
+	c.onlyCommitted = q.Committed
+	return c
 }
 
 func (c *consumer) readAlone(ctx context.Context) error {
@@ -114,14 +140,22 @@ func (c *consumer) readAlone(ctx context.Context) error {
 		return err
 	}
 	c.start(spans)
-	return c.run(ctx, func() (bool, error) {
-		if c.query.Follow && c.query.Range == AnyRange && c.query.Until == (Position{}) {
-			for _, index := range c.newRanges() {
-				c.add(span{index: index, stop: endless})
-			}
-		}
-		return false, c.step()
-	})
+	return c.run(ctx, func() (bool, error) { return false, cmp.Or(c.addNewRanges(ctx), c.step()) })
+}
+
+// addNewRanges follows the ranges that were added to the topic, from their first records. A read that ends at a time
+// looks for them once more at its end. One that ends at an offset could not end if it had them.
+func (c *consumer) addNewRanges(ctx context.Context) (err error) {
+	if !c.follow || c.query.Range != AnyRange || c.query.Until != (Position{}) && c.stopAt == 0 {
+		return nil
+	}
+	if _, done := c.remaining(); done {
+		err = c.refresh(ctx, 0)
+	}
+	for _, index := range c.newRanges() {
+		c.add(span{index: index, stop: endless})
+	}
+	return err
 }
 
 // newRanges returns the ranges of the topic that it has not returned before.
@@ -163,20 +197,32 @@ func (c *consumer) start(spans []span) {
 	c.add(spans...)
 }
 
+// selects applies the filter. It says once if a text stands for other bytes.
+func (c *consumer) selects(r *Record) bool {
+	f := &c.query.Filter
+	if f.Matches(r) {
+		return true
+	} else if len(f.shown.names) == 0 || !f.matches(r, &f.shown) {
+		return false
+	}
+	if c.unshown++; c.unshown == 1 && c.query.Shown {
+		c.note("the search reads its text as the bytes " + strings.Join(f.shown.names, " and "))
+	}
+	return c.query.Shown
+}
+
 func (c *consumer) write(r *Record) error {
 	if c.enough() {
 		return errEnough
 	}
-	if !c.query.Filter.Matches(r) {
+	if !c.selects(r) {
 		return nil
 	}
 	if err := c.sink.Write(r); err != nil {
 		return err
 	}
 	c.matched++
-	if at := c.cursors[r.Partition]; at != nil { // writeMarks may write records that it has kept
-		at.matched++
-	}
+	c.cursors[r.Partition].matched++
 	return nil
 }
 

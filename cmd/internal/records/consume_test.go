@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/cmd/internal/textsearch"
 )
 
 // numbers is a Sink that keeps the keys, which are numbers.
@@ -88,7 +90,7 @@ func TestConsume_DistantMatchesNeedNoSecondRead(t *testing.T) {
 		return nil, nil, false
 	})
 	var early numbers
-	edge, _ := NewSubstring("edge", false)
+	edge, _ := textsearch.Text("edge", false)
 	got := consumed(t, cluster, Query{Last: 100, Filter: Filter{Text: edge}},
 		Observer{Candidate: func(r *Record) { _ = early.Write(r) }})
 	if want := (numbers{0, 49}); !slices.Equal(got, want) || !slices.Equal(early, want) || fetches.Load() != 1 {

@@ -47,7 +47,7 @@ func Copy(ctx context.Context, cluster Cluster, source, target string, observer 
 		return Copied{}, err
 	}
 	defer c.source.Close()
-	spans, err := c.source.everything(ctx)
+	spans, err := c.source.awaitTransactions(ctx)
 	if err != nil {
 		return Copied{}, err
 	}

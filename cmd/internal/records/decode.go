@@ -2,6 +2,7 @@ package records
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/inside"
 )
 
 // Decoder turns batches into records, one at a time. The decoder of the Kafka library expands a complete response, and
@@ -26,20 +28,30 @@ type Decoder struct {
 // Each visits the records of a batch that has passed CheckStored. A marker has none. A record is valid only during its
 // visit.
 func (d *Decoder) Each(topic string, index int32, b batch.Batch, visit func(*Record) error) error {
+	return d.each(topic, index, b, nil, visit)
+}
+
+// each is Each with the function of batch.Decoder.EachWithin, unless that is nil.
+func (d *Decoder) each(topic string, index int32, b batch.Batch, reserve func(int64) error,
+	visit func(*Record) error) error {
 	if b.IsControl() {
 		return nil
 	}
 	r := &d.record
 	r.Topic, r.Partition, d.codec = topic, index, b.Codec()
 	r.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{Transactional: b.IsTransactional()})
-	return d.batches.Each(b, func(in batch.Record) error {
+	convert := func(in batch.Record) error {
 		r.Offset, r.Timestamp, r.Key, r.Value = int64(in.Offset), time.UnixMilli(in.Timestamp), in.Key, in.Value
 		r.Headers = r.Headers[:0]
 		for _, h := range in.Headers {
 			r.Headers = append(r.Headers, Header(h))
 		}
 		return visit(r)
-	})
+	}
+	if reserve == nil {
+		return d.batches.Each(b, convert)
+	}
+	return d.batches.EachWithin(inside.Key{}, b, reserve, convert)
 }
 
 // Malformed reports whether an error says that a batch can't be decoded.
@@ -49,7 +61,11 @@ func Malformed(err error) bool {
 }
 
 // visitBatches moves a cursor through the batches of a response.
-func (s *scan) visitBatches(c *cursor, p *kmsg.FetchResponseTopicPartition) error {
+func (s *scan) visitBatches(ctx context.Context, c *cursor, p *kmsg.FetchResponseTopicPartition) error {
+	var reserve func(int64) error
+	if s.budget != nil {
+		reserve = func(bytes int64) error { return s.reserveDecoded(ctx, bytes) }
+	}
 	aborted, from := newAborts(p.AbortedTransactions), c.next
 	for b, err := range batch.All(p.RecordBatches) {
 		switch {
@@ -60,7 +76,8 @@ func (s *scan) visitBatches(c *cursor, p *kmsg.FetchResponseTopicPartition) erro
 		}
 		after := int64(b.LastOffset()) + 1
 		if err = b.CheckStored(); err == nil && !(s.onlyCommitted && aborted.covers(b)) {
-			err = s.decoder.Each(s.topic, c.index, b, func(r *Record) error { return s.visitRecord(c, r) })
+			err = s.decoder.each(s.topic, c.index, b, reserve, func(r *Record) error { return s.visitRecord(c, r) })
+			s.releaseDecoded()
 		}
 		if Malformed(err) {
 			return fmt.Errorf("can't decode %s/%d at offset %d, in the batch of the offsets %d to %d: %w; to read the "+

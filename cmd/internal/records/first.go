@@ -7,10 +7,10 @@ import (
 
 // writeFirst writes the earliest Query.First matching records of the spans. It reads a range until a match is too late.
 func (c *consumer) writeFirst(ctx context.Context, spans []span) error {
-	want, marker, latest := c.query.First, marker{observer: c.observer}, map[int32]int64{}
+	want, marker, latest := c.query.First, marker{consumer: c}, map[int32]int64{}
 	var marks []mark
 	c.visit = func(r *Record) error {
-		if !c.query.Filter.Matches(r) {
+		if !c.selects(r) {
 			return nil
 		}
 		m := marker.mark(r)
@@ -28,5 +28,6 @@ func (c *consumer) writeFirst(ctx context.Context, spans []span) error {
 	if c.visit = c.write; err != nil {
 		return err
 	}
+	c.reportPage(spans, marks)
 	return c.writeMarks(ctx, spans, marks)
 }

@@ -37,6 +37,8 @@ type member struct {
 	savedAt time.Time
 	// undo has the offsets from before this call, for the ranges in which it has committed records.
 	undo map[int32]int64
+	// from has Query.From in each range that the topic had when the call began. It is nil for the start.
+	from map[int32]int64
 }
 
 type change struct {
@@ -50,21 +52,16 @@ func (c *consumer) readInGroup(ctx context.Context, cluster Cluster) (err error)
 	if _, err := c.committed(ctx, c.query.Group, []int32{0}); err != nil { // so that a refusal is reported immediately
 		return err
 	}
-	if c.query.From.kind == byOffset || c.query.Until.kind == byOffset {
-		spans, err := c.spans(ctx, c.newRanges(), &c.query)
-		if err == nil {
-			err = c.checkOffset(&c.query, spans)
-		}
-		if err != nil {
-			return err
-		}
-	}
 	m := &member{consumer: c, changes: make(chan change), left: make(chan struct{}), saved: map[int32]cursor{},
 		began: map[int32]int64{}, undo: map[int32]int64{}, changedAt: time.Now()}
+	if err := m.locateStart(ctx); err != nil {
+		return err
+	}
 	if m.client, err = cluster.client(m.options()...); err != nil {
 		return err
 	}
 	m.client.PauseFetchTopics(c.topic)
+	c.follow = c.query.Follow // so that the scan looks for new ranges
 	err = c.run(ctx, func() (bool, error) { return m.step(ctx) })
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTime)
@@ -79,6 +76,25 @@ func (c *consumer) readInGroup(ctx context.Context, cluster Cluster) (err error)
 	m.client.Close()
 	m.reportPassed()
 	return err
+}
+
+// locateStart fixes where the read begins. Records that are written until the group assigns a range come after that,
+// and so do all records of a new range.
+func (m *member) locateStart(ctx context.Context) error {
+	if m.query.From == (Position{}) && m.query.Until.kind != byOffset {
+		return nil
+	}
+	spans, err := m.spans(ctx, m.newRanges(), &m.query)
+	if err != nil {
+		return err
+	}
+	if m.query.From != (Position{}) {
+		m.from = map[int32]int64{}
+		for _, sp := range spans {
+			m.from[sp.index] = min(sp.next, sp.end)
+		}
+	}
+	return m.checkOffset(&m.query, spans)
 }
 
 func (m *member) options() []kgo.Opt {
@@ -149,6 +165,11 @@ func (m *member) handle(ctx context.Context, c change) error {
 	spans, err := m.firstSpans(ctx, c.assigned)
 	if err != nil {
 		return err
+	}
+	for i := range spans {
+		if m.from != nil && !spans[i].resumed {
+			spans[i].next = m.from[spans[i].index]
+		}
 	}
 	m.start(spans)
 	for _, index := range c.assigned {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/vtop-log/vtop/cmd/internal/byteform"
 	"github.com/vtop-log/vtop/internal/input"
 )
 
@@ -36,6 +37,8 @@ type Input struct {
 	// Key is for the records that have none, and Headers are added to all records.
 	Key     []byte
 	Headers []Header
+	// OtherKey is the second meaning of Key, if that was typed: see TypedKey.
+	OtherKey byteform.Reading
 	// Tombstones makes empty values null. With Key, an empty input is then one tombstone.
 	Tombstones bool
 	// ExpectsEmpty warns of a value, because the caller may have meant that one tombstone.

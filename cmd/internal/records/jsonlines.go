@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 	"unicode/utf16"
@@ -53,21 +54,25 @@ func AppendUncommittedJSON(dst []byte, r *Record, outcome Outcome) []byte {
 var errUncommitted = errors.New("the record is not known to be committed")
 
 func appendField(dst []byte, name string, data []byte, out *bufio.Writer) []byte {
-	dst = append(append(dst, '"'), name...)
+	dst = append(append(spill(dst, out), '"'), name...)
 	if data == nil {
 		return append(dst, `":null`...)
 	}
+	const partBytes = 3 << 14 // base64 needs a multiple of three
 	if !utf8.Valid(data) {
-		return append(base64.StdEncoding.AppendEncode(append(dst, `_base64":"`...), data), '"')
+		dst = append(dst, `_base64":"`...)
+		for part := range slices.Chunk(data, partBytes) {
+			dst = base64.StdEncoding.AppendEncode(spill(dst, out), part)
+		}
+		return append(dst, '"')
 	}
 	n := simplePrefix(data)
-	dst = append(append(dst, `":"`...), data[:n]...)
+	dst = append(dst, `":"`...)
+	for part := range slices.Chunk(data[:n], partBytes) {
+		dst = append(spill(dst, out), part...)
+	}
 	for _, c := range string(data[n:]) {
-		if len(dst) > spillBytes && out != nil {
-			_, _ = out.Write(dst)
-			dst = dst[:0]
-		}
-		switch {
+		switch dst = spill(dst, out); {
 		case c == '"' || c == '\\':
 			dst = append(dst, '\\', byte(c))
 		case c >= ' ' && c <= '~':
@@ -83,6 +88,15 @@ func appendField(dst []byte, name string, data []byte, out *bufio.Writer) []byte
 		}
 	}
 	return append(dst, '"')
+}
+
+// spill empties a long dst into out, unless that is nil.
+func spill(dst []byte, out *bufio.Writer) []byte {
+	if len(dst) <= spillBytes || out == nil {
+		return dst
+	}
+	_, _ = out.Write(dst)
+	return dst[:0]
 }
 
 // jsonPair is the key and the value of a record or of a header.

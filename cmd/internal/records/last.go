@@ -22,7 +22,9 @@ func (c *consumer) writeLast(ctx context.Context, spans []span) error {
 			all = newest(all, c.query.Last)
 		}
 	}
-	err = c.writeMarks(ctx, spans, newest(all, c.query.Last))
+	all = newest(all, c.query.Last)
+	c.reportPage(spans, all)
+	err = c.writeMarks(ctx, spans, all)
 	for i := range spans {
 		spans[i].next = spans[i].stable
 	}
@@ -39,9 +41,9 @@ func newest(marks []mark, n int) []mark {
 // of a range until it has enough.
 func (c *consumer) searchBackwards(ctx context.Context, spans []span) (map[int32][]mark, error) {
 	want, found, part := c.query.Last, map[int32][]mark{}, map[int32][]mark{}
-	marker := marker{observer: c.observer}
+	marker := marker{consumer: c}
 	c.visit = func(r *Record) error {
-		if c.query.Filter.Matches(r) {
+		if c.selects(r) {
 			marks := append(part[r.Partition], marker.mark(r))
 			part[r.Partition] = marks[max(0, len(marks)-want):]
 		}

@@ -52,6 +52,10 @@ func (s *session) layoutFrom(ctx context.Context, node kmsg.Requestor) (l layout
 	topic.Topic = &s.topic
 	req.Topics, req.IncludeTopicAuthorizedOperations = append(req.Topics, topic), true
 	resp, err := req.RequestWith(ctx, node)
+	if err == nil && s.clusterID != "" && resp.ClusterID != nil && *resp.ClusterID != s.clusterID {
+		return l, fmt.Errorf("%w than the admin port: %s instead of %s; check --endpoint and --bootstrap",
+			ErrOtherCluster, *resp.ClusterID, s.clusterID)
+	}
 	if err == nil && len(resp.Topics) != 1 {
 		err = kerr.LeaderNotAvailable
 	}

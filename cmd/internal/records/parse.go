@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+
+	"github.com/vtop-log/vtop/cmd/internal/byteform"
 )
 
 // parse turns the text of one record into that record, and applies the options of the Input.
@@ -64,6 +66,9 @@ func (s *Source) parseObject(text []byte) (*Record, error) {
 	return r, nil
 }
 
+// guessedLines is how many keys of a file are checked for being the text of a binary key.
+const guessedLines = 100
+
 func (s *Source) parseText(text []byte) (*Record, error) {
 	switch auto := s.Format == Auto; {
 	case s.Format == Raw && holdsExport(text):
@@ -83,6 +88,9 @@ func (s *Source) parseText(text []byte) (*Record, error) {
 		var found bool
 		if r.Key, r.Value, found = bytes.Cut(r.Value, s.KeySeparator); !found {
 			return nil, fmt.Errorf("%w: the key separator %q is missing", ErrInput, s.KeySeparator)
+		}
+		if s.inFile <= guessedLines && byteform.Guess(string(r.Key)).Likely {
+			s.warn(`the key is written as the text that it is; a binary key needs --format json and "key_base64"`)
 		}
 	}
 	return r, nil

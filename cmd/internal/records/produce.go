@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/cmd/internal/partitioner"
 )
 
 // Target says where and how Produce writes.
@@ -14,6 +15,9 @@ type Target struct {
 	Topic string
 	// Range, unless it is AnyRange, gets all records.
 	Range int32
+	// Partitioner chooses the ranges of keys. If it is empty, Java's does, and a record that would leave the value of its
+	// key in another range of a compacted topic ends the write with a *Misplaced.
+	Partitioner partitioner.Name
 	// Create creates the topic if it does not exist.
 	Create      bool
 	Compression batch.Codec
@@ -67,6 +71,8 @@ func Produce(ctx context.Context, cluster Cluster, target Target, source *Source
 		return Produced{}, err
 	}
 	w := s.newWriter(ctx, l, func(it *item) string { return source.place(it.lines.Last) })
+	w.partitioner = target.Partitioner
+	w.inspectKeys(ctx, target, source)
 	if err := w.begin(ctx, target.Transaction); err != nil {
 		return Produced{}, err
 	}
@@ -80,6 +86,21 @@ func Produce(ctx context.Context, cluster Cluster, target Target, source *Source
 		report.Remaining, result.Lines = source.Lines.Without(report.Stored), &report
 	}
 	return result, err
+}
+
+// Resend appends a record that was read from a topic to its range again.
+func Resend(ctx context.Context, cluster Cluster, r *Record) (Produced, error) {
+	s, l, err := cluster.open(ctx, r.Topic, nil, Observer{})
+	if err != nil {
+		return Produced{}, err
+	}
+	defer s.Close()
+	w := s.newWriter(ctx, l, func(it *item) string { return fmt.Sprintf("offset %d", it.Offset) })
+	round := []item{itemOf(r)}
+	round[0].squeeze = true
+	err = w.write(ctx, round)
+	w.result.Unconfirmed = new(LineReport).add(round)
+	return w.summary(), err
 }
 
 // add takes the fates of a round, and returns the number of its unconfirmed records.

@@ -28,6 +28,12 @@ type Query struct {
 	// Limit, if positive, ends the read after that many matching records.
 	Limit  int64
 	Filter Filter
+	// Shown makes a typed text of the filter also match the bytes that vtop shows in that way. Without it, a read that
+	// finds only such records is repeated with it. A read that follows or commits can't be, and always has it.
+	Shown bool
+	// Page, unless it is nil, is what Observer.Page has received for the same query. It selects the records before
+	// those of Last, or after those of First.
+	Page []int64
 	// Group joins a consumer group, starts at its offsets and commits new ones. With Peek, the read only starts at them.
 	Group string
 	Peek  bool
@@ -86,11 +92,15 @@ type span struct {
 
 // spans finds the offsets of a query in some ranges.
 func (s *session) spans(ctx context.Context, ranges []int32, q *Query) ([]span, error) {
-	// The ends come first: a record that is written during a lookup by time must not be skipped.
-	stable, err := s.offsetsWith(ctx, ranges, atEnd, q.Committed)
-	ends := stable
+	// The ends come first: a record that is written during a lookup by time must not be skipped. And only an open
+	// transaction can keep a later stable offset below them.
+	ends, err := s.offsetsAt(ctx, ranges, atEnd)
+	stable := ends
 	if err == nil && q.Committed {
-		ends, err = s.offsetsAt(ctx, ranges, atEnd)
+		stable, err = s.offsetsWith(ctx, ranges, atEnd, true)
+		for i, offset := range stable {
+			ends[i] = max(ends[i], offset)
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -114,6 +124,7 @@ func (s *session) spans(ctx context.Context, ranges []int32, q *Query) ([]span, 
 		if q.Until.kind == fromStart || future {
 			sp.stop = endless
 		}
+		q.turnPage(&sp)
 		if !q.Follow {
 			sp.held = min(sp.stop, sp.end) > sp.stable
 			sp.stop = min(sp.stop, sp.stable)
@@ -121,6 +132,19 @@ func (s *session) spans(ctx context.Context, ranges []int32, q *Query) ([]span, 
 		out = append(out, sp)
 	}
 	return out, nil
+}
+
+// turnPage limits a span to the offsets that earlier pages have left. A range that was added since has only later ones.
+func (q *Query) turnPage(sp *span) {
+	var offset int64
+	if int(sp.index) < len(q.Page) {
+		offset = q.Page[sp.index]
+	}
+	if q.Page != nil && q.Last > 0 {
+		sp.stop = min(sp.stop, offset)
+	} else if q.Page != nil {
+		sp.next = offset
+	}
 }
 
 // locate returns the offset of a position in each range. Only an exact offset can be outside of the log.

@@ -24,7 +24,7 @@ type item struct {
 	batch.Record
 	// lines is its place in the input of Produce.
 	lines LineSpan
-	// size is sizeOf the record.
+	// size is SizeOf the record.
 	size int
 	// index is Record.Partition, until the writer has chosen the range.
 	index int32
@@ -44,7 +44,7 @@ const (
 
 // itemOf keeps the bytes of the record.
 func itemOf(r *Record) item {
-	it := item{index: r.Partition, size: sizeOf(r), Record: batch.Record{Offset: vtop.Offset(r.Offset),
+	it := item{index: r.Partition, size: SizeOf(r), Record: batch.Record{Offset: vtop.Offset(r.Offset),
 		Timestamp: r.Timestamp.UnixMilli(), Key: r.Key, Value: r.Value}}
 	for _, h := range r.Headers {
 		it.Headers = append(it.Headers, batch.Header(h))

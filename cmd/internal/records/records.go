@@ -9,8 +9,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"regexp"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -27,58 +25,19 @@ const AnyRange = -1
 
 // The kinds of errors that this package returns.
 var (
-	ErrUnreachable = errors.New("no Kafka port responds")
-	ErrLogin       = errors.New("login failed")
-	ErrDenied      = errors.New("not allowed")
-	ErrNotFound    = errors.New("not found")
-	ErrInput       = errors.New("invalid input")
-	ErrDeleted     = fmt.Errorf("%w: it was deleted", ErrNotFound)
-	ErrExists      = errors.New("exists")
-	ErrDiffers     = errors.New("the copy differs")
+	ErrUnreachable  = errors.New("no Kafka port responds")
+	ErrLogin        = errors.New("login failed")
+	ErrDenied       = errors.New("not allowed")
+	ErrNotFound     = errors.New("not found")
+	ErrInput        = errors.New("invalid input")
+	ErrDeleted      = fmt.Errorf("%w: it was deleted", ErrNotFound)
+	ErrExists       = errors.New("exists")
+	ErrOtherCluster = errors.New("the Kafka port belongs to another cluster")
+	ErrDiffers      = errors.New("the copy differs")
 )
 
-// Filter selects records. A record must meet all conditions that are set.
-type Filter struct {
-	// Key must be equal to the record's key. An empty key does not match a null one.
-	Key []byte
-	// Headers must all be present. A nil value matches any value.
-	Headers []Header
-	// Text and Pattern must occur in the key, the value, or the value of a header.
-	Text    *Substring
-	Pattern *regexp.Regexp
-}
-
-// Selects reports whether any condition is set.
-func (f *Filter) Selects() bool {
-	return f.Key != nil || len(f.Headers) > 0 || f.Text != nil || f.Pattern != nil
-}
-
-// Matches reports whether a record meets the conditions.
-func (f *Filter) Matches(r *Record) bool {
-	if f.Key != nil && (r.Key == nil || !bytes.Equal(r.Key, f.Key)) {
-		return false
-	}
-	for _, want := range f.Headers {
-		if !slices.ContainsFunc(r.Headers, func(h Header) bool {
-			return h.Key == want.Key && (want.Value == nil || h.Value != nil && bytes.Equal(h.Value, want.Value))
-		}) {
-			return false
-		}
-	}
-	if f.Text != nil && !anyPart(r, f.Text.in) {
-		return false
-	}
-	return f.Pattern == nil || anyPart(r, f.Pattern.Match)
-}
-
-// anyPart reports whether the key, the value or the value of a header matches. A null part never does.
-func anyPart(r *Record, matches func([]byte) bool) bool {
-	return r.Value != nil && matches(r.Value) || r.Key != nil && matches(r.Key) ||
-		slices.ContainsFunc(r.Headers, func(h Header) bool { return h.Value != nil && matches(h.Value) })
-}
-
-// sizeOf returns the bytes of a record's key, value and headers.
-func sizeOf(r *Record) int {
+// SizeOf returns the bytes of a record's key, value and headers.
+func SizeOf(r *Record) int {
 	n := len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
 		n += len(h.Key) + len(h.Value)

@@ -18,6 +18,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/cmd/internal/textsearch"
 )
 
 func TestJSON_EveryRecordIsReadBackAndSafeToPrint(t *testing.T) {
@@ -156,6 +157,7 @@ func FuzzInput(f *testing.F) {
 }
 
 func TestFilter_Matches(t *testing.T) {
+	text := func(s string) *textsearch.Search { return textsearch.Bytes([]byte(s)) }
 	r := &Record{Value: []byte("disk full"), Headers: []Header{{Key: "a"}, {Key: "b", Value: []byte("trace-9")}}}
 	for name, c := range map[string]struct {
 		filter Filter
@@ -166,7 +168,7 @@ func TestFilter_Matches(t *testing.T) {
 		"a header exists":             {Filter{Headers: []Header{{Key: "a"}}}, true},
 		"an empty header is not null": {Filter{Headers: []Header{{Key: "a", Value: []byte{}}}}, false},
 		"text in a header":            {Filter{Text: text("ce-9")}, true},
-		"an anchored pattern":         {Filter{Pattern: regexp.MustCompile(`^disk \w+$`)}, true},
+		"an anchored pattern":         {Filter{Text: textsearch.Pattern(regexp.MustCompile(`^disk \w+$`))}, true},
 		"all conditions must hold":    {Filter{Text: text("disk"), Headers: []Header{{Key: "c"}}}, false},
 	} {
 		if got := c.filter.Matches(r); got != c.want {
@@ -179,7 +181,7 @@ func TestFilter_Matches(t *testing.T) {
 func TestScan_ReachesAnEndThatHoldsNoRecord(t *testing.T) {
 	s := (&session{topic: "t"}).newScan(layout{}, func(*Record) error { return errors.New("a record") }, nil)
 	s.add(span{next: 4, stop: 9, end: 9})
-	err := s.advance(s.cursors[0], &kmsg.FetchResponseTopicPartition{HighWatermark: 9,
+	err := s.advance(t.Context(), s.cursors[0], &kmsg.FetchResponseTopicPartition{HighWatermark: 9,
 		RecordBatches: batch.Empty(3, 8, 1)}, time.Now())
 	if _, done := s.remaining(); err != nil || !done {
 		t.Errorf("the scan is at offset %d: %v", s.cursors[0].next, err)

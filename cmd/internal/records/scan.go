@@ -27,6 +27,7 @@ const (
 // One goroutine calls its methods.
 type scan struct {
 	tracker
+	portion
 	// visit receives each record. If it returns an error, the record counts as not read.
 	visit func(*Record) error
 	note  func(string)
@@ -40,7 +41,7 @@ type scan struct {
 	// passed counts the offsets that the cursors have moved, and read the records among them.
 	passed, read int64
 
-	results chan fetched
+	results chan *fetched
 	busy    map[int32]bool // by leader
 	fetches sync.WaitGroup
 	rounds  int
@@ -65,11 +66,13 @@ type fetched struct {
 	sentAt  time.Time
 	resp    *kmsg.FetchResponse
 	err     error
+	// large says that it holds a part of the Budget.
+	large bool
 }
 
 func (s *session) newScan(l layout, visit func(*Record) error, note func(string)) *scan {
 	return &scan{tracker: s.track(l, "read"), visit: visit, note: note, cursors: map[int32]*cursor{},
-		results: make(chan fetched), busy: map[int32]bool{}}
+		results: make(chan *fetched), busy: map[int32]bool{}, portion: portion{hasLarge: map[int32]bool{}}}
 }
 
 // add starts to read spans. One that begins beyond the end of its range begins at the end.
@@ -129,7 +132,10 @@ func (s *scan) run(ctx context.Context, step func() (more bool, err error)) erro
 		}
 		select {
 		case f := <-s.results:
-			err = s.receive(ctx, f)
+			if err = s.receive(ctx, f); f.large {
+				s.decoder = Decoder{} // it refers to the response
+			}
+			s.hasLarge[f.leader] = s.drop(f) > smallResponse
 		case <-tick.C:
 		case <-ctx.Done():
 		}
@@ -161,13 +167,17 @@ func (s *scan) dispatch(ctx context.Context) error {
 	}
 	for leader, cursors := range due {
 		s.busy[leader] = true
-		req := s.request(cursors)
+		req, expectLarge := s.request(cursors), s.hasLarge[leader]
+		if s.budget != nil {
+			req.MaxBytes = int32(min(fetchBytes, max(minFetchBytes, sharedFetchBytes/max(len(due), len(s.busy)))))
+		}
 		s.fetches.Go(func() {
-			f := fetched{leader: leader, cursors: cursors, sentAt: now}
-			f.resp, f.err = req.RequestWith(ctx, s.Broker(int(leader)))
+			f := &fetched{leader: leader, cursors: cursors, sentAt: now}
+			s.fetch(ctx, req, f, expectLarge)
 			select {
 			case s.results <- f:
 			case <-ctx.Done():
+				s.drop(f)
 			}
 		})
 	}
@@ -192,7 +202,7 @@ func (s *scan) request(cursors map[int32]*cursor) *kmsg.FetchRequest {
 	return req
 }
 
-func (s *scan) receive(ctx context.Context, f fetched) error {
+func (s *scan) receive(ctx context.Context, f *fetched) error {
 	s.busy[f.leader] = false
 	if f.err == nil {
 		f.err = kerr.ErrorForCode(f.resp.ErrorCode)
@@ -222,7 +232,7 @@ func (s *scan) receive(ctx context.Context, f fetched) error {
 		case !s.follow && f.resp.ThrottleMillis == 0 && p.HighWatermark <= c.next: // briefly after a failover
 			err = s.failed(ctx, c, fmt.Errorf("it ends at offset %d, and no longer at %d", p.HighWatermark, c.end))
 		default:
-			err = s.advance(c, p, f.sentAt)
+			err = s.advance(ctx, c, p, f.sentAt)
 		}
 		if err != nil {
 			return err
@@ -232,13 +242,13 @@ func (s *scan) receive(ctx context.Context, f fetched) error {
 }
 
 // advance visits the records of one range in a response.
-func (s *scan) advance(c *cursor, p *kmsg.FetchResponseTopicPartition, sentAt time.Time) error {
+func (s *scan) advance(ctx context.Context, c *cursor, p *kmsg.FetchResponseTopicPartition, sentAt time.Time) error {
 	if c.reported {
 		s.note(fmt.Sprintf("%s/%d can be read again", s.topic, c.index))
 	}
 	c.failingSince, c.reported, c.end = time.Time{}, false, max(c.end, p.HighWatermark)
 	from := c.next
-	err := s.visitBatches(c, p)
+	err := s.visitBatches(ctx, c, p)
 	s.passed += c.next - from
 	if s.timed(c) && c.next >= c.end && sentAt.UnixMilli() >= s.stopAt {
 		c.stop = c.next

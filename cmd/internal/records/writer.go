@@ -10,9 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/cmd/internal/partitioner"
 	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -43,7 +42,10 @@ type writer struct {
 	producer *batch.Producer
 	sent     bool
 	lanes    map[int32]*lane
-	byKey    kgo.TopicPartitioner
+	// partitioner chooses the ranges of keys, and census, unless it is nil, checks them. warned says that it has warned.
+	partitioner partitioner.Name
+	census      *census
+	warned      bool
 	// pausedUntil is the end of the time for which a quota has throttled the writer.
 	pausedUntil time.Time
 	result      Produced
@@ -54,7 +56,7 @@ type writer struct {
 
 func (s *session) newWriter(ctx context.Context, l layout, place func(*item) string) *writer {
 	return &writer{tracker: s.track(l, "write"), forecast: s.newForecast(ctx, l), place: place, lanes: map[int32]*lane{},
-		byKey: kgo.StickyKeyPartitioner(nil).ForTopic(""), result: Produced{Topic: s.topic, Ranges: []Written{}}}
+		result: Produced{Topic: s.topic, Ranges: []Written{}}}
 }
 
 // drain writes the items of a queue until that is closed or an item fails. It leaves the queue closed.
@@ -85,7 +87,6 @@ func (w *writer) drain(ctx context.Context, q *queue) error {
 // write chooses the ranges of the items, and applies rule 3.
 func (w *writer) write(ctx context.Context, items []item) error {
 	from, now := 0, time.Now().UnixMilli()
-	var keyed Record
 	for i := range items {
 		it, ranges := &items[i], len(w.layout.leaders)
 		switch {
@@ -94,8 +95,10 @@ func (w *writer) write(ctx context.Context, items []item) error {
 		case it.index == AnyRange && it.Key == nil:
 			it.index = 0 // always the same one, so that the records of successive commands keep their order
 		case it.index == AnyRange:
-			keyed.Key = it.Key
-			it.index = int32(w.byKey.Partition(&keyed, ranges))
+			it.index = w.partitioner.Range(it.Key, ranges)
+			if err := w.checkPlace(it); err != nil {
+				return cmp.Or(w.deliver(ctx, items[from:i]), fmt.Errorf("%s: %w", w.place(it), err))
+			}
 		}
 		if w.layout.has(it.index) && !w.doubts(it, now) {
 			continue

@@ -43,6 +43,12 @@ async function refresh() {
   if (!page.querySelector("main")) {
     throw new Error("not logged in");
   }
+  const [ours, theirs] = [document.body.dataset, page.body.dataset];
+  if (ours.console !== theirs.console || (ours.cluster && ours.cluster !== theirs.cluster)) {
+    throw new Error("another cluster"); // its figures must not appear under this page's name
+  }
+  ours.cluster = theirs.cluster;
+  replace(byId("cluster"), page.getElementById("cluster"));
   label(page);
   const [parts, fresh] = [liveParts(document), liveParts(page)];
   if (namesOf(parts) !== namesOf(fresh)) { // the cluster has failed, or is back
@@ -145,7 +151,7 @@ byId("apply")?.form.addEventListener("submit", () => (byId("apply").disabled = t
 if (location.pathname.startsWith("/change/")) {
   history.replaceState(null, "", location.href);
   // The focus never starts on the button that applies a change, so that a second Enter does nothing.
-  (document.querySelector("[name=confirm]") ?? document.querySelector(".plan, .fields :is(input, textarea, select)"))
+  (document.querySelector("[name=confirm]") ?? document.querySelector(".plan, .fields :is(input:not([type]), textarea, select)"))
     ?.focus({ preventScroll: true });
 }
 

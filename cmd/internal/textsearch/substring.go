@@ -1,4 +1,4 @@
-package records
+package textsearch
 
 import (
 	"bytes"
@@ -10,12 +10,12 @@ import (
 	"unicode/utf8"
 )
 
-// Substring is a plain text to search for.
+// substring is a plain text to search for.
 //
 // A search spends most of its time here, and the standard library is too slow for it: bytes.Contains stops at each
-// occurrence of the first letter, and a pattern that ignores the case reads a few megabytes a second. Substring looks
+// occurrence of the first letter, and a pattern that ignores the case reads a few megabytes a second. substring looks
 // for its first and its last character together, at eight positions in one step.
-type Substring struct {
+type substring struct {
 	text        []byte
 	first, last probe
 	// equal compares a candidate with the text. contains gives the same result as in, but is slower.
@@ -35,12 +35,9 @@ type probe struct {
 
 const lowBits, highBits = 0x0101010101010101, 0x8080808080808080
 
-// NewSubstring returns nil for an empty text. With anyCase, characters are equal as in strings.EqualFold.
-func NewSubstring(text string, anyCase bool) (*Substring, error) {
-	if text == "" {
-		return nil, nil
-	}
-	t := &Substring{text: []byte(text), equal: bytes.Equal}
+// newSubstring needs a text that is not empty. With anyCase, characters are equal as in strings.EqualFold.
+func newSubstring(text string, anyCase bool) (*substring, error) {
+	t := &substring{text: []byte(text), equal: bytes.Equal}
 	t.contains = func(data []byte) bool { return bytes.Contains(data, t.text) }
 	mask := bytes.Repeat([]byte{0xff}, len(text))
 	if anyCase {
@@ -58,7 +55,7 @@ func NewSubstring(text string, anyCase bool) (*Substring, error) {
 }
 
 // foldInto clears the bits of mask in which the cases of the text differ, and fills t.unusual.
-func (t *Substring) foldInto(mask []byte) {
+func (t *substring) foldInto(mask []byte) {
 	seen := map[rune]bool{}
 	for at, c := range string(t.text) {
 		if c == utf8.RuneError { // it equals each byte that is not UTF-8, and all data contains the empty text
@@ -77,7 +74,7 @@ func (t *Substring) foldInto(mask []byte) {
 }
 
 // in reports whether data contains the text.
-func (t *Substring) in(data []byte) bool {
+func (t *substring) in(data []byte) bool {
 	for _, c := range t.unusual {
 		if bytes.Contains(data, c) {
 			return t.contains(data)
@@ -99,7 +96,7 @@ func (t *Substring) in(data []byte) bool {
 }
 
 // skip returns the first position at which both probes pass, or else one at which the text no longer fits.
-func (t *Substring) skip(data []byte) int {
+func (t *substring) skip(data []byte) int {
 	second := data[t.last.at:]
 	first := data[t.first.at:][:len(second)]
 	f, l, at := t.first, t.last, 0

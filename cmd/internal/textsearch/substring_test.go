@@ -1,4 +1,4 @@
-package records
+package textsearch
 
 import (
 	"bytes"
@@ -12,11 +12,11 @@ import (
 // checkSubstring takes the expected results from the standard library.
 func checkSubstring(t *testing.T, text string, data []byte) {
 	t.Helper()
-	exact, err := NewSubstring(text, false)
+	exact, err := newSubstring(text, false)
 	if want := bytes.Contains(data, []byte(text)); err != nil || exact.in(data) != want {
 		t.Fatalf("%q in %q: want %t (%v)", text, data, want, err)
 	}
-	folded, err := NewSubstring(text, true)
+	folded, err := newSubstring(text, true)
 	if (err == nil) != utf8.ValidString(text) {
 		t.Fatalf("%q in any case: got the error %v", text, err)
 	} else if err != nil {
@@ -55,9 +55,4 @@ func FuzzSubstring(f *testing.F) {
 			checkSubstring(t, text, data)
 		}
 	})
-}
-
-func text(s string) *Substring {
-	t, _ := NewSubstring(s, false) // only a search in any case can fail
-	return t
 }

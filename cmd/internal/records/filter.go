@@ -1,0 +1,94 @@
+package records
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/vtop-log/vtop/cmd/internal/byteform"
+	"github.com/vtop-log/vtop/cmd/internal/textsearch"
+)
+
+// Filter selects records. A record must meet all conditions that are set.
+type Filter struct {
+	// Key must be equal to the record's key. An empty key does not match a null one.
+	Key []byte
+	// Headers must all be present. A nil value matches any value.
+	Headers []Header
+	// Text must occur in the key, the value, or the value of a header.
+	Text *textsearch.Search
+
+	// shown has the second meanings of typed conditions. Query.Shown says when they count.
+	shown shownBytes
+}
+
+// shownBytes has the bytes that vtop shows as the texts of a filter.
+type shownBytes struct {
+	key []byte
+	// values has those of Filter.Headers, by their index.
+	values map[int][]byte
+	text   *textsearch.Search
+	// names has all of them, for a note.
+	names []string
+}
+
+// guess returns the second meaning of a text, or nil.
+func (s *shownBytes) guess(text string) []byte {
+	data := byteform.Guess(text).Bytes
+	if data != nil {
+		s.names = append(s.names, byteform.Show(data))
+	}
+	return data
+}
+
+// TypeKey sets Key to a text that may also stand for the bytes that vtop shows in that way.
+func (f *Filter) TypeKey(text string) { f.Key, f.shown.key = []byte(text), f.shown.guess(text) }
+
+// TypeHeader is like TypeKey, and adds a header.
+func (f *Filter) TypeHeader(h Header) {
+	if data := f.shown.guess(string(h.Value)); data != nil {
+		if f.shown.values == nil {
+			f.shown.values = map[int][]byte{}
+		}
+		f.shown.values[len(f.Headers)] = data
+	}
+	f.Headers = append(f.Headers, h)
+}
+
+// TypeText is like TypeKey for Text. A doubtful meaning counts only if it is too long to occur by chance.
+func (f *Filter) TypeText(text string, anyCase bool) (err error) {
+	const unique = 8
+	if other := byteform.Guess(text); other.Likely || other.Form != byteform.Escaped && len(other.Bytes) >= unique {
+		f.shown.text = textsearch.Bytes(f.shown.guess(text))
+	}
+	f.Text, err = textsearch.Text(text, anyCase)
+	return err
+}
+
+// Selects reports whether any condition is set.
+func (f *Filter) Selects() bool { return f.Key != nil || len(f.Headers) > 0 || f.Text != nil }
+
+// Matches reports whether a record meets the conditions as they are written.
+func (f *Filter) Matches(r *Record) bool { return f.matches(r, &shownBytes{}) }
+
+func (f *Filter) matches(r *Record, or *shownBytes) bool {
+	if f.Key != nil && !same(r.Key, f.Key) && !same(r.Key, or.key) {
+		return false
+	}
+	for i, want := range f.Headers {
+		if !slices.ContainsFunc(r.Headers, func(h Header) bool {
+			return h.Key == want.Key && (want.Value == nil || same(h.Value, want.Value) || same(h.Value, or.values[i]))
+		}) {
+			return false
+		}
+	}
+	return f.Text == nil || anyPart(r, f.Text) || or.text != nil && anyPart(r, or.text)
+}
+
+// same is false if either side is null.
+func same(a, b []byte) bool { return a != nil && b != nil && bytes.Equal(a, b) }
+
+// anyPart reports whether the key, the value or the value of a header has a match. A null part never does.
+func anyPart(r *Record, s *textsearch.Search) bool {
+	return r.Value != nil && s.In(r.Value) || r.Key != nil && s.In(r.Key) ||
+		slices.ContainsFunc(r.Headers, func(h Header) bool { return h.Value != nil && s.In(h.Value) })
+}

@@ -1,0 +1,111 @@
+// Package textsearch finds a text in the bytes of a record, however JSON spells it.
+//
+// Encoders differ in which characters they escape, and in the blanks around their punctuation. Some records also have
+// one document in a string of another. The data need not be valid JSON: it may follow a binary header.
+package textsearch
+
+import (
+	"bytes"
+	"math"
+	"regexp"
+	"strings"
+)
+
+const (
+	// maxLevels is how often the escapes of the data are decoded, for documents in strings.
+	maxLevels = 3
+	// partBytes is how much of long data is decoded at a time.
+	partBytes = 256 << 10
+	// A match may have maxSpelling bytes for each byte of the text, and maxBlanks more between its tokens.
+	maxSpelling = 16
+	maxBlanks   = 4 << 10
+)
+
+// Search is a text or a pattern to search for. It is not safe for concurrent use.
+type Search struct {
+	// tests has a function for each spelling of the text.
+	tests []func([]byte) bool
+	// escape is the start of the escapes that can hide a match. It is nil if none can.
+	escape []byte
+	// longest limits the length of a match.
+	longest int
+	decoded []byte
+}
+
+// Text returns nil for an empty text. With anyCase, characters are equal as in strings.EqualFold.
+func Text(text string, anyCase bool) (*Search, error) {
+	if text == "" {
+		return nil, nil
+	}
+	spellings := []string{text}
+	if strings.Contains(text, `\u`) {
+		if decoded := string(unescape(nil, []byte(text))); decoded != text {
+			spellings = append(spellings, decoded)
+		}
+	}
+	s := &Search{escape: []byte(`\u`), longest: maxSpelling*len(text) + maxBlanks}
+	for _, spelling := range spellings {
+		test, err := newTest(spelling, anyCase)
+		if err != nil {
+			return nil, err
+		}
+		if s.tests = append(s.tests, test); strings.ContainsAny(spelling, shortEscapes) {
+			s.escape = []byte(`\`)
+		}
+	}
+	return s, nil
+}
+
+// Bytes searches for exactly these bytes. It returns nil for none.
+func Bytes(data []byte) *Search {
+	if len(data) == 0 {
+		return nil
+	}
+	exact, _ := newSubstring(string(data), false) // only a search in any case can fail
+	return &Search{tests: []func([]byte) bool{exact.in}}
+}
+
+// Pattern searches for a regular expression.
+func Pattern(p *regexp.Regexp) *Search {
+	return &Search{tests: []func([]byte) bool{p.Match}, escape: []byte(`\`), longest: math.MaxInt / 4}
+}
+
+// In reports whether data has a match.
+func (s *Search) In(data []byte) bool {
+	if s.passes(data) {
+		return true
+	}
+	if s.escape == nil || !bytes.Contains(data, s.escape) {
+		return false
+	}
+	for step := max(partBytes, s.longest); len(data) > step+s.longest; {
+		if s.inDecoded(data[:step+s.longest]) {
+			return true
+		}
+		// The next part begins before a run of backslashes, or else at an even place in it.
+		run := step - len(bytes.TrimRight(data[:step], `\`))
+		data = data[step-run%(1<<maxLevels):]
+	}
+	return s.inDecoded(data)
+}
+
+func (s *Search) passes(data []byte) bool {
+	for _, test := range s.tests {
+		if test(data) {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *Search) inDecoded(data []byte) bool {
+	for level := 0; level < maxLevels && bytes.Contains(data, s.escape); level++ {
+		if s.decoded = unescape(s.decoded[:0], data); len(s.decoded) == len(data) {
+			break
+		}
+		if data = s.decoded; s.passes(data) {
+			return true
+		}
+	}
+	return false
+}
