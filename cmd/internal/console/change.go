@@ -179,17 +179,18 @@ func (p *changePage) readForm(r *http.Request) (confirmed bool, err error) {
 	if err := r.ParseForm(); err != nil {
 		return false, invalid("the form can't be read: %v", err)
 	}
-	var values url.Values
-	if confirmed = r.PostForm.Has("planned"); confirmed {
+	switch confirmed = r.PostForm.Has("planned"); {
+	case confirmed:
 		p.Form, err = url.ParseQuery(r.PostForm.Get("planned"))
-	} else if values, err = url.ParseQuery(r.PostForm.Get("offer")); r.Method == http.MethodPost {
+	case r.PostForm.Has("offer"): // of two values with one name, the first counts
+		p.Form, err = url.ParseQuery(r.PostForm.Get("offer") + "&" + r.PostForm.Get("values"))
+	case r.Method == http.MethodPost:
 		for _, f := range p.Fields {
 			if f.Check { // a browser sends nothing for a box that is not ticked
 				p.Form.Del(f.Name)
 			}
 		}
 		maps.Copy(p.Form, r.PostForm)
-		maps.Copy(p.Form, values)
 	}
 	if err != nil {
 		return false, invalid("the form can't be read: %v", err)

@@ -36,7 +36,8 @@ func numbered(t *testing.T, ranges, total, size int) (*kfake.Cluster, Cluster) {
 	}
 	t.Cleanup(broker.Close)
 	cluster := Cluster{Bootstrap: broker.ListenAddrs()}
-	client, err := cluster.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
+	client, err := cluster.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+		kgo.ProducerBatchMaxBytes(4<<20))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,5 +128,43 @@ func TestConsume_AnOldTimestampDoesNotHideTheNewestRecordsOfItsRange(t *testing.
 	if got, want := consumed(t, cluster, Query{Last: 4}, Observer{}),
 		(numbers{17, 18, 19, 100}); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestConsume_PagesHaveEachRecordOnce(t *testing.T) {
+	const total = 25
+	_, cluster := numbered(t, 4, total, 10)
+	for _, q := range []Query{{First: 10}, {Last: 10}} {
+		var all numbers
+		for more := true; more; {
+			more = false
+			page := consumed(t, cluster, q, Observer{Page: func(offsets []int64) { q.Page, more = offsets, true }})
+			if q.First > 0 {
+				all = append(all, page...)
+			} else {
+				all = append(page, all...)
+			}
+		}
+		if len(slices.Compact(slices.Clone(all))) != total || len(all) != total || !slices.IsSorted(all) {
+			t.Errorf("first %d, last %d: got %v", q.First, q.Last, all)
+		}
+	}
+}
+
+// A record of 3 MiB is compressed to a small response. The read must leave the budget as it was.
+func TestConsume_ReturnsItsBudget(t *testing.T) {
+	_, cluster := numbered(t, 2, 6, 3<<20)
+	cluster.Budget = NewBudget()
+	var reserved int64
+	_, err := Consume(t.Context(), cluster, Query{Topic: "t", Range: AnyRange, First: 3}, new(numbers),
+		Observer{Candidate: func(*Record) {
+			if cluster.Budget.decoded.TryAcquire(decodedBytes - 3<<20) {
+				cluster.Budget.decoded.Release(decodedBytes - 3<<20)
+			} else {
+				reserved++
+			}
+		}})
+	if err != nil || reserved == 0 || !cluster.Budget.decoded.TryAcquire(decodedBytes) {
+		t.Errorf("got %v; the budget was in use for %d records, or still is", err, reserved)
 	}
 }
