@@ -81,10 +81,13 @@ func (a *Admin) localUsage(_ context.Context, n *cluster.Node, req adminapi.OfTo
 	return out, nil
 }
 
-// hasTransactions reports whether a transactional producer is among the recent ones of a range. The log does not count
-// its markers, so those of a producer that it has forgotten go unnoticed.
+// hasTransactions reports whether a range remembers a transactional producer. The log does not count its markers, so
+// those of a producer that it has forgotten go unnoticed.
 func hasTransactions(n *cluster.Node, r vtop.Range) bool {
-	const recent = 1000
+	recent := 100 // enough for a restored range, whose transactional ids the cluster may not have
+	if ids, _ := n.State().TransactionCount(); ids > 0 {
+		recent = math.MaxInt
+	}
 	producers, _ := n.Producers(r, recent) // a replica that was just removed has none
 	return slices.ContainsFunc(producers, func(p cluster.Producer) bool { return p.Open || p.Marked })
 }

@@ -19,7 +19,7 @@ import (
 const consoleHelp = `Serves the console on this machine, and prints a link to it. The link works once; then a new one is printed.
 The console uses your certificate and your Kafka login, so roles, ACLs and the audit trail apply as for any command.
 
-Each page names the cluster, with --label if you give one. A form only works in the console and the cluster that made it.
+Each page names the cluster, with --label if you give one. A form works only in the console that made it.
 
 With --read-only, it changes nothing, and its link works for several browsers. To serve other machines, add --listen,
 --listen-tls-cert and --listen-tls-key. vtopctl cert issue --server makes such a certificate. Everyone with the link can

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/defaults"
+	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -20,6 +22,17 @@ type advisor struct {
 
 // adviceTime limits each question, because the answer only improves a message.
 const adviceTime = 3 * time.Second
+
+// Compacted implements records.Advisor.
+func (a advisor) Compacted(ctx context.Context, topic string) (compacted, known bool) {
+	topics, _ := ask(ctx, a.options, adviceTime, adminapi.ListTopics, adminapi.None{}) // none after an error
+	for _, t := range topics {
+		if t.Name == topic {
+			return topicconfig.Parse(defaults.Changed(t.Defaults, t.Config, nil)).Compact, true
+		}
+	}
+	return false, false
+}
 
 // Outage implements records.Advisor.
 func (a advisor) Outage(ctx context.Context, topic string, ranges []int32) string {

@@ -49,10 +49,15 @@ func encodedFlag(cmd *cobra.Command, name string) (data []byte, err error) {
 			return nil, usagef("--%s and --%s are the same flag in two forms: choose one", given, variant)
 		}
 		text := cmd.Flag(variant).Value.String()
-		if given = variant; strings.TrimSpace(text) == "" && form != byteform.Escaped {
-			return nil, usagef("--%s is empty: is a variable empty? For no bytes, write --%s ''", variant, name)
-		} else if data, err = form.Decode(text); err != nil {
+		given = variant
+		switch data, err = form.Decode(text); {
+		case err != nil:
 			return nil, usagef("--%s %w", variant, err)
+		case len(data) == 0 && text != `""`:
+			return nil, usagef("--%s is empty: is a variable empty? For no bytes, write --%s ''", variant, name)
+		case form == byteform.Base64 && strings.TrimSpace(text) == "null":
+			return nil, usagef("--%s is null, as jq prints a missing field: -o json has base64 only for bytes that are not "+
+				"UTF-8, and else a string for --%s", variant, variantOf(name, byteform.Escaped))
 		}
 	}
 	return data, nil

@@ -30,7 +30,7 @@ The records of one range are in order.
 
 --last N prints the newest N matching records of the whole topic. So --last 1 --key K finds the present value of a key.
 
---grep and --regex find a text however JSON spells it, so Müller also finds M\u00fcller. --key, --header and --grep also
+--grep finds a text however JSON spells it, so Müller also finds M\u00fcller. --key, --header and --grep also
 take binary data as vtop shows it, if no record has that text itself. Their variants with -hex, -base64 and -escaped,
 such as --header-hex id=00ff, leave no doubt.
 

@@ -208,6 +208,9 @@ func (f *produceFlags) parseRecord(cmd *cobra.Command) (err error) {
 		return err
 	} else if cmd.Flags().Changed("key") {
 		f.in.Key, f.in.OtherKey = []byte(f.key), byteform.Guess(f.key)
+		if _, err := byteform.Hex.Decode(f.key); err != nil && byteform.SaysHex(f.key) {
+			warnf(cmd, "--key is written as text, because it is not complete as bytes: %v", err)
+		}
 	}
 	warnOfShownBytes(cmd, "value", f.value)
 	value, err := encodedFlag(cmd, "value")

@@ -49,10 +49,11 @@ func (s shell) readsUnderWrites() {
 	defer s.keepBusy(func(ctx context.Context, _ int) { reader.PollFetches(ctx) })()
 	s.eventually(`live .*Stable`, "group list")
 	for _, command := range []string{"topic copy busy copy-$i", "topic copy busy growing", "topic consume busy",
-		"topic consume busy --last 5", "topic consume busy --key first", "topic consume busy/1 --from -1h --until end -o json",
+		"topic consume busy --last 5", "topic consume busy --key first", "lease list", "lease show busy/0",
+		"topic consume busy/1 --from -1h --until end -o json",
 		"topic consume busy --group idle --no-commit", "topic consume busy --from end --follow -n 3",
 		"topic consume busy --isolation-level read_uncommitted", "topic list", "topic describe busy", "group list",
-		"group list --topic busy", "group describe live", "client list --recent", "txn list", "lease list", "lease show busy/0",
+		"group list --topic busy", "group describe live", "client list --recent", "txn list",
 		"segment list busy/0", "status", "topic trim busy --before end --dry-run", "topic trim busy --before now --dry-run",
 		"topic alter busy --config retention.ms=1m --dry-run", "group offsets reset idle busy --to earliest --dry-run",
 		"backup list"} {

@@ -11,10 +11,10 @@ import (
 // kcat writes the records, and checks what is stored.
 func TestShell_RealRecords(t *testing.T) {
 	d := daily{t: t, c: harness.Start(t, harness.Options{Nodes: 3, Flags: steady})}
-	for name, job := range map[string]func(shell){"binary keys": shell.binaryKeys, "keys that look binary": shell.lookalikes,
-		"binary values": shell.binaryValues, "partitioners": shell.partitioners, "keys of kcat": shell.keysOfKcat,
-		"added ranges": shell.keysAfterGrowth, "escaped JSON": shell.escapedJSON, "milliseconds": shell.milliseconds,
-		"counts": shell.counts} {
+	for name, job := range map[string]func(shell){"binary keys": shell.binaryKeys, "hidden keys": shell.hiddenKeys,
+		"keys that look binary": shell.lookalikes, "binary values": shell.binaryValues, "partitioners": shell.partitioners,
+		"keys of kcat": shell.keysOfKcat, "added ranges": shell.keysAfterGrowth, "escaped JSON": shell.escapedJSON,
+		"milliseconds": shell.milliseconds, "counts": shell.counts} {
 		d.run(name, func(d daily) { job(newShell(d)) })
 	}
 }
@@ -37,6 +37,7 @@ func (s shell) binaryKeys() {
 	}
 	s.expect(2, `vtopctl topic produce longs --key-hex 3e8 --tombstone`, `\A\z`, "two hexadecimal digits")
 	s.expect(2, `vtopctl topic produce longs --key-hex '' --tombstone`, `\A\z`, "variable empty")
+	s.expect(2, `vtopctl topic produce longs --key-base64 null --tombstone`, `\A\z`, "missing field")
 	s.expect(2, `vtopctl topic consume longs --key a --key-hex 00`, `\A\z`, "choose one")
 }
 
@@ -45,7 +46,7 @@ func (s shell) lookalikes() {
 	s.topic("alike", 1, "--config", compact)
 	s.do(`printf '\0\377=binary\nhex 00 ff=text\n' | kcat -b $BROKERS -P -t alike -K =`)
 	s.expect(0, `vtopctl topic consume alike --key 'hex 00 ff' -o raw`, `\Atext\n\z`, "other records have hex 00 ff")
-	s.expect(0, `vtopctl topic produce alike --key 'hex 00 ff' --tombstone`, "", `\A\z`)
+	s.expect(0, `vtopctl topic produce alike --key 'hex 00 ff' --tombstone`, "", "written as the text")
 	s.expect(0, `vtopctl topic produce alike --key 'hex 01' --value new`, "", "written as the text.*--key-hex")
 	s.prints(`stored alike '%K:%S '`, "2:6 9:4 9:-1 6:3 ")
 }
@@ -79,15 +80,43 @@ const present = `present() { stored $1 '%p/%k %s\n' | awk '{v[$1]=$2} END {for (
 func (s shell) keysOfKcat() {
 	s.topic("stock", 6, "--config", compact)
 	s.do(`printf '%s=old\n' apples pears plums figs limes dates | kcat -b $BROKERS -P -t stock -K =`)
-	const refusal = `key "\w+" has its value in stock/(\d).*--range \d, or --partitioner librdkafka`
+	const refusal = `key "\w+" has its value in stock/\d.*: use `
 	s.expect(3, `printf '%s=new\n' apples pears plums figs limes dates | vtopctl topic produce stock -K =`, "",
-		refusal+`.*\nno line is stored`)
-	s.expect(3, `vtopctl topic consume stock -o json | vtopctl topic produce stock`, "", refusal)
+		refusal+`--partitioner librdkafka.*\nno line is stored`)
+	s.expect(3, `vtopctl topic consume stock -o json | vtopctl topic produce stock`, "", refusal+"--keep-ranges")
 	s.expect(0, present+`for k in apples pears plums figs limes dates; do
 			vtopctl topic produce stock --key $k --tombstone ||
 				vtopctl topic produce stock --key $k --tombstone --partitioner librdkafka
-		done >/dev/null; present stock; stored stock '%k %p\n' | sort -u | wc -l`, `\A6\n\z`, refusal)
+		done >/dev/null; present stock; stored stock '%k %p\n' | sort -u | wc -l`, `\A6\n\z`,
+		refusal+`--range \d, or --partitioner librdkafka`)
 	s.expect(0, `printf 'k%s=v\n' 1 2 3 4 5 6 | vtopctl topic produce stock -K =`, "wrote 6", "new key.*librdkafka")
+}
+
+// apples belongs in range 5 for librdkafka, and in range 0 for Java's client.
+const deleteApples = ` --key apples --tombstone`
+
+// Neither an open transaction nor an earlier record in the wrong range hides a key.
+func (s shell) hiddenKeys() {
+	s.topic("shelf", 6, "--config", compact)
+	s.do(`{ printf '%s=x\n' {a..z}; until [ -e done ]; do sleep 0.1; done; } |
+			vtopctl topic produce shelf -K = --partitioner librdkafka --transactional-id slow &
+		trap 'touch done; wait' EXIT
+		until vtopctl topic consume shelf/5 --isolation-level read_uncommitted -o raw | grep x; do sleep 0.1; done
+		echo apples=old | kcat -b $BROKERS -P -t shelf -K =
+		vtopctl topic produce shelf/0 --key apples --value stray
+		vtopctl topic produce shelf --key apples --value new || [ $? = 3 ] && ! vtopctl topic produce shelf` + deleteApples)
+	s.prints(`stored shelf '%k %s\n' | grep apples | sort`, "apples old\napples stray\n")
+}
+
+// An application's login may not read the topic's settings.
+func TestShell_KeysWithoutDescribeConfigs(t *testing.T) {
+	s := newShell(daily{t: t, c: harness.Start(t, harness.Options{Nodes: 1})})
+	s.do(`vtopctl topic create shelf --ranges 6 --config cleanup.policy=compact
+		echo apples=old | kcat -b $BROKERS -P -t shelf -K =
+		vtopctl acl add --allow-principal User:ANONYMOUS --producer --consumer --topic shelf --group g
+		vtopctl acl enforce --yes`)
+	s.expect(3, `vtopctl topic produce shelf --key apples --value new`, "", "shelf/5")
+	s.expect(3, `VTOPCTL_ENDPOINT= vtopctl topic produce shelf --bootstrap $BROKERS`+deleteApples, "", "shelf/5")
 }
 
 // The topic's own producers move a key when ranges are added, so vtopctl may too.
@@ -95,7 +124,8 @@ func (s shell) keysAfterGrowth() {
 	s.topic("grown", 3, "--config", compact)
 	s.expect(0, `seq -f 'k%g=old' 30 | vtopctl topic produce grown -K =; vtopctl topic alter grown --ranges 6
 		seq -f 'k%g=new' 30 | vtopctl topic produce grown -K =`, "(?s)wrote 30.*wrote 30",
-		`\Anote: line \d+: key .* keeps its value in grown/\d.*ranges were added\n\z`)
+		`\Anote: line \d+: key .* keeps its value in grown/\d.*ranges were added\nnote: in all, \d+ records.*\n\z`)
+	s.expect(3, `seq -f 'k%g=' 30 | vtopctl topic produce grown -K = --tombstone`, "", "write this key alone")
 }
 
 func (s shell) escapedJSON() {
@@ -125,7 +155,8 @@ func (s shell) counts() {
 		vtopctl group offsets reset billing paid --to 3
 		seq 4 | vtopctl topic produce paid --transactional-id t --abort`)
 	s.eventually(`paid .* <=8 `, "topic list")
-	const alter = `for e in ${VTOPCTL_ENDPOINT//,/ }; do vtopctl --endpoint $e topic alter paid --config retention.ms=1m --dry-run; done`
+	const alter = `for e in ${VTOPCTL_ENDPOINT//,/ }; do
+		vtopctl --endpoint $e topic alter paid --config retention.ms=1m --dry-run; done`
 	s.expect(0, alter+` | grep -c -e 'deletes up to 8 records' -e 'has not read'`, `\A3\n\z`, "")
 	s.expect(0, `echo late | vtopctl topic produce paid; `+alter+` | grep -c 'has not read up to 1 of'`, `\n3\n\z`, "")
 	s.expect(0, `vtopctl topic trim paid --before end --dry-run`, `delete up to 9 records.*\n.*not read up to 1 of`, "")

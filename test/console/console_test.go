@@ -62,7 +62,8 @@ func TestConsole_DailyWork(t *testing.T) {
 func emptyPages(b *browser, _ *harness.Cluster) {
 	b.inspect("empty-overview", "3 of 3", "n3 up")
 	for path, text := range map[string]string{"topics": "no topics", "groups": "No consumer group", "leases": "no topics",
-		"backups": "No backups are taken", "repairs": "No replica has needed", "transactions": "No transaction is open", "access": "no ACLs",
+		"backups": "No backups are taken", "repairs": "No replica has needed",
+		"transactions": "No transaction is open", "access": "no ACLs",
 		"users": "No user", "check": "Resource", "audit": "--audit-topic", "drills": "leader-kill"} {
 		b.open("/" + path)
 		b.inspect("empty-"+path, text)

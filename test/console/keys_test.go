@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -16,7 +18,8 @@ func TestConsole_RealRecords(t *testing.T) {
 	browserPath(t)
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	b := newBrowser(t, start(t, c.Nodes[0].CtlCommand("console", "--listen", "127.0.0.1:0", "--label", "production")))
-	for _, step := range []func(*browser, *harness.Cluster){binaryKeys, keysOfKcat, sendOldRecord, escapesAndTimes, paging} {
+	for _, step := range []func(*browser, *harness.Cluster){binaryKeys, keysOfKcat, sendOldRecord, escapesAndTimes,
+		paging} {
 		step(b, c)
 	}
 }
@@ -75,7 +78,8 @@ func keysOfKcat(b *browser, c *harness.Cluster) {
 	createCompacted(b.t, c, "stock", "6")
 	kcat(b.t, c, "stock", strings.Join(keys, "=old\n")+"=old\n")
 	for _, key := range keys {
-		if b.dryRun("produce?topic=stock", "key", key, "value", "new"); b.value(`!!document.getElementById("apply")`) != "true" {
+		b.dryRun("produce?topic=stock", "key", key, "value", "new")
+		if b.value(`!!document.getElementById("apply")`) != "true" {
 			b.inspect("misplaced", "has its value in stock/", "“Partitioner” librdkafka")
 			b.click(b.value(fmt.Sprintf(`document.querySelectorAll("[name=offer]")[%d].textContent`, refused%2)))
 			refused++
@@ -103,6 +107,20 @@ func sendOldRecord(b *browser, c *harness.Cluster) {
 	b.fill("confirm", "prices")
 	b.apply()
 	b.see("at offset 3", "3 euros")
+
+	open := connect(b.t, c, kgo.TransactionalID("open"))
+	must(b.t, open.BeginTransaction())
+	must(b.t, open.ProduceSync(b.t.Context(), &kgo.Record{Topic: "prices", Key: []byte("pears")}).FirstErr())
+	kcat(b.t, c, "prices", "apples=6 euros\n")
+	b.dryRun("resend?topic=prices&range=0&offset=3")
+	b.see("an open transaction holds back", "6 euros", "Type prices")
+	must(b.t, open.EndTransaction(b.t.Context(), kgo.TryAbort))
+
+	ctl(b.t, c, "", "topic", "alter", "prices", "--ranges", "2")
+	ctl(b.t, c, "", "topic", "produce", "prices/1", "--key", "apples", "--value", "7 euros")
+	b.dryRun("resend?topic=prices&range=0&offset=5")
+	b.see("the same value in this range", "keeps its value in prices/1", "Type prices")
+	b.refuses("produce?topic=prices", "two hexadecimal digits", "key", "hex 00 01…")
 }
 
 func escapesAndTimes(b *browser, c *harness.Cluster) {
@@ -134,7 +152,8 @@ func paging(b *browser, c *harness.Cluster) {
 		seen := map[string]bool{}
 		for _, rows := range []string{"100", "100", "50"} {
 			b.until(`document.getElementById("stop").hidden && document.querySelectorAll("tbody tr").length == ` + rows)
-			for key := range strings.FieldsSeq(b.value(`[...document.querySelectorAll(".key")].map(e => e.innerText).join(" ")`)) {
+			keys := b.value(`[...document.querySelectorAll(".key")].map(e => e.innerText).join(" ")`)
+			for key := range strings.FieldsSeq(keys) {
 				seen[key] = true
 			}
 			if kcat(b.t, c, "long", "a=late\nb=late\n"); rows == "100" {

@@ -31,8 +31,8 @@ type Size struct {
 type Usage struct {
 	Size
 	Rates
-	// Records is only an upper limit if the topic is Compacted, or has Gaps: offsets that may hold no record for a reader,
-	// because of transactions or of earlier compaction.
+	// Records is only an upper limit if the topic is Compacted, or has Gaps: offsets that may hold no record for a
+	// reader, because of transactions or of earlier compaction.
 	Compacted bool `json:"compacted"`
 	Gaps      bool `json:"gaps,omitempty"`
 	// Silent lists the nodes with replicas of the topic that did not respond. Their traffic is missing.

@@ -1,7 +1,7 @@
 // Package byteform reads the forms in which vtop shows a key, a value or a header that is not plain text.
 //
-// Any text can also be a key of its own. So Form.Decode needs to be told the form, and Guess only returns a second
-// meaning of a text.
+// Any text can also be a key of its own. So Form.Decode takes the form from its caller, and Guess only returns a
+// second meaning of a text.
 package byteform
 
 import (
@@ -64,6 +64,9 @@ var (
 	dumpLine  = regexp.MustCompile(`^([0-9a-f]{8})((?:\s+[0-9a-f]{2}){1,16})\s+\|`)
 	hexPrefix = regexp.MustCompile(`^hex\b|\b0x|\\x`)
 	hexPairs  = regexp.MustCompile(`^[0-9a-fA-F]{2}(\s+[0-9a-fA-F]{2})+$`)
+	hexList   = regexp.MustCompile(`^hex +[0-9a-fA-F]+\b`)
+	// hexNumber is narrow, because a decimal number is valid hexadecimal too.
+	hexNumber = regexp.MustCompile(`^(0x[0-9a-fA-F]+|0000[0-9a-fA-F]{12,}|00[0-9]*[a-fA-F][0-9a-fA-F]*)$`)
 
 	errHex    = errors.New(`want two hexadecimal digits for each byte, such as 00ff or "00 ff"`)
 	errBase64 = errors.New("want base64, such as AP8=")
@@ -157,19 +160,27 @@ type Reading struct {
 	Likely bool
 }
 
+// SaysHex reports whether a text begins as the console shows bytes. It may still be invalid, as after it was cut.
+func SaysHex(text string) bool {
+	text = input.Trim(text)
+	return hexList.MatchString(text) || dumpLine.MatchString(text)
+}
+
 // Guess returns the bytes that vtop may have shown as text.
 func Guess(text string) Reading {
 	trimmed := input.Trim(text)
-	if named := strings.HasPrefix(trimmed, "hex ") || dumpLine.MatchString(trimmed); named || hexPairs.MatchString(trimmed) {
+	named, spaced := SaysHex(trimmed), hexPairs.MatchString(trimmed)
+	if named || spaced || hexNumber.MatchString(trimmed) {
 		if data, _ := Hex.Decode(trimmed); len(data) > 0 && (named || !plain.Safe(string(data))) {
-			return Reading{data, Hex, named || bytes.Contains(data, []byte{0, 0})}
+			return Reading{data, Hex, named || spaced && bytes.Contains(data, []byte{0, 0})}
 		}
 		return Reading{}
 	}
 	inner, quoted := cutQuotes(text)
 	if quoted && (inner == "" || inner == "-" || strings.TrimSpace(inner) != inner) || strings.Contains(inner, `\`) {
 		data, _ := Escaped.Decode(text)
-		binary := strings.Contains(inner, `\x`) || strings.HasPrefix(inner, `\u00`) || quoted && strings.Contains(inner, `\u00`)
+		binary := strings.Contains(inner, `\x`) || strings.HasPrefix(inner, `\u00`) ||
+			quoted && strings.Contains(inner, `\u00`)
 		return Reading{data, Escaped, binary && !plain.Safe(string(data))}
 	}
 	// JSON has base64 only for bytes that are not UTF-8. Short words and numbers are valid base64 by chance.

@@ -71,6 +71,8 @@ func TestGuess_FindsWhatVtopShows(t *testing.T) {
 		`a\tb`:                               {[]byte("a\tb"), Escaped, false},
 		`"a "`:                               {[]byte("a "), Escaped, false},
 		`""`:                                 {[]byte{}, Escaped, false},
+		"00000000000003e8":                   {[]byte(long1000), Hex, false},
+		"0x00ff":                             {[]byte{0, 0xff}, Hex, false},
 		"/w==":                               {[]byte{0xff}, Base64, false},
 	} {
 		if got := Guess(text); got.Bytes == nil || !bytes.Equal(got.Bytes, want.Bytes) || got.Form != want.Form ||
@@ -78,7 +80,8 @@ func TestGuess_FindsWhatVtopShows(t *testing.T) {
 			t.Errorf("%q: got %+v, want %+v", text, got, want)
 		}
 	}
-	for _, text := range []string{"", "user", "user1234", "order-17", `"order"`, "hex key", "41 42", `C:\dir`, "1000"} {
+	for _, text := range []string{"", "user", "user1234", "order-17", `"order"`, "hex key", "41 42", `C:\dir`, "1000",
+		"00001000"} {
 		if got := Guess(text); got.Bytes != nil {
 			t.Errorf("%q: got %+v, want no second meaning", text, got)
 		}

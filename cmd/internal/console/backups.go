@@ -37,7 +37,8 @@ func (s *Server) planBackup(context.Context, url.Values) (*plan, error) {
 	} else if b.Off != "" {
 		return nil, invalid("no backups are taken: %s", b.Off)
 	}
-	p := &plan{Command: s.command("backup now", nil), apply: calling(s, adminapi.RequestPoint, adminapi.None{}, "/backups")}
+	p := &plan{Command: s.command("backup now", nil),
+		apply: calling(s, adminapi.RequestPoint, adminapi.None{}, "/backups")}
 	p.say("A backup with every record that is acknowledged by then is written to %s.", b.Store)
 	return p, nil
 }

@@ -15,7 +15,7 @@ import (
 
 // identity is safe for concurrent use.
 type identity struct {
-	// console is random. It also tells a cluster from a copy of its disks, which has the same id.
+	// console is random. It also distinguishes a cluster from a copy of its disks, which has the same id.
 	console string
 
 	mu sync.Mutex
@@ -68,8 +68,8 @@ func (s *Server) checkOrigin(form url.Values, confirmed bool) error {
 	now, origin := s.clusterName(), form.Get("cluster")
 	switch {
 	case now.Former != "":
-		return adminapi.Errorf(adminapi.CodeNotAllowed, "this console was started for cluster %s, but now reaches cluster %s: "+
-			"nothing was changed", now.Former, now.ID).WithHint("check its --endpoint, and start it again")
+		return adminapi.Errorf(adminapi.CodeNotAllowed, "this console was started for cluster %s, but now reaches "+
+			"cluster %s: nothing was changed", now.Former, now.ID).WithHint("check its --endpoint, and start it again")
 	case origin == now.origin(), !confirmed && (origin == "" || origin == clusterName{Console: now.Console}.origin()):
 		form.Set("cluster", now.origin())
 		return nil

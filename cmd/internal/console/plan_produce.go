@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -89,13 +90,19 @@ func (s *Server) planProduce(ctx context.Context, form url.Values) (*plan, error
 	compacted, to := display.OrUnknown(t.Usage).Compacted, d.Target
 	found := records.KeyReport{Key: d.key.Bytes, Range: d.Range}
 	if d.key.Bytes != nil && (compacted || d.key.Other.Likely) {
-		if found, err = records.LookUpKey(ctx, cluster, to, d.key, compacted); errors.As(err, new(*records.Misplaced)) {
+		found, err = records.LookUpKey(ctx, cluster, to, d.key, compacted, d.value == nil)
+		if errors.Is(err, records.ErrInput) {
+			return nil, invalid("%s", keyVariant.ReplaceAllString(err.Error(), "the format “$1”"))
+		} else if errors.As(err, new(*records.Misplaced)) {
 			return nil, err
 		} else if err != nil {
 			return nil, s.explain(err)
 		}
 		d.key.Bytes, to.Range = found.Key, found.Range
 		p.Basis = fmt.Sprintf("%d %x", found.Range, found.Key)
+		if d.value == nil && found.Known && found.Replaces != nil { // a tombstone must not delete a value unseen
+			p.Basis += fmt.Sprint(" ", found.Replaces.Offset)
+		}
 	}
 	p.sayDraft(d, found, compacted)
 	p.Command = s.produceCommand(d)
@@ -161,7 +168,10 @@ func (p *plan) readBytes(what, text, format string) (data []byte, other byteform
 		}
 		return data, other, err
 	}
-	if other = byteform.Guess(text); other.Likely && other.Form == byteform.Hex {
+	if other = byteform.Guess(text); byteform.SaysHex(text) {
+		if _, err := byteform.Hex.Decode(text); err != nil {
+			return nil, other, invalid("the %s %v; the format “text” keeps it as it is", what, err)
+		}
 		p.say("The %s is read as %s in hexadecimal. The format “text” keeps it as it is.", what,
 			display.Counted(int64(len(other.Bytes)), "byte"))
 		return other.Bytes, byteform.Reading{}, nil
@@ -197,14 +207,18 @@ func (p *plan) sayDraft(d draft, found records.KeyReport, compacted bool) {
 	switch old := found.Replaces; {
 	case !compacted && d.value == nil:
 		p.say("The topic is not compacted, so the key's older records stay.")
-	case !compacted:
+	case !compacted, !found.Known: // a note says why it is not known
 	case old != nil && old.Value != nil:
 		p.say("It replaces the value at offset %d: %s", old.Offset, showValue(*old))
 	case old != nil:
 		p.say("The key was deleted at offset %d.", old.Offset)
-	case found.Known:
+	default:
 		p.say("The key has no value in that range.")
 	}
+	p.sayNotes(found)
+}
+
+func (p *plan) sayNotes(found records.KeyReport) {
 	for _, note := range found.Notes {
 		p.quote(produceFields.inTheirWords(keyVariant.ReplaceAllString(note, "the format “$1”")))
 	}
@@ -239,9 +253,17 @@ func (s *Server) produceCommand(d draft) string {
 	} else if d.key.Bytes != nil {
 		flags = append(flags, "key-escaped", `""`)
 	}
+	// Headers keep their order only if they all have the same flag.
+	escaped := slices.ContainsFunc(d.headers, func(h records.Header) bool {
+		name, _ := byteFlag("header", h.Value)
+		return name != "header"
+	})
 	for _, h := range d.headers {
-		name, text := byteFlag("header", h.Value)
-		flags = append(flags, name, h.Key+"="+text)
+		if escaped {
+			flags = append(flags, "header-escaped", h.Key+"="+strconv.Quote(string(h.Value)))
+		} else {
+			flags = append(flags, "header", h.Key+"="+string(h.Value))
+		}
 	}
 	if d.Range != records.AnyRange {
 		return s.command(verb, []string{display.RangeName(d.Topic, d.Range)}, flags...)
@@ -269,8 +291,8 @@ func offersFor(err error) (offers []offer) {
 		return nil
 	}
 	offers = append(offers, offer{"Use " + display.RangeName(m.Topic, m.Ranges[0]), fmt.Sprint("range=", m.Ranges[0])})
-	if m.Partitioner != "" {
-		offers = append(offers, offer{fmt.Sprintf("Use %s's partitioner", m.Partitioner), "partitioner=" + string(m.Partitioner)})
+	if name := string(m.Partitioner); name != "" {
+		offers = append(offers, offer{"Use " + name + "'s partitioner", "partitioner=" + name})
 	}
 	return offers
 }

@@ -66,28 +66,60 @@ func (s *Server) resendCommand(r *records.Record, form url.Values) string {
 	return s.command("topic consume", name, flags...) + " | " + s.command("topic produce", name)
 }
 
+// latest returns the latest record of a key in its range, or nil. With held, an open transaction has ended the search.
+func (s *Server) latest(ctx context.Context, of *records.Record, committed bool) (found *version, held bool, _ error) {
+	done, err := s.consume(ctx, records.Query{Topic: of.Topic, Range: of.Partition, Last: 1, Committed: committed,
+		Filter: records.Filter{Key: of.Key}}, visitor(func(r *records.Record) error {
+		found = &version{records.PlaceOf(r), (r.Value == nil) == (of.Value == nil) && bytes.Equal(r.Value, of.Value)}
+		return nil
+	}), records.Observer{})
+	return found, done.Held, err
+}
+
+// version is a record of a key. same says that it has the value of the record that is sent again.
+type version struct {
+	records.Place
+	same bool
+}
+
 // sayReplaced shows the present value of a key in a compacted topic, if sending a record again changes it.
 func (s *Server) sayReplaced(ctx context.Context, p *plan, again *records.Record) error {
-	var present *records.Place
-	var same bool
-	_, err := s.consume(ctx, records.Query{Topic: again.Topic, Range: again.Partition, Last: 1, Committed: true,
-		Filter: records.Filter{Key: again.Key}}, visitor(func(r *records.Record) error {
-		place := records.PlaceOf(r)
-		present, same = &place, (r.Value == nil) == (again.Value == nil) && bytes.Equal(r.Value, again.Value)
-		return nil
-	}), records.Observer{Note: func(text string) { p.quote(text) }})
+	present, held, err := s.latest(ctx, again, true)
+	if err == nil && held {
+		var newest *version
+		newest, _, err = s.latest(ctx, again, false)
+		if newest != nil && (present == nil || newest.Offset > present.Offset) {
+			p.say("The key has a newer record, which is aborted, or which an open transaction holds back.")
+			present, newest.same = newest, false
+		}
+	}
 	switch key := byteform.Show(again.Key); {
 	case err != nil:
 		return err
 	case present == nil:
 		p.say("The topic is compacted, and the key %s has no value in this range.", key)
-	case same:
+	case present.same:
 		p.say("The topic is compacted, and the key %s has the same value in this range now.", key)
 	default:
 		p.say("The topic is compacted, so the copy replaces the present value of the key %s.", key)
-		p.Table = [][]string{{"Value", "Offset", "Content"}, {"now", count(present.Offset), showValue(*present)},
+		p.Table = [][]string{{"Value", "Offset", "Content"}, {"now", count(present.Offset), showValue(present.Place)},
 			{"afterwards", count(again.Offset), showValue(records.PlaceOf(again))}}
 		p.Confirm, p.Basis = again.Topic, fmt.Sprint(present.Offset)
 	}
-	return nil
+	return s.sayOtherRanges(ctx, p, again)
+}
+
+// sayOtherRanges warns if the key has a value in another range too, which may be the newer one.
+func (s *Server) sayOtherRanges(ctx context.Context, p *plan, again *records.Record) error {
+	cluster, err := s.kafka()
+	if err != nil {
+		return err
+	}
+	found, err := records.LookUpKey(ctx, cluster, records.Target{Topic: again.Topic, Range: again.Partition},
+		records.TypedKey{Bytes: again.Key}, true, again.Value == nil)
+	if p.sayNotes(found); found.Elsewhere {
+		p.say("That value may be newer, and a running consumer gets the copy after it.")
+		p.Confirm = again.Topic
+	}
+	return s.explain(err)
 }

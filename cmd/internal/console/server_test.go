@@ -155,7 +155,8 @@ func TestChange_StaysWithItsConsoleAndCluster(t *testing.T) {
 	w.want(http.StatusOK, <-w.links, "")
 	answerAs("one")
 	page := w.want(http.StatusOK, deleteOrders, "")
-	own := "confirm=orders&planned=" + url.QueryEscape(regexp.MustCompile(`name="planned" value="(.*?)"`).FindStringSubmatch(page)[1])
+	planned := regexp.MustCompile(`name="planned" value="(.*?)"`).FindStringSubmatch(page)[1]
+	own := "confirm=orders&planned=" + url.QueryEscape(planned)
 	w.want(http.StatusForbidden, deleteOrders, "confirm=orders&planned=x%3D1%26topic%3Dorders") // of release 0.4
 	w.want(http.StatusForbidden, deleteOrders, strings.Replace(own, "cluster%3D", "cluster%3Dother", 1))
 	w.want(http.StatusForbidden, "/records/download?topic=orders&cluster=two", "")

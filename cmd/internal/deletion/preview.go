@@ -73,7 +73,7 @@ func (p *Preview) predict(ctx context.Context, node *adminapi.Client, c change) 
 	}
 }
 
-// hasGaps is true in case of doubt.
+// hasGaps is true if the node does not answer. One of release 0.4 reports no gaps.
 func hasGaps(ctx context.Context, node *adminapi.Client, topic string) bool {
 	ctx, cancel := context.WithTimeout(ctx, stepLimit)
 	defer cancel()

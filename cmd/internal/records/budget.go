@@ -2,10 +2,12 @@ package records
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,7 +28,12 @@ const (
 	minFetchBytes    = 256 << 10
 	// collectFrom is the size from which memory is collected before another read gets its turn.
 	collectFrom = 16 << 20
+	// turnTime is how long a read that has an end waits for its turn.
+	turnTime = time.Minute
 )
+
+var errNoTurn = errors.New("other reads have held the memory for large records for a minute: stop a slow download, " +
+	"or try again later")
 
 // Budget limits the memory for large batches and records of all reads that share it. A read waits for its turn.
 //
@@ -96,7 +103,15 @@ func (s *scan) acquire(ctx context.Context, pool *semaphore.Weighted, bytes int6
 		return err
 	}
 	s.waited.Do(func() { s.note("large records take turns in memory, so this read has to wait") })
-	return pool.Acquire(ctx, bytes)
+	if s.follow {
+		return pool.Acquire(ctx, bytes)
+	}
+	long, cancel := context.WithTimeout(ctx, turnTime)
+	defer cancel()
+	if err := pool.Acquire(long, bytes); err == nil || ctx.Err() != nil {
+		return err
+	}
+	return errNoTurn
 }
 
 func release(pool *semaphore.Weighted, held, used int64) {
@@ -123,7 +138,8 @@ func (s *scan) reserveDecoded(ctx context.Context, bytes int64) error {
 
 func (s *scan) releaseDecoded() {
 	if s.decoded > 0 {
-		s.decoder.record = Record{}
+		r := &s.decoder.record
+		r.Key, r.Value, r.Headers = nil, nil, nil
 		release(s.budget.decoded, s.decoded, s.decoded)
 		s.decoded = 0
 	}

@@ -154,7 +154,7 @@ func (s *session) retry(ctx context.Context, step func(context.Context) error) e
 
 // final reports whether a request would fail again in the same way.
 func final(err error) bool {
-	for _, kind := range []error{ErrUnreachable, ErrLogin, ErrDenied, ErrNotFound, ErrInput, ErrOtherCluster} {
+	for _, kind := range []error{ErrUnreachable, ErrLogin, ErrDenied, ErrNotFound, ErrInput, ErrOtherCluster, errNoTurn} {
 		if errors.Is(err, kind) {
 			return true
 		}

@@ -69,7 +69,8 @@ func (s *side) awaitTransactions(ctx context.Context) ([]span, error) {
 			break
 		} else if !noted && time.Since(began) > noteAfter {
 			noted = true
-			s.observer.note(fmt.Sprintf("waiting up to %s for an open transaction in %s/%d", transactionTime, s.topic, held[0]))
+			s.observer.note(fmt.Sprintf("waiting up to %s for an open transaction in %s/%d", transactionTime, s.topic,
+				held[0]))
 		}
 		_ = wait.Sleep(ctx, retryPause) // the request checks the context
 		var stable map[int32]int64

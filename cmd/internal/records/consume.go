@@ -33,6 +33,8 @@ type Progress struct {
 	Committed Commits
 	// Comparing says that Copy reads records only to compare them.
 	Comparing bool
+	// Held says that an open transaction has lowered the end of the read in some range.
+	Held bool
 }
 
 // Commits counts what lies between a group's old offsets and its new ones.
@@ -78,6 +80,7 @@ type consumer struct {
 	known int
 	// unshown counts the records that match only with Query.Shown.
 	unshown int64
+	held    bool
 }
 
 // Consume writes the records that a query selects to a sink. The records of one range are in order. It returns the
@@ -171,6 +174,7 @@ func (c *consumer) firstSpans(ctx context.Context, ranges []int32) ([]span, erro
 	spans, err := c.spans(ctx, ranges, &c.query)
 	for _, sp := range spans {
 		if sp.held {
+			c.held = true
 			c.note(fmt.Sprintf("%s/%d: an open transaction holds back the offsets from %d on; see vtopctl txn list",
 				c.topic, sp.index, sp.stable))
 		}
@@ -244,5 +248,6 @@ func (c *consumer) step() error {
 
 func (c *consumer) progress() Progress {
 	remaining, _ := c.remaining()
-	return Progress{Passed: c.passed, Remaining: remaining, Read: c.read, Matched: c.matched, Committed: c.commits}
+	return Progress{Passed: c.passed, Remaining: remaining, Read: c.read, Matched: c.matched, Committed: c.commits,
+		Held: c.held}
 }

@@ -2,6 +2,7 @@ package records
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cmd/internal/textsearch"
 )
 
@@ -167,4 +169,24 @@ func TestConsume_ReturnsItsBudget(t *testing.T) {
 	if err != nil || reserved == 0 || !cluster.Budget.decoded.TryAcquire(decodedBytes) {
 		t.Errorf("got %v; the budget was in use for %d records, or still is", err, reserved)
 	}
+}
+
+// Each record of the batch needs a larger part of the budget than the one before it.
+func TestScan_GrowingRecordsKeepTheirPlaceAndAPanicKeepsNoBudget(t *testing.T) {
+	b := batch.Build(batch.Spec{Codec: batch.CodecZstd, Records: []batch.Record{{Value: make([]byte, 3<<20)},
+		{Value: make([]byte, 4<<20)}, {}}})
+	budget, got := NewBudget(), ""
+	s := (&session{topic: "t", budget: budget}).newScan(layout{}, func(r *Record) error {
+		if got += fmt.Sprintf("%s/%d ", r.Topic, r.Partition); r.Value == nil {
+			panic("in a sink")
+		}
+		return nil
+	}, nil)
+	defer func() {
+		if recover() == nil || got != "t/2 t/2 t/2 " || !budget.decoded.TryAcquire(decodedBytes) {
+			t.Errorf("got the records %q; or the budget is still in use", got)
+		}
+	}()
+	s.add(span{index: 2, stop: 3, end: 3})
+	_ = s.advance(t.Context(), s.cursors[2], &kmsg.FetchResponseTopicPartition{RecordBatches: b}, time.Now())
 }

@@ -65,6 +65,7 @@ func (s *scan) visitBatches(ctx context.Context, c *cursor, p *kmsg.FetchRespons
 	var reserve func(int64) error
 	if s.budget != nil {
 		reserve = func(bytes int64) error { return s.reserveDecoded(ctx, bytes) }
+		defer s.releaseDecoded() // a server survives a panic of its sink
 	}
 	aborted, from := newAborts(p.AbortedTransactions), c.next
 	for b, err := range batch.All(p.RecordBatches) {

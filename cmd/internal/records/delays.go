@@ -13,8 +13,10 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// Advisor knows the causes of delays that the Kafka protocol does not name. Its methods return "" if they find none.
+// Advisor knows what the Kafka protocol does not show to the login. A cause is "" if it finds none.
 type Advisor interface {
+	// Compacted reports whether a topic is compacted, if that is known.
+	Compacted(ctx context.Context, topic string) (compacted, known bool)
 	// Outage says why any of the ranges is unavailable.
 	Outage(ctx context.Context, topic string, ranges []int32) string
 	// Quota names the quota that limits the login's writes, or its reads.

@@ -166,9 +166,14 @@ func (m *member) handle(ctx context.Context, c change) error {
 	if err != nil {
 		return err
 	}
-	for i := range spans {
-		if m.from != nil && !spans[i].resumed {
-			spans[i].next = m.from[spans[i].index]
+	known := slices.ContainsFunc(spans, func(sp span) bool { return sp.resumed })
+	for i, sp := range spans {
+		if m.from == nil || sp.resumed {
+			continue
+		}
+		if spans[i].next = m.from[sp.index]; known && spans[i].next > sp.start {
+			m.note(fmt.Sprintf("group %q has no offset for %s/%d, which may be new, so --from skips its offsets %d to %d; "+
+				"without --from, it would read them", m.query.Group, m.topic, sp.index, sp.start, spans[i].next-1))
 		}
 	}
 	m.start(spans)

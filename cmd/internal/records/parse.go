@@ -83,7 +83,7 @@ func (s *Source) parseText(text []byte) (*Record, error) {
 	case bytes.IndexByte(text, '\r') >= 0:
 		s.warn(`a CR stays in the record; if it ends a line, use --delimiter '\r'`)
 	}
-	r := &Record{Partition: AnyRange, Value: append([]byte{}, text...)}
+	r := &Record{Partition: AnyRange, Offset: -1, Value: append([]byte{}, text...)}
 	if len(s.KeySeparator) > 0 {
 		var found bool
 		if r.Key, r.Value, found = bytes.Cut(r.Value, s.KeySeparator); !found {

@@ -25,6 +25,9 @@ type Misplaced struct {
 	Partitioner partitioner.Name
 	// Presumed says that the key was not found, but most other keys are where Partitioner puts them.
 	Presumed bool
+	// several says that the input may have other keys, which belong in other ranges. exported says that the record was
+	// read from a topic.
+	several, exported bool
 }
 
 // Error names the flags of vtopctl.
@@ -33,8 +36,8 @@ func (m *Misplaced) Error() string {
 	if m.Presumed {
 		where = "probably belongs in"
 	}
-	return fmt.Sprintf("key %s %s %s, but this record would go to %s/%d, where it replaces nothing: %s; --partitioner "+
-		"java writes it there anyway", byteform.Show(m.Key), where, m.rangeNames(), m.Topic, m.To, m.remedy())
+	return fmt.Sprintf("key %s %s %s, but this record would go to %s/%d, so that value would stay: %s; "+
+		"--partitioner java writes it there anyway", byteform.Show(m.Key), where, m.rangeNames(), m.Topic, m.To, m.remedy())
 }
 
 func (m *Misplaced) rangeNames() string {
@@ -50,10 +53,19 @@ func (m *Misplaced) rangeNames() string {
 }
 
 func (m *Misplaced) remedy() string {
-	if m.Partitioner == "" {
-		return fmt.Sprintf("use --range %d", m.Ranges[0])
+	var ways []string
+	if m.exported {
+		ways = append(ways, "--keep-ranges")
+	} else if !m.several {
+		ways = append(ways, fmt.Sprint("--range ", m.Ranges[0]))
 	}
-	return fmt.Sprintf("use --range %d, or --partitioner %s, which chooses that range", m.Ranges[0], m.Partitioner)
+	if m.Partitioner != "" {
+		ways = append(ways, fmt.Sprintf("--partitioner %s, which chooses that range", m.Partitioner))
+	}
+	if ways == nil {
+		return fmt.Sprintf("write this key alone, with --key and --range %d", m.Ranges[0])
+	}
+	return "use " + strings.Join(ways, ", or ")
 }
 
 // elsewhere returns the ranges other than to in which a key has a value, or nil.
@@ -69,7 +81,7 @@ func (c *census) elsewhere(key []byte, to int32) *Misplaced {
 	}
 	slices.Sort(ranges)
 	m := &Misplaced{Topic: c.topic, Key: key, Ranges: ranges, To: to}
-	for _, p := range append([]partitioner.Name{c.usual()}, partitioner.All...) {
+	for _, p := range append([]partitioner.Name{c.foreign()}, partitioner.All...) {
 		if m.Partitioner == "" && p.Range(key, c.ranges) == ranges[0] {
 			m.Partitioner = p
 		}
@@ -78,23 +90,24 @@ func (c *census) elsewhere(key []byte, to int32) *Misplaced {
 }
 
 // judge decides on a record that goes to the range that Java's client chooses, because no other was asked for. If added
-// ranges explain why its key is elsewhere, it only warns: the topic's own producers now use that range too.
-func (c *census) judge(key []byte, to int32) (warning string, refusal *Misplaced) {
-	usual, m := c.usual(), c.elsewhere(key, to)
-	if m != nil && usual == partitioner.Java && c.explainedByGrowth(m) {
-		return m.leftBehind() + ", probably because ranges were added", nil
-	} else if m != nil {
-		return "", m
+// ranges explain why its key is elsewhere, a value only gets a warning: the topic's producers use that range too.
+func (c *census) judge(key []byte, to int32, tombstone bool) (warning string, refusal *Misplaced) {
+	if m := c.elsewhere(key, to); m != nil {
+		if tombstone || m.Partitioner != partitioner.Java && m.Partitioner == c.foreign() || !c.explainedByGrowth(m) {
+			return "", m
+		}
+		return m.leftBehind() + ", perhaps because ranges were added", nil
 	}
 	const convincing = 5
+	usual := c.usual()
 	theirs, known := usual.Range(key, c.ranges), c.cut == nil && (!c.full || c.isAsked(key))
 	switch {
 	case theirs == to || c.sampled < convincing || len(c.placesOf(key)) > 0:
 	case !known:
 		return "", &Misplaced{Topic: c.topic, Key: key, Ranges: []int32{theirs}, To: to, Partitioner: usual, Presumed: true}
 	default:
-		return fmt.Sprintf("the new key %s goes to %s/%d, but the topic's other keys are where --partitioner %s puts them, "+
-			"which chooses %[2]s/%[5]d", byteform.Show(key), c.topic, to, usual, theirs), nil
+		return fmt.Sprintf("the new key %s goes to %s/%d, but the topic's other keys are where --partitioner %s puts "+
+			"them, which chooses %[2]s/%[5]d", byteform.Show(key), c.topic, to, usual, theirs), nil
 	}
 	return "", nil
 }
@@ -128,24 +141,34 @@ func (c *census) gap() string {
 }
 
 // TypedKey is a key with its second meaning, if it has one. The topic decides between them: the text is meant, unless
-// the topic lacks it and has the other.
+// it has no value and the topic has the other.
 type TypedKey struct {
 	Bytes []byte
 	Other byteform.Reading
 }
 
-// resolve returns the key that is meant, and a note for whoever has typed it.
-func (c *census) resolve(k TypedKey) (key []byte, note string) {
-	switch other := k.Other; {
-	case other.Bytes == nil || len(c.placesOf(k.Bytes)) > 0:
-	case len(c.placesOf(other.Bytes)) > 0:
-		return other.Bytes, fmt.Sprintf("the key is read as %s, which %s has; --key-%s says so without a search",
-			byteform.Show(other.Bytes), c.topic, other.Form)
-	case other.Likely:
-		return k.Bytes, fmt.Sprintf("the key is written as the text that it is; for the bytes %s, use --key-%s",
-			byteform.Show(other.Bytes), other.Form)
+// resolve returns the key that is meant, and a note. It fails if it must guess, and the text is the worse guess.
+func (c *census) resolve(k TypedKey, tombstone bool) (key []byte, note string, _ error) {
+	other := k.Other
+	if other.Bytes == nil {
+		return k.Bytes, "", nil
 	}
-	return k.Bytes, ""
+	shown, mostlyBinary := byteform.Show(other.Bytes), 2*c.binary > c.sampled
+	switch {
+	case c.hasValue(k.Bytes) && !c.hasValue(other.Bytes):
+		return k.Bytes, "", nil
+	case c.hasValue(k.Bytes):
+	case len(c.placesOf(other.Bytes)) > 0:
+		return other.Bytes, fmt.Sprintf("the key is read as %s, which %s has; --key-%s says so without a search", shown,
+			c.topic, other.Form), nil
+	case c.cut != nil && (mostlyBinary || other.Likely && tombstone):
+		return nil, "", fmt.Errorf("%w: the key may stand for the bytes %s, and %s can't settle that, because %v; use "+
+			"--key-%s for those, or --key-hex %x for the text", ErrInput, shown, c.topic, c.cut, other.Form, k.Bytes)
+	case !other.Likely && !mostlyBinary && (c.sampled > 0 || c.cut == nil || !tombstone):
+		return k.Bytes, "", nil
+	}
+	return k.Bytes, fmt.Sprintf("the key is written as the text that it is; for the bytes %s, use --key-%s", shown,
+		other.Form), nil
 }
 
 // checksPlacement reports whether nothing but the default chooses the ranges of keys.
@@ -153,42 +176,61 @@ func (t Target) checksPlacement(l layout) bool {
 	return t.Range == AnyRange && t.Partitioner == "" && len(l.leaders) > 1
 }
 
+// compacted reports whether the topic is compacted, or returns otherwise if neither the login nor the advisor knows.
+func (w *writer) compacted(ctx context.Context, otherwise bool) bool {
+	if w.known {
+		return w.rules.Keyed
+	} else if w.advisor != nil {
+		if compacted, known := w.advisor.Compacted(ctx, w.topic); known {
+			return compacted
+		}
+	}
+	return otherwise
+}
+
 // inspectKeys settles the meaning of the source's key, and makes the writer check where the keys of a compacted topic
 // go.
-func (w *writer) inspectKeys(ctx context.Context, t Target, source *Source) {
-	compacted := w.known && w.rules.Keyed
-	checks := compacted && t.checksPlacement(w.layout) && !source.KeepRanges
-	key := TypedKey{source.Key, source.OtherKey}
-	if !checks && !key.Other.Likely && (key.Other.Bytes == nil || !compacted && !source.Tombstones) {
-		return
+func (w *writer) inspectKeys(ctx context.Context, t Target, source *Source) (err error) {
+	key, checks := TypedKey{source.Key, source.OtherKey}, t.checksPlacement(w.layout) && !source.KeepRanges
+	if !checks && key.Other.Bytes == nil {
+		return nil
 	}
-	c := w.takeCensus(ctx, w.layout, checks, key.Bytes, key.Other.Bytes)
+	compacted := w.compacted(ctx, source.Tombstones)
+	if checks = checks && compacted; !checks && !key.Other.Likely &&
+		(key.Other.Bytes == nil || !compacted && !source.Tombstones) {
+		return nil
+	}
+	c := w.takeCensus(ctx, w.layout, inquiry{asked: [][]byte{key.Bytes, key.Other.Bytes}, others: checks,
+		brief: key.Other.Bytes == nil && !source.Tombstones})
 	var note string
-	if source.Key, note = c.resolve(key); note != "" {
+	if source.Key, note, err = c.resolve(key, source.Tombstones); note != "" {
 		w.observer.note(note)
 	}
-	if !checks {
-		return
+	if !checks || err != nil {
+		return err
 	}
-	// A login that may only write is told so when it deletes a key, and not for each record.
+	// A login that may only write gets the note when it deletes a key, and not for each value.
 	if gap := c.gap(); gap != "" && (c.cut != errCensusDenied || source.Tombstones) {
 		w.observer.note(gap)
 	}
 	w.census = c
+	return nil
 }
 
-// checkPlace applies the census to an item whose key has chosen its range. It gives one warning at most.
+// checkPlace applies the census to an item whose key has chosen its range. It shows only the first warning.
 func (w *writer) checkPlace(it *item) error {
 	if w.census == nil || w.census.ranges != len(w.layout.leaders) {
 		return nil
 	}
-	warning, refusal := w.census.judge(it.Key, it.index)
+	warning, refusal := w.census.judge(it.Key, it.index, it.Value == nil)
 	if refusal != nil {
+		refusal.several, refusal.exported = !w.census.isAsked(it.Key), it.Offset >= 0
 		return refusal
 	}
-	if warning != "" && !w.warned {
-		w.warned = true
-		w.observer.note(w.place(it) + ": " + warning)
+	if warning != "" {
+		if w.warnings++; w.warnings == 1 {
+			w.observer.note(w.place(it) + ": " + warning)
+		}
 	}
 	return nil
 }
@@ -201,21 +243,26 @@ type KeyReport struct {
 	// Replaces is the key's latest record in that range. It is nil if none was found, and Known says if none exists.
 	Replaces *Place
 	Known    bool
+	// Elsewhere says that the key has a value in another range.
+	Elsewhere bool
 	// Notes name the flags of vtopctl.
 	Notes []string
 }
 
 // LookUpKey says what a record with a key does to a topic. Unlike Produce, it also searches if the target chooses a
 // range. With compacted, the error can be a *Misplaced.
-func LookUpKey(ctx context.Context, cluster Cluster, t Target, key TypedKey, compacted bool) (out KeyReport, _ error) {
+func LookUpKey(ctx context.Context, cluster Cluster, t Target, key TypedKey,
+	compacted, tombstone bool) (out KeyReport, _ error) {
 	s, l, err := cluster.open(ctx, t.Topic, nil, Observer{})
 	if err != nil {
 		return out, err
 	}
 	defer s.Close()
-	c := s.takeCensus(ctx, l, false, key.Bytes, key.Other.Bytes)
+	c := s.takeCensus(ctx, l, inquiry{asked: [][]byte{key.Bytes, key.Other.Bytes}})
 	var meaning, warning string
-	out.Key, meaning = c.resolve(key)
+	if out.Key, meaning, err = c.resolve(key, tombstone); err != nil {
+		return out, err
+	}
 	if out.Range, out.Known = t.Range, c.cut == nil; t.Range == AnyRange {
 		out.Range = t.Partitioner.Range(out.Key, c.ranges)
 	}
@@ -224,8 +271,9 @@ func LookUpKey(ctx context.Context, cluster Cluster, t Target, key TypedKey, com
 			out.Replaces = &p
 		}
 	}
-	if m := c.elsewhere(out.Key, out.Range); compacted && t.checksPlacement(l) {
-		if warning, m = c.judge(out.Key, out.Range); m != nil {
+	m := c.elsewhere(out.Key, out.Range)
+	if out.Elsewhere = m != nil; compacted && t.checksPlacement(l) {
+		if warning, m = c.judge(out.Key, out.Range, tombstone); m != nil {
 			return out, m
 		}
 	} else if compacted && m != nil {

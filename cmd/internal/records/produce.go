@@ -72,7 +72,9 @@ func Produce(ctx context.Context, cluster Cluster, target Target, source *Source
 	}
 	w := s.newWriter(ctx, l, func(it *item) string { return source.place(it.lines.Last) })
 	w.partitioner = target.Partitioner
-	w.inspectKeys(ctx, target, source)
+	if err := w.inspectKeys(ctx, target, source); err != nil {
+		return Produced{}, err
+	}
 	if err := w.begin(ctx, target.Transaction); err != nil {
 		return Produced{}, err
 	}
@@ -81,6 +83,9 @@ func Produce(ctx context.Context, cluster Cluster, target Target, source *Source
 	q, caveat := newQueue(), w.caveatForExports()
 	go func() { q.close(target.feed(q, source, caveat)) }()
 	err = w.drain(ctx, q)
+	if w.warnings > 1 {
+		observer.note(fmt.Sprintf("in all, %d records have such a key", w.warnings))
+	}
 	result := w.summary()
 	if result.Transaction, err = w.end(ctx, err); err != nil && result.Transaction == "" {
 		report.Remaining, result.Lines = source.Lines.Without(report.Stored), &report

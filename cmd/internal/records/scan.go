@@ -132,10 +132,7 @@ func (s *scan) run(ctx context.Context, step func() (more bool, err error)) erro
 		}
 		select {
 		case f := <-s.results:
-			if err = s.receive(ctx, f); f.large {
-				s.decoder = Decoder{} // it refers to the response
-			}
-			s.hasLarge[f.leader] = s.drop(f) > smallResponse
+			err = s.receive(ctx, f)
 		case <-tick.C:
 		case <-ctx.Done():
 		}
@@ -203,6 +200,16 @@ func (s *scan) request(cursors map[int32]*cursor) *kmsg.FetchRequest {
 }
 
 func (s *scan) receive(ctx context.Context, f *fetched) error {
+	defer func() {
+		if f.large {
+			s.decoder = Decoder{} // it refers to the response
+		}
+		s.hasLarge[f.leader] = s.drop(f) > smallResponse
+	}()
+	return s.advanceAll(ctx, f)
+}
+
+func (s *scan) advanceAll(ctx context.Context, f *fetched) error {
 	s.busy[f.leader] = false
 	if f.err == nil {
 		f.err = kerr.ErrorForCode(f.resp.ErrorCode)

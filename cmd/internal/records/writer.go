@@ -42,10 +42,10 @@ type writer struct {
 	producer *batch.Producer
 	sent     bool
 	lanes    map[int32]*lane
-	// partitioner chooses the ranges of keys, and census, unless it is nil, checks them. warned says that it has warned.
+	// partitioner chooses the ranges of keys, and census, unless it is nil, checks them. warnings counts its warnings.
 	partitioner partitioner.Name
 	census      *census
-	warned      bool
+	warnings    int
 	// pausedUntil is the end of the time for which a quota has throttled the writer.
 	pausedUntil time.Time
 	result      Produced

@@ -3,6 +3,7 @@ package textsearch
 import (
 	"bytes"
 	"encoding/hex"
+	"encoding/json"
 	"regexp"
 	"strings"
 	"unicode/utf16"
@@ -73,7 +74,8 @@ func tokens(text string) (out []string) {
 			}
 		}
 	}
-	if closing < 0 || !utf8.ValidString(text) {
+	array := strings.HasPrefix(text, "[") && json.Valid([]byte(text))
+	if closing < 0 && !array || !utf8.ValidString(text) {
 		return nil
 	}
 	if len(quotes)%2 == 1 { // the text begins inside a string

@@ -38,7 +38,7 @@ func Text(text string, anyCase bool) (*Search, error) {
 		return nil, nil
 	}
 	spellings := []string{text}
-	if strings.Contains(text, `\u`) {
+	if strings.Contains(text, `\u`) || strings.Contains(text, `\/`) && text != `\/` {
 		if decoded := string(unescape(nil, []byte(text))); decoded != text {
 			spellings = append(spellings, decoded)
 		}
@@ -65,9 +65,14 @@ func Bytes(data []byte) *Search {
 	return &Search{tests: []func([]byte) bool{exact.in}}
 }
 
-// Pattern searches for a regular expression.
+// Pattern searches for a regular expression. It decodes escapes only if the expression has a character that some
+// encoders escape and others don't. Any other expression may be about the escapes themselves.
 func Pattern(p *regexp.Regexp) *Search {
-	return &Search{tests: []func([]byte) bool{p.Match}, escape: []byte(`\`), longest: math.MaxInt / 4}
+	s := &Search{tests: []func([]byte) bool{p.Match}, longest: math.MaxInt / 4}
+	if strings.ContainsFunc(p.String(), func(c rune) bool { return c > '~' || strings.ContainsRune(`/&<>'`, c) }) {
+		s.escape = []byte(`\`)
+	}
+	return s
 }
 
 // In reports whether data has a match.
@@ -78,15 +83,28 @@ func (s *Search) In(data []byte) bool {
 	if s.escape == nil || !bytes.Contains(data, s.escape) {
 		return false
 	}
+	levels := s.levelsOf(data)
 	for step := max(partBytes, s.longest); len(data) > step+s.longest; {
-		if s.inDecoded(data[:step+s.longest]) {
+		if s.inDecoded(data[:step+s.longest], levels) {
 			return true
 		}
 		// The next part begins before a run of backslashes, or else at an even place in it.
 		run := step - len(bytes.TrimRight(data[:step], `\`))
 		data = data[step-run%(1<<maxLevels):]
 	}
-	return s.inDecoded(data)
+	return s.inDecoded(data, levels)
+}
+
+// levelsOf returns how deep strings can be nested in data. Otherwise the path C:\temp would seem to have a tab.
+// An escape with \u occurs in no such text by chance.
+func (s *Search) levelsOf(data []byte) int {
+	switch {
+	case len(s.escape) > 1, bytes.Contains(data, []byte(`\"`)), bytes.Contains(data, []byte(`\u0022`)):
+		return maxLevels
+	case bytes.IndexByte(data, '"') >= 0:
+		return 1
+	}
+	return 0
 }
 
 func (s *Search) passes(data []byte) bool {
@@ -98,8 +116,8 @@ func (s *Search) passes(data []byte) bool {
 	return false
 }
 
-func (s *Search) inDecoded(data []byte) bool {
-	for level := 0; level < maxLevels && bytes.Contains(data, s.escape); level++ {
+func (s *Search) inDecoded(data []byte, levels int) bool {
+	for level := 0; level < levels && bytes.Contains(data, s.escape); level++ {
 		if s.decoded = unescape(s.decoded[:0], data); len(s.decoded) == len(data) {
 			break
 		}

@@ -42,6 +42,10 @@ func TestText_MatchesEachSpelling(t *testing.T) {
 		"blanks inside a string count":  {`"name":"a, b"`, `{"name":"a,b"}`, false},
 		"blanks in other text count":    {"a: b", "a:b", false},
 		"a blank ends a number":         {`"total": 5 `, `{"total":55}`, false},
+		"an array":                      {"[1,2]", `{"n": [1, 2]}`, true},
+		"a typed escape of a slash":     {`a\/b`, `"a/b"`, true},
+		"a path has no tab":             {"\t", `C:\temp`, false},
+		"nor has a path in JSON":        {"\t", `"C:\\temp"`, false},
 		"another letter":                {"Müller", `"M\u00f6ller"`, false},
 		"half a pair is no character":   {"\ufffd", `"\ud83d"`, false},
 		"a short escape is not decoded": {`\n`, "two\nlines", false},
@@ -50,8 +54,12 @@ func TestText_MatchesEachSpelling(t *testing.T) {
 			t.Errorf("%s: %q in %q: want %t", name, c.text, c.data, c.want)
 		}
 	}
-	if !found(t, "MÜLLER", true, `"m\u00fcller"`) || !Pattern(regexp.MustCompile(`M[üö]ller`)).In([]byte(`"M\u00fcller"`)) {
+	if !found(t, "MÜLLER", true, `"m\u00fcller"`) ||
+		!Pattern(regexp.MustCompile(`M[üö]ller`)).In([]byte(`"M\u00fcller"`)) {
 		t.Error("a search in any case, or for a pattern, misses an escape")
+	}
+	if Pattern(regexp.MustCompile(`^[^\\]*$`)).In([]byte(`"\u00fc"`)) {
+		t.Error("a pattern about backslashes does not see one")
 	}
 	if Bytes([]byte{0}).In([]byte(`"\u0000"`)) {
 		t.Error("bytes match an escape")
