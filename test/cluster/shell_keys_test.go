@@ -125,7 +125,8 @@ func (s shell) keysAfterGrowth() {
 	s.expect(0, `seq -f 'k%g=old' 30 | vtopctl topic produce grown -K =; vtopctl topic alter grown --ranges 6
 		seq -f 'k%g=new' 30 | vtopctl topic produce grown -K =`, "(?s)wrote 30.*wrote 30",
 		`\Anote: line \d+: key .* keeps its value in grown/\d.*ranges were added\nnote: in all, \d+ records.*\n\z`)
-	s.expect(3, `seq -f 'k%g=' 30 | vtopctl topic produce grown -K = --tombstone`, "", "write this key alone")
+	s.expect(3, `seq -f 'k%g=' 30 | vtopctl topic produce grown -K = --tombstone`, "", "this key alone")
+	s.expect(3, `vtopctl topic produce grown --key k1 --tombstone`, "", "grown/5 and in grown/2.*once for each range")
 }
 
 func (s shell) escapedJSON() {

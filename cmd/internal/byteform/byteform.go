@@ -187,7 +187,7 @@ func Guess(text string) Reading {
 	mixed := strings.ContainsAny(inner, "+/=") || inner != strings.ToLower(inner) && inner != strings.ToUpper(inner)
 	if data, err := base64.StdEncoding.Strict().DecodeString(inner); err == nil && !utf8.Valid(data) {
 		if zeros := bytes.Contains(data, []byte{0, 0}); zeros || mixed {
-			return Reading{data, Base64, zeros}
+			return Reading{data, Base64, zeros && strings.HasSuffix(inner, "=")}
 		}
 	}
 	return Reading{}

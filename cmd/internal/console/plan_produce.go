@@ -208,6 +208,9 @@ func (p *plan) sayDraft(d draft, found records.KeyReport, compacted bool) {
 	case !compacted && d.value == nil:
 		p.say("The topic is not compacted, so the key's older records stay.")
 	case !compacted, !found.Known: // a note says why it is not known
+	case old != nil && old.Doubtful:
+		p.say("The key's latest record is at offset %d, in a transaction that is open or aborted: %s", old.Offset,
+			showValue(*old))
 	case old != nil && old.Value != nil:
 		p.say("It replaces the value at offset %d: %s", old.Offset, showValue(*old))
 	case old != nil:
@@ -290,7 +293,14 @@ func offersFor(err error) (offers []offer) {
 	if !ok {
 		return nil
 	}
-	offers = append(offers, offer{"Use " + display.RangeName(m.Topic, m.Ranges[0]), fmt.Sprint("range=", m.Ranges[0])})
+	const most = 5
+	ranges := slices.Clone(m.Ranges[:min(len(m.Ranges), most)])
+	if m.Also {
+		ranges = append(ranges, m.To)
+	}
+	for _, index := range ranges {
+		offers = append(offers, offer{"Use " + display.RangeName(m.Topic, index), fmt.Sprint("range=", index)})
+	}
 	if name := string(m.Partitioner); name != "" {
 		offers = append(offers, offer{"Use " + name + "'s partitioner", "partitioner=" + name})
 	}

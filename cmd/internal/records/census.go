@@ -8,21 +8,16 @@ import (
 	"slices"
 	"sync"
 	"time"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/vtop-log/vtop/cmd/internal/partitioner"
 )
 
 const (
 	// censusTime limits the search for keys before a write, and censusKeys the keys that it remembers unasked.
 	censusTime = 5 * time.Second
 	censusKeys = 200_000
-	// sampleRecords is how many records show the partitioner of a topic.
-	sampleRecords = 10_000
-	// regularRecords is how many records in Java's ranges, without one elsewhere, end a search that may end early.
-	regularRecords = 50_000
+	// briefTime replaces censusTime for one value, as long as all records are in Java's ranges. Scripts write many.
+	briefTime = time.Second
 	// placeBytes is how much of a value a Place has.
 	placeBytes = 256
 )
@@ -34,6 +29,10 @@ type Place struct {
 	// Value is the start of Size bytes, and nil for a tombstone.
 	Value []byte
 	Size  int
+	// Doubtful marks a record of a transaction that is open, or may be aborted.
+	Doubtful bool
+	// certain says that the key has a value in the range, however such transactions end.
+	certain bool
 }
 
 // PlaceOf keeps none of the record's memory.
@@ -53,37 +52,29 @@ type inquiry struct {
 	asked [][]byte
 	// others adds each key outside of the range that Java's client chooses.
 	others bool
-	// brief ends the census after regularRecords.
+	// brief allows briefTime.
 	brief bool
 }
 
 // census says in which ranges of a topic some keys are.
 type census struct {
 	inquiry
-	topic  string
-	ranges int
+	topic string
 	// places has the keys by their hashes.
 	places map[uint64][]Place
-	// Of the sampled records, binary have a key that is not text, and fits are in the range that a partitioner chooses.
-	// explains counts the latter where Java's client chooses another.
-	sampled, binary int
-	fits, explains  map[partitioner.Name]int
-	// read counts all records, and irregular says that one of them is outside of Java's range.
-	read      int
-	irregular bool
+	sample
 	// cut says why the topic was not read to its end. full says that places lacks some of the others.
 	cut  error
 	full bool
 }
 
 var (
-	errCensusTime   = errors.New("reading it takes longer than " + censusTime.String())
+	errCensusTime   = errors.New("reading it takes too long")
 	errCensusDenied = errors.New("the login may not read it")
 )
 
 func newCensus(topic string, ranges int, q inquiry) *census {
-	return &census{inquiry: q, topic: topic, ranges: ranges, places: map[uint64][]Place{},
-		fits: map[partitioner.Name]int{}, explains: map[partitioner.Name]int{}}
+	return &census{inquiry: q, topic: topic, places: map[uint64][]Place{}, sample: newSample(ranges)}
 }
 
 // takeCensus reads for at most censusTime, and never fails: a write must not depend on all ranges. Each leader is read
@@ -101,22 +92,27 @@ func (s *session) takeCensus(ctx context.Context, l layout, q inquiry) *census {
 		byLeader[leader] = append(byLeader[leader], int32(index))
 	}
 	var mu sync.Mutex
+	defer time.AfterFunc(briefTime, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		if q.brief && c.sampled > 0 && c.irregular == 0 {
+			cancel()
+		}
+	}).Stop()
 	var reading sync.WaitGroup
 	for _, ranges := range byLeader {
 		reading.Go(func() {
-			err := s.readKeys(ctx, l, ranges, func(r *Record) error {
+			err := s.readKeys(ctx, l, ranges, func(r *Record, doubtful bool) error {
 				mu.Lock()
 				defer mu.Unlock()
-				if c.add(r); c.brief && !c.irregular && c.read >= regularRecords {
-					return errEnough
-				}
+				c.add(r, doubtful)
 				return ctx.Err()
 			})
 			mu.Lock()
 			defer mu.Unlock()
-			if errors.Is(err, context.DeadlineExceeded) || err != nil && ctx.Err() != nil {
+			if err != nil && ctx.Err() != nil {
 				c.cut = errCensusTime
-			} else if err != nil && !errors.Is(err, errEnough) {
+			} else if err != nil {
 				c.cut = err
 			}
 		})
@@ -125,9 +121,10 @@ func (s *session) takeCensus(ctx context.Context, l layout, q inquiry) *census {
 	return c
 }
 
-// readKeys visits the committed records of some ranges, and then those that an open transaction holds back. Among the
-// latter, it assumes that each transaction commits its values and aborts its tombstones.
-func (s *session) readKeys(ctx context.Context, l layout, ranges []int32, visit func(*Record) error) error {
+// readKeys visits the committed records of some ranges, and then those that an open transaction holds back. The
+// outcomes of transactions among the latter are unknown: their values are doubtful, and their tombstones are left out.
+func (s *session) readKeys(ctx context.Context, l layout, ranges []int32,
+	visit func(r *Record, doubtful bool) error) error {
 	quiet := *s
 	quiet.observer, quiet.advisor = Observer{}, nil
 	spans, err := quiet.spans(ctx, ranges, &Query{Committed: true})
@@ -136,10 +133,10 @@ func (s *session) readKeys(ctx context.Context, l layout, ranges []int32, visit 
 			break
 		}
 		sc := quiet.newScan(l, func(r *Record) error {
-			if !committed && r.Value == nil && r.Attrs.IsTransactional() {
-				return nil
+			if doubtful := !committed && r.Attrs.IsTransactional(); !doubtful || r.Value != nil {
+				return visit(r, doubtful)
 			}
-			return visit(r)
+			return nil
 		}, quiet.observer.note)
 		sc.onlyCommitted = committed
 		sc.add(spans...)
@@ -151,46 +148,34 @@ func (s *session) readKeys(ctx context.Context, l layout, ranges []int32, visit 
 	return err
 }
 
-func (c *census) add(r *Record) {
+func (c *census) add(r *Record, doubtful bool) {
 	if r.Key == nil {
 		return
 	}
-	regular := partitioner.Java.Range(r.Key, c.ranges) == r.Partition
-	if c.read, c.irregular = c.read+1, c.irregular || !regular; c.sampled < sampleRecords {
-		c.sample(r, regular)
-	}
-	switch {
+	var p Place
+	switch regular := c.count(r.Key, r.Partition); {
 	case c.isAsked(r.Key):
-		c.put(r.Key, PlaceOf(r), true)
+		p = PlaceOf(r)
 	case c.others && !regular:
-		c.put(r.Key, placeOf(r, 0), len(c.places) < censusKeys)
+		p = placeOf(r, 0)
+	default:
+		return
 	}
-}
-
-func (c *census) sample(r *Record, regular bool) {
-	if c.sampled++; !utf8.Valid(r.Key) || bytes.IndexByte(r.Key, 0) >= 0 {
-		c.binary++
-	}
-	for _, p := range partitioner.All {
-		if p.Range(r.Key, c.ranges) != r.Partition {
-			continue
-		}
-		if c.fits[p]++; !regular {
-			c.explains[p]++
-		}
-	}
+	p.Doubtful, p.certain = doubtful, !doubtful && r.Value != nil
+	c.put(r.Key, p)
 }
 
 func (c *census) isAsked(key []byte) bool {
 	return slices.ContainsFunc(c.asked, func(asked []byte) bool { return asked != nil && bytes.Equal(asked, key) })
 }
 
-func (c *census) put(key []byte, p Place, room bool) {
+func (c *census) put(key []byte, p Place) {
 	hash := maphash.Bytes(digestSeed, key)
 	places := c.places[hash]
 	if i := slices.IndexFunc(places, func(old Place) bool { return old.Range == p.Range }); i >= 0 {
+		p.certain = p.certain || p.Doubtful && places[i].certain
 		places[i] = p
-	} else if room {
+	} else if len(c.places) < censusKeys || c.isAsked(key) {
 		c.places[hash] = append(places, p)
 	} else {
 		c.full = true
@@ -203,23 +188,4 @@ func (c *census) placesOf(key []byte) []Place { return c.places[maphash.Bytes(di
 // hasValue reports whether a key has a value in any range.
 func (c *census) hasValue(key []byte) bool {
 	return slices.ContainsFunc(c.placesOf(key), func(p Place) bool { return p.Value != nil })
-}
-
-// foreign returns the partitioner that explains two thirds of the records outside of Java's ranges, or else Java.
-func (c *census) foreign() partitioner.Name {
-	best, irregular := partitioner.Java, c.sampled-c.fits[partitioner.Java]
-	for _, p := range partitioner.All {
-		if c.explains[p] > c.explains[best] && 3*c.explains[p] >= 2*irregular {
-			best = p
-		}
-	}
-	return best
-}
-
-// usual returns the partitioner that explains nine of ten records, and more than Java's does. Otherwise it is Java.
-func (c *census) usual() partitioner.Name {
-	if p := c.foreign(); c.fits[p] > c.fits[partitioner.Java] && 10*c.fits[p] >= 9*c.sampled {
-		return p
-	}
-	return partitioner.Java
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/byteform"
 	"github.com/vtop-log/vtop/cmd/internal/textsearch"
+	"github.com/vtop-log/vtop/internal/plain"
 )
 
 // Filter selects records. A record must meet all conditions that are set.
@@ -57,7 +58,8 @@ func (f *Filter) TypeHeader(h Header) {
 // TypeText is like TypeKey for Text. A doubtful meaning counts only if it is too long to occur by chance.
 func (f *Filter) TypeText(text string, anyCase bool) (err error) {
 	const unique = 8
-	if other := byteform.Guess(text); other.Likely || other.Form != byteform.Escaped && len(other.Bytes) >= unique {
+	other := byteform.Guess(text)
+	if other.Likely && !plain.Safe(string(other.Bytes)) || other.Form != byteform.Escaped && len(other.Bytes) >= unique {
 		f.shown.text = textsearch.Bytes(f.shown.guess(text))
 	}
 	f.Text, err = textsearch.Text(text, anyCase)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/byteform"
 	"github.com/vtop-log/vtop/cmd/internal/partitioner"
+	"github.com/vtop-log/vtop/internal/plain"
 )
 
 // In a compacted topic, a record replaces a key's value only in its own range. This file keeps a record from going to
@@ -21,10 +22,14 @@ type Misplaced struct {
 	// Ranges have the key, and To is where the record would go.
 	Ranges []int32
 	To     int32
-	// Partitioner chooses the first of Ranges. It is empty if none does.
+	// Partitioner chooses the first of Ranges. It is empty unless it explains most such keys of the topic.
 	Partitioner partitioner.Name
 	// Presumed says that the key was not found, but most other keys are where Partitioner puts them.
 	Presumed bool
+	// Also says that To has a value of the key too.
+	Also bool
+	// doubtful says that all values in Ranges may be aborted.
+	doubtful bool
 	// several says that the input may have other keys, which belong in other ranges. exported says that the record was
 	// read from a topic.
 	several, exported bool
@@ -32,6 +37,10 @@ type Misplaced struct {
 
 // Error names the flags of vtopctl.
 func (m *Misplaced) Error() string {
+	if m.Also {
+		return fmt.Sprintf("key %s has values in %s/%d and in %s, and a record replaces only one: write it once for each "+
+			"range, with --key and --range", byteform.Show(m.Key), m.Topic, m.To, m.rangeNames())
+	}
 	where := "has its value in"
 	if m.Presumed {
 		where = "probably belongs in"
@@ -62,29 +71,29 @@ func (m *Misplaced) remedy() string {
 	if m.Partitioner != "" {
 		ways = append(ways, fmt.Sprintf("--partitioner %s, which chooses that range", m.Partitioner))
 	}
-	if ways == nil {
-		return fmt.Sprintf("write this key alone, with --key and --range %d", m.Ranges[0])
+	if ways == nil { // only the search for one key finds all its values
+		return "write this key alone with --key, which names each of its ranges"
 	}
 	return "use " + strings.Join(ways, ", or ")
 }
 
 // elsewhere returns the ranges other than to in which a key has a value, or nil.
 func (c *census) elsewhere(key []byte, to int32) *Misplaced {
-	var ranges []int32
+	m := &Misplaced{Topic: c.topic, Key: key, To: to, doubtful: true}
 	for _, p := range c.placesOf(key) {
-		if p.Range != to && p.Value != nil {
-			ranges = append(ranges, p.Range)
+		if p.Range == to {
+			m.Also = p.certain
+		} else if p.Value != nil {
+			m.Ranges, m.doubtful = append(m.Ranges, p.Range), m.doubtful && !p.certain
 		}
 	}
-	if ranges == nil {
+	if m.Ranges == nil {
 		return nil
 	}
-	slices.Sort(ranges)
-	m := &Misplaced{Topic: c.topic, Key: key, Ranges: ranges, To: to}
-	for _, p := range append([]partitioner.Name{c.foreign()}, partitioner.All...) {
-		if m.Partitioner == "" && p.Range(key, c.ranges) == ranges[0] {
-			m.Partitioner = p
-		}
+	slices.Sort(m.Ranges)
+	// Any partitioner can choose one range by chance, and would then send other keys astray.
+	if p := c.foreign(); !m.Also && p.Range(key, c.ranges) == m.Ranges[0] {
+		m.Partitioner = p
 	}
 	return m
 }
@@ -93,16 +102,17 @@ func (c *census) elsewhere(key []byte, to int32) *Misplaced {
 // ranges explain why its key is elsewhere, a value only gets a warning: the topic's producers use that range too.
 func (c *census) judge(key []byte, to int32, tombstone bool) (warning string, refusal *Misplaced) {
 	if m := c.elsewhere(key, to); m != nil {
-		if tombstone || m.Partitioner != partitioner.Java && m.Partitioner == c.foreign() || !c.explainedByGrowth(m) {
+		if m.doubtful {
+			return m.leftBehind() + ", if its transaction commits", nil
+		} else if tombstone || !c.mayHaveGrown(key, m.Ranges) {
 			return "", m
 		}
 		return m.leftBehind() + ", perhaps because ranges were added", nil
 	}
-	const convincing = 5
 	usual := c.usual()
 	theirs, known := usual.Range(key, c.ranges), c.cut == nil && (!c.full || c.isAsked(key))
 	switch {
-	case theirs == to || c.sampled < convincing || len(c.placesOf(key)) > 0:
+	case theirs == to || len(c.placesOf(key)) > 0:
 	case !known:
 		return "", &Misplaced{Topic: c.topic, Key: key, Ranges: []int32{theirs}, To: to, Partitioner: usual, Presumed: true}
 	default:
@@ -115,16 +125,6 @@ func (c *census) judge(key []byte, to int32, tombstone bool) (warning string, re
 func (m *Misplaced) leftBehind() string {
 	return fmt.Sprintf("key %s goes to %s/%d, and keeps its value in %s, which only a record with --range %d replaces",
 		byteform.Show(m.Key), m.Topic, m.To, m.rangeNames(), m.Ranges[0])
-}
-
-// explainedByGrowth reports whether Java's client chooses each of the ranges in some smaller topic.
-func (c *census) explainedByGrowth(m *Misplaced) bool {
-	left := slices.Clone(m.Ranges)
-	for ranges := 1; ranges < c.ranges && len(left) > 0; ranges++ {
-		chosen := partitioner.Java.Range(m.Key, ranges)
-		left = slices.DeleteFunc(left, func(index int32) bool { return index == chosen })
-	}
-	return len(left) == 0
 }
 
 // gap says what the census has not checked, or returns "".
@@ -140,30 +140,37 @@ func (c *census) gap() string {
 	return ""
 }
 
-// TypedKey is a key with its second meaning, if it has one. The topic decides between them: the text is meant, unless
-// it has no value and the topic has the other.
+// TypedKey is a key with its second meaning, if it has one. The topic decides between them.
 type TypedKey struct {
 	Bytes []byte
 	Other byteform.Reading
 }
 
-// resolve returns the key that is meant, and a note. It fails if it must guess, and the text is the worse guess.
+// resolve returns the key that is meant, and a note. That is the text, unless the topic has only the other key, and
+// vtop can't show that as it is. It fails where a guess could replace the value of the wrong key.
 func (c *census) resolve(k TypedKey, tombstone bool) (key []byte, note string, _ error) {
 	other := k.Other
 	if other.Bytes == nil {
 		return k.Bytes, "", nil
 	}
 	shown, mostlyBinary := byteform.Show(other.Bytes), 2*c.binary > c.sampled
+	refuse := func(why string) ([]byte, string, error) {
+		return nil, "", fmt.Errorf("%w: the key may stand for the bytes %s, and %s; use --key-%s for those, or "+
+			"--key-hex %x for the text", ErrInput, shown, why, other.Form, k.Bytes)
+	}
+	hasText, hasOther := len(c.placesOf(k.Bytes)) > 0, len(c.placesOf(other.Bytes)) > 0
+	encoded := other.Likely || !plain.Safe(string(other.Bytes))
 	switch {
-	case c.hasValue(k.Bytes) && !c.hasValue(other.Bytes):
+	case hasText && !c.hasValue(other.Bytes):
 		return k.Bytes, "", nil
-	case c.hasValue(k.Bytes):
-	case len(c.placesOf(other.Bytes)) > 0:
+	case c.hasValue(k.Bytes), !encoded && hasOther && (hasText || !tombstone):
+	case hasText, !encoded && c.hasValue(other.Bytes):
+		return refuse(c.topic + " has a value for those, but none for the text")
+	case hasOther && encoded && (c.cut == nil || mostlyBinary):
 		return other.Bytes, fmt.Sprintf("the key is read as %s, which %s has; --key-%s says so without a search", shown,
 			c.topic, other.Form), nil
-	case c.cut != nil && (mostlyBinary || other.Likely && tombstone):
-		return nil, "", fmt.Errorf("%w: the key may stand for the bytes %s, and %s can't settle that, because %v; use "+
-			"--key-%s for those, or --key-hex %x for the text", ErrInput, shown, c.topic, c.cut, other.Form, k.Bytes)
+	case c.cut != nil && encoded && (hasOther || mostlyBinary || other.Likely && tombstone):
+		return refuse(fmt.Sprintf("%s can't settle that, because %v", c.topic, c.cut))
 	case !other.Likely && !mostlyBinary && (c.sampled > 0 || c.cut == nil || !tombstone):
 		return k.Bytes, "", nil
 	}
@@ -201,7 +208,7 @@ func (w *writer) inspectKeys(ctx context.Context, t Target, source *Source) (err
 		return nil
 	}
 	c := w.takeCensus(ctx, w.layout, inquiry{asked: [][]byte{key.Bytes, key.Other.Bytes}, others: checks,
-		brief: key.Other.Bytes == nil && !source.Tombstones})
+		brief: source.Format == Raw && key.Other.Bytes == nil && !source.Tombstones})
 	var note string
 	if source.Key, note, err = c.resolve(key, source.Tombstones); note != "" {
 		w.observer.note(note)

@@ -19,7 +19,7 @@ func censusOf(client partitioner.Name, ranges int, asked ...[]byte) *census {
 	c := newCensus("t", censusRanges, inquiry{asked: asked, others: true})
 	for i := range 100 {
 		key := fmt.Appendf(nil, "k%d", i)
-		c.add(&Record{Key: key, Value: []byte("old"), Partition: client.Range(key, ranges)})
+		c.add(&Record{Key: key, Value: []byte("old"), Partition: client.Range(key, ranges)}, false)
 	}
 	return c
 }
@@ -60,37 +60,80 @@ func TestJudge_AKeyThatWasNotFound(t *testing.T) {
 	if _, refusal := c.judge(key, to, false); refusal == nil || !refusal.Presumed || refusal.Ranges[0] != theirs {
 		t.Errorf("in a part of the topic: got %v", refusal)
 	}
-	c.add(&Record{Key: key, Value: []byte("old"), Partition: theirs})
-	c.add(&Record{Key: key, Partition: theirs})
+	c.add(&Record{Key: key, Value: []byte("old"), Partition: theirs}, false)
+	c.add(&Record{Key: key, Partition: theirs}, false)
 	if _, refusal := c.judge(key, to, false); refusal != nil {
 		t.Errorf("after its tombstone: got %v", refusal)
 	}
 }
 
-func TestResolve_PrefersTheText(t *testing.T) {
-	const text, binary = "hex 00 ff", "\x00\xff"
-	key := TypedKey{[]byte(text), byteform.Guess(text)}
-	c := censusOf(partitioner.Java, censusRanges, key.Bytes, key.Other.Bytes)
-	for _, step := range []struct{ added, want, note string }{{"other", text, "written as the text"},
-		{binary, binary, "is read as"}, {text, text, "written as the text"}} {
-		c.add(&Record{Key: []byte(step.added), Value: []byte{}})
-		if got, note, _ := c.resolve(key, false); string(got) != step.want || !strings.Contains(note, step.note) {
-			t.Errorf("with %q in the topic: got %q and the note %q", step.added, got, note)
+// Few keys can fit another partitioner by chance.
+func TestJudge_ASmallTopicThatHasGrownTakesValues(t *testing.T) {
+	for set := range 200 {
+		before := 1 + set%3
+		c := newCensus("t", 2*before, inquiry{others: true})
+		keyOf := func(i int) []byte { return fmt.Appendf(nil, "set%d-%d", set, i) }
+		for i := range 6 {
+			c.add(&Record{Key: keyOf(i), Value: []byte{}, Partition: partitioner.Java.Range(keyOf(i), before)}, false)
+		}
+		for i := range 6 {
+			if _, refusal := c.judge(keyOf(i), partitioner.Java.Range(keyOf(i), c.ranges), false); refusal != nil {
+				t.Fatalf("set %d: %v", set, refusal)
+			}
 		}
 	}
 }
 
-func TestResolve_DoesNotRepeatOrRiskAWrongTombstone(t *testing.T) {
-	const text, binary = "AAAAAAAAA+g=", "\x00\x00\x00\x00\x00\x00\x03\xe8"
-	key := TypedKey{[]byte(text), byteform.Guess(text)}
-	c := censusOf(partitioner.Java, censusRanges, key.Bytes, key.Other.Bytes)
-	c.cut = errCensusTime
-	if got, _, err := c.resolve(key, true); !errors.Is(err, ErrInput) {
-		t.Errorf("without either key in a part of the topic: got %q and %v", got, err)
+func TestJudge_NamesEachValueAndDoubtsTransactions(t *testing.T) {
+	key, c := []byte("apples"), censusOf(partitioner.Java, censusRanges, []byte("apples"))
+	c.add(&Record{Key: key, Value: []byte("new"), Partition: 0}, false)
+	c.add(&Record{Key: key, Value: []byte("aborted"), Partition: 3}, true)
+	if warning, refusal := c.judge(key, 0, true); refusal != nil || !strings.Contains(warning, "if its transaction") {
+		t.Errorf("with a doubtful value: got %q and %v", warning, refusal)
 	}
-	c.add(&Record{Key: []byte(binary), Value: []byte("old")})
-	c.add(&Record{Key: []byte(text)})
-	if got, _, err := c.resolve(key, true); string(got) != binary {
-		t.Errorf("after a tombstone for the text: got %q and %v", got, err)
+	c.add(&Record{Key: key, Value: []byte("old"), Partition: 3}, false)
+	if _, refusal := c.judge(key, 0, true); refusal == nil || !strings.Contains(refusal.Error(), "t/0 and in t/3") {
+		t.Errorf("with two values: got %v", refusal)
+	}
+}
+
+func TestResolve_ReplacesNoOtherKeyByAGuess(t *testing.T) {
+	const long, text, other, refused = "AAAAAAAAA+g=", "text", "other", "refused"
+	for name, c := range map[string]struct {
+		typed string
+		// has lists the topic's records. A minus marks a tombstone.
+		has              string
+		cut              bool
+		value, tombstone string
+	}{
+		"neither key":                      {long, "", false, text, text},
+		"only the bytes":                   {long, "other", false, other, other},
+		"both keys":                        {long, "other text", false, text, text},
+		"the text was deleted":             {long, "other -text", false, refused, refused},
+		"both were deleted":                {long, "-other -text", false, text, text},
+		"neither, in a part of the topic":  {long, "", true, text, refused},
+		"the bytes, among text in a part":  {long, "other", true, refused, refused},
+		"an id, in a part of the topic":    {"AAAA1234", "", true, text, text},
+		"another spelling of a plain text": {`a\/b`, "other", false, text, refused},
+	} {
+		key := TypedKey{[]byte(c.typed), byteform.Guess(c.typed)}
+		keys := map[string][]byte{text: key.Bytes, other: key.Other.Bytes}
+		topic := censusOf(partitioner.Java, censusRanges, key.Bytes, key.Other.Bytes)
+		for record := range strings.FieldsSeq(c.has) {
+			r := &Record{Key: keys[strings.TrimPrefix(record, "-")]}
+			if record[0] != '-' {
+				r.Value = []byte("v")
+			}
+			topic.add(r, false)
+		}
+		if c.cut {
+			topic.cut = errCensusTime
+		}
+		for tombstone, want := range map[bool]string{false: c.value, true: c.tombstone} {
+			if got, _, err := topic.resolve(key, tombstone); string(got) != string(keys[want]) ||
+				errors.Is(err, ErrInput) != (want == refused) {
+				t.Errorf("%s, tombstone %t: got %q and %v, want: %s", name, tombstone, got, err, want)
+			}
+		}
 	}
 }

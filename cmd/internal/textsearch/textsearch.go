@@ -101,7 +101,7 @@ func (s *Search) levelsOf(data []byte) int {
 	switch {
 	case len(s.escape) > 1, bytes.Contains(data, []byte(`\"`)), bytes.Contains(data, []byte(`\u0022`)):
 		return maxLevels
-	case bytes.IndexByte(data, '"') >= 0:
+	case bytes.IndexByte(data, '"') >= 0, bytes.Contains(data, []byte(`\u00`)):
 		return 1
 	}
 	return 0
