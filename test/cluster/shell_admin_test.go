@@ -145,7 +145,7 @@ func TestShell_AlterThatDeletesRecords(t *testing.T) {
 	s.script(0, "", adminSilent, "vtopctl topic alter c --config retention.ms=7")
 	for _, change := range []string{"--config cleanup.policy=delete", "--config cleanup.policy=compact,delete",
 		"--delete-config cleanup.policy"} {
-		s.terminal(2, "up to 100 records.*c-readers has not read 90.*Type c", "\n", "vtopctl topic alter c "+change)
+		s.terminal(2, "up to 100 records.*c-readers has not read up to 90.*Type c", "\n", "vtopctl topic alter c "+change)
 	}
 
 	s.fill("b")
