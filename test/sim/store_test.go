@@ -83,7 +83,7 @@ func (r storeRequest) step() string {
 		var f runtime.Frame
 		f, more = frames.Next()
 		_, name, ours := strings.Cut(f.Function, "/internal/backup.")
-		if strings.Contains(f.Function, "/internal/parallel.Each") {
+		if strings.Contains(f.Function, "/internal/parallel.") {
 			break // the rest depends on the number of items
 		}
 		if name = notOfStep.ReplaceAllString(name, ""); ours {
