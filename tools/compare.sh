@@ -26,6 +26,7 @@ if [ -n "$BASELINE" ]; then
   BASELINE=$(absolute "$BASELINE")
   [ -x "$BASELINE/vtopd" ] || fail "BASELINE is $BASELINE, want a directory with vtopd, such as a copy of bin"
 fi
+[ -z "${SYNC_DELAY:-}" ] || [ "$1" = quick ] || fail "bench-peers has no SYNC_DELAY: run make bench-quick"
 if [ -n "$PROFILE" ]; then
   PROFILE=$(absolute "$PROFILE")
   { mkdir -p -- "$PROFILE" && [ -w "$PROFILE" ]; } || fail "PROFILE is $PROFILE, want a directory that you can write to"
@@ -54,7 +55,7 @@ MAKEFLAGS= make --silent build
 CGO_ENABLED=0 "${GO:-go}" test -C "$package" -tags cluster -c -o "$data/bench"
 # With CI, a release that is missing from the Git history is an error, not a skipped test.
 CI=true VTOP_BIN=$PWD/bin VTOP_BASELINE=$BASELINE VTOP_PROFILE=$PROFILE \
-  VTOP_BENCH_ROW=${ROW:-} VTOP_BENCH_ROUNDS=${ROUNDS:-} \
+  VTOP_BENCH_ROW=${ROW:-} VTOP_BENCH_ROUNDS=${ROUNDS:-} VTOP_BENCH_SYNC_DELAY=${SYNC_DELAY:-} \
   "$data/bench" -test.run '^$' -test.bench "^Benchmark$benchmark\$" -test.benchtime 1x &
 wait $!
 [ -z "$PROFILE" ] || echo "profiles and traces are in $PROFILE" >&2

@@ -27,6 +27,10 @@ func BenchmarkQuick(b *testing.B) {
 		plan.Rows = []Row{row}
 		b.Run(row.Name, func(b *testing.B) {
 			deadline := time.Now().Add(QuickLimit)
+			if delay := plan.SyncDelay; delay > 0 {
+				plan.Run(b, deadline, startSlowVtop(b, "vtop", "", delay), startSlowVtop(b, name, bin, delay))
+				return
+			}
 			other := StartVtop(b, name, bin) // first, so that a wrong BASELINE prints only its own logs
 			plan.Run(b, deadline, StartVtop(b, "vtop", ""), other, StartRelay(b))
 		})

@@ -30,10 +30,18 @@ func bulkProducer(topic Topic) Producer {
 
 // flood sends records until the time is over or it reaches limit bytes, and waits for all answers.
 func flood(p Producer, size int, length time.Duration, limit int) (bytes int) {
+	value := harness.Payload(1, size)
+	return floodWith(p, func() []byte { return value }, length, limit)
+}
+
+// floodWith is flood with a source of values.
+func floodWith(p Producer, next func() []byte, length time.Duration, limit int) (bytes int) {
 	var over atomic.Bool
 	defer time.AfterFunc(length, func() { over.Store(true) }).Stop()
-	for value := harness.Payload(1, size); bytes < limit && !over.Load(); bytes += size {
+	for bytes < limit && !over.Load() {
+		value := next()
 		p.Send(value, nil)
+		bytes += len(value)
 	}
 	p.Flush()
 	return bytes

@@ -97,17 +97,22 @@ func kafkaTopic(t testing.TB, seeds []string, name string, remove func()) Topic 
 
 type kafkaProducer struct {
 	client *kgo.Client
+	pace   Pace
 	// check reports the first error.
 	check func(*kgo.Record, error)
 }
 
 func newKafkaProducer(t testing.TB, seeds []string, topic string, pace Pace) *kafkaProducer {
 	options := PipelinedOptions(seeds, topic)
-	if pace == Immediate {
+	switch pace {
+	case Keyed:
+		options = append(options, kgo.ProducerLinger(5*time.Millisecond), kgo.ProducerBatchMaxBytes(16*kib),
+			kgo.MaxBufferedRecords(keyedBuffer), kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
+	case Immediate:
 		options = append(options, kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	}
 	var first sync.Once
-	return &kafkaProducer{client: newClient(t, seeds, options...), check: func(_ *kgo.Record, err error) {
+	return &kafkaProducer{client: newClient(t, seeds, options...), pace: pace, check: func(_ *kgo.Record, err error) {
 		if err != nil {
 			first.Do(func() { t.Errorf("produce to %s: %v", topic, err) })
 		}
@@ -119,7 +124,11 @@ func (p *kafkaProducer) Send(value []byte, done func()) {
 	if done != nil {
 		promise = func(r *kgo.Record, err error) { p.check(r, err); done() }
 	}
-	p.client.Produce(context.Background(), &kgo.Record{Value: value}, promise)
+	record := &kgo.Record{Value: value}
+	if p.pace == Keyed {
+		record.Key = randomKey()
+	}
+	p.client.Produce(context.Background(), record, promise)
 }
 
 func (p *kafkaProducer) Flush() { p.check(nil, p.client.Flush(context.Background())) }

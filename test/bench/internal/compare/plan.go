@@ -28,6 +28,8 @@ type Plan struct {
 	Exact bool
 	// ProfileDir, if set, gets profiles and traces of the first system.
 	ProfileDir string
+	// SyncDelay is added to every sync of vtop's nodes.
+	SyncDelay time.Duration
 }
 
 // ReadPlan reads the variables that tools/compare.sh sets, checks the disk, and prints a legend.
@@ -43,12 +45,18 @@ func ReadPlan(t testing.TB, available []Row, rounds int) Plan {
 			t.Fatalf("ROUNDS is %q, want an integer from 1", text)
 		}
 	}
+	var delay time.Duration
+	if text := strings.TrimSpace(os.Getenv("VTOP_BENCH_SYNC_DELAY")); text != "" {
+		if delay, err = time.ParseDuration(text); err != nil || delay < 0 {
+			t.Fatalf("SYNC_DELAY is %q, want a time such as 1ms", text)
+		}
+	}
 	if err := measure.CheckDisk(os.TempDir(), maxDiskBytes); err != nil {
 		t.Fatalf("%v: set TMPDIR to a directory on the disk that you want to measure", err)
 	}
 	fmt.Printf("The data is in %s. docs/internals/benchmarks.md explains the systems and the figures.\n"+
 		"With a ratio above 1, vtop is ahead in a rate, and behind in a time or a cost.\n", os.TempDir())
-	return Plan{Rows: rows, Rounds: rounds, Exact: text != "", ProfileDir: os.Getenv("VTOP_PROFILE")}
+	return Plan{Rows: rows, Rounds: rounds, Exact: text != "", ProfileDir: os.Getenv("VTOP_PROFILE"), SyncDelay: delay}
 }
 
 // selectRows returns the rows in a list of names, or all of them.
@@ -56,7 +64,7 @@ func selectRows(available []Row, list string) ([]Row, error) {
 	names := strings.Fields(strings.ReplaceAll(strings.ToLower(list), ",", " "))
 	wrong := func(problem string) error {
 		for _, r := range available {
-			problem += fmt.Sprintf("\n  %-13s %s", r.Name, r.Title)
+			problem += fmt.Sprintf("\n  %-17s %s", r.Name, r.Title)
 		}
 		return errors.New(problem)
 	}

@@ -23,9 +23,20 @@ type need int
 const (
 	needsProducers need = iota
 	needsKafkaTopics
+	needsCluster // the relay serves only one producer
 	needsTransactions
 	needsVtop
 )
+
+func (s *System) meets(n need) bool {
+	switch n {
+	case needsCluster, needsTransactions:
+		return len(s.transactional) > 0
+	case needsVtop:
+		return s.cluster != nil
+	}
+	return true
+}
 
 // Rows lists all rows in the order in which they run. Small writes come first, because a disk can stall long after
 // bulk writes. Transactions come late, because Kafka's replicas then also follow its internal topics.
@@ -33,6 +44,10 @@ var Rows = []Row{
 	{"sync", "one synchronous producer, 1 KiB", time.Second, 2, needsProducers, synchronous},
 	{"steady-500", "500 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(500)},
 	{"steady-2000", "2,000 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(2000)},
+	{"keyed-steady", "10 MB/s with random keys to 100 ranges", 5 * time.Second, 6, needsCluster, keyedSteady(false)},
+	{"keyed-steady-read", "keyed-steady with a consumer", 5 * time.Second, 6, needsCluster, keyedSteady(true)},
+	{"keyed-max", "keyed-steady as fast as possible", 2 * time.Second, 6, needsCluster, keyedMax(false)},
+	{"keyed-max-read", "keyed-max with a consumer", 2 * time.Second, 6, needsCluster, keyedMax(true)},
 	{"produce-100", "a pipelined producer, 100 B", 2 * time.Second, 4, needsProducers, pipelined(100, 0)},
 	{"produce-1k", "a pipelined producer, 1 KiB", 2 * time.Second, 4, needsProducers, pipelined(kib, 0)},
 	{"produce-16k", "a pipelined producer, 16 KiB", 2 * time.Second, 4, needsProducers, pipelined(16*kib, 0)},

@@ -44,7 +44,7 @@ func (p Plan) runRow(t testing.TB, r Row, allowed time.Duration, systems []*Syst
 	var entrants []*entrant
 	fmt.Fprint(os.Stderr, "  warming up")
 	for _, s := range systems {
-		if r.needs == needsTransactions && len(s.transactional) == 0 || r.needs == needsVtop && s.cluster == nil {
+		if !s.meets(r.needs) {
 			continue
 		}
 		e := &entrant{TB: t, machine: m, system: s, length: r.length}

@@ -58,6 +58,8 @@ func (s *stream) run(meanwhile func()) (acknowledged, delivered []time.Duration)
 type reader struct {
 	began  time.Time
 	unread sync.WaitGroup
+	// close ends the consumer before the row ends.
+	close func()
 
 	mu   sync.Mutex
 	ages []time.Duration
@@ -75,14 +77,16 @@ func (e *entrant) newReader(topic Topic) *reader {
 			r.unread.Done()
 		})
 	})
-	e.atEnd(func() { cancel(); reading.Wait() })
+	r.close = func() { cancel(); reading.Wait() }
+	e.atEnd(r.close)
 	return r
 }
 
 // stamped returns a value that starts with the time. The caller must write it exactly once.
-func (r *reader) stamped(size int) []byte {
+func (r *reader) stamped(size int) []byte { return r.stamp(harness.Payload(1, size)) }
+
+func (r *reader) stamp(value []byte) []byte {
 	r.unread.Add(1)
-	value := harness.Payload(1, size)
 	binary.BigEndian.PutUint64(value, uint64(time.Since(r.began)))
 	return value
 }

@@ -57,6 +57,8 @@ const (
 	Pipelined Pace = iota
 	// Immediate producers send each record without delay, each to the next range.
 	Immediate
+	// Keyed producers give each record a random key, linger for 5 ms, and send batches of at most 16 KiB.
+	Keyed
 )
 
 // Producer writes to a Topic, and fails the benchmark if a record is refused.

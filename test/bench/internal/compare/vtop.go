@@ -1,20 +1,38 @@
 package compare
 
 import (
+	"fmt"
+	"os"
+	"os/exec"
 	"testing"
+	"time"
 
 	"github.com/vtop-log/vtop/test/harness"
 )
 
 // StartVtop starts three nodes with default settings. bin is the directory of the programs, or empty for this build.
-func StartVtop(t testing.TB, name, bin string) *System {
+func StartVtop(t testing.TB, name, bin string) *System { return startVtop(t, name, bin, nil) }
+
+// startSlowVtop is like StartVtop, but each sync of a node returns later by a delay.
+func startSlowVtop(t testing.TB, name, bin string, delay time.Duration) *System {
+	if _, err := exec.LookPath("strace"); err != nil {
+		t.Fatalf("SYNC_DELAY needs strace: %v", err)
+	}
+	// With -D, the node keeps the process id. With the filter, its other system calls don't stop.
+	return startVtop(t, name, bin, func(*harness.Node) []string {
+		return []string{"strace", "-D", "-f", "--seccomp-bpf", "-qq", "-o", os.DevNull, "-e", "trace=fdatasync,fsync",
+			"-e", fmt.Sprintf("inject=fdatasync,fsync:delay_exit=%dus", delay.Microseconds())}
+	})
+}
+
+func startVtop(t testing.TB, name, bin string, wrap func(*harness.Node) []string) *System {
 	var c *harness.Cluster
 	defer func() {
 		if c == nil {
 			t.Errorf("the system %q did not start", name)
 		}
 	}()
-	c = harness.Start(t, harness.Options{Nodes: nodes, Bin: bin, Balance: true})
+	c = harness.Start(t, harness.Options{Nodes: nodes, Bin: bin, Balance: true, Wrap: wrap})
 	var pids []int
 	var dirs []string
 	for _, n := range c.Nodes {

@@ -18,13 +18,14 @@ const sectorBytes = 512
 
 // DiskWork is what a block device has done.
 type DiskWork struct {
-	ReadBytes, Flushes uint64
-	Busy               time.Duration
+	ReadBytes, WrittenBytes, Writes, Flushes uint64
+	Busy                                     time.Duration
 }
 
 // Since returns the work after an earlier reading.
 func (w DiskWork) Since(earlier DiskWork) DiskWork {
-	return DiskWork{w.ReadBytes - earlier.ReadBytes, w.Flushes - earlier.Flushes, w.Busy - earlier.Busy}
+	return DiskWork{w.ReadBytes - earlier.ReadBytes, w.WrittenBytes - earlier.WrittenBytes, w.Writes - earlier.Writes,
+		w.Flushes - earlier.Flushes, w.Busy - earlier.Busy}
 }
 
 // ReadDiskWork returns the counters of the device with a directory. Some file systems, such as ZFS, name no device.
@@ -37,7 +38,8 @@ func ReadDiskWork(dir string) (work DiskWork, known bool) {
 	disks, _ := proc.ProcDiskstats() // after an error, the device is not found
 	for _, d := range disks {
 		if unix.Mkdev(d.MajorNumber, d.MinorNumber) == stat.Dev {
-			return DiskWork{ReadBytes: d.ReadSectors * sectorBytes, Flushes: d.FlushRequestsCompleted,
+			return DiskWork{ReadBytes: d.ReadSectors * sectorBytes, WrittenBytes: d.WriteSectors * sectorBytes,
+				Writes: d.WriteIOs, Flushes: d.FlushRequestsCompleted,
 				Busy: time.Duration(d.IOsTotalTicks) * time.Millisecond}, true
 		}
 	}
