@@ -21,6 +21,8 @@ type Config struct {
 	DataDir string
 	// JournalDir holds the write journal; see storage.Options. Optional.
 	JournalDir string
+	// JournalInterval is the time between two syncs of a busy write journal; see storage.Options. Optional.
+	JournalInterval time.Duration
 	// OpenFiles and FlushParallel limit the file descriptors of the store; see storage.Options. Optional.
 	OpenFiles, FlushParallel int
 

@@ -101,7 +101,7 @@ func Start(cfg Config) (_ *Node, err error) {
 func (n *Node) openStore() (err error) {
 	n.store, err = storage.Open(n.cfg.FS, filepath.Join(n.cfg.DataDir, "store"), storage.Options{
 		Fence: n.machine.Leases(), Log: n.cfg.Log, Reserve: n.cfg.DiskReserve, OnDamage: n.onDamage,
-		OnSync: n.cfg.OnSync, JournalDir: n.cfg.JournalDir, OpenLazily: true,
+		OnSync: n.cfg.OnSync, JournalDir: n.cfg.JournalDir, JournalInterval: n.cfg.JournalInterval, OpenLazily: true,
 		OpenFiles: n.cfg.OpenFiles, FlushParallel: n.cfg.FlushParallel,
 	})
 	if err != nil {

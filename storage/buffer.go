@@ -2,82 +2,23 @@ package storage
 
 import (
 	"fmt"
-	"math/bits"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 )
 
-// chunk is a piece of the write buffer. It holds complete, consecutive batches of one segment. Appends extend it
-// under the log's mu until the flusher takes it; after that it is immutable. It is reference counted, so it is not
-// reused while a reader has it.
-type chunk struct {
-	seg *segment
-	// pos is the position of data in the segment's file. base is the offset of the first batch.
-	pos  int64
-	base vtop.Offset
-	// end is the offset after the last batch.
-	end  vtop.Offset
-	data []byte
-	// taken is true once the flusher has it.
-	taken bool
-	users atomic.Int32
-	class int
-}
-
-func sizeOf(chunks []*chunk) (bytes int64) {
-	for _, c := range chunks {
-		bytes += int64(len(c.data))
-	}
-	return bytes
-}
-
-// Chunk sizes are powers of two from 4 KiB to 1 MiB. A larger batch gets an unpooled chunk of its exact size.
-const (
-	minChunkShift = 12
-	maxChunkShift = 20
-	unpooled      = -1
-)
-
-// chunkPool reuses chunks. The limits of the write buffers bound its size.
-type chunkPool struct {
-	classes [maxChunkShift - minChunkShift + 1]sync.Pool
-}
-
-// get returns an empty chunk with room for at least n bytes and a reference count of one.
-func (p *chunkPool) get(n int) *chunk {
-	class := max(bits.Len(uint(n-1)), minChunkShift) - minChunkShift
-	var c *chunk
-	if class >= len(p.classes) {
-		c = &chunk{data: make([]byte, 0, n), class: unpooled}
-	} else if c, _ = p.classes[class].Get().(*chunk); c == nil {
-		c = &chunk{data: make([]byte, 0, 1<<(class+minChunkShift)), class: class}
-	}
-	c.users.Store(1)
-	return c
-}
-
-// release drops one reference. Dropping the last one returns the chunk to the pool.
-func (p *chunkPool) release(c *chunk) {
-	if c.users.Add(-1) > 0 || c.class == unpooled {
-		return
-	}
-	class := c.class
-	*c = chunk{data: c.data[:0], class: class}
-	p.classes[class].Put(c)
-}
-
-// writeBuffer holds the batches that a log has accepted but not synced yet, in order. The log's mu guards it.
+// writeBuffer holds the batches that are not synced in their segment files yet, in order. The first of them may be
+// journaled: durable, but only in the write journal, whose size limits them (I13). The others are pending. The log's mu
+// guards the buffer.
 type writeBuffer struct {
 	pool *chunkPool
-	// all counts the buffered bytes of all logs in the store.
+	// all counts the pending bytes of all logs in the store.
 	all *atomic.Int64
 
 	chunks []*chunk
-	// bytes counts the data in the chunks, plus bytes that are reserved but not copied yet.
+	// bytes counts the pending data, plus bytes that are reserved but not copied yet.
 	bytes int64
 }
 
@@ -114,6 +55,7 @@ func (w *writeBuffer) put(b batch.Batch, tail *segment) {
 	c := w.room(len(b), tail)
 	c.data = append(c.data, b...)
 	c.end = b.LastOffset() + 1
+	c.batches = append(c.batches, batchEnd{c.end, len(c.data)})
 }
 
 // room returns a chunk of the tail with room for n bytes. Each new chunk is larger than the previous one, so a busy
@@ -122,10 +64,10 @@ func (w *writeBuffer) room(n int, tail *segment) *chunk {
 	size := n
 	if len(w.chunks) > 0 {
 		c := w.chunks[len(w.chunks)-1]
-		if !c.taken && c.seg == tail && cap(c.data)-len(c.data) >= n {
+		if !c.closed && c.seg == tail && cap(c.data)-len(c.data) >= n {
 			return c
 		}
-		size = max(n, min(4*cap(c.data), 1<<maxChunkShift))
+		size = max(n, min(2*cap(c.data), maxSmallRound), int(min(w.bytes, 1<<maxChunkShift)))
 	}
 	c := w.pool.get(size)
 	c.seg, c.pos, c.base, c.end = tail, tail.size, tail.end, tail.end
@@ -135,22 +77,75 @@ func (w *writeBuffer) room(n int, tail *segment) *chunk {
 
 // find returns the chunk that contains an offset and adds a reference to it. It returns nil if no chunk does.
 func (w *writeBuffer) find(o vtop.Offset) *chunk {
-	for _, c := range w.chunks {
-		if c.base <= o && o < c.end {
-			c.users.Add(1)
-			return c
-		}
+	if rest := w.from(o); len(rest) > 0 && rest[0].base <= o {
+		rest[0].users.Add(1)
+		return rest[0]
 	}
 	return nil
 }
 
-// drop removes the first n chunks, once they are durable or abandoned.
-func (w *writeBuffer) drop(n int) {
-	var bytes int64
-	for _, c := range w.chunks[:n] {
-		bytes += int64(len(c.data))
-		w.pool.release(c)
+// from returns the chunks that end above an offset. It searches from the end, where most readers are.
+func (w *writeBuffer) from(o vtop.Offset) []*chunk {
+	i := len(w.chunks)
+	for i > 0 && w.chunks[i-1].end > o {
+		if i--; w.chunks[i].base <= o {
+			break
+		}
 	}
-	w.chunks = slices.Delete(w.chunks, 0, n)
-	w.giveBack(bytes)
+	return w.chunks[i:]
+}
+
+// fileEnd returns the position up to which readers use a segment's file, and the offset with which the buffer
+// continues there, or 0.
+func (w *writeBuffer) fileEnd(s *segment) (pos int64, rest vtop.Offset) {
+	if len(w.chunks) > 0 && w.chunks[0].seg == s {
+		return w.chunks[0].pos, w.chunks[0].base
+	}
+	return s.durable, 0
+}
+
+// journaled appends the bytes that are durable only in the write journal. They all belong to one segment.
+func (w *writeBuffer) journaled(out []extent) []extent {
+	for _, c := range w.chunks {
+		if e := c.between(c.seg.synced, c.seg.durable); len(e.data) > 0 {
+			out = append(out, e)
+		}
+	}
+	return out
+}
+
+// takeAll appends all bytes that are not synced in their files. It closes the chunks, so that the sync frees them.
+func (w *writeBuffer) takeAll(out []extent) []extent {
+	for _, c := range w.chunks {
+		c.closed = true
+		out = append(out, c.between(c.seg.synced, c.seg.size))
+	}
+	return out
+}
+
+// dropSynced removes the chunks that are completely synced in their files.
+func (w *writeBuffer) dropSynced() {
+	w.dropIf(func(c *chunk) bool { return c.pos+int64(len(c.data)) <= c.seg.synced })
+}
+
+// dropPending abandons the batches that are not durable.
+func (w *writeBuffer) dropPending(durable vtop.Offset) {
+	w.dropIf(func(c *chunk) bool { return c.base >= durable })
+	for _, c := range w.from(durable) {
+		c.cut(durable)
+	}
+	w.giveBack(w.bytes)
+}
+
+// dropAll empties the buffer.
+func (w *writeBuffer) dropAll() { w.dropPending(0) }
+
+func (w *writeBuffer) dropIf(drop func(*chunk) bool) {
+	w.chunks = slices.DeleteFunc(w.chunks, func(c *chunk) bool {
+		dropped := drop(c)
+		if dropped {
+			w.pool.release(c)
+		}
+		return dropped
+	})
 }

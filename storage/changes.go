@@ -3,6 +3,7 @@ package storage
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/vtop-log/vtop"
 )
@@ -13,6 +14,8 @@ type changes struct {
 	mu sync.Mutex
 	// visits is the number of ticks that will still visit a range.
 	visits map[vtop.Range]int
+	// ticks counts the calls of next.
+	ticks atomic.Uint64
 }
 
 // note must be called when a log's durable end or its first unsealed segment changes. The log is then visited until it
@@ -26,10 +29,19 @@ func (c *changes) note(r vtop.Range) {
 	c.visits[r] = checkpointTicks
 }
 
+// noteOnce is like note, but cheap if the range was noted since the last tick. The caller keeps last for each log.
+func (c *changes) noteOnce(r vtop.Range, last *uint64) {
+	if coming := c.ticks.Load() + 1; *last != coming {
+		*last = coming
+		c.note(r)
+	}
+}
+
 // next returns the ranges of one tick.
 func (c *changes) next() []vtop.Range {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.ticks.Add(1)
 	ranges := make([]vtop.Range, 0, len(c.visits))
 	for r := range c.visits {
 		ranges = append(ranges, r)

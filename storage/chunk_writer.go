@@ -14,7 +14,7 @@ type chunkWriter struct {
 	path   string
 	onSync func(time.Duration)
 	// chunks are not completely written yet. done is the number of written bytes of the first.
-	chunks []*chunk
+	chunks []extent
 	done   int64
 }
 

@@ -24,10 +24,6 @@ func (p *readPlan) damaged(at vtop.Offset, reason string) error {
 		l.mu.Unlock()
 		return fmt.Errorf("range %s: %w: the segment was truncated or deleted during the read", l.rng, vtop.ErrNotReady)
 	}
-	if l.state == StateFailed && p.seg.state != SegmentSealed && p.seg.synced < p.seg.durable {
-		defer l.mu.Unlock()
-		return l.usableLocked() // Reopen restores from the write journal what a failed sync has dropped
-	}
 	reason = fmt.Sprintf("at offset %d: %s", at, reason)
 	hole := p.seg.state == SegmentSealed
 	known := p.seg.hole != "" || l.state == StateLost
@@ -46,6 +42,7 @@ func (p *readPlan) damaged(at vtop.Offset, reason string) error {
 
 func (l *Log) loseLocked(reason string) {
 	l.lose(reason)
+	l.flusher.wakeLocked()
 	l.broadcastLocked()
 }
 

@@ -37,39 +37,60 @@ func (l *Log) Flush(ctx context.Context) error {
 	}
 }
 
-// flusher writes a log's buffer to its files, one flushJob at a time. The log's mu guards all fields but log and
-// lastLarge.
+// flusher makes a log's pending batches durable in one of two ways. It passes small writes to the store's committer.
+// For all others, it writes and syncs the log's files on a goroutine of its own, one flushJob at a time. That goroutine
+// also moves journaled bytes to their file, while the committer continues. The log's mu guards all fields but log.
 type flusher struct {
 	log     *Log
 	running bool
+	// owner is the one that may make the pending batches durable now.
+	owner owner
 	// closing are the closed segments whose files are not finished yet.
 	closing []*segment
 	// undone are the empty tails that unrollLocked dropped and whose files are not removed yet.
 	undone []*segment
-	// unsynced is nil if the log does not depend on the write journal. tag marks its blocks there.
-	unsynced *unsynced
-	tag      uint64
-	// blocksEnd is above the offsets of all records that may be in the write journal with this tag.
+
+	// tag marks the log's blocks in the write journal. blocksEnd is above the offsets of all records that may be there
+	// with this tag.
+	tag       uint64
 	blocksEnd vtop.Offset
-	// lastLarge is when the last large round ended. Only the running flusher uses it, without mu.
+	rounds    journalRounds
+	// refused is true if the pending batches did not get into the write journal, or got no disk space in advance.
+	refused bool
+	// bulk is true if a recent job was large. The next batches then pass awaitTurn before the committer may take them.
+	// lastLarge is when that job ended.
+	bulk      bool
 	lastLarge time.Time
 }
 
-// wakeLocked starts the flusher if it is not running. The flusher exits when it has no work, so an idle range
-// has no goroutine.
+type owner uint8
+
+const (
+	nobody owner = iota
+	theCommitter
+	theFlusher
+)
+
+// bulkFor is how long a log counts as a bulk writer after a large job.
+const bulkFor = time.Second
+
+// wakeLocked starts whatever work is due. The flusher exits when it has none, so an idle range has no goroutine.
 func (f *flusher) wakeLocked() {
-	if f.running || !f.hasWorkLocked() {
-		return
+	if f.owner == nobody && f.mayCommitLocked() {
+		f.owner = theCommitter
+		f.log.store.committer.add(f.log)
 	}
-	f.running = true
-	f.log.store.flushers.Add(1)
-	go f.run()
+	if !f.running && f.nextLocked() != noJob {
+		f.running = true
+		f.log.store.flushers.Add(1)
+		go f.run()
+	}
 }
 
-// drainLocked waits until the flusher has finished its work and exited. The caller must have stopped appends.
+// drainLocked waits until no work is left. The caller must have stopped appends.
 func (f *flusher) drainLocked(ctx context.Context) error {
 	f.wakeLocked()
-	for f.running {
+	for f.running || f.owner != nobody {
 		if err := f.log.waitLocked(ctx); err != nil {
 			return err
 		}
@@ -77,19 +98,61 @@ func (f *flusher) drainLocked(ctx context.Context) error {
 	return nil
 }
 
-func (f *flusher) hasWorkLocked() bool {
-	return f.log.failure == nil && (len(f.log.buffer.chunks) > 0 || len(f.closing) > 0 || f.syncDueLocked())
+// mayCommitLocked reports whether the log has batches for the committer. Their file must have room for them, because
+// they are acknowledged before they are written there (E9).
+func (f *flusher) mayCommitLocked() bool {
+	l := f.log
+	return l.failure == nil && l.buffer.bytes > 0 && f.isSmallLocked() && l.segs.tail().size <= l.segs.tail().allocated
 }
 
-// run writes and syncs until no work is left. It holds no lock during I/O.
+// isSmallLocked reports whether the pending batches belong in the write journal. The first and the last write of a
+// segment never do, so replay never has to create a file, and a closed segment does not depend on the journal.
+func (f *flusher) isSmallLocked() bool {
+	return !f.isLargeLocked() && !f.bulk && !f.refused && f.log.segs.tail().synced > 0 &&
+		len(f.closing)+len(f.undone) == 0 && !f.needsFilesLocked()
+}
+
+func (f *flusher) isLargeLocked() bool { return f.log.buffer.bytes > f.log.store.opt.SmallRoundBytes }
+
+// needsFilesLocked reports whether the files must be complete: for an exclusive operation, for closing, or for an
+// operator who salvages the replica.
+func (f *flusher) needsFilesLocked() bool {
+	return f.log.gate != nil || f.log.shut || f.log.state > StateHoles
+}
+
+// nextLocked returns the job that is due.
+func (f *flusher) nextLocked() jobKind {
+	l := f.log
+	pending := l.buffer.bytes > 0
+	switch {
+	case l.failure != nil:
+	case len(f.closing) > 0 || pending && !f.isSmallLocked():
+		if f.owner == nobody {
+			return syncAll
+		}
+	case f.syncDueLocked():
+		return syncJournaled
+	case pending && l.segs.tail().size > l.segs.tail().allocated:
+		return allocateOnly
+	}
+	return noJob
+}
+
+// run works until no job is left. It holds no lock during I/O.
 func (f *flusher) run() {
 	l := f.log
 	defer l.store.flushers.Done()
 	growStack(0)
-	job := flushJob{dir: &l.replicaDir, files: l.store.files, writes: l.store.writes, onSync: l.store.opt.OnSync,
-		lane: l.store.lane, log: l.log}
-	for f.takeJob(&job) {
-		f.finishJob(&job, f.runJob(&job))
+	job := flushJob{dir: &l.replicaDir, files: l.store.files, onSync: l.store.opt.OnSync, lane: l.store.lane, log: l.log}
+	for {
+		place := f.awaitTurn()
+		if !f.takeJob(&job) {
+			place.Leave()
+			return
+		}
+		err := f.runJob(&job)
+		place.Leave()
+		f.finishJob(&job, err)
 	}
 }
 
@@ -105,93 +168,139 @@ func growStack(i int) byte {
 // newLane returns the lane for a store's large rounds.
 func newLane(opt Options) *lane.Lane { return lane.New(2 * opt.SmallRoundBytes) }
 
-// runJob runs a round within the store's limits.
-func (f *flusher) runJob(job *flushJob) error {
-	s := f.log.store
-	switch {
-	case job.large:
-		s.largeSlots <- struct{}{}
-		defer func() { <-s.largeSlots; f.lastLarge = time.Now() }()
-	case !job.small:
-	case s.opt.JournalDir != "": // on its own disk, the journal does not wait for large rounds
-	case time.Since(f.lastLarge) < time.Second: // a bulk producer's odd small batch must not slow down that producer
-	default:
-		s.lane.NoteSmall()
-		defer s.lane.NoteSmall() // the round may have waited for long
+// awaitTurn lets a bulk writer wait for a busy disk. The batches that arrive meanwhile become part of the same job,
+// instead of going through the write journal, which would double their bytes. A few small records never wait.
+func (f *flusher) awaitTurn() lane.Place {
+	l := f.log
+	l.mu.Lock()
+	growing := f.bulk && time.Since(f.lastLarge) < bulkFor && l.buffer.bytes >= l.store.opt.SmallRoundBytes/8
+	waits := f.nextLocked() == syncAll && (f.isLargeLocked() || growing)
+	l.mu.Unlock()
+	if !waits {
+		return lane.Place{}
 	}
-	s.ioSlots <- struct{}{}
-	defer func() { <-s.ioSlots }()
-	defer s.wrote(job.bytes)
-	return job.run()
+	return l.store.queue.Enter(func() int64 {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return l.buffer.bytes
+	})
 }
 
-// takeJob moves all pending work into job. It returns false when the flusher should exit.
+// takeJob fills job with the work that is due. It returns false when the flusher should exit.
 func (f *flusher) takeJob(job *flushJob) bool {
 	l := f.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !f.hasWorkLocked() {
+	if l.buffer.bytes > 0 {
+		f.bulk = f.isLargeLocked()
+		f.wakeLocked()
+	}
+	job.work = work{kind: f.nextLocked(), extents: job.extents[:0], rounds: f.rounds.ended}
+	switch job.kind {
+	case noJob:
 		f.running = false
 		l.broadcastLocked()
 		return false
+	case syncAll:
+		f.owner, f.refused = theFlusher, false
+		job.extents, job.end, job.pending = l.buffer.takeAll(job.extents), l.end, l.buffer.bytes
+		job.closing, job.undone, job.large = slices.Clone(f.closing), slices.Clone(f.undone), f.isLargeLocked()
+	case syncJournaled:
+		job.extents = l.buffer.journaled(job.extents)
+		fallthrough
+	case allocateOnly:
+		if !f.needsFilesLocked() {
+			job.allocation = planAllocation(l.segs.tail())
+		}
 	}
-	job.chunks = append(job.chunks[:0], l.buffer.chunks...)
-	job.closing = append(job.closing[:0], f.closing...)
-	job.undone = append(job.undone[:0], f.undone...)
-	job.start, job.end, job.bytes = l.durable, l.durable, 0
-	for _, c := range job.chunks {
-		c.taken = true
-		job.end = c.end
-		job.bytes += int64(len(c.data))
-	}
-	job.large = job.bytes > l.store.opt.SmallRoundBytes
-	if job.small = f.isSmallLocked(job); job.small && f.unsynced == nil {
-		f.unsynced = &unsynced{seg: l.segs.tail()} // before the commit, so that recycling cannot overlook this log
-	}
-	job.tag, job.unsynced = f.tag, f.unsynced
-	job.submitted, job.journaled = false, false
 	return true
 }
 
-// finishJob publishes the result of a round, or fails the log, and wakes all waiters.
+// runJob runs a job within the store's limits.
+func (f *flusher) runJob(job *flushJob) error {
+	s := f.log.store
+	if job.large {
+		s.largeSlots <- struct{}{}
+		defer func() { <-s.largeSlots }()
+	}
+	s.ioSlots <- struct{}{}
+	defer func() { <-s.ioSlots }()
+	f.allocate(job.allocation)
+	defer s.wrote(job.pending)
+	return job.run()
+}
+
+// finishJob publishes the result of a job, or fails the log, and wakes all waiters.
 func (f *flusher) finishJob(job *flushJob, err error) {
 	l := f.log
 	l.mu.Lock()
-	if job.submitted {
-		f.blocksEnd = job.end
-	}
 	if err != nil {
+		// The committer may be reading the pending batches. With refused, it gets no more.
+		for f.refused = true; f.owner == theCommitter; {
+			_ = l.waitLocked(context.Background())
+		}
+		f.refused = false
 		l.failLocked(err)
 		err = l.usableLocked()
 	} else {
-		for _, c := range job.chunks {
-			c.seg.durable = c.pos + int64(len(c.data))
-			if !job.journaled {
-				c.seg.synced = c.seg.durable
-			}
-		}
-		if u := f.unsynced; u != nil && !job.journaled {
-			u.seg.synced, f.unsynced = u.seg.durable, nil
-		}
-		for _, seg := range job.closing {
-			seg.finished, seg.snapshot = true, nil
-		}
-		f.closing = slices.Delete(f.closing, 0, len(job.closing))
-		f.undone = slices.Delete(f.undone, 0, len(job.undone))
-		l.buffer.drop(len(job.chunks))
-		l.durable = job.end
-		l.store.changes.note(l.rng)
+		f.publishLocked(job)
 	}
 	end, notify := l.durable, l.onDurable
 	l.broadcastLocked()
 	l.mu.Unlock()
-	clear(job.chunks)
+	clear(job.extents)
 	if err != nil {
 		l.logFailure(end, err)
 	}
-	if notify != nil && (err != nil || len(job.chunks) > 0) {
+	if notify != nil && (err != nil || job.pending > 0) {
 		notify(end, err)
 	}
+	if job.kind == syncAll {
+		f.release()
+	}
+}
+
+func (f *flusher) publishLocked(job *flushJob) {
+	if job.kind == allocateOnly {
+		return
+	}
+	for _, e := range job.extents {
+		e.seg.synced, e.seg.durable = e.end(), max(e.seg.durable, e.end())
+	}
+	f.rounds.synced = job.rounds
+	f.log.buffer.dropSynced()
+	for _, seg := range job.closing {
+		seg.finished, seg.snapshot, seg.allocated = true, nil, 0
+	}
+	f.closing = slices.Delete(f.closing, 0, len(job.closing))
+	f.undone = slices.Delete(f.undone, 0, len(job.undone))
+	if job.large {
+		f.lastLarge = time.Now()
+	}
+	if job.kind == syncAll {
+		f.advanceLocked(job.end, job.pending)
+	}
+}
+
+// advanceLocked raises the durable end by some pending bytes.
+func (f *flusher) advanceLocked(end vtop.Offset, bytes int64) {
+	l := f.log
+	l.durable = end
+	l.buffer.giveBack(bytes)
+	l.store.changes.noteOnce(l.rng, &l.noted)
+}
+
+// release ends the turn of the owner.
+func (f *flusher) release() {
+	f.log.mu.Lock()
+	defer f.log.mu.Unlock()
+	f.releaseLocked()
+}
+
+func (f *flusher) releaseLocked() {
+	f.owner = nobody
+	f.wakeLocked()
+	f.log.broadcastLocked()
 }
 
 // logFailure must be called without mu. Logging may block, and appends wait for mu while they hold the lease lock
@@ -200,11 +309,11 @@ func (l *Log) logFailure(durable vtop.Offset, err error) {
 	l.log.Error("the log has failed with a disk error; its epoch ends on this node", "durable", durable, "error", err)
 }
 
-// failLocked ends the log's epoch after a disk error. It stops all writes, discards the unsynced batches and wakes
+// failLocked ends the log's epoch after a disk error. It stops all writes, discards the pending batches and wakes
 // all waiters. Use Reopen to recover.
 func (l *Log) failLocked(err error) {
 	l.failed(err)
 	l.bannedEpoch = max(l.bannedEpoch, l.ledEpoch)
-	l.buffer.drop(len(l.buffer.chunks))
+	l.buffer.dropPending(l.durable)
 	l.broadcastLocked()
 }

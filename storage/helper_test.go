@@ -201,11 +201,18 @@ func (l *Log) checkLocked() error {
 	}
 	var buffered int64
 	next := l.durable
-	for _, c := range l.buffer.chunks {
-		if c.base != next {
+	for i, c := range l.buffer.chunks {
+		if c.base != next && (i > 0 || c.base > next || c.pos > c.seg.synced) {
 			return fmt.Errorf("chunk at %d, want %d", c.base, next)
 		}
-		next, buffered = c.end, buffered+int64(len(c.data))
+		next, buffered = c.end, buffered+int64(len(c.between(c.seg.durable, c.seg.size).data))
+	}
+	var journaled int64
+	for _, s := range l.segs.unsealed() {
+		journaled += s.durable - s.synced
+	}
+	if held := sizeOf(l.buffer.journaled(nil)); held != journaled {
+		return fmt.Errorf("%d journaled bytes are in memory, want %d", held, journaled)
 	}
 	if buffered != l.buffer.bytes || l.state != StateFailed && next != l.end {
 		return fmt.Errorf("%d bytes buffered up to %d, want %d up to %d", buffered, next, l.buffer.bytes, l.end)

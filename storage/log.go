@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/manifest"
@@ -19,7 +20,8 @@ import (
 // Log is one replica of one range. It is safe for concurrent use.
 //
 // Invariants: base ≤ start ≤ end and durable ≤ end, where base is the base of the first segment (tests check this
-// with checkLocked). Every record in [durable, end) is in buffer, and every record below durable is in a file.
+// with checkLocked). Every record in [durable, end) is in buffer, and every record below durable is in a file or
+// in buffer.
 type Log struct {
 	// Set once.
 	store *Store
@@ -72,12 +74,16 @@ type Log struct {
 	pendingReset *resetPlan
 	checkpoints  checkpointer
 
-	// buffer holds the batches that are not durable yet.
+	// buffer holds the batches that are not synced in their files yet.
 	buffer  writeBuffer
 	flusher flusher
 	// changed is closed when the flusher next makes progress, fails or exits. It is nil if there are no waiters.
 	changed   chan struct{}
 	onDurable func(end vtop.Offset, err error)
+	// inline is true if the committer may call onDurable on its own goroutine.
+	inline bool
+	// noted belongs to changes.noteOnce.
+	noted uint64
 	// marked is the durable mark last written to the journal, and markedEpochs is its checksum.
 	marked       vtop.Offset
 	markedEpochs journal.Epochs
@@ -174,12 +180,20 @@ func (l *Log) usableLocked() error {
 }
 
 // OnDurable sets the log's only callback. It receives the durable end when that advances, and also vtop.ErrStorage
-// when the log fails. It is not called for a truncation or reset. The flusher calls it without holding locks and
+// when the log fails. It is not called for a truncation or reset. It is called without holding locks and
 // never concurrently for one log. A slow callback delays only this log's next sync.
 func (l *Log) OnDurable(fn func(end vtop.Offset, err error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.onDurable = fn
+	l.onDurable, l.inline = fn, false
+}
+
+// OnDurableInline is like OnDurable, but starts no goroutine for a small write. So fn must not block, because all logs
+// would wait. Its calls may overlap, and arrive out of order.
+func (l *Log) OnDurableInline(_ inside.Key, fn func(end vtop.Offset, err error)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.onDurable, l.inline = fn, true
 }
 
 // SetSegmentBytes sets the size at which this log's tail is closed by a leader: the topic's segment.bytes. It is

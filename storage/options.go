@@ -56,6 +56,9 @@ type Options struct {
 	JournalDir string
 	// JournalBytes is the size of each of the write journal's two files. Default 16 MiB.
 	JournalBytes int64
+	// JournalInterval is the time between two syncs of the write journal while many logs are busy, and their producers
+	// don't slow down for it. Default: the journal never waits.
+	JournalInterval time.Duration
 	// SmallRoundBytes is the largest round of writes that uses the write journal. Larger rounds give way to such rounds.
 	// Default and maximum 64 KiB.
 	SmallRoundBytes int64

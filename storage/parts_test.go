@@ -33,7 +33,7 @@ func TestWriteBuffer_BoundsAndReaders(t *testing.T) {
 	if held == nil || held.base != 10 || w.find(12) != nil || w.find(9) != nil {
 		t.Fatalf("chunk of offset 11 is %+v", held)
 	}
-	w.drop(1)
+	w.dropAll()
 	if w.bytes != 0 || all.Load() != 0 || len(w.chunks) != 0 || held.seg != tail {
 		t.Fatalf("%d bytes are left, %d in the store, chunk %+v", w.bytes, all.Load(), held)
 	}

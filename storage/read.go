@@ -59,12 +59,15 @@ type readPlan struct {
 	log    *Log
 	seg    *segment
 	sealed bool
-	// chunk is set if the batches are in memory; the reader holds a reference to it. data is a snapshot of its
-	// contents.
-	chunk *chunk
-	data  []byte
+	// chunk is set if the batches are in memory; the reader holds a reference to it. data and batches are a snapshot
+	// of its contents.
+	chunk   *chunk
+	data    []byte
+	batches batchEnds
+	// rest is the offset at which the write buffer continues the chunk or the file, or 0.
+	rest vtop.Offset
 	// pos is the file position to start from, or -1 if the index must be consulted first. at is the offset of the
-	// batch at pos, and exact is true if that is the requested batch. fileEnd is the end of the file's durable bytes.
+	// batch at pos, and exact is true if that is the requested batch. fileEnd is the end of the bytes to read there.
 	pos, fileEnd int64
 	at           vtop.Offset
 	exact        bool
@@ -73,40 +76,68 @@ type readPlan struct {
 }
 
 func (l *Log) read(spec readSpec, buf []byte) (batches []byte, next, segBase vtop.Offset, err error) {
-	batches, next, segBase, loan, err := l.lend(spec, buf)
+	var plan readPlan
+	batches, next, segBase, loan, err := plan.run(l, spec, buf)
 	if loan.Lent() && len(batches) > 0 {
 		batches = append(buf[:0], batches...)
 	}
 	loan.Return()
+	for len(batches) > 0 && next == plan.rest && next < plan.limit && plan.advance(spec.maxBytes-len(batches)) {
+		var more []byte
+		more, next = plan.inChunk()
+		batches = append(batches, more...)
+		l.store.chunks.release(plan.chunk)
+	}
 	return batches, next, segBase, err
 }
 
-// lend returns batches of the write buffer in place, and reads others into buf.
+// advance moves the plan to the chunk at p.rest. It returns false if the write buffer no longer has that.
+func (p *readPlan) advance(maxBytes int) bool {
+	p.log.mu.Lock()
+	defer p.log.mu.Unlock()
+	p.from, p.maxBytes, p.atMost = p.rest, maxBytes, true
+	return p.generation == p.log.generation && p.from < p.seg.end && p.findChunkLocked()
+}
+
+func (p *readPlan) findChunkLocked() bool {
+	if p.chunk = p.log.buffer.find(p.from); p.chunk != nil {
+		p.data, p.batches, p.rest = p.chunk.data, p.chunk.batches, p.chunk.end
+	}
+	return p.chunk != nil
+}
+
+// lend returns batches of one chunk in place, and reads others into buf.
 func (l *Log) lend(spec readSpec, buf []byte) (batches []byte, next, segBase vtop.Offset, loan Loan, err error) {
-	plan, err := l.planRead(spec)
-	if plan.seg == nil {
+	return new(readPlan).run(l, spec, buf)
+}
+
+// run implements lend, and leaves its plan in p.
+func (p *readPlan) run(l *Log, spec readSpec, buf []byte) (batches []byte, next, segBase vtop.Offset, loan Loan,
+	err error) {
+	*p, err = l.planRead(spec)
+	if p.seg == nil {
 		return nil, spec.from, 0, loan, err
 	}
 	if err != nil {
-		return nil, spec.from, plan.seg.base, loan, err
+		return nil, spec.from, p.seg.base, loan, err
 	}
-	if plan.chunk != nil {
-		batches, next = plan.inChunk()
-		return batches, next, plan.seg.base, Loan{&l.store.chunks, plan.chunk}, nil
+	if p.chunk != nil {
+		batches, next = p.inChunk()
+		return batches, next, p.seg.base, Loan{&l.store.chunks, p.chunk}, nil
 	}
-	batches, next, pos, err := plan.readFile(buf)
-	if err != nil && plan.replaced() {
-		return l.lend(spec, buf)
+	batches, next, pos, err := p.readFile(buf)
+	if err != nil && p.replaced() {
+		return p.run(l, spec, buf)
 	}
 	if err != nil {
-		return nil, spec.from, plan.seg.base, loan, err
+		return nil, spec.from, p.seg.base, loan, err
 	}
 	if len(batches) > 0 {
 		l.mu.Lock()
-		l.hints.put(readHint{plan.seg, next, pos})
+		l.hints.put(readHint{p.seg, next, pos})
 		l.mu.Unlock()
 	}
-	return batches, next, plan.seg.base, loan, nil
+	return batches, next, p.seg.base, loan, nil
 }
 
 // planLocked plans a read of an entire segment from its file.
@@ -162,16 +193,15 @@ func (l *Log) planRead(spec readSpec) (plan readPlan, err error) {
 	if plan.seg.hole != "" {
 		return plan, fmt.Errorf("range %s segment %d: %w: %s", l.rng, plan.seg.base, vtop.ErrDamaged, plan.seg.hole)
 	}
-	if spec.from >= l.durable {
-		if plan.chunk = l.buffer.find(spec.from); plan.chunk == nil {
-			return plan, fmt.Errorf("range %s: %w: offset %d is neither written nor buffered", l.rng, vtop.ErrNotReady,
-				spec.from)
-		}
-		plan.data = plan.chunk.data
+	if plan.findChunkLocked() {
 		return plan, nil
 	}
+	if spec.from >= l.durable {
+		return plan, fmt.Errorf("range %s: %w: offset %d is neither written nor buffered", l.rng, vtop.ErrNotReady,
+			spec.from)
+	}
 	plan.sealed = plan.seg.state == SegmentSealed
-	plan.fileEnd = plan.seg.durable
+	plan.fileEnd, plan.rest = l.buffer.fileEnd(plan.seg)
 	if pos, ok := l.hints.find(plan.seg, spec.from); ok {
 		plan.pos, plan.at, plan.exact = pos, spec.from, true
 	} else if !plan.sealed {
@@ -184,22 +214,15 @@ func (l *Log) planRead(spec readSpec) (plan readPlan, err error) {
 
 // inChunk selects batches in the write buffer. They were already verified on append.
 func (p *readPlan) inChunk() (batches []byte, next vtop.Offset) {
-	begin, end := -1, 0
-	next = p.from
-	for pos := 0; pos < len(p.data); {
-		b := batch.Batch(p.data[pos:])
-		size, last := b.Size(), b.LastOffset()
-		if last >= p.limit || begin >= 0 && pos+size-begin > p.maxBytes || p.excludes(b) {
+	skipped, begin := p.batches.below(p.from)
+	end, next := begin, p.from
+	for _, b := range p.batches[skipped:] {
+		if b.offset > p.limit || b.length-begin > p.maxBytes && (end > begin || p.atMost) {
 			break
 		}
-		if begin < 0 && last >= p.from {
-			begin = pos
-		}
-		if pos += size; begin >= 0 {
-			end, next = pos, last+1
-		}
+		end, next = b.length, b.offset
 	}
-	if begin < 0 {
+	if end == begin {
 		return nil, p.from
 	}
 	return p.data[begin:end:end], next

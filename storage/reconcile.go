@@ -138,6 +138,7 @@ func (p *cutPlan) decideLocked() error {
 
 func (l *Log) quarantineLocked(reason string) error {
 	l.state, l.reason = StateQuarantined, reason
+	l.flusher.wakeLocked()
 	l.broadcastLocked()
 	return &QuarantineError{Range: l.rng, Reason: reason}
 }

@@ -138,8 +138,9 @@ func (l *Log) applyRecoveryLocked(r *recovery) {
 	l.end, l.durable, l.suspect = r.end, r.end, r.suspect
 	l.sealedEnd = max(l.sealedEnd, r.sealedEnd)
 	l.start = max(min(l.start, l.end), l.segs.base())
-	l.buffer.drop(len(l.buffer.chunks))
+	l.buffer.dropAll()
 	l.flusher.undone, l.flusher.closing, l.flusher.tag = nil, nil, r.meta.tag
+	l.flusher.rounds.synced = l.flusher.rounds.begun
 	l.checkpoints.pending, l.checkpoints.size = nil, 0
 	l.tailSince, l.hints, l.computed = time.Time{}, readHints{}, nil
 	l.bytes = l.segs.bytes()

@@ -90,15 +90,15 @@ func (l *Log) cutTo(at vtop.Offset, rewrite bool) error {
 	if i > 0 && l.segs[i].base == at && !l.segs[i-1].finished {
 		i--
 	}
-	keep, unsynced := l.segs[i], l.flusher.unsynced
+	keep, journaled := l.segs[i], l.buffer.journaled(nil)
 	dropped := slices.Clone(l.segs[i:])
 	l.mu.Unlock()
 	l.store.files.drop(dropped...)
 	if err := l.removeAbove(keep.base, at); err != nil {
 		return err
 	}
-	if unsynced != nil {
-		if err := l.flusher.syncFailedTail(unsynced, rewrite); err != nil {
+	if len(journaled) > 0 {
+		if err := l.completeTail(journaled, rewrite); err != nil {
 			return err
 		}
 		rewrite = false

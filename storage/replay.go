@@ -201,7 +201,7 @@ func (d *replicaDir) replay(blocks []writejournal.Block) (replayPlan, error) {
 			return plan, err
 		}
 	}
-	// The previous process may have replaced a file without syncing the directory; see flusher.restore. Recovery syncs
+	// The previous process may have replaced a file without syncing the directory; see completeTail. Recovery syncs
 	// it too, but possibly only after the journal was emptied (I1).
 	return plan, d.fs.SyncDir(d.dir)
 }
@@ -254,12 +254,7 @@ func replayFile(fsys vfs.FS, name string, patches []patch) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range patched.patches {
-		if _, err := f.WriteAt(p.data, p.pos); err != nil {
-			return err
-		}
-	}
-	return f.SyncData()
+	return patched.apply()
 }
 
 func byRange(blocks []writejournal.Block) map[vtop.Range][]writejournal.Block {
@@ -314,6 +309,16 @@ func withPatches(f vfs.File, patches []patch) (patchedFile, error) {
 		size = max(size, patches[n].end())
 	}
 	return patchedFile{f, patches[:n], size}, err
+}
+
+// apply writes the patches to the file, and syncs it.
+func (f patchedFile) apply() error {
+	for _, p := range f.patches {
+		if _, err := f.WriteAt(p.data, p.pos); err != nil {
+			return err
+		}
+	}
+	return f.SyncData()
 }
 
 // Size implements vfs.File.

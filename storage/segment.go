@@ -19,10 +19,12 @@ type segment struct {
 
 	end  vtop.Offset
 	size int64
-	// durable is the number of bytes that survive a power cut. The rest of size is in the write buffer. For an unsealed
-	// segment, synced is the number of bytes that were synced in the file itself.
+	// durable is the number of bytes that survive a power cut. For an unsealed segment, synced is the number of
+	// bytes that were synced in the file itself. The rest of size is in the write buffer.
 	durable, synced int64
-	state           SegmentState
+	// allocated is the size to which the file is known to be able to grow on a full disk.
+	allocated int64
+	state     SegmentState
 	// root is set when the segment is sealed.
 	root [32]byte
 	// hole says why a sealed segment is not served.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/repeat"
+	"github.com/vtop-log/vtop/storage/internal/cadence"
 	"github.com/vtop-log/vtop/storage/internal/lane"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/journal"
@@ -52,12 +53,14 @@ type Store struct {
 	// largeSlots keeps large rounds, which may wait for the lane, from taking all ioSlots.
 	largeSlots chan struct{}
 	lane       *lane.Lane
-	// flushers tracks the running flushers, and background the store's other goroutines.
+	queue      *lane.Queue
+	committer  committer
+	// flushers tracks the running flushers and the committer, and background the store's other goroutines.
 	flushers, background sync.WaitGroup
 	stop                 context.CancelFunc
 	stopped              context.Context
 
-	// buffered counts the bytes in the write buffers of all logs.
+	// buffered counts the pending bytes in the write buffers of all logs.
 	buffered atomic.Int64
 	// free is the last measured free space. reserve is the amount that must stay free.
 	free, reserve atomic.Uint64
@@ -118,10 +121,11 @@ func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
 		dir: dir, opt: opt, log: opt.Log.Named("storage"), unopened: map[vtop.Range]*unopened{},
 		files: &fileCache{fs: fsys, limit: opt.OpenFiles}, ioSlots: make(chan struct{}, opt.FlushParallel),
 		largeSlots: make(chan struct{}, opt.FlushParallel-opt.FlushParallel/4),
-		lane:       newLane(opt),
-		logs:       map[vtop.Range]*Log{}, missing: map[journal.Key]string{}, stagings: map[vtop.Range]*staging.Area{},
+		lane:       newLane(opt), queue: lane.NewQueue(),
+		logs: map[vtop.Range]*Log{}, missing: map[journal.Key]string{}, stagings: map[vtop.Range]*staging.Area{},
 	}
 	s.pieces.New = func() any { return new([manifest.ChunkSize]byte) }
+	s.committer.store, s.committer.pacer = s, cadence.New(opt.JournalInterval)
 	s.leadCalls.New = newLeadCall
 	s.fs = watchedFS{fsys, &s.dirSyncFailed}
 	s.stopped, s.stop = context.WithCancel(context.Background())
@@ -273,7 +277,7 @@ func (l *Log) close() {
 	defer l.opMu.Unlock()
 	l.mu.Lock()
 	segs := l.segs
-	l.buffer.drop(len(l.buffer.chunks))
+	l.buffer.dropAll()
 	l.shut = true
 	l.broadcastLocked()
 	l.mu.Unlock()

@@ -3,15 +3,12 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/vfs"
-	"github.com/vtop-log/vtop/storage/writejournal"
 )
 
 const (
@@ -19,9 +16,9 @@ const (
 	// the faster sync saves.
 	maxSmallRound = 64 << 10
 	// maxUnsynced limits a tail's unsynced bytes, because all small writes of the disk wait while they are synced.
-	maxUnsynced = 256 << 10
-	// recycleTicks is the longest time, in ticks, for which a journal file stays active. It is below the 30 s after which
-	// Linux writes dirty pages by itself, so that a disk error is normally reported before any page is evicted.
+	maxUnsynced = 384 << 10
+	// recycleTicks is the longest time, in ticks, for which a journal file stays active. So it is also about how long
+	// a segment file can lack acknowledged records.
 	recycleTicks = 20
 	// recycleRetryTicks is the pause after a failure to recycle.
 	recycleRetryTicks = 5
@@ -33,29 +30,23 @@ const (
 	recycleShare = 5
 )
 
-// unsynced describes the bytes from seg.synced to seg.durable. They are written to the segment's file, but are durable
-// only in the write journal. Only the flusher syncs such a file, so that a disk error always fails the log.
-type unsynced struct {
-	seg *segment
-	// sum is the CRC32C of the bytes, and writer is the handle that wrote the first of them. The flusher sets both.
-	sum    uint32
-	writer *handle
-	// due asks the flusher to sync the file. The log's mu guards it.
-	due bool
+// journalRounds counts a log's rounds in the write journal.
+type journalRounds struct {
+	// begun is raised before the commit, so that recycling cannot overlook the round. ended is raised after it.
+	begun, ended uint64
+	// The bytes of the first synced rounds are synced in the segment's file. Recycling waits until that is wanted.
+	synced, wanted uint64
 }
 
-// syncDueLocked reports whether the flusher must sync the tail's file even without new records. Exclusive operations
-// and closing therefore always find the files complete, unless the log has failed.
+// syncDueLocked reports whether the journaled bytes must now be written to the tail's file.
 func (f *flusher) syncDueLocked() bool {
-	return f.unsynced != nil && (f.unsynced.due || f.log.gate != nil || f.log.shut)
-}
-
-// isSmallLocked reports whether a round may use the write journal. The first and the last round of a segment never do,
-// so replay never has to create a file, and a closed segment does not depend on the journal.
-func (f *flusher) isSmallLocked(job *flushJob) bool {
+	r := &f.rounds
+	if r.synced == r.ended {
+		return false
+	}
 	tail := f.log.segs.tail()
-	return !job.large && tail.size-tail.synced <= f.unsyncedLimit() &&
-		tail.exists && len(job.closing)+len(job.undone) == 0 && !f.syncDueLocked()
+	return r.synced < r.wanted && r.wanted <= r.ended || tail.durable-tail.synced > f.unsyncedLimit() ||
+		f.needsFilesLocked()
 }
 
 // unsyncedLimit is between half of maxUnsynced and all of it. It differs between replicas, because those of a topic
@@ -66,61 +57,30 @@ func (f *flusher) unsyncedLimit() int64 {
 	return maxUnsynced - int64(uint64(f.log.replicaID)*step%spread)
 }
 
-// verify checks that a file has the unsynced bytes.
-func (u *unsynced) verify(f vfs.File) error {
-	data := make([]byte, u.seg.durable-u.seg.synced)
-	n, err := f.ReadAt(data, u.seg.synced)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return err
-	}
-	if sum := codec.Checksum(data[:n]); sum != u.sum {
-		return fmt.Errorf("bytes %d to %d of %s have CRC32C %08x, want %08x: %w", u.seg.synced, u.seg.durable, u.seg.path,
-			sum, u.sum, errWriteLost)
-	}
-	return nil
-}
-
-var errWriteLost = errors.New("the disk has lost a write")
-
-// syncFailedTail makes a failed log independent of the write journal. It requires exclusive access. With rewrite, the
-// file may have lost its unsynced bytes, so it is replaced by a copy that takes them from the journal (E10). If that
-// lacks them too, the error is vtop.ErrReplicaLost.
-func (f *flusher) syncFailedTail(u *unsynced, rewrite bool) error {
-	file, err := f.log.fs.OpenRW(u.seg.path)
+// completeTail writes the journaled bytes of a failed log to their file, and syncs it. It requires exclusive access.
+// With rewrite, the file must not be synced again, so it is replaced by a copy (E10).
+func (d *replicaDir) completeTail(journaled []extent, rewrite bool) error {
+	name := journaled[0].seg.path
+	file, err := d.fs.OpenRW(name)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	if rewrite {
-		err = f.restore(u, file)
-	} else if err = file.SyncData(); err == nil {
-		err = u.verify(file)
+	var patches []patch
+	for _, e := range journaled {
+		patches = append(patches, patch{pos: e.pos, data: e.data})
 	}
-	if err == nil {
-		f.log.mu.Lock()
-		f.unsynced = nil
-		f.log.mu.Unlock()
-	}
-	return err
-}
-
-// restore replaces the segment's file with a copy whose unsynced bytes come from the write journal.
-func (f *flusher) restore(u *unsynced, file vfs.File) error {
-	var blocks []writejournal.Block
-	var unread error
-	if u.seg.synced < u.seg.durable {
-		blocks, unread = f.log.store.writes.Blocks() // an error may concern a file that this log does not need
-	}
-	patched, err := withPatches(file, patchesOf(byRange(blocks)[f.log.rng], f.tag)[u.seg.base])
-	if err != nil {
+	patched, err := withPatches(file, patches)
+	switch {
+	case err != nil:
 		return err
+	case len(patched.patches) == 0:
+		return fmt.Errorf("%w: %s has %d bytes, but %d were synced", vtop.ErrReplicaLost, name, patched.size,
+			patches[0].pos)
+	case rewrite:
+		return vfs.CopyAtomic(d.fs, name, patched, patches[len(patches)-1].end())
 	}
-	if err := u.verify(patched); errors.Is(err, errWriteLost) && !isIOError(unread) {
-		return fmt.Errorf("%w: %w, and the write journal has no copy", vtop.ErrReplicaLost, err)
-	} else if err != nil {
-		return errors.Join(err, unread)
-	}
-	return vfs.CopyAtomic(f.log.fs, u.seg.path, patched, u.seg.durable)
+	return patched.apply()
 }
 
 // recycleLoop recycles the write journal when it asks for a new file and at regular times, until Close.
@@ -152,11 +112,11 @@ func (s *Store) syncTails(spread time.Duration) (failed error) {
 		failed = fmt.Errorf("range %s: %w: its part of the write journal is not replayed yet", r, vtop.ErrStorage)
 	}
 	s.mu.Unlock()
-	tails := map[*Log]*unsynced{}
+	tails := map[*Log]uint64{}
 	for _, l := range logs {
 		l.mu.Lock()
-		if l.flusher.unsynced != nil {
-			tails[l] = l.flusher.unsynced
+		if r := l.flusher.rounds; r.synced < r.begun {
+			tails[l] = r.begun
 		}
 		l.mu.Unlock()
 	}
@@ -167,7 +127,7 @@ func (s *Store) syncTails(spread time.Duration) (failed error) {
 		}
 		for _, l := range group {
 			l.mu.Lock()
-			tails[l].due = true
+			l.flusher.rounds.wanted = tails[l]
 			l.flusher.wakeLocked()
 			l.mu.Unlock()
 		}
@@ -180,12 +140,12 @@ func (s *Store) syncTails(spread time.Duration) (failed error) {
 	return failed
 }
 
-// waitSynced waits until the log no longer needs the write journal for the bytes of u.
-func (f *flusher) waitSynced(u *unsynced) error {
+// waitSynced waits until the log no longer needs the write journal for its first rounds.
+func (f *flusher) waitSynced(rounds uint64) error {
 	l := f.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for f.unsynced == u {
+	for f.rounds.synced < rounds {
 		if l.failure != nil && l.state == StateLost { // it is never reopened
 			return nil
 		}

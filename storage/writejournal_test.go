@@ -36,6 +36,9 @@ var (
 	segmentSync = vfs.On(vfs.OpSyncData, "*.log")
 )
 
+// segmentWrite matches writes of records, but no allocations.
+func segmentWrite(op vfs.Op) bool { return vfs.On(vfs.OpWrite, "*.log")(op) && op.Len > 0 }
+
 // journaled is a store whose logs each start with one synced record and one that is durable only in the write journal.
 type journaled struct {
 	t    *testing.T
@@ -410,10 +413,8 @@ func TestWriteJournal_RestoresASegment(t *testing.T) {
 	}
 	for name, fault := range map[string]func(*journaled){
 		"cached": failedSync(vfs.KeepCache), "dropped": failedSync(vfs.DropCache), "stuck": failedSync(vfs.StuckCache),
-		"unreported while the file was closed": func(j *journaled) {
-			j.s.files.drop(j.logs[0].segs[0])
-			j.fs.SetSyncFailure(vfs.DropCache)
-			j.fs.FailWriteBack(newRand(1), 1)
+		"short write": func(j *journaled) {
+			j.fs.SetHook(vfs.FailOnce(segmentWrite, &vfs.ShortWrite{N: 50, Err: syscall.EIO}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -426,8 +427,8 @@ func TestWriteJournal_RestoresASegment(t *testing.T) {
 				wantErr(t, j.s.recycle(), vtop.ErrStorage)
 			}
 			j.checkAfterPowerCut()
-			if _, err := readAll(j.logs[0], 0, 12); err != nil {
-				wantErr(t, err, vtop.ErrStorage)
+			if !bytes.Equal(mustRead(t, j.logs[0], 0, 12), j.acked[0]) {
+				t.Error("the failed log does not serve its acknowledged records")
 			}
 			ok(t, j.logs[0].Reopen())
 			ok(t, j.s.recycle())
@@ -437,15 +438,32 @@ func TestWriteJournal_RestoresASegment(t *testing.T) {
 	}
 }
 
-// I10.
-func TestWriteJournal_ReplicaIsLostIfBothCopiesAre(t *testing.T) {
+// The kernel forgets a failed write-back of a closed file. So between two jobs, a file has no unsynced bytes (E10).
+func TestWriteJournal_UnreportedWriteBackLosesNothing(t *testing.T) {
 	j := newJournaled(t, 1)
-	j.fs.SetHook(vfs.FailOnce(segmentSync, syscall.EIO))
-	wantErr(t, j.s.recycle(), vtop.ErrStorage)
-	ok(t, vfs.WriteFileAtomic(j.fs, j.logs[0].path(0, layout.Log), j.acked[0][:len(j.acked[0])-1]))
-	ok(t, j.fs.Remove(j.file()))
-	wantErr(t, j.logs[0].Reopen(), vtop.ErrReplicaLost)
+	for range 10 {
+		ok(t, j.write(0, 1, 1000))
+	}
+	j.s.files.drop(j.logs[0].segs[0])
+	j.fs.SetSyncFailure(vfs.DropCache)
+	j.fs.FailWriteBack(newRand(1), 1)
 	ok(t, j.s.recycle())
+	j.checkAfterPowerCut()
+}
+
+// Reopen takes the journaled bytes from memory. If the file lacks synced bytes too, the replica is lost (I10).
+func TestWriteJournal_ReopenWithoutBothCopies(t *testing.T) {
+	for missing, want := range []error{nil, vtop.ErrReplicaLost} {
+		j := newJournaled(t, 1)
+		j.fs.SetHook(vfs.FailOnce(segmentSync, syscall.EIO))
+		wantErr(t, j.s.recycle(), vtop.ErrStorage)
+		ok(t, vfs.WriteFileAtomic(j.fs, j.logs[0].path(0, layout.Log), j.acked[0][:len(j.acked[0])/2-missing]))
+		ok(t, j.fs.Remove(j.file()))
+		wantErr(t, j.logs[0].Reopen(), want)
+		if ok(t, j.s.recycle()); want == nil {
+			j.checkAfterPowerCut()
+		}
+	}
 }
 
 // A disk error during replay fails only that log, and the journal is kept for it (I1, E7).
@@ -536,11 +554,11 @@ func TestWriteJournal_ReplaySyncsTheDirectory(t *testing.T) {
 // A log that failed because the disk is full needs no space to reopen, so it can still vote and serve reads (E9).
 func TestWriteJournal_ReopenOnAFullDisk(t *testing.T) {
 	j := newJournaled(t, 1)
-	j.fs.SetHook(vfs.Fail(vfs.On(vfs.OpWrite, "*"), syscall.ENOSPC))
-	wantErr(t, j.write(0, 1, 100), vtop.ErrStorage)
+	j.fs.SetCapacity(0)
+	j.fillAllocation(0)
 	ok(t, j.logs[0].Reopen())
 	j.check(j.s, 0)
-	j.fs.SetHook(nil)
+	j.fs.SetCapacity(1 << 30)
 	ok(t, j.write(0, 2, 500))
 	j.checkAfterPowerCut()
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/wait"
@@ -161,7 +162,7 @@ func (e *Engine) openSlow(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replic
 		}
 		found = made
 	}
-	found.OnDurable(func(_ vtop.Offset, err error) { s.onDurable(found, err) })
+	found.OnDurableInline(inside.Key{}, func(_ vtop.Offset, err error) { s.onDurable(found, err) })
 	s.mu.Lock()
 	s.log = found
 	s.promise, s.reconciled = protocol.Promise{}, protocol.Compared{}

@@ -77,6 +77,7 @@ func defaults() config {
 			RaftHeartbeat:   time.Second,
 			HealAfter:       10 * time.Minute,
 			DiskStallLimit:  10 * time.Second,
+			JournalInterval: 5 * time.Millisecond,
 			ScrubRate:       8 << 20,
 			RepairHold:      2 * time.Minute,
 			OffsetRetention: 7 * 24 * time.Hour,
@@ -154,6 +155,9 @@ func (c *config) validate() error {
 	}
 	if c.JournalDir != "" && !filepath.IsAbs(c.JournalDir) { // vtopd recover must find it from any working directory
 		refuse("--journal-dir %s: want an absolute path", c.JournalDir)
+	}
+	if c.JournalInterval < 0 || c.JournalInterval > 10*time.Millisecond {
+		refuse("--journal-interval %s: want 0s to 10ms", c.JournalInterval)
 	}
 	c.checkSecrets(refuse)
 	c.checkLeaseTimes(refuse)

@@ -20,6 +20,8 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 	f.Var(input.PathFlag(&c.DataDir), "data-dir", "directory for this node's data; nodes must not share a directory")
 	f.Var(input.PathFlag(&c.JournalDir), "journal-dir",
 		"absolute path of a directory for the write journal, such as on a faster disk (default: in data-dir)")
+	f.Var(input.DurationFlag(&c.JournalInterval), "journal-interval",
+		"time between syncs of the write journal above 4,000 small writes a second; 0s never waits, but needs more IOPS")
 	f.Var(input.TextFlag(&c.Rack), "rack", "failure domain of this node; replicas are spread over racks")
 	f.Var(input.TextFlag(&c.kafkaAddr), "kafka-addr", "listen address for Kafka clients, or several with commas")
 	f.Var(input.TextFlag(&c.Advertise.Kafka), "kafka-advertise",

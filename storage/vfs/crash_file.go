@@ -19,8 +19,8 @@ type dataChange struct {
 
 // write applies an unsynced write and returns how much the file grew.
 func (i *inode) write(p []byte, off int64) (grown int64) {
-	before := int64(len(i.data))
-	i.data = resize(i.data, max(before, off+int64(len(p))))
+	before := i.space()
+	i.data = resize(i.data, max(int64(len(i.data)), off+int64(len(p))))
 	copy(i.data[off:], p)
 	i.modTime = time.Now()
 	if len(i.stuck) > 0 {
@@ -28,7 +28,7 @@ func (i *inode) write(p []byte, off int64) (grown int64) {
 	} else {
 		i.record(p, off)
 	}
-	return int64(len(i.data)) - before
+	return i.space() - before
 }
 
 // record appends to the list of unsynced changes. With a nil p, only the length changes.
@@ -67,9 +67,9 @@ func (i *inode) dropPages(off int64) {
 
 // truncate applies an unsynced truncation and returns how much the file shrank.
 func (i *inode) truncate(size int64) (shrunk int64) {
-	before := int64(len(i.data))
-	if size == before {
-		return 0
+	before := i.space()
+	if i.allocated = 0; size == int64(len(i.data)) {
+		return before - size
 	}
 	i.data = resize(i.data, size)
 	i.dropPages(size)
@@ -168,7 +168,7 @@ func (f *crashFile) WriteAt(p []byte, off int64) (n int, err error) {
 
 // writeLocked writes as much as the capacity allows.
 func (f *crashFile) writeLocked(p []byte, off int64) (n int, err error) {
-	size := int64(len(f.ino.data))
+	size := f.ino.space()
 	if grow := off + int64(len(p)) - size; grow > 0 && f.fs.used+grow > f.fs.capacity {
 		end := size + max(f.fs.capacity-f.fs.used, 0)
 		p, err = p[:min(max(end-off, 0), int64(len(p)))], syscall.ENOSPC
@@ -181,10 +181,24 @@ func (f *crashFile) writeLocked(p []byte, off int64) (n int, err error) {
 
 func (f *crashFile) Truncate(size int64) error {
 	return f.do(Op{Kind: OpTruncate, Off: size}, func() error {
-		if grow := size - int64(len(f.ino.data)); grow > 0 && f.fs.used+grow > f.fs.capacity {
+		if grow := size - f.ino.space(); grow > 0 && f.fs.used+grow > f.fs.capacity {
 			return syscall.ENOSPC
 		}
 		f.fs.used -= f.ino.truncate(size)
+		return nil
+	})
+}
+
+// Allocate takes space for the file without changing its length. A power cut undoes that. The hook sees a write of no
+// bytes.
+func (f *crashFile) Allocate(off, length int64) error {
+	return f.do(Op{Kind: OpWrite, Off: off}, func() error {
+		grow := max(off+length-f.ino.space(), 0)
+		if grow > 0 && f.fs.used+grow > f.fs.capacity {
+			return syscall.ENOSPC
+		}
+		f.fs.used += grow
+		f.ino.allocated = max(f.ino.allocated, off+length)
 		return nil
 	})
 }

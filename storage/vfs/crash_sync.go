@@ -51,8 +51,9 @@ func (c *CrashFS) lose(i *inode) {
 
 // evict makes reads of a file return the contents of the disk.
 func (c *CrashFS) evict(i *inode) {
-	c.used += int64(len(i.synced) - len(i.data))
+	c.used -= i.space()
 	i.data = slices.Clone(i.synced)
+	c.used += i.space()
 }
 
 // stick marks the pages that are about to be lost and lie beyond the synced length.

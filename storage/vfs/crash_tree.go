@@ -20,6 +20,8 @@ type inode struct {
 	// for writes that failed syncs have lost.
 	data, synced []byte
 	changes      []dataChange
+	// allocated is the length up to which the file has space, if that is more than its length.
+	allocated int64
 	// seq numbers the changes, so that a sync knows which came before it.
 	seq uint64
 	// stuck are the pages, by number, whose later writes do not reach the disk: see StuckCache.
@@ -35,6 +37,9 @@ type inode struct {
 func newDir() *inode {
 	return &inode{live: map[string]*inode{}, disk: map[string]*inode{}, modTime: time.Now()}
 }
+
+// space returns how much of the capacity a file uses.
+func (i *inode) space() int64 { return max(int64(len(i.data)), i.allocated) }
 
 func (i *inode) isDir() bool { return i != nil && i.live != nil }
 
@@ -120,8 +125,8 @@ func (c *CrashFS) change(n nameChange) {
 // release frees the space of a file that has no names and no open handles.
 func (c *CrashFS) release(i *inode) {
 	if !i.isDir() && i.unlinked && i.handles == 0 {
-		c.used -= int64(len(i.data))
-		i.data = nil
+		c.used -= i.space()
+		i.data, i.allocated = nil, 0
 	}
 }
 

@@ -9,6 +9,13 @@ import (
 
 func fdatasync(f *os.File) error { return control(f, unix.Fdatasync) }
 
+// Allocate gets disk blocks for some bytes of the file, without changing its length. Truncate frees those beyond the end.
+func (f osFile) Allocate(off, length int64) error {
+	return f.wrap("fallocate", control(f.File, func(fd int) error {
+		return unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, off, length)
+	}))
+}
+
 // blockSize returns the unit of the block counts. Bsize is only the preferred size of a write, which is much larger on
 // some file systems, such as virtiofs.
 func blockSize(st *unix.Statfs_t) uint64 { return cmp.Or(uint64(st.Frsize), uint64(st.Bsize)) }

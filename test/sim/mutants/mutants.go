@@ -34,6 +34,17 @@ var All = []Mutant{
 	{"acknowledge before the sync of the write journal", 60, []Edit{{
 		"storage/writejournal/journal.go", "err = f.SyncData()", "err = nil",
 	}}},
+	{"acknowledge a round that the write journal has refused", 60, []Edit{{
+		"storage/committer.go", "	if !durable {", "	if !durable && m.bytes < 0 {",
+	}}},
+	{"acknowledge a round before it is written", 60, []Edit{{
+		"storage/committer.go", "c.finish(c.commit())", `blocks := slices.Clone(c.blocks)
+			for i := range blocks {
+				blocks[i].Data = slices.Clone(blocks[i].Data)
+			}
+			c.finish(true)
+			c.store.writes.Commit(blocks)`,
+	}}},
 	{"recycle the write journal before the segments are synced", 100, []Edit{{
 		"storage/writejournal/recycle.go", "err := syncSegments();", "err := error(nil);",
 	}}},
