@@ -17,11 +17,12 @@ type backlog struct {
 	bytes int
 }
 
-func (e *entrant) newBacklog() backlog {
-	topic := e.topic(bulkRanges)
+func (e *entrant) newBacklog() backlog { return e.fill(e.topic(bulkRanges), storedBytes) }
+
+func (e *entrant) fill(topic Topic, bytes int) backlog {
 	p := bulkProducer(topic)
 	defer p.Close()
-	return backlog{e, topic, flood(p, kib, time.Minute, storedBytes)}
+	return backlog{e, topic, flood(p, kib, time.Minute, bytes)}
 }
 
 // evict removes the backlog from the page cache, and leaves the small files that other topics are writing.
@@ -64,5 +65,17 @@ func consuming(e *entrant) func() {
 		var passes int
 		c = e.phase("memory", func() { passes = len(measure.TimeEach(e.length, pass)) })
 		e.noteBytes(c, passes*stored.bytes)
+	}
+}
+
+// consumingWide reads a topic from memory that has more ranges, and is larger than the CPU's caches by far.
+func consumingWide(bytes int) func(*entrant) func() {
+	return func(e *entrant) func() {
+		stored := e.fill(e.topic(steadyRanges), bytes)
+		return func() {
+			stored.read(0) // the kernel may have evicted pages
+			e.settle()
+			e.noteBytes(e.phase("", func() { stored.read(0) }), stored.bytes)
+		}
 	}
 }

@@ -23,7 +23,7 @@ type need int
 const (
 	needsProducers need = iota
 	needsKafkaTopics
-	needsCluster // the relay serves only one producer
+	needsCluster // the relay serves only one producer, and keeps few records
 	needsTransactions
 	needsVtop
 )
@@ -54,6 +54,7 @@ var Rows = []Row{
 	{"produce-seal", "a pipelined producer, 1 KiB, into segments of 16 MiB", 2 * time.Second, 6, needsKafkaTopics,
 		pipelined(kib, smallSegment)},
 	{"consume", "a consumer, 1 KiB, from the disk and from memory", time.Second, 3, needsKafkaTopics, consuming},
+	{"consume-wide", "a consumer of 1 GiB in 12 ranges, from memory", time.Second, 5, needsCluster, consumingWide(gib)},
 	{"busy-500", "steady-500 around bulk writes and cold reads", 2 * time.Second, 8, needsKafkaTopics, busy(500)},
 	{"busy-2000", "steady-2000 around bulk writes and cold reads", 2 * time.Second, 8, needsKafkaTopics, busy(2000)},
 	{"txn-1", "one transactional producer, first generation", 2 * time.Second, 4, needsTransactions,

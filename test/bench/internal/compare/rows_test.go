@@ -16,7 +16,10 @@ func TestRows_MeasureEveryFigure(t *testing.T) {
 	systems := []*System{StartVtop(t, "vtop", ""), StartRelay(t)}
 	for _, row := range Rows {
 		row.length = 100 * time.Millisecond
-		if row.Name == "floors" {
+		switch row.Name {
+		case "consume-wide":
+			row.prepare = consumingWide(8 << 20)
+		case "floors":
 			row.prepare = floors(30)
 		}
 		result := Plan{Rounds: 1}.runRow(t, row, 0, systems)
