@@ -8,6 +8,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/internal/cadence"
 	"github.com/vtop-log/vtop/storage/writejournal"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // roundsPerFile limits a round to a part of a journal file, so that it still fits when the next file is requested.
@@ -15,9 +16,10 @@ const roundsPerFile = 16
 
 // committer makes the small writes of all logs durable. In each round, it copies their pending batches to the write
 // journal, syncs that once, and reports to all logs together. It touches no segment file: the batches stay in the write
-// buffers until the flushers have synced them (unsynced.go). Its goroutine runs only while it has work.
+// buffers until the flushers have synced them (unsynced.go).
 type committer struct {
 	store *Store
+	wake  wait.Signal
 
 	// mu is taken after Log.mu, and never held across I/O. A log is in waiting at most once (I13).
 	mu      sync.Mutex
@@ -44,6 +46,10 @@ type member struct {
 	notify func(vtop.Offset, error)
 }
 
+func newCommitter(s *Store) *committer {
+	return &committer{store: s, wake: wait.NewSignal(), pacer: cadence.New(s.opt.JournalInterval)}
+}
+
 // add puts a log into the next round.
 func (c *committer) add(l *Log) {
 	c.mu.Lock()
@@ -52,11 +58,12 @@ func (c *committer) add(l *Log) {
 	if !c.running {
 		c.running = true
 		c.store.flushers.Go(c.run)
+	} else if len(c.waiting) == 1 {
+		c.wake.Send()
 	}
 }
 
 func (c *committer) run() {
-	growStack(0)
 	for c.takeWaiting() {
 		began := time.Now()
 		records := c.gather(began)
@@ -66,7 +73,15 @@ func (c *committer) run() {
 		}
 		if len(c.logs) == 0 {
 			time.Sleep(time.Until(next))
+			c.idle()
 		}
+	}
+}
+
+// idle waits for the next log, which is cheaper than a new goroutine. A store without ticks keeps no goroutines.
+func (c *committer) idle() {
+	if c.store.opt.TickInterval > 0 {
+		c.wake.Wait(c.store.stopped)
 	}
 }
 
@@ -76,6 +91,10 @@ func (c *committer) takeWaiting() bool {
 	defer c.mu.Unlock()
 	c.logs = append(c.logs, c.waiting...)
 	c.waiting = emptied(c.waiting)
+	select {
+	case <-c.wake:
+	default:
+	}
 	c.running = len(c.logs) > 0
 	return c.running
 }

@@ -142,7 +142,6 @@ func (f *flusher) nextLocked() jobKind {
 func (f *flusher) run() {
 	l := f.log
 	defer l.store.flushers.Done()
-	growStack(0)
 	job := flushJob{dir: &l.replicaDir, files: l.store.files, onSync: l.store.opt.OnSync, lane: l.store.lane, log: l.log}
 	for {
 		place := f.awaitTurn()
@@ -154,15 +153,6 @@ func (f *flusher) run() {
 		place.Leave()
 		f.finishJob(&job, err)
 	}
-}
-
-// growStack gives a new goroutine the stack that a round needs. Growing it in the middle of the round has to adjust
-// every frame, which took 3 % of a node's CPU time with small writes.
-//
-//go:noinline
-func growStack(i int) byte {
-	var frame [5 << 10]byte
-	return frame[i]
 }
 
 // newLane returns the lane for a store's large rounds.

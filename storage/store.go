@@ -16,7 +16,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/repeat"
-	"github.com/vtop-log/vtop/storage/internal/cadence"
 	"github.com/vtop-log/vtop/storage/internal/lane"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/journal"
@@ -54,7 +53,7 @@ type Store struct {
 	largeSlots chan struct{}
 	lane       *lane.Lane
 	queue      *lane.Queue
-	committer  committer
+	committer  *committer
 	// flushers tracks the running flushers and the committer, and background the store's other goroutines.
 	flushers, background sync.WaitGroup
 	stop                 context.CancelFunc
@@ -125,7 +124,7 @@ func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
 		logs: map[vtop.Range]*Log{}, missing: map[journal.Key]string{}, stagings: map[vtop.Range]*staging.Area{},
 	}
 	s.pieces.New = func() any { return new([manifest.ChunkSize]byte) }
-	s.committer.store, s.committer.pacer = s, cadence.New(opt.JournalInterval)
+	s.committer = newCommitter(s)
 	s.leadCalls.New = newLeadCall
 	s.fs = watchedFS{fsys, &s.dirSyncFailed}
 	s.stopped, s.stop = context.WithCancel(context.Background())

@@ -24,6 +24,8 @@ const (
 	recycleRetryTicks = 5
 	// recycleParallel is how many logs sync at the same time for recycling. Clients' syncs queue behind them.
 	recycleParallel = 4
+	// With many logs, the groups grow instead of their number. Otherwise the next file would be full before they end.
+	recycleGroups = 32
 	// Recycling pauses between these groups for at most recyclePause. Together, the pauses take at most one part in
 	// recycleShare of the time for which the journal file was active, so they end long before the next file is full.
 	recyclePause = 20 * time.Millisecond
@@ -120,8 +122,9 @@ func (s *Store) syncTails(spread time.Duration) (failed error) {
 		}
 		l.mu.Unlock()
 	}
-	pause := min(spread*recycleParallel/time.Duration(len(tails)+1), recyclePause)
-	for i, group := range slices.Collect(slices.Chunk(slices.Collect(maps.Keys(tails)), recycleParallel)) {
+	size := max(recycleParallel, min(len(tails)/recycleGroups, recycleGroups))
+	pause := min(spread*time.Duration(size)/time.Duration(len(tails)+1), recyclePause)
+	for i, group := range slices.Collect(slices.Chunk(slices.Collect(maps.Keys(tails)), size)) {
 		if i > 0 && pause > 0 && s.writes.Due().WaitAtMost(s.stopped, pause) {
 			pause = 0 // the journal repeats the signal with each write
 		}

@@ -109,7 +109,7 @@ func (h *host) open() *process {
 	if p.store, err = storage.Open(h.fs, "/store", storage.Options{
 		Fence: p.machine.Leases(), Log: p.log, Reserve: 1, OpenFiles: 64, IndexBytes: 512,
 		JournalBytes: [...]int64{16 << 10, 64 << 10, 256 << 10}[w.seed%3], OnDamage: p.damaged,
-		OpenLazily: true, CheckpointBytes: 256,
+		JournalInterval: 5 * time.Millisecond, OpenLazily: true, CheckpointBytes: 256,
 		SmallRoundBytes: [...]int64{0, 0, 0, 100, 120}[w.seed%5], // with a low limit, rounds are synced in pieces
 	}); err != nil {
 		w.oracle.fail("open the store of %s: %v", h.name, err)
