@@ -2,8 +2,10 @@
 //
 // A Store owns one data directory. Open locks the directory, increments the incarnation, reads the journal and
 // recovers every replica. A Log is one replica of one range (a Kafka partition). AppendLead and AppendFollow put
-// batches into a bounded memory buffer, a flusher goroutine writes and syncs them, and Read serves them. The flusher
-// runs only while it has work. Every change to a log is checked against the lease, through the caller's Fence, in the
+// batches into a bounded memory buffer, and Read serves them. The store's committer makes small writes durable, and
+// each log's flusher writes its files. A flusher runs only while it has work.
+//
+// Every change to a log is checked against the lease, through the caller's Fence, in the
 // same critical section that applies the change (I3). That critical section does no I/O (I4).
 //
 // # Terms
@@ -14,7 +16,8 @@
 //   - The catalogue is the list of sealed segments and their roots in the cluster metadata.
 //   - A hole is a sealed segment that is damaged or missing on this node.
 //   - The promise journal, or just the journal, is one file with the promises and durable marks of all replicas.
-//   - The write journal makes small writes of all replicas durable with one sync; see unsynced.go and replay.go.
+//   - The write journal makes small writes of all replicas durable with one sync; see committer.go and replay.go.
+//   - Pending batches are not durable yet. Journaled ones are durable, but not in their segment's file; see unsynced.go.
 //   - The durable mark is an offset in the journal below which the log is known to have been synced.
 //   - A checkpoint describes the unsealed records up to one offset, so that recovery does not have to read them.
 //   - A promise is a replica's durable commitment to reject all epochs below a given one.
@@ -53,8 +56,8 @@
 //
 // Store.createMu, Store.stageMu, Log.opMu (structural changes; held across I/O), the lease lock (Fence.Hold), Log.mu
 // (the append lock; never held across I/O), then the store's remaining locks. The locks of package staging come after
-// Log.opMu. The journal's lock is held across its sync and comes before Log.mu. The flusher holds none of these while
-// it writes or syncs.
+// Log.opMu. The journal's lock is held across its sync and comes before Log.mu. The flusher and the committer hold
+// none of these while they write or sync.
 //
 // The package knows nothing about the state machine, the network or majorities. It reports damage but never starts a
 // repair. See docs/internals/format.md for the file formats and docs/guarantees.md for what vtop assumes about disks.

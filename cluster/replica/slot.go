@@ -236,9 +236,9 @@ func (s *slot) requireReconcile() {
 	s.mu.Unlock()
 }
 
-// onDurable is called by the log's flusher after an fsync. The log may have been truncated for a new epoch since that
-// fsync. So onDurable ignores the flusher's offset: the durable end is read again after the current leadership or link
-// has been looked up.
+// onDurable is called by the store after an fsync, and must not block. The log may have been truncated for a new epoch
+// since that fsync. So onDurable ignores the store's offset: the durable end is read again after the current leadership
+// or link has been looked up.
 func (s *slot) onDurable(log *storage.Log, err error) {
 	if err != nil {
 		s.engine.failed(s, err)

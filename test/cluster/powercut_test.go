@@ -87,6 +87,27 @@ func TestPowerCut_LargeWritesNextToSmallOnes(t *testing.T) {
 	t.Logf("%d torn writes were truncated", strings.Count(n.Log(), "truncating a torn write"))
 }
 
+// Small writes to many ranges share rounds, and reach their segments later. The only node loses power or is killed at
+// different points of the journal's files (I1).
+func TestPowerCut_SmallWritesToManyRanges(t *testing.T) {
+	c, disks := onDisks(t, 1)
+	createTopic(t, c, "ledger", 100, 1)
+	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 100, Size: 1000,
+		InFlight: 500, PerSecond: 10_000, Client: []kgo.Opt{kgo.ProducerBatchCompression(kgo.NoCompression())}})
+	n := c.Nodes[0]
+	for i := range 6 {
+		if ledger.WaitMore(6000+4000*i, time.Minute); i%3 == 2 {
+			n.Kill()
+		} else {
+			disks[0].PowerOff(n)
+			disks[0].Remount()
+		}
+		n.Start()
+		n.WaitReady()
+	}
+	c.VerifyLedger("ledger", ledger.Stop(time.Minute))
+}
+
 // E2: two of five nodes are paused and fall behind, and one of the other three loses power. Then the two resume, and
 // the two up-to-date nodes are paused. Every record that the three had acknowledged must survive.
 func TestPowerCut_AndPausesMakeNoFork(t *testing.T) {

@@ -1,0 +1,55 @@
+//go:build cluster
+
+package upgrade
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/release"
+)
+
+// This build acknowledges small writes before they are in their segments, and needs no feature level for that. So each
+// release must find them in the write journal of a killed node. There is no other replica that could hide a loss.
+func TestWriteJournal_EveryReleaseOpensAKilledNode(t *testing.T) {
+	for _, r := range release.Rolling() {
+		t.Run(r.String(), func(t *testing.T) {
+			c := harness.Start(t, harness.Options{Nodes: 1, Bin: r.Binaries(t)})
+			n := c.Nodes[0]
+			ctl(t, n, "topic create ledger --ranges 20 --replicas 1", 0)
+			startWith := func(bin string) {
+				n.Bin = bin
+				n.Start()
+				n.WaitReady()
+			}
+			n.Kill()
+			startWith("")
+			ledger := harness.StartLedger(t, c.Bootstrap(), "ledger",
+				harness.LedgerOptions{Ranges: 20, Size: 500, InFlight: 100})
+			ledger.WaitMore(10_000, patience)
+			written := ledger.Stop(patience)
+			n.Kill()
+			before := segmentBytes(t, n)
+			startWith(r.Binaries(t))
+			c.VerifyLedger("ledger", written)
+			if after := segmentBytes(t, n); after <= before {
+				t.Errorf("the segments had %d bytes and now have %d, so the journal was not needed", before, after)
+			}
+		})
+	}
+}
+
+func segmentBytes(t *testing.T, n *harness.Node) (bytes int64) {
+	t.Helper()
+	files, _ := filepath.Glob(filepath.Join(n.Dir, "store", "ranges", "*", "*.log"))
+	for _, file := range files {
+		info, err := os.Stat(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		bytes += info.Size()
+	}
+	return bytes
+}
