@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -67,4 +68,19 @@ func TestAllocate_ClosedSegmentKeepsNoSpace(t *testing.T) {
 	if after, _, _ := j.fs.Free(testDir); int(after-before) != len(j.acked[0]) {
 		t.Errorf("a segment of %d bytes occupied %d", len(j.acked[0]), after-before)
 	}
+}
+
+// On a full disk, the journal cannot begin a new file. A round that it refuses leaves no block, so Reopen needs no space
+// for a new tag (E9).
+func TestAllocate_ReopenAfterARefusedRound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJournaled(t, 1)
+		for j.s.writes.Commit([]writejournal.Block{{Range: testRange(99)}}) {
+		}
+		j.fs.SetCapacity(0)
+		j.fs.SetHook(vfs.FailOnce(segmentWrite, syscall.ENOSPC))
+		wantErr(t, j.write(0, 1, 100), vtop.ErrStorage)
+		ok(t, j.logs[0].Reopen())
+		j.check(j.s, 0)
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/storage/internal/cadence"
 	"github.com/vtop-log/vtop/storage/writejournal"
 	"github.com/vtop-log/vtop/wait"
@@ -130,27 +131,26 @@ func (c *committer) take(l *Log, now time.Time) (_ member, ok bool) {
 			Durable: l.durable, Data: e.data})
 	}
 	f.rounds.begun++
-	f.blocksEnd = l.end
 	return member{log: l, seg: tail, bytes: l.buffer.bytes, start: l.durable, end: l.end,
 		bulk: !f.lastLarge.IsZero() && now.Sub(f.lastLarge) < bulkFor}, true
 }
 
 // commit writes the round, and reports whether it is durable. Large writes give way to it, unless the journal has its
 // own disk, or they would only give way to their own producers.
-func (c *committer) commit() (durable bool) {
+func (c *committer) commit() (durable, written bool) {
 	s := c.store
 	if s.opt.JournalDir == "" && slices.ContainsFunc(c.members, func(m member) bool { return !m.bulk }) {
 		s.lane.NoteSmall()
 		defer s.lane.NoteSmall() // the round may have waited for long
 	}
-	return s.writes.Commit(c.blocks)
+	return s.writes.Submit(inside.Key{}, c.blocks)
 }
 
 // finish publishes the result in all logs before it calls the first callback, so that their acknowledgements leave
 // together.
-func (c *committer) finish(durable bool) {
+func (c *committer) finish(durable, written bool) {
 	for i := range c.members {
-		c.members[i].publish(durable)
+		c.members[i].publish(durable, written)
 	}
 	for _, m := range c.members {
 		if m.notify != nil {
@@ -161,12 +161,15 @@ func (c *committer) finish(durable bool) {
 }
 
 // publish raises the log's durable end, or leaves the batches to its flusher.
-func (m *member) publish(durable bool) {
+func (m *member) publish(durable, written bool) {
 	l, f := m.log, &m.log.flusher
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f.rounds.ended++
 	f.bulk = m.bulk
+	if written {
+		f.blocksEnd = m.end
+	}
 	if !durable {
 		f.refused = true
 		f.releaseLocked()

@@ -36,8 +36,8 @@ const (
 type journalRounds struct {
 	// begun is raised before the commit, so that recycling cannot overlook the round. ended is raised after it.
 	begun, ended uint64
-	// The bytes of the first synced rounds are synced in the segment's file. Recycling waits until that is wanted.
-	synced, wanted uint64
+	// The bytes of the first synced rounds are synced in the segment's file. Recycling waits until synced reaches target.
+	synced, target uint64
 }
 
 // syncDueLocked reports whether the journaled bytes must now be written to the tail's file.
@@ -47,7 +47,7 @@ func (f *flusher) syncDueLocked() bool {
 		return false
 	}
 	tail := f.log.segs.tail()
-	return r.synced < r.wanted && r.wanted <= r.ended || tail.durable-tail.synced > f.unsyncedLimit() ||
+	return r.synced < r.target && r.target <= r.ended || tail.durable-tail.synced > f.unsyncedLimit() ||
 		f.needsFilesLocked()
 }
 
@@ -130,7 +130,7 @@ func (s *Store) syncTails(spread time.Duration) (failed error) {
 		}
 		for _, l := range group {
 			l.mu.Lock()
-			l.flusher.rounds.wanted = tails[l]
+			l.flusher.rounds.target = tails[l]
 			l.flusher.wakeLocked()
 			l.mu.Unlock()
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -97,8 +98,8 @@ const none = -1
 type round struct {
 	blocks []byte
 	// done is closed once durable is set. It is nil while the round has one member.
-	done    chan struct{}
-	durable bool
+	done             chan struct{}
+	durable, written bool
 }
 
 // Open locks the journal's directory. Call Load next, or Clear for a new data directory.
@@ -182,6 +183,12 @@ func (j *Journal) Blocks() ([]Block, error) {
 // The first caller of a round writes it, as soon as the previous round has ended. A round never waits for more
 // members. The number of callers limits its size (I13).
 func (j *Journal) Commit(blocks []Block) (durable bool) {
+	durable, _ = j.Submit(inside.Key{}, blocks)
+	return durable
+}
+
+// Submit is like Commit, and also reports whether the blocks may have reached a file. If not, they are never replayed.
+func (j *Journal) Submit(_ inside.Key, blocks []Block) (durable, written bool) {
 	j.mu.Lock()
 	r, first := j.forming, j.forming == nil
 	if first {
@@ -199,7 +206,7 @@ func (j *Journal) Commit(blocks []Block) (durable bool) {
 	} else {
 		<-r.done
 	}
-	return r.durable
+	return r.durable, r.written
 }
 
 // run waits for the previous round, closes r to new members, writes it, and wakes its members.
@@ -208,7 +215,8 @@ func (j *Journal) run(r *round) {
 	j.mu.Lock()
 	j.forming = nil
 	j.mu.Unlock()
-	r.durable, j.used = j.write(r.blocks), true
+	r.written = j.active != none && j.files[j.active] != nil && j.pos+int64(len(r.blocks)) <= j.cfg.FileBytes
+	r.durable, j.used = r.written && j.write(r.blocks), true
 	// Ask for the next file early, so that writes still fit in this one while Recycle prepares it.
 	if !r.durable || j.pos > j.cfg.FileBytes/8*7 {
 		j.due.Send()
@@ -224,9 +232,6 @@ func (j *Journal) run(r *round) {
 
 // write appends encoded blocks to the active file and syncs it. The caller holds writeMu.
 func (j *Journal) write(blocks []byte) (durable bool) {
-	if j.active == none || j.files[j.active] == nil || j.pos+int64(len(blocks)) > j.cfg.FileBytes {
-		return false
-	}
 	f := j.files[j.active]
 	setSalt(blocks, j.salts[j.active])
 	_, err := f.WriteAt(blocks, j.pos)

@@ -42,7 +42,7 @@ var All = []Mutant{
 			for i := range blocks {
 				blocks[i].Data = slices.Clone(blocks[i].Data)
 			}
-			c.finish(true)
+			c.finish(true, true)
 			c.store.writes.Commit(blocks)`,
 	}}},
 	{"recycle the write journal before the segments are synced", 100, []Edit{{
