@@ -85,18 +85,25 @@ func (s *Store) openWrites(id Identity) (lost string, err error) {
 	}
 	return "", fmt.Errorf("%w: the write journal may hold acknowledged records: %w. Check --journal-dir and that its "+
 		"disk is mounted. If the journal is permanently lost, create the file %s and start again: this node's "+
-		"replicas are then rebuilt from other nodes", kind, err, accept)
+		"replicas are then rebuilt from other nodes, and a range without another replica loses its latest records",
+		kind, err, accept)
 }
 
 // replayAll replays the blocks of all replicas. The blocks of a replica that hits a disk error stay in s.unreplayed
-// (E7).
-func (s *Store) replayAll() {
+// (E7). It returns the blocks that have no place in their replica's files.
+func (s *Store) replayAll() (left map[vtop.Range][]writejournal.Block) {
 	blocks := s.unreplayed
 	ranges := slices.Collect(maps.Keys(blocks))
 	plans, errs := make([]replayPlan, len(ranges)), make([]error, len(ranges))
 	parallel.For(len(ranges), openParallel, func(i int) {
 		plans[i], errs[i] = s.rangeDir(ranges[i]).replay(blocks[ranges[i]])
 	})
+	left = map[vtop.Range][]writejournal.Block{}
+	for i, r := range ranges {
+		if rest := s.rangeDir(r).leftOver(blocks[r]); len(rest) > 0 && errs[i] == nil {
+			left[r] = rest
+		}
+	}
 	if err := s.raiseMarks(plans...); err != nil {
 		for i, plan := range plans {
 			if len(plan.files) > 0 {
@@ -123,6 +130,7 @@ func (s *Store) replayAll() {
 			s.unreplayed[r] = blocks[r]
 		}
 	}
+	return left
 }
 
 // raiseMarks records how far the blocks show their replicas to be durable. It must succeed before the blocks are

@@ -159,7 +159,13 @@ func (l *Log) shutDown() error {
 	l.mu.Lock()
 	l.shut, l.checkpoints.pending = true, nil
 	err := l.flusher.drainLocked(l.store.stopped)
+	journaled := l.buffer.journaled(nil) // only a failed log still has any
 	l.mu.Unlock()
+	if err == nil && len(journaled) > 0 {
+		if err := l.completeTail(journaled, false); err != nil {
+			l.log.Warn("failed to write the latest records of a replica that is being removed", "error", err)
+		}
+	}
 	l.opMu.Unlock()
 	if err == nil {
 		l.close()

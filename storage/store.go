@@ -189,7 +189,8 @@ func (s *Store) open() error {
 	}
 	s.sweepTrash()
 	s.finishAdoptions()
-	s.replayAll()
+	s.returnSalvaged()
+	left := s.replayAll()
 	if err := s.findReplicas(); err != nil {
 		return err
 	}
@@ -204,6 +205,7 @@ func (s *Store) open() error {
 			return err
 		}
 	}
+	s.salvage(left)
 	return s.releaseReplayed(lost != "")
 }
 

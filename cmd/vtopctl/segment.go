@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -42,6 +44,17 @@ func segmentListCommand(o *options) *cobra.Command {
 	return cmd
 }
 
+// segmentFiles shows a node's segments with the records that are only in its write journal, or warns that it cannot.
+func segmentFiles(cmd *cobra.Command) vfs.FS {
+	warned := map[string]bool{}
+	return storage.AsReplayed(inside.Key{}, vfs.OS(), func(err error) {
+		if !warned[err.Error()] {
+			warned[err.Error()] = true
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: records from the node's write journal may be missing: %v\n", err)
+		}
+	})
+}
+
 // verified is one segment's verdict as printed.
 type verified struct {
 	Path     string   `json:"path"`
@@ -60,15 +73,16 @@ func segmentVerifyCommand(o *options) *cobra.Command {
 		Short: "Verify the segment files of a stopped node",
 		Long: `Verifies segment files, or all segments under a directory, without a cluster and without changing them. Sealed segments
 are compared with their manifests. In other segments, each batch must have a valid checksum and continue the previous
-batch. Stop the node first, because a running node changes its newest segments.
+batch. Stop the node first, because a running node changes its newest segments. The latest records of a killed node
+are read from its write journal, so a copy of the segment files alone lacks them.
 
 Exit codes: 0 all are intact, 2 a path could not be read, 3 a segment is damaged.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			out := []verified{}
-			damaged := 0
+			damaged, files := 0, segmentFiles(cmd)
 			for _, path := range args {
-				err := manifest.VerifyPath(cmd.Context(), vfs.OS(), path, func(r manifest.Report) {
+				err := manifest.VerifyPath(cmd.Context(), files, path, func(r manifest.Report) {
 					if r.Status == manifest.StatusDamaged {
 						damaged++
 					}

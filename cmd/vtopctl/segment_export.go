@@ -18,12 +18,14 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 const exportHelp = `Print the records of segment files as JSON lines, which 'vtopctl topic produce' reads. It needs no node.
 
 Use it for records that a node has set aside. The field topic has the topic's id. The command stops at the first
-damaged batch, after the records before it.
+damaged batch, after the records before it. Leave the files of a killed node in their data directory, because their
+latest records are read from its write journal.
 
 A record of an aborted transaction has "transaction":"aborted". It has "transaction":"unknown" if the files don't have
 the end of its transaction, or are pipes: pass the following segments of the range too, in order. 'topic produce'
@@ -38,7 +40,8 @@ func segmentExportCommand() *cobra.Command {
 		Example: "  vtopctl segment export FILE > lost.jsonl    # FILE is in the hint of 'vtopctl status'",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, paths []string) error {
-			e.out, e.outcomes = bufio.NewWriter(cmd.OutOrStdout()), findOutcomes(paths)
+			e.files = segmentFiles(cmd)
+			e.out, e.outcomes = bufio.NewWriter(cmd.OutOrStdout()), findOutcomes(e.files, paths)
 			var err error
 			for i := 0; i < len(paths) && err == nil; i++ {
 				err = e.segment(i, paths[i])
@@ -57,6 +60,7 @@ func segmentExportCommand() *cobra.Command {
 
 // export is one run of the command.
 type export struct {
+	files         vfs.FS
 	out           *bufio.Writer
 	onlyCommitted bool
 	outcomes      map[batchPlace]records.Outcome
@@ -69,7 +73,7 @@ type batchPlace struct{ file, at int }
 
 // findOutcomes returns the outcome of each transactional batch whose marker is in the files. A marker counts only if
 // no offset between the two is missing, because it may otherwise end a later transaction. The export reports errors.
-func findOutcomes(paths []string) map[batchPlace]records.Outcome {
+func findOutcomes(files vfs.FS, paths []string) map[batchPlace]records.Outcome {
 	outcomes, open := map[batchPlace]records.Outcome{}, map[int64][]batchPlace{}
 	var next vtop.Offset
 	var previous string
@@ -81,7 +85,7 @@ func findOutcomes(paths []string) map[batchPlace]records.Outcome {
 			previous = name
 			clear(open)
 		}
-		_ = eachBatch(path, func(b batch.Batch, at int) error {
+		_ = eachBatch(files, path, func(b batch.Batch, at int) error {
 			if b.BaseOffset() != next {
 				clear(open)
 			}
@@ -106,8 +110,8 @@ func findOutcomes(paths []string) map[batchPlace]records.Outcome {
 }
 
 // eachBatch visits the batches of a file, with the byte at which each begins.
-func eachBatch(path string, visit func(b batch.Batch, at int) error) error {
-	file, err := os.Open(path)
+func eachBatch(files vfs.FS, path string, visit func(b batch.Batch, at int) error) error {
+	file, err := openSegment(files, path)
 	if err != nil {
 		return usagef("%w", err)
 	}
@@ -126,6 +130,21 @@ func eachBatch(path string, visit func(b batch.Batch, at int) error) error {
 	}
 }
 
+// openSegment opens a segment file or a pipe.
+func openSegment(files vfs.FS, path string) (io.ReadCloser, error) {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return os.Open(path)
+	}
+	file, size, err := vfs.OpenSized(files, path)
+	if err != nil {
+		return nil, err
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.NewSectionReader(file, 0, size), file}, nil
+}
+
 func invalidBatch(path string, at int, err error) error {
 	return fmt.Errorf("%s: no valid batch at byte %d: %w", path, at, err)
 }
@@ -134,7 +153,7 @@ func (e *export) segment(file int, path string) error {
 	var line []byte
 	var decoder records.Decoder
 	topic, index := rangeOfFile(path)
-	return eachBatch(path, func(b batch.Batch, at int) error {
+	return eachBatch(e.files, path, func(b batch.Batch, at int) error {
 		outcome := records.Committed
 		if b.IsTransactional() {
 			outcome = cmp.Or(e.outcomes[batchPlace{file, at}], records.Unknown)

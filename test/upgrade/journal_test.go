@@ -5,6 +5,7 @@ package upgrade
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/vtop-log/vtop/test/harness"
@@ -32,6 +33,10 @@ func TestWriteJournal_EveryReleaseOpensAKilledNode(t *testing.T) {
 			written := ledger.Stop(patience)
 			n.Kill()
 			before := segmentBytes(t, n)
+			stdout, stderr, _ := n.Ctl(append([]string{"segment", "export"}, segmentFiles(n)...)...)
+			if got := strings.Count(stdout, "\n"); got != len(written) {
+				t.Errorf("segment export printed %d of %d records: %s", got, len(written), stderr)
+			}
 			startWith(r.Binaries(t))
 			c.VerifyLedger("ledger", written)
 			if after := segmentBytes(t, n); after <= before {
@@ -41,10 +46,14 @@ func TestWriteJournal_EveryReleaseOpensAKilledNode(t *testing.T) {
 	}
 }
 
+func segmentFiles(n *harness.Node) []string {
+	files, _ := filepath.Glob(filepath.Join(n.Dir, "store", "ranges", "*", "*.log"))
+	return files
+}
+
 func segmentBytes(t *testing.T, n *harness.Node) (bytes int64) {
 	t.Helper()
-	files, _ := filepath.Glob(filepath.Join(n.Dir, "store", "ranges", "*", "*.log"))
-	for _, file := range files {
+	for _, file := range segmentFiles(n) {
 		info, err := os.Stat(file)
 		if err != nil {
 			t.Fatal(err)
