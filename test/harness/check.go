@@ -16,6 +16,9 @@ import (
 
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/drill/audit"
+	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // Read is one record read back.
@@ -130,14 +133,19 @@ func (c *Cluster) VerifyReadable(topic string, acks []Ack) {
 	c.T.Logf("%d records acknowledged, %d read back", len(acks), len(read))
 }
 
-// CompareReplicas compares the segment files of all replicas below the floor, by name and byte for byte (K5).
+// CompareReplicas compares the segment files of all replicas below the floor, by name and byte for byte (K5). A
+// tail includes the records that are only in the write journal.
 func (c *Cluster) CompareReplicas(leases []Lease) error {
+	disks := map[string]vfs.FS{}
+	for _, n := range c.Nodes {
+		disks[n.Name] = storage.AsReplayed(inside.Key{}, vfs.OS(), func(err error) { c.T.Logf("%s: %v", n.Name, err) })
+	}
 	var errs []error
 	for _, l := range leases {
 		ref := map[string][]byte{}
 		refNode := ""
 		for _, r := range l.Replicas {
-			segs, err := c.segmentsBelow(c.Node(r.Node), l)
+			segs, err := c.segmentsBelow(disks[r.Node], c.Node(r.Node), l)
 			if err != nil {
 				errs = append(errs, fmt.Errorf("K5: %s/%d on %s: %w", l.Topic, l.Range, r.Node, err))
 				continue
@@ -173,7 +181,7 @@ func compareSegments(l Lease, aNode string, a map[string][]byte, bNode string, b
 }
 
 // segmentsBelow reads the bytes below the floor of every segment of the range on a node's disk.
-func (c *Cluster) segmentsBelow(n *Node, l Lease) (map[string][]byte, error) {
+func (c *Cluster) segmentsBelow(disk vfs.FS, n *Node, l Lease) (map[string][]byte, error) {
 	id, err := c.topicID(l.Topic)
 	if err != nil {
 		return nil, err
@@ -188,7 +196,7 @@ func (c *Cluster) segmentsBelow(n *Node, l Lease) (map[string][]byte, error) {
 	}
 	out := map[string][]byte{}
 	for _, file := range files {
-		b, err := os.ReadFile(file)
+		b, err := vfs.ReadFile(disk, file, 2<<30)
 		if err != nil {
 			return nil, err
 		}
