@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/cluster/internal/bootclock"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -121,6 +122,6 @@ func (c *Config) withDefaults() {
 		c.FS = vfs.OS()
 	}
 	if c.host.clock == nil {
-		c.host.clock = monotonic
+		c.host.clock = bootclock.New().Now
 	}
 }

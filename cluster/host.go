@@ -1,11 +1,8 @@
 package cluster
 
 import (
-	"fmt"
 	"net"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/transport"
@@ -29,14 +26,4 @@ func (h host) listen(addr string, opt transport.Options) (*transport.Mux, error)
 		return transport.Serve(h.listener, opt)
 	}
 	return transport.Listen(addr, opt)
-}
-
-// monotonic is the clock for lease deadlines and failure detection. It includes time spent suspended, so that a
-// leader that was suspended beyond its deadline sees that its lease has expired.
-func monotonic() time.Duration {
-	var ts unix.Timespec
-	if err := unix.ClockGettime(clockWithSuspend, &ts); err != nil {
-		panic(fmt.Sprintf("clock_gettime: %v", err)) // all supported systems have this clock
-	}
-	return time.Duration(ts.Nano())
 }

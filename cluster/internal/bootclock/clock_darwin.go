@@ -1,4 +1,4 @@
-package cluster
+package bootclock
 
 import "golang.org/x/sys/unix"
 

@@ -1,6 +1,6 @@
 //go:build !darwin
 
-package cluster
+package bootclock
 
 import "golang.org/x/sys/unix"
 
