@@ -3,6 +3,7 @@ package cluster
 import (
 	"time"
 
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -59,6 +60,9 @@ func (n *Node) watchDisk() {
 		stalled := n.disk.Stalled()
 		if stalled > diskStallSuspect {
 			n.stopLeadingRanges()
+			if n.cfg.JournalDir != "" {
+				n.store.RescueJournaled(inside.Key{})
+			}
 		}
 		n.meta.DisconnectIfHung(n.mux.Raft(), stalled)
 	}

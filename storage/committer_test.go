@@ -84,6 +84,41 @@ func TestCommitter_ContinuesDuringASegmentSync(t *testing.T) {
 	}
 }
 
+// While a round hangs, the acknowledged records reach their segments, whatever else their logs wait for.
+func TestCommitter_HungJournalDoesNotKeepRecords(t *testing.T) {
+	for _, closing := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			j := newJournaled(t, 4, secondDisk)
+			round := vfs.NewGate(journalSync)
+			j.fs.SetHook(round.Hook)
+			later := make([][]byte, len(j.logs))
+			for i, sizes := range [][]int{{100, 100 << 10}, {100}, {100, 40 << 10, 100}, nil} { // some roll the segment
+				for _, size := range sizes {
+					b := plainBatch(1, size, 7)
+					mustLead(t, j.logs[i], 1, b)
+					later[i] = append(later[i], b...)
+					synctest.Wait()
+				}
+			}
+			if closing {
+				go j.s.Close()
+			} else {
+				j.s.RescueJournaled(inside.Key{})
+			}
+			synctest.Wait()
+			for i, l := range j.logs {
+				if got := fileBytes(t, j.powerCut(), l.path(0, layout.Log)); !bytes.Equal(got, j.acked[i]) {
+					t.Errorf("closing %t: segment %d has %d bytes, want %d", closing, i, len(got), len(j.acked[i]))
+				}
+				j.acked[i] = append(j.acked[i], later[i]...)
+			}
+			round.Open()
+			synctest.Wait()
+			j.checkAfterPowerCut()
+		})
+	}
+}
+
 // I13.
 func TestCommitter_MemoryIsLimitedByTheJournal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

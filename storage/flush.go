@@ -126,6 +126,8 @@ func (f *flusher) nextLocked() jobKind {
 	pending := l.buffer.bytes > 0
 	switch {
 	case l.failure != nil:
+	case f.rounds.synced < f.rounds.urgent:
+		return syncJournaled
 	case len(f.closing) > 0 || pending && !f.isSmallLocked():
 		if f.owner == nobody {
 			return syncAll
@@ -199,7 +201,7 @@ func (f *flusher) takeJob(job *flushJob) bool {
 		job.extents = l.buffer.journaled(job.extents)
 		fallthrough
 	case allocateOnly:
-		if !f.needsFilesLocked() {
+		if !f.needsFilesLocked() && len(f.closing) == 0 {
 			job.allocation = planAllocation(l.segs.tail())
 		}
 	}

@@ -257,6 +257,9 @@ func (s *Store) Close() error {
 	for _, l := range logs {
 		l.mu.Lock()
 		l.shut = true
+		if l.flusher.owner == theCommitter { // the journal may hang
+			l.flusher.rounds.urgent = l.flusher.rounds.ended
+		}
 		l.flusher.wakeLocked()
 		l.broadcastLocked()
 		l.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -38,6 +39,8 @@ type journalRounds struct {
 	begun, ended uint64
 	// The bytes of the first synced rounds are synced in the segment's file. Recycling waits until synced reaches target.
 	synced, target uint64
+	// urgent rounds are synced even if the committer never returns; see RescueJournaled.
+	urgent uint64
 }
 
 // syncDueLocked reports whether the journaled bytes must now be written to the tail's file.
@@ -83,6 +86,19 @@ func (d *replicaDir) completeTail(journaled []extent, rewrite bool) error {
 		return vfs.CopyAtomic(d.fs, name, patched, patches[len(patches)-1].end())
 	}
 	return patched.apply()
+}
+
+// RescueJournaled starts to write all journaled bytes to their segments, and does not wait. It is for a journal that
+// hangs on a disk of its own, because that disk may never return.
+func (s *Store) RescueJournaled(inside.Key) {
+	for _, l := range s.allLogs() {
+		l.mu.Lock()
+		if r := &l.flusher.rounds; r.synced < r.ended && !l.shut {
+			r.urgent = r.ended
+			l.flusher.wakeLocked()
+		}
+		l.mu.Unlock()
+	}
 }
 
 // recycleLoop recycles the write journal when it asks for a new file and at regular times, until Close.

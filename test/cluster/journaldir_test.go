@@ -4,8 +4,11 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,6 +29,35 @@ func TestStatus_ReportsAFailingJournal(t *testing.T) {
 	c.Eventually(60*time.Second, "the end of journal_failing", func() error {
 		if reported() == nil {
 			return errors.New("it is still reported")
+		}
+		return nil
+	})
+}
+
+// A disk that hangs may never return. So the node completes its segments before the watchdog ends it.
+func TestDisk_HungJournalLeavesCompleteSegments(t *testing.T) {
+	journal := harness.NewDisk(t, 128<<20)
+	c := harness.Start(t, harness.Options{Nodes: 1, Flags: append([]string{"--journal-dir", journal.Dir}, steady...)})
+	createTopic(t, c, "ledger", 1, 1)
+	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 1, Size: 100, InFlight: 8})
+	ledger.WaitMore(3000, time.Minute)
+	written, n := ledger.Stop(time.Minute), c.Nodes[0]
+	fsfreeze := func(flag string) {
+		if out, err := exec.Command("fsfreeze", flag, journal.Dir).CombinedOutput(); err != nil {
+			t.Fatalf("fsfreeze %s: %v: %s", flag, err, out)
+		}
+	}
+	fsfreeze("--freeze")
+	defer fsfreeze("--unfreeze")
+	c.Eventually(30*time.Second, "all records in a copy of the segments", func() error {
+		dir := t.TempDir()
+		if err := os.CopyFS(dir, os.DirFS(filepath.Join(n.Dir, "store", "ranges"))); err != nil {
+			return err
+		}
+		files, _ := filepath.Glob(filepath.Join(dir, "*", "*.log"))
+		stdout, stderr, _ := n.Ctl(append([]string{"segment", "export"}, files...)...)
+		if got := strings.Count(stdout, "\n"); got != len(written) {
+			return fmt.Errorf("it has %d of %d: %s", got, len(written), stderr)
 		}
 		return nil
 	})
