@@ -22,6 +22,11 @@ const (
 	salvageName = "%020d-%010d-%016x" + layout.Log
 )
 
+func parseSalvageName(name string) (b writejournal.Block, ok bool) {
+	_, _ = fmt.Sscanf(name, salvageName, &b.Segment, &b.Pos, &b.Tag)
+	return b, b.Segment >= 0 && b.Pos >= 0 && fmt.Sprintf(salvageName, b.Segment, b.Pos, b.Tag) == name
+}
+
 func (s *Store) salvagePath() string { return filepath.Join(s.dir, layout.AsideDir, salvageDir) }
 
 // salvage sets aside the blocks that replay has left, if their replica is lost. Otherwise they were never acknowledged,
@@ -84,9 +89,8 @@ func (s *Store) returnSalvaged() {
 
 // takeBack replays one salvaged file and removes it, if it continues its segment. It never overwrites other bytes (I2).
 func (d *replicaDir) takeBack(dir, name string) error {
-	var b writejournal.Block
-	_, _ = fmt.Sscanf(name, salvageName, &b.Segment, &b.Pos, &b.Tag)
-	if fmt.Sprintf(salvageName, b.Segment, b.Pos, b.Tag) != name {
+	b, ok := parseSalvageName(name)
+	if !ok {
 		return nil
 	}
 	plan, err := d.planReplay([]writejournal.Block{b})
