@@ -54,7 +54,7 @@ export TMPDIR=$data GOTMPDIR=$data
 MAKEFLAGS= make --silent build
 CGO_ENABLED=0 "${GO:-go}" test -C "$package" -tags cluster -c -o "$data/bench"
 # With CI, a release that is missing from the Git history is an error, not a skipped test.
-CI=true VTOP_BIN=$PWD/bin VTOP_BASELINE=$BASELINE VTOP_PROFILE=$PROFILE \
+CI=true VTOP_BIN=$PWD/bin VTOP_BASELINE=$BASELINE VTOP_PROFILE=$PROFILE VTOP_BENCH_FLAGS=${VTOPD_FLAGS:-} \
   VTOP_BENCH_ROW=${ROW:-} VTOP_BENCH_ROUNDS=${ROUNDS:-} VTOP_BENCH_SYNC_DELAY=${SYNC_DELAY:-} \
   "$data/bench" -test.run '^$' -test.bench "^Benchmark$benchmark\$" -test.benchtime 1x &
 wait $!

@@ -89,9 +89,9 @@ func (k *keyedLoad) flood(length time.Duration) (bytes int) {
 }
 
 // keyedSteady writes 10 MB/s. All turns use one topic, so the writes that a system postpones fall into its next turn.
-func keyedSteady(consumer bool) func(*entrant) func() {
+func keyedSteady(ranges int32, consumer bool) func(*entrant) func() {
 	return func(e *entrant) func() {
-		k := e.newKeyedLoad(e.topic(keyedRanges), consumer)
+		k := e.newKeyedLoad(e.topic(ranges), consumer)
 		e.atEnd(k.close)
 		return func() {
 			e.settle()

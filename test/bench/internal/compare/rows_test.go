@@ -19,6 +19,8 @@ func TestRows_MeasureEveryFigure(t *testing.T) {
 		switch row.Name {
 		case "consume-wide":
 			row.prepare = consumingWide(8 << 20)
+		case "keyed-wide":
+			row.prepare = keyedSteady(30, false)
 		case "floors":
 			row.prepare = floors(30)
 		}

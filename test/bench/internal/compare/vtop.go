@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// StartVtop starts three nodes with default settings. bin is the directory of the programs, or empty for this build.
+// StartVtop starts three nodes. bin is the directory of the programs, or empty for this build, which gets VTOPD_FLAGS.
 func StartVtop(t testing.TB, name, bin string) *System { return startVtop(t, name, bin, nil) }
 
 // startSlowVtop is like StartVtop, but each sync of a node returns later by a delay.
@@ -32,7 +33,13 @@ func startVtop(t testing.TB, name, bin string, wrap func(*harness.Node) []string
 			t.Errorf("the system %q did not start", name)
 		}
 	}()
-	c = harness.Start(t, harness.Options{Nodes: nodes, Bin: bin, Balance: true, Wrap: wrap})
+	var flags []string
+	if bin == "" {
+		if flags = strings.Fields(os.Getenv("VTOP_BENCH_FLAGS")); len(flags) > 0 {
+			fmt.Printf("%s runs with %s\n", name, strings.Join(flags, " "))
+		}
+	}
+	c = harness.Start(t, harness.Options{Nodes: nodes, Bin: bin, Balance: true, Wrap: wrap, Flags: flags})
 	var pids []int
 	var dirs []string
 	for _, n := range c.Nodes {
