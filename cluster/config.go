@@ -24,6 +24,8 @@ type Config struct {
 	JournalDir string
 	// JournalInterval is the time between two syncs of a busy write journal; see storage.Options. Optional.
 	JournalInterval time.Duration
+	// JournalSize is the size of the write journal's two files together. Optional.
+	JournalSize int64
 	// OpenFiles and FlushParallel limit the file descriptors of the store; see storage.Options. Optional.
 	OpenFiles, FlushParallel int
 

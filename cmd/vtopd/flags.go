@@ -22,6 +22,8 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 		"absolute path of a directory for the write journal, such as on a faster disk (default: in data-dir)")
 	f.Var(input.DurationFlag(&c.JournalInterval), "journal-interval",
 		"time between syncs of the write journal above 4,000 small writes a second; 0s never waits, but needs more IOPS")
+	f.Var(input.SizeFlag(&c.JournalSize), "journal-size",
+		"size of the write journal; a larger one saves IOPS with many busy ranges, and takes up to four times as much memory")
 	f.Var(input.TextFlag(&c.Rack), "rack", "failure domain of this node; replicas are spread over racks")
 	f.Var(input.TextFlag(&c.kafkaAddr), "kafka-addr", "listen address for Kafka clients, or several with commas")
 	f.Var(input.TextFlag(&c.Advertise.Kafka), "kafka-advertise",

@@ -16,6 +16,13 @@ import (
 	"github.com/vtop-log/vtop/kafka"
 )
 
+const (
+	// usualJournal is the default of --journal-size, and its minimum.
+	usualJournal = 32 << 20
+	// journalMemory is the most memory for each byte of the journal: buffers and garbage collection can each double it.
+	journalMemory = 4
+)
+
 // fitProcessLimits lowers the settings of c to what the limits of the process allow. It returns the origin of the limit
 // on Kafka connections, for the status.
 func fitProcessLimits(c *config, log hclog.Logger) (origin string) {
@@ -31,6 +38,10 @@ func fitProcessLimits(c *config, log hclog.Logger) (origin string) {
 	}
 	if limit, ok := cgroupMemory(os.DirFS("/")); ok {
 		c.fitMemory(limit)
+		if asked := c.JournalSize; c.fitJournal(limit) {
+			log.Warn("the memory limit is too low for --journal-size, so the journal is smaller", "asked", sizeText(asked),
+				"journal_size", sizeText(c.JournalSize), "memory_limit", sizeText(limit))
+		}
 		if os.Getenv("GOMEMLIMIT") == "" {
 			debug.SetMemoryLimit(limit / 4 * 3) // the rest is for sockets and the page cache
 		}
@@ -51,6 +62,13 @@ func (c *config) fitFiles(limit int) (lowered bool) {
 	lowered = left < c.kafka.MaxConnections
 	c.kafka.MaxConnections = min(c.kafka.MaxConnections, left)
 	return lowered
+}
+
+// fitJournal leaves a quarter of the memory limit to journaled records, and reports whether that lowers the size.
+func (c *config) fitJournal(limit int64) (lowered bool) {
+	asked := c.JournalSize
+	c.JournalSize = min(asked, max(limit/4/journalMemory, usualJournal))
+	return c.JournalSize < asked
 }
 
 // fitMemory lowers the memory budgets that have their default values. The request budget exists twice, and the garbage

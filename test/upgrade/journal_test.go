@@ -20,13 +20,13 @@ func TestWriteJournal_EveryReleaseOpensAKilledNode(t *testing.T) {
 			c := harness.Start(t, harness.Options{Nodes: 1, Bin: r.Binaries(t)})
 			n := c.Nodes[0]
 			ctl(t, n, "topic create ledger --ranges 20 --replicas 1", 0)
-			startWith := func(bin string) {
-				n.Bin = bin
+			startWith := func(bin string, flags ...string) {
+				n.Bin, n.Extra = bin, flags
 				n.Start()
 				n.WaitReady()
 			}
 			n.Kill()
-			startWith("")
+			startWith("", "--journal-size", "48MiB") // the release must take the size from the directory
 			ledger := harness.StartLedger(t, c.Bootstrap(), "ledger",
 				harness.LedgerOptions{Ranges: 20, Size: 500, InFlight: 100})
 			ledger.WaitMore(10_000, patience)
