@@ -70,8 +70,8 @@ func TestAllocate_ClosedSegmentKeepsNoSpace(t *testing.T) {
 	}
 }
 
-// On a full disk, the journal cannot begin a new file. A round that it refuses leaves no block, so Reopen needs no space
-// for a new tag (E9).
+// On a full disk, the journal cannot begin a new file. A round that it refuses leaves no block, so Reopen needs no
+// space for a new tag (E9).
 func TestAllocate_ReopenAfterARefusedRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newJournaled(t, 1)

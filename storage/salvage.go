@@ -68,8 +68,8 @@ func writeSalvaged(fsys vfs.FS, dir string, blocks []writejournal.Block) error {
 	return err
 }
 
-// returnSalvaged moves the records that an earlier start has set aside into the segments that have returned since. After
-// an error they stay aside, and recovery finds that the replica is short.
+// returnSalvaged moves the records that an earlier start has set aside into the segments that have returned since.
+// After an error they stay aside, and recovery finds that the replica is short.
 func (s *Store) returnSalvaged() {
 	dirs, _ := s.fs.ReadDir(s.salvagePath())
 	for _, dir := range dirs {
@@ -102,7 +102,8 @@ func (d *replicaDir) takeBack(dir, name string) error {
 		return err
 	}
 	defer f.Close()
-	if b.Data, err = vfs.ReadFile(d.fs, filepath.Join(dir, name), 2*writejournal.MaxFileBytes); err != nil || size < b.Pos {
+	b.Data, err = vfs.ReadFile(d.fs, filepath.Join(dir, name), 2*writejournal.MaxFileBytes)
+	if err != nil || size < b.Pos {
 		return err
 	}
 	if have := make([]byte, min(size-b.Pos, int64(len(b.Data)))); len(have) > 0 {

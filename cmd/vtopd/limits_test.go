@@ -71,7 +71,9 @@ func FuzzCgroupMemory(f *testing.F) {
 }
 
 func TestFitJournal(t *testing.T) {
-	for _, mib := range []struct{ asked, limit, want int64 }{{32, 128, 32}, {64, 128, 32}, {512, 1024, 64}, {256, 4096, 256}} {
+	for _, mib := range []struct{ asked, limit, want int64 }{
+		{32, 128, 32}, {64, 128, 32}, {512, 1024, 64}, {256, 4096, 256},
+	} {
 		var c config
 		c.JournalSize = mib.asked << 20
 		if lowered := c.fitJournal(mib.limit << 20); c.JournalSize != mib.want<<20 || lowered != (mib.want < mib.asked) {

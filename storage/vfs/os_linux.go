@@ -9,7 +9,8 @@ import (
 
 func fdatasync(f *os.File) error { return control(f, unix.Fdatasync) }
 
-// Allocate gets disk blocks for some bytes of the file, without changing its length. Truncate frees those beyond the end.
+// Allocate gets disk blocks for some bytes of the file, without changing its length. Truncate frees those beyond the
+// end.
 func (f osFile) Allocate(off, length int64) error {
 	return f.wrap("fallocate", control(f.File, func(fd int) error {
 		return unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, off, length)

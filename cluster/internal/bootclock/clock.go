@@ -3,8 +3,8 @@
 //
 // The kernel's clock for that needs a system call, which is too slow for every batch. Go's monotonic clock runs at the
 // same rate, but stops during a suspension. So a Clock adds their difference to it, and measures that again whenever
-// the monotonic clock or the wall clock has moved by maxAge. The wall clock only triggers this: it jumps when the machine
-// resumes, but its value never becomes part of a result.
+// the monotonic clock or the wall clock has moved by maxAge. The wall clock only triggers this: it jumps when the
+// machine resumes, but its value never becomes part of a result.
 package bootclock
 
 import (
