@@ -575,3 +575,19 @@ func TestWriteJournal_BlockOfAFailedRoundIsStale(t *testing.T) {
 	ok(t, j.write(0, 2, 500))
 	j.check(openStore(t, j.fs.KillClone()), 0)
 }
+
+// A full disk accepts no write that would replace the files, so the start must free their space (E9).
+func TestWriteJournal_SmallerSizeFreesSpace(t *testing.T) {
+	j := newJournaled(t, 1, roomy)
+	killed := j.fs.KillClone()
+	ok(t, j.s.Close())
+	for _, disk := range []*vfs.CrashFS{killed, j.fs} {
+		s, err := Open(disk, j.s.dir, Options{Fence: j.s.opt.Fence, JournalBytes: 1 << 20})
+		ok(t, err)
+		if info, _ := disk.Stat(j.file()); info.Size > 1<<20 {
+			t.Errorf("the file still has %d bytes", info.Size)
+		}
+		j.check(openStore(t, disk.CrashClone(newRand(1), vfs.KeepNone())), 0)
+		ok(t, s.Close())
+	}
+}

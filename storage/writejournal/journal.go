@@ -129,6 +129,7 @@ func (j *Journal) Load() ([]Block, error) {
 		return nil, err
 	}
 	j.salts = st.salts
+	j.removeOversized()
 	blocks, skipped, err := j.cfg.readBlocks(st.salts, st.size)
 	if skipped != nil && err == nil {
 		j.cfg.Log.Error("treating unreadable pages of the write journal as damaged; check the disk", "error", skipped)

@@ -34,7 +34,17 @@ func (j *Journal) Recycle(syncSegments func() error) error {
 // Clear releases both files. The data of all blocks must be durable in the segment files.
 func (j *Journal) Clear() error {
 	j.activate(none)
+	defer j.removeOversized()
 	return j.release()
+}
+
+// removeOversized frees the space of released files from a run with a larger size. After an error, create tries again.
+func (j *Journal) removeOversized() {
+	for i, s := range j.salts {
+		if info, err := j.cfg.FS.Stat(j.cfg.path(i)); err == nil && !s.inUse() && info.Size > j.cfg.FileBytes {
+			_ = j.cfg.FS.Remove(j.cfg.path(i))
+		}
+	}
 }
 
 // InUse reports whether the next start would have to replay a file.
