@@ -60,9 +60,9 @@ func (n *Node) watchDisk() {
 		stalled := n.disk.Stalled()
 		if stalled > diskStallSuspect {
 			n.stopLeadingRanges()
-			if n.cfg.JournalDir != "" {
-				n.store.RescueJournaled(inside.Key{})
-			}
+		}
+		if n.cfg.JournalDir != "" && stalled > min(diskStallSuspect, n.cfg.DiskStallLimit/4) {
+			n.store.RescueJournaled(inside.Key{})
 		}
 		n.meta.DisconnectIfHung(n.mux.Raft(), stalled)
 	}

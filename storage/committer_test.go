@@ -250,3 +250,21 @@ func sweepSharedRounds(t *testing.T, seed uint64) {
 		}
 	}
 }
+
+// Close waits for a probe of the hung disk, so it must complete the segments first.
+func TestClose_HungProbeDoesNotKeepRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJournaled(t, 1, secondDisk)
+		probe := vfs.NewGate(vfs.On(vfs.OpSync, layout.ProbeFile))
+		j.fs.SetHook(probe.Hook)
+		go func() { _ = j.s.Probe(bg) }()
+		synctest.Wait()
+		go j.s.Close()
+		synctest.Wait()
+		if got := fileBytes(t, j.powerCut(), j.logs[0].path(0, layout.Log)); !bytes.Equal(got, j.acked[0]) {
+			t.Errorf("the segment has %d bytes, want %d", len(got), len(j.acked[0]))
+		}
+		probe.Open()
+		synctest.Wait()
+	})
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/internal/repeat"
 	"github.com/vtop-log/vtop/storage/internal/lane"
 	"github.com/vtop-log/vtop/storage/iolock"
@@ -251,6 +252,9 @@ func (s *Store) Close() error {
 	s.closed = true
 	s.mu.Unlock()
 	s.stop()
+	if s.opt.JournalDir != "" { // a probe or the recycling may hang on that disk
+		s.RescueJournaled(inside.Key{})
+	}
 	s.background.Wait()
 	logs := s.allLogs()
 	s.closeStagings()
