@@ -17,7 +17,7 @@
 //   - A hole is a sealed segment that is damaged or missing on this node.
 //   - The promise journal, or just the journal, is one file with the promises and durable marks of all replicas.
 //   - The write journal makes small writes of all replicas durable with one sync; see committer.go and replay.go.
-//   - Pending batches are not durable yet. Journaled ones are durable, but not in their segment's file; see unsynced.go.
+//   - Pending batches are not durable yet. Journaled ones are durable, but not in their segment yet; see unsynced.go.
 //   - The durable mark is an offset in the journal below which the log is known to have been synced.
 //   - A checkpoint describes the unsealed records up to one offset, so that recovery does not have to read them.
 //   - A promise is a replica's durable commitment to reject all epochs below a given one.

@@ -153,6 +153,9 @@ func (f *flusher) run() {
 		}
 		err := f.runJob(&job)
 		place.Leave()
+		if err == nil && job.journaled {
+			f.checkWritten(&job)
+		}
 		f.finishJob(&job, err)
 	}
 }
@@ -205,6 +208,7 @@ func (f *flusher) takeJob(job *flushJob) bool {
 			job.allocation = planAllocation(l.segs.tail())
 		}
 	}
+	job.journaled = len(job.extents) > 0 && job.extents[0].pos < job.extents[0].seg.durable
 	return true
 }
 

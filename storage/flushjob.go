@@ -28,6 +28,8 @@ type work struct {
 	kind       jobKind
 	allocation allocation
 	extents    []extent
+	// journaled is true if the first extent has bytes that were acknowledged from the write journal.
+	journaled bool
 	// rounds is the value of journalRounds.synced once the extents are synced.
 	rounds uint64
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -90,20 +91,17 @@ func (s *Store) openWrites(id Identity) (lost string, err error) {
 }
 
 // replayAll replays the blocks of all replicas. The blocks of a replica that hits a disk error stay in s.unreplayed
-// (E7). It returns the blocks that have no place in their replica's files.
-func (s *Store) replayAll() (left map[vtop.Range][]writejournal.Block) {
+// (E7). It returns the others.
+func (s *Store) replayAll() (replayed map[vtop.Range][]writejournal.Block) {
 	blocks := s.unreplayed
 	ranges := slices.Collect(maps.Keys(blocks))
 	plans, errs := make([]replayPlan, len(ranges)), make([]error, len(ranges))
 	parallel.For(len(ranges), openParallel, func(i int) {
 		plans[i], errs[i] = s.rangeDir(ranges[i]).replay(blocks[ranges[i]])
-	})
-	left = map[vtop.Range][]writejournal.Block{}
-	for i, r := range ranges {
-		if rest := s.rangeDir(r).leftOver(blocks[r]); len(rest) > 0 && errs[i] == nil {
-			left[r] = rest
+		for name := range plans[i].files {
+			plans[i].files[name] = nil // frees a copy of the blocks
 		}
-	}
+	})
 	if err := s.raiseMarks(plans...); err != nil {
 		for i, plan := range plans {
 			if len(plan.files) > 0 {
@@ -111,26 +109,15 @@ func (s *Store) replayAll() (left map[vtop.Range][]writejournal.Block) {
 			}
 		}
 	}
-	if errors.Join(errs...) != nil {
-		// The journal must be kept, so the next start may replay it again. Make the replayed blocks stale, because their
-		// records may be truncated before then (I2).
-		parallel.For(len(ranges), openParallel, func(i int) {
-			if errs[i] != nil {
-				return
-			}
-			if _, err := s.rangeDir(ranges[i]).retag(); !isGone(err) {
-				errs[i] = err
-			}
-		})
-	}
 	s.unreplayed = map[vtop.Range][]writejournal.Block{}
 	for i, r := range ranges {
 		if errs[i] != nil {
 			s.log.Error("failed to replay the write journal", "range", r.String(), "error", errs[i])
 			s.unreplayed[r] = blocks[r]
+			delete(blocks, r)
 		}
 	}
-	return left
+	return blocks
 }
 
 // raiseMarks records how far the blocks show their replicas to be durable. It must succeed before the blocks are
@@ -145,24 +132,66 @@ func (s *Store) raiseMarks(plans ...replayPlan) error {
 	return s.journal.Write(entries...)
 }
 
-// releaseReplayed empties the write journal at the end of Open, after any loss was recorded.
-func (s *Store) releaseReplayed(lost bool) error {
-	s.mu.Lock()
-	if lost {
-		clear(s.unreplayed)
+// releaseReplayed empties the write journal at the end of Open, unless it has the only copy of some records. That
+// keeps no other replica from starting (E7).
+func (s *Store) releaseReplayed(replayed map[vtop.Range][]writejournal.Block) error {
+	left := s.leftOver(replayed)
+	s.salvageLeft(left)
+	if len(s.unreplayed) > 0 || s.salvage.Flush() != nil {
+		ranges := slices.Collect(maps.Keys(replayed))
+		parallel.For(len(ranges), openParallel, func(i int) { s.expectReplay(ranges[i], left[ranges[i]]) })
+		return nil
 	}
-	done := len(s.unreplayed) == 0
-	s.mu.Unlock()
-	if lost || done && s.writes.InUse() {
-		if err := s.writes.Clear(); err != nil {
-			return err
-		}
+	if s.writes.InUse() {
+		return s.writes.Clear()
 	}
+	return nil
+}
+
+// releaseLost is releaseReplayed for a store whose replicas were all marked as lost.
+func (s *Store) releaseLost() error {
+	if err := s.journal.Recreate(); err != nil {
+		return err
+	}
+	if err := s.salvageAll(); err != nil {
+		return err
+	}
+	clear(s.unreplayed)
+	return s.writes.Clear()
+}
+
+// endAcceptedLoss ensures that an operator's consent counts for only one start.
+func (s *Store) endAcceptedLoss() error {
 	accept := filepath.Join(s.dir, layout.AcceptLossFile)
 	if _, err := s.fs.Stat(accept); err != nil {
 		return nil
 	}
 	return errors.Join(s.fs.Remove(accept), s.fs.SyncDir(s.dir))
+}
+
+// expectReplay prepares a replica for a journal that the next start may replay again (I2). A truncation must then change
+// the tag. Blocks beyond the log's end would overwrite its next records, so with any of those, the tag changes now.
+func (s *Store) expectReplay(r vtop.Range, beyond []writejournal.Block) {
+	l := s.Get(r)
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	if l.flusher.blocksEnd = l.end; l.unrecovered {
+		l.flusher.blocksEnd = math.MaxInt64
+	}
+	retag := len(beyond) > 0 && l.state != StateLost
+	if retag {
+		l.failLocked(errors.New("the write journal has the rest of a torn write"))
+		l.unrecovered = true
+	}
+	l.mu.Unlock()
+	if retag {
+		s.mu.Lock()
+		s.unreplayed[r] = beyond // see retryReplay
+		s.mu.Unlock()
+		_ = l.Reopen() // after an error, the log stays failed
+	}
 }
 
 // retryReplay repeats a replay that failed when the store was opened, and returns the current file `replica`.
@@ -277,7 +306,7 @@ func byRange(blocks []writejournal.Block) map[vtop.Range][]writejournal.Block {
 type patch struct {
 	pos  int64
 	data []byte
-	// durable is Block.Durable of the last block.
+	// durable is the highest Block.Durable.
 	durable vtop.Offset
 }
 
@@ -293,9 +322,10 @@ func patchesOf(blocks []writejournal.Block, tag uint64) map[vtop.Offset][]patch 
 		}
 		patches := out[b.Segment]
 		if n := len(patches); n > 0 && patches[n-1].end() == b.Pos {
-			patches[n-1].data, patches[n-1].durable = append(patches[n-1].data, b.Data...), b.Durable
+			last := &patches[n-1]
+			last.data, last.durable = append(last.data, b.Data...), max(last.durable, b.Durable)
 		} else {
-			out[b.Segment] = append(patches, patch{b.Pos, b.Data, b.Durable})
+			out[b.Segment] = append(patches, patch{b.Pos, slices.Clip(b.Data), b.Durable})
 		}
 	}
 	return out

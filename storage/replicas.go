@@ -96,6 +96,11 @@ func isIOError(err error) bool {
 // is committed (E4). The directory is first moved to trash/, atomically and durably, and then removed. If the removal
 // fails, the next start retries it.
 func (s *Store) Delete(r vtop.Range) error {
+	defer func() {
+		if err := s.salvage.Delete(r); err != nil {
+			s.log.Warn("failed to remove the records that were set aside for a deleted range", "error", err)
+		}
+	}()
 	return s.removeReplica(r, func(from string) error {
 		to, err := vfs.FreeName(s.fs, s.trashPath(), layout.DirName(r))
 		if err != nil {
@@ -137,9 +142,6 @@ func (s *Store) removeReplica(r vtop.Range, move func(from string) error) error 
 			return fmt.Errorf("%w: remove the replica of range %s: %w", vtop.ErrStorage, r, err)
 		}
 		s.setLog(r, nil)
-		s.mu.Lock()
-		delete(s.unreplayed, r)
-		s.mu.Unlock()
 		forget = append(forget, l.key().Forget())
 	}
 	s.mu.Lock()
@@ -161,14 +163,13 @@ func (l *Log) shutDown() error {
 	err := l.flusher.drainLocked(l.store.stopped)
 	journaled := l.buffer.journaled(nil) // only a failed log still has any
 	l.mu.Unlock()
-	if err == nil && len(journaled) > 0 {
-		if err := l.completeTail(journaled, false); err != nil {
-			l.log.Warn("failed to write the latest records of a replica that is being removed", "error", err)
-		}
+	if err == nil && len(journaled) > 0 && l.completeTail(journaled, false) != nil {
+		l.flusher.abandon()
 	}
 	l.opMu.Unlock()
 	if err == nil {
 		l.close()
+		l.store.salvageUnreplayed(l.rng)
 	}
 	return err
 }

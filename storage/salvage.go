@@ -2,119 +2,165 @@ package storage
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"path/filepath"
+	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/layout"
-	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/storage/writejournal"
 )
 
-// After a crash, the write journal has this node's only copy of the latest records. Replay cannot apply them if their
-// replica's files are missing, or if an earlier block is damaged. They are then set aside as plain batches before the
-// journal is emptied, so that an operator can export them. If the files return, a later start completes them.
+// The write journal has this node's only durable copy of the latest records. Their segment cannot take them if its file
+// is missing, or if an earlier block is damaged. They are then set aside before the journal releases them. If the file
+// returns, a later start completes it.
 
-const (
-	salvageDir = "write-journal"
-	// salvageName has the segment's base, the position in its file, and the tag.
-	salvageName = "%020d-%010d-%016x" + layout.Log
-)
-
-func parseSalvageName(name string) (b writejournal.Block, ok bool) {
-	_, _ = fmt.Sscanf(name, salvageName, &b.Segment, &b.Pos, &b.Tag)
-	return b, b.Segment >= 0 && b.Pos >= 0 && fmt.Sprintf(salvageName, b.Segment, b.Pos, b.Tag) == name
-}
-
-func (s *Store) salvagePath() string { return filepath.Join(s.dir, layout.AsideDir, salvageDir) }
-
-// salvage sets aside the blocks that replay has left, if their replica is lost. Otherwise they were never acknowledged,
-// or were deleted on purpose. A failure must not keep the other replicas from starting (E7).
-func (s *Store) salvage(left map[vtop.Range][]writejournal.Block) {
+// salvageLeft sets aside the blocks that replay has left, if their replica is lost. Otherwise they were never
+// acknowledged, or were deleted on purpose.
+func (s *Store) salvageLeft(left map[vtop.Range][]writejournal.Block) {
 	for r := range left {
 		s.Get(r) // recovery decides whether it is lost
 	}
 	for _, info := range s.List() {
-		blocks := left[info.Range]
-		if len(blocks) == 0 || info.State != StateLost {
-			continue
-		}
-		dir := filepath.Join(s.salvagePath(), layout.DirName(info.Range))
-		if err := writeSalvaged(s.fs, dir, blocks); err != nil {
-			s.log.Error("failed to set aside the latest records of a lost replica", "range", info.Range.String(),
-				"error", err)
-		} else {
-			s.log.Warn("set aside the latest records of a lost replica; vtopctl segment export prints them",
-				"range", info.Range.String(), "directory", dir)
+		if info.State == StateLost {
+			s.salvage.Keep(info.Range, left[info.Range])
 		}
 	}
 }
 
-func writeSalvaged(fsys vfs.FS, dir string, blocks []writejournal.Block) error {
-	err := vfs.MkdirAllSync(fsys, dir)
-	tags := map[uint64]bool{}
-	for _, b := range blocks {
-		tags[b.Tag] = true
+// salvageAll saves what is left of the write journal when all replicas are lost.
+func (s *Store) salvageAll() error {
+	s.salvageLeft(s.leftOver(byRange(s.writes.Scavenge(inside.Key{}))))
+	if err := s.salvage.Flush(); err != nil {
+		return fmt.Errorf("%w. Check the disk and its free space, and start again", err)
 	}
-	for tag := range tags {
-		for base, patches := range patchesOf(blocks, tag) {
-			for i := 0; i < len(patches) && err == nil; i++ {
-				name := fmt.Sprintf(salvageName, base, patches[i].pos, tag)
-				err = vfs.WriteFileAtomic(fsys, filepath.Join(dir, name), patches[i].data)
-			}
-		}
-	}
-	return err
+	s.returnSalvaged()
+	return nil
 }
 
-// returnSalvaged moves the records that an earlier start has set aside into the segments that have returned since.
-// After an error they stay aside, and recovery finds that the replica is short.
+// salvageUnreplayed is for a replica that ends before its replay has succeeded.
+func (s *Store) salvageUnreplayed(r vtop.Range) {
+	s.mu.Lock()
+	blocks := s.unreplayed[r]
+	s.mu.Unlock()
+	if blocks == nil {
+		return
+	}
+	s.salvage.Keep(r, s.rangeDir(r).leftOver(blocks))
+	s.mu.Lock()
+	delete(s.unreplayed, r)
+	s.mu.Unlock()
+}
+
+// checkWritten follows a job that has synced journaled bytes. If an operator has moved their file to another disk, the
+// open one has no name, and the copy lacks them.
+func (f *flusher) checkWritten(job *flushJob) {
+	l, seg := f.log, job.extents[0].seg
+	why, _ := l.store.files.missing(seg) // as in CheckNames, an I/O error is no loss
+	if why == "" {
+		return
+	}
+	l.mu.Lock()
+	blocks, known := f.blocksLocked(job.extents), l.state == StateLost
+	l.mu.Unlock()
+	if !known {
+		_ = l.markLost(fmt.Sprintf("segment %d: %s", seg.base, why))
+	}
+	l.store.salvage.Keep(l.rng, blocks)
+}
+
+// abandon sets aside the journaled bytes of a failed log that will never be reopened.
+func (f *flusher) abandon() {
+	l := f.log
+	var blocks []writejournal.Block
+	l.mu.Lock()
+	rounds := f.rounds.ended
+	if f.rounds.synced < rounds {
+		blocks = f.blocksLocked(l.buffer.journaled(nil))
+	}
+	l.mu.Unlock()
+	l.store.salvage.Keep(l.rng, blocks)
+	l.mu.Lock()
+	f.rounds.synced = rounds
+	l.mu.Unlock()
+}
+
+func (f *flusher) blocksLocked(extents []extent) (blocks []writejournal.Block) {
+	for _, e := range extents {
+		blocks = append(blocks, writejournal.Block{Tag: f.tag, Segment: e.seg.base, Pos: e.pos, Data: bytes.Clone(e.data)})
+	}
+	return blocks
+}
+
+// returnSalvaged moves the records that were set aside into the segments that have returned since. After an error they
+// stay aside, and recovery finds that the replica is short.
 func (s *Store) returnSalvaged() {
-	dirs, _ := s.fs.ReadDir(s.salvagePath())
-	for _, dir := range dirs {
-		r, ok := layout.ParseDirName(dir)
-		if !ok {
-			continue
+	for _, r := range s.salvage.Ranges() {
+		d := s.rangeDir(r)
+		blocks, _, err := d.salvaged(s.salvage)
+		if err == nil {
+			_, err = d.replay(blocks)
 		}
-		dir = filepath.Join(s.salvagePath(), dir)
-		names, _ := s.fs.ReadDir(dir)
-		for _, name := range names {
-			if err := s.rangeDir(r).takeBack(dir, name); err != nil {
-				s.log.Error("failed to return records that were set aside", "file", filepath.Join(dir, name), "error", err)
-			}
+		for i := 0; i < len(blocks) && err == nil; i++ {
+			err = s.salvage.Remove(blocks[i])
+		}
+		if err != nil {
+			s.log.Error("failed to return records that were set aside", "range", r.String(), "error", err)
 		}
 	}
 }
 
-// takeBack replays one salvaged file and removes it, if it continues its segment. It never overwrites other bytes (I2).
-func (d *replicaDir) takeBack(dir, name string) error {
-	b, ok := parseSalvageName(name)
-	if !ok {
-		return nil
-	}
-	plan, err := d.planReplay([]writejournal.Block{b})
-	if err != nil || len(plan.files) == 0 {
-		return err
-	}
-	f, size, err := vfs.OpenSized(d.fs, d.path(b.Segment, layout.Log))
+// salvaged returns the blocks that were set aside and continue the replica's segments, and the range's other ones.
+func (d *replicaDir) salvaged(area *salvage.Area) (fitting, others []writejournal.Block, err error) {
+	blocks, err := area.List(d.rng)
 	if err != nil {
-		return err
+		return nil, nil, err
+	}
+	for _, b := range blocks {
+		plan, err := d.planReplay([]writejournal.Block{b})
+		fits := false
+		if len(plan.files) > 0 {
+			if b.Data, err = area.Read(b); err == nil {
+				fits, err = d.continues(b, patchesOf(slices.Clone(fitting), b.Tag)[b.Segment])
+			}
+		}
+		switch {
+		case err != nil:
+			return nil, nil, err
+		case fits:
+			fitting = append(fitting, b)
+		default:
+			others = append(others, b)
+		}
+	}
+	return fitting, others, nil
+}
+
+// continues reports whether a block leaves no gap in its patched segment, and overwrites no other bytes (I2).
+func (d *replicaDir) continues(b writejournal.Block, patches []patch) (bool, error) {
+	f, err := d.fs.Open(d.path(b.Segment, layout.Log))
+	if err != nil {
+		return false, err
 	}
 	defer f.Close()
-	b.Data, err = vfs.ReadFile(d.fs, filepath.Join(dir, name), 2*writejournal.MaxFileBytes)
-	if err != nil || size < b.Pos {
-		return err
+	patched, err := withPatches(f, patches)
+	if err != nil || patched.size < b.Pos {
+		return false, err
 	}
-	if have := make([]byte, min(size-b.Pos, int64(len(b.Data)))); len(have) > 0 {
-		if _, err := f.ReadAt(have, b.Pos); err != nil || !bytes.HasPrefix(b.Data, have) {
-			return err
+	have := make([]byte, min(patched.size-b.Pos, int64(len(b.Data))))
+	_, err = patched.ReadAt(have, b.Pos)
+	return bytes.HasPrefix(b.Data, have), err
+}
+
+func (s *Store) leftOver(blocks map[vtop.Range][]writejournal.Block) map[vtop.Range][]writejournal.Block {
+	left := map[vtop.Range][]writejournal.Block{}
+	for r := range blocks {
+		if rest := s.rangeDir(r).leftOver(blocks[r]); len(rest) > 0 {
+			left[r] = rest
 		}
 	}
-	if _, err := d.replay([]writejournal.Block{b}); err != nil {
-		return err
-	}
-	return errors.Join(d.fs.Remove(filepath.Join(dir, name)), d.fs.SyncDir(dir))
+	return left
 }
 
 // leftOver returns the blocks that are not in the replica's files after a replay, and are not known to be stale.

@@ -3,19 +3,19 @@ package storage
 import (
 	"bytes"
 	"path/filepath"
-	"regexp"
 	"syscall"
 	"testing"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // salvaged returns the batches of the first log that are set aside.
 func (j *journaled) salvaged(disk vfs.FS) (all []byte) {
-	dir := filepath.Join(j.s.salvagePath(), layout.DirName(testRange(0)))
+	dir := filepath.Join(testDir, layout.AsideDir, salvage.Dir, layout.DirName(testRange(0)))
 	names, _ := disk.ReadDir(dir)
 	for _, name := range names {
 		if filepath.Ext(name) == layout.Log {
@@ -96,11 +96,14 @@ func TestSalvage_BlocksBehindADamagedOne(t *testing.T) {
 }
 
 func TestSalvage_NothingOfADeletedReplica(t *testing.T) {
-	j := newJournaled(t, 1)
-	ok(t, j.s.Delete(testRange(0)))
-	disk := j.fs.KillClone()
-	if openStore(t, disk); len(j.salvaged(disk)) > 0 {
-		t.Error("deleted records were set aside")
+	for _, fault := range []vfs.Hook{nil, vfs.Fail(segmentWrite, syscall.EIO)} {
+		j := newJournaled(t, 1)
+		j.fs.SetHook(fault)
+		ok(t, j.s.Delete(testRange(0)))
+		disk := j.fs.KillClone()
+		if openStore(t, disk); len(j.salvaged(disk)) > 0 {
+			t.Error("deleted records were set aside")
+		}
 	}
 }
 
@@ -125,19 +128,4 @@ func TestAsReplayed_AddsTheJournalOrWarns(t *testing.T) {
 			t.Errorf("without %s: got %d of %d bytes, and the warning %v", missing, len(got), len(j.acked[0]), warning)
 		}
 	}
-}
-
-// An operator's copy or a temporary file must not be replayed.
-func FuzzSalvageName(f *testing.F) {
-	const name = "00000000000000000007-0000000100-00000000000000ab.log"
-	for _, seed := range []string{name, name + vfs.TempSuffix, name[1:], "-" + name[1:], name[:21] + "-" + name[22:]} {
-		f.Add(seed)
-	}
-	form := regexp.MustCompile(`^0\d{19}-\d{10}-[0-9a-f]{16}\.log$`)
-	f.Fuzz(func(t *testing.T, name string) {
-		want := form.MatchString(name) && name[:20] <= "09223372036854775807"
-		if b, got := parseSalvageName(name); got != want {
-			t.Errorf("%q: got %t and %+v, want %t", name, got, b, want)
-		}
-	})
 }

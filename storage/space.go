@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/diskreserve"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/storage/layout"
 )
 
@@ -81,9 +82,12 @@ func (s *Store) measureSpace() error {
 // one goroutine. Probe returns vtop.ErrNoSpace only if the write fails with ENOSPC and Admits also refuses.
 func (s *Store) Probe(ctx context.Context) error {
 	s.probeMu.Lock()
+	if s.probesEnded {
+		s.probeMu.Unlock()
+		return vtop.ErrClosed
+	}
 	if s.probing == nil {
 		s.probing = make(chan struct{})
-		s.background.Add(1)
 		go s.runProbe(s.probing)
 	}
 	done := s.probing
@@ -102,8 +106,21 @@ func (s *Store) Probe(ctx context.Context) error {
 	}
 }
 
+// endProbes is the last step of Close, so that a watchdog also notices a disk that hangs during the others.
+func (s *Store) endProbes() {
+	s.probeMu.Lock()
+	running := s.probing
+	s.probesEnded = true
+	s.probeMu.Unlock()
+	if running != nil {
+		<-running
+	}
+}
+
 func (s *Store) runProbe(done chan struct{}) {
-	defer s.background.Done()
+	if s.writes.Vanished(inside.Key{}) {
+		s.RescueJournaled(inside.Key{})
+	}
 	var journalErr error
 	if s.opt.JournalDir != "" {
 		// A hung journal disk blocks small writes, so the probe waits for it. Its errors do not fail the probe, because
@@ -119,6 +136,17 @@ func (s *Store) runProbe(done chan struct{}) {
 	s.probed, s.journalProbed, s.probing = err, journalErr, nil
 	s.probeMu.Unlock()
 	close(done)
+}
+
+// checkJournalRoom warns at the start, because the journal creates its second file only under load.
+func (s *Store) checkJournalRoom() {
+	if s.opt.JournalDir == "" || s.writes.InUse() {
+		return
+	}
+	if free, _, err := s.fs.Free(s.writes.Dir()); err == nil && free < 2*uint64(s.opt.JournalBytes) {
+		s.log.Warn("the write journal does not fit on its disk, so small writes will be slower; free some space, or "+
+			"lower --journal-size", "directory", s.opt.JournalDir, "free", free, "needed", 2*s.opt.JournalBytes)
+	}
 }
 
 // JournalFailure returns the reason why Options.JournalDir is unusable, or nil. It does no I/O.

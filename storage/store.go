@@ -18,6 +18,7 @@ import (
 	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/internal/repeat"
 	"github.com/vtop-log/vtop/storage/internal/lane"
+	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -40,6 +41,7 @@ type Store struct {
 	lock    io.Closer
 	journal *journal.Journal
 	writes  *writejournal.Journal
+	salvage *salvage.Area
 	files   *fileCache
 	chunks  chunkPool
 	// pieces pools buffers of one manifest chunk.
@@ -84,6 +86,7 @@ type Store struct {
 	probeMu               sync.Mutex
 	probing               chan struct{}
 	probed, journalProbed error
+	probesEnded           bool
 
 	// createMu is held while replicas are created, adopted or removed.
 	createMu iolock.Mutex
@@ -128,6 +131,7 @@ func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
 	s.committer = newCommitter(s)
 	s.leadCalls.New = newLeadCall
 	s.fs = watchedFS{fsys, &s.dirSyncFailed}
+	s.salvage = salvage.New(s.fs, dir, s.log)
 	s.stopped, s.stop = context.WithCancel(context.Background())
 	if err := s.open(); err != nil {
 		s.stop()
@@ -190,8 +194,13 @@ func (s *Store) open() error {
 	}
 	s.sweepTrash()
 	s.finishAdoptions()
+	return s.openReplicas(lost)
+}
+
+// openReplicas replays the write journal, and finds the replicas. lost is the result of openIdentity.
+func (s *Store) openReplicas(lost string) (err error) {
 	s.returnSalvaged()
-	left := s.replayAll()
+	replayed := s.replayAll()
 	if err := s.findReplicas(); err != nil {
 		return err
 	}
@@ -202,12 +211,15 @@ func (s *Store) open() error {
 		s.allLost = ""
 	}
 	if lost != "" {
-		if err := s.journal.Recreate(); err != nil {
-			return err
-		}
+		err = s.releaseLost()
+	} else {
+		err = s.releaseReplayed(replayed)
 	}
-	s.salvage(left)
-	return s.releaseReplayed(lost != "")
+	if err != nil {
+		return err
+	}
+	s.checkJournalRoom()
+	return s.endAcceptedLoss()
 }
 
 // openIdentity opens or creates both journals and durably increments the incarnation, before anything else is used. If
@@ -252,7 +264,7 @@ func (s *Store) Close() error {
 	s.closed = true
 	s.mu.Unlock()
 	s.stop()
-	if s.opt.JournalDir != "" { // a probe or the recycling may hang on that disk
+	if s.opt.JournalDir != "" { // the recycling may hang on that disk
 		s.RescueJournaled(inside.Key{})
 	}
 	s.background.Wait()
@@ -269,13 +281,15 @@ func (s *Store) Close() error {
 		l.mu.Unlock()
 	}
 	s.flushers.Wait()
+	err := s.closeWrites()
 	for _, l := range logs {
 		l.close()
 	}
-	err := errors.Join(s.closeWrites(), s.writeMarks(logs), s.journal.Close())
+	err = errors.Join(err, s.writeMarks(logs), s.journal.Close())
 	if err == nil {
 		s.prepareNextStart(logs)
 	}
+	s.endProbes()
 	return errors.Join(err, s.lock.Close())
 }
 

@@ -89,7 +89,7 @@ func (d *replicaDir) completeTail(journaled []extent, rewrite bool) error {
 }
 
 // RescueJournaled starts to write all journaled bytes to their segments, and does not wait. It is for a journal that
-// hangs on a disk of its own, because that disk may never return.
+// was deleted, or that hangs on a disk of its own, which may never return.
 func (s *Store) RescueJournaled(inside.Key) {
 	for _, l := range s.allLogs() {
 		l.mu.Lock()
@@ -121,8 +121,8 @@ func (s *Store) recycleLoop() {
 	}
 }
 
-// syncTails returns nil once the segment files have everything that was committed to the write journal before the
-// call (I1). It spreads the syncs over at most the given time, unless the journal needs its next file earlier.
+// syncTails returns nil once everything that was committed to the write journal before the call is in its segment or
+// set aside (I1). It spreads the syncs over at most the given time, unless the journal needs its next file earlier.
 func (s *Store) syncTails(spread time.Duration) (failed error) {
 	s.mu.Lock()
 	logs := slices.Collect(maps.Values(s.logs))
@@ -156,7 +156,7 @@ func (s *Store) syncTails(spread time.Duration) (failed error) {
 			}
 		}
 	}
-	return failed
+	return errors.Join(failed, s.salvage.Flush())
 }
 
 // waitSynced waits until the log no longer needs the write journal for its first rounds.
@@ -166,6 +166,9 @@ func (f *flusher) waitSynced(rounds uint64) error {
 	defer l.mu.Unlock()
 	for f.rounds.synced < rounds {
 		if l.failure != nil && l.state == StateLost { // it is never reopened
+			l.mu.Unlock()
+			f.abandon()
+			l.mu.Lock()
 			return nil
 		}
 		if l.failure != nil {

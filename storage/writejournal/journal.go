@@ -66,7 +66,7 @@ func (c *Config) filesDir() string {
 func (c *Config) path(file int) string { return filepath.Join(c.filesDir(), strconv.Itoa(file)+Suffix) }
 
 // Journal is the write journal of one node. Commit, Blocks and Failure may run concurrently with each other and with
-// Recycle. All other calls must be sequential.
+// Recycle, and Vanished with any call. All other calls must be sequential.
 type Journal struct {
 	cfg  Config
 	lock io.Closer
@@ -129,8 +129,10 @@ func (j *Journal) Load() ([]Block, error) {
 		return nil, err
 	}
 	j.salts = st.salts
-	j.removeOversized()
 	blocks, skipped, err := j.cfg.readBlocks(st.salts, st.size)
+	if err == nil {
+		j.removeEarlier()
+	}
 	if skipped != nil && err == nil {
 		j.cfg.Log.Error("treating unreadable pages of the write journal as damaged; check the disk", "error", skipped)
 	}
@@ -260,6 +262,7 @@ func (j *Journal) closeFile(i int) {
 
 // Close closes the files without releasing them. No Commit may be running.
 func (j *Journal) Close() error {
+	j.activate(none)
 	j.closeFile(0)
 	j.closeFile(1)
 	if j.lock == nil {

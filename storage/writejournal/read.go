@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"syscall"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -34,6 +36,24 @@ func (c *Config) readBlocks(salts [2]salt, size int64) (all []Block, skipped, fa
 		all, skipped = append(all, blocks...), cmp.Or(skipped, unread)
 	}
 	return all, skipped, failed
+}
+
+// Scavenge returns the intact blocks of both files, by the salts in their headers. It is for a journal that does not
+// match its StateFile. The blocks may be old, so they must never overwrite anything.
+func (j *Journal) Scavenge(inside.Key) (all []Block) {
+	for i := range j.salts {
+		data, _, err := readPages(j.cfg.FS, j.cfg.path(i))
+		if err != nil || len(data) < headerSize {
+			continue
+		}
+		for _, s := range slices.Compact([]salt{salt(data), salt(data[pageSize:])}) {
+			if s.inUse() {
+				blocks, _ := parseFile(data, s)
+				all = append(all, blocks...)
+			}
+		}
+	}
+	return all
 }
 
 // readPages reads a file. After EIO it tries each page, and returns zeros for those that fail.

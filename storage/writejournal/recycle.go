@@ -3,8 +3,10 @@ package writejournal
 import (
 	"crypto/rand"
 	"errors"
+	"io/fs"
 	"path/filepath"
 
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -34,17 +36,40 @@ func (j *Journal) Recycle(syncSegments func() error) error {
 // Clear releases both files. The data of all blocks must be durable in the segment files.
 func (j *Journal) Clear() error {
 	j.activate(none)
-	defer j.removeOversized()
-	return j.release()
+	if err := j.release(); err != nil {
+		return err
+	}
+	j.removeEarlier()
+	return nil
 }
 
-// removeOversized frees the space of released files from a run with a larger size. After an error, create tries again.
-func (j *Journal) removeOversized() {
+// removeEarlier removes the released files of an earlier process, which are never used again. Their records may now be
+// truncated without a new tag, so Scavenge must not find them. After an error, create tries again.
+func (j *Journal) removeEarlier() {
 	for i, s := range j.salts {
-		if info, err := j.cfg.FS.Stat(j.cfg.path(i)); err == nil && !s.inUse() && info.Size > j.cfg.FileBytes {
+		if _, err := j.cfg.FS.Stat(j.cfg.path(i)); err == nil && !s.inUse() && j.files[i] == nil {
 			_ = j.cfg.FS.Remove(j.cfg.path(i))
+			_ = j.cfg.FS.SyncDir(j.Dir())
 		}
 	}
+}
+
+// Vanished reports whether the active file was removed or replaced, and then stops using it. It would still take
+// writes, but no start could replay them.
+func (j *Journal) Vanished(inside.Key) bool {
+	j.writeMu.Lock()
+	defer j.writeMu.Unlock()
+	if j.active == none || j.files[j.active] == nil {
+		return false
+	}
+	name := j.cfg.path(j.active)
+	if same, err := j.cfg.FS.SameFile(name, j.files[j.active]); same || err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	j.cfg.Log.Error("a file of the write journal was removed or replaced; syncing the segment files instead", "file", name)
+	j.closeFile(j.active)
+	j.due.Send()
+	return true
 }
 
 // InUse reports whether the next start would have to replay a file.
