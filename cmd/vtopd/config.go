@@ -154,6 +154,17 @@ func (c *config) validate() error {
 	if c.kafka.DefaultRanges < 1 || c.kafka.DefaultReplicas < 1 {
 		refuse("--default-ranges %d, --default-replicas %d: want 1 or more", c.kafka.DefaultRanges, c.kafka.DefaultReplicas)
 	}
+	c.checkJournal(refuse)
+	c.checkSecrets(refuse)
+	c.checkLeaseTimes(refuse)
+	c.checkClientPort(refuse)
+	c.checkListeners(refuse)
+	c.checkStore(refuse)
+	checkPrivateKey(refuse, "--tls-key", c.tls.Key)
+	return errors.Join(errs...)
+}
+
+func (c *config) checkJournal(refuse refuser) {
 	if c.JournalDir != "" && !filepath.IsAbs(c.JournalDir) { // vtopd recover must find it from any working directory
 		refuse("--journal-dir %s: want an absolute path", c.JournalDir)
 	}
@@ -163,13 +174,6 @@ func (c *config) validate() error {
 	if c.JournalInterval < 0 || c.JournalInterval > 10*time.Millisecond {
 		refuse("--journal-interval %s: want 0s to 10ms", c.JournalInterval)
 	}
-	c.checkSecrets(refuse)
-	c.checkLeaseTimes(refuse)
-	c.checkClientPort(refuse)
-	c.checkListeners(refuse)
-	c.checkStore(refuse)
-	checkPrivateKey(refuse, "--tls-key", c.tls.Key)
-	return errors.Join(errs...)
 }
 
 // refuser reports an invalid setting. Its arguments are those of fmt.Errorf.
