@@ -284,11 +284,11 @@ func (n *Node) closeParts(ctx context.Context) error {
 	if n.client != nil {
 		errs = append(errs, n.client.Close())
 	}
-	if n.disk != nil {
-		n.disk.Close()
-	}
 	if n.store != nil {
 		errs = append(errs, n.store.Close())
+	}
+	if n.disk != nil { // last, because the store waits for its disks
+		n.disk.Close()
 	}
 	return errors.Join(errs...)
 }

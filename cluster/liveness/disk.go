@@ -75,7 +75,7 @@ func (d *Disk) probe(ctx context.Context) {
 		d.started.Store(max(int64(d.cfg.Clock()), 1))
 		err := d.cfg.Probe(ctx)
 		d.started.Store(0)
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || errors.Is(err, vtop.ErrClosed) {
 			return
 		}
 		failing := err != nil && !errors.Is(err, vtop.ErrNoSpace)

@@ -8,7 +8,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -42,13 +44,7 @@ func TestDisk_HungJournalLeavesCompleteSegments(t *testing.T) {
 	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 1, Size: 100, InFlight: 8})
 	ledger.WaitMore(3000, time.Minute)
 	written, n := ledger.Stop(time.Minute), c.Nodes[0]
-	fsfreeze := func(flag string) {
-		if out, err := exec.Command("fsfreeze", flag, journal.Dir).CombinedOutput(); err != nil {
-			t.Fatalf("fsfreeze %s: %v: %s", flag, err, out)
-		}
-	}
-	fsfreeze("--freeze")
-	defer fsfreeze("--unfreeze")
+	defer freeze(t, journal)()
 	c.Eventually(30*time.Second, "all records in a copy of the segments", func() error {
 		dir := t.TempDir()
 		if err := os.CopyFS(dir, os.DirFS(filepath.Join(n.Dir, "store", "ranges"))); err != nil {
@@ -61,4 +57,34 @@ func TestDisk_HungJournalLeavesCompleteSegments(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+func TestDisk_WatchdogEndsAStopThatHangs(t *testing.T) {
+	journal := harness.NewDisk(t, 128<<20)
+	c := harness.Start(t, harness.Options{Nodes: 1,
+		Flags: append([]string{"--journal-dir", journal.Dir}, append(slices.Clone(steady), "--disk-stall-limit", "12s")...)})
+	n := c.Nodes[0]
+	logged := func(message string) {
+		c.Eventually(time.Minute, message, func() error {
+			if !strings.Contains(n.Log(), message) {
+				return errors.New("it is not logged")
+			}
+			return nil
+		})
+	}
+	defer freeze(t, journal)()
+	logged("disk is not responding")
+	n.Signal(syscall.SIGTERM)
+	logged("ending the process") // the kernel keeps it until the disk responds
+}
+
+// freeze makes all writes to a disk hang.
+func freeze(t *testing.T, disk *harness.Disk) (thaw func()) {
+	run := func(flag string) {
+		if out, err := exec.Command("fsfreeze", flag, disk.Dir).CombinedOutput(); err != nil {
+			t.Fatalf("fsfreeze %s: %v: %s", flag, err, out)
+		}
+	}
+	run("--freeze")
+	return func() { run("--unfreeze") }
 }
