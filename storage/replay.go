@@ -267,7 +267,10 @@ func (d *replicaDir) planReplay(blocks []writejournal.Block) (replayPlan, error)
 		if errors.Is(err, fs.ErrNotExist) {
 			name := d.path(base, layout.Log)
 			if _, err = d.fs.Stat(name); err == nil {
-				plan.files[name], plan.durable = patches, max(plan.durable, patches[len(patches)-1].durable)
+				plan.files[name] = patches
+				for _, p := range patches {
+					plan.durable = max(plan.durable, p.durable)
+				}
 			}
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -5,31 +5,42 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/storage/internal/salvage"
+	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/storage/writejournal"
 )
 
-// AsReplayed returns a view for tools that read segment files. Its Open adds the records that are only in the write
-// journal, if the file is in its place in a data directory. warn receives the reasons why records may be missing. The
-// view takes no lock, and is not safe for concurrent use.
-func AsReplayed(_ inside.Key, fsys vfs.FS, warn func(error)) vfs.FS {
-	return &replayedView{FS: fsys, warn: warn}
+// AsReplayed returns a view for tools that read segment files. warn receives the reasons why records may be missing.
+func AsReplayed(_ inside.Key, fsys vfs.FS, warn func(error)) *ReplayedView {
+	return &ReplayedView{FS: fsys, warn: warn, durable: map[string]vtop.Offset{}}
 }
 
-type replayedView struct {
+// ReplayedView adds to each segment in a data directory the records that are only in the write journal, or were set
+// aside from it. It takes no lock, and is not safe for concurrent use.
+type ReplayedView struct {
 	vfs.FS
 	warn func(error)
-	// blocks are those of the data directory dir, which had the last opened segment.
+	// durable has, for each opened tail, an offset that its records must reach.
+	durable map[string]vtop.Offset
+
+	// blocks and marks are those of the data directory dir, which had the last opened segment. marks may be nil.
 	dir    string
 	blocks map[vtop.Range][]writejournal.Block
+	marks  *journal.Journal
 }
 
 // Open implements vfs.FS.
-func (v *replayedView) Open(name string) (vfs.File, error) {
+func (v *ReplayedView) Open(name string) (vfs.File, error) {
 	f, err := v.FS.Open(name)
 	if err != nil {
 		return nil, err
@@ -49,36 +60,100 @@ func (v *replayedView) Open(name string) (vfs.File, error) {
 	return patched, nil
 }
 
-func (v *replayedView) patches(name string) ([]patch, error) {
-	name, err := filepath.Abs(name)
-	replica := filepath.Dir(name)
-	dir := filepath.Dir(filepath.Dir(replica))
-	r, ok := layout.ParseDirName(filepath.Base(replica))
-	if err != nil || !ok || layout.RangePath(dir, r) != replica || filepath.Ext(name) != layout.Log {
-		return nil, err
+// CheckEnd returns an error if an opened file is a tail, and its node had more records than those below end.
+func (v *ReplayedView) CheckEnd(name string, end vtop.Offset) error {
+	base, _ := layout.ParseFileName(filepath.Base(name), layout.Log)
+	if end = max(end, base); end < v.durable[name] {
+		return fmt.Errorf("offsets %d to %d are missing, although the node had synced them", end, v.durable[name]-1)
 	}
-	if dir != v.dir {
-		var blocks []writejournal.Block
-		blocks, err = readWrites(v.FS, dir)
-		v.dir, v.blocks = dir, byRange(blocks)
-	}
-	if len(v.blocks[r]) == 0 {
-		return nil, err
-	}
-	d := replicaDir{v.FS, r, replica}
-	_, unknownTag := d.readMeta()
-	plan, unplanned := d.planReplay(v.blocks[r])
-	return plan.files[name], errors.Join(err, unknownTag, unplanned)
+	return nil
 }
 
-// readWrites returns the intact blocks of a data directory. Format 1, or a copy of only the ranges, has no journal.
-func readWrites(fsys vfs.FS, dir string) ([]writejournal.Block, error) {
-	if err := writejournal.CheckState(fsys, dir); errors.Is(err, fs.ErrNotExist) {
+// IsSalvaged reports whether a file has records that were set aside from a write journal.
+func (*ReplayedView) IsSalvaged(name string) bool {
+	_, ok := salvage.ParseName(filepath.Base(name))
+	return ok
+}
+
+// patches returns what it can, even with an error.
+func (v *ReplayedView) patches(name string) ([]patch, error) {
+	d, file, dataDir := v.locate(name)
+	base, ok := layout.ParseFileName(file, layout.Log)
+	if _, err := v.Stat(d.path(base, layout.Manifest)); !ok || err == nil {
 		return nil, nil
 	}
-	id, err := readIdentity(fsys, dir)
-	if err != nil {
-		return nil, err
+	if dataDir == "" {
+		if d.isLast(base) {
+			return nil, fmt.Errorf("%s is not in a data directory, and is complete only if its node was stopped with "+
+				"SIGTERM before", name)
+		}
+		return nil, nil
 	}
-	return writejournal.Read(fsys, dir, id.Storage)
+	unread := v.load(dataDir)
+	if v.blocks == nil {
+		return nil, unread
+	}
+	area := salvage.New(v.FS, dataDir, hclog.NewNullLogger())
+	fitting, others, unlisted := d.salvaged(area)
+	for _, b := range others {
+		if b.Segment == base {
+			v.warn(fmt.Errorf("%s does not continue %s, and must be exported separately", area.Path(b), name))
+		}
+	}
+	meta, unknownTag := d.readMeta()
+	plan, unplanned := d.planReplay(slices.Concat(fitting, v.blocks[d.rng]))
+	if v.marks != nil && base >= meta.base && d.isLast(base) {
+		known := v.marks.Get(plan.key)
+		v.durable[name] = max(known.Mark, known.Raised, plan.durable)
+	}
+	return plan.files[d.path(base, layout.Log)], errors.Join(unread, unlisted, unknownTag, unplanned)
+}
+
+// locate returns the directory and the name of a file. dataDir is empty unless it belongs to a replica in ranges/ or
+// aside/. A symbolic link may lead into the data directory, or out of it.
+func (v *ReplayedView) locate(name string) (d replicaDir, file, dataDir string) {
+	name, _ = filepath.Abs(name)
+	paths := []string{name}
+	if target, err := filepath.EvalSymlinks(name); err == nil {
+		paths = append(paths, target)
+	}
+	for _, path := range paths {
+		stem, _, _ := strings.Cut(filepath.Base(filepath.Dir(path)), ".")
+		r, ok := layout.ParseDirName(stem)
+		d, file = replicaDir{v.FS, r, filepath.Dir(path)}, filepath.Base(path)
+		dataDir = filepath.Dir(filepath.Dir(d.dir))
+		if _, err := v.Stat(filepath.Join(dataDir, layout.IdentityFile)); ok && !errors.Is(err, fs.ErrNotExist) {
+			return d, file, dataDir
+		}
+	}
+	return d, file, ""
+}
+
+// load reads the marks before the blocks, and both before any segment. Records move in that direction, so a running
+// node does not seem to lack any. It leaves blocks nil for format 1, which has no write journal.
+func (v *ReplayedView) load(dir string) error {
+	if dir == v.dir {
+		return nil
+	}
+	v.dir, v.blocks, v.marks = dir, nil, nil
+	id, err := readIdentity(v.FS, dir)
+	if err != nil {
+		if errors.Is(writejournal.CheckState(v.FS, dir), fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	}
+	marks, unmarked := journal.Read(v.FS, dir, id.Storage, hclog.NewNullLogger())
+	blocks, err := writejournal.Read(v.FS, dir, id.Storage)
+	v.blocks, v.marks = byRange(blocks), marks
+	return errors.Join(err, unmarked)
+}
+
+// isLast reports whether no segment follows the one at base.
+func (d *replicaDir) isLast(base vtop.Offset) bool {
+	names, err := d.fs.ReadDir(d.dir)
+	return err == nil && !slices.ContainsFunc(names, func(file string) bool {
+		name, ok := manifest.ParseName(file, layout.Log)
+		return ok && name.Base > base
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/storage/writejournal"
 )
 
 // salvaged returns the batches of the first log that are set aside.
@@ -51,6 +52,15 @@ func TestSalvage_FilesReturn(t *testing.T) {
 		move(killed, path, "/away")
 		for _, without := range startWithCuts(t, killed) {
 			move(without, "/away", path)
+			view := AsReplayed(inside.Key{}, without, func(err error) { t.Error(err) })
+			if !bytes.Equal(fileBytes(t, view, segment), j.acked[0]) {
+				t.Fatalf("%s has returned, but tools don't see its records", path)
+			}
+			survey, err := TakeSurvey(without, testDir, nil)
+			ok(t, err)
+			if ok(t, survey.Close()); path == l.dir && survey.Replicas[0].End != 2 {
+				t.Fatalf("the survey has %+v, want both records", survey.Replicas[0])
+			}
 			for _, with := range startWithCuts(t, without) {
 				if s := openStore(t, with); path == l.dir {
 					j.check(s, 0)
@@ -119,13 +129,35 @@ func TestSalvage_FailedLogCompletesItsFileBeforeItIsSetAside(t *testing.T) {
 
 func TestAsReplayed_AddsTheJournalOrWarns(t *testing.T) {
 	j := newJournaled(t, 1, secondDisk)
-	for _, missing := range []string{"/nothing", j.file(), filepath.Join(j.logs[0].dir, layout.ReplicaFile)} {
+	for _, missing := range []string{"/nothing", j.file(), filepath.Join(j.logs[0].dir, layout.ReplicaFile),
+		filepath.Join(testDir, writejournal.StateFile), filepath.Join(testDir, layout.IdentityFile)} {
 		disk := j.fs.KillClone()
 		ok(t, disk.RemoveAll(missing))
 		var warning error
 		got := fileBytes(t, AsReplayed(inside.Key{}, disk, func(err error) { warning = err }), j.logs[0].path(0, layout.Log))
 		if want := missing == "/nothing"; bytes.Equal(got, j.acked[0]) != want || (warning == nil) != want {
 			t.Errorf("without %s: got %d of %d bytes, and the warning %v", missing, len(got), len(j.acked[0]), warning)
+		}
+	}
+}
+
+// Only the durable mark shows that the last block is damaged, and not torn. A closed segment ends below the mark.
+func TestAsReplayed_ChecksTheEndOfTheTail(t *testing.T) {
+	j := newJournaled(t, 1)
+	l := j.logs[0]
+	ok(t, l.CloseAt(2))
+	ok(t, j.write(0, 1, 100))
+	ok(t, j.write(0, 1, 100))
+	ok(t, j.s.Tick())
+	view := AsReplayed(inside.Key{}, j.fs.KillClone(), func(err error) { t.Error(err) })
+	for _, c := range []struct {
+		base, end vtop.Offset
+		complete  bool
+	}{{0, 2, true}, {2, 3, false}, {2, 4, true}} {
+		name := l.path(c.base, layout.Log)
+		fileBytes(t, view, name)
+		if err := view.CheckEnd(name, c.end); (err == nil) != c.complete {
+			t.Errorf("%+v: got %v", c, err)
 		}
 	}
 }

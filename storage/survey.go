@@ -12,6 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/producers"
@@ -75,18 +76,34 @@ func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error
 	if err != nil {
 		return nil, fmt.Errorf("the write journal may hold acknowledged records: %w", err)
 	}
+	if err := s.surveyReplay(view, blocks); err != nil {
+		return nil, err
+	}
+	out.Replicas, err = s.surveyReplicas()
+	return out, err
+}
+
+// surveyReplay adds to the view what the next start will add to the segments.
+func (s *Store) surveyReplay(view readOnly, blocks []writejournal.Block) error {
+	area := salvage.New(view, s.dir, s.log)
+	for _, r := range area.Ranges() {
+		fitting, _, err := s.rangeDir(r).salvaged(area)
+		if err != nil {
+			return err
+		}
+		blocks = append(blocks, fitting...)
+	}
 	for r, blocks := range byRange(blocks) {
 		plan, err := s.rangeDir(r).planReplay(blocks)
 		if err == nil {
 			err = s.raiseMarks(plan)
 		}
 		if err != nil {
-			return nil, err
+			return err
 		}
 		maps.Copy(view.patches, plan.files)
 	}
-	out.Replicas, err = s.surveyReplicas()
-	return out, err
+	return nil
 }
 
 // Close releases the lock.

@@ -45,7 +45,7 @@ func segmentListCommand(o *options) *cobra.Command {
 }
 
 // segmentFiles shows a node's segments with the records that are only in its write journal, or warns that it cannot.
-func segmentFiles(cmd *cobra.Command) vfs.FS {
+func segmentFiles(cmd *cobra.Command) *storage.ReplayedView {
 	warned := map[string]bool{}
 	return storage.AsReplayed(inside.Key{}, vfs.OS(), func(err error) {
 		if !warned[err.Error()] {
@@ -76,13 +76,16 @@ are compared with their manifests. In other segments, each batch must have a val
 batch. Stop the node first, because a running node changes its newest segments. The latest records of a killed node
 are read from its write journal, so a copy of the segment files alone lacks them.
 
-Exit codes: 0 all are intact, 2 a path could not be read, 3 a segment is damaged.`,
+Exit codes: 0 all are intact, 2 a path could not be read, 3 a segment is damaged, or lacks records that were synced.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			out := []verified{}
 			damaged, files := 0, segmentFiles(cmd)
 			for _, path := range args {
 				err := manifest.VerifyPath(cmd.Context(), files, path, func(r manifest.Report) {
+					if err := files.CheckEnd(r.Path, r.End); err != nil && r.Status != manifest.StatusDamaged {
+						r.Status, r.Problems = manifest.StatusDamaged, []string{err.Error()}
+					}
 					if r.Status == manifest.StatusDamaged {
 						damaged++
 					}

@@ -17,6 +17,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
@@ -25,7 +26,8 @@ const exportHelp = `Print the records of segment files as JSON lines, which 'vto
 
 Use it for records that a node has set aside. The field topic has the topic's id. The command stops at the first
 damaged batch, after the records before it. Leave the files of a killed node in their data directory, because their
-latest records are read from its write journal.
+latest records are read from its write journal. If records that the node had synced are missing, the command prints
+the others and exits with 3.
 
 A record of an aborted transaction has "transaction":"aborted". It has "transaction":"unknown" if the files don't have
 the end of its transaction, or are pipes: pass the following segments of the range too, in order. 'topic produce'
@@ -39,19 +41,7 @@ func segmentExportCommand() *cobra.Command {
 		Long:    exportHelp,
 		Example: "  vtopctl segment export FILE > lost.jsonl    # FILE is in the hint of 'vtopctl status'",
 		Args:    cobra.MinimumNArgs(1),
-		RunE: func(cmd *cobra.Command, paths []string) error {
-			e.files = segmentFiles(cmd)
-			e.out, e.outcomes = bufio.NewWriter(cmd.OutOrStdout()), findOutcomes(e.files, paths)
-			var err error
-			for i := 0; i < len(paths) && err == nil; i++ {
-				err = e.segment(i, paths[i])
-			}
-			if e.aborted+e.unknown > 0 {
-				fmt.Fprintf(cmd.ErrOrStderr(), "note: %s of aborted transactions, and %s whose transaction has no known end\n",
-					display.Counted(e.aborted, "record"), display.Counted(e.unknown, "record"))
-			}
-			return errors.Join(err, e.out.Flush())
-		},
+		RunE:    e.run,
 	}
 	cmd.Flags().BoolVar(&e.onlyCommitted, "committed", false,
 		"leave out the records of transactions that are not known to be committed")
@@ -60,12 +50,39 @@ func segmentExportCommand() *cobra.Command {
 
 // export is one run of the command.
 type export struct {
-	files         vfs.FS
+	files *storage.ReplayedView
+	overlap
 	out           *bufio.Writer
 	onlyCommitted bool
 	outcomes      map[batchPlace]records.Outcome
 	// aborted and unknown count records.
 	aborted, unknown int64
+	// incomplete has an error for each tail that lacks records.
+	incomplete []error
+}
+
+func (e *export) run(cmd *cobra.Command, paths []string) (err error) {
+	e.files = segmentFiles(cmd)
+	e.overlap = findOverlap(e.files, paths)
+	e.out, e.outcomes = bufio.NewWriter(cmd.OutOrStdout()), findOutcomes(e.files, paths, e.repeated)
+	for i := 0; i < len(paths) && err == nil; i++ {
+		err = e.segment(i, paths[i])
+	}
+	if e.aborted+e.unknown > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "note: %s of aborted transactions, and %s whose transaction has no known end\n",
+			display.Counted(e.aborted, "record"), display.Counted(e.unknown, "record"))
+	}
+	if e.conflicts > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: the files have different records at %s or more, and all are printed; "+
+			"a later leader has replaced some of them\n", display.Counted(e.conflicts, "offset"))
+	}
+	return errors.Join(err, errors.Join(e.incomplete...), e.out.Flush())
+}
+
+// isRegular is false for a pipe, which can be read only once.
+func isRegular(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
 }
 
 // batchPlace is the number of a file among the arguments, and a byte in it.
@@ -73,12 +90,12 @@ type batchPlace struct{ file, at int }
 
 // findOutcomes returns the outcome of each transactional batch whose marker is in the files. A marker counts only if
 // no offset between the two is missing, because it may otherwise end a later transaction. The export reports errors.
-func findOutcomes(files vfs.FS, paths []string) map[batchPlace]records.Outcome {
+func findOutcomes(files vfs.FS, paths []string, repeated map[batchPlace]bool) map[batchPlace]records.Outcome {
 	outcomes, open := map[batchPlace]records.Outcome{}, map[int64][]batchPlace{}
 	var next vtop.Offset
 	var previous string
 	for i, path := range paths {
-		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+		if !isRegular(path) {
 			continue
 		}
 		if name := display.RangeName(rangeOfFile(path)); name != previous {
@@ -86,6 +103,9 @@ func findOutcomes(files vfs.FS, paths []string) map[batchPlace]records.Outcome {
 			clear(open)
 		}
 		_ = eachBatch(files, path, func(b batch.Batch, at int) error {
+			if repeated[batchPlace{i, at}] {
+				return nil
+			}
 			if b.BaseOffset() != next {
 				clear(open)
 			}
@@ -132,7 +152,7 @@ func eachBatch(files vfs.FS, path string, visit func(b batch.Batch, at int) erro
 
 // openSegment opens a segment file or a pipe.
 func openSegment(files vfs.FS, path string) (io.ReadCloser, error) {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+	if !isRegular(path) {
 		return os.Open(path)
 	}
 	file, size, err := vfs.OpenSized(files, path)
@@ -153,7 +173,11 @@ func (e *export) segment(file int, path string) error {
 	var line []byte
 	var decoder records.Decoder
 	topic, index := rangeOfFile(path)
-	return eachBatch(e.files, path, func(b batch.Batch, at int) error {
+	var end vtop.Offset
+	err := eachBatch(e.files, path, func(b batch.Batch, at int) error {
+		if end = b.LastOffset() + 1; e.repeated[batchPlace{file, at}] {
+			return nil
+		}
 		outcome := records.Committed
 		if b.IsTransactional() {
 			outcome = cmp.Or(e.outcomes[batchPlace{file, at}], records.Unknown)
@@ -182,7 +206,13 @@ func (e *export) segment(file int, path string) error {
 		}
 		return err
 	})
+	if missing := e.files.CheckEnd(path, end); missing != nil && err == nil {
+		e.incomplete = append(e.incomplete, exitf(exitRefused, "%s: %w; all other records were printed", path, missing))
+	}
+	return err
 }
+
+const unknownTopic = "unknown"
 
 // rangeInPath matches the topic id and the range, in the name of a file or of its directory.
 var rangeInPath = regexp.MustCompile(`([0-9a-f-]{36})-(\d+)(\.log|(\.\d+)?/[^/]+)$`)
@@ -192,7 +222,7 @@ func rangeOfFile(path string) (topic string, index int32) {
 	path, _ = filepath.Abs(path)
 	m := rangeInPath.FindStringSubmatch(path)
 	if m == nil {
-		return "unknown", 0
+		return unknownTopic, 0
 	}
 	n, _ := strconv.ParseInt(m[2], 10, 32)
 	return m[1], int32(n)

@@ -68,3 +68,34 @@ func TestSegmentExport_SaysWhichRecordsAreNotCommitted(t *testing.T) {
 		}
 	}
 }
+
+func TestSegmentExport_PrintsSalvagedRecordsOnce(t *testing.T) {
+	const salvaged = "00000000000000000000-0000000070-00000000000000ab.log"
+	file := func(index, name string, base vtop.Offset, words string) string {
+		path := filepath.Join(t.TempDir(), vtop.UUID{1}.String()+"-"+index, name)
+		if err := errors.Join(os.Mkdir(filepath.Dir(path), 0o700), os.Rename(segmentFile(t, base, words), path)); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	for name, c := range map[string]struct {
+		second  string
+		records int
+		warns   bool
+	}{
+		"overlap":       {file("0", salvaged, 1, "plain a2 a+"), 3, false},
+		"another range": {file("1", salvaged, 1, "plain"), 2, false},
+		"replaced":      {file("0", salvaged, 0, "plain"), 2, true},
+		"two segments":  {file("0", "copy", 1, "plain"), 2, false},
+	} {
+		var out, notes strings.Builder
+		cmd := segmentExportCommand()
+		cmd.SetArgs([]string{"--committed", file("0", "segment", 0, "a1 plain"), c.second})
+		cmd.SetOut(&out)
+		cmd.SetErr(&notes)
+		if err := cmd.Execute(); err != nil || strings.Count(out.String(), "\n") != c.records ||
+			strings.Contains(notes.String(), "different records") != c.warns {
+			t.Errorf("%s: want %d records, got %v:\n%s%s", name, c.records, err, &out, &notes)
+		}
+	}
+}
