@@ -122,7 +122,13 @@ func TestVersions_OlderBuildStopsAtANewerLevel(t *testing.T) {
 	old.WaitReady()
 	c.WaitInSync("ledger", 60*time.Second)
 	sameStates(t, c, old, 0)
-	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
+	written := ledger.Stop(60 * time.Second)
+	for _, n := range c.Nodes { // this test's own build cannot read their journals either, and a stop empties them
+		n.Stop(time.Minute)
+		n.Start()
+		n.WaitReady()
+	}
+	c.VerifyLedger("ledger", written)
 }
 
 // tail returns the last lines of a text.
