@@ -68,18 +68,9 @@ const (
 	trustSyncs
 )
 
-// recover reads the directory. An error means that I/O failed, not that the data is damaged. Damage is reported in
+// recoverFiles reads the directory. An error means that I/O failed, not that the data is damaged. Damage is reported in
 // the result, as a hole or in the field lost.
-func (l *Log) recover(meta replicaMeta, mark vtop.Offset, trust trust) (*recovery, error) {
-	if l.store.unsearched {
-		if err := findNewerFile(l.fs, l.dir); err != nil {
-			return nil, err
-		}
-	}
-	meta, err := l.retryReplay(meta)
-	if err != nil {
-		return nil, err
-	}
+func (l *Log) recoverFiles(meta replicaMeta, mark vtop.Offset, trust trust) (*recovery, error) {
 	known := l.store.journal.Get(l.key())
 	mark = max(mark, known.Raised)
 	r := &recovery{

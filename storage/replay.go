@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -135,7 +134,12 @@ func (s *Store) raiseMarks(plans ...replayPlan) error {
 // releaseReplayed empties the write journal at the end of Open, unless it has the only copy of some records. That
 // keeps no other replica from starting (E7).
 func (s *Store) releaseReplayed(replayed map[vtop.Range][]writejournal.Block) error {
-	left := s.leftOver(replayed)
+	left := map[vtop.Range][]writejournal.Block{}
+	for r, blocks := range replayed {
+		if rest := s.rangeDir(r).leftOver(blocks); len(rest) > 0 {
+			left[r] = rest
+		}
+	}
 	s.salvageLeft(left)
 	if len(s.unreplayed) > 0 || s.salvage.Flush() != nil {
 		ranges := slices.Collect(maps.Keys(replayed))
@@ -180,43 +184,61 @@ func (s *Store) expectReplay(r vtop.Range, beyond []writejournal.Block) {
 	if l.flusher.blocksEnd = l.end; l.unrecovered {
 		l.flusher.blocksEnd = math.MaxInt64
 	}
-	retag := len(beyond) > 0 && l.state != StateLost
+	retag := len(beyond) > 0 && l.state != StateLost && !l.unrecovered // salvageLeft has handled those
 	if retag {
 		l.failLocked(errors.New("the write journal has the rest of a torn write"))
 		l.unrecovered = true
 	}
 	l.mu.Unlock()
 	if retag {
-		s.mu.Lock()
-		s.unreplayed[r] = beyond // see retryReplay
-		s.mu.Unlock()
+		s.setUnreplayed(r, beyond)
 		_ = l.Reopen() // after an error, the log stays failed
 	}
 }
 
-// retryReplay repeats a replay that failed when the store was opened, and returns the current file `replica`.
-func (l *Log) retryReplay(meta replicaMeta) (replicaMeta, error) {
+// recover is recoverFiles after any replay that Open has left to it. The journal then still has the blocks, so they are
+// made stale before the log changes (I2). Those of a lost replica stay in s.unreplayed until they are set aside.
+func (l *Log) recover(meta replicaMeta, mark vtop.Offset, trust trust) (*recovery, error) {
 	s := l.store
-	s.mu.Lock()
-	blocks := s.unreplayed[l.rng]
-	s.mu.Unlock()
+	if s.unsearched {
+		if err := findNewerFile(l.fs, l.dir); err != nil {
+			return nil, err
+		}
+	}
+	blocks := s.unreplayedOf(l.rng)
 	if blocks == nil {
-		return meta, nil
+		return l.recoverFiles(meta, mark, trust)
 	}
 	plan, err := l.replay(blocks)
 	if err == nil {
 		err = s.raiseMarks(plan)
 	}
 	if err != nil {
-		return meta, fmt.Errorf("replay the write journal: %w", err)
+		return nil, fmt.Errorf("replay the write journal: %w", err)
 	}
-	meta, err = l.retag()
-	if err == nil {
-		s.mu.Lock()
-		delete(s.unreplayed, l.rng)
-		s.mu.Unlock()
+	r, err := l.recoverFiles(meta, mark, trust)
+	if err != nil || r.lost != "" {
+		return r, err
 	}
-	return meta, err
+	if r.meta, err = l.retag(); err == nil {
+		s.setUnreplayed(l.rng, nil)
+	}
+	return r, err
+}
+
+// unreplayedOf returns a copy, because replay sorts the blocks.
+func (s *Store) unreplayedOf(r vtop.Range) []writejournal.Block {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.unreplayed[r])
+}
+
+func (s *Store) setUnreplayed(r vtop.Range, blocks []writejournal.Block) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.unreplayed[r] = blocks; blocks == nil {
+		delete(s.unreplayed, r)
+	}
 }
 
 func (s *Store) rangeDir(r vtop.Range) *replicaDir {
@@ -303,84 +325,4 @@ func byRange(blocks []writejournal.Block) map[vtop.Range][]writejournal.Block {
 		out[b.Range] = append(out[b.Range], b)
 	}
 	return out
-}
-
-// patch is the data of adjacent blocks.
-type patch struct {
-	pos  int64
-	data []byte
-	// durable is the highest Block.Durable.
-	durable vtop.Offset
-}
-
-func (p patch) end() int64 { return p.pos + int64(len(p.data)) }
-
-// patchesOf returns the ordered patches for each segment of one replica.
-func patchesOf(blocks []writejournal.Block, tag uint64) map[vtop.Offset][]patch {
-	slices.SortFunc(blocks, func(a, b writejournal.Block) int { return cmp.Compare(a.Pos, b.Pos) })
-	out := map[vtop.Offset][]patch{}
-	for _, b := range blocks {
-		if b.Tag != tag {
-			continue
-		}
-		patches := out[b.Segment]
-		if n := len(patches); n > 0 && patches[n-1].end() == b.Pos {
-			last := &patches[n-1]
-			last.data, last.durable = append(last.data, b.Data...), max(last.durable, b.Durable)
-		} else {
-			out[b.Segment] = append(patches, patch{b.Pos, slices.Clip(b.Data), b.Durable})
-		}
-	}
-	return out
-}
-
-// patchedFile reads a file as it will be after replay.
-type patchedFile struct {
-	vfs.File
-	patches []patch
-	size    int64
-}
-
-// withPatches returns a view of f with the patches applied. It stops at a patch that begins beyond the end of the data
-// so far, because applying that patch would hide that the file is too short.
-func withPatches(f vfs.File, patches []patch) (patchedFile, error) {
-	size, err := f.Size()
-	n := 0
-	for ; n < len(patches) && patches[n].pos <= size; n++ {
-		size = max(size, patches[n].end())
-	}
-	return patchedFile{f, patches[:n], size}, err
-}
-
-// apply writes the patches to the file, and syncs it.
-func (f patchedFile) apply() error {
-	for _, p := range f.patches {
-		if _, err := f.WriteAt(p.data, p.pos); err != nil {
-			return err
-		}
-	}
-	return f.SyncData()
-}
-
-// Size implements vfs.File.
-func (f patchedFile) Size() (int64, error) { return f.size, nil }
-
-// ReadAt implements vfs.File. It reads only the bytes between the patches from the disk.
-func (f patchedFile) ReadAt(b []byte, off int64) (n int, err error) {
-	for _, p := range f.patches {
-		if gap := min(p.pos-off, int64(len(b))); gap > int64(n) {
-			read, err := f.File.ReadAt(b[n:gap], off+int64(n))
-			if n += read; err != nil {
-				return n, err
-			}
-		}
-		if at := off + int64(n); p.pos <= at && at < p.end() {
-			n += copy(b[n:], p.data[at-p.pos:])
-		}
-	}
-	if n == len(b) {
-		return n, nil
-	}
-	read, err := f.File.ReadAt(b[n:], off+int64(n))
-	return n + read, err
 }

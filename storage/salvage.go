@@ -16,22 +16,27 @@ import (
 // is missing, or if an earlier block is damaged. They are then set aside before the journal releases them. If the file
 // returns, a later start completes it.
 
-// salvageLeft sets aside the blocks that replay has left, if their replica is lost. Otherwise they were never
-// acknowledged, or were deleted on purpose.
+// salvageLeft sets aside the blocks that replay has left, if their replica is lost. If it has recovered or is unknown,
+// they were never acknowledged, or were deleted on purpose.
 func (s *Store) salvageLeft(left map[vtop.Range][]writejournal.Block) {
 	for r := range left {
 		s.Get(r) // recovery decides whether it is lost
 	}
 	for _, info := range s.List() {
-		if info.State == StateLost {
-			s.salvage.Keep(info.Range, left[info.Range])
+		switch blocks := left[info.Range]; {
+		case info.State == StateLost:
+			s.salvage.Keep(info.Range, blocks)
+		case info.State == StateFailed && blocks != nil:
+			s.setUnreplayed(info.Range, blocks) // a later recovery decides
 		}
 	}
 }
 
 // salvageAll saves what is left of the write journal when all replicas are lost.
 func (s *Store) salvageAll() error {
-	s.salvageLeft(s.leftOver(byRange(s.writes.Scavenge(inside.Key{}))))
+	for r, blocks := range byRange(s.writes.Scavenge(inside.Key{})) {
+		s.salvage.Keep(r, s.rangeDir(r).absent(blocks))
+	}
 	if err := s.salvage.Flush(); err != nil {
 		return fmt.Errorf("%w. Check the disk and its free space, and start again", err)
 	}
@@ -39,18 +44,30 @@ func (s *Store) salvageAll() error {
 	return nil
 }
 
-// salvageUnreplayed is for a replica that ends before its replay has succeeded.
+// salvageUnreplayed is for a replica that is lost or removed before its replay has succeeded.
 func (s *Store) salvageUnreplayed(r vtop.Range) {
-	s.mu.Lock()
-	blocks := s.unreplayed[r]
-	s.mu.Unlock()
-	if blocks == nil {
-		return
+	if blocks := s.unreplayedOf(r); blocks != nil {
+		s.salvage.Keep(r, s.rangeDir(r).absent(blocks))
+		s.setUnreplayed(r, nil)
 	}
-	s.salvage.Keep(r, s.rangeDir(r).leftOver(blocks))
+}
+
+// settleUnreplayed returns an error while a replica waits for its replay.
+func (s *Store) settleUnreplayed() (failed error) {
+	logs := map[vtop.Range]*Log{}
 	s.mu.Lock()
-	delete(s.unreplayed, r)
+	for r := range s.unreplayed {
+		logs[r] = s.logs[r]
+	}
 	s.mu.Unlock()
+	for r, l := range logs {
+		if l != nil && l.Info().State == StateLost {
+			s.salvageUnreplayed(r)
+		} else {
+			failed = fmt.Errorf("range %s: %w: its part of the write journal is not replayed yet", r, vtop.ErrStorage)
+		}
+	}
+	return failed
 }
 
 // checkWritten follows a job that has synced journaled bytes. If an operator has moved their file to another disk, the
@@ -137,7 +154,8 @@ func (d *replicaDir) salvaged(area *salvage.Area) (fitting, others []writejourna
 	return fitting, others, nil
 }
 
-// continues reports whether a block leaves no gap in its patched segment, and overwrites no other bytes (I2).
+// continues reports whether a block leaves no gap in its patched segment, and overwrites no other bytes (I2) than
+// the zeros of a power cut.
 func (d *replicaDir) continues(b writejournal.Block, patches []patch) (bool, error) {
 	f, err := d.fs.Open(d.path(b.Segment, layout.Log))
 	if err != nil {
@@ -150,34 +168,48 @@ func (d *replicaDir) continues(b writejournal.Block, patches []patch) (bool, err
 	}
 	have := make([]byte, min(patched.size-b.Pos, int64(len(b.Data))))
 	_, err = patched.ReadAt(have, b.Pos)
-	return bytes.HasPrefix(b.Data, have), err
-}
-
-func (s *Store) leftOver(blocks map[vtop.Range][]writejournal.Block) map[vtop.Range][]writejournal.Block {
-	left := map[vtop.Range][]writejournal.Block{}
-	for r := range blocks {
-		if rest := s.rangeDir(r).leftOver(blocks[r]); len(rest) > 0 {
-			left[r] = rest
+	for i, c := range have {
+		if c != 0 && c != b.Data[i] {
+			return false, err
 		}
 	}
-	return left
+	return true, err
 }
 
-// leftOver returns the blocks that are not in the replica's files after a replay, and are not known to be stale.
-func (d *replicaDir) leftOver(blocks []writejournal.Block) (left []writejournal.Block) {
-	meta, err := d.readMeta()
-	if err != nil {
-		return blocks
-	}
+// leftOver returns the replayed blocks that lie beyond the end of their files.
+func (d *replicaDir) leftOver(blocks []writejournal.Block) []writejournal.Block {
 	sizes := map[vtop.Offset]int64{}
-	for _, b := range blocks {
+	return d.currentExcept(blocks, func(b writejournal.Block) bool {
 		if _, known := sizes[b.Segment]; !known {
 			info, _ := d.fs.Stat(d.path(b.Segment, layout.Log)) // a missing file has no bytes
 			sizes[b.Segment] = info.Size
 		}
-		if b.Tag == meta.tag && b.Segment >= meta.base && b.Pos+int64(len(b.Data)) > sizes[b.Segment] {
-			left = append(left, b)
+		return b.Pos+int64(len(b.Data)) <= sizes[b.Segment]
+	})
+}
+
+// absent is leftOver for blocks that may not have been replayed. It is slower, because it compares their bytes.
+func (d *replicaDir) absent(blocks []writejournal.Block) []writejournal.Block {
+	return d.currentExcept(blocks, func(b writejournal.Block) bool {
+		f, err := d.fs.Open(d.path(b.Segment, layout.Log))
+		if err != nil {
+			return false
+		}
+		defer f.Close()
+		have := make([]byte, len(b.Data))
+		n, _ := f.ReadAt(have, b.Pos)
+		return bytes.Equal(have[:n], b.Data)
+	})
+}
+
+// currentExcept returns the blocks that are not known to be stale or stored.
+func (d *replicaDir) currentExcept(blocks []writejournal.Block,
+	stored func(writejournal.Block) bool) (rest []writejournal.Block) {
+	meta, err := d.readMeta()
+	for _, b := range blocks {
+		if err != nil || b.Tag == meta.tag && b.Segment >= meta.base && !stored(b) {
+			rest = append(rest, b)
 		}
 	}
-	return left
+	return rest
 }

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/internal/salvage"
+	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/storage/writejournal"
@@ -146,12 +148,16 @@ func TestSalvage_UnreplayedReplicaIsSetAside(t *testing.T) {
 	j.wantSalvaged(j.powerCut())
 }
 
-// If only the state file is lost, the journal's own files still have the records.
+// If only the state file is lost, the journal's own files still have the records. A power cut can leave zeros in their
+// place in the segment.
 func TestSalvage_AcceptedLossKeepsIntactBlocks(t *testing.T) {
 	j := newJournaled(t, 1)
 	disk := j.fs.KillClone()
 	ok(t, disk.Remove(filepath.Join(testDir, writejournal.StateFile)))
 	ok(t, vfs.WriteFileAtomic(disk, filepath.Join(testDir, layout.AcceptLossFile), nil))
+	torn := bytes.Clone(j.acked[0])
+	clear(torn[len(torn)/2:])
+	ok(t, vfs.WriteFileAtomic(disk, j.logs[0].path(0, layout.Log), torn))
 	disk.SetHook(noRoomAside)
 	_, err := tryOpen(disk)
 	wantErr(t, err, syscall.ENOSPC)
@@ -179,12 +185,19 @@ func TestSalvage_AcceptedLossRevivesNoTruncatedRecords(t *testing.T) {
 	}
 }
 
-// A deleted file still takes writes and syncs. After a probe, no record may depend on it (I1).
+// A deleted or emptied file still takes writes and syncs. After a probe, no record may depend on it (I1).
 func TestWriteJournal_DeletedUnderARunningNode(t *testing.T) {
-	for _, place := range []func(*Options){journaling, secondDisk} {
+	for _, spoil := range []func(*journaled){
+		func(j *journaled) { ok(j.t, j.fs.Remove(j.file())) },
+		func(j *journaled) {
+			f, err := j.fs.OpenRW(j.file())
+			ok(j.t, err)
+			ok(j.t, errors.Join(f.Truncate(0), f.Close()))
+		},
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			j := newJournaled(t, 2, place)
-			ok(t, j.fs.Remove(j.file()))
+			j := newJournaled(t, 2)
+			spoil(j)
 			ok(t, j.s.Probe(bg))
 			if len(j.s.writes.Due()) == 0 {
 				t.Error("the journal does not ask for another file")
@@ -198,6 +211,48 @@ func TestWriteJournal_DeletedUnderARunningNode(t *testing.T) {
 			}
 			ok(t, j.s.recycle())
 			j.checkAfterPowerCut()
+		})
+	}
+}
+
+// A replica may turn out to be lost only after its start has failed, or the store may not know it at all (I1).
+func TestSalvage_LossIsFoundLate(t *testing.T) {
+	for name, start := range map[string]func(j *journaled, segment string) (moved string){
+		"failed replay": func(j *journaled, segment string) string {
+			j.fs.SetHook(vfs.Fail(matchLog, syscall.EPERM))
+			j.restart()
+			j.fs.SetHook(nil)
+			j.move(segment, "/away")
+			return segment
+		},
+		"failed recovery": func(j *journaled, segment string) string {
+			j.move(segment, "/away")
+			j.fs.SetHook(vfs.Fail(vfs.On(vfs.OpSyncDir, layout.DirName(testRange(0))), syscall.EIO))
+			j.restart()
+			wantErr(j.t, j.logs[0].Err(), vtop.ErrStorage)
+			return segment
+		},
+		"no promise journal": func(j *journaled, segment string) string {
+			j.move(filepath.Dir(segment), "/away")
+			ok(j.t, j.fs.Remove(filepath.Join(testDir, journal.FileName)))
+			j.restart()
+			return filepath.Dir(segment)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			j := newJournaled(t, 1)
+			ok(t, j.s.Tick())
+			segment := j.logs[0].path(0, layout.Log)
+			j.fs = j.fs.KillClone()
+			moved := start(j, segment)
+			if j.fs.SetHook(nil); j.logs[0] != nil {
+				_ = j.logs[0].Reopen()
+			}
+			ok(t, j.s.Close())
+			j.move("/away", moved)
+			if j.restart(); !bytes.Equal(fileBytes(t, j.fs, segment), j.acked[0]) {
+				t.Error("the segment lacks records")
+			}
 		})
 	}
 }

@@ -124,11 +124,9 @@ func (s *Store) recycleLoop() {
 // syncTails returns nil once everything that was committed to the write journal before the call is in its segment or
 // set aside (I1). It spreads the syncs over at most the given time, unless the journal needs its next file earlier.
 func (s *Store) syncTails(spread time.Duration) (failed error) {
+	failed = s.settleUnreplayed()
 	s.mu.Lock()
 	logs := slices.Collect(maps.Values(s.logs))
-	for r := range s.unreplayed {
-		failed = fmt.Errorf("range %s: %w: its part of the write journal is not replayed yet", r, vtop.ErrStorage)
-	}
 	s.mu.Unlock()
 	tails := map[*Log]uint64{}
 	for _, l := range logs {

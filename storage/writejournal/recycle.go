@@ -54,22 +54,32 @@ func (j *Journal) removeEarlier() {
 	}
 }
 
-// Vanished reports whether the active file was removed or replaced, and then stops using it. It would still take
-// writes, but no start could replay them.
+// Vanished reports whether the active file was removed, replaced or emptied, and then stops using it. It would still
+// take writes, but no start could replay them.
 func (j *Journal) Vanished(inside.Key) bool {
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()
 	if j.active == none || j.files[j.active] == nil {
 		return false
 	}
-	name := j.cfg.path(j.active)
-	if same, err := j.cfg.FS.SameFile(name, j.files[j.active]); same || err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if intact, err := j.isIntact(j.active); intact || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false
 	}
-	j.cfg.Log.Error("a file of the write journal was removed or replaced; syncing the segment files instead", "file", name)
+	j.cfg.Log.Error("a file of the write journal was removed or changed; syncing the segment files instead", "file",
+		j.cfg.path(j.active))
 	j.closeFile(j.active)
 	j.due.Send()
 	return true
+}
+
+// isIntact reports whether an open file still has its name and its size.
+func (j *Journal) isIntact(file int) (bool, error) {
+	same, err := j.cfg.FS.SameFile(j.cfg.path(file), j.files[file])
+	if !same {
+		return false, err
+	}
+	size, err := j.files[file].Size()
+	return size == j.cfg.FileBytes, err
 }
 
 // InUse reports whether the next start would have to replay a file.
@@ -147,8 +157,8 @@ func (j *Journal) prepare(file int) error {
 // sync is faster if the file system has no blocks to allocate.
 func (j *Journal) create(file int) error {
 	fsys, name := j.cfg.FS, j.cfg.path(file)
-	if f := j.files[file]; f != nil {
-		if same, _ := fsys.SameFile(name, f); same {
+	if j.files[file] != nil {
+		if intact, _ := j.isIntact(file); intact {
 			return nil
 		}
 		j.closeFile(file)
