@@ -60,13 +60,22 @@ func (v *ReplayedView) Open(name string) (vfs.File, error) {
 	return patched, nil
 }
 
-// CheckEnd returns an error if an opened file is a tail, and its node had more records than those below end.
-func (v *ReplayedView) CheckEnd(name string, end vtop.Offset) error {
-	base, _ := layout.ParseFileName(filepath.Base(name), layout.Log)
-	if end = max(end, base); end < v.durable[name] {
-		return fmt.Errorf("offsets %d to %d are missing, although the node had synced them", end, v.durable[name]-1)
-	}
-	return nil
+// Durable returns the offset below which the node had synced the records of an opened tail. It is 0 for other files.
+func (v *ReplayedView) Durable(name string) vtop.Offset { return v.durable[name] }
+
+// RangeOf returns the range of a file, if its replica's directory is intact. That may have been moved or renamed.
+func (v *ReplayedView) RangeOf(name string) (vtop.Range, bool) {
+	d, _, _ := v.locate(name)
+	meta, err := d.readMeta()
+	return meta.rng, err == nil
+}
+
+// IsDeleted reports whether a segment no longer belongs to its log, so that any of its files may be gone.
+func (v *ReplayedView) IsDeleted(name string) bool {
+	d, file, _ := v.locate(name)
+	segment, ok := manifest.ParseName(file, layout.Log)
+	meta, err := d.readMeta()
+	return ok && err == nil && segment.Base < meta.base
 }
 
 // IsSalvaged reports whether a file has records that were set aside from a write journal.
@@ -78,10 +87,14 @@ func (*ReplayedView) IsSalvaged(name string) bool {
 // patches returns what it can, even with an error.
 func (v *ReplayedView) patches(name string) ([]patch, error) {
 	d, file, dataDir := v.locate(name)
-	base, ok := layout.ParseFileName(file, layout.Log)
-	if _, err := v.Stat(d.path(base, layout.Manifest)); !ok || err == nil {
+	segment, ok := manifest.ParseName(file, layout.Log)
+	if !ok {
 		return nil, nil
 	}
+	if _, err := v.Stat(d.file(segment, layout.Manifest)); err == nil {
+		return nil, v.checkSuccessor(&d, segment, dataDir)
+	}
+	base := segment.Base
 	if dataDir == "" {
 		if d.isLast(base) {
 			return nil, fmt.Errorf("%s is not in a data directory, and is complete only if its node was stopped with "+
@@ -93,20 +106,48 @@ func (v *ReplayedView) patches(name string) ([]patch, error) {
 	if v.blocks == nil {
 		return nil, unread
 	}
+	meta, unknownTag := d.readMeta()
 	area := salvage.New(v.FS, dataDir, hclog.NewNullLogger())
 	fitting, others, unlisted := d.salvaged(area)
 	for _, b := range others {
-		if b.Segment == base {
-			v.warn(fmt.Errorf("%s does not continue %s, and must be exported separately", area.Path(b), name))
+		if b.Segment == base && (b.Tag == meta.tag || unknownTag != nil) {
+			v.warn(fmt.Errorf("%s has more records, which cannot be added to %s", area.Path(b), name))
 		}
 	}
-	meta, unknownTag := d.readMeta()
 	plan, unplanned := d.planReplay(slices.Concat(fitting, v.blocks[d.rng]))
-	if v.marks != nil && base >= meta.base && d.isLast(base) {
-		known := v.marks.Get(plan.key)
-		v.durable[name] = max(known.Mark, known.Raised, plan.durable)
+	if base >= meta.base && d.isLast(base) {
+		v.durable[name] = max(v.mark(&d), plan.durable)
 	}
-	return plan.files[d.path(base, layout.Log)], errors.Join(unread, unlisted, unknownTag, unplanned)
+	return plan.files[d.file(segment, layout.Log)], errors.Join(unread, unlisted, unknownTag, unplanned)
+}
+
+// checkSuccessor returns an error if the tail after a sealed segment is missing.
+func (v *ReplayedView) checkSuccessor(d *replicaDir, sealed manifest.Name, dataDir string) error {
+	m, err := d.readManifest(sealed)
+	if err != nil || dataDir == "" {
+		return nil // verification reports a bad manifest
+	}
+	if _, err := v.Stat(d.path(m.End, layout.Log)); err == nil {
+		return nil
+	}
+	err = v.load(dataDir)
+	if mark := v.mark(d); m.End < mark && d.isLast(sealed.Base) && !v.IsDeleted(d.file(sealed, layout.Log)) {
+		err = errors.Join(err, fmt.Errorf("%s has no file for the synced offsets %d to %d", d.dir, m.End, mark-1))
+	}
+	return err
+}
+
+// mark returns the durable mark of a replica in the loaded directory, or 0.
+func (v *ReplayedView) mark(d *replicaDir) vtop.Offset {
+	if v.marks == nil {
+		return 0
+	}
+	meta, err := d.readMeta()
+	if err != nil && d.dir == layout.RangePath(v.dir, d.rng) {
+		meta.replicaID = newestReplicaID(v.marks, d.rng)
+	}
+	known := v.marks.Get(journal.Key{Range: d.rng, ReplicaID: meta.replicaID})
+	return max(known.Mark, known.Raised)
 }
 
 // locate returns the directory and the name of a file. dataDir is empty unless it belongs to a replica in ranges/ or
@@ -145,6 +186,9 @@ func (v *ReplayedView) load(dir string) error {
 	}
 	marks, unmarked := journal.Read(v.FS, dir, id.Storage, hclog.NewNullLogger())
 	blocks, err := writejournal.Read(v.FS, dir, id.Storage)
+	if err != nil {
+		err = fmt.Errorf("the write journal has the latest ones: %w", err)
+	}
 	v.blocks, v.marks = byRange(blocks), marks
 	return errors.Join(err, unmarked)
 }

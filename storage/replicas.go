@@ -37,7 +37,7 @@ func (l *Log) open(trust trust) {
 	}
 	if err != nil {
 		// The directory keeps its id, so that it is not mistaken for an earlier replica and replaced by an empty one (I10).
-		meta = replicaMeta{replicaID: l.store.newestReplicaID(l.rng)}
+		meta = replicaMeta{replicaID: newestReplicaID(l.store.journal, l.rng)}
 		if meta.replicaID == 0 || !isIOError(err) && !errors.Is(err, feature.ErrNewer) {
 			lost = fmt.Sprintf("the file %s: %v", filepath.Join(l.dir, layout.ReplicaFile), err)
 		}
@@ -77,8 +77,8 @@ func (l *Log) open(trust trust) {
 }
 
 // newestReplicaID returns the highest replica id that the journal has for the range, or 0.
-func (s *Store) newestReplicaID(r vtop.Range) (id vtop.ReplicaID) {
-	for _, key := range s.journal.Keys() {
+func newestReplicaID(j *journal.Journal, r vtop.Range) (id vtop.ReplicaID) {
+	for _, key := range j.Keys() {
 		if key.Range == r {
 			id = max(id, key.ReplicaID)
 		}

@@ -149,15 +149,37 @@ func TestAsReplayed_ChecksTheEndOfTheTail(t *testing.T) {
 	ok(t, j.write(0, 1, 100))
 	ok(t, j.write(0, 1, 100))
 	ok(t, j.s.Tick())
-	view := AsReplayed(inside.Key{}, j.fs.KillClone(), func(err error) { t.Error(err) })
-	for _, c := range []struct {
-		base, end vtop.Offset
-		complete  bool
-	}{{0, 2, true}, {2, 3, false}, {2, 4, true}} {
-		name := l.path(c.base, layout.Log)
-		fileBytes(t, view, name)
-		if err := view.CheckEnd(name, c.end); (err == nil) != c.complete {
-			t.Errorf("%+v: got %v", c, err)
+	for _, missing := range []string{"nothing", layout.ReplicaFile} {
+		disk := j.fs.KillClone()
+		ok(t, disk.RemoveAll(filepath.Join(l.dir, missing)))
+		view := AsReplayed(inside.Key{}, disk, func(error) {})
+		for name, want := range map[string]vtop.Offset{l.path(0, layout.Log): 0, l.path(2, layout.Log): 4} {
+			if fileBytes(t, view, name); view.Durable(name) != want {
+				t.Errorf("without %s, %s must reach %d, want %d", missing, name, view.Durable(name), want)
+			}
+		}
+	}
+	root, _, err := l.Root(0)
+	ok(t, err)
+	ok(t, l.Seal(0, root))
+	for missing, want := range map[string]bool{"/nothing": false, l.path(2, layout.Log): true} {
+		disk, warned := j.fs.KillClone(), false
+		ok(t, disk.RemoveAll(missing))
+		if fileBytes(t, AsReplayed(inside.Key{}, disk, func(error) { warned = true }), l.path(0, layout.Log)); warned != want {
+			t.Errorf("without %s: warned %t", missing, warned)
+		}
+	}
+}
+
+func TestAsReplayed_ReadsAMovedReplicasRangeAndBase(t *testing.T) {
+	j := newJournaled(t, 2)
+	ok(t, j.logs[1].writeBase(2))
+	j.move(j.logs[1].dir, "/away")
+	view := AsReplayed(inside.Key{}, j.fs, nil)
+	for base, want := range map[vtop.Offset]bool{0: true, 2: false} {
+		name := filepath.Join("/away", layout.FileName(base, layout.Log))
+		if r, _ := view.RangeOf(name); r != testRange(1) || view.IsDeleted(name) != want {
+			t.Errorf("%s: range %s, deleted %t", name, r, view.IsDeleted(name))
 		}
 	}
 }

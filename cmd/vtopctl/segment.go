@@ -50,7 +50,7 @@ func segmentFiles(cmd *cobra.Command) *storage.ReplayedView {
 	return storage.AsReplayed(inside.Key{}, vfs.OS(), func(err error) {
 		if !warned[err.Error()] {
 			warned[err.Error()] = true
-			fmt.Fprintf(cmd.ErrOrStderr(), "warning: records from the node's write journal may be missing: %v\n", err)
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: records may be missing: %v\n", err)
 		}
 	})
 }
@@ -83,8 +83,11 @@ Exit codes: 0 all are intact, 2 a path could not be read, 3 a segment is damaged
 			damaged, files := 0, segmentFiles(cmd)
 			for _, path := range args {
 				err := manifest.VerifyPath(cmd.Context(), files, path, func(r manifest.Report) {
-					if err := files.CheckEnd(r.Path, r.End); err != nil && r.Status != manifest.StatusDamaged {
-						r.Status, r.Problems = manifest.StatusDamaged, []string{err.Error()}
+					if r.Status == manifest.StatusDamaged && files.IsDeleted(r.Path) {
+						return
+					}
+					if durable := files.Durable(r.Path); r.End < durable && r.Status != manifest.StatusDamaged {
+						r.Status, r.Problems = manifest.StatusDamaged, []string{missingOffsets(r.End, durable)}
 					}
 					if r.Status == manifest.StatusDamaged {
 						damaged++

@@ -18,6 +18,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
@@ -57,16 +58,15 @@ type export struct {
 	outcomes      map[batchPlace]records.Outcome
 	// aborted and unknown count records.
 	aborted, unknown int64
-	// incomplete has an error for each tail that lacks records.
-	incomplete []error
 }
 
 func (e *export) run(cmd *cobra.Command, paths []string) (err error) {
 	e.files = segmentFiles(cmd)
-	e.overlap = findOverlap(e.files, paths)
-	e.out, e.outcomes = bufio.NewWriter(cmd.OutOrStdout()), findOutcomes(e.files, paths, e.repeated)
+	files := identifyFiles(e.files, paths)
+	e.overlap = findOverlap(e.files, files)
+	e.out, e.outcomes = bufio.NewWriter(cmd.OutOrStdout()), findOutcomes(e.files, files, e.repeated)
 	for i := 0; i < len(paths) && err == nil; i++ {
-		err = e.segment(i, paths[i])
+		err = e.segment(i, &files[i])
 	}
 	if e.aborted+e.unknown > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "note: %s of aborted transactions, and %s whose transaction has no known end\n",
@@ -76,7 +76,14 @@ func (e *export) run(cmd *cobra.Command, paths []string) (err error) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: the files have different records at %s or more, and all are printed; "+
 			"a later leader has replaced some of them\n", display.Counted(e.conflicts, "offset"))
 	}
-	return errors.Join(err, errors.Join(e.incomplete...), e.out.Flush())
+	if err == nil {
+		missing, repeating := checkSpans(files)
+		for _, path := range repeating {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: offsets of %s may be printed more than once\n", path)
+		}
+		err = errors.Join(missing...)
+	}
+	return errors.Join(err, e.out.Flush())
 }
 
 // isRegular is false for a pipe, which can be read only once.
@@ -90,26 +97,25 @@ type batchPlace struct{ file, at int }
 
 // findOutcomes returns the outcome of each transactional batch whose marker is in the files. A marker counts only if
 // no offset between the two is missing, because it may otherwise end a later transaction. The export reports errors.
-func findOutcomes(files vfs.FS, paths []string, repeated map[batchPlace]bool) map[batchPlace]records.Outcome {
-	outcomes, open := map[batchPlace]records.Outcome{}, map[int64][]batchPlace{}
-	var next vtop.Offset
-	var previous string
-	for i, path := range paths {
-		if !isRegular(path) {
+func findOutcomes(view vfs.FS, files []exportFile, repeated map[batchPlace]bool) map[batchPlace]records.Outcome {
+	outcomes := map[batchPlace]records.Outcome{}
+	openIn, next := map[string]map[int64][]batchPlace{}, map[string]vtop.Offset{} // by range
+	for i, f := range files {
+		if !isRegular(f.path) {
 			continue
 		}
-		if name := display.RangeName(rangeOfFile(path)); name != previous {
-			previous = name
-			clear(open)
+		if openIn[f.rng] == nil {
+			openIn[f.rng] = map[int64][]batchPlace{}
 		}
-		_ = eachBatch(files, path, func(b batch.Batch, at int) error {
+		open := openIn[f.rng]
+		_ = eachBatch(view, f.path, func(b batch.Batch, at int) error {
 			if repeated[batchPlace{i, at}] {
 				return nil
 			}
-			if b.BaseOffset() != next {
+			if b.BaseOffset() != next[f.rng] {
 				clear(open)
 			}
-			next = b.LastOffset() + 1
+			next[f.rng] = b.LastOffset() + 1
 			switch producer := b.ProducerID(); {
 			case b.IsControl():
 				outcome := records.Aborted
@@ -169,13 +175,18 @@ func invalidBatch(path string, at int, err error) error {
 	return fmt.Errorf("%s: no valid batch at byte %d: %w", path, at, err)
 }
 
-func (e *export) segment(file int, path string) error {
+func (e *export) segment(file int, f *exportFile) error {
+	path := f.path
 	var line []byte
 	var decoder records.Decoder
 	topic, index := rangeOfFile(path)
-	var end vtop.Offset
+	f.first, _ = layout.ParseFileName(filepath.Base(path), layout.Log) // for an empty file
+	f.end = f.first
 	err := eachBatch(e.files, path, func(b batch.Batch, at int) error {
-		if end = b.LastOffset() + 1; e.repeated[batchPlace{file, at}] {
+		if at == 0 {
+			f.first = b.BaseOffset()
+		}
+		if f.end = b.LastOffset() + 1; e.repeated[batchPlace{file, at}] {
 			return nil
 		}
 		outcome := records.Committed
@@ -206,9 +217,7 @@ func (e *export) segment(file int, path string) error {
 		}
 		return err
 	})
-	if missing := e.files.CheckEnd(path, end); missing != nil && err == nil {
-		e.incomplete = append(e.incomplete, exitf(exitRefused, "%s: %w; all other records were printed", path, missing))
-	}
+	f.durable = e.files.Durable(path)
 	return err
 }
 
@@ -246,5 +255,5 @@ func readBatch(in *bufio.Reader) (batch.Batch, error) {
 	if _, err := io.ReadFull(in, b); err != nil {
 		return nil, io.ErrUnexpectedEOF
 	}
-	return b, b.CheckUncompacted()
+	return b, b.CheckStored()
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // segmentFile writes a batch for each word. "a1" is the record "a1" of producer a, "a+" and "a-" are its commit and
-// abort, and "plain" has no transaction.
+// abort, "plain" has no transaction, and "gone" is compacted.
 func segmentFile(t *testing.T, base vtop.Offset, words string) string {
 	var data []byte
 	for i, word := range strings.Fields(words) {
@@ -23,6 +23,9 @@ func segmentFile(t *testing.T, base vtop.Offset, words string) string {
 			b = batch.Build(batch.Spec{Producer: &batch.Producer{ID: int64(word[0])},
 				Records: []batch.Record{{Value: []byte(word)}}})
 			b.SetTransactional(word != "plain")
+		}
+		if word == "gone" {
+			b = batch.Empty(0, 0, 1)
 		}
 		b.Stamp(base+vtop.Offset(i), 1)
 		data = append(data, b...)
@@ -79,23 +82,27 @@ func TestSegmentExport_PrintsSalvagedRecordsOnce(t *testing.T) {
 		return path
 	}
 	for name, c := range map[string]struct {
-		second  string
+		more    []string
 		records int
-		warns   bool
+		says    string
 	}{
-		"overlap":       {file("0", salvaged, 1, "plain a2 a+"), 3, false},
-		"another range": {file("1", salvaged, 1, "plain"), 2, false},
-		"replaced":      {file("0", salvaged, 0, "plain"), 2, true},
-		"two segments":  {file("0", "copy", 1, "plain"), 2, false},
+		"overlap":       {[]string{file("0", salvaged, 1, "plain a2 a+")}, 3, ""},
+		"another range": {[]string{file("1", salvaged, 1, "plain"), file("0", salvaged, 2, "a+")}, 3, ""},
+		"replaced":      {[]string{file("0", salvaged, 0, "plain")}, 2, "different records"},
+		"two segments":  {[]string{file("0", "copy", 1, "plain")}, 2, "more than once"},
+		"gap":           {[]string{file("0", salvaged, 4, "plain")}, 2, "offsets 2 to 3 are missing"},
+		"compacted":     {[]string{file("0", "next", 2, "gone plain a+")}, 3, ""},
+		"unknown range": {[]string{segmentFile(t, 2, "plain"), file("0", salvaged, 2, "plain"),
+			file("1", salvaged, 2, "plain")}, 4, "more than once"},
 	} {
 		var out, notes strings.Builder
 		cmd := segmentExportCommand()
-		cmd.SetArgs([]string{"--committed", file("0", "segment", 0, "a1 plain"), c.second})
+		cmd.SetArgs(append([]string{"--committed", file("0", "segment", 0, "a1 plain")}, c.more...))
 		cmd.SetOut(&out)
 		cmd.SetErr(&notes)
-		if err := cmd.Execute(); err != nil || strings.Count(out.String(), "\n") != c.records ||
-			strings.Contains(notes.String(), "different records") != c.warns {
-			t.Errorf("%s: want %d records, got %v:\n%s%s", name, c.records, err, &out, &notes)
+		if err := cmd.Execute(); (err != nil) != (name == "gap") || strings.Count(out.String(), "}\n") != c.records ||
+			!strings.Contains(notes.String(), c.says) || c.says == "" && notes.Len() > 0 {
+			t.Errorf("%s: want %d records and %q, got %v:\n%s%s", name, c.records, c.says, err, &out, &notes)
 		}
 	}
 }

@@ -6,8 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/cmd/internal/display"
-	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // overlap describes the batches that are in several files of an export. A node that sets aside records from its write
@@ -20,31 +19,27 @@ type overlap struct {
 }
 
 // findOverlap compares only the offsets that were set aside, so the size of the journal limits its memory.
-func findOverlap(files *storage.ReplayedView, paths []string) overlap {
+func findOverlap(view vfs.FS, files []exportFile) overlap {
 	versions := map[string]map[vtop.Offset][]uint64{} // the hashes of the batches so far, by range
-	var name string
-	for _, path := range paths {
-		if !files.IsSalvaged(path) || !isRegular(path) {
+	for _, f := range files {
+		if !f.salvaged || !isRegular(f.path) {
 			continue
 		}
-		if name = display.RangeName(rangeOfFile(path)); versions[name] == nil {
-			versions[name] = map[vtop.Offset][]uint64{}
+		if versions[f.rng] == nil {
+			versions[f.rng] = map[vtop.Offset][]uint64{}
 		}
-		_ = eachBatch(files, path, func(b batch.Batch, _ int) error { // the export reports errors
-			versions[name][b.BaseOffset()] = nil
+		_ = eachBatch(view, f.path, func(b batch.Batch, _ int) error { // the export reports errors
+			versions[f.rng][b.BaseOffset()] = nil
 			return nil
 		})
 	}
-	if len(versions) == 1 { // a moved directory may have lost its name
-		versions[display.RangeName(unknownTopic, 0)] = versions[name]
-	}
 	o, seed := overlap{repeated: map[batchPlace]bool{}}, maphash.MakeSeed()
-	for i, path := range paths {
-		offsets := versions[display.RangeName(rangeOfFile(path))]
-		if offsets == nil || !isRegular(path) {
+	for i, f := range files {
+		offsets := versions[f.rng]
+		if offsets == nil || !isRegular(f.path) {
 			continue
 		}
-		_ = eachBatch(files, path, func(b batch.Batch, at int) error {
+		_ = eachBatch(view, f.path, func(b batch.Batch, at int) error {
 			if seen, ok := offsets[b.BaseOffset()]; ok {
 				offsets[b.BaseOffset()] = o.note(batchPlace{i, at}, maphash.Bytes(seed, b), seen)
 			}

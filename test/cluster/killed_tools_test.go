@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -82,6 +83,13 @@ func TestDamage_ToolsOnAKilledNode(t *testing.T) {
 	k.must(os.Rename(replica, away))
 	n.Start()
 	n.WaitReady()
+	c.Eventually(time.Minute, "the next step in the hint of a recovery", func() error {
+		_, stderr, _ := n.Ctl("range", "recover", "ledger/0", "--from", n.Name, "--dry-run")
+		if !strings.Contains(stderr, "the replica is lost") {
+			return errors.New(stderr)
+		}
+		return nil
+	})
 	n.Stop(time.Minute)
 	moved, salvaged := k.find("../away/*.log"), k.find("aside/write-journal/*/*.log")
 	k.wantExport(moved, records, 0, "not in a data directory")

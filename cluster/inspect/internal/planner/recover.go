@@ -143,6 +143,18 @@ func (p *Planner) mayRecover(r *fsm.Range, rep fsm.Replica) error {
 	return nil
 }
 
+// noLogEnd explains why a replica cannot be the source of a recovery.
+func (p *Planner) noLogEnd(name string, rep fsm.Replica, cause error) error {
+	err := adminapi.Errorf(adminapi.CodeUnavailable, "cannot get the log end of replica %d of %s on %s: %v", rep.ID, name,
+		rep.Node, cause)
+	if rep.Lost == "" || !p.Alive(rep.Node) {
+		return err.WithHint("start vtopd on %s: its log end determines which records are lost", rep.Node)
+	}
+	return err.WithHint("the replica is lost. If its directory was missing at the start, put it back and restart %s. "+
+		"If no replica works, save their records with vtopctl segment export, including any in store/aside/write-journal, "+
+		"recover with --empty, and write them again with vtopctl topic produce", rep.Node)
+}
+
 // recoverPlan determines which offsets are kept and which are lost. to is above every offset that any replica
 // is known to have had.
 func (p *Planner) recoverPlan(ctx context.Context, r *fsm.Range,
@@ -155,9 +167,7 @@ func (p *Planner) recoverPlan(ctx context.Context, r *fsm.Range,
 	}
 	end, last, err := p.node.LogEnd(ctx, rep.Node, r.ID, rep.ID)
 	if err != nil {
-		return nil, 0, adminapi.Errorf(adminapi.CodeUnavailable, "cannot get the log end of replica %d of %s on %s: %v",
-			rep.ID, name, rep.Node, err).
-			WithHint("start vtopd on %s: its log end determines which records are lost", rep.Node)
+		return nil, 0, p.noLogEnd(name, rep, err)
 	}
 	end = r.ProvenEnd(end, last)
 	plan.KeepEnd = int64(end)
