@@ -173,8 +173,8 @@ func (s *Store) endAcceptedLoss() error {
 	return errors.Join(s.fs.Remove(accept), s.fs.SyncDir(s.dir))
 }
 
-// expectReplay prepares a replica for a journal that the next start may replay again (I2). A truncation must then change
-// the tag. Blocks beyond the log's end would overwrite its next records, so with any of those, the tag changes now.
+// expectReplay prepares a replica for a journal that the next start may replay again (I2). A truncation must then
+// change the tag. Blocks beyond the log's end would overwrite its next records, so with those, the tag changes now.
 func (s *Store) expectReplay(r vtop.Range, beyond []writejournal.Block) {
 	l := s.Get(r)
 	if l == nil {

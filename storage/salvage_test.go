@@ -165,7 +165,8 @@ func TestAsReplayed_ChecksTheEndOfTheTail(t *testing.T) {
 	for missing, want := range map[string]bool{"/nothing": false, l.path(2, layout.Log): true} {
 		disk, warned := j.fs.KillClone(), false
 		ok(t, disk.RemoveAll(missing))
-		if fileBytes(t, AsReplayed(inside.Key{}, disk, func(error) { warned = true }), l.path(0, layout.Log)); warned != want {
+		view := AsReplayed(inside.Key{}, disk, func(error) { warned = true })
+		if fileBytes(t, view, l.path(0, layout.Log)); warned != want {
 			t.Errorf("without %s: warned %t", missing, warned)
 		}
 	}
