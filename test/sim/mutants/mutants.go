@@ -233,7 +233,7 @@ var Metadata = []Mutant{
 // InOrders lists the bugs that depend on the order of a few steps.
 var InOrders = []Elsewhere{
 	{"replay a stale block", "storage", "TestWriteJournal_StaleBlocksAreIgnored", []Edit{{
-		"storage/replay.go", "if b.Tag != tag {", "if false {",
+		"storage/patch.go", "if b.Tag != tag {", "if false {",
 	}}},
 	{"compaction needs no majority", "cluster/replica", "TestCompaction_WaitsForAMajorityAndReportsIt", []Edit{{
 		"cluster/compaction/confirm.go", "return count > len(rg.Voters())/2", "return count > 0",
