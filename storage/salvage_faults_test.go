@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -112,7 +113,13 @@ func TestSalvage_FilesVanishUnderARunningNode(t *testing.T) {
 					ok(t, j.fs.RemoveAll(j.logs[0].dir))
 					ok(t, j.fs.SyncDir(filepath.Dir(j.logs[0].dir)))
 					var cuts []*vfs.CrashFS
-					j.fs.SetHook(func(vfs.Op) error { cuts = append(cuts, j.powerCut()); return nil })
+					var mu sync.Mutex
+					j.fs.SetHook(func(vfs.Op) error {
+						mu.Lock()
+						defer mu.Unlock()
+						cuts = append(cuts, j.powerCut())
+						return nil
+					})
 					next(j)
 					if synctest.Wait(); !j.s.isClosed() {
 						_ = j.s.recycle()
