@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
+	"github.com/vtop-log/vtop/cluster/internal/handover"
 	"github.com/vtop-log/vtop/cluster/internal/restore"
 	"github.com/vtop-log/vtop/cluster/internal/tiering"
 	"github.com/vtop-log/vtop/cluster/internal/txn"
@@ -23,6 +24,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 )
@@ -44,6 +46,7 @@ type Core struct {
 	tracker  *liveness.Tracker
 	belief   liveness.Belief
 	engine   *replica.Engine
+	handover *handover.Service
 	control  *controller.Controller
 	backups  *backup.Service
 	restores *restore.Service
@@ -138,6 +141,8 @@ func (c *Core) start(env Env) (err error) {
 		return err
 	}
 	c.engine.Serve(c.mux)
+	c.handover = replica.NewHandover(inside.Key{}, c.engine)
+	transport.PauseWrites.Handle(c.mux, c.handover.Handle)
 	transport.WaitApplied.Handle(c.mux, c.handleWaitApplied)
 	c.startController()
 	c.startBackups()
@@ -152,7 +157,7 @@ func (c *Core) startController() {
 	tuning := c.env.Tuning
 	c.control = controller.Start(controller.Config{
 		Self: c.cfg.Name, Machine: c.machine, Quorum: c.env.Quorum, Tracker: c.tracker, Receiver: receiver,
-		SelfHealth: c.health, LogEnds: c.logEnds, Extend: c.extend,
+		SelfHealth: c.health, LogEnds: c.logEnds, Pause: c.handover.Pause, Extend: c.extend,
 		Interval: tuning.BeatInterval, LogEndTimeout: logEndTimeout,
 		PromotionDeadline: cmp.Or(tuning.PromotionDeadline, promotionDeadline),
 		BalanceEvery:      cmp.Or(tuning.BalanceEvery, balanceEvery), HomeAfter: cmp.Or(tuning.HomeAfter, homeAfter),

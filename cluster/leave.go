@@ -16,27 +16,29 @@ const releaseTimeout = time.Second
 // and coordinator slots. It waits at most four seconds or until ctx ends, and the node keeps serving meanwhile. If
 // nothing is left to transfer, it returns immediately.
 func (c *Core) TransferAll(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 4*time.Second)
+	defer cancel()
+	c.handover.BeforeLeaving(ctx, c.leasesToTransfer)
 	c.leaving.Store(true)
+	c.tracker.Beat(c.cfg.Name, 0, c.health()) // this node may be the Raft leader
 	if s := c.sender.Load(); s != nil {
 		s.Now()
 	}
 	c.control.Wake()
-	ctx, cancel := context.WithTimeout(ctx, 4*time.Second)
-	defer cancel()
-	for c.leasesToTransfer(1)+c.slotsToTransfer() > 0 {
+	for len(c.leasesToTransfer(1))+c.slotsToTransfer() > 0 {
 		if wait.Sleep(ctx, 10*time.Millisecond) != nil {
-			c.log.Warn("stopping before all leases were transferred", "leases", c.leasesToTransfer(fsm.MaxRanges),
+			c.log.Warn("stopping before all leases were transferred", "leases", len(c.leasesToTransfer(fsm.MaxRanges)),
 				"coordinators", c.slotsToTransfer())
 			return
 		}
 	}
 }
 
-// leasesToTransfer counts the leases of this process that another voter could take, up to limit.
-func (c *Core) leasesToTransfer(limit int) int {
-	self, count := c.env.Self(), 0
+// leasesToTransfer lists the leases of this process that another voter could take, up to limit.
+func (c *Core) leasesToTransfer(limit int) (ranges []*fsm.Range) {
+	self := c.env.Self()
 	for r := range c.machine.State().LeasesOf(self.Name) {
-		if count == limit {
+		if len(ranges) == limit {
 			break
 		}
 		if !r.Lease.HeldBy(self.Name, self.Incarnation) {
@@ -44,12 +46,12 @@ func (c *Core) leasesToTransfer(limit int) int {
 		}
 		for _, rep := range r.Voters() {
 			if rep.Node != self.Name && rep.CanVote() && c.Alive(rep.Node) {
-				count++
+				ranges = append(ranges, r)
 				break
 			}
 		}
 	}
-	return count
+	return ranges
 }
 
 // slotsHeld counts the coordinator slots of this process.

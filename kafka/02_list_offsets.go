@@ -1,9 +1,9 @@
 package kafka
 
 import (
-	"errors"
+	"iter"
+	"maps"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,7 +11,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/topicconfig"
-	"github.com/vtop-log/vtop/wait"
 )
 
 // ListOffsets: v0-11
@@ -35,8 +34,9 @@ import (
 //   - From v4 the client's leader epoch is checked.
 
 func runListOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
-	state, unready := c.awaitLeading(req)
-	named, confirmed := timesNamed(req), c.confirm(state, req)
+	named := timesNamed(req)
+	state, unready := c.awaitLeading(maps.Keys(named))
+	confirmed := c.confirm(state, maps.Keys(named))
 	c.reserve(searchMemory(state, req))
 	searched := c.searchTiers(state, req, named)
 	for i := range req.Topics {
@@ -78,53 +78,9 @@ func searchMemory(state *fsm.State, req *kmsg.ListOffsetsRequest) (size int) {
 	return size
 }
 
-// awaitLeading waits for the ranges of the request that this node may lead in a moment. Its results are those of
-// Server.metadata.
-func (c *call) awaitLeading(req *kmsg.ListOffsetsRequest) (state *fsm.State, unready error) {
-	state, unready = c.server.metadata()
-	refuses := func(r vtop.Range) bool {
-		_, err := c.node.StartOffset(r, vtop.AnyEpoch)
-		return err != nil
-	}
-	if ranges, all := c.listedRanges(state, req); unready != nil || all && !slices.ContainsFunc(ranges, refuses) {
-		return state, unready
-	}
-	unready = c.server.catchUp(c)
-	ranges, _ := c.listedRanges(c.node.State(), req)
-	for len(ranges) > 0 && time.Since(c.frame.at) < c.server.cfg.LeaderWait && !c.server.isDraining() {
-		_, err := c.node.StartOffset(ranges[0], vtop.AnyEpoch)
-		coming := errors.Is(err, vtop.ErrNotReady) || errors.Is(err, vtop.ErrNotLeader) && c.server.leaderComing(ranges[0])
-		if !coming {
-			ranges = ranges[1:]
-		} else if wait.Sleep(c, roomPause) != nil {
-			break
-		}
-	}
-	return c.node.State(), unready
-}
-
-// listedRanges returns the ranges of the request that exist, and whether all of them do. It ignores the
-// topics that the client may not describe.
-func (c *call) listedRanges(state *fsm.State, req *kmsg.ListOffsetsRequest) (ranges []vtop.Range, all bool) {
-	listed := 0
-	for i := range req.Topics {
-		if c.authorizeTopic(req.Topics[i].Topic) != nil {
-			continue
-		}
-		topic, _ := state.ReadableTopicByName(req.Topics[i].Topic)
-		for j := range req.Topics[i].Partitions {
-			if index := req.Topics[i].Partitions[j].Partition; hasRange(topic, index) {
-				ranges = append(ranges, vtop.Range{Topic: topic.ID, Index: index})
-			}
-		}
-		listed += len(req.Topics[i].Partitions)
-	}
-	return ranges, len(ranges) == listed
-}
-
 // confirm checks, in one call, whether this node still leads each range of the request.
-func (c *call) confirm(state *fsm.State, req *kmsg.ListOffsetsRequest) map[vtop.Range]error {
-	ranges, _ := c.listedRanges(state, req)
+func (c *call) confirm(state *fsm.State, listed iter.Seq[namedRange]) map[vtop.Range]error {
+	ranges, _ := c.listedRanges(state, listed)
 	confirmed := make(map[vtop.Range]error, len(ranges))
 	for i, err := range c.node.Confirm(c, ranges) {
 		confirmed[ranges[i]] = err

@@ -1,6 +1,8 @@
 package kafka
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
@@ -16,10 +18,18 @@ import (
 //   - A requested epoch above the leader's own gets the epoch and offset -1, as in Kafka, if this node still led the
 //     range after the request arrived (Node.Confirm). Otherwise it gets UNKNOWN_LEADER_EPOCH: the client may have read
 //     from a newer leader, and must ask that one.
+//   - As for ListOffsets, the request waits up to Config.LeaderWait for a range that is about to get a leader. Clients
+//     send it directly after a move, and franz-go pauses for a second after an error.
 
 func runOffsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse) {
+	var listed []namedRange
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			listed = append(listed, namedRange{t.Topic, p.Partition})
+		}
+	}
+	state, unready := c.awaitLeading(slices.Values(listed))
 	confirmed := c.confirmNewerEpochs(req)
-	state, unready := c.server.metadata()
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		rt := kmsg.NewOffsetForLeaderEpochResponseTopic()

@@ -56,6 +56,8 @@ type conn struct {
 	groups groupUse
 	// sparedUntil, in nanoseconds after opened, delays the end of a revoked session: see spare.
 	sparedUntil atomic.Int64
+	// next keeps a stopping node open for this client: see RedirectClients.
+	next nextRequest
 	// waiting and silent are the places in serverLogins.waiting and Server.silent, or nil. Server.mu guards them.
 	waiting, silent *list.Element
 
@@ -155,6 +157,8 @@ func (c *conn) serve() {
 	}
 	if errors.Is(err, errLogin) {
 		c.linger()
+	} else if errors.Is(err, errStopped) {
+		c.resetOnClose()
 	}
 	c.nc.Close()
 	if cause := context.Cause(c.ctx); cause != nil {
@@ -409,6 +413,7 @@ func (c *conn) answer(f *frame, out *buffer) (err error) {
 		}
 	}
 	c.server.metrics.answered(f)
+	c.next.note(f, c.opened)
 	return err
 }
 

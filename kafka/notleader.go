@@ -2,12 +2,17 @@ package kafka
 
 import (
 	"context"
+	"errors"
+	"iter"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // catchUp applies all metadata that was committed before the call. A client may learn about a new leader or topic
@@ -35,6 +40,48 @@ func (s *Server) leaderComing(r vtop.Range) bool {
 		return rg.Lease.Holder == s.node.Self()
 	}
 	return s.leaders.fresh(rg, time.Now())
+}
+
+// awaitLeading waits for the ranges of the request that this node may lead in a moment. Its results are those of
+// Server.metadata.
+func (c *call) awaitLeading(listed iter.Seq[namedRange]) (state *fsm.State, unready error) {
+	state, unready = c.server.metadata()
+	refuses := func(r vtop.Range) bool {
+		_, err := c.node.StartOffset(r, vtop.AnyEpoch)
+		return err != nil
+	}
+	if ranges, all := c.listedRanges(state, listed); unready != nil || all && !slices.ContainsFunc(ranges, refuses) {
+		return state, unready
+	}
+	unready = c.server.catchUp(c)
+	ranges, _ := c.listedRanges(c.node.State(), listed)
+	for len(ranges) > 0 && time.Since(c.frame.at) < c.server.cfg.LeaderWait && !c.server.isDraining() {
+		_, err := c.node.StartOffset(ranges[0], vtop.AnyEpoch)
+		coming := errors.Is(err, vtop.ErrNotReady) || errors.Is(err, vtop.ErrNotLeader) && c.server.leaderComing(ranges[0])
+		if !coming {
+			ranges = ranges[1:]
+		} else if wait.Sleep(c, roomPause) != nil {
+			break
+		}
+	}
+	return c.node.State(), unready
+}
+
+// listedRanges returns the ranges of a request that exist, and whether all of them do. It ignores the topics that the
+// client may not describe.
+func (c *call) listedRanges(state *fsm.State, listed iter.Seq[namedRange]) (ranges []vtop.Range, all bool) {
+	all = true
+	for r := range listed {
+		if c.authorizeTopic(r.topic) != nil {
+			continue
+		}
+		if topic, _ := state.ReadableTopicByName(r.topic); hasRange(topic, r.index) {
+			ranges = append(ranges, vtop.Range{Topic: topic.ID, Index: r.index})
+		} else {
+			all = false
+		}
+	}
+	return ranges, all
 }
 
 // hintLeader adds the current leader to an error response (KIP-951), which saves the client a Metadata request.

@@ -22,3 +22,14 @@ func limitUnsent(nc net.Conn) {
 		})
 	}
 }
+
+// allDelivered reports whether the client's machine has acknowledged every byte.
+func allDelivered(tcp *net.TCPConn) (all bool) {
+	if raw, err := tcp.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			queued, err := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
+			all = err == nil && queued == 0
+		})
+	}
+	return all
+}

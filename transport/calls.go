@@ -20,6 +20,8 @@ var (
 		Method{path: peerService + "ReadIndex", name: "read index", access: AccessMember}, nil)
 	TransferLease = newCall[peerpb.TransferLeaseRequest, peerpb.TransferLeaseResponse](
 		Method{path: peerService + "TransferLease", name: "transfer lease", access: AccessMember}, nil)
+	PauseWrites = newCall[peerpb.PauseWritesRequest, peerpb.PauseWritesResponse](
+		Method{path: peerService + "PauseWrites", name: "pause writes", access: AccessMember}, nil)
 	WaitApplied = newCall[peerpb.WaitAppliedRequest, peerpb.WaitAppliedResponse](
 		Method{path: peerService + "WaitApplied", name: "wait applied", access: AccessMember}, nil)
 	// AppendAudit may be repeated with the same batch after any error: the leader recognizes a duplicate.

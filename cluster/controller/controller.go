@@ -56,6 +56,8 @@ type Config struct {
 	// LogEnds asks a node, possibly this one, for the log ends of its replicas. The answer omits unknown
 	// replicas.
 	LogEnds func(ctx context.Context, node vtop.NodeName, ask []Ask) ([]LogEnd, error)
+	// Pause lets the holders of ranges finish their writes before a planned move. It must limit its own time. Optional.
+	Pause func(context.Context, []*fsm.Range)
 	// Extend extends the time for which this node may serve. asked is when it asked the quorum that has now
 	// answered. The Raft leader needs it because it sends no beats to itself.
 	Extend func(asked time.Duration)
@@ -120,6 +122,9 @@ type Controller struct {
 func Start(cfg Config) *Controller {
 	cfg.HealEvery = cmp.Or(cfg.HealEvery, time.Second)
 	cfg.MaxHeals = cmp.Or(cfg.MaxHeals, 8)
+	if cfg.Pause == nil {
+		cfg.Pause = func(context.Context, []*fsm.Range) {}
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &Controller{
 		cfg: cfg, wake: wait.NewSignal(), cancel: cancel,

@@ -168,7 +168,7 @@ func (c *Controller) grant(ctx context.Context, state *fsm.State, need []needy) 
 			leases[g.Holder]++
 		}
 		if len(grants) > 0 && ctx.Err() == nil {
-			c.propose(ctx, grants, reasons, ends)
+			c.move(ctx, grants, reasons, ends)
 		}
 	}
 	return stuck

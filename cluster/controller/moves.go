@@ -38,7 +38,7 @@ func (c *Controller) balance(ctx context.Context, nodes []placement.Node) {
 	ends := c.positions(ctx, nodes, away)
 	ranges, reasons := describeAll(away, ends)
 	if moves := placement.Balance(nodes, ranges, limit); len(moves) > 0 {
-		c.propose(ctx, moves, reasons, ends)
+		c.move(ctx, moves, reasons, ends)
 	}
 }
 
@@ -101,6 +101,9 @@ func (c *Controller) Transfer(ctx context.Context, id vtop.Range, to vtop.NodeNa
 	cmd := &fsm.GrantLeases{At: time.Now().UnixMilli(), Items: []fsm.Grant{{
 		Range: id, Holder: to, Incarnation: n.Incarnation, Expected: r.LastEpoch, Reason: transferReason,
 	}}}
+	if c.serves(r) {
+		c.cfg.Pause(ctx, []*fsm.Range{r})
+	}
 	out, err := c.cfg.Quorum.Propose(ctx, cmd)
 	if err := cmp.Or(err, out.Err()); err != nil {
 		return 0, err

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/handover"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
@@ -45,6 +46,7 @@ type leadership struct {
 	registering *semaphore.Weighted
 	repairs     repairWatch
 	markers     markerProgress
+	gate        handover.Gate
 
 	mu       sync.Mutex
 	ended    error
@@ -137,6 +139,8 @@ func (l *leadership) waiting() int {
 // acknowledge records that replica id is durable up to end in this epoch. It advances the high watermark by the
 // majority rule and answers the batches that are now safe. An end below an earlier one is stale and ignored (A7).
 func (l *leadership) acknowledge(id vtop.ReplicaID, end vtop.Offset) {
+	l.gate.Begin()
+	defer l.gate.End()
 	var room [32]waiter
 	l.mu.Lock()
 	if l.ended != nil {

@@ -64,15 +64,21 @@ func (e *Engine) append(r vtop.Range, clientEpoch vtop.Epoch, acks int16, b batc
 		return
 	}
 	ld := s.leading.Load()
-	switch {
-	case ld == nil:
+	if ld == nil {
 		refuse(e.notLeading(s))
 		return
+	}
+	ld.gate.Begin()
+	defer ld.gate.End()
+	switch {
 	case ld.hidden:
 		refuse(fmt.Errorf("%w: the topic of range %s was deleted", vtop.ErrUnknownRange, r))
 		return
 	case !e.admitting.Load():
 		refuse(fmt.Errorf("%w: node %q is stopping", vtop.ErrNotLeader, e.self))
+		return
+	case ld.gate.Paused():
+		refuse(fmt.Errorf("%w: the lease of range %s is about to move", vtop.ErrOverloaded, r))
 		return
 	case acks != 0 && ld.full():
 		refuse(fmt.Errorf("%w: %d batches of range %s wait for their acknowledgement", vtop.ErrOverloaded, maxPending, r))

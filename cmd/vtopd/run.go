@@ -41,6 +41,9 @@ import (
 // stopLimit bounds how long an orderly stop waits for other nodes and clients. Closing the store has no limit.
 const stopLimit = 9 * time.Second
 
+// moveLimit is the part of stopLimit for moving the leases and their clients to other nodes.
+const moveLimit = 4500 * time.Millisecond
+
 // auditFlushLimit is the part of stopLimit for appending the last events to the audit topic.
 const auditFlushLimit = 2 * time.Second
 
@@ -289,10 +292,13 @@ func exitOnFault(fault *fsm.Fault) {
 // learn the new leaders immediately.
 func (d *daemon) close(ctx context.Context) error {
 	var errs []error
+	moving, cancel := context.WithTimeout(ctx, moveLimit)
+	defer cancel()
 	if d.node != nil {
-		d.node.TransferAll(ctx)
+		d.node.TransferAll(moving)
 	}
 	if s := d.kafka.Load(); s != nil {
+		s.RedirectClients(moving, inside.Key{})
 		errs = append(errs, s.Close(ctx))
 	}
 	if d.export != nil {

@@ -73,6 +73,8 @@ const (
 	FinalPointID
 	// CopyEpochs is the rule that a restore from a copy of the cluster skips epochs, like one from another cluster.
 	CopyEpochs
+	// PausedMoves is the call PauseWrites.
+	PausedMoves
 )
 
 // The levels of this build.
@@ -124,6 +126,7 @@ var table = [...]struct {
 	HiddenPendingOffsets: {10, "hidden-pending-offsets", "an undelete brings back the offsets of open transactions"},
 	FinalPointID:         {10, "final-point-id", "an undelete uses only the backup that was taken for its topic"},
 	CopyEpochs:           {10, "copy-epochs", "a topic that is restored from a copy of the cluster skips its epochs"},
+	PausedMoves:          {10, "paused-moves", "a leader finishes its writes before every planned move of its lease"},
 }
 
 // All returns the features, ordered by level.

@@ -3453,6 +3453,139 @@ func (x *RestoreResponse) GetFinal() bool {
 	return false
 }
 
+type PauseWritesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Items         []*PauseWritesItem     `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseWritesRequest) Reset() {
+	*x = PauseWritesRequest{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseWritesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseWritesRequest) ProtoMessage() {}
+
+func (x *PauseWritesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseWritesRequest.ProtoReflect.Descriptor instead.
+func (*PauseWritesRequest) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *PauseWritesRequest) GetItems() []*PauseWritesItem {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+// PauseWritesItem names a lease that is about to move.
+type PauseWritesItem struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Range         *Range                 `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
+	Epoch         int32                  `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseWritesItem) Reset() {
+	*x = PauseWritesItem{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseWritesItem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseWritesItem) ProtoMessage() {}
+
+func (x *PauseWritesItem) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseWritesItem.ProtoReflect.Descriptor instead.
+func (*PauseWritesItem) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *PauseWritesItem) GetRange() *Range {
+	if x != nil {
+		return x.Range
+	}
+	return nil
+}
+
+func (x *PauseWritesItem) GetEpoch() int32 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+type PauseWritesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseWritesResponse) Reset() {
+	*x = PauseWritesResponse{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseWritesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseWritesResponse) ProtoMessage() {}
+
+func (x *PauseWritesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseWritesResponse.ProtoReflect.Descriptor instead.
+func (*PauseWritesResponse) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{52}
+}
+
 var File_transport_peerpb_peer_proto protoreflect.FileDescriptor
 
 const file_transport_peerpb_peer_proto_rawDesc = "" +
@@ -3711,7 +3844,13 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x05order\x18\x01 \x01(\fR\x05order\"A\n" +
 	"\x0fRestoreResponse\x12\x18\n" +
 	"\afailure\x18\x01 \x01(\tR\afailure\x12\x14\n" +
-	"\x05final\x18\x02 \x01(\bR\x05final*\xa1\x06\n" +
+	"\x05final\x18\x02 \x01(\bR\x05final\"I\n" +
+	"\x12PauseWritesRequest\x123\n" +
+	"\x05items\x18\x01 \x03(\v2\x1d.vtop.peer.v1.PauseWritesItemR\x05items\"R\n" +
+	"\x0fPauseWritesItem\x12)\n" +
+	"\x05range\x18\x01 \x01(\v2\x13.vtop.peer.v1.RangeR\x05range\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x05R\x05epoch\"\x15\n" +
+	"\x13PauseWritesResponse*\xa1\x06\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rCODE_INTERNAL\x10\x01\x12\x0f\n" +
@@ -3754,7 +3893,8 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x15JOIN_OUTCOME_ACCEPTED\x10\x01\x12\x1b\n" +
 	"\x17JOIN_OUTCOME_NAME_TAKEN\x10\x02\x12\x18\n" +
 	"\x14JOIN_OUTCOME_PENDING\x10\x03\x12\x1e\n" +
-	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\xdb\t\n" +
+	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\xaf\n" +
+	"\n" +
 	"\vPeerService\x12I\n" +
 	"\bIdentify\x12\x1d.vtop.peer.v1.IdentifyRequest\x1a\x1e.vtop.peer.v1.IdentifyResponse\x12C\n" +
 	"\x06Pledge\x12\x1b.vtop.peer.v1.PledgeRequest\x1a\x1c.vtop.peer.v1.PledgeResponse\x12=\n" +
@@ -3768,6 +3908,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\aReadLog\x12\x1c.vtop.peer.v1.ReadLogRequest\x1a\x1d.vtop.peer.v1.ReadLogResponse\x12d\n" +
 	"\x11PrepareCompaction\x12&.vtop.peer.v1.PrepareCompactionRequest\x1a'.vtop.peer.v1.PrepareCompactionResponse\x12X\n" +
 	"\rTransferLease\x12\".vtop.peer.v1.TransferLeaseRequest\x1a#.vtop.peer.v1.TransferLeaseResponse\x12R\n" +
+	"\vPauseWrites\x12 .vtop.peer.v1.PauseWritesRequest\x1a!.vtop.peer.v1.PauseWritesResponse\x12R\n" +
 	"\vWaitApplied\x12 .vtop.peer.v1.WaitAppliedRequest\x1a!.vtop.peer.v1.WaitAppliedResponse\x12R\n" +
 	"\vAppendAudit\x12 .vtop.peer.v1.AppendAuditRequest\x1a!.vtop.peer.v1.AppendAuditResponse\x12C\n" +
 	"\x06BackUp\x12\x1b.vtop.peer.v1.BackUpRequest\x1a\x1c.vtop.peer.v1.BackUpResponse\x12O\n" +
@@ -3788,7 +3929,7 @@ func file_transport_peerpb_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_transport_peerpb_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_transport_peerpb_peer_proto_goTypes = []any{
 	(Code)(0),                         // 0: vtop.peer.v1.Code
 	(JoinOutcome)(0),                  // 1: vtop.peer.v1.JoinOutcome
@@ -3842,6 +3983,9 @@ var file_transport_peerpb_peer_proto_goTypes = []any{
 	(*CheckStoreResponse)(nil),        // 49: vtop.peer.v1.CheckStoreResponse
 	(*RestoreRequest)(nil),            // 50: vtop.peer.v1.RestoreRequest
 	(*RestoreResponse)(nil),           // 51: vtop.peer.v1.RestoreResponse
+	(*PauseWritesRequest)(nil),        // 52: vtop.peer.v1.PauseWritesRequest
+	(*PauseWritesItem)(nil),           // 53: vtop.peer.v1.PauseWritesItem
+	(*PauseWritesResponse)(nil),       // 54: vtop.peer.v1.PauseWritesResponse
 }
 var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	0,  // 0: vtop.peer.v1.ErrorDetail.code:type_name -> vtop.peer.v1.Code
@@ -3879,43 +4023,47 @@ var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	41, // 32: vtop.peer.v1.WatermarksResponse.results:type_name -> vtop.peer.v1.WatermarksResult
 	5,  // 33: vtop.peer.v1.ReadLogRequest.range:type_name -> vtop.peer.v1.Range
 	5,  // 34: vtop.peer.v1.TransferLeaseRequest.range:type_name -> vtop.peer.v1.Range
-	11, // 35: vtop.peer.v1.PeerService.Identify:input_type -> vtop.peer.v1.IdentifyRequest
-	16, // 36: vtop.peer.v1.PeerService.Pledge:input_type -> vtop.peer.v1.PledgeRequest
-	18, // 37: vtop.peer.v1.PeerService.Join:input_type -> vtop.peer.v1.JoinRequest
-	20, // 38: vtop.peer.v1.PeerService.Propose:input_type -> vtop.peer.v1.ProposeRequest
-	22, // 39: vtop.peer.v1.PeerService.ReadIndex:input_type -> vtop.peer.v1.ReadIndexRequest
-	28, // 40: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
-	32, // 41: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
-	38, // 42: vtop.peer.v1.PeerService.Watermarks:input_type -> vtop.peer.v1.WatermarksRequest
-	42, // 43: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
-	36, // 44: vtop.peer.v1.PeerService.PrepareCompaction:input_type -> vtop.peer.v1.PrepareCompactionRequest
-	44, // 45: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
-	24, // 46: vtop.peer.v1.PeerService.WaitApplied:input_type -> vtop.peer.v1.WaitAppliedRequest
-	26, // 47: vtop.peer.v1.PeerService.AppendAudit:input_type -> vtop.peer.v1.AppendAuditRequest
-	46, // 48: vtop.peer.v1.PeerService.BackUp:input_type -> vtop.peer.v1.BackUpRequest
-	48, // 49: vtop.peer.v1.PeerService.CheckStore:input_type -> vtop.peer.v1.CheckStoreRequest
-	50, // 50: vtop.peer.v1.PeerService.Restore:input_type -> vtop.peer.v1.RestoreRequest
-	12, // 51: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
-	17, // 52: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
-	19, // 53: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
-	21, // 54: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
-	23, // 55: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
-	30, // 56: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
-	34, // 57: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
-	40, // 58: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
-	43, // 59: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
-	37, // 60: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
-	45, // 61: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
-	25, // 62: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
-	27, // 63: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
-	47, // 64: vtop.peer.v1.PeerService.BackUp:output_type -> vtop.peer.v1.BackUpResponse
-	49, // 65: vtop.peer.v1.PeerService.CheckStore:output_type -> vtop.peer.v1.CheckStoreResponse
-	51, // 66: vtop.peer.v1.PeerService.Restore:output_type -> vtop.peer.v1.RestoreResponse
-	51, // [51:67] is the sub-list for method output_type
-	35, // [35:51] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	53, // 35: vtop.peer.v1.PauseWritesRequest.items:type_name -> vtop.peer.v1.PauseWritesItem
+	5,  // 36: vtop.peer.v1.PauseWritesItem.range:type_name -> vtop.peer.v1.Range
+	11, // 37: vtop.peer.v1.PeerService.Identify:input_type -> vtop.peer.v1.IdentifyRequest
+	16, // 38: vtop.peer.v1.PeerService.Pledge:input_type -> vtop.peer.v1.PledgeRequest
+	18, // 39: vtop.peer.v1.PeerService.Join:input_type -> vtop.peer.v1.JoinRequest
+	20, // 40: vtop.peer.v1.PeerService.Propose:input_type -> vtop.peer.v1.ProposeRequest
+	22, // 41: vtop.peer.v1.PeerService.ReadIndex:input_type -> vtop.peer.v1.ReadIndexRequest
+	28, // 42: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
+	32, // 43: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
+	38, // 44: vtop.peer.v1.PeerService.Watermarks:input_type -> vtop.peer.v1.WatermarksRequest
+	42, // 45: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
+	36, // 46: vtop.peer.v1.PeerService.PrepareCompaction:input_type -> vtop.peer.v1.PrepareCompactionRequest
+	44, // 47: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
+	52, // 48: vtop.peer.v1.PeerService.PauseWrites:input_type -> vtop.peer.v1.PauseWritesRequest
+	24, // 49: vtop.peer.v1.PeerService.WaitApplied:input_type -> vtop.peer.v1.WaitAppliedRequest
+	26, // 50: vtop.peer.v1.PeerService.AppendAudit:input_type -> vtop.peer.v1.AppendAuditRequest
+	46, // 51: vtop.peer.v1.PeerService.BackUp:input_type -> vtop.peer.v1.BackUpRequest
+	48, // 52: vtop.peer.v1.PeerService.CheckStore:input_type -> vtop.peer.v1.CheckStoreRequest
+	50, // 53: vtop.peer.v1.PeerService.Restore:input_type -> vtop.peer.v1.RestoreRequest
+	12, // 54: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
+	17, // 55: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
+	19, // 56: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
+	21, // 57: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
+	23, // 58: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
+	30, // 59: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
+	34, // 60: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
+	40, // 61: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
+	43, // 62: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
+	37, // 63: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
+	45, // 64: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
+	54, // 65: vtop.peer.v1.PeerService.PauseWrites:output_type -> vtop.peer.v1.PauseWritesResponse
+	25, // 66: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
+	27, // 67: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
+	47, // 68: vtop.peer.v1.PeerService.BackUp:output_type -> vtop.peer.v1.BackUpResponse
+	49, // 69: vtop.peer.v1.PeerService.CheckStore:output_type -> vtop.peer.v1.CheckStoreResponse
+	51, // 70: vtop.peer.v1.PeerService.Restore:output_type -> vtop.peer.v1.RestoreResponse
+	54, // [54:71] is the sub-list for method output_type
+	37, // [37:54] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_transport_peerpb_peer_proto_init() }
@@ -3929,7 +4077,7 @@ func file_transport_peerpb_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transport_peerpb_peer_proto_rawDesc), len(file_transport_peerpb_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   50,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

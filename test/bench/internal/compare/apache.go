@@ -36,6 +36,11 @@ func StartApache(t testing.TB) (plain, syncing *System) {
 	plain = system("kafka", strconv.FormatInt(math.MaxInt64, 10)) // Kafka's default
 	syncing = system("kafka-sync", "1")
 	plain.warm = warmJVM(t, plain, syncing)
+	plain.restart = func(server int) {
+		if err := apache.Restart(int32(server + 1)); err != nil {
+			t.Fatal(err)
+		}
+	}
 	return plain, syncing
 }
 

@@ -18,6 +18,8 @@ type entrant struct {
 	length   time.Duration
 	turn     func()
 	cleanups []func()
+	// longTurn is the most that a turn needs, if that is more than a minute.
+	longTurn time.Duration
 	// record, if set, starts a recording of a phase.
 	record func(phase string) (wait func())
 	column column

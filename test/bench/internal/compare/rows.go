@@ -3,6 +3,8 @@ package compare
 import (
 	"slices"
 	"time"
+
+	"github.com/vtop-log/vtop/test/internal/apps"
 )
 
 // Row is one kind of work.
@@ -25,6 +27,7 @@ const (
 	needsKafkaTopics
 	needsCluster // the relay serves only one producer, and keeps few records
 	needsTransactions
+	needsRestarts
 	needsVtop
 )
 
@@ -32,6 +35,8 @@ func (s *System) meets(n need) bool {
 	switch n {
 	case needsCluster, needsTransactions:
 		return len(s.transactional) > 0
+	case needsRestarts:
+		return s.restart != nil
 	case needsVtop:
 		return s.cluster != nil
 	}
@@ -39,7 +44,8 @@ func (s *System) meets(n need) bool {
 }
 
 // Rows lists all rows in the order in which they run. Small writes come first, because a disk can stall long after
-// bulk writes. Transactions come late, because Kafka's replicas then also follow its internal topics.
+// bulk writes. Transactions come late, because Kafka's replicas then also follow its internal topics. A restart
+// comes after those, because it leaves Java cold.
 var Rows = []Row{
 	{"sync", "one synchronous producer, 1 KiB", time.Second, 2, needsProducers, synchronous},
 	{"steady-500", "500 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(500)},
@@ -66,6 +72,7 @@ var Rows = []Row{
 		transacting(secondGeneration, 1)},
 	{"txn-many", "50 transactional producers, second generation", 2 * time.Second, 4, needsTransactions,
 		transacting(secondGeneration, manyProducers)},
+	{"roll", "a rolling restart under default clients", 3 * time.Second, 20, needsRestarts, rolling(apps.Clients)},
 	{"floors", "one record for each of 10,000 ranges", 0, 8, needsVtop, floors(10_000)},
 	{"start", "an empty cluster, until its first acknowledgement", 0, 4, needsVtop, starting},
 }

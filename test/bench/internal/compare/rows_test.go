@@ -6,9 +6,10 @@ import (
 	"math"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/vtop-log/vtop/test/internal/apps"
 )
 
 // Every row works against real processes, in very short turns. No figure is compared with a limit.
@@ -21,16 +22,18 @@ func TestRows_MeasureEveryFigure(t *testing.T) {
 			row.prepare = consumingWide(8 << 20)
 		case "keyed-wide":
 			row.prepare = keyedSteady(30, false)
+		case "roll":
+			row.prepare = rolling([]apps.Client{apps.Franz})
 		case "floors":
 			row.prepare = floors(30)
 		}
 		result := Plan{Rounds: 1}.runRow(t, row, 0, systems)
-		if text := result.String(); !regexp.MustCompile("MB/s|p99|acknowledgement, s|log/range").MatchString(text) {
+		if text := result.String(); !regexp.MustCompile("MB/s|p99|acknowledgement|log/range").MatchString(text) {
 			t.Errorf("%s has neither bytes nor times:\n%s", row.Name, text)
 		}
 		for _, c := range result.columns {
 			for figure, values := range c.values {
-				optional := strings.Contains(figure, "flushes") || strings.Contains(figure, "device")
+				optional := regexp.MustCompile("flushes|device|errors|rebalances|repeated").MatchString(figure)
 				if len(values) != 1 || !optional && !(values[0] > 0) || math.IsInf(values[0], 0) {
 					t.Errorf("%s: %s of %s is %v, want one positive number", row.Name, figure, c.system, values)
 				}

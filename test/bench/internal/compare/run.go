@@ -28,7 +28,7 @@ func (p Plan) Run(b *testing.B, deadline time.Time, systems ...*System) {
 	}
 	for _, r := range p.Rows {
 		for _, s := range systems {
-			if s.warm != nil {
+			if s.warm != nil && r.needs != needsRestarts {
 				s.warm(r)
 			}
 		}
@@ -50,8 +50,10 @@ func (p Plan) runRow(t testing.TB, r Row, allowed time.Duration, systems []*Syst
 		e := &entrant{TB: t, machine: m, system: s, length: r.length}
 		defer e.leave()
 		e.guarded(func() { e.turn = r.prepare(e) })
-		e.guarded(e.turn)
-		if p.ProfileDir != "" && s == systems[0] && r.needs != needsVtop {
+		if r.needs != needsRestarts { // a restart undoes the warming
+			e.guarded(e.turn)
+		}
+		if p.ProfileDir != "" && s == systems[0] && r.needs != needsVtop && r.needs != needsRestarts {
 			fmt.Fprint(os.Stderr, ", profiling")
 			e.recordTurns(filepath.Join(p.ProfileDir, r.Name))
 		}
@@ -80,7 +82,7 @@ func (p Plan) runRow(t testing.TB, r Row, allowed time.Duration, systems []*Syst
 
 // guarded runs a step, and ends the benchmark if it has failed or hangs.
 func (e *entrant) guarded(step func()) {
-	defer watchdog(0, "a turn of "+e.system.Name).Stop()
+	defer watchdog(e.longTurn, "a turn of "+e.system.Name).Stop()
 	step()
 	if e.checkDiskUse(); e.Failed() {
 		e.FailNow()

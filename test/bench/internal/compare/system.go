@@ -28,6 +28,8 @@ type System struct {
 	warm func(Row)
 	// beforeTransactions, if set, runs before each turn with transactions.
 	beforeTransactions func()
+	// restart, if set, stops a server with SIGTERM, starts it again, and waits until the next one may stop.
+	restart func(server int)
 	// cluster is set for a build of vtop.
 	cluster *harness.Cluster
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/apps"
 )
 
 // StartVtop starts three nodes. bin is the directory of the programs, or empty for this build, which gets VTOPD_FLAGS.
@@ -40,13 +41,19 @@ func startVtop(t testing.TB, name, bin string, wrap func(*harness.Node) []string
 		}
 	}
 	c = harness.Start(t, harness.Options{Nodes: nodes, Bin: bin, Balance: true, Wrap: wrap, Flags: flags})
-	var pids []int
 	var dirs []string
 	for _, n := range c.Nodes {
-		pids, dirs = append(pids, n.PID()), append(dirs, n.Dir)
+		dirs = append(dirs, n.Dir)
+	}
+	pids := func() (all []int) {
+		for _, n := range c.Nodes {
+			all = append(all, n.PID())
+		}
+		return all
 	}
 	return &System{
-		Name: name, PIDs: func() []int { return pids }, Dirs: dirs, transactional: c.Bootstrap(), cluster: c,
-		Create: func(spec TopicSpec) Topic { return createKafkaTopic(t, c.Bootstrap(), spec, map[string]*string{}) },
+		Name: name, PIDs: pids, Dirs: dirs, transactional: c.Bootstrap(), cluster: c,
+		restart: func(server int) { apps.Restart(t, c, c.Nodes[server]) },
+		Create:  func(spec TopicSpec) Topic { return createKafkaTopic(t, c.Bootstrap(), spec, map[string]*string{}) },
 	}
 }

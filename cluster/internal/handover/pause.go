@@ -1,0 +1,107 @@
+package handover
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/transport"
+	"github.com/vtop-log/vtop/transport/peerpb"
+	"github.com/vtop-log/vtop/wait"
+)
+
+// Leadership is one epoch of a range that this node leads.
+type Leadership interface {
+	Gate() *Gate
+	// Finished reports whether the entire log is committed and every batch has its answer, or the epoch has ended.
+	Finished() bool
+}
+
+// Service is both sides of the call PauseWrites. All fields are required.
+type Service struct {
+	Self    vtop.NodeName
+	State   func() *fsm.State
+	Network transport.Peers
+	// Leading returns false unless this node leads the range in that epoch.
+	Leading func(vtop.Range, vtop.Epoch) (Leadership, bool)
+	Log     hclog.Logger
+}
+
+// Pause pauses ranges on their holders. It returns when their leases can move, and after FinishLimit at the latest.
+// Below the feature level of the call, it pauses only the ranges of this node.
+func (s *Service) Pause(ctx context.Context, ranges []*fsm.Range) {
+	items := map[vtop.NodeName][]*peerpb.PauseWritesItem{}
+	for _, r := range ranges {
+		items[r.Lease.Holder] = append(items[r.Lease.Holder],
+			&peerpb.PauseWritesItem{Range: transport.RangeTo(r.ID), Epoch: int32(r.Lease.Epoch)})
+	}
+	ctx, cancel := context.WithTimeout(ctx, FinishLimit)
+	defer cancel()
+	var calls sync.WaitGroup
+	for holder, items := range items {
+		calls.Go(func() {
+			if err := s.ask(ctx, holder, &peerpb.PauseWritesRequest{Items: items}); err != nil {
+				s.Log.Warn("moving leases whose writes may be unfinished; their producers will retry", "node", holder,
+					"leases", len(items), "error", err)
+			}
+		})
+	}
+	calls.Wait()
+}
+
+func (s *Service) ask(ctx context.Context, holder vtop.NodeName, req *peerpb.PauseWritesRequest) (err error) {
+	if holder == s.Self {
+		_, err = s.Handle(ctx, transport.Caller{}, req)
+	} else if feature.Enabled(feature.PausedMoves, s.State().Cluster().Level) {
+		_, err = transport.PauseWrites.Call(ctx, s.Network, holder, req)
+	}
+	return err
+}
+
+// maxOwnPauses is the number of leases that move in one command. Further ranges would pause long before their turn.
+const maxOwnPauses = 1000
+
+// BeforeLeaving pauses the ranges that a stopping node is about to lose, if the Raft leader cannot ask for that.
+func (s *Service) BeforeLeaving(ctx context.Context, movable func(limit int) []*fsm.Range) {
+	if !feature.Enabled(feature.PausedMoves, s.State().Cluster().Level) {
+		s.Pause(ctx, movable(maxOwnPauses))
+	}
+}
+
+// Handle answers PauseWrites. It ignores the epochs that this node does not lead.
+func (s *Service) Handle(ctx context.Context, _ transport.Caller,
+	req *peerpb.PauseWritesRequest) (*peerpb.PauseWritesResponse, error) {
+	var open []Leadership
+	for _, item := range req.GetItems() {
+		r, err := transport.RangeFrom(item.GetRange())
+		if err != nil {
+			return nil, err
+		}
+		if l, ok := s.Leading(r, vtop.Epoch(item.GetEpoch())); ok {
+			l.Gate().Pause()
+			open = append(open, l)
+		}
+	}
+	for {
+		if open = slices.DeleteFunc(open, ready); len(open) == 0 {
+			return &peerpb.PauseWritesResponse{}, nil
+		}
+		if wait.Sleep(ctx, time.Millisecond) != nil {
+			return nil, fmt.Errorf("%w: %d ranges have records that are not on a majority yet", vtop.ErrTimeout, len(open))
+		}
+	}
+}
+
+// ready reports whether a move has nothing more to wait for. The first Idle shows that no batch is still on its way
+// into the log, and the second that no answer is still on its way out.
+func ready(l Leadership) bool {
+	gate := l.Gate()
+	return !gate.Paused() || gate.Idle() && l.Finished() && gate.Idle()
+}

@@ -1,0 +1,24 @@
+package replica
+
+import (
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/handover"
+	"github.com/vtop-log/vtop/internal/inside"
+)
+
+// NewHandover returns the service that pauses ranges before their leases move.
+func NewHandover(_ inside.Key, e *Engine) *handover.Service {
+	return &handover.Service{Self: e.self, State: e.machine.State, Network: e.cfg.Network, Log: e.log,
+		Leading: func(r vtop.Range, epoch vtop.Epoch) (handover.Leadership, bool) {
+			ld, err := e.serving(r, epoch)
+			return ld, err == nil
+		}}
+}
+
+// Gate implements handover.Leadership.
+func (l *leadership) Gate() *handover.Gate { return &l.gate }
+
+// Finished implements handover.Leadership.
+func (l *leadership) Finished() bool {
+	return l.ctx.Err() != nil || l.highWatermark() >= l.log.End() && l.waiting() == 0
+}
