@@ -18,6 +18,8 @@ import (
 const (
 	// nextRecords is how soon the next request of a busy producer or consumer is expected.
 	nextRecords = 500 * time.Millisecond
+	// nextSearch covers the backoff before a client asks for the new coordinator, possibly on this node.
+	nextSearch = 500 * time.Millisecond
 	// nextHeartbeat is a little more than the default interval of a member's heartbeats.
 	nextHeartbeat = 3500 * time.Millisecond
 )
@@ -33,7 +35,7 @@ func (n *nextRequest) note(f *frame, opened time.Time) {
 		n.leader.Store(int64(time.Since(opened) + nextRecords))
 	case kmsg.Heartbeat, kmsg.ConsumerGroupHeartbeat, kmsg.SyncGroup, kmsg.OffsetCommit, kmsg.EndTxn:
 		if f.failed {
-			n.coordinator.Store(0)
+			n.coordinator.Store(int64(time.Since(opened) + nextSearch))
 		} else {
 			n.coordinator.Store(int64(time.Since(opened) + nextHeartbeat))
 		}
@@ -41,9 +43,9 @@ func (n *nextRequest) note(f *frame, opened time.Time) {
 }
 
 // RedirectClients waits until the active clients have had a response that sends them elsewhere. Call it between the
-// transfer of the leases and Close. It ends with ctx, after 3.5 s, or when no other node is alive.
+// transfer of the leases and Close. It ends with ctx, after 4 s, or when no other node is alive.
 func (s *Server) RedirectClients(ctx context.Context, _ inside.Key) {
-	ctx, cancel := context.WithTimeout(ctx, nextHeartbeat)
+	ctx, cancel := context.WithTimeout(ctx, nextHeartbeat+nextSearch)
 	defer cancel()
 	for began := time.Now(); wait.Sleep(ctx, alivePause) == nil; {
 		// Requests for records never end if a range could not move.
