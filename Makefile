@@ -188,7 +188,7 @@ chaos: build ## inject every fault into clusters under load: SEED, RUNS=2, FAULT
 	$(CHAOS) VTOP_CHAOS_RUNS=$(or $(RUNS),2) $(GO) test -tags cluster -count=1 -timeout 90m -v ./test/chaos
 
 chaos-mixed: build ## a short chaos run with half of the nodes on the latest release, or on MIXED=0.2
-	$(MAKE) -o build chaos RUNS=1 MIXED=$(or $(MIXED),1) FAULTS=kill-leader-of-both,kill-coordinator,power-one,wipe-disk,cut-raft-leader,flip-sealed
+	$(MAKE) -o build chaos RUNS=1 MIXED=$(or $(MIXED),1) FAULTS=kill-leader-of-both,kill-coordinator,power-one,wipe-disk,cut-raft-leader,flip-sealed,rolling-restart,kill-in-planned-move
 
 chaos-long: build ## repeat chaos on new clusters for MINUTES=60, starting at SEED
 	$(CHAOS) VTOP_CHAOS_MINUTES=$(or $(MINUTES),60) $(GO) test -tags cluster -count=1 -timeout 0 -v -run '^TestChaos$$' ./test/chaos

@@ -31,7 +31,7 @@ func TestNotLeader_NodeCatchesUpBeforeItRefuses(t *testing.T) {
 		{"no such topic is known, and the Raft leader does not answer", "new", nil, true,
 			kerr.NotLeaderForPartition.Code},
 	} {
-		for _, api := range []string{"Produce", "Fetch", "ListOffsets"} {
+		for _, api := range []string{"Produce", "Fetch", "ListOffsets", "OffsetForLeaderEpoch"} {
 			t.Run(api+"/"+tc.name, func(t *testing.T) {
 				c := newFakeCluster(t, 2, patientServer)
 				r := c.topic("t", 1)[0]
@@ -46,6 +46,8 @@ func TestNotLeader_NodeCatchesUpBeforeItRefuses(t *testing.T) {
 					code = produced(conn.ask(t, produceRequest(10, -1, tc.topic, 0, oneBatch("x", nil)))).ErrorCode
 				case "ListOffsets":
 					code = endCode(t, c.nodes[1], tc.topic)
+				case "OffsetForLeaderEpoch":
+					code = epochEndCode(t, c.nodes[1], tc.topic)
 				default:
 					code = fetched(conn.ask(t, fetchRequest(11, tc.topic, 0, 0))).ErrorCode
 				}
@@ -98,12 +100,24 @@ func endCode(t *testing.T, n *fakeNode, topic string) int16 {
 	return dial(t, n).ask(t, req).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].ErrorCode
 }
 
-func TestListOffsets_WaitsForThePromotion(t *testing.T) {
+// epochEndCode is like endCode for the end of the first epoch.
+func epochEndCode(t *testing.T, n *fakeNode, topic string) int16 {
+	ranges := []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: -1, LeaderEpoch: 1}}
+	req := &kmsg.OffsetForLeaderEpochRequest{Version: 3, ReplicaID: -1,
+		Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: topic, Partitions: ranges}}}
+	return dial(t, n).ask(t, req).(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0].ErrorCode
+}
+
+func TestListOffsets_WaitsForThePromotion(t *testing.T) { askDuringPromotion(t, endCode) }
+
+func TestOffsetForLeaderEpoch_WaitsForThePromotion(t *testing.T) { askDuringPromotion(t, epochEndCode) }
+
+func askDuringPromotion(t *testing.T, ask func(*testing.T, *fakeNode, string) int16) {
 	c := newFakeCluster(t, 1, patientServer)
 	r := c.topic("t", 1)[0]
 	c.grant(r, "n1", false)
 	c.committed = func() { time.AfterFunc(50*time.Millisecond, func() { c.grant(r, "n1", true) }) }
-	if code := endCode(t, c.nodes[0], "t"); code != 0 {
+	if code := ask(t, c.nodes[0], "t"); code != 0 {
 		t.Errorf("code %d", code)
 	}
 }

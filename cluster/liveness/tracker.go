@@ -180,7 +180,7 @@ func (t *Tracker) Verdict(node vtop.NodeName) Verdict {
 		SilentFor: silent}
 	switch {
 	case r.refused:
-		v.Reason = "the process is gone: connection lost, and a new one was refused"
+		v.Reason = "the process is gone: connection lost, and a new one was refused or closed"
 	case silent > t.limits.Silence:
 		v.Reason = fmt.Sprintf("silent for %s", silent.Round(time.Millisecond))
 	case r.health.DiskStalled > t.limits.DiskStall:

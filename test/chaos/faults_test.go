@@ -35,6 +35,7 @@ func catalogue() []fault {
 		{name: "clock-days", run: clockDays},
 		{name: "clock-days-all", alone: true, run: clockDaysAll},
 		{name: "rolling-restart", alone: true, run: rollingRestart},
+		{name: "kill-in-planned-move", alone: true, run: killInPlannedMove},
 		{name: "new-address", run: newAddress},
 		{name: "topic-made-again", run: recreateTopic},
 	}

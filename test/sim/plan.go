@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/test/simnet"
 )
 
@@ -18,6 +19,8 @@ type plan struct {
 	events            []event
 	// transactionalIDs is 0 in a run without transactions.
 	transactionalIDs int
+	// level is the feature level of the cluster, or 0 for the highest.
+	level fsm.Level
 }
 
 // event is one fault. Its target is resolved when it is injected.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -162,7 +163,8 @@ func (w *world) bootstrap(ctx context.Context) {
 		}
 		topic.Ranges = append(topic.Ranges, on)
 	}
-	for _, cmd := range []fsm.Command{&fsm.BootstrapCluster{ID: w.cluster, Level: fsm.LevelMax}, topic} {
+	level := cmp.Or(w.plan.level, fsm.LevelMax)
+	for _, cmd := range []fsm.Command{&fsm.BootstrapCluster{ID: w.cluster, Level: level}, topic} {
 		w.await(ctx, "the cluster to bootstrap", time.Minute, func() bool {
 			out, err := w.ledger.propose(ctx, w.hosts[0].running(), cmd)
 			return err == nil && out.Err() == nil

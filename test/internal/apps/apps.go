@@ -47,6 +47,7 @@ const (
 // App is a running application.
 type App struct {
 	t       testing.TB
+	log     io.Writer
 	history history
 	end     func()
 }
@@ -55,7 +56,8 @@ type App struct {
 // is skipped if the client's runtime is not installed.
 func Start(t testing.TB, client Client, seeds []string, topic string) *App {
 	t.Helper()
-	run, err := client.program(seeds, topic, openLog(t, client, topic))
+	log := openLog(t, client, topic)
+	run, err := client.program(seeds, topic, log)
 	if errors.Is(err, external.ErrNotInstalled) {
 		t.Skipf("did not run: %v", err)
 	} else if err != nil {
@@ -63,7 +65,7 @@ func Start(t testing.TB, client Client, seeds []string, topic string) *App {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	a := &App{t: t, end: func() { cancel(); running.Wait() }}
+	a := &App{t: t, log: log, end: func() { cancel(); running.Wait() }}
 	t.Cleanup(a.end)
 	events, out := io.Pipe()
 	running.Go(func() { a.history.read(events) })
@@ -74,7 +76,7 @@ func Start(t testing.TB, client Client, seeds []string, topic string) *App {
 		_ = out.Close()
 	})
 	now := time.Now()
-	a.await(now, now)
+	a.Between(now, now)
 	return a
 }
 
@@ -82,13 +84,17 @@ func Start(t testing.TB, client Client, seeds []string, topic string) *App {
 // that time have their results, and fails the test if one that was acknowledged is never delivered.
 func (a *App) Stop(since time.Time) Report {
 	a.t.Helper()
-	defer a.end()
-	return a.await(since, time.Now())
+	r := a.Between(since, time.Now())
+	if a.end(); a.log != nil {
+		_, _ = fmt.Fprintf(a.log, "\nslow events:\n%s\n", strings.Join(r.Stalls, "\n"))
+	}
+	return r
 }
 
-func (a *App) await(from, to time.Time) (r Report) {
+// Between is like Stop for any time in the past, and leaves the application as it is.
+func (a *App) Between(from, to time.Time) (r Report) {
 	a.t.Helper()
-	harness.Eventually(a.t, 2*time.Minute, "the application", func() (err error) {
+	harness.Eventually(a.t, 5*time.Minute, "the application", func() (err error) {
 		r, err = a.history.report(from, to)
 		return err
 	})

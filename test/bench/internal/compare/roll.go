@@ -19,16 +19,16 @@ const rollRanges = 12
 // rolling restarts all servers under the application of each client, one client after the other.
 func rolling(clients []apps.Client) func(*entrant) func() {
 	return func(e *entrant) func() {
-		e.longTurn = 10 * time.Minute
+		e.longTurn = 20 * time.Minute
 		return func() {
 			for _, client := range clients {
-				noteRoll(e, client, roll(e, client))
+				roll(e, client)
 			}
 		}
 	}
 }
 
-func roll(e *entrant, client apps.Client) apps.Report {
+func roll(e *entrant, client apps.Client) {
 	topic := e.system.Create(TopicSpec{Ranges: rollRanges})
 	defer e.remove(topic)
 	e.settle()
@@ -44,7 +44,7 @@ func roll(e *entrant, client apps.Client) apps.Report {
 	time.Sleep(e.length)
 	e.column.steal = append(e.column.steal, steal())
 	e.column.resting = append(e.column.resting, 100*share(measure.CPU(e, others)-resting, time.Since(began)))
-	return app.Stop(began)
+	noteRoll(e, client, app.Stop(began), app.Between(began.Add(-e.length), began.Add(-e.length/3)))
 }
 
 // electPreferred returns the leaders to their preferred servers. Kafka would do so only after five minutes.
@@ -64,9 +64,10 @@ func electPreferred(e *entrant) {
 	})
 }
 
-func noteRoll(e *entrant, client apps.Client, r apps.Report) {
+func noteRoll(e *entrant, client apps.Client, r, before apps.Report) {
 	phase := cost{phase: string(client)}
 	e.note(phase, "slowest acknowledgement, ms", 1000*r.Acknowledgement.Seconds())
+	e.note(phase, "the same before the restart", 1000*before.Acknowledgement.Seconds())
 	e.note(phase, "slowest delivery, ms", 1000*r.Delivery.Seconds())
 	e.note(phase, "slowest commit, ms", 1000*r.Commit.Seconds())
 	e.note(phase, "errors", float64(len(r.Errors)))
