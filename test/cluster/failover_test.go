@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -46,4 +47,33 @@ func TestFailover_OnlyReplicaRestartsInsideTheLease(t *testing.T) {
 		holder.WaitReady()
 	}
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
+}
+
+// Behind a proxy, the port of a killed node refuses no connections. Its lease moves without the node timeout, which is
+// longer than this test.
+func TestFailover_BehindAProxy(t *testing.T) {
+	for name, leadsRaft := range map[string]bool{"a Raft follower": false, "the Raft leader": true} {
+		t.Run(name, func(t *testing.T) {
+			c := harness.New(t, harness.Options{Nodes: 3, TLS: leadsRaft,
+				Flags: append([]string{"--node-timeout", "10m"}, steady...)})
+			for _, n := range c.Nodes {
+				newPeerProxy(t, n)
+				n.Start()
+			}
+			c.WaitReady()
+			createTopic(t, c, "ledger", 1, 3)
+			holder, _ := c.PlaceHolder("ledger", leadsRaft)
+			ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 1, InFlight: 16})
+			ledger.WaitMore(50, 30*time.Second)
+			killed := time.Now()
+			holder.Kill()
+			c.Holder("ledger", 0)
+			t.Logf("another node serves after %s; early election: %v", time.Since(killed),
+				strings.Contains(c.RaftLeader().Log(), "starting a Raft election early"))
+			ledger.WaitMore(50, time.Minute)
+			holder.Start()
+			holder.WaitReady()
+			c.VerifyLedger("ledger", ledger.Stop(time.Minute))
+		})
+	}
 }

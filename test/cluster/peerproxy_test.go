@@ -16,7 +16,8 @@ import (
 )
 
 // peerProxy is a TCP proxy in front of a node's peer port. It can delay the bytes that other nodes send on the
-// connections that they open, which include the Raft leader's entries. It needs neither root nor netem.
+// connections that they open, which include the Raft leader's entries. It needs neither root nor netem. Like a
+// sidecar, it accepts connections while the node is down, and then closes them.
 type peerProxy struct {
 	heldUntil atomic.Pointer[time.Time]
 	wg        sync.WaitGroup
