@@ -1,6 +1,6 @@
 // Package liveness decides which nodes are alive. Every node sends heartbeats ("beats") to every Raft voter, not
 // only to the Raft leader, so that a new leader knows the state of the nodes immediately. The Tracker of the Raft
-// leader turns beats, lost connections and refused connections into verdicts.
+// leader turns beats, lost connections and probes of peer ports (gone.go) into verdicts.
 //
 // No other package decides whether a node is alive. The controller reads the verdicts of the Raft leader's Tracker, and
 // the admin API fetches them from there (survey.Survey.Alive). All other code asks this node's Belief, which also

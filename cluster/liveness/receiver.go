@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -15,7 +14,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
-	"github.com/vtop-log/vtop/wait"
 )
 
 // ReceiverConfig configures a Receiver.
@@ -75,10 +73,8 @@ func (r *Receiver) Serve(ctx context.Context, s *transport.Stream) {
 	if !current || ctx.Err() != nil {
 		return
 	}
-	if r.refused(ctx, peer.Name) && r.cfg.Tracker.Lost(peer.Name, peer.Incarnation, true) {
-		r.cfg.Log.Warn("node process is gone: connection lost, and a new one was refused", "node", peer.Name)
-		r.cfg.Evidence(peer.Name)
-	}
+	_ = s.Close() // a running node opens its next stream only after this one has ended
+	r.check(ctx, peer.Name, peer.Incarnation)
 }
 
 // timeEvery is the number of beats per answer with the time of day. The first beat of a stream always gets one.
@@ -149,41 +145,11 @@ func (r *Receiver) Look(ctx context.Context, node vtop.NodeName, incarnation vto
 	}
 	r.looking[node] = true
 	go func() {
-		gone := r.refused(ctx, node)
+		r.check(ctx, node, incarnation)
 		r.mu.Lock()
+		defer r.mu.Unlock()
 		delete(r.looking, node)
-		gone = gone && r.streams[node] == nil
-		r.mu.Unlock()
-		if gone && r.cfg.Tracker.Lost(node, incarnation, true) {
-			r.cfg.Log.Warn("node process is gone: connection refused", "node", node)
-			r.cfg.Evidence(node)
-		}
 	}()
-}
-
-// refused connects to the node. If the connection is refused, no process is listening there. Any other result
-// proves nothing.
-func (r *Receiver) refused(ctx context.Context, node vtop.NodeName) bool {
-	addr, ok := r.cfg.Address(node)
-	if !ok {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	// A process that is being killed closes its sockets one after the other, so try twice.
-	for range 2 {
-		conn, err := r.cfg.Dialer.DialContext(ctx, "tcp", addr)
-		if errors.Is(err, syscall.ECONNREFUSED) {
-			return true
-		}
-		if err == nil {
-			_ = conn.Close()
-		}
-		if wait.Sleep(ctx, 20*time.Millisecond) != nil {
-			return false
-		}
-	}
-	return false
 }
 
 // Pending are the last beats that were not acknowledged yet, by node.
