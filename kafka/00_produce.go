@@ -35,7 +35,8 @@ import (
 //     the request arrived (Node.CatchUp). If the Raft leader does not respond, an unknown topic gets
 //     NOT_LEADER_OR_FOLLOWER. If the range has no live leader, the request waits up to Config.LeaderWait.
 //   - Admission waits up to Config.LeaderWait while this node is being promoted to leader, and up to the request's
-//     timeout while the range's buffers are full. After that, only that range fails, with a retriable code.
+//     timeout while the range's buffers are full or its lease is about to move. After that, only that range fails,
+//     with a retriable code.
 //   - After REQUEST_TIMED_OUT the outcome is unknown. A retry by an idempotent producer is deduplicated. A batch that
 //     has reached the log gets no other error, even if the lease has moved: clients would report it as not stored.
 //   - If the range does not know a producer, a sequence number above 0 gets NOT_ENOUGH_REPLICAS until the client's

@@ -11,8 +11,8 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// pause records who holds the lease at that moment.
-func (w *world) pause(context.Context, []*fsm.Range) {
+// notePause records who holds the lease at that moment.
+func (w *world) notePause(context.Context, []*fsm.Range) {
 	holder := w.rangeOf().Lease.Holder
 	w.set(func() { w.paused = append(w.paused, holder) })
 }
