@@ -46,7 +46,8 @@ func TestPlannedMove_LeavesNoBatchInDoubt(t *testing.T) {
 	for _, move := range plannedMoves {
 		t.Run(move.name, func(t *testing.T) {
 			for seed := range uint64(6) {
-				if paused, inDoubt := move.run(t, seed, nil); paused && inDoubt == 0 {
+				paused, inDoubt := move.run(t, seed, nil)
+				if t.Logf("seed %d: paused %t, %d batches in doubt", seed, paused, inDoubt); paused && inDoubt == 0 {
 					return
 				}
 			}
@@ -93,6 +94,7 @@ func (m plannedMove) run(t *testing.T, seed uint64, fault *event) (paused bool, 
 			}) {
 				return
 			}
+			_ = simnet.Sleep(ctx, 8*time.Second) // until all hosts may get leases back
 			w.later(ctx, 50*time.Millisecond, func() { m.start(ctx, w) })
 			if paused = w.writeUntilPaused(ctx, &failed); paused && fault != nil {
 				w.plan.events = []event{*fault}
