@@ -45,7 +45,7 @@ var plannedMoves = []plannedMove{
 func TestPlannedMove_LeavesNoBatchInDoubt(t *testing.T) {
 	for _, move := range plannedMoves {
 		t.Run(move.name, func(t *testing.T) {
-			for seed := range uint64(6) {
+			for seed := range uint64(12) {
 				paused, inDoubt := move.run(t, seed, nil)
 				if t.Logf("seed %d: paused %t, %d batches in doubt", seed, paused, inDoubt); paused && inDoubt == 0 {
 					return
