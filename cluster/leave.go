@@ -5,7 +5,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -97,4 +99,14 @@ func (c *Core) releaseSlots(ctx context.Context) {
 		c.log.Warn("failed to release coordinator slots; they will move when this node times out", "slots", held, "error",
 			err)
 	}
+}
+
+// Stopping reports whether a node has announced its stop, and still runs. Only Raft voters know that.
+func (c *Core) Stopping(_ inside.Key, name vtop.NodeName) bool {
+	return c.Verdict(name).Stopping(inside.Key{})
+}
+
+// LeaseArrived reports whether this node has just taken over a lease. Otherwise next is closed when it does.
+func (c *Core) LeaseArrived(inside.Key) (recently bool, next <-chan struct{}) {
+	return c.handover.Arrivals.Recent()
 }

@@ -24,6 +24,7 @@ import (
 //   - Batches in which compaction has left no record for the client are skipped (readPastGaps).
 //   - With fewer than MinBytes available, the request waits up to MaxWait for new records (Node.Watch). An error or a
 //     diverging epoch is returned immediately. So is a response that has left available records behind.
+//   - For a second after this node has taken over a lease, requests wait only briefly (moves.go).
 //   - A batch without records does not count for MinBytes. kafka-go does not move past it, and would otherwise fetch
 //     it again without a pause.
 //   - A range that is listed more than once has records only the first time.
@@ -144,7 +145,6 @@ func (c *conn) paceFetch(took time.Duration) {
 // memory between passes.
 func (w *fetch) wait() (out *buffer, err error) {
 	c, s := w.conn, w.conn.server
-	deadline := w.frame.at.Add(min(time.Duration(w.req.MaxWaitMillis)*time.Millisecond, s.cfg.MaxTimeout))
 	leadBy := w.frame.at.Add(s.cfg.LeaderWait)
 	if w.req.SessionEpoch > 0 {
 		return w.sessionRefused(), nil
@@ -155,7 +155,8 @@ func (w *fetch) wait() (out *buffer, err error) {
 		if out, err = w.attempt(); err != nil {
 			return nil, err
 		}
-		until := deadline
+		var until time.Time
+		until, watch.hurry = w.deadline()
 		if w.leadBy || w.promoting && leadBy.After(until) {
 			until = leadBy
 		}
@@ -474,6 +475,8 @@ func (w *fetch) empty(code int16) *buffer {
 type watcher struct {
 	wake chan struct{}
 	end  func()
+	// hurry, if set, also ends a wait.
+	hurry <-chan struct{}
 }
 
 // begin starts the watch if necessary, and reports whether it was already running.
@@ -501,6 +504,7 @@ func (w *watcher) wait(c *conn, until time.Time, gather bool) error {
 	defer c.timer.Stop()
 	select {
 	case <-w.wake:
+	case <-w.hurry:
 	case <-c.timer.C:
 		return nil
 	case <-c.server.draining:

@@ -24,6 +24,8 @@ import (
 //     promotion. The in-sync replicas are the live voters that the leader has not reported as lagging.
 //   - A connection over which librdkafka has used a transactional id also gets the nodes that are down. librdkafka
 //     hangs if a group's coordinator leaves the list (its issue 5511), but looks for a new one if it is only down.
+//   - Every connection of librdkafka gets a node that is stopping. If one response both drops a leader and names its
+//     successor, librdkafka can leave the range without a broker for a second.
 //   - A range without a live leader gets LEADER_NOT_AVAILABLE and its last epoch, which never decreases.
 //   - A topic that is requested by name and does not exist is created, if both the client (v4) and Config allow it.
 //   - A request waits up to Config.LeaderWait if a holder died in the last few seconds (see also pingTable). A request
@@ -61,7 +63,7 @@ func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 // metadata builds the response from the present state.
 func (c *call) metadata(req *kmsg.MetadataRequest, all bool) *metadataResponse {
 	v := c.frame.conn.view()
-	v.listsDown = c.frame.conn.traffic.IsTransactionalRdkafka()
+	v.listsDown = c.frame.conn.keepsListed
 	resp, key := newMetadataResponse(req, v), v.key()
 	resp.operations = c.frame.operations(req.IncludeClusterAuthorizedOperations, acl.Cluster, acl.ClusterName)
 	add := func(t *fsm.Topic) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -70,4 +71,27 @@ func TestServer_CloseResetsIdleConnections(t *testing.T) {
 		_, err := conn.Write(nil)
 		return err != nil
 	})
+}
+
+// stoppingNode is leaseMoves for a cluster in which that node stops.
+type stoppingNode vtop.NodeName
+
+func (stoppingNode) LeaseArrived(inside.Key) (bool, <-chan struct{}) { return false, nil }
+
+func (n stoppingNode) Stopping(_ inside.Key, name vtop.NodeName) bool {
+	return name == vtop.NodeName(n)
+}
+
+func TestMetadata_KeepsAStoppingNodeForLibrdkafka(t *testing.T) {
+	c := newFakeCluster(t, 3, nil)
+	c.set(func(c *fakeCluster) {
+		c.down["n1"], c.down["n3"], c.nodes[1].server.moves = true, true, stoppingNode("n1")
+	})
+	for software, want := range map[string]int{"librdkafka": 2, "kgo": 1} {
+		conn := dial(t, c.nodes[1])
+		conn.ask(t, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: software, ClientSoftwareVersion: "1"})
+		if got := len(conn.ask(t, metadataRequest(9, false)).(*kmsg.MetadataResponse).Brokers); got != want {
+			t.Errorf("%s gets %d brokers, want %d", software, got, want)
+		}
+	}
 }

@@ -29,12 +29,13 @@ type Server struct {
 	// Set once.
 	cfg  Config
 	node Node
-	// levels, transactions, transactionalData, tiers and orderedData are nil if the Node is none.
+	// levels, transactions, transactionalData, tiers, orderedData and moves are nil if the Node is none.
 	levels            levelRaiser
 	transactions      transactionNode
 	transactionalData transactionalData
 	tiers             tiers
 	orderedData       orderedData
+	moves             leaseMoves
 	log               hclog.Logger
 	audit             *audit.Trail
 	metrics           *serverMetrics
@@ -95,6 +96,7 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 	s.transactionalData, _ = node.(transactionalData)
 	s.tiers, _ = node.(tiers)
 	s.orderedData, _ = node.(orderedData)
+	s.moves, _ = node.(leaseMoves)
 	if s.audit == nil {
 		s.audit = audit.New(log)
 	}

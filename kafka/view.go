@@ -19,8 +19,8 @@ type view struct {
 	node  Node
 	// listener is the position of the listener whose addresses the client needs.
 	listener int
-	// listsDown adds the nodes that are down to the list of brokers.
-	listsDown bool
+	// listsDown, if set, chooses the nodes that are down and yet belong in the list of brokers.
+	listsDown func(vtop.NodeName) bool
 	judged    map[vtop.NodeName]judgement
 }
 
@@ -72,11 +72,12 @@ type broker struct {
 // alive says whether clients may be sent to a node.
 func (v *view) alive(n *fsm.Node) bool { return v.judge(n.Name).alive }
 
-// brokers lists the live nodes, or with listsDown all that have not been removed, sorted by name.
+// brokers lists the live nodes, and those of listsDown that have not been removed, sorted by name.
 func (v *view) brokers() []broker {
 	var out []broker
 	for n := range v.state.Nodes() {
-		if b, ok := v.asBroker(n); ok && (v.alive(n) || v.listsDown && n.State != fsm.NodeGone) {
+		listed := v.alive(n) || v.listsDown != nil && n.State != fsm.NodeGone && v.listsDown(n.Name)
+		if b, ok := v.asBroker(n); ok && listed {
 			out = append(out, b)
 		}
 	}

@@ -74,6 +74,7 @@ func votersOf(r *fsm.Range) string {
 // its epoch yet.
 func (c *Controller) Transfer(ctx context.Context, id vtop.Range, to vtop.NodeName,
 	expected vtop.Epoch) (vtop.Epoch, error) {
+	c.awaitCaughtUp(ctx, id, to)
 	state := c.cfg.Machine.State()
 	r, ok := state.Range(id)
 	if !ok {

@@ -45,3 +45,24 @@ func TestController_PausesOnlyARunningHolder(t *testing.T) {
 		})
 	}
 }
+
+// The times are virtual.
+func TestController_TransferWaitsForALaggingSuccessor(t *testing.T) {
+	for caughtUpAfter, want := range map[time.Duration]time.Duration{time.Second: time.Second, time.Hour: catchUpLimit} {
+		runJudging(t, time.Minute, 0, func(w *world) {
+			w.pass(time.Second)
+			r := w.started(0)
+			w.must(&fsm.ReportFloors{Items: []fsm.FloorReport{{Range: r.ID, Epoch: r.Lease.Epoch,
+				Config: r.ConfigVersion, Floor: 100, LogEnd: 100}}})
+			reach := func(end vtop.Offset) { w.set(func() { w.ends["n3"] = []LogEnd{{Range: r.ID, End: end}} }) }
+			reach(10)
+			defer time.AfterFunc(caughtUpAfter, func() { reach(100) }).Stop()
+			began := time.Now()
+			_, err := w.control.Transfer(w.t.Context(), r.ID, "n3", 0)
+			if took := time.Since(began).Round(time.Second); err != nil || took != want {
+				w.t.Errorf("the transfer ended after %s with %v, want %s and no error", took, err, want)
+			}
+			w.wantHolder("n3", 2)
+		})
+	}
+}

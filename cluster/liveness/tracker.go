@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/inside"
 )
 
 // Health is what a node reports about itself in a beat.
@@ -54,6 +55,9 @@ type Verdict struct {
 	// SilentFor is the time since the last beat, or since the tracker was first asked about the node.
 	SilentFor time.Duration
 }
+
+// Stopping reports whether the node has announced its stop in a beat of the last second.
+func (v Verdict) Stopping(inside.Key) bool { return v.Health.Leaving && v.SilentFor < time.Second }
 
 type record struct {
 	health  Health

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/compaction"
+	"github.com/vtop-log/vtop/cluster/internal/handover"
 	"github.com/vtop-log/vtop/cluster/internal/tierread"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
@@ -49,6 +50,7 @@ type Engine struct {
 	decided    *work       // ranges that may have a new due marker, for runMarkers
 	targetsNow wait.Signal // a target, a repair job or a set of replicas has changed
 	admitting  atomic.Bool
+	arrivals   handover.Arrivals
 	metrics    metrics
 }
 
@@ -232,6 +234,9 @@ func (e *Engine) updateRole(st *fsm.State, r vtop.Range) {
 		e.ensureLeading(s, st, rg, mine)
 	case held && mine.CanVote():
 		e.promoter.add(s, rg, mine)
+		if rg.EverStarted() {
+			e.arrivals.Note()
+		}
 	}
 	if s.leading.Load() == nil {
 		e.watches.moved(r) // wake the callers of WaitLeading
@@ -293,6 +298,9 @@ func (e *Engine) ensureLeading(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.R
 	ld.applied(rg)
 	ld.acknowledge(ld.self, log.Durable())
 	e.watches.moved(s.r)
+	if ld.start > 0 { // again, because consumers wait for the end of a slow promotion
+		e.arrivals.Note()
+	}
 }
 
 // mayLead checks that the log is still as it was when the epoch started.

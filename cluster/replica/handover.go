@@ -9,6 +9,7 @@ import (
 // NewHandover returns the service that pauses ranges before their leases move.
 func NewHandover(_ inside.Key, e *Engine) *handover.Service {
 	return &handover.Service{Self: e.self, State: e.machine.State, Network: e.cfg.Network, Log: e.log,
+		Arrivals: &e.arrivals,
 		Leading: func(r vtop.Range, epoch vtop.Epoch) (handover.Leadership, bool) {
 			ld, err := e.serving(r, epoch)
 			return ld, err == nil

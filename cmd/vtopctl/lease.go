@@ -138,6 +138,8 @@ func leaseTransferCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "transfer TOPIC/N --to NODE",
 		Short:   "Move a lease to another voter",
+		Long: "Move a lease to another voter. If that voter lags, the command first gives it up to five seconds to\n" +
+			"catch up. It then moves the lease in any case, and writes wait until the voter has all records.",
 		Example: "  vtopctl lease transfer orders/0 --to n2",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

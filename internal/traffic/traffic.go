@@ -112,13 +112,20 @@ func (c *Conn) SetTransactionalID(id string) {
 	}
 }
 
-// IsTransactionalRdkafka reports whether the client is a transactional producer of librdkafka. Its wrappers put
-// "rdkafka" into their name or their version, except Confluent's, which have their own prefix.
-func (c *Conn) IsTransactionalRdkafka() bool {
+// IsRdkafka reports whether the client is librdkafka. Its wrappers put "rdkafka" into their name or their version,
+// except Confluent's, which have their own prefix.
+func (c *Conn) IsRdkafka() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.transactionalID != "" && (strings.HasPrefix(c.who.Software, "confluent-kafka-") ||
-		strings.Contains(c.who.Software, "rdkafka") || strings.Contains(c.who.Version, "rdkafka"))
+	return strings.HasPrefix(c.who.Software, "confluent-kafka-") || strings.Contains(c.who.Software, "rdkafka") ||
+		strings.Contains(c.who.Version, "rdkafka")
+}
+
+// IsTransactional reports whether the client has used a transactional id.
+func (c *Conn) IsTransactional() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.transactionalID != ""
 }
 
 func clip(text string) string { return text[:min(len(text), maxText)] }

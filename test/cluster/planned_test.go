@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/apps"
 )
@@ -39,5 +41,25 @@ func TestFailover_PlannedMovesGoUnnoticed(t *testing.T) {
 				t.Errorf("%d rebalances, %d repeated records and the errors %q, want none", r.Rebalances, r.Repeated, r.Errors)
 			}
 		})
+	}
+}
+
+// A consumer waits at n2 for an idle range, and so cannot ask n2 for a range that moves there. Its fetch must end.
+func TestFailover_ArrivingLeaseEndsWaitingFetches(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3})
+	createTopic(t, c, "orders", 2, 3)
+	c.LeadAt("orders", 0, c.Nodes[1])
+	c.LeadAt("orders", 1, c.Nodes[0])
+	time.Sleep(2 * time.Second) // until those moves are no longer recent
+	conn := harness.DialRaw(t, c.Nodes[1].Kafka)
+	if err := conn.Send(&kmsg.FetchRequest{Version: 4, ReplicaID: -1, MaxWaitMillis: 600_000, MinBytes: 1, MaxBytes: 99,
+		Topics: []kmsg.FetchRequestTopic{{Topic: "orders", Partitions: make([]kmsg.FetchRequestTopicPartition, 1)}},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	c.LeadAt("orders", 1, c.Nodes[1])
+	resp, err := conn.Receive(20 * time.Second)
+	if err != nil || resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode != 0 {
+		t.Errorf("got %+v, %v, want an empty response", resp, err)
 	}
 }

@@ -75,3 +75,19 @@ func TestService_PauseWaitsWithinItsLimit(t *testing.T) {
 		})
 	}
 }
+
+func TestArrivals_WakeWaitersAndExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var a Arrivals
+		for range 2 {
+			before, next := a.Recent()
+			a.Note()
+			a.Note()
+			<-next
+			if after, _ := a.Recent(); before || !after {
+				t.Errorf("recent before an arrival: %t, and after it: %t", before, after)
+			}
+			time.Sleep(arrivalTime)
+		}
+	})
+}

@@ -31,7 +31,9 @@ type Service struct {
 	Network transport.Peers
 	// Leading returns false unless this node leads the range in that epoch.
 	Leading func(vtop.Range, vtop.Epoch) (Leadership, bool)
-	Log     hclog.Logger
+	// Arrivals is the successor's side of the moves.
+	Arrivals *Arrivals
+	Log      hclog.Logger
 }
 
 // Pause pauses ranges on their holders. It returns when their leases can move, and after FinishLimit at the latest.

@@ -1,0 +1,37 @@
+package kafka
+
+import (
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/inside"
+)
+
+// leaseMoves is the part of a Node that knows of moving leases; cluster.Core documents it.
+type leaseMoves interface {
+	LeaseArrived(inside.Key) (recently bool, next <-chan struct{})
+	Stopping(inside.Key, vtop.NodeName) bool
+}
+
+// arrivalWait replaces a longer MaxWait after this node has taken over a lease. A consumer has one fetch in flight for
+// each node, so it cannot ask for the moved range while it waits for records of its other ranges.
+const arrivalWait = 50 * time.Millisecond
+
+// deadline returns when the fetch stops waiting for records, and a channel that is closed if that changes.
+func (w *fetch) deadline() (_ time.Time, changed <-chan struct{}) {
+	s := w.conn.server
+	longest := min(time.Duration(w.req.MaxWaitMillis)*time.Millisecond, s.cfg.MaxTimeout)
+	if s.moves != nil {
+		var recently bool
+		if recently, changed = s.moves.LeaseArrived(inside.Key{}); recently {
+			longest = min(longest, arrivalWait)
+		}
+	}
+	return w.frame.at.Add(longest), changed
+}
+
+// keepsListed reports whether Metadata lists a node that does not count as alive.
+func (c *conn) keepsListed(name vtop.NodeName) bool {
+	moves := c.server.moves
+	return c.traffic.IsRdkafka() && (c.traffic.IsTransactional() || moves != nil && moves.Stopping(inside.Key{}, name))
+}
