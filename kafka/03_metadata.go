@@ -24,7 +24,7 @@ import (
 //     promotion. The in-sync replicas are the live voters that the leader has not reported as lagging.
 //   - A connection over which librdkafka has used a transactional id also gets the nodes that are down. librdkafka
 //     hangs if a group's coordinator leaves the list (its issue 5511), but looks for a new one if it is only down.
-//   - Every connection of librdkafka gets a node that is stopping. If one response both drops a leader and names its
+//   - Every producer of librdkafka gets a node that is stopping. If one response both drops a leader and names its
 //     successor, librdkafka can leave the range without a broker for a second.
 //   - A range without a live leader gets LEADER_NOT_AVAILABLE and its last epoch, which never decreases.
 //   - A topic that is requested by name and does not exist is created, if both the client (v4) and Config allow it.

@@ -30,8 +30,12 @@ func (w *fetch) deadline() (_ time.Time, changed <-chan struct{}) {
 	return w.frame.at.Add(longest), changed
 }
 
-// keepsListed reports whether Metadata lists a node that does not count as alive.
+// keepsListed reports whether Metadata lists a node that does not count as alive. A consumer gets no stopping node: its
+// fetch names all successors, and librdkafka resets a broker's reconnect backoff if that leaves the list.
 func (c *conn) keepsListed(name vtop.NodeName) bool {
-	moves := c.server.moves
-	return c.traffic.IsRdkafka() && (c.traffic.IsTransactional() || moves != nil && moves.Stopping(inside.Key{}, name))
+	if !c.traffic.IsRdkafka() {
+		return false
+	}
+	moves, consumes := c.server.moves, c.fetchSize > 0
+	return c.traffic.IsTransactional() || !consumes && moves != nil && moves.Stopping(inside.Key{}, name)
 }

@@ -93,5 +93,9 @@ func TestMetadata_KeepsAStoppingNodeForLibrdkafka(t *testing.T) {
 		if got := len(conn.ask(t, metadataRequest(9, false)).(*kmsg.MetadataResponse).Brokers); got != want {
 			t.Errorf("%s gets %d brokers, want %d", software, got, want)
 		}
+		conn.ask(t, fetchRequest(11, "t", 0, 0))
+		if got := len(conn.ask(t, metadataRequest(9, false)).(*kmsg.MetadataResponse).Brokers); got != 1 {
+			t.Errorf("a consumer of %s gets %d brokers, want 1", software, got)
+		}
 	}
 }

@@ -58,7 +58,7 @@ func TestController_TransferWaitsForALaggingSuccessor(t *testing.T) {
 			reach(10)
 			defer time.AfterFunc(caughtUpAfter, func() { reach(100) }).Stop()
 			began := time.Now()
-			_, err := w.control.Transfer(w.t.Context(), r.ID, "n3", 0)
+			_, err := w.control.Transfer(context.Background(), r.ID, "n3", 0)
 			if took := time.Since(began).Round(time.Second); err != nil || took != want {
 				w.t.Errorf("the transfer ended after %s with %v, want %s and no error", took, err, want)
 			}
