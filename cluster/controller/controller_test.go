@@ -377,18 +377,18 @@ func TestController_TransferRefusesNodesThatCannotLead(t *testing.T) {
 			{"nobody", 0, "can't move to nobody: no node has this name"},
 			{"n1", 9, "can't move to n1: the lease has epoch 1, expected 9"},
 		} {
-			_, err := w.control.Transfer(t.Context(), r.ID, c.to, c.have)
+			_, err := w.control.Transfer(w.t.Context(), r.ID, c.to, c.have)
 			var refused *TransferError
 			if !errors.As(err, &refused) || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("transfer to %s expecting epoch %d: %v, want %q", c.to, c.have, err, c.want)
 			}
 		}
-		epoch, err := w.control.Transfer(t.Context(), r.ID, "n1", 1)
+		epoch, err := w.control.Transfer(w.t.Context(), r.ID, "n1", 1)
 		if err != nil || epoch != 2 {
 			t.Fatalf("transfer: epoch %d, %v", epoch, err)
 		}
 		w.wantHolder("n1", 2)
-		if _, err := w.control.Transfer(t.Context(), vtop.Range{Topic: vtop.UUID{3}}, "n1", 0); !errors.Is(err,
+		if _, err := w.control.Transfer(w.t.Context(), vtop.Range{Topic: vtop.UUID{3}}, "n1", 0); !errors.Is(err,
 			vtop.ErrUnknownRange) {
 			t.Fatalf("a range that is not there: %v", err)
 		}
