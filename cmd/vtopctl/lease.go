@@ -136,8 +136,8 @@ func drawLease(w io.Writer, l *adminapi.LeaseDetail) {
 func leaseTransferCommand(o *options) *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
-		Use:     "transfer TOPIC/N --to NODE",
-		Short:   "Move a lease to another voter",
+		Use:   "transfer TOPIC/N --to NODE",
+		Short: "Move a lease to another voter",
 		Long: "Move a lease to another voter. If that voter lags, the command first gives it up to five seconds to\n" +
 			"catch up. It then moves the lease in any case, and writes wait until the voter has all records.",
 		Example: "  vtopctl lease transfer orders/0 --to n2",
