@@ -25,8 +25,8 @@ import (
 //   - With fewer than MinBytes available, the request waits up to MaxWait for new records (Node.Watch). An error or a
 //     diverging epoch is returned immediately. So is a response that has left available records behind.
 //   - For a second after this node has taken over a lease, requests wait only briefly (moves.go).
-//   - A batch without records does not count for MinBytes. kafka-go does not move past it, and would otherwise fetch
-//     it again without a pause.
+//   - A batch without a record for the client does not count for MinBytes. kafka-go does not move past it, and would
+//     otherwise fetch it again without a pause.
 //   - A range that is listed more than once has records only the first time.
 //   - A response that the client does not read holds no memory that other fetches need (fetch_send.go).
 //   - From v9 the client's leader epoch is checked. From v12 its last fetched epoch is checked too, and a mismatch is
@@ -68,7 +68,7 @@ type fetch struct {
 	memory claim // for the response
 	// Results of the last pass over the ranges.
 	bytes      int
-	gapBytes   int                 // the part of bytes that is in batches without records
+	gapBytes   int                 // the part of bytes that is in batches without a record for the client
 	reads      []rangeRead         // the ranges that had records or an error
 	read       map[vtop.Range]bool // the ranges that had records to read
 	behind     bool                // a range has more records than the response
@@ -334,7 +334,7 @@ func (w *fetch) part(e *fetchEncoder, v *view, r vtop.Range, t *kmsg.FetchReques
 	if w.bytes += n; tiered {
 		w.tier.bytes += n
 	}
-	if n > 0 && batch.Batch(e.b[e.records:]).Count() == 0 {
+	if b := batch.Batch(e.b[e.records:]); n > 0 && b.Size() == n && !b.HasRecordFrom(spec.Offset) {
 		w.gapBytes += n // readPastGaps returns such a batch only alone
 	}
 	if next, behind := w.noteAvailable(r, spec.Offset, e.b[e.records:], visibleEnd(spec, result)); behind {

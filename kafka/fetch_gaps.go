@@ -38,8 +38,8 @@ func readPastGaps(spec vtop.FetchSpec, dst []byte, read rangeReader) (vtop.Fetch
 	}
 }
 
-// readFinalGap completes the result of a read that found only batches without records, of which gap is the last. Older
-// releases leave such batches at the end of a range.
+// readFinalGap completes the result of a read that found only batches without records, of which gap is the last. Imports
+// and older releases leave such batches at the end of a range.
 //
 // kafka-go takes a response without any record for one that ends at offset 0, and reads the range again. So the result
 // is the last batch that has records, stretched to the end of the gap. Clients skip its records, because they are below

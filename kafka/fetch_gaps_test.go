@@ -95,3 +95,21 @@ func TestFetch_WaitsIfNoRecordIsLeft(t *testing.T) {
 		t.Errorf("got %x, want the record at offset 4", fetched(resp).RecordBatches)
 	}
 }
+
+// kafka-go does not move past the stretched batch either, so it would fetch without a pause.
+func TestFetch_WaitsAtAFinalGap(t *testing.T) {
+	c := newFakeCluster(t, 1, nil)
+	r := c.topic("t", 1)[0]
+	c.set(func(c *fakeCluster) {
+		l := c.log(r)
+		l.batches = []batch.Batch{batch.Build(batch.Spec{Epoch: 1, Records: []batch.Record{{}}}), batch.Empty(1, 3, 1)}
+		l.end, l.high = 4, 4
+	})
+	conn, req := dial(t, c.nodes[0]), fetchRequest(10, "t", 0, 1)
+	req.MinBytes, req.MaxWaitMillis = 1, 200
+	began := time.Now()
+	got := batch.Batch(fetched(conn.ask(t, req)).RecordBatches)
+	if got.LastOffset() != 3 || time.Since(began) < 200*time.Millisecond {
+		t.Errorf("got %x after %s, want a batch up to offset 3 after 200ms", got, time.Since(began))
+	}
+}
