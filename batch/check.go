@@ -25,7 +25,7 @@ func (b Batch) Check() error {
 }
 
 // CheckUncompacted is like Check, but accepts transactional batches and markers. Every batch that is appended to a log
-// must pass it.
+// must pass it, unless it is imported.
 func (b Batch) CheckUncompacted() error {
 	if err := b.CheckStored(); err != nil {
 		return err

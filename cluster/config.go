@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/bootclock"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/imports/source"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -95,6 +96,8 @@ type Config struct {
 	// backup configures the object store. The zero value means that the node has none.
 	backup archive.Settings
 	host   host
+	// importLogins is nil if imports can use no login.
+	importLogins source.Logins
 
 	// FS holds the data directory. nil selects the real file system.
 	FS  vfs.FS

@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/catchup"
 	"github.com/vtop-log/vtop/cluster/internal/foreign"
+	"github.com/vtop-log/vtop/cluster/internal/importer"
 	"github.com/vtop-log/vtop/cluster/internal/rollback"
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/meta"
@@ -32,8 +33,9 @@ type Node struct {
 	meta   *meta.Meta
 	disk   *liveness.Disk
 	// foreign has the nodes of other clusters that this node has met.
-	foreign foreign.Nodes
-	catchUp catchup.Watch
+	foreign  foreign.Nodes
+	catchUp  catchup.Watch
+	importer *importer.Service
 
 	// opened is set after meta and the core; the peer port accepts connections before that.
 	opened       atomic.Bool
@@ -87,6 +89,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	if err := n.startCore(); err != nil {
 		return nil, err
 	}
+	n.startImporter()
 	n.wg.Go(n.recheckPeers)
 	n.wg.Go(n.joinWhenRegistered)
 	n.wg.Go(n.watchCatchUp)
@@ -274,6 +277,9 @@ func (n *Node) endHung(stalled time.Duration) {
 func (n *Node) closeParts(ctx context.Context) error {
 	n.cancel()
 	n.wg.Wait()
+	if n.importer != nil {
+		n.importer.Close()
+	}
 	errs := []error{n.Stop(ctx)}
 	if n.meta != nil {
 		errs = append(errs, n.meta.Close(ctx))

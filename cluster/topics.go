@@ -175,12 +175,23 @@ type producerIDs struct {
 	end  int64
 }
 
+// lowestProducerID returns the id below which producers may come from the source of a restore or an import.
+func lowestProducerID(st *fsm.State) (id int64) {
+	if r := st.Restore(); r != nil {
+		id = r.NextProducerID
+	}
+	for i := range st.Imports() {
+		id = max(id, i.NextProducerID)
+	}
+	return id
+}
+
 // ProducerID returns a producer id that has never been used in this cluster.
 func (n *Node) ProducerID(ctx context.Context) (int64, error) {
 	p := &n.ids
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if r := n.State().Restore(); p.next == p.end || r != nil && p.next < r.NextProducerID { // those may be the source's
+	if p.next == p.end || p.next < lowestProducerID(n.State()) {
 		self := n.who.Self()
 		out, err := n.Propose(ctx,
 			&fsm.AllocateProducerIDs{Node: self.Name, Incarnation: self.Incarnation, Count: producerBlock})

@@ -6,10 +6,11 @@ import "github.com/vtop-log/vtop"
 //
 //	op            7, since level 1
 //	proposed by   any node, through the Raft leader
-//	precondition  the topic has Expected ranges
+//	precondition  the topic has Expected ranges, and is not imported
 //	effect        creates ranges Expected to Expected+len(Ranges)-1 as CreateTopic does, with the replication factor of
 //	              range 0
-//	refused       CodeUnknownRange; CodeConflict if the topic has another number of ranges; the codes of CreateTopic
+//	refused       CodeUnknownRange; CodeConflict if the topic has another number of ranges; CodeProtected; the codes of
+//	              CreateTopic
 //	a repeat      is refused with CodeConflict, which reports the present number of ranges
 type CreateRanges struct {
 	Topic    vtop.TopicID `cbor:"1,keyasint,omitempty"`
@@ -28,6 +29,9 @@ func (c *CreateRanges) apply(d *draft) Outcome {
 	old, refusal := d.topic(c.Topic)
 	if refusal != nil {
 		return Outcome{Refusal: refusal}
+	}
+	if old.Source != nil {
+		return Outcome{Refusal: refusef(CodeProtected, "topic %q is imported: add the ranges at its source", old.Name)}
 	}
 	if old.Ranges != c.Expected {
 		return Outcome{Refusal: refusef(CodeConflict, "topic %q has %d ranges, expected %d", old.Name, old.Ranges,

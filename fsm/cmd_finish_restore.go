@@ -76,10 +76,10 @@ func (r *restoring) run() *Refusal {
 	for t := range r.s.Transactions() {
 		r.owners[t.Producer.ID] = t
 	}
-	configs := map[vtop.TopicID]map[string]string{}
+	loaded := map[vtop.TopicID]RestoredTopic{}
 	for _, part := range r.s.parts {
 		for _, t := range part.Topics {
-			configs[t.ID] = t.Config
+			loaded[t.ID] = t
 		}
 		if refusal := cmp.Or(r.addSettings(part), firstRefused(part.Ranges, r.addRange)); refusal != nil {
 			return refusal
@@ -91,7 +91,7 @@ func (r *restoring) run() *Refusal {
 			return refusal
 		}
 	}
-	refusal := firstRefused(r.job.Topics, func(t RestoreTopic) *Refusal { return r.addTopic(t, configs[t.ID]) })
+	refusal := firstRefused(r.job.Topics, func(t RestoreTopic) *Refusal { return r.addTopic(t, loaded[t.ID]) })
 	return cmp.Or(refusal, firstRefused(r.s.parts, func(part *RestorePart) *Refusal {
 		return cmp.Or(firstRefused(part.Markers, r.addMarker), firstRefused(part.Offsets, r.addOffset))
 	}), r.checkTotals())
@@ -119,7 +119,7 @@ func (r *restoring) addRange(in RestoredRange) *Refusal {
 		last.Epoch += skippedEpochs
 	}
 	rg := &Range{ID: in.ID, ConfigVersion: 1, QuorumPosition: NoOffset, LastEpoch: max(last.Epoch, r.s.firstEpoch),
-		LogStart: in.LogStart, CatalogueEnd: in.LogStart, RestoredIndex: r.index, Tier: in.Tier}
+		LogStart: in.LogStart, CatalogueEnd: in.LogStart, RestoredIndex: r.index, Tier: in.Tier, Copy: in.Copy}
 	rg.Epochs, rg.RestoredEpoch, rg.Compaction.Progress = in.Epochs.Trim(rg.Start()), rg.LastEpoch, in.Progress
 	marks := slices.Clone(in.Progress.Marks)
 	for i := range marks {
@@ -179,9 +179,9 @@ func (r *restoring) addTiered(seg TieredSegment) *Refusal {
 	return nil
 }
 
-func (r *restoring) addTopic(t RestoreTopic, config map[string]string) *Refusal {
-	r.putTopic(&Topic{ID: t.ID, Name: t.Name, Config: config, ConfigVersion: 1, Ranges: int32(len(t.Ranges)),
-		CreatedAt: r.At})
+func (r *restoring) addTopic(t RestoreTopic, in RestoredTopic) *Refusal {
+	r.putTopic(&Topic{ID: t.ID, Name: t.Name, Config: in.Config, ConfigVersion: 1, Ranges: int32(len(t.Ranges)),
+		CreatedAt: r.At, Source: in.Source.detached()})
 	r.s.names.Set(t.Name, t.ID)
 	for id, replicas := range t.replicas() {
 		rg := r.created[id]

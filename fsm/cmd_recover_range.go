@@ -162,6 +162,9 @@ func (c *RecoverRange) startEmpty(d *draft, r *Range) {
 		From: r.LogStart, To: c.To, Epoch: r.LastEpoch, Kept: fresh.Replica, Floor: r.Floor, Reason: c.Reason, Index: d.index,
 		At: c.At,
 	}, MaxLostOffsets)
+	if t, _ := d.s.Topic(r.ID.Topic); t.Source != nil && c.To > r.LogStart { // an import cannot fill in earlier offsets
+		r.Copy.Stopped = fmt.Sprintf("a recovery has given up the records below offset %d", c.To)
+	}
 	r.LogStart, r.Floor, r.LogEnd, r.SettleMark = c.To, c.To, c.To, c.To
 	r.Epochs, r.Acked = r.Epochs.Trim(r.Start()), nil
 	r.ConfigVersion++

@@ -131,7 +131,9 @@ func (c *LoadRestore) check(s *shape) {
 	s.must(c.Load != 0 && c.Number >= 0, "invalid part %d of load %x", c.Number, c.Load)
 	p := &c.Part
 	for _, t := range p.Topics {
-		s.config(t.Config)
+		if s.config(t.Config); t.Source != nil {
+			s.topicSource(t.Source)
+		}
 	}
 	for _, r := range p.Ranges {
 		s.restoredRange(r)
@@ -165,6 +167,7 @@ func (c *LoadRestore) check(s *shape) {
 
 func (s *shape) restoredRange(r RestoredRange) {
 	s.offset("log start", r.LogStart)
+	s.text("reason", r.Copy.Stopped)
 	s.atMost("marks", len(r.Progress.Marks), MaxCompactionMarks)
 	previous := vtop.EpochStart{Start: -1}
 	for _, e := range r.Epochs {

@@ -70,6 +70,10 @@ var commands = map[Op]commandType{
 	54: {reflect.TypeFor[UndeleteTopic](), feature.Undelete, repeatHarmless, usesReserve},
 	55: {reflect.TypeFor[TierSegments](), feature.Tiering, repeatHarmless, usesReserve},
 	56: {reflect.TypeFor[OwnSegments](), feature.Tiering, repeatHarmless, waitsForSpace},
+	57: {reflect.TypeFor[StartImport](), feature.Imports, repeatHarmless, waitsForSpace},
+	58: {reflect.TypeFor[CancelImport](), feature.Imports, repeatHarmless, usesReserve},
+	59: {reflect.TypeFor[ImportTopic](), feature.Imports, repeatRefused, waitsForSpace},
+	60: {reflect.TypeFor[UpdateCopies](), feature.Imports, repeatHarmless, waitsForSpace},
 }
 
 // commandType is one row of the table of commands.

@@ -104,21 +104,28 @@ func samples() []Command {
 		&UndeleteTopic{ID: uuid(3), Deletion: 4, Name: "lines", At: 5},
 		&TierSegments{Range: rangeID(3, 1), Epoch: 2, Point: 3, Segments: []StoredSegment{borrowed(1, 9)}, Overtakes: "why"},
 		&OwnSegments{Range: rangeID(3, 1), Ends: []vtop.Offset{9}},
+		&StartImport{Import{"old", "kafka", []string{"k:9092"}, "login", "a.*", "ab", 3, 4, 5, 6, true}},
+		&CancelImport{Name: "old"},
+		&ImportTopic{ID: uuid(3), Source: TopicSource{"old", "kafka", "lines", uuid(4), map[string]string{"a": "1"}},
+			Set: map[string]string{"b": "2"}, Expected: 1, Ranges: places, Factor: 3, At: 4, SourceEpoch: 5},
+		&UpdateCopies{[]CopyUpdate{{rangeID(3, 1), 2, RangeCopy{1, 2, 3, 4, 5, 6, "why"}}}},
 	}
 }
 
 func everyTieredPart() RestorePart {
 	part := everyPart()
 	part.Ranges[0].Tier, part.Tiered = Tier{1, 2, 3, 4}, []TieredSegment{{rangeID(3, 1), borrowed(1, 2)}}
+	part.Topics[0].Source = &TopicSource{"old", "kafka", "lines", uuid(4), map[string]string{"a": "1"}}
+	part.Ranges[0].Copy = RangeCopy{1, 2, 3, 4, 5, 6, "why"}
 	return part
 }
 
 func everyPart() RestorePart {
 	r := rangeID(3, 1)
 	return RestorePart{
-		Topics: []RestoredTopic{{uuid(3), map[string]string{"a": "1"}}},
+		Topics: []RestoredTopic{{uuid(3), map[string]string{"a": "1"}, nil}},
 		Ranges: []RestoredRange{{r, 2, vtop.EpochTable{{Epoch: 3, Start: 1}},
-			CompactionProgress{9, 2, []CompactionMark{{9, 10}}}, Tier{}}},
+			CompactionProgress{9, 2, []CompactionMark{{9, 10}}}, Tier{}, RangeCopy{}}},
 		Segments: []Segment{{r, 1, 9, 70, [32]byte{3}, 2, 3, 4}}, Markers: []DueMarker{{r, 1, 2, 3, true, 4}},
 		Offsets:  []RestoredOffset{{"g", GroupOffset{r, 5, 3, "m", 6}}},
 		Defaults: map[string]string{"b": "2"}, ACLs: []acl.Entry{mayRead("a")}, ACLMode: acl.Enforce,

@@ -123,6 +123,7 @@ func (s *State) Recover(index uint64, from Survivor) (*State, []RangeRecovery, e
 	r := recovering{draft: d, from: from,
 		reason: fmt.Sprintf("the metadata was recovered from %q without this node", from.Node)}
 	r.keepPoints()
+	pauseImports(d)
 	lost := r.loseNodes()
 	r.endTransactions()
 	var fates []RangeRecovery

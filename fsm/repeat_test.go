@@ -126,6 +126,9 @@ func TestCommands_AppliedTwice(t *testing.T) {
 	tiered := tieredWorld(t)
 	c.apply(tiered.s, tierOf(tiered, stored(9, 14)))
 	c.apply(borrowingWorld(t).s, &OwnSegments{Range: restored, Ends: []vtop.Offset{3}})
+	for _, cmd := range []Command{startImport(), importTopic(1), updateCopy(RangeCopy{Version: 1}), &CancelImport{"old"}} {
+		c.apply(importWorld(t).s, cmd)
+	}
 	begin := beginRestore()
 	for _, cmd := range []Command{begin, &ReportRestore{ID: begin.ID, Copied: 1}, loadRestore()} {
 		c.apply(w.s, cmd)

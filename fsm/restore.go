@@ -142,6 +142,8 @@ type RestorePart struct {
 type RestoredTopic struct {
 	ID     vtop.TopicID      `cbor:"1,keyasint,omitempty"`
 	Config map[string]string `cbor:"2,keyasint,omitempty"`
+	// Source keeps an imported topic closed. Its import is ignored.
+	Source *TopicSource `cbor:"3,keyasint,omitempty" since:"imports"`
 }
 
 // RestoredRange has the fields of a Range that its segments don't imply.
@@ -151,6 +153,7 @@ type RestoredRange struct {
 	Epochs   vtop.EpochTable    `cbor:"3,keyasint,omitempty"`
 	Progress CompactionProgress `cbor:"4,keyasint,omitempty"`
 	Tier     Tier               `cbor:"5,keyasint,omitempty,omitzero" since:"tiering"`
+	Copy     RangeCopy          `cbor:"6,keyasint,omitempty,omitzero" since:"imports"`
 }
 
 // RestoredOffset is an offset of a group.

@@ -32,7 +32,8 @@ type State struct {
 	backups      *Backups
 	restoreTables
 	hiddenTables
-	tiered tree[*TieredSegment]
+	tiered  tree[*TieredSegment]
+	imports treeMap[string, *Import]
 
 	// forkMu is only for fork: copying a tree changes a mark in it that readers never use.
 	forkMu sync.Mutex
@@ -52,7 +53,7 @@ type domain struct {
 
 var domains = []domain{
 	clusterDomain, nodeDomain, topicDomain, rangeDomain, catalogueDomain, repairDomain, groupDomain, groupConfigDomain,
-	quotaDomain, accessDomain, transactionDomain, backupDomain, restoreDomain, hiddenDomain, tierDomain,
+	quotaDomain, accessDomain, transactionDomain, backupDomain, restoreDomain, hiddenDomain, tierDomain, importDomain,
 }
 
 // NewState returns an empty state.

@@ -21,6 +21,8 @@ type Topic struct {
 	CreatedAt int64 `cbor:"6,keyasint,omitempty"`
 	// Deletion is set for a hidden topic (deleted_topics.go).
 	Deletion *Deletion `cbor:"7,keyasint,omitempty" since:"undelete"`
+	// Source is set for an imported topic (imports.go).
+	Source *TopicSource `cbor:"8,keyasint,omitempty" since:"imports"`
 
 	// withDefaults is Config on top of the cluster defaults; nil if there are none.
 	withDefaults map[string]string `cbor:"-"`

@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -243,7 +244,9 @@ func (c *call) createMissing(v *view, req *kmsg.MetadataRequest) {
 		if c.authorizeTopic(name) != nil || name == audit.Topic { // a consumer may be waiting for the first audit event
 			continue
 		}
-		created++
+		if created++; imports.CheckUnreserved(v.state, name) != nil {
+			continue // the client asks again, as for any unknown topic
+		}
 		if err := c.autoCreate(ctx, v, name); err != nil {
 			if c.frame.createErr == nil {
 				c.frame.createErr = map[string]error{}

@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/defaults"
+	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -129,6 +130,9 @@ func (c *call) completeTopic(t *kmsg.CreateTopicsRequestTopic) (placed [][]vtop.
 	v := viewOf(c.node)
 	if _, ok := v.state.ReadableTopicByName(t.Topic); ok {
 		return nil, refusef(kerr.TopicAlreadyExists, "topic %q already exists", t.Topic)
+	}
+	if err := imports.CheckUnreserved(v.state, t.Topic); err != nil {
+		return nil, err
 	}
 	if len(t.ReplicaAssignment) > 0 {
 		if placed, err = v.newPlacement(t); err != nil {

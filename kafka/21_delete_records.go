@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -62,9 +63,13 @@ func (c *call) deleteRecords(ctx context.Context, name string, index int32, befo
 	return start, err
 }
 
-// checkDeletable refuses a range whose topic is only compacted. As in Kafka, only the leader reports that.
+// checkDeletable refuses a range whose topic is imported or only compacted. As in Kafka, only the leader reports the
+// latter.
 func (c *call) checkDeletable(state *fsm.State, r vtop.Range) error {
 	topic, _ := state.ReadableTopic(r.Topic)
+	if err := imports.CheckOpen(topic, "delete records of"); err != nil {
+		return err
+	}
 	if cfg := topicconfig.Parse(topic.Settings()); !cfg.Compact || cfg.Delete {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 )
 
 // CreatePartitions: v0-3
@@ -34,6 +35,9 @@ func runCreatePartitions(c *call, req *kmsg.CreatePartitionsRequest, resp *kmsg.
 func (c *call) createPartitions(ctx context.Context, t *kmsg.CreatePartitionsRequestTopic, validateOnly bool) error {
 	topic, err := c.changeableTopic(t.Topic)
 	if err != nil {
+		return err
+	}
+	if err := imports.CheckOpen(topic, "add partitions to"); err != nil {
 		return err
 	}
 	if t.Count <= topic.Ranges || t.Count > fsm.MaxRangesPerTopic {

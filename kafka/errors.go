@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -58,6 +59,7 @@ var codeTable = [...]codeRow{
 
 	{group.ErrInvalidSetting, kerr.InvalidConfig, kerr.InvalidConfig, kerr.InvalidConfig},
 	{errInternalTopic, kerr.InvalidTopicException, kerr.InvalidTopicException, kerr.InvalidTopicException},
+	{imports.ErrClosed, kerr.NotEnoughReplicas, kerr.PolicyViolation, kerr.PolicyViolation}, // producers keep their records
 	{errUnknownTopicID, kerr.UnknownTopicID, kerr.UnknownTopicID, kerr.UnknownTopicID},
 	{vtop.ErrUnknownRange, kerr.UnknownTopicOrPartition, kerr.UnknownTopicOrPartition, kerr.UnknownTopicOrPartition},
 	{vtop.ErrEpochFenced, kerr.FencedLeaderEpoch, kerr.FencedLeaderEpoch, kerr.FencedLeaderEpoch},

@@ -305,7 +305,7 @@ func (l *Log) verifyBatches(e vtop.Epoch, batches []byte) error {
 		if err != nil {
 			return fmt.Errorf("range %s: batch at %d from a peer: %w", l.rng, next, err)
 		}
-		if err := b.CheckUncompacted(); err != nil {
+		if err := checkAppended(b); err != nil {
 			return fmt.Errorf("range %s: batch %d from a peer: %w", l.rng, b.BaseOffset(), err)
 		}
 		if b.BaseOffset() < 0 || next >= 0 && b.BaseOffset() != next {

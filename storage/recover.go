@@ -426,7 +426,7 @@ func countValidAfter(f io.ReaderAt, pos, end int64) (count int) {
 		if buf[i+16] != batch.Magic {
 			continue
 		}
-		if b, _, err := batch.Parse(buf[i:], 0); err == nil && b.CheckUncompacted() == nil {
+		if b, _, err := batch.Parse(buf[i:], 0); err == nil && checkAppended(b) == nil {
 			count++
 			i += len(b) - 1
 		}

@@ -70,6 +70,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		c.collectCompaction(out)
 	}
 	c.collectGroups(out)
+	c.collectImports(out)
 	c.collectOperations(out)
 	c.collectBackups(c.node.State(), out)
 	c.collectTiers(c.node.State(), out)

@@ -131,6 +131,9 @@ func (w *watchedRange) forecasts(n *cluster.Node, state *fsm.State, r *fsm.Range
 
 func retainedOf(n *cluster.Node, state *fsm.State, t *fsm.Topic, r *fsm.Range, now time.Time) *retained {
 	log := &retained{config: topicconfig.Parse(t.Settings())}
+	if t.Source != nil { // only the source deletes imported records
+		log.config.RetentionTime, log.config.RetentionBytes = -1, -1
+	}
 	log.segments, _ = n.Segments(r.ID) // a replica that was just deleted has none
 	log.segments = withTiered(state, r, log.segments)
 	log.sealedAt = func(s storage.SegmentInfo) time.Time {

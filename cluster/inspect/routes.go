@@ -27,6 +27,7 @@ func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminap
 	a.handleClients(mux)
 	a.handleBackups(mux)
 	a.handleRestores(mux)
+	a.handleImports(mux)
 
 	adminapi.ListGroups.Handle(mux, whenReady(a, a.listGroups))
 	adminapi.ListTopicGroups.Handle(mux, whenReady(a, a.listTopicGroups))

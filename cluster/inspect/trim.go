@@ -16,6 +16,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/planner"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -95,6 +96,9 @@ func trimmable(state *fsm.State, name, id string) (*fsm.Topic, error) {
 	}
 	if id != "" && id != t.ID.String() {
 		return nil, adminapi.Errorf(adminapi.CodeConflict, "topic %s was deleted and created again meanwhile", name)
+	}
+	if err := imports.CheckOpen(t, "trim"); err != nil {
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "%v", err).WithHint("delete the records at the source")
 	}
 	if cfg := topicconfig.Parse(t.Settings()); cfg.Compact && !cfg.Delete {
 		return nil, adminapi.Errorf(adminapi.CodeConflict,

@@ -198,6 +198,9 @@ func (e *Engine) leaderDuties(ctx context.Context, st *fsm.State, rg *fsm.Range,
 	if full == "" && e.Compactor.Running(ld.r) {
 		return alarm{busy: true}
 	}
+	if topic.Source != nil { // the log start follows that of the source
+		cfg.RetentionTime, cfg.RetentionBytes = -1, -1
+	}
 	tiering := topicconfig.ParseTiering(topic.Settings())
 	next = next.or(e.retain(ctx, st, rg, ld, cfg, tiering.Drop, hold)).or(e.tierDuties(st, rg, ld, tiering, hold))
 	if rg.Tiered() {

@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/tierread"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -218,6 +219,8 @@ func (e *Engine) updateRole(st *fsm.State, r vtop.Range) {
 		s.stopFollowing(gone)
 		return
 	}
+	topic, _ := st.Topic(r.Topic)
+	s.imported.Store(topic.Source != nil)
 	held := rg.Lease.HeldBy(e.self, e.cfg.Incarnation())
 	if ld := s.leading.Load(); ld != nil && (!held || !rg.Started || ld.epoch != rg.Lease.Epoch || ld.self != mine.ID) {
 		s.stopLeading(&vtop.FencedError{Range: r, Claimed: ld.epoch, Applied: rg.Lease, Reason: "lease moved"})
@@ -270,7 +273,8 @@ func (e *Engine) ensureLeading(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.R
 	}
 	if err == nil {
 		_, visible := st.ReadableTopic(s.r.Topic)
-		ld.hidden = !visible
+		topic, _ := st.Topic(s.r.Topic)
+		ld.hidden, ld.closed = !visible, imports.CheckOpen(topic, "write to")
 		log.SetRestoredEnd(rg.RestoredEnd())
 		if err = ld.markInherited(); err != nil {
 			ld.end(err)

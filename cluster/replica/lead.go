@@ -37,6 +37,8 @@ type leadership struct {
 	end   context.CancelCauseFunc
 	// hidden: the topic is deleted, and the epoch exists only for its last backup. Hiding and undeleting end the lease.
 	hidden bool
+	// closed refuses clients' batches if the topic is imported, and is nil otherwise.
+	closed error
 
 	// visible is the high watermark; it only rises. Written under mu.
 	visible atomic.Int64

@@ -177,8 +177,12 @@ func (l *leadership) writeDue(w storage.Markers, st *fsm.State) {
 	l.markers.scanned = st.Index()
 }
 
-// writeMarker appends a marker unless the log has it, and reports whether it did.
+// writeMarker appends a marker unless the log has it, and reports whether it did. A transaction can name an imported
+// range, but has no records there, and its marker would take an offset of the source.
 func (l *leadership) writeMarker(w storage.Markers, due fsm.DueMarker) bool {
+	if l.closed != nil {
+		return false
+	}
 	return w.Write(batch.Marker{ProducerID: due.ProducerID, ProducerEpoch: due.Epoch, Number: fsm.MarkerNumber(due.Number),
 		Commit: due.Commit}, l.slot.engine.cfg.Now().UnixMilli())
 }

@@ -57,6 +57,9 @@ func (p *Pressure) Level() int {
 	var oldest time.Duration
 	behind := make(map[vtop.Range]backlog)
 	for _, s := range p.agenda.slots() {
+		if s.imported.Load() {
+			continue
+		}
 		if ld := s.leading.Load(); ld != nil {
 			if waited := ld.oldest(now); waited > oldest && !p.AwaitsSpace(s.r) {
 				oldest = waited

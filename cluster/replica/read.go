@@ -96,7 +96,7 @@ func (e *Engine) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fetc
 	if res.Diverging = e.diverging(r, spec, start, end); res.Diverging != nil {
 		return res, nil
 	}
-	if spec.Offset > end {
+	if spec.Offset > end && ld.closed == nil { // an import may still bring that offset
 		return res, outside(end)
 	}
 	if spec.Offset < hw && !e.Compactor.Readable(ld.log, spec.Offset) {

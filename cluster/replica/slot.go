@@ -35,6 +35,8 @@ type slot struct {
 	checkDue atomic.Bool
 	// removalFailed is true if the slow step failed to remove files. The patrol then queues it again.
 	removalFailed atomic.Bool
+	// imported is true if only an import writes to the range. That is background work, and so causes no Pressure.
+	imported atomic.Bool
 
 	mu   sync.Mutex
 	role Role
@@ -246,7 +248,9 @@ func (s *slot) onDurable(log *storage.Log, err error) {
 	}
 	s.checkDue.Store(true)
 	s.touch()
-	s.engine.Pressure.synced.Store(true)
+	if !s.imported.Load() {
+		s.engine.Pressure.synced.Store(true)
+	}
 	if ld := s.leading.Load(); ld != nil && ld.log == log {
 		ld.acknowledge(ld.self, log.Durable())
 		return

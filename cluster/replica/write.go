@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
@@ -54,6 +55,9 @@ func (e *Engine) Write(w Write, done func(vtop.AppendResult)) {
 	e.append(w.Range, vtop.AnyEpoch, w.Acks, w.Batch, done, put)
 }
 
+// acksCopy is like acks 0, for the batches of an import. No client can send it.
+const acksCopy = math.MinInt16
+
 // append implements Append. put adds b to the log.
 func (e *Engine) append(r vtop.Range, clientEpoch vtop.Epoch, acks int16, b batch.Batch, done func(vtop.AppendResult),
 	put func(*leadership) (vtop.Offset, *producers.Duplicate, error)) {
@@ -73,6 +77,9 @@ func (e *Engine) append(r vtop.Range, clientEpoch vtop.Epoch, acks int16, b batc
 	switch {
 	case ld.hidden:
 		refuse(fmt.Errorf("%w: the topic of range %s was deleted", vtop.ErrUnknownRange, r))
+		return
+	case ld.closed != nil && acks != acksCopy:
+		refuse(ld.closed)
 		return
 	case !e.admitting.Load():
 		refuse(fmt.Errorf("%w: node %q is stopping", vtop.ErrNotLeader, e.self))
@@ -102,7 +109,7 @@ func (e *Engine) append(r vtop.Range, clientEpoch vtop.Epoch, acks int16, b batc
 		e.metrics.appends.Add(1)
 		e.Pressure.appended.Add(uint64(len(b)))
 	}
-	if acks == 0 {
+	if acks == 0 || acks == acksCopy {
 		done(vtop.AppendResult{Base: base, LogStart: ld.visibleStart()})
 		return
 	}

@@ -22,7 +22,7 @@ var flagKinds = map[string]string{
 }
 
 // addCompletion sets up shell completion for cmd and all commands below it. The placeholders in a command's usage line
-// (TOPIC, TOPIC/N, NODE, GROUP, USER, PRINCIPAL) determine which names are offered for each argument.
+// (TOPIC, TOPIC/N, NODE, GROUP, USER, PRINCIPAL, IMPORT) determine which names are offered for each argument.
 func (o *options) addCompletion(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		o.addCompletion(sub)
@@ -70,6 +70,12 @@ func (o *options) complete(ctx context.Context, kind, prefix string) ([]string, 
 	switch {
 	case kind == "PATH":
 		return nil, cobra.ShellCompDirectiveDefault
+	case kind == "IMPORT":
+		if all, err := ask(ctx, o, fleet.AskTime, adminapi.ListImports, adminapi.None{}); err == nil {
+			for _, i := range all.Imports {
+				names = append(names, i.Name)
+			}
+		}
 	case kind == "NODE", kind == "OLD", kind == "NEW":
 		nodes, _ := ask(ctx, o, fleet.AskTime, adminapi.ListNodes, adminapi.None{})
 		for _, n := range nodes {

@@ -14,13 +14,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
-	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 	"golang.org/x/term"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/sourcelogin"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -138,8 +137,8 @@ func (k *kafkaLogin) tlsConfig() (*tls.Config, error) {
 	return cfg, nil
 }
 
-// mechanisms returns the SASL mechanisms to try. PLAIN sends the password itself, so without TLS it must be asked for.
-func (k *kafkaLogin) mechanisms(cmd *cobra.Command) (out []sasl.Mechanism, _ error) {
+// mechanisms returns the SASL mechanisms to try.
+func (k *kafkaLogin) mechanisms(cmd *cobra.Command) ([]sasl.Mechanism, error) {
 	hasToken := k.tokenFile != "" || os.Getenv(tokenVariable) != ""
 	if known, err := input.Choice(k.mechanism, mechanisms...); err == nil {
 		k.mechanism = known
@@ -165,14 +164,7 @@ func (k *kafkaLogin) mechanisms(cmd *cobra.Command) (out []sasl.Mechanism, _ err
 	if err != nil {
 		return nil, err
 	}
-	keys := scram.Auth{User: k.user, Pass: password}
-	for _, m := range []sasl.Mechanism{keys.AsSha512Mechanism(), keys.AsSha256Mechanism(),
-		saslplain.Auth{User: k.user, Pass: password}.AsMechanism()} {
-		if m.Name() == k.mechanism || k.mechanism == "" && (k.tls || m.Name() != mechanismPlain) {
-			out = append(out, m)
-		}
-	}
-	return out, nil
+	return sourcelogin.WithPassword(k.user, password, k.mechanism, k.tls), nil
 }
 
 // token reads the file for each login, so that a renewed token is used.

@@ -131,3 +131,24 @@ func (b *bar) close() {
 		_ = b.bar.Clear()
 	}
 }
+
+// workBar displays the progress of one piece of work: as a bar on a terminal, otherwise as a line every linesEvery.
+type workBar struct {
+	bar
+	live  bool
+	shown time.Time
+}
+
+func newWorkBar(o *options, cmd *cobra.Command) *workBar {
+	out, live := o.progressOut(cmd)
+	return &workBar{bar: bar{out: out}, live: live, shown: time.Now()}
+}
+
+func (m *workBar) show(text string, done, total int64) {
+	if m.live {
+		m.draw(text, max(done, 0), total)
+	} else if time.Since(m.shown) >= linesEvery {
+		m.shown = time.Now()
+		fmt.Fprintln(m.out, text)
+	}
+}

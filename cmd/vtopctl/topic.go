@@ -110,6 +110,9 @@ func (o *options) printSettings(cmd *cobra.Command, settings []adminapi.Setting)
 func drawTopic(w io.Writer, t *adminapi.TopicDetail) {
 	fmt.Fprintf(w, "topic %s, id %s, %d ranges, replication factor %d\nconfig %s\n", t.Name, t.ID, t.Ranges,
 		t.ReplicationFactor, orDash(configText(t.Config)))
+	if t.SourceCluster != "" {
+		fmt.Fprintf(w, "imported from cluster %s: closed to producers, and without retention of its own\n", cellText(t.SourceCluster))
+	}
 	inherited := map[string]string{}
 	for _, s := range t.Settings {
 		if s.Source == string(defaults.FromCluster) {

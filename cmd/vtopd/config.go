@@ -17,6 +17,7 @@ import (
 	"github.com/vtop-log/vtop/auth"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/cmd/internal/sourcelogin"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/kafka"
@@ -37,6 +38,7 @@ type config struct {
 	store                storeConfig
 	backupKeyFile        string
 	transferAllow        []string
+	importLogins         string
 
 	tls             tlsid.Files
 	kafkaTLS        kafka.TLSFiles
@@ -90,6 +92,7 @@ func defaults() config {
 		listenerSettings:      []string{},
 		kafkaClientAuth:       kafka.ClientAuthNone,
 		logins:                loginSettings{oauth: auth.TokenConfig{PrincipalClaim: "sub"}},
+		importLogins:          sourcelogin.DefaultDir,
 		logLevel:              "info",
 		logFormat:             "text",
 		metricsMaxGroupSeries: 10_000,

@@ -78,6 +78,8 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 		"allow vtopctl drill to kill, pause and restart this node, and to wipe its replicas")
 	f.BoolVar(&c.supervised, "supervised", c.supervised,
 		"a supervisor restarts this process, so it must not restart itself in a drill (systemd is detected)")
+	f.Var(input.PathFlag(&c.importLogins), "import-logins",
+		"directory with the files that vtopctl import start --login may name; they are read while the node runs")
 	bindStoreFlags(f, c)
 	bindClientFlags(f, c)
 	cli.ReadAsTyped(f)

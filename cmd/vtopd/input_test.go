@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/cmd/internal/configfile"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
@@ -178,7 +179,7 @@ func TestFile_AsPeopleSaveIt(t *testing.T) {
 func FuzzDecodeTOML(f *testing.F) {
 	f.Add([]byte("rack = “a”\njoin = [\n'a:1']\nnode-id = n1"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if _, repaired, err := decodeTOML("f", text); err == nil && len(repaired) > len(text) {
+		if _, repaired, err := configfile.DecodeTOML("f", text); err == nil && len(repaired) > len(text) {
 			t.Errorf("%q has grown to %q", text, repaired)
 		}
 	})

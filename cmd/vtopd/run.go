@@ -26,6 +26,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/cmd/internal/sourcelogin"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/diskreserve"
 	"github.com/vtop-log/vtop/internal/inside"
@@ -248,6 +249,9 @@ func (d *daemon) nodeConfig() cluster.Config {
 	backup := d.cfg.backup
 	backup.Open = d.cfg.storeAt
 	c.SetBackup(inside.Key{}, backup)
+	if d.cfg.importLogins != "" {
+		c.SetImportLogins(inside.Key{}, sourcelogin.In(d.cfg.importLogins))
+	}
 	c.Advertise = fsm.Addresses{
 		Kafka: d.listeners[0].advertised(), Peer: cmp.Or(given.Peer, c.PeerBind),
 		Gossip: cmp.Or(given.Gossip, c.GossipBind), Admin: cmp.Or(given.Admin, d.cfg.adminAddr),

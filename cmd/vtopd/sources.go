@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/cmd/internal/configfile"
 	"github.com/vtop-log/vtop/internal/input"
 )
 
@@ -47,7 +48,7 @@ func (c *config) readFile(path string) error {
 	if err != nil {
 		return c.sources.explain(fmt.Errorf("--config: %w", err))
 	}
-	values, text, err := decodeTOML(path, text)
+	values, text, err := configfile.DecodeTOML(path, text)
 	if err != nil {
 		return err
 	}
@@ -71,7 +72,7 @@ func (c *config) readFile(path string) error {
 		}
 	}
 	if strings.HasPrefix(c.sources["gossip-key"], path+":") && c.GossipKey != "" {
-		errs = append(errs, checkPrivate(path, "the gossip key"))
+		errs = append(errs, configfile.CheckPrivate(path, "the gossip key"))
 	}
 	return errors.Join(errs...)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/vtop-log/vtop/cmd/internal/configfile"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/limits"
@@ -53,7 +54,7 @@ func (c *config) checkStore(refuse refuser) {
 	if strings.HasPrefix(b.URL, "s3:") && !c.store.identity {
 		credentials = objstore.CredentialsFile(credentials, os.Getenv)
 	}
-	if err := checkPrivate(credentials, "the store's credentials"); err != nil {
+	if err := configfile.CheckPrivate(credentials, "the store's credentials"); err != nil {
 		refuse("--store-credentials: %w", err)
 	}
 	if b.Interval < time.Second {

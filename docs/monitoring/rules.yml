@@ -249,6 +249,14 @@ groups:
           summary: '{{ $labels.instance }} cannot move segments to the store, or read them from it.'
           description: '"vtopctl status" has the cause, and says how long the disk will last.'
 
+      - alert: VtopImportStuck
+        expr: vtop_import_problems > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} cannot copy all records of an import.'
+          description: '"vtopctl import status" has the cause and the next step.'
+
       - alert: VtopRequestsRefused
         expr: sum by (job, result) (rate(vtop_audit_events_total{result=~"denied|unauthenticated"}[5m])) > 0.1
         for: 10m

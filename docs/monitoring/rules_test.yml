@@ -491,6 +491,21 @@ tests:
               description: '"vtopctl status" has the cause, and says how long the disk will last.'
       - {alertname: VtopTieringFails, eval_time: 30m, exp_alerts: []}
 
+  - name: an import is stuck
+    interval: 1m
+    input_series:
+      - {series: 'vtop_import_problems{job="vtop", instance="n1"}', values: '0x5 1x20 0x10'}
+    alert_rule_test:
+      - {alertname: VtopImportStuck, eval_time: 12m, exp_alerts: []}
+      - alertname: VtopImportStuck
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'n1 cannot copy all records of an import.'
+              description: '"vtopctl import status" has the cause and the next step.'
+      - {alertname: VtopImportStuck, eval_time: 30m, exp_alerts: []}
+
   - name: VtopOperationStuck
     interval: 1m
     input_series:

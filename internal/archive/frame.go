@@ -25,8 +25,8 @@ const (
 
 // The versions of a frame. A point has the lowest that has its fields, so that older builds read as many as possible.
 const (
-	firstVersion, tieredVersion, outlivedVersion = 1, 2, 3
-	lastVersion                                  = outlivedVersion
+	firstVersion, tieredVersion, outlivedVersion, importVersion = 1, 2, 3, 4
+	lastVersion                                                 = importVersion
 )
 
 func appendFrame(b []byte, magic string, version uint32, body []byte) []byte {

@@ -46,6 +46,8 @@ type Topic struct {
 	Config map[string]string `cbor:"3,keyasint,omitempty"`
 	Factor int32             `cbor:"4,keyasint,omitempty"`
 	Ranges []Range           `cbor:"5,keyasint,omitempty"`
+	// Source is set for an imported topic.
+	Source *fsm.TopicSource `cbor:"6,keyasint,omitempty"`
 }
 
 // Range is one range of a point.
@@ -64,6 +66,8 @@ type Range struct {
 	// Tier has the segments below LogStart that only the store has. The first ends above TierStart.
 	TierStart vtop.Offset         `cbor:"8,keyasint,omitempty"`
 	Tier      []fsm.StoredSegment `cbor:"9,keyasint,omitempty"`
+	// Copy is at least as new as the records.
+	Copy fsm.RangeCopy `cbor:"10,keyasint,omitempty,omitzero"`
 }
 
 // GroupOffset is what one group has committed for a range. The fields are those of fsm.GroupOffset.

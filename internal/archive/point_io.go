@@ -37,6 +37,11 @@ func (p *Point) Encode() ([]byte, error) {
 	if len(p.Outlived) > 0 {
 		version = outlivedVersion
 	}
+	for _, t := range p.Contents {
+		if t.Source != nil {
+			version = importVersion
+		}
+	}
 	return appendFrame(appendFrame(nil, summaryMagic, firstVersion, head), pointMagic, version, body), err
 }
 

@@ -75,6 +75,8 @@ const (
 	CopyEpochs
 	// PausedMoves is the call PauseWrites.
 	PausedMoves
+	// Imports are the commands of an import, closed topics, appended batches that lack records, and version 4 of a point.
+	Imports
 )
 
 // The levels of this build.
@@ -82,7 +84,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 10
+	Max = 11
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -127,6 +129,8 @@ var table = [...]struct {
 	FinalPointID:         {10, "final-point-id", "an undelete uses only the backup that was taken for its topic"},
 	CopyEpochs:           {10, "copy-epochs", "a topic that is restored from a copy of the cluster skips its epochs"},
 	PausedMoves:          {10, "paused-moves", "a leader finishes its writes before every planned move of its lease"},
+
+	Imports: {11, "imports", "topics can be imported from another cluster, with their offsets"},
 }
 
 // All returns the features, ordered by level.

@@ -195,6 +195,9 @@ type Topic struct {
 	Config            map[string]string `json:"config"`
 	// Defaults are the cluster defaults. They apply to the settings that Config does not have.
 	Defaults map[string]string `json:"defaults,omitempty"`
+	// SourceCluster is set for an imported topic, which is closed to producers. Import is set while one copies it.
+	SourceCluster string `json:"source_cluster,omitempty"`
+	Import        string `json:"import,omitempty"`
 }
 
 // TopicDetail is a topic with its ranges.

@@ -32,14 +32,15 @@ func metadataOf(st *fsm.State, key cipher.AEAD) (*archive.Point, error) {
 }
 
 func topicOf(st *fsm.State, t *fsm.Topic) archive.Topic {
-	out := archive.Topic{ID: t.ID, Name: t.Name, Config: t.Config, Ranges: make([]archive.Range, t.Ranges)}
+	out := archive.Topic{ID: t.ID, Name: t.Name, Config: t.Config, Source: t.Source,
+		Ranges: make([]archive.Range, t.Ranges)}
 	add := func(group string, o *fsm.GroupOffset) {
 		r := &out.Ranges[o.Range.Index]
 		r.Offsets = append(r.Offsets, archive.GroupOffset{Group: group, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch,
 			Metadata: o.Metadata, CommittedAt: o.CommittedAt})
 	}
 	for rg := range st.RangesOfTopic(t.ID) {
-		out.Factor = max(out.Factor, rg.Factor)
+		out.Factor, out.Ranges[rg.ID.Index].Copy = max(out.Factor, rg.Factor), rg.Copy
 		out.Ranges[rg.ID.Index].Due = slices.Collect(st.DueMarkers(rg.ID))
 		for group, o := range st.OffsetsOn(rg.ID) {
 			add(group, o)
@@ -60,7 +61,10 @@ func summarize(p *archive.Point, now *fsm.State) {
 		return !exists && !t.Complete()
 	})
 	p.Topics = int32(len(p.Contents))
-	for _, r := range p.Ranges() {
+	for id, r := range p.Ranges() {
+		if rg, exists := now.Range(id); exists {
+			r.Copy = rg.Copy
+		}
 		if r.Stale != "" {
 			p.Stale++
 		}

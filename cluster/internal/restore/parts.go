@@ -39,8 +39,12 @@ func partsOf(job *fsm.Restore, point *archive.Point, topics []*archive.Topic, us
 		p.addSettings(point, users)
 	}
 	for i, t := range topics {
-		part := p.next(configBytes(t.Config))
-		part.Topics = append(part.Topics, fsm.RestoredTopic{ID: job.Topics[i].ID, Config: t.Config})
+		bytes := configBytes(t.Config)
+		if t.Source != nil {
+			bytes += 3*fsm.MaxName + configBytes(t.Source.Settings)
+		}
+		part := p.next(bytes)
+		part.Topics = append(part.Topics, fsm.RestoredTopic{ID: job.Topics[i].ID, Config: t.Config, Source: t.Source})
 		for index := range t.Ranges {
 			id := vtop.Range{Topic: job.Topics[i].ID, Index: int32(index)}
 			p.addRange(id, &t.Ranges[index])
@@ -65,11 +69,11 @@ func configBytes(config map[string]string) (bytes int) {
 }
 
 func (p *parts) addRange(id vtop.Range, r *archive.Range) {
-	part := p.next(24 * (len(r.Epochs) + len(r.Progress.Marks)))
+	part := p.next(24*(len(r.Epochs)+len(r.Progress.Marks)) + len(r.Copy.Stopped))
 	tier := r.TierSums()
 	tier.Borrowed = tier.Bytes
 	part.Ranges = append(part.Ranges,
-		fsm.RestoredRange{ID: id, LogStart: r.LogStart, Epochs: r.Epochs, Progress: r.Progress, Tier: tier})
+		fsm.RestoredRange{ID: id, LogStart: r.LogStart, Epochs: r.Epochs, Progress: r.Progress, Tier: tier, Copy: r.Copy})
 	for _, o := range r.Objects { // a slice becomes an ordinary segment
 		part = p.next(0)
 		part.Segments = append(part.Segments, fsm.Segment{Range: id, Base: o.Base, End: o.End, Bytes: o.Bytes, Root: o.Root,

@@ -25,7 +25,7 @@ func (p *planner) planTopicSettings(cmd *fsm.BeginRestore) error {
 	here, stored := p.target(&cmd.RestorePlan, p.st), p.point.TopicsByID()
 	var kept []map[string]string
 	keeping := map[string][]string{}
-	var lowered, expiring []string
+	var lowered, expiring, closed []string
 	for _, as := range slices.SortedFunc(slices.Values(cmd.Topics), byName) {
 		t := stored[as.From]
 		s := here.settingsOf(p.point, t, as)
@@ -38,13 +38,19 @@ func (p *planner) planTopicSettings(cmd *fsm.BeginRestore) error {
 		if s.droppedMinimum {
 			lowered = append(lowered, as.Name)
 		}
-		if expiresSoon(t, topicconfig.Parse(s.now()), p.point.At) {
+		if t.Source != nil {
+			closed = append(closed, as.Name)
+		} else if expiresSoon(t, topicconfig.Parse(s.now()), p.point.At) {
 			expiring = append(expiring, as.Name)
 		}
 	}
 	for _, values := range slices.Sorted(maps.Keys(keeping)) {
 		p.notef("%s %s %s as before, instead of this cluster's defaults; --config overrides that",
 			phrase.SomeOf(keeping[values]), phrase.Plural(len(keeping[values]), "gets", "get"), values)
+	}
+	if len(closed) > 0 {
+		p.notef("imported topics stay closed to producers: %s. vtopctl import start continues those that keep their names",
+			phrase.SomeOf(closed))
 	}
 	if len(expiring) > 0 {
 		p.notef("retention deletes records of %s within an hour of the restore. To keep them, restore with --config "+

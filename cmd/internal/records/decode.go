@@ -1,11 +1,9 @@
 package records
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -13,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/aborted"
 	"github.com/vtop-log/vtop/internal/inside"
 )
 
@@ -67,7 +66,7 @@ func (s *scan) visitBatches(ctx context.Context, c *cursor, p *kmsg.FetchRespons
 		reserve = func(bytes int64) error { return s.reserveDecoded(ctx, bytes) }
 		defer s.releaseDecoded() // a server survives a panic of its sink
 	}
-	aborted, from := newAborts(p.AbortedTransactions), c.next
+	aborts, from := aborted.NewFilter(p.AbortedTransactions), c.next
 	for b, err := range batch.All(p.RecordBatches) {
 		switch {
 		case c.next >= c.stop, errors.Is(err, batch.ErrTruncated) && c.next > from: // a response may end inside a batch
@@ -76,7 +75,7 @@ func (s *scan) visitBatches(ctx context.Context, c *cursor, p *kmsg.FetchRespons
 			return fmt.Errorf("can't decode %s/%d at offset %d: %w", s.topic, c.index, c.next, err)
 		}
 		after := int64(b.LastOffset()) + 1
-		if err = b.CheckStored(); err == nil && !(s.onlyCommitted && aborted.covers(b)) {
+		if err = b.CheckStored(); err == nil && !(s.onlyCommitted && aborts.Covers(b)) {
 			err = s.decoder.each(s.topic, c.index, b, reserve, func(r *Record) error { return s.visitRecord(c, r) })
 			s.releaseDecoded()
 		}
@@ -114,29 +113,4 @@ func (s *scan) visitRecord(c *cursor, r *Record) error {
 		return errSpanEnds
 	}
 	return nil
-}
-
-type abortedTransaction = kmsg.FetchResponseTopicPartitionAbortedTransaction
-
-// aborts finds the batches of aborted transactions in a response.
-type aborts struct {
-	// ahead has the transactions that have not begun yet, in order, and inside the producers of those that have.
-	ahead  []abortedTransaction
-	inside map[int64]bool
-}
-
-func newAborts(list []abortedTransaction) *aborts {
-	slices.SortFunc(list, func(a, b abortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
-	return &aborts{ahead: list, inside: map[int64]bool{}}
-}
-
-// covers must be called for each batch, in order.
-func (a *aborts) covers(b batch.Batch) bool {
-	for ; len(a.ahead) > 0 && a.ahead[0].FirstOffset <= int64(b.LastOffset()); a.ahead = a.ahead[1:] {
-		a.inside[a.ahead[0].ProducerID] = true
-	}
-	if b.IsControl() && !b.Marker().Commit {
-		delete(a.inside, b.ProducerID())
-	}
-	return b.IsTransactional() && a.inside[b.ProducerID()]
 }

@@ -93,6 +93,8 @@ func (d Diagnosis) groupProblems(problems []adminapi.Problem) (groups [][]admina
 			key[1] = d.Condition(vtop.NodeName(problem.Node))
 		case kind.OtherCluster: // several nodes meet the same cluster
 			key[1] = ""
+		case kind.ImportStuck: // all nodes read the same source
+			key[1] = problem.Hint
 		case kind.CertEnding: // certificates that were issued together expire together
 			key[1] = ""
 		case kind.Rebalancing, kind.UnreadExpiring, kind.TransactionOpen: // each needs its own action

@@ -21,6 +21,9 @@ func DescribeTopic(state *fsm.State, t *fsm.Topic) adminapi.Topic {
 	out := adminapi.Topic{Name: t.Name, ID: t.ID.String(), Ranges: int(t.Ranges), Config: map[string]string{}}
 	maps.Copy(out.Config, t.Config)
 	out.Defaults = state.DefaultsOf(t.Name)
+	if t.Source != nil {
+		out.SourceCluster, out.Import = t.Source.Cluster, t.ImportName()
+	}
 	if r, ok := state.Range(vtop.Range{Topic: t.ID}); ok {
 		out.Replicas, out.ReplicationFactor = len(r.Voters()), int(r.Factor)
 	}

@@ -62,6 +62,7 @@ const (
 	CompactionStuck = "compaction_stuck"
 	TieringStuck    = "tiering_stuck"
 	TierUnreadable  = "tier_unreadable"
+	ImportStuck     = "import_stuck"
 	Opening         = "replicas_opening"
 	SetAside        = "committed_set_aside"
 	// A damaged replica has a bad sealed segment; the others are unusable.

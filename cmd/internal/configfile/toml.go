@@ -1,4 +1,5 @@
-package main
+// Package configfile has what the files with settings share: their format, and the check of those with secrets.
+package configfile
 
 import (
 	"errors"
@@ -14,9 +15,9 @@ import (
 var typography = strings.NewReplacer("“", `"`, "”", `"`, "„", `"`, "‘", "'", "’", "'",
 	"\u00a0", " ", "\u202f", " ", "\u200b", "", "\ufeff", "")
 
-// decodeTOML returns the values in text, and the text that they were decoded from. That differs in the lines that are
+// DecodeTOML returns the values in text, and the text that they were decoded from. That differs in the lines that are
 // valid only with plain quotes and spaces. An error names the line, its cause and the remedy, but never a value.
-func decodeTOML(path string, text []byte) (values map[string]any, _ []byte, _ error) {
+func DecodeTOML(path string, text []byte) (values map[string]any, _ []byte, _ error) {
 	lines := strings.Split(string(text), "\n")
 	for {
 		values, text = nil, []byte(strings.Join(lines, "\n"))

@@ -1,0 +1,135 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/cluster/internal/importer"
+	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// probeTime is longer than a node waits for a source.
+const probeTime = 20 * time.Second
+
+func (a *Admin) handleImports(mux *adminapi.Server) {
+	adminapi.ListImports.Handle(mux, whenReady(a, a.listImports))
+	adminapi.ListLocalImports.Handle(mux, whenReady(a, localImports))
+	adminapi.StartImport.Handle(mux, whenReady(a, a.startImport))
+	adminapi.CancelImport.Handle(mux, whenReady(a, cancelImport))
+	adminapi.ProbeSource.Handle(mux, whenReady(a, probeSource))
+}
+
+func localImports(_ context.Context, n *cluster.Node, _ adminapi.None) (map[string]adminapi.LocalImport, error) {
+	return n.Importer(inside.Key{}).Local(), nil
+}
+
+func (a *Admin) listImports(ctx context.Context, n *cluster.Node, none adminapi.None) (*adminapi.Imports, error) {
+	st := n.State()
+	locals, _ := callNodes(ctx, a, lookup.Members(st), askTimeout+summaryTime*time.Duration(st.RangeCount()),
+		adminapi.ListLocalImports, whenReady(a, localImports), none) // the ranges of a silent node are unknown
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	behind := n.Meta().CatchUp(ctx) != nil // with the topics that the Raft leader's search has created
+	out := importer.Describe(n.State(), locals)
+	for i := range out.Imports {
+		out.Imports[i].Searched = out.Imports[i].Searched && !behind
+	}
+	return out, nil
+}
+
+func probeSource(ctx context.Context, n *cluster.Node, from adminapi.ImportSource) (string, error) {
+	return n.Importer(inside.Key{}).Probe(ctx, from)
+}
+
+func (a *Admin) startImport(ctx context.Context, n *cluster.Node,
+	req adminapi.ImportRequest) (*adminapi.ImportStart, error) {
+	cmd, out, err := n.Importer(inside.Key{}).Plan(ctx, req)
+	if err == nil {
+		err = a.probeFromAll(ctx, n, req.ImportSource, out)
+	}
+	if err != nil {
+		return nil, lookup.Refusal(err)
+	}
+	if nodes := len(lookup.Members(n.State())); req.Replicas > nodes {
+		out.Notes = append(out.Notes, fmt.Sprintf("the topics have %d of %d replicas until more nodes join", nodes,
+			req.Replicas))
+	}
+	if req.DryRun {
+		return out, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	out.StartedAt = time.UnixMilli(cmd.StartedAt).UTC()
+	_, err = n.Propose(ctx, cmd)
+	return out, lookup.Refusal(err)
+}
+
+// probeFromAll refuses a source that a node cannot use, because any node may come to lead a range.
+func (a *Admin) probeFromAll(ctx context.Context, n *cluster.Node, from adminapi.ImportSource,
+	out *adminapi.ImportStart) error {
+	members := lookup.Members(n.State())
+	found, errs := callNodes(ctx, a, members, probeTime, adminapi.ProbeSource, whenReady(a, probeSource), from)
+	for _, node := range members {
+		switch refusal, ok := errors.AsType[*adminapi.Error](errs[node]); {
+		case ok && refusal.Code == adminapi.CodeConflict:
+			return adminapi.Errorf(refusal.Code, "node %s: %s", node, refusal.Message).WithHint("%s", refusal.Hint)
+		case errs[node] != nil:
+			out.Notes = append(out.Notes, fmt.Sprintf("node %s did not answer, so its access to the source is unknown", node))
+		case found[node] != out.SourceCluster:
+			return adminapi.Errorf(adminapi.CodeConflict, "node %s finds cluster %s at these addresses, and node %s cluster %s",
+				node, found[node], n.Self(), out.SourceCluster).WithHint("give addresses of one cluster that all nodes can use")
+		}
+	}
+	return nil
+}
+
+func cancelImport(ctx context.Context, n *cluster.Node, req adminapi.ImportName) ([]string, error) {
+	topics, err := n.Importer(inside.Key{}).Cancel(ctx, req.Name)
+	return topics, lookup.Refusal(err)
+}
+
+func importProblems(n *cluster.Node) (out []adminapi.Problem) {
+	local := n.Importer(inside.Key{}).Local()
+	for _, name := range slices.Sorted(maps.Keys(local)) {
+		for _, r := range local[name].Problems {
+			out = append(out, adminapi.Problem{Kind: kind.ImportStuck, Subject: "import " + name,
+				Message: r.Subject + ": " + r.Message, Hint: r.Hint})
+		}
+	}
+	return out
+}
+
+var (
+	descImportLag = desc("import_lag_offsets",
+		"Offsets that the source is known to be ahead, in the ranges that this node leads.", "import")
+	descImportMissed = desc("import_missed_offsets",
+		"Offsets of the same ranges that the source deleted before they were copied.", "import")
+	descImportUnknown = desc("import_ranges_unknown", "Ranges led by this node whose lag is unknown.", "import")
+)
+
+func (c *Collector) collectImports(out scrape) {
+	service, problems := c.node.Importer(inside.Key{}), 0
+	for name, local := range service.Local() {
+		var lag, missed, unknown float64
+		for _, r := range slices.Concat(slices.Collect(maps.Values(local.Ranges))...) {
+			lag, missed = lag+float64(max(r.Lag, 0)), missed+float64(r.Missed)
+			unknown += lookup.Truth(r.Lag == adminapi.Unknown)
+		}
+		problems += len(local.Problems)
+		out <- prometheus.MustNewConstMetric(descImportLag, prometheus.GaugeValue, lag, name)
+		out <- prometheus.MustNewConstMetric(descImportMissed, prometheus.GaugeValue, missed, name)
+		out <- prometheus.MustNewConstMetric(descImportUnknown, prometheus.GaugeValue, unknown, name)
+	}
+	out.gauge("import_problems", float64(problems), "Lasting reasons why this node cannot copy records of an import.")
+	out.counter("import_bytes_total", service.CopiedBytes(), "Bytes that this node has imported as leader.")
+}

@@ -1,0 +1,252 @@
+package importer
+
+import (
+	"cmp"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/imports/source"
+	"github.com/vtop-log/vtop/topicconfig"
+	"github.com/vtop-log/vtop/wait"
+)
+
+const (
+	firstPause, longestPause = 100 * time.Millisecond, 3 * time.Second
+	// storeFreshness is the shortest time between two Raft entries that only renew RangeCopy.FreshAt.
+	storeFreshness = 10 * time.Second
+)
+
+// moment is an end of the source's log, and a time at which the log was no longer.
+type moment struct {
+	end vtop.Offset
+	at  time.Time
+}
+
+// cursor copies one range during one epoch. Its position is the end of its log. While it is routed, only the fetcher of
+// that broker appends or fails it.
+type cursor struct {
+	id    vtop.Range
+	topic string
+	epoch vtop.Epoch
+	log   Log
+
+	mu     sync.Mutex
+	source *fsm.TopicSource
+	stored fsm.RangeCopy
+	// tombstones is the source's delete.retention.ms, or -1 if it does not compact.
+	tombstones time.Duration
+
+	routed bool
+	leader source.Partition
+	retry  wait.Retry
+	// served is when the range last got records. stuck is set while they wait long for a majority.
+	served time.Time
+	stuck  bool
+
+	// The source's bounds, from its last answer. sourceEnd is -1 before the first.
+	sourceStart, sourceStable, sourceEnd vtop.Offset
+	// moved is when the copy last advanced, or had nothing to wait for.
+	moved time.Time
+	// reached is the last moment whose end is committed here, and goal the next one.
+	reached, goal moment
+	// fresh has the meaning of RangeCopy.FreshAt and FreshEnd.
+	fresh moment
+
+	// err has kept the range from being copied since errSince.
+	err      error
+	errSince time.Time
+}
+
+func newCursor(rg *fsm.Range, topic string, log Log) *cursor {
+	c := &cursor{id: rg.ID, topic: topic, epoch: rg.Lease.Epoch, log: log, stored: rg.Copy, sourceEnd: -1,
+		moved: time.Now()}
+	if rg.Copy.FreshAt != 0 && log.End() >= rg.Copy.FreshEnd { // a recovery or a restore can have shortened the log
+		c.fresh = moment{rg.Copy.FreshEnd, time.UnixMilli(rg.Copy.FreshAt)}
+	}
+	return c
+}
+
+// applied takes note of the metadata.
+func (c *cursor) applied(from *fsm.TopicSource, stored fsm.RangeCopy) {
+	c.noteStored(stored)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.source == from {
+		return
+	}
+	c.source, c.tombstones = from, -1
+	if cfg := topicconfig.Parse(from.Settings); cfg.Compact {
+		c.tombstones = cfg.DeleteRetention
+	}
+}
+
+func (c *cursor) noteStored(stored fsm.RangeCopy) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if stored.Version > c.stored.Version {
+		c.stored = stored
+	}
+}
+
+func (c *cursor) needsRoute() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.routed && c.retry.Left() == 0 && c.stored.Stopped == ""
+}
+
+// routeTo returns the broker that serves the cursor from now on. err is that of the request for the metadata.
+func (c *cursor) routeTo(t source.Topic, err error) (broker int32, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p, noLeader := t.Partition(c.id.Index)
+	err = cmp.Or(err, t.CheckID(c.source.ID), noLeader)
+	if last := c.stored.NextEpoch - 1; err == nil && p.Leader.Epoch >= 0 && p.Leader.Epoch < last {
+		err = source.Refuse("if this lasts, the source has lost its history: "+source.CopyAgain,
+			fmt.Sprintf("the source is at leader epoch %d, but records of epoch %d were copied", p.Leader.Epoch, last))
+	}
+	if err != nil {
+		c.failLocked(err)
+		return 0, false
+	}
+	c.routed, c.leader = true, p
+	return p.Leader.Broker, true
+}
+
+func (c *cursor) fail(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.failLocked(err)
+}
+
+func (c *cursor) failLocked(err error) {
+	if c.err == nil {
+		c.errSince = time.Now()
+	}
+	c.err, c.routed = err, false
+	c.retry.Failed(firstPause, longestPause)
+}
+
+// next returns the cursor's part in a fetch from a broker, or nil if it has none.
+func (c *cursor) next(broker int32) *step {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.routed || c.leader.Leader.Broker != broker || c.stored.Stopped != "" {
+		return nil
+	}
+	end := c.log.End()
+	if c.stuck = c.stuck && c.log.Committed() < end; c.stuck {
+		return nil
+	}
+	return &step{cursor: c, served: c.served, before: c.stored, after: c.stored,
+		at: source.Position{Partition: c.leader, Offset: end, LastEpoch: c.stored.NextEpoch - 1}}
+}
+
+// pause keeps the cursor out of the fetches until its log is committed.
+func (c *cursor) pause() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stuck = true
+}
+
+// admit decides what the metadata must say before the step's run is appended, or stops the copy. The fetch was sent at
+// sent, and is answered now.
+func (c *cursor) admit(s *step, sent, now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.noteCommittedLocked()
+	if s.at.Offset <= max(c.log.Start(), c.stored.SkippedTo) { // the log has no value yet
+		c.fresh = moment{s.at.Offset, sent}
+	} else if s.run.Compacted && c.tombstones >= 0 && now.Sub(c.fresh.at) > c.tombstones {
+		s.stop(fmt.Sprintf("the copy was behind for longer than the source's delete.retention.ms=%d, so it may have "+
+			"missed tombstones above offset %d. The next copy must take less time than that setting",
+			c.tombstones.Milliseconds(), s.at.Offset))
+		return
+	}
+	s.after.NextEpoch = max(s.after.NextEpoch, s.run.Epoch+1)
+	age := c.fresh.at.Sub(time.UnixMilli(s.before.FreshAt))
+	due := c.tombstones >= 0 && age > max(c.tombstones/4, storeFreshness)
+	if !c.fresh.at.IsZero() && (due || s.after != s.before || s.before.Version == 0) {
+		s.after.FreshEnd, s.after.FreshAt = c.fresh.end, c.fresh.at.UnixMilli()
+	}
+}
+
+// answered records a fetch whose records are appended. crowded says that other ranges may have filled the response.
+func (c *cursor) answered(s *step, p *kmsg.FetchResponseTopicPartition, sent time.Time, crowded bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.err, c.retry = nil, wait.Retry{}
+	if s.run.End > s.at.Offset {
+		c.served, c.moved = sent, sent
+	}
+	if p.ErrorCode != 0 || p.HighWatermark < 0 || p.LastStableOffset < 0 { // a new leader may not know its end yet
+		return
+	}
+	c.sourceStart = max(c.sourceStart, vtop.Offset(p.LogStartOffset))
+	c.sourceStable, c.sourceEnd = vtop.Offset(p.LastStableOffset), vtop.Offset(p.HighWatermark)
+	if s.at.Offset >= c.sourceEnd || crowded && s.at.Offset < c.sourceStable {
+		c.moved = sent
+	}
+	if c.noteCommittedLocked(); c.goal.at.IsZero() || c.goal.end == c.sourceStable {
+		c.goal = moment{c.sourceStable, sent}
+	}
+}
+
+func (c *cursor) noteCommittedLocked() {
+	if !c.goal.at.IsZero() && c.log.Committed() >= c.goal.end {
+		c.reached, c.fresh, c.goal = c.goal, c.goal, moment{}
+	}
+}
+
+// dueStart returns the offset below which the source has deleted the records, as far as they are committed here.
+func (c *cursor) dueStart() vtop.Offset {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stored.Stopped != "" {
+		return 0
+	}
+	return min(max(c.sourceStart, c.stored.SkippedTo), c.log.Committed())
+}
+
+// step is the part of one cursor in one fetch.
+type step struct {
+	cursor *cursor
+	served time.Time
+	at     source.Position
+	// run is appended once the metadata has changed from before to after.
+	run           imports.Run
+	before, after fsm.RangeCopy
+	// err fails the cursor after the run.
+	err error
+}
+
+// stop ends the copy permanently, because any later record would hide that it differs from the source.
+func (s *step) stop(why string) { s.run, s.after.Stopped = imports.Run{}, fsm.Clip(why) }
+
+// stopAtLoss is for a source whose log matches the copy only up to end.
+func (s *step) stopAtLoss(end vtop.Offset) {
+	s.stop(fmt.Sprintf("the source has lost records that were copied, as after an unclean leader election: the copy "+
+		"ends at offset %d, and differs from offset %d or earlier", s.at.Offset, min(end, s.at.Offset)))
+}
+
+// skipTo covers the offsets that the source has deleted. Those from before its first answer were never to be copied.
+func (s *step) skipTo(start vtop.Offset) {
+	if s.run, s.err = imports.Gap(s.at.Offset, start); s.err != nil {
+		s.err = unstorable(s.at.Offset, s.err)
+		return
+	}
+	if s.before.Version > 0 {
+		s.after.Missed += int64(max(start-max(s.at.Offset, s.before.SkippedTo), 0))
+	}
+	s.after.SkippedTo, s.after.NextEpoch = max(start, s.before.SkippedTo), 0
+}
+
+func unstorable(at vtop.Offset, err error) error {
+	return source.Refuse("the copy continues once the source has repaired or deleted that batch. vtop cannot store the "+
+		"message formats from before Kafka 0.11", fmt.Sprintf("cannot copy the batch at offset %d: %v", at, err))
+}

@@ -1,0 +1,203 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/imports/source"
+	"github.com/vtop-log/vtop/wait"
+)
+
+const (
+	// jobBytes is shared by the responses of all brokers, each of which gets leastBytes to mostBytes (I13).
+	jobBytes, leastBytes, mostBytes = 12 << 20, 1 << 20, 4 << 20
+	rangeBytes                      = 2 << 20
+	fetchWait                       = 500 * time.Millisecond
+	// gatherTime lets records accumulate after a small response, because each fetch lists all ranges.
+	gatherTime, smallResponse = 20 * time.Millisecond, 64 << 10
+	// patience is how long one response waits for room in its logs, in steps of roomPause. The other ranges of the
+	// broker wait with it.
+	patience, roomPause = 2 * time.Second, 2 * time.Millisecond
+)
+
+// fetcher copies the ranges that one broker of the source leads. It holds one response at a time, and fetches the next
+// while that one is being replicated.
+type fetcher struct {
+	*job
+	broker int32
+	wake   wait.Signal
+	// appended are the cursors that got records from the last response.
+	appended []*cursor
+}
+
+func (f *fetcher) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		steps := f.steps()
+		if len(steps) == 0 {
+			f.wake.WaitAtMost(ctx, fetchWait)
+			continue
+		}
+		began := time.Now()
+		bytes := f.round(ctx, steps)
+		if f.Rate == 0 {
+			f.service.budget.Observe(f.service.cfg.Pressure())
+		}
+		if f.throttle.Take(ctx, bytes) == nil && bytes < smallResponse {
+			_ = wait.Sleep(ctx, gatherTime-time.Since(began)) // the loop checks ctx
+		}
+	}
+}
+
+// steps puts the ranges first that have waited longest. Only the first may exceed the limits with a large batch.
+func (f *fetcher) steps() (steps []*step) {
+	for _, c := range *f.cursors.Load() {
+		if s := c.next(f.broker); s != nil {
+			steps = append(steps, s)
+		}
+	}
+	slices.SortFunc(steps, func(a, b *step) int {
+		return cmp.Or(a.served.Compare(b.served), a.cursor.id.Compare(b.cursor.id))
+	})
+	return steps
+}
+
+func (f *fetcher) limits() source.Limits {
+	brokers := max(f.brokers.Load(), 1)
+	bytes := min(max(jobBytes/brokers, leastBytes), mostBytes)
+	if f.Rate > 0 { // about a second of the rate, so that the status stays up to date
+		bytes = int32(min(int64(bytes), f.Rate/int64(brokers)+1))
+	}
+	return source.Limits{Bytes: bytes, PartitionBytes: rangeBytes, Wait: fetchWait}
+}
+
+// round makes one fetch, and returns the bytes of its records.
+func (f *fetcher) round(ctx context.Context, steps []*step) int {
+	positions := make([]source.Position, len(steps))
+	for i, s := range steps {
+		positions[i] = s.at
+	}
+	sent := time.Now()
+	got, err := f.client.Fetch(ctx, f.broker, positions, f.limits())
+	if err != nil {
+		for _, s := range steps {
+			s.cursor.fail(err)
+		}
+		return 0
+	}
+	for i, s := range steps {
+		if got.Parts[i] != nil {
+			f.decide(ctx, s, got.Parts[i], sent)
+		}
+	}
+	f.store(ctx, steps)
+	room, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	f.awaitCommitted(room)
+	for i, s := range steps {
+		if len(s.run.Batches) > 0 {
+			f.appended = append(f.appended, s.cursor)
+		}
+		if err := cmp.Or(f.append(room, s), s.err); err != nil {
+			s.cursor.fail(err)
+		} else if got.Parts[i] != nil && s.after.Stopped == "" {
+			s.cursor.answered(s, got.Parts[i], sent, got.Bytes >= smallResponse)
+		}
+	}
+	return got.Bytes
+}
+
+// decide fills in a step from the source's answer.
+func (f *fetcher) decide(ctx context.Context, s *step, p *kmsg.FetchResponseTopicPartition, sent time.Time) {
+	switch s.err = kerr.ErrorForCode(p.ErrorCode); {
+	case errors.Is(s.err, kerr.OffsetOutOfRange):
+		f.outOfRange(ctx, s)
+	case s.err != nil:
+	case p.DivergingEpoch.EndOffset >= 0:
+		s.stopAtLoss(vtop.Offset(p.DivergingEpoch.EndOffset))
+	default:
+		if s.run, s.err = imports.Convert(ctx, s.at.Offset, p); s.err != nil {
+			s.err = unstorable(s.run.End, s.err)
+		}
+		s.cursor.admit(s, sent, time.Now())
+	}
+}
+
+// outOfRange finds out on which side of the source's log the position is.
+func (f *fetcher) outOfRange(ctx context.Context, s *step) {
+	start, err := f.client.Offset(ctx, s.at.Partition, source.Start)
+	if err == nil && start > s.at.Offset {
+		s.skipTo(start)
+		return
+	}
+	end, endErr := f.client.Offset(ctx, s.at.Partition, source.End)
+	if s.err = cmp.Or(err, endErr, s.err); endErr == nil && end < s.at.Offset {
+		s.stopAtLoss(end)
+	}
+}
+
+// store changes the metadata for all steps. A step whose change is not known to be stored appends nothing.
+func (f *fetcher) store(ctx context.Context, steps []*step) {
+	changed := slices.DeleteFunc(slices.Clone(steps), func(s *step) bool { return s.after == s.before })
+	const perCommand = fsm.MaxCommand / (2 * fsm.MaxText)
+	for part := range slices.Chunk(changed, perCommand) {
+		cmd := &fsm.UpdateCopies{}
+		for _, s := range part {
+			s.after.Version++
+			cmd.Items = append(cmd.Items, fsm.CopyUpdate{Range: s.cursor.id, Epoch: s.cursor.epoch, Copy: s.after})
+		}
+		out, err := f.service.propose(ctx, cmd)
+		for i, s := range part {
+			refusal := err
+			if err == nil && out.Items[i].Refusal != nil {
+				refusal = out.Items[i].Refusal
+			}
+			if refusal == nil {
+				s.cursor.noteStored(s.after)
+			} else {
+				s.run, s.err = imports.Run{}, failedHere("store the progress", refusal)
+			}
+		}
+	}
+}
+
+// awaitCommitted waits for the last response, so that many ranges don't fill the write buffers that clients need too.
+func (f *fetcher) awaitCommitted(room context.Context) {
+	for _, c := range f.appended {
+		for c.log.Committed() < c.log.End() && (*f.cursors.Load())[c.id] == c && wait.Sleep(room, roomPause) == nil {
+		}
+	}
+	f.appended = nil
+}
+
+var errNoMajority = errors.New("the previous ones are not on a majority of the replicas yet")
+
+// append waits until the previous run is committed, so a range without a majority does not fill its leader's disk.
+func (f *fetcher) append(room context.Context, s *step) error {
+	log := s.cursor.log
+	for len(s.run.Batches) > 0 && log.Committed() < s.at.Offset {
+		if wait.Sleep(room, roomPause) != nil {
+			s.cursor.pause()
+			return failedHere("append more records", errNoMajority)
+		}
+	}
+	for _, b := range s.run.Batches {
+		err := log.Append(b)
+		for errors.Is(err, vtop.ErrOverloaded) && wait.Sleep(room, roomPause) == nil {
+			err = log.Append(b)
+		}
+		if err != nil {
+			return failedHere("append the records", err)
+		}
+		f.service.copied.Add(uint64(len(b)))
+	}
+	return nil
+}

@@ -1,0 +1,196 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports/source"
+	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/topicconfig"
+	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/wait"
+)
+
+// These say how long something may hold a range back before it is a problem.
+const (
+	// errorGrace covers the election of a leader at the source.
+	errorGrace = 15 * time.Second
+	// silenceGrace covers a read from the source's object store.
+	silenceGrace = time.Minute
+	// transactionGrace is Kafka's default limit on the timeout of a transaction.
+	transactionGrace = 15 * time.Minute
+)
+
+// failure is an error with the topic or range that it affects.
+type failure struct {
+	subject string
+	err     error
+}
+
+// reasonsOf returns one reason for each next step, because a source that is down affects all ranges.
+func reasonsOf(failures []failure) (out []adminapi.Reason) {
+	subjects := map[string][]string{}
+	for _, f := range failures {
+		e := source.Explain(f.err)
+		if subjects[e.Hint] == nil {
+			out = append(out, adminapi.Reason{Message: e.Message, Hint: e.Hint})
+		}
+		subjects[e.Hint] = append(subjects[e.Hint], f.subject)
+	}
+	for i := range out {
+		out[i].Subject = phrase.SomeOf(subjects[out[i].Hint])
+	}
+	return out
+}
+
+// report returns the progress of the range, and an error if that is a problem.
+func (c *cursor) report(now time.Time) (adminapi.ImportedRange, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.noteCommittedLocked()
+	out := adminapi.ImportedRange{Range: c.id.Index, End: int64(c.log.Committed()), Lag: adminapi.Unknown,
+		AgeMS: adminapi.Unknown, Missed: c.stored.Missed}
+	if c.sourceEnd >= 0 && c.err == nil && c.stored.Stopped == "" { // otherwise the source's end is out of date (I12)
+		out.Lag = max(int64(c.sourceEnd)-out.End, 0)
+	}
+	if !c.reached.at.IsZero() {
+		out.AgeMS = max(now.Sub(c.reached.at).Milliseconds(), 0)
+	}
+	lasting, err := c.obstacleLocked(now)
+	if err != nil {
+		out.Error = source.Explain(err).Message
+	}
+	if !lasting {
+		return out, nil
+	}
+	return out, err
+}
+
+func (c *cursor) obstacleLocked(now time.Time) (lasting bool, _ error) {
+	switch still := now.Sub(c.moved); {
+	case c.stored.Stopped != "":
+		return true, source.Refuse("the range cannot continue: "+source.CopyAgain, c.stored.Stopped)
+	case c.err != nil:
+		return now.Sub(c.errSince) >= errorGrace, c.err
+	case still < errorGrace:
+		return false, nil
+	case c.sourceStable < c.sourceEnd && c.log.End() >= c.sourceStable:
+		return still >= transactionGrace, source.Refuse("let its producer end it, or find and abort it at the source with "+
+			"kafka-transactions", fmt.Sprintf("an open transaction at offset %d holds the copy back", c.sourceStable))
+	default:
+		return still >= silenceGrace, source.Refuse("check the source's brokers, and its quota for the client vtop-import",
+			fmt.Sprintf("the source has returned nothing at offset %d for %s", c.log.End(), phrase.Roughly(still)))
+	}
+}
+
+func (j *job) report() adminapi.LocalImport {
+	out := adminapi.LocalImport{StartedAt: time.UnixMilli(j.StartedAt), Ranges: map[string][]adminapi.ImportedRange{}}
+	var failures []failure
+	if j.blocked != nil {
+		failures = append(failures, failure{"all topics", j.blocked})
+	}
+	for _, c := range slices.SortedFunc(maps.Values(*j.cursors.Load()), func(a, b *cursor) int {
+		return cmp.Or(cmp.Compare(a.topic, b.topic), a.id.Compare(b.id))
+	}) {
+		progress, err := c.report(time.Now())
+		topic := c.id.Topic.String()
+		if out.Ranges[topic] = append(out.Ranges[topic], progress); err != nil {
+			failures = append(failures, failure{fmt.Sprintf("%s/%d", c.topic, c.id.Index), err})
+		}
+	}
+	if found := j.search.failures.Load(); found != nil {
+		out.Searched, failures = true, append(failures, *found...)
+	}
+	out.Problems = reasonsOf(failures)
+	return out
+}
+
+// logProblems logs each kind of problem when it begins.
+func (j *job) logProblems(ctx context.Context) {
+	var before []adminapi.Reason
+	for range wait.Ticks(ctx, searchAgain) {
+		now := j.report().Problems
+		for _, r := range now {
+			if !slices.ContainsFunc(before, func(old adminapi.Reason) bool { return old.Hint == r.Hint }) {
+				j.service.cfg.Log.Warn("an import cannot copy all records", "import", j.Name, "affected",
+					plain.Line(r.Subject), "error", plain.Line(r.Message), "hint", r.Hint)
+			}
+		}
+		before = now
+	}
+}
+
+// Local returns what this node knows of each import, by name.
+func (s *Service) Local() map[string]adminapi.LocalImport {
+	out := map[string]adminapi.LocalImport{}
+	for name, j := range s.running() {
+		out[name] = j.report()
+	}
+	return out
+}
+
+// Describe combines the metadata with the results of Local on the nodes that have answered.
+func Describe(st *fsm.State, locals map[vtop.NodeName]map[string]adminapi.LocalImport) *adminapi.Imports {
+	out := &adminapi.Imports{Imports: []adminapi.Import{}, IdleTopics: []string{}}
+	topics := map[string][]adminapi.ImportedTopic{}
+	for t := range st.Topics() {
+		if name := t.ImportName(); name != "" {
+			topics[name] = append(topics[name], describeTopic(st, t, locals))
+		} else if t.Source != nil {
+			out.IdleTopics = append(out.IdleTopics, t.Name)
+		}
+	}
+	for i := range st.Imports() {
+		one := adminapi.Import{Name: i.Name, SourceCluster: i.Cluster, StartedAt: time.UnixMilli(i.StartedAt).UTC(),
+			Topics: append([]adminapi.ImportedTopic{}, topics[i.Name]...), Problems: []adminapi.Reason{},
+			Settings: adminapi.ImportSettings{ImportSource: adminapi.ImportSource{From: i.Brokers, Login: i.Login},
+				Topics: i.Topics, Exclude: i.Exclude, Replicas: int(i.Factor), MaxRate: i.Rate}}
+		for _, node := range slices.Sorted(maps.Keys(locals)) {
+			if local := locals[node][i.Name]; local.StartedAt.Equal(one.StartedAt) {
+				one.Searched = one.Searched || local.Searched
+				one.Problems = addProblems(one.Problems, local.Problems, node)
+			}
+		}
+		out.Imports = append(out.Imports, one)
+	}
+	return out
+}
+
+// addProblems says only once what several nodes report.
+func addProblems(list, reported []adminapi.Reason, node vtop.NodeName) []adminapi.Reason {
+	for _, r := range reported {
+		r.Subject += " on " + string(node)
+		if i := slices.IndexFunc(list, func(o adminapi.Reason) bool { return o.Message == r.Message }); i >= 0 {
+			list[i].Subject += "; " + r.Subject
+		} else {
+			list = append(list, r)
+		}
+	}
+	return list
+}
+
+func describeTopic(st *fsm.State, t *fsm.Topic,
+	locals map[vtop.NodeName]map[string]adminapi.LocalImport) adminapi.ImportedTopic {
+	out := adminapi.ImportedTopic{Name: t.Name, SourceID: t.Source.ID.String(),
+		Compacted: topicconfig.Parse(t.Source.Settings).Compact}
+	id := t.ID.String()
+	for rg := range st.RangesOfTopic(t.ID) {
+		reported := locals[rg.Lease.Holder][t.Source.Import].Ranges[id]
+		if i, ok := slices.BinarySearchFunc(reported, rg.ID.Index,
+			func(r adminapi.ImportedRange, index int32) int { return cmp.Compare(r.Range, index) }); ok {
+			out.Ranges = append(out.Ranges, reported[i])
+		} else {
+			out.Ranges = append(out.Ranges, adminapi.ImportedRange{Range: rg.ID.Index, End: int64(rg.Floor),
+				Lag: adminapi.Unknown, AgeMS: adminapi.Unknown, Missed: rg.Copy.Missed,
+				Error: cmp.Or(rg.Copy.Stopped, "no node reports that it copies the range")})
+		}
+	}
+	return out
+}

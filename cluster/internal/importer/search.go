@@ -1,0 +1,161 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/imports/source"
+	"github.com/vtop-log/vtop/wait"
+)
+
+// The Raft leader searches every searchEvery, or searchAgain after a failure.
+const searchEvery, searchAgain = 30 * time.Second, 5 * time.Second
+
+// search keeps the topics of an import in line with the source, while this node is the Raft leader.
+type search struct {
+	job *job
+	// failures are those of the last search. It is nil unless this node has searched as the present leader.
+	failures atomic.Pointer[[]failure]
+}
+
+func (s *search) run(ctx context.Context) {
+	var due time.Time
+	var routing uint64 // it changes when a topic is deleted, which is then copied again
+	for range wait.Ticks(ctx, routeEvery) {
+		if !s.job.service.cfg.Leads() {
+			s.failures.Store(nil)
+			due = time.Time{}
+		} else if now := s.job.state().RoutingIndex(); now != routing || time.Now().After(due) {
+			failures := s.once(ctx)
+			if routing, due = now, time.Now().Add(searchEvery); len(failures) > 0 {
+				due = time.Now().Add(searchAgain)
+			}
+			s.failures.Store(&failures)
+		}
+	}
+}
+
+func (s *search) once(ctx context.Context) (failures []failure) {
+	j := s.job
+	meta, err := j.client.Metadata(ctx)
+	var found []match
+	if err = cmp.Or(err, meta.CheckCluster(j.Cluster)); err == nil {
+		found, err = matchTopics(ctx, j.client, meta, j.state(), j.Import)
+	}
+	if err != nil {
+		return []failure{{"the search for new topics", err}}
+	}
+	for _, m := range found {
+		if m.err == nil && ctx.Err() == nil {
+			m.err = s.update(ctx, m)
+		}
+		if m.err != nil {
+			failures = append(failures, failure{m.Name, m.err})
+		}
+	}
+	return failures
+}
+
+// match is a topic of the source that an import copies, unless err is set.
+type match struct {
+	source.Topic
+	settings map[string]string
+	// here is nil until the topic is created.
+	here *fsm.Topic
+	err  error
+}
+
+// matchTopics returns the selected topics, and those that the import has from an earlier selection, by name.
+func matchTopics(ctx context.Context, client *source.Client, meta source.Metadata, st *fsm.State,
+	i *fsm.Import) (found []match, _ error) {
+	selection, err := imports.Select(i.Topics, i.Exclude)
+	if err != nil {
+		return nil, err
+	}
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(meta.Topics)), func(name string) bool {
+		here, exists := st.TopicByName(name)
+		return meta.Topics[name].Internal || !selection.Has(name) && (!exists || here.ImportName() != i.Name)
+	})
+	described, err := client.Settings(ctx, names, imports.Copied)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		m := match{Topic: meta.Topics[name]}
+		m.here, _ = st.TopicByName(name)
+		if m.settings, err = imports.SourceSettings(described[name].Values); err != nil {
+			err = source.Refuse("change the setting at the source, or leave the topic out with --exclude", err.Error())
+		}
+		m.err = cmp.Or(m.Err, m.checkName(i), described[name].Err, err)
+		found = append(found, m)
+	}
+	return found, nil
+}
+
+// checkName refuses a topic whose name is taken by anything but its own copy.
+func (m match) checkName(i *fsm.Import) error {
+	if m.here == nil {
+		return nil
+	}
+	const leaveOut = "leave it out with vtopctl import start --exclude"
+	switch from := m.here.Source; {
+	case from == nil || from.Cluster != i.Cluster || from.Name != m.Name:
+		return source.Refuse(leaveOut+", or delete it in this cluster", "this cluster has another topic with that name")
+	case from.Import != "" && from.Import != i.Name:
+		return source.Refuse(leaveOut, fmt.Sprintf("import %s copies the topic already", from.Import))
+	default:
+		return m.CheckID(from.ID)
+	}
+}
+
+// update creates or changes the copy of a topic, if necessary.
+func (s *search) update(ctx context.Context, m match) (err error) {
+	cmd := m.command(s.job.state(), s.job.Import)
+	added := len(m.Leaders) - int(cmd.Expected)
+	if added > fsm.MaxRangesPerTopic {
+		return failedHere("create the topic", fmt.Errorf("it has more than %d partitions", fsm.MaxRangesPerTopic))
+	} else if added > 0 {
+		cmd.Ranges, cmd.Factor, err = s.job.service.cfg.Place(ctx, added, cmd.Factor)
+	} else if len(cmd.Set) == 0 && m.here.Source.Import != "" && m.here.Source.ID == m.ID {
+		return nil
+	}
+	if err == nil {
+		_, err = s.job.service.propose(ctx, cmd)
+	}
+	if err != nil {
+		return failedHere("create or update the topic", err)
+	}
+	s.job.service.cfg.Log.Info("copied a topic's ranges and settings", "import", s.job.Name, "topic", m.Name,
+		"ranges", len(m.Leaders), "settings", cmd.Set)
+	return nil
+}
+
+// command lacks only the new ranges. A new topic keeps its id if it can, for clients that remember it.
+func (m match) command(st *fsm.State, i *fsm.Import) *fsm.ImportTopic {
+	cmd := &fsm.ImportTopic{ID: m.ID, Factor: i.Factor, At: time.Now().UnixMilli(),
+		Source: fsm.TopicSource{Import: i.Name, Cluster: i.Cluster, Name: m.Name, ID: m.ID, Settings: m.settings}}
+	for _, l := range m.Leaders {
+		cmd.SourceEpoch = max(cmd.SourceEpoch, vtop.Epoch(l.Epoch))
+	}
+	if m.here != nil {
+		cmd.ID, cmd.Expected = m.here.ID, m.here.Ranges
+		cmd.Set = imports.ChangedSettings(m.here.Source.Settings, m.settings)
+		if first, ok := st.Range(vtop.Range{Topic: cmd.ID}); ok {
+			cmd.Factor = first.Factor
+		}
+		return cmd
+	}
+	if _, taken := st.Topic(m.ID); taken || m.ID.IsZero() || st.Deleted(m.ID) {
+		cmd.ID = vtop.NewUUID()
+	}
+	cmd.Set = imports.InitialSettings(m.settings, st.DefaultsOf(m.Name))
+	return cmd
+}

@@ -1,0 +1,192 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/imports/source"
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// connect returns a client of a source, and all its topics.
+func (s *Service) connect(ctx context.Context, from adminapi.ImportSource) (*source.Client, source.Metadata, error) {
+	if len(from.From) == 0 { // the library would choose one
+		return nil, source.Metadata{}, adminapi.Errorf(adminapi.CodeInvalid, "--from is empty: want HOST:PORT")
+	}
+	login, err := s.login(from.Login)
+	if err != nil {
+		return nil, source.Metadata{}, err
+	}
+	client, err := source.New(from.From, login.Options())
+	if err != nil {
+		return nil, source.Metadata{}, adminapi.Errorf(adminapi.CodeInvalid, "--from: %v", err)
+	}
+	meta, err := client.Metadata(ctx)
+	if err != nil {
+		client.Close()
+		return nil, meta, source.Explain(err)
+	}
+	return client, meta, nil
+}
+
+// Probe returns the id of the cluster that this node finds at some addresses.
+func (s *Service) Probe(ctx context.Context, from adminapi.ImportSource) (cluster string, _ error) {
+	client, meta, err := s.connect(ctx, from)
+	if err == nil {
+		client.Close()
+	}
+	return meta.Cluster, err
+}
+
+// Plan checks a request against both clusters, and returns the command that starts it. A new import is refused if any
+// of its topics cannot be copied. For a running one that is only a note, so that its settings can always be corrected.
+func (s *Service) Plan(ctx context.Context, req adminapi.ImportRequest) (*fsm.StartImport, *adminapi.ImportStart, error) {
+	st := s.cfg.Machine.State()
+	if err := feature.Require(feature.Imports, st.Cluster().Level, "an import"); err != nil {
+		return nil, nil, source.Refuse("", err.Error())
+	}
+	selection, err := imports.Select(req.Topics, req.Exclude)
+	if err = cmp.Or(checkRequest(req), err); err != nil {
+		return nil, nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
+	}
+	client, meta, err := s.connect(ctx, req.ImportSource)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer client.Close()
+	if meta.Cluster == st.Cluster().ID.String() {
+		return nil, nil, source.Refuse("--from takes the source, and --endpoint the cluster that gets the copy",
+			"the addresses belong to this cluster")
+	}
+	cmd := &fsm.StartImport{Import: fsm.Import{Name: req.Name, Cluster: meta.Cluster, Brokers: req.From, Login: req.Login,
+		Topics: req.Topics, Exclude: req.Exclude, Factor: int32(req.Replicas), Rate: req.MaxRate,
+		NextProducerID: imports.NextProducerID(st.Cluster().ID), StartedAt: time.Now().UnixMilli()}}
+	if _, trial := st.Apply(st.Index()+1, cmd); trial[0].Refusal != nil {
+		return nil, nil, trial[0].Refusal
+	}
+	p := plan{st: st, selection: selection, meta: meta, out: &adminapi.ImportStart{Name: req.Name,
+		SourceCluster: meta.Cluster, DryRun: req.DryRun, NewTopics: []string{}, ContinuedTopics: []string{},
+		Notes: []string{}}}
+	if p.found, err = matchTopics(ctx, client, meta, st, &cmd.Import); err == nil {
+		err = p.tryFetch(ctx, client)
+	}
+	if err != nil {
+		return nil, nil, source.Explain(err)
+	}
+	return cmd, p.out, p.describe()
+}
+
+func checkRequest(req adminapi.ImportRequest) error {
+	switch {
+	case input.CheckTopic(req.Name, false) != nil:
+		return fmt.Errorf("import %q: want a name of letters, digits, dots, dashes and underscores", req.Name)
+	case req.Replicas < 0 || req.Replicas > fsm.MaxReplicas:
+		return fmt.Errorf("--replicas %d: want 1 to %d", req.Replicas, fsm.MaxReplicas)
+	}
+	return nil
+}
+
+// plan is one run of Plan.
+type plan struct {
+	st        *fsm.State
+	selection imports.Selection
+	meta      source.Metadata
+	found     []match
+	out       *adminapi.ImportStart
+}
+
+func (p *plan) note(text string) { p.out.Notes = append(p.out.Notes, text) }
+
+// tryFetch finds the topics that the login may see, but not read. Any broker checks that, before it looks at an offset.
+func (p *plan) tryFetch(ctx context.Context, client *source.Client) (err error) {
+	var positions []source.Position
+	for _, m := range p.found {
+		positions = append(positions, source.Position{Offset: math.MaxInt64, LastEpoch: -1,
+			Partition: source.Partition{Topic: m.Name, ID: m.ID, Leader: source.Leader{Epoch: -1}}})
+	}
+	var got source.Fetched
+	for _, broker := range p.meta.Brokers[:min(len(p.meta.Brokers), 3)] { // one may have just failed
+		if got, err = client.Fetch(ctx, broker, positions, source.Limits{Bytes: 1, PartitionBytes: 1}); err == nil {
+			break
+		}
+	}
+	for i, part := range got.Parts {
+		if part != nil && errors.Is(kerr.ErrorForCode(part.ErrorCode), kerr.TopicAuthorizationFailed) {
+			p.found[i].err = kerr.TopicAuthorizationFailed
+		}
+	}
+	if !got.ChecksEpochs || slices.ContainsFunc(p.found, func(m match) bool { return m.ID.IsZero() }) {
+		p.note("the source's protocol is older than Kafka 2.8, so the import may not notice if it loses records or " +
+			"creates a topic again: run vtopctl import verify")
+	}
+	return err
+}
+
+func (p *plan) describe() error {
+	var failures []failure
+	for _, pattern := range p.selection.Unused(slices.Collect(maps.Keys(p.meta.Topics))) {
+		failures = append(failures, failure{"--topics " + pattern, errNoMatch})
+	}
+	var earlier []string
+	for _, m := range p.found {
+		switch {
+		case m.err != nil:
+			failures = append(failures, failure{m.Name, m.err})
+			continue
+		case m.here == nil:
+			p.out.NewTopics = append(p.out.NewTopics, m.Name)
+		default:
+			p.out.ContinuedTopics = append(p.out.ContinuedTopics, m.Name)
+		}
+		if p.out.Ranges += len(m.Leaders); !p.selection.Has(m.Name) {
+			earlier = append(earlier, m.Name)
+		}
+	}
+	if len(earlier) > 0 {
+		p.note("topics that are no longer selected are copied until you delete them here: " + phrase.SomeOf(earlier))
+	}
+	if len(p.found)+len(failures) == 0 {
+		failures = []failure{{"--topics", source.Refuse("change --topics or --exclude",
+			"all topics that match are excluded or internal")}}
+	}
+	_, running := p.st.Import(p.out.Name)
+	for _, r := range reasonsOf(failures) {
+		if !running {
+			return source.Refuse(r.Hint, r.Subject+": "+r.Message)
+		}
+		p.note(r.Subject + ": " + r.Message + "; " + r.Hint)
+	}
+	return nil
+}
+
+var errNoMatch = source.Refuse("a pattern must match the complete name, as in 'orders-.*'. The source also hides the "+
+	"topics for which the login's user lacks Read", "the source lists no such topic")
+
+// Cancel ends an import, and returns its topics.
+func (s *Service) Cancel(ctx context.Context, name string) (topics []string, err error) {
+	st := s.cfg.Machine.State()
+	if _, ok := st.Import(name); !ok {
+		return nil, adminapi.Errorf(adminapi.CodeNotFound, "import %q not found", name).
+			WithHint("vtopctl import status lists the imports")
+	}
+	for t := range st.Topics() {
+		if t.ImportName() == name {
+			topics = append(topics, t.Name)
+		}
+	}
+	_, err = s.propose(ctx, &fsm.CancelImport{Name: name})
+	return topics, err
+}

@@ -1,0 +1,190 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+func importCommand(o *options) *cobra.Command {
+	return parentCommand("import", "Copy topics from a running Kafka or vtop, with the same offsets",
+		importStartCommand(o), importStatusCommand(o), importVerifyCommand(o), importCancelCommand(o))
+}
+
+const importStartHelp = `Creates the selected topics, and keeps copying their committed records to the same offsets. New topics, ranges and
+settings follow within 30 seconds, and what the source deletes of a range is deleted here too. Clients can read the
+copies, but not write to them. Nothing is written to the source.
+
+For TLS or a password, put a file such as old.toml into --import-logins on every node, and pass --login old:
+  tls = true               # or tls-ca = "ca.pem"; tls-cert and tls-key add a client certificate
+  user = "vtop-import"     # it needs Read and DescribeConfigs on the topics
+  password = "..."
+  sasl-mechanism = "PLAIN" # or SCRAM-SHA-256 or SCRAM-SHA-512
+
+With the name of a running import, it changes the settings that you give, and keeps the others. Copies that a
+cancellation or a restore has left continue where they end.
+
+Exit codes: 0 started, 1 started with a problem, 2 usage error or no response, 3 refused, 130 stopped waiting.`
+
+// importFlags are those of import start.
+type importFlags struct {
+	adminapi.ImportSettings
+	topics, exclude []string
+	dryRun, wait    bool
+}
+
+func importStartCommand(o *options) *cobra.Command {
+	w, given := &waiter{options: o}, new(importFlags)
+	cmd := &cobra.Command{
+		Use: "start IMPORT", Short: "Start an import, or change its settings", Long: importStartHelp, Args: cobra.ExactArgs(1),
+		Example: `  vtopctl import start old --from kafka1:9092,kafka2:9092 --topics 'orders,billing-.*' --wait
+  vtopctl import start old --from kafka1:9093 --login old --topics '.*' --exclude 'tmp-.*' --dry-run
+  vtopctl import start old --max-rate 50MB/s`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req, err := given.request(o, cmd, args[0])
+			if err != nil {
+				return err
+			}
+			started, err := call(o, cmd, adminapi.StartImport, req)
+			if err != nil {
+				return notStarted(err)
+			}
+			if err := o.print(cmd, started, func(w io.Writer) { drawImportStart(w, started) }); err != nil || req.DryRun {
+				return err
+			}
+			return followImport(w, cmd, started, given.wait)
+		},
+	}
+	f := cmd.Flags()
+	f.Var(input.WordsFlag(&given.From), "from", "Kafka addresses of the source, as the nodes reach it")
+	f.Var(input.TextFlag(&given.Login), "login", "name of a file in the nodes' --import-logins (default: no TLS and no user)")
+	f.StringArrayVar(&given.topics, "topics", nil, "names, or regular expressions for complete names, separated by commas")
+	f.StringArrayVar(&given.exclude, "exclude", nil, "topics to leave out, in the form of --topics")
+	f.IntVar(&given.Replicas, "replicas", 0, "replication factor of new topics (default: this cluster's)")
+	f.Var(input.RateFlag(&given.MaxRate), "max-rate", "fixed limit for each node, such as 50MB/s; 0 yields to its clients")
+	f.BoolVar(&given.dryRun, "dry-run", false, "check the source from every node, and list the topics")
+	f.BoolVar(&given.wait, "wait", false, "show the progress until the copy has caught up")
+	w.addFlags(cmd, "")
+	completeWords(cmd, "from") // not the names of nodes
+	return cmd
+}
+
+// request puts the flags on top of the settings of a running import.
+func (f *importFlags) request(o *options, cmd *cobra.Command, name string) (req adminapi.ImportRequest, _ error) {
+	if input.CheckTopic(name, false) != nil {
+		return req, usagef("import %q: want a name of letters, digits, dots, dashes and underscores", name)
+	}
+	if f.MaxRate != 0 && f.MaxRate < minRate {
+		return req, usagef("--max-rate %s is too low: want 0, or %s or more", rateText(f.MaxRate), rateText(minRate))
+	}
+	if err := sourceAddresses(f.From); err != nil {
+		return req, err
+	}
+	all, err := listImports(o, cmd)
+	if err != nil {
+		return req, err
+	}
+	if running, err := findImport(all, name); err == nil {
+		req.ImportSettings = running.Settings
+	}
+	req.Name, req.DryRun = name, f.dryRun
+	ifChanged(cmd, "from", &req.From, f.From)
+	ifChanged(cmd, "login", &req.Login, f.Login)
+	ifChanged(cmd, "topics", &req.Topics, strings.Join(f.topics, ","))
+	ifChanged(cmd, "exclude", &req.Exclude, strings.Join(f.exclude, ","))
+	ifChanged(cmd, "replicas", &req.Replicas, f.Replicas)
+	ifChanged(cmd, "max-rate", &req.MaxRate, f.MaxRate)
+	if len(req.From) == 0 || req.Topics == "" {
+		return req, usagef("import %s needs --from HOST:PORT and --topics; '.*' selects all topics", name)
+	}
+	return req, nil
+}
+
+func ifChanged[T string | []string | int | int64](cmd *cobra.Command, flag string, setting *T, value T) {
+	if cmd.Flags().Changed(flag) {
+		*setting = value
+	}
+}
+
+// sourceAddresses cleans the values of --from in place.
+func sourceAddresses(from []string) (err error) {
+	for i := range from {
+		if from[i], err = input.Address(from[i], "9092"); err != nil {
+			return usagef("--from: %w", err)
+		}
+	}
+	return nil
+}
+
+func listImports(o *options, cmd *cobra.Command) (*adminapi.Imports, error) {
+	all, err := call(o, cmd, adminapi.ListImports, adminapi.None{})
+	if fleet.HasCode(err, adminapi.CodeNotFound) {
+		return nil, usagef("the node runs an older release, which has no imports: upgrade the cluster first")
+	}
+	return all, notStarted(err)
+}
+
+func findImport(all *adminapi.Imports, name string) (adminapi.Import, error) {
+	if i := slices.IndexFunc(all.Imports, func(i adminapi.Import) bool { return i.Name == name }); i >= 0 {
+		return all.Imports[i], nil
+	}
+	return adminapi.Import{}, exitf(exitFailed, "import %q not found: vtopctl import status lists the imports", name)
+}
+
+func drawImportStart(w io.Writer, s *adminapi.ImportStart) {
+	fmt.Fprintf(w, "import %s: %s with %s from cluster %s\n", s.Name,
+		phrase.Counted(len(s.NewTopics)+len(s.ContinuedTopics), "topic"), phrase.Counted(s.Ranges, "range"),
+		plain.Text(s.SourceCluster))
+	drawNames(w, "new: ", s.NewTopics)
+	drawNames(w, "continued: ", s.ContinuedTopics)
+	for _, note := range s.Notes {
+		fmt.Fprint(w, wrapped("note: ", note))
+	}
+	fmt.Fprintln(w, "the topics are closed to producers, and lose the records that the source deletes")
+	if s.DryRun {
+		fmt.Fprintln(w, "dry run: nothing was changed")
+	}
+}
+
+func drawNames(w io.Writer, label string, names []string) {
+	if len(names) > 0 {
+		fmt.Fprint(w, wrapped(label, strings.Join(names, ", ")))
+	}
+}
+
+func importCancelCommand(o *options) *cobra.Command {
+	return &cobra.Command{
+		Use: "cancel IMPORT", Short: "Stop copying, and keep what was copied", Args: cobra.ExactArgs(1),
+		Long: `Stops copying. The topics keep their records, without retention, and stay closed to producers.
+import start continues them, and topic delete removes them.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			topics, err := call(o, cmd, adminapi.CancelImport, adminapi.ImportName{Name: args[0]})
+			if err != nil {
+				return err
+			}
+			cancelled := struct {
+				Name   string   `json:"name"`
+				Topics []string `json:"topics"`
+			}{args[0], topics}
+			return o.print(cmd, cancelled, func(w io.Writer) {
+				fmt.Fprintf(w, "import %s cancelled\n", args[0])
+				drawIdleTopics(w, topics)
+			})
+		},
+	}
+}
+
+func drawIdleTopics(w io.Writer, names []string) {
+	if drawNames(w, "closed to producers, and not being copied: ", names); len(names) > 0 {
+		fmt.Fprintln(w, "vtopctl import start continues such topics, and vtopctl topic delete removes them")
+	}
+}

@@ -1,0 +1,135 @@
+package importverify
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/imports/source"
+	"github.com/vtop-log/vtop/wait"
+)
+
+const (
+	fetchBytes = 1 << 20
+	retryPause = 200 * time.Millisecond
+)
+
+// Cluster is one of the two clusters.
+type Cluster struct {
+	*source.Client
+	// ID is the expected one, or empty.
+	ID string
+}
+
+// side is a topic in one cluster. It is safe for concurrent use.
+type side struct {
+	Cluster
+	name     string
+	id       vtop.TopicID
+	patience time.Duration
+
+	mu sync.Mutex
+	// known is nil after an error.
+	known *source.Topic
+}
+
+func (s *side) topic(ctx context.Context) (source.Topic, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.known == nil {
+		meta, err := s.Metadata(ctx, s.name)
+		t := meta.Topics[s.name]
+		if err = cmp.Or(err, meta.CheckCluster(cmp.Or(s.ID, meta.Cluster)), t.CheckID(s.id)); err != nil {
+			return t, err
+		}
+		s.known, s.id = &t, t.ID
+	}
+	return *s.known, nil
+}
+
+// atLeader repeats a request through a change of the leader.
+func (s *side) atLeader(ctx context.Context, index int32, ask func(source.Partition) error) error {
+	for began := time.Now(); ; {
+		t, err := s.topic(ctx)
+		p, noLeader := t.Partition(index)
+		if err = cmp.Or(err, noLeader); err == nil {
+			err = ask(p)
+		}
+		if refusal, ok := errors.AsType[*kerr.Error](err); err == nil || ok && !refusal.Retriable ||
+			time.Since(began) > s.patience || wait.Sleep(ctx, retryPause) != nil {
+			return err
+		}
+		s.mu.Lock()
+		s.known = nil
+		s.mu.Unlock()
+	}
+}
+
+func (s *side) bound(ctx context.Context, index int32, which source.Bound) (offset int64, err error) {
+	err = s.atLeader(ctx, index, func(p source.Partition) error {
+		found, err := s.Offset(ctx, p, which)
+		offset = int64(found)
+		return err
+	})
+	return offset, err
+}
+
+// records iterates over the committed records in [from, end) that are not deleted meanwhile.
+func (s *side) records(ctx context.Context, index int32, from, end int64) iter.Seq2[*kgo.Record, error] {
+	return func(yield func(*kgo.Record, error) bool) {
+		for from < end {
+			var records []*kgo.Record
+			err := s.atLeader(ctx, index, func(p source.Partition) (err error) {
+				records, from, err = s.fetch(ctx, p, from)
+				return err
+			})
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for _, r := range records {
+				if r.Offset >= end || !yield(r, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+var decompressor = kgo.DefaultDecompressor()
+
+// fetch decodes with the consumer of the Kafka library, which shares no code with an import.
+func (s *side) fetch(ctx context.Context, p source.Partition, from int64) (_ []*kgo.Record, next int64, _ error) {
+	at := []source.Position{{Partition: p, Offset: vtop.Offset(from), LastEpoch: -1}}
+	// At a final gap, a fetch waits as long as it may. But tiered records need a wait.
+	for _, patience := range []time.Duration{0, time.Second} {
+		got, err := s.Fetch(ctx, p.Leader.Broker, at, source.Limits{Bytes: fetchBytes, PartitionBytes: fetchBytes,
+			Wait: patience})
+		if err != nil {
+			return nil, from, err
+		} else if got.Parts[0] == nil {
+			continue
+		}
+		part, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from, Topic: p.Topic,
+			Partition: p.Index, IsolationLevel: kgo.ReadCommitted()}, got.Parts[0], decompressor, nil)
+		if errors.Is(part.Err, kerr.OffsetOutOfRange) {
+			if start, err := s.Offset(ctx, p, source.Start); err != nil || int64(start) > from {
+				return nil, max(from, int64(start)), err
+			}
+		}
+		if part.Err != nil {
+			return nil, from, fmt.Errorf("offset %d: %w", from, part.Err)
+		} else if next > from {
+			return part.Records, next, nil
+		}
+	}
+	return nil, from, fmt.Errorf("broker %d returns nothing at offset %d", p.Leader.Broker, from)
+}

@@ -1,0 +1,52 @@
+// Package imports has the rules of an import as pure functions: which topics it selects and closes, which settings it
+// copies, and what becomes of a source's batches. cluster/internal/importer runs them.
+package imports
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+)
+
+// ErrClosed refuses a change that only an import may make.
+var ErrClosed = errors.New("only the import may do that: see vtopctl import status")
+
+// CheckOpen refuses an imported topic. action is the change, such as "add ranges to".
+func CheckOpen(t *fsm.Topic, action string) error {
+	if t.Source == nil {
+		return nil
+	}
+	return fmt.Errorf("cannot %s topic %s: it is a copy from cluster %s, and %w", action, t.Name, t.Source.Cluster,
+		ErrClosed)
+}
+
+// CheckUnreserved refuses a name that an import needs if the source gets such a topic.
+func CheckUnreserved(st *fsm.State, name string) error {
+	for i := range st.Imports() {
+		if s, err := Select(i.Topics, i.Exclude); err == nil && s.Has(name) {
+			return fmt.Errorf("cannot create topic %s: it matches the topics of import %s, and %w", name, i.Name, ErrClosed)
+		}
+	}
+	return nil
+}
+
+var errNotCopying = errors.New("the import of the range has ended")
+
+// CheckCopying returns nil if the import with that name may change a range.
+func CheckCopying(st *fsm.State, name string, r vtop.Range) error {
+	i, running := st.Import(name)
+	t, _ := st.Topic(r.Topic)
+	if rg, ok := st.Range(r); !ok || !running || i.Paused || t.ImportName() != name || rg.Copy.Stopped != "" {
+		return errNotCopying
+	}
+	return nil
+}
+
+// NextProducerID returns the lowest producer id that a cluster with an import gives out. A producer that comes from the
+// source may keep its id, and its batches would count as duplicates of another producer's. The value depends on the
+// cluster, because the source may be a vtop that has imported too. It stays exact in JavaScript.
+func NextProducerID(cluster vtop.ClusterID) int64 {
+	return (1 + int64(cluster[14]&0x0f)<<8 + int64(cluster[15])) << 40
+}

@@ -1,0 +1,77 @@
+package source
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"syscall"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// Refuse returns an error with the operator's next step.
+func Refuse(hint, message string) *adminapi.Error {
+	return &adminapi.Error{Code: adminapi.CodeConflict, Message: message, Hint: hint}
+}
+
+// Explain adds the cause and the next step to an error of a Client.
+func Explain(err error) *adminapi.Error {
+	if explained, ok := errors.AsType[*adminapi.Error](err); ok {
+		return explained
+	}
+	var network *net.OpError
+	switch text := err.Error(); {
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return Refuse("at the source, allow the login's user Read and DescribeConfigs on the topic",
+			"the source's ACLs deny access to the topic")
+	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.UnknownTopicID):
+		return Refuse("the copy is kept; if it is no longer needed, remove it with vtopctl topic delete",
+			"the source no longer has the topic")
+	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.UnsupportedSaslMechanism):
+		return Refuse("correct user, password or sasl-mechanism in the login file; nodes read it again by themselves",
+			"the source refuses the login: "+text)
+	case errors.Is(err, kerr.IllegalSaslState):
+		return Refuse("remove user and password from the login file, or use another port",
+			"the source's port has no logins with a password: "+text)
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return Refuse("set tls-ca in the login file to the source's CA, and use a host name of its certificate",
+			"the source's certificate is not trusted: "+text)
+	case errors.As(err, &network) && network.Op == "remote error": // a TLS alert
+		return Refuse("check tls-cert and tls-key in the login file", "the source refuses the TLS handshake: "+text)
+	case errors.As(err, new(*kerr.Error)):
+		return Refuse("check the source's brokers and partitions", "the source answers "+text)
+	case errors.As(err, new(*kgo.ErrFirstReadEOF)), errors.As(err, new(tls.RecordHeaderError)), errors.Is(err, io.EOF),
+		errors.Is(err, syscall.ECONNRESET):
+		return Refuse("if the broker is running, check that --login has TLS and a user exactly if its port needs them",
+			"the source closes the connection: "+text)
+	default:
+		return Refuse("check that the source runs, that --from has its Kafka ports, that its advertised addresses can be "+
+			"reached, and whether it needs TLS (--login)", "the source cannot be reached: "+text)
+	}
+}
+
+// CopyAgain is the next step for a copy that cannot continue.
+const CopyAgain = "the copy is kept; save what you need of it with vtopctl topic copy, then run vtopctl topic delete, " +
+	"and the import copies the topic again"
+
+// CheckCluster refuses another cluster than the expected one.
+func (m Metadata) CheckCluster(want string) error {
+	if m.Cluster == want {
+		return nil
+	}
+	return Refuse("run vtopctl import start again with the addresses of the source, or end it with vtopctl import cancel",
+		"the addresses belong to cluster "+m.Cluster+", but the source is cluster "+want)
+}
+
+// CheckID refuses a topic that has replaced the expected one. An id that is zero matches all.
+func (t Topic) CheckID(want vtop.TopicID) error {
+	if t.Err != nil || want.IsZero() || t.ID == want {
+		return t.Err
+	}
+	return Refuse(CopyAgain, "the topic was deleted and created again at the source")
+}

@@ -1,0 +1,133 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop"
+)
+
+const (
+	readCommitted = 1
+	// These are the first versions of Fetch that check the last epoch, and that name topics by their ids.
+	epochVersion, idVersion = 12, 13
+)
+
+// Partition is a partition at its leader.
+type Partition struct {
+	Topic  string
+	ID     vtop.TopicID
+	Index  int32
+	Leader Leader
+}
+
+// Position is where a fetch continues.
+type Position struct {
+	Partition
+	Offset vtop.Offset
+	// LastEpoch is that of the records before Offset, or -1. The leader reports if it no longer has them (KIP-320).
+	LastEpoch int32
+}
+
+// Limits are those of one fetch. The first batch may exceed the bytes.
+type Limits struct {
+	Bytes, PartitionBytes int32
+	Wait                  time.Duration
+}
+
+// Fetched is the response to a fetch.
+type Fetched struct {
+	// Parts has an entry for each position. It is nil if the broker has left it out, as it does above a quota.
+	Parts []*kmsg.FetchResponseTopicPartition
+	// Bytes counts the records.
+	Bytes int
+	// ChecksEpochs is false for a broker that ignores Position.LastEpoch.
+	ChecksEpochs bool
+}
+
+// Fetch reads with read_committed. A broker fills its response in the order of the positions.
+func (c *Client) Fetch(ctx context.Context, broker int32, positions []Position, limits Limits) (Fetched, error) {
+	resp, err := fetchRequest(positions, limits).RequestWith(ctx, c.kafka.Broker(int(broker)))
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return Fetched{}, fmt.Errorf("fetch from broker %d: %w", broker, err)
+	}
+	found := make(map[Partition]*kmsg.FetchResponseTopicPartition, len(positions))
+	out := Fetched{ChecksEpochs: resp.Version >= epochVersion}
+	for _, t := range resp.Topics {
+		for i, p := range t.Partitions {
+			found[Partition{Topic: t.Topic, ID: t.TopicID, Index: p.Partition}] = &t.Partitions[i]
+			out.Bytes += len(p.RecordBatches)
+		}
+	}
+	for _, at := range positions {
+		key := Partition{Topic: at.Topic, Index: at.Index}
+		if resp.Version >= idVersion {
+			key = Partition{ID: at.ID, Index: at.Index}
+		}
+		out.Parts = append(out.Parts, found[key])
+	}
+	return out, nil
+}
+
+// fetchRequest lists a topic again whenever the order needs it, as Kafka's own client does.
+func fetchRequest(positions []Position, limits Limits) *kmsg.FetchRequest {
+	req := kmsg.NewPtrFetchRequest()
+	req.ReplicaID, req.SessionEpoch, req.IsolationLevel = -1, -1, readCommitted
+	req.MinBytes, req.MaxBytes, req.MaxWaitMillis = 1, limits.Bytes, int32(limits.Wait.Milliseconds())
+	for i, at := range positions {
+		if i == 0 || at.Topic != positions[i-1].Topic {
+			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: at.Topic, TopicID: at.ID})
+		}
+		p := kmsg.NewFetchRequestTopicPartition()
+		p.Partition, p.FetchOffset, p.PartitionMaxBytes = at.Index, int64(at.Offset), limits.PartitionBytes
+		p.CurrentLeaderEpoch, p.LastFetchedEpoch = at.Leader.Epoch, at.LastEpoch
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, p)
+	}
+	return req
+}
+
+// Bound is an offset that a leader can report.
+type Bound int
+
+// The bounds of a partition. Start includes tiered records.
+const (
+	Start Bound = iota
+	LastStable
+	End
+)
+
+var errOmitted = errors.New("the response lacks the partition")
+
+// Offset asks the leader for a bound of its partition.
+func (c *Client) Offset(ctx context.Context, of Partition, bound Bound) (vtop.Offset, error) {
+	const latest, earliest = -1, -2
+	req, p := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
+	p.Partition, p.CurrentLeaderEpoch, p.Timestamp = of.Index, of.Leader.Epoch, latest
+	if bound == Start {
+		p.Timestamp = earliest
+	} else if bound == LastStable {
+		req.IsolationLevel = readCommitted
+	}
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: of.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
+	resp, err := req.RequestWith(ctx, c.kafka.Broker(int(of.Leader.Broker)))
+	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
+		err = errOmitted
+	}
+	if err != nil {
+		return 0, fmt.Errorf("ask broker %d for an offset: %w", of.Leader.Broker, err)
+	}
+	answer := resp.Topics[0].Partitions[0]
+	if answer.ErrorCode == 0 && answer.Offset < 0 {
+		return 0, kerr.OffsetNotAvailable
+	}
+	return vtop.Offset(answer.Offset), kerr.ErrorForCode(answer.ErrorCode)
+}

@@ -1,0 +1,49 @@
+package storage
+
+import (
+	"fmt"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/inside"
+)
+
+// AppendCopy is like Log.AppendLead for an imported batch, which keeps its offsets. The batch must pass
+// batch.CheckStored, have no producer, and begin at the log end. allowed runs in the same critical section (I3), under
+// the rules of Admit.
+//
+// Errors: those of AppendLead and of allowed, *GapError.
+func AppendCopy(_ inside.Key, l *Log, e vtop.Epoch, b batch.Batch, allowed func() error) error {
+	if err := l.store.checkLeadSize(len(b)); err != nil {
+		return fmt.Errorf("range %s: %w: %w", l.rng, vtop.ErrBatchTooLarge, err)
+	}
+	if b.ProducerID() != batch.NoProducer {
+		return fmt.Errorf("range %s: %w: a copy has producer %d, want none", l.rng, vtop.ErrUnsupportedBatch,
+			b.ProducerID())
+	}
+	return l.underLease(e, vtop.FenceLead, func() error {
+		if err := l.leadableLocked(e); err != nil {
+			return err
+		}
+		if err := allowed(); err != nil {
+			return err
+		}
+		if b.BaseOffset() != l.end {
+			return &GapError{Range: l.rng, End: l.end, Base: b.BaseOffset(), Last: b.LastOffset()}
+		}
+		if err := l.admitLocked(len(b), false); err != nil {
+			return err
+		}
+		l.assignLocked(e, b)
+		return nil
+	})
+}
+
+// checkAppended validates a batch as a leader may have appended it. Only a batch without a producer can lack records:
+// it is imported, and does not affect the producer state.
+func checkAppended(b batch.Batch) error {
+	if b.ProducerID() == batch.NoProducer {
+		return b.CheckStored()
+	}
+	return b.CheckUncompacted()
+}
