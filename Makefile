@@ -14,7 +14,7 @@ PROCESS_TEST = VTOP_BIN=$(or $(VTOP_BIN),$(CURDIR)/bin) $(TEST) -tags=cluster -c
 .PHONY: check-all style smoke-test release-test cluster-disks cluster-failover cluster-features
 .PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-quick bench-peers sim-backups sim-operator store-test console-test
 .PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
-.PHONY: release artifact-test arm-test platforms
+.PHONY: release artifact-test arm-test platforms import-test
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
 
 # Without cgo, as in the packages: see cmd/vtopd/timerslack_linux.go.
@@ -59,7 +59,7 @@ style: ## advice on words, and on the lengths of lines and functions
 check-all: ## the long suites that .ci/run leaves out, one at a time (root; ".ci/install all" installs their tools)
 	@./tools/steps.sh "race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "sim-backups RUNS=20" "metasim RUNS=60" \
 		"sim-operator RUNS=20" $(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") store-test console-test \
-		upgrade-test arm-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=0.2" package-test artifact-test ecosystem-short
+		import-test upgrade-test arm-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=0.2" package-test artifact-test ecosystem-short
 
 # The rules of format 1 are left out: they start no goroutine, and are slow under the detector.
 # The short form also leaves out the other pure packages, and the tests that spend their time in one goroutine.
@@ -137,10 +137,11 @@ sim-mutants: ## insert known bugs and check that the simulation finds each one
 fuzz: ## fuzz every decoder for FUZZTIME=60s
 	./tools/fuzz.sh $(FUZZTIME)
 
-smoke-test: build ## test the README's first steps, a killed leader, a transaction, seal, repair, backups and the console with real processes
+smoke-test: build ## test the README's first steps, a killed leader, a transaction, seal, repair, backups, the console and an import with real processes
 	$(PROCESS_TEST) -run='^(TestDev_|TestTransactions_Commands|TestSeal_Twice|TestRepair_LostNodeIsReplaced|TestBank_InADir|TestManual_TheCluster)' \
 		./test/cluster ./test/repair ./test/backup
 	$(PROCESS_TEST) -run='^TestConsole_TLSAndViewer' ./test/console
+	$(PROCESS_TEST) -run='^TestClosed_' ./test/imports
 
 # test/cluster is split by the names of its tests. cluster-features has all that the other two suites don't.
 CLUSTER_SUITES = cluster-disks cluster-failover cluster-features
@@ -166,6 +167,9 @@ repair-test: build ## test seal, repair, drain and healing with real processes
 
 store-test: build ## test backups, restores and tiering with real processes and SeaweedFS, which it installs (needs micromamba)
 	$(PROCESS_TEST) -timeout=45m ./test/backup
+
+import-test: build ## test imports from Apache Kafka and from vtop (needs Java, Maven and Python)
+	$(PROCESS_TEST) ./test/imports
 
 console-test: build ## test the console in Chromium, which it installs (Debian, root), against real nodes
 	@command -v chromium-headless-shell chromium >/dev/null || .ci/install browser
@@ -215,7 +219,7 @@ ecosystem-short: build ## test only Kafka Streams and Connect (needs Java and Ma
 	$(PROCESS_TEST) -short ./test/ecosystem
 
 bench: build ## measure failover, repair, start and the other costs in docs/performance.md
-	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x -p 1 ./test/bench ./test/backup ./test/console
+	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x -p 1 ./test/bench ./test/backup ./test/console ./test/imports
 
 bench-quick: ## compare with the latest release and a bare relay: ROW=sync, BASELINE, PROFILE (docs/internals/benchmarks.md)
 	@./tools/compare.sh quick

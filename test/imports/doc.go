@@ -1,0 +1,2 @@
+// Package imports tests and measures vtopctl import with real processes: "make import-test".
+package imports
