@@ -31,7 +31,7 @@ func importWorld(t *testing.T) *world {
 	w := backupWorld(t)
 	w.ok(startImport())
 	w.ok(importTopic(0))
-	w.ok(&GrantLeases{Items: []Grant{{Range: imported, Holder: "n1", Incarnation: 1, Expected: firstImportEpoch - 1}}})
+	w.ok(&GrantLeases{Items: []Grant{{Range: imported, Holder: "n1", Incarnation: 2, Expected: firstImportEpoch - 1}}})
 	w.ok(&StartEpochs{Items: []EpochStart{{Range: imported, Epoch: firstImportEpoch}}})
 	return w
 }

@@ -83,6 +83,8 @@ func (w *world) randomBatch(tw *twin) batch.Batch {
 	}
 	if w.rng.IntN(2) == 0 {
 		spec.Producer = &batch.Producer{ID: int64(w.rng.IntN(3)), Sequence: int32(w.rng.IntN(100))}
+	} else if size == 5 { // as from an import
+		return batch.Empty(0, 3, 0)
 	}
 	return batch.Build(spec)
 }

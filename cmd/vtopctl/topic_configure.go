@@ -66,6 +66,9 @@ func (f *configureFlags) run(o *options, cmd *cobra.Command, topic adminapi.Topi
 		return notStarted(err)
 	}
 	warnOfMinimum(cmd, settings, t.ReplicationFactor)
+	if t.SourceCluster != "" && settings[topicconfig.RetentionMs]+settings[topicconfig.RetentionBytes] != "" {
+		warnf(cmd, "retention has no effect on the imported topic %s: it keeps what its source keeps", t.Name)
+	}
 	return o.print(cmd, t, func(w io.Writer) {
 		fmt.Fprintf(w, "topic %s: %s\n", t.Name, cmp.Or(configText(t.Config), "all settings have their defaults"))
 	})

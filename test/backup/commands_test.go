@@ -166,6 +166,12 @@ func TestStored_ThisBuild(t *testing.T) {
 		Index: 1 << 40}
 	must(0, lostPurge.Write(ctx, s))
 	produce(c, "outlived", "again")
+	from := harness.Start(t, harness.Options{Nodes: 1})
+	createTopic(from, "imported", 1)
+	produce(from, "imported", "trimmed")
+	produce(from, "imported", "copied")
+	ctl(from, 0, "topic", "trim", "imported/0", "--before", "1", "--yes")
+	ctl(c, 0, "import", "start", "old", "--from", from.Nodes[0].Kafka, "--topics", "imported", "--wait")
 	createTopic(c, "deleted", 1)
 	produce(c, "deleted", "last")
 	ctl(c, 0, "topic", "delete", "deleted")

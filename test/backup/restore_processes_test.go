@@ -46,6 +46,10 @@ func TestStored_EveryVersionIsRestored(t *testing.T) {
 		dir := filepath.Join(storedDir, name)
 		contains(t, ctl(c, 0, "restore", "--from", dir), "1 user, 1 ACL (mode off), 1 quota, 1 cluster default")
 		wantRecords(c, "orders", "0:committed-0 4:committed-2")
+		if name >= "store-4" {
+			wantRecords(c, "imported", "1:copied")
+			contains(t, ctl(c, 0, "import", "status"), "not being copied: imported")
+		}
 		for args, want := range map[string]string{"topic describe orders": "config retention.ms=-1 cluster defaults " +
 			"retention.bytes=5000000", "group describe billing -o json": `"offset": 2,`, "quota list": "alice",
 			"acl list": "User:alice"} {

@@ -57,7 +57,7 @@ func TestClosed_OnlyTheImportChangesACopy(t *testing.T) {
 		}
 	}
 	c.ctl("topic trim orders/0 --before 1 --yes", 3, "at the source")
-	c.ctl("topic alter orders --yes --config retention.ms=1", 0)
+	c.ctl("topic alter orders --yes --config retention.ms=1", 0, "retention has no effect")
 	c.ctl("seal orders/0", 0)
 	c.create("own", 1, "retention.ms=1")
 	c.write("own", "a")

@@ -105,8 +105,9 @@ func (j *job) report() adminapi.LocalImport {
 			failures = append(failures, failure{fmt.Sprintf("%s/%d", c.topic, c.id.Index), err})
 		}
 	}
-	if found := j.search.failures.Load(); found != nil {
-		out.Searched, failures = true, append(failures, *found...)
+	if last := j.search.last.Load(); last != nil {
+		lasting, complete := last.problems(j.state().RoutingIndex())
+		out.Searched, failures = complete, append(failures, lasting...)
 	}
 	out.Problems = reasonsOf(failures)
 	return out

@@ -22,25 +22,45 @@ const searchEvery, searchAgain = 30 * time.Second, 5 * time.Second
 // search keeps the topics of an import in line with the source, while this node is the Raft leader.
 type search struct {
 	job *job
-	// failures are those of the last search. It is nil unless this node has searched as the present leader.
-	failures atomic.Pointer[[]failure]
+	// last is nil unless this node has searched as the present leader.
+	last atomic.Pointer[searched]
+}
+
+// searched is the result of one search.
+type searched struct {
+	// routing is the RoutingIndex from before. It changes when a topic is deleted, which is then copied again.
+	routing  uint64
+	at       time.Time
+	failures []failure
+	// failing says since when each subject of failures has had one.
+	failing map[string]time.Time
 }
 
 func (s *search) run(ctx context.Context) {
-	var due time.Time
-	var routing uint64 // it changes when a topic is deleted, which is then copied again
 	for range wait.Ticks(ctx, routeEvery) {
-		if !s.job.service.cfg.Leads() {
-			s.failures.Store(nil)
-			due = time.Time{}
-		} else if now := s.job.state().RoutingIndex(); now != routing || time.Now().After(due) {
-			failures := s.once(ctx)
-			if routing, due = now, time.Now().Add(searchEvery); len(failures) > 0 {
-				due = time.Now().Add(searchAgain)
-			}
-			s.failures.Store(&failures)
+		last, routing := cmp.Or(s.last.Load(), &searched{}), s.job.state().RoutingIndex()
+		if age := time.Since(last.at); !s.job.service.cfg.Leads() {
+			s.last.Store(nil)
+		} else if routing != last.routing || age > searchEvery || age > searchAgain && len(last.failures) > 0 {
+			s.last.Store(last.next(routing, s.once(ctx), time.Now()))
 		}
 	}
+}
+
+func (s *searched) next(routing uint64, failures []failure, now time.Time) *searched {
+	next := &searched{routing, now, failures, map[string]time.Time{}}
+	for _, f := range failures {
+		next.failing[f.subject] = cmp.Or(s.failing[f.subject], now)
+	}
+	return next
+}
+
+// problems returns the failures that have lasted. complete is false if a topic may be missing without being named there.
+func (s *searched) problems(routing uint64) (lasting []failure, complete bool) {
+	lasting = slices.DeleteFunc(slices.Clone(s.failures), func(f failure) bool {
+		return s.at.Sub(s.failing[f.subject]) < errorGrace
+	})
+	return lasting, routing == s.routing && len(lasting) == len(s.failures)
 }
 
 func (s *search) once(ctx context.Context) (failures []failure) {

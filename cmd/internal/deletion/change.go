@@ -31,8 +31,12 @@ func newChange(t adminapi.Topic, req adminapi.ConfigureTopicRequest) change {
 
 func changeOf(before, after adminapi.Topic) change {
 	was, will := defaults.Changed(before.Defaults, before.Config, nil), defaults.Changed(after.Defaults, after.Config, nil)
-	return change{topicconfig.Parse(was), topicconfig.Parse(will),
+	c := change{topicconfig.Parse(was), topicconfig.Parse(will),
 		topicconfig.ParseTiering(will).Drop && !topicconfig.ParseTiering(was).Drop}
+	if before.SourceCluster != "" { // an imported topic has no retention of its own
+		c.after.RetentionTime, c.after.RetentionBytes = -1, -1
+	}
+	return c
 }
 
 // lowered reports whether a limit becomes stricter. A negative limit means none.
