@@ -108,7 +108,7 @@ func samples() []Command {
 		&CancelImport{Name: "old"},
 		&ImportTopic{ID: uuid(3), Source: TopicSource{"old", "kafka", "lines", uuid(4), map[string]string{"a": "1"}},
 			Set: map[string]string{"b": "2"}, Expected: 1, Ranges: places, Factor: 3, At: 4, SourceEpoch: 5},
-		&UpdateCopies{[]CopyUpdate{{rangeID(3, 1), 2, RangeCopy{1, 2, 3, 4, 5, 6, "why"}}}},
+		&UpdateCopies{[]CopyUpdate{{rangeID(3, 1), 2, RangeCopy{1, 2, 3, 4, 5, 6, 7, "why"}}}},
 	}
 }
 
@@ -116,7 +116,7 @@ func everyTieredPart() RestorePart {
 	part := everyPart()
 	part.Ranges[0].Tier, part.Tiered = Tier{1, 2, 3, 4}, []TieredSegment{{rangeID(3, 1), borrowed(1, 2)}}
 	part.Topics[0].Source = &TopicSource{"old", "kafka", "lines", uuid(4), map[string]string{"a": "1"}}
-	part.Ranges[0].Copy = RangeCopy{1, 2, 3, 4, 5, 6, "why"}
+	part.Ranges[0].Copy = RangeCopy{1, 2, 3, 4, 5, 6, 7, "why"}
 	return part
 }
 

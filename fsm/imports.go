@@ -57,8 +57,10 @@ type RangeCopy struct {
 	// has the record that replaced the value.
 	FreshAt  int64       `cbor:"5,keyasint,omitempty"`
 	FreshEnd vtop.Offset `cbor:"6,keyasint,omitempty"`
+	// FreshFor is the shortest delete.retention.ms that the source has had since FreshAt.
+	FreshFor int64 `cbor:"7,keyasint,omitempty"`
 	// Stopped says why the copy can never continue; empty if it can.
-	Stopped string `cbor:"7,keyasint,omitempty"`
+	Stopped string `cbor:"8,keyasint,omitempty"`
 }
 
 const (

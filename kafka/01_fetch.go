@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -30,7 +31,7 @@ import (
 //   - A range that is listed more than once has records only the first time.
 //   - A response that the client does not read holds no memory that other fetches need (fetch_send.go).
 //   - From v9 the client's leader epoch is checked. From v12 its last fetched epoch is checked too, and a mismatch is
-//     returned as the diverging epoch (KIP-320).
+//     returned as the diverging epoch (KIP-320). An import also gets that for records that were given up.
 //   - v13 uses topic ids. From v16, a client that asks the wrong node or uses an old epoch receives the current
 //     leader (KIP-951). The fields added in v15 and v18 are for replicas and are ignored.
 //   - Fetch sessions (KIP-227) are not supported. The response has session id 0, so clients send all their ranges
@@ -315,10 +316,16 @@ func (w *fetch) part(e *fetchEncoder, v *view, r vtop.Range, t *kmsg.FetchReques
 	}
 	tiered := w.tier.admit(w.conn, v, r, &spec)
 	var referred *fsm.Node
-	result, err := readPastGaps(spec, e.b, func(spec vtop.FetchSpec, dst []byte) (result vtop.FetchResult, err error) {
+	read := func(spec vtop.FetchSpec, dst []byte) (result vtop.FetchResult, err error) {
 		result, referred, err = w.near.read(v, r, spec, dst)
 		return result, err
-	})
+	}
+	result, err := readPastGaps(w.frame.version, spec, e.b, read)
+	if w.frame.client == imports.ClientID {
+		if at := imports.GivenUp(v.node.State(), r, spec); at != nil {
+			result, err = vtop.FetchResult{Dst: e.b, HighWatermark: -1, LogStart: -1, Diverging: at}, nil
+		}
+	}
 	if errors.Is(err, vtop.ErrOffsetOutOfRange) && spec.Offset > result.LogStart {
 		err = w.aboveTheEnd(r, err)
 	} else if readNewerEpoch(v.node, r, spec.ClientEpoch, err) && w.confirmed[r] == nil {

@@ -59,7 +59,7 @@ var codeTable = [...]codeRow{
 
 	{group.ErrInvalidSetting, kerr.InvalidConfig, kerr.InvalidConfig, kerr.InvalidConfig},
 	{errInternalTopic, kerr.InvalidTopicException, kerr.InvalidTopicException, kerr.InvalidTopicException},
-	{imports.ErrClosed, kerr.NotEnoughReplicas, kerr.PolicyViolation, kerr.PolicyViolation}, // producers keep their records
+	{imports.ErrClosed, kerr.NotEnoughReplicas, kerr.PolicyViolation, kerr.PolicyViolation}, // producers retry
 	{errUnknownTopicID, kerr.UnknownTopicID, kerr.UnknownTopicID, kerr.UnknownTopicID},
 	{vtop.ErrUnknownRange, kerr.UnknownTopicOrPartition, kerr.UnknownTopicOrPartition, kerr.UnknownTopicOrPartition},
 	{vtop.ErrEpochFenced, kerr.FencedLeaderEpoch, kerr.FencedLeaderEpoch, kerr.FencedLeaderEpoch},

@@ -10,13 +10,17 @@ import (
 // rangeReader appends batches of one range to dst.
 type rangeReader func(spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error)
 
+// plainGapVersion is the first version of Fetch whose clients move past a batch without records. sarama needs that
+// form, because it moves only one offset for a batch whose records it has read.
+const plainGapVersion = 12
+
 // readPastGaps repeats a read of a compacted log until it has a record for the client, and leaves out the batches that
 // have none. Several clients stall on such batches: kafka-go cannot parse two empty ones in a row, and kafkajs does not
 // move past a response without records.
 //
 // If no record is left below visibleEnd, the result is one batch that ends there, so that the client's position
 // still reaches the end.
-func readPastGaps(spec vtop.FetchSpec, dst []byte, read rangeReader) (vtop.FetchResult, error) {
+func readPastGaps(version int16, spec vtop.FetchSpec, dst []byte, read rangeReader) (vtop.FetchResult, error) {
 	for {
 		result, err := read(spec, dst)
 		if err != nil || len(result.Dst) <= len(dst) {
@@ -27,7 +31,9 @@ func readPastGaps(spec vtop.FetchSpec, dst []byte, read rangeReader) (vtop.Fetch
 			return result, nil
 		}
 		if end := visibleEnd(spec, result); end >= 0 && last.LastOffset()+1 >= end {
-			if last.Count() == 0 {
+			if version >= plainGapVersion {
+				last = batch.Empty(last.BaseOffset(), last.LastOffset(), last.Epoch())
+			} else if last.Count() == 0 {
 				return readFinalGap(spec, result, last, read)
 			}
 			result.Dst = append(result.Dst, last...)
@@ -38,8 +44,8 @@ func readPastGaps(spec vtop.FetchSpec, dst []byte, read rangeReader) (vtop.Fetch
 	}
 }
 
-// readFinalGap completes the result of a read that found only batches without records, of which gap is the last. Imports
-// and older releases leave such batches at the end of a range.
+// readFinalGap completes the result of a read that found only batches without records, of which gap is the last.
+// Imports and older releases leave such batches at the end of a range.
 //
 // kafka-go takes a response without any record for one that ends at offset 0, and reads the range again. So the result
 // is the last batch that has records, stretched to the end of the gap. Clients skip its records, because they are below

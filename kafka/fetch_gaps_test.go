@@ -30,7 +30,7 @@ func TestFetch_ReadsPastGaps(t *testing.T) {
 		0: two(20), 21: two(20), 22: slices.Concat(two(60), two(80)), 65: two(80), 82: end, 105: end,
 		110: nil,
 	} {
-		got, err := readPastGaps(vtop.FetchSpec{Offset: from, AtLeastOne: true}, []byte("header"), read)
+		got, err := readPastGaps(10, vtop.FetchSpec{Offset: from, AtLeastOne: true}, []byte("header"), read)
 		if err != nil || !bytes.Equal(got.Dst, append([]byte("header"), want...)) {
 			t.Errorf("from offset %d: got %x (%v), want %x", from, got.Dst, err, want)
 		}
@@ -59,7 +59,8 @@ func TestFetch_RangeThatEndsWithoutARecord(t *testing.T) {
 		{"deleted records are not returned", vtop.FetchSpec{Offset: 2, MaxBytes: 1000}, 2, 0, log[2]},
 		{"the log start moves meanwhile", vtop.FetchSpec{Offset: 2, MaxBytes: 1000}, 0, 2, log[2]},
 	} {
-		got, err := readPastGaps(c.spec, []byte("header"), func(spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error) {
+		got, err := readPastGaps(10, c.spec, []byte("header"), func(spec vtop.FetchSpec,
+			dst []byte) (vtop.FetchResult, error) {
 			if spec.Offset < c.readable {
 				return vtop.FetchResult{Dst: dst}, vtop.ErrOffsetOutOfRange
 			}
@@ -111,5 +112,8 @@ func TestFetch_WaitsAtAFinalGap(t *testing.T) {
 	got := batch.Batch(fetched(conn.ask(t, req)).RecordBatches)
 	if got.LastOffset() != 3 || time.Since(began) < 200*time.Millisecond {
 		t.Errorf("got %x after %s, want a batch up to offset 3 after 200ms", got, time.Since(began))
+	}
+	if got := fetched(conn.ask(t, fetchRequest(12, "t", 0, 1))).RecordBatches; !bytes.Equal(got, batch.Empty(1, 3, 1)) {
+		t.Errorf("sarama gets %x, want the gap itself", got)
 	}
 }

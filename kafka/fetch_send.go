@@ -115,8 +115,8 @@ func (w *fetch) reread(p *piece, out *buffer) error {
 	}
 	for from := p.from; len(out.b) < start+p.size; {
 		had := len(out.b)
-		result, err := readPastGaps(vtop.FetchSpec{Offset: from, MaxBytes: start + p.size - had, AtLeastOne: true,
-			ClientEpoch: vtop.AnyEpoch, LastFetchedEpoch: -1, Wait: true}, out.b, read)
+		result, err := readPastGaps(w.frame.version, vtop.FetchSpec{Offset: from, MaxBytes: start + p.size - had,
+			AtLeastOne: true, ClientEpoch: vtop.AnyEpoch, LastFetchedEpoch: -1, Wait: true}, out.b, read)
 		if err != nil {
 			return err
 		}

@@ -199,7 +199,7 @@ func testWaitingFetch(t *testing.T, n *realNode, topic string) {
 // A gap that ends at the last stable offset is final for read_committed, and the marker before it is not stretched.
 func TestReadPastGaps_AfterAMarker(t *testing.T) {
 	marker, gap := batch.Marker{ProducerID: 1}.Batch(0), batch.Empty(1, 4, 1)
-	result, err := readPastGaps(vtop.FetchSpec{Offset: 1, MaxBytes: 1 << 20, Committed: true}, nil,
+	result, err := readPastGaps(10, vtop.FetchSpec{Offset: 1, MaxBytes: 1 << 20, Committed: true}, nil,
 		func(spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error) {
 			return vtop.FetchResult{Dst: append(dst, map[vtop.Offset]batch.Batch{0: marker, 1: gap}[spec.Offset]...),
 				HighWatermark: 9, Unstable: 4}, nil

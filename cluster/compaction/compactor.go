@@ -14,6 +14,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/pace"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/compact"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -219,7 +220,7 @@ func (c *Compactor) Metrics() Metrics {
 // configOf returns the settings of a range's topic, or the zero value if the topic sets no cleanup policy.
 func configOf(st *fsm.State, rg *fsm.Range) (cfg topicconfig.Config) {
 	if topic, ok := st.Topic(rg.ID.Topic); ok && topic.Settings()[topicconfig.CleanupPolicy] != "" {
-		return topicconfig.Parse(topic.Settings())
+		cfg, _ = imports.Deletion(topic)
 	}
 	return cfg
 }

@@ -29,18 +29,20 @@ func (a *Admin) handleImports(mux *adminapi.Server) {
 	adminapi.ProbeSource.Handle(mux, whenReady(a, probeSource))
 }
 
-func localImports(_ context.Context, n *cluster.Node, _ adminapi.None) (map[string]adminapi.LocalImport, error) {
-	return n.Importer(inside.Key{}).Local(), nil
+func localImports(_ context.Context, n *cluster.Node,
+	req adminapi.ImportsRequest) (map[string]adminapi.LocalImport, error) {
+	return n.Importer(inside.Key{}).Local(req), nil
 }
 
-func (a *Admin) listImports(ctx context.Context, n *cluster.Node, none adminapi.None) (*adminapi.Imports, error) {
+func (a *Admin) listImports(ctx context.Context, n *cluster.Node,
+	req adminapi.ImportsRequest) (*adminapi.Imports, error) {
 	st := n.State()
 	locals, _ := callNodes(ctx, a, lookup.Members(st), askTimeout+summaryTime*time.Duration(st.RangeCount()),
-		adminapi.ListLocalImports, whenReady(a, localImports), none) // the ranges of a silent node are unknown
+		adminapi.ListLocalImports, whenReady(a, localImports), req) // the ranges of a silent node are unknown
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	behind := n.Meta().CatchUp(ctx) != nil // with the topics that the Raft leader's search has created
-	out := importer.Describe(n.State(), locals)
+	out := importer.Answers{Locals: locals, Alive: n.Alive}.Describe(n.State())
 	for i := range out.Imports {
 		out.Imports[i].Searched = out.Imports[i].Searched && !behind
 	}
@@ -99,7 +101,7 @@ func cancelImport(ctx context.Context, n *cluster.Node, req adminapi.ImportName)
 }
 
 func importProblems(n *cluster.Node) (out []adminapi.Problem) {
-	local := n.Importer(inside.Key{}).Local()
+	local := n.Importer(inside.Key{}).Local(adminapi.ImportsRequest{})
 	for _, name := range slices.Sorted(maps.Keys(local)) {
 		for _, r := range local[name].Problems {
 			out = append(out, adminapi.Problem{Kind: kind.ImportStuck, Subject: "import " + name,
@@ -119,7 +121,7 @@ var (
 
 func (c *Collector) collectImports(out scrape) {
 	service, problems := c.node.Importer(inside.Key{}), 0
-	for name, local := range service.Local() {
+	for name, local := range service.Local(adminapi.ImportsRequest{}) {
 		var lag, missed, unknown float64
 		for _, r := range slices.Concat(slices.Collect(maps.Values(local.Ranges))...) {
 			lag, missed = lag+float64(max(r.Lag, 0)), missed+float64(r.Missed)

@@ -10,8 +10,8 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/storage"
-	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -130,10 +130,8 @@ func (w *watchedRange) forecasts(n *cluster.Node, state *fsm.State, r *fsm.Range
 }
 
 func retainedOf(n *cluster.Node, state *fsm.State, t *fsm.Topic, r *fsm.Range, now time.Time) *retained {
-	log := &retained{config: topicconfig.Parse(t.Settings())}
-	if t.Source != nil { // only the source deletes imported records
-		log.config.RetentionTime, log.config.RetentionBytes = -1, -1
-	}
+	log := new(retained)
+	log.config, _ = imports.Deletion(t)
 	log.segments, _ = n.Segments(r.ID) // a replica that was just deleted has none
 	log.segments = withTiered(state, r, log.segments)
 	log.sealedAt = func(s storage.SegmentInfo) time.Time {

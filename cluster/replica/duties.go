@@ -8,6 +8,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/wait"
@@ -198,10 +199,10 @@ func (e *Engine) leaderDuties(ctx context.Context, st *fsm.State, rg *fsm.Range,
 	if full == "" && e.Compactor.Running(ld.r) {
 		return alarm{busy: true}
 	}
-	if topic.Source != nil { // the log start follows that of the source
-		cfg.RetentionTime, cfg.RetentionBytes = -1, -1
-	}
 	tiering := topicconfig.ParseTiering(topic.Settings())
+	if topic.Source != nil {
+		cfg, tiering = imports.Deletion(topic)
+	}
 	next = next.or(e.retain(ctx, st, rg, ld, cfg, tiering.Drop, hold)).or(e.tierDuties(st, rg, ld, tiering, hold))
 	if rg.Tiered() {
 		return next // compaction would not see the older values of a key

@@ -8,6 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/tierread"
+	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/storage"
 )
 
@@ -255,9 +256,13 @@ func (e *Engine) EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.Epo
 }
 
 func (e *env) epochEnd(r vtop.Range, epoch vtop.Epoch, logStart, logEnd vtop.Offset) vtop.EpochOffset {
-	rg, ok := e.machine.State().Range(r)
+	st := e.machine.State()
+	rg, ok := st.Range(r)
 	if !ok {
 		return vtop.EpochOffset{Epoch: -1, Offset: -1}
+	}
+	if imports.IsSourceEpoch(st, rg, epoch) {
+		return vtop.EpochOffset{Epoch: epoch, Offset: math.MaxInt64}
 	}
 	return rg.Epochs.End(epoch, max(logStart, rg.Start()), logEnd)
 }

@@ -71,7 +71,7 @@ func (o *options) complete(ctx context.Context, kind, prefix string) ([]string, 
 	case kind == "PATH":
 		return nil, cobra.ShellCompDirectiveDefault
 	case kind == "IMPORT":
-		if all, err := ask(ctx, o, fleet.AskTime, adminapi.ListImports, adminapi.None{}); err == nil {
+		if all, err := ask(ctx, o, fleet.AskTime, adminapi.ListImports, adminapi.ImportsRequest{}); err == nil {
 			for _, i := range all.Imports {
 				names = append(names, i.Name)
 			}

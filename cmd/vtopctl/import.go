@@ -38,14 +38,15 @@ Exit codes: 0 started, 1 started with a problem, 2 usage error or no response, 3
 // importFlags are those of import start.
 type importFlags struct {
 	adminapi.ImportSettings
-	topics, exclude []string
-	dryRun, wait    bool
+	topics, exclude            []string
+	resetExclude, dryRun, wait bool
 }
 
 func importStartCommand(o *options) *cobra.Command {
 	w, given := &waiter{options: o}, new(importFlags)
 	cmd := &cobra.Command{
-		Use: "start IMPORT", Short: "Start an import, or change its settings", Long: importStartHelp, Args: cobra.ExactArgs(1),
+		Use: "start IMPORT", Short: "Start an import, or change its settings", Long: importStartHelp,
+		Args: cobra.ExactArgs(1),
 		Example: `  vtopctl import start old --from kafka1:9092,kafka2:9092 --topics 'orders,billing-.*' --wait
   vtopctl import start old --from kafka1:9093 --login old --topics '.*' --exclude 'tmp-.*' --dry-run
   vtopctl import start old --max-rate 50MB/s`,
@@ -66,9 +67,10 @@ func importStartCommand(o *options) *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.Var(input.WordsFlag(&given.From), "from", "Kafka addresses of the source, as the nodes reach it")
-	f.Var(input.TextFlag(&given.Login), "login", "name of a file in the nodes' --import-logins (default: no TLS and no user)")
+	f.Var(input.TextFlag(&given.Login), "login", "a file in the nodes' --import-logins (default: no TLS and no user)")
 	f.StringArrayVar(&given.topics, "topics", nil, "names, or regular expressions for complete names, separated by commas")
-	f.StringArrayVar(&given.exclude, "exclude", nil, "topics to leave out, in the form of --topics")
+	f.StringArrayVar(&given.exclude, "exclude", nil, "topics to leave out in addition to earlier ones, as for --topics")
+	f.BoolVar(&given.resetExclude, "reset-exclude", false, "forget the earlier values of --exclude")
 	f.IntVar(&given.Replicas, "replicas", 0, "replication factor of new topics (default: this cluster's)")
 	f.Var(input.RateFlag(&given.MaxRate), "max-rate", "fixed limit for each node, such as 50MB/s; 0 yields to its clients")
 	f.BoolVar(&given.dryRun, "dry-run", false, "check the source from every node, and list the topics")
@@ -100,7 +102,14 @@ func (f *importFlags) request(o *options, cmd *cobra.Command, name string) (req 
 	ifChanged(cmd, "from", &req.From, f.From)
 	ifChanged(cmd, "login", &req.Login, f.Login)
 	ifChanged(cmd, "topics", &req.Topics, strings.Join(f.topics, ","))
-	ifChanged(cmd, "exclude", &req.Exclude, strings.Join(f.exclude, ","))
+	if f.resetExclude {
+		req.Exclude = ""
+	}
+	for _, list := range f.exclude {
+		if list = input.Clean(list); !strings.Contains(","+req.Exclude+",", ","+list+",") {
+			req.Exclude = strings.Trim(req.Exclude+","+list, ",")
+		}
+	}
 	ifChanged(cmd, "replicas", &req.Replicas, f.Replicas)
 	ifChanged(cmd, "max-rate", &req.MaxRate, f.MaxRate)
 	if len(req.From) == 0 || req.Topics == "" {
@@ -126,7 +135,7 @@ func sourceAddresses(from []string) (err error) {
 }
 
 func listImports(o *options, cmd *cobra.Command) (*adminapi.Imports, error) {
-	all, err := call(o, cmd, adminapi.ListImports, adminapi.None{})
+	all, err := call(o, cmd, adminapi.ListImports, adminapi.ImportsRequest{})
 	if fleet.HasCode(err, adminapi.CodeNotFound) {
 		return nil, usagef("the node runs an older release, which has no imports: upgrade the cluster first")
 	}
@@ -185,6 +194,6 @@ import start continues them, and topic delete removes them.`,
 
 func drawIdleTopics(w io.Writer, names []string) {
 	if drawNames(w, "closed to producers, and not being copied: ", names); len(names) > 0 {
-		fmt.Fprintln(w, "vtopctl import start continues such topics, and vtopctl topic delete removes them")
+		fmt.Fprintln(w, "vtopctl import start continues those that have their original names; topic delete removes them")
 	}
 }

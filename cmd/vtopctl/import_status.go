@@ -24,7 +24,8 @@ const importStatusHelp = `Shows the imports with their topics and problems; -o j
   AGE     the copy has all that a read_committed consumer could read at the source so long ago
   MISSED  offsets that the source deleted before they were copied
 
---wait returns once every range has what it had at the source when the command began, or at the first problem.
+--wait returns once the copy has all topics and records that such a consumer could read when the command began, or at
+the first problem.
 
 Exit codes: 0 no problem, 1 a problem or an unknown import, 2 usage error or no response, 130 stopped waiting.`
 
@@ -77,7 +78,8 @@ func sumOf(topics ...adminapi.ImportedTopic) (sum adminapi.ImportedRange) {
 	for _, t := range topics {
 		for _, r := range t.Ranges {
 			sum.Lag, sum.AgeMS = ifKnown(sum.Lag, r.Lag, sum.Lag+r.Lag), ifKnown(sum.AgeMS, r.AgeMS, max(sum.AgeMS, r.AgeMS))
-			if sum.End, sum.Missed = sum.End+r.End, sum.Missed+r.Missed; sum.Error == "" && r.Error != "" {
+			sum.Undecided, sum.Missed = sum.Undecided+r.Undecided, sum.Missed+r.Missed
+			if sum.Error == "" && r.Error != "" {
 				sum.Error = fmt.Sprintf("%s/%d: %s", t.Name, r.Range, r.Error)
 			}
 		}
@@ -105,12 +107,19 @@ func drawImports(w io.Writer, all *adminapi.Imports) {
 			sum := sumOf(t)
 			return row{t.Name, len(t.Ranges), sum.Lag, milliseconds(sum.AgeMS), sum.Missed, sum.Error}
 		})
+		drawUndecided(w, sumOf(i.Topics...).Undecided)
 		if !i.Searched {
 			fmt.Fprintln(w, "the search for topics has not finished, so some may be missing")
 		}
 		drawReasons(w, "problems:", i.Problems)
 	}
 	drawIdleTopics(w, all.IdleTopics)
+}
+
+func drawUndecided(w io.Writer, offsets int64) {
+	if offsets > 0 {
+		fmt.Fprintf(w, "not copied until open transactions end at the source: %s\n", display.Counted(offsets, "offset"))
+	}
 }
 
 // followImport waits until the topics of a new import exist or, with catchUp, have their records.
@@ -124,6 +133,7 @@ func followImport(w *waiter, cmd *cobra.Command, started *adminapi.ImportStart, 
 	}
 	if drawReasons(cmd.ErrOrStderr(), "problems:", i.Problems); len(i.Problems) == 0 && w.output != "json" {
 		fmt.Fprintln(cmd.OutOrStdout(), end)
+		drawUndecided(cmd.OutOrStdout(), sumOf(i.Topics...).Undecided)
 	}
 	return importProblem(i)
 }
@@ -148,8 +158,11 @@ func awaitImport(w *waiter, cmd *cobra.Command, i *adminapi.Import, goal time.Ti
 			return false
 		},
 		refresh: func(ctx context.Context) error {
-			began := time.Now()
-			all, err := ask(ctx, w.options, fleet.AskLong, adminapi.ListImports, adminapi.None{})
+			began, req := time.Now(), adminapi.ImportsRequest{}
+			if !goal.IsZero() {
+				req.SearchWithinMS = began.Sub(goal).Milliseconds() + 1
+			}
+			all, err := ask(ctx, w.options, fleet.AskLong, adminapi.ListImports, req)
 			if err != nil {
 				return err
 			}
@@ -168,7 +181,7 @@ func awaitImport(w *waiter, cmd *cobra.Command, i *adminapi.Import, goal time.Ti
 func importProgress(i *adminapi.Import, sum adminapi.ImportedRange) string {
 	switch {
 	case !i.Searched:
-		return "creating the topics: " + fmt.Sprint(len(i.Topics)) + " exist"
+		return "searching the source for topics; so far: " + fmt.Sprint(len(i.Topics))
 	case sum.Lag == adminapi.Unknown:
 		return "waiting for " + plain.Line(cmp.Or(sum.Error, "the source"))
 	}

@@ -60,7 +60,8 @@ func importVerifyCommand(o *options) *cobra.Command {
 	f := cmd.Flags()
 	f.StringArrayVar(&v.topics, "topics", []string{".*"}, "compare only these topics: names or regular expressions")
 	f.Var(input.WordsFlag(&v.from), "from", "Kafka addresses of the source (default: those of the import)")
-	f.StringVar(&v.loginFile, "login-file", "", "login for the source (default: the import's, in "+sourcelogin.DefaultDir+")")
+	f.StringVar(&v.loginFile, "login-file", "",
+		"login for the source (default: the import's, in "+sourcelogin.DefaultDir+")")
 	f.DurationVar(&v.Patience, "patience", 30*time.Second, "how long to wait for a leader, or for the copy to catch up")
 	v.kafka.bind(cmd)
 	completeWords(cmd, "from") // not the names of nodes
@@ -97,8 +98,9 @@ func (v *importVerification) run(o *options, cmd *cobra.Command, name string) er
 	if err := o.print(cmd, out, func(w io.Writer) { drawVerifiedImport(w, out, bad) }); err != nil || out.Equal {
 		return err
 	}
-	return &exitError{exitFailed, source.Refuse("vtopctl import status says why a range is behind. To copy a topic that "+
-		"differs again, delete it here", "the copy is not shown to equal the source")}
+	return &exitError{exitFailed, source.Refuse("vtopctl import status says why a range is behind. A copy that differs "+
+		"may have records that the source has lost: save it with vtopctl topic copy before you delete it",
+		"the copy is not shown to equal the source")}
 }
 
 func (v *importVerification) openSource(i adminapi.Import) (err error) {
@@ -208,6 +210,11 @@ func drawVerifiedImport(w io.Writer, v verifiedImport, bad []importverify.Range)
 			return row{r.Range, r.Records, r.Behind, r.Differences, first, r.Error}
 		})
 	}
+	var undecided int64
+	for _, r := range v.Ranges {
+		undecided += r.Undecided
+	}
+	drawUndecided(w, undecided)
 	fmt.Fprintf(w, "compared %s; equal to the source: %d of %s\n", display.Counted(v.Records, "record"),
 		len(v.Ranges)-len(bad), phrase.Counted(len(v.Ranges), "range"))
 }

@@ -111,7 +111,8 @@ func drawTopic(w io.Writer, t *adminapi.TopicDetail) {
 	fmt.Fprintf(w, "topic %s, id %s, %d ranges, replication factor %d\nconfig %s\n", t.Name, t.ID, t.Ranges,
 		t.ReplicationFactor, orDash(configText(t.Config)))
 	if t.SourceCluster != "" {
-		fmt.Fprintf(w, "imported from cluster %s: closed to producers, and without retention of its own\n", cellText(t.SourceCluster))
+		fmt.Fprintf(w, "imported from cluster %s: closed to producers, and without retention of its own\n",
+			cellText(t.SourceCluster))
 	}
 	inherited := map[string]string{}
 	for _, s := range t.Settings {

@@ -66,8 +66,8 @@ func (f *configureFlags) run(o *options, cmd *cobra.Command, topic adminapi.Topi
 		return notStarted(err)
 	}
 	warnOfMinimum(cmd, settings, t.ReplicationFactor)
-	if t.SourceCluster != "" && settings[topicconfig.RetentionMs]+settings[topicconfig.RetentionBytes] != "" {
-		warnf(cmd, "retention has no effect on the imported topic %s: it keeps what its source keeps", t.Name)
+	if t.SourceCluster != "" {
+		warnf(cmd, "topic %s is imported: whatever its settings, it deletes only the records that its source does", t.Name)
 	}
 	return o.print(cmd, t, func(w io.Writer) {
 		fmt.Fprintf(w, "topic %s: %s\n", t.Name, cmp.Or(configText(t.Config), "all settings have their defaults"))

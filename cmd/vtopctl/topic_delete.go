@@ -29,7 +29,8 @@ func topicDeleteCommand(o *options) *cobra.Command {
 			undoable, prospect := display.UndoProspect(cmd.Context(), nodes, args[0])
 			t, err := ask(cmd.Context(), o, fleet.AskTime, adminapi.GetTopic, adminapi.TopicRequest{Topic: args[0]})
 			if err == nil && t.Import != "" {
-				prospect += fmt.Sprintf(". Import %s copies the topic again if the source has it, unless its --exclude has the name", t.Import)
+				prospect += fmt.Sprintf(". Import %s copies the topic again if the source has it, "+
+					"unless its --exclude has the name", t.Import)
 			}
 			if !yes && terminal(cmd.InOrStdin()) {
 				fmt.Fprintf(cmd.ErrOrStderr(), "This deletes topic %s and all its records; %s.\n", args[0], prospect)

@@ -8,25 +8,27 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/topicconfig"
 )
 
 // ErrClosed refuses a change that only an import may make.
-var ErrClosed = errors.New("only the import may do that: see vtopctl import status")
+var ErrClosed = errors.New("only the import may do that")
 
 // CheckOpen refuses an imported topic. action is the change, such as "add ranges to".
 func CheckOpen(t *fsm.Topic, action string) error {
 	if t.Source == nil {
 		return nil
 	}
-	return fmt.Errorf("cannot %s topic %s: it is a copy from cluster %s, and %w", action, t.Name, t.Source.Cluster,
-		ErrClosed)
+	return fmt.Errorf("cannot %s topic %s: it is a copy from cluster %s, and %w; see vtopctl import status", action,
+		t.Name, t.Source.Cluster, ErrClosed)
 }
 
 // CheckUnreserved refuses a name that an import needs if the source gets such a topic.
 func CheckUnreserved(st *fsm.State, name string) error {
 	for i := range st.Imports() {
 		if s, err := Select(i.Topics, i.Exclude); err == nil && s.Has(name) {
-			return fmt.Errorf("cannot create topic %s: it matches the topics of import %s, and %w", name, i.Name, ErrClosed)
+			return fmt.Errorf("cannot create topic %s: it matches the topics of import %s, and %w. To free the name, run "+
+				"vtopctl import start %[2]s --exclude %[1]s", name, i.Name, ErrClosed)
 		}
 	}
 	return nil
@@ -49,4 +51,14 @@ func CheckCopying(st *fsm.State, name string, r vtop.Range) error {
 // cluster, because the source may be a vtop that has imported too. It stays exact in JavaScript.
 func NextProducerID(cluster vtop.ClusterID) int64 {
 	return (1 + int64(cluster[14]&0x0f)<<8 + int64(cluster[15])) << 40
+}
+
+// Deletion returns the settings by which a topic deletes records. An imported one deletes only what its source does.
+func Deletion(t *fsm.Topic) (topicconfig.Config, topicconfig.Tiering) {
+	cfg, tiering := topicconfig.Parse(t.Settings()), topicconfig.ParseTiering(t.Settings())
+	if t.Source != nil {
+		cfg.RetentionTime, cfg.RetentionBytes, tiering.Drop = -1, -1, false
+		cfg.Compact = cfg.Compact && topicconfig.Parse(t.Source.Settings).Compact
+	}
+	return cfg, tiering
 }

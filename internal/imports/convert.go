@@ -55,7 +55,7 @@ func Convert(ctx context.Context, position vtop.Offset, p *kmsg.FetchResponseTop
 			break
 		}
 		if err = bad; err == nil {
-			err = checkFrame(b, position, vtop.Offset(p.HighWatermark))
+			err = checkFrame(b, r.End, vtop.Offset(p.HighWatermark))
 		}
 		if err == nil {
 			err = r.add(ctx, b, filter.Covers(b))
@@ -69,12 +69,13 @@ func Convert(ctx context.Context, position vtop.Offset, p *kmsg.FetchResponseTop
 }
 
 // checkFrame checks what all batches need. batch.CheckStored would refuse some of Kafka's markers. The CRC does not
-// cover the offset, and a damaged one would become a gap. high is -1 if the source does not know its end.
+// cover the offset, and a damaged one would become a gap. The source's end, high, can be -1 or older
+// than the batches.
 func checkFrame(b batch.Batch, position, high vtop.Offset) error {
 	switch base := b.BaseOffset(); {
 	case b.ComputeCRC() != b.CRC():
 		return fmt.Errorf("%w: its CRC32C is %08x, but the header has %08x", vtop.ErrCorruptBatch, b.ComputeCRC(), b.CRC())
-	case base < 0 || high >= 0 && base >= high || base-position > maxGap || b.LastOffsetDelta() < 0:
+	case base < 0 || high >= 0 && base >= high && base > position || base-position > maxGap || b.LastOffsetDelta() < 0:
 		return fmt.Errorf("%w: it has the offsets %d to %d, in a log that ends at %d", vtop.ErrCorruptBatch, base,
 			b.LastOffset(), high)
 	}

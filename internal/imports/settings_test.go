@@ -16,7 +16,8 @@ func TestSettings_FollowTheSourceAndNotTheDefaults(t *testing.T) {
 	if err != nil || !maps.Equal(got, want) {
 		t.Errorf("got %v and %v, want %v", got, err, want)
 	}
-	if got := ChangedSettings(at, values{"segment.bytes": "1048576"}); !maps.Equal(got, values{"retention.ms": "604800000"}) {
+	got = ChangedSettings(at, values{"segment.bytes": "1048576"})
+	if !maps.Equal(got, values{"retention.ms": "604800000"}) {
 		t.Errorf("after a reset at the source, got %v", got)
 	}
 	for _, bad := range []values{nil, {"cleanup.policy": "archive", "retention.ms": "1"}} {

@@ -81,7 +81,8 @@ func mirrorMaker(tuned bool) copier {
 		must(b, err)
 		jars, err := external.Jars(pom)
 		must(b, err)
-		lines := []string{"clusters=old,new", "old.bootstrap.servers=" + src.address(), "new.bootstrap.servers=" + c.address(),
+		lines := []string{"clusters=old,new", "old.bootstrap.servers=" + src.address(),
+			"new.bootstrap.servers=" + c.address(),
 			"old->new.enabled=true", "old->new.topics=" + topic, "new->old.emit.heartbeats.enabled=false",
 			"replication.factor=3", "offset-syncs.topic.replication.factor=1"}
 		if tuned {
@@ -113,7 +114,10 @@ func BenchmarkImport_NextToMirrorMaker(b *testing.B) {
 		for _, turn := range []struct {
 			name  string
 			start copier
-		}{{"import", importer}, {"mirrormaker", mirrorMaker(false)}, {"tuned", mirrorMaker(true)}, {"import-again", importer}} {
+		}{
+			{"import", importer}, {"mirrormaker", mirrorMaker(false)}, {"tuned", mirrorMaker(true)},
+			{"import-again", importer},
+		} {
 			b.Run(topic+"/"+turn.name, func(b *testing.B) {
 				syscall.Sync()
 				c := startTarget(b, 3)

@@ -5,6 +5,7 @@ package imports
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -30,7 +31,7 @@ func refusesWrites(t *testing.T, c *target, topic string) {
 func TestClosed_OnlyTheImportChangesACopy(t *testing.T) {
 	from, c := startTarget(t, 1), startTarget(t, 3)
 	from.create("orders", 1)
-	from.write("orders", "a", "b", "c")
+	from.write("orders", "a", "a", "c")
 	before, _, err := c.client().ProducerID(t.Context())
 	must(t, err)
 	start := "import start old --wait --topics orders.* --from " + from.address()
@@ -57,14 +58,15 @@ func TestClosed_OnlyTheImportChangesACopy(t *testing.T) {
 		}
 	}
 	c.ctl("topic trim orders/0 --before 1 --yes", 3, "at the source")
-	c.ctl("topic alter orders --yes --config retention.ms=1", 0, "retention has no effect")
+	c.ctl("topic alter orders --yes --config retention.ms=1 --config cleanup.policy=compact,delete", 0, "is imported")
 	c.ctl("seal orders/0", 0)
 	c.create("own", 1, "retention.ms=1")
 	c.write("own", "a")
 	c.ctl("seal own/0", 0)
 	c.awaitOffsets(c.starts, "own", 1)
 
-	early := c.client(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"orders": {0: kgo.NewOffset().At(4)}}),
+	fromSource := kgo.NewOffset().At(4).WithEpoch(1)
+	early := c.client(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"orders": {0: fromSource}}),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()))
 	c.ctl("import verify old", 0, "compared 3 records")
 	from.write("orders", "d", "e")
@@ -109,7 +111,9 @@ func TestClosed_ACancelledImportContinues(t *testing.T) {
 	c.awaitOffsets(c.ends, "orders", 3)
 
 	c.ctl(start, 0, "new: orders-2 continued: orders")
-	c.awaitOffsets(c.starts, "orders", 5, 0)
+	if got := c.starts("orders"); !slices.Equal(got, []int64{5, 0}) {
+		t.Errorf("the copy has caught up, but starts at %v", got)
+	}
 	c.ctl("import verify old", 0, "compared 2 records", "3 of 3 ranges")
 	c.ctl("topic describe orders", 0, "retention.ms=-1")
 	c.ctl("import status -o json", 0, `"end": 7, "lag": 0`, `"missed": 2`)
@@ -117,5 +121,12 @@ func TestClosed_ACancelledImportContinues(t *testing.T) {
 		t.Errorf("the metric has %v missed offsets, want 2: %v", missed, err)
 	}
 	c.ctl("import start old --exclude orders-2", 0, "no longer selected")
-	c.ctl("import status", 0, "topics orders.*; excluded orders-2")
+	c.ctl("import start old --exclude orders-3", 0)
+	from.create("orders-4", 1)
+	open := from.client(kgo.TransactionalID("open"))
+	must(t, cmp.Or(open.BeginTransaction(), open.ProduceSync(t.Context(), record("orders", 0, "k", "v")).FirstErr()))
+	c.ctl("import status --wait", 0, "topics orders.*; excluded orders-2,orders-3", "orders-4 1 0", "source: 1 offset")
+	c.ctl("import verify old", 0, "until open transactions end")
+	c.ctl("import start old --reset-exclude", 0)
+	c.ctl("import status", 0, "excluded -")
 }

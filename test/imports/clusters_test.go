@@ -67,7 +67,8 @@ func (k *kafkaSide) create(topic string, count int32, settings ...string) {
 }
 
 // offsets returns one for each range.
-func (k *kafkaSide) offsets(list func(context.Context, ...string) (kadm.ListedOffsets, error), topic string) (out []int64) {
+func (k *kafkaSide) offsets(list func(context.Context, ...string) (kadm.ListedOffsets, error),
+	topic string) (out []int64) {
 	k.t.Helper()
 	harness.Eventually(k.t, time.Minute, "the offsets of "+topic, func() error {
 		listed, err := list(k.t.Context(), topic)

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -132,6 +133,9 @@ func TestFaults_OfApacheKafka(t *testing.T) {
 	c.ctl(verify, 1, "1 of 4 ranges", "offset 2: the keys differ")
 
 	allow(kadm.OpRead, "denied")
+	const free = "import start old --exclude again-saved"
+	c.ctl("topic copy again again-saved", 1, free)
+	c.ctl(free, 1, "note: again: the topic was deleted")
 	c.ctl("topic copy again again-saved", 0)
 	c.ctl("topic delete again", 0, "copies the topic again")
 	c.ctl("topic delete lossy", 0)
@@ -185,4 +189,26 @@ func TestLogin_TLSAndSCRAM(t *testing.T) {
 		src.write("orders", "a")
 		c.ctl("import verify old --login-file "+file, 0, fmt.Sprintf("compared %d record", i+1))
 	}
+}
+
+// The source gives up a range, which moves its log start to its end. The copy then has the only records.
+func TestFaults_TheSourceGivesUpARange(t *testing.T) {
+	from, c := startTarget(t, 1), startTarget(t, 3)
+	from.create("orders", 1)
+	from.write("orders", "first", "second")
+	c.ctl("import start old --wait --replicas 1 --topics orders --from "+from.address(), 0)
+	dir := from.RangeDir("orders", 0, from.Nodes[0])
+	from.Nodes[0].Stop(time.Minute)
+	must(t, os.RemoveAll(dir))
+	from.Nodes[0].Start()
+	from.ctlSoon("range recover orders/0 --from n1 --empty --accept-data-loss --confirm orders/0", 0)
+	c.ctlSoon("import status", 1, "the source has lost records")
+	c.ctl("topic consume orders", 0, "first", "second")
+	c.ctl("import verify old", 1, "the source has lost records")
+
+	c.ctl("topic delete orders", 0)
+	from.write("orders", "third")
+	c.ctlSoon("import verify old", 0, "compared 1 record")
+	killHolder(c.Cluster, "orders")
+	c.ctlSoon("import status", 1, "too many of its replicas are down")
 }

@@ -116,7 +116,7 @@ func TestRecords_SurviveRepairTieringAndRestore(t *testing.T) {
 	w.finish()
 	restored.ctl(start, 0, "continued: aborted,")
 	c.ctl("import status --wait", 0)
-	c.ctl("scrub", 0)
+	c.ctlSoon("scrub", 0) // segments that are being sealed count as unknown
 	want := src.read()
 	compareLines(t, "repaired and tiered", c.read(), want)
 	compareLines(t, "restored", restored.read(), want)

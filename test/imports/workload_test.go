@@ -55,7 +55,8 @@ func startWorkload(k *kafkaSide) *workload {
 	for topic, settings := range kinds {
 		k.create(topic, ranges, settings...)
 	}
-	tasks := []func(context.Context){w.producer(kgo.NoCompression(), "plain", "trimmed"), w.transactor("a"), w.transactor("b")}
+	tasks := []func(context.Context){w.producer(kgo.NoCompression(), "plain", "trimmed"),
+		w.transactor("a"), w.transactor("b")}
 	for _, codec := range []kgo.CompressionCodec{kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(),
 		kgo.ZstdCompression()} {
 		tasks = append(tasks, w.producer(codec, "compressed"))

@@ -45,6 +45,12 @@ type ImportStart struct {
 	StartedAt       time.Time `json:"started_at,omitzero"`
 }
 
+// ImportsRequest asks for the progress of imports.
+type ImportsRequest struct {
+	// SearchWithinMS, if set, makes the Raft leader search again unless its last search began that recently.
+	SearchWithinMS int64 `query:"search_within_ms"`
+}
+
 // Imports lists the imports of a cluster.
 type Imports struct {
 	Imports []Import `json:"imports"`
@@ -80,11 +86,15 @@ type ImportedRange struct {
 	// End is the offset below which the copy is committed. Lag counts the offsets from there to the source's end.
 	End int64 `json:"end"`
 	Lag int64 `json:"lag"`
+	// Undecided is the part of Lag from the first open transaction on.
+	Undecided int64 `json:"undecided"`
 	// AgeMS says that the copy has all that a read_committed consumer could read at the source so long ago.
 	AgeMS int64 `json:"age_ms"`
 	// Missed counts the offsets that the source deleted before they were copied.
 	Missed int64  `json:"missed"`
 	Error  string `json:"error,omitempty"`
+	// Stopped says that the error is permanent.
+	Stopped bool `json:"stopped,omitempty"`
 }
 
 // LocalImport is what one node knows of an import.

@@ -142,8 +142,8 @@ var (
 	// UndeleteTopic begins a restore, unless the topic is still on the nodes' disks.
 	UndeleteTopic = Route[UndeleteRequest, *RestorePlan]{"POST", "/v1/topics/{topic}/undelete", Admins}
 
-	ListImports      = Route[None, *Imports]{"GET", "/v1/imports", Viewers}
-	ListLocalImports = Route[None, map[string]LocalImport]{"GET", "/v1/local/imports", Viewers | Nodes}
+	ListImports      = Route[ImportsRequest, *Imports]{"GET", "/v1/imports", Viewers}
+	ListLocalImports = Route[ImportsRequest, map[string]LocalImport]{"GET", "/v1/local/imports", Viewers | Nodes}
 	// StartImport returns before the topics exist. CancelImport returns the names of the topics, which stay closed.
 	StartImport  = Route[ImportRequest, *ImportStart]{"POST", "/v1/imports/{name}", Admins}
 	CancelImport = Route[ImportName, []string]{"DELETE", "/v1/imports/{name}", Admins}

@@ -3,6 +3,7 @@ package importer
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -20,6 +21,7 @@ const (
 	firstPause, longestPause = 100 * time.Millisecond, 3 * time.Second
 	// storeFreshness is the shortest time between two Raft entries that only renew RangeCopy.FreshAt.
 	storeFreshness = 10 * time.Second
+	unlimited      = math.MaxInt64
 )
 
 // moment is an end of the source's log, and a time at which the log was no longer.
@@ -39,8 +41,8 @@ type cursor struct {
 	mu     sync.Mutex
 	source *fsm.TopicSource
 	stored fsm.RangeCopy
-	// tombstones is the source's delete.retention.ms, or -1 if it does not compact.
-	tombstones time.Duration
+	// tombstones is the source's delete.retention.ms, or unlimited if it does not compact.
+	tombstones int64
 
 	routed bool
 	leader source.Partition
@@ -53,10 +55,12 @@ type cursor struct {
 	sourceStart, sourceStable, sourceEnd vtop.Offset
 	// moved is when the copy last advanced, or had nothing to wait for.
 	moved time.Time
-	// reached is the last moment whose end is committed here, and goal the next one.
+	// reached is the last moment whose end is committed here, and goal the next one. The log must then start at goalStart.
 	reached, goal moment
-	// fresh has the meaning of RangeCopy.FreshAt and FreshEnd.
-	fresh moment
+	goalStart     vtop.Offset
+	// fresh and freshFor have the meanings of RangeCopy.FreshAt, FreshEnd and FreshFor.
+	fresh    moment
+	freshFor int64
 
 	// err has kept the range from being copied since errSince.
 	err      error
@@ -65,7 +69,10 @@ type cursor struct {
 
 func newCursor(rg *fsm.Range, topic string, log Log) *cursor {
 	c := &cursor{id: rg.ID, topic: topic, epoch: rg.Lease.Epoch, log: log, stored: rg.Copy, sourceEnd: -1,
-		moved: time.Now()}
+		moved: time.Now(), freshFor: unlimited}
+	if rg.Copy.FreshAt != 0 {
+		c.freshFor = rg.Copy.FreshFor
+	}
 	if rg.Copy.FreshAt != 0 && log.End() >= rg.Copy.FreshEnd { // a recovery or a restore can have shortened the log
 		c.fresh = moment{rg.Copy.FreshEnd, time.UnixMilli(rg.Copy.FreshAt)}
 	}
@@ -80,10 +87,11 @@ func (c *cursor) applied(from *fsm.TopicSource, stored fsm.RangeCopy) {
 	if c.source == from {
 		return
 	}
-	c.source, c.tombstones = from, -1
+	c.source, c.tombstones = from, unlimited
 	if cfg := topicconfig.Parse(from.Settings); cfg.Compact {
-		c.tombstones = cfg.DeleteRetention
+		c.tombstones = cfg.DeleteRetention.Milliseconds()
 	}
+	c.freshFor = min(c.freshFor, c.tombstones) // a higher value brings no tombstone back
 }
 
 func (c *cursor) noteStored(stored fsm.RangeCopy) {
@@ -154,6 +162,15 @@ func (c *cursor) pause() {
 	c.stuck = true
 }
 
+// excuse leaves a wait for the import's own rate out of the time in which the source has returned nothing.
+func (c *cursor) excuse(d time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.log.End() < c.sourceStable || c.sourceStable >= c.sourceEnd { // but not out of the age of a transaction
+		c.moved = c.moved.Add(d)
+	}
+}
+
 // admit decides what the metadata must say before the step's run is appended, or stops the copy. The fetch was sent at
 // sent, and is answered now.
 func (c *cursor) admit(s *step, sent, now time.Time) {
@@ -161,17 +178,16 @@ func (c *cursor) admit(s *step, sent, now time.Time) {
 	defer c.mu.Unlock()
 	c.noteCommittedLocked()
 	if s.at.Offset <= max(c.log.Start(), c.stored.SkippedTo) { // the log has no value yet
-		c.fresh = moment{s.at.Offset, sent}
-	} else if s.run.Compacted && c.tombstones >= 0 && now.Sub(c.fresh.at) > c.tombstones {
+		c.fresh, c.freshFor = moment{s.at.Offset, sent}, c.tombstones
+	} else if s.run.Compacted && now.Sub(c.fresh.at).Milliseconds() > c.freshFor {
 		s.stop(fmt.Sprintf("the copy was behind for longer than the source's delete.retention.ms=%d, so it may have "+
-			"missed tombstones above offset %d. The next copy must take less time than that setting",
-			c.tombstones.Milliseconds(), s.at.Offset))
+			"missed tombstones above offset %d. If a new copy takes longer, raise that setting there first", c.freshFor,
+			s.at.Offset))
 		return
 	}
-	s.after.NextEpoch = max(s.after.NextEpoch, s.run.Epoch+1)
-	age := c.fresh.at.Sub(time.UnixMilli(s.before.FreshAt))
-	due := c.tombstones >= 0 && age > max(c.tombstones/4, storeFreshness)
-	if !c.fresh.at.IsZero() && (due || s.after != s.before || s.before.Version == 0) {
+	s.after.NextEpoch, s.after.FreshFor = max(s.after.NextEpoch, s.run.Epoch+1), c.freshFor
+	due := c.fresh.at.UnixMilli()-s.before.FreshAt > max(c.freshFor/4, storeFreshness.Milliseconds())
+	if !c.fresh.at.IsZero() && (due || s.after != s.before) {
 		s.after.FreshEnd, s.after.FreshAt = c.fresh.end, c.fresh.at.UnixMilli()
 	}
 }
@@ -193,13 +209,13 @@ func (c *cursor) answered(s *step, p *kmsg.FetchResponseTopicPartition, sent tim
 		c.moved = sent
 	}
 	if c.noteCommittedLocked(); c.goal.at.IsZero() || c.goal.end == c.sourceStable {
-		c.goal = moment{c.sourceStable, sent}
+		c.goal, c.goalStart = moment{c.sourceStable, sent}, min(c.sourceStart, c.sourceStable)
 	}
 }
 
 func (c *cursor) noteCommittedLocked() {
-	if !c.goal.at.IsZero() && c.log.Committed() >= c.goal.end {
-		c.reached, c.fresh, c.goal = c.goal, c.goal, moment{}
+	if !c.goal.at.IsZero() && c.log.Committed() >= c.goal.end && c.log.Start() >= c.goalStart {
+		c.reached, c.fresh, c.freshFor, c.goal = c.goal, c.goal, c.tombstones, moment{}
 	}
 }
 

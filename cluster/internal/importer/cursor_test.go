@@ -59,11 +59,25 @@ func TestCursor_StopsOnlyIfATombstoneMayBeGone(t *testing.T) {
 		"late, but the copy is empty":     {memoryLog{start: 10, end: 10}, 61 * time.Minute, true, false},
 		"a recovery has cut the copy":     {memoryLog{end: 9}, time.Minute, true, true},
 	} {
-		s := routed(&c.log, fsm.RangeCopy{Version: 1, FreshAt: noon.UnixMilli(), FreshEnd: 10}).next(1)
+		s := routed(&c.log, fsm.RangeCopy{Version: 1, FreshAt: noon.UnixMilli(), FreshEnd: 10, FreshFor: unlimited}).next(1)
 		s.run = imports.Run{End: 20, Compacted: c.compacted}
 		s.cursor.admit(s, noon.Add(c.after), noon.Add(c.after))
 		if stops := s.after.Stopped != ""; stops != c.stops || stops == (s.run.End == 20) {
 			t.Errorf("%s: got %+v with a run up to %d", name, s.after, s.run.End)
+		}
+	}
+}
+
+// The source's setting is raised, or compaction is turned off, when the tombstone is gone already.
+func TestCursor_ALaterSettingBringsNoTombstoneBack(t *testing.T) {
+	first := routed(&memoryLog{}, fsm.RangeCopy{}).next(1)
+	first.cursor.admit(first, noon, noon)
+	for _, settings := range []map[string]string{nil, {"cleanup.policy": "compact"}} {
+		c, s := newCursor(&fsm.Range{Copy: first.after}, "orders", &memoryLog{end: 10}), new(step)
+		c.applied(&fsm.TopicSource{Settings: settings}, first.after)
+		s.at.Offset, s.run.Compacted = 10, true
+		if c.admit(s, noon.Add(2*time.Hour), noon.Add(2*time.Hour)); s.after.Stopped == "" {
+			t.Errorf("with %v, the copy continues", settings)
 		}
 	}
 }
@@ -84,6 +98,8 @@ func TestCursor_ReportsOnlyWhatIsCommitted(t *testing.T) {
 		t.Errorf("the log start would pass the high watermark: %d", c.dueStart())
 	}
 	log.committed = 10
+	expect(time.Second, 2, adminapi.Unknown, "<nil>")
+	log.start = c.dueStart()
 	expect(time.Second, 2, 1000, "<nil>")
 	expect(time.Hour, 2, 3_600_000, "open transaction at offset 10")
 	c.fail(kerr.NotLeaderForPartition)
@@ -105,9 +121,10 @@ func TestStep_CountsMissedOffsetsOnce(t *testing.T) {
 func TestFetcher_AppendsNothingOfAnEpochThatIsNotStored(t *testing.T) {
 	log, raftErr := &memoryLog{}, vtop.ErrTimeout
 	c := routed(log, fsm.RangeCopy{})
-	f := &fetcher{job: &job{service: &Service{cfg: Config{Propose: func(context.Context, fsm.Command) (fsm.Outcome, error) {
+	propose := func(context.Context, fsm.Command) (fsm.Outcome, error) {
 		return fsm.Outcome{Items: make([]fsm.Item, 1)}, raftErr
-	}}}}}
+	}
+	f := &fetcher{job: &job{service: &Service{cfg: Config{Propose: propose}}}}
 	noRoom, cancel := context.WithCancel(t.Context())
 	cancel()
 	round := func() error {

@@ -51,9 +51,14 @@ func (f *fetcher) run(ctx context.Context) {
 		if f.Rate == 0 {
 			f.service.budget.Observe(f.service.cfg.Pressure())
 		}
-		if f.throttle.Take(ctx, bytes) == nil && bytes < smallResponse {
-			_ = wait.Sleep(ctx, gatherTime-time.Since(began)) // the loop checks ctx
+		pause := f.throttle.Reserve(bytes)
+		for i := 0; pause > 0 && i < len(steps); i++ {
+			steps[i].cursor.excuse(pause)
 		}
+		if bytes < smallResponse {
+			pause = max(pause, gatherTime-time.Since(began))
+		}
+		_ = wait.Sleep(ctx, pause) // the loop checks ctx
 	}
 }
 
@@ -85,8 +90,8 @@ func (f *fetcher) round(ctx context.Context, steps []*step) int {
 	for i, s := range steps {
 		positions[i] = s.at
 	}
-	sent := time.Now()
-	got, err := f.client.Fetch(ctx, f.broker, positions, f.limits())
+	sent, limits := time.Now(), f.limits()
+	got, err := f.client.Fetch(ctx, f.broker, positions, limits)
 	if err != nil {
 		for _, s := range steps {
 			s.cursor.fail(err)
@@ -109,7 +114,7 @@ func (f *fetcher) round(ctx context.Context, steps []*step) int {
 		if err := cmp.Or(f.append(room, s), s.err); err != nil {
 			s.cursor.fail(err)
 		} else if got.Parts[i] != nil && s.after.Stopped == "" {
-			s.cursor.answered(s, got.Parts[i], sent, got.Bytes >= smallResponse)
+			s.cursor.answered(s, got.Parts[i], sent, got.Bytes >= min(smallResponse, int(limits.Bytes/2)))
 		}
 	}
 	return got.Bytes

@@ -21,7 +21,7 @@ import (
 const (
 	routeEvery = 100 * time.Millisecond
 	// trimEvery is how often the log starts follow the source's, with at most trimsAtOnce proposals at a time.
-	trimEvery, trimsAtOnce = time.Second, 16
+	trimEvery, trimsAtOnce = 250 * time.Millisecond, 16
 )
 
 // job is one node's work for one import.

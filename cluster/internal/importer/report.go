@@ -8,12 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/imports/source"
 	"github.com/vtop-log/vtop/internal/phrase"
 	"github.com/vtop-log/vtop/internal/plain"
-	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -56,9 +54,9 @@ func (c *cursor) report(now time.Time) (adminapi.ImportedRange, error) {
 	defer c.mu.Unlock()
 	c.noteCommittedLocked()
 	out := adminapi.ImportedRange{Range: c.id.Index, End: int64(c.log.Committed()), Lag: adminapi.Unknown,
-		AgeMS: adminapi.Unknown, Missed: c.stored.Missed}
+		AgeMS: adminapi.Unknown, Missed: c.stored.Missed, Stopped: c.stored.Stopped != ""}
 	if c.sourceEnd >= 0 && c.err == nil && c.stored.Stopped == "" { // otherwise the source's end is out of date (I12)
-		out.Lag = max(int64(c.sourceEnd)-out.End, 0)
+		out.Lag, out.Undecided = max(int64(c.sourceEnd)-out.End, 0), int64(c.sourceEnd-c.sourceStable)
 	}
 	if !c.reached.at.IsZero() {
 		out.AgeMS = max(now.Sub(c.reached.at).Milliseconds(), 0)
@@ -73,10 +71,14 @@ func (c *cursor) report(now time.Time) (adminapi.ImportedRange, error) {
 	return out, err
 }
 
+func stopped(c fsm.RangeCopy) error {
+	return source.Refuse("the range cannot continue: "+source.CopyAgain, c.Stopped)
+}
+
 func (c *cursor) obstacleLocked(now time.Time) (lasting bool, _ error) {
 	switch still := now.Sub(c.moved); {
 	case c.stored.Stopped != "":
-		return true, source.Refuse("the range cannot continue: "+source.CopyAgain, c.stored.Stopped)
+		return true, stopped(c.stored)
 	case c.err != nil:
 		return now.Sub(c.errSince) >= errorGrace, c.err
 	case still < errorGrace:
@@ -90,7 +92,7 @@ func (c *cursor) obstacleLocked(now time.Time) (lasting bool, _ error) {
 	}
 }
 
-func (j *job) report() adminapi.LocalImport {
+func (j *job) report(searchSince time.Time) adminapi.LocalImport {
 	out := adminapi.LocalImport{StartedAt: time.UnixMilli(j.StartedAt), Ranges: map[string][]adminapi.ImportedRange{}}
 	var failures []failure
 	if j.blocked != nil {
@@ -107,6 +109,10 @@ func (j *job) report() adminapi.LocalImport {
 	}
 	if last := j.search.last.Load(); last != nil {
 		lasting, complete := last.problems(j.state().RoutingIndex())
+		if last.began.Before(searchSince) {
+			last.outdated.Store(true)
+			complete = false
+		}
 		out.Searched, failures = complete, append(failures, lasting...)
 	}
 	out.Problems = reasonsOf(failures)
@@ -117,7 +123,7 @@ func (j *job) report() adminapi.LocalImport {
 func (j *job) logProblems(ctx context.Context) {
 	var before []adminapi.Reason
 	for range wait.Ticks(ctx, searchAgain) {
-		now := j.report().Problems
+		now := j.report(time.Time{}).Problems
 		for _, r := range now {
 			if !slices.ContainsFunc(before, func(old adminapi.Reason) bool { return old.Hint == r.Hint }) {
 				j.service.cfg.Log.Warn("an import cannot copy all records", "import", j.Name, "affected",
@@ -129,69 +135,14 @@ func (j *job) logProblems(ctx context.Context) {
 }
 
 // Local returns what this node knows of each import, by name.
-func (s *Service) Local() map[string]adminapi.LocalImport {
+func (s *Service) Local(req adminapi.ImportsRequest) map[string]adminapi.LocalImport {
+	var since time.Time
+	if req.SearchWithinMS > 0 {
+		since = time.Now().Add(-time.Duration(req.SearchWithinMS) * time.Millisecond)
+	}
 	out := map[string]adminapi.LocalImport{}
 	for name, j := range s.running() {
-		out[name] = j.report()
-	}
-	return out
-}
-
-// Describe combines the metadata with the results of Local on the nodes that have answered.
-func Describe(st *fsm.State, locals map[vtop.NodeName]map[string]adminapi.LocalImport) *adminapi.Imports {
-	out := &adminapi.Imports{Imports: []adminapi.Import{}, IdleTopics: []string{}}
-	topics := map[string][]adminapi.ImportedTopic{}
-	for t := range st.Topics() {
-		if name := t.ImportName(); name != "" {
-			topics[name] = append(topics[name], describeTopic(st, t, locals))
-		} else if t.Source != nil {
-			out.IdleTopics = append(out.IdleTopics, t.Name)
-		}
-	}
-	for i := range st.Imports() {
-		one := adminapi.Import{Name: i.Name, SourceCluster: i.Cluster, StartedAt: time.UnixMilli(i.StartedAt).UTC(),
-			Topics: append([]adminapi.ImportedTopic{}, topics[i.Name]...), Problems: []adminapi.Reason{},
-			Settings: adminapi.ImportSettings{ImportSource: adminapi.ImportSource{From: i.Brokers, Login: i.Login},
-				Topics: i.Topics, Exclude: i.Exclude, Replicas: int(i.Factor), MaxRate: i.Rate}}
-		for _, node := range slices.Sorted(maps.Keys(locals)) {
-			if local := locals[node][i.Name]; local.StartedAt.Equal(one.StartedAt) {
-				one.Searched = one.Searched || local.Searched
-				one.Problems = addProblems(one.Problems, local.Problems, node)
-			}
-		}
-		out.Imports = append(out.Imports, one)
-	}
-	return out
-}
-
-// addProblems says only once what several nodes report.
-func addProblems(list, reported []adminapi.Reason, node vtop.NodeName) []adminapi.Reason {
-	for _, r := range reported {
-		r.Subject += " on " + string(node)
-		if i := slices.IndexFunc(list, func(o adminapi.Reason) bool { return o.Message == r.Message }); i >= 0 {
-			list[i].Subject += "; " + r.Subject
-		} else {
-			list = append(list, r)
-		}
-	}
-	return list
-}
-
-func describeTopic(st *fsm.State, t *fsm.Topic,
-	locals map[vtop.NodeName]map[string]adminapi.LocalImport) adminapi.ImportedTopic {
-	out := adminapi.ImportedTopic{Name: t.Name, SourceID: t.Source.ID.String(),
-		Compacted: topicconfig.Parse(t.Source.Settings).Compact}
-	id := t.ID.String()
-	for rg := range st.RangesOfTopic(t.ID) {
-		reported := locals[rg.Lease.Holder][t.Source.Import].Ranges[id]
-		if i, ok := slices.BinarySearchFunc(reported, rg.ID.Index,
-			func(r adminapi.ImportedRange, index int32) int { return cmp.Compare(r.Range, index) }); ok {
-			out.Ranges = append(out.Ranges, reported[i])
-		} else {
-			out.Ranges = append(out.Ranges, adminapi.ImportedRange{Range: rg.ID.Index, End: int64(rg.Floor),
-				Lag: adminapi.Unknown, AgeMS: adminapi.Unknown, Missed: rg.Copy.Missed,
-				Error: cmp.Or(rg.Copy.Stopped, "no node reports that it copies the range")})
-		}
+		out[name] = j.report(since)
 	}
 	return out
 }

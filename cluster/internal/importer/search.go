@@ -16,8 +16,8 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// The Raft leader searches every searchEvery, or searchAgain after a failure.
-const searchEvery, searchAgain = 30 * time.Second, 5 * time.Second
+// The Raft leader searches every searchEvery, searchAgain after a failure, and searchAsked for an operator who waits.
+const searchEvery, searchAgain, searchAsked = 30 * time.Second, 5 * time.Second, time.Second
 
 // search keeps the topics of an import in line with the source, while this node is the Raft leader.
 type search struct {
@@ -29,8 +29,10 @@ type search struct {
 // searched is the result of one search.
 type searched struct {
 	// routing is the RoutingIndex from before. It changes when a topic is deleted, which is then copied again.
-	routing  uint64
-	at       time.Time
+	routing   uint64
+	began, at time.Time
+	// outdated is set if an operator waits for a later search.
+	outdated atomic.Bool
 	failures []failure
 	// failing says since when each subject of failures has had one.
 	failing map[string]time.Time
@@ -41,21 +43,25 @@ func (s *search) run(ctx context.Context) {
 		last, routing := cmp.Or(s.last.Load(), &searched{}), s.job.state().RoutingIndex()
 		if age := time.Since(last.at); !s.job.service.cfg.Leads() {
 			s.last.Store(nil)
-		} else if routing != last.routing || age > searchEvery || age > searchAgain && len(last.failures) > 0 {
-			s.last.Store(last.next(routing, s.once(ctx), time.Now()))
+		} else if routing != last.routing || age > searchEvery || age > searchAgain && len(last.failures) > 0 ||
+			age > searchAsked && last.outdated.Load() {
+			began := time.Now()
+			next := last.next(routing, s.once(ctx), time.Now())
+			next.began = began
+			s.last.Store(next)
 		}
 	}
 }
 
 func (s *searched) next(routing uint64, failures []failure, now time.Time) *searched {
-	next := &searched{routing, now, failures, map[string]time.Time{}}
+	next := &searched{routing: routing, at: now, failures: failures, failing: map[string]time.Time{}}
 	for _, f := range failures {
 		next.failing[f.subject] = cmp.Or(s.failing[f.subject], now)
 	}
 	return next
 }
 
-// problems returns the failures that have lasted. complete is false if a topic may be missing without being named there.
+// problems returns the failures that have lasted. complete is false if a topic may be missing that they omit.
 func (s *searched) problems(routing uint64) (lasting []failure, complete bool) {
 	lasting = slices.DeleteFunc(slices.Clone(s.failures), func(f failure) bool {
 		return s.at.Sub(s.failing[f.subject]) < errorGrace

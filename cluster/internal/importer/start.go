@@ -18,6 +18,7 @@ import (
 	"github.com/vtop-log/vtop/internal/imports/source"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -53,7 +54,8 @@ func (s *Service) Probe(ctx context.Context, from adminapi.ImportSource) (cluste
 
 // Plan checks a request against both clusters, and returns the command that starts it. A new import is refused if any
 // of its topics cannot be copied. For a running one that is only a note, so that its settings can always be corrected.
-func (s *Service) Plan(ctx context.Context, req adminapi.ImportRequest) (*fsm.StartImport, *adminapi.ImportStart, error) {
+func (s *Service) Plan(ctx context.Context,
+	req adminapi.ImportRequest) (*fsm.StartImport, *adminapi.ImportStart, error) {
 	st := s.cfg.Machine.State()
 	if err := feature.Require(feature.Imports, st.Cluster().Level, "an import"); err != nil {
 		return nil, nil, source.Refuse("", err.Error())
@@ -140,7 +142,7 @@ func (p *plan) describe() error {
 	for _, pattern := range p.selection.Unused(slices.Collect(maps.Keys(p.meta.Topics))) {
 		failures = append(failures, failure{"--topics " + pattern, errNoMatch})
 	}
-	var earlier []string
+	var earlier, hasty []string
 	for _, m := range p.found {
 		switch {
 		case m.err != nil:
@@ -151,9 +153,16 @@ func (p *plan) describe() error {
 		default:
 			p.out.ContinuedTopics = append(p.out.ContinuedTopics, m.Name)
 		}
+		if cfg := topicconfig.Parse(m.settings); cfg.Compact && cfg.DeleteRetention < time.Hour {
+			hasty = append(hasty, m.Name)
+		}
 		if p.out.Ranges += len(m.Leaders); !p.selection.Has(m.Name) {
 			earlier = append(earlier, m.Name)
 		}
+	}
+	if len(hasty) > 0 {
+		p.note("a compacted copy can stop permanently if it is behind for longer than delete.retention.ms. That is less " +
+			"than an hour for " + phrase.SomeOf(hasty) + ": raise it at the source")
 	}
 	if len(earlier) > 0 {
 		p.note("topics that are no longer selected are copied until you delete them here: " + phrase.SomeOf(earlier))

@@ -33,8 +33,9 @@ func changeOf(before, after adminapi.Topic) change {
 	was, will := defaults.Changed(before.Defaults, before.Config, nil), defaults.Changed(after.Defaults, after.Config, nil)
 	c := change{topicconfig.Parse(was), topicconfig.Parse(will),
 		topicconfig.ParseTiering(will).Drop && !topicconfig.ParseTiering(was).Drop}
-	if before.SourceCluster != "" { // an imported topic has no retention of its own
-		c.after.RetentionTime, c.after.RetentionBytes = -1, -1
+	if before.SourceCluster != "" { // an imported topic deletes only what its source does
+		c.after.RetentionTime, c.after.RetentionBytes, c.dropsTier = -1, -1, false
+		c.after.Compact = c.after.Compact && c.before.Compact
 	}
 	return c
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/imports"
 )
 
 const (
@@ -39,7 +40,7 @@ type Logins func(name string) (Login, error)
 
 // Options returns the options of a client with this login.
 func (l Login) Options() []kgo.Opt {
-	options := []kgo.Opt{kgo.ClientID("vtop-import"), kgo.SASL(l.SASL...)}
+	options := []kgo.Opt{kgo.ClientID(imports.ClientID), kgo.SASL(l.SASL...)}
 	if l.TLS != nil {
 		options = append(options, kgo.DialTLSConfig(l.TLS))
 	}

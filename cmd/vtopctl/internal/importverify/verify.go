@@ -32,6 +32,8 @@ type Range struct {
 	Behind      int64       `json:"behind"`
 	Differences int64       `json:"differences"`
 	First       *Difference `json:"first_difference,omitempty"`
+	// Undecided counts the offsets from the first open transaction on, which are not compared.
+	Undecided int64 `json:"undecided"`
 	// Error says why the comparison is incomplete.
 	Error string `json:"error,omitempty"`
 }
@@ -78,6 +80,8 @@ func (v *Verifier) Topic(ctx context.Context, t adminapi.ImportedTopic) []Range 
 		}
 		if err := c.run(ctx); err != nil {
 			c.out.Error = err.Error()
+		} else if t.Ranges[i].Stopped { // the difference can be below the source's log start
+			c.out.Error = t.Ranges[i].Error
 		}
 		v.Ranges.Add(1)
 	})
@@ -139,11 +143,15 @@ func (c *comparison) findEnd(ctx context.Context) error {
 	if err != nil {
 		return c.on(c.here, err)
 	}
+	high, err := c.there.bound(ctx, c.index, source.End)
+	if err != nil {
+		return c.on(c.there, err)
+	}
 	end, err := c.there.bound(ctx, c.index, source.LastStable)
 	if err != nil {
 		return c.on(c.there, err)
 	}
-	if copied > end {
+	if c.out.Undecided = max(high-end, 0); copied > end {
 		c.note(end, fmt.Sprintf("the source ends here, but the copy at offset %d", copied))
 	}
 	const leastPatience, pause = time.Second, 20 * time.Millisecond
@@ -174,7 +182,7 @@ func (c *comparison) visit(ctx context.Context, there, here *kgo.Record) error {
 	case there != nil && here != nil:
 		c.out.Records++
 		c.Records.Add(1)
-	case c.keys != nil && (r.Key != nil || there == nil), r.Offset < c.start: // Kafka's cleaner drops a record without a key
+	case c.keys != nil && (r.Key != nil || there == nil), r.Offset < c.start: // Kafka also compacts keyless records
 		return nil
 	case c.out.Differences == 0: // the source may have deleted the record meanwhile
 		if err := c.updateStart(ctx); err != nil || r.Offset < c.start {
