@@ -4,6 +4,7 @@ package imports
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -18,8 +19,10 @@ import (
 	"github.com/prometheus/procfs"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/wait"
 )
 
 const (
@@ -130,7 +133,8 @@ func BenchmarkImport_NextToMirrorMaker(b *testing.B) {
 	}
 }
 
-// BenchmarkImport_Cost reports the highest memory of a node, and its most connections to a source with three nodes.
+// BenchmarkImport_Cost reports a node's memory: the median in the second half of the copy, and the peak. It also counts
+// its connections to a source with three nodes.
 func BenchmarkImport_Cost(b *testing.B) {
 	from := startTarget(b, 3, "--default-replicas", "1")
 	for _, size := range []struct{ ranges, records int }{{benchRanges, 1e6}, {benchRanges, 1e7}, {1000, 1e6}} {
@@ -139,7 +143,18 @@ func BenchmarkImport_Cost(b *testing.B) {
 			from.fill(topic, int32(size.ranges), size.records, kgo.Lz4Compression())
 			defer from.MustCtl("topic", "delete", topic)
 			c := startTarget(b, 3)
+			var samples []int64
+			stop := parallel.Background(b.Context(), func(ctx context.Context) {
+				for range wait.Ticks(ctx, 100*time.Millisecond) {
+					for _, n := range c.Nodes {
+						samples = append(samples, n.RSS())
+					}
+				}
+			})
 			c.MustCtl("import", "start", "old", "--from", from.address(), "--topics", topic, "--wait")
+			stop()
+			late := slices.Sorted(slices.Values(samples[len(samples)/2:]))
+			b.ReportMetric(float64(late[len(late)/2])/1e6, "median-MB")
 			var peak, connections int64
 			for _, n := range c.Nodes {
 				peak, connections = max(peak, n.PeakRSS()), max(connections, connectionsTo(b, n, from.seeds))
