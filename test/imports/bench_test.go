@@ -175,6 +175,7 @@ func connectionsTo(t testing.TB, n *harness.Node, addresses []string) (count int
 	must(t, err)
 	files, err := process.FileDescriptorTargets()
 	must(t, err)
+	//lint:ignore SA1019 the replacement is another library, and its speed does not matter here
 	sockets, err := fs.NetTCP()
 	must(t, err)
 	for _, s := range sockets {

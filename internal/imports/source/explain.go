@@ -64,8 +64,8 @@ func (m Metadata) CheckCluster(want string) error {
 	if m.Cluster == want {
 		return nil
 	}
-	return Refuse("run vtopctl import start again with the addresses of the source, or end it with vtopctl import "+
-		"cancel", "the addresses belong to cluster "+m.Cluster+", but the source is cluster "+want)
+	return Refuse("run vtopctl import start again with the addresses of the source, or vtopctl import cancel",
+		"the addresses belong to cluster "+m.Cluster+", but the source is cluster "+want)
 }
 
 // CheckID refuses a topic that has replaced the expected one. An id that is zero matches all.
