@@ -61,6 +61,7 @@ func (d *draft) removeTopic(topic *Topic, at int64, point uint64) {
 	}
 	d.dropOffsetsOf(topic.ID, at)
 	d.dropTransactionsOf(topic.ID)
+	d.s.moves.unstageTopic(topic.ID)
 	d.s.topics.Delete(topic)
 	d.s.names.Delete(topic.Name)
 	d.topics = true

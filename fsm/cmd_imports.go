@@ -19,6 +19,8 @@ import (
 //	a repeat      changes nothing and succeeds
 type StartImport struct {
 	Import `cbor:"1,keyasint,omitempty"`
+	// Resume lets a finished import create topics again.
+	Resume bool `cbor:"2,keyasint,omitempty" since:"import-moves"`
 }
 
 func (c *StartImport) check(s *shape) {
@@ -47,6 +49,10 @@ func (c *StartImport) apply(d *draft) Outcome {
 			"one of them", maxImports)}
 	}
 	d.s.imports.Set(c.Name, new(c.Import))
+	if move := d.s.moves.Of(c.Name); c.Resume && move.FinishedAt != 0 {
+		move.FinishedAt = 0
+		d.s.moves.byImport.Set(c.Name, &move)
+	}
 	d.s.nextProducerID = max(d.s.nextProducerID, c.NextProducerID)
 	return Outcome{}
 }
@@ -56,7 +62,7 @@ func (c *StartImport) apply(d *draft) Outcome {
 //	op            58, since level 11
 //	proposed by   any node for an operator
 //	precondition  none
-//	effect        its topics belong to no import. They keep their records, and stay closed
+//	effect        its topics belong to no import. They keep their records, and stay closed. Its move is forgotten
 //	refused       never
 //	a repeat      changes nothing
 type CancelImport struct {
@@ -67,6 +73,7 @@ func (c *CancelImport) check(s *shape) { s.name("name of the import", c.Name) }
 
 func (c *CancelImport) apply(d *draft) Outcome {
 	d.s.imports.Delete(c.Name)
+	d.s.moves.forget(c.Name)
 	for _, t := range d.s.topics.Items() {
 		if t.Source != nil && t.Source.Import == c.Name {
 			t = new(*t)
@@ -81,7 +88,8 @@ func (c *CancelImport) apply(d *draft) Outcome {
 //
 //	op            59, since level 11
 //	proposed by   the Raft leader
-//	precondition  the import exists with that source cluster, and is not paused. With Expected 0, as for CreateTopic.
+//	precondition  the import exists with that source cluster, and is not paused. With Expected 0, as for CreateTopic,
+//	              and the import has neither finished nor opened that name.
 //	              Otherwise the topic is a copy of the same source, belongs to no other import, and has Expected ranges
 //	effect        the topic has the source, the settings in Set, and the ranges. The epochs of new ranges begin far above
 //	              SourceEpoch, because clients know the epochs of the source
@@ -131,7 +139,10 @@ func (c *ImportTopic) apply(d *draft) Outcome {
 	if c.Expected == 0 || !maps.Equal(config, topic.Config) {
 		topic.Config, topic.ConfigVersion = config, topic.ConfigVersion+1
 	}
-	topic.Source, topic.Ranges = new(c.Source), c.Expected+int32(len(c.Ranges))
+	joins := topic.ImportName() == ""
+	if topic.Source, topic.Ranges = new(c.Source), c.Expected+int32(len(c.Ranges)); joins {
+		joinImport(d, topic)
+	}
 	d.reconfigure(topic)
 	d.s.names.Set(topic.Name, topic.ID)
 	d.addRanges(c.ID, c.Expected, c.Factor, c.Ranges)
@@ -148,6 +159,9 @@ func (c *ImportTopic) target(d *draft) (*Topic, *Refusal) {
 	want := c.Source
 	if i, ok := d.s.Import(want.Import); !ok || i.Paused || i.Cluster != want.Cluster {
 		return nil, refusef(CodeConflict, "import %q of cluster %s is not running", want.Import, want.Cluster)
+	}
+	if m := d.s.moves.Of(want.Import); c.Expected == 0 && (m.FinishedAt != 0 || !m.Opened[want.Name].ID.IsZero()) {
+		return nil, refusef(CodeConflict, "import %q has finished for topic %q", want.Import, want.Name)
 	}
 	if c.Expected == 0 {
 		return &Topic{ID: c.ID, Name: want.Name, CreatedAt: c.At},

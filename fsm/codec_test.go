@@ -113,7 +113,12 @@ func fill(v reflect.Value, random *rand.Rand, empty bool) {
 			v.Set(reflect.MakeMap(v.Type()))
 		}
 		for key, value := range []map[string]string{{}, {"": ""}, {"a": "1", "bb": "2", "c": "\xff"}}[n] {
-			v.SetMapIndex(reflect.ValueOf(key), reflect.ValueOf(value).Convert(v.Type().Elem()))
+			element := reflect.ValueOf(value)
+			if !element.CanConvert(v.Type().Elem()) {
+				element = reflect.New(v.Type().Elem()).Elem()
+				fill(element, rand.New(rand.NewPCG(uint64(len(key)), 0)), empty) // independent of the map order
+			}
+			v.SetMapIndex(reflect.ValueOf(key), element.Convert(v.Type().Elem()))
 		}
 	case reflect.Array:
 		v.Index(0).SetUint(uint64(n))

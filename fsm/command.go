@@ -74,6 +74,9 @@ var commands = map[Op]commandType{
 	58: {reflect.TypeFor[CancelImport](), feature.Imports, repeatHarmless, usesReserve},
 	59: {reflect.TypeFor[ImportTopic](), feature.Imports, repeatRefused, waitsForSpace},
 	60: {reflect.TypeFor[UpdateCopies](), feature.Imports, repeatHarmless, waitsForSpace},
+	61: {reflect.TypeFor[StageOffsets](), feature.ImportMoves, repeatHarmless, waitsForSpace},
+	62: {reflect.TypeFor[MoveGroups](), feature.ImportMoves, repeatHarmless, waitsForSpace},
+	63: {reflect.TypeFor[FinishImport](), feature.ImportMoves, repeatHarmless, waitsForSpace},
 }
 
 // commandType is one row of the table of commands.

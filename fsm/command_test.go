@@ -104,11 +104,14 @@ func samples() []Command {
 		&UndeleteTopic{ID: uuid(3), Deletion: 4, Name: "lines", At: 5},
 		&TierSegments{Range: rangeID(3, 1), Epoch: 2, Point: 3, Segments: []StoredSegment{borrowed(1, 9)}, Overtakes: "why"},
 		&OwnSegments{Range: rangeID(3, 1), Ends: []vtop.Offset{9}},
-		&StartImport{Import{"old", "kafka", []string{"k:9092"}, "login", "a.*", "ab", 3, 4, 5, 6, true}},
+		&StartImport{Import{"old", "kafka", []string{"k:9092"}, "login", "a.*", "ab", 3, 4, 5, 6, true, true}, true},
 		&CancelImport{Name: "old"},
 		&ImportTopic{ID: uuid(3), Source: TopicSource{"old", "kafka", "lines", uuid(4), map[string]string{"a": "1"}},
 			Set: map[string]string{"b": "2"}, Expected: 1, Ranges: places, Factor: 3, At: 4, SourceEpoch: 5},
 		&UpdateCopies{[]CopyUpdate{{rangeID(3, 1), 2, RangeCopy{1, 2, 3, 4, 5, 6, 7, "why"}}}},
+		&StageOffsets{"old", moved, &SourceReport{1, "h", []SourceFinding{{"a", "b", "c"}}}},
+		&MoveGroups{"old", 1, moved, true, 2},
+		&FinishImport{"old", []TopicCutOver{{uuid(3), []RangeCutOver{{1, 2}}}}, moved, []string{"h"}, 3},
 	}
 }
 
@@ -446,3 +449,5 @@ func TestClip_TextFitsIntoACommand(t *testing.T) {
 		}
 	}
 }
+
+var moved = []SourceOffsets{{"g", []GroupOffset{{rangeID(3, 1), 2, 3, "m", 4}}}}

@@ -30,6 +30,8 @@ type Import struct {
 	StartedAt int64 `cbor:"10,keyasint,omitempty"`
 	// Paused is set by a recovery of the metadata, which may have lost the end of the import.
 	Paused bool `cbor:"11,keyasint,omitempty"`
+	// SkipMissed lets a copy pass records that the source has deleted, even if a moved group has not read them.
+	SkipMissed bool `cbor:"12,keyasint,omitempty" since:"import-moves"`
 }
 
 // TopicSource is the origin of an imported topic. Such a topic is closed: only an import changes its records.

@@ -11,7 +11,8 @@ import (
 var imported = rangeID(40, 0)
 
 func startImport() *StartImport {
-	return &StartImport{Import{Name: "old", Cluster: "kafka", Brokers: []string{"k:9092"}, NextProducerID: 1 << 40}}
+	return &StartImport{Import: Import{Name: "old", Cluster: "kafka", Brokers: []string{"k:9092"},
+		NextProducerID: 1 << 40}}
 }
 
 // importTopic adds one range to a topic that has some.

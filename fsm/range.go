@@ -163,8 +163,9 @@ type Range struct {
 	RestoredIndex uint64     `cbor:"26,keyasint,omitempty" since:"restore"`
 	RestoredEpoch vtop.Epoch `cbor:"27,keyasint,omitempty" since:"restore"`
 
-	Tier Tier      `cbor:"28,keyasint,omitempty,omitzero" since:"tiering"`
-	Copy RangeCopy `cbor:"29,keyasint,omitempty,omitzero" since:"imports"`
+	Tier    Tier         `cbor:"28,keyasint,omitempty,omitzero" since:"tiering"`
+	Copy    RangeCopy    `cbor:"29,keyasint,omitempty,omitzero" since:"imports"`
+	CutOver RangeCutOver `cbor:"30,keyasint,omitempty,omitzero" since:"import-moves"`
 }
 
 // ReplicaEnd is an offset of one replica's log.

@@ -126,7 +126,8 @@ func TestCommands_AppliedTwice(t *testing.T) {
 	tiered := tieredWorld(t)
 	c.apply(tiered.s, tierOf(tiered, stored(9, 14)))
 	c.apply(borrowingWorld(t).s, &OwnSegments{Range: restored, Ends: []vtop.Offset{3}})
-	for _, cmd := range []Command{startImport(), importTopic(1), updateCopy(RangeCopy{Version: 1}), &CancelImport{"old"}} {
+	for _, cmd := range []Command{startImport(), importTopic(1), updateCopy(RangeCopy{Version: 1}), &CancelImport{"old"},
+		stageOffset(1), moveGroup(importWorld(t), 1), finishImport(RangeCutOver{})} {
 		c.apply(importWorld(t).s, cmd)
 	}
 	begin := beginRestore()

@@ -34,6 +34,7 @@ type State struct {
 	hiddenTables
 	tiered  tree[*TieredSegment]
 	imports treeMap[string, *Import]
+	moves   Moves
 
 	// forkMu is only for fork: copying a tree changes a mark in it that readers never use.
 	forkMu sync.Mutex
@@ -54,6 +55,7 @@ type domain struct {
 var domains = []domain{
 	clusterDomain, nodeDomain, topicDomain, rangeDomain, catalogueDomain, repairDomain, groupDomain, groupConfigDomain,
 	quotaDomain, accessDomain, transactionDomain, backupDomain, restoreDomain, hiddenDomain, tierDomain, importDomain,
+	moveDomain,
 }
 
 // NewState returns an empty state.

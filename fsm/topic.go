@@ -23,6 +23,8 @@ type Topic struct {
 	Deletion *Deletion `cbor:"7,keyasint,omitempty" since:"undelete"`
 	// Source is set for an imported topic (imports.go).
 	Source *TopicSource `cbor:"8,keyasint,omitempty" since:"imports"`
+	// ImportIndex is the Raft index at which such a topic has joined its import, or 0 if that was below level 12.
+	ImportIndex uint64 `cbor:"9,keyasint,omitempty" since:"import-moves"`
 
 	// withDefaults is Config on top of the cluster defaults; nil if there are none.
 	withDefaults map[string]string `cbor:"-"`

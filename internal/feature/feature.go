@@ -77,6 +77,8 @@ const (
 	PausedMoves
 	// Imports are the commands of an import, closed topics, appended batches that lack records, and version 4 of a point.
 	Imports
+	// ImportMoves are the commands that move groups and open copies, and their records in the metadata.
+	ImportMoves
 )
 
 // The levels of this build.
@@ -84,7 +86,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 11
+	Max = 12
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -131,6 +133,8 @@ var table = [...]struct {
 	PausedMoves:          {10, "paused-moves", "a leader finishes its writes before every planned move of its lease"},
 
 	Imports: {11, "imports", "topics can be imported from another cluster, with their offsets"},
+
+	ImportMoves: {12, "import-moves", "groups wait for their move from an import's source, and copies can be opened"},
 }
 
 // All returns the features, ordered by level.

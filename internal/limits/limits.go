@@ -28,3 +28,6 @@ const (
 	// ProducerExpiry is how long a range remembers an idempotent producer that sends nothing.
 	ProducerExpiry = 7 * 24 * time.Hour
 )
+
+// CutOverGap is the largest gap of a forced cut-over, in offsets. It takes a few hundred batches without records.
+const CutOverGap = 1 << 40
