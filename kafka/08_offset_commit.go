@@ -23,6 +23,7 @@ import (
 //   - A range that is unknown or forbidden gets its own error, whatever the coordinator says about the others.
 //   - v10 refers to topics by id. An unknown one gets UNKNOWN_TOPIC_ID.
 //   - Without a member, a leader epoch from before the range's first one is not stored (foreign_epochs.go).
+//   - A group that has not moved from the source of an imported topic gets POLICY_VIOLATION.
 //   - Negative offsets are stored like others. kafkajs commits -1 or -2 to reset its position.
 //   - The retention time of v2-4 is ignored. The cluster's setting applies.
 

@@ -19,6 +19,7 @@ import (
 //     offsets.
 //   - A range that has no committed offset, or does not exist, gets offset -1 and no error.
 //   - A leader epoch that the range has not reached is returned as -1 (foreign_epochs.go).
+//   - A group gets COORDINATOR_LOAD_IN_PROGRESS if it names an imported topic before its move (early_groups.go).
 //   - v10 refers to topics by id. An unknown one gets UNKNOWN_TOPIC_ID.
 //   - The response includes every commit that any node acknowledged earlier. To ensure that, the coordinator checks
 //     with the metadata quorum once per request. It waits up to 5 s for a quorum.
@@ -175,7 +176,11 @@ func (c *call) readOffsets() offsetReader {
 		if err := c.frame.authorize(acl.Group, g.Group); err != nil {
 			return nil, err
 		}
-		return reading.Offsets(c, g.Group, g.MemberID, g.MemberEpoch)
+		state, err := reading.Offsets(c, g.Group, g.MemberID, g.MemberEpoch)
+		if err == nil {
+			err = c.checkMoved(groups, state, g)
+		}
+		return state, err
 	}
 }
 

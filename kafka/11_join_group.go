@@ -18,6 +18,7 @@ import (
 //   - From v4, a new member first receives its id with MEMBER_ID_REQUIRED, unless it is a static member (v5).
 //   - A generation is made durable before it is returned, so no coordinator can reuse its number.
 //   - v0 has no rebalance timeout, so the session timeout is used.
+//   - Kafka Streams gets COORDINATOR_LOAD_IN_PROGRESS while an import copies its state (early_groups.go).
 
 func runJoinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) {
 	j := c.joinGroup(req)
@@ -34,6 +35,9 @@ func runJoinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupRespo
 
 func (c *call) joinGroup(req *kmsg.JoinGroupRequest) group.Joined {
 	groups, err := c.coordinatorFor(req.Group)
+	if err == nil {
+		err = c.checkStreams(groups, req)
+	}
 	if err != nil {
 		return group.Joined{Err: err, Generation: -1, MemberID: req.MemberID}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 )
 
 // groupTable is the only place that maps consumer group errors to Kafka's codes. The first matching row wins.
@@ -39,6 +40,7 @@ var groupTable = [...]struct {
 	{group.ErrNotEmpty, kerr.NonEmptyGroup},
 	{refusal(fsm.CodePendingOffsets), kerr.NonEmptyGroup},
 	{group.ErrSubscribed, kerr.GroupSubscribedToTopic},
+	{imports.ErrNotMoved, kerr.PolicyViolation}, // a retry could overwrite the offset after its move
 	{group.ErrMetadataTooLarge, kerr.OffsetMetadataTooLarge},
 	{group.ErrFencedMemberEpoch, kerr.FencedMemberEpoch},
 	{group.ErrStaleMemberEpoch, kerr.StaleMemberEpoch},

@@ -39,6 +39,20 @@ func AppendCopy(_ inside.Key, l *Log, e vtop.Epoch, b batch.Batch, allowed func(
 	})
 }
 
+// AppendGap appends batches without records until the log reaches end. Like markers, they are few and small, so full
+// buffers and disks don't refuse them.
+func AppendGap(_ inside.Key, l *Log, e vtop.Epoch, end vtop.Offset) error {
+	return l.underLease(e, vtop.FenceLead, func() error {
+		err := l.leadableLocked(e)
+		for err == nil && l.end < end {
+			b := batch.Empty(l.end, min(end, l.end+batch.MaxOffsets)-1, vtop.NoEpoch)
+			l.buffer.force(len(b))
+			l.assignLocked(e, b)
+		}
+		return err
+	})
+}
+
 // checkAppended validates a batch as a leader may have appended it. Only a batch without a producer can lack records:
 // it is imported, and does not affect the producer state.
 func checkAppended(b batch.Batch) error {

@@ -16,6 +16,8 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -35,6 +37,7 @@ type Coordinator struct {
 	bytes       atomic.Int64 // size of the members of all groups
 	counts      counters
 	watches     slotWatches
+	early       imports.Early
 
 	mu     sync.Mutex
 	groups map[string]*group
@@ -201,3 +204,6 @@ func newMemberID(prefix string) string {
 	h := hex.EncodeToString(b[:])
 	return prefix + "-" + h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }
+
+// Early returns the table of the groups that wait for their move from the source of an import.
+func (c *Coordinator) Early(inside.Key) *imports.Early { return &c.early }

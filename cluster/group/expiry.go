@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/imports"
 )
 
 // sweep deletes expired offsets in all slots, and drops unused groups from memory.
@@ -91,7 +92,7 @@ func (c *Coordinator) sweepGroup(id string, now time.Time) {
 		c.log.Info("committed offsets expired", "group", id, "offsets", len(old), "total", stored.Offsets)
 	}
 	switch {
-	case idle && len(old) == stored.Offsets:
+	case idle && len(old) == stored.Offsets && !imports.MayGetOffsets(st, id):
 		g.queueLocked(g.deleteLocked())
 	case len(old) > 0:
 		g.queueLocked(&fsm.GroupItem{DropOffsets: old[:min(len(old), 10*maxItemOffsets)]})

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 )
 
 // Commit is a request to commit offsets of a group.
@@ -107,7 +109,9 @@ func (g *group) commitItemsLocked(v view, r *Commit, w *fsm.Writer) (errs []erro
 	errs = make([]error, len(r.Offsets))
 	at := make(map[vtop.Range]int, len(r.Offsets))
 	for i := range r.Offsets {
-		if errs[i] = g.checkOffset(r, &r.Offsets[i], unchecked); errs[i] == nil {
+		errs[i] = cmp.Or(g.checkOffset(r, &r.Offsets[i], unchecked),
+			imports.CheckMoved(v.state, g.id, r.Offsets[i].Range.Topic))
+		if errs[i] == nil {
 			at[r.Offsets[i].Range] = i // if a range is listed twice, the last offset counts
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -92,6 +93,8 @@ func groupRefusal(err error) error {
 	case errors.Is(err, &fsm.Refusal{Code: fsm.CodePendingOffsets}):
 		return adminapi.Errorf(adminapi.CodeConflict, "%v", err).
 			WithHint("wait until it ends, or end it with vtopctl txn abort")
+	case errors.Is(err, imports.ErrNotMoved):
+		return adminapi.Errorf(adminapi.CodeConflict, "%v", imports.ErrNotMoved).WithHint(imports.MoveHint)
 	case errors.Is(err, group.ErrSubscribed):
 		return adminapi.Errorf(adminapi.CodeConflict, "%v", err).
 			WithHint("remove the topic from the subscription of every member, or stop them")

@@ -27,6 +27,7 @@ func (a *Admin) handleImports(mux *adminapi.Server) {
 	adminapi.StartImport.Handle(mux, whenReady(a, a.startImport))
 	adminapi.CancelImport.Handle(mux, whenReady(a, cancelImport))
 	adminapi.ProbeSource.Handle(mux, whenReady(a, probeSource))
+	a.handleImportMoves(mux)
 }
 
 func localImports(_ context.Context, n *cluster.Node,
@@ -108,7 +109,7 @@ func importProblems(n *cluster.Node) (out []adminapi.Problem) {
 				Message: r.Subject + ": " + r.Message, Hint: r.Hint})
 		}
 	}
-	return out
+	return append(out, misplacedClients(n)...)
 }
 
 var (
@@ -117,6 +118,8 @@ var (
 	descImportMissed = desc("import_missed_offsets",
 		"Offsets of the same ranges that the source deleted before they were copied.", "import")
 	descImportUnknown = desc("import_ranges_unknown", "Ranges led by this node whose lag is unknown.", "import")
+	descImportStaged  = desc("import_offsets_timestamp_seconds",
+		"When the offsets of the source's groups were last stored, or 0.", "import")
 )
 
 func (c *Collector) collectImports(out scrape) {
@@ -131,7 +134,13 @@ func (c *Collector) collectImports(out scrape) {
 		out <- prometheus.MustNewConstMetric(descImportLag, prometheus.GaugeValue, lag, name)
 		out <- prometheus.MustNewConstMetric(descImportMissed, prometheus.GaugeValue, missed, name)
 		out <- prometheus.MustNewConstMetric(descImportUnknown, prometheus.GaugeValue, unknown, name)
+		if move := c.node.State().Moves().Of(name); move.FinishedAt == 0 {
+			out <- prometheus.MustNewConstMetric(descImportStaged, prometheus.GaugeValue, float64(move.Report.StagedAt/1000),
+				name)
+		}
 	}
 	out.gauge("import_problems", float64(problems), "Lasting reasons why this node cannot copy records of an import.")
+	out.gauge("import_misplaced_clients", float64(len(misplacedClients(c.node))),
+		"Groups and topics whose clients have come before their move, or have stayed at the source.")
 	out.counter("import_bytes_total", service.CopiedBytes(), "Bytes that this node has imported as leader.")
 }

@@ -276,7 +276,10 @@ func (e *Engine) ensureLeading(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.R
 		topic, _ := st.Topic(s.r.Topic)
 		ld.hidden, ld.closed = !visible, imports.CheckOpen(topic, "write to")
 		log.SetRestoredEnd(rg.RestoredEnd())
-		if err = ld.markInherited(); err != nil {
+		if err = ld.markInherited(); err == nil {
+			err = ld.skipLostOffsets(rg.CutOver)
+		}
+		if err != nil {
 			ld.end(err)
 		}
 	}

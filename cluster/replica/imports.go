@@ -6,6 +6,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/internal/importer"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/storage"
@@ -45,4 +46,14 @@ func (l *importedLog) DeleteBefore(ctx context.Context, offset vtop.Offset) erro
 	}
 	_, err := l.engine.DeleteRecords(ctx, l.ld.r, offset)
 	return err
+}
+
+// skipLostOffsets appends the gap of a forced cut-over, unless the log has it. It runs before the leadership serves.
+// Clients learn no end below the gap's, because a group whose offset is inside it would reset its position.
+func (l *leadership) skipLostOffsets(cut fsm.RangeCutOver) error {
+	if cut.Next == cut.Copied || l.start >= cut.Next {
+		return nil
+	}
+	l.start = cut.Next
+	return storage.AppendGap(inside.Key{}, l.log, l.epoch, cut.Next)
 }

@@ -29,7 +29,7 @@ type leadership struct {
 	slot  *slot
 	r     vtop.Range
 	epoch vtop.Epoch
-	start vtop.Offset // first offset of the epoch
+	start vtop.Offset // first offset of the epoch, or the end of the gap with which it begins
 	self  vtop.ReplicaID
 	log   *storage.Log
 	index uint64 // a follower that has applied this Raft index knows that the epoch has started

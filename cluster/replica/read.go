@@ -261,8 +261,8 @@ func (e *env) epochEnd(r vtop.Range, epoch vtop.Epoch, logStart, logEnd vtop.Off
 	if !ok {
 		return vtop.EpochOffset{Epoch: -1, Offset: -1}
 	}
-	if imports.IsSourceEpoch(st, rg, epoch) {
-		return vtop.EpochOffset{Epoch: epoch, Offset: math.MaxInt64}
+	if end, ok := imports.SourceEpochEnd(st, rg, epoch, logStart, logEnd); ok {
+		return vtop.EpochOffset{Epoch: epoch, Offset: end}
 	}
 	return rg.Epochs.End(epoch, max(logStart, rg.Start()), logEnd)
 }

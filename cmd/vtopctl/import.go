@@ -16,17 +16,19 @@ import (
 )
 
 func importCommand(o *options) *cobra.Command {
-	return parentCommand("import", "Copy topics from a running Kafka or vtop, with the same offsets",
-		importStartCommand(o), importStatusCommand(o), importVerifyCommand(o), importCancelCommand(o))
+	return parentCommand("import", "Move topics and groups from a running Kafka or vtop, with the same offsets",
+		importPlanCommand(o), importStartCommand(o), importStatusCommand(o), importVerifyCommand(o),
+		importRulesCommand(o, "ACL", adminapi.CopyACLs), importRulesCommand(o, "quota", adminapi.CopyQuotas),
+		importMoveGroupCommand(o), importFinishCommand(o), importCancelCommand(o))
 }
 
 const importStartHelp = `Creates the selected topics, and keeps copying their committed records to the same offsets. New topics, ranges and
-settings follow within 30 seconds, and what the source deletes of a range is deleted here too. Clients can read the
-copies, but not write to them. Nothing is written to the source.
+settings follow within 30 seconds, and what the source deletes of a range is deleted here too. Groups wait for
+import move-group, and producers for import finish. Nothing is written to the source.
 
 For TLS or a password, put a file such as old.toml into --import-logins on every node, and pass --login old:
   tls = true               # or tls-ca = "ca.pem"; tls-cert and tls-key add a client certificate
-  user = "vtop-import"     # it needs Read and DescribeConfigs on the topics
+  user = "vtop-import"     # it needs Read and DescribeConfigs on the topics, and Describe on the cluster and groups
   password = "..."
   sasl-mechanism = "PLAIN" # or SCRAM-SHA-256 or SCRAM-SHA-512
 
@@ -66,18 +68,24 @@ func importStartCommand(o *options) *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.Var(input.WordsFlag(&given.From), "from", "Kafka addresses of the source, as the nodes reach it")
-	f.Var(input.TextFlag(&given.Login), "login", "a file in the nodes' --import-logins (default: no TLS and no user)")
-	f.StringArrayVar(&given.topics, "topics", nil, "names, or regular expressions for complete names, separated by commas")
+	given.addSourceFlags(cmd)
 	f.StringArrayVar(&given.exclude, "exclude", nil, "topics to leave out in addition to earlier ones, as for --topics")
 	f.BoolVar(&given.resetExclude, "reset-exclude", false, "forget the earlier values of --exclude")
 	f.IntVar(&given.Replicas, "replicas", 0, "replication factor of new topics (default: this cluster's)")
 	f.Var(input.RateFlag(&given.MaxRate), "max-rate", "fixed limit for each node, such as 50MB/s; 0 yields to its clients")
+	f.BoolVar(&given.SkipMissed, "skip-missed", false, "continue if the source deletes records that a moved group needs")
 	f.BoolVar(&given.dryRun, "dry-run", false, "check the source from every node, and list the topics")
 	f.BoolVar(&given.wait, "wait", false, "show the progress until the copy has caught up")
 	w.addFlags(cmd, "")
-	completeWords(cmd, "from") // not the names of nodes
 	return cmd
+}
+
+func (f *importFlags) addSourceFlags(cmd *cobra.Command) {
+	set := cmd.Flags()
+	set.Var(input.WordsFlag(&f.From), "from", "Kafka addresses of the source, as the nodes reach it")
+	set.Var(input.TextFlag(&f.Login), "login", "a file in the nodes' --import-logins (default: no TLS and no user)")
+	set.StringArrayVar(&f.topics, "topics", nil, "names, or regular expressions for complete names, separated by commas")
+	completeWords(cmd, "from") // not the names of nodes
 }
 
 // request puts the flags on top of the settings of a running import.
@@ -112,13 +120,14 @@ func (f *importFlags) request(o *options, cmd *cobra.Command, name string) (req 
 	}
 	ifChanged(cmd, "replicas", &req.Replicas, f.Replicas)
 	ifChanged(cmd, "max-rate", &req.MaxRate, f.MaxRate)
+	ifChanged(cmd, "skip-missed", &req.SkipMissed, f.SkipMissed)
 	if len(req.From) == 0 || req.Topics == "" {
 		return req, usagef("import %s needs --from HOST:PORT and --topics; '.*' selects all topics", name)
 	}
 	return req, nil
 }
 
-func ifChanged[T string | []string | int | int64](cmd *cobra.Command, flag string, setting *T, value T) {
+func ifChanged[T string | []string | int | int64 | bool](cmd *cobra.Command, flag string, setting *T, value T) {
 	if cmd.Flags().Changed(flag) {
 		*setting = value
 	}
@@ -158,7 +167,9 @@ func drawImportStart(w io.Writer, s *adminapi.ImportStart) {
 	for _, note := range s.Notes {
 		fmt.Fprint(w, wrapped("note: ", note))
 	}
-	fmt.Fprintln(w, "the topics are closed to producers, and lose the records that the source deletes")
+	if s.Ranges > 0 {
+		fmt.Fprintln(w, "the topics are closed to producers and groups, and lose the records that the source deletes")
+	}
 	if s.DryRun {
 		fmt.Fprintln(w, "dry run: nothing was changed")
 	}
@@ -170,30 +181,56 @@ func drawNames(w io.Writer, label string, names []string) {
 	}
 }
 
+// cancelledImport is the output of import cancel.
+type cancelledImport struct {
+	Name        string   `json:"name"`
+	Topics      []string `json:"topics"`
+	MovedGroups []string `json:"moved_groups"`
+	DryRun      bool     `json:"dry_run"`
+}
+
 func importCancelCommand(o *options) *cobra.Command {
-	return &cobra.Command{
-		Use: "cancel IMPORT", Short: "Stop copying, and keep what was copied", Args: cobra.ExactArgs(1),
+	var out cancelledImport
+	cmd := &cobra.Command{
+		Use: "cancel IMPORT", Short: "Stop copying and watching, and keep what was copied", Args: cobra.ExactArgs(1),
 		Long: `Stops copying. The topics keep their records, without retention, and stay closed to producers.
-import start continues them, and topic delete removes them.`,
+import start continues them, and topic delete removes them. For opened topics, it only ends the watch of the source.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			topics, err := call(o, cmd, adminapi.CancelImport, adminapi.ImportName{Name: args[0]})
+			all, err := listImports(o, cmd)
 			if err != nil {
 				return err
 			}
-			cancelled := struct {
-				Name   string   `json:"name"`
-				Topics []string `json:"topics"`
-			}{args[0], topics}
-			return o.print(cmd, cancelled, func(w io.Writer) {
-				fmt.Fprintf(w, "import %s cancelled\n", args[0])
-				drawIdleTopics(w, topics)
-			})
+			i, err := findImport(all, args[0])
+			for _, t := range i.Topics {
+				out.Topics = append(out.Topics, t.Name)
+			}
+			if out.Name, out.MovedGroups = args[0], i.MovedGroups; !out.DryRun {
+				out.Topics, err = call(o, cmd, adminapi.CancelImport, adminapi.ImportName{Name: out.Name})
+			}
+			if err != nil {
+				return err
+			}
+			return o.print(cmd, out, out.draw)
 		},
+	}
+	cmd.Flags().BoolVar(&out.DryRun, "dry-run", false, "show the effect, and change nothing")
+	return cmd
+}
+
+func (c cancelledImport) draw(w io.Writer) {
+	if c.DryRun {
+		fmt.Fprintln(w, "dry run: nothing was changed. After a cancellation, the source is neither copied nor watched")
+	} else {
+		fmt.Fprintf(w, "import %s cancelled\n", c.Name)
+	}
+	if drawIdleTopics(w, c.Topics); len(c.Topics) > 0 {
+		drawNames(w, "moved groups, which get no new records of them: ", c.MovedGroups)
 	}
 }
 
 func drawIdleTopics(w io.Writer, names []string) {
 	if drawNames(w, "closed to producers, and not being copied: ", names); len(names) > 0 {
 		fmt.Fprintln(w, "vtopctl import start continues those that have their original names; topic delete removes them")
+		fmt.Fprintln(w, "if their source is lost, vtopctl import finish --force --topics opens them")
 	}
 }

@@ -18,7 +18,8 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-const importStatusHelp = `Shows the imports with their topics and problems; -o json has every range.
+const importStatusHelp = `Shows the imports with their topics, their problems, and what keeps them from finishing.
+-o json has every range.
 
   LAG     offsets that the source has, and the copy lacks
   AGE     the copy has all that a read_committed consumer could read at the source so long ago
@@ -27,7 +28,8 @@ const importStatusHelp = `Shows the imports with their topics and problems; -o j
 --wait returns once the copy has all topics and records that such a consumer could read when the command began, or at
 the first problem.
 
-Exit codes: 0 no problem, 1 a problem or an unknown import, 2 usage error or no response, 130 stopped waiting.`
+Exit codes: 0 no problem, 1 a problem, a client that has stayed behind or an unknown import, 2 usage error or no
+response, 130 stopped waiting.`
 
 func importStatusCommand(o *options) *cobra.Command {
 	w := &waiter{options: o}
@@ -55,7 +57,8 @@ func importStatusCommand(o *options) *cobra.Command {
 					return err
 				}
 			}
-			return cmp.Or(o.print(cmd, all, func(w io.Writer) { drawImports(w, all) }), importProblem(all.Imports...))
+			return cmp.Or(o.print(cmd, all, func(w io.Writer) { drawImports(w, all) }), importProblem(all.Imports...),
+				stayedBehind(all.Imports))
 		},
 	}
 	cmd.Flags().BoolVar(&wait, "wait", false, "show the progress until the copy has caught up")
@@ -73,25 +76,11 @@ func importProblem(all ...adminapi.Import) error {
 	return nil
 }
 
-// sumOf adds up the ranges of topics. It has their first error, and the highest age.
-func sumOf(topics ...adminapi.ImportedTopic) (sum adminapi.ImportedRange) {
-	for _, t := range topics {
-		for _, r := range t.Ranges {
-			sum.Lag, sum.AgeMS = ifKnown(sum.Lag, r.Lag, sum.Lag+r.Lag), ifKnown(sum.AgeMS, r.AgeMS, max(sum.AgeMS, r.AgeMS))
-			sum.Undecided, sum.Missed = sum.Undecided+r.Undecided, sum.Missed+r.Missed
-			if sum.Error == "" && r.Error != "" {
-				sum.Error = fmt.Sprintf("%s/%d: %s", t.Name, r.Range, r.Error)
-			}
-		}
+func stayedBehind(all []adminapi.Import) error {
+	if slices.ContainsFunc(all, func(i adminapi.Import) bool { return len(i.StayedBehind) > 0 }) {
+		return exitf(exitFailed, "clients have stayed at the source")
 	}
-	return sum
-}
-
-func ifKnown(a, b, result int64) int64 {
-	if a == adminapi.Unknown || b == adminapi.Unknown {
-		return adminapi.Unknown
-	}
-	return result
+	return nil
 }
 
 func drawImports(w io.Writer, all *adminapi.Imports) {
@@ -103,17 +92,34 @@ func drawImports(w io.Writer, all *adminapi.Imports) {
 		fmt.Fprint(w, wrapped("import "+i.Name+" ", fmt.Sprintf("from cluster %s at %s; login %s; topics %s; excluded %s; "+
 			"rate %s", i.SourceCluster, strings.Join(s.From, ","), orDash(s.Login), s.Topics, orDash(s.Exclude),
 			rateText(s.MaxRate))))
-		table(w, "TOPIC RANGES LAG AGE MISSED ERROR", i.Topics, func(t adminapi.ImportedTopic) row {
-			sum := sumOf(t)
-			return row{t.Name, len(t.Ranges), sum.Lag, milliseconds(sum.AgeMS), sum.Missed, sum.Error}
-		})
-		drawUndecided(w, sumOf(i.Topics...).Undecided)
-		if !i.Searched {
-			fmt.Fprintln(w, "the search for topics has not finished, so some may be missing")
+		if i.WatchedUntil.IsZero() {
+			drawCopies(w, i)
+		} else {
+			fmt.Fprintf(w, "finished; it watches the source until %s\n", i.WatchedUntil.Format(time.RFC3339))
 		}
+		if drawNames(w, "open to producers: ", i.OpenedTopics); i.Unwatched != "" && len(i.OpenedTopics) > 0 {
+			fmt.Fprint(w, wrapped("it cannot see all clients now: ", i.Unwatched))
+		}
+		drawReasons(w, "clients that have stayed at the source:", i.StayedBehind)
 		drawReasons(w, "problems:", i.Problems)
 	}
 	drawIdleTopics(w, all.IdleTopics)
+}
+
+func drawCopies(w io.Writer, i adminapi.Import) {
+	table(w, "TOPIC RANGES LAG AGE MISSED ERROR", i.Topics, func(t adminapi.ImportedTopic) row {
+		sum := display.SumOfImported(t)
+		return row{t.Name, len(t.Ranges), sum.Lag, milliseconds(sum.AgeMS), sum.Missed, sum.Error}
+	})
+	drawUndecided(w, display.SumOfImported(i.Topics...).Undecided)
+	if !i.Searched {
+		fmt.Fprintln(w, "the search for topics has not finished, so some may be missing")
+	}
+	drawNames(w, "moved groups: ", i.MovedGroups)
+	fmt.Fprint(w, wrapped("for finish --force: ", display.StagedOffsets(i.OffsetsAt, i.OffsetsExcept)))
+	if drawReasons(w, "before it can finish:", i.Obstacles); i.Checked && len(i.Obstacles)+len(i.Problems) == 0 {
+		fmt.Fprintf(w, "no obstacle was found; vtopctl import finish %s --dry-run makes all checks\n", i.Name)
+	}
 }
 
 func drawUndecided(w io.Writer, offsets int64) {
@@ -131,9 +137,12 @@ func followImport(w *waiter, cmd *cobra.Command, started *adminapi.ImportStart, 
 	if err := awaitImport(w, cmd, &i, goal); err != nil {
 		return err
 	}
+	if !i.WatchedUntil.IsZero() {
+		end = "the import has finished, and watches the source"
+	}
 	if drawReasons(cmd.ErrOrStderr(), "problems:", i.Problems); len(i.Problems) == 0 && w.output != "json" {
 		fmt.Fprintln(cmd.OutOrStdout(), end)
-		drawUndecided(cmd.OutOrStdout(), sumOf(i.Topics...).Undecided)
+		drawUndecided(cmd.OutOrStdout(), display.SumOfImported(i.Topics...).Undecided)
 	}
 	return importProblem(i)
 }
@@ -148,13 +157,13 @@ func awaitImport(w *waiter, cmd *cobra.Command, i *adminapi.Import, goal time.Ti
 	seen := time.Now()
 	return w.await(cmd.Context(), task{
 		show: func() bool {
-			sum := sumOf(i.Topics...)
+			sum := display.SumOfImported(i.Topics...)
 			reached := sum.AgeMS != adminapi.Unknown && asked.Sub(goal).Milliseconds() > sum.AgeMS
 			if len(i.Problems) > 0 || i.Searched && (goal.IsZero() || reached) {
 				return true
 			}
 			most = max(most, sum.Lag)
-			shown.show(importProgress(i, sum), ifKnown(sum.Lag, 0, most-sum.Lag), most)
+			shown.show(importProgress(i, sum), display.IfKnown(sum.Lag, 0, most-sum.Lag), most)
 			return false
 		},
 		refresh: func(ctx context.Context) error {
@@ -185,6 +194,7 @@ func importProgress(i *adminapi.Import, sum adminapi.ImportedRange) string {
 	case sum.Lag == adminapi.Unknown:
 		return "waiting for " + plain.Line(cmp.Or(sum.Error, "the source"))
 	}
-	behind := slices.DeleteFunc(slices.Clone(i.Topics), func(t adminapi.ImportedTopic) bool { return sumOf(t).Lag == 0 })
+	behind := slices.DeleteFunc(slices.Clone(i.Topics),
+		func(t adminapi.ImportedTopic) bool { return display.SumOfImported(t).Lag == 0 })
 	return fmt.Sprintf("%s left in %s", display.Counted(sum.Lag, "offset"), phrase.Counted(len(behind), "topic"))
 }

@@ -25,10 +25,21 @@ func CheckOpen(t *fsm.Topic, action string) error {
 
 // CheckUnreserved refuses a name that an import needs if the source gets such a topic.
 func CheckUnreserved(st *fsm.State, name string) error {
+	if i := reservedBy(st, name); i != nil {
+		return fmt.Errorf("cannot create topic %s: it matches the topics of import %s, and %w. To free the name, run "+
+			"vtopctl import start %[2]s --exclude %[1]s", name, i.Name, ErrClosed)
+	}
+	return nil
+}
+
+func reservedBy(st *fsm.State, name string) *fsm.Import {
 	for i := range st.Imports() {
+		move := st.Moves().Of(i.Name)
+		if _, opened := move.Opened[name]; opened || move.FinishedAt != 0 {
+			continue
+		}
 		if s, err := Select(i.Topics, i.Exclude); err == nil && s.Has(name) {
-			return fmt.Errorf("cannot create topic %s: it matches the topics of import %s, and %w. To free the name, run "+
-				"vtopctl import start %[2]s --exclude %[1]s", name, i.Name, ErrClosed)
+			return i
 		}
 	}
 	return nil

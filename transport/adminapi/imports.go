@@ -23,6 +23,8 @@ type ImportSettings struct {
 	// Replicas is the replication factor of new topics, and MaxRate the bytes a second of each node. 0 is the default.
 	Replicas int   `json:"replicas,omitempty"`
 	MaxRate  int64 `json:"max_rate,omitempty"`
+	// SkipMissed lets a copy pass records that the source has deleted, even if a moved group has not read them.
+	SkipMissed bool `json:"skip_missed,omitempty"`
 }
 
 // ImportRequest starts an import, or replaces all settings of the one with that name.
@@ -69,6 +71,20 @@ type Import struct {
 	Topics   []ImportedTopic `json:"topics"`
 	// Problems have lasted for some seconds. A range's Error is shown immediately.
 	Problems []Reason `json:"problems"`
+
+	// Obstacles keep the import from finishing. They are unknown unless the Raft leader has Checked them.
+	Checked   bool     `json:"checked"`
+	Obstacles []Reason `json:"obstacles"`
+	// OffsetsAt and OffsetsExcept are those that a forced cut-over would have without the source.
+	OffsetsAt     time.Time `json:"offsets_at,omitzero"`
+	OffsetsExcept string    `json:"offsets_except,omitempty"`
+	MovedGroups   []string  `json:"moved_groups"`
+	OpenedTopics  []string  `json:"opened_topics"`
+	// StayedBehind has the clients that have used the source after their move. Unwatched says why it may lack some.
+	StayedBehind []Reason `json:"stayed_behind"`
+	Unwatched    string   `json:"unwatched,omitempty"`
+	// WatchedUntil is set once the import has finished.
+	WatchedUntil time.Time `json:"watched_until,omitzero"`
 }
 
 // ImportedTopic is one topic of an import.
@@ -86,6 +102,8 @@ type ImportedRange struct {
 	// End is the offset below which the copy is committed. Lag counts the offsets from there to the source's end.
 	End int64 `json:"end"`
 	Lag int64 `json:"lag"`
+	// SourceEnd is the last end that the source has reported to this leader.
+	SourceEnd int64 `json:"source_end"`
 	// Undecided is the part of Lag from the first open transaction on.
 	Undecided int64 `json:"undecided"`
 	// AgeMS says that the copy has all that a read_committed consumer could read at the source so long ago.
@@ -105,6 +123,10 @@ type LocalImport struct {
 	// Ranges has those that the node leads, by the ids of their topics.
 	Ranges   map[string][]ImportedRange `json:"ranges"`
 	Problems []Reason                   `json:"problems"`
+	// Checked is true only on the Raft leader.
+	Checked   bool     `json:"checked"`
+	Obstacles []Reason `json:"obstacles"`
+	Unwatched string   `json:"unwatched,omitempty"`
 }
 
 func (r ImportName) changes() []change { return changeOf("Import:"+r.Name, nil) }

@@ -147,6 +147,12 @@ var (
 	// StartImport returns before the topics exist. CancelImport returns the names of the topics, which stay closed.
 	StartImport  = Route[ImportRequest, *ImportStart]{"POST", "/v1/imports/{name}", Admins}
 	CancelImport = Route[ImportName, []string]{"DELETE", "/v1/imports/{name}", Admins}
+	// PlanImport changes nothing. It, MoveGroups and FinishImport watch the source for five seconds, and may be repeated.
+	PlanImport   = Route[ImportSettings, *ImportPlan]{"POST", "/v1/import-plans", Admins}
+	MoveGroups   = Route[MoveGroupsRequest, *ImportMove]{"POST", "/v1/imports/{name}/groups", Admins}
+	FinishImport = Route[FinishRequest, *ImportMove]{"POST", "/v1/cutovers", Admins}
+	CopyACLs     = Route[CopyRulesRequest, *ImportedRules]{"POST", "/v1/imports/{name}/acls", Admins}
+	CopyQuotas   = Route[CopyRulesRequest, *ImportedRules]{"POST", "/v1/imports/{name}/quotas", Admins}
 	// ProbeSource logs in to another cluster, and returns its id.
 	ProbeSource = Route[ImportSource, string]{"POST", "/v1/local/imports/probe", Admins | Nodes}
 

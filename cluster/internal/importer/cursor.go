@@ -37,6 +37,8 @@ type cursor struct {
 	topic string
 	epoch vtop.Epoch
 	log   Log
+	// slowest is imports.Slowest for the range.
+	slowest func() (group string, offset vtop.Offset)
 
 	mu     sync.Mutex
 	source *fsm.TopicSource
@@ -69,7 +71,7 @@ type cursor struct {
 
 func newCursor(rg *fsm.Range, topic string, log Log) *cursor {
 	c := &cursor{id: rg.ID, topic: topic, epoch: rg.Lease.Epoch, log: log, stored: rg.Copy, sourceEnd: -1,
-		moved: time.Now(), freshFor: unlimited}
+		moved: time.Now(), freshFor: unlimited, slowest: func() (string, vtop.Offset) { return "", unlimited }}
 	if rg.Copy.FreshAt != 0 {
 		c.freshFor = rg.Copy.FreshFor
 	}
@@ -214,7 +216,7 @@ func (c *cursor) answered(s *step, p *kmsg.FetchResponseTopicPartition, sent tim
 }
 
 func (c *cursor) noteCommittedLocked() {
-	if !c.goal.at.IsZero() && c.log.Committed() >= c.goal.end && c.log.Start() >= c.goalStart {
+	if !c.goal.at.IsZero() && c.log.Committed() >= c.goal.end && c.log.Start() >= c.unread(c.goalStart) {
 		c.reached, c.fresh, c.freshFor, c.goal = c.goal, c.goal, c.tombstones, moment{}
 	}
 }
@@ -226,7 +228,16 @@ func (c *cursor) dueStart() vtop.Offset {
 	if c.stored.Stopped != "" {
 		return 0
 	}
-	return min(max(c.sourceStart, c.stored.SkippedTo), c.log.Committed())
+	return c.unread(min(max(c.sourceStart, c.stored.SkippedTo), c.log.Committed()))
+}
+
+// unread lowers a new log start to the offset of the slowest group here. The source does not know of that group.
+func (c *cursor) unread(start vtop.Offset) vtop.Offset {
+	if start <= c.log.Start() {
+		return start
+	}
+	_, offset := c.slowest()
+	return min(start, offset)
 }
 
 // step is the part of one cursor in one fetch.

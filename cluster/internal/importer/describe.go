@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports/cutover"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -35,17 +36,39 @@ func (a Answers) Describe(st *fsm.State) *adminapi.Imports {
 		one := adminapi.Import{Name: i.Name, SourceCluster: i.Cluster, StartedAt: time.UnixMilli(i.StartedAt).UTC(),
 			Topics: append([]adminapi.ImportedTopic{}, topics[i.Name]...), Problems: []adminapi.Reason{},
 			Settings: adminapi.ImportSettings{ImportSource: adminapi.ImportSource{From: i.Brokers, Login: i.Login},
-				Topics: i.Topics, Exclude: i.Exclude, Replicas: int(i.Factor), MaxRate: i.Rate}}
+				Topics: i.Topics, Exclude: i.Exclude, Replicas: int(i.Factor), MaxRate: i.Rate, SkipMissed: i.SkipMissed}}
 		for _, node := range slices.Sorted(maps.Keys(a.Locals)) {
 			if local := a.Locals[node][i.Name]; local.StartedAt.Equal(one.StartedAt) {
 				one.Searched = one.Searched || local.Searched
 				one.Problems = addProblems(one.Problems, local.Problems, node)
+				if local.Checked {
+					one.Checked, one.Obstacles, one.Unwatched = true, local.Obstacles, local.Unwatched
+				}
 			}
 		}
 		one.Problems = append(one.Problems, reasonsOf(unreported[i.Name])...)
+		describeMove(st, &one)
 		out.Imports = append(out.Imports, one)
 	}
 	return out
+}
+
+func describeMove(st *fsm.State, out *adminapi.Import) {
+	move := st.Moves().Of(out.Name)
+	out.MovedGroups = append([]string{}, slices.Sorted(maps.Keys(move.Groups))...)
+	out.OpenedTopics = append([]string{}, slices.Sorted(maps.Keys(move.Opened))...)
+	out.Obstacles, out.StayedBehind = append([]adminapi.Reason{}, out.Obstacles...), []adminapi.Reason{}
+	for _, f := range move.Report.Behind {
+		out.StayedBehind = append(out.StayedBehind, adminapi.Reason(f))
+	}
+	if out.OffsetsExcept = move.Report.Except; move.Report.StagedAt != 0 {
+		out.OffsetsAt = time.UnixMilli(move.Report.StagedAt).UTC()
+	}
+	if err := requireMoves(st); err != nil {
+		out.Checked, out.Obstacles = true, reasonsOf([]failure{{"this cluster", err}})
+	} else if move.FinishedAt != 0 && len(out.Topics) == 0 {
+		out.Obstacles, out.WatchedUntil = out.Obstacles[:0], time.UnixMilli(move.FinishedAt).Add(cutover.WatchFor).UTC()
+	}
 }
 
 // addProblems says only once what several nodes report.
@@ -74,7 +97,7 @@ func (a Answers) describeTopic(st *fsm.State, t *fsm.Topic) (out adminapi.Import
 		} else {
 			out.Ranges = append(out.Ranges, adminapi.ImportedRange{Range: rg.ID.Index, End: int64(rg.Floor),
 				Lag: adminapi.Unknown, AgeMS: adminapi.Unknown, Missed: rg.Copy.Missed, Stopped: rg.Copy.Stopped != "",
-				Error: cmp.Or(rg.Copy.Stopped, "no node reports that it copies the range")})
+				SourceEnd: adminapi.Unknown, Error: cmp.Or(rg.Copy.Stopped, "no node reports that it copies the range")})
 			if err := a.whyLeaderless(rg); err != nil {
 				failures = append(failures, failure{st.RangeName(rg.ID), err})
 			}

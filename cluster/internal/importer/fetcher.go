@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -140,13 +141,26 @@ func (f *fetcher) decide(ctx context.Context, s *step, p *kmsg.FetchResponseTopi
 func (f *fetcher) outOfRange(ctx context.Context, s *step) {
 	start, err := f.client.Offset(ctx, s.at.Partition, source.Start)
 	if err == nil && start > s.at.Offset {
-		s.skipTo(start)
+		if s.err = f.checkUnread(s, start); s.err == nil {
+			s.skipTo(start)
+		}
 		return
 	}
 	end, endErr := f.client.Offset(ctx, s.at.Partition, source.End)
 	if s.err = cmp.Or(err, endErr, s.err); endErr == nil && end < s.at.Offset {
 		s.stopAtLoss(end)
 	}
+}
+
+// checkUnread refuses a gap that a moved group would pass without noticing.
+func (f *fetcher) checkUnread(s *step, start vtop.Offset) error {
+	group, offset := s.cursor.slowest()
+	if offset >= start || f.SkipMissed || s.before.Version == 0 || s.before.SkippedTo >= start {
+		return nil
+	}
+	return source.Refuse(fmt.Sprintf("to accept such losses, run vtopctl import start %s --skip-missed", f.Name),
+		fmt.Sprintf("the source has deleted the offsets %d to %d before their copy, and group %s has not read them",
+			s.at.Offset, start-1, group))
 }
 
 // store changes the metadata for all steps. A step whose change is not known to be stored appends nothing.

@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/budget"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/internal/imports/source"
 	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/wait"
@@ -34,6 +35,7 @@ type job struct {
 	client            *source.Client
 	throttle          *budget.Throttle
 	search            search
+	watch             watch
 	stop              func()
 
 	// cursors has the ranges that this node leads. The map is replaced, never changed.
@@ -44,19 +46,24 @@ type job struct {
 
 func newJob(s *Service, i *fsm.Import, login source.Login, loginErr error) *job {
 	j := &job{Import: i, service: s, login: login, loginErr: loginErr, blocked: loginErr, throttle: s.budget.Throttle}
-	j.search.job = j
+	j.search.job, j.watch.job = j, j
 	j.cursors.Store(&map[vtop.Range]*cursor{})
 	if i.Rate > 0 {
 		j.throttle = budget.NewThrottle(float64(i.Rate))
 	}
 	if i.Paused {
-		j.blocked = source.Refuse(fmt.Sprintf("run vtopctl import start %s to continue, or vtopctl import cancel %[1]s",
-			i.Name), "the import is paused, because the recovery of the metadata may have lost its end")
+		j.blocked = paused(i)
 	}
 	if j.blocked == nil {
 		j.client, j.blocked = source.New(i.Brokers, login.Options())
 	}
 	return j
+}
+
+func paused(i *fsm.Import) error {
+	return source.Refuse(fmt.Sprintf("run vtopctl import start %s to continue. If clients have written to its topics "+
+		"here, run vtopctl import finish %[1]s --force", i.Name),
+		"the import is paused, because the recovery of the metadata may have lost its end")
 }
 
 // has reports whether newJob got the same arguments.
@@ -69,7 +76,7 @@ func (j *job) start(ctx context.Context) {
 		j.stop = parallel.Background(ctx, j.logProblems)
 		return
 	}
-	stop := parallel.Background(ctx, j.followLeases, j.route, j.trim, j.search.run, j.logProblems)
+	stop := parallel.Background(ctx, j.followLeases, j.route, j.trim, j.search.run, j.watch.run, j.logProblems)
 	j.stop = func() {
 		stop()
 		j.client.Close()
@@ -119,6 +126,7 @@ func (j *job) updateCursors() (complete bool) {
 				continue
 			}
 			c = newCursor(rg, t.Name, log)
+			c.slowest = func() (string, vtop.Offset) { return imports.Slowest(j.state(), c.id) }
 		}
 		c.applied(t.Source, rg.Copy)
 		cursors[rg.ID] = c

@@ -54,7 +54,7 @@ func (c *cursor) report(now time.Time) (adminapi.ImportedRange, error) {
 	defer c.mu.Unlock()
 	c.noteCommittedLocked()
 	out := adminapi.ImportedRange{Range: c.id.Index, End: int64(c.log.Committed()), Lag: adminapi.Unknown,
-		AgeMS: adminapi.Unknown, Missed: c.stored.Missed, Stopped: c.stored.Stopped != ""}
+		AgeMS: adminapi.Unknown, Missed: c.stored.Missed, Stopped: c.stored.Stopped != "", SourceEnd: int64(c.sourceEnd)}
 	if c.sourceEnd >= 0 && c.err == nil && c.stored.Stopped == "" { // otherwise the source's end is out of date (I12)
 		out.Lag, out.Undecided = max(int64(c.sourceEnd)-out.End, 0), int64(c.sourceEnd-c.sourceStable)
 	}
@@ -114,6 +114,11 @@ func (j *job) report(searchSince time.Time) adminapi.LocalImport {
 			complete = false
 		}
 		out.Searched, failures = complete, append(failures, lasting...)
+	}
+	if last := j.watch.last.Load(); last != nil {
+		if out.Checked, out.Obstacles = true, last.obstacles; last.unwatched != nil {
+			out.Unwatched = source.Explain(last.unwatched).Message
+		}
 	}
 	out.Problems = reasonsOf(failures)
 	return out

@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/imports/cutover"
 	"github.com/vtop-log/vtop/internal/imports/source"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -71,6 +72,9 @@ func (s *searched) problems(routing uint64) (lasting []failure, complete bool) {
 
 func (s *search) once(ctx context.Context) (failures []failure) {
 	j := s.job
+	if st := j.state(); st.Moves().Of(j.Name).FinishedAt != 0 && len(cutover.Closed(st, j.Name)) == 0 {
+		return nil
+	}
 	meta, err := j.client.Metadata(ctx)
 	var found []match
 	if err = cmp.Or(err, meta.CheckCluster(j.Cluster)); err == nil {
@@ -99,7 +103,7 @@ type match struct {
 	err  error
 }
 
-// matchTopics returns the selected topics, and those that the import has from an earlier selection, by name.
+// matchTopics returns the selected topics that were not opened, and those from an earlier selection, by name.
 func matchTopics(ctx context.Context, client *source.Client, meta source.Metadata, st *fsm.State,
 	i *fsm.Import) (found []match, _ error) {
 	selection, err := imports.Select(i.Topics, i.Exclude)
@@ -108,7 +112,8 @@ func matchTopics(ctx context.Context, client *source.Client, meta source.Metadat
 	}
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(meta.Topics)), func(name string) bool {
 		here, exists := st.TopicByName(name)
-		return meta.Topics[name].Internal || !selection.Has(name) && (!exists || here.ImportName() != i.Name)
+		selected := selection.Has(name) && st.Moves().Of(i.Name).Opened[name].ID.IsZero()
+		return meta.Topics[name].Internal || !selected && (!exists || here.ImportName() != i.Name)
 	})
 	described, err := client.Settings(ctx, names, imports.Copied)
 	if err != nil {

@@ -4,6 +4,9 @@
 // Any node starts an import (start.go). The Raft leader creates its topics, and follows their ranges and settings
 // (search.go). Each node routes the ranges that it leads to the source's brokers (job.go), fetches from each broker
 // (fetcher.go), and decides what each answer means for its range (cursor.go).
+//
+// The Raft leader also follows the source's groups (watch.go). Any node plans a move (survey.go), copies ACLs and
+// quotas (rules.go), moves groups (move.go), and makes the cut-over (finish.go).
 package importer
 
 import (

@@ -36,6 +36,10 @@ func (s *Service) connect(ctx context.Context, from adminapi.ImportSource) (*sou
 		return nil, source.Metadata{}, adminapi.Errorf(adminapi.CodeInvalid, "--from: %v", err)
 	}
 	meta, err := client.Metadata(ctx)
+	if meta.Cluster == s.cfg.Machine.State().Cluster().ID.String() {
+		err = source.Refuse("--from takes the source, and --endpoint the cluster that gets the copy",
+			"the addresses belong to this cluster")
+	}
 	if err != nil {
 		client.Close()
 		return nil, meta, source.Explain(err)
@@ -69,26 +73,21 @@ func (s *Service) Plan(ctx context.Context,
 		return nil, nil, err
 	}
 	defer client.Close()
-	if meta.Cluster == st.Cluster().ID.String() {
-		return nil, nil, source.Refuse("--from takes the source, and --endpoint the cluster that gets the copy",
-			"the addresses belong to this cluster")
-	}
 	cmd := &fsm.StartImport{Import: fsm.Import{Name: req.Name, Cluster: meta.Cluster, Brokers: req.From, Login: req.Login,
-		Topics: req.Topics, Exclude: req.Exclude, Factor: int32(req.Replicas), Rate: req.MaxRate,
+		Topics: req.Topics, Exclude: req.Exclude, Factor: int32(req.Replicas), Rate: req.MaxRate, SkipMissed: req.SkipMissed,
 		NextProducerID: imports.NextProducerID(st.Cluster().ID), StartedAt: time.Now().UnixMilli()}}
-	if _, trial := st.Apply(st.Index()+1, cmd); trial[0].Refusal != nil {
-		return nil, nil, trial[0].Refusal
+	if err := try(st, cmd); err != nil {
+		return nil, nil, err
 	}
 	p := plan{st: st, selection: selection, meta: meta, out: &adminapi.ImportStart{Name: req.Name,
 		SourceCluster: meta.Cluster, DryRun: req.DryRun, NewTopics: []string{}, ContinuedTopics: []string{},
 		Notes: []string{}}}
-	if p.found, err = matchTopics(ctx, client, meta, st, &cmd.Import); err == nil {
-		err = p.tryFetch(ctx, client)
-	}
-	if err != nil {
+	if err := p.find(ctx, client, &cmd.Import); err != nil {
 		return nil, nil, source.Explain(err)
 	}
-	return cmd, p.out, p.describe()
+	err = p.describe()
+	cmd.Resume = st.Moves().Of(req.Name).FinishedAt != 0 && len(p.found) > 0
+	return cmd, p.out, err
 }
 
 func checkRequest(req adminapi.ImportRequest) error {
@@ -111,6 +110,13 @@ type plan struct {
 }
 
 func (p *plan) note(text string) { p.out.Notes = append(p.out.Notes, text) }
+
+func (p *plan) find(ctx context.Context, client *source.Client, i *fsm.Import) (err error) {
+	if p.found, err = matchTopics(ctx, client, p.meta, p.st, i); err != nil {
+		return err
+	}
+	return p.tryFetch(ctx, client)
+}
 
 // tryFetch finds the topics that the login may see, but not read. Any broker checks that, before it looks at an offset.
 func (p *plan) tryFetch(ctx context.Context, client *source.Client) (err error) {
@@ -137,8 +143,8 @@ func (p *plan) tryFetch(ctx context.Context, client *source.Client) (err error) 
 	return err
 }
 
-func (p *plan) describe() error {
-	var failures []failure
+// sortOut lists the topics in the result, and returns those that cannot be copied.
+func (p *plan) sortOut() (failures []failure) {
 	for _, pattern := range p.selection.Unused(slices.Collect(maps.Keys(p.meta.Topics))) {
 		failures = append(failures, failure{"--topics " + pattern, errNoMatch})
 	}
@@ -167,12 +173,21 @@ func (p *plan) describe() error {
 	if len(earlier) > 0 {
 		p.note("topics that are no longer selected are copied until you delete them here: " + phrase.SomeOf(earlier))
 	}
-	if len(p.found)+len(failures) == 0 {
+	opened := slices.DeleteFunc(slices.Sorted(maps.Keys(p.st.Moves().Of(p.out.Name).Opened)),
+		func(name string) bool { return !p.selection.Has(name) })
+	if len(opened) > 0 {
+		p.note("topics that have had their cut-over are not copied again: " + phrase.SomeOf(opened) + ". For that, " +
+			"cancel the import and delete them here")
+	} else if len(p.found)+len(failures) == 0 {
 		failures = []failure{{"--topics", source.Refuse("change --topics or --exclude",
 			"all topics that match are excluded or internal")}}
 	}
+	return failures
+}
+
+func (p *plan) describe() error {
 	_, running := p.st.Import(p.out.Name)
-	for _, r := range reasonsOf(failures) {
+	for _, r := range reasonsOf(p.sortOut()) {
 		if !running {
 			return source.Refuse(r.Hint, r.Subject+": "+r.Message)
 		}
@@ -187,9 +202,8 @@ var errNoMatch = source.Refuse("a pattern must match the complete name, as in 'o
 // Cancel ends an import, and returns its topics.
 func (s *Service) Cancel(ctx context.Context, name string) (topics []string, err error) {
 	st := s.cfg.Machine.State()
-	if _, ok := st.Import(name); !ok {
-		return nil, adminapi.Errorf(adminapi.CodeNotFound, "import %q not found", name).
-			WithHint("vtopctl import status lists the imports")
+	if _, err := findImport(st, name); err != nil {
+		return nil, err
 	}
 	for t := range st.Topics() {
 		if t.ImportName() == name {

@@ -31,7 +31,8 @@ var (
 	static embed.FS
 )
 
-var sections = []string{"overview", "topics", "groups", "leases", "backups", "transactions", "access", "drills"}
+var sections = []string{"overview", "topics", "groups", "leases", "backups", "imports", "transactions", "access",
+	"drills"}
 
 // parseTemplates returns each page with the layout and the parts that pages share.
 func parseTemplates(mayChange bool) map[string]*template.Template {

@@ -188,6 +188,7 @@ func (s *Server) routes() http.Handler {
 	mux.Handle("GET /range", page(s, "leases", "range", s.oneRange))
 	mux.Handle("GET /repairs", page(s, "leases", "repairs", s.repairs))
 	mux.Handle("GET /backups", page(s, "backups", "backups", s.backups))
+	mux.Handle("GET /imports", page(s, "imports", "imports", s.imports))
 	mux.Handle("GET /transactions", page(s, "transactions", "transactions", s.transactions))
 	mux.Handle("GET /transaction", page(s, "transactions", "transaction", s.transaction))
 	mux.Handle("GET /access", page(s, "access", "access", s.access))

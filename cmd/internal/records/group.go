@@ -278,6 +278,9 @@ func (s *scan) committed(ctx context.Context, group string, ranges []int32) (map
 				}
 			}
 		}
+		if errors.Is(err, kerr.CoordinatorLoadInProgress) {
+			err = fmt.Errorf("%w If the topic is being imported, run vtopctl import move-group first", err)
+		}
 		if err != nil {
 			return explain(err, fmt.Sprintf("use group %q", group))
 		}

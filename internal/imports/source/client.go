@@ -1,5 +1,4 @@
-// Package source reads another cluster through the Kafka protocol. It sends only Metadata, DescribeConfigs, ListOffsets
-// and Fetch, so it changes nothing there, and joins no group.
+// Package source reads another cluster through the Kafka protocol. It changes nothing there, and joins no group.
 package source
 
 import (
@@ -47,7 +46,7 @@ func (l Login) Options() []kgo.Opt {
 	return options
 }
 
-// Client has at most two connections to each broker, and one to each bootstrap address. It is safe for concurrent use.
+// Client has a few connections to each broker, whatever the number of topics. It is safe for concurrent use.
 type Client struct {
 	kafka *kgo.Client
 	seeds string

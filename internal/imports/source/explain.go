@@ -29,6 +29,17 @@ func Explain(err error) *adminapi.Error {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return Refuse("at the source, allow the login's user Read and DescribeConfigs on the topic",
 			"the source's ACLs deny access to the topic")
+	case errors.Is(err, kerr.GroupAuthorizationFailed):
+		return Refuse("at the source, allow the login's user Describe on the group. If it reads none of the topics, add "+
+			"--ignore-group to finish", "the source's ACLs hide the offsets")
+	case errors.Is(err, kerr.ClusterAuthorizationFailed):
+		return Refuse("at the source, allow the login's user Describe on the cluster, and DescribeConfigs for its quotas",
+			"the source's ACLs deny access to the cluster")
+	case errors.Is(err, kerr.SecurityDisabled):
+		return Refuse("", "the source does not use ACLs")
+	case errors.Is(err, kerr.UnstableOffsetCommit):
+		return Refuse("stop the application, and wait until its transaction has ended",
+			"an open transaction at the source has offsets for it")
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.UnknownTopicID):
 		return Refuse("the copy is kept; if it is no longer needed, remove it with vtopctl topic delete",
 			"the source no longer has the topic")
@@ -56,8 +67,8 @@ func Explain(err error) *adminapi.Error {
 }
 
 // CopyAgain is the next step for a copy that cannot continue.
-const CopyAgain = "the copy is kept; save what you need of it with vtopctl topic copy, then run vtopctl topic delete, " +
-	"and the import copies the topic again"
+const CopyAgain = "the copy is kept; save what you need of it with vtopctl topic copy, then run vtopctl topic " +
+	"delete, and the import copies the topic again"
 
 // CheckCluster refuses another cluster than the expected one.
 func (m Metadata) CheckCluster(want string) error {

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -109,25 +110,52 @@ var errOmitted = errors.New("the response lacks the partition")
 
 // Offset asks the leader for a bound of its partition.
 func (c *Client) Offset(ctx context.Context, of Partition, bound Bound) (vtop.Offset, error) {
+	answer := c.offsets(ctx, []Partition{of}, bound)[Range{of.Topic, of.Index}]
+	return answer.offset, answer.err
+}
+
+type listedOffset struct {
+	offset vtop.Offset
+	err    error
+}
+
+// offsets is like Offset for partitions of one leader. The result has an entry for each of them.
+func (c *Client) offsets(ctx context.Context, of []Partition, bound Bound) map[Range]listedOffset {
+	broker, out := of[0].Leader.Broker, make(map[Range]listedOffset, len(of))
+	resp, err := offsetsRequest(of, bound).RequestWith(ctx, c.kafka.Broker(int(broker)))
+	missing := fmt.Errorf("ask broker %d for an offset: %w", broker, cmp.Or(err, errOmitted))
+	for _, p := range of {
+		out[Range{p.Topic, p.Index}] = listedOffset{err: missing}
+	}
+	if err != nil {
+		return out
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode == 0 && p.Offset < 0 {
+				p.ErrorCode = kerr.OffsetNotAvailable.Code
+			}
+			out[Range{t.Topic, p.Partition}] = listedOffset{vtop.Offset(p.Offset), kerr.ErrorForCode(p.ErrorCode)}
+		}
+	}
+	return out
+}
+
+func offsetsRequest(of []Partition, bound Bound) *kmsg.ListOffsetsRequest {
 	const latest, earliest = -1, -2
 	req, p := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
-	p.Partition, p.CurrentLeaderEpoch, p.Timestamp = of.Index, of.Leader.Epoch, latest
-	if bound == Start {
+	if p.Timestamp = latest; bound == Start {
 		p.Timestamp = earliest
 	} else if bound == LastStable {
 		req.IsolationLevel = readCommitted
 	}
-	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: of.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
-	resp, err := req.RequestWith(ctx, c.kafka.Broker(int(of.Leader.Broker)))
-	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
-		err = errOmitted
+	for i, at := range of {
+		if i == 0 || at.Topic != of[i-1].Topic {
+			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: at.Topic})
+		}
+		p.Partition, p.CurrentLeaderEpoch = at.Index, at.Leader.Epoch
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, p)
 	}
-	if err != nil {
-		return 0, fmt.Errorf("ask broker %d for an offset: %w", of.Leader.Broker, err)
-	}
-	answer := resp.Topics[0].Partitions[0]
-	if answer.ErrorCode == 0 && answer.Offset < 0 {
-		return 0, kerr.OffsetNotAvailable
-	}
-	return vtop.Offset(answer.Offset), kerr.ErrorForCode(answer.ErrorCode)
+	return req
 }

@@ -97,7 +97,8 @@ func (d Diagnosis) groupProblems(problems []adminapi.Problem) (groups [][]admina
 			key[1] = problem.Hint
 		case kind.CertEnding: // certificates that were issued together expire together
 			key[1] = ""
-		case kind.Rebalancing, kind.UnreadExpiring, kind.TransactionOpen: // each needs its own action
+		case kind.Rebalancing, kind.UnreadExpiring, kind.TransactionOpen, kind.ImportBehind, kind.ImportEarly:
+			// each needs its own action
 			key[1] = problem.Message
 		case kind.DrainStuck, kind.HealStuck, kind.MoveStuck, kind.FactorStuck: // and so does each obstacle
 			key[1] += problem.Message

@@ -63,6 +63,8 @@ const (
 	TieringStuck    = "tiering_stuck"
 	TierUnreadable  = "tier_unreadable"
 	ImportStuck     = "import_stuck"
+	ImportEarly     = "import_client_early"
+	ImportBehind    = "import_client_behind"
 	Opening         = "replicas_opening"
 	SetAside        = "committed_set_aside"
 	// A damaged replica has a bad sealed segment; the others are unusable.

@@ -1,0 +1,268 @@
+package cutover
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/imports/source"
+	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// MoveGroups decides about the move of groups, whose topics stay closed. The command is valid only without obstacles.
+func (c *Check) MoveGroups(req adminapi.MoveGroupsRequest, at time.Time) (*fsm.MoveGroups, *adminapi.ImportMove) {
+	cmd := &fsm.MoveGroups{Import: c.imported.Name, Through: c.state.Index(), Replace: req.Keep == adminapi.KeepSource,
+		At: at.UnixMilli()}
+	latest := c.latest()
+	var moved []adminapi.MovedGroup
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(req.Groups))) {
+		if !c.answered() {
+			break
+		}
+		if err := c.checkMove(id, req); err != nil {
+			c.Refuse("group "+id, err)
+		}
+		cmd.Groups = append(cmd.Groups, fsm.SourceOffsets{Group: id, Offsets: latest[id].sorted()})
+		moved = append(moved, c.describe(id, latest[id], cmd.Replace))
+	}
+	return cmd, c.result(moved)
+}
+
+// Extend returns the command that lets moved groups read the topics that have joined the import since, or nil.
+func (c *Check) Extend(at time.Time) *fsm.MoveGroups {
+	var newest uint64
+	for _, t := range c.topics {
+		newest = max(newest, t.ImportIndex)
+	}
+	req := adminapi.MoveGroupsRequest{New: true}
+	for id, through := range c.move.Groups {
+		if through < newest && c.now.Groups[id] != nil && c.checkMove(id, req) == nil {
+			req.Groups = append(req.Groups, id)
+		}
+	}
+	if len(req.Groups) == 0 {
+		return nil
+	}
+	cmd, _ := c.MoveGroups(req, at)
+	return cmd
+}
+
+func (c *Check) checkMove(id string, req adminapi.MoveGroupsRequest) error {
+	g := c.now.Groups[id]
+	switch _, moved := c.move.Groups[id]; {
+	case g.Err != nil:
+		return g.Err
+	case !g.Exists && !moved && !req.New:
+		return source.Refuse("check the name; --new lets a new group read the copies", "the source has no such group")
+	case g.Share:
+		return errShared
+	case len(stateTopics(c.now, id, c.isOpened)) > 0:
+		return source.Refuse("stop it, and let vtopctl import finish move it with its topics",
+			"it is an application of Kafka Streams, and cannot write its state while the topics are closed")
+	}
+	return cmp.Or(c.checkReadable(id), c.checkStopped(id), c.checkCopied(id), c.checkOneOwner(id, req.Keep))
+}
+
+// finishGroups returns the groups of a cut-over.
+func (c *Check) finishGroups(ignored []string) (groups []fsm.SourceOffsets, moved []adminapi.MovedGroup) {
+	if c.now.Unlisted != nil {
+		c.Refuse("the list of groups", c.now.Unlisted)
+	}
+	for _, id := range slices.Sorted(maps.Keys(c.now.Groups)) {
+		if err := c.checkFinish(id); err != nil && slices.Contains(ignored, id) {
+			c.notes.add("group "+id, "ignored: "+source.Explain(err).Message, "in this cluster, it starts at the offsets "+
+				"that were last read, or where its auto.offset.reset says")
+		} else if err != nil {
+			c.Refuse("group "+id, err)
+		}
+	}
+	latest := c.latest()
+	for _, id := range slices.Sorted(maps.Keys(latest)) {
+		groups = append(groups, fsm.SourceOffsets{Group: id, Offsets: latest[id].sorted()})
+		moved = append(moved, c.describe(id, latest[id], false))
+	}
+	return groups, moved
+}
+
+func (c *Check) checkFinish(id string) error {
+	g := c.now.Groups[id]
+	reads := len(c.within(g))+len(c.within(c.before.Groups[id])) > 0 || c.subscribes(g)
+	if err := c.checkReadable(id); err != nil || !reads {
+		return err
+	}
+	moves := func(name string) bool { return c.topics[name] != nil || c.isOpened(name) }
+	return cmp.Or(CheckPortable(c.now, id, moves), c.checkStopped(id), c.checkCopied(id), c.checkOneOwner(id, ""))
+}
+
+// CheckPortable refuses a group that could not continue in this cluster with the topics that move.
+func CheckPortable(view *source.View, id string, moves func(topic string) bool) error {
+	if view.Groups[id].Share {
+		return errShared
+	}
+	if left := stateTopics(view, id, moves); len(left) > 0 {
+		return source.Refuse("add its -changelog and -repartition topics to --topics",
+			"Kafka Streams would continue without its state in "+phrase.SomeOf(left))
+	}
+	return nil
+}
+
+var errShared = source.Refuse("let it process its last records, and add --ignore-group to finish",
+	"it is a share group, which vtop does not have")
+
+func (c *Check) isOpened(topic string) bool { return !c.move.Opened[topic].ID.IsZero() }
+
+func (c *Check) subscribes(g *source.Group) bool {
+	return slices.ContainsFunc(g.Topics, func(name string) bool { return c.topics[name] != nil })
+}
+
+// within returns the ranges of the check's topics for which a group has an offset at the source. g may be nil.
+func (c *Check) within(g *source.Group) (ranges []source.Range) {
+	for r := range cmp.Or(g, &source.Group{}).Offsets {
+		if c.topics[r.Topic] != nil {
+			ranges = append(ranges, r)
+		}
+	}
+	slices.SortFunc(ranges, func(a, b source.Range) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
+	})
+	return ranges
+}
+
+// stateTopics returns the topics in which a group keeps the state of Kafka Streams at the source.
+func stateTopics(view *source.View, id string, except func(topic string) bool) (names []string) {
+	for name := range view.Topics {
+		if imports.IsStateOf(id, name, view.Lists) && !except(name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func (c *Check) checkReadable(id string) error {
+	g := c.now.Groups[id]
+	err := g.Err
+	for _, r := range c.within(g) {
+		err = cmp.Or(err, checkOffset(id, g.Offsets[r]))
+	}
+	return err
+}
+
+// checkStopped also compares the offsets, because Flink and others commit without being members.
+func (c *Check) checkStopped(id string) error {
+	g, earlier := c.now.Groups[id], cmp.Or(c.before.Groups[id], &source.Group{})
+	if g.Active {
+		return source.Refuse("stop them. Kafka Streams, static members and killed clients stay until their session ends, by "+
+			"default for 45 seconds", strings.TrimSuffix("it has members at the source: "+phrase.SomeOf(g.Clients), ": "))
+	}
+	differs := func(r source.Range) bool { return g.Offsets[r] != earlier.Offsets[r] }
+	if slices.ContainsFunc(c.within(g), differs) || slices.ContainsFunc(c.within(earlier), differs) {
+		return cmp.Or[error](earlier.Err, source.Refuse("stop the application, and try again",
+			"it has committed offsets at the source in the last seconds"))
+	}
+	return nil
+}
+
+// checkCopied refuses an offset above the copy. A lower one would repeat records, so it is never capped.
+func (c *Check) checkCopied(id string) error {
+	g := c.now.Groups[id]
+	for _, r := range c.within(g) {
+		rg, same := c.copyOf(r)
+		switch at, ends := g.Offsets[r].Offset, c.now.EndsOf(r); {
+		case !same:
+			return source.Refuse(seeStatus, fmt.Sprintf("it has an offset for %s, which is not being copied", r))
+		case ends.Err == nil && at > ends.End:
+			return source.Refuse("reset or delete that offset at the source",
+				fmt.Sprintf("its offset %d is above the end of %s, which is %d", at, r, ends.End))
+		case at > rg.Floor:
+			return source.Refuse(seeStatus, "the copy has not reached its offsets")
+		}
+	}
+	return nil
+}
+
+// checkOneOwner refuses a group that has made progress in both clusters, unless the operator has chosen one.
+func (c *Check) checkOneOwner(id, keep string) error {
+	g := c.now.Groups[id]
+	for _, r := range c.within(g) {
+		t, there := c.topics[r.Topic], g.Offsets[r].Offset
+		own := vtop.Range{Topic: t.ID, Index: r.Index}
+		here, differs := c.state.Offset(id, own)
+		if differs = differs && here.Offset != there; c.move.Covers(id, t) {
+			differs = changedSinceMove(c.state, id, own, there)
+		}
+		if differs && keep == "" {
+			return source.Refuse(chooseOffsets(c.imported.Name, id), "it has committed offsets in both clusters")
+		}
+	}
+	return nil
+}
+
+func changedSinceMove(st *fsm.State, group string, r vtop.Range, now vtop.Offset) bool {
+	then, had := st.Moves().StagedAt(group, r)
+	return !had || then.Offset != now
+}
+
+func chooseOffsets(name, group string) string {
+	return fmt.Sprintf("stop it at the source, then run vtopctl import move-group %s %s with --keep here or --keep source",
+		name, phrase.GroupArgument(group))
+}
+
+// describe sums up where a group continues, and notes where that may surprise.
+func (c *Check) describe(id string, fromSource offsets, replace bool) adminapi.MovedGroup {
+	out, missing := adminapi.MovedGroup{Group: id}, map[string]int32{}
+	for _, o := range fromSource.sorted() {
+		t, _ := c.state.Topic(o.Range.Topic)
+		rg, _ := c.state.Range(o.Range)
+		if _, has := c.state.Offset(id, o.Range); (has || c.move.Covers(id, t)) && !replace {
+			out.Kept++
+			continue
+		}
+		out.Offsets, missing[t.Name] = out.Offsets+1, cmp.Or(missing[t.Name], t.Ranges)-1
+		out.Lag += int64(max(rg.Floor-max(o.Offset, rg.Start()), 0))
+		if out.Ahead += int64(max(o.Offset-rg.Floor, 0)); o.Offset >= 0 && o.Offset < rg.Start() {
+			c.notes.add("group "+id, "the source has deleted records of "+t.Name+" that the group has not read", startsAtReset)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(missing)) {
+		if missing[name] > 0 {
+			c.notes.add("group "+id, "no offset for "+phrase.Counted(int(missing[name]), "range")+" of "+name, startsAtReset)
+		}
+	}
+	if len(fromSource) == 0 {
+		c.notes.add("group "+id, "no offsets for the topics of the import", startsAtReset)
+	}
+	c.noteOtherTopics(id)
+	return out
+}
+
+const startsAtReset = "there it starts where its auto.offset.reset says, by default at the end: to choose a " +
+	"position, run vtopctl group offsets reset before it starts"
+
+func (c *Check) noteOtherTopics(id string) {
+	waits, absent := map[string]bool{}, map[string]bool{}
+	for r := range cmp.Or(c.now.Groups[id], &source.Group{}).Offsets {
+		switch t, exists := c.state.TopicByName(r.Topic); {
+		case c.topics[r.Topic] != nil:
+		case !exists:
+			absent[r.Topic] = true
+		case imports.CheckMoved(c.state, id, t.ID) != nil:
+			waits[r.Topic] = true
+		}
+	}
+	if len(waits) > 0 {
+		c.notes.add("group "+id, "it still waits for its offsets for "+phrase.SomeOf(slices.Sorted(maps.Keys(waits))),
+			"move those with vtopctl import move-group")
+	}
+	if len(absent) > 0 {
+		c.notes.add("group "+id, "it also has offsets for topics that this cluster lacks: "+
+			phrase.SomeOf(slices.Sorted(maps.Keys(absent))), "if it reads them, import them before you start it here")
+	}
+}

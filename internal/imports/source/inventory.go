@@ -1,0 +1,57 @@
+package source
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/acl"
+)
+
+// Admin returns a client for further requests. They must change nothing.
+func (c *Client) Admin() *kadm.Client { return kadm.NewClient(c.kafka) }
+
+// Sizes returns the bytes of one replica of each topic, without tiered records. Unlike Metadata, Kafka's answer has the
+// topics that the login may not see.
+func (c *Client) Sizes(ctx context.Context) (map[string]int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	defer cancel()
+	dirs, err := c.Admin().DescribeAllLogDirs(ctx, nil)
+	largest, sizes := map[Range]int64{}, map[string]int64{}
+	dirs.Each(func(d kadm.DescribedLogDir) {
+		d.Topics.Each(func(p kadm.DescribedLogDirPartition) {
+			r := Range{p.Topic, p.Partition}
+			largest[r] = max(largest[r], p.Size)
+		})
+	})
+	for r, bytes := range largest {
+		sizes[r.Topic] += bytes
+	}
+	return sizes, err
+}
+
+// ACLs returns all entries, which are not checked. It fails with kerr.SecurityDisabled if the source has no authorizer.
+func (c *Client) ACLs(ctx context.Context) (entries []acl.Entry, _ error) {
+	req := kmsg.DescribeACLsRequest{ResourceType: kmsg.ACLResourceTypeAny, Operation: kmsg.ACLOperationAny,
+		ResourcePatternType: kmsg.ACLResourcePatternTypeAny, PermissionType: kmsg.ACLPermissionTypeAny}
+	resp, err := req.RequestWith(ctx, c.kafka)
+	if err != nil {
+		return nil, fmt.Errorf("ask for the ACLs: %w", err)
+	}
+	for _, r := range resp.Resources {
+		for _, a := range r.ACLs {
+			entries = append(entries, acl.Entry{Type: acl.ResourceType(r.ResourceType), Name: r.ResourceName,
+				Pattern: acl.Pattern(r.ResourcePatternType), Principal: a.Principal, Host: a.Host,
+				Operation: acl.Operation(a.Operation), Permission: acl.Permission(a.PermissionType)})
+		}
+	}
+	return entries, kerr.ErrorForCode(resp.ErrorCode)
+}
+
+// Quotas returns all client quotas.
+func (c *Client) Quotas(ctx context.Context) (kadm.DescribedClientQuotas, error) {
+	return c.Admin().DescribeClientQuotas(ctx, false, nil)
+}
