@@ -4,7 +4,6 @@ package backup
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,8 +11,8 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/doctest"
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/manual"
 )
 
 // Each test causes one accident, and runs the manual's commands for it.
@@ -23,39 +22,6 @@ const (
 	examplePoint = "20260214T080000.000Z-4711-9f3c2b1a5d6e7f81"
 	exampleTime  = "2026-02-14T08:00:00Z"
 )
-
-// manual has the blocks of a section that have not run yet. The test fails if any is left.
-type manual struct {
-	t     *testing.T
-	node  *harness.Node
-	steps []string
-}
-
-func openManual(t *testing.T, n *harness.Node, page, heading string) *manual {
-	m := &manual{t, n, doctest.Steps(t, "docs/"+page, heading)}
-	t.Cleanup(func() {
-		if len(m.steps) > 0 {
-			t.Errorf("these steps did not run: %q", m.steps)
-		}
-	})
-	return m
-}
-
-// next runs a block, which must end with the code. values are pairs of an example and its replacement. systemctl does
-// nothing.
-func (m *manual) next(code int, values ...string) string {
-	m.t.Helper()
-	script := "systemctl() { :; }\n" + strings.NewReplacer(values...).Replace(m.steps[0])
-	m.steps = m.steps[1:]
-	cmd := exec.CommandContext(m.t.Context(), "timeout", "180", "bash", "-euo", "pipefail", "-c", script)
-	cmd.Env = append(os.Environ(), "VTOPCTL_ENDPOINT="+m.node.Admin,
-		"PATH="+filepath.Dir(harness.Binary(m.t, "vtopctl"))+":"+os.Getenv("PATH"))
-	out, err := cmd.CombinedOutput()
-	if m.t.Logf("%s\n%s", script, out); cmd.ProcessState.ExitCode() != code {
-		m.t.Fatalf("got %v, want the exit code %d", err, code)
-	}
-	return string(out)
-}
 
 // readAsBilling returns the next record of "orders" for a group.
 func readAsBilling(c *harness.Cluster) string {
@@ -68,7 +34,7 @@ func TestManual_ATopicWasDeleted(t *testing.T) {
 	produce(c, "orders", "second")
 	readAsBilling(c)
 	deleteTopic(c, "orders")
-	openManual(t, c.Nodes[0], "backup.md", "A topic was deleted").next(0)
+	manual.Open(t, c.Nodes[0], "backup.md", "A topic was deleted").Next(0)
 	wantRecords(c, "orders", "0:first 1:second")
 	contains(t, readAsBilling(c), "second")
 }
@@ -84,11 +50,11 @@ func TestManual_BadRecordsWereWritten(t *testing.T) {
 	readAsBilling(c)
 	takePoints(c, 1)
 
-	m := openManual(t, c.Nodes[0], "backup.md", "Bad records were written")
-	checked := m.next(0, exampleTime, before)
+	m := manual.Open(t, c.Nodes[0], "backup.md", "Bad records were written")
+	checked := m.Next(0, exampleTime, before)
 	contains(t, checked, "first")
-	m.next(0, examplePoint, strings.Fields(checked)[1])
-	m.next(0, "1000", "2")
+	m.Next(0, examplePoint, strings.Fields(checked)[1])
+	m.Next(0, "1000", "2")
 	wantRecords(c, "orders", "0:first 1:good")
 	contains(t, readAsBilling(c), "good")
 }
@@ -122,10 +88,10 @@ func TestManual_ARangeIsLost(t *testing.T) {
 		n.Start()
 	}
 	eventuallyCtl(c, c.Nodes[0], "range", "recover", "orders/0", "--from", "n3", "--dry-run")
-	m := openManual(t, c.Nodes[0], "backup.md", "A range is lost")
-	m.next(0, examplePoint, namedPoint(t, m.next(0)))
-	m.next(0, "1000", "1")
-	m.next(0, "1000", "1")
+	m := manual.Open(t, c.Nodes[0], "backup.md", "A range is lost")
+	m.Next(0, examplePoint, namedPoint(t, m.Next(0)))
+	m.Next(0, "1000", "1")
+	m.Next(0, "1000", "1")
 	wantRecords(c, "orders", "0:a 1:b")
 	contains(t, readAsBilling(c), " b\n")
 }
@@ -133,24 +99,24 @@ func TestManual_ARangeIsLost(t *testing.T) {
 func TestManual_TheMajorityIsLost(t *testing.T) {
 	c, _ := withLaggingNode(t)
 	n := c.Nodes[2]
-	m := openManual(t, n, "backup.md", "The majority is lost")
-	point := namedPoint(t, m.next(0, "--config /etc/vtop/vtopd.toml", "'"+strings.Join(n.Args(), "' '")+"'"))
+	m := manual.Open(t, n, "backup.md", "The majority is lost")
+	point := namedPoint(t, m.Next(0, "--config /etc/vtop/vtopd.toml", "'"+strings.Join(n.Args(), "' '")+"'"))
 	n.Start()
 	n.WaitReady()
-	m.next(0)
+	m.Next(0)
 	contains(t, ctl(c, 0, "lease", "show", "orders/0"), "LOST [1, ")
-	m.next(0, examplePoint, point, "1000", "1")
+	m.Next(0, examplePoint, point, "1000", "1")
 	wantRecords(c, "orders", "0:a 1:b")
 }
 
 func TestManual_TheClusterIsLost(t *testing.T) {
 	dir, old := lostCluster(t)
 	c := startTiering(t, 1, dir)
-	m := openManual(t, c.Nodes[0], "backup.md", "The cluster is lost")
-	m.next(0, "/mnt/backups", dir)
-	m.next(0, "/mnt/backups", dir)
+	m := manual.Open(t, c.Nodes[0], "backup.md", "The cluster is lost")
+	m.Next(0, "/mnt/backups", dir)
+	m.Next(0, "/mnt/backups", dir)
 	eventuallyCtl(c, c.Nodes[0], "backup", "safe-to-delete") // until the old cluster has missed its points
-	contains(t, m.next(0), "you may delete the folder "+old)
+	contains(t, m.Next(0), "you may delete the folder "+old)
 	must(0, os.RemoveAll(filepath.Join(dir, old)))
 	destroy(c)
 
@@ -174,10 +140,10 @@ func TestManual_TheStoreIsLost(t *testing.T) {
 	c, dir := withTieredRecord(t)
 	must(0, os.RemoveAll(dir))
 	must(0, os.Mkdir(dir, 0o700))
-	m := openManual(t, c.Nodes[0], "backup.md", "The store is lost")
-	m.next(0)
-	m.next(0)
-	m.next(0)
+	m := manual.Open(t, c.Nodes[0], "backup.md", "The store is lost")
+	m.Next(0)
+	m.Next(0)
+	m.Next(0)
 	awaitTier(c, "events")
 	wantRecords(c, "events", "1:local")
 }
@@ -186,10 +152,10 @@ func TestManual_TheStoreIsDown(t *testing.T) {
 	c, dir := withTieredRecord(t)
 	must(0, os.Rename(dir, dir+"-away"))
 	ctl(c, 1, "backup", "now")
-	m := openManual(t, c.Nodes[0], "tiering.md", "The store is down")
-	contains(t, m.next(0), "backups fail")
+	m := manual.Open(t, c.Nodes[0], "tiering.md", "The store is down")
+	contains(t, m.Next(0), "backups fail")
 	must(0, os.Rename(dir+"-away", dir))
-	m.next(0)
+	m.Next(0)
 	wantRecords(c, "events", "0:tiered 1:local")
 }
 
@@ -197,9 +163,9 @@ func TestManual_AnObjectIsDamaged(t *testing.T) {
 	c, dir := withTieredRecord(t)
 	p := openStore(t, dir, 0).lastPoint()
 	flipLastByte(filepath.Join(dir, archive.Places(p.Cluster, slices.Collect(p.Tiered())[0])[0].Key))
-	m := openManual(t, c.Nodes[0], "tiering.md", "An object is missing or damaged")
-	contains(t, m.next(3), "events/0, offsets 0 to 0")
-	m.next(0, "1000", "1")
+	m := manual.Open(t, c.Nodes[0], "tiering.md", "An object is missing or damaged")
+	contains(t, m.Next(3), "events/0, offsets 0 to 0")
+	m.Next(0, "1000", "1")
 	wantRecords(c, "events", "1:local")
 	ctl(c, 0, "backup", "verify", "--deep", "--last")
 }

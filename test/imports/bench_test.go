@@ -186,3 +186,40 @@ func connectionsTo(t testing.TB, n *harness.Node, addresses []string) (count int
 	}
 	return count
 }
+
+// BenchmarkFinish times cut-overs of 100 and of 1,000 ranges in turn, each with ten groups. "written" lasts until a new
+// producer has written to every range.
+func BenchmarkFinish(b *testing.B) {
+	src := connect(b, external.StartApache(b, 1).Seeds())
+	sizes, took := []int32{100, 1000}, map[string]float64{}
+	for _, count := range sizes {
+		topic := fmt.Sprint("t", count)
+		src.fill(topic, count, 10*int(count), kgo.NoCompression())
+		for i := range 10 {
+			src.commit(topic, 5, fmt.Sprint(topic, "-", i))
+		}
+	}
+	const turns = 3
+	for _, count := range slices.Repeat(sizes, turns) {
+		b.Run(fmt.Sprint(count), func(b *testing.B) {
+			c, topic := startTarget(b, 3), fmt.Sprint("t", count)
+			c.MustCtl("import", "start", "old", "--wait", "--topics", topic, "--from", src.address())
+			c.WaitCaughtUp(topic, time.Minute)
+			var records []*kgo.Record
+			for i := range count {
+				records = append(records, record(topic, i, "k", "v"))
+			}
+			b.ResetTimer()
+			c.MustCtl("import", "finish", "old")
+			took[fmt.Sprint("finish", count)] += b.Elapsed().Seconds() / turns
+			must(b, c.client().ProduceSync(b.Context(), records...).FirstErr())
+			took[fmt.Sprint("written", count)] += b.Elapsed().Seconds() / turns
+			b.StopTimer()
+			c.mustHaveOffset(topic+"-9", topic, 5)
+		})
+	}
+	for _, what := range []string{"finish", "written"} {
+		small, large := took[what+"100"], took[what+"1000"]
+		fmt.Printf("%s: %.2f s for 100 ranges, %.2f s for 1,000, ratio %.2f\n", what, small, large, large/small)
+	}
+}
