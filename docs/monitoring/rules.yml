@@ -257,6 +257,14 @@ groups:
           summary: '{{ $labels.instance }} cannot copy all records of an import.'
           description: '"vtopctl import status" has the cause and the next step.'
 
+      - alert: VtopClientsMisplaced
+        expr: sum by (job) (vtop_import_misplaced_clients) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Clients have come before their move, or have stayed at the source of an import.'
+          description: '"vtopctl status" names them, and has the next step.'
+
       - alert: VtopRequestsRefused
         expr: sum by (job, result) (rate(vtop_audit_events_total{result=~"denied|unauthenticated"}[5m])) > 0.1
         for: 10m

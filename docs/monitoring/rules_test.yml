@@ -506,6 +506,22 @@ tests:
               description: '"vtopctl import status" has the cause and the next step.'
       - {alertname: VtopImportStuck, eval_time: 30m, exp_alerts: []}
 
+  - name: a client stays behind, and the Raft leader changes
+    interval: 1m
+    input_series:
+      - {series: 'vtop_import_misplaced_clients{job="vtop", instance="n1"}', values: '1x7 0x20'}
+      - {series: 'vtop_import_misplaced_clients{job="vtop", instance="n2"}', values: '0x7 1x7 0x12'}
+    alert_rule_test:
+      - {alertname: VtopClientsMisplaced, eval_time: 8m, exp_alerts: []}
+      - alertname: VtopClientsMisplaced
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop}
+            exp_annotations:
+              summary: 'Clients have come before their move, or have stayed at the source of an import.'
+              description: '"vtopctl status" names them, and has the next step.'
+      - {alertname: VtopClientsMisplaced, eval_time: 20m, exp_alerts: []}
+
   - name: VtopOperationStuck
     interval: 1m
     input_series:
