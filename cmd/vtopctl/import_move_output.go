@@ -61,7 +61,10 @@ func drawCutOver(w io.Writer, m *adminapi.ImportMove) {
 // drawMissing says what a forced cut-over gives up.
 func drawMissing(w io.Writer, m *adminapi.ImportMove) {
 	fmt.Fprintln(w, "what may be missing (-o json has every range):")
-	table(w, "TOPIC RANGES KNOWN-LAG AGE", m.Topics, func(t adminapi.OpenedTopic) row {
+	forced := slices.DeleteFunc(slices.Clone(m.Topics), func(t adminapi.OpenedTopic) bool {
+		return !slices.ContainsFunc(t.Ranges, func(r adminapi.OpenedRange) bool { return r.Next > r.Copied })
+	})
+	table(w, "TOPIC RANGES KNOWN-LAG AGE", forced, func(t adminapi.OpenedTopic) row {
 		var progress adminapi.ImportedTopic
 		for _, r := range t.Ranges {
 			progress.Ranges = append(progress.Ranges, adminapi.ImportedRange{Lag: r.Lag, AgeMS: r.AgeMS})

@@ -102,14 +102,14 @@ func addUserAndQuotas(t *testing.T, src *kafkaSide) {
 	must(t, err)
 }
 
-// The Raft leader is killed around the moment of the entry, once for each topic. Some of the cut-overs are forced.
+// The Raft leader makes a cut-over for each topic, and is killed before or after the entry, but before it answers.
 func TestMove_KillsInsideFinish(t *testing.T) {
 	from, c := startTarget(t, 1), startTarget(t, 3)
 	topics := []string{"before", "after", "before-forced", "after-forced"}
 	for _, topic := range topics {
-		from.create(topic, 1)
+		from.create(topic, 200) // so that the command waits a while for their leaders
 		from.write(topic, "a", "b")
-		from.commit(topic, 1, topic)
+		from.commit(topic, 0, topic)
 	}
 	c.ctl("import start old --wait --topics .* --from "+from.address(), 0)
 	for _, topic := range topics {
@@ -117,18 +117,22 @@ func TestMove_KillsInsideFinish(t *testing.T) {
 		if strings.HasSuffix(topic, "forced") {
 			flags, end = flags+" --force --yes", end+1<<30
 		}
-		entries := func() int { return strings.Count(leader.Log(), "opened imported topics") }
-		before, limit := entries(), harness.NewLimit(time.Minute)
-		finishWhile(t, leader, flags, func() {
-			time.Sleep(5 * time.Second)
-			for strings.HasPrefix(topic, "after") && entries() == before && !limit.Over() {
+		after, limit := strings.HasPrefix(topic, "after"), harness.NewLimit(time.Minute)
+		out := finishWhile(t, leader, flags, func() {
+			time.Sleep(4 * time.Second)
+			for after && !strings.Contains(leader.Log(), "topic="+topic+" forced=") && !limit.Over() {
 				time.Sleep(time.Millisecond)
 			}
 			leader.Kill()
 		})
+		if strings.Contains(out, "an earlier request") != after {
+			t.Errorf("%s: the kill has missed its moment", topic)
+		}
 		c.write(topic, "c")
-		c.awaitOffsets(c.ends, topic, end)
-		c.mustHaveOffset(topic, topic, 1)
+		if got := c.ends(topic)[0]; got != end {
+			t.Errorf("%s ends at %d, want %d", topic, got, end)
+		}
+		c.mustHaveOffset(topic, topic, 0)
 		c.ctl("topic consume -o raw "+topic, 0, "a b c")
 		leader.Start()
 		c.WaitReady()

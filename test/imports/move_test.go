@@ -190,7 +190,7 @@ func TestMove_EarlyClientsAndAKilledLeader(t *testing.T) {
 }
 
 // finishWhile makes a cut-over through one node. It must succeed in spite of the fault.
-func finishWhile(t *testing.T, n *harness.Node, arguments string, fault func()) {
+func finishWhile(t *testing.T, n *harness.Node, arguments string, fault func()) string {
 	var out bytes.Buffer
 	cmd := n.CtlCommand(strings.Fields("import finish --retry-for 2m " + arguments)...)
 	cmd.Stdout, cmd.Stderr = &out, &out
@@ -199,6 +199,7 @@ func finishWhile(t *testing.T, n *harness.Node, arguments string, fault func()) 
 	err := cmd.Wait()
 	t.Log(out.String())
 	must(t, err)
+	return out.String()
 }
 
 // The copy is behind when its source is lost, so the groups have read and committed offsets that it lacks.

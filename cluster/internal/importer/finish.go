@@ -55,8 +55,9 @@ func (s *Service) Finish(ctx context.Context, req adminapi.FinishRequest,
 	if err := s.decide(ctx, cmd, out, req.DryRun); err != nil || !out.Done {
 		return out, err
 	}
-	s.cfg.Log.Info("opened imported topics", "import", req.Import, "topics", len(cmd.Topics), "groups", len(cmd.Groups),
-		"forced", req.Force)
+	for _, t := range out.Topics {
+		s.cfg.Log.Info("opened an imported topic", "import", req.Import, "topic", t.Name, "forced", req.Force)
+	}
 	f.awaitLeaders(ctx, cmd, out)
 	return out, nil
 }

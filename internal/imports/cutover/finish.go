@@ -56,15 +56,15 @@ func Finished(st *fsm.State, req adminapi.FinishRequest) *adminapi.ImportMove {
 	c := New(st, &fsm.Import{Name: req.Import}, nil, nil, nil)
 	out := c.result(nil)
 	out.Done, out.Repeated, out.DryRun, out.Closed = true, true, req.DryRun, len(Closed(st, req.Import))
+	asked, _ := imports.Select(cmp.Or(req.Topics, ".*"), "")
 	for _, name := range slices.Sorted(maps.Keys(c.move.Opened)) {
 		t := adminapi.OpenedTopic{Name: name}
 		for rg := range st.RangesOfTopic(c.move.Opened[name].ID) {
 			t.Ranges = append(t.Ranges, adminapi.OpenedRange{Range: rg.ID.Index, Copied: int64(rg.CutOver.Copied),
 				Next: int64(rg.CutOver.Next), Lag: adminapi.Unknown, AgeMS: adminapi.Unknown})
-			out.Forced = out.Forced || rg.CutOver.Next > rg.CutOver.Copied
 		}
-		if len(t.Ranges) > 0 {
-			out.Topics = append(out.Topics, t)
+		if len(t.Ranges) > 0 && asked.Has(name) {
+			out.Topics, out.Forced = append(out.Topics, t), out.Forced || t.Ranges[0].Next > t.Ranges[0].Copied
 		}
 	}
 	if staged := c.move.Report; staged.StagedAt != 0 && staged.StagedAt <= c.move.FinishedAt {
