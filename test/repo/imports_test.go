@@ -125,7 +125,7 @@ var layers = []struct {
 		"the daemon wires all"},
 	{"test/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
 		"kafka/...", "drill/...", "test/...", "wait", "acl", "credential", "audit", "internal/resend", "internal/defaults",
-		"internal/objstore", "internal/archive", "internal/floorpack", "internal/inside"},
+		"internal/objstore", "internal/archive", "internal/floorpack", "internal/inside", "internal/doctest"},
 		"tests may use everything, and nobody uses them"},
 }
 
