@@ -50,6 +50,7 @@ func (c *StageOffsets) check(s *shape) {
 		return
 	}
 	s.text("exceptions", c.Report.Except)
+	s.text("uncopied topics", c.Report.Uncopied)
 	s.atMost("findings", len(c.Report.Behind), maxFindings)
 	for _, f := range c.Report.Behind {
 		s.text("subject", f.Subject)
@@ -90,10 +91,10 @@ func (c *StageOffsets) apply(d *draft) Outcome {
 //
 //	op            62, since level 12
 //	proposed by   any node for an operator; the Raft leader for topics that have joined the import after a group's move
-//	precondition  the import is running. With Replace, the groups have no members
+//	precondition  the import is running. With Replace or Back, the groups have no members
 //	effect        per group that has not moved through that index: for the topics that had joined the import at the Raft
 //	              index Through, its offsets are staged and committed. Offsets that it has here stay, unless Replace is
-//	              set
+//	              set. With Back, each group loses its move and its offsets for those topics instead
 //	refused       CodeConflict; CodeLimit
 //	a repeat      changes nothing and succeeds
 type MoveGroups struct {
@@ -102,7 +103,8 @@ type MoveGroups struct {
 	Groups  []SourceOffsets `cbor:"3,keyasint,omitempty"`
 	Replace bool            `cbor:"4,keyasint,omitempty"`
 	// At is the time from which the offsets expire, in Unix milliseconds.
-	At int64 `cbor:"5,keyasint,omitempty"`
+	At   int64 `cbor:"5,keyasint,omitempty"`
+	Back bool  `cbor:"6,keyasint,omitempty"`
 }
 
 func (c *MoveGroups) check(s *shape) {
@@ -116,7 +118,7 @@ func (c *MoveGroups) apply(d *draft) Outcome {
 	if refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
-	h := offsetHandover{draft: d, before: move, replace: c.Replace, at: c.At,
+	h := offsetHandover{draft: d, replace: c.Replace, at: c.At,
 		inScope: func(t *Topic) bool { return t.ImportName() == c.Import && t.ImportIndex <= c.Through }}
 	move.Groups = maps.Collect(maps.All(move.Groups))
 	var due []SourceOffsets
@@ -124,12 +126,17 @@ func (c *MoveGroups) apply(d *draft) Outcome {
 		if move.Groups[g.Group] >= c.Through {
 			continue
 		}
-		if here, ok := d.s.Group(g.Group); ok && here.Members > 0 && c.Replace {
+		if here, ok := d.s.Group(g.Group); ok && here.Members > 0 && (c.Replace || c.Back) {
 			return Outcome{Refusal: refusef(CodeConflict, "group %q has members in this cluster: stop them first", g.Group)}
 		}
-		due, move.Groups[g.Group] = append(due, g), c.Through
+		if due, move.Groups[g.Group] = append(due, g), c.Through; c.Back {
+			delete(move.Groups, g.Group)
+		}
 	}
-	return Outcome{Refusal: h.run(due, move)}
+	if c.Back {
+		return Outcome{Refusal: h.run(due, move, h.giveBack)}
+	}
+	return Outcome{Refusal: h.run(due, move, h.commit)}
 }
 
 // FinishImport opens closed topics. No client sees one of them open without the offsets of its groups.
@@ -178,7 +185,7 @@ func (c *FinishImport) apply(d *draft) Outcome {
 		return Outcome{Refusal: refusef(CodeConflict, "import %q was cancelled", c.Import)}
 	}
 	move, closed := d.s.moves.Of(c.Import), map[vtop.TopicID]*Topic{}
-	h := offsetHandover{draft: d, before: move, at: c.At, inScope: func(t *Topic) bool { return closed[t.ID] != nil }}
+	h := offsetHandover{draft: d, at: c.At, inScope: func(t *Topic) bool { return closed[t.ID] != nil }}
 	move.Opened = maps.Collect(maps.All(move.Opened))
 	for _, cut := range c.Topics {
 		t, refusal := d.topic(cut.ID)
@@ -194,7 +201,7 @@ func (c *FinishImport) apply(d *draft) Outcome {
 	if !slices.ContainsFunc(d.s.topics.Items(), stays) && (len(closed) > 0 || move.FinishedAt == 0) {
 		move.FinishedAt = c.At
 	}
-	if refusal := h.run(c.Groups, move); refusal != nil {
+	if refusal := h.run(c.Groups, move, h.commit); refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
 	for _, cut := range c.Topics {
@@ -227,14 +234,13 @@ func (c *FinishImport) admits(s *State, t *Topic, cut TopicCutOver) *Refusal {
 // offsetHandover commits offsets of the source.
 type offsetHandover struct {
 	*draft
-	before  ImportMove
 	inScope func(*Topic) bool
 	replace bool
 	at      int64
 }
 
 // run also stores the resulting move. After a refusal, nothing has changed.
-func (h offsetHandover) run(groups []SourceOffsets, after ImportMove) *Refusal {
+func (h offsetHandover) run(groups []SourceOffsets, after ImportMove, each func(SourceOffsets) *Refusal) *Refusal {
 	if record, _ := encoder.Marshal(&after); len(record) > MaxCommand || len(after.Groups) > MaxGroups ||
 		len(after.Opened) > MaxTopics || len(after.Ignored) > MaxGroups {
 		return refusef(CodeLimit, "import %q has moved too many groups and topics: cancel it, and start it again",
@@ -242,7 +248,7 @@ func (h offsetHandover) run(groups []SourceOffsets, after ImportMove) *Refusal {
 	}
 	before := h.s
 	h.s = before.fork()
-	if refusal := firstRefused(groups, h.commit); refusal != nil {
+	if refusal := firstRefused(groups, each); refusal != nil {
 		h.s = before
 		return refusal
 	}
@@ -257,9 +263,22 @@ func (h offsetHandover) commit(g SourceOffsets) *Refusal {
 			return nil
 		}
 		h.s.moves.stage(&RestoredOffset{g.Group, o})
-		if _, has := h.s.Offset(g.Group, o.Range); (has || h.before.Covers(g.Group, t)) && !h.replace {
+		if _, has := h.s.Offset(g.Group, o.Range); has && !h.replace {
 			return nil
 		}
 		return h.restoreOffset(RestoredOffset{g.Group, o}, h.at)
 	})
+}
+
+func (h offsetHandover) giveBack(g SourceOffsets) *Refusal {
+	item := &GroupItem{Group: g.Group}
+	for o := range h.s.Offsets(g.Group) {
+		if t, ok := h.s.Topic(o.Range.Topic); ok && h.inScope(t) {
+			item.DropOffsets = append(item.DropOffsets, o.Range)
+		}
+	}
+	if len(item.DropOffsets) == 0 {
+		return nil
+	}
+	return h.updateGroup(item, h.at)
 }

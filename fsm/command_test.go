@@ -109,8 +109,8 @@ func samples() []Command {
 		&ImportTopic{ID: uuid(3), Source: TopicSource{"old", "kafka", "lines", uuid(4), map[string]string{"a": "1"}},
 			Set: map[string]string{"b": "2"}, Expected: 1, Ranges: places, Factor: 3, At: 4, SourceEpoch: 5},
 		&UpdateCopies{[]CopyUpdate{{rangeID(3, 1), 2, RangeCopy{1, 2, 3, 4, 5, 6, 7, "why"}}}},
-		&StageOffsets{"old", moved, &SourceReport{1, "h", []SourceFinding{{"a", "b", "c"}}}},
-		&MoveGroups{"old", 1, moved, true, 2},
+		&StageOffsets{"old", moved, &SourceReport{1, "h", []SourceFinding{{"a", "b", "c"}}, "d"}},
+		&MoveGroups{"old", 1, moved, true, 2, true},
 		&FinishImport{"old", []TopicCutOver{{uuid(3), []RangeCutOver{{1, 2}}}}, moved, []string{"h"}, 3},
 	}
 }

@@ -41,6 +41,8 @@ type SourceReport struct {
 	Except   string `cbor:"2,keyasint,omitempty"`
 	// Behind describes the clients that have used the source after their move.
 	Behind []SourceFinding `cbor:"3,keyasint,omitempty"`
+	// Uncopied names the selected topics of which the copy lacked some or all ranges.
+	Uncopied string `cbor:"4,keyasint,omitempty"`
 }
 
 // SourceFinding is one item of SourceReport.Behind, for display only.

@@ -65,6 +65,11 @@ func TestMoveGroups_ChangesTheOwnerOnce(t *testing.T) {
 	again.Replace = true
 	w.ok(again)
 	w.wantMove(true, 4, 4)
+	back := moveGroup(w, 4)
+	back.Back = true
+	w.ok(back)
+	w.wantMove(false, 4, NoOffset)
+	w.ok(moveGroup(w, 4))
 	w.ok(finishImport(RangeCutOver{}))
 	w.wantMove(true, 9, 4)
 	w.ok(&CancelImport{"old"})

@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 )
 
 // OffsetFetch: v1-10
@@ -199,7 +200,10 @@ func offsetAt(state *fsm.State, id, topic string, index int32) kmsg.OffsetFetchR
 func committed(state *fsm.State, o *fsm.GroupOffset) kmsg.OffsetFetchResponseGroupTopicPartition {
 	rp := kmsg.NewOffsetFetchResponseGroupTopicPartition()
 	rp.Partition, rp.Offset, rp.LeaderEpoch, rp.Metadata = o.Range.Index, int64(o.Offset), -1, &o.Metadata
-	if o.LeaderEpoch != vtop.NoEpoch && !epochAfterRange(state, o) {
+	if o.Offset >= 0 {
+		rp.Offset = int64(imports.PastGap(state, o))
+	}
+	if rp.Offset == int64(o.Offset) && o.LeaderEpoch != vtop.NoEpoch && !epochAfterRange(state, o) {
 		rp.LeaderEpoch = int32(o.LeaderEpoch)
 	}
 	return rp

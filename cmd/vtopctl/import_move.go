@@ -27,7 +27,8 @@ const moveGroupHelp = `Lets groups continue in this cluster exactly where they h
 there. Until then, their consumers wait if they come here. It watches the source for five seconds, and refuses if a
 group has members or new commits, or is ahead of the copy. Either all groups move, or none.
 
-Later commits don't flow back to the source.` + moveExitCodes
+Later commits don't flow back to the source. To go back, copy the offsets there with kafka-consumer-groups, and add
+--back.` + moveExitCodes
 
 const finishHelp = `The cut-over: opens the copies to producers, and moves all their groups, in one step. It cannot be undone.
 
@@ -60,11 +61,16 @@ func importMoveGroupCommand(o *options) *cobra.Command {
 		Long: moveGroupHelp, Args: cobra.MinimumNArgs(2), Example: "  vtopctl import move-group old billing --retry-for 2m",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Name, req.Groups = args[0], args[1:]
-			return m.run(cmd, moveCall(o, adminapi.MoveGroups, req), drawMovedGroups)
+			draw := drawMovedGroups
+			if req.Back {
+				draw = drawMovedBack
+			}
+			return m.run(cmd, moveCall(o, adminapi.MoveGroups, req), draw)
 		},
 	}
 	m.addFlags(cmd, &req.DryRun)
 	cmd.Flags().BoolVar(&req.New, "new", false, "accept groups that the source does not have")
+	cmd.Flags().BoolVar(&req.Back, "back", false, "undo the move, and delete the groups' offsets for the copies")
 	cmd.Flags().Var(input.TextFlag(&req.Keep), "keep", "offsets of a group that has run in both clusters: here or source")
 	completeWords(cmd, "keep", adminapi.KeepHere, adminapi.KeepSource)
 	return cmd

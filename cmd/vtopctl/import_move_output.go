@@ -14,9 +14,6 @@ import (
 func drawGroupsOfMove(w io.Writer, m *adminapi.ImportMove) {
 	if len(m.Groups) > 0 {
 		table(w, "GROUP OFFSETS-MOVED OFFSETS-KEPT LAG", m.Groups, func(g adminapi.MovedGroup) row {
-			if g.Offsets == 0 {
-				return row{g.Group, g.Offsets, g.Kept, ""}
-			}
 			return row{g.Group, g.Offsets, g.Kept, g.Lag}
 		})
 	}
@@ -26,6 +23,12 @@ func drawGroupsOfMove(w io.Writer, m *adminapi.ImportMove) {
 func drawMovedGroups(w io.Writer, m *adminapi.ImportMove) {
 	if drawGroupsOfMove(w, m); m.Done {
 		fmt.Fprintf(w, "moved %s: start the consumers with this cluster's address\n", phrase.Counted(len(m.Groups), "group"))
+	}
+}
+
+func drawMovedBack(w io.Writer, m *adminapi.ImportMove) {
+	if m.Done {
+		fmt.Fprintln(w, "moved back: start the consumers with the source's address")
 	}
 }
 
@@ -73,7 +76,8 @@ func drawMissing(w io.Writer, m *adminapi.ImportMove) {
 		return row{t.Name, len(t.Ranges), sum.Lag, milliseconds(sum.AgeMS)}
 	})
 	say := func(text string) { fmt.Fprint(w, wrapped("- ", text)) }
-	say("Records: the known lag, and any that the source has accepted within the last AGE.")
+	say("Records: the source had at least KNOWN-LAG more offsets. Any record that is younger than AGE may be lost too, " +
+		"and so may topics and partitions from the source's last 30 seconds. With ?, no limit is known.")
 	say("Commits: " + display.StagedOffsets(m.OffsetsAt, m.OffsetsExcept) + ". Groups get the records again that they " +
 		"have processed since. A group without offsets starts where its auto.offset.reset says.")
 	for _, g := range m.Groups {

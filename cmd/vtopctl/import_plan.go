@@ -53,7 +53,7 @@ func drawImportPlan(w io.Writer, p *adminapi.ImportPlan) {
 	for _, t := range p.Topics {
 		total = display.IfKnown(total, t.Bytes, total+t.Bytes)
 	}
-	fmt.Fprintf(w, "size of one replica, without tiered records: %s. Plan for twice that: retention counts from the copy\n",
+	fmt.Fprintf(w, "size of one replica, without tiered records: %s. Allow twice that: retention counts from the copy\n",
 		display.Size(total))
 	if len(p.Groups) > 0 {
 		table(w, "GROUP TOPICS MEMBERS", p.Groups, func(g adminapi.PlannedGroup) row {

@@ -44,11 +44,14 @@ func notMoved(topic string) error {
 	return fmt.Errorf("topic %s is a copy, and %w", topic, ErrNotMoved)
 }
 
-// IsStateOf reports whether a topic has the name that Kafka Streams gives to the state of an application. If the names
-// of several groups fit, the topic belongs to the longest.
+// IsState reports whether a topic has a name that Kafka Streams gives to the state of an application.
+func IsState(topic string) bool {
+	return strings.HasSuffix(topic, "-changelog") || strings.HasSuffix(topic, "-repartition")
+}
+
+// IsStateOf is IsState for one application. If the names of several groups fit, the topic belongs to the longest.
 func IsStateOf(group, topic string, isGroup func(string) bool) bool {
-	if !strings.HasSuffix(topic, "-changelog") && !strings.HasSuffix(topic, "-repartition") ||
-		!strings.HasPrefix(topic, group+"-") {
+	if !IsState(topic) || !strings.HasPrefix(topic, group+"-") {
 		return false
 	}
 	for end := len(group) + 1; end < strings.LastIndexByte(topic, '-'); end++ {
@@ -74,6 +77,15 @@ func CheckStreams(st *fsm.State, group string, inputs []string) error {
 		}
 	}
 	return nil
+}
+
+// PastGap returns where a group continues. Some clients commit nothing for the gap of a forced cut-over. Once retention
+// has deleted it, their offset would be out of range, and they would skip all new records.
+func PastGap(st *fsm.State, o *fsm.GroupOffset) vtop.Offset {
+	if rg, ok := st.Range(o.Range); ok && o.Offset >= rg.CutOver.Copied {
+		return max(o.Offset, min(rg.Start(), rg.CutOver.Next))
+	}
+	return o.Offset
 }
 
 // Slowest returns the group with the lowest offset for a range in this cluster. Without one, the offset is above all.

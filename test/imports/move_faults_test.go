@@ -169,6 +169,10 @@ func TestMove_AGroupOutlastsChangesOfTheSource(t *testing.T) {
 	c.ctl("import finish --topics later", 2, "--force")
 	c.ctl("import finish --topics later --force --yes", 0, "no import continues", "open to producers: later")
 	c.mustHaveOffset("idle", "later", 1)
+	c.commit("later", 3, "billing")
+	c.write("later", "new")
+	must(t, c.trim("later", 0, 3+1<<30)) // as retention does
+	c.mustHaveOffset("billing", "later", 3+1<<30)
 }
 
 // A consumer with a position and an epoch of the source keeps its position after the cut-over.

@@ -118,12 +118,12 @@ func TestMove_ByTheManual(t *testing.T) {
 	running.await("got")
 
 	running[:1].stop()
+	c.ctl("import move-group old java --back", 3, "the source does not know")
 	openSteps(t, "Go back", src, c)(0, "billing", java)
 	back := src.startApps(t, "consume", "", java)
 	back.await("got")
 	back.stop()
-	c.ctl("import move-group old java", 3, "in both clusters", "--keep")
-	c.ctl("import move-group old java --keep source", 0, "java 3 0")
+	c.ctl("import move-group old java", 0, "java 3 0")
 	runs = slices.Concat(runs, running, back, c.startApps(t, "consume", "", java))
 
 	counter.stop() // first, so that it leaves a backlog
@@ -159,7 +159,7 @@ func TestMove_EarlyClientsAndAKilledLeader(t *testing.T) {
 	for _, a := range early {
 		c.ctlSoon("status --all", 0, "import_client_early: group "+a.name+" on ", "import move-group")
 	}
-	c.ctl("import finish old", 3, "the source has got records", "group sarama: it has members")
+	c.ctl("import finish old", 3, "the source has received records", "group sarama: it has members")
 	old.await("got")
 	old.stop()
 	producers.await("ack")

@@ -10,9 +10,11 @@ type MoveGroupsRequest struct {
 	ImportName
 	Groups []string `json:"groups"`
 	// New accepts groups that the source lacks. Keep chooses the offsets of a group that has some in both clusters.
-	New    bool   `json:"new,omitempty"`
-	Keep   string `json:"keep,omitempty"`
-	DryRun bool   `json:"dry_run,omitempty"`
+	New  bool   `json:"new,omitempty"`
+	Keep string `json:"keep,omitempty"`
+	// Back undoes a move, once the source has got the offsets from here.
+	Back   bool `json:"back,omitempty"`
+	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // FinishRequest opens copies to producers, and moves all their groups.
@@ -53,7 +55,7 @@ type MovedGroup struct {
 	// Offsets counts those that are taken from the source, and Kept those for which this cluster has its own.
 	Offsets int `json:"offsets"`
 	Kept    int `json:"kept"`
-	// Lag and Ahead say how far the taken ones are below and above the end of the copy.
+	// Lag and Ahead say how far they are below and above the end of the copy.
 	Lag   int64 `json:"lag"`
 	Ahead int64 `json:"ahead"`
 }
@@ -120,7 +122,8 @@ type PlannedGroup struct {
 }
 
 func (r MoveGroupsRequest) changes() []change {
-	return changeOf("Import:"+r.Name, fields{"groups": r.Groups, "new": r.New, "keep": r.Keep, "dry_run": r.DryRun})
+	return changeOf("Import:"+r.Name, fields{"groups": r.Groups, "new": r.New, "keep": r.Keep, "back": r.Back,
+		"dry_run": r.DryRun})
 }
 
 func (r FinishRequest) changes() []change {

@@ -99,6 +99,9 @@ func (f *finish) topics(st *fsm.State) []*fsm.Topic {
 // isDone reports whether an earlier request has done everything. Its answer may have been lost.
 func (f *finish) isDone(st *fsm.State) bool {
 	move := st.Moves().Of(f.req.Import)
+	if slices.ContainsFunc(f.req.IgnoreGroups, func(id string) bool { return !slices.Contains(move.Ignored, id) }) {
+		return false
+	}
 	return len(f.topics(st)) == 0 && len(move.Opened) > 0 && (f.req.Topics != "" || move.FinishedAt != 0)
 }
 

@@ -118,6 +118,9 @@ func (v *survey) clients(ctx context.Context) error {
 	v.refuse("the list of groups", now.Unlisted)
 	for _, id := range slices.Sorted(maps.Keys(now.Groups)) {
 		g := now.Groups[id]
+		if g.Streams {
+			v.remarkOn("group "+id, cutover.ErrStreamsProtocol)
+		}
 		topics := slices.DeleteFunc(g.Reads(), func(name string) bool { return !v.selection.Has(name) })
 		if v.refuse("group "+id, g.Err); len(topics) > 0 {
 			v.refuse("group "+id, cutover.CheckPortable(now, id, v.selection.Has))

@@ -80,6 +80,7 @@ func (w *watch) store(ctx context.Context, check *cutover.Check, behind []fsm.So
 	}
 	old := j.state().Moves().Of(j.Name).Report
 	if report.Behind = behind; len(commands) > 0 || report.Except != old.Except || !slices.Equal(behind, old.Behind) ||
+		report.Uncopied != old.Uncopied ||
 		time.UnixMilli(report.StagedAt).Sub(time.UnixMilli(old.StagedAt)).Abs() > renewStaged {
 		commands = append(commands, &fsm.StageOffsets{Import: j.Name, Report: &report})
 	}

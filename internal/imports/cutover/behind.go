@@ -113,8 +113,9 @@ func (w watch) checkTopic(name string, t fsm.OpenedTopic) {
 	}
 	if count > 0 {
 		w.add("topic "+name, fmt.Sprintf("the source has %s that the copy lacks: %s", phrase.Counted(int(count), "offset"),
-			phrase.UpTo(10, spans)), "move the producer. Read its records with vtopctl topic consume --bootstrap SOURCE "+
-			"--from OFFSET -o json, and pass them to topic produce. vtopctl import cancel ends this report")
+			phrase.UpTo(10, spans)), fmt.Sprintf("move the producer. Then, for each range: vtopctl topic consume TOPIC/N "+
+			"--from OFFSET --bootstrap SOURCE -o json | vtopctl topic produce TOPIC --keep-ranges. vtopctl import finish %s "+
+			"--topics %s -o json has all offsets as \"copied\". vtopctl import cancel ends this report", w.move.Import, name))
 	}
 }
 

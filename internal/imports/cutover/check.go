@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/internal/imports/source"
 	"github.com/vtop-log/vtop/internal/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -27,6 +28,8 @@ type Check struct {
 	imported *fsm.Import
 	move     fsm.ImportMove
 	topics   map[string]*fsm.Topic
+	// stateNames has those of the topics that imports.IsState accepts.
+	stateNames []string
 	// before and now are empty if the source did not answer.
 	before, now *source.View
 
@@ -38,7 +41,9 @@ func New(st *fsm.State, i *fsm.Import, topics []*fsm.Topic, before, now *source.
 	c := &Check{state: st, imported: i, move: st.Moves().Of(i.Name), topics: map[string]*fsm.Topic{},
 		before: cmp.Or(before, &source.View{}), now: cmp.Or(now, &source.View{})}
 	for _, t := range topics {
-		c.topics[t.Name] = t
+		if c.topics[t.Name] = t; imports.IsState(t.Name) {
+			c.stateNames = append(c.stateNames, t.Name)
+		}
 	}
 	return c
 }
@@ -58,6 +63,9 @@ func QueryOf(st *fsm.State, i *fsm.Import) source.Query {
 		q.Topics = append(q.Topics, t.Name)
 		for o := range st.Moves().Staged(t.ID) {
 			groups[o.Group] = true
+		}
+		for id := range st.OffsetsOf(t.ID) {
+			groups[id] = true
 		}
 	}
 	q.Groups = slices.AppendSeq(slices.Collect(maps.Keys(groups)), maps.Keys(move.Groups))

@@ -42,17 +42,29 @@ func quietView() *source.View {
 func newScene(t *testing.T) *scene {
 	s := &scene{t, fsm.NewState(), &fsm.Import{Name: "old", Cluster: "k", Brokers: []string{"k:9092"}, Topics: "orders.*"},
 		quietView(), quietView()}
-	const epoch = limits.SkippedEpochs + 1
 	s.apply(&fsm.BootstrapCluster{ID: topicID, Level: fsm.LevelMax}, &fsm.RegisterNode{Name: "n1",
 		Identity: fsm.Identity{Storage: topicID, RaftID: "n1", Incarnation: 1, BootNonce: topicID, MaxLevel: fsm.LevelMax}},
-		&fsm.StartImport{Import: *s.imported}, &fsm.ImportTopic{ID: topicID, Ranges: [][]vtop.NodeName{{"n1"}},
-			Source: fsm.TopicSource{Import: "old", Cluster: "k", Name: "orders", ID: topicID}},
+		&fsm.StartImport{Import: *s.imported})
+	s.copyAs(topicID)
+	s.stage()
+	return s
+}
+
+func (s *scene) copyAs(id vtop.TopicID) {
+	own, epoch := vtop.Range{Topic: id}, limits.SkippedEpochs+vtop.Epoch(id[0])
+	s.apply(&fsm.ImportTopic{ID: id, Ranges: [][]vtop.NodeName{{"n1"}},
+		Source: fsm.TopicSource{Import: "old", Cluster: "k", Name: "orders", ID: topicID}},
 		&fsm.GrantLeases{Items: []fsm.Grant{{Range: own, Holder: "n1", Incarnation: 1, Expected: epoch - 1}}},
 		&fsm.StartEpochs{Items: []fsm.EpochStart{{Range: own, Epoch: epoch}}},
 		&fsm.ReportFloors{Items: []fsm.FloorReport{{Range: own, Epoch: epoch, Config: 1, Floor: 10, QuorumPosition: 10,
 			LogEnd: 10}}})
-	s.stage()
-	return s
+}
+
+func (s *scene) deleteGroup() {
+	s.apply(&fsm.GrantCoordinators{Items: []fsm.CoordinatorGrant{
+		{Slot: fsm.GroupSlot("g"), Holder: "n1", Incarnation: 1}}},
+		&fsm.UpdateGroups{Node: "n1", Incarnation: 1, Sequence: 1,
+			Items: []fsm.GroupItem{{Group: "g", Epoch: 1, Delete: true}}})
 }
 
 func (s *scene) apply(commands ...fsm.Command) {
@@ -112,12 +124,28 @@ var obstacles = []struct {
 	{"an offset above the end", "above", "above", func(s *scene) { s.commit(source.Committed{Offset: 11}) }},
 	{"an offset above the copy", "not reached", "does not end",
 		func(s *scene) { s.grow(12, 12); s.commit(source.Committed{Offset: 11}) }},
-	{"commits on both sides", "both", "both", func(s *scene) { s.move(); s.commit(source.Committed{Offset: 5}) }},
+	{"commits on both sides", "4 here, and 5", "4 here, and 5",
+		func(s *scene) { s.move(); s.commit(source.Committed{Offset: 5}) }},
+	{"a group that was deleted here", "no offset here", "no offset here", func(s *scene) { s.move(); s.deleteGroup() }},
+	{"a topic that was copied again", "earlier copy", "earlier copy", func(s *scene) {
+		s.move()
+		s.apply(&fsm.DeleteTopic{ID: topicID})
+		s.copyAs(vtop.UUID{2})
+		clear(s.before.Groups["g"].Offsets)
+		clear(s.now.Groups["g"].Offsets)
+	}},
+	{"records that only the copy has", "", "retention",
+		func(s *scene) { s.move(); s.now.Ends[orders] = source.Ends{Start: 6, Stable: 10, End: 10} }},
+	{"the state of a running application", "", "group app it has members", func(s *scene) {
+		s.apply(&fsm.ImportTopic{ID: vtop.UUID{2}, Ranges: [][]vtop.NodeName{{"n1"}},
+			Source: fsm.TopicSource{Import: "old", Cluster: "k", Name: "app-a-changelog"}})
+		s.now.Groups["app"] = &source.Group{Exists: true, Active: true}
+	}},
 	{"a moved group", "", "", (*scene).move},
-	{"a write", "", "got records", func(s *scene) { s.before.Ends[orders] = source.Ends{Stable: 9, End: 9} }},
+	{"a write", "", "received records", func(s *scene) { s.before.Ends[orders] = source.Ends{Stable: 9, End: 9} }},
 	{"an open transaction", "", "is open", func(s *scene) { s.grow(10, 11) }},
 	{"a shorter source", "", "does not end", func(s *scene) { s.grow(9, 9) }},
-	{"a silent leader", "", "LEADER_NOT", func(s *scene) { clear(s.now.Ends) }},
+	{"a silent leader", "", "no leader", func(s *scene) { clear(s.now.Ends) }},
 	{"a silent broker", "", "list of groups", func(s *scene) { s.now.Unlisted = io.EOF }},
 	{"a new topic", "", "not copied", func(s *scene) { s.now.Topics["orders-2"] = source.Topic{} }},
 	{"a new partition", "", "new partitions",
@@ -207,4 +235,21 @@ func TestBehind_OutlastsTheSource(t *testing.T) {
 	look(2)
 	s.now.Unlisted = nil
 	look(1)
+}
+
+func TestFinish_NotesWhatMaySurprise(t *testing.T) {
+	s := newScene(t)
+	s.now.Groups["new"], s.now.Groups["g"].Streams = &source.Group{Exists: true}, true
+	_, out := s.check().Finish(adminapi.FinishRequest{}, nil, noon)
+	s.want(out.Notes, "group new it has never committed")
+	s.want(out.Notes, "group.protocol=classic")
+
+	s.now.Topics["orders-2"] = source.Topic{}
+	report := s.check().Staged()
+	report.Behind = []fsm.SourceFinding{{Subject: "group late"}}
+	s.apply(&fsm.StageOffsets{Import: "old", Report: &report})
+	s.before, s.now = nil, nil
+	_, out = s.check().Finish(adminapi.FinishRequest{Force: true}, nil, noon)
+	s.want(out.Obstacles, "orders-2")
+	s.want(out.Notes, "group late")
 }

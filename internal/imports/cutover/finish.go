@@ -22,7 +22,7 @@ import (
 // forcedGap is far more than the clients of a source write after its last answer.
 const forcedGap = 1 << 30
 
-const seeStatus = "vtopctl import status shows the lag and the problems"
+const seeStatus = "wait for the copy; if this lasts, look for the import's problems in vtopctl status"
 
 // Finish decides about a cut-over. progress is what the leaders of the ranges report, and may be incomplete. Without
 // req.Force, the command is valid only without obstacles.
@@ -34,6 +34,9 @@ func (c *Check) Finish(req adminapi.FinishRequest, progress []adminapi.ImportedT
 		reported[t.Name] = t.Ranges
 	}
 	c.checkNewTopics(req.Topics)
+	for _, f := range c.move.Report.Behind {
+		c.notes.add(f.Subject, f.Message, f.Hint)
+	}
 	topics := []adminapi.OpenedTopic{}
 	for _, name := range slices.Sorted(maps.Keys(c.topics)) {
 		t := c.topics[name]
@@ -86,6 +89,9 @@ func Uncopied(st *fsm.State, i *fsm.Import, only string, names iter.Seq[string])
 }
 
 func (c *Check) checkNewTopics(only string) {
+	if known := c.move.Report.Uncopied; known != "" && !c.answered() {
+		c.obstacles.add(known, "some or all partitions had no copy when the source last answered", "")
+	}
 	for _, name := range Uncopied(c.state, c.imported, only, maps.Keys(c.now.Topics)) {
 		if !c.now.Topics[name].Internal {
 			c.obstacles.add(name, "the topic is not copied yet", seeStatus)
@@ -131,8 +137,8 @@ func (c *Check) checkRange(topic string, rg *fsm.Range, reported adminapi.Import
 		return source.Refuse(source.CopyAgain, rg.Copy.Stopped)
 	case now.Err != nil || before.Err != nil:
 		return cmp.Or(now.Err, before.Err)
-	case now != before:
-		return source.Refuse("stop its producers", "the source has got records in the last seconds")
+	case now.End != before.End || now.Stable != before.Stable:
+		return source.Refuse("stop its producers", "the source has received records in the last seconds")
 	case now.Stable < now.End:
 		return source.Refuse("let its producer end it, or find and abort it with kafka-transactions",
 			"a transaction is open at the source")
@@ -160,6 +166,9 @@ func (c *Check) cutOver(t *fsm.Topic, reported []adminapi.ImportedRange,
 			end = c.now.EndsOf(r).End
 		} else if known[r.Index] > rg.Floor { // a group has read that far
 			end = max(end, known[r.Index])
+		}
+		if rg.Copy.Missed > 0 && !imports.IsState(t.Name) { // Streams deletes what it has processed
+			c.notes.add(t.Name, "the source has deleted some records before their copy", "")
 		}
 		if force {
 			at.Copied = max(at.Copied, vtop.Offset(report.End))

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/internal/imports/source"
@@ -19,7 +18,7 @@ import (
 // MoveGroups decides about the move of groups, whose topics stay closed. The command is valid only without obstacles.
 func (c *Check) MoveGroups(req adminapi.MoveGroupsRequest, at time.Time) (*fsm.MoveGroups, *adminapi.ImportMove) {
 	cmd := &fsm.MoveGroups{Import: c.imported.Name, Through: c.state.Index(), Replace: req.Keep == adminapi.KeepSource,
-		At: at.UnixMilli()}
+		Back: req.Back, At: at.UnixMilli()}
 	latest := c.latest()
 	var moved []adminapi.MovedGroup
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(req.Groups))) {
@@ -30,7 +29,10 @@ func (c *Check) MoveGroups(req adminapi.MoveGroupsRequest, at time.Time) (*fsm.M
 			c.Refuse("group "+id, err)
 		}
 		cmd.Groups = append(cmd.Groups, fsm.SourceOffsets{Group: id, Offsets: latest[id].sorted()})
-		moved = append(moved, c.describe(id, latest[id], cmd.Replace))
+		if !req.Back {
+			moved = append(moved, c.describe(id, latest[id], cmd.Replace))
+			c.noteGroup(id)
+		}
 	}
 	return cmd, c.result(moved)
 }
@@ -61,6 +63,8 @@ func (c *Check) checkMove(id string, req adminapi.MoveGroupsRequest) error {
 		return g.Err
 	case !g.Exists && !moved && !req.New:
 		return source.Refuse("check the name; --new lets a new group read the copies", "the source has no such group")
+	case req.Back:
+		return c.checkBack(id, req.Keep)
 	case g.Share:
 		return errShared
 	case len(stateTopics(c.now, id, c.isOpened)) > 0:
@@ -76,9 +80,10 @@ func (c *Check) finishGroups(ignored []string) (groups []fsm.SourceOffsets, move
 		c.Refuse("the list of groups", c.now.Unlisted)
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.now.Groups)) {
+		c.noteGroup(id)
 		if err := c.checkFinish(id); err != nil && slices.Contains(ignored, id) {
-			c.notes.add("group "+id, "ignored: "+source.Explain(err).Message, "in this cluster, it starts at the offsets "+
-				"that were last read, or where its auto.offset.reset says")
+			c.notes.add("group "+id, "ignored: "+source.Explain(err).Message, "if it comes here, it may skip or "+
+				"repeat records")
 		} else if err != nil {
 			c.Refuse("group "+id, err)
 		}
@@ -93,12 +98,20 @@ func (c *Check) finishGroups(ignored []string) (groups []fsm.SourceOffsets, move
 
 func (c *Check) checkFinish(id string) error {
 	g := c.now.Groups[id]
-	reads := len(c.within(g))+len(c.within(c.before.Groups[id])) > 0 || c.subscribes(g)
-	if err := c.checkReadable(id); err != nil || !reads {
-		return err
+	owns := func(topic string) bool { return imports.IsStateOf(id, topic, c.now.Lists) }
+	uses := len(c.within(g))+len(c.within(c.before.Groups[id])) > 0 || c.subscribes(g) ||
+		slices.ContainsFunc(c.stateNames, owns)
+	err := c.checkReadable(id)
+	if err == nil && uses {
+		err = cmp.Or(CheckPortable(c.now, id, c.isComplete), c.checkStopped(id), c.checkCopied(id))
 	}
-	moves := func(name string) bool { return c.topics[name] != nil || c.isOpened(name) }
-	return cmp.Or(CheckPortable(c.now, id, moves), c.checkStopped(id), c.checkCopied(id), c.checkOneOwner(id, ""))
+	return cmp.Or(err, c.checkOneOwner(id, ""), c.checkHeld(id))
+}
+
+// isComplete reports whether a topic is opened now, or was opened and has not grown at the source since.
+func (c *Check) isComplete(topic string) bool {
+	grown := func(f fsm.SourceFinding) bool { return f.Subject == "topic "+topic }
+	return c.topics[topic] != nil || c.isOpened(topic) && !slices.ContainsFunc(c.move.Report.Behind, grown)
 }
 
 // CheckPortable refuses a group that could not continue in this cluster with the topics that move.
@@ -107,7 +120,7 @@ func CheckPortable(view *source.View, id string, moves func(topic string) bool) 
 		return errShared
 	}
 	if left := stateTopics(view, id, moves); len(left) > 0 {
-		return source.Refuse("add its -changelog and -repartition topics to --topics",
+		return source.Refuse("add its -changelog and -repartition topics to --topics, and finish them together",
 			"Kafka Streams would continue without its state in "+phrase.SomeOf(left))
 	}
 	return nil
@@ -186,83 +199,4 @@ func (c *Check) checkCopied(id string) error {
 		}
 	}
 	return nil
-}
-
-// checkOneOwner refuses a group that has made progress in both clusters, unless the operator has chosen one.
-func (c *Check) checkOneOwner(id, keep string) error {
-	g := c.now.Groups[id]
-	for _, r := range c.within(g) {
-		t, there := c.topics[r.Topic], g.Offsets[r].Offset
-		own := vtop.Range{Topic: t.ID, Index: r.Index}
-		here, differs := c.state.Offset(id, own)
-		if differs = differs && here.Offset != there; c.move.Covers(id, t) {
-			differs = changedSinceMove(c.state, id, own, there)
-		}
-		if differs && keep == "" {
-			return source.Refuse(chooseOffsets(c.imported.Name, id), "it has committed offsets in both clusters")
-		}
-	}
-	return nil
-}
-
-func changedSinceMove(st *fsm.State, group string, r vtop.Range, now vtop.Offset) bool {
-	then, had := st.Moves().StagedAt(group, r)
-	return !had || then.Offset != now
-}
-
-func chooseOffsets(name, group string) string {
-	return fmt.Sprintf("stop it at the source, then run vtopctl import move-group %s %s with --keep here or --keep source",
-		name, phrase.GroupArgument(group))
-}
-
-// describe sums up where a group continues, and notes where that may surprise.
-func (c *Check) describe(id string, fromSource offsets, replace bool) adminapi.MovedGroup {
-	out, missing := adminapi.MovedGroup{Group: id}, map[string]int32{}
-	for _, o := range fromSource.sorted() {
-		t, _ := c.state.Topic(o.Range.Topic)
-		rg, _ := c.state.Range(o.Range)
-		if _, has := c.state.Offset(id, o.Range); (has || c.move.Covers(id, t)) && !replace {
-			out.Kept++
-			continue
-		}
-		out.Offsets, missing[t.Name] = out.Offsets+1, cmp.Or(missing[t.Name], t.Ranges)-1
-		out.Lag += int64(max(rg.Floor-max(o.Offset, rg.Start()), 0))
-		if out.Ahead += int64(max(o.Offset-rg.Floor, 0)); o.Offset >= 0 && o.Offset < rg.Start() {
-			c.notes.add("group "+id, "the source has deleted records of "+t.Name+" that the group has not read", startsAtReset)
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(missing)) {
-		if missing[name] > 0 {
-			c.notes.add("group "+id, "no offset for "+phrase.Counted(int(missing[name]), "range")+" of "+name, startsAtReset)
-		}
-	}
-	if len(fromSource) == 0 {
-		c.notes.add("group "+id, "no offsets for the topics of the import", startsAtReset)
-	}
-	c.noteOtherTopics(id)
-	return out
-}
-
-const startsAtReset = "there it starts where its auto.offset.reset says, by default at the end: to choose a " +
-	"position, run vtopctl group offsets reset before it starts"
-
-func (c *Check) noteOtherTopics(id string) {
-	waits, absent := map[string]bool{}, map[string]bool{}
-	for r := range cmp.Or(c.now.Groups[id], &source.Group{}).Offsets {
-		switch t, exists := c.state.TopicByName(r.Topic); {
-		case c.topics[r.Topic] != nil:
-		case !exists:
-			absent[r.Topic] = true
-		case imports.CheckMoved(c.state, id, t.ID) != nil:
-			waits[r.Topic] = true
-		}
-	}
-	if len(waits) > 0 {
-		c.notes.add("group "+id, "it still waits for its offsets for "+phrase.SomeOf(slices.Sorted(maps.Keys(waits))),
-			"move those with vtopctl import move-group")
-	}
-	if len(absent) > 0 {
-		c.notes.add("group "+id, "it also has offsets for topics that this cluster lacks: "+
-			phrase.SomeOf(slices.Sorted(maps.Keys(absent))), "if it reads them, import them before you start it here")
-	}
 }

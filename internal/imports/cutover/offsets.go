@@ -118,6 +118,14 @@ func (c *Check) Staged() fsm.SourceReport {
 			except = append(except, "group "+id)
 		}
 	}
+	uncopied := Uncopied(c.state, c.imported, "", maps.Keys(c.now.Topics))
+	for name, t := range c.topics {
+		if len(c.now.Topics[name].Leaders) > int(t.Ranges) {
+			uncopied = append(uncopied, name)
+		}
+	}
+	slices.Sort(uncopied)
+	report.Uncopied = fsm.Clip(phrase.UpTo(10, uncopied))
 	report.StagedAt, report.Except = c.now.At.UnixMilli(), fsm.Clip(phrase.UpTo(10, except))
 	return report
 }

@@ -24,6 +24,8 @@ type Group struct {
 	Exists, Active bool
 	// Share is set for a share group (KIP-932). It has no Offsets, and Topics are those in which it has a position.
 	Share bool
+	// Streams is set for a streams group (KIP-1071), whose members are not described.
+	Streams bool
 	// Clients describes the members, and Topics has their subscriptions, as far as the source reveals them.
 	Clients, Topics []string
 	// Offsets is complete unless Err is set.
@@ -59,7 +61,8 @@ func (c *Client) readGroups(ctx context.Context, q Query, into *View) {
 	listed, err := c.Admin().ListGroups(ctx)
 	for id, l := range listed {
 		if q.AllGroups || groups[id] != nil {
-			groups[id] = &Group{Exists: true, Active: l.State != "Empty", Share: strings.EqualFold(l.GroupType, "share")}
+			groups[id] = &Group{Exists: true, Active: l.State != "Empty", Share: strings.EqualFold(l.GroupType, "share"),
+				Streams: strings.EqualFold(l.GroupType, "streams")}
 		}
 	}
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(groups)), groupsAtOnce) {

@@ -24,10 +24,10 @@ type Range struct {
 
 func (r Range) String() string { return fmt.Sprint(r.Topic, "/", r.Index) }
 
-// Ends are the last stable offset and the high watermark of a partition, unless Err is set.
+// Ends are the log start, the last stable offset and the high watermark of a partition, unless Err is set.
 type Ends struct {
-	Stable, End vtop.Offset
-	Err         error
+	Start, Stable, End vtop.Offset
+	Err                error
 }
 
 // View is what the clients of a cluster have done so far.
@@ -83,7 +83,7 @@ func (v *View) EndsOf(r Range) Ends {
 	if ends, ok := v.Ends[r]; ok {
 		return ends
 	}
-	return Ends{Err: kerr.LeaderNotAvailable}
+	return Ends{Err: Refuse("if this lasts, check the source's brokers", "a partition is new, or has no leader")}
 }
 
 // Topic returns a topic, and an error unless it exists with that id.
@@ -105,7 +105,7 @@ func (m Metadata) checkCoordinators() error {
 	return nil
 }
 
-// ends sends two requests to each broker.
+// ends sends three requests to each broker.
 func (c *Client) ends(ctx context.Context, meta Metadata, topics []string) map[Range]Ends {
 	led := map[int32][]Partition{}
 	for _, name := range topics {
@@ -120,11 +120,12 @@ func (c *Client) ends(ctx context.Context, meta Metadata, topics []string) map[R
 	out := map[Range]Ends{}
 	for _, partitions := range led {
 		brokers.Go(func() {
+			start := c.offsets(ctx, partitions, Start)
 			stable, end := c.offsets(ctx, partitions, LastStable), c.offsets(ctx, partitions, End)
 			mu.Lock()
 			defer mu.Unlock()
 			for r, e := range end {
-				out[r] = Ends{stable[r].offset, e.offset, cmp.Or(stable[r].err, e.err)}
+				out[r] = Ends{start[r].offset, stable[r].offset, e.offset, cmp.Or(start[r].err, stable[r].err, e.err)}
 			}
 		})
 	}
