@@ -145,7 +145,7 @@ var obstacles = []struct {
 	{"a write", "", "received records", func(s *scene) { s.before.Ends[orders] = source.Ends{Stable: 9, End: 9} }},
 	{"an open transaction", "", "is open", func(s *scene) { s.grow(10, 11) }},
 	{"a shorter source", "", "does not end", func(s *scene) { s.grow(9, 9) }},
-	{"a silent leader", "", "no leader", func(s *scene) { clear(s.now.Ends) }},
+	{"a silent leader", "", "has no leader", func(s *scene) { clear(s.now.Ends) }},
 	{"a silent broker", "", "list of groups", func(s *scene) { s.now.Unlisted = io.EOF }},
 	{"a new topic", "", "not copied", func(s *scene) { s.now.Topics["orders-2"] = source.Topic{} }},
 	{"a new partition", "", "new partitions",
