@@ -126,6 +126,10 @@ func (all apps) stop() {
 	for _, a := range all {
 		must(a.t, a.input.Close())
 	}
+	all.awaitExit()
+}
+
+func (all apps) awaitExit() {
 	for _, a := range all {
 		harness.Eventually(a.t, time.Minute, a.name, func() error {
 			if a.process.Runs() {

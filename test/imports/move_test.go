@@ -169,8 +169,8 @@ func TestMove_EarlyClientsAndAKilledLeader(t *testing.T) {
 		t.Fatalf("consumers have got %d records before their move", len(got))
 	}
 	for _, a := range early {
-		if a.name == java+"-848" { // it gives up after a minute
-			apps{a}.stop()
+		if a.name == java+"-848" { // it gives up after a minute, so the others wait for longer than their timeouts
+			apps{a}.awaitExit()
 			early = append(early, c.startApps(t, "consume", "", a.name)...)
 		}
 	}
