@@ -24,9 +24,9 @@ var bugs = []struct {
 	needsRestart bool
 }{
 	{"an epoch without records has no end", mutants.Edit{File: "cluster/replica/read.go",
-		Old: "	if !ok {\n		return vtop.EpochOffset{Epoch: -1, Offset: -1}\n	}\n	if imports.IsSourceEpoch(",
+		Old: "	if !ok {\n		return vtop.EpochOffset{Epoch: -1, Offset: -1}\n	}\n	if end, ok := imports.SourceEpochEnd(",
 		New: "	if !ok || len(rg.Epochs) > 0 && epoch < rg.Epochs[0].Epoch {\n" +
-			"		return vtop.EpochOffset{Epoch: -1, Offset: -1}\n	}\n	if imports.IsSourceEpoch(",
+			"		return vtop.EpochOffset{Epoch: -1, Offset: -1}\n	}\n	if end, ok := imports.SourceEpochEnd(",
 	}, "epochEnd Topics.Partitions.EndOffset", true},
 	{"the greatest timestamp of a header is believed", mutants.Edit{File: "kafka/produce_batch.go",
 		Old: "b.SetMaxTimestamp(latest)", New: "_ = latest",
