@@ -7,13 +7,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/kube"
-	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/phrase"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -21,7 +20,8 @@ import (
 
 func kubeCommand(o *options) *cobra.Command {
 	return parentCommand("kube", "Run the steps of the Helm chart, in its pods",
-		kubePermitCommand(o), kubeSetupCommand(o), kubeCheckSizeCommand(o), kubeTestCommand(o))
+		kubeHoldCommand(o), kubePermitCommand(o), kubeDrainCommand(o), kubeRollCommand(o), kubeSetupCommand(o),
+		kubeShrinkCommand(o), kubeTestCommand(o))
 }
 
 func bindRecord(cmd *cobra.Command, record *kube.Record) {
@@ -91,7 +91,7 @@ func kubeSetupCommand(o *options) *cobra.Command {
 	var password passwordSource
 	var admin string
 	var setup kube.Setup
-	timeout := 4 * time.Minute
+	var job kube.Job
 	cmd := &cobra.Command{
 		Use:   "setup",
 		Short: "Wait for all pods, and give a new cluster its first user",
@@ -101,9 +101,6 @@ gets that user with all permissions. A cluster with users is only checked.
 Exit codes: 0 success, 1 a pod does not serve or the cluster differs from the values, 2 usage error, 130 interrupted.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			setup.Waiting = func(reason error) {
-				fmt.Fprintf(cmd.ErrOrStderr(), "waiting:\n%s\n", plain.Lines(reason.Error()))
-			}
 			if setup.Record.API, err = kube.InPod(os.Getenv, kube.AccountDir); err != nil {
 				return usagef("%w", err)
 			}
@@ -120,16 +117,10 @@ Exit codes: 0 success, 1 a pod does not serve or the cluster differs from the va
 				}
 				setup.Admin = &user
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
-			defer cancel()
-			out, err := setup.Run(ctx)
-			switch {
-			case cmd.Context().Err() != nil:
-				return exitf(exitInterrupted, "interrupted")
-			case err != nil:
-				return exitf(exitFailed, "the cluster is not ready after %s:\n%s\nFind the cause with 'kubectl describe pod "+
-					"POD' and 'kubectl logs POD --all-containers'. A pod gets corrected values only if you delete it. Then repeat "+
-					"'helm upgrade'", timeout, err)
+			out, err := setup.Run(cmd.Context(), job)
+			if err != nil {
+				return jobError(cmd, err, "Find the cause with 'kubectl describe pod POD' and 'kubectl logs POD "+
+					"--all-containers'. Then run 'helm upgrade'")
 			}
 			return errors.Join(o.print(cmd, out, func(w io.Writer) { drawSetup(w, out) }), problemsError(out.Problems))
 		},
@@ -139,7 +130,7 @@ Exit codes: 0 success, 1 a pod does not serve or the cluster differs from the va
 	cmd.Flags().StringVar(&admin, "admin", "", "name of the first user")
 	cmd.Flags().BoolVar(&setup.Enforce, "enforce-acls", true,
 		"enforce ACLs in a new cluster, and fail if an old one does not")
-	cmd.Flags().Var(input.DurationFlag(&timeout), "timeout", "how long to wait for the pods")
+	bindJob(cmd, &job)
 	return cmd
 }
 
@@ -150,39 +141,42 @@ func drawSetup(w io.Writer, out kube.Outcome) {
 	}
 }
 
-func kubeCheckSizeCommand(o *options) *cobra.Command {
-	return &cobra.Command{
-		Use:   "check-size",
-		Short: "Fail if the cluster needs nodes other than the pods in --endpoint",
-		Long: `Fails if a node that is not drained has no pod in --endpoint. It only warns if it cannot ask the cluster: the
-upgrade or rollback may be what repairs that.
+const heldText = `%s is in maintenance: its node does not start while the ConfigMap %s has the key %[1]s.
+Run commands with the node's settings and volumes, such as:
+  kubectl -n %[3]s exec %[1]s -c maintenance -- vtopd recover
+When they have ended, this lets the node start within about two minutes:
+  kubectl -n %[3]s patch configmap %[2]s -p '{"data": {"%[1]s": null}}'
+`
 
-Exit codes: 0 no other node is needed or the cluster does not answer, 1 a node is needed, 2 usage error,
-130 interrupted.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			pods, err := o.endpoints()
+func kubeHoldCommand(o *options) *cobra.Command {
+	var dir, configMap, namespace string
+	cmd := &cobra.Command{
+		Use:   "hold POD",
+		Short: "Keep a pod idle while it is in maintenance",
+		Long: `Waits while the mounted ConfigMap has the name of the pod as a key. Meanwhile, kubectl exec can run the
+commands that need a stopped node: vtopd recover, vtopd mark-restored and vtopctl segment export.
+
+Exit codes: 0 vtopd may start, 2 usage error, 130 interrupted.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if _, err := os.Stat(dir); err != nil {
+				return usagef("--dir: want the directory of the mounted ConfigMap: %w", err)
+			}
+			waited, err := kube.Hold(cmd.Context(), filepath.Join(dir, args[0]), func() {
+				fmt.Fprintf(cmd.ErrOrStderr(), heldText, plain.Text(args[0]), plain.Text(configMap), plain.Text(namespace))
+			})
 			if err != nil {
-				return err
-			}
-			var problems []string
-			nodes, err := o.fleet()
-			if err == nil {
-				problems, err = kube.CheckSize(cmd.Context(), nodes, pods)
-			}
-			if cmd.Context().Err() != nil {
 				return exitf(exitInterrupted, "interrupted")
-			} else if err != nil {
-				warnf(cmd, "the size is not checked: %s", err)
 			}
-			if len(problems) > 0 {
-				problems = append(problems, "If this was a rollback, Helm now refuses upgrades: end that with 'helm rollback' to "+
-					"the revision that runs, which 'helm history' shows")
-			}
-			result := map[string]bool{"checked": err == nil, "too_small": len(problems) > 0}
-			return errors.Join(o.print(cmd, result, func(io.Writer) {}), problemsError(problems))
+			return o.print(cmd, map[string]bool{"waited": waited}, func(w io.Writer) {
+				fmt.Fprintf(w, "The node starts, because no ConfigMap %s has the key %s.\n", configMap, args[0])
+			})
 		},
 	}
+	cmd.Flags().StringVar(&dir, "dir", "", "where the ConfigMap is mounted")
+	cmd.Flags().StringVar(&configMap, "configmap", "", "name of the ConfigMap, for messages")
+	bindNamespace(cmd, &namespace)
+	return cmd
 }
 
 func kubeTestCommand(o *options) *cobra.Command {

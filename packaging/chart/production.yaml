@@ -5,6 +5,7 @@ tls:
 logins:
   enabled: true
 
+scaleGuard: true
 oneNodePerMachine: true
 zonesAsRacks: true
 storage:

@@ -1,8 +1,17 @@
 # These defaults are for a trial: three nodes without TLS or logins. production.yaml adds the rest.
 # NAME below is the name of the release, with "-vtop" appended unless it contains "vtop".
 
-# The number of nodes, at least 3. Drain the last ones before you lower it.
+# The number of nodes, at least 3. An upgrade to a lower number drains and removes the last ones.
 replicas: 3
+# An admission policy that refuses "kubectl scale" downwards. To install it, you need rights for the whole cluster.
+scaleGuard: false
+
+# After an upgrade or a rollback, a Job replaces the pods one at a time.
+roll:
+  # Topics with fewer than three replicas that may be unavailable while a pod restarts. "*" matches any text.
+  pauseTopics: []
+  # How long all pods must be ready before the next one stops. Raise it if clients or load balancers find new pods late.
+  settleSeconds: 10
 
 image:
   repository: ghcr.io/vtop-log/vtop
@@ -57,6 +66,20 @@ logins:
   # A new cluster enforces ACLs. An upgrade fails if the cluster does not.
   enforceACLs: true
 
+# For clients outside Kubernetes: a Service NAME-N-outside for each pod. Its port 9094 always needs TLS and a login.
+outside:
+  # The name that leads to a pod's Service, such as "$(POD_NAME).kafka.example.com". Empty: no outside access.
+  host: ""
+  # A Secret with one certificate for all these names. Default: each node's own.
+  tlsSecret: ""
+  # With more than "replicas", the Services of future pods exist before their nodes get clients.
+  services: 0
+  # Of each Service. A value may contain $(POD_NAME).
+  annotations: {}
+  # Also loadBalancerClass, loadBalancerSourceRanges and externalTrafficPolicy. Use ClusterIP behind a gateway.
+  spec:
+    type: LoadBalancer
+
 # For backups and tiering.
 store:
   # s3://BUCKET/PREFIX?region=REGION, or a shared directory in extraVolumeMounts.
@@ -64,6 +87,11 @@ store:
   # A bucket needs the role of the service account, or a Secret whose key "credentials" is a file in the format of AWS.
   identity: false
   credentialsSecret: ""
+
+# Leaves a new cluster without a user, because "vtopctl restore" needs it empty.
+restoring: false
+# Pods after the first three through which new volumes can join. Only a recovery without the first three needs it.
+joinAlso: []
 
 serviceAccount:
   create: true
@@ -96,7 +124,7 @@ console:
 
 # The Jobs of an install or upgrade, and "helm test".
 jobs:
-  # How long they wait for the nodes. Keep it below Helm's --timeout, or Helm does not print the cause.
+  # How long they wait for one pod, or for a drain. Helm's --timeout must cover all pods.
   timeoutSeconds: 240
   resources:
     requests:
@@ -127,7 +155,7 @@ extraVolumeMounts: []
 nodeAffinity: {}
 
 # Helm refuses to change these for a cluster that has volumes, unless they are listed here: tls.enabled, logins.enabled,
-# store.url, storage and fullnameOverride. That catches a forgotten file of values.
+# store.url, storage, outside.host and fullnameOverride. That catches a forgotten file of values.
 confirmChanges: []
 
 clusterDomain: cluster.local

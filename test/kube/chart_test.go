@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -48,6 +49,8 @@ func TestChart_NamesTheWrongValue(t *testing.T) {
 	const secure = "keysSecret: k, tls: {enabled: true}, "
 	for _, c := range []struct{ values, want string }{
 		{"replicas: 2", "replicas"},
+		{"joinAlso: [vtop-3]", "joinAlso"},
+		{"roll: {pauseTopics: true}", "roll.pauseTopics"},
 		{"replicaCount: 5", "replicaCount"},
 		{"tls: {enable: true}", "enable"},
 		{`tls: {enabled: "false"}`, "tls.enabled"},
@@ -127,6 +130,39 @@ func TestChart_PassesValuesOn(t *testing.T) {
 		out, err := render(t, c.flags, "{"+c.values+"}")
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), c.want) {
 			t.Errorf("%s %s: want %s (error: %v)", c.flags, c.values, c.want, err)
+		}
+	}
+}
+
+func TestChart_KeepsTheOutsideListenerSecure(t *testing.T) {
+	const outside = "outside: {host: $(POD_NAME).example.com}, "
+	for values, want := range map[string]string{
+		outside + "logins: {enabled: false}":                                        "outside.host: anyone",
+		"outside: {host: kafka.example.com}":                                        "a name for each pod",
+		"outside: {host: '$(POD_NAME).example.com:443'}":                            "without a port",
+		"outside: {tlsSecret: public}":                                              "outside.host: it is empty",
+		outside + "settings: {kafka-addr: ':9092'}":                                 "settings.kafka-addr",
+		outside + "settings: {kafka-listener-settings: '2:kafka-sasl-mechanisms='}": "must keep TLS and a login",
+		outside + "settings: {kafka-listener-settings: ['2: kafka-tls-cert=']}":     "must keep TLS and a login",
+		outside + "settings: {kafka-listener-settings: ['2:kafka-max-reauth=1h']}":  "=1h,2:kafka-allow-anonymous=false",
+		"outside: {host: $(POD_NAME).example.com, tlsSecret: public}":               "key=/etc/vtop/node/outside.key",
+	} {
+		if out, err := render(t, production, "{"+values+"}"); !strings.Contains(fmt.Sprint(out, err), want) {
+			t.Errorf("%s: want %q (error: %v)", values, want, err)
+		}
+	}
+}
+
+func TestChart_GivesTheJobsOnlyTheirSecrets(t *testing.T) {
+	jobs := strings.Split(must(render(t, production+"--show-only templates/jobs.yaml", "")), "\n---\n")
+	for name, want := range map[string]string{"roll": "viewer", "drain": "operator", "shrink": "operator"} {
+		job := jobs[slices.IndexFunc(jobs, func(job string) bool { return strings.Contains(job, "kube, "+name) })]
+		var secrets []string
+		for _, match := range regexp.MustCompile(`secret:\s+name: "(.*)"`).FindAllStringSubmatch(job, -1) {
+			secrets = append(secrets, match[1])
+		}
+		if !slices.Equal(secrets, []string{"vtop-ca", "vtop-" + want + "-tls"}) {
+			t.Errorf("the Job %s has the Secrets %v, want only the CA and the certificate of the %s", name, secrets, want)
 		}
 	}
 }

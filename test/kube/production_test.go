@@ -21,15 +21,9 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-const upgradeProduction = "helm upgrade vtop packaging/chart -f production.yaml "
-
 func TestProduction_LosesNoRecordWhilePodsChange(t *testing.T) {
 	onPlane(t, planeOptions{addOns: true, zoneLabels: true}, func(k *plane) {
-		bucket, sts := startCloud(k)
-		k.write("production.yaml", strings.Replace(doctest.Read(t, "packaging/chart/production.yaml"),
-			"s3://YOUR-BUCKET/vtop?region=eu-west-1", bucket, 1)+
-			"extraEnv: [{name: AWS_ENDPOINT_URL_STS, value: '"+sts+"'}]\n")
-		k.sh(k.manual("Install for production"))
+		k.installProduction("")
 		k.followNotes()
 		contains(t, k.sh("helm test vtop --logs"), "hello from helm test")
 		cluster := k.waitHealthy(3)
@@ -37,11 +31,10 @@ func TestProduction_LosesNoRecordWhilePodsChange(t *testing.T) {
 		checkMonitoring(k)
 		k.fails("helm upgrade vtop packaging/chart --set replicas=3", "tls.enabled: ", "logins.enabled: ", "store.url: ")
 
-		l := k.startLoad(kgo.DialTLSConfig(k.trusting("ca.crt")),
-			kgo.SASL(scram.Auth{User: "admin", Pass: k.sh("cat keys/admin-password")}.AsSha512Mechanism()))
+		l := k.startLoad(k.asAdmin()...)
 		l.during("a certificate is renewed", func() { renewCertificate(k) })
-		l.during("all pods get new addresses", func() { killAllPods(k) })
-		l.during("a pod loses its volume", func() { replaceVolume(k) })
+		l.survives("all pods get new addresses", func() { killAllPods(k) })
+		l.survives("a pod loses its volume", func() { replaceVolume(k) })
 		l.during("three pods become five", func() { addPods(k) })
 		l.verify()
 
@@ -58,6 +51,24 @@ func TestProduction_LosesNoRecordWhilePodsChange(t *testing.T) {
 		k.deletePods("vtop-4")
 		k.waitHealthy(5)
 	})
+}
+
+// installProduction follows the manual, with more lines in production.yaml.
+func (k *plane) installProduction(values string) {
+	bucket, sts := startCloud(k)
+	k.write("production.yaml", strings.Replace(doctest.Read(k.t, "packaging/chart/production.yaml"),
+		"s3://YOUR-BUCKET/vtop?region=eu-west-1", bucket, 1)+values+
+		"extraEnv: [{name: AWS_ENDPOINT_URL_STS, value: '"+sts+"'}]\n")
+	k.sh(k.manual("Install for production"))
+}
+
+func (k *plane) asAdmin() []kgo.Opt {
+	k.sh(`kubectl get secret vtop-ca -o 'jsonpath={.data.ca\.crt}' | base64 -d > ca.crt`)
+	return []kgo.Opt{kgo.DialTLSConfig(k.trusting("ca.crt")), k.adminLogin()}
+}
+
+func (k *plane) adminLogin() kgo.Opt {
+	return kgo.SASL(scram.Auth{User: "admin", Pass: k.sh("cat keys/admin-password")}.AsSha512Mechanism())
 }
 
 // startCloud serves a bucket, and an STS that gives its keys only for a token of the chart's service account.
@@ -150,17 +161,15 @@ func killAllPods(k *plane) {
 func replaceVolume(k *plane) {
 	k.loseVolumes("vtop-0")
 	k.eventually(ctl+"status", "vtopctl node replace vtop-0 vtop-0")
-	const evict = `echo '{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "vtop-2"}}' |
-		kubectl create --raw '/api/v1/namespaces/vtop/pods/vtop-2/eviction?dryRun=All' -f -`
-	k.fails(evict, "disruption budget")
+	k.fails(evict("vtop-2", "?dryRun=All"), "disruption budget")
 	k.sh(ctl + "node replace vtop-0 vtop-0")
 	k.waitHealthy(3)
-	k.eventually(evict)
+	k.eventually(evict("vtop-2", "?dryRun=All"))
 }
 
 func addPods(k *plane) {
 	old := k.ofPods(".metadata.uid")
-	k.sh(upgradeProduction + "--set replicas=5")
+	k.sh(upgrade + "--set replicas=5")
 	k.waitHealthy(5)
 	revisions := slices.Compact(k.ofPods(".metadata.labels.controller-revision-hash"))
 	if !slices.Equal(old, k.ofPods(".metadata.uid")[:3]) || len(revisions) != 1 {

@@ -3,19 +3,19 @@
 package kube
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/cookiejar"
 	"regexp"
+	"slices"
 	"strings"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
+	"sync"
 
 	"github.com/vtop-log/vtop/internal/doctest"
-	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -23,13 +23,18 @@ import (
 
 const (
 	ctl           = "kubectl exec deploy/vtop-console -- vtopctl "
+	upgrade       = "helm upgrade vtop packaging/chart -f production.yaml --timeout 7m "
 	bootstrapHost = "vtop.vtop.svc.cluster.local"
 	nodePods      = "pods -l app.kubernetes.io/component=node"
 )
 
 // manual returns the commands below a heading of the manual.
 func (k *plane) manual(heading string) string {
-	return strings.Join(doctest.Steps(k.t, "docs/kubernetes.md", heading), "\n")
+	return strings.Join(k.blocks(heading), "\n")
+}
+
+func (k *plane) blocks(heading string) []string {
+	return doctest.Steps(k.t, "docs/kubernetes.md", heading)
 }
 
 // ofPods returns a field of each node's pod.
@@ -37,10 +42,15 @@ func (k *plane) ofPods(field string) []string {
 	return strings.Fields(k.sh("kubectl get " + nodePods + " -o 'jsonpath={.items[*]" + field + "}'"))
 }
 
+func (k *plane) waitReady(pods int) {
+	k.t.Helper()
+	k.eventually(fmt.Sprintf("kubectl get %s | grep -c ' 1/1 *Running' | grep -x %d", nodePods, pods))
+}
+
 // waitHealthy waits until that many pods are ready, and returns the id of their cluster.
 func (k *plane) waitHealthy(pods int) string {
 	k.t.Helper()
-	k.eventually(fmt.Sprintf("kubectl get %s | grep -c ' 1/1 *Running' | grep -x %d", nodePods, pods))
+	k.waitReady(pods)
 	k.eventually(ctl+"status", "No problems")
 	return answer[adminapi.Status](k, "status").ClusterID
 }
@@ -83,46 +93,82 @@ func (k *plane) fetch(client *http.Client, url string) string {
 	return body
 }
 
-// load is a producer with franz-go's default timing, which knows only the Service.
-type load struct {
-	*plane
-	ledger *harness.Ledger
-	login  []kgo.Opt
+// installTrial installs the release with the file of values that the constant upgrade passes.
+func (k *plane) installTrial(pods int) {
+	k.write("production.yaml", fmt.Sprintf("{replicas: %d, scaleGuard: true, settings: {bootstrap-wait: 0s}}", pods))
+	k.sh(upgrade + "--install --create-namespace")
+	k.waitHealthy(pods)
 }
 
-func (k *plane) startLoad(login ...kgo.Opt) load {
-	k.sh(ctl + "topic create orders --ranges 6 --replicas 3")
-	l := load{k, harness.StartLedger(k.t, []string{bootstrapHost}, "orders",
-		harness.LedgerOptions{Ranges: 6, Size: 100, InFlight: 60, PerSecond: 200, Plain: true, Client: login}), login}
-	l.continues()
-	return l
+// inBackground starts a script. The result waits for its success, and returns its output.
+func (k *plane) inBackground(script string) (wait func() string) {
+	result := sync.OnceValues(func() (string, error) { return k.try("exec 2>&1; " + script) })
+	go func() { _, _ = result() }()
+	return func() string {
+		k.t.Helper()
+		out, err := result()
+		if err != nil {
+			k.t.Fatalf("%s: %v", script, err)
+		}
+		return out
+	}
 }
 
-// continues waits for more records than the producer could write with one range down.
-func (l load) continues() { l.ledger.WaitMore(600, limit) }
+// waitForJob waits until a pod of a Job has logged the texts.
+func (k *plane) waitForJob(job string, texts ...string) {
+	k.t.Helper()
+	k.eventually("kubectl logs --tail -1 -l job-name=vtop-"+job, texts...)
+}
 
-// during logs the slowest write of a step, after which all ranges must take writes.
-func (l load) during(what string, step func()) {
-	l.t.Helper()
-	from := l.ledger.Count()
+// signalJob sends a signal to the process of a Job.
+func (k *plane) signalJob(job, signal string) {
+	k.t.Helper()
+	k.sh("timeout 120 sh -c 'until pkill -" + signal + ` -f "^vtopctl kube ` + job + `"; do sleep 0.02; done'`)
+}
+
+// replaces returns the pods that a step stops, in their order. A ready pod may stop only while all are ready.
+func (k *plane) replaces(step func()) (stopped []string) {
+	k.t.Helper()
+	type pod struct {
+		Metadata struct{ Name, UID, DeletionTimestamp string }
+		Status   struct{ ContainerStatuses []struct{ Ready bool } }
+	}
+	ctx, stop := context.WithCancel(k.t.Context())
+	defer stop()
+	k.write("pods.json", "")
+	watch := k.command(ctx, "exec kubectl get "+nodePods+" --watch -o json > pods.json")
+	must(0, watch.Start())
+	k.eventually("cat pods.json", "vtop-2")
 	step()
-	l.continues()
-	var slowest time.Duration
-	for _, ack := range l.ledger.Since(from) {
-		slowest = max(slowest, ack.At.Sub(ack.Sent))
+	stop()
+	_ = watch.Wait()
+	ready, deleted := map[string]bool{}, map[string]bool{}
+	for events := json.NewDecoder(strings.NewReader(k.sh("cat pods.json"))); ; {
+		var p pod
+		if events.Decode(&p) != nil {
+			return stopped
+		}
+		m := p.Metadata
+		if m.DeletionTimestamp != "" && !deleted[m.UID] {
+			deleted[m.UID], stopped = true, append(stopped, m.Name)
+			if ready[m.Name] && slices.Contains(slices.Collect(maps.Values(ready)), false) {
+				k.t.Errorf("%s was stopped while not all pods were ready: %v", m.Name, ready)
+			}
+		}
+		ready[m.Name] = !deleted[m.UID] && len(p.Status.ContainerStatuses) > 0 && p.Status.ContainerStatuses[0].Ready
 	}
-	l.t.Logf("%s: the slowest write took %s", what, slowest.Round(time.Millisecond))
 }
 
-// verify stops the producer, and finds each acknowledged record once, at its offset.
-func (l load) verify() {
-	acks, ends := l.ledger.Stop(limit), map[int32]int64{}
-	for _, ack := range acks {
-		ends[ack.Range] = max(ends[ack.Range], ack.Offset+1)
+// stops checks that a step stops this many pods, one at a time.
+func (k *plane) stops(pods int, step func()) {
+	k.t.Helper()
+	if stopped := k.replaces(step); len(stopped) != pods {
+		k.t.Errorf("the stopped pods are %v, want %d", stopped, pods)
 	}
-	read := harness.ReadAll(l.t, []string{bootstrapHost}, "orders", ends, l.login...)
-	if err := harness.CheckLedger(acks, read); err != nil {
-		l.t.Fatal(err)
-	}
-	l.t.Logf("all %d acknowledged records are in the log", len(acks))
+}
+
+// evict returns the command that asks the disruption budget to stop a pod.
+func evict(pod, query string) string {
+	return fmt.Sprintf(`echo '{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": %q}}' |
+		kubectl create --raw '/api/v1/namespaces/vtop/pods/%[1]s/eviction%s' -f -`, pod, query)
 }

@@ -35,36 +35,34 @@ func TestProduction_WithTheOperatorsOwnSecrets(t *testing.T) {
 		k.sh(ctl + "backup now; " + ctl + "backup verify")
 		old := k.waitHealthy(3)
 		k.sh(k.manual("Uninstall"))
-		k.sh(install + "--no-hooks")
-		k.waitHealthy(3)
+		k.sh(install + "--set restoring=true")
 		k.sh(ctl + "restore --from '" + bucket + "' --cluster " + old)
-		k.sh(upgradeProduction)
+		k.sh(upgrade)
 		contains(t, k.sh(ctl+"topic consume greetings"), "hello")
 	})
 }
 
-// The upgrade neither locks the clients out, nor claims more than the cluster does.
+// The upgrade does not claim more than the cluster does.
 func turnLoginsOn(k *plane) {
 	const anonymous = "vtopctl topic consume greetings --kafka-tls-ca ca.crt --bootstrap " + bootstrapHost
-	k.fails(upgradeProduction, "add logins.enabled to confirmChanges")
-	k.fails(upgradeProduction+"--set confirmChanges={logins.enabled}", "ACLs have the mode off")
+	k.fails(upgrade, "add logins.enabled to confirmChanges")
+	k.sh(upgrade + "--set confirmChanges={logins.enabled} --no-hooks")
 	contains(k.t, k.sh(anonymous), "hello")
 	contains(k.t, k.sh("kubectl get pods -l vtop/login 2>&1"), "No resources found")
-	contains(k.t, k.sh(upgradeProduction+"--set logins.enforceACLs=false"), "every user has full access")
 
 	k.deletePods("vtop-0 vtop-1 vtop-2")
-	k.waitHealthy(3)
+	k.fails(upgrade, "ACLs have the mode off")
+	contains(k.t, k.sh(upgrade+"--set logins.enforceACLs=false"), "every user has full access")
 	k.fails(anonymous, "login")
 	k.sh(ctl + "acl enforce")
-	k.fails(upgradeProduction+"--set logins.adminUser=root", "the cluster has users, but not root")
+	k.fails(upgrade+"--set logins.adminUser=root", "the cluster has users, but not root")
 }
 
 func addAndRemoveANode(k *plane) {
-	k.fails(upgradeProduction+"--set replicas=4", "no Secret vtop-3-tls")
+	k.fails(upgrade+"--set replicas=4", "no Secret vtop-3-tls")
 	k.sh(`vtopctl cert issue vtop-3 --host vtop-3.vtop-nodes.vtop.svc.cluster.local,` + bootstrapHost + `
 		kubectl create secret tls vtop-3-tls --cert certs/vtop-3.crt --key certs/vtop-3.key`)
-	k.sh(upgradeProduction + "--set replicas=4")
+	k.sh(upgrade + "--set replicas=4")
 	k.waitHealthy(4)
-	k.fails(upgradeProduction, "no pod for vtop-3")
-	k.sh(ctl + "node drain vtop-3; " + upgradeProduction + "; " + ctl + "node remove vtop-3")
+	contains(k.t, k.sh(upgrade+"2>&1"), "removed vtop-3")
 }

@@ -25,25 +25,23 @@ func TestTrial_KeepsItsRecordsThroughChangesAndAnUninstall(t *testing.T) {
 		if got := k.sh("kubectl get statefulset vtop -o jsonpath={.metadata.generation}"); got != "1" {
 			t.Errorf("the refused upgrades have changed the StatefulSet: generation %s", got)
 		}
-		contains(t, k.sh(upgrade+"settings.default-ranges=7"), "RUNNING NODES KEEP THEIR OLD")
-		k.fails("helm rollback vtop", "--rack is empty")
 		if !slices.Equal(pods, k.ofPods(".metadata.uid")) {
-			t.Error("an upgrade has restarted a node")
+			t.Error("a refused upgrade has restarted a node")
 		}
-		l.during("the manual's restart", func() {
-			k.sh(k.manual("Change the cluster"))
-			k.waitHealthy(3)
-		})
+		k.write("production.yaml", "settings: {default-ranges: 7}")
+		l.during("the manual's upgrade", func() { k.stops(3, func() { k.sh(k.manual("Upgrade and roll back")) }) })
+		k.fails("helm rollback vtop", "--rack is empty")
 		k.sh(ctl + "topic produce seven/6 --create --value x")
 
-		k.sh("helm uninstall vtop")
-		k.eventually("kubectl get "+nodePods+" 2>&1", "No resources found")
-		k.fails("helm install vtop packaging/chart --set storage.size=200Gi", `the existing cluster has "10Gi"`)
-		k.sh("helm install vtop packaging/chart")
-		if got := k.waitHealthy(3); got != cluster {
-			t.Errorf("the cluster is %s after a new install, want %s", got, cluster)
-		}
-		l.continues()
+		l.survives("an uninstall", func() {
+			k.sh("helm uninstall vtop")
+			k.eventually("kubectl get "+nodePods+" 2>&1", "No resources found")
+			k.fails("helm install vtop packaging/chart --set storage.size=200Gi", `the existing cluster has "10Gi"`)
+			k.sh("helm install vtop packaging/chart")
+			if got := k.waitHealthy(3); got != cluster {
+				t.Errorf("the cluster is %s after a new install, want %s", got, cluster)
+			}
+		})
 		l.verify()
 
 		k.sh(ctl + "acl enforce --yes")
@@ -58,6 +56,11 @@ func checkRights(k *plane) {
 	k.fails("kubectl delete configmap vtop-bootstrap"+as, "forbidden")
 	k.fails("kubectl exec vtop-0 -- vtopctl kube permit vtop-0 --configmap a --file b --data-dir c",
 		"service account is not mounted")
+	for _, right := range []string{"delete pod/vtop-0" + as, "get secrets" + as + "-roll", "list pods" + as + "-roll",
+		"delete pod/other" + as + "-roll", "create pod/other --subresource eviction" + as + "-roll",
+		"patch statefulset/vtop" + as + "-roll", "delete pvc/data-vtop-0" + as + "-roll"} {
+		k.fails("kubectl auth can-i "+right, ":\nno")
+	}
 }
 
 // Only the permits protect this cluster: no Job has set it up, the nodes don't listen for an old cluster, and none
@@ -67,14 +70,15 @@ func TestBootstrap_NoLossOfVolumesFormsASecondCluster(t *testing.T) {
 		const install = "helm upgrade --install vtop packaging/chart --create-namespace --set settings.bootstrap-wait=0s "
 		k.sh(install + "--no-hooks; " + install + "--no-hooks --set replicas=5")
 		first := k.waitHealthy(5)
-		k.fails(install, "no pod for vtop-3 and vtop-4")
-		k.fails("helm rollback vtop 1", "no pod for vtop-3 and vtop-4", "the revision that runs")
+		k.sh(ctl + "topic create wide --replicas 5")
+		k.fails("helm rollback vtop 1", "cannot hold the replicas of wide (5)", "the revision that runs")
 		k.sh("helm rollback vtop 2; " + install + "--no-hooks --set replicas=5")
 		k.waitHealthy(5)
 
 		t.Log("the first three pods lose their volumes, while the others are down")
 		k.sh("kubectl scale statefulset vtop --replicas 3")
 		k.eventually("! kubectl get pod vtop-3 && ! kubectl get pod vtop-4")
+		k.fails(install, "no pod for vtop-3 and vtop-4")
 		k.loseVolumes("vtop-0", "vtop-1", "vtop-2")
 		waitInNoCluster(k)
 

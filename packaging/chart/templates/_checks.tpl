@@ -7,7 +7,7 @@ fullnameOverride: the pods would be named after {{ quote $name }}: want up to 40
 {{- if eq .Values.image.tag "latest" }}
 image.tag: with "latest", any restart can upgrade a node: want a version
 {{- end }}
-{{- range $label := list "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/component" "topology.kubernetes.io/zone" "vtop/tls" "vtop/login" }}
+{{- range $label := list "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/component" "topology.kubernetes.io/zone" "vtop/tls" "vtop/login" "vtop/outside" "controller-revision-hash" }}
 {{- if hasKey ($.Values.podLabels | default dict) $label }}
 podLabels: the chart relies on {{ $label }}: choose another label
 {{- end }}
@@ -35,11 +35,18 @@ serviceAccount.annotations: they have no effect without serviceAccount.create: p
 {{ $value }}resources.limits.memory: it is {{ $limit }}: want at least the request of {{ $request }}
 {{- end }}
 {{- end }}
+{{- range .Values.joinAlso }}
+{{- if not (has (print . "." (include "vtop.domain" $)) (include "vtop.hosts" (list $ $.Values.replicas) | splitList ",")) }}
+joinAlso: there is no pod {{ quote . }}: want {{ $name }}-N with N below replicas
+{{- end }}
+{{- end }}
 {{ include "vtop.wrongSettings" . }}
+{{ include "vtop.wrongOutside" . }}
 {{ include "vtop.wrongSecurity" . }}
 {{ include "vtop.wrongStore" . }}
 {{ include "vtop.wrongChanges" . }}
 {{ include "vtop.missingSecrets" . }}
+{{ include "vtop.missingServices" . }}
 {{- end }}
 
 {{- define "vtop.bytes" -}}
@@ -53,7 +60,8 @@ serviceAccount.annotations: they have no effect without serviceAccount.create: p
   "node-id" "it is the name of the pod: remove it"
   "data-dir" "it is on the pod's volume: use the value storage"
   "journal-dir" "it needs a volume that outlasts the pod: use storage.journal"
-  "bootstrap-expect bootstrap-permit join" "the chart sets it so that no second cluster forms: remove it"
+  "bootstrap-expect bootstrap-permit" "the chart sets it so that no second cluster forms: remove it"
+  "join" "it has the first three pods: use the value joinAlso"
   "peer-addr gossip-addr admin-addr" "the probes and the network policy rely on it: remove it"
   "tls-cert tls-key tls-ca" "use the value tls"
   "gossip-key" "everyone who can list pods could read it: use keysSecret"
@@ -110,6 +118,34 @@ networkPolicy.adminClients: it is empty, so Prometheus cannot connect: set tls.e
 {{- $mechanisms := get $settings "kafka-sasl-mechanisms" | toString | upper }}
 {{- if and .logins.enabled (hasKey $settings "kafka-sasl-mechanisms") (not (regexMatch "SCRAM|PLAIN" $mechanisms)) }}
 settings.kafka-sasl-mechanisms: logins.adminUser needs a mechanism with a password: add SCRAM-SHA-512
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "vtop.wrongOutside" -}}
+{{- $settings := include "vtop.givenSettings" . | fromYaml }}
+{{- with .Values.outside }}
+{{- if .host }}
+{{- if not (regexMatch `^[-a-z0-9.]*\$\(POD_NAME\)[-a-z0-9]*(\.[a-z0-9][-a-z0-9]*)+$` .host) }}
+outside.host: it is {{ quote .host }}: want a name for each pod without a port, such as '$(POD_NAME).kafka.example.com'; in a shell, with these quotes
+{{- end }}
+{{- if not $.Values.logins.enabled }}
+outside.host: anyone could read and write the records: set tls.enabled and logins.enabled
+{{- end }}
+{{- range list "kafka-addr" "kafka-advertise" }}
+{{- if hasKey $settings . }}
+settings.{{ . }}: it would replace the listener of outside.host: remove one of them
+{{- end }}
+{{- end }}
+{{- $own := get $settings "kafka-listener-settings" | join "," | nospace }}
+{{- if regexMatch `2:-*kafka-(allow-|tls-(cert|key)|sasl-mechanisms=($|[^a-zA-Z]))` $own }}
+settings.kafka-listener-settings: listener 2 is that of outside.host, which must keep TLS and a login: for another certificate, use outside.tlsSecret
+{{- end }}
+{{- else if or .tlsSecret .annotations .services }}
+outside.host: it is empty, so the other values of outside have no effect: set it, or remove them
+{{- end }}
+{{- if and (eq .spec.type "ClusterIP") (omit .spec "type") }}
+outside.spec: the type ClusterIP has no load balancer: remove the other fields
 {{- end }}
 {{- end }}
 {{- end }}

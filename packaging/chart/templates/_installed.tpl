@@ -10,6 +10,7 @@ fullnameOverride: {{ include "vtop.name" . | quote }}
 tls.enabled: {{ quote .Values.tls.enabled }}
 logins.enabled: {{ quote .Values.logins.enabled }}
 store.url: {{ quote .Values.store.url }}
+outside.host: {{ .Values.outside.host | default "" | quote }}
 {{- with .Values.storage }}
 storage: {{ list .size .className .journal.size .journal.className | compact | join " " | quote }}
 {{- end }}
@@ -28,6 +29,7 @@ storage: {{ list .size .className .journal.size .journal.className | compact | j
   "tls.enabled" "nodes with and without TLS cannot communicate, and all clients must change"
   "logins.enabled" "all clients must change"
   "store.url" "its backups and tiered records are in that store"
+  "outside.host" "clients outside Kubernetes use those names"
   "storage" "its volumes keep their size and class"
 }}
 {{- range $value, $new := include "vtop.record" $ | fromYaml }}
@@ -51,10 +53,10 @@ storage: {{ list .size .className .journal.size .journal.className | compact | j
   (list .logins.enabled "keysSecret" .keysSecret "admin-password")
   (list (and .logins.enabled .store.url) "keysSecret" .keysSecret "backup-key")
   (list true "store.credentialsSecret" .store.credentialsSecret "credentials")
+  (list true "outside.tlsSecret" .outside.tlsSecret "tls.key")
   (list (or $own .tls.caSecret) "tls.caSecret" (include "vtop.caSecret" $) "ca.crt")
-  (list (and $own .monitoring.enabled) "tls.certManager.enabled" (print $name "-viewer-tls") "tls.key")
 }}
-{{- range append (until (int .replicas)) "operator" }}
+{{- range concat (until (int .replicas)) (list "operator" "viewer") }}
 {{- $needs = append $needs (list $own "tls.certManager.enabled" (print $name "-" . "-tls") "tls.key") }}
 {{- end }}
 {{- range $needs }}
@@ -62,6 +64,19 @@ storage: {{ list .size .className .journal.size .journal.className | compact | j
 {{- if and $applies $secret (not (dig "data" $key "" (lookup "v1" "Secret" $.Release.Namespace $secret))) }}
 {{ $value }}: the namespace {{ $.Release.Namespace }} has no Secret {{ $secret }} with the key {{ $key }}: create it first
 {{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* A new node leads ranges after half a minute. Its load balancer and its name can take much longer. */}}
+{{- define "vtop.missingServices" -}}
+{{- $name := include "vtop.name" . }}
+{{- $last := print $name "-" (sub .Values.replicas 1) "-outside" }}
+{{- if and .Values.outside.host (lookup "v1" "Service" .Release.Namespace (print $name "-0-outside")) }}
+{{- if not (lookup "v1" "Service" .Release.Namespace $last) }}
+{{- if lt (lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" .Values.replicas | int) (int .Values.replicas) }}
+replicas: clients outside Kubernetes could not reach the new nodes yet: first upgrade with outside.services={{ .Values.replicas }} and the old replicas, and wait until the new names resolve
 {{- end }}
 {{- end }}
 {{- end }}

@@ -9,6 +9,9 @@ labels:
   {{- if include "vtop.requiresLogin" $root }}
   vtop/login: required
   {{- end }}
+  {{- if $root.Values.outside.host }}
+  vtop/outside: required
+  {{- end }}
   {{- end }}
   {{- with $root.Values.podLabels }}{{ toYaml . | nindent 2 }}{{ end }}
 annotations:
@@ -16,9 +19,9 @@ annotations:
   {{- with $root.Values.podAnnotations }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- end }}
 
-{{/* What all pods share. More volumes can follow. With .early, the pod may run before the release's objects exist. */}}
+{{/* What all pods share. More volumes can follow. .account replaces the service account of the nodes. */}}
 {{- define "vtop.pod" -}}
-serviceAccountName: {{ if and .early .Values.serviceAccount.create }}default{{ else }}{{ include "vtop.serviceAccount" . }}{{ end }}
+serviceAccountName: {{ .account | default (include "vtop.serviceAccount" .) }}
 automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}

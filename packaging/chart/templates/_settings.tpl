@@ -9,14 +9,14 @@ settings with its old image and volumes. None depends on "replicas", so adding a
 node-id: $(POD_NAME)
 data-dir: /var/lib/vtop/data
 supervised: true
-kafka-addr: "[$(POD_IP)]:9092"
+kafka-addr: "[$(POD_IP)]:9092{{ if .Values.outside.host }},[$(POD_IP)]:9094{{ end }}"
 peer-addr: "[$(POD_IP)]:9640"
 gossip-addr: "[$(POD_IP)]:9641"
 admin-addr: "[$(POD_IP)]:9642"
-kafka-advertise: {{ $host }}:9092
+kafka-advertise: {{ $host }}:9092{{ with .Values.outside.host }},{{ . }}:9094{{ end }}
 peer-advertise: {{ $host }}:9640
 admin-advertise: {{ $host }}:9642
-join: {{ include "vtop.hosts" (list . 3) }}
+join: {{ include "vtop.hosts" (list . 3) }}{{ range .Values.joinAlso }},{{ . }}.{{ include "vtop.domain" $ }}{{ end }}
 bootstrap-expect: 3
 bootstrap-permit: /var/lib/vtop/bootstrap-permit
 {{- if .Values.storage.journal.size }}
@@ -79,6 +79,13 @@ backup-key-file: /etc/vtop/operator/backup-key
 {{- $settings := include "vtop.settings" . | fromYaml }}
 {{- range $name, $value := include "vtop.givenSettings" . | fromYaml }}
 {{- $_ := set $settings $name $value }}
+{{- end }}
+{{- if .Values.outside.host }}
+{{- $all := list (get $settings "kafka-listener-settings" | join ",") "2:kafka-allow-anonymous=false,2:kafka-allow-plaintext=false" }}
+{{- if .Values.outside.tlsSecret }}
+{{- $all = append $all "2:kafka-tls-cert=/etc/vtop/node/outside.crt,2:kafka-tls-key=/etc/vtop/node/outside.key" }}
+{{- end }}
+{{- $_ := set $settings "kafka-listener-settings" (compact $all) }}
 {{- end }}
 {{- range $name, $value := $settings }}
 - name: VTOP_{{ $name | upper | replace "-" "_" }}

@@ -1,10 +1,10 @@
-{{/* The secrets that vtopctl needs, in every pod. With .optionalSecrets, the pod starts without them. */}}
+{{/* The secrets that vtopctl needs, in every pod. With .optionalSecrets, the pod starts without them. .role selects the certificate. */}}
 {{- define "vtop.operatorVolume" -}}
 {{- $files := list }}
 {{- if .Values.tls.enabled }}
 {{- /* Not the ca.crt next to each certificate: with a new CA, that changes at another time in each pod. */}}
 {{- $files = append $files (list (include "vtop.caSecret" .) "ca.crt") }}
-{{- $files = append $files (list (print (include "vtop.name" .) "-operator-tls") "tls.crt" "tls.key") }}
+{{- $files = append $files (list (print (include "vtop.name" .) "-" (.role | default "operator") "-tls") "tls.crt" "tls.key") }}
 {{- end }}
 {{- if .Values.logins.enabled }}
 {{- $files = append $files (list .Values.keysSecret "admin-password") }}
@@ -46,10 +46,15 @@
           optional: {{ ge $i 3 }}
           items: [{key: tls.crt, path: {{ $pod }}.crt}, {key: tls.key, path: {{ $pod }}.key}]
       {{- end }}
+      {{- with .Values.outside.tlsSecret }}
+      - secret:
+          name: {{ quote . }}
+          items: [{key: tls.crt, path: outside.crt}, {key: tls.key, path: outside.key}]
+      {{- end }}
   {{- end }}
 {{- end }}
 
-{{/* The token for the API server. Only the containers that write the ConfigMap of the first volumes mount it. */}}
+{{/* The token for the API server. Only the containers that call it mount this. */}}
 {{- define "vtop.accountVolume" -}}
 - name: account
   projected:

@@ -26,8 +26,7 @@ spec:
   ca: {secretName: {{ $name }}-ca}
 {{- end }}
 
-{{- $roles := dict "operator" "operator" }}
-{{- if .Values.monitoring.enabled }}{{ $_ := set $roles "viewer" "viewer" }}{{ end }}
+{{- $roles := dict "operator" "operator" "viewer" "viewer" }}
 {{- range until (int .Values.tls.maxNodes) }}{{ $_ := set $roles (toString .) "node" }}{{ end }}
 {{- range $suffix, $role := $roles }}
 {{- $subject := print $name "-" $suffix }}
@@ -47,6 +46,9 @@ spec:
     - {{ $name }}.{{ $.Release.Namespace }}.svc
     - {{ $name }}.{{ $.Release.Namespace }}
     - {{ quote $name }}
+    {{- with $.Values.outside.host }}
+    - {{ replace "$(POD_NAME)" $subject . | quote }}
+    {{- end }}
   {{- else }}
   usages: [digital signature, client auth]
   {{- end }}

@@ -1,24 +1,27 @@
 {{/*
 (list $ NAME HOOKS PHASE) gives a Job up to its pod's spec. Helm runs the Jobs of a hook in the order of their names, and
-prints the log of one that fails. PHASE is for Argo CD, which would run a post-install hook only once all pods are ready.
+prints their logs. PHASE is for Argo CD, which would run a post-install hook only once all pods are ready.
 */}}
 {{- define "vtop.job" -}}
-{{- $root := first . -}}
+{{- $root := first . }}
+{{- $steps := ternary (add1 $root.Values.replicas) 1 (eq (index . 1) "roll") -}}
 apiVersion: batch/v1
 kind: Job
 {{ include "vtop.metadata" (list $root (print "-" (index . 1))) }}
   annotations:
     helm.sh/hook: {{ index . 2 }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    helm.sh/hook-output-log-policy: hook-failed
+    helm.sh/hook-output-log-policy: hook-failed{{ if has (index . 1) (list "drain" "roll" "shrink") }},hook-succeeded{{ end }}
     argocd.argoproj.io/hook: {{ index . 3 }}
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
 spec:
-  activeDeadlineSeconds: {{ add $root.Values.jobs.timeoutSeconds 300 }}
-  backoffLimit: 3
+  activeDeadlineSeconds: {{ add $root.Values.jobs.timeoutSeconds $root.Values.roll.settleSeconds | mul $steps | add 300 }}
+  backoffLimit: 6
   # These codes are results. Only a pod that was killed or evicted runs again.
   podFailurePolicy:
-    rules: [{action: FailJob, onExitCodes: {operator: In, values: [1, 2]}}]
+    rules:
+      - {action: Ignore, onPodConditions: [{type: DisruptionTarget, status: "True"}]}
+      - {action: FailJob, onExitCodes: {operator: In, values: [1, 2]}}
   ttlSecondsAfterFinished: 86400
   template:
     metadata: {{- include "vtop.podMetadata" (slice . 0 2) | nindent 6 }}
@@ -26,20 +29,38 @@ spec:
       restartPolicy: Never
 {{- end }}
 
-{{- $early := dict "early" true "Values" .Values "Release" .Release "Chart" .Chart }}
-{{- $alone := dict "early" true "optionalSecrets" true "Release" .Release "Chart" .Chart
-  "Values" (omit .Values "extraEnv" "extraVolumes" "extraVolumeMounts") -}}
+{{/* (list $ NAME) gives the container of a Job that changes the release. More arguments can follow. */}}
+{{- define "vtop.releaseJob" -}}
+{{- $root := first . -}}
+- name: {{ last . }}
+  env: {{- include "vtop.env" $root | nindent 4 }}
+  resources: {{- toYaml $root.Values.jobs.resources | nindent 4 }}
+  {{- include "vtop.container" $root | nindent 2 }}
+    {{- if $root.callsKubernetes }}
+    - {name: account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+    {{- end }}
+  command: [vtopctl, kube, {{ last . }}, {{ include "vtop.name" $root | quote }}]
+  args:
+    - --endpoint={{ include "vtop.hosts" (list $root $root.Values.replicas) }}
+{{- end }}
 
-# Refuses to take the pod of a node that is not drained. Argo CD also runs it before the first install.
-{{ include "vtop.job" (list . "check-size" "pre-upgrade,pre-rollback" "PreSync") }}
-      containers:
-        - name: check-size
-          command: [vtopctl, kube, check-size, "--endpoint={{ include "vtop.hosts" (list . .Values.replicas) }}"]
-          env: {{- include "vtop.env" $alone | nindent 12 }}
-          resources: {{- toYaml .Values.jobs.resources | nindent 12 }}
-          {{- include "vtop.container" $alone | nindent 10 }}
-      {{- include "vtop.pod" $alone | nindent 6 }}
----
+{{- $name := include "vtop.name" . }}
+{{- $timeout := int .Values.jobs.timeoutSeconds }}
+{{- $settle := int .Values.roll.settleSeconds }}
+{{- $chart := dict "Release" .Release "Chart" .Chart }}
+{{- /* The account of the nodes has the role for the store, and may not exist yet. */}}
+{{- $noRights := ternary "" "default" (empty .Values.serviceAccount.create) }}
+{{- /* Of all secrets, these three Jobs get only a certificate. */}}
+{{- $few := merge (omit .Values "extraEnv" "extraVolumes" "extraVolumeMounts" "logins" "store") (dict "logins" dict "store" dict) }}
+{{- $drain := merge (dict "Values" $few "account" (print $name "-drain") "callsKubernetes" true "optionalSecrets" true) $chart }}
+{{- $roll := merge (dict "Values" $few "account" (print $name "-roll") "callsKubernetes" true "role" "viewer") $chart }}
+{{- $shrink := merge (dict "Values" $few "account" $noRights) $chart }}
+{{- /* cert-manager adds an outside name to the certificates only after the check. */}}
+{{- $check := merge (dict "Values" (deepCopy .Values) "account" $noRights) $chart }}
+{{- if and .Values.outside.host .Values.tls.certManager.enabled (not .Values.outside.tlsSecret) }}
+{{- $_ := set $check.Values.outside "host" (include "vtop.bootstrapHost" .) }}
+{{- end -}}
+
 # Finds the wrong settings that a schema cannot, before a running node can restart with them. A rollback can lead
 # to a revision that was refused.
 {{ include "vtop.job" (list . "check" "post-install,pre-upgrade,pre-rollback" "Sync") }}
@@ -48,13 +69,33 @@ spec:
           command: [vtopd, --check-config]
           env:
             - {name: POD_NAME, value: {{ include "vtop.name" . }}-0}
-            {{- include "vtop.nodeEnv" . | nindent 12 }}
+            {{- include "vtop.nodeEnv" $check | nindent 12 }}
             {{- include "vtop.env" . | nindent 12 }}
           resources: {{- toYaml .Values.jobs.resources | nindent 12 }}
           {{- include "vtop.container" . | nindent 10 }}
             - {name: node, mountPath: /etc/vtop/node, readOnly: true}
-      {{- include "vtop.pod" $early | nindent 6 }}
+      {{- include "vtop.pod" $check | nindent 6 }}
         {{- include "vtop.nodeVolume" . | nindent 8 }}
+---
+# Kubernetes would stop all surplus pods together. Argo CD also runs this before the first install, without Secrets.
+{{ include "vtop.job" (list . "drain" "pre-upgrade,pre-rollback" "PreSync") }}
+      containers:
+        {{- include "vtop.releaseJob" (list $drain "drain") | nindent 8 }}
+            - --timeout={{ $timeout }}s
+      {{- include "vtop.pod" $drain | nindent 6 }}
+        {{- include "vtop.accountVolume" . | nindent 8 }}
+---
+# The first Job after the change, because the others need the pods that it repairs.
+{{ include "vtop.job" (list . "roll" "post-upgrade,post-rollback" "Sync") }}
+      containers:
+        {{- include "vtop.releaseJob" (list $roll "roll") | nindent 8 }}
+            - --timeout={{ add $timeout $settle }}s
+            - --settle={{ $settle }}s
+            {{- with .Values.roll.pauseTopics }}
+            - --pause-topics={{ join "," . }}
+            {{- end }}
+      {{- include "vtop.pod" $roll | nindent 6 }}
+        {{- include "vtop.accountVolume" . | nindent 8 }}
 ---
 # Helm's --wait does not wait for a StatefulSet with OnDelete, but Helm always waits for this Job.
 {{ include "vtop.job" (list . "setup" "post-install,post-upgrade" "Sync") }}
@@ -64,8 +105,8 @@ spec:
           args:
             - --endpoint={{ include "vtop.hosts" (list . .Values.replicas) }}
             - --configmap={{ include "vtop.name" . }}-bootstrap
-            - --timeout={{ int .Values.jobs.timeoutSeconds }}s
-            {{- if .Values.logins.enabled }}
+            - --timeout={{ $timeout }}s
+            {{- if and .Values.logins.enabled (not .Values.restoring) }}
             - --admin={{ .Values.logins.adminUser }}
             - --password-file=/etc/vtop/operator/admin-password
             - --enforce-acls={{ .Values.logins.enforceACLs }}
@@ -76,3 +117,11 @@ spec:
             - {name: account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
       {{- include "vtop.pod" . | nindent 6 }}
         {{- include "vtop.accountVolume" . | nindent 8 }}
+---
+# Also after an install, which can continue a larger cluster.
+{{ include "vtop.job" (list . "shrink" "post-install,post-upgrade,post-rollback" "Sync") }}
+      containers:
+        {{- include "vtop.releaseJob" (list $shrink "shrink") | nindent 8 }}
+            - --timeout={{ $timeout }}s
+            - --namespace={{ .Release.Namespace }}
+      {{- include "vtop.pod" $shrink | nindent 6 }}

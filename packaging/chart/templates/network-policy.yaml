@@ -43,4 +43,8 @@ spec:
 ---
 {{ include "vtop.openPort" (list . "tls" 9642) }}
 {{- end }}
+{{- if .Values.outside.host }}
+---
+{{ include "vtop.openPort" (list . "outside" 9094) }}
+{{- end }}
 {{- end }}

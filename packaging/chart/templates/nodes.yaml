@@ -1,3 +1,19 @@
+{{/* The settings and volumes of a node. More mounts can follow. */}}
+{{- define "vtop.nodeContainer" -}}
+env:
+  - name: POD_NAME
+    valueFrom: {fieldRef: {fieldPath: metadata.name}}
+  {{- include "vtop.nodeEnv" . | nindent 2 }}
+  {{- include "vtop.env" . | nindent 2 }}
+resources: {{- toYaml .Values.resources | nindent 2 }}
+{{ include "vtop.container" . }}
+  - {name: data, mountPath: /var/lib/vtop}
+  {{- if .Values.storage.journal.size }}
+  - {name: journal, mountPath: /var/lib/vtop-journal}
+  {{- end }}
+  - {name: node, mountPath: /etc/vtop/node, readOnly: true}
+{{- end }}
+
 {{- $name := include "vtop.name" . }}
 {{- $settings := include "vtop.settings" . | fromYaml }}
 {{- $selector := dict "matchLabels" (include "vtop.nodeLabels" . | fromYaml) | toJson }}
@@ -5,6 +21,7 @@
 apiVersion: apps/v1
 kind: StatefulSet
 {{ include "vtop.metadata" (list . "") }}
+  annotations: {vtop/replicas: {{ quote .Values.replicas }}} # for scale-guard.yaml
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-nodes
@@ -42,6 +59,12 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           {{- end }}
       initContainers:
+        # No probe applies to an init container, so it can wait as long as a recovery takes.
+        - name: maintenance
+          command: [vtopctl, kube, hold, $(POD_NAME), --dir=/etc/vtop/maintenance]
+          args: [--configmap={{ $name }}-maintenance, --namespace={{ .Release.Namespace }}]
+          {{- include "vtop.nodeContainer" . | nindent 10 }}
+            - {name: maintenance, mountPath: /etc/vtop/maintenance, readOnly: true}
         - name: permit
           command: [vtopctl, kube, permit, $(POD_NAME)]
           args:
@@ -58,16 +81,14 @@ spec:
       containers:
         - name: node
           command: [vtopd]
-          env:
-            - name: POD_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            {{- include "vtop.nodeEnv" . | nindent 12 }}
-            {{- include "vtop.env" . | nindent 12 }}
           ports:
             - {name: kafka, containerPort: 9092, protocol: TCP}
             - {name: peer, containerPort: 9640, protocol: TCP}
             - {name: gossip, containerPort: 9641, protocol: TCP}
             - {name: admin, containerPort: 9642, protocol: TCP}
+            {{- if .Values.outside.host }}
+            - {name: outside, containerPort: 9094, protocol: TCP}
+            {{- end }}
           # /healthz passes during a long recovery, so that is never killed.
           startupProbe:
             httpGet: {path: /healthz, port: 9642, scheme: {{ $scheme }}}
@@ -82,16 +103,14 @@ spec:
             httpGet: {path: "/readyz?caught-up", port: 9642, scheme: {{ $scheme }}}
             periodSeconds: 2
             timeoutSeconds: 5
-          resources: {{- toYaml .Values.resources | nindent 12 }}
-          {{- include "vtop.container" . | nindent 10 }}
-            - {name: data, mountPath: /var/lib/vtop}
-            {{- if .Values.storage.journal.size }}
-            - {name: journal, mountPath: /var/lib/vtop-journal}
-            {{- end }}
-            - {name: node, mountPath: /etc/vtop/node, readOnly: true}
+          {{- include "vtop.nodeContainer" . | nindent 10 }}
       {{- include "vtop.pod" . | nindent 6 }}
         {{- include "vtop.nodeVolume" . | nindent 8 }}
         {{- include "vtop.accountVolume" . | nindent 8 }}
+        # The operator creates this ConfigMap. It is not in the chart, so it needs no upgrade, and none ends it.
+        - name: maintenance
+          projected:
+            sources: [{configMap: {name: {{ $name }}-maintenance, optional: true}}]
   volumeClaimTemplates:
     {{- range $claim, $volume := dict "data" .Values.storage "journal" .Values.storage.journal }}
     {{- if $volume.size }}

@@ -21,3 +21,24 @@ spec:
   selector: {{- include "vtop.nodeLabels" . | nindent 4 }}
   ports:
     - {name: kafka, port: 9092}
+{{- with .Values.outside }}
+{{- range $i := until (ternary 0 (max $.Values.replicas .services | int) (empty .host)) }}
+{{- $pod := print (include "vtop.name" $) "-" $i }}
+---
+apiVersion: v1
+kind: Service
+{{ include "vtop.metadata" (list $ (print "-" $i "-outside")) }}
+  {{- with $.Values.outside.annotations }}
+  annotations: {{ toJson . | replace "$(POD_NAME)" $pod }}
+  {{- end }}
+spec:
+  {{- toYaml $.Values.outside.spec | nindent 2 }}
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "vtop.nodeLabels" $ | nindent 4 }}
+    statefulset.kubernetes.io/pod-name: {{ $pod }}
+    vtop/outside: required
+  ports:
+    - {name: kafka, port: 9094}
+{{- end }}
+{{- end }}

@@ -1,3 +1,4 @@
+{{- if not .Values.restoring -}}
 apiVersion: v1
 kind: Pod
 metadata:
@@ -15,3 +16,4 @@ spec:
       resources: {{- toYaml .Values.jobs.resources | nindent 8 }}
       {{- include "vtop.container" . | nindent 6 }}
   {{- include "vtop.pod" . | nindent 2 }}
+{{- end }}

@@ -59,7 +59,3 @@ func (s Setup) checkAccess(ctx context.Context) (problems []string, _ error) {
 	}
 	return problems, err
 }
-
-func query[T any](ctx context.Context, f *fleet.Fleet, route adminapi.Route[adminapi.None, T]) (T, error) {
-	return fleet.Ask(ctx, f, fleet.AskTime, route, adminapi.None{})
-}

@@ -26,7 +26,7 @@ const AccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 const (
 	requestTime = 5 * time.Second
-	maxRefusal  = 64 << 10
+	maxResponse = 4 << 20
 )
 
 // API calls the API server as the service account of this pod. It does not use client-go, which is larger than all of
@@ -77,13 +77,18 @@ type metadata struct {
 
 // refusal is the Status object with which the API server refuses a request.
 type refusal struct {
-	Message string
-	Details struct{ Causes []cause }
+	Message, Reason string
+	Details         struct{ Causes []cause }
 }
 
 type cause struct{ Reason string }
 
 func (r *refusal) Error() string { return r.Message }
+
+func isNotFound(err error) bool {
+	r, ok := errors.AsType[*refusal](err)
+	return ok && r.Reason == "NotFound"
+}
 
 // SetOnce gives a key of a ConfigMap its value, unless it has another one. It reports whether the key has this value
 // now. It creates the ConfigMap if necessary.
@@ -94,7 +99,8 @@ func (a *API) SetOnce(ctx context.Context, name, key, value string) (bool, error
 	if err != nil {
 		return false, err
 	}
-	err = a.apply(ctx, "configmaps/"+name, fmt.Sprintf("vtop-%.16x", sha256.Sum256(body)), body)
+	_, err = a.send(ctx, request{method: http.MethodPatch, group: coreGroup, object: "configmaps/" + name,
+		query: fmt.Sprintf("fieldManager=vtop-%.16x", sha256.Sum256(body)), body: body})
 	// The code 409 alone can also mean that another pod has just created the ConfigMap.
 	if r, ok := errors.AsType[*refusal](err); ok && slices.Contains(r.Details.Causes, cause{"FieldManagerConflict"}) {
 		return false, nil
@@ -102,28 +108,52 @@ func (a *API) SetOnce(ctx context.Context, name, key, value string) (bool, error
 	return err == nil, err
 }
 
-func (a *API) apply(ctx context.Context, object, manager string, body []byte) error {
+// The paths of the API groups.
+const (
+	coreGroup = "/api/v1"
+	appsGroup = "/apis/apps/v1"
+)
+
+// request is about one object of the namespace, such as pods/vtop-0. A PATCH is a server-side apply.
+type request struct {
+	method, group, object, query string
+	body                         []byte
+}
+
+func get[T any](ctx context.Context, a *API, group, object string) (out T, _ error) {
+	body, err := a.send(ctx, request{method: http.MethodGet, group: group, object: object})
+	if err == nil {
+		err = json.Unmarshal(body, &out)
+	}
+	return out, err
+}
+
+func (a *API) send(ctx context.Context, r request) ([]byte, error) {
 	token, err := os.ReadFile(a.tokenFile) // Kubernetes renews it
 	if err != nil {
-		return err
+		return nil, err
 	}
-	at := url.URL{Scheme: "https", Host: a.address, Path: "/api/v1/namespaces/" + a.Namespace + "/" + object,
-		RawQuery: url.Values{"fieldManager": {manager}}.Encode()}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPatch, at.String(), bytes.NewReader(body))
+	at := url.URL{Scheme: "https", Host: a.address, Path: r.group + "/namespaces/" + a.Namespace + "/" + r.object,
+		RawQuery: r.query}
+	req, err := http.NewRequestWithContext(ctx, r.method, at.String(), bytes.NewReader(r.body))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	req.Header.Set("Authorization", "Bearer "+string(bytes.TrimSpace(token)))
-	req.Header.Set("Content-Type", "application/apply-patch+yaml")
+	req.Header.Set("Content-Type", "application/json")
+	if r.method == http.MethodPatch {
+		req.Header.Set("Content-Type", "application/apply-patch+yaml")
+	}
 	resp, err := a.client.Do(req)
 	if err != nil {
-		return fmt.Errorf("no response from the API server of Kubernetes: %w", err)
+		return nil, fmt.Errorf("no response from the API server of Kubernetes: %w", err)
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusCreated {
-		return nil
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
+	if resp.StatusCode < http.StatusMultipleChoices {
+		return body, err
 	}
-	r := &refusal{Message: "no reason is given"}
-	_ = json.NewDecoder(io.LimitReader(resp.Body, maxRefusal)).Decode(r) // a proxy answers with text
-	return fmt.Errorf("the API server of Kubernetes answers %s for %s: %w", resp.Status, object, r)
+	why := &refusal{Message: "no reason is given"}
+	_ = json.Unmarshal(body, why) // a proxy answers with text
+	return nil, fmt.Errorf("the API server of Kubernetes answers %s for %s: %w", resp.Status, r.object, why)
 }

@@ -4,16 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/transport/adminapi"
-	"github.com/vtop-log/vtop/wait"
-)
-
-const (
-	setupPause  = 2 * time.Second
-	reportEvery = 30 * time.Second
 )
 
 // Setup waits for the pods of a release, and gives a new cluster its first user.
@@ -26,8 +19,6 @@ type Setup struct {
 	Admin *adminapi.PasswordRequest
 	// Enforce says that a cluster with logins must enforce ACLs.
 	Enforce bool
-	// Waiting receives the reason to wait, twice a minute.
-	Waiting func(reason error)
 }
 
 // Outcome is what a Setup has found and done.
@@ -40,27 +31,10 @@ type Outcome struct {
 	Problems []string `json:"problems,omitempty"`
 }
 
-// Run tries until it succeeds. If ctx ends first, it returns what it has waited for.
-func (s Setup) Run(ctx context.Context) (Outcome, error) {
-	var out Outcome
-	var reason error
-	var reported time.Time
-	for {
-		err := s.attempt(ctx, &out)
-		if err == nil {
-			return out, nil
-		}
-		if reason == nil || ctx.Err() == nil {
-			reason = err
-		}
-		if time.Since(reported) >= reportEvery {
-			reported = time.Now()
-			s.Waiting(reason)
-		}
-		if wait.Sleep(ctx, setupPause) != nil {
-			return out, reason
-		}
-	}
+// Run tries until it succeeds, or the job's time is up.
+func (s Setup) Run(ctx context.Context, job Job) (out Outcome, err error) {
+	_, err = job.Run(ctx, func(ctx context.Context) (string, error) { return "", s.attempt(ctx, &out) })
+	return out, err
 }
 
 func (s Setup) attempt(ctx context.Context, out *Outcome) error {
@@ -73,20 +47,14 @@ func (s Setup) attempt(ctx context.Context, out *Outcome) error {
 		return err
 	}
 	problems, err := s.checkAccess(ctx)
-	if err != nil {
-		return err
-	}
-	size, err := CheckSize(ctx, s.Fleet, s.Pods)
-	out.Problems = append(problems, size...)
+	out.Problems = problems
 	return err
 }
 
 // serving returns the nodes that serve clients, and a line for each other pod.
 func (s Setup) serving(ctx context.Context) (nodes []string, down error) {
 	for _, address := range s.Pods {
-		one, cancel := context.WithTimeout(ctx, requestTime)
-		local, err := adminapi.GetLocal.Call(one, s.Fleet.Client(address), adminapi.LocalRequest{})
-		cancel()
+		local, err := askNode(ctx, s.Fleet, address, adminapi.GetLocal, adminapi.LocalRequest{})
 		switch pod := podOf(address); {
 		case err != nil:
 			down = errors.Join(down, fmt.Errorf("%s: %s", pod, err))

@@ -45,7 +45,7 @@ func (p *pod) start(ctx context.Context, c container) (*exec.Cmd, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	script := filepath.Join(p.Dir, "exec", p.Metadata.Namespace, p.Metadata.Name)
+	script := filepath.Join(p.Dir, "exec", p.Metadata.Namespace, p.Metadata.Name+"."+c.Name)
 	if err := errors.Join(os.MkdirAll(filepath.Dir(script), 0o700), os.WriteFile(script, fmt.Appendf(nil,
 		`exec nsenter --target %d --mount --pid %s "$@"`, cmd.Process.Pid, quote(enter...)), 0o600)); err != nil {
 		p.t.Error(err)
@@ -61,7 +61,7 @@ func (p *pod) mountScript(root string, c container) string {
 		quote("mkdir", "-p", root), quote("mount", "--bind", root, root), quote("cd", root),
 		"mkdir -p etc proc dev usr/bin; touch dev/null; mount --bind /dev/null dev/null; mount -t proc proc proc",
 		"echo " + quote(resolver) + " >etc/resolv.conf",
-		quote("mount", "-o", "bind,ro", p.Programs, "usr/bin"),
+		quote("mount", "-o", "bind,ro", p.programsOf(c.Image), "usr/bin"),
 	}
 	for _, m := range c.VolumeMounts {
 		options := map[bool]string{true: "bind,ro", false: "bind"}[m.ReadOnly]
@@ -69,6 +69,14 @@ func (p *pod) mountScript(root string, c container) string {
 			quote("mount", "-o", options, p.dirs[m.Name], root+m.MountPath))
 	}
 	return strings.Join(append(lines, quote("mount", "-o", "remount,bind,ro", root)), "\n")
+}
+
+func (p *pod) programsOf(image string) string {
+	dir := filepath.Join(p.Dir, "images", image[strings.LastIndex(image, ":")+1:])
+	if _, err := os.Stat(dir); err != nil {
+		return p.Programs
+	}
+	return dir
 }
 
 func (p *pod) environment(c container) (map[string]string, error) {

@@ -3,8 +3,10 @@ package standin
 import (
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"fmt"
 	"net/http"
+	"os"
 	"os/exec"
 	"slices"
 	"time"
@@ -24,7 +26,9 @@ type pod struct {
 	projected map[string]map[string]string
 	token     string
 	restarts  int
-	reported  string
+	// initializing is the init container that runs. lastExit is the state in which the main container has last ended.
+	initializing, lastExit string
+	reported               string
 }
 
 // run returns when the pod is deleted.
@@ -66,6 +70,7 @@ func (p *pod) runContainers(ctx context.Context) (code int) {
 			} else if p.Spec.RestartPolicy == "Never" || ctx.Err() != nil {
 				return code
 			} else if p.restarts++; !isInit {
+				p.lastExit = fmt.Sprintf(`"terminated": {"exitCode": %d, "reason": "Error", "message": %s}`, code, p.endOfLog(c))
 				p.report("Running", false, `"waiting": {"reason": "CrashLoopBackOff"}`)
 			}
 			if wait.Sleep(ctx, restartPause) != nil {
@@ -76,9 +81,20 @@ func (p *pod) runContainers(ctx context.Context) (code int) {
 	return code
 }
 
+// endOfLog returns, as JSON, what a kubelet reports with FallbackToLogsOnError.
+func (p *pod) endOfLog(c container) []byte {
+	log, _ := os.ReadFile(p.logFile(p.Metadata.Namespace, p.Metadata.Name, c.Name))
+	text, _ := json.Marshal(string(log[max(0, len(log)-2048):]))
+	return text
+}
+
 // watch probes a container and renews its files until it exits. It is ready while all its probes pass, and none of
 // them kills it.
 func (p *pod) watch(process *exec.Cmd, c container, isInit bool) (code int) {
+	if isInit {
+		p.initializing = c.Name
+		defer func() { p.initializing = "" }()
+	}
 	exited := make(chan error)
 	go func() { exited <- process.Wait() }()
 	for {
@@ -116,11 +132,16 @@ func (p *pod) passes(probe *probe) bool {
 // report sets the pod's status. state is that of its container.
 func (p *pod) report(phase string, ready bool, state string) {
 	c := p.Spec.Containers[0]
+	var initStatus string
+	if p.initializing != "" {
+		initStatus = fmt.Sprintf(`{"name": %q, "state": {"running": {}}}`, p.initializing)
+	}
 	status := fmt.Sprintf(`{"metadata": {"uid": %q}, "status": {"phase": %q, "podIP": %q, "podIPs": [{"ip": %[3]q}],
-		"conditions": [{"type": "Ready", "status": %q}],
-		"containerStatuses": [{"name": %q, "image": %q, "ready": %t, "restartCount": %d, "state": {%s}}]}}`,
-		p.Metadata.UID, phase, p.ip, map[bool]string{true: "True", false: "False"}[ready], c.Name, c.Image, ready,
-		p.restarts, state)
+		"conditions": [{"type": "Ready", "status": %q}], "initContainerStatuses": [%s],
+		"containerStatuses": [{"name": %q, "image": %q, "ready": %t, "restartCount": %d, "state": {%s},
+			"lastState": {%s}}]}}`,
+		p.Metadata.UID, phase, p.ip, map[bool]string{true: "True", false: "False"}[ready], initStatus, c.Name, c.Image,
+		ready, p.restarts, state, p.lastExit)
 	if status == p.reported {
 		return
 	}

@@ -36,10 +36,10 @@ const (
 // Config says where the stand-in finds its cluster.
 type Config struct {
 	API API
-	// Dir receives the volumes, the logs as logs/NAMESPACE/POD.CONTAINER, and a script exec/NAMESPACE/POD for each pod,
-	// which runs a command in it.
+	// Dir receives the volumes, the logs as logs/NAMESPACE/POD.CONTAINER, and a script for each container as
+	// exec/NAMESPACE/POD.CONTAINER, which runs a command in it.
 	Dir string
-	// Programs is /usr/bin of each container, and DNS its name server.
+	// Programs is /usr/bin of each container, unless Dir has images/TAG for its image. DNS is its name server.
 	Programs, DNS string
 	// Zones has the zone of each machine.
 	Zones []string

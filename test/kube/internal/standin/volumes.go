@@ -86,6 +86,9 @@ func (p *pod) collect(s source, files map[string]string) (err error) {
 	if err != nil && !(from.Optional && errors.Is(err, fs.ErrNotExist)) {
 		return err
 	}
+	if len(from.Items) == 0 {
+		maps.Copy(files, data)
+	}
 	for _, item := range from.Items {
 		if content, ok := data[item.Key+item.FieldRef.FieldPath]; ok {
 			files[item.Path] = content

@@ -1,0 +1,70 @@
+package kube
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/vtop-log/vtop/wait"
+)
+
+const (
+	retryPause  = time.Second
+	reportPause = 10 * time.Second
+)
+
+// A Step looks at the cluster, makes at most one change, and returns a line that describes it. Without a change or an
+// error, the work is done. An error is a reason to wait, unless it comes from blockedf.
+//
+// A step finds out from the cluster what is left to do. So a Job that was killed can start again.
+type Step func(context.Context) (change string, _ error)
+
+// blocked is an error that lasts until an operator acts.
+type blocked struct{ error }
+
+func blockedf(format string, args ...any) error { return blocked{fmt.Errorf(format, args...)} }
+
+// Job repeats a step.
+type Job struct {
+	// Timeout limits the wait for the next change.
+	Timeout time.Duration
+	// Report receives each change, and what the job waits for.
+	Report func(line string)
+}
+
+// Run returns the changes that it has made, also after an error.
+func (j Job) Run(ctx context.Context, step Step) ([]string, error) {
+	changes := []string{}
+	for {
+		change, err := j.await(ctx, step)
+		if err != nil || change == "" {
+			return changes, err
+		}
+		j.Report(change)
+		changes = append(changes, change)
+	}
+}
+
+func (j Job) await(ctx context.Context, step Step) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
+	defer cancel()
+	var reason, reported string
+	var reportedAt time.Time
+	for {
+		change, err := step(ctx)
+		if _, final := errors.AsType[blocked](err); final || err == nil {
+			return change, err
+		}
+		if reason == "" || ctx.Err() == nil { // the timeout's own error would hide the reason
+			reason = err.Error()
+		}
+		if reason != reported && time.Since(reportedAt) >= reportPause {
+			reported, reportedAt = reason, time.Now()
+			j.Report("waiting: " + reason)
+		}
+		if wait.Sleep(ctx, retryPause) != nil {
+			return "", fmt.Errorf("gave up waiting after %s:\n%s", j.Timeout, reason)
+		}
+	}
+}

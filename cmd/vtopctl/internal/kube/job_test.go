@@ -1,0 +1,33 @@
+package kube
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestJob_TheTimeoutIsForEachStep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var lines []string
+		job := Job{Timeout: time.Minute, Report: func(line string) { lines = append(lines, line) }}
+		calls := 0
+		changes, err := job.Run(t.Context(), func(ctx context.Context) (string, error) {
+			switch calls++; calls {
+			case 50, 100:
+				return "evicted", nil
+			case 120:
+				<-ctx.Done()
+				return "", ctx.Err()
+			}
+			return "not made", errors.New("a pod is down")
+		})
+		wantError(t, err, "after 1m0s:\na pod is down")
+		const waiting = "waiting: a pod is down"
+		if len(changes) != 2 || !slices.Equal(lines, []string{waiting, "evicted", waiting, "evicted", waiting}) {
+			t.Errorf("changes %q, lines %q", changes, lines)
+		}
+	})
+}

@@ -1,0 +1,149 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/kube"
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/plain"
+)
+
+// This file has the Jobs that Helm runs around an upgrade or a rollback.
+
+const (
+	jobHelp = `
+
+--endpoint has the host names of the pods that should exist, in their order. You can kill the command and run it again.
+
+Exit codes: 0 done, 1 refused or timed out, 2 usage error, 130 interrupted.`
+
+	// Helm leaves a release pending if a hook of its rollback fails.
+	afterRollback = "If Helm now refuses upgrades because a rollback is pending, repeat that rollback with --no-hooks"
+)
+
+func bindJob(cmd *cobra.Command, job *kube.Job) {
+	job.Timeout = 4 * time.Minute
+	job.Report = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), plain.Lines(line)) }
+	cmd.Flags().Var(input.DurationFlag(&job.Timeout), "timeout", "how long to wait for each step")
+}
+
+func bindNamespace(cmd *cobra.Command, namespace *string) {
+	cmd.Flags().StringVar(namespace, "namespace", "default", "namespace of the release, for messages")
+}
+
+// jobError keeps exit code 1 for results, because Kubernetes does not run the Job again after it.
+func jobError(cmd *cobra.Command, err error, next string) error {
+	switch {
+	case err == nil:
+		return nil
+	case cmd.Context().Err() != nil:
+		return exitf(exitInterrupted, "interrupted")
+	}
+	return exitf(exitFailed, "%s\n%s", err, next)
+}
+
+// releaseJob is a command that repeats one step for a StatefulSet.
+type releaseJob struct {
+	name, short, long string
+	// done is the last line after a success, and next the advice after a failure.
+	done, next string
+	// early says that the Job can run before its certificate exists.
+	early bool
+	// prepare's error is a usage error.
+	prepare func(kube.Release) (kube.Step, error)
+}
+
+func (j releaseJob) command(o *options) *cobra.Command {
+	var job kube.Job
+	cmd := &cobra.Command{
+		Use: j.name + " STATEFULSET", Short: j.short, Long: j.long + jobHelp, Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			release := kube.Release{Name: args[0]}
+			if release.Pods, err = o.endpoints(); err != nil {
+				return err
+			}
+			if err := release.Check(); err != nil {
+				return usagef("--endpoint: %w", err)
+			}
+			if release.Fleet, err = o.fleet(); err != nil && j.early {
+				warnf(cmd, "%s", err)
+				release.Fleet = fleet.New(release.Pods, nil) // the nodes refuse it, which matters only if they are needed
+			} else if err != nil {
+				return err
+			}
+			step, err := j.prepare(release)
+			if err != nil {
+				return usagef("%w", err)
+			}
+			changes, err := job.Run(cmd.Context(), step)
+			return errors.Join(jobError(cmd, err, j.next), o.print(cmd, map[string][]string{"changes": changes},
+				func(w io.Writer) {
+					if err == nil && len(changes) > 0 {
+						fmt.Fprintln(w, j.done)
+					}
+				}))
+		},
+	}
+	bindJob(cmd, &job)
+	return cmd
+}
+
+func kubeRollCommand(o *options) *cobra.Command {
+	roll := &kube.Roll{Settle: 10 * time.Second}
+	cmd := releaseJob{
+		name: "roll", short: "Replace the pods that are out of date, one at a time",
+		long: `Begins with the pods that are not ready, and deletes those whose nodes don't serve. It evicts each other pod
+once node safe-to-stop allows that, and waits until all are ready again. It does not finalize an upgrade.`,
+		done: "All pods are up to date. After a new version, see 'vtopctl upgrade status'.",
+		next: "The other pods keep running as they are. Remove the cause and repeat 'helm upgrade', or go back with 'helm " +
+			"rollback'.\n" + afterRollback,
+		prepare: func(release kube.Release) (_ kube.Step, err error) {
+			roll.Release = release
+			roll.API, err = kube.InPod(os.Getenv, kube.AccountDir)
+			return roll.Step, err
+		},
+	}.command(o)
+	cmd.Flags().Var(input.WordsFlag(&roll.PauseTopics), "pause-topics",
+		"topics with fewer than three replicas that may be unavailable during a restart; * matches any text")
+	cmd.Flags().Var(input.DurationFlag(&roll.Settle), "settle", "how long all pods must be ready before the next stops")
+	return cmd
+}
+
+func kubeDrainCommand(o *options) *cobra.Command {
+	return releaseJob{
+		name: "drain", short: "Empty the nodes whose pods an upgrade would stop", early: true,
+		long: `If the StatefulSet has more pods than --endpoint, this drains their nodes. It first checks that the others are
+enough for the replicas, have room for them, and are still in three racks. If the last nodes that stay are draining,
+it cancels that.`,
+		done: "No node loses its pod while the cluster needs it.",
+		next: "No pod was stopped. A drain that has begun continues: repeat the upgrade to wait for it, or upgrade to the " +
+			"old size to cancel it.\nIf this was a rollback, Helm now refuses upgrades: end that with 'helm rollback' to " +
+			"the revision that runs, which 'helm history' shows",
+		prepare: func(release kube.Release) (kube.Step, error) {
+			api, err := kube.InPod(os.Getenv, kube.AccountDir)
+			return (&kube.Drain{Release: release, API: api}).Step, err
+		},
+	}.command(o)
+}
+
+func kubeShrinkCommand(o *options) *cobra.Command {
+	var namespace string
+	cmd := releaseJob{
+		name: "shrink", short: "Remove the drained nodes whose pods have stopped",
+		long: "Fails if a node that is not drained has no pod. It deletes no volume.",
+		done: "Every node has a pod.",
+		next: "Then repeat 'helm upgrade'.\n" + afterRollback,
+		prepare: func(release kube.Release) (kube.Step, error) {
+			return kube.Shrink{Release: release, Namespace: namespace}.Step, nil
+		},
+	}.command(o)
+	bindNamespace(cmd, &namespace)
+	return cmd
+}
