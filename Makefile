@@ -174,7 +174,7 @@ import-test: build ## test imports from Apache Kafka and from vtop (needs Java, 
 
 # The launcher of cert-manager is checked here, because "make check" would have to compile Kubernetes's libraries.
 kube-test: build ## test the Helm chart on a control plane of Kubernetes, which it installs (needs micromamba and root)
-	$(PROCESS_TEST) ./test/kube
+	$(PROCESS_TEST) -parallel=4 -timeout=45m ./test/kube
 	staticcheck=$$($(GO) tool -modfile=tools/go.mod -n staticcheck) && cd test/kube/certmanager && \
 		export CGO_ENABLED=0 && $(GO) vet . && "$$staticcheck" .
 

@@ -24,8 +24,11 @@ const (
 
 Exit codes: 0 done, 1 refused or timed out, 2 usage error, 130 interrupted.`
 
-	// Helm leaves a release pending if a hook of its rollback fails.
-	afterRollback = "If Helm now refuses upgrades because a rollback is pending, repeat that rollback with --no-hooks"
+	// Helm leaves a release pending if a hook of its rollback fails. Without hooks, only the revision that is applied at
+	// that moment is a safe target, and the history does not show which that is.
+	afterRollback = "If Helm refuses upgrades after a failed rollback, first run the command in the annotation " +
+		"vtop/reapply, which 'kubectl describe statefulset' shows. It changes no pod. Then upgrade to the values that " +
+		"you want; while a pod is down, keep the size"
 )
 
 func bindJob(cmd *cobra.Command, job *kube.Job) {
@@ -117,20 +120,23 @@ once node safe-to-stop allows that, and waits until all are ready again. It does
 }
 
 func kubeDrainCommand(o *options) *cobra.Command {
-	return releaseJob{
+	var keep []string
+	cmd := releaseJob{
 		name: "drain", short: "Empty the nodes whose pods an upgrade would stop", early: true,
 		long: `If the StatefulSet has more pods than --endpoint, this drains their nodes. It first checks that the others are
 enough for the replicas, have room for them, and are still in three racks. If the last nodes that stay are draining,
 it cancels that.`,
 		done: "No node loses its pod while the cluster needs it.",
 		next: "No pod was stopped. A drain that has begun continues: repeat the upgrade to wait for it, or upgrade to the " +
-			"old size to cancel it.\nIf this was a rollback, Helm now refuses upgrades: end that with 'helm rollback' to " +
-			"the revision that runs, which 'helm history' shows",
+			"old size to cancel it.\n" + afterRollback,
 		prepare: func(release kube.Release) (kube.Step, error) {
 			api, err := kube.InPod(os.Getenv, kube.AccountDir)
-			return (&kube.Drain{Release: release, API: api}).Step, err
+			return (&kube.Drain{Release: release, API: api, Keep: keep}).Step, err
 		},
 	}.command(o)
+	cmd.Flags().StringArrayVar(&keep, "keep", nil,
+		"NAME=VALUE of the chart; fail if the StatefulSet has another value for it; may be repeated")
+	return cmd
 }
 
 func kubeShrinkCommand(o *options) *cobra.Command {

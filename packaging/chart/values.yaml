@@ -3,7 +3,7 @@
 
 # The number of nodes, at least 3. An upgrade to a lower number drains and removes the last ones.
 replicas: 3
-# An admission policy that refuses "kubectl scale" downwards. To install it, you need rights for the whole cluster.
+# An admission policy that refuses "kubectl scale". To install it, you need rights for the whole cluster.
 scaleGuard: false
 
 # After an upgrade or a rollback, a Job replaces the pods one at a time.
@@ -155,7 +155,7 @@ extraVolumeMounts: []
 nodeAffinity: {}
 
 # Helm refuses to change these for a cluster that has volumes, unless they are listed here: tls.enabled, logins.enabled,
-# store.url, storage, outside.host and fullnameOverride. That catches a forgotten file of values.
+# store.url, storage, outside.host, fullnameOverride, and fewer replicas. That catches a forgotten file of values.
 confirmChanges: []
 
 clusterDomain: cluster.local

@@ -23,7 +23,9 @@ func TestOutside_NeedsOnlyTheServicesOfThePods(t *testing.T) {
 		contains(t, k.sh(outside), "vtop-0.kafka.example.com:9094,")
 		k.fails(upgrade, "add outside.host to confirmChanges")
 		k.fails(outside+"--set replicas=4", "first upgrade with outside.services=4")
-		k.stops(0, func() { k.sh(outside + "--set outside.services=4") })
+		k.fails(outside+"--set tls.caSecret=both,tls.certManager.issuerRef.name=corp", "first upgrade only tls.caSecret")
+		k.fails("helm rollback vtop 1", "outside.host would change from", "vtop/reapply")
+		k.stops(0, func() { k.sh(reapply + outside + "--set outside.services=4") })
 
 		k.asAdmin()
 		seed, dial := kgo.SeedBrokers("vtop-0.kafka.example.com:9094"), k.dialFromOutside()

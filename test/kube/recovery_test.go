@@ -55,7 +55,8 @@ func TestMaintenance_ByTheManual(t *testing.T) {
 			k.sh(steps[0])
 			k.eventually(inMaintenance("vtop-1") + "--version")
 			k.stops(0, func() {
-				k.fails(upgrade+"--set settings.default-ranges=7,jobs.timeoutSeconds=10", "vtop-1 is in maintenance")
+				k.fails(upgrade+"--set settings.default-ranges=7,jobs.timeoutSeconds=10",
+					"vtop-1 is starting or in maintenance")
 			})
 			k.sh("rm -r " + volume + "/data; mv snapshot " + volume + "/data")
 			contains(t, k.sh(steps[1]), "is marked as restored")
@@ -79,7 +80,7 @@ func TestMaintenance_RecoversWithoutTheFirstThreePods(t *testing.T) {
 		l.survives("the first three of five volumes are lost", func() {
 			l.loseMajority("vtop-0", "vtop-1", "vtop-2")
 			written := l.ledger.Count()
-			k.stops(0, func() { k.fails(upgrade+"--set replicas=3,jobs.timeoutSeconds=40", "No pod was stopped") })
+			k.stops(0, func() { k.fails(upgrade+fewer+"--set replicas=3,jobs.timeoutSeconds=40", "No pod was stopped") })
 			if l.ledger.Count() != written {
 				t.Error("a second cluster takes writes")
 			}
@@ -92,6 +93,10 @@ func TestMaintenance_RecoversWithoutTheFirstThreePods(t *testing.T) {
 			k.loseVolumes("vtop-0", "vtop-1", "vtop-2")
 			k.sh("for i in 0 1 2 3 4; do until kubectl logs vtop-$i -c maintenance | grep 'patch configmap' | sh; " +
 				"do sleep 1; done; done")
+			for r := range loadRanges { // each has two survivors to choose from
+				k.eventually(ctl +
+					fmt.Sprintf("range recover orders/%d --from vtop-3 --accept-data-loss --confirm orders/%[1]d", r))
+			}
 			k.waitReady(5)
 		})
 		if got := answer[adminapi.Status](k, "status").ClusterID; got != cluster {

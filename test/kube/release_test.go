@@ -24,6 +24,8 @@ import (
 const (
 	ctl           = "kubectl exec deploy/vtop-console -- vtopctl "
 	upgrade       = "helm upgrade vtop packaging/chart -f production.yaml --timeout 7m "
+	fewer         = "--set confirmChanges={replicas} "
+	reapply       = "kubectl get statefulset vtop -o jsonpath={.metadata.annotations.vtop/reapply} | sh; "
 	bootstrapHost = "vtop.vtop.svc.cluster.local"
 	nodePods      = "pods -l app.kubernetes.io/component=node"
 )

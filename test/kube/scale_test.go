@@ -14,7 +14,7 @@ import (
 
 func TestScale_FivePodsBecomeThree(t *testing.T) {
 	onPlane(t, planeOptions{}, func(k *plane) {
-		const toThree = upgrade + "--set replicas=3 "
+		const toThree = upgrade + fewer + "--set replicas=3 "
 		k.installTrial(5)
 		l := k.startLoad()
 		k.sh(ctl + "topic create single --replicas 1 --ranges 5; " + ctl + "topic create wide --replicas 4")
@@ -22,9 +22,11 @@ func TestScale_FivePodsBecomeThree(t *testing.T) {
 
 		l.during("refused and abandoned attempts", func() {
 			k.stops(0, func() {
-				for _, down := range []string{"scale --replicas 3", "scale --replicas 0", `patch -p '{"spec": {"replicas": 4}}'`} {
-					k.fails("kubectl "+down+" statefulset/vtop", "lower the value replicas with helm upgrade")
+				for _, down := range []string{"scale --replicas 3", "scale --replicas 0", "scale --replicas 6",
+					`patch -p '{"spec": {"replicas": 4}}'`} {
+					k.fails("kubectl "+down+" statefulset/vtop", "change the value replicas with helm upgrade")
 				}
+				k.fails(upgrade+"--set replicas=3 --no-hooks", "confirmChanges={replicas}")
 				k.fails(toThree, "3 nodes cannot hold the replicas of wide (4)", "No pod was stopped")
 				k.checkStates("active active active active active")
 
@@ -50,9 +52,9 @@ func TestScale_FivePodsBecomeThree(t *testing.T) {
 
 		l.during("a rollback finds the volumes of the removed nodes", func() {
 			_, err := k.try("helm rollback vtop 1")
-			contains(t, fmt.Sprint(err), "vtop-3 has the volume of a removed node", "vtop-4 has the volume", "--no-hooks")
+			contains(t, fmt.Sprint(err), "vtop-3 has the volume of a removed node", "vtop-4 has the volume", "vtop/reapply")
 			k.sh(strings.Join(regexp.MustCompile(`kubectl -n vtop delete [^']*`).FindAllString(fmt.Sprint(err), -1), "\n"))
-			k.sh("helm rollback vtop 1 --no-hooks; " + upgrade)
+			k.sh(reapply + upgrade)
 			k.waitHealthy(5)
 		})
 		if !slices.Equal(first, k.ofPods(".metadata.uid")[:3]) {

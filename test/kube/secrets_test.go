@@ -64,5 +64,5 @@ func addAndRemoveANode(k *plane) {
 		kubectl create secret tls vtop-3-tls --cert certs/vtop-3.crt --key certs/vtop-3.key`)
 	k.sh(upgrade + "--set replicas=4")
 	k.waitHealthy(4)
-	contains(k.t, k.sh(upgrade+"2>&1"), "removed vtop-3")
+	contains(k.t, k.sh(upgrade+fewer+"2>&1"), "removed vtop-3")
 }

@@ -71,8 +71,9 @@ func TestBootstrap_NoLossOfVolumesFormsASecondCluster(t *testing.T) {
 		k.sh(install + "--no-hooks; " + install + "--no-hooks --set replicas=5")
 		first := k.waitHealthy(5)
 		k.sh(ctl + "topic create wide --replicas 5")
-		k.fails("helm rollback vtop 1", "cannot hold the replicas of wide (5)", "the revision that runs")
-		k.sh("helm rollback vtop 2; " + install + "--no-hooks --set replicas=5")
+		k.fails("helm rollback vtop 1", "cannot hold the replicas of wide (5)", "vtop/reapply")
+		k.fails(install, "in progress")
+		k.stops(0, func() { k.sh(reapply + install + "--no-hooks --set replicas=5") })
 		k.waitHealthy(5)
 
 		t.Log("the first three pods lose their volumes, while the others are down")

@@ -58,6 +58,9 @@ func (i *Identity) accept(f Files, c Certificates) error {
 	if err == nil {
 		err = verifyChain(chain, c.Authorities, x509.ExtKeyUsageClientAuth)
 	}
+	if why, ok := errors.AsType[x509.CertificateInvalidError](err); ok && why.Reason == x509.IncompatibleUsage {
+		err = fmt.Errorf("%w: issue one that also allows client auth", err)
+	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("check certificate %s with authority %s: %w", f.Cert, f.CA, err)

@@ -45,6 +45,7 @@ joinAlso: there is no pod {{ quote . }}: want {{ $name }}-N with N below replica
 {{ include "vtop.wrongSecurity" . }}
 {{ include "vtop.wrongStore" . }}
 {{ include "vtop.wrongChanges" . }}
+{{ include "vtop.wrongSteps" . }}
 {{ include "vtop.missingSecrets" . }}
 {{ include "vtop.missingServices" . }}
 {{- end }}

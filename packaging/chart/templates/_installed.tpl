@@ -29,7 +29,7 @@ storage: {{ list .size .className .journal.size .journal.className | compact | j
   "tls.enabled" "nodes with and without TLS cannot communicate, and all clients must change"
   "logins.enabled" "all clients must change"
   "store.url" "its backups and tiered records are in that store"
-  "outside.host" "clients outside Kubernetes use those names"
+  "outside.host" "clients outside Kubernetes cannot connect until they have the new names and the roll has ended"
   "storage" "its volumes keep their size and class"
 }}
 {{- range $value, $new := include "vtop.record" $ | fromYaml }}
@@ -38,6 +38,20 @@ storage: {{ list .size .className .journal.size .journal.className | compact | j
 {{- if and $exists $was (ne $was $new) (or $mustStop (not (has $value $.Values.confirmChanges))) }}
 {{ $value }}: it is {{ quote $new }}, but the existing cluster has {{ quote $was }}: {{ get $effects $value }}. Pass that cluster's values, or {{ if $mustStop }}uninstall it first and {{ end }}add {{ $value }} to confirmChanges. For a new cluster, see "Uninstall" in docs/kubernetes.md
 {{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Changes that harm only while pods run. */}}
+{{- define "vtop.wrongSteps" -}}
+{{- with $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "vtop.name" .) }}
+{{- if and (lt (int $.Values.replicas) (int $set.spec.replicas)) (not (has "replicas" $.Values.confirmChanges)) }}
+replicas: it is {{ $.Values.replicas }}, but the cluster has {{ $set.spec.replicas }} pods. To drain and remove the last ones, add --set 'confirmChanges={replicas}', and never --no-hooks
+{{- end }}
+{{- $trusts := include "vtop.caSecret" $ }}
+{{- $issuer := toJson $.Values.tls.certManager.issuerRef }}
+{{- if and (ne $trusts (dig "metadata" "annotations" "vtop/trusts" $trusts $set)) (ne $issuer (dig "metadata" "annotations" "vtop/issuer" $issuer $set)) }}
+tls.certManager.issuerRef: the running pods would not trust the new certificates: first upgrade only tls.caSecret, to a Secret with both CAs
 {{- end }}
 {{- end }}
 {{- end }}

@@ -82,6 +82,11 @@ spec:
       containers:
         {{- include "vtop.releaseJob" (list $drain "drain") | nindent 8 }}
             - --timeout={{ $timeout }}s
+            {{- range $value, $text := include "vtop.record" . | fromYaml }}
+            {{- if not (has $value $.Values.confirmChanges) }}
+            - {{ print "--keep=" $value "=" $text | replace "$" "$$" | quote }}
+            {{- end }}
+            {{- end }}
       {{- include "vtop.pod" $drain | nindent 6 }}
         {{- include "vtop.accountVolume" . | nindent 8 }}
 ---

@@ -21,7 +21,15 @@ resources: {{- toYaml .Values.resources | nindent 2 }}
 apiVersion: apps/v1
 kind: StatefulSet
 {{ include "vtop.metadata" (list . "") }}
-  annotations: {vtop/replicas: {{ quote .Values.replicas }}} # for scale-guard.yaml
+  # What was applied last: for an operator after a failed rollback, for scale-guard.yaml, and for the next change.
+  annotations:
+    vtop/reapply: helm -n {{ .Release.Namespace }} rollback {{ .Release.Name }} {{ .Release.Revision }} --no-hooks
+    vtop/replicas: {{ quote .Values.replicas }}
+    vtop/trusts: {{ include "vtop.caSecret" . | quote }}
+    vtop/issuer: {{ toJson .Values.tls.certManager.issuerRef | quote }}
+    {{- range $value, $text := include "vtop.record" . | fromYaml }}
+    vtop/{{ $value }}: {{ quote $text }}
+    {{- end }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-nodes

@@ -1,7 +1,7 @@
 {{- if .Values.scaleGuard }}
 {{- $name := include "vtop.name" . }}
 {{- $policy := print "scale-guard." $name "." .Release.Namespace -}}
-# Only the chart may lower the number of pods, because its Job has drained them. It states its number in an annotation.
+# Only the chart may change the number of pods, because its Jobs rely on it. It states its number in an annotation.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -21,10 +21,10 @@ spec:
     - {name: replicas, expression: "object.?spec.?replicas.orValue(0)"}
   validations:
     - expression: >-
-        variables.replicas >= oldObject.?spec.?replicas.orValue(0) ||
+        variables.replicas == oldObject.?spec.?replicas.orValue(0) ||
         string(variables.replicas) == object.metadata.?annotations[?'vtop/replicas'].orValue('')
       message: >-
-        this would stop nodes that hold records: lower the value replicas with helm upgrade, which drains them first
+        change the value replicas with helm upgrade, which drains nodes before it stops them
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/phrase"
@@ -21,6 +22,8 @@ const fewestPods = 3
 type Drain struct {
 	Release
 	API *API
+	// Keep has NAME=VALUE for the values that must not change. The chart checks them too, but not in a rollback.
+	Keep []string
 
 	// marked has the nodes that this process has seen draining.
 	marked []string
@@ -32,6 +35,9 @@ func (d *Drain) Step(ctx context.Context) (string, error) {
 	if isNotFound(err) {
 		return "", nil // Argo CD also runs this before an install
 	} else if err != nil {
+		return "", err
+	}
+	if err := d.checkKept(set); err != nil {
 		return "", err
 	}
 	staying, leaving, err := d.members(ctx)
@@ -62,6 +68,17 @@ func (d *Drain) Step(ctx context.Context) (string, error) {
 	}
 	last := unmarked[len(unmarked)-1].Name
 	return "began to drain " + last, d.mark(ctx, last, draining)
+}
+
+func (d *Drain) checkKept(set statefulSet) (changed error) {
+	for _, pair := range d.Keep {
+		name, value, _ := strings.Cut(pair, "=")
+		if was := set.Metadata.Annotations["vtop/"+name]; was != "" && was != value {
+			changed = errors.Join(changed, blockedf("%s would change from '%s' to '%s': that needs an upgrade with %[1]s in "+
+				"confirmChanges", name, was, value))
+		}
+	}
+	return changed
 }
 
 // firstAbandoned returns the first of the draining nodes at the end of the list, or "".

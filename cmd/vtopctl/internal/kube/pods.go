@@ -11,9 +11,12 @@ import (
 // The types of this file have the fields of Kubernetes's objects that the Jobs read.
 
 type statefulSet struct {
-	Metadata struct{ Generation int64 }
-	Spec     struct{ Replicas int }
-	Status   struct {
+	Metadata struct {
+		Generation  int64
+		Annotations map[string]string
+	}
+	Spec   struct{ Replicas int }
+	Status struct {
 		ObservedGeneration int64
 		UpdateRevision     string
 	}

@@ -49,9 +49,9 @@ func (p *pod) judge(noAnswer error) {
 	case p.Metadata.UID == "":
 		p.health, p.why = absent, "does not exist yet"
 	case p.Metadata.DeletionTimestamp != "":
-		p.health, p.why = absent, "is stopping"
+		p.health, p.why = absent, "is stopping; if that lasts, check its machine"
 	case p.container(maintenanceContainer).State.Running != nil:
-		p.health, p.why = held, "is in maintenance: see kubectl logs "+p.name+" -c "+maintenanceContainer
+		p.health, p.why = held, "is starting or in maintenance: see kubectl logs "+p.name+" -c "+maintenanceContainer
 	case p.local == nil && p.container(nodeContainer).State.Running == nil:
 		p.health, p.why = down, p.whyNotRunning()
 	case p.local == nil:

@@ -61,7 +61,7 @@ func TestNextPod(t *testing.T) {
 		"ready ready silent+":           "vtop-2 runs, but does not answer",
 		"ready ready unpulled+":         "vtop-2 has not started: ErrImagePull",
 		"ready ready crashed+":          "vtop-2 has exited with code 2 (Error): wrong key",
-		"held ready ready":              "vtop-0 is in maintenance",
+		"held ready ready":              "vtop-0 is starting or in maintenance",
 		"crashed behind ready":          "delete vtop-0",
 		"behind ready ready":            "evict vtop-0",
 		"silent ready ready":            "evict vtop-0",
@@ -70,7 +70,7 @@ func TestNextPod(t *testing.T) {
 		"ready starting crashed+":       "vtop-1 does not serve",
 		"ready starting retrying+":      "vtop-1 does not serve",
 		"ready starting stopping":       "vtop-1 does not serve",
-		"ready ready ready ready held+": "vtop-4 is in maintenance",
+		"ready ready ready ready held+": "vtop-4 is starting or in maintenance",
 	} {
 		next, err := nextPod(podsOf(t, pods))
 		got := fmt.Sprint(err)
