@@ -7,12 +7,14 @@ import (
 	"os/signal"
 	"runtime/debug"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/internal/console"
 	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/internal/input"
 )
 
@@ -25,16 +27,24 @@ With --read-only, it changes nothing, and its link works for several browsers. T
 --listen-tls-cert and --listen-tls-key. vtopctl cert issue --server makes such a certificate. Everyone with the link can
 then read the records that your login can read.
 
+With --schema-registry, it shows and searches records in Avro, Protobuf or JSON Schema as JSON.
+
 ` + kafkaLoginHelp + `
+
+` + registryHelp + `
 
 Exit codes: 0 stopped with Ctrl-C, 1 failed, 2 usage error.`
 
 // consoleMemory is the size from which garbage is collected sooner, so that it does not double what large records need.
 const consoleMemory = 512 << 20
 
+// consolePatience is how long a page retries a schema registry.
+const consolePatience = 500 * time.Millisecond
+
 func consoleCommand(o *options) *cobra.Command {
 	var cfg console.Config
 	var login kafkaLogin
+	var registryFlags registryFlags
 	cmd := &cobra.Command{
 		Use: "console", Short: "See and manage the cluster in a browser", Long: consoleHelp, Args: cobra.NoArgs,
 		Example: `  vtopctl console --label production
@@ -47,6 +57,11 @@ func consoleCommand(o *options) *cobra.Command {
 				return err
 			}
 			cfg.Kafka.Bootstrap, cfg.Kafka.Advisor = login.bootstrap, advisor{o, login.userName(), console.ClientID}
+			if registry, err := registryFlags.open(cmd); err != nil {
+				return err
+			} else if registry != nil {
+				cfg.NewDecoder = func() recordview.Decoder { return registry.NewDecoder(consolePatience, nil) }
+			}
 			cfg.Explain, cfg.Out = login.failure, cmd.ErrOrStderr()
 			if os.Getenv("GOMEMLIMIT") == "" {
 				debug.SetMemoryLimit(consoleMemory)
@@ -71,6 +86,7 @@ func consoleCommand(o *options) *cobra.Command {
 	flags.BoolVar(&cfg.ReadOnly, "read-only", false, "offer no changes, and print a link that can be shared")
 	flags.StringVar(&cfg.TLS.Cert, "listen-tls-cert", "", "certificate that the console presents to browsers")
 	flags.StringVar(&cfg.TLS.Key, "listen-tls-key", "", "private key for --listen-tls-cert")
+	registryFlags.bind(cmd)
 	login.bind(cmd)
 	return cmd
 }

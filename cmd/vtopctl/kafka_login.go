@@ -18,7 +18,9 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/cmd/internal/jq"
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/cmd/internal/sourcelogin"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -70,9 +72,9 @@ func (k *kafkaLogin) bind(cmd *cobra.Command) {
 	completeWords(cmd, "kafka-sasl-mechanism", mechanisms...)
 }
 
-// readVariables sets each flag that was not given from its variable.
-func (k *kafkaLogin) readVariables() (err error) {
-	k.flags.VisitAll(func(f *pflag.Flag) {
+// setFromVariables sets each flag that was not given from its variable.
+func setFromVariables(flags *pflag.FlagSet) (err error) {
+	flags.VisitAll(func(f *pflag.Flag) {
 		value := input.Clean(os.Getenv(variableFor(f.Name)))
 		if f.Changed || value == "" {
 			return
@@ -86,6 +88,11 @@ func (k *kafkaLogin) readVariables() (err error) {
 			err = usagef("%s: %w", variableFor(f.Name), setErr)
 		}
 	})
+	return err
+}
+
+func (k *kafkaLogin) readVariables() error {
+	err := setFromVariables(&k.flags)
 	for i := 0; err == nil && i < len(k.bootstrap); i++ {
 		if k.bootstrap[i], err = input.Address(k.bootstrap[i], "9092"); err != nil {
 			err = usagef("--bootstrap: %w", err)
@@ -103,7 +110,7 @@ func (k *kafkaLogin) clientOptions(cmd *cobra.Command) (options []kgo.Opt, _ err
 		return nil, usagef("--kafka-tls-ca is needed with --kafka-tls-cert, or --kafka-tls for the system's CA certificates")
 	}
 	if k.tls = k.tls || k.ca+k.cert+k.key != ""; k.tls {
-		cfg, err := k.tlsConfig()
+		cfg, err := clientTLS("kafka", k.ca, k.cert, k.key)
 		if err != nil {
 			return nil, err
 		}
@@ -116,21 +123,22 @@ func (k *kafkaLogin) clientOptions(cmd *cobra.Command) (options []kgo.Opt, _ err
 	return options, err
 }
 
-func (k *kafkaLogin) tlsConfig() (*tls.Config, error) {
-	if (k.cert == "") != (k.key == "") {
-		return nil, usagef("--kafka-tls-cert and --kafka-tls-key go together")
+// clientTLS reads the files of the flags PREFIX-tls-ca, PREFIX-tls-cert and PREFIX-tls-key.
+func clientTLS(prefix, ca, cert, key string) (*tls.Config, error) {
+	if (cert == "") != (key == "") {
+		return nil, usagef("--%s-tls-cert and --%[1]s-tls-key go together", prefix)
 	}
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
-	if k.ca != "" {
+	if ca != "" {
 		var err error
-		if cfg.RootCAs, err = input.ReadAuthorities(input.Path(k.ca)); err != nil {
-			return nil, usagef("--kafka-tls-ca: %w", err)
+		if cfg.RootCAs, err = input.ReadAuthorities(input.Path(ca)); err != nil {
+			return nil, usagef("--%s-tls-ca: %w", prefix, err)
 		}
 	}
-	if k.cert != "" {
-		pair, err := input.ReadKeyPair(input.Path(k.cert), input.Path(k.key))
+	if cert != "" {
+		pair, err := input.ReadKeyPair(input.Path(cert), input.Path(key))
 		if err != nil {
-			return nil, usagef("--kafka-tls-cert: %w", err)
+			return nil, usagef("--%s-tls-cert: %w", prefix, err)
 		}
 		cfg.Certificates = []tls.Certificate{pair}
 	}
@@ -177,22 +185,23 @@ func (k *kafkaLogin) token(context.Context) (oauth.Auth, error) {
 		}
 		from = k.tokenFile
 	}
+	token, err := bearerToken(text, from)
+	return oauth.Auth{Token: token}, err
+}
+
+// bearerToken takes the contents of a file or a variable, and its name.
+func bearerToken(text []byte, from string) (string, error) {
 	token := strings.TrimPrefix(input.Clean(string(text)), "Bearer ")
 	if token == "" {
-		return oauth.Auth{}, usagef("%s has no token", from)
+		return "", usagef("%s has no token", from)
 	}
-	return oauth.Auth{Token: token}, nil
+	return token, nil
 }
 
 // password prompts on the process's terminal, because standard input may have the records.
 func (k *kafkaLogin) password(cmd *cobra.Command) (string, error) {
 	if k.passwordFile != "" {
-		file, err := os.Open(k.passwordFile)
-		if err != nil {
-			return "", usagef("--kafka-password-file: %w", err)
-		}
-		defer func() { _ = file.Close() }()
-		return readPassword(cmd, file)
+		return readPasswordFile(cmd, "kafka-password-file", k.passwordFile)
 	}
 	if password := os.Getenv(passwordVariable); password != "" {
 		return password, nil
@@ -263,14 +272,17 @@ func softwareVersion() string {
 
 // failure gives an error of the records package its exit code and a hint.
 func (k *kafkaLogin) failure(err error) error {
-	code, hint := exitFailed, ""
+	code, hint := registryFailure(err)
 	var certificate *tls.CertificateVerificationError
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, context.Canceled):
 		return exitf(exitInterrupted, "interrupted")
-	case errors.Is(err, records.ErrInput):
+	case hint != "":
+	case errors.Is(err, jq.ErrLimit):
+		hint = "simplify the filter, or continue after that offset with --from"
+	case errors.Is(err, records.ErrInput), errors.Is(err, recordview.ErrNoRegistry):
 		code = exitUsage
 	case errors.Is(err, records.ErrNotFound):
 		hint = "vtopctl topic list and vtopctl topic describe show the topics, their ranges and their offsets"

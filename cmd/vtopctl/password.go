@@ -60,18 +60,22 @@ func (s *passwordSource) request(cmd *cobra.Command, name string) (adminapi.Pass
 func (s *passwordSource) read(cmd *cobra.Command, name string) (string, error) {
 	switch in := cmd.InOrStdin(); {
 	case s.file != "":
-		f, err := os.Open(s.file)
-		if err != nil {
-			return "", usagef("--password-file: %w", err)
-		}
-		defer func() { _ = f.Close() }()
-		return readPassword(cmd, f)
+		return readPasswordFile(cmd, "password-file", s.file)
 	case terminal(in): // also with --password-stdin, so that the terminal does not show the password
 		return promptPassword(cmd, int(in.(*os.File).Fd()), name)
 	case s.stdin:
 		return readPassword(cmd, in)
 	}
 	return "", usagef("can't ask for the password without a terminal: add --password-stdin or --password-file FILE")
+}
+
+func readPasswordFile(cmd *cobra.Command, flag, path string) (string, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return "", usagef("--%s: %w", flag, err)
+	}
+	defer func() { _ = file.Close() }()
+	return readPassword(cmd, file)
 }
 
 // readPassword removes a byte order mark and the final line breaks. Blanks may be part of a password, so they stay.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/cmd/internal/textsearch"
 	"github.com/vtop-log/vtop/internal/input"
 )
@@ -34,6 +35,8 @@ The records of one range are in order.
 take binary data as vtop shows it, if no record has that text itself. Their variants with -hex, -base64 and -escaped,
 such as --header-hex id=00ff, leave no doubt.
 
+` + decodeHelp + `
+
 --group joins a consumer group, starts at its offsets and commits what was read, so the group's other members will not
 get those records. That includes records that a filter drops, and all that fit into a pipe: use --num instead of head.
 With --no-commit it only shows what the group would read next, and changes nothing.
@@ -48,6 +51,8 @@ Formats (-o):
 
 ` + kafkaLoginHelp + `
 
+` + registryHelp + `
+
 Exit codes: 0 success, also without a match, after a closed pipe, and after Ctrl-C with --follow; 1 failed or not found;
 2 usage error or no response; 3 refused by a login or an ACL; 130 interrupted.`
 
@@ -55,6 +60,7 @@ const readCommitted = "read_committed"
 
 type consumeFlags struct {
 	login                          kafkaLogin
+	decode                         decodeFlags
 	query                          records.Query
 	from, offset, until, last, num string
 	key, regex, text               string
@@ -70,6 +76,7 @@ func topicConsumeCommand(o *options) *cobra.Command {
 		Example: `  vtopctl topic consume orders --last 10
   vtopctl topic consume orders --key order-17
   vtopctl topic consume orders --from -1h --grep timeout
+  vtopctl topic consume orders --schema-registry http://registry:8081 --filter '.customer.id == 17'
   vtopctl topic consume orders/2 --from 1200 --until 1300 -o json
   vtopctl topic consume orders --from end --follow
   vtopctl topic consume orders --group billing --no-commit -n 1`,
@@ -102,6 +109,7 @@ func topicConsumeCommand(o *options) *cobra.Command {
 	addChoice(cmd, &f.format, "output", "o", "output format", "table", "json", "raw")
 	flags.AddFlag(aliasFlag(flags.Lookup("output"), "format"))
 	flags.StringVarP(&f.delimiter, "delimiter", "D", `\n`, "text after each value of -o raw; may be empty")
+	f.decode.bind(cmd)
 	f.login.bind(cmd)
 	return cmd
 }
@@ -124,10 +132,24 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 	if err != nil {
 		return err
 	}
+	meter := newMeter(cmd.ErrOrStderr(), display.SearchText)
+	options, err := f.decode.options(cmd, f.query.Follow, meter.observer().Note)
+	if err != nil {
+		return err
+	}
 	cluster, err := f.login.cluster(o, cmd)
 	if err != nil {
 		return err
 	}
+	view := recordview.New(cmd.Context(), options)
+	view.Attach(&f.query.Filter)
+	f.warn(cmd)
+	printer := newRecordPrinter(cmd.OutOrStdout(), f.format, delimiter, view, meter)
+	return f.read(cmd, cluster, printer)
+}
+
+// warn names the flags that may not do what was meant.
+func (f *consumeFlags) warn(cmd *cobra.Command) {
 	for _, name := range []string{"group", "from", "until", "grep", "regex"} {
 		if flag := cmd.Flag(name); flag.Changed && flag.Value.String() == "" {
 			warnf(cmd, "--%s is empty, and has no effect", name)
@@ -137,15 +159,24 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 		warnf(cmd, "group %q also moves past the records that don't match; --no-commit searches without moving it",
 			f.query.Group)
 	}
+	if f.format == "raw" && cmd.Flags().Changed("schema-registry") && f.decode.registry.urls != "" {
+		warnf(cmd, "-o raw prints the bytes of each value; -o json has the decoded form in value_decoded")
+	}
+}
+
+func (f *consumeFlags) read(cmd *cobra.Command, cluster records.Cluster, printer *recordPrinter) error {
 	signal.Ignore(syscall.SIGPIPE) // so that the command can leave its group when the reader of its output ends
-	meter := newMeter(cmd.ErrOrStderr(), display.SearchText)
-	printer := newRecordPrinter(cmd.OutOrStdout(), f.format, delimiter, meter)
+	meter := printer.meter
 	var done records.Progress
 	ended := make(chan error, 1)
 	go func() {
 		var err error
 		done, err = records.Consume(cmd.Context(), cluster, f.query, printer, meter.observer())
+		printer.view.Close()
 		meter.clear()
+		for _, text := range display.Caveats(done, printer.undecoded, printer.view.Searches()) {
+			meter.observer().Note(text)
+		}
 		f.reportPipe(cmd, done.Committed, errors.Is(err, syscall.EPIPE))
 		ended <- err
 	}()
@@ -160,7 +191,9 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 	case err != nil:
 		return f.login.failure(err)
 	}
-	if done.Matched == 0 && f.format == "table" {
+	if display.CheckedNothing(done) {
+		return exitf(exitFailed, "%s", display.NothingFound(done))
+	} else if done.Matched == 0 && f.format == "table" {
 		fmt.Fprintln(cmd.ErrOrStderr(), display.NothingFound(done))
 	}
 	return nil

@@ -47,7 +47,11 @@ With --transactional-id, the complete input is one transaction: read_committed r
 It is committed at the end of the input, and aborted after an error or Ctrl-C. Use an id of your own, because any other
 producer with the same id is fenced.
 
+` + encodeHelp + `
+
 ` + kafkaLoginHelp + `
+
+` + registryHelp + `
 
 Exit codes: 0 all records are written, 1 failed or topic not found, 2 usage error, invalid input or no response,
 3 refused by a login or an ACL, or because the key is in another range, 130 interrupted.`
@@ -57,6 +61,7 @@ var codecs = map[string]batch.Codec{"none": batch.CodecNone, "gzip": batch.Codec
 
 type produceFlags struct {
 	login                       kafkaLogin
+	encode                      encodeFlags
 	in                          records.Input
 	target                      records.Target
 	lines, key, value, chooser  string
@@ -73,6 +78,7 @@ func topicProduceCommand(o *options) *cobra.Command {
 		Example: `  vtopctl topic produce greetings --value hello
   seq 1000 | vtopctl topic produce numbers --create
   vtopctl topic produce orders --key order-17 --header source=manual --value '{"total": 5}'
+  vtopctl topic produce orders --schema-registry http://registry:8081 --schema orders-value --value '{"total": 5}'
   vtopctl topic produce prices --key-separator = --file prices.txt
   vtopctl topic produce prices --key apples --tombstone
   vtopctl topic produce prices --key-hex 00000000000003e8 --tombstone --partitioner librdkafka
@@ -106,6 +112,7 @@ func topicProduceCommand(o *options) *cobra.Command {
 	flags.StringVar(&txn.ID, "transactional-id", "", "write all records in one transaction with this `id`")
 	flags.DurationVar(&txn.Timeout, "transaction-timeout", time.Minute, "time after which the cluster aborts it")
 	flags.BoolVar(&txn.Abort, "abort", false, "abort the transaction instead of committing it, to test readers")
+	f.encode.bind(cmd)
 	f.login.bind(cmd)
 	return cmd
 }
@@ -118,6 +125,9 @@ func (f *produceFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 		return err
 	}
 	if err := f.parse(cmd); err != nil {
+		return err
+	}
+	if err := f.encode.apply(cmd, &f.in); err != nil {
 		return err
 	}
 	files, err := f.open(cmd)

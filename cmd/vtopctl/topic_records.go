@@ -13,6 +13,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/internal/plain"
 )
 
@@ -22,38 +23,52 @@ type recordPrinter struct {
 	format    string
 	delimiter []byte
 	terminal  bool
+	view      *recordview.View
 	meter     *meter
+	// undecoded counts the records that were printed with the reason why they can't be decoded.
+	undecoded int64
 	line      []byte
 	// The columns of the table only grow, because later records are not known yet. rangeWidth is 0 before the first row.
 	rangeWidth, offsetWidth, keyWidth int
 }
 
 // newRecordPrinter ends raw values with a line break if delimiter is nil.
-func newRecordPrinter(out io.Writer, format string, delimiter []byte, m *meter) *recordPrinter {
+func newRecordPrinter(out io.Writer, format string, delimiter []byte, view *recordview.View, m *meter) *recordPrinter {
 	if delimiter == nil {
 		delimiter = []byte("\n")
 	}
 	return &recordPrinter{out: bufio.NewWriterSize(out, 64<<10), format: format, delimiter: delimiter,
-		terminal: terminal(out), meter: m}
+		terminal: terminal(out), view: view, meter: m}
 }
 
 // Write implements records.Sink.
-func (p *recordPrinter) Write(r *records.Record) error {
+func (p *recordPrinter) Write(r *records.Record) (err error) {
+	var key, value recordview.Decoded
+	if p.format != "raw" || p.view.Decoder == nil || p.view.Searches() {
+		if key, value, err = p.view.Decode(r); err != nil {
+			return err
+		}
+	}
+	if problem := recordview.ProblemOf(key, value); problem != "" {
+		if p.undecoded++; p.undecoded == 1 && p.format != "table" {
+			p.meter.observer().Note(fmt.Sprintf("%s at offset %d: %s", display.RangeName(r.Topic, r.Partition), r.Offset, problem))
+		}
+	}
 	if p.terminal {
 		p.meter.clear()
 	}
 	switch {
 	case p.format == "json":
-		p.line = append(records.SpillJSON(p.line[:0], r, p.out), '\n')
+		p.line = append(recordview.SpillJSON(p.line[:0], r, key, value, p.out), '\n')
 	case p.format == "table":
-		p.line = p.appendRow(p.line[:0], r)
+		p.line = p.appendRow(p.line[:0], r, key, value)
 	case p.terminal:
 		p.line = append(append(p.line[:0], plain.Line(string(r.Value))...), plain.Lines(string(p.delimiter))...)
 	default:
 		_, _ = p.out.Write(r.Value) // the next write repeats the error
 		p.line = append(p.line[:0], p.delimiter...)
 	}
-	_, err := p.out.Write(p.line)
+	_, err = p.out.Write(p.line)
 	return err
 }
 
@@ -66,8 +81,11 @@ const (
 	tombstone   = "(tombstone)"
 )
 
-func (p *recordPrinter) appendRow(dst []byte, r *records.Record) []byte {
-	name, offset, key := display.RangeName(r.Topic, r.Partition), fmt.Sprint(r.Offset), recordText(r.Key, "-")
+func (p *recordPrinter) appendRow(dst []byte, r *records.Record, decodedKey, value recordview.Decoded) []byte {
+	name, offset, key := display.RangeName(r.Topic, r.Partition), fmt.Sprint(r.Offset), string(decodedKey.JSON)
+	if key == "" {
+		key = recordText(r.Key, "-")
+	}
 	first := p.rangeWidth == 0
 	p.rangeWidth = max(p.rangeWidth, len(name), len("RANGE"))
 	p.offsetWidth = max(p.offsetWidth, len(offset), len("OFFSET"))
@@ -83,7 +101,10 @@ func (p *recordPrinter) appendRow(dst []byte, r *records.Record) []byte {
 	if r.Timestamp.UnixMilli() >= 0 {
 		at = r.Timestamp.UTC().Format(recordTime)
 	}
-	if len(r.Value) > quotedPart {
+	if value.JSON != nil {
+		add(name, offset, at, key, "")
+		dst = append(dst, value.JSON...)
+	} else if len(r.Value) > quotedPart {
 		add(name, offset, at, key, "")
 		dst = p.spillValue(dst, r.Value)
 	} else {
@@ -95,6 +116,9 @@ func (p *recordPrinter) appendRow(dst []byte, r *records.Record) []byte {
 			pairs[i] = plain.Text(h.Key) + "=" + recordText(h.Value, "(null)")
 		}
 		dst = fmt.Appendf(dst, "  [%s]", strings.Join(pairs, ", "))
+	}
+	if problem := recordview.ProblemOf(decodedKey, value); problem != "" {
+		dst = fmt.Appendf(dst, "  (%s)", plain.Line(problem))
 	}
 	return append(dst, '\n')
 }

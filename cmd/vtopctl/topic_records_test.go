@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/internal/plain"
 )
 
@@ -18,7 +19,8 @@ func TestRecordPrinter_NothingReachesATerminalRaw(t *testing.T) {
 	for _, format := range []string{"table", "json", "raw"} {
 		for _, data := range [][]byte{bad, append(bad, 0xff)} {
 			var out strings.Builder
-			p := newRecordPrinter(&out, format, nil, newMeter(io.Discard, display.SearchText))
+			p := newRecordPrinter(&out, format, nil, recordview.New(t.Context(), recordview.Options{}),
+				newMeter(io.Discard, display.SearchText))
 			p.terminal = true
 			err := p.Write(&records.Record{Key: data, Value: data, Headers: []records.Header{{Key: string(data), Value: data}}})
 			if err != nil || p.Flush() != nil {
@@ -61,7 +63,7 @@ func TestRecordPrinter_LongValuesAreEscapedLikeShortOnes(t *testing.T) {
 	for format, want := range map[string]string{"table": "  " + recordText(r.Value, tombstone),
 		"json": string(records.AppendJSON(nil, r))} {
 		var out strings.Builder
-		p := newRecordPrinter(&out, format, nil, nil)
+		p := newRecordPrinter(&out, format, nil, recordview.New(t.Context(), recordview.Options{}), nil)
 		if err := errors.Join(p.Write(r), p.Flush()); err != nil || !strings.HasSuffix(out.String(), want+"\n") {
 			t.Errorf("%s: got %.100q: %v", format, &out, err)
 		}

@@ -8,12 +8,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/recordview"
 )
 
 // download is a records.Sink that writes JSON lines, as vtopctl topic consume -o json does.
 type download struct {
 	w    http.ResponseWriter
+	view *recordview.View
 	name string
 	line []byte
 	// out is nil until the response has started.
@@ -32,8 +35,12 @@ func (d *download) start() *bufio.Writer {
 
 // Write implements records.Sink.
 func (d *download) Write(r *records.Record) error {
-	d.line = append(records.SpillJSON(d.line[:0], r, d.start()), '\n')
-	_, err := d.out.Write(d.line)
+	key, value, err := d.view.Decode(r)
+	if err != nil {
+		return err
+	}
+	d.line = append(recordview.SpillJSON(d.line[:0], r, key, value, d.start()), '\n')
+	_, err = d.out.Write(d.line)
 	return err
 }
 
@@ -79,17 +86,24 @@ func (s *Server) finish(d *download, err error) {
 // downloadRecords writes all records that match a search, from its start or else from the oldest record.
 func (s *Server) downloadRecords(w http.ResponseWriter, r *http.Request) {
 	q, err := parseSearch(r.URL.Query(), time.Now())
-	d := &download{w: w, name: q.Topic + ".jsonl"}
+	d := &download{w: w, view: s.newView(r.Context(), r.URL.Query(), nil)}
+	defer d.view.Close()
+	d.name = q.Topic + ".jsonl"
+	d.view.Attach(&q.Filter)
 	q.First, q.Last, q.Limit, q.Follow, q.Page = 0, 0, 0, false, nil
 	if err = cmp.Or(err, s.checkDownload(r.URL.Query())); err == nil {
-		_, err = s.consume(r.Context(), q, d, records.Observer{})
+		var done records.Progress
+		if done, err = s.consume(r.Context(), q, d, records.Observer{}); err == nil && display.CheckedNothing(done) {
+			err = invalid("%s", display.NothingFound(done))
+		}
 	}
 	s.finish(d, err)
 }
 
 // downloadRecord writes one record as a JSON line, or only the bytes of its value.
 func (s *Server) downloadRecord(w http.ResponseWriter, r *http.Request) {
-	d := &download{w: w}
+	d := &download{w: w, view: s.newView(r.Context(), r.URL.Query(), nil)}
+	defer d.view.Close()
 	err := s.checkDownload(r.URL.Query())
 	if err == nil {
 		err = s.readRecord(r.Context(), r.URL.Query(), func(found *records.Record) error {

@@ -9,7 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/cmd/internal/jq"
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -37,6 +39,12 @@ func (s *Server) explain(err error) error {
 	switch {
 	case errors.Is(err, records.ErrUnreachable):
 		out.Hint = cmp.Or(s.outage(), out.Hint)
+	case errors.Is(err, recordview.ErrNoRegistry):
+		out.Code, out.Message = adminapi.CodeInvalid, inConsole.Replace(out.Message)
+	case errors.Is(err, recordview.ErrRegistry):
+		out.Hint = "check the registry; a search only by the key's bytes, a header or a position does not need it"
+	case errors.Is(err, jq.ErrLimit):
+		out.Code, out.Hint = adminapi.CodeInvalid, "simplify the filter"
 	case errors.Is(err, records.ErrNotFound):
 		out.Code = adminapi.CodeNotFound
 	case errors.Is(err, records.ErrInput):

@@ -19,6 +19,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -39,6 +40,8 @@ type content struct {
 	Kind, Text string
 	Size       int64
 	Cut        bool
+	// Schema names the format and the id, if Text is a decoded form.
+	Schema string
 }
 
 // head returns the start of data without a broken character at its end, and whether that is text.
@@ -118,6 +121,8 @@ type recordRow struct {
 	Time        time.Time
 	Key, Value  content
 	Uncommitted string
+	// Keys is the parameter that decodes keys. Problem says why the key or the value is not decoded.
+	Keys, Problem string
 	// InTransaction marks a record that may be aborted or open.
 	InTransaction bool
 	// Event is set for a record of the audit trail.
@@ -183,9 +188,11 @@ const hiddenText = "Readers of committed records don't get this record: its tran
 
 type recordPage struct {
 	recordRow
-	Warning     string
-	Headers     [][2]content
-	MoreHeaders int
+	Warning, Hint string
+	// RawKey and RawValue are set if Key and Value are decoded.
+	RawKey, RawValue *content
+	Headers          [][2]content
+	MoreHeaders      int
 	// TypedKey is the key as a field takes it, and KeyFormat its format. It is empty if the key is too long for a link.
 	TypedKey, KeyFormat string
 	ClusterID           string
@@ -193,9 +200,16 @@ type recordPage struct {
 
 func (s *Server) record(r *http.Request) (p recordPage, _ error) {
 	var hidden bool
-	err := s.readRecord(r.Context(), r.URL.Query(), func(found *records.Record) error {
-		p.recordRow = rowOf(found, r.FormValue("uncommitted") != "", false)
-		p.Key, p.Value, p.MoreHeaders = full(found.Key), full(found.Value), max(0, len(found.Headers)-maxHeaders)
+	view := s.newView(r.Context(), r.URL.Query(), func(text string) { p.Hint = inConsole.Replace(text) })
+	defer view.Close()
+	err := s.readRecord(r.Context(), r.URL.Query(), func(found *records.Record) (err error) {
+		if p.recordRow, err = decodedRow(view, found, r.FormValue("uncommitted") != "", false); err != nil {
+			return err
+		}
+		key, value, _ := view.Decode(found) // the view remembers them
+		p.Key, p.RawKey = bothForms(found.Key, key)
+		p.Value, p.RawValue = bothForms(found.Value, value)
+		p.MoreHeaders = max(0, len(found.Headers)-maxHeaders)
 		for _, h := range found.Headers[:len(found.Headers)-p.MoreHeaders] {
 			p.Headers = append(p.Headers, [2]content{brief(append([]byte{}, h.Key...)), brief(h.Value)})
 		}
@@ -209,6 +223,15 @@ func (s *Server) record(r *http.Request) (p recordPage, _ error) {
 		p.Warning = hiddenText
 	}
 	return p, err
+}
+
+// bothForms returns the decoded form and the bytes, or only the bytes.
+func bothForms(data []byte, d recordview.Decoded) (first content, second *content) {
+	raw := full(data)
+	if d.JSON == nil {
+		return raw, nil
+	}
+	return decodedOr(raw, d, full), &raw
 }
 
 // typed returns the text and the format with which a field means a key.

@@ -37,6 +37,9 @@ func parseSearch(params url.Values, now time.Time) (q records.Query, _ error) {
 	if err = q.Filter.TypeText(params.Get("text"), params.Get("anycase") != ""); err != nil {
 		return q, invalid("text: %v", err)
 	}
+	if _, err := parseFilter(params); err != nil {
+		return q, err
+	}
 	if key := params.Get("key"); key != "" {
 		q.Filter.TypeKey(key)
 	}
@@ -126,6 +129,7 @@ type searchPage struct {
 	Stream, Download string
 	// NewestFirst puts each record above the earlier ones.
 	NewestFirst bool
+	HasRegistry bool
 }
 
 func (s *Server) newSearchPage(params url.Values) searchPage {
@@ -135,8 +139,8 @@ func (s *Server) newSearchPage(params url.Values) searchPage {
 		all.Set("cluster", s.clusterName().ID)
 	}
 	return searchPage{Form: params, Topic: params.Get("topic"), Problem: problemOf(err),
-		NewestFirst: q.Limit == 0 && q.First == 0,
-		Stream:      "/records/stream?" + params.Encode(), Download: "/records/download?" + all.Encode()}
+		NewestFirst: q.Limit == 0 && q.First == 0, HasRegistry: s.cfg.NewDecoder != nil,
+		Stream: "/records/stream?" + params.Encode(), Download: "/records/download?" + all.Encode()}
 }
 
 func (s *Server) search(r *http.Request) (searchPage, error) {

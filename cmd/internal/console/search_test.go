@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/recordview"
 )
 
 // sent returns the message that a stream sends next.
@@ -22,7 +23,8 @@ func sent(t *testing.T, st *stream, p records.Progress) (m message) {
 }
 
 func TestStream_ShowsMatchesBeforeTheSearchEnds(t *testing.T) {
-	st := &stream{server: &Server{templates: parseTemplates(false)}, template: "recordRow"}
+	st := &stream{view: recordview.New(t.Context(), recordview.Options{}),
+		server: &Server{templates: parseTemplates(false)}, template: "recordRow"}
 	for range 2 * shownRecords {
 		st.candidate(&records.Record{Value: []byte("early")})
 	}
@@ -37,7 +39,8 @@ func TestStream_ShowsMatchesBeforeTheSearchEnds(t *testing.T) {
 }
 
 func TestStream_LeavesOutOnlyWhatThePageWouldDrop(t *testing.T) {
-	st := &stream{server: &Server{templates: parseTemplates(false)}, template: "recordRow"}
+	st := &stream{view: recordview.New(t.Context(), recordview.Options{}),
+		server: &Server{templates: parseTemplates(false)}, template: "recordRow"}
 	for range 503 {
 		_ = st.Write(&records.Record{})
 	}

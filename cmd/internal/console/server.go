@@ -25,6 +25,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
@@ -49,6 +50,8 @@ type Config struct {
 	Kafka records.Cluster
 	// AdminFlags and KafkaFlags make the commands that pages show reach the same cluster. They are quoted for a shell.
 	AdminFlags, KafkaFlags []string
+	// NewDecoder returns the decoder for one read. It is nil without a schema registry.
+	NewDecoder func() recordview.Decoder
 	// Explain, if set, adds a hint to an error of package records.
 	Explain func(error) error
 	// Listen is HOST:PORT. If it is empty, the console uses Port (9643) on loopback, or else a free port.

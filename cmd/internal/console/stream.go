@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/internal/plain"
 )
 
@@ -31,41 +32,54 @@ type message struct {
 // it leaves out the older ones, and says so.
 type stream struct {
 	// mu protects all fields, because a records.Observer must be safe for concurrent use.
-	mu       sync.Mutex
-	server   *Server
-	w        http.ResponseWriter
-	query    records.Query
-	template string
-	rows     []recordRow
-	next     message
-	notes    []string
-	sentAt   time.Time
-	skipped  int64
-	offset   int64 // of the last record
+	mu        sync.Mutex
+	server    *Server
+	w         http.ResponseWriter
+	query     records.Query
+	view      *recordview.View
+	template  string
+	rows      []recordRow
+	next      message
+	notes     []string
+	sentAt    time.Time
+	skipped   int64
+	undecoded int64
+	offset    int64 // of the last record
 	// candidates counts the rows that are shown until a search of all ranges, or from the end, has its result.
 	candidates int
 	err        error
 }
 
-func (st *stream) rowOf(r *records.Record) recordRow {
-	return rowOf(r, !st.query.Committed, st.template == "auditRow")
+// rowOf may add a note, so its caller must not hold mu.
+func (st *stream) rowOf(r *records.Record) (recordRow, error) {
+	return decodedRow(st.view, r, !st.query.Committed, st.template == "auditRow")
 }
 
 // candidate shows a match early, so that the operator need not wait for the end of a long search.
 func (st *stream) candidate(r *records.Record) {
 	st.mu.Lock()
+	full := st.candidates >= shownRecords
+	st.mu.Unlock()
+	if full {
+		return
+	}
+	row, err := st.rowOf(r) // an error comes again if the record is part of the result
+	st.mu.Lock()
 	defer st.mu.Unlock()
-	if st.candidates < shownRecords {
-		st.rows, st.candidates = append(st.rows, st.rowOf(r)), st.candidates+1
+	if err == nil {
+		st.rows, st.candidates = append(st.rows, row), st.candidates+1
 	}
 }
 
 // Write implements records.Sink.
-func (st *stream) Write(r *records.Record) error { return st.add(st.rowOf(r)) }
+func (st *stream) Write(r *records.Record) error { return st.Keep(r)() }
 
 // Keep implements records.Keeper.
 func (st *stream) Keep(r *records.Record) func() error {
-	row := st.rowOf(r)
+	row, err := st.rowOf(r)
+	if err != nil {
+		return func() error { return err }
+	}
 	return func() error { return st.add(row) }
 }
 
@@ -77,6 +91,9 @@ func (st *stream) add(row recordRow) error {
 	}
 	if len(st.rows) == keptRows {
 		st.rows, st.skipped = st.rows[1:], st.skipped+1
+	}
+	if row.Problem != "" {
+		st.undecoded++
 	}
 	st.rows, st.offset = append(st.rows, row), row.Offset
 	return nil
@@ -93,7 +110,7 @@ func (st *stream) Flush() error {
 func (st *stream) note(text string) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.notes = append(st.notes[max(0, len(st.notes)+1-keptNotes):], plain.Line(text))
+	st.notes = append(st.notes[max(0, len(st.notes)+1-keptNotes):], plain.Line(inConsole.Replace(text)))
 	st.write(message{Note: strings.Join(st.notes, "\n")})
 }
 
@@ -140,9 +157,15 @@ func (s *Server) streamRecords(w http.ResponseWriter, r *http.Request) {
 	var done records.Progress
 	var page []int64
 	var err error
+	st.view = s.newView(r.Context(), r.URL.Query(), st.note)
+	defer st.view.Close()
 	if st.query, err = parseSearch(r.URL.Query(), time.Now()); err == nil {
+		st.view.Attach(&st.query.Filter)
 		done, err = s.consume(r.Context(), st.query, st, records.Observer{Progress: st.progress, Candidate: st.candidate,
 			Note: st.note, Page: func(offsets []int64) { page = offsets }})
+	}
+	for _, text := range display.Caveats(done, st.undecoded, st.view.Searches()) {
+		st.note(text)
 	}
 	st.mu.Lock()
 	defer st.mu.Unlock()

@@ -29,6 +29,8 @@ type Progress struct {
 	// Read records were compared with the filter, and Matched ones were written to the sink. During the search for
 	// Query.First or Query.Last, Matched counts the matches that will be written.
 	Read, Matched int64
+	// Unchecked records are among those that were read, and did not match for the reason of an Unchecked.
+	Unchecked int64
 	// Committed counts what a group has moved past.
 	Committed Commits
 	// Comparing says that Copy reads records only to compare them.
@@ -79,8 +81,9 @@ type consumer struct {
 	// known is the number of ranges for which a span was added.
 	known int
 	// unshown counts the records that match only with Query.Shown.
-	unshown int64
-	held    bool
+	unshown   int64
+	unchecked int64
+	held      bool
 }
 
 // Consume writes the records that a query selects to a sink. The records of one range are in order. It returns the
@@ -201,26 +204,39 @@ func (c *consumer) start(spans []span) {
 	c.add(spans...)
 }
 
-// selects applies the filter. It says once if a text stands for other bytes.
-func (c *consumer) selects(r *Record) bool {
+// selects applies the filter. It names the first record that can't be checked.
+func (c *consumer) selects(r *Record) (bool, error) {
+	ok, err := c.matches(r)
+	why, unchecked := errors.AsType[Unchecked](err)
+	if !unchecked {
+		return ok, err
+	}
+	if c.unchecked++; c.unchecked == 1 {
+		c.note(fmt.Sprintf("the filter can't check %s/%d at offset %d: %s", c.topic, r.Partition, r.Offset, why))
+	}
+	return false, nil
+}
+
+// matches says once if a text stands for other bytes.
+func (c *consumer) matches(r *Record) (bool, error) {
 	f := &c.query.Filter
-	if f.Matches(r) {
-		return true
-	} else if len(f.shown.names) == 0 || !f.matches(r, &f.shown) {
-		return false
+	if ok, err := f.Matches(r); ok || err != nil || len(f.shown.names) == 0 {
+		return ok, err
+	} else if ok, err := f.matches(r, &f.shown); !ok {
+		return false, err
 	}
 	if c.unshown++; c.unshown == 1 && c.query.Shown {
 		c.note("the search reads its text as the bytes " + strings.Join(f.shown.names, " and "))
 	}
-	return c.query.Shown
+	return c.query.Shown, nil
 }
 
 func (c *consumer) write(r *Record) error {
 	if c.enough() {
 		return errEnough
 	}
-	if !c.selects(r) {
-		return nil
+	if ok, err := c.selects(r); !ok {
+		return err
 	}
 	if err := c.sink.Write(r); err != nil {
 		return err
@@ -249,5 +265,5 @@ func (c *consumer) step() error {
 func (c *consumer) progress() Progress {
 	remaining, _ := c.remaining()
 	return Progress{Passed: c.passed, Remaining: remaining, Read: c.read, Matched: c.matched, Committed: c.commits,
-		Held: c.held}
+		Unchecked: c.unchecked, Held: c.held}
 }

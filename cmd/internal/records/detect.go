@@ -28,6 +28,7 @@ const (
 var exportFields = map[string]string{
 	"topic": "topic", "range": "range", "partition": "range", "offset": "offset", "timestamp": "timestamp",
 	"key": "key", "key_base64": "key", "value": "value", "value_base64": "value", "payload": "value", "headers": "headers",
+	"key_decoded": "key", "value_decoded": "value",
 }
 
 // firstObject reads the names in the object at the start of a text, or at the start of an array there. It reads no
@@ -113,7 +114,7 @@ func (s *Source) detect(file io.Reader) (Format, io.Reader, error) {
 	if problem != "" {
 		return Text, all, fmt.Errorf("%w: it %s%s", ErrInput, problem, asText)
 	}
-	if indented {
+	if indented && !s.encodesLines() {
 		s.warn("each line of this JSON document becomes a record; jq -c or --format raw keeps it in one")
 	}
 	return Text, all, nil

@@ -17,10 +17,25 @@ type Filter struct {
 	Headers []Header
 	// Text must occur in the key, the value, or the value of a header.
 	Text *textsearch.Search
+	// Contents, unless it is nil, gives Key and Text a second chance, and may add a condition.
+	Contents Contents
 
 	// shown has the second meanings of typed conditions. Query.Shown says when they count.
 	shown shownBytes
 }
+
+// Contents looks at what the bytes of a record stand for. A record that it can't decode passes, so that no search loses
+// it. An error other than Unchecked ends the read.
+type Contents interface {
+	HasKey(r *Record, key []byte) (bool, error)
+	HasText(r *Record, text *textsearch.Search) (bool, error)
+	Selects(r *Record) (bool, error)
+}
+
+// Unchecked says why a condition makes no sense for a record. The record does not match, and is counted.
+type Unchecked string
+
+func (u Unchecked) Error() string { return string(u) }
 
 // shownBytes has the bytes that vtop shows as the texts of a filter.
 type shownBytes struct {
@@ -67,23 +82,36 @@ func (f *Filter) TypeText(text string, anyCase bool) (err error) {
 }
 
 // Selects reports whether any condition is set.
-func (f *Filter) Selects() bool { return f.Key != nil || len(f.Headers) > 0 || f.Text != nil }
+func (f *Filter) Selects() bool {
+	return f.Key != nil || len(f.Headers) > 0 || f.Text != nil || f.Contents != nil
+}
 
 // Matches reports whether a record meets the conditions as they are written.
-func (f *Filter) Matches(r *Record) bool { return f.matches(r, &shownBytes{}) }
+func (f *Filter) Matches(r *Record) (bool, error) { return f.matches(r, &shownBytes{}) }
 
-func (f *Filter) matches(r *Record, or *shownBytes) bool {
-	if f.Key != nil && !same(r.Key, f.Key) && !same(r.Key, or.key) {
-		return false
-	}
+func (f *Filter) matches(r *Record, or *shownBytes) (_ bool, err error) {
 	for i, want := range f.Headers {
 		if !slices.ContainsFunc(r.Headers, func(h Header) bool {
 			return h.Key == want.Key && (want.Value == nil || same(h.Value, want.Value) || same(h.Value, or.values[i]))
 		}) {
-			return false
+			return false, nil
 		}
 	}
-	return f.Text == nil || anyPart(r, f.Text) || or.text != nil && anyPart(r, or.text)
+	ok := f.Key == nil || same(r.Key, f.Key) || same(r.Key, or.key)
+	if !ok && f.Contents != nil {
+		ok, err = f.Contents.HasKey(r, f.Key)
+	}
+	if !ok {
+		return false, err
+	}
+	ok = f.Text == nil || anyPart(r, f.Text) || or.text != nil && anyPart(r, or.text)
+	if !ok && f.Contents != nil {
+		ok, err = f.Contents.HasText(r, f.Text)
+	}
+	if !ok || f.Contents == nil {
+		return ok, err
+	}
+	return f.Contents.Selects(r)
 }
 
 // same is false if either side is null.

@@ -10,8 +10,8 @@ func (c *consumer) writeFirst(ctx context.Context, spans []span) error {
 	want, marker, latest := c.query.First, marker{consumer: c}, map[int32]int64{}
 	var marks []mark
 	c.visit = func(r *Record) error {
-		if !c.selects(r) {
-			return nil
+		if ok, err := c.selects(r); !ok {
+			return err
 		}
 		m := marker.mark(r)
 		m.time = max(m.time, latest[m.index])

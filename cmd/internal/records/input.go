@@ -39,6 +39,9 @@ type Input struct {
 	Headers []Header
 	// OtherKey is the second meaning of Key, if that was typed: see TypedKey.
 	OtherKey byteform.Reading
+	// EncodeKey and EncodeValue, unless they are nil, get the keys and values of the input that are not null. Key is
+	// written as it is.
+	EncodeKey, EncodeValue Encoder
 	// Tombstones makes empty values null. With Key, an empty input is then one tombstone.
 	Tombstones bool
 	// ExpectsEmpty warns of a value, because the caller may have meant that one tombstone.
@@ -101,6 +104,13 @@ func (in *Input) Unit() string {
 
 func (in *Input) hasLines() bool { return in.Format != Raw && len(in.Delimiter) == 0 }
 
+// hasObjects reports whether the current file is a series of JSON documents, which may be indented.
+func (s *Source) hasObjects() bool { return s.format == JSON || s.format == Text && s.encodesLines() }
+
+func (in *Input) encodesLines() bool {
+	return in.EncodeValue != nil && in.hasLines() && len(in.KeySeparator) == 0 && !in.Tombstones
+}
+
 // Where names the place of the last record for a message, such as "line 7".
 func (s *Source) Where() string { return s.place(s.line) }
 
@@ -145,7 +155,7 @@ func (s *Source) Next() (*Record, error) {
 			return nil, err
 		case s.line < s.ahead[0].First:
 			s.span.Last = s.read
-		case s.format == JSON && len(bytes.TrimSpace(text)) == 0, len(s.KeySeparator) > 0 && len(text) == 0:
+		case s.hasObjects() && len(bytes.TrimSpace(text)) == 0, len(s.KeySeparator) > 0 && len(text) == 0:
 		default:
 			s.span = LineSpan{s.span.Last + 1, s.read}
 			return s.parse(text)
@@ -190,7 +200,7 @@ func (s *Source) nextText() ([]byte, error) {
 	if s.inFile++; s.hasLines() { // files that were joined with cat have byte order marks inside
 		text = bytes.TrimPrefix(bytes.TrimSuffix(text, []byte("\r")), []byte("\ufeff"))
 	}
-	if s.format != JSON || !opensObject(text) {
+	if !s.hasObjects() || !opensObject(text) {
 		return text, nil
 	}
 	text, lines, err := s.parts.restOfObject()

@@ -109,6 +109,7 @@ type jsonPair struct {
 
 type jsonRecord struct {
 	jsonPair
+	decodedFields
 	Topic     string     `json:"topic"`
 	Range     *int32     `json:"range"`
 	Partition *int32     `json:"partition"` // as rpk writes it
@@ -121,12 +122,15 @@ type jsonRecord struct {
 
 // ParseJSON reads what AppendJSON writes. Only the value is required. The record has the range AnyRange and the offset
 // -1 if the object has none. An unknown field is an error, so that no other document is taken for a record.
-func ParseJSON(line []byte) (*Record, error) {
-	r, err := parseJSON(line)
+func ParseJSON(line []byte) (*Record, error) { return parseJSONWith(line, func(*jsonRecord) {}) }
+
+// parseJSONWith lets adjust change the fields before they become a record.
+func parseJSONWith(line []byte, adjust func(*jsonRecord)) (*Record, error) {
+	r, err := parseJSON(line, adjust)
 	if errors.Is(err, errUncommitted) {
 		return nil, fmt.Errorf(`%w: %w; leave such records out with segment export --committed, or remove the field `+
 			`"transaction" to write this one`, ErrInput, err)
-	} else if errors.Is(err, errTimeUnit) {
+	} else if errors.Is(err, errTimeUnit) || errors.Is(err, errOnlyDecoded) {
 		return nil, fmt.Errorf("%w: %w", ErrInput, err)
 	} else if err != nil {
 		return nil, fmt.Errorf(`%w: %w; want one object on each line, such as {"key":"k","value":"v"}`, ErrInput, err)
@@ -134,7 +138,10 @@ func ParseJSON(line []byte) (*Record, error) {
 	return r, nil
 }
 
-func parseJSON(line []byte) (r *Record, err error) {
+var errOnlyDecoded = errors.New("the line has a decoded form without its bytes: --schema SUBJECT encodes value_decoded, " +
+	"and --key-schema SUBJECT key_decoded")
+
+func parseJSON(line []byte, adjust func(*jsonRecord)) (r *Record, err error) {
 	if !utf8.Valid(line) {
 		return nil, errors.New("the line is not UTF-8 (binary data belongs in key_base64 and value_base64)")
 	}
@@ -150,6 +157,10 @@ func parseJSON(line []byte) (r *Record, err error) {
 		return nil, errors.New(`unknown field "transaction"`)
 	default:
 		return nil, fmt.Errorf("%w: its transaction is %q", errUncommitted, in.Transaction)
+	}
+	if adjust(&in); in.KeyDecoded != nil && in.Key == nil && in.KeyBase64 == nil ||
+		in.ValueDecoded != nil && in.Value == nil && in.ValueBase64 == nil {
+		return nil, errOnlyDecoded
 	}
 	r = &Record{Topic: in.Topic, Partition: AnyRange, Offset: -1}
 	if r.Key, r.Value, err = in.decode(); err != nil {

@@ -43,11 +43,12 @@ func (c *consumer) searchBackwards(ctx context.Context, spans []span) (map[int32
 	want, found, part := c.query.Last, map[int32][]mark{}, map[int32][]mark{}
 	marker := marker{consumer: c}
 	c.visit = func(r *Record) error {
-		if c.selects(r) {
+		ok, err := c.selects(r)
+		if ok {
 			marks := append(part[r.Partition], marker.mark(r))
 			part[r.Partition] = marks[max(0, len(marks)-want):]
 		}
-		return nil
+		return err
 	}
 	defer func() { c.visit = c.write }()
 	unread := slices.Clone(spans)

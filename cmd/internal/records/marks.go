@@ -159,8 +159,8 @@ func (c *consumer) writeInOrder(ctx context.Context, order []int32) error {
 		return nil
 	}
 	c.visit = func(r *Record) error {
-		if !c.selects(r) {
-			return nil
+		if ok, err := c.selects(r); !ok {
+			return err
 		}
 		held[r.Partition] = append(held[r.Partition], c.keep(r))
 		if bytes += c.costOf(r); bytes > sortedBytes {
@@ -168,8 +168,8 @@ func (c *consumer) writeInOrder(ctx context.Context, order []int32) error {
 		}
 		return nil
 	}
-	read := c.read
-	defer func() { c.visit, c.read = c.write, read }() // the search has counted these records
+	read, unchecked := c.read, c.unchecked
+	defer func() { c.visit, c.read, c.unchecked = c.write, read, unchecked }() // the search has counted these records
 	if err := c.run(ctx, func() (bool, error) { return false, c.step() }); err != nil {
 		return err
 	}

@@ -18,7 +18,9 @@ func (s *Source) parse(text []byte) (r *Record, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.Key == nil {
+	if err := encode(s.EncodeKey, r, &r.Key, "key", KeySchemaHeader); err != nil {
+		return nil, err
+	} else if r.Key == nil {
 		r.Key = s.Key
 	}
 	if s.Tombstones && len(r.Value) == 0 {
@@ -27,7 +29,7 @@ func (s *Source) parse(text []byte) (r *Record, err error) {
 		s.warn("it is written as a value, because only an empty one is a tombstone; to delete the key, add --value ''")
 	}
 	r.Headers = append(r.Headers, s.Headers...)
-	return r, nil
+	return r, encode(s.EncodeValue, r, &r.Value, "value", ValueSchemaHeader)
 }
 
 var errCarriageReturns = fmt.Errorf(`%w: its lines end with CR alone: pass it through tr '\r' '\n', or add --format `+
@@ -39,11 +41,11 @@ func (s *Source) endsLinesWithCR(text []byte) bool {
 }
 
 func (s *Source) parseObject(text []byte) (*Record, error) {
-	r, err := ParseJSON(text)
+	r, err := parseJSONWith(text, s.chooseForms)
 	switch {
 	case err != nil && s.endsLinesWithCR(text):
 		return nil, errCarriageReturns
-	case err != nil && s.Format == Auto && !errors.Is(err, errUncommitted):
+	case err != nil && s.Format == Auto && !errors.Is(err, errUncommitted) && !errors.Is(err, errOnlyDecoded):
 		return nil, fmt.Errorf("%w; the input looks like records from topic consume -o json%s", err, asText)
 	case err != nil:
 		return nil, err

@@ -171,7 +171,7 @@ func TestFilter_Matches(t *testing.T) {
 		"an anchored pattern":         {Filter{Text: textsearch.Pattern(regexp.MustCompile(`^disk \w+$`))}, true},
 		"all conditions must hold":    {Filter{Text: text("disk"), Headers: []Header{{Key: "c"}}}, false},
 	} {
-		if got := c.filter.Matches(r); got != c.want {
+		if got, err := c.filter.Matches(r); got != c.want || err != nil {
 			t.Errorf("%s: %t", name, got)
 		}
 	}

@@ -1,0 +1,161 @@
+package jq
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+const order = `{"id":9007199254740993,"total":12.50,"status":"open","paid":false,"note":null,"first-name":"M\u00fcller",
+	"items":[{"sku":"a","n":1},{"sku":"b","n":3}]}`
+
+func matcher(t *testing.T, filter string) *Matcher {
+	t.Helper()
+	p, err := Compile(filter)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := p.NewMatcher()
+	t.Cleanup(m.Close)
+	return m
+}
+
+// Each filter runs as it is, and in a process, which a long document forces.
+func TestMatcher_AnswersAlikeInBothPlaces(t *testing.T) {
+	for filter, want := range map[string]bool{
+		`.id == 9007199254740993`: true, `.id == 9007199254740992`: false, `.total == 12.5 and .status != "paid"`: true,
+		`.items[].sku == "b"`: true, `.items[].sku == "c"`: false, `select(.total > 10)`: true, `.paid`: false,
+		`.note`: false, `.absent.deeper == 1`: false, `."first-name" == "Müller"`: true, `$key.id == 7`: true,
+		`any(.items[]; .n > 2)`: true, `.status | test("^OP"; "i")`: true, `.status | IN("paid", "open")`: true,
+		`[.items[].n] | add == 4`: true, `empty`: false, "\u00a0.total > -1\r\n": true, `0 == 0`: true,
+	} {
+		m := matcher(t, filter)
+		for _, value := range []string{order, "\ufeff" + order + strings.Repeat(" ", smallDocument), order} {
+			if got, err := m.Matches(t.Context(), []byte(value), []byte(`{"id":7}`)); got != want || err != nil {
+				t.Errorf("%s on %d bytes: got %v, %v", filter, len(value), got, err)
+			}
+		}
+		if m.process == nil {
+			t.Errorf("%s: no process was started", filter)
+		}
+	}
+}
+
+func TestMatcher_GoesOnAfterAFailure(t *testing.T) {
+	for _, filter := range []string{`.a | startswith("x")`, `.a | [.][0] | startswith("x")`} {
+		m := matcher(t, filter)
+		for value, want := range map[string]string{"": "not JSON", "text": "not JSON", `{} {}`: "not JSON",
+			`{"a":1}`: "startswith"} {
+			_, err := m.Matches(t.Context(), []byte(value), nil)
+			if f, ok := errors.AsType[Failure](err); !ok || !strings.Contains(string(f), want) {
+				t.Errorf("%s on %q: got %v, want %q", filter, value, err, want)
+			}
+		}
+		if got, err := m.Matches(t.Context(), []byte(`{"a":"xy"}`), nil); !got || err != nil {
+			t.Errorf("%s: got %v, %v", filter, got, err)
+		}
+	}
+}
+
+func TestMatcher_SeesNoEnvironment(t *testing.T) {
+	t.Setenv("VTOPCTL_KAFKA_PASSWORD", "secret")
+	if got, err := matcher(t, `env == {} and $ENV == {}`).Matches(t.Context(), nil, nil); !got || err != nil {
+		t.Errorf("got %v, %v", got, err)
+	}
+}
+
+func TestCompile_NamesTheMistake(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"m.jq", "m.json"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(" "), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for filter, want := range map[string]string{
+		`.id = 17`: "compare with ==", `select(.id = 17)`: "compare with ==", `.items[] | (.n = 1)`: "compare with ==",
+		`.s == 'open'`: "double quotes", `.s == “open”`: "double quotes", `id == 17`: "begins with a dot",
+		`.s == open`: "double quotes", `.a && .b`: `"and"`, `".id == 17"`: "always true", `{"id": 17}`: "always true",
+		`.s == "a" or "b"`: "always true", `# nothing`: "condition", `input`: "no files", `input_filename`: "not defined",
+		`include "` + dir + `/m"; true`: "no files", `import "` + dir + `/m" as $m; $m`: "no files",
+		strings.Repeat("(", 5000): "the limit is 4096",
+	} {
+		if _, err := Compile(filter); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.40s: got %v, want %q", filter, err, want)
+		}
+	}
+}
+
+func TestMatcher_StopsAtALimit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes ten seconds, and the race detector multiplies the memory")
+	}
+	const doubled = `reduce range(60) as $i (1; [., .])`
+	for _, c := range []struct {
+		filter string
+		want   error
+	}{
+		{`"x" * 2e9 | length`, errMemory},
+		{`null | setpath([500000000]; 1)`, errMemory},
+		{`reduce range(60) as $i ("x"; . + .)`, ErrLimit},
+		{`try ([repeat(1)] | length) catch true`, ErrLimit},
+		{`def f: 1 + f; f`, ErrLimit},
+		{doubled + ` | tojson`, ErrLimit},
+		{doubled + ` | . == .`, errTime}, // one step of the library
+		{strings.Repeat(`(., .) | `, 60) + `false`, errTime},
+	} {
+		t.Run(c.filter[:min(len(c.filter), 50)], func(t *testing.T) {
+			m := matcher(t, c.filter)
+			if _, err := m.Matches(t.Context(), []byte("1"), nil); !errors.Is(err, c.want) {
+				t.Fatalf("got %v, want %v", err, c.want)
+			}
+			if m.process != nil && runtime.GOOS == "linux" {
+				if used := m.process.cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss << 10; used > 3*maxMemory {
+					t.Errorf("the process has used %d MiB", used>>20)
+				}
+			}
+		})
+	}
+}
+
+func TestMatcher_EndsWithItsContext(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if _, err := matcher(t, `repeat(false)`).Matches(ctx, nil, nil); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestSimple_BuildsNothing(t *testing.T) {
+	for filter, want := range map[string]bool{
+		`.a.b[0]."c"[] == "x" or (.d? // 1) > -2`: true, `select(.a | test("x+") | not)`: true,
+		`.a + .a`: false, `[.a]`: false, `{a} | .a`: false, `. == "\(.)"`: false, `.[.a]`: false, `.a[.b:]`: false,
+		`.["\(.)"]`: false, `."\(.)"`: false, `. as $x | $x`: false, `def select(f): f; select(.)`: false,
+		`any(range(9); .)`: false, `contains(.)`: false, `test("a{999}")`: false, `-(. * 2)`: false, `@base64`: false,
+		`.a |= 1`: false, `tojson`: false,
+	} {
+		if got := matcher(t, filter).program.simple; got != want {
+			t.Errorf("%s: got %v", filter, got)
+		}
+	}
+}
+
+func FuzzCompile(f *testing.F) {
+	for _, filter := range []string{example, `any(.items[]; .sku | test("a"))`, `def f: .; . as [$a] | -$a[1:]`} {
+		f.Add(filter)
+	}
+	f.Fuzz(func(t *testing.T, filter string) {
+		if p, err := Compile(filter); err == nil && p.simple {
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+			defer cancel()
+			if got, err := p.run(ctx, []byte(order), nil); got && err != nil {
+				t.Errorf("%s matches and fails: %v", filter, err)
+			}
+		}
+	})
+}

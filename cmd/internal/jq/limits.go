@@ -1,0 +1,65 @@
+package jq
+
+import (
+	"os"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/prometheus/procfs"
+)
+
+// The exit codes of a process that has reached a limit.
+const (
+	exitTime   = 10
+	exitMemory = 11
+)
+
+// limitMemory lets Linux refuse a large allocation, which can be filled before the watchdog runs again. The kernel also
+// counts memory that the runtime has given back, so its limit is higher.
+func limitMemory() error {
+	debug.SetMemoryLimit(maxMemory * 3 / 4) // so that garbage does not count
+	if runtime.GOOS != "linux" {
+		return nil
+	}
+	self, err := procfs.Self()
+	if err != nil {
+		return err
+	}
+	status, err := self.NewStatus()
+	if err != nil {
+		return err
+	}
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_DATA, &limit); err != nil {
+		return err
+	}
+	limit.Cur = min(limit.Cur, status.VmData+2*maxMemory)
+	return syscall.Setrlimit(syscall.RLIMIT_DATA, &limit)
+}
+
+// watchdog ends the process at a limit. It counts time in ticks, so that a suspended machine does not use it up.
+type watchdog struct {
+	// ticks is positive while the filter runs.
+	ticks atomic.Int64
+}
+
+func (w *watchdog) watch() {
+	const tick = 20 * time.Millisecond
+	memory := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	for range time.Tick(tick) {
+		ticks := w.ticks.Load()
+		if ticks == 0 {
+			continue
+		}
+		if metrics.Read(memory); memory[0].Value.Uint64()-memory[1].Value.Uint64() > maxMemory {
+			os.Exit(exitMemory)
+		}
+		if w.ticks.CompareAndSwap(ticks, ticks+1) && ticks > int64(maxTime/tick) {
+			os.Exit(exitTime)
+		}
+	}
+}

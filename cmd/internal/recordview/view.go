@@ -1,0 +1,186 @@
+// Package recordview shows what the bytes of a record hold: it finds the id of a schema, has the key and the value
+// decoded, and applies a jq filter to them. It never changes a record.
+//
+// The formats and the registry's client are in cmd/vtopctl/internal/schemas, so that vtopd does not contain them.
+package recordview
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/vtop-log/vtop/cmd/internal/jq"
+	"github.com/vtop-log/vtop/cmd/internal/records"
+)
+
+// The errors that end a read. A Decoder returns the first two.
+var (
+	ErrRegistry     = errors.New("the schema registry can't be used")
+	ErrRegistryAuth = errors.New("the schema registry has refused the login")
+	ErrNoRegistry   = errors.New("a filter can't read it without --schema-registry URL")
+)
+
+// Decoded is a key or a value as its schema reads it. It is zero for data without the id of a schema.
+type Decoded struct {
+	Ref Ref
+	// Format is Avro, Protobuf or JSON Schema, if the schema is known.
+	Format string
+	// JSON is one line that is safe to print. If it is nil, Problem has the reason.
+	JSON    []byte
+	Problem string
+}
+
+// ProblemOf says why a key or a value is shown raw, or returns "".
+func ProblemOf(key, value Decoded) string {
+	switch {
+	case key.Problem == "" && value.Problem == "":
+		return ""
+	case key.Problem == "":
+		return "can't decode the value: " + value.Problem
+	case value.Problem == "":
+		return "can't decode the key: " + key.Problem
+	}
+	return "can't decode the key: " + key.Problem + "; nor the value: " + value.Problem
+}
+
+// Decoder decodes for one read. It may use the memory of buffer for the result. An error is the registry's, and says
+// nothing about the data.
+type Decoder interface {
+	Decode(ctx context.Context, f Framed, buffer []byte) (Decoded, error)
+}
+
+// Options say how a View reads records.
+type Options struct {
+	// Decoder is nil without a registry.
+	Decoder Decoder
+	// Keys decodes keys too. That is a choice, because an integer key looks like the id of a schema.
+	Keys bool
+	// Filter, unless it is nil, selects records.
+	Filter *jq.Program
+	// ShowsOutage makes an error of the registry the problem of each record, unless the view searches.
+	ShowsOutage bool
+	// Hint, unless it is nil, receives the name of the flag that would decode a key or a value, once for each.
+	Hint func(string)
+}
+
+// View belongs to one read and its goroutine. Its results are valid until it gets another record.
+type View struct {
+	Options
+	ctx        context.Context
+	matcher    *jq.Matcher
+	key, value part
+	searches   bool
+}
+
+// part remembers the last key or value, which the filter and the output both ask for.
+type part struct {
+	name, header string
+	// index and offset are the place of the record. The offset is -1 before the first.
+	index   int32
+	offset  int64
+	decoded Decoded
+	buffer  []byte
+	hinted  bool
+}
+
+// New returns a view that uses ctx for the registry and the filter. It must be closed.
+func New(ctx context.Context, o Options) *View {
+	v := &View{Options: o, ctx: ctx, key: part{name: "key", header: records.KeySchemaHeader, offset: -1},
+		value: part{name: "value", header: records.ValueSchemaHeader, offset: -1}}
+	if o.Filter != nil {
+		v.matcher = o.Filter.NewMatcher()
+	}
+	return v
+}
+
+// Close ends the process of the filter.
+func (v *View) Close() {
+	if v.matcher != nil {
+		v.matcher.Close()
+	}
+}
+
+// Attach makes a query use the view, if that changes which records match.
+func (v *View) Attach(f *records.Filter) {
+	if v.Filter != nil || v.Decoder != nil && (f.Text != nil || v.Keys && f.Key != nil) {
+		f.Contents, v.searches, v.ShowsOutage = v, true, false
+	}
+}
+
+// Searches reports whether Attach has changed a query.
+func (v *View) Searches() bool { return v.searches }
+
+// Decode returns the key and the value of a record for the output.
+func (v *View) Decode(r *records.Record) (key, value Decoded, err error) {
+	if key, err = v.decodeKey(r); err == nil {
+		value, err = v.decodeValue(r)
+	}
+	switch {
+	case v.Hint == nil:
+	case v.Decoder == nil:
+		v.hint(&v.value, r, r.Value, "--schema-registry URL")
+	case !v.Keys && value.JSON != nil:
+		v.hint(&v.key, r, r.Key, "--decode-keys")
+	}
+	return key, value, err
+}
+
+func (v *View) hint(p *part, r *records.Record, data []byte, flag string) {
+	if p.hinted {
+		return
+	}
+	if f, found := p.unframe(r, data); found {
+		p.hinted = true
+		v.Hint(fmt.Sprintf("%s: the %s seems to have %s; %s decodes it", placeOf(r), p.name, f.Ref, flag))
+	}
+}
+
+func (v *View) decodeValue(r *records.Record) (Decoded, error) { return v.decode(&v.value, r, r.Value) }
+
+func (v *View) decodeKey(r *records.Record) (Decoded, error) {
+	if !v.Keys {
+		return Decoded{}, nil
+	}
+	return v.decode(&v.key, r, r.Key)
+}
+
+func (v *View) decode(p *part, r *records.Record, data []byte) (d Decoded, err error) {
+	if v.Decoder == nil {
+		return d, nil
+	} else if p.index == r.Partition && p.offset == r.Offset {
+		return p.decoded, nil
+	}
+	if f, found := p.unframe(r, data); found {
+		d, err = v.Decoder.Decode(v.ctx, f, p.buffer[:0])
+		if err != nil && v.ShowsOutage && v.ctx.Err() == nil {
+			d, err = Decoded{Ref: f.Ref, Problem: err.Error()}, nil
+		}
+	} else if len(data) > 0 && len(data) < idBytes && data[0] == 0 && p == &v.value {
+		d.Problem = "it is too short for the id of a schema"
+	}
+	if err != nil {
+		return d, fmt.Errorf("%s: %w", placeOf(r), err)
+	} else if d.JSON != nil {
+		p.buffer = d.JSON
+	}
+	p.index, p.offset, p.decoded = r.Partition, r.Offset, d
+	return d, nil
+}
+
+// idBytes is the size of the zero and the id.
+const idBytes = 5
+
+// unframe takes the last header with the name, as Kafka's Java client does.
+func (p *part) unframe(r *records.Record, data []byte) (Framed, bool) {
+	var header []byte
+	for _, h := range r.Headers {
+		if h.Key == p.header {
+			header = h.Value
+		}
+	}
+	return unframe(data, header)
+}
+
+func placeOf(r *records.Record) string {
+	return fmt.Sprintf("%s/%d at offset %d", r.Topic, r.Partition, r.Offset)
+}

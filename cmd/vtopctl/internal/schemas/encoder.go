@@ -1,0 +1,109 @@
+package schemas
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/avro"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsonschema"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/protobuf"
+)
+
+// Choice names the schema to write with.
+type Choice struct {
+	Subject string
+	// Version is 0 for the latest.
+	Version int
+	// Message is the name of a Protobuf message. It is needed if the schema has several.
+	Message string
+}
+
+// MessageError says what is wrong with Choice.Message.
+type MessageError struct{ error }
+
+// Encoder writes with one schema.
+type Encoder struct {
+	// Name says which schema that is.
+	Name string
+	// head has the id, and the indexes of a message.
+	head   []byte
+	append func(dst, document []byte) ([]byte, error)
+}
+
+// NewEncoder fetches a schema. It never registers one.
+func (r *Registry) NewEncoder(ctx context.Context, c Choice) (*Encoder, error) {
+	version, name := "latest", fmt.Sprintf("subject %q", c.Subject)
+	if c.Version > 0 {
+		version, name = strconv.Itoa(c.Version), fmt.Sprintf("version %d of %s", c.Version, name)
+	}
+	e, err := r.byVersion(ctx, c.Subject, version)
+	switch {
+	case errors.Is(err, errNotFound):
+		return nil, fmt.Errorf("%s: %w; vtopctl registers no schemas, and a topic's subjects are usually TOPIC-value and "+
+			"TOPIC-key", name, err)
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", name, err)
+	case e.ID < 1:
+		return nil, fmt.Errorf("%s: the registry's answer has no id", name)
+	}
+	name = fmt.Sprintf("version %d of subject %q (schema %d, %s)", e.Version, c.Subject, e.ID, cmp.Or(formats[e.Type], "unknown"))
+	out, err := guarded(func() (*Encoder, error) { return r.compile(ctx, e, c.Message) })
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	out.Name = name
+	return out, nil
+}
+
+func (r *Registry) compile(ctx context.Context, e entry, message string) (*Encoder, error) {
+	switch format := formats[e.Type]; {
+	case format == "":
+		return nil, unknownFormat(e)
+	case len(e.Rules.Domain)+len(e.Rules.Encoding) > 0:
+		return nil, errors.New("it has rules, which may encrypt or check fields, and vtopctl can't apply them: write with " +
+			"the registry's own serializer")
+	case message != "" && format != formatProtobuf:
+		return nil, MessageError{errors.New("only Protobuf has messages")}
+	}
+	s, err := r.resolve(ctx, e)
+	if err != nil {
+		return nil, err
+	}
+	switch formats[e.Type] {
+	case formatAvro:
+		schema, err := avro.Parse(s.Text, s.ordered)
+		return &Encoder{head: head(e.ID, nil), append: schema.AppendBinary}, err
+	case formatJSON:
+		schema, err := jsonschema.Parse(s.Text, s.named)
+		return &Encoder{head: head(e.ID, nil), append: schema.AppendValid}, err
+	}
+	schema, err := protobuf.Parse(ctx, s.Text, s.named)
+	if err != nil {
+		return nil, err
+	}
+	m, err := schema.Message(message)
+	if err != nil {
+		return nil, MessageError{err}
+	}
+	return &Encoder{head: head(e.ID, m.Indexes), append: m.AppendBinary}, nil
+}
+
+func head(id int, indexes []int) []byte {
+	data, _ := new(sr.ConfluentHeader).AppendEncode(nil, id, indexes) // it never fails
+	return slices.Clip(data)
+}
+
+// Encode is a records.Encoder.
+func (e *Encoder) Encode(document []byte) ([]byte, error) {
+	data, err := guarded(func() ([]byte, error) { return e.append(e.head, document) })
+	if err != nil {
+		return nil, fmt.Errorf("does not fit %s: %w", e.Name, err)
+	}
+	return data, nil
+}

@@ -1,0 +1,74 @@
+// Package jsonschema reads and writes the JSON of records that have a JSON Schema. Only writing uses the schema.
+package jsonschema
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
+)
+
+// AppendJSON checks that data is JSON, and appends it as one line.
+func AppendJSON(dst, data []byte) ([]byte, error) {
+	out := bytes.NewBuffer(dst)
+	if len(data) > jsontext.MaxBytes {
+		return nil, jsontext.ErrTooLarge
+	} else if !utf8.Valid(data) {
+		return nil, errors.New("it is not UTF-8")
+	} else if err := json.Compact(out, data); err != nil {
+		return nil, err
+	}
+	return out.Bytes(), nil
+}
+
+// Schema validates documents.
+type Schema struct{ compiled *jsonschema.Schema }
+
+// base is the URL that relative references start from.
+const base = "registry:///"
+
+// Parse compiles a schema. references has the others by their names. Without $schema, draft 7 applies.
+func Parse(text string, references map[string]string) (*Schema, error) {
+	const root = base + "schema"
+	compiler, all := jsonschema.NewCompiler(), loader{root: text}
+	maps.Copy(all, references)
+	compiler.DefaultDraft(jsonschema.Draft7)
+	compiler.UseLoader(all)
+	compiled, err := compiler.Compile(root)
+	return &Schema{compiled}, err
+}
+
+// loader replaces that of the library, which reads local files.
+type loader map[string]string
+
+// Load takes the longest name that the URL ends with, because the library has resolved the name against $id.
+func (l loader) Load(url string) (any, error) {
+	names := slices.SortedFunc(maps.Keys(l), func(a, b string) int { return len(b) - len(a) })
+	for _, name := range names {
+		if url == name || strings.HasSuffix(url, "/"+strings.TrimLeft(name, "./")) {
+			return jsonschema.UnmarshalJSON(strings.NewReader(l[name]))
+		}
+	}
+	return nil, errors.New("the schema has no such reference in the registry")
+}
+
+// AppendValid appends a document as one line, if the schema accepts it.
+func (s *Schema) AppendValid(dst, text []byte) ([]byte, error) {
+	document, err := jsontext.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.compiled.Validate(document); err != nil {
+		_, causes, _ := strings.Cut(err.Error(), "\n") // the first line names only the schema's URL
+		return nil, fmt.Errorf("%.400s", strings.TrimPrefix(strings.Join(strings.Fields(causes), " "), "- "))
+	}
+	return AppendJSON(dst, text)
+}

@@ -1,0 +1,114 @@
+package protobuf
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
+	"github.com/vtop-log/vtop/internal/phrase"
+)
+
+// Message is one message of a schema, for writing.
+type Message struct {
+	*Schema
+	descriptor protoreflect.MessageDescriptor
+	// Indexes lead to it from the file.
+	Indexes []int
+}
+
+// Message finds a message by its full name, or by an end of that name. Without one, the file must have only one at its
+// top level.
+func (s *Schema) Message(name string) (*Message, error) {
+	var names []string
+	var found []*Message
+	var search func(protoreflect.MessageDescriptors, []int)
+	search = func(within protoreflect.MessageDescriptors, parents []int) {
+		for i := range within.Len() {
+			if d, indexes := within.Get(i), append(slices.Clip(parents), i); !d.IsMapEntry() {
+				names = append(names, string(d.FullName()))
+				if name == "" && parents == nil || strings.HasSuffix("."+string(d.FullName()), "."+strings.TrimPrefix(name, ".")) {
+					found = append(found, &Message{s, d, indexes})
+				}
+				search(d.Messages(), indexes)
+			}
+		}
+	}
+	search(s.file.Messages(), nil)
+	if i := slices.IndexFunc(found, func(m *Message) bool { return string(m.descriptor.FullName()) == name }); i >= 0 {
+		return found[i], nil
+	} else if len(found) == 1 {
+		return found[0], nil
+	} else if len(names) == 0 {
+		return nil, errors.New("the schema has no message")
+	}
+	return nil, fmt.Errorf("want one of the messages %s", phrase.UpTo(20, names))
+}
+
+// position is in the library's errors. It counts in a text that the user has not seen.
+var position = regexp.MustCompile(`^proto:[\s\x{a0}]*(syntax error )?(\(line \d+:\d+\): )?`)
+
+// AppendBinary encodes a document, without the indexes. Equal documents have equal bytes, as keys need.
+func (m *Message) AppendBinary(dst, text []byte) ([]byte, error) {
+	document, err := jsontext.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	if text, err = json.Marshal(withDecimals(m.descriptor, document)); err != nil {
+		return nil, err
+	}
+	message := dynamicpb.NewMessage(m.descriptor)
+	if err := (protojson.UnmarshalOptions{Resolver: m.types}).Unmarshal(text, message); err != nil {
+		return nil, fmt.Errorf("%s: %.200s", m.descriptor.FullName(), position.ReplaceAllString(err.Error(), ""))
+	}
+	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(dst, message)
+}
+
+// decimal is Confluent's message in the standard mapping.
+type decimal struct {
+	Value     []byte `json:"value"`
+	Precision int    `json:"precision"`
+	Scale     int    `json:"scale"`
+}
+
+// withDecimals replaces the numbers that stand for Confluent's decimals. The library refuses what does not fit.
+func withDecimals(d protoreflect.MessageDescriptor, document any) any {
+	if d == nil {
+		return document
+	}
+	switch v := document.(type) {
+	case json.Number, string:
+		if n, ok := jsontext.ParseDecimal(fmt.Sprint(v)); ok && d.FullName() == decimalName {
+			return decimal{n.Bytes(0), n.Digits(), n.Scale}
+		}
+	case []any:
+		for i := range v {
+			v[i] = withDecimals(d, v[i])
+		}
+	case map[string]any:
+		for name := range v {
+			if f := fieldNamed(d, name); f != nil {
+				v[name] = withDecimals(f.Message(), v[name])
+			}
+		}
+	}
+	return document
+}
+
+// fieldNamed returns the field for a name in an object. In a map, all names stand for its value.
+func fieldNamed(d protoreflect.MessageDescriptor, name string) protoreflect.FieldDescriptor {
+	if d.IsMapEntry() {
+		return d.Fields().ByNumber(2)
+	} else if f := d.Fields().ByJSONName(name); f != nil {
+		return f
+	}
+	return d.Fields().ByName(protoreflect.Name(name))
+}

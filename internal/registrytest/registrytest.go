@@ -1,0 +1,179 @@
+// Package registrytest is a schema registry for tests. It has the requests that serializers make, and no rules for
+// compatibility: two schemas are the same if their texts are.
+package registrytest
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/bufbuild/protocompile"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
+)
+
+// Schema is one version of a subject. An empty Type is Avro.
+type Schema struct {
+	Subject    string          `json:"subject"`
+	Version    int             `json:"version"`
+	ID         int             `json:"id"`
+	GUID       string          `json:"guid"`
+	Type       string          `json:"schemaType,omitempty"`
+	Text       string          `json:"schema"`
+	References []Reference     `json:"references,omitempty"`
+	Rules      json.RawMessage `json:"ruleSet,omitempty"`
+	// Deleted hides the version from requests without deleted=true.
+	Deleted bool `json:"-"`
+}
+
+// Reference names a schema that another one needs.
+type Reference struct {
+	Name    string `json:"name"`
+	Subject string `json:"subject"`
+	Version int    `json:"version"`
+}
+
+// Registry is an http.Handler.
+type Registry struct {
+	// URL is the address of the server that Start has started.
+	URL string
+	// Status, unless it is 0, is the answer to every request, with a page such as a proxy sends.
+	Status atomic.Int32
+	// Reads and Writes count the GET requests and the others.
+	Reads, Writes atomic.Int64
+
+	mux     http.ServeMux
+	mu      sync.Mutex
+	schemas []Schema
+}
+
+// Start serves a new registry until the test ends.
+func Start(t testing.TB) *Registry {
+	r := new(Registry)
+	r.handleGet("/schemas/ids/{id}", func(s Schema, req *http.Request) bool { return strconv.Itoa(s.ID) == req.PathValue("id") })
+	r.handleGet("/schemas/guids/{id}", func(s Schema, req *http.Request) bool { return s.GUID == req.PathValue("id") })
+	r.handleGet("/subjects/{subject}/versions/{version}", func(s Schema, req *http.Request) bool {
+		return s.Subject == req.PathValue("subject") && (!s.Deleted || req.FormValue("deleted") == "true") &&
+			slices.Contains([]string{"latest", strconv.Itoa(s.Version)}, req.PathValue("version"))
+	})
+	r.mux.HandleFunc("POST /subjects/{subject}/versions", r.post)
+	r.mux.HandleFunc("POST /subjects/{subject}", r.post)
+	server := httptest.NewServer(r)
+	t.Cleanup(server.Close)
+	r.URL = server.URL
+	return r
+}
+
+// ServeHTTP implements http.Handler.
+func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	if req.Method == http.MethodGet {
+		r.Reads.Add(1)
+	} else {
+		r.Writes.Add(1)
+	}
+	if status := int(r.Status.Load()); status != 0 {
+		http.Error(w, "<html>"+http.StatusText(status)+"</html>", status)
+	} else if _, pattern := r.mux.Handler(req); pattern == "" {
+		reply(w, http.StatusNotFound, failure{http.StatusNotFound, "HTTP 404 Not Found"})
+	} else {
+		r.mux.ServeHTTP(w, req)
+	}
+}
+
+// Register adds a schema as the next version of its subject, unless the subject has it. It returns it with its numbers.
+func (r *Registry) Register(s Schema) Schema {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s.ID, s.Version = len(r.schemas)+1, 1
+	for _, other := range r.schemas {
+		if other.Subject == s.Subject && other.Text == s.Text {
+			return other
+		} else if other.Subject == s.Subject {
+			s.Version++
+		}
+	}
+	s.GUID = fmt.Sprintf("abcdef01-0000-4000-8000-%012d", s.ID)
+	r.schemas = append(r.schemas, s)
+	return s
+}
+
+// latest returns the last schema that matches.
+func (r *Registry) latest(matches func(Schema) bool) (Schema, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, s := range slices.Backward(r.schemas) {
+		if matches(s) {
+			return s, true
+		}
+	}
+	return Schema{}, false
+}
+
+type failure struct {
+	Code    int    `json:"error_code"`
+	Message string `json:"message"`
+}
+
+func reply[T Schema | failure](w http.ResponseWriter, status int, body T) {
+	w.Header().Set("Content-Type", "application/vnd.schemaregistry.v1+json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(body) // the client may have left
+}
+
+func (r *Registry) handleGet(path string, matches func(Schema, *http.Request) bool) {
+	r.mux.HandleFunc("GET "+path, func(w http.ResponseWriter, req *http.Request) {
+		s, found := r.latest(func(s Schema) bool { return matches(s, req) })
+		var err error
+		if found && s.Type == "PROTOBUF" && req.FormValue("format") == "serialized" {
+			s.Text, err = r.serialized(req.Context(), s)
+		}
+		switch {
+		case !found:
+			reply(w, http.StatusNotFound, failure{40403, "Schema not found"})
+		case err != nil:
+			reply(w, http.StatusUnprocessableEntity, failure{42201, err.Error()})
+		default:
+			reply(w, http.StatusOK, s)
+		}
+	})
+}
+
+func (r *Registry) post(w http.ResponseWriter, req *http.Request) {
+	var s Schema
+	if err := json.NewDecoder(req.Body).Decode(&s); err != nil {
+		reply(w, http.StatusUnprocessableEntity, failure{42201, err.Error()})
+		return
+	}
+	if s.Subject = req.PathValue("subject"); s.Type == "AVRO" {
+		s.Type = ""
+	}
+	reply(w, http.StatusOK, r.Register(s))
+}
+
+// serialized returns the descriptor of a Protobuf schema in base64. Its references must have none of their own.
+func (r *Registry) serialized(ctx context.Context, s Schema) (string, error) {
+	if _, err := base64.StdEncoding.DecodeString(s.Text); err == nil {
+		return s.Text, nil
+	}
+	texts := map[string]string{"default": s.Text}
+	for _, ref := range s.References {
+		other, _ := r.latest(func(o Schema) bool { return o.Subject == ref.Subject && o.Version == ref.Version })
+		texts[ref.Name] = other.Text
+	}
+	compiler := protocompile.Compiler{Resolver: protocompile.WithStandardImports(
+		&protocompile.SourceResolver{Accessor: protocompile.SourceAccessorFromMap(texts)})}
+	files, err := compiler.Compile(ctx, "default")
+	if err != nil {
+		return "", err
+	}
+	data, err := proto.Marshal(protodesc.ToFileDescriptorProto(files[0]))
+	return base64.StdEncoding.EncodeToString(data), err
+}
