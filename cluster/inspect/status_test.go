@@ -23,8 +23,10 @@ func (w *world) status(p *planner.Planner, copies ...meta.Copy) *adminapi.Status
 	s := &adminapi.Status{RaftLeader: string(leader), Health: "ok"}
 	if w.state.Coordinator(0).Holder == "" {
 		grants := &fsm.GrantCoordinators{}
+		holder, _ := w.state.Node("n1")
 		for slot := range fsm.Slot(fsm.GroupSlots) {
-			grants.Items = append(grants.Items, fsm.CoordinatorGrant{Slot: slot, Holder: "n1", Incarnation: 1, Reason: "test"})
+			grants.Items = append(grants.Items, fsm.CoordinatorGrant{Slot: slot, Holder: "n1",
+				Incarnation: holder.Incarnation, Reason: "test"})
 		}
 		w.apply(grants)
 		p.State = w.state

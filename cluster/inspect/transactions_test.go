@@ -14,8 +14,8 @@ import (
 
 var opened = time.UnixMilli(1_000_000)
 
-// transactionWorld has the idle id "idle", and an open transaction on lines/0 for each other id.
-func transactionWorld(t *testing.T, ids ...string) *world {
+// newestWorld is at the highest feature level.
+func newestWorld(t *testing.T) *world {
 	w := newWorld(t)
 	for _, n := range slices.Collect(w.state.Nodes()) {
 		upgraded := n.Identity
@@ -23,6 +23,12 @@ func transactionWorld(t *testing.T, ids ...string) *world {
 		w.apply(&fsm.RegisterNode{Name: n.Name, Identity: upgraded})
 	}
 	w.apply(&fsm.SetFeatureLevel{Level: fsm.LevelMax})
+	return w
+}
+
+// transactionWorld has the idle id "idle", and an open transaction on lines/0 for each other id.
+func transactionWorld(t *testing.T, ids ...string) *world {
+	w := newestWorld(t)
 	for _, id := range append(ids, "idle") {
 		slot := w.state.Coordinator(fsm.TransactionSlot(id))
 		w.apply(&fsm.GrantCoordinators{Items: []fsm.CoordinatorGrant{

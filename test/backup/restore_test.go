@@ -128,6 +128,8 @@ func TestRestore_ToEachPointInTime(t *testing.T) {
 	dry := one
 	dry.From, dry.DryRun = "/source", true
 	contains(t, fmt.Sprint(must(target.Restores(inside.Key{}).Begin(t.Context(), dry)).Notes), "retention.bytes=5000000, but were none")
+	dry.As = "_schemas"
+	contains(t, fmt.Sprint(must(target.Restores(inside.Key{}).Begin(t.Context(), dry)).Notes), "gives out such ids again")
 	must(0, target.restore(one))
 	target.write(target.rangeOf("before"), "x")
 	target.wantValues("before", "a b c x")

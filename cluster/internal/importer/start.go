@@ -18,6 +18,7 @@ import (
 	"github.com/vtop-log/vtop/internal/imports/source"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/registrytopic"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -158,6 +159,9 @@ func (p *plan) sortOut() (failures []failure) {
 			p.out.NewTopics = append(p.out.NewTopics, m.Name)
 		default:
 			p.out.ContinuedTopics = append(p.out.ContinuedTopics, m.Name)
+		}
+		if m.Name == registrytopic.Name {
+			p.note(registrytopic.DuringImport)
 		}
 		if cfg := topicconfig.Parse(m.settings); cfg.Compact && cfg.DeleteRetention < time.Hour {
 			hasty = append(hasty, m.Name)

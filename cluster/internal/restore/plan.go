@@ -16,6 +16,7 @@ import (
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/registrytopic"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
@@ -162,6 +163,9 @@ func (p *planner) add(t *archive.Topic, name string) {
 	}
 	if !t.Complete() {
 		p.notef("the point is partial: %s lacks records of that time, and its transactions may be torn", t.Name)
+	}
+	if name == registrytopic.Name {
+		p.notef("%s", registrytopic.AfterRestore)
 	}
 	p.topics, p.out.Topics = append(p.topics, t), append(p.out.Topics, described)
 }

@@ -7,7 +7,9 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/defaults"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/registrytopic"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -24,7 +26,17 @@ func (d Diagnosis) notes() (out []string) {
 		out = append(out, fmt.Sprintf("Balancing is paused since %s: %s. vtopctl balance resume continues it",
 			b.Since.Format(time.RFC3339), b.Why))
 	}
-	return out
+	return append(out, d.registryNotes()...)
+}
+
+func (d Diagnosis) registryNotes() []string {
+	t, exists := d.State.TopicByName(registrytopic.Name)
+	if !exists {
+		return nil
+	}
+	topic := DescribeTopic(d.State, t)
+	return registrytopic.Warnings(registrytopic.Topic{Settings: t.Settings(), Replicas: topic.ReplicationFactor,
+		Nodes: d.ActiveNodes(), CanProtect: feature.Enabled(feature.DeletionProtection, d.State.Cluster().Level)})
 }
 
 // topicsWithLowMinimum returns the topics whose min.insync.replicas is below their majority.
