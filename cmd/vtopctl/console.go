@@ -60,7 +60,7 @@ func consoleCommand(o *options) *cobra.Command {
 			if registry, err := registryFlags.open(cmd); err != nil {
 				return err
 			} else if registry != nil {
-				cfg.NewDecoder = func() recordview.Decoder { return registry.NewDecoder(consolePatience, nil) }
+				cfg.NewDecoder = func() recordview.Decoder { return registry.NewDecoder(consolePatience) }
 			}
 			cfg.Explain, cfg.Out = login.failure, cmd.ErrOrStderr()
 			if os.Getenv("GOMEMLIMIT") == "" {

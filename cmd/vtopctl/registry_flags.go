@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"os"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -45,7 +46,7 @@ func (r *registryFlags) open(cmd *cobra.Command) (_ *schemas.Registry, err error
 	if err := setFromVariables(&r.flags); err != nil {
 		return nil, err
 	}
-	cfg := schemas.Config{URLs: input.Words(r.urls), User: r.user}
+	cfg := schemas.Config{URLs: splitURLs(r.urls), User: r.user}
 	if len(cfg.URLs) == 0 {
 		r.flags.VisitAll(func(f *pflag.Flag) {
 			if f.Changed && f.Name != "schema-registry" {
@@ -68,6 +69,16 @@ func (r *registryFlags) open(cmd *cobra.Command) (_ *schemas.Registry, err error
 	}
 	return registry, nil
 }
+
+// splitURLs does not split a password at its comma or blank: an error would show the first part.
+func splitURLs(text string) []string {
+	if !strings.Contains(text, "@") {
+		return input.Words(text)
+	}
+	return strings.Split(nextURL.ReplaceAllString(text, "\x00$1"), "\x00")
+}
+
+var nextURL = regexp.MustCompile(`[,\s]+(https?://)`)
 
 func (r *registryFlags) readLogin(cmd *cobra.Command, cfg *schemas.Config) (err error) {
 	switch cfg.Password = os.Getenv(registryPasswordVariable); {

@@ -174,7 +174,7 @@ func (f *consumeFlags) read(cmd *cobra.Command, cluster records.Cluster, printer
 		done, err = records.Consume(cmd.Context(), cluster, f.query, printer, meter.observer())
 		printer.view.Close()
 		meter.clear()
-		for _, text := range display.Caveats(done, printer.undecoded, printer.view.Searches()) {
+		for _, text := range printer.view.Caveats(done, printer.undecoded) {
 			meter.observer().Note(text)
 		}
 		f.reportPipe(cmd, done.Committed, errors.Is(err, syscall.EPIPE))
@@ -191,8 +191,10 @@ func (f *consumeFlags) read(cmd *cobra.Command, cluster records.Cluster, printer
 	case err != nil:
 		return f.login.failure(err)
 	}
-	if display.CheckedNothing(done) {
-		return exitf(exitFailed, "%s", display.NothingFound(done))
+	if err := printer.view.CheckedNothing(done); err != nil {
+		return &exitError{exitFailed, err}
+	} else if printer.undecoded > 0 && printer.view.Searches() {
+		return exitf(exitFailed, "the output has records that may not match")
 	} else if done.Matched == 0 && f.format == "table" {
 		fmt.Fprintln(cmd.ErrOrStderr(), display.NothingFound(done))
 	}

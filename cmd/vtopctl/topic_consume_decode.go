@@ -1,7 +1,6 @@
 package main
 
 import (
-	"math"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,7 +12,7 @@ import (
 
 const decodeHelp = `With --schema-registry, values in Avro, Protobuf or JSON Schema are shown as JSON, and --grep and --regex search that
 too. -o json keeps the bytes, and adds value_decoded. A record that can't be decoded is shown raw with the reason, even
-in a search, because it may match.
+in a search, because it may match. That search exits with 1.
 
 --filter takes a condition in jq's syntax. Its input is the value, as plain JSON or decoded, and $key is the key. The
 command counts the records that the filter can't check, and fails if those are all.`
@@ -34,7 +33,7 @@ func (d *decodeFlags) bind(cmd *cobra.Command) {
 	d.registry.bind(cmd)
 }
 
-// options checks the flags. note receives hints and the news of an outage.
+// options checks the flags. note receives hints.
 func (d *decodeFlags) options(cmd *cobra.Command, follow bool, note func(string)) (o recordview.Options, err error) {
 	if cmd.Flags().Changed("filter") {
 		if input.Trim(d.filter) == "" {
@@ -50,10 +49,10 @@ func (d *decodeFlags) options(cmd *cobra.Command, follow bool, note func(string)
 	case registry == nil && d.keys:
 		return o, usagef("--decode-keys needs --schema-registry URL")
 	case registry == nil:
-	case follow:
-		o.Decoder = registry.NewDecoder(math.MaxInt64, note)
+	case follow: // the read itself retries
+		o.Decoder = registry.NewDecoder(0)
 	default:
-		o.Decoder = registry.NewDecoder(registryPatience, note)
+		o.Decoder = registry.NewDecoder(registryPatience)
 	}
 	return o, nil
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/partitioner"
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/internal/input"
 )
 
@@ -137,6 +138,9 @@ func (f *produceFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 	cluster, err := f.login.cluster(o, cmd)
 	if err != nil {
 		return err
+	}
+	if f.encode.knowsRegistry() {
+		f.in.Warnings = recordview.SampleFramings(cmd.Context(), cluster, f.target.Topic, f.in.EncodeKey != nil).Warnings
 	}
 	meter := newMeter(cmd.ErrOrStderr(), func(p records.Progress) string {
 		return display.Counted(p.Matched, "record") + " written"

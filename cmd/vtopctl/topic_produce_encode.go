@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -15,7 +16,8 @@ import (
 
 const encodeHelp = `With --schema and --schema-registry, each value is JSON, and is written in Avro, Protobuf or JSON Schema. The command
 registers no schema, and stops at a value that does not fit. Of a record that topic consume has decoded, it encodes
-value_decoded; without --schema, it writes the original bytes. --key-schema does the same for keys.`
+value_decoded if that was edited, or is from another subject; otherwise it writes the original bytes.
+--key-schema does the same for keys.`
 
 // encodeFlags are the flags of topic produce that name schemas.
 type encodeFlags struct {
@@ -63,11 +65,17 @@ func (e *encodeFlags) apply(cmd *cobra.Command, in *records.Input) error {
 	if in.EncodeKey, err = e.key.encoder(cmd, registry); err != nil || in.EncodeKey == nil || in.Key == nil {
 		return err
 	}
-	if in.Key, err = in.EncodeKey(in.Key); err != nil {
+	if in.Key, err = in.EncodeKey(records.Field{Bytes: in.Key}); err != nil {
 		return usagef("--key %w", err)
 	}
 	in.OtherKey = byteform.Reading{}
 	return nil
+}
+
+// knowsRegistry reports whether the user works with a registry, even if this command encodes nothing.
+func (e *encodeFlags) knowsRegistry() bool {
+	return e.registry.urls != "" || !e.registry.flags.Changed("schema-registry") &&
+		os.Getenv(variableFor("schema-registry")) != ""
 }
 
 func (s *schemaFlags) check(cmd *cobra.Command) error {
@@ -90,7 +98,7 @@ func (s *schemaFlags) encoder(cmd *cobra.Command, registry *schemas.Registry) (r
 	if s.subject == "" {
 		return nil, nil
 	}
-	choice := schemas.Choice{Subject: s.subject, Message: s.message}
+	choice := schemas.Choice{Subject: s.subject, Message: s.message, Exact: s.version != ""}
 	if _, err := input.Choice(s.version, "latest"); err != nil && cmd.Flags().Changed(s.name+"-version") {
 		n, err := input.Int(s.version)
 		if choice.Version = int(n); err != nil || n < 1 {
@@ -104,5 +112,5 @@ func (s *schemaFlags) encoder(cmd *cobra.Command, registry *schemas.Registry) (r
 		return nil, new(kafkaLogin).failure(fmt.Errorf("--%s: %w", s.name, err))
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "note: encoding each %s with %s\n", s.part, plain.Line(encoder.Name))
-	return encoder.Encode, nil
+	return func(f records.Field) ([]byte, error) { return encoder.Encode(cmd.Context(), f) }, nil
 }

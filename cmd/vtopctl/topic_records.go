@@ -102,7 +102,7 @@ func (p *recordPrinter) appendRow(dst []byte, r *records.Record, decodedKey, val
 		at = r.Timestamp.UTC().Format(recordTime)
 	}
 	if value.JSON != nil {
-		add(name, offset, at, key, "")
+		add(name, offset, at, key, value.Message)
 		dst = append(dst, value.JSON...)
 	} else if len(r.Value) > quotedPart {
 		add(name, offset, at, key, "")

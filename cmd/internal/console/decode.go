@@ -55,6 +55,17 @@ func decodedOr(raw content, d recordview.Decoded, format func([]byte) content) c
 		return raw
 	}
 	c := format(d.JSON)
-	c.Schema = d.Format + ", " + d.Ref.String()
+	c.Schema, c.Message = d.Format+", "+d.Ref.String(), d.Message
 	return c
+}
+
+// sayFraming warns of a record without the schema that the topic's newest records have.
+func (s *Server) sayFraming(ctx context.Context, p *plan, cluster records.Cluster, d draft) {
+	if s.cfg.NewDecoder == nil {
+		return
+	}
+	r := &records.Record{Key: d.key.Bytes, Value: d.value, Headers: d.headers}
+	for _, text := range recordview.SampleFramings(ctx, cluster, d.Topic, false).Warnings(r) {
+		p.say("Warning: %s.", strings.Replace(text, "; --", "; vtopctl topic produce --", 1))
+	}
 }

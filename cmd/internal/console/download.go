@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
 )
@@ -88,14 +87,11 @@ func (s *Server) downloadRecords(w http.ResponseWriter, r *http.Request) {
 	q, err := parseSearch(r.URL.Query(), time.Now())
 	d := &download{w: w, view: s.newView(r.Context(), r.URL.Query(), nil)}
 	defer d.view.Close()
-	d.name = q.Topic + ".jsonl"
+	d.name, d.view.ShowsUnchecked = q.Topic+".jsonl", true
 	d.view.Attach(&q.Filter)
 	q.First, q.Last, q.Limit, q.Follow, q.Page = 0, 0, 0, false, nil
 	if err = cmp.Or(err, s.checkDownload(r.URL.Query())); err == nil {
-		var done records.Progress
-		if done, err = s.consume(r.Context(), q, d, records.Observer{}); err == nil && display.CheckedNothing(done) {
-			err = invalid("%s", display.NothingFound(done))
-		}
+		_, err = s.consume(r.Context(), q, d, records.Observer{})
 	}
 	s.finish(d, err)
 }

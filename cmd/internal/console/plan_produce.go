@@ -105,6 +105,7 @@ func (s *Server) planProduce(ctx context.Context, form url.Values) (*plan, error
 		}
 	}
 	p.sayDraft(d, found, compacted)
+	s.sayFraming(ctx, p, cluster, d)
 	p.Command = s.produceCommand(d)
 	p.apply = func(ctx context.Context) (string, error) {
 		in := records.Input{Format: records.Raw, Key: d.key.Bytes, Headers: d.headers, Tombstones: d.value == nil}

@@ -40,8 +40,8 @@ type content struct {
 	Kind, Text string
 	Size       int64
 	Cut        bool
-	// Schema names the format and the id, if Text is a decoded form.
-	Schema string
+	// Schema names the format and the id, if Text is a decoded form. Message is that of recordview.Decoded.
+	Schema, Message string
 }
 
 // head returns the start of data without a broken character at its end, and whether that is text.

@@ -164,8 +164,11 @@ func (s *Server) streamRecords(w http.ResponseWriter, r *http.Request) {
 		done, err = s.consume(r.Context(), st.query, st, records.Observer{Progress: st.progress, Candidate: st.candidate,
 			Note: st.note, Page: func(offsets []int64) { page = offsets }})
 	}
-	for _, text := range display.Caveats(done, st.undecoded, st.view.Searches()) {
+	for _, text := range st.view.Caveats(done, st.undecoded) {
 		st.note(text)
+	}
+	if err == nil {
+		err = st.view.CheckedNothing(done)
 	}
 	st.mu.Lock()
 	defer st.mu.Unlock()

@@ -11,7 +11,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,7 +22,7 @@ import (
 	"github.com/vtop-log/vtop/internal/input"
 )
 
-// The limits of a filter. Time and memory apply to each document.
+// The limits of a filter. Memory applies to each document, and time to each MiB of it.
 const (
 	maxText   = 4 << 10
 	maxTime   = 2 * time.Second
@@ -30,7 +32,7 @@ const (
 var (
 	// ErrLimit means that the filter was stopped.
 	ErrLimit  = errors.New("the filter has exceeded its limit")
-	errTime   = fmt.Errorf("%w of %s for one record", ErrLimit, maxTime)
+	errTime   = fmt.Errorf("%w of %s for each MiB of a record", ErrLimit, maxTime)
 	errMemory = fmt.Errorf("%w of %d MiB for one record", ErrLimit, maxMemory>>20)
 )
 
@@ -65,11 +67,13 @@ func Compile(text string) (*Program, error) {
 	} else if err := checkIsCondition(query); err != nil {
 		return nil, err
 	}
-	code, err := gojq.Compile(query, gojq.WithVariables([]string{keyVariable}))
+	simple := simpleQuery(query)
+	convertComparisons(reflect.ValueOf(query))
+	code, err := gojq.Compile(query, append(slices.Clip(conversions), gojq.WithVariables([]string{keyVariable}))...)
 	if err != nil {
 		return nil, fmt.Errorf("%w; %s", err, adviceFor(text))
 	}
-	return &Program{text: text, code: code, simple: simpleQuery(query), usesKey: strings.Contains(text, keyVariable)}, nil
+	return &Program{text: text, code: code, simple: simple, usesKey: strings.Contains(text, keyVariable)}, nil
 }
 
 var modules = regexp.MustCompile(`^(import|include)\s|\binputs?\b`)
@@ -113,6 +117,19 @@ func checkIsCondition(q *gojq.Query) error {
 
 // UsesKey reports whether the filter may read $key.
 func (p *Program) UsesKey() bool { return p.usesKey }
+
+// fieldName also matches texts, comments and numbers, so that it finds no name inside of them.
+var fieldName = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|#.*|\b\d+\.\w*|\.([A-Za-z_]\w*)`)
+
+// Fields returns the names that follow a dot in a filter that builds no objects of its own.
+func (p *Program) Fields() (names []string) {
+	for _, m := range fieldName.FindAllStringSubmatch(p.text, -1) {
+		if p.simple && m[1] != "" && !slices.Contains(names, m[1]) {
+			names = append(names, m[1])
+		}
+	}
+	return names
+}
 
 // Matcher applies a program to one document after another. It must be closed.
 type Matcher struct {

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-const order = `{"id":9007199254740993,"total":12.50,"status":"open","paid":false,"note":null,"first-name":"M\u00fcller",
+const order = `{"id":9007199254740993,"total":12.50,"status":"open","paid":false,"note":null,"at":"2026-02-14T08:00:00.100Z","first-name":"M\u00fcller",
 	"items":[{"sku":"a","n":1},{"sku":"b","n":3}]}`
 
 func matcher(t *testing.T, filter string) *Matcher {
@@ -34,6 +34,8 @@ func TestMatcher_AnswersAlikeInBothPlaces(t *testing.T) {
 		`.note`: false, `.absent.deeper == 1`: false, `."first-name" == "Müller"`: true, `$key.id == 7`: true,
 		`any(.items[]; .n > 2)`: true, `.status | test("^OP"; "i")`: true, `.status | IN("paid", "open")`: true,
 		`[.items[].n] | add == 4`: true, `empty`: false, "\u00a0.total > -1\r\n": true, `0 == 0`: true,
+		`.at >= "2026-02-14T08:00:00Z"`: true, `"2026-02-14T08:00:00.1001Z" < .at`: false, `.at > "2026-02-14"`: true,
+		`[.at | select(. == "2026-02-14T09:00:00.1+01:00")] | length == 1`: true, `.status == 5`: false,
 	} {
 		m := matcher(t, filter)
 		for _, value := range []string{order, "\ufeff" + order + strings.Repeat(" ", smallDocument), order} {
@@ -60,6 +62,12 @@ func TestMatcher_GoesOnAfterAFailure(t *testing.T) {
 		if got, err := m.Matches(t.Context(), []byte(`{"a":"xy"}`), nil); !got || err != nil {
 			t.Errorf("%s: got %v, %v", filter, got, err)
 		}
+	}
+}
+
+func TestMatcher_DoesNotOrderATextAfterANumber(t *testing.T) {
+	if got, err := matcher(t, `.at > 1900000000000`).Matches(t.Context(), []byte(order), nil); got || err == nil {
+		t.Errorf("got %v, %v", got, err)
 	}
 }
 

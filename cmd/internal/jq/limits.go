@@ -16,6 +16,8 @@ import (
 const (
 	exitTime   = 10
 	exitMemory = 11
+	// exitCrash is the code of the runtime, which fails in several ways if the kernel refuses it memory.
+	exitCrash = 2
 )
 
 // limitMemory lets Linux refuse a large allocation, which can be filled before the watchdog runs again. The kernel also
@@ -41,14 +43,19 @@ func limitMemory() error {
 	return syscall.Setrlimit(syscall.RLIMIT_DATA, &limit)
 }
 
+func timeFor(value, key []byte) time.Duration {
+	return maxTime * time.Duration(1+(len(value)+len(key))>>20)
+}
+
+const tick = 20 * time.Millisecond
+
 // watchdog ends the process at a limit. It counts time in ticks, so that a suspended machine does not use it up.
 type watchdog struct {
-	// ticks is positive while the filter runs.
+	// ticks is the time that is left. It is zero unless the filter runs.
 	ticks atomic.Int64
 }
 
 func (w *watchdog) watch() {
-	const tick = 20 * time.Millisecond
 	memory := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 	for range time.Tick(tick) {
 		ticks := w.ticks.Load()
@@ -58,7 +65,7 @@ func (w *watchdog) watch() {
 		if metrics.Read(memory); memory[0].Value.Uint64()-memory[1].Value.Uint64() > maxMemory {
 			os.Exit(exitMemory)
 		}
-		if w.ticks.CompareAndSwap(ticks, ticks+1) && ticks > int64(maxTime/tick) {
+		if w.ticks.CompareAndSwap(ticks, ticks-1) && ticks == 1 {
 			os.Exit(exitTime)
 		}
 	}

@@ -71,14 +71,11 @@ func startProcess(filter string) (_ *process, err error) {
 	return &process{cmd: cmd, in: bufio.NewWriter(in), out: bufio.NewReader(out), crash: crash}, nil
 }
 
-// stuckAfter ends a process that has failed to keep its own limit on time.
-const stuckAfter = 15 * maxTime
-
 func (p *process) matches(ctx context.Context, value, key []byte) (bool, error) {
 	if value != nil && len(value) == 0 { // an empty frame is null
 		return false, NotJSON
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, stuckAfter, errTime)
+	ctx, cancel := context.WithTimeoutCause(ctx, 15*timeFor(value, key), errTime) // in case its own limit fails
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = p.cmd.Process.Kill() })()
 	verdict, err := []byte(nil), writeFrames(p.in, value, key)
@@ -101,7 +98,7 @@ func (p *process) whyEnded(ctx context.Context) error {
 		return context.Cause(ctx)
 	case code == exitTime:
 		return errTime
-	case code == exitMemory, bytes.Contains(p.crash.Bytes(), []byte("memory")):
+	case code == exitMemory, code == exitCrash && !bytes.HasPrefix(p.crash.Bytes(), []byte("panic: ")):
 		return errMemory
 	}
 	return fmt.Errorf("the process of the filter has ended (%v): %.200s", err, p.crash)
@@ -152,7 +149,7 @@ func serve(filter string, in *bufio.Reader, out *bufio.Writer) error {
 		if err != nil {
 			return err
 		}
-		dog.ticks.Store(1)
+		dog.ticks.Store(int64(timeFor(value, key) / tick))
 		matches, err := program.run(context.Background(), value, key)
 		dog.ticks.Store(0)
 		verdict := []byte{verdictNo}

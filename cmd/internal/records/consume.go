@@ -211,9 +211,14 @@ func (c *consumer) selects(r *Record) (bool, error) {
 	if !unchecked {
 		return ok, err
 	}
-	if c.unchecked++; c.unchecked == 1 {
-		c.note(fmt.Sprintf("the filter can't check %s/%d at offset %d: %s", c.topic, r.Partition, r.Offset, why))
+	if c.unchecked == 0 {
+		text := fmt.Sprintf("the search can't check %s/%d at offset %d: %s", c.topic, r.Partition, r.Offset, why)
+		if c.query.Group != "" && !c.query.Peek {
+			return false, fmt.Errorf("%s; the group stays before that record, and --no-commit searches on", text)
+		}
+		c.note(text)
 	}
+	c.unchecked++
 	return false, nil
 }
 

@@ -28,7 +28,6 @@ const (
 var exportFields = map[string]string{
 	"topic": "topic", "range": "range", "partition": "range", "offset": "offset", "timestamp": "timestamp",
 	"key": "key", "key_base64": "key", "value": "value", "value_base64": "value", "payload": "value", "headers": "headers",
-	"key_decoded": "key", "value_decoded": "value",
 }
 
 // firstObject reads the names in the object at the start of a text, or at the start of an array there. It reads no

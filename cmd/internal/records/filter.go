@@ -24,18 +24,24 @@ type Filter struct {
 	shown shownBytes
 }
 
-// Contents looks at what the bytes of a record stand for. A record that it can't decode passes, so that no search loses
-// it. An error other than Unchecked ends the read.
+// Contents looks at what the bytes of a record stand for. An error other than Unchecked ends the read.
 type Contents interface {
 	HasKey(r *Record, key []byte) (bool, error)
 	HasText(r *Record, text *textsearch.Search) (bool, error)
 	Selects(r *Record) (bool, error)
 }
 
-// Unchecked says why a condition makes no sense for a record. The record does not match, and is counted.
+// Unchecked says why a condition makes no sense for a record. The record does not match, and is counted. A group
+// does not move past it.
 type Unchecked string
 
 func (u Unchecked) Error() string { return string(u) }
+
+// Postponed is an error of Contents or a Sink that may pass. A read that follows tries the record again.
+type Postponed struct{ Err error }
+
+func (p Postponed) Error() string { return p.Err.Error() }
+func (p Postponed) Unwrap() error { return p.Err }
 
 // shownBytes has the bytes that vtop shows as the texts of a filter.
 type shownBytes struct {

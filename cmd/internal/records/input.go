@@ -42,6 +42,8 @@ type Input struct {
 	// EncodeKey and EncodeValue, unless they are nil, get the keys and values of the input that are not null. Key is
 	// written as it is.
 	EncodeKey, EncodeValue Encoder
+	// Warnings, unless it is nil, looks at each finished record.
+	Warnings func(*Record) []string
 	// Tombstones makes empty values null. With Key, an empty input is then one tombstone.
 	Tombstones bool
 	// ExpectsEmpty warns of a value, because the caller may have meant that one tombstone.
@@ -76,6 +78,8 @@ type Source struct {
 	ahead        Lines
 	warned       map[string]bool
 	keys         splitKeys
+	// decodedKey and decodedValue are the decoded forms in the last line.
+	decodedKey, decodedValue []byte
 
 	mu sync.Mutex
 	// before has for each file that was begun the number of lines before it.
@@ -155,7 +159,9 @@ func (s *Source) Next() (*Record, error) {
 			return nil, err
 		case s.line < s.ahead[0].First:
 			s.span.Last = s.read
-		case s.hasObjects() && len(bytes.TrimSpace(text)) == 0, len(s.KeySeparator) > 0 && len(text) == 0:
+		case s.format == Text && s.hasObjects() && len(bytes.TrimSpace(text)) == 0:
+			s.warn(`blank lines are skipped; an empty string is ""`)
+		case s.format == JSON && len(bytes.TrimSpace(text)) == 0, len(s.KeySeparator) > 0 && len(text) == 0:
 		default:
 			s.span = LineSpan{s.span.Last + 1, s.read}
 			return s.parse(text)
@@ -171,6 +177,8 @@ func (s *Source) begin() (err error) {
 	s.mu.Unlock()
 	if s.hasLines() {
 		from, delimiter = input.NewTextReader(from), []byte("\n")
+	} else if s.EncodeValue != nil && s.Format == Raw {
+		from = input.NewTextReader(from)
 	}
 	if s.format = s.Format; s.Format == Auto {
 		s.format, from, err = s.detect(from)

@@ -130,16 +130,13 @@ func parseJSONWith(line []byte, adjust func(*jsonRecord)) (*Record, error) {
 	if errors.Is(err, errUncommitted) {
 		return nil, fmt.Errorf(`%w: %w; leave such records out with segment export --committed, or remove the field `+
 			`"transaction" to write this one`, ErrInput, err)
-	} else if errors.Is(err, errTimeUnit) || errors.Is(err, errOnlyDecoded) {
+	} else if errors.Is(err, errTimeUnit) {
 		return nil, fmt.Errorf("%w: %w", ErrInput, err)
 	} else if err != nil {
 		return nil, fmt.Errorf(`%w: %w; want one object on each line, such as {"key":"k","value":"v"}`, ErrInput, err)
 	}
 	return r, nil
 }
-
-var errOnlyDecoded = errors.New("the line has a decoded form without its bytes: --schema SUBJECT encodes value_decoded, " +
-	"and --key-schema SUBJECT key_decoded")
 
 func parseJSON(line []byte, adjust func(*jsonRecord)) (r *Record, err error) {
 	if !utf8.Valid(line) {
@@ -158,10 +155,7 @@ func parseJSON(line []byte, adjust func(*jsonRecord)) (r *Record, err error) {
 	default:
 		return nil, fmt.Errorf("%w: its transaction is %q", errUncommitted, in.Transaction)
 	}
-	if adjust(&in); in.KeyDecoded != nil && in.Key == nil && in.KeyBase64 == nil ||
-		in.ValueDecoded != nil && in.Value == nil && in.ValueBase64 == nil {
-		return nil, errOnlyDecoded
-	}
+	adjust(&in)
 	r = &Record{Topic: in.Topic, Partition: AnyRange, Offset: -1}
 	if r.Key, r.Value, err = in.decode(); err != nil {
 		return nil, err

@@ -10,7 +10,7 @@ import (
 
 // parse turns the text of one record into that record, and applies the options of the Input.
 func (s *Source) parse(text []byte) (r *Record, err error) {
-	if s.format == JSON {
+	if s.decodedKey, s.decodedValue = nil, nil; s.format == JSON {
 		r, err = s.parseObject(text)
 	} else {
 		r, err = s.parseText(text)
@@ -18,7 +18,7 @@ func (s *Source) parse(text []byte) (r *Record, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := encode(s.EncodeKey, r, &r.Key, "key", KeySchemaHeader); err != nil {
+	if err := s.encode(s.EncodeKey, encodedKey, r, &r.Key, s.decodedKey); err != nil {
 		return nil, err
 	} else if r.Key == nil {
 		r.Key = s.Key
@@ -29,7 +29,15 @@ func (s *Source) parse(text []byte) (r *Record, err error) {
 		s.warn("it is written as a value, because only an empty one is a tombstone; to delete the key, add --value ''")
 	}
 	r.Headers = append(r.Headers, s.Headers...)
-	return r, encode(s.EncodeValue, r, &r.Value, "value", ValueSchemaHeader)
+	if err := s.encode(s.EncodeValue, encodedValue, r, &r.Value, s.decodedValue); err != nil {
+		return nil, err
+	}
+	if s.Warnings != nil {
+		for _, text := range s.Warnings(r) {
+			s.warn(text)
+		}
+	}
+	return r, nil
 }
 
 var errCarriageReturns = fmt.Errorf(`%w: its lines end with CR alone: pass it through tr '\r' '\n', or add --format `+
@@ -41,11 +49,11 @@ func (s *Source) endsLinesWithCR(text []byte) bool {
 }
 
 func (s *Source) parseObject(text []byte) (*Record, error) {
-	r, err := parseJSONWith(text, s.chooseForms)
+	r, err := parseJSONWith(text, s.takeDecoded)
 	switch {
 	case err != nil && s.endsLinesWithCR(text):
 		return nil, errCarriageReturns
-	case err != nil && s.Format == Auto && !errors.Is(err, errUncommitted) && !errors.Is(err, errOnlyDecoded):
+	case err != nil && s.Format == Auto && !errors.Is(err, errUncommitted):
 		return nil, fmt.Errorf("%w; the input looks like records from topic consume -o json%s", err, asText)
 	case err != nil:
 		return nil, err
@@ -76,6 +84,8 @@ func (s *Source) parseText(text []byte) (*Record, error) {
 	case s.Format == Raw && holdsExport(text):
 		s.warn("the value is output of topic consume -o json, and is stored as it is; pipe it in to get its records")
 	case !s.hasLines():
+	case auto && s.EncodeValue != nil && checkIsDocument(text) != nil:
+		return nil, checkIsDocument(text)
 	case auto && s.endsLinesWithCR(text):
 		return nil, errCarriageReturns
 	case auto && holdsExport(text):

@@ -2,6 +2,7 @@ package records
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -45,7 +46,9 @@ type scan struct {
 	busy    map[int32]bool // by leader
 	fetches sync.WaitGroup
 	rounds  int
-	decoder Decoder
+	// postponedAt is when a note last named a Postponed.
+	postponedAt time.Time
+	decoder     Decoder
 }
 
 // cursor is the position of a scan in one range.
@@ -239,7 +242,7 @@ func (s *scan) advanceAll(ctx context.Context, f *fetched) error {
 		case !s.follow && f.resp.ThrottleMillis == 0 && p.HighWatermark <= c.next: // briefly after a failover
 			err = s.failed(ctx, c, fmt.Errorf("it ends at offset %d, and no longer at %d", p.HighWatermark, c.end))
 		default:
-			err = s.advance(ctx, c, p, f.sentAt)
+			err = s.postpone(c, s.advance(ctx, c, p, f.sentAt))
 		}
 		if err != nil {
 			return err
@@ -261,6 +264,18 @@ func (s *scan) advance(ctx context.Context, c *cursor, p *kmsg.FetchResponseTopi
 		c.stop = c.next
 	}
 	return err
+}
+
+// postpone lets a scan that follows return to a record later. Meanwhile it flushes its sink, and stays in its group.
+func (s *scan) postpone(c *cursor, err error) error {
+	if err == nil || !s.follow || !errors.As(err, new(Postponed)) {
+		return err
+	}
+	if c.retryAt = time.Now().Add(time.Second); time.Since(s.postponedAt) > time.Minute {
+		s.postponedAt = time.Now()
+		s.note(err.Error() + "; retrying")
+	}
+	return nil
 }
 
 // timed reports whether a cursor waits for the time at which it ends.

@@ -24,9 +24,13 @@ func (d Decoded) appendFields(dst []byte, name string) []byte {
 	} else if d.Ref.ID != 0 {
 		dst = strconv.AppendInt(field("_schema_id"), int64(d.Ref.ID), 10)
 	}
+	if d.Message != "" {
+		dst = strconv.AppendQuote(field("_message"), d.Message)
+	}
 	if d.JSON != nil {
 		dst = append(field("_decoded"), d.JSON...)
-	} else if d.Problem != "" {
+	}
+	if d.Problem != "" {
 		text, _ := json.Marshal(d.Problem) // a string can't fail
 		dst = append(field("_error"), plain.JSON(text)...)
 	}

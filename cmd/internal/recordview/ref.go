@@ -31,8 +31,8 @@ type Framed struct {
 	Indexes  []byte
 }
 
-// unframe finds the id of data. header is the value of its header, or nil.
-func unframe(data, header []byte) (f Framed, found bool) {
+// Unframe finds the id of data. header is the value of its header, or nil.
+func Unframe(data, header []byte) (f Framed, found bool) {
 	var wire sr.ConfluentHeader
 	if data == nil {
 		return f, false

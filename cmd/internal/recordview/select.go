@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/vtop-log/vtop/cmd/internal/jq"
@@ -12,22 +13,33 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/textsearch"
 )
 
-// HasKey implements records.Contents. A text matches with or without its quotes.
+// HasKey implements records.Contents. A text matches with or without its quotes, and fields in any order. A key that
+// can't be decoded is counted, but not shown: its value would pass for that of the wanted key.
 func (v *View) HasKey(r *records.Record, key []byte) (bool, error) {
+	if v.hintAtValue(r); v.Decoder != nil {
+		v.hintAtKey(r)
+	}
 	d, err := v.decodeKey(r)
-	if d.JSON == nil {
-		return d.Problem != "", err
+	if d.Problem != "" {
+		return false, records.Unchecked(ProblemOf(d, Decoded{}))
+	} else if d.JSON == nil {
+		return false, err
+	} else if v.Filter == nil {
+		v.checked++
 	}
 	var text string
 	if d.JSON[0] == '"' && json.Unmarshal(d.JSON, &text) == nil && text == string(key) {
 		return true, nil
 	}
-	var compact bytes.Buffer
-	return json.Compact(&compact, key) == nil && bytes.Equal(compact.Bytes(), d.JSON), nil
+	if v.wantedKey == nil {
+		v.wantedKey = new(jq.NewDocument(key))
+	}
+	return v.wantedKey.Equals(d.JSON), nil
 }
 
-// HasText implements records.Contents.
+// HasText implements records.Contents. Here and in Selects, a record that can't be decoded matches.
 func (v *View) HasText(r *records.Record, s *textsearch.Search) (bool, error) {
+	v.hintAtValue(r)
 	has := func(d Decoded) bool { return d.Problem != "" || d.JSON != nil && s.In(d.JSON) }
 	key, err := v.decodeKey(r)
 	if err != nil || has(key) {
@@ -51,19 +63,34 @@ func (v *View) Selects(r *records.Record) (bool, error) {
 	}
 	if err != nil || key.Problem+value.Problem != "" {
 		return err == nil, err
-	} else if value.JSON == nil {
-		value.JSON = r.Value
 	}
-	matches, err := v.matcher.Matches(v.ctx, value.JSON, key.JSON)
+	document := value.JSON
+	if document == nil {
+		document = r.Value
+	}
+	matches, err := v.matcher.Matches(v.ctx, document, key.JSON)
 	switch failure, failed := errors.AsType[jq.Failure](err); {
 	case failed && r.Value == nil: // a tombstone has no fields
 		return false, nil
+	case failed && v.ShowsUnchecked:
+		value.Problem = "the filter can't check it: " + string(failure)
+		v.value.remember(r, value)
+		return true, nil
 	case failed:
 		return false, records.Unchecked(failure)
 	case err != nil:
 		return false, fmt.Errorf("%s: %w", placeOf(r), err)
+	case r.Value != nil:
+		v.checked++
+		v.unseen = slices.DeleteFunc(v.unseen, func(name string) bool {
+			return matches || hasName(document, name) || hasName(key.JSON, name)
+		})
 	}
 	return matches, nil
+}
+
+func hasName(document []byte, name string) bool {
+	return bytes.Contains(document, []byte(`"`+name+`"`))
 }
 
 // keyDocument returns the JSON of $key. A key without a schema is a string, unless it is an object.

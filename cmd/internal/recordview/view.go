@@ -25,6 +25,9 @@ type Decoded struct {
 	Ref Ref
 	// Format is Avro, Protobuf or JSON Schema, if the schema is known.
 	Format string
+	// Message names the Protobuf message, if the schema has several. Partial says that the data has unknown fields.
+	Message string
+	Partial bool
 	// JSON is one line that is safe to print. If it is nil, Problem has the reason.
 	JSON    []byte
 	Problem string
@@ -59,7 +62,9 @@ type Options struct {
 	Filter *jq.Program
 	// ShowsOutage makes an error of the registry the problem of each record, unless the view searches.
 	ShowsOutage bool
-	// Hint, unless it is nil, receives the name of the flag that would decode a key or a value, once for each.
+	// ShowsUnchecked selects the records that the filter fails for, with a problem, for an output that has no notes.
+	ShowsUnchecked bool
+	// Hint, unless it is nil, receives one piece of advice for keys and one for values, such as a flag to add.
 	Hint func(string)
 }
 
@@ -70,6 +75,12 @@ type View struct {
 	matcher    *jq.Matcher
 	key, value part
 	searches   bool
+	// checked counts the records, except for tombstones, for which the search had an answer.
+	checked int64
+	// unseen has the fields of the filter that none of them had.
+	unseen []string
+	// wantedKey is the key of the search, once it is parsed.
+	wantedKey *jq.Document
 }
 
 // part remembers the last key or value, which the filter and the output both ask for.
@@ -79,8 +90,9 @@ type part struct {
 	index   int32
 	offset  int64
 	decoded Decoded
-	buffer  []byte
-	hinted  bool
+	// buffer is nil until one was decoded.
+	buffer []byte
+	hinted bool
 }
 
 // New returns a view that uses ctx for the registry and the filter. It must be closed.
@@ -88,7 +100,7 @@ func New(ctx context.Context, o Options) *View {
 	v := &View{Options: o, ctx: ctx, key: part{name: "key", header: records.KeySchemaHeader, offset: -1},
 		value: part{name: "value", header: records.ValueSchemaHeader, offset: -1}}
 	if o.Filter != nil {
-		v.matcher = o.Filter.NewMatcher()
+		v.matcher, v.unseen = o.Filter.NewMatcher(), o.Filter.Fields()
 	}
 	return v
 }
@@ -100,14 +112,17 @@ func (v *View) Close() {
 	}
 }
 
-// Attach makes a query use the view, if that changes which records match.
+// Attach makes a query use the view.
 func (v *View) Attach(f *records.Filter) {
+	if v.Filter != nil || f.Text != nil || f.Key != nil {
+		f.Contents = v
+	}
 	if v.Filter != nil || v.Decoder != nil && (f.Text != nil || v.Keys && f.Key != nil) {
-		f.Contents, v.searches, v.ShowsOutage = v, true, false
+		v.searches, v.ShowsOutage = true, false
 	}
 }
 
-// Searches reports whether Attach has changed a query.
+// Searches reports whether the view decides which records match.
 func (v *View) Searches() bool { return v.searches }
 
 // Decode returns the key and the value of a record for the output.
@@ -115,18 +130,27 @@ func (v *View) Decode(r *records.Record) (key, value Decoded, err error) {
 	if key, err = v.decodeKey(r); err == nil {
 		value, err = v.decodeValue(r)
 	}
-	switch {
-	case v.Hint == nil:
-	case v.Decoder == nil:
-		v.hint(&v.value, r, r.Value, "--schema-registry URL")
-	case !v.Keys && value.JSON != nil:
-		v.hint(&v.key, r, r.Key, "--decode-keys")
+	if v.hintAtValue(r); value.JSON != nil {
+		v.hintAtKey(r)
 	}
 	return key, value, err
 }
 
+func (v *View) hintAtValue(r *records.Record) {
+	if v.Decoder == nil {
+		v.hint(&v.value, r, r.Value, "--schema-registry URL")
+	}
+}
+
+// hintAtKey needs a value with a schema, because an integer key also looks like one.
+func (v *View) hintAtKey(r *records.Record) {
+	if _, found := v.value.unframe(r, r.Value); found && !v.Keys {
+		v.hint(&v.key, r, r.Key, "--decode-keys")
+	}
+}
+
 func (v *View) hint(p *part, r *records.Record, data []byte, flag string) {
-	if p.hinted {
+	if p.hinted || v.Hint == nil {
 		return
 	}
 	if f, found := p.unframe(r, data); found {
@@ -145,17 +169,17 @@ func (v *View) decodeKey(r *records.Record) (Decoded, error) {
 }
 
 func (v *View) decode(p *part, r *records.Record, data []byte) (d Decoded, err error) {
-	if v.Decoder == nil {
-		return d, nil
-	} else if p.index == r.Partition && p.offset == r.Offset {
+	if p.index == r.Partition && p.offset == r.Offset {
 		return p.decoded, nil
+	} else if v.Decoder == nil {
+		return d, nil
 	}
 	if f, found := p.unframe(r, data); found {
 		d, err = v.Decoder.Decode(v.ctx, f, p.buffer[:0])
 		if err != nil && v.ShowsOutage && v.ctx.Err() == nil {
 			d, err = Decoded{Ref: f.Ref, Problem: err.Error()}, nil
 		}
-	} else if len(data) > 0 && len(data) < idBytes && data[0] == 0 && p == &v.value {
+	} else if len(data) > 0 && len(data) < idBytes && data[0] == 0 && p.buffer != nil { // elsewhere, that is an integer
 		d.Problem = "it is too short for the id of a schema"
 	}
 	if err != nil {
@@ -163,22 +187,24 @@ func (v *View) decode(p *part, r *records.Record, data []byte) (d Decoded, err e
 	} else if d.JSON != nil {
 		p.buffer = d.JSON
 	}
-	p.index, p.offset, p.decoded = r.Partition, r.Offset, d
+	if d.Partial && !p.hinted && v.Hint != nil {
+		p.hinted = true
+		v.Hint(fmt.Sprintf("%s: the %s has fields that %s lacks: is this the registry that it was written with?",
+			placeOf(r), p.name, d.Ref))
+	}
+	p.remember(r, d)
 	return d, nil
 }
 
 // idBytes is the size of the zero and the id.
 const idBytes = 5
 
-// unframe takes the last header with the name, as Kafka's Java client does.
+func (p *part) remember(r *records.Record, d Decoded) {
+	p.index, p.offset, p.decoded = r.Partition, r.Offset, d
+}
+
 func (p *part) unframe(r *records.Record, data []byte) (Framed, bool) {
-	var header []byte
-	for _, h := range r.Headers {
-		if h.Key == p.header {
-			header = h.Value
-		}
-	}
-	return unframe(data, header)
+	return Unframe(data, records.LastHeader(r, p.header))
 }
 
 func placeOf(r *records.Record) string {

@@ -24,7 +24,7 @@ const (
 	forgetAfter = time.Minute
 	retryPause  = 500 * time.Millisecond
 	// An error of the registry is repeated for outageMemory, so that not every record waits for it.
-	outageMemory = 10 * time.Second
+	outageMemory = 5 * time.Second
 )
 
 // Decoder implements recordview.Decoder. Its cache lasts for one read, so a restored registry can't leave stale schemas
@@ -32,7 +32,6 @@ const (
 type Decoder struct {
 	registry *Registry
 	patience time.Duration
-	note     func(string)
 
 	cache       map[recordview.Ref]*codec
 	cachedBytes int
@@ -44,16 +43,17 @@ type Decoder struct {
 	outageUntil time.Time
 }
 
+type decodeFunc func(dst []byte, f recordview.Framed) (recordview.Decoded, error)
+
 type codec struct {
 	format string
-	decode func(dst []byte, f recordview.Framed) ([]byte, error)
+	decode decodeFunc
 	bytes  int
 }
 
-// NewDecoder returns a decoder for one goroutine. It retries for as long as patience if the registry is down, and says so
-// to note, unless that is nil.
-func (r *Registry) NewDecoder(patience time.Duration, note func(string)) *Decoder {
-	return &Decoder{registry: r, patience: patience, note: note, cache: map[recordview.Ref]*codec{},
+// NewDecoder returns a decoder for one goroutine. It retries for as long as patience if the registry is down.
+func (r *Registry) NewDecoder(patience time.Duration) *Decoder {
+	return &Decoder{registry: r, patience: patience, cache: map[recordview.Ref]*codec{},
 		failed: map[recordview.Ref]string{}}
 }
 
@@ -66,12 +66,10 @@ func (d *Decoder) Decode(ctx context.Context, f recordview.Framed, buffer []byte
 			return out, err
 		}
 	}
-	text, err := guarded(func() ([]byte, error) { return c.decode(buffer, f) })
-	if out.Format = c.format; err != nil {
-		out.Problem = fmt.Sprintf("%s (%s): %.300s", f.Ref, c.format, err)
-	} else {
-		out.JSON = plain.JSON(text)
+	if out, err = guarded(func() (recordview.Decoded, error) { return c.decode(buffer, f) }); err != nil {
+		out = recordview.Decoded{Problem: fmt.Sprintf("%s (%s): %.300s", f.Ref, c.format, err)}
 	}
+	out.Ref, out.Format, out.JSON = f.Ref, c.format, plain.JSON(out.JSON)
 	return out, nil
 }
 
@@ -114,14 +112,12 @@ func (d *Decoder) remember(ref recordview.Ref, c *codec) {
 }
 
 func (d *Decoder) fetchPatiently(ctx context.Context, ref recordview.Ref) (*codec, error) {
-	for began, attempt := time.Now(), 0; ; attempt++ {
+	for began := time.Now(); ; {
 		c, err := guarded(func() (*codec, error) { return d.fetch(ctx, ref) })
 		if !errors.Is(err, errOutage) || time.Since(began) >= d.patience {
 			return c, err
-		} else if attempt == 1 && d.note != nil {
-			d.note(err.Error() + "; retrying")
 		}
-		if err := wait.Sleep(ctx, retryPause*time.Duration(min(attempt+1, 10))); err != nil {
+		if err := wait.Sleep(ctx, retryPause); err != nil {
 			return nil, err
 		}
 	}
@@ -137,7 +133,7 @@ func (d *Decoder) fetch(ctx context.Context, ref recordview.Ref) (*codec, error)
 	case "":
 		return nil, unknownFormat(e)
 	case formatJSON:
-		c.decode = func(dst []byte, f recordview.Framed) ([]byte, error) { return jsonschema.AppendJSON(dst, f.Payload) }
+		c.decode = ofPayload(jsonschema.AppendJSON)
 		return c, nil
 	}
 	s, err := d.registry.resolve(ctx, e)
@@ -146,15 +142,25 @@ func (d *Decoder) fetch(ctx context.Context, ref recordview.Ref) (*codec, error)
 	}
 	if c.bytes = s.bytes; c.format == formatAvro {
 		schema, err := avro.Parse(s.Text, s.ordered)
-		c.decode = func(dst []byte, f recordview.Framed) ([]byte, error) { return schema.AppendJSON(dst, f.Payload) }
+		c.decode = ofPayload(schema.AppendJSON)
 		return c, err
 	}
 	schema, err := protobuf.Parse(ctx, s.Text, s.named)
-	c.decode = func(dst []byte, f recordview.Framed) ([]byte, error) {
+	c.decode = func(dst []byte, f recordview.Framed) (_ recordview.Decoded, err error) {
+		var out protobuf.Result
 		if f.InHeader {
-			return schema.AppendJSONAt(dst, f.Indexes, f.Payload)
+			out, err = schema.DecodeAt(dst, f.Indexes, f.Payload)
+		} else {
+			out, err = schema.Decode(dst, f.Payload)
 		}
-		return schema.AppendJSON(dst, f.Payload)
+		return recordview.Decoded{JSON: out.JSON, Message: out.Message, Partial: out.Partial}, err
 	}
 	return c, err
+}
+
+func ofPayload(appendJSON func(dst, data []byte) ([]byte, error)) decodeFunc {
+	return func(dst []byte, f recordview.Framed) (out recordview.Decoded, err error) {
+		out.JSON, err = appendJSON(dst, f.Payload)
+		return out, err
+	}
 }

@@ -7,9 +7,12 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/avro"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsonschema"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/protobuf"
@@ -20,6 +23,8 @@ type Choice struct {
 	Subject string
 	// Version is 0 for the latest.
 	Version int
+	// Exact also encodes the unchanged records of an export that have another version of the subject.
+	Exact bool
 	// Message is the name of a Protobuf message. It is needed if the schema has several.
 	Message string
 }
@@ -34,7 +39,17 @@ type Encoder struct {
 	// head has the id, and the indexes of a message.
 	head   []byte
 	append func(dst, document []byte) ([]byte, error)
+
+	// These are for the lines of an export. versions has the ids of the subject that were needed, the newest first.
+	choice   Choice
+	entry    entry
+	message  string
+	decoder  *Decoder
+	versions []entry
 }
+
+// exportPatience is how long a line of an export waits for the registry.
+const exportPatience = 3 * time.Second
 
 // NewEncoder fetches a schema. It never registers one.
 func (r *Registry) NewEncoder(ctx context.Context, c Choice) (*Encoder, error) {
@@ -57,7 +72,7 @@ func (r *Registry) NewEncoder(ctx context.Context, c Choice) (*Encoder, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	out.Name = name
+	out.Name, out.choice, out.entry, out.decoder = name, c, e, r.NewDecoder(exportPatience)
 	return out, nil
 }
 
@@ -91,7 +106,7 @@ func (r *Registry) compile(ctx context.Context, e entry, message string) (*Encod
 	if err != nil {
 		return nil, MessageError{err}
 	}
-	return &Encoder{head: head(e.ID, m.Indexes), append: m.AppendBinary}, nil
+	return &Encoder{head: head(e.ID, m.Indexes), append: m.AppendBinary, message: m.Name()}, nil
 }
 
 func head(id int, indexes []int) []byte {
@@ -99,9 +114,21 @@ func head(id int, indexes []int) []byte {
 	return slices.Clip(data)
 }
 
-// Encode is a records.Encoder.
-func (e *Encoder) Encode(document []byte) ([]byte, error) {
+// Encode is a records.Encoder, for one goroutine.
+func (e *Encoder) Encode(ctx context.Context, f records.Field) ([]byte, error) {
+	document := f.Decoded
+	if framed, found := recordview.Unframe(f.Bytes, f.Header); found && document == nil {
+		return nil, fmt.Errorf("has %s already, and no decoded form: export it with --schema-registry, and keys with "+
+			"--decode-keys", framed.Ref)
+	} else if document == nil {
+		document = f.Bytes
+	} else if same, err := e.unchanged(ctx, f); same || err != nil {
+		return nil, err
+	}
 	data, err := guarded(func() ([]byte, error) { return e.append(e.head, document) })
+	if err != nil && string(document) == "null" {
+		err = fmt.Errorf(`%w; a tombstone needs --tombstone, or "value":null without value_base64`, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("does not fit %s: %w", e.Name, err)
 	}

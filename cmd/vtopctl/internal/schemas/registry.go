@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/internal/input"
 )
@@ -111,6 +112,7 @@ func (l limited) RoundTrip(req *http.Request) (*http.Response, error) {
 // entry is a schema as the registry returns it. The library's type refuses formats and rules that it does not know.
 type entry struct {
 	ID         int                  `json:"id"`
+	GUID       string               `json:"guid"`
 	Version    int                  `json:"version"`
 	Type       string               `json:"schemaType"`
 	Text       string               `json:"schema"`
@@ -125,7 +127,7 @@ var (
 	errNotFound = errors.New("not found in the registry")
 	errTooLarge = fmt.Errorf("larger than %d MiB", maxResponse>>20)
 	// errOutage marks the errors that may pass.
-	errOutage = fmt.Errorf("%w", recordview.ErrRegistry)
+	errOutage error = records.Postponed{Err: recordview.ErrRegistry}
 )
 
 func (r *Registry) byRef(ctx context.Context, ref recordview.Ref) (entry, error) {
@@ -170,7 +172,9 @@ func explain(err error) error {
 		return errTooLarge
 	case errors.As(err, new(*json.SyntaxError)), errors.As(err, new(*json.UnmarshalTypeError)):
 		return fmt.Errorf("%w: %w: is the URL that of a registry?", recordview.ErrRegistry, err)
-	case errors.As(err, new(*tls.CertificateVerificationError)), errors.Is(err, http.ErrSchemeMismatch):
+	case errors.Is(err, http.ErrSchemeMismatch), errors.As(err, new(tls.RecordHeaderError)):
+		return fmt.Errorf("%w: its port does not answer with TLS: is the URL http://?", recordview.ErrRegistry)
+	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return fmt.Errorf("%w: %w", recordview.ErrRegistry, cmp.Or(errors.Unwrap(err), err))
 	case !answered:
 		return fmt.Errorf("%w: %w", errOutage, cmp.Or(errors.Unwrap(err), err))

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/internal/registrytest"
 )
@@ -55,7 +56,7 @@ func TestDecoder_TellsAnUnknownIDFromAFailure(t *testing.T) {
 			w.WriteHeader(c.status)
 			fmt.Fprint(w, c.body)
 		}))
-		d := open(t, strings.Replace(server.URL, "//", "//me:secret@", 1)).NewDecoder(0, nil)
+		d := open(t, strings.Replace(server.URL, "//", "//me:secret@", 1)).NewDecoder(0)
 		for range 2 {
 			got, err := decode(t, d, 1)
 			if all := fmt.Sprint(got, err); !errors.Is(err, c.err) || !strings.Contains(all, c.want) || strings.Contains(all, "secret") {
@@ -68,12 +69,11 @@ func TestDecoder_TellsAnUnknownIDFromAFailure(t *testing.T) {
 	}
 }
 
-func TestDecoder_OutlastsAnOutage(t *testing.T) {
+func TestDecoder_AsksTheNextServer(t *testing.T) {
 	down, up := registrytest.Start(t), registrytest.Start(t)
 	down.Status.Store(503)
-	up.Status.Store(503)
 	up.Register(registrytest.Schema{Text: `"int"`})
-	d := open(t, down.URL, up.URL).NewDecoder(time.Minute, func(string) { up.Status.Store(0) })
+	d := open(t, down.URL, up.URL).NewDecoder(0)
 	if got, err := decode(t, d, 1); got != "1" || err != nil {
 		t.Errorf("got %q, %v", got, err)
 	}
@@ -81,7 +81,7 @@ func TestDecoder_OutlastsAnOutage(t *testing.T) {
 
 func TestDecoder_LimitsWhatItAsksAndKeeps(t *testing.T) {
 	fake := registrytest.Start(t)
-	d := open(t, fake.URL).NewDecoder(0, nil)
+	d := open(t, fake.URL).NewDecoder(0)
 	for i := range 12 {
 		s := fake.Register(registrytest.Schema{Text: `"int"` + strings.Repeat(" ", 1<<20+i)})
 		if got, err := decode(t, d, s.ID); got != "1" || err != nil || d.cachedBytes > maxCachedBytes {
@@ -120,7 +120,7 @@ func TestDecoder_FollowsReferences(t *testing.T) {
 		"more than 32 levels":                          {Subject: "deep", Text: `"E"`, References: to("0")},
 		"1":                                            {Subject: "cycle", Text: `"int"`, References: to("cycle")},
 	} {
-		got, err := decode(t, open(t, fake.URL).NewDecoder(0, nil), fake.Register(s).ID)
+		got, err := decode(t, open(t, fake.URL).NewDecoder(0), fake.Register(s).ID)
 		if err != nil || got != want && (len(want) < 4 || !strings.Contains(got, want)) {
 			t.Errorf("%s: got %q, %v; want %q", s.Subject, got, err, want)
 		}
@@ -148,24 +148,24 @@ func TestEncoder_ChecksTheSchemaAndTheDocument(t *testing.T) {
 		Choice
 		document, want string
 	}{
-		{Choice{"avro", 0, ""}, "true", "\x00\x00\x00\x00\x02\x01"},
-		{Choice{"avro", 1, ""}, "1", "\x00\x00\x00\x00\x01\x02"},
-		{Choice{"avro", 0, ""}, "1", `does not fit version 2 of subject "avro" (schema 2, Avro): got 1, want true or false`},
-		{Choice{"avro", 3, ""}, "1", "registers no schemas"},
-		{Choice{"avro", 1, "A"}, "1", "only Protobuf"},
-		{Choice{"..", 0, ""}, "1", "not found"},
-		{Choice{"json", 0, ""}, `{ "id": 1 }`, "\x00\x00\x00\x00\x04" + `{"id":1}`},
-		{Choice{"json", 0, ""}, `{"id":9007199254740993}`, "at '/id': maximum"},
-		{Choice{"file", 0, ""}, "1", "no such reference"},
-		{Choice{"loop", 0, ""}, "1", "cycle"},
-		{Choice{"rules", 0, ""}, "1", "may encrypt"},
-		{Choice{"proto", 0, ""}, "{}", "want one of the messages A"},
-		{Choice{"proto", 0, "B"}, `{"n":1}`, "\x00\x00\x00\x00\x08\x02\x02\x08\x01"},
+		{Choice{Subject: "avro"}, "true", "\x00\x00\x00\x00\x02\x01"},
+		{Choice{Subject: "avro", Version: 1}, "1", "\x00\x00\x00\x00\x01\x02"},
+		{Choice{Subject: "avro"}, "1", `does not fit version 2 of subject "avro" (schema 2, Avro): got 1, want true or false`},
+		{Choice{Subject: "avro", Version: 3}, "1", "registers no schemas"},
+		{Choice{Subject: "avro", Version: 1, Message: "A"}, "1", "only Protobuf"},
+		{Choice{Subject: ".."}, "1", "not found"},
+		{Choice{Subject: "json"}, `{ "id": 1 }`, "\x00\x00\x00\x00\x04" + `{"id":1}`},
+		{Choice{Subject: "json"}, `{"id":9007199254740993}`, "at '/id': maximum"},
+		{Choice{Subject: "file"}, "1", "no such reference"},
+		{Choice{Subject: "loop"}, "1", "cycle"},
+		{Choice{Subject: "rules"}, "1", "may encrypt"},
+		{Choice{Subject: "proto"}, "{}", "want one of the messages A"},
+		{Choice{Subject: "proto", Message: "B"}, `{"n":1}`, "\x00\x00\x00\x00\x08\x02\x02\x08\x01"},
 	} {
 		var data []byte
 		encoder, err := open(t, fake.URL).NewEncoder(t.Context(), c.Choice)
 		if err == nil {
-			data, err = encoder.Encode([]byte(c.document))
+			data, err = encoder.Encode(t.Context(), records.Field{Bytes: []byte(c.document)})
 		}
 		if string(data) != c.want && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%+v: got %q, %v", c, data, err)
@@ -173,6 +173,46 @@ func TestEncoder_ChecksTheSchemaAndTheDocument(t *testing.T) {
 	}
 	if n := fake.Writes.Load(); n > 0 {
 		t.Errorf("%d requests could have changed the registry", n)
+	}
+}
+
+func TestEncoder_ChangesOnlyWhatWasEdited(t *testing.T) {
+	fake := registrytest.Start(t)
+	const first = `{"type":"record","name":"K","fields":[{"name":"id","type":"long"}`
+	for _, s := range []registrytest.Schema{{Subject: "k", Text: first + "]}"},
+		{Subject: "k", Text: first + `,{"name":"on","type":"boolean","default":true}]}`}, {Subject: "other", Text: first + "]}"},
+		{Subject: "p", Type: "PROTOBUF", Text: `message A { optional int32 n = 1; } message B { optional int32 n = 1; }`}} {
+		fake.Register(s)
+	}
+	const id = "\x00\x00\x00\x00"
+	k, a := Choice{Subject: "k"}, Choice{Subject: "p", Message: "A"}
+	for name, c := range map[string]struct {
+		Choice
+		bytes, header, decoded, want string
+	}{
+		"an old version stays":  {k, id + "\x01\x02", "", `{ "id": 1.0 }`, ""},
+		"so does a header":      {k, "\x02", id + "\x01", `{"id":1}`, ""},
+		"an edit":               {k, id + "\x01\x02", "", `{"id":2}`, id + "\x02\x04\x01"},
+		"an explicit version":   {Choice{Subject: "k", Exact: true}, id + "\x01\x02", "", `{"id":1}`, id + "\x02\x02\x01"},
+		"another subject":       {k, id + "\x03\x02", "", `{"id":1}`, id + "\x02\x02\x01"},
+		"another registry":      {k, id + "\x63\x02", "", `{"id":1}`, id + "\x02\x02\x01"},
+		"a rounded number":      {k, id + "\x01\x82\x80\x80\x80\x80\x80\x80\x20", "", `{"id":9007199254740992}`, "rounded"},
+		"no decoded form":       {k, "\x02", id + "\x01", "", "has schema 1 already"},
+		"another message stays": {a, id + "\x04\x02\x02\x08\x01", "", `{"n":1}`, ""},
+		"and can't be edited":   {a, id + "\x04\x02\x02\x08\x01", "", `{"n":2}`, "is a B, and would be written as a A"},
+	} {
+		encoder, err := open(t, fake.URL).NewEncoder(t.Context(), c.Choice)
+		if err != nil {
+			t.Fatal(err)
+		}
+		f := records.Field{Bytes: []byte(c.bytes), Header: []byte(c.header)}
+		if c.decoded != "" {
+			f.Decoded = []byte(c.decoded)
+		}
+		data, err := encoder.Encode(t.Context(), f)
+		if err == nil && string(data) != c.want || err != nil && (c.want == "" || !strings.Contains(err.Error(), c.want)) {
+			t.Errorf("%s: got %q, %v; want %q", name, data, err, c.want)
+		}
 	}
 }
 

@@ -46,9 +46,11 @@ type version struct {
 // resolve fetches the references of a schema.
 func (r *Registry) resolve(ctx context.Context, e entry) (*source, error) {
 	s := &source{entry: e, named: map[string]string{}, texts: map[version]string{}, bytes: len(e.Text)}
-	// A version stays readable after its subject is deleted, and old records need it.
-	return s, s.fetch(sr.WithParams(ctx, sr.ShowDeleted), r, e.References, 1)
+	return s, s.fetch(withDeleted(ctx), r, e.References, 1)
 }
+
+// withDeleted also asks for deleted versions, which old records still need.
+func withDeleted(ctx context.Context) context.Context { return sr.WithParams(ctx, sr.ShowDeleted) }
 
 func (s *source) fetch(ctx context.Context, r *Registry, references []sr.SchemaReference, depth int) error {
 	for _, ref := range references {

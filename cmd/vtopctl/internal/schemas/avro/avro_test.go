@@ -61,9 +61,9 @@ var samples = []struct{ schema, hex, json string }{
 	{logical("long", "local-timestamp-micros"), "02", `"1970-01-01T00:00:00.000001"`},
 	{logical("string", "date"), "0278", `"x"`},
 	{`["null",` + logical("long", "timestamp-millis") + `]`, "0202", `"1970-01-01T00:00:00.001Z"`},
-	{`["int","long"]`, "028080808010", "2147483648"},
-	{`["float","double"]`, "02555555555555d53f", "0.3333333333333333"},
-	{`["double","long"]`, "028280808080808020", "9007199254740993"},
+	{`["int","long"]`, "020a", `{"long":5}`},
+	{`["float","double"]`, "029a9999999999b93f", `{"double":0.1}`},
+	{`["string","double"]`, "02000000000000f07f", `{"double":"Infinity"}`},
 	{`["string","bytes"]`, "020200", `{"bytes":"AA=="}`},
 	{`["null","string",{"type":"map","values":"string"}]`, "04020c737472696e67027800", `{"string":"x"}`},
 	{events, "040e", `{"a.Gone":{"id":7}}`},
@@ -96,6 +96,9 @@ func TestSchema_WritesWhatPeopleType(t *testing.T) {
 		{order, `{"id":1}`, `{"id":1,"state":"PAID","note":null,"n":[]}`},
 		{order, `{"id":1,"note":{"string":"x"}}`, `{"id":1,"state":"PAID","note":"x","n":[]}`},
 		{`"string"`, `17`, `"17"`},
+		{`["int","long"]`, "2147483648", `{"long":2147483648}`},
+		{`["float","double"]`, "0.3333333333333333", `{"double":0.3333333333333333}`},
+		{`["double","long"]`, "9007199254740993", `{"long":9007199254740993}`},
 		{money, `"1.5"`, `1.50`},
 		{money, `1.2300e2`, `123.00`},
 		{logical("long", "timestamp-millis"), `"2026-02-14 09:00:00+01:00"`, `"2026-02-14T08:00:00.000Z"`},
@@ -214,17 +217,8 @@ func FuzzSchema(f *testing.F) {
 		}
 		again, _ := s.AppendJSON(nil, written)
 		first, _ := jsontext.Parse(text)
-		if second, _ := jsontext.Parse(again); !reflect.DeepEqual(first, second) && !sameNumber(first, second) {
+		if second, _ := jsontext.Parse(again); !reflect.DeepEqual(first, second) {
 			t.Fatalf("%s is written back as %s", text, again)
 		}
 	})
-}
-
-// sameNumber allows a number to move to another branch of its union.
-func sameNumber(a, b any) bool {
-	x, _ := a.(json.Number)
-	y, _ := b.(json.Number)
-	f, errX := x.Float64()
-	g, errY := y.Float64()
-	return errX == nil && errY == nil && f == g
 }

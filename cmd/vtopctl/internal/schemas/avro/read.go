@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
@@ -156,7 +157,13 @@ func (r *reader) choice(n *node, depth int) {
 		r.value(m.node, depth+1)
 		r.out = append(r.out, '}')
 	default:
+		start := len(r.out)
 		r.value(m.node, depth) // a union can't directly contain a union
+		// NaN is a string, and a time after the year 9999 a number. Neither may pass for the other branch.
+		if s := m.shape(); n.mixed && r.err == nil &&
+			(s == shapeNumber && r.out[start] == '"' || s == shapeString && r.out[start] != '"') {
+			r.out = append(slices.Insert(r.out, start, slices.Concat([]byte("{"), m.quoted, []byte(":"))...), '}')
+		}
 	}
 }
 

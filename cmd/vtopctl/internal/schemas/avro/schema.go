@@ -56,6 +56,8 @@ type node struct {
 	// items is the type of the items of an array or a map.
 	items *node
 	size  int
+	// mixed says that a union has both numbers and strings.
+	mixed bool
 
 	// The logical types. A precision above zero marks a decimal.
 	precision, scale int
@@ -181,17 +183,19 @@ func (known names) addBranches(union *node, branches []avro.SchemaNode, namespac
 		union.members = append(union.members, member{name: n.name, quoted: jsontext.Quote(n.name), node: n})
 		counts[n.shape()]++
 	}
+	union.mixed = counts[shapeNumber] > 0 && counts[shapeString] > 0
 	for i, m := range union.members {
 		union.members[i].tagged = m.shape() != shapeOther && counts[m.shape()] > 1
 	}
 	return nil
 }
 
-// shape is the type that a value has in JSON. Numbers are shapeOther: they mean the same in any branch.
+// shape is the type that a value has in JSON. A union has only one branch of each type that is shapeOther.
 type shape uint8
 
 const (
 	shapeOther shape = iota
+	shapeNumber
 	shapeString
 	shapeObject
 )
@@ -200,8 +204,8 @@ func (n *node) shape() shape {
 	switch {
 	case n.kind == kindRecord, n.kind == kindMap:
 		return shapeObject
-	case n.precision > 0:
-		return shapeOther
+	case n.precision > 0, n.clock == nil && n.kind >= kindInt && n.kind <= kindDouble:
+		return shapeNumber
 	case n.kind == kindString, n.kind == kindBytes, n.kind == kindFixed, n.kind == kindEnum, n.clock != nil:
 		return shapeString
 	}

@@ -112,11 +112,5 @@ func keepsDigits(converted any, number json.Number) bool {
 	default:
 		return true
 	}
-	typed, typedOK := jsontext.ParseDecimal(string(number))
-	kept, _ := jsontext.ParseDecimal(string(shown))
-	if !typedOK {
-		return false
-	}
-	typed, exact := typed.WithScale(kept.Scale)
-	return exact && typed.Unscaled.Cmp(kept.Unscaled) == 0
+	return jsontext.SameNumber(string(number), string(shown))
 }

@@ -100,3 +100,17 @@ func (d Decimal) Bytes(size int) []byte {
 	}
 	return out
 }
+
+// SameNumber reports whether two numbers of JSON are exactly equal, however they are written.
+func SameNumber(a, b string) bool {
+	if a == b {
+		return true
+	}
+	x, okX := ParseDecimal(a)
+	y, okY := ParseDecimal(b)
+	if !okX || !okY {
+		return false
+	}
+	x, exact := x.WithScale(y.Scale)
+	return exact && x.Unscaled.Cmp(y.Unscaled) == 0
+}

@@ -3,11 +3,12 @@ package protobuf
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
+	"fmt"
+	"math"
 	"slices"
 	"strconv"
 
-	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
@@ -19,95 +20,57 @@ import (
 // unknownName has the bytes of the fields that the schema lacks.
 const unknownName = "@unknown"
 
-// form is the way in which a message is written.
-type form int
-
-const (
-	formObject form = iota
-	// formStandard is a well-known type that the library writes.
-	formStandard
-	formWrapper
-	formDecimal
-	formAny
-)
-
-var forms = map[protoreflect.FullName]form{
-	"google.protobuf.Timestamp": formStandard, "google.protobuf.Duration": formStandard,
-	"google.protobuf.Struct": formStandard, "google.protobuf.Value": formStandard,
-	"google.protobuf.ListValue": formStandard, "google.protobuf.FieldMask": formStandard,
-	"google.protobuf.BoolValue": formWrapper, "google.protobuf.BytesValue": formWrapper,
-	"google.protobuf.StringValue": formWrapper, "google.protobuf.FloatValue": formWrapper,
-	"google.protobuf.DoubleValue": formWrapper, "google.protobuf.Int32Value": formWrapper,
-	"google.protobuf.Int64Value": formWrapper, "google.protobuf.UInt32Value": formWrapper,
-	"google.protobuf.UInt64Value": formWrapper, "google.protobuf.Any": formAny, decimalName: formDecimal,
+// reader decodes one key or value.
+type reader struct {
+	*Schema
+	out []byte
+	// items is a stack with the items of the open messages.
+	items       []item
+	rereadBytes int
+	sawUnknown  bool
 }
 
-func (r *reader) message(m protoreflect.Message, depth int) (err error) {
-	d := m.Descriptor()
+// message writes an object. With inAny, that object is open already.
+func (r *reader) message(d protoreflect.MessageDescriptor, data []byte, depth int, inAny bool) error {
 	if depth > jsontext.MaxDepth {
 		return jsontext.ErrTooDeep
 	}
-	switch f := forms[d.FullName()]; {
-	case len(m.GetUnknown()) > 0:
-	case f == formStandard && r.standard(m):
-		return nil
-	case f == formWrapper && hasFields(d):
-		return r.value(d.Fields().Get(0), m.Get(d.Fields().Get(0)), depth)
-	case f == formDecimal && hasFields(d):
-		r.out, err = jsontext.AppendDecimal(r.out, m.Get(d.Fields().Get(0)).Bytes(), int(m.Get(d.Fields().Get(2)).Int()))
-		return err
-	case f == formAny && hasFields(d):
-		return r.any(m, depth)
-	}
-	r.out = append(r.out, '{')
-	return r.fields(m, depth)
-}
-
-// hasFields guards against a schema that uses a well-known name for another message.
-func hasFields(d protoreflect.MessageDescriptor) bool {
-	is := func(i int, kind protoreflect.Kind) bool {
-		return !d.Fields().Get(i).IsList() && d.Fields().Get(i).Kind() == kind
-	}
-	switch n := d.Fields().Len(); forms[d.FullName()] {
-	case formWrapper:
-		return n == 1 && d.Fields().Get(0).Message() == nil && !d.Fields().Get(0).IsList()
-	case formDecimal:
-		return n == 3 && is(0, protoreflect.BytesKind) && is(2, protoreflect.Int32Kind)
-	default:
-		return n == 2 && is(0, protoreflect.StringKind) && is(1, protoreflect.BytesKind)
-	}
-}
-
-// standard returns false for a value that has no such form, such as a time after the year 9999.
-func (r *reader) standard(m protoreflect.Message) bool {
-	text, err := protojson.Marshal(m.Interface())
-	out := bytes.NewBuffer(r.out)
-	if err != nil || json.Compact(out, text) != nil { // the library adds blanks at random
-		return false
-	}
-	r.out = out.Bytes()
-	return true
-}
-
-// any shows the message inside if the schema has its type, and otherwise the bytes.
-func (r *reader) any(m protoreflect.Message, depth int) (err error) {
-	url, data := m.Get(m.Descriptor().Fields().Get(0)).String(), m.Get(m.Descriptor().Fields().Get(1)).Bytes()
-	if r.out = append(r.out, '{'); url == "" && len(data) == 0 {
-		return r.end(nil)
-	} else if r.out, err = jsontext.AppendString(append(r.out, `"@type":`...), []byte(url)); err != nil {
-		return err
-	}
-	inner, err := r.types.FindMessageByURL(url)
+	defer func(open int) { r.items = r.items[:open] }(len(r.items))
+	items, unknown, err := r.split(d, data)
 	if err != nil {
-		return r.end(data)
-	}
-	if m, err = r.parse(inner.Descriptor(), data, depth+1); err != nil {
 		return err
-	} else if f := forms[inner.Descriptor().FullName()]; f == formObject || f == formDecimal {
-		return r.fields(m, depth+1)
+	} else if !inAny && unknown == nil {
+		if done, err := r.wellKnown(d, data, items, depth); done || err != nil {
+			return err
+		}
 	}
-	r.name("value")
-	return cmp.Or(r.message(m, depth+1), r.end(nil))
+	if !inAny {
+		r.out = append(r.out, '{')
+	}
+	r.sawUnknown = r.sawUnknown || unknown != nil
+	return cmp.Or(r.fields(d, items, depth), r.end(unknown))
+}
+
+// fields leaves out those that are known not to be set.
+func (r *reader) fields(d protoreflect.MessageDescriptor, items []item, depth int) error {
+	var own []item
+	for i, fields := 0, d.Fields(); i < fields.Len(); i++ {
+		f := fields.Get(i)
+		if own, items = cutField(items, int32(i)); len(own) > 0 || !f.HasPresence() {
+			r.name(string(f.Name()))
+			if err := r.field(f, own, depth); err != nil {
+				return err
+			}
+		}
+	}
+	for len(items) > 0 {
+		own, items = cutField(items, items[0].order)
+		r.name(own[0].field.TextName())
+		if err := r.field(own[0].field, own, depth); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // name begins a field of an object. Names of Protobuf need no escapes.
@@ -132,105 +95,137 @@ func (r *reader) end(unknown []byte) (err error) {
 	return err
 }
 
-// fields writes the rest of an object. It leaves out the fields that are known not to be set.
-func (r *reader) fields(m protoreflect.Message, depth int) error {
-	fields := m.Descriptor().Fields()
-	for i := range fields.Len() {
-		if f := fields.Get(i); !f.HasPresence() || m.Has(f) {
-			if err := r.field(string(f.Name()), f, m.Get(f), depth); err != nil {
-				return err
-			}
-		}
-	}
-	for _, f := range extensionsOf(m) {
-		if err := r.field(f.TextName(), f, m.Get(f), depth); err != nil {
-			return err
-		}
-	}
-	r.sawUnknown = r.sawUnknown || len(m.GetUnknown()) > 0
-	return r.end(m.GetUnknown())
-}
-
-func extensionsOf(m protoreflect.Message) []protoreflect.FieldDescriptor {
-	if m.Descriptor().ExtensionRanges().Len() == 0 {
-		return nil
-	}
-	var found []protoreflect.FieldDescriptor
-	for f := range m.Range {
-		if f.IsExtension() {
-			found = append(found, f)
-		}
-	}
-	slices.SortFunc(found, func(a, b protoreflect.FieldDescriptor) int { return cmp.Compare(a.Number(), b.Number()) })
-	return found
-}
-
-func (r *reader) field(name string, f protoreflect.FieldDescriptor, v protoreflect.Value, depth int) error {
-	if r.name(name); len(r.out) > jsontext.MaxBytes {
+func (r *reader) field(f protoreflect.FieldDescriptor, items []item, depth int) error {
+	switch {
+	case len(r.out) > jsontext.MaxBytes:
 		return jsontext.ErrTooLarge
-	} else if f.IsMap() {
-		return r.entries(f, v.Map(), depth)
-	} else if !f.IsList() {
-		return r.value(f, v, depth)
+	case f.IsMap():
+		return r.entries(f, items, depth)
+	case f.IsList():
+		return r.list(f, items, depth)
 	}
+	it, err := r.single(items)
+	if err != nil {
+		return err
+	}
+	return r.value(f, it, depth)
+}
+
+func (r *reader) list(f protoreflect.FieldDescriptor, items []item, depth int) (err error) {
 	r.out = append(r.out, '[')
-	for i, list := 0, v.List(); i < list.Len(); i++ {
-		r.comma()
-		if err := r.value(f, list.Get(i), depth); err != nil {
-			return err
+	wireType := wireTypeOf(f.Kind())
+	for i := 0; i < len(items) && err == nil; i++ {
+		if items[i].wireType == wireType {
+			r.comma()
+			err = r.value(f, items[i], depth)
+			continue
+		}
+		for packed := items[i].bytes; len(packed) > 0 && err == nil; {
+			it, size := consumeValue(f.Number(), wireType, packed)
+			if size < 0 {
+				return fmt.Errorf("%s ends inside a number", f.FullName())
+			}
+			r.comma()
+			err, packed = r.value(f, it, depth), packed[size:]
 		}
 	}
 	r.out = append(r.out, ']')
-	return nil
+	return err
 }
 
-func (r *reader) entries(f protoreflect.FieldDescriptor, entries protoreflect.Map, depth int) (err error) {
-	keys := make([]protoreflect.MapKey, 0, entries.Len())
-	for key := range entries.Range {
-		keys = append(keys, key)
-	}
-	slices.SortFunc(keys, func(a, b protoreflect.MapKey) int { return cmp.Compare(a.String(), b.String()) })
-	r.out = append(r.out, '{')
-	for _, key := range keys {
-		r.comma()
-		if r.out, err = jsontext.AppendString(r.out, []byte(key.String())); err != nil {
+// entry is an entry of a map. Its key is a string of JSON.
+type entry struct {
+	key   []byte
+	value item
+}
+
+// entries sorts a map by its keys. Of equal keys, the last one counts.
+func (r *reader) entries(f protoreflect.FieldDescriptor, items []item, depth int) (err error) {
+	entries := make([]entry, len(items))
+	for i, it := range items {
+		if entries[i], err = r.entry(f, it.bytes); err != nil {
 			return err
 		}
-		r.out = append(r.out, ':')
-		if err := r.value(f.MapValue(), entries.Get(key), depth); err != nil {
+	}
+	slices.SortStableFunc(entries, func(a, b entry) int { return bytes.Compare(a.key, b.key) })
+	r.out = append(r.out, '{')
+	for i, e := range entries {
+		if i+1 < len(entries) && bytes.Equal(e.key, entries[i+1].key) {
+			continue
+		}
+		r.comma()
+		r.out = append(append(r.out, e.key...), ':')
+		if err := r.value(f.MapValue(), e.value, depth); err != nil {
 			return err
 		}
 	}
 	return r.end(nil)
 }
 
-func (r *reader) value(f protoreflect.FieldDescriptor, v protoreflect.Value, depth int) (err error) {
+func (r *reader) entry(f protoreflect.FieldDescriptor, data []byte) (e entry, _ error) {
+	defer func(open int, out []byte) { r.items, r.out = r.items[:open], out }(len(r.items), r.out)
+	items, _, err := r.split(f.Message(), data)
+	if err != nil {
+		return e, err
+	}
+	keys, values := cutField(items, 0)
+	r.out = nil
+	if err := cmp.Or(r.field(f.MapKey(), keys, 0), r.reread(len(r.out))); err != nil {
+		return e, err
+	} else if e.key = r.out; e.key[0] != '"' {
+		e.key = strconv.AppendQuote(nil, string(e.key))
+	}
+	e.value, err = r.single(values)
+	return e, err
+}
+
+func (r *reader) value(f protoreflect.FieldDescriptor, it item, depth int) (err error) {
 	if len(r.out) > jsontext.MaxBytes {
 		return jsontext.ErrTooLarge
 	}
 	switch f.Kind() {
 	case protoreflect.MessageKind, protoreflect.GroupKind:
-		return r.message(v.Message(), depth+1)
+		return r.message(f.Message(), it.bytes, depth+1, false)
 	case protoreflect.StringKind:
-		r.out, err = jsontext.AppendString(r.out, []byte(v.String()))
+		r.out, err = jsontext.AppendString(r.out, it.bytes)
 	case protoreflect.BytesKind:
-		r.out, err = jsontext.AppendBytes(r.out, v.Bytes())
+		r.out, err = jsontext.AppendBytes(r.out, it.bytes)
 	case protoreflect.BoolKind:
-		r.out = strconv.AppendBool(r.out, v.Bool())
+		r.out = strconv.AppendBool(r.out, it.bits != 0)
 	case protoreflect.FloatKind:
-		r.out = jsontext.AppendFloat(r.out, v.Float(), 32)
+		r.out = jsontext.AppendFloat(r.out, float64(math.Float32frombits(uint32(it.bits))), 32)
 	case protoreflect.DoubleKind:
-		r.out = jsontext.AppendFloat(r.out, v.Float(), 64)
-	case protoreflect.Uint32Kind, protoreflect.Uint64Kind, protoreflect.Fixed32Kind, protoreflect.Fixed64Kind:
-		r.out = strconv.AppendUint(r.out, v.Uint(), 10)
+		r.out = jsontext.AppendFloat(r.out, math.Float64frombits(it.bits), 64)
+	case protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
+		r.out = strconv.AppendUint(r.out, it.bits, 10)
 	case protoreflect.EnumKind:
-		if known := f.Enum().Values().ByNumber(v.Enum()); known != nil {
-			r.out = append(append(append(r.out, '"'), known.Name()...), '"')
-		} else {
-			r.out = strconv.AppendInt(r.out, int64(v.Enum()), 10)
-		}
+		r.enum(f.Enum(), protoreflect.EnumNumber(it.bits))
 	default:
-		r.out = strconv.AppendInt(r.out, v.Int(), 10)
+		r.out = strconv.AppendInt(r.out, signed(f.Kind(), it.bits), 10)
 	}
 	return err
+}
+
+func signed(kind protoreflect.Kind, bits uint64) int64 {
+	switch kind {
+	case protoreflect.Int32Kind, protoreflect.Sfixed32Kind:
+		return int64(int32(bits))
+	case protoreflect.Uint32Kind, protoreflect.Fixed32Kind:
+		return int64(uint32(bits))
+	case protoreflect.Sint32Kind:
+		return protowire.DecodeZigZag(bits & math.MaxUint32)
+	case protoreflect.Sint64Kind:
+		return protowire.DecodeZigZag(bits)
+	}
+	return int64(bits)
+}
+
+func (r *reader) enum(d protoreflect.EnumDescriptor, n protoreflect.EnumNumber) {
+	if known := d.Values().ByNumber(n); known == nil {
+		r.out = strconv.AppendInt(r.out, int64(n), 10)
+	} else if d.FullName() == "google.protobuf.NullValue" {
+		r.out = append(r.out, "null"...)
+	} else {
+		r.out = append(append(append(r.out, '"'), known.Name()...), '"')
+	}
 }

@@ -2,6 +2,7 @@ package protobuf
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"runtime"
@@ -9,6 +10,10 @@ import (
 	"testing"
 
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
 )
 
 const file = `syntax = "proto3"; package shop;
@@ -20,7 +25,7 @@ message Rich {
   message Line { uint64 n = 1; }
   optional bool flag = 1; google.protobuf.Timestamp at = 2; google.protobuf.Int64Value big = 3;
   confluent.type.Decimal total = 4; google.protobuf.Any extra = 5; google.type.Date day = 6; User user = 7;
-  google.protobuf.Struct free = 8; oneof pay { float cash = 9; bytes card = 10; }
+  google.protobuf.Struct free = 8; oneof pay { float cash = 9; bytes card = 10; } optional string last = 11;
 }
 message Tree { repeated Tree children = 1; }
 message Maps {
@@ -28,11 +33,18 @@ message Maps {
   repeated .shop.Maps.TagsEntry tags = 2;
   message TagsEntry { option map_entry = true; string key = 1; string value = 2; }
 }
+message Numbers {
+  repeated int32 a = 1; repeated uint32 b = 2; repeated sint32 c = 3; repeated sint64 d = 4; repeated fixed32 e = 5;
+  repeated sfixed32 f = 6; repeated fixed64 g = 7; repeated sfixed64 h = 8; repeated double i = 9; repeated bool j = 10;
+  map<bool, Numbers> k = 11; oneof o { Numbers l = 12; string m = 13; } Numbers n = 14; User user = 15;
+}
 enum State { OPEN = 0; PAID = 1; }`
 
 func shop(t testing.TB) *Schema {
 	t.Helper()
-	s, err := Parse(t.Context(), file, map[string]string{"user.proto": `package shop; message User { optional int32 id = 1; }`})
+	s, err := Parse(t.Context(), file, map[string]string{"user.proto": `package shop;
+		message User { optional int32 id = 1; optional group G = 2 { repeated int32 n = 3; } extensions 10 to 20; }
+		extend User { optional string alias = 10; }`})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,6 +61,11 @@ var samples = []struct{ message, indexes, hex, json string }{
 	{"Rich", "0202", "2a110a0b782f73686f702e5573657212020807", `{"extra":{"@type":"x/shop.User","id":7}}`},
 	{"Rich", "0202", "320210023a0208074dcdcccc3d", `{"day":{"year":0,"month":2,"day":0},"user":{"id":7},"cash":0.1}`},
 	{"Rich", "0202", "42090a070a016112022001", `{"free":{"a":true}}`},
+	{"Rich", "0202", "5201005a0161", `{"card":"AA==","last":"a"}`},
+	{"Rich", "0202", "3a081318011802145200", `{"user":{"g":{"n":[1,2]},"[shop.alias]":""}}`},
+	{"Numbers", "0208", "0a0affffffffffffffffff011205ffffffff0f1a01032201012a04ffffffff3204ffffffff3a08ffffffffffffffff" +
+		"4208ffffffffffffffff4a08000000000000e03f520101", `{"a":[-1],"b":[4294967295],"c":[-2],"d":[-1],"e":[4294967295],` +
+		`"f":[-1],"g":[18446744073709551615],"h":[-1],"i":[0.5],"j":[true],"k":{}}`},
 	{"Maps", "0206", "0a09080112050a0105100112060a0161120162", `{"prices":{"1":5},"tags":{"a":"b"}}`},
 }
 
@@ -57,11 +74,11 @@ func TestSchema_ReadsAndWritesEachType(t *testing.T) {
 	for _, c := range samples {
 		indexes, _ := hex.DecodeString(c.indexes)
 		data, _ := hex.DecodeString(c.hex)
-		if got, err := s.AppendJSON(nil, append(indexes, data...)); string(got) != c.json || err != nil {
-			t.Errorf("read %s, %v; want %s", got, err, c.json)
+		if got, err := s.Decode(nil, append(indexes, data...)); string(got.JSON) != c.json || err != nil {
+			t.Errorf("read %s, %v; want %s", got.JSON, err, c.json)
 		}
-		if got, err := s.AppendJSONAt(nil, indexes, data); string(got) != c.json || err != nil {
-			t.Errorf("with the indexes in a header, read %s, %v; want %s", got, err, c.json)
+		if got, err := s.DecodeAt(nil, indexes, data); string(got.JSON) != c.json || err != nil {
+			t.Errorf("with the indexes in a header, read %s, %v; want %s", got.JSON, err, c.json)
 		}
 		m, err := s.Message(c.message)
 		if err != nil {
@@ -78,11 +95,11 @@ func TestSchema_ShowsWhatItDoesNotKnow(t *testing.T) {
 		"007805":                   `{"order_id":0,"note":"","state":"OPEN","@unknown":"eAU="}`,
 		"02022a080a03782f79120101": `{"extra":{"@type":"x/y","@unknown":"AQ=="}}`,
 		"0202120708808080808020":   `{"at":{"seconds":1099511627776,"nanos":0}}`,
-		"08051801":                 `{"order_id":5,"note":"","state":"PAID"}`, // without indexes
+		"08051202c3bc":             `{"order_id":5,"note":"ü","state":"OPEN"}`, // without indexes
 	} {
 		raw, _ := hex.DecodeString(data)
-		if got, err := shop(t).AppendJSON(nil, raw); string(got) != want || err != nil {
-			t.Errorf("%s: got %s, %v; want %s", data, got, err, want)
+		if got, err := shop(t).Decode(nil, raw); string(got.JSON) != want || err != nil {
+			t.Errorf("%s: got %s, %v; want %s", data, got.JSON, err, want)
 		}
 	}
 }
@@ -107,9 +124,10 @@ func TestSchema_BadDataCostsLittleMemory(t *testing.T) {
 		data := []byte(c.data)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		_, err := s.AppendJSON(nil, data)
+		_, err := s.Decode(nil, data)
 		runtime.ReadMemStats(&after)
-		if used := after.TotalAlloc - before.TotalAlloc; err == nil || !strings.Contains(err.Error(), c.want) || used > 1<<20 {
+		if used := after.TotalAlloc - before.TotalAlloc; err == nil || !strings.Contains(err.Error(), c.want) ||
+			used > 8*jsontext.MaxBytes {
 			t.Errorf("%s: got %v after %d KiB, want %q", name, err, used>>10, c.want)
 		}
 	}
@@ -131,26 +149,79 @@ func TestMessage_RefusesWhatDoesNotFit(t *testing.T) {
 	}
 }
 
+// Java counts the messages in the text. Python counts those in the descriptor, which has one more for the map.
+func TestSchema_DoesNotGuessAMessageAfterAMap(t *testing.T) {
+	s, err := Parse(t.Context(), `syntax = "proto3"; message E { map<string, string> tags = 1;
+		message Paid { int64 n = 1; } message Refunded { int64 n = 1; string why = 2; } }`, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for data, want := range map[string]string{"\x04\x00\x00\x08\x01": "E.Paid", "\x04\x00\x04\x08\x01": "E.Refunded",
+		"\x04\x00\x02\x12\x01x": "E.Refunded", "\x04\x00\x02\x08\x01": ""} {
+		if got, err := s.Decode(nil, []byte(data)); got.Message != want || (err == nil) != (want != "") {
+			t.Errorf("%q: got %q, %v; want %q", data, got.Message, err, want)
+		}
+	}
+	if _, err := s.Message("Paid"); err == nil || !strings.Contains(err.Error(), "after a map") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// protoc --python_out leaves out the JSON names.
+func TestParse_ReadsADescriptorOfPython(t *testing.T) {
+	descriptor := "\n\x07m.proto\x22\x1d\n\x01M\x12\x0b\n\x03a_b\x18\x01 \x01(\x03\x12\x0b\n\x03c_d\x18\x02 \x01(\x03b\x06proto3"
+	s, err := Parse(t.Context(), base64.StdEncoding.EncodeToString([]byte(descriptor)), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := s.Decode(nil, []byte{0, 8, 1}); string(got.JSON) != `{"a_b":1,"c_d":0}` || err != nil {
+		t.Errorf("got %s, %v", got.JSON, err)
+	}
+}
+
 func TestParse_ReadsNoFile(t *testing.T) {
 	if _, err := Parse(t.Context(), `import "schema.go";`, nil); err == nil || !strings.Contains(err.Error(), "no reference") {
 		t.Errorf("got %v", err)
 	}
 }
 
+// rewritten has the library read and write a message, which merges and drops repeated fields by the rules of Protobuf.
+func rewritten(s *Schema, data []byte) (_ []byte, ok bool) {
+	indexes, payload, err := cutIndexes(data)
+	d := s.messageAt(indexes, true)
+	if err != nil || d == nil {
+		return nil, false
+	}
+	defer func() { _ = recover() }() // the library panics if the key of an entry comes again with another wire type
+	m := dynamicpb.NewMessage(d)
+	if err := (proto.UnmarshalOptions{Resolver: s.types}).Unmarshal(payload, m); err != nil {
+		return nil, false
+	}
+	out, err := proto.MarshalOptions{}.MarshalAppend(bytes.Clone(data[:len(data)-len(payload)]), m)
+	return out, err == nil
+}
+
 func FuzzSchema(f *testing.F) {
 	for _, c := range samples {
 		data, _ := hex.DecodeString(c.indexes + c.hex)
 		f.Add(data)
+		f.Add(append(data, data[len(c.indexes)/2:]...))
 		f.Add([]byte(c.json))
 	}
 	s := shop(f)
 	rich, _ := s.Message("Rich")
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if text, err := s.AppendJSON(nil, data); err == nil && !json.Valid(text) {
-			t.Fatalf("%q is not JSON", text)
+		got, err := s.Decode(nil, data)
+		if err == nil && !json.Valid(got.JSON) {
+			t.Fatalf("%q is not JSON", got.JSON)
+		}
+		if canonical, ok := rewritten(s, data); ok && err == nil && !bytes.Contains(got.JSON, []byte(unknownName)) {
+			if want, err := s.Decode(nil, canonical); err != nil || !bytes.Equal(got.JSON, want.JSON) {
+				t.Fatalf("%x is read as %s, but the library's %x as %s, %v", data, got.JSON, canonical, want.JSON, err)
+			}
 		}
 		if written, err := rich.AppendBinary([]byte{2, 2}, data); err == nil {
-			if _, err := s.AppendJSON(nil, written); err != nil && !strings.Contains(err.Error(), "digits") {
+			if _, err := s.Decode(nil, written); err != nil && !strings.Contains(err.Error(), "digits") {
 				t.Fatalf("can't read what was written for %q: %v", data, err)
 			}
 		}

@@ -1,173 +1,102 @@
 package protobuf
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 
 	"github.com/twmb/franz-go/pkg/sr"
-	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/dynamicpb"
-
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
 )
 
 // maxIndexes is the depth to which a file can nest its messages.
 const maxIndexes = 32
 
-// AppendJSON decodes data, which begins with the indexes of its message.
-func (s *Schema) AppendJSON(dst, data []byte) ([]byte, error) {
-	message, payload, err := s.cutIndexes(data)
-	if err == nil {
-		return s.newReader(dst).decode(message, payload)
-	} else if message = s.onlyFit(data); message != nil {
-		return s.newReader(dst).decode(message, data)
-	}
-	return nil, err
+// Result is a decoded message.
+type Result struct {
+	JSON []byte
+	// Message is its full name, unless it is the only one at the top of its file. Partial says that it has unknown fields.
+	Message string
+	Partial bool
 }
 
-// AppendJSONAt is AppendJSON for indexes that are apart from the data.
-func (s *Schema) AppendJSONAt(dst, indexes, data []byte) ([]byte, error) {
-	message, _, err := s.cutIndexes(indexes)
+// Decode decodes data, which begins with the indexes of its message. The result may use the memory of dst.
+func (s *Schema) Decode(dst, data []byte) (Result, error) {
+	indexes, payload, err := cutIndexes(data)
+	if err == nil && (s.messageAt(indexes, true) != nil || s.messageAt(indexes, false) != nil) {
+		return s.decodeAt(dst, indexes, payload)
+	}
+	// The registry client of kafkajs writes no indexes.
+	const mostTries = 100
+	var all []protoreflect.MessageDescriptor
+	for i := 0; i < s.file.Messages().Len() && len(data) > 0 && s.file.Messages().Len() <= mostTries; i++ {
+		all = append(all, s.file.Messages().Get(i))
+	}
+	if out, ok := s.onlyFit(all, data); ok {
+		return out, nil
+	}
+	if err = cmp.Or(err, noMessageAt(indexes)); len(all) > 1 {
+		err = fmt.Errorf("%w, and its fields don't single out a message", err)
+	}
+	return Result{}, err
+}
+
+// DecodeAt is Decode for indexes that are apart from the data.
+func (s *Schema) DecodeAt(dst, encodedIndexes, data []byte) (Result, error) {
+	indexes, _, err := cutIndexes(encodedIndexes)
 	if err != nil {
-		return nil, err
+		return Result{}, err
 	}
-	return s.newReader(dst).decode(message, data)
+	return s.decodeAt(dst, indexes, data)
 }
 
-func (s *Schema) cutIndexes(data []byte) (protoreflect.MessageDescriptor, []byte, error) {
+func (s *Schema) decodeAt(dst []byte, indexes []int, data []byte) (Result, error) {
+	a, b := s.messageAt(indexes, true), s.messageAt(indexes, false)
+	if a == nil && b == nil {
+		return Result{}, noMessageAt(indexes)
+	} else if a == b || a == nil || b == nil {
+		return s.decode(dst, cmp.Or(a, b), data)
+	} else if out, ok := s.onlyFit([]protoreflect.MessageDescriptor{a, b}, data); ok {
+		return out, nil
+	}
+	return Result{}, fmt.Errorf("it is a %s or a %s: clients count the messages after a map differently", a.FullName(),
+		b.FullName())
+}
+
+func noMessageAt(indexes []int) error {
+	return fmt.Errorf("the schema has no message with the indexes %v", indexes)
+}
+
+func cutIndexes(data []byte) ([]int, []byte, error) {
 	indexes, rest, err := new(sr.ConfluentHeader).DecodeIndex(data, maxIndexes)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return nil, nil, errors.New("the data ends before the index of its message")
 	} else if err != nil {
 		return nil, nil, errors.New("the index of its message is invalid")
 	}
-	message, err := s.messageAt(indexes)
-	return message, rest, err
+	return indexes, rest, nil
 }
 
-// onlyFit is for the registry client of kafkajs, which writes no indexes. It returns the message of the file that has
-// all fields of the data, or nil unless exactly one has.
-func (s *Schema) onlyFit(data []byte) (found protoreflect.MessageDescriptor) {
-	const mostTries = 100
-	messages := s.file.Messages()
-	if len(data) == 0 || messages.Len() > mostTries {
-		return nil
-	}
-	for i := range messages.Len() {
-		r := s.newReader(nil)
-		if _, err := r.decode(messages.Get(i), data); err != nil || r.sawUnknown {
-			continue
-		} else if found != nil {
-			return nil
-		}
-		found = messages.Get(i)
-	}
-	return found
-}
-
-// maxValues limits the memory of a parsed message, where two bytes can become an object of 200.
-const maxValues = 250_000
-
-var errTooManyValues = fmt.Errorf("it has more than %d values", maxValues)
-
-// reader decodes one key or value.
-type reader struct {
-	*Schema
-	out []byte
-	// values and bytes count what was parsed. A message in an Any is parsed again.
-	values, bytes int
-	sawUnknown    bool
-}
-
-func (s *Schema) newReader(dst []byte) *reader { return &reader{Schema: s, out: dst} }
-
-func (r *reader) decode(d protoreflect.MessageDescriptor, data []byte) ([]byte, error) {
-	m, err := r.parse(d, data, 0)
-	if err == nil {
-		err = r.message(m, 0)
-	}
-	return r.out, err
-}
-
-func (r *reader) parse(d protoreflect.MessageDescriptor, data []byte, depth int) (protoreflect.Message, error) {
-	if r.bytes += len(data); r.bytes > 2*jsontext.MaxBytes {
-		return nil, jsontext.ErrTooLarge
-	} else if err := r.count(d, data, depth); err != nil {
-		return nil, err
-	}
-	m := dynamicpb.NewMessage(d)
-	return m, proto.UnmarshalOptions{Resolver: r.types, Merge: true}.Unmarshal(data, m)
-}
-
-// count checks the lengths in a message, and counts its values without building them.
-func (r *reader) count(d protoreflect.MessageDescriptor, data []byte, depth int) error {
-	if depth > jsontext.MaxDepth {
-		return jsontext.ErrTooDeep
-	}
-	for len(data) > 0 {
-		number, wireType, tagSize := protowire.ConsumeTag(data)
-		if tagSize < 0 {
-			return fmt.Errorf("%s has an invalid or incomplete tag", d.FullName())
-		}
-		data = data[tagSize:]
-		size := protowire.ConsumeFieldValue(number, wireType, data)
-		if errors.Is(protowire.ParseError(size), io.ErrUnexpectedEOF) {
-			return fmt.Errorf("field %d of %s is longer than the data", number, d.FullName())
-		} else if size < 0 {
-			return fmt.Errorf("field %d of %s is malformed", number, d.FullName())
-		}
-		if err := r.countField(d, number, wireType, data[:size], depth); err != nil {
-			return err
-		} else if r.values++; r.values > maxValues {
-			return errTooManyValues
-		}
-		data = data[size:]
-	}
-	return nil
-}
-
-func (r *reader) countField(d protoreflect.MessageDescriptor, number protowire.Number, wireType protowire.Type,
-	value []byte, depth int) error {
-	switch wireType {
-	case protowire.BytesType:
-		value, _ = protowire.ConsumeBytes(value)
-	case protowire.StartGroupType:
-		value, _ = protowire.ConsumeGroup(number, value)
-	default:
-		return nil
-	}
-	field := d.Fields().ByNumber(number)
-	if field == nil {
-		extension, err := r.types.FindExtensionByNumber(d.FullName(), number)
-		if err != nil {
-			return nil // an unknown field stays bytes
-		}
-		field = extension.TypeDescriptor()
-	}
-	if field.Message() != nil {
-		return r.count(field.Message(), value, depth+1)
-	} else if field.IsList() {
-		r.values += packedValues(field.Kind(), value)
-	}
-	return nil
-}
-
-func packedValues(kind protoreflect.Kind, data []byte) (n int) {
-	switch kind {
-	case protoreflect.StringKind, protoreflect.BytesKind:
-		return 0
-	case protoreflect.FloatKind, protoreflect.Fixed32Kind, protoreflect.Sfixed32Kind:
-		return len(data) / 4
-	case protoreflect.DoubleKind, protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind:
-		return len(data) / 8
-	}
-	for _, b := range data {
-		if b < 0x80 {
-			n++
+// onlyFit decodes data if exactly one of the messages has all its fields.
+func (s *Schema) onlyFit(messages []protoreflect.MessageDescriptor, data []byte) (found Result, ok bool) {
+	for _, d := range messages {
+		if out, err := s.decode(nil, d, data); err == nil && !out.Partial && ok {
+			return Result{}, false
+		} else if err == nil && !out.Partial {
+			found, ok = out, true
 		}
 	}
-	return n
+	return found, ok
+}
+
+func (s *Schema) decode(dst []byte, d protoreflect.MessageDescriptor, data []byte) (Result, error) {
+	const usualItems = 32
+	r := reader{Schema: s, out: dst, items: make([]item, 0, usualItems)}
+	err := r.message(d, data, 0, false)
+	out := Result{JSON: r.out, Partial: r.sawUnknown}
+	if s.file.Messages().Len() > 1 || d != s.file.Messages().Get(0) {
+		out.Message = string(d.FullName())
+	}
+	return out, err
 }

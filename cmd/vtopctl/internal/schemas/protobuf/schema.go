@@ -5,8 +5,8 @@ package protobuf
 import (
 	"context"
 	"encoding/base64"
-	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -14,6 +14,7 @@ import (
 	"github.com/bufbuild/protocompile/parser"
 	"github.com/bufbuild/protocompile/reporter"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
@@ -45,9 +46,14 @@ func Parse(ctx context.Context, text string, imports map[string]string) (*Schema
 		return nil, err
 	}
 	files := new(protoregistry.Files)
-	return &Schema{compiled[0], dynamicpb.NewTypes(files)}, register(files, compiled[0])
+	if err := register(files, compiled[0]); err != nil {
+		return nil, err
+	}
+	root, err := files.FindFileByPath(rootName)
+	return &Schema{root, dynamicpb.NewTypes(files)}, err
 }
 
+// register adds a file and its imports as descriptors of the runtime, which are much faster than the compiler's.
 func register(files *protoregistry.Files, file protoreflect.FileDescriptor) error {
 	if _, err := files.FindFileByPath(file.Path()); err == nil {
 		return nil
@@ -57,7 +63,11 @@ func register(files *protoregistry.Files, file protoreflect.FileDescriptor) erro
 			return err
 		}
 	}
-	return files.RegisterFile(file)
+	fast, err := protodesc.NewFile(protodesc.ToFileDescriptorProto(file), files)
+	if err != nil {
+		return err
+	}
+	return files.RegisterFile(fast)
 }
 
 // maxBraces limits the nesting of a text, for the parser's stack.
@@ -70,6 +80,7 @@ func parseFile(name, text string) (none protocompile.SearchResult, _ error) {
 			return none, fmt.Errorf("%s is neither text nor a descriptor: %w", name, err)
 		}
 		file.Name = &name
+		addJSONNames(file.GetMessageType(), file.GetExtension())
 		return protocompile.SearchResult{Proto: file}, nil
 	} else if strings.Count(text, "{") > maxBraces {
 		return none, fmt.Errorf("%s has more than %d blocks", name, maxBraces)
@@ -87,6 +98,22 @@ func parseFile(name, text string) (none protocompile.SearchResult, _ error) {
 	simplifyOptions(file.ProtoReflect())
 	return protocompile.SearchResult{Proto: file}, nil
 }
+
+// addJSONNames completes a descriptor of protoc's Python generator. The compiler takes missing names for equal ones.
+func addJSONNames(messages []*descriptorpb.DescriptorProto, fields []*descriptorpb.FieldDescriptorProto) {
+	for _, f := range fields {
+		if f.JsonName == nil {
+			f.JsonName = new(wordStart.ReplaceAllStringFunc(f.GetName(), func(start string) string {
+				return strings.ToUpper(strings.TrimLeft(start, "_"))
+			}))
+		}
+	}
+	for _, m := range messages {
+		addJSONNames(m.GetNestedType(), slices.Concat(m.GetField(), m.GetExtension()))
+	}
+}
+
+var wordStart = regexp.MustCompile(`_+.?`)
 
 // simplifyOptions removes custom options, which don't change the encoding, and may need files that the registry lacks.
 // It also accepts a map that is spelled out with the option map_entry, as a text made from a descriptor can have it.
@@ -124,18 +151,22 @@ func keepStandardOptions(owner proto.Message, options protoreflect.List) {
 	options.Truncate(kept)
 }
 
-// messageAt returns the message that indexes lead to: the first in the file, and each later one in the message before.
-func (s *Schema) messageAt(indexes []int) (found protoreflect.MessageDescriptor, _ error) {
+// messageAt returns the message that indexes lead to, or nil: the first is in the file, and each later one in the
+// message before. Each map declares a hidden message. Clients that count in a descriptor include those, and Java's, which
+// counts in the text, does not.
+func (s *Schema) messageAt(indexes []int, countsMaps bool) (found protoreflect.MessageDescriptor) {
 	within := s.file.Messages()
 	for _, i := range indexes {
+		for at := 0; !countsMaps && at <= i && at < within.Len(); at++ {
+			if within.Get(at).IsMapEntry() {
+				i++
+			}
+		}
 		if i < 0 || i >= within.Len() || within.Get(i).IsMapEntry() {
-			return nil, fmt.Errorf("the schema has no message with the indexes %v", indexes)
+			return nil
 		}
 		found = within.Get(i)
 		within = found.Messages()
 	}
-	if found == nil {
-		return nil, errors.New("the index of its message is missing")
-	}
-	return found, nil
+	return found
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
@@ -44,7 +45,11 @@ func (s *Schema) Message(name string) (*Message, error) {
 	}
 	search(s.file.Messages(), nil)
 	if i := slices.IndexFunc(found, func(m *Message) bool { return string(m.descriptor.FullName()) == name }); i >= 0 {
-		return found[i], nil
+		found = found[i : i+1]
+	}
+	if len(found) == 1 && s.messageAt(found[0].Indexes, false) != found[0].descriptor {
+		return nil, fmt.Errorf("%s is declared after a map, so clients disagree on its index, and some would read "+
+			"another message: write it with the application's serializer", found[0].Name())
 	} else if len(found) == 1 {
 		return found[0], nil
 	} else if len(names) == 0 {
@@ -52,6 +57,9 @@ func (s *Schema) Message(name string) (*Message, error) {
 	}
 	return nil, fmt.Errorf("want one of the messages %s", phrase.UpTo(20, names))
 }
+
+// Name returns the full name.
+func (m *Message) Name() string { return string(m.descriptor.FullName()) }
 
 // position is in the library's errors. It counts in a text that the user has not seen.
 var position = regexp.MustCompile(`^proto:[\s\x{a0}]*(syntax error )?(\(line \d+:\d+\): )?`)
@@ -69,7 +77,33 @@ func (m *Message) AppendBinary(dst, text []byte) ([]byte, error) {
 	if err := (protojson.UnmarshalOptions{Resolver: m.types}).Unmarshal(text, message); err != nil {
 		return nil, fmt.Errorf("%s: %.200s", m.descriptor.FullName(), position.ReplaceAllString(err.Error(), ""))
 	}
-	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(dst, message)
+	out, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(dst, message)
+	if err == nil {
+		sortFields(m.descriptor, out[len(dst):])
+	}
+	return out, err
+}
+
+// sortFields puts the fields of a valid message in the order of their numbers, as other languages write them. Go's
+// library puts a oneof last, which would make an equal key another one.
+func sortFields(d protoreflect.MessageDescriptor, data []byte) {
+	type field struct {
+		number protowire.Number
+		data   []byte
+	}
+	var fields []field
+	for rest := slices.Clone(data); len(rest) > 0; {
+		number, wireType, size := protowire.ConsumeField(rest)
+		if f := d.Fields().ByNumber(number); f != nil && f.Message() != nil && wireType == protowire.BytesType {
+			inner, _ := protowire.ConsumeBytes(rest[protowire.SizeTag(number):])
+			sortFields(f.Message(), inner)
+		}
+		fields, rest = append(fields, field{number, rest[:size]}), rest[size:]
+	}
+	slices.SortStableFunc(fields, func(a, b field) int { return int(a.number - b.number) })
+	for _, f := range fields {
+		data = data[copy(data, f.data):]
+	}
 }
 
 // decimal is Confluent's message in the standard mapping.
