@@ -226,7 +226,7 @@ ecosystem-short: build ## test only Kafka Streams and Connect (needs Java and Ma
 	$(PROCESS_TEST) -short ./test/ecosystem
 
 bench: build ## measure failover, repair, start and the other costs in docs/performance.md
-	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x -p 1 ./test/bench ./test/backup ./test/console ./test/imports
+	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x -p 1 ./test/bench ./test/backup ./test/console ./test/imports ./test/ecosystem
 
 bench-quick: ## compare with the latest release and a bare relay: ROW=sync, BASELINE, PROFILE (docs/internals/benchmarks.md)
 	@./tools/compare.sh quick

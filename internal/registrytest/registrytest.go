@@ -1,10 +1,9 @@
 // Package registrytest is a schema registry for tests. It has the requests that serializers make, and no rules for
-// compatibility: two schemas are the same if their texts are.
+// compatibility: two schemas are the same if their texts are. It returns Protobuf as it got it: as text, or as a
+// descriptor in base64.
 package registrytest
 
 import (
-	"context"
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -14,10 +13,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-
-	"github.com/bufbuild/protocompile"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protodesc"
 )
 
 // Schema is one version of a subject. An empty Type is Avro.
@@ -66,6 +61,7 @@ func Start(t testing.TB) *Registry {
 	})
 	r.mux.HandleFunc("POST /subjects/{subject}/versions", r.post)
 	r.mux.HandleFunc("POST /subjects/{subject}", r.post)
+	r.mux.HandleFunc("PUT /config/{subject}", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") })
 	server := httptest.NewServer(r)
 	t.Cleanup(server.Close)
 	r.URL = server.URL
@@ -130,18 +126,10 @@ func reply[T Schema | failure](w http.ResponseWriter, status int, body T) {
 
 func (r *Registry) handleGet(path string, matches func(Schema, *http.Request) bool) {
 	r.mux.HandleFunc("GET "+path, func(w http.ResponseWriter, req *http.Request) {
-		s, found := r.latest(func(s Schema) bool { return matches(s, req) })
-		var err error
-		if found && s.Type == "PROTOBUF" && req.FormValue("format") == "serialized" {
-			s.Text, err = r.serialized(req.Context(), s)
-		}
-		switch {
-		case !found:
-			reply(w, http.StatusNotFound, failure{40403, "Schema not found"})
-		case err != nil:
-			reply(w, http.StatusUnprocessableEntity, failure{42201, err.Error()})
-		default:
+		if s, found := r.latest(func(s Schema) bool { return matches(s, req) }); found {
 			reply(w, http.StatusOK, s)
+		} else {
+			reply(w, http.StatusNotFound, failure{40403, "Schema not found"})
 		}
 	})
 }
@@ -156,24 +144,4 @@ func (r *Registry) post(w http.ResponseWriter, req *http.Request) {
 		s.Type = ""
 	}
 	reply(w, http.StatusOK, r.Register(s))
-}
-
-// serialized returns the descriptor of a Protobuf schema in base64. Its references must have none of their own.
-func (r *Registry) serialized(ctx context.Context, s Schema) (string, error) {
-	if _, err := base64.StdEncoding.DecodeString(s.Text); err == nil {
-		return s.Text, nil
-	}
-	texts := map[string]string{"default": s.Text}
-	for _, ref := range s.References {
-		other, _ := r.latest(func(o Schema) bool { return o.Subject == ref.Subject && o.Version == ref.Version })
-		texts[ref.Name] = other.Text
-	}
-	compiler := protocompile.Compiler{Resolver: protocompile.WithStandardImports(
-		&protocompile.SourceResolver{Accessor: protocompile.SourceAccessorFromMap(texts)})}
-	files, err := compiler.Compile(ctx, "default")
-	if err != nil {
-		return "", err
-	}
-	data, err := proto.Marshal(protodesc.ToFileDescriptorProto(files[0]))
-	return base64.StdEncoding.EncodeToString(data), err
 }

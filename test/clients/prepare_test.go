@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/test/external"
 )
 
@@ -88,18 +89,5 @@ func linkLibrdkafka(packages, pins string) (string, error) {
 }
 
 var nodeModules = sync.OnceValues(func() (string, error) {
-	pins := []string{programs("node", "package.json"), programs("node", "package-lock.json")}
-	dir, err := external.Cached("node", pins, func(dir string) error {
-		for _, pin := range pins {
-			b, err := os.ReadFile(pin)
-			if err != nil {
-				return err
-			}
-			if err := os.WriteFile(filepath.Join(dir, filepath.Base(pin)), b, 0o600); err != nil {
-				return err
-			}
-		}
-		return external.Download(dir, "npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts")
-	})
-	return filepath.Join(dir, "node_modules"), err
+	return external.NodeModules(inside.Key{}, programs("node"))
 })

@@ -31,6 +31,7 @@ var programs = []program{
 	streams, streamsExactlyOnce, connect, connectExactlyOnce, mirrorMaker, debezium,
 	flink, flinkExactlyOnce("INCREMENTING"), flinkExactlyOnce("POOLING"), spark,
 	spring, springExactlyOnce, quix, quixExactlyOnce, burrow, transactionsTool, copier,
+	pythonSerializers, nodeSerializers,
 }
 
 // Runs one program at a time, each against a new cluster. If VTOP_ECOSYSTEM_DOC is set, the page is written to it.

@@ -34,7 +34,7 @@ const pageHead = `# Ecosystem
 This page shows which programs that build on Kafka work with vtop. ` + "`make ecosystem`" + ` runs them and generates the page.
 For client libraries and command-line tools, see [Clients](../clients/README.md).
 
-Each program is an unmodified release from Maven Central, PyPI or Debian, and runs against three vtopd processes with
+Each program is an unmodified release from Maven Central, PyPI, npm or Debian, and runs against three vtopd processes with
 default settings. In the middle of its input, the leader of a range that it uses is killed with kill -9. The result is
 compared with the expected one record by record: before the kill, while the node is down, and after it has returned.
 No record may be missing, changed or out of order. Kafka Streams and Quix Streams may not repeat any. For the others,
@@ -67,10 +67,10 @@ Kafka Streams must use its default group protocol, because vtop does not serve t
 
 ## Run it yourself
 
-The suite needs Debian with Go and the packages default-jdk-headless (Java 17 or newer), maven, python3-pip and
-postgresql. A program whose runtime is missing is listed as "did not run". Everything else is downloaded once into
-VTOP_TEST_CACHE, by default ~/.cache/vtop-tests. PostgreSQL and Burrow have the versions of your Debian release; the
-others are pinned. The scenarios are in test/ecosystem.
+The suite needs Debian with Go and the packages default-jdk-headless (Java 17 or newer), maven, python3-pip, npm,
+protobuf-compiler and postgresql. A program whose runtime is missing is listed as "did not run". Everything else is
+downloaded once into VTOP_TEST_CACHE, by default ~/.cache/vtop-tests. PostgreSQL and Burrow have the versions of
+your Debian release; the others are pinned. The scenarios are in test/ecosystem.
 `
 
 func page(rows []*row) []byte {

@@ -49,6 +49,24 @@ func JavaProgram(_ inside.Key, source string, flags ...string) (*exec.Cmd, error
 	return Java(classes+":"+filepath.Join(jars, "*"), slices.Concat(flags, []string{class})...), nil
 }
 
+// NodeModules returns a directory for NODE_PATH with the packages that a directory's package-lock.json pins.
+func NodeModules(_ inside.Key, project string) (string, error) {
+	pins := []string{filepath.Join(project, "package.json"), filepath.Join(project, "package-lock.json")}
+	dir, err := Cached("node", pins, func(dir string) error {
+		for _, pin := range pins {
+			b, err := os.ReadFile(pin)
+			if err != nil {
+				return err
+			}
+			if err := os.WriteFile(filepath.Join(dir, filepath.Base(pin)), b, 0o600); err != nil {
+				return err
+			}
+		}
+		return Download(dir, "npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts")
+	})
+	return filepath.Join(dir, "node_modules"), err
+}
+
 func moduleRoot() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
