@@ -39,13 +39,15 @@ func TestStatus_WarnsOfTheRegistrysTopic(t *testing.T) {
 	}{
 		"":                                {three, map[string]string{"cleanup.policy": "compact", protected: "true"}},
 		"--config cleanup.policy=compact": {three, map[string]string{protected: "true"}},
-		"is not only compacted":           {three, map[string]string{"cleanup.policy": "compact,delete", protected: "true"}},
+		"is not only compacted": {three, map[string]string{"cleanup.policy": "compact,delete",
+			protected: "true"}},
 		"--replicas 3":                    {one, map[string]string{"cleanup.policy": "compact", protected: "true"}},
 		"--config " + protected + "=true": {three, map[string]string{"cleanup.policy": "compact"}},
 	} {
 		w := newestWorld(t)
 		w.apply(&fsm.CreateTopic{ID: uuid(2), Name: "_schemas", Ranges: [][]vtop.NodeName{c.nodes}, Config: c.config})
-		if notes := w.status(w.survey()).Notes; len(notes) != min(len(want), 1) || want != "" && !strings.Contains(notes[0], want) {
+		if notes := w.status(w.survey()).Notes; len(notes) != min(len(want), 1) || want != "" &&
+			!strings.Contains(notes[0], want) {
 			t.Errorf("got %q, want %q", notes, want)
 		}
 	}

@@ -34,7 +34,8 @@ func (r *registryFlags) bind(cmd *cobra.Command) {
 	f.StringVar(&r.urls, "schema-registry", "", "`URL` of the schema registry, or a comma-separated list of its servers")
 	f.Var(input.TextFlag(&r.user), "schema-registry-user", "log in to the registry as this user")
 	f.Var(input.PathFlag(&r.passwordFile), "schema-registry-password-file", "file with that user's password")
-	f.Var(input.PathFlag(&r.tokenFile), "schema-registry-token-file", "log in to the registry with the token in this file")
+	f.Var(input.PathFlag(&r.tokenFile), "schema-registry-token-file",
+		"log in to the registry with the token in this file")
 	f.Var(input.PathFlag(&r.ca), "schema-registry-tls-ca", "CA certificates of the registry (default: the system's)")
 	f.Var(input.PathFlag(&r.cert), "schema-registry-tls-cert", "client certificate for the registry")
 	f.Var(input.PathFlag(&r.key), "schema-registry-tls-key", "key of --schema-registry-tls-cert")

@@ -15,7 +15,7 @@ too. -o json keeps the bytes, and adds value_decoded. A record that can't be dec
 in a search, because it may match. That search exits with 1.
 
 --filter takes a condition in jq's syntax. Its input is the value, as plain JSON or decoded, and $key is the key. The
-command counts the records that the filter can't check, and fails if those are all.`
+command counts the records that the filter can't check, and fails if those are all. A group stops before such a record.`
 
 // registryPatience is how long a read that does not follow waits for a registry.
 const registryPatience = 3 * time.Second
@@ -28,7 +28,8 @@ type decodeFlags struct {
 }
 
 func (d *decodeFlags) bind(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&d.filter, "filter", "", "only records whose value meets this jq `condition`, such as '.id == 17'")
+	cmd.Flags().StringVar(&d.filter, "filter", "",
+		"only records whose value meets this jq `condition`, such as '.id == 17'")
 	cmd.Flags().BoolVar(&d.keys, "decode-keys", false, "decode keys too, with --schema-registry")
 	d.registry.bind(cmd)
 }

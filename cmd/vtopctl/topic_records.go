@@ -51,7 +51,8 @@ func (p *recordPrinter) Write(r *records.Record) (err error) {
 	}
 	if problem := recordview.ProblemOf(key, value); problem != "" {
 		if p.undecoded++; p.undecoded == 1 && p.format != "table" {
-			p.meter.observer().Note(fmt.Sprintf("%s at offset %d: %s", display.RangeName(r.Topic, r.Partition), r.Offset, problem))
+			p.meter.observer().Note(fmt.Sprintf("%s at offset %d: %s", display.RangeName(r.Topic, r.Partition), r.Offset,
+				problem))
 		}
 	}
 	if p.terminal {

@@ -53,7 +53,9 @@ type Registry struct {
 // Start serves a new registry until the test ends.
 func Start(t testing.TB) *Registry {
 	r := new(Registry)
-	r.handleGet("/schemas/ids/{id}", func(s Schema, req *http.Request) bool { return strconv.Itoa(s.ID) == req.PathValue("id") })
+	r.handleGet("/schemas/ids/{id}", func(s Schema, req *http.Request) bool {
+		return strconv.Itoa(s.ID) == req.PathValue("id")
+	})
 	r.handleGet("/schemas/guids/{id}", func(s Schema, req *http.Request) bool { return s.GUID == req.PathValue("id") })
 	r.handleGet("/subjects/{subject}/versions/{version}", func(s Schema, req *http.Request) bool {
 		return s.Subject == req.PathValue("subject") && (!s.Deleted || req.FormValue("deleted") == "true") &&

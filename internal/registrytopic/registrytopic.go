@@ -36,8 +36,8 @@ type Topic struct {
 // Warnings names each way in which the topic can lose schemas, with its remedy.
 func Warnings(t Topic) (out []string) {
 	warn := func(danger, flag string) {
-		out = append(out, fmt.Sprintf("The schema registry's topic %s %s: run vtopctl topic alter %[1]s %[3]s", Name, danger,
-			flag))
+		out = append(out, fmt.Sprintf("The schema registry's topic %s %s: run vtopctl topic alter %[1]s %[3]s",
+			Name, danger, flag))
 	}
 	if cfg := topicconfig.Parse(t.Settings); cfg.Delete || !cfg.Compact {
 		warn("is not only compacted, so retention can delete schemas that records need",

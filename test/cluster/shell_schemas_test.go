@@ -63,8 +63,10 @@ func (s schemaShell) manual() {
 		vtopctl topic consume orders --last 1`, `"id":17`, "changes of value_decoded have no effect")
 	s.expect(0, `vtopctl topic consume orders -n 1 --schema-registry=`, `"\\x00\\x00`,
 		"the value seems to have schema 1; --schema-registry URL decodes it")
-	s.expect(2, `vtopctl topic consume orders --filter '.id == 17' --schema-registry=`, `\A\z`, "without --schema-registry")
-	s.expect(0, `vtopctl topic consume orders --grep 12.50 --schema-registry=`, `\A\z`, "(?s)--schema-registry URL.*no match")
+	s.expect(2, `vtopctl topic consume orders --filter '.id == 17' --schema-registry=`, `\A\z`,
+		"without --schema-registry")
+	s.expect(0, `vtopctl topic consume orders --grep 12.50 --schema-registry=`, `\A\z`,
+		"(?s)--schema-registry URL.*no match")
 	s.expect(0, `vtopctl topic consume orders --filter '.value_decoded.id == 17'`, `\A\z`, "has a field value_decoded;")
 	s.expect(0, `vtopctl topic consume orders --grep '"total": 10.00'`, `\ARANGE.*\norders/0  1 .*\n\z`, "")
 }
@@ -142,7 +144,8 @@ func (s schemaShell) plainJSON() {
 	const keys = ` -o json | jq -j .key`
 	s.expect(0, `vtopctl topic consume plain --filter '.n == 9007199254740993'`+keys, `\Aa\z`,
 		"can't check plain/0 at offset 2: the value is not JSON\n.*could not check them: 1 record\n")
-	s.expect(0, `vtopctl topic consume plain --filter '[.l[]] | add == 1' --last 5`+keys, `\Aa\z`, "check them: 2 records")
+	s.expect(0, `vtopctl topic consume plain --filter '[.l[]] | add == 1' --last 5`+keys, `\Aa\z`,
+		"check them: 2 records")
 	s.prints(`vtopctl topic consume plain --filter '. == null and $key == "d"'`+keys, "d")
 	s.expect(1, `vtopctl topic consume plain --filter '.n | startswith("9")'`, "", "could check none of 3 records")
 	s.expect(1, `vtopctl topic consume plain --filter '.n > 0' --group j`+keys, `\Aab\z`, "the group stays before")
@@ -181,7 +184,8 @@ func (s schemaShell) mistakes() {
 	s.do(`printf '\357\273\277{"id":3,"total":1}\r\n' | ` + produce + "--format raw")
 	s.do(`echo '{"value_decoded":{"id":4,"total":1},"headers":[{"key":"__value_schema_id","value_base64":"AAAAAAk="}]}' | ` +
 		produce + "--format json")
-	s.expect(2, `printf '%s\n' '{"id":5,"total":1}' '{"id":6,"totl":1}' '{"id":7,"total":1}' | `+produce, "wrote 1 record",
+	s.expect(2, `printf '%s\n' '{"id":5,"total":1}' '{"id":6,"totl":1}' '{"id":7,"total":1}' | `+produce,
+		"wrote 1 record",
 		`(?s)line 2: .*Order has no field "totl".*--lines 2-`)
 	for script, want := range map[string]string{
 		produce + "--schema-registry= --value 1":                                 "need --schema-registry",
@@ -197,7 +201,8 @@ func (s schemaShell) mistakes() {
 	s.expect(0, `vtopctl topic create edited --ranges 1
 		vtopctl topic consume typed -n 1 -o json | jq -c '.key = "k" | .value = null | del(.value_base64)' |
 			vtopctl topic produce edited --schema orders-value; vtopctl topic consume edited`, `\(tombstone\)`, "")
-	s.expect(2, `vtopctl topic consume typed --schema-registry 'ftp://me:se,cret@host'`, "", `\Avtopctl: --schema-registry "host"`)
+	s.expect(2, `vtopctl topic consume typed --schema-registry 'ftp://me:se,cret@host'`, "",
+		`\Avtopctl: --schema-registry "host"`)
 	s.expect(1, `vtopctl topic produce typed --schema orders --value 1`, "", "usually TOPIC-value")
 	s.prints(`vtopctl topic consume typed -o json | jq -j .value_decoded.id`, "12345")
 }
@@ -205,7 +210,8 @@ func (s schemaShell) mistakes() {
 func (s schemaShell) login() {
 	s.orders("login")
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if user, password, _ := r.BasicAuth(); user+":"+password == "me:se cret" || r.Header.Get("Authorization") == "Bearer t0" {
+		if user, password, _ := r.BasicAuth(); user+":"+password == "me:se cret" ||
+			r.Header.Get("Authorization") == "Bearer t0" {
 			s.registry.ServeHTTP(w, r)
 		} else {
 			w.WriteHeader(http.StatusUnauthorized)
@@ -221,7 +227,8 @@ func (s schemaShell) login() {
 	s.expect(3, trusted, "", "refused the login: .* 401")
 	s.expect(0, trusted+"--schema-registry-user me --schema-registry-password-file password", `"id":3`, `\A\z`)
 	s.expect(0, trusted+"--schema-registry-token-file token", `"id":3`, `\A\z`)
-	s.expect(0, "export VTOPCTL_SCHEMA_REGISTRY_USER=me VTOPCTL_SCHEMA_REGISTRY_PASSWORD='se cret'; "+trusted, `"id":3`, `\A\z`)
+	s.expect(0, "export VTOPCTL_SCHEMA_REGISTRY_USER=me VTOPCTL_SCHEMA_REGISTRY_PASSWORD='se cret'; "+trusted,
+		`"id":3`, `\A\z`)
 }
 
 // registryTopic follows the advice of the status, and then that of the manual.

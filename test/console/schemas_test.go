@@ -22,7 +22,7 @@ var orderSchema = fmt.Sprintf(`{"type":"record","name":"Order","fields":[{"name"
 	{"name":"customer","type":{"type":"record","name":"Customer","fields":[{"name":"name","type":"string"}]}},
 	{"name":%q,"type":"boolean"}]}`, markup)
 
-// firstID is above the integers that JavaScript can tell apart.
+// firstID is above the integers that JavaScript can distinguish.
 const firstID = 1 << 60
 
 func avroOrder(i int, name string) []byte {
@@ -45,7 +45,8 @@ func TestConsole_FindsAnOrderAmongAMillion(t *testing.T) {
 		writer.Produce(t.Context(), kgo.KeySliceRecord([]byte(strconv.Itoa(i)), avroOrder(i, name)), nil)
 	}
 	must(t, writer.Flush(t.Context()))
-	b := newBrowser(t, start(t, c.Nodes[0].CtlCommand("console", "--listen", "127.0.0.1:0", "--schema-registry", registry.URL)))
+	b := newBrowser(t, start(t, c.Nodes[0].CtlCommand("console", "--listen", "127.0.0.1:0", "--schema-registry",
+		registry.URL)))
 	search := func(filter string) {
 		b.fill("filter", filter)
 		b.click("Search")

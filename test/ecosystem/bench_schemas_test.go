@@ -46,7 +46,8 @@ func BenchmarkSchemas(b *testing.B) {
 			const filter = `--filter=.customer.name == "Müller <b>\"17\""`
 			var python, decode, search, small, large []float64
 			for range 3 {
-				seconds, _ := strconv.ParseFloat(strings.TrimSpace(must(s.app("time", format, strconv.Itoa(2*distinctOrders)))), 64)
+				seconds, _ := strconv.ParseFloat(strings.TrimSpace(must(s.app("time", format,
+					strconv.Itoa(2*distinctOrders)))), 64)
 				rate := 2 * distinctOrders / seconds
 				_, few := s.measure(b, format, fewOrders, fewOrders)
 				decoded, many := s.measure(b, format, manyOrders, manyOrders)
@@ -64,7 +65,8 @@ func BenchmarkSchemas(b *testing.B) {
 }
 
 // measure reads the first records of a topic, and returns their number for each second, and the peak of memory in MiB.
-func (s *serializers) measure(b *testing.B, topic string, records, matches int, flags ...string) (rate, memory float64) {
+func (s *serializers) measure(b *testing.B, topic string, records, matches int, flags ...string) (rate,
+	memory float64) {
 	cmd := s.cluster.Nodes[0].CtlCommand(append([]string{"topic", "consume", topic, "-o", "json", "--schema-registry",
 		s.registry.URL, fmt.Sprint("--until=", records)}, flags...)...)
 	// The peak that the kernel reports to a large parent includes that parent's memory.

@@ -50,7 +50,8 @@ type serializers struct {
 
 func pythonApp(c *harness.Cluster) (s *serializers, packages string, err error) {
 	packages, err = external.PythonPackages("programs/schemas/requirements.txt")
-	return &serializers{registry: registrytest.Start(c.T), cluster: c, command: []string{"python3", "programs/schemas/app.py"},
+	return &serializers{registry: registrytest.Start(c.T), cluster: c, command: []string{"python3",
+		"programs/schemas/app.py"},
 		env: "PYTHONPATH=" + packages, python: true}, packages, err
 }
 
@@ -69,7 +70,8 @@ func runNodeSerializers(r *run) {
 	var client struct{ Version string }
 	r.must(json.Unmarshal(manifest, &client))
 	r.row.version = client.Version
-	s := serializers{registry: registrytest.Start(r.t), cluster: r.cluster, command: []string{"node", "programs/schemas/app.js"},
+	s := serializers{registry: registrytest.Start(r.t), cluster: r.cluster, command: []string{"node",
+		"programs/schemas/app.js"},
 		env: "NODE_PATH=" + modules}
 	s.compare(r)
 }

@@ -36,6 +36,8 @@ func TestClosed_OnlyTheImportChangesACopy(t *testing.T) {
 	must(t, err)
 	start := "import start old --wait --topics orders.* --from " + from.address()
 	c.ctl(start+" --dry-run", 0, "new: orders")
+	from.create("_schemas", 1)
+	c.ctl("import start old --dry-run --topics _schemas --from "+from.address(), 0, "belongs to a schema registry")
 	c.ctl("import status old", 1, "not found")
 	c.ctl(start, 0, "caught up")
 	if _, lease := c.Holder("orders", 0); lease.Epoch <= 1_000_000 {

@@ -79,5 +79,6 @@ func simpleCall(f *gojq.Func) bool {
 
 // shortText refuses a brace, with which a regular expression repeats a part up to a thousand times.
 func shortText(q *gojq.Query) bool {
-	return literal(q) && q.Term.Str != nil && len(q.Term.Str.Str) <= shortPattern && !strings.Contains(q.Term.Str.Str, "{")
+	return literal(q) && q.Term.Str != nil && len(q.Term.Str.Str) <= shortPattern &&
+		!strings.Contains(q.Term.Str.Str, "{")
 }

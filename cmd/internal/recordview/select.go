@@ -14,7 +14,7 @@ import (
 )
 
 // HasKey implements records.Contents. A text matches with or without its quotes, and fields in any order. A key that
-// can't be decoded is counted, but not shown: its value would pass for that of the wanted key.
+// can't be decoded is counted, but not shown: its value would pass for that of the key in the search.
 func (v *View) HasKey(r *records.Record, key []byte) (bool, error) {
 	if v.hintAtValue(r); v.Decoder != nil {
 		v.hintAtKey(r)

@@ -67,7 +67,8 @@ func (r *Registry) NewEncoder(ctx context.Context, c Choice) (*Encoder, error) {
 	case e.ID < 1:
 		return nil, fmt.Errorf("%s: the registry's answer has no id", name)
 	}
-	name = fmt.Sprintf("version %d of subject %q (schema %d, %s)", e.Version, c.Subject, e.ID, cmp.Or(formats[e.Type], "unknown"))
+	name = fmt.Sprintf("version %d of subject %q (schema %d, %s)", e.Version, c.Subject, e.ID,
+		cmp.Or(formats[e.Type], "unknown"))
 	out, err := guarded(func() (*Encoder, error) { return r.compile(ctx, e, c.Message) })
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
@@ -81,8 +82,8 @@ func (r *Registry) compile(ctx context.Context, e entry, message string) (*Encod
 	case format == "":
 		return nil, unknownFormat(e)
 	case len(e.Rules.Domain)+len(e.Rules.Encoding) > 0:
-		return nil, errors.New("it has rules, which may encrypt or check fields, and vtopctl can't apply them: write with " +
-			"the registry's own serializer")
+		return nil, errors.New("it has rules, which may encrypt or check fields, and vtopctl can't apply them: " +
+			"write with the registry's own serializer")
 	case message != "" && format != formatProtobuf:
 		return nil, MessageError{errors.New("only Protobuf has messages")}
 	}

@@ -150,7 +150,8 @@ func (r *Registry) get(ctx context.Context, path string) (e entry, err error) {
 	for _, server := range r.servers {
 		e = entry{}
 		if err = explain(server.Do(ctx, http.MethodGet, path, nil, &e)); err == nil && e.Text == "" {
-			err = fmt.Errorf("%w: the answer to GET %s has no schema: is the URL that of a registry?", recordview.ErrRegistry, path)
+			err = fmt.Errorf("%w: the answer to GET %s has no schema: is the URL that of a registry?",
+				recordview.ErrRegistry, path)
 		}
 		if ctx.Err() != nil {
 			return e, ctx.Err()
@@ -188,7 +189,8 @@ func explain(err error) error {
 		return errNotFound
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		return fmt.Errorf("%w: %s", recordview.ErrRegistryAuth, text)
-	case status >= http.StatusInternalServerError, status == http.StatusTooManyRequests, status == http.StatusRequestTimeout:
+	case status >= http.StatusInternalServerError, status == http.StatusTooManyRequests,
+		status == http.StatusRequestTimeout:
 		return fmt.Errorf("%w: %s", errOutage, text)
 	}
 	return fmt.Errorf("%w: %s: is the URL that of a registry?", recordview.ErrRegistry, text)

@@ -59,7 +59,8 @@ func TestDecoder_TellsAnUnknownIDFromAFailure(t *testing.T) {
 		d := open(t, strings.Replace(server.URL, "//", "//me:secret@", 1)).NewDecoder(0)
 		for range 2 {
 			got, err := decode(t, d, 1)
-			if all := fmt.Sprint(got, err); !errors.Is(err, c.err) || !strings.Contains(all, c.want) || strings.Contains(all, "secret") {
+			if all := fmt.Sprint(got, err); !errors.Is(err, c.err) || !strings.Contains(all, c.want) ||
+				strings.Contains(all, "secret") {
 				t.Errorf("%s: got %q, %v; want %q, %v", name, got, err, c.want, c.err)
 			}
 		}
@@ -110,7 +111,8 @@ func TestDecoder_FollowsReferences(t *testing.T) {
 	to := func(subject string) []registrytest.Reference {
 		return []registrytest.Reference{{Name: subject, Subject: subject, Version: 1}}
 	}
-	fake.Register(registrytest.Schema{Subject: "a/b", Text: `{"type":"enum","name":"E","symbols":["X","Y"]}`, Deleted: true})
+	fake.Register(registrytest.Schema{Subject: "a/b", Text: `{"type":"enum","name":"E","symbols":["X","Y"]}`,
+		Deleted: true})
 	for i := range 2 * maxDepth {
 		fake.Register(registrytest.Schema{Subject: fmt.Sprint(i), Text: `"int"`, References: to(fmt.Sprint(i + 1))})
 	}
@@ -135,7 +137,8 @@ func TestEncoder_ChecksTheSchemaAndTheDocument(t *testing.T) {
 	for _, s := range []registrytest.Schema{
 		{Subject: "avro", Text: `"int"`}, {Subject: "avro", Text: `"boolean"`},
 		{Subject: "id", Type: "JSON", Text: `{"type":"integer","maximum":9007199254740992}`},
-		{Subject: "json", Type: "JSON", Text: `{"$id":"https://example.com/s/order","properties":{"id":{"$ref":"id.json"}}}`,
+		{Subject: "json", Type: "JSON",
+			Text:       `{"$id":"https://example.com/s/order","properties":{"id":{"$ref":"id.json"}}}`,
 			References: []registrytest.Reference{{Name: "id.json", Subject: "id", Version: 1}}},
 		{Subject: "file", Type: "JSON", Text: `{"$ref":"file://` + secret + `"}`},
 		{Subject: "loop", Type: "JSON", Text: `{"$ref":"#"}`},
@@ -150,7 +153,8 @@ func TestEncoder_ChecksTheSchemaAndTheDocument(t *testing.T) {
 	}{
 		{Choice{Subject: "avro"}, "true", "\x00\x00\x00\x00\x02\x01"},
 		{Choice{Subject: "avro", Version: 1}, "1", "\x00\x00\x00\x00\x01\x02"},
-		{Choice{Subject: "avro"}, "1", `does not fit version 2 of subject "avro" (schema 2, Avro): got 1, want true or false`},
+		{Choice{Subject: "avro"}, "1",
+			`does not fit version 2 of subject "avro" (schema 2, Avro): got 1, want true or false`},
 		{Choice{Subject: "avro", Version: 3}, "1", "registers no schemas"},
 		{Choice{Subject: "avro", Version: 1, Message: "A"}, "1", "only Protobuf"},
 		{Choice{Subject: ".."}, "1", "not found"},
@@ -180,7 +184,8 @@ func TestEncoder_ChangesOnlyWhatWasEdited(t *testing.T) {
 	fake := registrytest.Start(t)
 	const first = `{"type":"record","name":"K","fields":[{"name":"id","type":"long"}`
 	for _, s := range []registrytest.Schema{{Subject: "k", Text: first + "]}"},
-		{Subject: "k", Text: first + `,{"name":"on","type":"boolean","default":true}]}`}, {Subject: "other", Text: first + "]}"},
+		{Subject: "k", Text: first + `,{"name":"on","type":"boolean","default":true}]}`}, {Subject: "other",
+			Text: first + "]}"},
 		{Subject: "p", Type: "PROTOBUF", Text: `message A { optional int32 n = 1; } message B { optional int32 n = 1; }`}} {
 		fake.Register(s)
 	}
@@ -217,7 +222,8 @@ func TestEncoder_ChangesOnlyWhatWasEdited(t *testing.T) {
 }
 
 func TestOpen_ShowsNoPassword(t *testing.T) {
-	for _, text := range []string{"ftp://me:secret@host", "http://me:secret#1@host", "http://me:12/secret@host", "http://"} {
+	for _, text := range []string{"ftp://me:secret@host", "http://me:secret#1@host", "http://me:12/secret@host",
+		"http://"} {
 		if _, err := Open(Config{URLs: []string{text}}); err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: got %v", text, err)
 		}

@@ -139,7 +139,8 @@ func TestSchema_RefusesToChangeAValue(t *testing.T) {
 		{`{"type":"record","name":"A","fields":[{"name":"x","type":["null","A",{"type":"map","values":["A",
 			{"type":"map","values":"A"}]}]}]}`, strings.Repeat(`{"x":`, 200) + "1" + strings.Repeat("}", 200), "too many ways"},
 	} {
-		if got, err := parse(t, c.schema).AppendBinary(nil, []byte(c.typed)); err == nil || !strings.Contains(err.Error(), c.want) {
+		if got, err := parse(t, c.schema).AppendBinary(nil, []byte(c.typed)); err == nil ||
+			!strings.Contains(err.Error(), c.want) {
 			t.Errorf("%.60s: got %x, %v; want %q", c.typed, got, err, c.want)
 		}
 	}
@@ -181,7 +182,8 @@ func TestSchema_BadDataCostsLittleMemory(t *testing.T) {
 }
 
 func TestParse_FollowsReferences(t *testing.T) {
-	s := parse(t, `{"type":"record","name":"O","namespace":"z","fields":[{"name":"c","type":"a.C"},{"name":"e","type":"a.E"}]}`,
+	s := parse(t,
+		`{"type":"record","name":"O","namespace":"z","fields":[{"name":"c","type":"a.C"},{"name":"e","type":"a.E"}]}`,
 		`{"type":"enum","name":"E","namespace":"a","symbols":["X","Y"]}`,
 		`{"type":"record","name":"C","namespace":"a","fields":[{"name":"e","type":"E"}]}`)
 	if got, err := s.AppendJSON(nil, []byte{2, 0}); string(got) != `{"c":{"e":"Y"},"e":"X"}` || err != nil {

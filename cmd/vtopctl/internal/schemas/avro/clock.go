@@ -69,7 +69,8 @@ func (c *clock) parse(text string) (n int64, ok bool) {
 	total := big.NewInt(t.Unix())
 	total.Mul(total, big.NewInt(int64(time.Second))).Add(total, big.NewInt(int64(t.Nanosecond())))
 	units, rest := total.QuoRem(total, big.NewInt(int64(c.unit)), new(big.Int))
-	return units.Int64(), err == nil && rest.Sign() == 0 && units.IsInt64() && (c.kind == kindLong || fits32(units.Int64()))
+	n = units.Int64()
+	return n, err == nil && rest.Sign() == 0 && units.IsInt64() && (c.kind == kindLong || fits32(n))
 }
 
 func fits32(n int64) bool { return n >= math.MinInt32 && n <= math.MaxInt32 }

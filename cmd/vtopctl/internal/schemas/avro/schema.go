@@ -172,7 +172,7 @@ func (known names) find(name, namespace string) (*node, error) {
 	return nil, fmt.Errorf("type %q is not defined", name)
 }
 
-// addBranches tags the branches that JSON would not tell apart, such as two records.
+// addBranches tags the branches that would look alike in JSON, such as two records.
 func (known names) addBranches(union *node, branches []avro.SchemaNode, namespace string) error {
 	counts := map[shape]int{}
 	for i := range branches {

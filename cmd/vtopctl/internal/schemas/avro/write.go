@@ -12,7 +12,8 @@ import (
 	"github.com/vtop-log/vtop/internal/phrase"
 )
 
-// AppendBinary encodes a document in the form that AppendJSON writes. If the schema is a string, the quotes are optional.
+// AppendBinary encodes a document in the form that AppendJSON writes. If the schema is a string, the quotes are
+// optional.
 func (s *Schema) AppendBinary(dst, text []byte) ([]byte, error) {
 	if s.root.kind == kindString && !bytes.HasPrefix(text, []byte(`"`)) && bytes.IndexByte(text, 0) < 0 {
 		var err error
@@ -152,7 +153,9 @@ func (n *node) checkNames(fields map[string]any) error {
 		return nil
 	}
 	names := n.memberNames()
-	unknown := slices.DeleteFunc(slices.Sorted(maps.Keys(fields)), func(f string) bool { return slices.Contains(names, f) })
+	unknown := slices.DeleteFunc(slices.Sorted(maps.Keys(fields)), func(f string) bool {
+		return slices.Contains(names, f)
+	})
 	return &misfit{problem: fmt.Sprintf("%s has no field %.80q; its fields are %s", n.name, unknown[0],
 		phrase.UpTo(shownNames, names))}
 }

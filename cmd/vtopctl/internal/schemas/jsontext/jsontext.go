@@ -94,7 +94,8 @@ func Parse(text []byte) (document any, _ error) {
 	p := parser{Decoder: json.NewDecoder(bytes.NewReader(text))}
 	p.UseNumber()
 	document, err := p.value(0)
-	if p.replaced > 0 && p.replaced > bytes.Count(text, []byte("\ufffd"))+bytes.Count(bytes.ToLower(text), []byte(`\ufffd`)) {
+	if p.replaced > 0 &&
+		p.replaced > bytes.Count(text, []byte("\ufffd"))+bytes.Count(bytes.ToLower(text), []byte(`\ufffd`)) {
 		return nil, errors.New("it has an escape that is not a character")
 	}
 	return document, err

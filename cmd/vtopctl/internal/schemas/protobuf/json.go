@@ -14,8 +14,8 @@ import (
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
 )
 
-// This file writes Protobuf's JSON mapping, with the changes that a filter needs: fields have their declared names, zeros
-// are present, and 64-bit integers and Confluent's decimals are numbers. Unknown fields are shown, not dropped.
+// This file writes Protobuf's JSON mapping, with the changes that a filter needs: fields have their declared names,
+// zeros are present, and 64-bit integers and Confluent's decimals are numbers. Unknown fields are shown, not dropped.
 
 // unknownName has the bytes of the fields that the schema lacks.
 const unknownName = "@unknown"

@@ -141,7 +141,8 @@ func TestMessage_RefusesWhatDoesNotFit(t *testing.T) {
 		}
 	}
 	m, _ := s.Message("Plain")
-	for text, want := range map[string]string{`{"order":1}`: `shop.Plain: unknown field "order"`, `{"order_id":1.5}`: "1.5",
+	for text, want := range map[string]string{`{"order":1}`: `shop.Plain: unknown field "order"`,
+		`{"order_id":1.5}`:    "1.5",
 		`{"@unknown":"eAU="}`: "unknown field", `{"state":"open"}`: "invalid value", `[]`: "unexpected token"} {
 		if _, err := m.AppendBinary(nil, []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
@@ -180,7 +181,8 @@ func TestParse_ReadsADescriptorOfPython(t *testing.T) {
 }
 
 func TestParse_ReadsNoFile(t *testing.T) {
-	if _, err := Parse(t.Context(), `import "schema.go";`, nil); err == nil || !strings.Contains(err.Error(), "no reference") {
+	if _, err := Parse(t.Context(), `import "schema.go";`, nil); err == nil || !strings.Contains(err.Error(),
+		"no reference") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -16,7 +16,8 @@ const maxIndexes = 32
 // Result is a decoded message.
 type Result struct {
 	JSON []byte
-	// Message is its full name, unless it is the only one at the top of its file. Partial says that it has unknown fields.
+	// Message is its full name, unless it is the only one at the top of its file. Partial says that it has unknown
+	// fields.
 	Message string
 	Partial bool
 }

@@ -152,8 +152,8 @@ func keepStandardOptions(owner proto.Message, options protoreflect.List) {
 }
 
 // messageAt returns the message that indexes lead to, or nil: the first is in the file, and each later one in the
-// message before. Each map declares a hidden message. Clients that count in a descriptor include those, and Java's, which
-// counts in the text, does not.
+// message before. Each map declares a hidden message. Clients that count in a descriptor include those, and Java's,
+// which counts in the text, does not.
 func (s *Schema) messageAt(indexes []int, countsMaps bool) (found protoreflect.MessageDescriptor) {
 	within := s.file.Messages()
 	for _, i := range indexes {

@@ -30,7 +30,8 @@ const (
 
 var forms = map[protoreflect.FullName]form{
 	"google.protobuf.Timestamp": formTime, "google.protobuf.Duration": formText, "google.protobuf.FieldMask": formText,
-	"google.protobuf.Struct": formOnlyField, "google.protobuf.ListValue": formOnlyField, "google.protobuf.Value": formOneof,
+	"google.protobuf.Struct": formOnlyField, "google.protobuf.ListValue": formOnlyField,
+	"google.protobuf.Value":     formOneof,
 	"google.protobuf.BoolValue": formOnlyField, "google.protobuf.BytesValue": formOnlyField,
 	"google.protobuf.StringValue": formOnlyField, "google.protobuf.FloatValue": formOnlyField,
 	"google.protobuf.DoubleValue": formOnlyField, "google.protobuf.Int32Value": formOnlyField,
@@ -39,7 +40,8 @@ var forms = map[protoreflect.FullName]form{
 }
 
 // wellKnown writes a message that has a form of its own. A value that does not fit that form is left to be an object.
-func (r *reader) wellKnown(d protoreflect.MessageDescriptor, data []byte, items []item, depth int) (done bool, err error) {
+func (r *reader) wellKnown(d protoreflect.MessageDescriptor, data []byte, items []item,
+	depth int) (done bool, err error) {
 	last := func(number protoreflect.FieldNumber) (found item) {
 		for _, it := range items {
 			if it.field.Number() == number {

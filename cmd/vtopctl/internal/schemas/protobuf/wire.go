@@ -30,8 +30,8 @@ const maxItems = 250_000
 
 var errTooManyItems = fmt.Errorf("it has more than %d values", maxItems)
 
-// split appends the items of a message to r.items and returns them, in the order of the fields' declarations. Extensions
-// come last. unknown has the fields that the schema lacks, or has with another type.
+// split appends the items of a message to r.items and returns them, in the order of the fields' declarations.
+// Extensions come last. unknown has the fields that the schema lacks, or has with another type.
 func (r *reader) split(d protoreflect.MessageDescriptor, data []byte) (items []item, unknown []byte, err error) {
 	start, hasOneof := len(r.items), false
 	for len(data) > 0 {
@@ -101,8 +101,8 @@ func consumeValue(number protowire.Number, wireType protowire.Type, data []byte)
 	return it, size
 }
 
-// fieldOf returns nil for an unknown field.
-func (r *reader) fieldOf(d protoreflect.MessageDescriptor, n protowire.Number) (_ protoreflect.FieldDescriptor, order int32) {
+// fieldOf returns a field and the order of its items, or nil for an unknown field.
+func (r *reader) fieldOf(d protoreflect.MessageDescriptor, n protowire.Number) (protoreflect.FieldDescriptor, int32) {
 	if f := d.Fields().ByNumber(n); f != nil {
 		return f, int32(f.Index())
 	} else if !d.ExtensionRanges().Has(n) {

@@ -29,6 +29,7 @@ type Message struct {
 // Message finds a message by its full name, or by an end of that name. Without one, the file must have only one at its
 // top level.
 func (s *Schema) Message(name string) (*Message, error) {
+	suffix := "." + strings.TrimPrefix(name, ".")
 	var names []string
 	var found []*Message
 	var search func(protoreflect.MessageDescriptors, []int)
@@ -36,7 +37,7 @@ func (s *Schema) Message(name string) (*Message, error) {
 		for i := range within.Len() {
 			if d, indexes := within.Get(i), append(slices.Clip(parents), i); !d.IsMapEntry() {
 				names = append(names, string(d.FullName()))
-				if name == "" && parents == nil || strings.HasSuffix("."+string(d.FullName()), "."+strings.TrimPrefix(name, ".")) {
+				if name == "" && parents == nil || strings.HasSuffix("."+string(d.FullName()), suffix) {
 					found = append(found, &Message{s, d, indexes})
 				}
 				search(d.Messages(), indexes)
