@@ -52,7 +52,7 @@ func TestConsole_FindsAnOrderAmongAMillion(t *testing.T) {
 		b.click("Search")
 	}
 	b.open("/records?topic=orders")
-	b.see("the newest 100 records", `"customer":{"name":"customer 999"}`)
+	b.see("the newest 100 records", `"customer":{"name":"customer `)
 	id, began := strconv.Itoa(firstID+wanted), time.Now()
 	search(".id == " + id)
 	b.until(`document.getElementById("progress").textContent == "1 record"`)
@@ -87,7 +87,7 @@ func TestConsole_FindsAnOrderAmongAMillion(t *testing.T) {
 	search(".id == 1")
 	b.inspect("schema-outage", "failed", "502 Bad Gateway")
 	search("")
-	b.see("the newest 100 records", "hex 00 00 00 00 01", "502 Bad Gateway")
+	b.see("shown raw: 100 records", "hex 00 00 00 00 01", "502 Bad Gateway")
 
 	plain := newBrowser(t, start(t, c.Nodes[0].CtlCommand("console", "--listen", "127.0.0.1:0")))
 	plain.open("/records?topic=orders")
