@@ -12,7 +12,7 @@ TEST         = $(GO) run ./test/internal/runtests $(TESTFLAGS)
 PROCESS_TEST = VTOP_BIN=$(or $(VTOP_BIN),$(CURDIR)/bin) $(TEST) -tags=cluster -count=1 -p=1 -timeout=30m
 
 .PHONY: check-all style smoke-test release-test cluster-disks cluster-failover cluster-features
-.PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-quick bench-peers sim-backups sim-operator store-test console-test
+.PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-backups bench-quick bench-peers sim-backups sim-operator store-test console-test
 .PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
 .PHONY: release artifact-test arm-test platforms import-test kube-test
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
@@ -227,6 +227,9 @@ ecosystem-short: build ## test only Kafka Streams and Connect (needs Java and Ma
 
 bench: build ## measure failover, repair, start and the other costs in docs/performance.md
 	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x -p 1 ./test/bench ./test/backup ./test/console ./test/imports ./test/ecosystem
+
+bench-backups: ## count the requests and bytes of a week of backups, in virtual time: DAYS=8
+	VTOP_WEEK_DAYS=$(or $(DAYS),8) $(GO) test -count=1 -timeout 2h -v -run '^TestWeek$$' ./test/opsim
 
 bench-quick: ## compare with the latest release and a bare relay: ROW=sync, BASELINE, PROFILE (docs/internals/benchmarks.md)
 	@./tools/compare.sh quick

@@ -18,4 +18,6 @@ type Settings struct {
 	Key cipher.AEAD
 	// Open returns the store at another URL, for a restore. If it is nil, only Store can be read.
 	Open func(url string) (objstore.Store, error)
+	// Shrink is 0 except in tests. It divides the limits on the sizes of slices, so that few records reach them.
+	Shrink int
 }

@@ -24,6 +24,9 @@ const (
 	mergeSlices, mergeBytes = 16, 8 << 20
 )
 
+// shrunk returns one of the limits above, which tests can lower.
+func (c *Config) shrunk(bytes int) int { return max(bytes/max(c.Shrink, 1), 1) }
+
 type sliceBuffer [sliceBytes + 2*readBytes]byte
 
 var sliceBuffers = sync.Pool{New: func() any { return new(sliceBuffer) }}
@@ -72,7 +75,7 @@ func (c *slicer) release() {
 
 // resume finds the offset and the producer state with which the next slice begins.
 func (c *slicer) resume(ctx context.Context) (err error) {
-	for c.chain = withoutSmallTail(c.chain); len(c.chain) > 0; c.chain = c.chain[:len(c.chain)-1] {
+	for c.chain = c.withoutSmallTail(c.chain); len(c.chain) > 0; c.chain = c.chain[:len(c.chain)-1] {
 		last := c.chain[len(c.chain)-1]
 		h, err := archive.ReadHeader(ctx, c.Store, last.Key(c.cluster(), c.order.Range), last)
 		if err == nil {
@@ -98,7 +101,7 @@ func (c *slicer) resume(ctx context.Context) (err error) {
 // when the first is sealed. read lowers end when it finds the cut.
 func (c *slicer) read(ctx context.Context, data []byte) ([]byte, error) {
 	first := vtop.Offset(-1)
-	for at := c.next; at < c.end && len(data) < sliceBytes; {
+	for at := c.next; at < c.end && len(data) < c.shrunk(sliceBytes); {
 		if len(data) > readBytes/2 && c.buffer == nil { // from now on, batches are read into their place
 			if err := c.large.Acquire(ctx, 1); err != nil {
 				return nil, err
@@ -106,7 +109,7 @@ func (c *slicer) read(ctx context.Context, data []byte) ([]byte, error) {
 			c.buffer = sliceBuffers.Get().(*sliceBuffer)
 			data = append(c.buffer[:0], data...)
 		}
-		batches, next, segment, err := c.log.ReadPeer(at, readBytes, c.end, data[len(data):])
+		batches, next, segment, err := c.log.ReadPeer(at, c.shrunk(readBytes), c.end, data[len(data):])
 		switch err = cmp.Or(err, c.yield(ctx, len(batches)/cheapPass)); {
 		case err != nil:
 			return nil, err
@@ -154,9 +157,9 @@ func (c *slicer) upload(ctx context.Context, data []byte) error {
 }
 
 // withoutSmallTail drops the last slices if they are many and small, so that they are merged with the next one.
-func withoutSmallTail(chain []archive.Object) []archive.Object {
+func (c *Config) withoutSmallTail(chain []archive.Object) []archive.Object {
 	keep := len(chain)
-	for bytes := int64(0); keep > 0 && bytes+chain[keep-1].Bytes <= mergeBytes; keep-- {
+	for bytes := int64(0); keep > 0 && bytes+chain[keep-1].Bytes <= int64(c.shrunk(mergeBytes)); keep-- {
 		bytes += chain[keep-1].Bytes
 	}
 	if len(chain)-keep < mergeSlices {
