@@ -31,7 +31,7 @@ type Backups struct {
 	HoldsCompaction bool  `cbor:"5,keyasint,omitempty"`
 	// Abandoned has the ids of points that were begun and never finished. The store may have them.
 	Abandoned []uint64 `cbor:"6,keyasint,omitempty"`
-	// Requested is the Raft index of the last RequestPoint.
+	// Requested is the Raft index of the last RequestPoint without Routine.
 	Requested uint64 `cbor:"7,keyasint,omitempty"`
 	// Progress is that of the running attempt. It is for display only.
 	Progress PointProgress `cbor:"8,keyasint,omitempty"`
@@ -48,6 +48,8 @@ type Backups struct {
 	Held []HeldPoint `cbor:"14,keyasint,omitempty" since:"held-points"`
 	// Views says which nodes have seen the store that has Last.
 	Views []StoreView `cbor:"15,keyasint,omitempty" since:"store-views"`
+	// RoutineRequested is the Raft index of the last RequestPoint with Routine.
+	RoutineRequested uint64 `cbor:"16,keyasint,omitempty" since:"routine-points"`
 }
 
 // Point describes one backup of the cluster.

@@ -9,18 +9,24 @@ import (
 // RequestPoint asks the Raft leader to take a point now.
 //
 //	op            43, since level 6
-//	proposed by   any node for an operator
+//	proposed by   any node, for an operator or for tiering
 //	precondition  none
-//	effect        a point with a higher index is due
+//	effect        a point with a higher index is due. Unless Routine is set, it looks for missing objects
 //	refused       never
 //	a repeat      can cause one more point
-type RequestPoint struct{}
+type RequestPoint struct {
+	Routine bool `cbor:"1,keyasint,omitempty" since:"routine-points"`
+}
 
 func (c *RequestPoint) check(*shape) {}
 
 func (c *RequestPoint) apply(d *draft) Outcome {
 	b := d.s.Backups()
-	b.Requested = d.index
+	if c.Routine {
+		b.RoutineRequested = d.index
+	} else {
+		b.Requested = d.index
+	}
 	return d.putBackups(b)
 }
 

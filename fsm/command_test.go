@@ -86,7 +86,7 @@ func samples() []Command {
 		&AddRanges{Items: []RangeAddition{{ID: "t", Producer: Producer{2, 3}, Ranges: []vtop.Range{rangeID(3, 1)}}}, At: 4},
 		&AbortTransaction{ID: "t", Producer: Producer{2, 3}, Number: 4, At: 5},
 		&AlterDefaults{Set: map[string]string{"a": "1"}, Delete: []string{"b"}},
-		&RequestPoint{},
+		&RequestPoint{Routine: true},
 		&BeginPoint{ID: 1, After: 2, At: 3},
 		&ReportPoint{ID: 1, Progress: PointProgress{2, 3, true}, ReleaseCompaction: true},
 		&EndPoint{Point: Point{1, 2, 3, 4, 5, 6}, Abandon: true, Failure: "down", Failed: 7,
@@ -229,7 +229,7 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 			c := *typed
 			c.Keep = true
 			noZero(t, "DeleteTopic", reflect.ValueOf(c))
-		case *ShowOffsetsTopic, *RequestPoint: // they have no field
+		case *ShowOffsetsTopic: // it has no field
 		default:
 			noZero(t, OpOf(cmd).String(), reflect.ValueOf(cmd))
 		}

@@ -92,6 +92,45 @@ func FuzzPoint(f *testing.F) {
 	})
 }
 
+func FuzzDecompress(f *testing.F) {
+	f.Add(compress(bytes.Repeat([]byte("a point"), 100)))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if _, err := decompress(data); err != nil && !errors.Is(err, vtop.ErrDamaged) {
+			t.Fatal(err)
+		}
+		if got, err := decompress(compress(data)); err != nil || !bytes.Equal(got, data) {
+			t.Fatalf("%d bytes come back as %d: %v", len(data), len(got), err)
+		}
+	})
+}
+
+func TestCompress_ABodyLargerThanTheWindow(t *testing.T) {
+	for _, size := range []int{window - 1, window, window + 1, 9 * window} {
+		body := bytes.Repeat([]byte{1}, size)
+		if got, err := decompress(compress(body)); err != nil || !bytes.Equal(got, body) {
+			t.Errorf("%d bytes come back as %d: %v", size, len(got), err)
+		}
+	}
+}
+
+func TestPoint_ASliceMustLieInItsPack(t *testing.T) {
+	for name, c := range map[string]struct {
+		packSize, at int64
+		epoch        vtop.Epoch
+		valid        bool
+	}{
+		"the last slice": {30, 10, 1, true}, "beyond the end": {30, 11, 1, false}, "before the start": {30, -1, 1, false},
+		"a position without a pack": {0, 1, 1, false}, "a sealed segment": {30, 0, vtop.NoEpoch, false},
+		"a negative size": {-1 << 63, 0, 1, false},
+	} {
+		o := Object{End: 1, Bytes: 10, Size: 20, SliceEpoch: c.epoch, PackSize: c.packSize, At: c.at}
+		p := &Point{Contents: []Topic{{Ranges: []Range{{Objects: []Object{o}}}}}}
+		if err := p.check(); (err == nil) != c.valid {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
 func FuzzHeader(f *testing.F) {
 	for _, b := range stored(f, "/segments/") {
 		body, err := readFrame(bytes.NewReader(b), objectMagic)
@@ -123,6 +162,7 @@ func FuzzKeys(f *testing.F) {
 		return n
 	}
 	for _, key := range []string{point.String(), ObjectKey{Slice: true}.String(),
+		ObjectKey{Range: vtop.Range{Topic: vtop.TopicID{7}}, Size: 1, Index: 2, Slice: true, Pack: true}.String(),
 		Purge{point.Cluster, vtop.TopicID{7}, 8}.String(),
 		ObjectKey{Cluster: point.Cluster, Range: vtop.Range{Topic: vtop.TopicID{7}, Index: 1}, Base: 9}.String()} {
 		if f.Add(key); kinds(key) != 1 || kinds(key+".bak") != 0 {

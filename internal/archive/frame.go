@@ -26,7 +26,9 @@ const (
 // The versions of a frame. A point has the lowest that has its fields, so that older builds read as many as possible.
 const (
 	firstVersion, tieredVersion, outlivedVersion, importVersion = 1, 2, 3, 4
-	lastVersion                                                 = importVersion
+	// From packedVersion on, the body of a point is compressed.
+	packedVersion = 5
+	lastVersion   = packedVersion
 )
 
 func appendFrame(b []byte, magic string, version uint32, body []byte) []byte {
@@ -55,8 +57,11 @@ func readFrame(r io.Reader, magic string) ([]byte, error) {
 	if blake3.Sum256(b[:end]) != [hashSize]byte(b[end:]) {
 		return nil, fmt.Errorf("%w: the hash does not match", vtop.ErrDamaged)
 	}
-	if found := binary.BigEndian.Uint32(b[8:]); found < firstVersion || found > lastVersion {
+	switch found := binary.BigEndian.Uint32(b[8:]); {
+	case found < firstVersion || found > lastVersion:
 		return nil, fmt.Errorf("it %w", feature.NewerFormat(found, lastVersion))
+	case found >= packedVersion && magic == pointMagic:
+		return decompress(b[frameHead:end])
 	}
 	return b[frameHead:end], nil
 }

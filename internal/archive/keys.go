@@ -18,8 +18,13 @@ const timeLayout = "20060102T150405.000Z"
 // PointsFolder has the points of a cluster.
 func PointsFolder(cluster vtop.ClusterID) string { return cluster.String() + "/points" }
 
-// SegmentsFolder has the segments and slices of a cluster, in one folder for each topic id.
+// SegmentsFolder has the segments, slices and packs of a cluster, in one folder for each topic id.
 func SegmentsFolder(cluster vtop.ClusterID) string { return cluster.String() + "/segments" }
+
+// TopicFolder has the segments, slices and packs of one topic.
+func TopicFolder(cluster vtop.ClusterID, topic vtop.TopicID) string {
+	return SegmentsFolder(cluster) + "/" + topic.String()
+}
 
 // PointKey names a point in a store. It has what is needed to choose a point without reading it.
 type PointKey struct {
@@ -84,10 +89,19 @@ type ObjectKey struct {
 	// Index is that of the state from which the upload was ordered. Nonce is random.
 	Index, Nonce uint64
 	Slice        bool
+	// Pack is set, with Slice, for an object with slices of several ranges. It has no range index, base or root.
+	Pack bool
 }
+
+// packsFolder takes the place of the range's index in the key of a pack.
+const packsFolder = "packs"
 
 // String returns the key.
 func (k ObjectKey) String() string {
+	if k.Pack {
+		return fmt.Sprintf("%s/%s/%d-%d-%016x-slices", TopicFolder(k.Cluster, k.Range.Topic), packsFolder, k.Size, k.Index,
+			k.Nonce)
+	}
 	key := fmt.Sprintf("%s/%s/%020d-%x-%d-%d-%016x", SegmentsFolder(k.Cluster), k.Range.IDString(), k.Base, k.Root,
 		k.Size, k.Index, k.Nonce)
 	if k.Slice {
@@ -100,6 +114,9 @@ func (k ObjectKey) String() string {
 func ParseObjectKey(key string) (k ObjectKey, ok bool) {
 	path := strings.Split(key, "/")
 	parts := strings.Split(path[len(path)-1], "-")
+	if k.Pack = len(path) == 5 && path[3] == packsFolder; k.Pack {
+		parts = append([]string{"", ""}, parts...)
+	}
 	if len(path) != 5 || len(parts) < 5 {
 		return k, false
 	}

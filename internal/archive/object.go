@@ -52,7 +52,10 @@ func OpenObject(ctx context.Context, store objstore.Store, key string, o Object)
 }
 
 func openObject(ctx context.Context, store objstore.Store, key string, o Object, limit int64) (*Reader, error) {
-	body, err := store.Get(ctx, key, 0, limit)
+	if o.IsPacked() {
+		limit = min(limit, o.Size)
+	}
+	body, err := store.Get(ctx, key, o.At, limit)
 	if err != nil {
 		return nil, err
 	}

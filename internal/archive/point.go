@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -93,14 +94,23 @@ type Object struct {
 	Index uint64 `cbor:"8,keyasint,omitempty"`
 	Nonce uint64 `cbor:"9,keyasint,omitempty"`
 	Size  int64  `cbor:"10,keyasint,omitempty"`
+	// PackSize is set for a slice that is a part of a pack: the Size bytes from At on. Index and Nonce are the pack's.
+	PackSize int64 `cbor:"11,keyasint,omitempty"`
+	At       int64 `cbor:"12,keyasint,omitempty"`
 }
+
+// IsPacked reports whether the object is a slice that shares its key with others.
+func (o Object) IsPacked() bool { return o.PackSize != 0 }
+
+// StoredSize returns the size that the store lists for the object's key.
+func (o Object) StoredSize() int64 { return cmp.Or(o.PackSize, o.Size) }
 
 // IsSlice reports whether the object is a slice.
 func (o Object) IsSlice() bool { return o.SliceEpoch != vtop.NoEpoch }
 
 // Key returns the key of an object of a range.
 func (o Object) Key(cluster vtop.ClusterID, r vtop.Range) string {
-	return ObjectKey{cluster, r, o.Base, o.Root, o.Size, o.Index, o.Nonce, o.IsSlice()}.String()
+	return ObjectKey{cluster, r, o.Base, o.Root, o.StoredSize(), o.Index, o.Nonce, o.IsSlice(), o.IsPacked()}.String()
 }
 
 // End returns the offset after the last record.
@@ -131,6 +141,7 @@ func (p *Point) Ranges() iter.Seq2[vtop.Range, *Range] {
 }
 
 // Objects iterates over the objects that a restore copies to the disks, with their keys. Tiered has the others.
+// The key of a pack comes once for each of its slices.
 func (p *Point) Objects() iter.Seq2[string, Object] {
 	return func(yield func(string, Object) bool) {
 		for id, r := range p.Ranges() {
@@ -154,6 +165,9 @@ func (p *Point) check() error {
 			if o.Base > next || i > 0 && o.Base < next || o.End <= next || o.Bytes <= 0 || o.Size <= o.Bytes {
 				return fmt.Errorf("range %s continues at offset %d with [%d, %d), which has %d of %d bytes", id, next, o.Base,
 					o.End, o.Bytes, o.Size)
+			}
+			if (o.IsPacked() || o.At != 0) && (!o.IsSlice() || o.At < 0 || o.PackSize < o.Size || o.At > o.PackSize-o.Size) {
+				return fmt.Errorf("range %s has %d bytes at position %d of a pack with %d", id, o.Size, o.At, o.PackSize)
 			}
 			next = o.End
 		}

@@ -42,6 +42,9 @@ func (p *Point) Encode() ([]byte, error) {
 			version = importVersion
 		}
 	}
+	if p.hasPacks() {
+		version, body = packedVersion, compress(body)
+	}
 	return appendFrame(appendFrame(nil, summaryMagic, firstVersion, head), pointMagic, version, body), err
 }
 
@@ -89,7 +92,7 @@ func EachPoint(ctx context.Context, store objstore.Store, keys []PointKey,
 		parallel.For(len(some), len(some), func(i int) { points[i], errs[i] = ReadPoint(ctx, store, some[i]) })
 		for i, key := range some {
 			if errs[i] == nil {
-				largest = max(largest, points[i].weight())
+				largest = max(largest, points[i].Weight())
 			}
 			if err := take(key, points[i], errs[i]); err != nil {
 				return err
@@ -100,8 +103,8 @@ func EachPoint(ctx context.Context, store objstore.Store, keys []PointKey,
 	return nil
 }
 
-// weight counts the ranges and the objects of a point.
-func (p *Point) weight() (n int) {
+// Weight counts the ranges and the objects of a point.
+func (p *Point) Weight() (n int) {
 	for _, r := range p.Ranges() {
 		n += 1 + len(r.Objects) + len(r.Tier)
 	}

@@ -18,6 +18,9 @@ type Settings struct {
 	Key cipher.AEAD
 	// Open returns the store at another URL, for a restore. If it is nil, only Store can be read.
 	Open func(url string) (objstore.Store, error)
-	// Shrink is 0 except in tests. It divides the limits on the sizes of slices, so that few records reach them.
-	Shrink int
+
+	// The remaining fields are 0 except in tests. Shrink makes a small cluster act like a large one: it divides the limits
+	// on the sizes of slices and packs, and no store counts as small. MergeAfter replaces the least number of packed slices
+	// that are merged.
+	Shrink, MergeAfter int
 }

@@ -20,7 +20,7 @@ const downloads = 16
 
 // Verdict is the result of Verify.
 type Verdict struct {
-	// Objects counts the segments and slices that were checked, and Bytes is their size.
+	// Objects counts the segments, slices and packs that were checked, and Bytes is their size.
 	Objects int   `json:"objects"`
 	Bytes   int64 `json:"bytes"`
 	// Problems has each point or object that is missing or damaged.
@@ -50,6 +50,9 @@ func Verify(ctx context.Context, store objstore.Store, keys []PointKey, deep boo
 	progress func(done, total int64)) (*Verdict, error) {
 	v := &verifier{store: store, objects: map[string]Object{}, borrowed: map[string][]Place{}, bad: map[string]error{},
 		read: map[PointKey]bool{}}
+	if deep {
+		v.packs = map[string]packParts{}
+	}
 	if err := EachPoint(ctx, store, keys, func(_ PointKey, p *Point, err error) error {
 		if err == nil {
 			v.add(p)
@@ -80,11 +83,17 @@ type verifier struct {
 	bad      map[string]error
 	// read has the points whose objects are checked.
 	read map[PointKey]bool
+	// packs has the slices that the points use of each pack. It is nil unless objects are read.
+	packs map[string]packParts
 }
 
 func (v *verifier) add(p *Point) {
 	v.read[p.Key()] = true
-	maps.Insert(v.objects, p.Objects())
+	for key, o := range p.Objects() {
+		if v.objects[key] = o; o.IsPacked() && v.packs != nil {
+			v.packs[key] = v.packs[key].with(o)
+		}
+	}
 	for seg := range p.Tiered() {
 		places := Places(p.Cluster, seg)
 		if v.objects[places[0].Key] = ObjectOf(&seg.StoredSegment); len(places) > 1 {
@@ -118,12 +127,12 @@ func ReadObject(ctx context.Context, store objstore.Store, places []Place, o Obj
 func (v *verifier) checkSizes(ctx context.Context) error {
 	stored := NewListing(v.store)
 	for key, o := range v.objects {
-		if err := stored.Check(ctx, v.placesOf(key), o.Size); Lost(err) {
+		if err := stored.Check(ctx, v.placesOf(key), o.StoredSize()); Lost(err) {
 			v.bad[key] = err
 		} else if err != nil {
 			return err
 		}
-		v.bytes += o.Size
+		v.bytes += o.StoredSize()
 	}
 	return nil
 }
@@ -138,10 +147,10 @@ func (v *verifier) checkHashes(ctx context.Context, progress func(done, total in
 		if ctx.Err() != nil {
 			return
 		}
-		err := ReadObject(ctx, v.store, v.placesOf(keys[i]), v.objects[keys[i]], func(chunk []byte) {
+		err := v.readObject(ctx, keys[i], func(bytes int64) {
 			mu.Lock()
 			defer mu.Unlock()
-			done += int64(len(chunk))
+			done += bytes
 			progress(done, v.bytes)
 		})
 		mu.Lock()
@@ -153,6 +162,15 @@ func (v *verifier) checkHashes(ctx context.Context, progress func(done, total in
 		}
 	})
 	return context.Cause(ctx)
+}
+
+func (v *verifier) readObject(ctx context.Context, key string, advance func(bytes int64)) error {
+	o := v.objects[key]
+	if !o.IsPacked() {
+		return ReadObject(ctx, v.store, v.placesOf(key), o, func(chunk []byte) { advance(int64(len(chunk))) })
+	}
+	defer advance(o.PackSize)
+	return v.packs[key].verify(ctx, v.store, key)
 }
 
 // verdict reads the points again. A cluster deletes a point before its objects, so one that still exists is broken.
@@ -234,8 +252,14 @@ func (v *verifier) problemsOf(p *Point) iter.Seq2[string, string] {
 		for id, r := range p.Ranges() {
 			for o := range r.Segments() {
 				key := o.Key(p.Cluster, id)
-				if bad := v.bad[key]; bad != nil &&
-					!yield(key, fmt.Sprintf("%s/%d, offsets %d to %d: %v", names[id.Topic], id.Index, o.Base, o.End-1, bad)) {
+				if v.bad[key] == nil {
+					continue
+				}
+				what := fmt.Sprintf("%s/%d, offsets %d to %d", names[id.Topic], id.Index, o.Base, o.End-1)
+				if o.IsPacked() {
+					what += ", and the other slices in its pack"
+				}
+				if !yield(key, fmt.Sprintf("%s: %v", what, v.bad[key])) {
 					return
 				}
 			}

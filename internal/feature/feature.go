@@ -79,6 +79,10 @@ const (
 	Imports
 	// ImportMoves are the commands that move groups and open copies, and their records in the metadata.
 	ImportMoves
+	// Packs are the objects with the slices of several ranges, their order, and version 5 of a point.
+	Packs
+	// RoutinePoints is the request for a point that need not list the store.
+	RoutinePoints
 )
 
 // The levels of this build.
@@ -86,7 +90,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 12
+	Max = 13
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -135,6 +139,9 @@ var table = [...]struct {
 	Imports: {11, "imports", "topics can be imported from another cluster, with their offsets"},
 
 	ImportMoves: {12, "import-moves", "groups wait for their move from an import's source, and copies can be opened"},
+
+	Packs:         {13, "packs", "a backup uploads the new records of many ranges as one object"},
+	RoutinePoints: {13, "routine-points", "a backup that tiering asks for does not list the store"},
 }
 
 // All returns the features, ordered by level.

@@ -25,7 +25,7 @@ func TestAccident_ALeaderDiesAtEachStep(t *testing.T) {
 	createTopic(c, "orders", 1, "segment.ms=2500")
 	ledger := harness.StartLedger(t, c.Bootstrap(), "orders", harness.LedgerOptions{Ranges: 1, Size: 100, InFlight: 10,
 		PerSecond: 100})
-	ofRange := []string{"PUT .*/segments/.*-[0-9a-f]{16}$", "GET .*-slice", "PUT .*-slice"}
+	ofRange := []string{"PUT .*/segments/.*-[0-9a-f]{16}$", "PUT .*-slice"}
 	for i, step := range append(ofRange, "GET .*/segments/$", "PUT .*/points/", "GET .*/points/.", "GET .*/points/$",
 		"DELETE .*/points/", "DELETE .*/segments/") {
 		c.WaitInSync("orders", limit)

@@ -81,7 +81,7 @@ func TestSweep_SparesTheTierOfARunningRestore(t *testing.T) {
 	n.awaitTiered(r, 2)
 	n.write(r, "c")
 	n.remove(r)
-	slice := s.keys("/0/00000000000000000002-")[0]
+	slice := s.keys(r.Topic.String() + "/packs/")[0]
 	object := s.bytes(slice)
 	arrived, release := hold(t, s3, "GET .*-slice")
 	must(n.Restores(inside.Key{}).Undelete(t.Context(), adminapi.UndeleteRequest{Topic: "old"}))

@@ -25,9 +25,9 @@ func TestOutage_APointKeepsItsSlices(t *testing.T) {
 		"the point": "PUT .*/points/", "reading it back": "GET .*/points/."} {
 		t.Run(name, func(t *testing.T) {
 			n, s3, s := startOnFaultyS3(t, rarely)
-			r := n.create("orders", "max.message.bytes=32MiB")
+			r := n.create("orders", "max.message.bytes=40MiB")
 			n.backUp()
-			n.write(r, "a"+strings.Repeat(" ", 17<<20), "b")
+			n.write(r, "a"+strings.Repeat(" ", 33<<20), "b")
 			outage := faultys3.From(step, time.Hour, faultys3.NoBackend, faultys3.None)
 			s3.Inject(func(w http.ResponseWriter, r *http.Request, s3 http.Handler) {
 				if n.State().Backups().Open.ID == 0 {

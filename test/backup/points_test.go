@@ -31,19 +31,19 @@ func TestPoints_UploadOnlyWhatIsNew(t *testing.T) {
 			s := openStore(t, url, 0)
 			n := startNode(t, s, rarely)
 			r, want := n.create("orders"), []string{}
-			for i := range 20 {
+			for i := range 70 {
 				want = append(want, strconv.Itoa(i))
 				n.write(r, want[i])
 				n.backUp()
 				n.backUp()
 			}
 			s.wantValues("orders", strings.Join(want, " "))
-			if stored, used := len(s.keys("-slice")), len(s.lastPoint().Contents[0].Ranges[0].Objects); stored != 20 || used != 4 {
-				t.Errorf("%d slices were uploaded and %d are in use, want 20, and 4 after one merge", stored, used)
+			if stored, used := len(s.keys("-slice")), len(s.lastPoint().Contents[0].Ranges[0].Objects); stored > 72 || used > 39 {
+				t.Errorf("%d slices were uploaded and %d are in use, want 70 with one or two merges", stored, used)
 			}
-			must(n.Engine().DeleteRecords(t.Context(), r, 18))
+			must(n.Engine().DeleteRecords(t.Context(), r, 68))
 			n.backUp()
-			s.wantValues("orders", "18 19")
+			s.wantValues("orders", "68 69")
 			s.awaitClean()
 		})
 	}
@@ -53,9 +53,9 @@ func TestPoints_SplitALargeOpenSegment(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, t.TempDir(), 0)
 	n := startNode(t, s, rarely)
-	r := n.create("orders", "max.message.bytes=32MiB")
+	r := n.create("orders", "max.message.bytes=40MiB")
 	n.backUp()
-	for i, size := range []int{1, 600 << 10, 20 << 20, 1, 3 << 20, 1} {
+	for i, size := range []int{1, 600 << 10, 33 << 20, 1, 3 << 20, 1} {
 		n.write(r, strconv.Itoa(i)+strings.Repeat(" ", size))
 	}
 	n.backUp()

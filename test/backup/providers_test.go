@@ -10,8 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
 )
@@ -80,18 +82,28 @@ func TestProviders_AProxyWithoutABackendIsAnOutage(t *testing.T) {
 }
 
 func TestProviders_APointUploadsEachSliceOnce(t *testing.T) {
-	const ranges = 400
+	const ranges = 400 // each in a topic of its own, so that they share no pack
 	c, s3, s := startWithFaultyS3(t, 3)
 	ctl(c, 0, "backup", "now")
-	createTopic(c, "orders", ranges)
-	c.WaitInSync("orders", limit)
+	var topics []string
+	for i := range ranges {
+		topics = append(topics, fmt.Sprint("orders", 100+i))
+	}
+	cl := client(c)
+	created := must(kadm.NewClient(cl).CreateTopics(t.Context(), 1, 3, nil, topics...))
+	must(0, created.Error())
+	late := "PUT .*/" + vtop.TopicID(created[topics[390]].ID).String() + "/"
 	for round, fault := range []faultys3.Fault{
 		faultys3.Throttle(20, faultys3.None),
-		faultys3.From("PUT .*/390/", 4*time.Second, slowDown, faultys3.None),
-		faultys3.From("PUT .*/390/", 30*time.Second, faultys3.NoBackend, faultys3.None),
+		faultys3.From(late, 4*time.Second, slowDown, faultys3.None),
+		faultys3.From(late, 30*time.Second, faultys3.NoBackend, faultys3.None),
 		faultys3.From("GET .*/points/.", time.Millisecond, faultys3.Cut(1000), faultys3.None),
 	} {
-		produceToAll(c, "orders", ranges, 1)
+		var records []*kgo.Record
+		for _, topic := range topics {
+			records = append(records, &kgo.Record{Topic: topic, Value: []byte("v")})
+		}
+		must(0, cl.ProduceSync(t.Context(), records...).FirstErr())
 		var puts atomic.Int64
 		s3.Inject(func(w http.ResponseWriter, r *http.Request, s3 http.Handler) {
 			if fault(w, r, s3); r.Method == http.MethodPut {

@@ -149,7 +149,7 @@ func TestRestore_NamesAMissingOrDamagedObject(t *testing.T) {
 	good := s.lastPoint().Key().Name()
 	source.write(r, "b")
 	source.backUp()
-	key := s.keys(r.Topic.String() + "/0/00000000000000000001-")[0]
+	key := s.lastKey("orders")
 	stored := must(os.ReadFile(filepath.Join(dir, key)))
 
 	target := startTarget(t, s, "")
@@ -190,7 +190,7 @@ func TestRestore_WaitsForTheStoreUntilItIsCancelled(t *testing.T) {
 	source.backUp()
 	target := startTarget(t, openStore(t, s3.URL, limit), "")
 	begin := func() *adminapi.RestorePlan {
-		s3.Inject(faultys3.On("GET .*"+stuck.Topic.String()+"/0/", faultys3.Refuse(http.StatusForbidden, "AccessDenied")))
+		s3.Inject(faultys3.On("GET .*"+stuck.Topic.String()+"/packs/", faultys3.Refuse(http.StatusForbidden, "AccessDenied")))
 		plan := must(target.Restores(inside.Key{}).Begin(t.Context(), adminapi.RestoreRequest{From: "/source"}))
 		target.await("a report", func(fsm.Backups) bool {
 			job := target.State().Restore()

@@ -66,6 +66,13 @@ func (s store) lastPoint() *archive.Point {
 	return must(archive.ReadPoint(s.t.Context(), s, keys[len(keys)-1]))
 }
 
+// lastKey returns the key of the last object that the last point has of a topic's first range.
+func (s store) lastKey(topic string) string {
+	p := s.lastPoint()
+	t := p.Contents[slices.IndexFunc(p.Contents, func(t archive.Topic) bool { return t.Name == topic })]
+	return t.Ranges[0].Objects[len(t.Ranges[0].Objects)-1].Key(p.Cluster, vtop.Range{Topic: t.ID})
+}
+
 // keys returns the keys that contain a text, in order.
 func (s store) keys(part string) []string {
 	all := slices.Sorted(maps.Keys(must(backupcheck.Objects(s.t.Context(), s))))

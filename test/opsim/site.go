@@ -54,7 +54,8 @@ func (w *world) newSite(st *store, m *model) *site {
 }
 
 func (s *site) start() (err error) {
-	backups := archive.Settings{Interval: interval, Keep: keep, Open: s.world.openStore}
+	backups := archive.Settings{Interval: interval, Keep: keep, Open: s.world.openStore, Shrink: s.world.shrink,
+		MergeAfter: 3}
 	if s.store != nil {
 		backups.Store, backups.URL = s.uploads, s.store.url
 	}

@@ -18,6 +18,8 @@ type world struct {
 	dir   string
 	log   hclog.Logger
 	began time.Time
+	// shrink is that of archive.Settings. With 0, every point lists the store.
+	shrink int
 	// rng is that of the running step.
 	rng *rand.Rand
 
@@ -45,6 +47,7 @@ func (w *world) run(seed uint64, steps int) (err error) {
 			err = errors.Join(err, s.stop())
 		}
 	}()
+	w.shrink = int(seed % 2)
 	if err := w.sites[0].start(); err != nil {
 		return err
 	}

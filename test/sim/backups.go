@@ -27,7 +27,8 @@ func runBackups(seed uint64) Result {
 	p.planTiering(seed)
 	w := newWorld(seed, p)
 	w.history = history.NewTransactions()
-	w.bucket = &bucket{world: w, rng: simnet.Rand(seed, "bucket"), content: objects{}}
+	w.bucket = &bucket{world: w, rng: simnet.Rand(seed, "bucket"), content: objects{},
+		shrink: []int{0, 1, 1, 1 << 13, 1 << 15}[seed%5]}
 	return w.execute(func(ctx context.Context) {
 		w.bucket.with(func() { w.bucket.faulty = true })
 		w.runPlan(ctx)
@@ -42,7 +43,7 @@ func runBackups(seed uint64) Result {
 func (p *process) backupSettings() (s archive.Settings) {
 	if b := p.host.world.bucket; b != nil {
 		s.URL, s.Interval, s.Keep = "/bucket", backupInterval, backupKeep
-		s.Store = bucketClient{bucket: b, p: p}
+		s.Store, s.Shrink, s.MergeAfter = bucketClient{bucket: b, p: p}, b.shrink, 2
 	}
 	return s
 }

@@ -57,6 +57,8 @@ func (o objects) Delete(_ context.Context, key string) error {
 type bucket struct {
 	world *world
 	late  sync.WaitGroup // requests that are still on their way
+	// shrink is that of archive.Settings. With 0, every point lists the store.
+	shrink int
 
 	mu      sync.Mutex
 	rng     *rand.Rand

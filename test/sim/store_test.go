@@ -30,7 +30,7 @@ func runWithStore(t *testing.T, scenario func(ctx context.Context, w *world)) {
 	var res Result
 	synctest.Test(t, func(*testing.T) {
 		w := newWorld(seed, &plan{hosts: 3, replicas: 3, ranges: 3, config: map[string]string{"segment.ms": "3000"}})
-		w.bucket = &bucket{world: w, rng: simnet.Rand(seed, "bucket"), content: objects{}}
+		w.bucket = &bucket{world: w, rng: simnet.Rand(seed, "bucket"), content: objects{}, shrink: 1}
 		res = w.execute(func(ctx context.Context) {
 			w.await(ctx, "each host leads its range", settleLimit, func() bool {
 				return !slices.ContainsFunc(slices.Collect(w.ledger.now().Ranges()),
@@ -164,7 +164,7 @@ func TestStoreSteps_SurviveEveryFault(t *testing.T) {
 	})
 	steps := slices.Sorted(maps.Keys(found))
 	for _, want := range []string{"PUT segments from handle.obey.uploadSegment", "PUT segments from handle.obey.cut",
-		"PUT points", "DELETE points", "DELETE segments"} {
+		"PUT segments from handle.obey.pack", "PUT points", "DELETE points", "DELETE segments"} {
 		if !slices.ContainsFunc(steps, func(step string) bool { return strings.HasPrefix(step, want) }) {
 			t.Fatalf("the run has no step %q, only:\n%s", want, strings.Join(steps, "\n"))
 		}

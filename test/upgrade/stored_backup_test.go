@@ -52,17 +52,52 @@ func TestStored_IsBackedUp(t *testing.T) {
 	}
 }
 
-// requireBackedUp compares the last point in a directory with what a consumer reads.
-func (c *storedCluster) requireBackedUp(dir string) {
-	admin, ctx := c.admin()
+// After the upgrade is finalized, the first point still uses the objects that a release has uploaded.
+func TestStored_BackupAndTiersAreContinued(t *testing.T) {
+	dir := t.TempDir()
+	c := startRelease(t, release.LastWithout(feature.Packs), harness.Options{Flags: []string{"--store", dir}})
+	c.createTopic("orders", 1, 3)
+	backUp := func() []archive.Object {
+		c.produce("orders", 0, 20, 100, kgo.NoCompression())
+		c.MustCtl("backup", "now")
+		_, p := c.lastPoint(dir)
+		return p.Contents[slices.IndexFunc(p.Contents, func(t archive.Topic) bool { return t.Name == "orders" })].Ranges[0].Objects
+	}
+	backUp()
+	c.MustCtl("seal", "orders/0")
+	released := backUp()
+	c.stopAll()
+	c.startAll("")
+	c.requireHealthy()
+	below := backUp()
+	c.MustCtl("upgrade", "finalize")
+	now := backUp()
+	if len(released) != 2 || len(now) != 4 || !slices.Equal(now[:2], released) || now[2] != below[2] ||
+		now[2].IsPacked() || !now[3].IsPacked() {
+		t.Errorf("the release had %+v, and the last point has %+v", released, now)
+	}
+	c.MustCtl("backup", "verify", "--deep")
+	c.requireBackedUp(dir)
+	c.MustCtl("drill", "restore", "--dir", t.TempDir())
+}
+
+// lastPoint opens a directory as a store, and reads its last point.
+func (c *storedCluster) lastPoint(dir string) (objstore.Store, *archive.Point) {
 	at, err := objstore.Parse(dir)
 	c.must(err)
 	store, err := objstore.Open(at, objstore.Options{})
 	c.must(err)
-	keys, err := archive.ListPoints(ctx, store, vtop.ClusterID{})
+	keys, err := archive.ListPoints(c.t.Context(), store, vtop.ClusterID{})
 	c.must(err)
-	p, err := archive.ReadPoint(ctx, store, keys[len(keys)-1])
+	p, err := archive.ReadPoint(c.t.Context(), store, keys[len(keys)-1])
 	c.must(err)
+	return store, p
+}
+
+// requireBackedUp compares the last point in a directory with what a consumer reads.
+func (c *storedCluster) requireBackedUp(dir string) {
+	admin, ctx := c.admin()
+	store, p := c.lastPoint(dir)
 	starts, err := admin.ListStartOffsets(ctx)
 	c.must(err)
 	ends, err := admin.ListCommittedOffsets(ctx)

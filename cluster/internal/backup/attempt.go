@@ -31,6 +31,10 @@ type attempt struct {
 	id     uint64
 	stock  *stock
 	anchor string
+	// routine is set if the attempt need not list the store. Otherwise listed counts the objects that it has found.
+	routine bool
+	listed  int
+	samples lastUploads
 	// undecided has the topics that open transactions have in the point's state.
 	undecided map[vtop.TopicID]bool
 	// stopReports may be called more than once.
@@ -44,7 +48,9 @@ type attempt struct {
 	outage atomic.Pointer[outage]
 }
 
-func newAttempt(s *Service) *attempt { return &attempt{Service: s, id: rand.Uint64() | 1} }
+func newAttempt(s *Service, routine bool) *attempt {
+	return &attempt{Service: s, id: rand.Uint64() | 1, routine: routine}
+}
 
 // run starts from a state, and returns the finished point.
 func (a *attempt) run(ctx context.Context, before *fsm.State) (_ *archive.Point, err error) {
@@ -53,7 +59,7 @@ func (a *attempt) run(ctx context.Context, before *fsm.State) (_ *archive.Point,
 	}
 	a.stopReports = parallel.Background(ctx, a.report)
 	defer a.stopReports()
-	if a.stock, err = takeStock(ctx, a.Config, before); err != nil {
+	if a.stock, err = takeStock(ctx, a.Config, before, a.routine); err != nil {
 		return nil, err
 	}
 	purges, err := archive.ListPurges(ctx, a.Store, a.cluster())
@@ -76,6 +82,12 @@ func (a *attempt) run(ctx context.Context, before *fsm.State) (_ *archive.Point,
 	if st.Backups().Open.ID != a.id {
 		return nil, errors.New("another node has begun a point")
 	}
+	if a.routine && st.Backups().Requested > before.Backups().Last.Index { // the point answers that request too
+		a.routine = false
+		if a.stock, err = takeStock(ctx, a.Config, before, false); err != nil {
+			return nil, err
+		}
+	}
 	a.undecided = undecidedTopics(st)
 	p, err := metadataOf(st, a.Key)
 	if err == nil {
@@ -90,7 +102,7 @@ func (a *attempt) run(ctx context.Context, before *fsm.State) (_ *archive.Point,
 		return nil, err
 	}
 	a.stock = nil // frees its memory
-	return p, a.finish(ctx, p)
+	return p, a.finish(ctx, st, p)
 }
 
 // report publishes the progress of a long attempt, and releases compaction.
@@ -123,21 +135,25 @@ func (a *attempt) uploadAhead(ctx context.Context, st *fsm.State) error {
 
 // addRecords uploads what the store lacks of a state. The compacted ranges go first, because their passes wait.
 func (a *attempt) addRecords(ctx context.Context, st *fsm.State, p *archive.Point) error {
-	var compacted, others []*fsm.Range
+	var compacted, others []*rangeBackup
+	out := maps.Collect(p.Ranges())
 	for t := range st.StoredTopics() {
+		list := &others
 		if topicconfig.Parse(t.Settings()).Compact {
-			compacted = slices.AppendSeq(compacted, st.RangesOfTopic(t.ID))
-		} else {
-			others = slices.AppendSeq(others, st.RangesOfTopic(t.ID))
+			list = &compacted
+		}
+		for rg := range st.RangesOfTopic(t.ID) {
+			*list = append(*list, &rangeBackup{attempt: a, st: st, rg: rg, out: out[rg.ID], slices: a.stock.slices(rg.ID)})
 		}
 	}
 	a.waiting.Store(a.stock.missingBytes(st))
 	defer time.AfterFunc(maxCompactionHold, func() { a.released.Store(true) }).Stop()
-	out := maps.Collect(p.Ranges())
-	for _, ranges := range [][]*fsm.Range{compacted, others} {
-		if err := parallel.Each(ctx, ranges, rangesInFlight(st), func(ctx context.Context, rg *fsm.Range) error {
-			return (&rangeBackup{attempt: a, st: st, rg: rg, out: out[rg.ID]}).run(ctx)
-		}); err != nil {
+	for _, ranges := range [][]*rangeBackup{compacted, others} {
+		if err := a.packRanges(ctx, st, ranges); err != nil {
+			return err
+		}
+		if err := parallel.Each(ctx, ranges, rangesInFlight(st),
+			func(ctx context.Context, b *rangeBackup) error { return b.run(ctx) }); err != nil {
 			return err
 		}
 		a.released.Store(true)
@@ -145,23 +161,23 @@ func (a *attempt) addRecords(ctx context.Context, st *fsm.State, p *archive.Poin
 	return nil
 }
 
-// finish writes the point, once the store lists all its objects.
-func (a *attempt) finish(ctx context.Context, p *archive.Point) error {
+// noteUpload counts an object that a node has uploaded.
+func (a *attempt) noteUpload(node vtop.NodeName, id vtop.Range, o archive.Object) {
+	a.uploaded.Add(o.Bytes)
+	a.samples.add(node, id, o)
+}
+
+// finish writes the point of a state, once this node has found the uploads.
+func (a *attempt) finish(ctx context.Context, st *fsm.State, p *archive.Point) error {
 	object, err := p.Encode()
 	if err != nil {
 		return err
 	}
-	stored := archive.Inventory{}
-	list := func() error { return a.Store.List(ctx, archive.SegmentsFolder(p.Cluster), stored.Add) }
-	if err := a.rideOut(ctx, list); err != nil {
+	if err := a.rideOut(ctx, func() error { return a.findUploads(ctx, st, p) }); archive.Lost(err) {
+		return fmt.Errorf("node %s does not see an upload; do all nodes have the same store? %w", a.Self, err)
+	} else if err != nil {
 		return err
 	}
-	for key, o := range p.Objects() {
-		if err := stored.Check(key, o.Size); err != nil {
-			return fmt.Errorf("node %s does not see an upload; do all nodes have the same store? %w", a.Self, err)
-		}
-	}
-	a.findLost(p, stored)
 	write := func() error { return archive.WriteAndCompare(ctx, a.Store, p.Key().String(), object) }
 	if err := a.rideOut(ctx, write); err != nil {
 		return err

@@ -46,44 +46,54 @@ func (c *cutOrder) endsAt(b batch.Batch) bool {
 }
 
 // reusable returns the slices that continue the catalogue, and are still part of the range's history (I5).
-func (c *cutOrder) reusable(epochs vtop.EpochTable, end vtop.Offset) (chain []archive.Object) {
-	next := c.From
-	for _, slice := range c.Slices {
-		if slice.End <= c.From {
-			continue
-		}
-		follows := slice.Base == next || len(chain) == 0 && !c.Sealed && slice.Base < next
-		if owner, _ := epochs.At(slice.End - 1); !follows || owner != slice.SliceEpoch || slice.End > end {
-			break
-		}
-		chain, next = append(chain, slice), slice.End
+func (c *cutOrder) reusable(epochs vtop.EpochTable, end vtop.Offset) []archive.Object {
+	chain, next := c.Slices, c.From
+	for len(chain) > 0 && chain[0].End <= c.From {
+		chain = chain[1:]
 	}
-	return chain
+	for i, slice := range chain {
+		follows := slice.Base == next || i == 0 && !c.Sealed && slice.Base < next
+		if !follows || !inHistory(slice, epochs, end) {
+			return chain[:i:i]
+		}
+		next = slice.End
+	}
+	return slices.Clip(chain)
+}
+
+// inHistory reports whether a log with some epochs and an end has the last record of a slice, and so all before it.
+func inHistory(slice archive.Object, epochs vtop.EpochTable, end vtop.Offset) bool {
+	owner, _ := epochs.At(slice.End - 1)
+	return owner == slice.SliceEpoch && slice.End <= end
 }
 
 // cut uploads the records that the point needs in addition to the catalogue.
 func (u *uploader) cut(ctx context.Context, o *order, res *result) error {
+	c, err := u.newSlicer(ctx, o)
+	if err != nil {
+		return err
+	}
+	if c.continueAfter(slices.Clone(o.Cut.reusable(c.epochs, c.end))); c.next < c.end {
+		err = c.run(ctx)
+	}
+	res.Slices, res.End, res.Epochs = c.slices(), c.end, c.epochs
+	return err
+}
+
+// newSlicer waits until the range's log is committed up to its present end.
+func (u *uploader) newSlicer(ctx context.Context, o *order) (*slicer, error) {
 	rg, ok := u.Machine.State().Range(o.Range)
 	if !ok || !rg.Started {
-		return errNoLeader
+		return nil, errNoLeader
 	}
 	log, end, err := u.committedEnd(ctx, rg)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if o.Cut.End > 0 { // otherwise the tries would chase the producers, and retention would chase the tries
 		end = min(end, o.Cut.End)
 	}
-	c := &slicer{uploader: u, order: o, log: log, next: o.Cut.From, end: end, chain: o.Cut.reusable(rg.Epochs, end)}
-	if n := len(c.chain); n > 0 {
-		c.next = c.chain[n-1].End
-	}
-	if c.next < c.end {
-		err = c.run(ctx)
-	}
-	res.Slices = slices.DeleteFunc(c.chain, func(slice archive.Object) bool { return slice.End <= o.Cut.From })
-	res.End, res.Epochs = c.end, rg.Epochs
-	return err
+	return &slicer{uploader: u, order: o, log: log, epochs: rg.Epochs, next: o.Cut.From, end: end}, nil
 }
 
 // committedEnd returns the end of the log that this node leads in rg's epoch, once it is committed. rg is not older

@@ -67,8 +67,8 @@ func (s *Service) sample(ctx context.Context, in *objstore.Inspection) error {
 	}
 	var largest objstore.Entry
 	for name, o := range p.Objects() {
-		if o.Size > largest.Size {
-			largest = objstore.Entry{Key: name, Size: o.Size}
+		if o.StoredSize() > largest.Size {
+			largest = objstore.Entry{Key: name, Size: o.StoredSize()}
 		}
 	}
 	for seg := range p.Tiered() {

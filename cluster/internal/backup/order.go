@@ -16,7 +16,7 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// order is the request of transport.BackUp. One of Segment, Cut and Look is set.
+// order is the request of transport.BackUp. One of Segment, Cut, Pack and Look is set.
 type order struct {
 	Range vtop.Range `cbor:"1,keyasint"`
 	// Index is a Raft index that the receiver applies first, and puts into the keys.
@@ -27,6 +27,8 @@ type order struct {
 	Anchor string `cbor:"5,keyasint,omitempty"`
 	// Look only asks for the anchor. It needs the feature StoreViews.
 	Look bool `cbor:"6,keyasint,omitempty"`
+	// Pack has Range and other ranges of its topic. It needs the feature Packs.
+	Pack []packCut `cbor:"7,keyasint,omitempty"`
 
 	// sameKey writes Segment under the key that it has. It is never sent.
 	sameKey bool
@@ -46,6 +48,11 @@ type result struct {
 	End vtop.Offset `cbor:"7,keyasint,omitempty"`
 	// OtherStore answers only Look: the node's store lacks the anchor, or this process has never found a point in it.
 	OtherStore bool `cbor:"8,keyasint,omitempty"`
+	// Packed answers the first ranges of Pack, at least one. The others need another order.
+	Packed []packedCut `cbor:"9,keyasint,omitempty"`
+
+	// node has sent the result. It is not encoded.
+	node vtop.NodeName
 }
 
 var (
@@ -62,10 +69,7 @@ type storeError struct{ error }
 func (storeError) Is(target error) bool { return target == errStore }
 
 // nodeError is the failure of a result.
-type nodeError struct {
-	node vtop.NodeName
-	*result
-}
+type nodeError struct{ *result }
 
 func (e nodeError) Error() string { return fmt.Sprintf("node %s: %s", e.node, e.Failure) }
 
@@ -84,8 +88,8 @@ func (s *Service) send(ctx context.Context, node vtop.NodeName, o *order) (res *
 	} else if res, err = s.call(ctx, node, o); err != nil {
 		return nil, err
 	}
-	if res.Failure != "" {
-		return nil, nodeError{node, res}
+	if res.node = node; res.Failure != "" {
+		return nil, nodeError{res}
 	}
 	return res, nil
 }
@@ -147,6 +151,8 @@ func (s *Service) obey(ctx context.Context, o *order) *result {
 		res.Segment, err = s.uploader.uploadSegment(ctx, o)
 	case o.Cut != nil:
 		err = s.uploader.cut(ctx, o, res)
+	case len(o.Pack) > 0:
+		res.Packed, err = s.uploader.pack(ctx, o)
 	default:
 		err = fmt.Errorf("%w: the order is empty", transport.ErrInvalid)
 	}

@@ -56,7 +56,7 @@ func (s *Service) Purge(ctx context.Context, name string) (total Deleted, _ erro
 // deletePurged deletes the objects of a purged topic. It then lists them again, because a deletion has an empty answer,
 // which a proxy can give too.
 func (s *Service) deletePurged(ctx context.Context, st *fsm.State, purge archive.Purge) (deletion, error) {
-	folder, deleted := archive.SegmentsFolder(s.cluster())+"/"+purge.Topic.String(), map[string]bool{}
+	folder, deleted := archive.TopicFolder(s.cluster(), purge.Topic), map[string]bool{}
 	d, err := deleteWhere(ctx, s.Store, folder, func(key string) bool {
 		deleted[key] = dead(st, nil, []archive.Purge{purge}, key)
 		return deleted[key]

@@ -38,12 +38,14 @@ type rangeBackup struct {
 	end vtop.Offset
 	// slices are those that a try may use again: of the last point, and then also those of earlier tries.
 	slices []archive.Object
+	// packed is the range's result from a pack, or nil. It holds only for the point's state.
+	packed *result
 }
 
 // run fills out. If the range stays unavailable, that becomes a stale copy.
 func (b *rangeBackup) run(ctx context.Context) error {
 	var tried time.Duration
-	b.slices = b.stock.slices(b.rg.ID)
+	defer func() { b.slices, b.packed = nil, nil }() // frees their memory
 	for view := b.st; ; {
 		began := time.Now()
 		err := b.rideOut(ctx, func() error { return b.try(ctx, view) })
@@ -126,10 +128,11 @@ func (b *rangeBackup) try(ctx context.Context, view *fsm.State) error {
 	if err != nil {
 		return err
 	}
-	res, err := b.sendToLeader(ctx, &order{Range: b.rg.ID, Index: b.st.Index(), Anchor: b.anchor, Cut: &cutOrder{
-		From: max(b.rg.CatalogueEnd, seen.LogStart), Sealed: len(objects) > 0, Floor: b.rg.Floor, Due: b.out.Due,
-		Slices: b.slices, Epoch: b.rg.LastEpoch, End: b.end,
-	}})
+	res := b.packed
+	if res == nil || view != b.st {
+		res, err = b.sendToLeader(ctx, &order{Range: b.rg.ID, Index: b.st.Index(), Anchor: b.anchor,
+			Cut: b.cutOrder(seen, len(objects) > 0)})
+	}
 	if failed, ok := errors.AsType[nodeError](err); ok {
 		if b.end = cmp.Or(failed.End, b.end); failed.Store && len(failed.Slices) > 0 {
 			b.slices = failed.Slices
@@ -138,10 +141,11 @@ func (b *rangeBackup) try(ctx context.Context, view *fsm.State) error {
 	if err != nil {
 		return err
 	}
+	objects = slices.Grow(objects, len(res.Slices))
 	for _, slice := range res.Slices {
 		if slice.SealedAt == 0 {
 			slice.SealedAt = b.st.Backups().Open.At
-			b.uploaded.Add(slice.Bytes)
+			b.noteUpload(res.node, b.rg.ID, slice)
 		}
 		objects = append(objects, slice)
 	}
@@ -149,6 +153,12 @@ func (b *rangeBackup) try(ctx context.Context, view *fsm.State) error {
 	b.out.Objects, b.out.Progress = objects, seen.Compaction.Progress
 	b.out.Epochs = epochsUpTo(b.rg.Epochs, res.Epochs, b.out.End()).Trim(seen.Start())
 	return nil
+}
+
+// cutOrder asks for the records above the catalogue. seen is the range in the state of the try.
+func (b *rangeBackup) cutOrder(seen *fsm.Range, sealed bool) *cutOrder {
+	return &cutOrder{From: max(b.rg.CatalogueEnd, seen.LogStart), Sealed: sealed, Floor: b.rg.Floor, Due: b.out.Due,
+		Slices: b.slices, Epoch: b.rg.LastEpoch, End: b.end}
 }
 
 // uploadSealed returns the objects of the segments that st lists for its range rg, below end.
@@ -174,7 +184,7 @@ func (a *attempt) uploadSealed(ctx context.Context, st *fsm.State, rg *fsm.Range
 		}
 		*o = res.Segment
 		a.stock.add(segmentID{rg.ID, o.Root}, upload{o.Index, o.Nonce, o.Size})
-		a.uploaded.Add(o.Bytes)
+		a.noteUpload(res.node, rg.ID, *o)
 		a.waiting.Add(-o.Bytes)
 		return nil
 	})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/internal/limits"
 	"github.com/vtop-log/vtop/internal/parallel"
@@ -24,7 +25,9 @@ type scheduler struct {
 	// swept is when the last sweep succeeded, and unswept counts the attempts since then.
 	swept   time.Time
 	unswept int
-	locked  lockedPoints
+	// kept and locked know the objects of the kept points, and of the expired ones that the store has not deleted.
+	kept, locked references
+	checked      lastCheck
 }
 
 func (s *scheduler) run(ctx context.Context) {
@@ -64,15 +67,15 @@ func (s *scheduler) step(ctx context.Context, st *fsm.State) {
 	}
 	ctx, stop := parallel.While(ctx, s.Leads)
 	defer stop()
-	finished := s.take(ctx, st)
+	p := s.take(ctx, st)
 	if s.ended = time.Now(); s.Store != nil && ctx.Err() == nil {
-		s.tidy(ctx, finished)
+		s.tidy(ctx, p)
 	}
 }
 
 func (s *scheduler) due(st *fsm.State, b fsm.Backups) bool {
 	switch {
-	case b.Requested > max(b.Last.Index, b.Failed):
+	case max(b.Requested, b.RoutineRequested) > max(b.Last.Index, b.Failed):
 		return true
 	case s.Store == nil || s.retry.Left() > 0:
 		return false
@@ -88,9 +91,9 @@ func (s *scheduler) due(st *fsm.State, b fsm.Backups) bool {
 	return age >= s.Interval && time.Since(s.ended) >= s.Interval/10
 }
 
-// take makes one attempt, and reports whether it has finished a point.
-func (s *scheduler) take(ctx context.Context, st *fsm.State) bool {
-	a := newAttempt(s.Service)
+// take makes one attempt, and returns its point, or nil.
+func (s *scheduler) take(ctx context.Context, st *fsm.State) *archive.Point {
+	a, began := newAttempt(s.Service, s.checked.allowsRoutine(st.Backups())), time.Now()
 	p, err := a.run(ctx, st)
 	switch {
 	case ctx.Err() != nil || !s.Leads():
@@ -107,20 +110,29 @@ func (s *scheduler) take(ctx context.Context, st *fsm.State) bool {
 		s.Log.Info("took a backup", "point", p.Key().Name(), "topics", p.Topics, "bytes", p.Bytes)
 		s.retry = wait.Retry{}
 	}
-	if err == nil && a.dropBackedUp(ctx, p) {
+	if err != nil {
+		s.checked = lastCheck{} // only a list finds the segments that the attempt has uploaded
+		return nil
+	}
+	if s.checked.point = p.ID; !a.routine {
+		s.checked.at, s.checked.small = began, s.isSmall(a.listed, smallStore)
+	}
+	if a.dropBackedUp(ctx, p) {
 		s.final = wait.Retry{}
-	} else if err == nil {
+	} else {
 		s.final.Failed(min(2*finalPause, s.Interval), s.Interval)
 	}
-	return err == nil
+	return p
 }
 
 // tidy looks for points of a copy of this cluster, and sweeps if that is due. It also runs after a failed attempt,
-// because the store may be full.
-func (s *scheduler) tidy(ctx context.Context, finished bool) {
-	st := s.Machine.State()
+// because the store may be full. p is nil then.
+func (s *scheduler) tidy(ctx context.Context, p *archive.Point) {
+	st, finished := s.Machine.State(), p != nil
 	b := st.Backups()
-	s.unswept++
+	if s.unswept++; finished && s.unswept <= crowded { // only a sweep forgets points (I13)
+		s.kept.add(p)
+	}
 	settled := time.Since(s.leading) >= s.settleTime()
 	due := settled && (time.Since(s.swept) >= min(time.Hour, s.Keep/4) || s.unswept >= crowded || b.Stuck != "")
 	if b.Open.ID != 0 || !finished && !due {
@@ -128,7 +140,7 @@ func (s *scheduler) tidy(ctx context.Context, finished bool) {
 	}
 	points, err := listOwnPoints(ctx, s.Store, st)
 	if err == nil && due {
-		err = sweep{s.Config, st, points, &s.locked}.run(ctx)
+		err = sweep{s.Config, st, points, &s.kept, &s.locked, s.checkerOf(p)}.run(ctx)
 	} else if err == nil {
 		err = checkComplete(b, s.cluster(), points)
 	}

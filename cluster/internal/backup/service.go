@@ -2,8 +2,9 @@
 // package archive the format.
 //
 // The Raft leader decides when (schedule.go), takes the points (attempt.go), and deletes what has expired (sweep.go).
-// On its orders (order.go), the leader of each range uploads segments (upload.go) and slices (slice.go). A point waits
-// for a store that is unavailable (outage.go), and a sweep spares the points that the store has locked (locked.go).
+// On its orders (order.go), the leader of each range uploads segments (upload.go) and slices (slice.go). Small slices
+// share an object (packing.go, pack.go). A point waits for a store that is unavailable (outage.go). Most points don't list
+// the store (listing.go), and a sweep remembers what the points refer to (references.go).
 package backup
 
 import (
@@ -79,7 +80,7 @@ func Start(cfg Config, mux *transport.Mux) *Service {
 	transport.BackUp.Handle(mux, s.handle)
 	transport.CheckStore.Handle(mux, s.handleCheck)
 	s.stop = parallel.Background(context.Background(), (&scheduler{Service: s}).run, s.uploader.followProducers,
-		s.limitHidden)
+		s.uploader.forgetStates, s.limitHidden)
 	return s
 }
 

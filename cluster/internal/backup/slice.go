@@ -5,11 +5,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/producers"
@@ -17,14 +19,16 @@ import (
 
 const (
 	// sliceBytes is the size at which a slice ends. It is built in memory, in reads of readBytes.
-	sliceBytes, readBytes = 16 << 20, 1 << 20
+	sliceBytes, readBytes = 32 << 20, 1 << 20
 	// cheapPass divides the bytes that count for the rate limit when a slice is read or hashed.
 	cheapPass = 4
 	// mergeSlices small slices are uploaded again as one, if they have at most mergeBytes together.
 	mergeSlices, mergeBytes = 16, 8 << 20
+	// mergeSlicesWithPacks replaces mergeSlices. With packs, most such slices have been uploaded twice already.
+	mergeSlicesWithPacks = 128
 )
 
-// shrunk returns one of the limits above, which tests can lower.
+// shrunk returns a limit on a size, which tests can lower.
 func (c *Config) shrunk(bytes int) int { return max(bytes/max(c.Shrink, 1), 1) }
 
 type sliceBuffer [sliceBytes + 2*readBytes]byte
@@ -36,12 +40,28 @@ type slicer struct {
 	*uploader
 	order *order
 	log   *storage.Log
-	chain []archive.Object
+	// epochs is the range's table.
+	epochs vtop.EpochTable
+	chain  []archive.Object
 	// next is the first offset that the chain lacks, and before the producer state there. end is where to stop.
 	next, end vtop.Offset
 	before    []byte
 	// buffer is nil until a slice is large. It counts as one of the large uploads.
 	buffer *sliceBuffer
+	// packing is set if the slices go into a pack, which counts as one of the large uploads itself.
+	packing bool
+}
+
+// continueAfter starts the chain with slices that the store has.
+func (c *slicer) continueAfter(chain []archive.Object) {
+	if c.chain = chain; len(chain) > 0 {
+		c.next = chain[len(chain)-1].End
+	}
+}
+
+// slices returns the chain without the slices that only gave a producer state.
+func (c *slicer) slices() []archive.Object {
+	return slices.DeleteFunc(c.chain, func(slice archive.Object) bool { return slice.End <= c.order.Cut.From })
 }
 
 func (c *slicer) run(ctx context.Context) error {
@@ -55,7 +75,7 @@ func (c *slicer) run(ctx context.Context) error {
 	var data []byte
 	for c.next < c.end {
 		var err error
-		if data, err = c.read(ctx, data[:0]); err != nil || len(data) == 0 {
+		if data, err = c.read(ctx, data[:0], c.shrunk(sliceBytes)); err != nil || len(data) == 0 {
 			return err
 		}
 		if err := c.upload(ctx, data); err != nil {
@@ -77,9 +97,13 @@ func (c *slicer) release() {
 func (c *slicer) resume(ctx context.Context) (err error) {
 	for c.chain = c.withoutSmallTail(c.chain); len(c.chain) > 0; c.chain = c.chain[:len(c.chain)-1] {
 		last := c.chain[len(c.chain)-1]
+		if state, ok := c.states.after(c.order.Range, last); ok {
+			c.next, c.before = last.End, state
+			return nil
+		}
 		h, err := archive.ReadHeader(ctx, c.Store, last.Key(c.cluster(), c.order.Range), last)
 		if err == nil {
-			c.next, c.before = last.End, h.Manifest.Producers
+			c.extend(last, bytes.Clone(h.Manifest.Producers))
 			return nil
 		}
 		if !archive.Lost(err) {
@@ -97,12 +121,18 @@ func (c *slicer) resume(ctx context.Context) (err error) {
 	return err
 }
 
-// read appends the batches of the next slice to data. A slice never spans two segments, so it can stay in the chain
-// when the first is sealed. read lowers end when it finds the cut.
-func (c *slicer) read(ctx context.Context, data []byte) ([]byte, error) {
+// extend moves on to the end of a slice, which has a producer state.
+func (c *slicer) extend(slice archive.Object, state []byte) {
+	c.next, c.before = slice.End, state
+	c.states.put(c.order.Range, slice, state)
+}
+
+// read appends the batches of the next slice to data, until that has limit bytes. A slice never spans two segments, so
+// it can stay in the chain when the first is sealed. read lowers end when it finds the cut.
+func (c *slicer) read(ctx context.Context, data []byte, limit int) ([]byte, error) {
 	first := vtop.Offset(-1)
-	for at := c.next; at < c.end && len(data) < c.shrunk(sliceBytes); {
-		if len(data) > readBytes/2 && c.buffer == nil { // from now on, batches are read into their place
+	for at := c.next; at < c.end && len(data) < limit; {
+		if len(data) > readBytes/2 && c.buffer == nil && !c.packing { // from now on, batches are read into their place
 			if err := c.large.Acquire(ctx, 1); err != nil {
 				return nil, err
 			}
@@ -131,9 +161,22 @@ func (c *slicer) read(ctx context.Context, data []byte) ([]byte, error) {
 
 // upload stores the batches that begin at next as a segment of their own.
 func (c *slicer) upload(ctx context.Context, data []byte) error {
+	slice, h, err := c.describe(ctx, data)
+	if err == nil && slice.End > c.order.Cut.From { // below the log start, only the producer state is needed
+		slice, err = c.write(ctx, c.order, slice, h, bytes.NewReader(data))
+	}
+	if err == nil {
+		c.chain = append(c.chain, slice)
+		c.extend(slice, h.Manifest.Producers)
+	}
+	return err
+}
+
+// describe returns the header of the batches that begin at next, and their reference without a key.
+func (c *slicer) describe(ctx context.Context, data []byte) (archive.Object, archive.Header, error) {
 	state, err := producers.Decode(c.Disk.ProducerLimits(), c.before)
 	if err != nil {
-		return err
+		return archive.Object{}, archive.Header{}, err
 	}
 	var aborts []producers.Abort
 	for rest := batch.Batch(data); len(rest) > 0; rest = rest[rest.Size():] {
@@ -144,16 +187,10 @@ func (c *slicer) upload(ctx context.Context, data []byte) error {
 	source := &pacedReader{data: bytes.NewReader(data), yield: func(n int) error { return c.yield(ctx, n/cheapPass) }}
 	m, err := manifest.ComputeIndexed(source, int64(len(data)), c.next, state.EncodeWith(aborts))
 	if err != nil {
-		return err
+		return archive.Object{}, archive.Header{}, err
 	}
 	slice := archive.Object{Base: m.Base, End: m.End, Bytes: m.Size, Root: m.Root, SliceEpoch: m.Runs[len(m.Runs)-1].Epoch}
-	if slice.End > c.order.Cut.From { // below the log start, only the producer state is needed
-		slice, err = c.write(ctx, c.order, slice, archive.Header{Manifest: m, Before: c.before}, bytes.NewReader(data))
-	}
-	if err == nil {
-		c.chain, c.next, c.before = append(c.chain, slice), m.End, m.Producers
-	}
-	return err
+	return slice, archive.Header{Manifest: m, Before: c.before}, nil
 }
 
 // withoutSmallTail drops the last slices if they are many and small, so that they are merged with the next one.
@@ -162,7 +199,11 @@ func (c *Config) withoutSmallTail(chain []archive.Object) []archive.Object {
 	for bytes := int64(0); keep > 0 && bytes+chain[keep-1].Bytes <= int64(c.shrunk(mergeBytes)); keep-- {
 		bytes += chain[keep-1].Bytes
 	}
-	if len(chain)-keep < mergeSlices {
+	least := mergeSlices
+	if feature.Enabled(feature.Packs, c.Machine.State().Cluster().Level) {
+		least = mergeSlicesWithPacks
+	}
+	if len(chain)-keep < least {
 		return chain
 	}
 	return chain[:keep]

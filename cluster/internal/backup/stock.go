@@ -14,12 +14,11 @@ import (
 	"github.com/vtop-log/vtop/internal/objstore"
 )
 
-// stock has the objects that a new point may refer to, because they exist and no sweep can delete them: those of the
-// last point, and the segments that were uploaded since.
+// stock has the objects that a new point may refer to, because no sweep can delete them: those of the last point,
+// and the segments that were uploaded since. It leaves out those that a list has shown to be missing.
 type stock struct {
-	cluster vtop.ClusterID
-	stored  archive.Inventory
-	last    map[vtop.Range]*archive.Range
+	stored *listing
+	last   map[vtop.Range]*archive.Range
 
 	mu    sync.Mutex
 	newer map[segmentID]upload
@@ -36,12 +35,11 @@ type upload struct {
 	size         int64
 }
 
-// takeStock lists the store, and reads the last point of a state.
-func takeStock(ctx context.Context, c *Config, st *fsm.State) (*stock, error) {
-	s := &stock{cluster: st.Cluster().ID, stored: archive.Inventory{}, newer: map[segmentID]upload{}}
+// takeStock reads the last point of a state. Unless the attempt is routine, it also lists the store.
+func takeStock(ctx context.Context, c *Config, st *fsm.State, routine bool) (*stock, error) {
+	s := &stock{stored: newListing(st, routine), newer: map[segmentID]upload{}}
 	last := st.Backups().Last
-	err := c.Store.List(ctx, archive.SegmentsFolder(s.cluster), func(e objstore.Entry) {
-		s.stored.Add(e)
+	err := s.stored.read(ctx, c.Store, func(e objstore.Entry) {
 		if key, ok := archive.ParseObjectKey(e.Key); ok && !e.Unfinished && e.Size == key.Size && awaitsPoint(st, key) {
 			s.add(segmentID{key.Range, key.Root}, upload{key.Index, key.Nonce, e.Size})
 		}
@@ -49,7 +47,7 @@ func takeStock(ctx context.Context, c *Config, st *fsm.State) (*stock, error) {
 	if err != nil || !st.Backups().Keeps(last.ID) {
 		return s, err
 	}
-	p, err := archive.ReadPoint(ctx, c.Store, archive.KeyOf(s.cluster, last))
+	p, err := archive.ReadPoint(ctx, c.Store, archive.KeyOf(st.Cluster().ID, last))
 	if err == nil {
 		s.last = maps.Collect(p.Ranges())
 	}
@@ -103,14 +101,16 @@ func (s *stock) missingBytes(st *fsm.State) (bytes int64) {
 	return bytes
 }
 
-// slices returns the slices of a range in the last point that the store still has.
-func (s *stock) slices(id vtop.Range) (found []archive.Object) {
-	if r := s.last[id]; r != nil {
-		for _, o := range r.Objects {
-			if o.IsSlice() && s.exists(id, o) {
-				found = append(found, o)
-			}
-		}
+// slices returns the slices of a range in the last point that the store still has. Do not write to them.
+func (s *stock) slices(id vtop.Range) []archive.Object {
+	r := s.last[id]
+	if r == nil {
+		return nil
+	}
+	found := r.Objects[max(slices.IndexFunc(r.Objects, archive.Object.IsSlice), 0):]
+	unusable := func(o archive.Object) bool { return !o.IsSlice() || !s.exists(id, o) }
+	if slices.ContainsFunc(found, unusable) {
+		return slices.DeleteFunc(slices.Clone(found), unusable)
 	}
 	return found
 }
@@ -125,7 +125,7 @@ func (s *stock) lastCopy(id vtop.Range) archive.Range {
 }
 
 func (s *stock) exists(id vtop.Range, o archive.Object) bool {
-	return s.stored.Check(o.Key(s.cluster, id), o.Size) == nil
+	return s.stored.check(id, o) == nil
 }
 
 // recoveredAfter reports whether an operator has recovered the range after a Raft index.

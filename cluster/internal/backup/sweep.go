@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -12,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/internal/objstore"
 )
 
-// dead is the one rule that deletes segments and slices. referenced has the objects of the kept points and of the
+// dead is the one rule that deletes segments, slices and packs. referenced has the objects of the kept points and of the
 // tiers. st has no open point, unless the object is purged. No later point or tier can refer to a dead object, so its
 // deletion may be delayed for any time.
 func dead(st *fsm.State, referenced archive.Inventory, purges []archive.Purge, name string) bool {
@@ -38,9 +39,11 @@ func awaitsPoint(st *fsm.State, key archive.ObjectKey) bool {
 type sweep struct {
 	*Config
 	// st has no open point. points are those that the store has listed after st, and all are the cluster's own.
-	st     *fsm.State
-	points []archive.PointKey
-	locked *lockedPoints
+	st           *fsm.State
+	points       []archive.PointKey
+	kept, locked *references
+	// listed receives the segments, slices and packs that the store had before the sweep deleted any.
+	listed func(archive.Inventory)
 }
 
 func (s sweep) run(ctx context.Context) error {
@@ -49,7 +52,11 @@ func (s sweep) run(ctx context.Context) error {
 		return err
 	}
 	gone := s.expiredIn(s.st, clock.Now)
-	referenced, err := s.referenced(ctx, gone)
+	purges, err := archive.ListPurges(ctx, s.Store, s.cluster())
+	if err != nil {
+		return err
+	}
+	referenced, err := s.referenced(ctx, gone, purges)
 	if err != nil {
 		return err
 	}
@@ -57,17 +64,13 @@ func (s sweep) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	purges, err := archive.ListPurges(ctx, s.Store, s.cluster())
-	if err == nil {
-		err = s.locked.addObjects(ctx, s.Store, left, purges, referenced)
-	}
-	if err == nil {
+	if err = s.addLocked(ctx, left, purges, referenced); err == nil {
 		err = s.addBorrowed(ctx, referenced)
 	}
 	if err != nil {
 		return err
 	}
-	objects, err := sweepWhere(ctx, s.Store, archive.SegmentsFolder(s.cluster()),
+	objects, err := sweepWhere(ctx, observedStore{s.Store, s.listed}, archive.SegmentsFolder(s.cluster()),
 		func(name string) bool { return dead(s.st, referenced, purges, name) })
 	if points.Objects+objects.Objects > 0 {
 		s.Log.Info("deleted expired backups", "points", points.Objects, "objects", objects.Objects, "bytes", objects.Bytes,
@@ -162,7 +165,7 @@ func (s sweep) forgetPoints(ctx context.Context, left []archive.PointKey, lists 
 }
 
 // referenced returns all objects of the kept points. It fails if one of those cannot be read.
-func (s sweep) referenced(ctx context.Context, gone []uint64) (archive.Inventory, error) {
+func (s sweep) referenced(ctx context.Context, gone []uint64, purges []archive.Purge) (archive.Inventory, error) {
 	var keys []archive.PointKey
 	for _, kept := range s.st.Backups().Points {
 		if slices.Contains(gone, kept.ID) {
@@ -170,22 +173,33 @@ func (s sweep) referenced(ctx context.Context, gone []uint64) (archive.Inventory
 		}
 		keys = append(keys, archive.KeyOf(s.cluster(), kept))
 	}
+	listed := keySet(s.points) // the read of any other one reports it as missing
+	s.kept.retain(slices.DeleteFunc(slices.Clone(keys), func(k archive.PointKey) bool { return !listed[k] }), purges)
+	if s.isSmall(s.kept.weight(), smallPoints) { // so that damage is noticed
+		s.kept.retain(nil, purges)
+	} else {
+		s.kept.forgetLeastRecent()
+	}
 	objects := archive.Inventory{}
-	return objects, archive.EachPoint(ctx, s.Store, keys, func(_ archive.PointKey, p *archive.Point, err error) error {
+	return objects, s.kept.addObjects(ctx, s.Store, keys, objects, func(err error) error {
 		if archive.Lost(err) {
 			return fmt.Errorf("%w: %w. Put the point back, or delete it and run vtopctl store claim", errMissing, err)
-		} else if err == nil {
-			addPoint(objects, p)
 		}
 		return err
 	})
 }
 
-func addPoint(objects archive.Inventory, p *archive.Point) {
-	for key, o := range p.Objects() {
-		objects.Add(objstore.Entry{Key: key, Size: o.Size})
-	}
-	addTiered(objects, p.Cluster, p.Tiered())
+// addLocked adds the objects of the expired points that the store has refused to delete. A lock defeats thinning, so
+// there can be thousands. It fails on a damaged point, as for a kept one: the damage may be only in the answer.
+func (s sweep) addLocked(ctx context.Context, points []archive.PointKey, purges []archive.Purge,
+	referenced archive.Inventory) error {
+	s.locked.retain(points, purges)
+	return s.locked.addObjects(ctx, s.Store, points, referenced, func(err error) error {
+		if errors.Is(err, objstore.ErrNotFound) {
+			return nil
+		}
+		return fmt.Errorf("an expired point can neither be deleted nor be read: %w", err)
+	})
 }
 
 // forgetPurges deletes the purges that apply to no point in the store.

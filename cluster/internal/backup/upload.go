@@ -20,7 +20,7 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// A node uploads at most largeUploads segments and large slices at a time, and slices of smallUploads ranges (I13).
+// A node uploads at most largeUploads segments, packs and large slices at a time, and slices of smallUploads ranges (I13).
 const largeUploads, smallUploads = 4, 16
 
 // uploader writes the records of this node's replicas to the store.
@@ -35,6 +35,7 @@ type uploader struct {
 	quiet atomic.Bool
 	// anchored is the index of the last order whose anchor the store had.
 	anchored atomic.Uint64
+	states   producerStates
 }
 
 func newUploader(cfg *Config) *uploader {
@@ -117,20 +118,28 @@ func (u *uploader) logOf(id vtop.Range) (*storage.Log, error) {
 // write stores an object under a new key unless the order has sameKey, and returns its complete reference.
 func (u *uploader) write(ctx context.Context, o *order, object archive.Object, h archive.Header,
 	data io.ReaderAt) (archive.Object, error) {
+	if !o.sameKey {
+		object.Index, object.Nonce = o.Index, rand.Uint64()
+	}
+	err := u.paced(ctx, o, data, func(source io.ReaderAt) error {
+		return object.Write(ctx, u.Store, u.cluster(), o.Range, h, source)
+	})
+	return object, err
+}
+
+// paced calls put, which uploads some data for an order.
+func (u *uploader) paced(ctx context.Context, o *order, data io.ReaderAt, put func(source io.ReaderAt) error) error {
 	if err := u.findAnchor(ctx, o); err != nil {
-		return object, err
+		return err
 	}
 	u.writing.Add(1)
 	defer u.writing.Add(-1)
 	defer u.wrote.Store(true)
 	source := &pacedReader{data: data, yield: func(bytes int) error { return u.yield(ctx, bytes) }}
-	if !o.sameKey {
-		object.Index, object.Nonce = o.Index, rand.Uint64()
+	if err := put(source); err != nil {
+		return cmp.Or[error](source.failure, storeError{err})
 	}
-	if err := object.Write(ctx, u.Store, u.cluster(), o.Range, h, source); err != nil {
-		return object, cmp.Or[error](source.failure, storeError{err})
-	}
-	return object, nil
+	return nil
 }
 
 // pacedReader reads the bytes of an upload no faster than the node's clients allow.

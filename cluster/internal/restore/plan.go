@@ -333,7 +333,7 @@ func (p *planner) checkObjects(ctx context.Context) error {
 func (p *planner) findObjects(ctx context.Context) error {
 	folder, stored := archive.SegmentsFolder(p.point.Cluster), archive.NewListing(p.store)
 	if len(p.topics) == 1 {
-		folder += "/" + p.topics[0].ID.String()
+		folder = archive.TopicFolder(p.point.Cluster, p.topics[0].ID)
 	}
 	if err := stored.List(ctx, folder); err != nil {
 		return err
@@ -342,7 +342,7 @@ func (p *planner) findObjects(ctx context.Context) error {
 		for i, r := range t.Ranges {
 			for _, o := range r.Objects {
 				key := o.Key(p.point.Cluster, vtop.Range{Topic: t.ID, Index: int32(i)})
-				if err := stored.Check(ctx, []archive.Place{{Key: key}}, o.Size); err != nil {
+				if err := stored.Check(ctx, []archive.Place{{Key: key}}, o.StoredSize()); err != nil {
 					return refusef("offsets %d to %d of %s/%d: %w. %s", o.Base, o.End-1, t.Name, i, err, brokenPointAdvice)
 				}
 			}

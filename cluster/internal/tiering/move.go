@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // pointPause is the age of the last point from which segments that wait for a point ask for one.
@@ -139,10 +140,11 @@ func (m *mover) askForPoint(ctx context.Context) error {
 		return err
 	}
 	defer m.turn.Release(1)
-	if !recent && b.Open.ID == 0 && !b.Progress.Running && b.Requested <= b.Last.Index &&
+	if !recent && b.Open.ID == 0 && !b.Progress.Running && max(b.Requested, b.RoutineRequested) <= b.Last.Index &&
 		time.Since(m.asked) >= pointPause {
 		m.asked = time.Now()
-		_ = m.propose(ctx, &fsm.RequestPoint{}) // or the schedule takes one
+		routine := feature.Enabled(feature.RoutinePoints, m.Machine.State().Cluster().Level)
+		_ = m.propose(ctx, &fsm.RequestPoint{Routine: routine}) // or the schedule takes one
 	}
 	return nil
 }

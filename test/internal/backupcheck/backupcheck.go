@@ -150,8 +150,9 @@ func Leftovers(ctx context.Context, store objstore.Store) error {
 		}
 		delete(left, name)
 		for object, o := range Needed(p) {
-			if delete(left, object); stored[object] != o.Size {
-				return fmt.Errorf("point %s needs %s with %d bytes, but it has %d", key.Name(), object, o.Size, stored[object])
+			if delete(left, object); stored[object] != o.StoredSize() {
+				return fmt.Errorf("point %s needs %s with %d bytes, but it has %d", key.Name(), object, o.StoredSize(),
+					stored[object])
 			}
 		}
 	}
