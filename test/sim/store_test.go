@@ -24,13 +24,19 @@ import (
 // runWithStore runs a scenario on three hosts that each lead one range. Only the scenario injects faults.
 func runWithStore(t *testing.T, scenario func(ctx context.Context, w *world)) {
 	t.Helper()
+	runWithShrink(t, 0, scenario)
+}
+
+// runWithShrink is runWithStore with the Shrink of archive.Settings.
+func runWithShrink(t *testing.T, shrink int, scenario func(ctx context.Context, w *world)) {
+	t.Helper()
 	const seed = 1
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	cryptotest.SetGlobalRandom(t, seed)
 	var res Result
 	synctest.Test(t, func(*testing.T) {
 		w := newWorld(seed, &plan{hosts: 3, replicas: 3, ranges: 3, config: map[string]string{"segment.ms": "3000"}})
-		w.bucket = &bucket{world: w, rng: simnet.Rand(seed, "bucket"), content: objects{}, shrink: 1}
+		w.bucket = &bucket{world: w, rng: simnet.Rand(seed, "bucket"), content: objects{}, shrink: shrink}
 		res = w.execute(func(ctx context.Context) {
 			w.await(ctx, "each host leads its range", settleLimit, func() bool {
 				return !slices.ContainsFunc(slices.Collect(w.ledger.now().Ranges()),
@@ -99,8 +105,8 @@ func (r storeRequest) step() string {
 }
 
 // throughAllSteps takes points until a sweep has reached the objects of an expired one, and then checks the store.
-// script receives the requests once a point exists that the next one can build on.
-func (w *world) throughAllSteps(ctx context.Context, script func(storeRequest) storeFault) {
+// script receives the requests once a point exists that the next one can build on. The points also go on until done.
+func (w *world) throughAllSteps(ctx context.Context, done func() bool, script func(storeRequest) storeFault) {
 	var swept atomic.Bool
 	w.bucket.follow(func(r storeRequest) storeFault {
 		if len(w.ledger.now().Backups().Points) == 0 {
@@ -115,7 +121,7 @@ func (w *world) throughAllSteps(ctx context.Context, script func(storeRequest) s
 	began := time.Now()
 	w.produceWhile(ctx, func() bool {
 		took := time.Since(began)
-		return took < 2*backupKeep || !swept.Load() && took < 20*backupKeep
+		return took < 2*backupKeep || (!swept.Load() || !done()) && took < 20*backupKeep
 	})
 	if !swept.Load() {
 		w.oracle.fail("no sweep has deleted a segment or slice in %s", time.Since(began))
@@ -154,8 +160,8 @@ var stepFaults = []struct {
 func TestStoreSteps_SurviveEveryFault(t *testing.T) {
 	var mu sync.Mutex
 	found := map[string]bool{}
-	runWithStore(t, func(ctx context.Context, w *world) {
-		w.throughAllSteps(ctx, func(r storeRequest) storeFault {
+	runWithShrink(t, 1, func(ctx context.Context, w *world) {
+		w.throughAllSteps(ctx, func() bool { return true }, func(r storeRequest) storeFault {
 			mu.Lock()
 			defer mu.Unlock()
 			found[r.step()] = true
@@ -176,8 +182,8 @@ func TestStoreSteps_SurviveEveryFault(t *testing.T) {
 			}
 			t.Run(step+", and "+fault.name, func(t *testing.T) {
 				var injected atomic.Bool
-				runWithStore(t, func(ctx context.Context, w *world) {
-					w.throughAllSteps(ctx, func(r storeRequest) storeFault {
+				runWithShrink(t, 1, func(ctx context.Context, w *world) {
+					w.throughAllSteps(ctx, injected.Load, func(r storeRequest) storeFault {
 						if injected.Load() || r.step() != step || injected.Swap(true) {
 							return succeeds
 						}

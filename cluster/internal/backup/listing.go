@@ -34,6 +34,8 @@ type lastCheck struct {
 	// at is a time before the last list that had all objects.
 	at    time.Time
 	small bool
+	// lacks is set from a list without some object until the next attempt.
+	lacks bool
 }
 
 func (c lastCheck) allowsRoutine(b fsm.Backups) bool {
@@ -52,11 +54,11 @@ func (s *scheduler) checkerOf(p *archive.Point) func(archive.Inventory) {
 		st := s.Machine.State()
 		stored := &listing{cluster: p.Cluster, all: true, objects: objects}
 		if err := stored.checkPoint(p, func(id vtop.Range) bool { _, exists := st.Range(id); return exists }); err != nil {
-			s.Log.Warn("the store has lost an object: the next backup uploads it again", "error", err)
-			s.checked = lastCheck{}
+			s.Log.Warn("the store has lost an object: taking a backup to upload it again", "error", err)
+			s.checked = lastCheck{lacks: true}
 			return
 		}
-		s.checked.at = began
+		s.checked.at, s.checked.small = began, s.isSmall(len(objects), smallStore)
 	}
 }
 

@@ -79,7 +79,7 @@ func (s *scheduler) due(st *fsm.State, b fsm.Backups) bool {
 		return true
 	case s.Store == nil || s.retry.Left() > 0:
 		return false
-	case b.Failure != "":
+	case b.Failure != "", s.checked.lacks:
 		return true
 	case hasHidden(st) && s.final.Left() == 0 && time.Since(s.ended) >= finalPause:
 		return true
@@ -115,7 +115,7 @@ func (s *scheduler) take(ctx context.Context, st *fsm.State) *archive.Point {
 		return nil
 	}
 	if s.checked.point = p.ID; !a.routine {
-		s.checked.at, s.checked.small = began, s.isSmall(a.listed, smallStore)
+		s.checked = lastCheck{point: p.ID, at: began, small: s.isSmall(a.listed, smallStore)}
 	}
 	if a.dropBackedUp(ctx, p) {
 		s.final = wait.Retry{}
