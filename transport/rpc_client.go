@@ -48,7 +48,7 @@ type exchange struct {
 const (
 	controlIdle, controlConns = 16, 256
 	bulkIdle, bulkConns       = 2, 16
-	longIdle, longConns       = 16, 16
+	longIdle, longConns       = 32, 48
 	segmentIdle, segmentConns = 4, 8
 )
 

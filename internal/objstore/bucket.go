@@ -33,12 +33,16 @@ type bucket struct {
 // dialTime is shorter than the library's limit, because a request may have to try several hosts.
 const dialTime = 10 * time.Second
 
+// idleConns is the most requests that a restore or a sweep sends at a time, so that they need no new connections.
+const idleConns = 32
+
 func openBucket(at Location, opt Options) (Store, error) {
 	network, err := minio.DefaultTransport(at.endpoint.Scheme == "https")
 	if err != nil {
 		return nil, err
 	}
 	network.DialContext = (&net.Dialer{Timeout: dialTime}).DialContext
+	network.MaxIdleConnsPerHost = idleConns
 	return newBucket(at, opt, network)
 }
 

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -81,7 +82,10 @@ func TestSweep_SparesTheTierOfARunningRestore(t *testing.T) {
 	n.awaitTiered(r, 2)
 	n.write(r, "c")
 	n.remove(r)
-	slice := s.keys(r.Topic.String() + "/packs/")[0]
+	b := n.State().Backups()
+	final := b.Points[slices.IndexFunc(b.Points, func(p fsm.Point) bool { return p.ID == b.Final[0] })]
+	p := must(archive.ReadPoint(t.Context(), s, archive.KeyOf(n.State().Cluster().ID, final)))
+	slice := p.TopicsByID()[r.Topic].Ranges[0].Objects[0].Key(p.Cluster, r)
 	object := s.bytes(slice)
 	arrived, release := hold(t, s3, "GET .*-slice")
 	must(n.Restores(inside.Key{}).Undelete(t.Context(), adminapi.UndeleteRequest{Topic: "old"}))

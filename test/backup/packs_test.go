@@ -1,12 +1,17 @@
 package backup
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +19,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/archive"
 	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/objstore"
 	"github.com/vtop-log/vtop/test/internal/backupcheck"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -196,6 +202,42 @@ func TestListing_ALostObjectIsUploadedAgain(t *testing.T) {
 	n.await("new uploads", func(fsm.Backups) bool { return s.lastKey("sealed") != lost[0] && s.lastKey("open") != lost[1] })
 	s.wantValues("sealed", "a")
 	s.wantValues("open", "0b 1b")
+}
+
+func TestListing_AStoreBecomesSmallAgain(t *testing.T) {
+	t.Parallel()
+	dir, lists := t.TempDir(), make(chan struct{}, 1)
+	var n atomic.Pointer[node]
+	n.Store(new(startNode(t, listWatcher{openStore(t, dir, 0), func() {
+		if n := n.Load(); n != nil && n.State().Backups().Open.ID != 0 && len(lists) == 0 {
+			lists <- struct{}{}
+		}
+	}}, often)))
+	others := filepath.Join(dir, archive.SegmentsFolder(n.Load().State().Cluster().ID), "others")
+	must(0, os.MkdirAll(others, 0o700))
+	for i := range 5001 {
+		must(0, os.WriteFile(filepath.Join(others, strconv.Itoa(i)), nil, 0o600))
+	}
+	n.Load().backUp()
+	<-lists
+	if n.Load().routinePoint(); len(lists) > 0 {
+		t.Fatal("a routine point has listed a large store")
+	}
+	must(0, os.RemoveAll(others))
+	n.Load().await("a point that lists the store", func(fsm.Backups) bool { return len(lists) > 0 })
+}
+
+// listWatcher reports each list of segments.
+type listWatcher struct {
+	objstore.Store
+	listing func()
+}
+
+func (w listWatcher) List(ctx context.Context, folder string, found func(objstore.Entry)) error {
+	if strings.HasSuffix(folder, "/segments") {
+		w.listing()
+	}
+	return w.Store.List(ctx, folder, found)
 }
 
 // The topic leaves the disks after its last point, so that point cannot wait for a sweep.

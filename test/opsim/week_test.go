@@ -2,17 +2,14 @@ package opsim
 
 import (
 	"fmt"
-	"io"
 	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
-	"text/tabwriter"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -107,10 +104,6 @@ func (s *share) write(sequence int) {
 }
 
 func (s *share) run(days int) {
-	var report strings.Builder
-	table := tabwriter.NewWriter(&report, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(table, "day\trequests\tof a point\tpages\tGB down\tuploaded/written\tstored/written\tobjects a range\t"+
-		"in a point\tpoint MB\t")
 	for d := range days {
 		var sum costs
 		for i := range pointsADay {
@@ -121,10 +114,8 @@ func (s *share) run(days int) {
 			sum = costs{sum.requests + c.requests, sum.sweepRequests + c.sweepRequests, sum.pages + c.pages,
 				sum.downloaded + c.downloaded, sum.uploaded + c.uploaded}
 		}
-		s.describe(table, d+1, sum)
+		s.describe(d+1, sum)
 	}
-	s.must(table.Flush())
-	s.Log("\n" + report.String())
 	s.checkLastPoint(days * pointsADay)
 }
 
@@ -135,8 +126,8 @@ func (s *share) lastPoint() *archive.Point {
 	return p
 }
 
-// describe writes the figures of a day. Headers and points don't shrink, so they count too much in the ratios.
-func (s *share) describe(w io.Writer, day int, c costs) {
+// describe logs the figures of a day. Headers and points don't shrink, so they count too much in the ratios.
+func (s *share) describe(day int, c costs) {
 	content, p := s.store.content(), s.lastPoint()
 	stored, listed := 0, 0
 	for _, object := range content {
@@ -145,7 +136,9 @@ func (s *share) describe(w io.Writer, day int, c costs) {
 	for range p.Objects() {
 		listed++
 	}
-	fmt.Fprintf(w, "%d\t%.0f\t%.0f\t%.0f\t%.1f\t%.2f\t%.2f\t%d\t%d\t%.1f\t\n", day, c.requests+c.sweepRequests,
+	s.Logf("day %d: %.0f requests (%.0f for each point without its sweep, %.0f pages of lists), %.1f GB downloaded. "+
+		"Records are uploaded %.2f times, and stored %.2f times. A range has %d objects in the store, and %d in the last "+
+		"point, which has %.1f MB", day, c.requests+c.sweepRequests,
 		c.requests/float64(pointsADay), c.pages, c.downloaded/1e9, c.uploaded/s.store.shares/float64(s.written/day),
 		float64(stored)/float64(s.written), len(content)/shareRanges, listed/shareRanges,
 		s.store.shares*float64(len(content[p.Key().String()]))/1e6)

@@ -174,7 +174,8 @@ func (a *attempt) finish(ctx context.Context, st *fsm.State, p *archive.Point) e
 		return err
 	}
 	if err := a.rideOut(ctx, func() error { return a.findUploads(ctx, st, p) }); archive.Lost(err) {
-		return fmt.Errorf("node %s does not see an upload; do all nodes have the same store? %w", a.Self, err)
+		return fmt.Errorf("node %s does not see an upload. If this repeats, check that all nodes have the same store: %w",
+			a.Self, err)
 	} else if err != nil {
 		return err
 	}

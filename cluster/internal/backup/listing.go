@@ -22,6 +22,8 @@ const (
 	maxUnchecked = 90 * time.Minute
 	// smallStore is the number of objects up to which every attempt lists them.
 	smallStore = 5000
+	// readsInFlight limits the requests with which a routine attempt looks for objects.
+	readsInFlight = 32
 )
 
 // isSmall reports whether a count is so low that saving requests is not worth a delay.
@@ -100,19 +102,20 @@ func newListing(st *fsm.State, routine bool) *listing {
 
 // read lists the store, and also passes each object to found.
 func (l *listing) read(ctx context.Context, store objstore.Store, found func(objstore.Entry)) error {
+	var mu sync.Mutex
 	add := func(e objstore.Entry) {
+		mu.Lock()
+		defer mu.Unlock()
 		l.objects.Add(e)
 		found(e)
 	}
 	if l.all {
 		return store.List(ctx, archive.SegmentsFolder(l.cluster), add)
 	}
-	for topic := range l.hidden {
-		if err := store.List(ctx, archive.TopicFolder(l.cluster, topic), add); err != nil {
-			return err
-		}
-	}
-	return nil
+	return parallel.Each(ctx, slices.Collect(maps.Keys(l.hidden)), readsInFlight,
+		func(ctx context.Context, topic vtop.TopicID) error {
+			return store.List(ctx, archive.TopicFolder(l.cluster, topic), add)
+		})
 }
 
 // check returns an error if the listing shows that an object of a range is missing, or has the wrong size.
@@ -177,7 +180,7 @@ func (a *attempt) findUploads(ctx context.Context, st *fsm.State, p *archive.Poi
 		return nil
 	}
 	topics := p.TopicsByID()
-	return parallel.Each(ctx, a.samples.list(), smallUploads, func(ctx context.Context, s sample) error {
+	return parallel.Each(ctx, a.samples.list(), readsInFlight, func(ctx context.Context, s sample) error {
 		if topics[s.id.Topic] == nil { // it may have been purged
 			return nil
 		}

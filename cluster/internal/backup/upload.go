@@ -20,7 +20,8 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// A node uploads at most largeUploads segments, packs and large slices at a time, and slices of smallUploads ranges (I13).
+// A node uploads at most largeUploads packs, large segments and large slices at a time (I13). It works on at most
+// smallUploads small segments, or ranges with new slices.
 const largeUploads, smallUploads = 4, 16
 
 // uploader writes the records of this node's replicas to the store.
@@ -68,10 +69,14 @@ func (u *uploader) yield(ctx context.Context, bytes int) error {
 // uploadSegment writes the object of a sealed segment. The reader verifies every chunk (I9).
 func (u *uploader) uploadSegment(ctx context.Context, o *order) (archive.Object, error) {
 	seg := *o.Segment
-	if err := u.large.Acquire(ctx, 1); err != nil {
+	slots := u.large
+	if seg.Bytes <= maxPacked { // a restored range has dozens of these
+		slots = u.small
+	}
+	if err := slots.Acquire(ctx, 1); err != nil {
 		return seg, err
 	}
-	defer u.large.Release(1)
+	defer slots.Release(1)
 	data, err := u.Disk.OpenSealed(o.Range, seg.Base, seg.Root)
 	if err != nil {
 		return seg, err

@@ -22,6 +22,9 @@ import (
 const (
 	// downloads is the number of objects that a node downloads at a time, each with a buffer of one chunk (I13).
 	downloads = 8
+	// An object of at most smallObject bytes counts for a fraction, because it mostly waits for the store. A range has
+	// dozens of such slices.
+	smallObject, smallPerLarge = 4 << 20, 4
 	// reportEvery is the time between two reports of the progress.
 	reportEvery = time.Second
 	// patience is how long a restore waits for a node that is down, if the others are a majority of every range.
@@ -68,7 +71,8 @@ func newCopier(s *Service, job *fsm.Restore, topics []*archive.Topic) *copier {
 			}
 			for _, name := range nodes {
 				if c.nodes[name] == nil {
-					c.nodes[name] = &nodeCopy{name: name, slots: semaphore.NewWeighted(downloads), seen: time.Now()}
+					c.nodes[name] = &nodeCopy{name: name, slots: semaphore.NewWeighted(downloads * smallPerLarge),
+						seen: time.Now()}
 				}
 				c.nodes[name].replicas = append(c.nodes[name].replicas, r)
 			}
@@ -162,10 +166,14 @@ func (c *copier) copyReplica(ctx context.Context, n *nodeCopy, r replicaCopy) er
 // tryReplica sends all orders of a replica. counted says which objects are part of the progress already.
 func (c *copier) tryReplica(ctx context.Context, n *nodeCopy, r replicaCopy, counted []bool) error {
 	send := func(ctx context.Context, o *order) error {
-		if err := n.slots.Acquire(ctx, 1); err != nil {
+		weight := int64(smallPerLarge)
+		if o.Object != nil && o.Object.Bytes <= smallObject {
+			weight = 1
+		}
+		if err := n.slots.Acquire(ctx, weight); err != nil {
 			return err
 		}
-		defer n.slots.Release(1)
+		defer n.slots.Release(weight)
 		o.Restore, o.Index, o.Range = c.job.ID, c.index, r.id
 		err := c.send(ctx, n.name, o)
 		if err == nil {
