@@ -47,7 +47,7 @@ func (s distantStore) List(ctx context.Context, folder string, found func(objsto
 // leads all of them. The points have as many slices as TestWeek in test/opsim finds on the first and the seventh day, but
 // the slices are tiny.
 func BenchmarkBusyRanges(b *testing.B) {
-	const topics, each, shrink = 100, 100, 2048
+	const topics, each, shrink, mergeAfter = 100, 100, 2048, 32
 	plain := openStore(b, b.TempDir(), 0)
 	s := distantStore{plain, new(atomic.Int64), new(atomic.Int64)}
 	n := startNodeWith(b, archive.Settings{Store: s, Interval: 24 * time.Hour, Keep: 24 * time.Hour, Shrink: shrink})
@@ -60,12 +60,14 @@ func BenchmarkBusyRanges(b *testing.B) {
 	}
 	takePoints := func(count, padding int) {
 		for range count {
-			write(padding)
+			if write(padding); padding > 0 {
+				write(0) // a pack takes a single batch of any size
+			}
 			n.routinePoint()
 		}
 	}
 	measure := func(day string) {
-		takePoints(45, 0) // the merges have begun
+		takePoints(mergeAfter, 0) // the merges begin
 		write(0)
 		settle()
 		s.delay.Store(int64(100 * time.Millisecond))
@@ -83,6 +85,6 @@ func BenchmarkBusyRanges(b *testing.B) {
 		b.ReportMetric(float64(len(plain.bytes(p.Key().String())))/1e6, day+"-compressed-MB")
 	}
 	measure("day1")
-	takePoints(45, (4<<20)/shrink) // too large for packs, so these stand for the merged slices of a week
+	takePoints(32, (4<<20)/shrink) // too large for packs, so these stand for the merged slices of a week
 	measure("day7")
 }

@@ -168,6 +168,7 @@ func TestViews_NodesWithStoresOfTheirOwn(t *testing.T) {
 	produceNumbered(t, bulkClient(c), "old", 0, 1000)
 	ctl(c, 0, "seal", "old/0")
 	awaitStatus(c, "2 nodes cannot find the last backup", "has a replica, but has not seen the store")
+	takePoints(c, 1) // the deletion moves the lease, and another node could not upload the record
 	ctl(c, 0, "topic", "delete", "deleted")
 	takePoints(c, 3)
 	leader.Kill()
