@@ -18,6 +18,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/share/leader"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
@@ -36,6 +37,7 @@ type Node struct {
 	foreign  foreign.Nodes
 	catchUp  catchup.Watch
 	importer *importer.Service
+	shares   *leader.Service
 
 	// opened is set after meta and the core; the peer port accepts connections before that.
 	opened       atomic.Bool
@@ -90,6 +92,7 @@ func Start(cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n.startImporter()
+	n.startShares()
 	n.wg.Go(n.recheckPeers)
 	n.wg.Go(n.joinWhenRegistered)
 	n.wg.Go(n.watchCatchUp)
@@ -279,6 +282,7 @@ func (n *Node) closeParts(ctx context.Context) error {
 	n.wg.Wait()
 	if n.importer != nil {
 		n.importer.Close()
+		n.shares.Close()
 	}
 	errs := []error{n.Stop(ctx)}
 	if n.meta != nil {

@@ -8,7 +8,7 @@ import "github.com/vtop-log/vtop"
 //	proposed by   any node, through the Raft leader
 //	precondition  the topic has Expected ranges, and is not imported
 //	effect        creates ranges Expected to Expected+len(Ranges)-1 as CreateTopic does, with the replication factor of
-//	              range 0
+//	              range 0. Share groups with progress for the topic begin at their offset 0
 //	refused       CodeUnknownRange; CodeConflict if the topic has another number of ranges; CodeProtected; the codes of
 //	              CreateTopic
 //	a repeat      is refused with CodeConflict, which reports the present number of ranges
@@ -42,6 +42,9 @@ func (c *CreateRanges) apply(d *draft) Outcome {
 			MaxRangesPerTopic)}
 	}
 	if r := d.admitsPlacement(c.Ranges); r != nil {
+		return Outcome{Refusal: r}
+	}
+	if r := shareNewRanges(d, old, len(c.Ranges)); r != nil {
 		return Outcome{Refusal: r}
 	}
 	topic := *old

@@ -60,6 +60,7 @@ func (d *draft) removeTopic(topic *Topic, at int64, point uint64) {
 		d.deleteRange(r)
 	}
 	d.dropOffsetsOf(topic.ID, at)
+	d.s.shares.drop(d.s.shares.OnTopic(topic.ID))
 	d.dropTransactionsOf(topic.ID)
 	d.s.moves.unstageTopic(topic.ID)
 	d.s.topics.Delete(topic)

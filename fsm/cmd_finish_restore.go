@@ -16,9 +16,9 @@ import (
 //	proposed by   the Raft leader, once all replicas are on their disks, except those of the nodes Absent
 //	precondition  the restore is running, and has this many parts of Load; a majority of each range is on nodes that are
 //	              neither absent nor gone. If tiered segments borrow from the cluster's own folder, the point is kept
-//	effect        creates the topics with their tiers, catalogues, epoch tables, due markers and offsets. Adds those
-//	              settings, users and quotas that don't exist by now, and all ACLs; the ACL mode never becomes weaker.
-//	              The time from the point until At counts for no retention
+//	effect        creates the topics with their tiers, catalogues, epoch tables, due markers, offsets and progress. Adds
+//	              those settings, users and quotas that don't exist by now, and all ACLs; the ACL mode never becomes
+//	              weaker. The time from the point until At counts for no retention
 //	refused       CodeConflict for other parts; CodeNoMajority; CodeInvalid if the parts contradict one another;
 //	              CodeLimit
 //	a repeat      changes nothing and succeeds
@@ -93,7 +93,8 @@ func (r *restoring) run() *Refusal {
 	}
 	refusal := firstRefused(r.job.Topics, func(t RestoreTopic) *Refusal { return r.addTopic(t, loaded[t.ID]) })
 	return cmp.Or(refusal, firstRefused(r.s.parts, func(part *RestorePart) *Refusal {
-		return cmp.Or(firstRefused(part.Markers, r.addMarker), firstRefused(part.Offsets, r.addOffset))
+		return cmp.Or(firstRefused(part.Markers, r.addMarker), firstRefused(part.Offsets, r.addOffset),
+			firstRefused(part.Shares, r.addShare))
 	}), r.checkTotals())
 }
 
@@ -247,6 +248,13 @@ func (r *restoring) addOffset(o RestoredOffset) *Refusal {
 		return refusef(CodeInvalid, "offset of group %q for unknown range %s", o.Group, o.Range)
 	}
 	return r.restoreOffset(o, r.At)
+}
+
+func (r *restoring) addShare(p ShareProgress) *Refusal {
+	if !r.isNew(p.Range) {
+		return refusef(CodeInvalid, "progress of group %q for unknown range %s", p.Group, p.Range)
+	}
+	return restoreShare(r.draft, p, r.At)
 }
 
 // restoreOffset commits an offset for a range that no consumer has seen yet. It creates the group if necessary.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/limits"
+	"github.com/vtop-log/vtop/internal/share"
 )
 
 // SourceOffsets are offsets that one group has at the source of an import.
@@ -263,14 +264,28 @@ func (h offsetHandover) commit(g SourceOffsets) *Refusal {
 			return nil
 		}
 		h.s.moves.stage(&RestoredOffset{g.Group, o})
-		if _, has := h.s.Offset(g.Group, o.Range); has && !h.replace {
+		_, has := h.s.Offset(g.Group, o.Range)
+		if o.Share {
+			_, has = h.s.shares.Get(g.Group, o.Range)
+		}
+		switch {
+		case has && !h.replace:
 			return nil
+		case o.Share:
+			r, _ := h.s.Range(o.Range)
+			return restoreShare(h.draft, ShareProgress{Group: g.Group, Range: o.Range,
+				Progress: share.Progress{Start: max(o.Offset, r.Start())}}, h.at)
 		}
 		return h.restoreOffset(RestoredOffset{g.Group, o}, h.at)
 	})
 }
 
 func (h offsetHandover) giveBack(g SourceOffsets) *Refusal {
+	for _, p := range slices.Collect(h.s.shares.Of(g.Group)) {
+		if t, _ := h.s.Topic(p.Range.Topic); h.inScope(t) {
+			h.s.shares.drop(optional(p))
+		}
+	}
 	item := &GroupItem{Group: g.Group}
 	for o := range h.s.Offsets(g.Group) {
 		if t, ok := h.s.Topic(o.Range.Topic); ok && h.inScope(t) {

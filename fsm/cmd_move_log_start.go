@@ -16,7 +16,7 @@ import (
 //	effect        the log start rises to Start; it never falls. Entries of the tier, the catalogue and the epoch table
 //	              that end at or below it are removed. Repairs that were still copying below Start store the reason. With
 //	              the feature unread-records, each group whose committed offset is below Start stores the offsets that it
-//	              missed, unless they are all Empty
+//	              missed, unless they are all Empty. So do share groups, whose progress moves to Start
 //	refused       CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeAboveFloor (I1); CodeConflict (a repair)
 //	a repeat      changes nothing and succeeds
 type MoveLogStart struct {
@@ -71,6 +71,7 @@ func (c *MoveLogStart) apply(d *draft) Outcome {
 	if feature.Enabled(feature.UnreadRecords, d.s.cluster.Level) {
 		d.noteUnread(c, old.Start())
 	}
+	trimShares(d, c)
 	return Outcome{}
 }
 

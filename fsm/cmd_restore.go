@@ -147,6 +147,11 @@ func (c *LoadRestore) check(s *shape) {
 	}
 	for _, o := range p.Offsets {
 		s.groupItem(&GroupItem{Group: o.Group, Epoch: 1, PutOffsets: []GroupOffset{o.GroupOffset}})
+		s.committed(o.GroupOffset)
+	}
+	for _, progress := range p.Shares {
+		s.groupItem(&GroupItem{Group: progress.Group, Epoch: 1})
+		s.valid(progress.Check())
 	}
 	s.config(p.Defaults)
 	for i := range p.GroupConfigs {

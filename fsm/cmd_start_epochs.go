@@ -14,7 +14,7 @@ import (
 //	              Start is at or above the floor
 //	effect        per item: adds (Epoch, Start) to the epoch table and removes every older entry that starts at or above
 //	              Start; the lease is started; Start is the new settle mark, and the quorum position is unknown until
-//	              the next report
+//	              the next report. Share groups forget their progress from Start on
 //	refused       per item: CodeUnknownRange; CodeStaleEpoch; CodeStaleIncarnation; CodeBelowFloor (I8); CodeConflict if
 //	              the epoch has already started at another offset; CodeLimit
 //	a repeat      changes nothing and succeeds
@@ -83,6 +83,7 @@ func (e EpochStart) apply(d *draft, at int64) *Refusal {
 	r.noteAcked()
 	r.note(d, LeaseStarted, fmt.Sprintf(startedFrom, e.Start), at)
 	d.putRange(r)
+	fitShares(d, r, e.Start)
 	return nil
 }
 

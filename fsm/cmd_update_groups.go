@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // UpdateGroups stores what a coordinator has decided about consumer groups, their members and committed offsets, and
@@ -14,13 +15,13 @@ import (
 //	precondition  Incarnation is the node's registered one; per item: that process holds the group's slot under Epoch;
 //	              Sequence is higher than in every earlier command that changed a group of the slot under this epoch;
 //	              the group exists or Header is set; the epoch of the group does not fall
-//	effect        per item: Delete removes the group with its members and offsets. Otherwise Header replaces the group's
-//	              header, and members and offsets are removed, added or replaced. Offsets of ranges that do not exist
-//	              are ignored, because deleting a topic removes its offsets, too. From level 10, those of a hidden topic
-//	              are set aside for an undelete
+//	effect        per item: Delete removes the group with its members, offsets and progress. Otherwise Header replaces
+//	              the group's header, and members and offsets are removed, added or replaced. Offsets of ranges that do
+//	              not exist are ignored, because deleting a topic removes its offsets, too. From level 10, those of a
+//	              hidden topic are set aside for an undelete
 //	refused       CodeUnknownNode; CodeStaleIncarnation; per item: CodeStaleEpoch (another process holds the slot now);
 //	              CodeOvertaken (propose it again with a new sequence); CodeUnknownGroup; CodeConflict (the group's
-//	              epoch would fall, or a part is missing); CodeLimit; CodePendingOffsets (Delete); with Writer:
+//	              epoch would fall, a part is missing, or Unused); CodeLimit; CodePendingOffsets (Delete); with Writer:
 //	              CodeUnknownProducer, CodeProducerFenced, CodeTransactionState, CodeUnknownRange
 //	a repeat      changes nothing and succeeds with a new sequence; with the old one it is refused with CodeOvertaken.
 //	              Only TransactionInit without a producer raises the epoch again
@@ -59,6 +60,8 @@ type GroupItem struct {
 	Transaction *TransactionChange `cbor:"10,keyasint,omitempty" since:"transactions"`
 	// Parts has those parts of the subscriptions of PutMembers that the group may lack: see State.ShareParts.
 	Parts map[string][]byte `cbor:"11,keyasint,omitempty" since:"shared-subscriptions"`
+	// Unused refuses Delete if the group has progress as a share group, which other nodes can add at any time.
+	Unused bool `cbor:"12,keyasint,omitempty" since:"share-groups"`
 }
 
 // Slot returns the slot whose holder may propose the item.
@@ -84,7 +87,24 @@ func (c *UpdateGroups) check(s *shape) {
 	s.items(len(c.Items))
 	for i := range c.Items {
 		s.groupItem(&c.Items[i])
+		s.committed(c.Items[i].PutOffsets...)
 	}
+}
+
+// committed refuses the form of an offset that only imports may use.
+func (s *shape) committed(offsets ...GroupOffset) {
+	for i := range offsets {
+		s.must(!offsets[i].Share, "the start offset of a share group cannot be committed")
+	}
+}
+
+func (c *UpdateGroups) checkValues(level Level) error {
+	for i := range c.Items {
+		if h := c.Items[i].Header; h != nil && h.Kind == GroupShare {
+			return feature.Require(feature.ShareGroups, level, "a share group")
+		}
+	}
+	return nil
 }
 
 // Check checks one item alone: limits, missing fields, duplicates. One invalid item makes the state machine refuse the

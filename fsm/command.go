@@ -77,6 +77,7 @@ var commands = map[Op]commandType{
 	61: {reflect.TypeFor[StageOffsets](), feature.ImportMoves, repeatHarmless, waitsForSpace},
 	62: {reflect.TypeFor[MoveGroups](), feature.ImportMoves, repeatHarmless, waitsForSpace},
 	63: {reflect.TypeFor[FinishImport](), feature.ImportMoves, repeatHarmless, waitsForSpace},
+	64: {reflect.TypeFor[UpdateShares](), feature.ShareGroups, repeatHarmless, waitsForSpace},
 }
 
 // commandType is one row of the table of commands.

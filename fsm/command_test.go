@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/credential"
+	"github.com/vtop-log/vtop/internal/share"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -112,6 +114,7 @@ func samples() []Command {
 		&StageOffsets{"old", moved, &SourceReport{1, "h", []SourceFinding{{"a", "b", "c"}}, "d"}},
 		&MoveGroups{"old", 1, moved, true, 2, true},
 		&FinishImport{"old", []TopicCutOver{{uuid(3), []RangeCutOver{{1, 2}}}}, moved, []string{"h"}, 3},
+		&UpdateShares{[]ShareUpdate{{"g", rangeID(3, 1), 2, 0, 4, nil}, {"h", rangeID(3, 1), 2, 3, 0, everyRun}}},
 	}
 }
 
@@ -120,8 +123,11 @@ func everyTieredPart() RestorePart {
 	part.Ranges[0].Tier, part.Tiered = Tier{1, 2, 3, 4}, []TieredSegment{{rangeID(3, 1), borrowed(1, 2)}}
 	part.Topics[0].Source = &TopicSource{"old", "kafka", "lines", uuid(4), map[string]string{"a": "1"}}
 	part.Ranges[0].Copy = RangeCopy{1, 2, 3, 4, 5, 6, 7, "why"}
+	part.Shares = []ShareProgress{{"h", rangeID(3, 1), 2, share.Progress{Start: 3, Runs: everyRun}}}
 	return part
 }
+
+var everyRun = []share.Run{{First: 4, End: 6, Done: true}, {First: 7, End: 9, Deliveries: 2}}
 
 func everyPart() RestorePart {
 	r := rangeID(3, 1)
@@ -130,7 +136,7 @@ func everyPart() RestorePart {
 		Ranges: []RestoredRange{{r, 2, vtop.EpochTable{{Epoch: 3, Start: 1}},
 			CompactionProgress{9, 2, []CompactionMark{{9, 10}}}, Tier{}, RangeCopy{}}},
 		Segments: []Segment{{r, 1, 9, 70, [32]byte{3}, 2, 3, 4}}, Markers: []DueMarker{{r, 1, 2, 3, true, 4}},
-		Offsets:  []RestoredOffset{{"g", GroupOffset{r, 5, 3, "m", 6}}},
+		Offsets:  []RestoredOffset{{"g", GroupOffset{r, 5, 3, "m", 6, false}}},
 		Defaults: map[string]string{"b": "2"}, ACLs: []acl.Entry{mayRead("a")}, ACLMode: acl.Enforce,
 		GroupConfigs: []AlterGroupConfig{{Group: "g", Set: map[string]string{"c": "3"}, Delete: []string{"d"}}},
 		Quotas:       []ClientQuota{{everyQuota()[0].Entity, 1 << 20, 2 << 20}},
@@ -220,6 +226,7 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 			item := typed.Items[0]
 			item.Delete, item.Writer, item.Transaction = true, &everyChange().Writer, everyChange()
 			item.Parts, item.PutMembers[0].Parts = map[string][]byte{"k": {1}}, []partRef{{"k", 1}}
+			item.Unused, item.PutOffsets = true, moved[0].Offsets
 			noZero(t, "UpdateGroups.Items[0]", reflect.ValueOf(item))
 		case *ReportFloors: // the sample is that of the first level
 			item := typed.Items[0]
@@ -229,6 +236,15 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 			c := *typed
 			c.Keep = true
 			noZero(t, "DeleteTopic", reflect.ValueOf(c))
+		case *UpdateShares: // a first start and runs exclude each other, and so do the two states of a run
+			item := typed.Items[1]
+			item.Start, item.Runs = 1, []share.Run{{First: 1, End: 2, Done: true, Deliveries: 3}}
+			noZero(t, "UpdateShares.Items[1]", reflect.ValueOf(item))
+		case *LoadRestore: // only an import may have the start offset of a share group
+			c := *typed
+			c.Part.Offsets, c.Part.Shares = []RestoredOffset{{"g", moved[0].Offsets[0]}}, slices.Clone(c.Part.Shares)
+			c.Part.Shares[0].Runs = []share.Run{{First: 1, End: 2, Done: true, Deliveries: 3}}
+			noZero(t, "LoadRestore", reflect.ValueOf(c))
 		case *ShowOffsetsTopic: // it has no field
 		default:
 			noZero(t, OpOf(cmd).String(), reflect.ValueOf(cmd))
@@ -450,4 +466,4 @@ func TestClip_TextFitsIntoACommand(t *testing.T) {
 	}
 }
 
-var moved = []SourceOffsets{{"g", []GroupOffset{{rangeID(3, 1), 2, 3, "m", 4}}}}
+var moved = []SourceOffsets{{"g", []GroupOffset{{rangeID(3, 1), 2, 3, "m", 4, true}}}}

@@ -19,7 +19,7 @@ type draft struct {
 	repairs bool // repair jobs or targets have changed
 	backups bool
 	restore bool
-	others  bool // a command other than ReportFloors has run
+	others  bool // a command other than ReportFloors and UpdateShares has run
 	// These are nil until one changes. markers has the ranges that got a due marker.
 	slots        map[Slot]struct{}
 	groups       map[string]struct{}
@@ -41,7 +41,9 @@ func newDraft(s *State) *draft { return &draft{s: s.fork(), ranges: make(map[vto
 // run applies one command. It cannot fail: a command that cannot be applied is refused.
 func (d *draft) run(index uint64, cmd Command) Outcome {
 	d.index, d.s.index = index, index
-	if _, floors := cmd.(*ReportFloors); !floors {
+	switch cmd.(type) {
+	case *ReportFloors, *UpdateShares:
+	default:
 		d.others = true
 	}
 	if r := d.s.admits(cmd); r != nil {

@@ -58,7 +58,7 @@ func (s *State) checkCoordinator(slot Slot, c *Coordinator) error {
 
 // checkGroup returns how many bytes the group takes with its members and offsets.
 func (s *State) checkGroup(g *Group) (total int64, err error) {
-	if g.ID == "" || g.Slot != GroupSlot(g.ID) || (g.Kind != GroupClassic && g.Kind != GroupConsumer) || g.Epoch < 0 {
+	if g.ID == "" || g.Slot != GroupSlot(g.ID) || !g.Kind.valid() || g.Epoch < 0 {
 		return 0, fmt.Errorf("slot %d, kind %d, epoch %d", g.Slot, g.Kind, g.Epoch)
 	}
 	members, bytes := 0, g.GroupHeader.bytes(g.ID)+partBytes(g.Parts)

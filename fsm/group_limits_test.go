@@ -73,7 +73,7 @@ func TestGroupItem_RefusesBadShape(t *testing.T) {
 		"no group":            {GroupItem{}, CodeInvalid},
 		"a long id":           {GroupItem{Group: long}, CodeLimit},
 		"deleted and changed": {GroupItem{Group: "g", Delete: true, Header: &GroupHeader{Kind: GroupClassic}}, CodeInvalid},
-		"a kind unknown":      {GroupItem{Group: "g", Header: &GroupHeader{Kind: 3}}, CodeInvalid},
+		"a kind unknown":      {GroupItem{Group: "g", Header: &GroupHeader{Kind: 4}}, CodeInvalid},
 		"a negative epoch":    {GroupItem{Group: "g", Header: &GroupHeader{Kind: GroupClassic, Epoch: -1}}, CodeInvalid},
 		"a long protocol":     {GroupItem{Group: "g", Header: &GroupHeader{Kind: GroupClassic, Protocol: long}}, CodeLimit},
 		"much data": {GroupItem{Group: "g",

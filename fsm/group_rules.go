@@ -75,7 +75,7 @@ func addNew[K comparable](seen map[K]struct{}, key K) bool {
 }
 
 func (s *shape) groupHeader(id string, h *GroupHeader) {
-	s.must(h.Kind == GroupClassic || h.Kind == GroupConsumer, "group %q: unknown kind %d", id, h.Kind)
+	s.must(h.Kind.valid(), "group %q: unknown kind %d", id, h.Kind)
 	s.must(h.Epoch >= 0 && h.AssignmentEpoch >= 0 && h.EmptySince >= 0,
 		"group %q: epoch %d, assignment epoch %d, empty since %d: none may be negative", id, h.Epoch, h.AssignmentEpoch,
 		h.EmptySince)
@@ -194,7 +194,7 @@ func (s *State) groupWithin(c *groupChange, i *GroupItem) *Refusal {
 		old = new(Group)
 	}
 	g := &c.group
-	switch total := s.groups.bytes + c.grown; {
+	switch total := s.GroupBytes() + c.grown; {
 	case g.Members > MaxGroupMembers && g.Members > old.Members:
 		return refusef(CodeLimit, "group %q would have %d members, at most %d", i.Group, g.Members, MaxGroupMembers)
 	case g.Bytes > MaxGroupBytes && g.Bytes > old.Bytes:
@@ -213,6 +213,9 @@ func (d *draft) updateGroup(i *GroupItem, at int64) *Refusal {
 	if i.Delete {
 		if d.s.HasPendingOffsets(i.Group) {
 			return refusef(CodePendingOffsets, "cannot delete group %q: an open transaction has offsets for it", i.Group)
+		}
+		if i.Unused && d.s.shares.Has(i.Group) {
+			return refusef(CodeConflict, "cannot delete group %q as unused: it has just got progress", i.Group)
 		}
 		d.deleteGroup(i.Group, at)
 		return nil
@@ -273,7 +276,7 @@ func (d *draft) putOffset(group string, o GroupOffset, at int64) {
 	d.s.groups.log.append(GroupLogEntry{GroupLogKey: d.s.logKey(put), At: at})
 }
 
-// deleteGroup removes a group with its members and offsets, if it exists.
+// deleteGroup removes a group with its members, offsets and progress, if it exists.
 func (d *draft) deleteGroup(id string, at int64) {
 	old, ok := d.s.Group(id)
 	if !ok {
@@ -281,6 +284,7 @@ func (d *draft) deleteGroup(id string, at int64) {
 	}
 	d.s.groups.all.Delete(old)
 	d.s.groups.bytes -= old.Bytes
+	d.s.shares.drop(d.s.shares.Of(id))
 	for _, m := range slices.Collect(d.s.storedMembers(id)) {
 		d.s.groups.members.Delete(groupMember{id, m})
 	}

@@ -117,8 +117,8 @@ func (s *State) GroupsOf(slot Slot) iter.Seq[*Group] {
 	}
 }
 
-// GroupBytes is the memory of all groups, members and offsets, which MaxGroupState limits.
-func (s *State) GroupBytes() int64 { return s.groups.bytes }
+// GroupBytes is the memory of all groups with their members, offsets and progress, which MaxGroupState limits.
+func (s *State) GroupBytes() int64 { return s.groups.bytes + s.shares.bytes }
 
 // GroupCount is the number of groups.
 func (s *State) GroupCount() int { return s.groups.all.Len() }

@@ -78,12 +78,17 @@ const (
 	GroupClassic GroupKind = iota + 1
 	// GroupConsumer: the coordinator computes the assignment (KIP-848).
 	GroupConsumer
+	// GroupShare: the members read the same ranges, and acknowledge single records (KIP-932).
+	GroupShare
 )
 
 var groupKindNames = []string{
 	GroupClassic:  "classic",
 	GroupConsumer: "consumer",
+	GroupShare:    "share",
 }
+
+func (k GroupKind) valid() bool { return k >= GroupClassic && k <= GroupShare }
 
 // String returns the name that operators see.
 func (k GroupKind) String() string { return nameOf(k, groupKindNames) }
@@ -174,6 +179,8 @@ type GroupOffset struct {
 	// CommittedAt is the time from which the expiry of offsets counts. The state machine sets it to UpdateGroups.At and
 	// ignores the value in a command.
 	CommittedAt int64 `cbor:"5,keyasint,omitempty"`
+	// Share marks the start offset of a share group at the source of an import. No committed offset has it.
+	Share bool `cbor:"6,keyasint,omitempty" since:"share-groups"`
 }
 
 func (h *GroupHeader) bytes(id string) int64 {

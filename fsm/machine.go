@@ -45,7 +45,8 @@ type Change struct {
 	// Ranges lists the ranges that changed in any way, in order. This includes created and deleted ranges, and changes of
 	// the segment catalogue or the topic's settings. The slice is shared: do not write to it.
 	Ranges []vtop.Range
-	// FloorsOnly says that all commands were ReportFloors. Each range that is written to has one every second.
+	// FloorsOnly says that all commands were ReportFloors, or UpdateShares, which changes no range. Each range that is
+	// written to has a floor every second.
 	FloorsOnly bool
 	// Topics says that topics changed. Nodes says that nodes or the cluster changed, including a pause of healing.
 	// Repairs says that repair jobs or targets changed.

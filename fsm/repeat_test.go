@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/credential"
+	"github.com/vtop-log/vtop/internal/share"
 )
 
 // repeatCheck applies commands twice, and compares the second result with the table of commands.
@@ -130,6 +131,8 @@ func TestCommands_AppliedTwice(t *testing.T) {
 		stageOffset(1), moveGroup(importWorld(t), 1), finishImport(RangeCutOver{})} {
 		c.apply(importWorld(t).s, cmd)
 	}
+	queue := shareWorld(t)
+	c.apply(queue.s, queue.sharesOf(share.Run{First: 12, End: 20, Done: true}))
 	begin := beginRestore()
 	for _, cmd := range []Command{begin, &ReportRestore{ID: begin.ID, Copied: 1}, loadRestore()} {
 		c.apply(w.s, cmd)

@@ -136,6 +136,8 @@ type RestorePart struct {
 
 	// Tiered get the Raft index of FinishRestore as their Index, so that no earlier sweep finds their copies dead.
 	Tiered []TieredSegment `cbor:"12,keyasint,omitempty" since:"tiering"`
+	// Shares get that index as their Epoch.
+	Shares []ShareProgress `cbor:"13,keyasint,omitempty" since:"share-groups"`
 }
 
 // RestoredTopic has the settings of a topic.

@@ -62,7 +62,7 @@ func TestFinishRestore_CreatesEverythingInOneEntry(t *testing.T) {
 	if !slices.Equal(times, []int64{8400, 9000, 8700}) {
 		t.Errorf("retention counts from %v, but the 8 s since the point must not count", times)
 	}
-	if o, _ := w.s.Offset("g", restored); o == nil || *o != (GroupOffset{restored, 5, 3, "m", 9000}) {
+	if o, _ := w.s.Offset("g", restored); o == nil || *o != (GroupOffset{restored, 5, 3, "m", 9000, false}) {
 		t.Errorf("the offset is %+v", o)
 	}
 	if due := w.s.DueMarkersOf(restored, 400); len(due) != 1 || !due[0].Commit || due[0].Index != index {

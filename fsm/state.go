@@ -35,6 +35,7 @@ type State struct {
 	tiered  tree[*TieredSegment]
 	imports treeMap[string, *Import]
 	moves   Moves
+	shares  Shares
 
 	// forkMu is only for fork: copying a tree changes a mark in it that readers never use.
 	forkMu sync.Mutex
@@ -55,7 +56,7 @@ type domain struct {
 var domains = []domain{
 	clusterDomain, nodeDomain, topicDomain, rangeDomain, catalogueDomain, repairDomain, groupDomain, groupConfigDomain,
 	quotaDomain, accessDomain, transactionDomain, backupDomain, restoreDomain, hiddenDomain, tierDomain, importDomain,
-	moveDomain,
+	moveDomain, shareDomain,
 }
 
 // NewState returns an empty state.

@@ -19,7 +19,7 @@ import (
 //   - A request has one key up to v3, and several from v4.
 //   - A transactional id has a slot like a group. Below the feature level of transactions, it gets
 //     TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which no client retries.
-//   - Share groups (v6) get INVALID_REQUEST.
+//   - A share group is found like any group. The key type of v6, which only Kafka's brokers use, gets INVALID_REQUEST.
 
 const (
 	coordinatorOfGroup = 0

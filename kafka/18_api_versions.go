@@ -16,8 +16,9 @@ import (
 //   - The client software name of v3 is not validated.
 //   - From v3 the response lists features (KIP-584). metadata.version names the Kafka release whose API versions are
 //     served. group.version announces the new group protocol. vtop.level is the cluster's own feature level.
-//     From the level of transactions, transaction.version announces their second generation (KIP-890). Unsupported
-//     features, such as share.version, are omitted. No minimum is 0, because clients below v4 cannot read that.
+//     From the level of transactions, transaction.version announces their second generation (KIP-890), and from
+//     theirs, share.version announces share groups. Unsupported features, such as streams.version, are omitted. No
+//     minimum is 0, because clients below v4 cannot read that.
 //   - In v5 the client may say which cluster and broker it expects (KIP-1242). If it has reached another one, it gets
 //     REBOOTSTRAP_REQUIRED. If it names only one of the two, it gets INVALID_REQUEST.
 
@@ -65,6 +66,9 @@ func supportedFeatures(state *fsm.State) []feature {
 	out := []feature{{"metadata.version", kafkaLevel, kafkaLevel, kafkaLevel}, {"group.version", 1, 1, 1}}
 	if levels.Enabled(levels.Transactions, state.Cluster().Level) {
 		out = append(out, feature{"transaction.version", 2, 2, 2})
+	}
+	if levels.Enabled(levels.ShareGroups, state.Cluster().Level) {
+		out = append(out, feature{"share.version", 1, 1, 1})
 	}
 	if level := state.Cluster().Level; level > 0 {
 		out = append(out, feature{levelFeature, int16(fsm.LevelFirst), int16(fsm.LevelMax), int16(level)})

@@ -11,6 +11,8 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
+	levels "github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/share"
 )
 
 // DescribeConfigs: v1-4
@@ -132,11 +134,18 @@ func (c *call) groupConfigs(id string) (out []kmsg.DescribeConfigsResponseResour
 		return nil, err
 	}
 	set := c.node.State().GroupConfig(id)
+	var all []share.Setting
 	for _, s := range groups.Settings() {
-		fallback := strconv.FormatInt(s.Default.Milliseconds(), 10)
-		entry := configEntry(s.Name, fallback, kmsg.ConfigSourceDefaultConfig, kmsg.ConfigTypeInt)
+		all = append(all, share.Setting{Name: s.Name, Default: strconv.FormatInt(s.Default.Milliseconds(), 10), Doc: s.Doc})
+	}
+	if levels.Enabled(levels.ShareGroups, c.node.State().Cluster().Level) {
+		all = append(all, share.All()...)
+	}
+	for _, s := range all {
+		fallback, kind := s.Default, settingTypes[s.Type]
+		entry := configEntry(s.Name, fallback, kmsg.ConfigSourceDefaultConfig, kind)
 		if value, ok := set[s.Name]; ok {
-			entry = configEntry(s.Name, value, kmsg.ConfigSourceGroupConfig, kmsg.ConfigTypeInt)
+			entry = configEntry(s.Name, value, kmsg.ConfigSourceGroupConfig, kind)
 			entry.ConfigSynonyms = append(entry.ConfigSynonyms, synonym(s.Name, value, entry.Source))
 		}
 		entry.ConfigSynonyms = append(entry.ConfigSynonyms,
@@ -145,6 +154,10 @@ func (c *call) groupConfigs(id string) (out []kmsg.DescribeConfigsResponseResour
 		out = append(out, entry)
 	}
 	return out, nil
+}
+
+var settingTypes = map[share.Type]kmsg.ConfigType{
+	share.Number: kmsg.ConfigTypeInt, share.Bool: kmsg.ConfigTypeBoolean, share.Text: kmsg.ConfigTypeString,
 }
 
 func configEntry(name, value string, source kmsg.ConfigSource,

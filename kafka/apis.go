@@ -123,6 +123,13 @@ var apiTable = []api{
 		blob.from(1)), // with compact lengths, an array of int8 has the same encoding as bytes
 	serve(kmsg.DescribeTopicPartitions, "DescribeTopicPartitions", 0, 0, runDescribeTopicPartitions,
 		array(str), i32, nullStruct(str, i32)),
+	serve(kmsg.ShareGroupHeartbeat, "ShareGroupHeartbeat", 1, 1, typed(runShareGroupHeartbeat),
+		str, str, i32, nullStr, nullStrs),
+	serve(kmsg.ShareFetch, "ShareFetch", 1, 2, nil,
+		nullStr, nullStr, i32, i32, i32, i32, i32, i32, i8.from(2), i8.from(2),
+		array(uuid, array(i32, array(i64, i64, blob))), array(uuid, i32s)),
+	serve(kmsg.ShareAcknowledge, "ShareAcknowledge", 1, 2, typed(runShareAcknowledge),
+		nullStr, nullStr, i32, i8.from(2), array(uuid, array(i32, array(i64, i64, blob)))),
 }
 
 // api describes one supported Kafka API.
@@ -134,7 +141,7 @@ type api struct {
 	min, max int16
 	// flexibleMin is the first version with compact lengths and tags.
 	flexibleMin int16
-	// run is nil for Produce and Fetch, which conn.go handles separately.
+	// run is nil for Produce, Fetch and ShareFetch, which conn.go handles separately.
 	run   handler
 	shape []field
 	needs needs

@@ -45,8 +45,8 @@ func TestApis_TableIsSortedAndFlexibleWhereKmsgIs(t *testing.T) {
 				t.Errorf("%s v%d: flexible is %v", a.name, v, req.IsFlexible())
 			}
 		}
-		if (a.run == nil) != (a.key == kmsg.Produce || a.key == kmsg.Fetch) {
-			t.Errorf("%s: every API except Produce and Fetch must have a run function", a.name)
+		if (a.run == nil) != (a.key == kmsg.Produce || a.key == kmsg.Fetch || a.key == kmsg.ShareFetch) {
+			t.Errorf("%s: every API except Produce and the fetches must have a run function", a.name)
 		}
 	}
 }

@@ -17,9 +17,9 @@ import (
 // unaudited has the requests that make no administrative change, by the reason.
 var unaudited = map[string][]kmsg.Key{
 	"writes records": {kmsg.Produce, kmsg.InitProducerID, kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn, kmsg.EndTxn},
-	"reads records":  {kmsg.Fetch, kmsg.ListOffsets, kmsg.OffsetForLeaderEpoch},
+	"reads records":  {kmsg.Fetch, kmsg.ListOffsets, kmsg.OffsetForLeaderEpoch, kmsg.ShareFetch},
 	"is part of a consumer's life in its group": {kmsg.FindCoordinator, kmsg.JoinGroup, kmsg.SyncGroup, kmsg.Heartbeat,
-		kmsg.ConsumerGroupHeartbeat, kmsg.OffsetFetch},
+		kmsg.ConsumerGroupHeartbeat, kmsg.OffsetFetch, kmsg.ShareGroupHeartbeat, kmsg.ShareAcknowledge},
 	"sets up a connection; a failed login is a refusal": {kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate},
 	"changes nothing in vtop":                           {kmsg.AlterReplicaLogDirs},
 }

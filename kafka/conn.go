@@ -22,6 +22,7 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/auth"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/internal/share/leader"
 	"github.com/vtop-log/vtop/internal/traffic"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -56,6 +57,8 @@ type conn struct {
 	groups groupUse
 	// sparedUntil, in nanoseconds after opened, delays the end of a revoked session: see spare.
 	sparedUntil atomic.Int64
+	// shares has the sessions of share consumers that end with the connection.
+	shares leader.Connection
 	// next keeps a stopping node open for this client: see RedirectClients.
 	next nextRequest
 	// waiting and silent are the places in serverLogins.waiting and Server.silent, or nil. Server.mu guards them.
@@ -165,6 +168,7 @@ func (c *conn) serve() {
 		err = cause
 	}
 	c.cancel(err)
+	c.endShareSessions(err)
 	c.traffic.Close(time.Now())
 	c.logEnd(err)
 }
@@ -407,6 +411,10 @@ func (c *conn) answer(f *frame, out *buffer) (err error) {
 		if err = c.flush(out); err == nil {
 			err = c.answerFetch(f)
 		}
+	case f.api.key == kmsg.ShareFetch:
+		if err = c.flush(out); err == nil {
+			err = c.answerShareFetch(f)
+		}
 	default:
 		if err = c.flush(out); err == nil {
 			err = c.answerOther(f, out)
@@ -417,8 +425,8 @@ func (c *conn) answer(f *frame, out *buffer) (err error) {
 	return err
 }
 
-// answerOther handles every request except Produce and Fetch. For a request with many elements, it reserves memory in
-// the work budget until the response has been written.
+// answerOther handles every request except Produce and the fetches. For a request with many elements, it reserves
+// memory in the work budget until the response has been written.
 func (c *conn) answerOther(f *frame, out *buffer) error {
 	if f.unsupported {
 		c.noteNewerSoftware(f.buf.b)

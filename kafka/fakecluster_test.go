@@ -19,6 +19,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/share/leader"
 )
 
 // fakeCluster is a cluster in memory: real metadata (fsm.State), one log for each range that all nodes share, and a
@@ -47,6 +48,8 @@ type fakeCluster struct {
 	unready   int // number of Ready calls that still fail
 	// unconfirmed, if set, is the error that Confirm returns on every node.
 	unconfirmed error
+	// readErr, if set, is the error of every Fetch.
+	readErr error
 
 	// committed, if set, is a metadata change that the next CatchUp applies.
 	committed func()
@@ -84,6 +87,7 @@ type fakeNode struct {
 	server *Server
 	addr   string
 	groups *group.Coordinator
+	shares *leader.Service
 }
 
 func randomUUID() (u vtop.UUID) {

@@ -10,6 +10,8 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/share/leader"
 )
 
 // The consumer groups of a fakeCluster are real: each node has a coordinator over the shared metadata.
@@ -29,7 +31,11 @@ func (n *fakeNode) startGroups(log hclog.Logger) {
 		n.c.t.Fatal(err)
 	}
 	n.c.t.Cleanup(n.groups.Close)
+	n.shares = leader.Start(leader.Config{Self: n.name, State: n.c.machine.State, Propose: n.propose, Ranges: n, Log: log})
+	n.c.t.Cleanup(n.shares.Close)
 }
+
+func (n *fakeNode) Shares(inside.Key) *leader.Service { return n.shares }
 
 func (n *fakeNode) propose(_ context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 	n.c.mu.Lock()

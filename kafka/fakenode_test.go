@@ -177,6 +177,9 @@ func (n *fakeNode) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fe
 	if err != nil {
 		return out, err
 	}
+	if n.c.readErr != nil {
+		return out, n.c.readErr
+	}
 	if spec.LastFetchedEpoch > fr.Lease.Epoch {
 		return out, vtop.ErrEpochUnknown
 	}

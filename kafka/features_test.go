@@ -23,7 +23,7 @@ func TestUpdateFeatures_RaisesTheLevelAndNeverLowersIt(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	highest := kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: levelFeature, MaxVersionLevel: int16(fsm.LevelMax)}
 	first := kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: levelFeature, MaxVersionLevel: 1, UpgradeType: 3}
-	unknown := kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: "share.version", MaxVersionLevel: 1}
+	unknown := kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: "streams.version", MaxVersionLevel: 1}
 	type updates = []kmsg.UpdateFeaturesRequestFeatureUpdate
 	for _, step := range []struct {
 		name    string

@@ -8,6 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/internal/share/leader"
 )
 
 // serverMetrics holds the Prometheus collectors. Their labels are bounded: supported APIs and Kafka error codes.
@@ -103,6 +105,13 @@ func (s *Server) registerGauges(reg prometheus.Registerer) {
 		gauge(of.name+"_inflight_bytes", "Bytes currently reserved for "+of.what+".",
 			func() float64 { return float64(of.b.used.Load()) })
 		limit(of.name+"_inflight_limit_bytes", "Memory limit for "+of.what+". At the limit, clients wait.", of.b.size)
+	}
+	if s.shares != nil {
+		gauge("share_sessions", "Open sessions of share consumers.", func() float64 { return float64(s.shares.Sessions()) })
+		limit("share_sessions_limit", "Maximum number of sessions of share consumers.", leader.MaxSessions)
+		promauto.With(reg).NewCounterFunc(prometheus.CounterOpts{Name: "vtop_kafka_share_given_up_records_total",
+			Help: "Records that share groups have given up at their delivery limit."},
+			func() float64 { return float64(s.shares.GivenUp()) })
 	}
 	if all := s.cfg.certificates(); len(all) > 0 {
 		gauge("tls_certificate_expiry_seconds", "Earliest expiry time of a Kafka port's certificate, in Unix seconds.",

@@ -41,6 +41,10 @@ var permissions = map[kmsg.Key]needs{
 	kmsg.ConsumerGroupDescribe:  {group: acl.Describe, topic: acl.Describe},
 	kmsg.DeleteGroups:           {group: acl.Delete},
 
+	kmsg.ShareGroupHeartbeat: {group: acl.Read, topic: acl.Describe},
+	kmsg.ShareFetch:          {group: acl.Read, topic: acl.Read},
+	kmsg.ShareAcknowledge:    {group: acl.Read, topic: acl.Read},
+
 	kmsg.AddPartitionsToTxn:   {transaction: acl.Write, topic: acl.Write},
 	kmsg.AddOffsetsToTxn:      {transaction: acl.Write, group: acl.Read},
 	kmsg.TxnOffsetCommit:      {transaction: acl.Write, group: acl.Read, topic: acl.Read},

@@ -123,6 +123,14 @@ func sampleRequest(c *fakeCluster, key kmsg.Key, version int16, variant string) 
 		if version >= 6 {
 			req.TopicNames = nil
 		}
+	case *kmsg.ShareGroupHeartbeatRequest:
+		req.GroupID, req.MemberID = "g", "m"
+	case *kmsg.ShareFetchRequest:
+		req.GroupID, req.MemberID, req.Topics[0].Partitions[0].AcknowledgementBatches = new("g"), new("m"), nil
+		req.ForgottenTopicsData = nil
+	case *kmsg.ShareAcknowledgeRequest:
+		req.GroupID, req.MemberID, req.ShareSessionEpoch = new("g"), new("m"), 1
+		req.Topics[0].Partitions[0].AcknowledgementBatches[0].AcknowledgeTypes = []int8{1}
 	}
 	return req
 }
@@ -188,10 +196,14 @@ func TestPermissions_EveryAPIAndVersionMatchesTheTable(t *testing.T) {
 
 func checkPermissions(t *testing.T, c *fakeCluster, key kmsg.Key, version int16, row documented) {
 	ask := func(entries ...acl.Entry) (codes []int16, changed bool) {
-		c.enforce(entries...)
-		req := sampleRequest(c, key, version, row.variant)
-		conn, before := dial(t, c.nodes[0]), c.nodes[0].State()
+		conn := dial(t, c.nodes[0])
 		defer conn.Close()
+		if key == kmsg.ShareAcknowledge { // it needs a session
+			c.enforce(allExcept(t)...)
+			conn.ask(t, sampleRequest(c, kmsg.ShareFetch, version, ""))
+		}
+		c.enforce(entries...)
+		req, before := sampleRequest(c, key, version, row.variant), c.nodes[0].State()
 		codes = codesIn(reflect.ValueOf(conn.ask(t, req)))
 		return codes, c.nodes[0].State() != before
 	}
@@ -212,6 +224,9 @@ func checkPermissions(t *testing.T, c *fakeCluster, key kmsg.Key, version int16,
 				t.Errorf("%s %s v%d with only %v: refused with code %d", row.api, row.variant, version, entries, code)
 			}
 		}
+	}
+	if key == kmsg.ShareGroupHeartbeat {
+		c.mustApply(&fsm.SetFeatureLevel{Level: fsm.LevelMax})
 	}
 	if key == kmsg.OffsetDelete || key == kmsg.OffsetCommit {
 		c.enforce(allExcept(t)...) // create the group, so that the result depends only on the permissions

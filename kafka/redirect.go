@@ -31,9 +31,10 @@ type nextRequest struct{ leader, coordinator atomic.Int64 }
 // note updates the times after a response.
 func (n *nextRequest) note(f *frame, opened time.Time) {
 	switch f.api.key {
-	case kmsg.Produce, kmsg.Fetch:
+	case kmsg.Produce, kmsg.Fetch, kmsg.ShareFetch, kmsg.ShareAcknowledge:
 		n.leader.Store(int64(time.Since(opened) + nextRecords))
-	case kmsg.Heartbeat, kmsg.ConsumerGroupHeartbeat, kmsg.SyncGroup, kmsg.OffsetCommit, kmsg.EndTxn:
+	case kmsg.Heartbeat, kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat, kmsg.SyncGroup, kmsg.OffsetCommit,
+		kmsg.EndTxn:
 		if f.failed {
 			n.coordinator.Store(int64(time.Since(opened) + nextSearch))
 		} else {

@@ -15,7 +15,9 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/internal/resend"
+	"github.com/vtop-log/vtop/internal/share/leader"
 	"github.com/vtop-log/vtop/internal/traffic"
 	"github.com/vtop-log/vtop/loglimit"
 )
@@ -29,13 +31,14 @@ type Server struct {
 	// Set once.
 	cfg  Config
 	node Node
-	// levels, transactions, transactionalData, tiers, orderedData and moves are nil if the Node is none.
+	// levels, transactions, transactionalData, tiers, orderedData, moves and shares are nil if the Node is none.
 	levels            levelRaiser
 	transactions      transactionNode
 	transactionalData transactionalData
 	tiers             tiers
 	orderedData       orderedData
 	moves             leaseMoves
+	shares            *leader.Service
 	log               hclog.Logger
 	audit             *audit.Trail
 	metrics           *serverMetrics
@@ -97,6 +100,9 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 	s.tiers, _ = node.(tiers)
 	s.orderedData, _ = node.(orderedData)
 	s.moves, _ = node.(leaseMoves)
+	if n, ok := node.(shareNode); ok {
+		s.shares = n.Shares(inside.Key{})
+	}
 	if s.audit == nil {
 		s.audit = audit.New(log)
 	}

@@ -37,7 +37,7 @@ func cleanRequest(req kmsg.Request, state *fsm.State) (repeated map[string]bool)
 		switch field {
 		case "MemberID", "InstanceID", "ProtocolType", "Protocol":
 			return validText(s)
-		case "Group", "Groups", "CoordinatorKey", "CoordinatorKeys", "ResourceName":
+		case "Group", "GroupID", "Groups", "CoordinatorKey", "CoordinatorKeys", "ResourceName":
 			if key == kmsg.CreateACLs || key == kmsg.DescribeACLs || key == kmsg.DeleteACLs {
 				return s // ACLs are always UTF-8
 			}

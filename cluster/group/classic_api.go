@@ -2,6 +2,7 @@ package group
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -19,6 +20,9 @@ func (c *Coordinator) Join(ctx context.Context, r Join) Joined {
 		return refused(err)
 	}
 	g, v, err := c.enter(ctx, r.Group, true)
+	if errors.Is(err, errShareGroup) {
+		err = fmt.Errorf("%w: %q is a share group", ErrInconsistentProtocol, r.Group)
+	}
 	if err != nil {
 		return refused(err)
 	}
@@ -120,7 +124,7 @@ func (c *Coordinator) Leave(ctx context.Context, id string, leavers []Leaver) (e
 		}
 		return nil, nil
 	})
-	if isNotFound(err) {
+	if errors.Is(err, ErrGroupNotFound) {
 		return slices.Repeat([]error{memberless(err)}, len(leavers)), nil
 	}
 	return errs, err
@@ -139,7 +143,7 @@ func (g *group) sessionOf(id string) time.Duration {
 
 // memberless returns ErrUnknownMember if the group does not exist.
 func memberless(err error) error {
-	if isNotFound(err) {
+	if errors.Is(err, ErrGroupNotFound) {
 		return fmt.Errorf("%w: %w", ErrUnknownMember, err)
 	}
 	return err

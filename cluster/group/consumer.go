@@ -28,6 +28,8 @@ const (
 // has it assigned or is still revoking it; the targets of the members are disjoint; epochs never decrease.
 type consumerGroup struct {
 	roster[consumerMember]
+	// kind is fsm.GroupConsumer, or fsm.GroupShare with the differences that share.go describes.
+	kind fsm.GroupKind
 
 	// epoch increases with every change of members, subscriptions and topics. assignmentEpoch is the epoch for
 	// which the targets were computed. They differ only while new targets would exceed the size limit.
@@ -78,7 +80,7 @@ type consumerMember struct {
 func newConsumerGroup(id string, epoch int32, limits *Limits) *consumerGroup {
 	return &consumerGroup{
 		roster: newRoster[consumerMember](id, limits), epoch: epoch, assignmentEpoch: epoch, assignor: assignNames[0],
-		headerDirty: true, holders: map[vtop.Range]string{},
+		kind: fsm.GroupConsumer, headerDirty: true, holders: map[vtop.Range]string{},
 		resolved: map[resolution][]assignTopic{}, dirty: map[string]bool{}, gone: map[string]bool{},
 	}
 }
@@ -150,6 +152,8 @@ func (g *consumerGroup) stateName() string {
 		return "Empty"
 	case g.epoch != g.assignmentEpoch:
 		return "Assigning"
+	case g.kind == fsm.GroupShare:
+		return "Stable"
 	}
 	for _, m := range g.members {
 		if !g.settled(m) {
@@ -177,8 +181,8 @@ func (g *consumerGroup) item() *fsm.GroupItem {
 	out := &fsm.GroupItem{
 		Group: g.id,
 		Header: &fsm.GroupHeader{
-			Kind: fsm.GroupConsumer, Epoch: g.epoch, AssignmentEpoch: g.assignmentEpoch,
-			ProtocolType: "consumer", Protocol: g.assignor,
+			Kind: g.kind, Epoch: g.epoch, AssignmentEpoch: g.assignmentEpoch,
+			ProtocolType: g.kind.String(), Protocol: g.assignor,
 		},
 		RemoveMembers: slices.Sorted(maps.Keys(g.gone)),
 	}

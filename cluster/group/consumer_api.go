@@ -2,7 +2,6 @@ package group
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -41,7 +40,7 @@ func (c *Coordinator) ConsumerHeartbeat(ctx context.Context, h ConsumerHeartbeat
 		return item, err
 	})
 	// The group was deleted after its last member left. Clients handle an unknown member better than an unknown group.
-	if errors.Is(err, ErrGroupNotFound) {
+	if isNotFound(err) {
 		err = fmt.Errorf("%w: group %q does not exist: join again", ErrUnknownMember, h.Group)
 	}
 	if err == nil && h.Epoch >= consumerJoins {

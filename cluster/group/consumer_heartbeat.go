@@ -103,7 +103,11 @@ func (g *consumerGroup) heartbeat(v view, h *ConsumerHeartbeat) (ConsumerAnswer,
 	}
 	m.previous = h.Epoch
 	g.touch(v, m)
-	g.reconcile(v, m, h.Owned)
+	if g.kind == fsm.GroupShare {
+		g.takeTarget(m)
+	} else {
+		g.reconcile(v, m, h.Owned)
+	}
 	a := ConsumerAnswer{MemberID: m.id, Epoch: m.epoch, Interval: g.interval(v, m)}
 	if missed || h.full() || !m.assigned.equal(before) {
 		a.Assigned = append([]vtop.Range{}, m.assigned...)
@@ -114,7 +118,7 @@ func (g *consumerGroup) heartbeat(v view, h *ConsumerHeartbeat) (ConsumerAnswer,
 
 // interval returns a shorter interval if the member waits for ranges, because they may be free soon.
 func (g *consumerGroup) interval(v view, m *consumerMember) time.Duration {
-	session, heartbeat := g.limits.consumerTimes(v.state.GroupConfig(g.id))
+	session, heartbeat := g.times(v)
 	if heartbeat >= session { // two concurrent changes of the settings were each valid alone
 		heartbeat = session / 2
 	}

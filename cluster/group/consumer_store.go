@@ -24,14 +24,19 @@ func loadConsumerGroup(old *fsm.Group, members iter.Seq[*fsm.GroupMember], v vie
 	g := newConsumerGroup(old.ID, old.Epoch, limits)
 	g.headerDirty, g.access, g.shares = false, v.state.Access(), sharesLists(v.state)
 	g.assignmentEpoch = old.AssignmentEpoch
-	if assignKnown(old.Protocol) {
+	if old.Kind == fsm.GroupShare {
+		g.kind = old.Kind
+	}
+	if assignKnown(old.Protocol) || old.Protocol == assignorShare {
 		g.assignor = old.Protocol
 	}
 	var errs error
 	targets := map[vtop.Range]bool{}
 	for stored := range members {
 		m, err := loadConsumerMember(stored)
-		if err == nil {
+		if err == nil && g.kind == fsm.GroupShare {
+			clear(m.since) // no member holds a range alone
+		} else if err == nil {
 			err = g.admits(m)
 		}
 		if err != nil {
@@ -75,7 +80,7 @@ func (g *consumerGroup) covers(targets map[vtop.Range]bool) bool {
 	total := 0
 	for _, m := range g.members {
 		for _, t := range m.topics {
-			if seen[t.id] {
+			if seen[t.id] || g.kind == fsm.GroupShare && t.id == fsm.OffsetsTopic.ID {
 				continue
 			}
 			seen[t.id] = true

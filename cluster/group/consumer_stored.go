@@ -19,7 +19,7 @@ func StoredMembers(st *fsm.State, id string) (out []ConsumerMemberDescription) {
 			ID: m.ID, InstanceID: m.InstanceID, Rack: m.Rack, ClientID: m.ClientID, ClientHost: m.ClientHost,
 			Epoch: m.Epoch, Rebalance: time.Duration(m.RebalanceTimeoutMS) * time.Millisecond,
 		}
-		if g.Kind == fsm.GroupConsumer {
+		if g.Kind != fsm.GroupClassic {
 			if c, err := loadConsumerMember(m); err == nil {
 				d.Topics, d.Regex = c.subscription.names, c.subscription.pattern
 				d.Assigned, d.Revoking, d.Target = c.assigned, c.revoking, c.target

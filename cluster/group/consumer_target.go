@@ -33,8 +33,12 @@ func (g *consumerGroup) retarget() {
 	for i, m := range members {
 		in[i] = assignMember{key: cmp.Or(m.instance, m.id), topics: m.topics, owned: m.target}
 	}
-	assignor := g.vote()
-	targets := assign(assignor, in)
+	assignor, targets := g.vote(), []rangeSet(nil)
+	if g.kind == fsm.GroupShare {
+		assignor, targets = assignorShare, assignShared(in)
+	} else {
+		targets = assign(assignor, in)
+	}
 	if !g.fits(targets) {
 		g.dropInvisible()
 		return

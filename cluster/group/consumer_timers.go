@@ -9,7 +9,7 @@ import (
 // touch restarts a member's session.
 func (g *consumerGroup) touch(v view, m *consumerMember) {
 	if m.classic == nil {
-		m.session, _ = g.limits.consumerTimes(v.state.GroupConfig(g.id))
+		m.session, _ = g.times(v)
 	}
 	m.expires = v.now.Add(m.session)
 	g.wakeBy(m.expires)

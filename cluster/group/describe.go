@@ -68,8 +68,8 @@ func (c *Coordinator) List() ([]Listed, error) {
 		}
 		for g := range st.GroupsOf(slot) {
 			l := Listed{ID: g.ID, ProtocolType: g.ProtocolType, State: classicEmpty.String(), Kind: g.Kind}
-			if g.Kind == fsm.GroupConsumer {
-				l.ProtocolType = consumerProtocol
+			if g.Kind != fsm.GroupClassic {
+				l.ProtocolType = g.Kind.String()
 			}
 			byID[g.ID] = l
 		}
@@ -90,7 +90,7 @@ func (g *group) listedLocked(st *fsm.State) (Listed, bool) {
 	case g.gone != nil || l.Epoch != g.epoch || !l.HeldBy(g.c.cfg.Self, g.c.cfg.Incarnation):
 		return Listed{}, false
 	case g.consumer != nil:
-		return Listed{g.id, consumerProtocol, g.consumer.stateName(), fsm.GroupConsumer}, g.memberCount() > 0
+		return Listed{g.id, g.consumer.kind.String(), g.consumer.stateName(), g.consumer.kind}, g.memberCount() > 0
 	}
 	return Listed{g.id, g.classic.protocolType, g.classic.state.String(), fsm.GroupClassic}, g.classic.stored ||
 		g.memberCount() > 0

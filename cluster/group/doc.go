@@ -4,8 +4,9 @@
 // A Coordinator serves the groups of the slots (fsm.GroupSlot) whose lease its node holds in the applied state.
 // All events of a group are handled in memory, under the group's lock, by a pure state machine. classicGroup
 // implements the protocol in which a member assigns the ranges (JoinGroup, SyncGroup). consumerGroup implements
-// the one in which the coordinator does (KIP-848). These state machines return everything that must survive the
-// process as an fsm.GroupItem. Package coord collects the items of all groups into a few commands (UpdateGroups).
+// the one in which the coordinator does (KIP-848), also for share groups. These state machines return everything that
+// must survive the process as an fsm.GroupItem.
+// Package coord collects the items of all groups into a few commands (UpdateGroups).
 // An answer that depends on an item is sent only after the item was applied.
 //
 // So the replicated state always includes what clients have received. A generation is never used twice, the next

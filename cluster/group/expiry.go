@@ -23,9 +23,9 @@ func (c *Coordinator) sweep() {
 	}
 }
 
-// expire deletes expired offsets, and groups without members and offsets (KIP-211). The age of an offset counts from
-// when the last member left. It counts from the commit for consumers that assign ranges themselves, and for topics to
-// which no member of a running group subscribes.
+// expire deletes expired offsets, and groups without members, offsets and progress (KIP-211). The age of an offset
+// counts from when the last member left. It counts from the commit for consumers that assign ranges themselves, and for
+// topics to which no member of a running group subscribes.
 //
 // It searches the unswept slots. A slot stays unswept while it can't be served, or this node's clock can't be trusted.
 func (c *Coordinator) expire() {
@@ -61,7 +61,8 @@ func (c *Coordinator) needsSweep(st *fsm.State, g *fsm.Group, now time.Time) boo
 			return true
 		}
 	}
-	return g.Members+g.Offsets == 0 && now.Sub(time.UnixMilli(g.EmptySince)).Abs() >= c.cfg.Sweep
+	return g.Members+g.Offsets == 0 && !st.Shares().Has(g.ID) &&
+		now.Sub(time.UnixMilli(g.EmptySince)).Abs() >= c.cfg.Sweep
 }
 
 // sweepGroup checks one group. It does not wait for the proposer. If an item is refused, the next sweep tries
@@ -92,8 +93,8 @@ func (c *Coordinator) sweepGroup(id string, now time.Time) {
 		c.log.Info("committed offsets expired", "group", id, "offsets", len(old), "total", stored.Offsets)
 	}
 	switch {
-	case idle && len(old) == stored.Offsets && !imports.MayGetOffsets(st, id):
-		g.queueLocked(g.deleteLocked())
+	case idle && len(old) == stored.Offsets && !imports.MayGetOffsets(st, id) && !st.Shares().Has(id):
+		g.queueLocked(g.deleteUnusedLocked(st))
 	case len(old) > 0:
 		g.queueLocked(&fsm.GroupItem{DropOffsets: old[:min(len(old), 10*maxItemOffsets)]})
 	}

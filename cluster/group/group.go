@@ -108,8 +108,18 @@ func (c *Coordinator) forget(g *group) {
 }
 
 // enter is lookup for requests: it waits until this process may serve the group, and returns ErrGroupNotFound if
-// the group does not exist and create is not set.
+// the group does not exist and create is not set, or if it is a share group.
 func (c *Coordinator) enter(ctx context.Context, id string, create bool) (*group, view, error) {
+	g, v, err := c.enterAny(ctx, id, create)
+	if err == nil && g.isShared() {
+		g.mu.Unlock()
+		return nil, v, errShareGroup
+	}
+	return g, v, err
+}
+
+// enterAny is enter for groups of all kinds.
+func (c *Coordinator) enterAny(ctx context.Context, id string, create bool) (*group, view, error) {
 	if err := checkID(id); err != nil {
 		return nil, view{}, err
 	}
@@ -132,6 +142,11 @@ func (c *Coordinator) update(ctx context.Context, id string, create bool,
 	if err != nil {
 		return err
 	}
+	return g.update(ctx, v, fn)
+}
+
+// update is Coordinator.update for a group that is locked. It unlocks it.
+func (g *group) update(ctx context.Context, v view, fn func(*group, view) (*fsm.GroupItem, error)) error {
 	item, err := fn(g, v)
 	if err != nil {
 		g.mu.Unlock()
@@ -144,7 +159,7 @@ func (c *Coordinator) update(ctx context.Context, id string, create bool,
 	g.holdLocked(func(err error) { done <- err })
 	g.scheduleLocked()
 	g.mu.Unlock()
-	return c.slots.AwaitResult(ctx, done)
+	return g.c.slots.AwaitResult(ctx, done)
 }
 
 // loadLocked loads the group from the applied state. A group that does not exist starts empty.
@@ -154,7 +169,7 @@ func (g *group) loadLocked(v view) {
 	switch {
 	case !ok:
 		g.classic = newClassicGroup(g.id, limits, newMemberID)
-	case stored.Kind == fsm.GroupConsumer:
+	case stored.Kind != fsm.GroupClassic:
 		consumer, err := loadConsumerGroup(stored, v.state.Members(g.id), v, limits)
 		if err != nil {
 			g.c.log.Error("failed to load some members of a consumer group: they must join again", "group", g.id, "error", err)

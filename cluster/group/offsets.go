@@ -145,9 +145,13 @@ func (g *group) checkOffset(r *Commit, o *fsm.GroupOffset, anyMember bool) error
 	return g.consumer.checkCommitOf(r.MemberID, r.InstanceID, r.Generation, o.Range)
 }
 
-// Delete deletes a group without members and pending offsets, and its offsets.
+// Delete deletes a group without members and pending offsets, and its offsets or progress.
 func (c *Coordinator) Delete(ctx context.Context, id string) error {
-	return c.update(ctx, id, false, func(g *group, v view) (*fsm.GroupItem, error) {
+	g, v, err := c.enterAny(ctx, id, false)
+	if err != nil {
+		return err
+	}
+	return g.update(ctx, v, func(g *group, v view) (*fsm.GroupItem, error) {
 		if n := g.memberCount(); n > 0 {
 			return nil, fmt.Errorf("%w: %q has %d", ErrNotEmpty, id, n)
 		}
@@ -214,5 +218,3 @@ func (g *group) subscriptions() (has func(topic string) bool, certain bool) {
 	}
 	return g.classic.subscriptions()
 }
-
-func isNotFound(err error) bool { return errors.Is(err, ErrGroupNotFound) }

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -8,6 +9,8 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/share"
 )
 
 // The settings of a group, under Kafka's names. They apply to members of the consumer protocol, from their next
@@ -42,7 +45,8 @@ func (c *Coordinator) AlterSettings(ctx context.Context, change *fsm.AlterGroupC
 	if err := fsm.Check(change); err != nil {
 		return err
 	}
-	if err := c.checkSettings(change.Result(c.cfg.Machine.State())); err != nil || validateOnly {
+	st := c.cfg.Machine.State()
+	if err := cmp.Or(checkShareSettings(st, change), c.checkSettings(change.Result(st))); err != nil || validateOnly {
 		return err
 	}
 	out, err := c.cfg.Propose(ctx, change)
@@ -56,8 +60,12 @@ func (c *Coordinator) checkSettings(config map[string]string) error {
 	known := c.Settings()
 	for name, value := range config {
 		at := slices.IndexFunc(known, func(s Setting) bool { return s.Name == name })
+		if share.IsSetting(name) {
+			continue
+		}
 		if at < 0 {
-			return fmt.Errorf("%w: unknown name %q: want %s or %s", ErrInvalidSetting, name, settingHeartbeat, settingSession)
+			return fmt.Errorf("%w: unknown name %q: want %s, %s, or one that begins with %q", ErrInvalidSetting, name,
+				settingHeartbeat, settingSession, "share.")
 		}
 		if s, d := known[at], millisOr(value, -1); d < s.Min || d > s.Max {
 			return fmt.Errorf("%w: %s=%.40q: want %d to %d", ErrInvalidSetting, name, value, s.Min.Milliseconds(),
@@ -69,6 +77,29 @@ func (c *Coordinator) checkSettings(config map[string]string) error {
 			heartbeat.Milliseconds(), settingSession, session.Milliseconds())
 	}
 	return nil
+}
+
+func checkShareSettings(st *fsm.State, change *fsm.AlterGroupConfig) error {
+	err := share.Check(change.Result(st))
+	for name := range change.Set {
+		if err == nil && share.IsSetting(name) {
+			err = feature.Require(feature.ShareGroups, st.Cluster().Level, "the setting "+name)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrInvalidSetting, err)
+	}
+	return nil
+}
+
+// times returns the session timeout and the heartbeat interval of the group's members.
+func (g *consumerGroup) times(v view) (session, heartbeat time.Duration) {
+	config := v.state.GroupConfig(g.id)
+	if g.kind == fsm.GroupShare {
+		s := share.Parse(config)
+		return s.Session, s.Heartbeat
+	}
+	return g.limits.consumerTimes(config)
 }
 
 // consumerTimes returns the session timeout and the heartbeat interval of a group with these settings.

@@ -120,7 +120,7 @@ func shareLists(st *fsm.State, item *fsm.GroupItem) {
 	}
 	st.ShareParts(item, func(subscription []byte) [][]byte {
 		var names []byte
-		if item.Header.Kind == fsm.GroupConsumer {
+		if item.Header.Kind != fsm.GroupClassic {
 			var s grouppb.Subscription
 			_ = proto.Unmarshal(subscription, &s) // this process has just encoded it
 			names, subscription = consumerEncode(&grouppb.Subscription{Names: s.Names}), s.ClassicProtocols

@@ -15,6 +15,9 @@ func (a *Admin) deleteOffsets(ctx context.Context, n *cluster.Node,
 	req adminapi.DeleteOffsetsRequest) (deleted []adminapi.OffsetReset, _ error) {
 	state := n.State()
 	g, err := lookup.GroupNamed(state, req.Group)
+	if err == nil {
+		err = lookup.CheckCommits(g)
+	}
 	if err != nil {
 		return nil, err
 	}

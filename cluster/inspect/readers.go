@@ -76,12 +76,9 @@ func (a *Admin) forecasts(maxAge time.Duration) []adminapi.Forecast {
 	return w.found
 }
 
-// offsetsByRange returns the committed offsets of a topic by range and group.
+// offsetsByRange returns the committed offsets of a topic, and the start offsets of share groups, by range and group.
 func offsetsByRange(state *fsm.State, topic vtop.TopicID) (out map[int32]map[string]*fsm.GroupOffset) {
-	for id, o := range state.OffsetsOf(topic) {
-		if o.Offset < 0 {
-			continue
-		}
+	add := func(id string, o *fsm.GroupOffset) {
 		if out == nil {
 			out = map[int32]map[string]*fsm.GroupOffset{}
 		}
@@ -89,6 +86,14 @@ func offsetsByRange(state *fsm.State, topic vtop.TopicID) (out map[int32]map[str
 			out[o.Range.Index] = map[string]*fsm.GroupOffset{}
 		}
 		out[o.Range.Index][id] = o
+	}
+	for id, o := range state.OffsetsOf(topic) {
+		if o.Offset >= 0 {
+			add(id, o)
+		}
+	}
+	for p := range state.Shares().OnTopic(topic) {
+		add(p.Group, p.Position())
 	}
 	return out
 }

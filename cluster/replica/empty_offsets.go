@@ -37,6 +37,11 @@ func (e *Engine) EmptyOffsets(ctx context.Context, r vtop.Range, end vtop.Offset
 			positions = append(positions, from)
 		}
 	}
+	for p := range e.machine.State().Shares().On(r) {
+		if from := max(p.End(), start); from < end {
+			positions = append(positions, from)
+		}
+	}
 	return countEmpty(ctx, ld.log, positions, end)
 }
 

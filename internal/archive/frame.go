@@ -28,7 +28,8 @@ const (
 	firstVersion, tieredVersion, outlivedVersion, importVersion = 1, 2, 3, 4
 	// From packedVersion on, the body of a point is compressed.
 	packedVersion = 5
-	lastVersion   = packedVersion
+	shareVersion  = 6
+	lastVersion   = shareVersion
 )
 
 func appendFrame(b []byte, magic string, version uint32, body []byte) []byte {

@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/share"
 )
 
 // Summary is the first frame of a point. It is small, so that all points of a store can be listed quickly.
@@ -69,6 +70,14 @@ type Range struct {
 	Tier      []fsm.StoredSegment `cbor:"9,keyasint,omitempty"`
 	// Copy is at least as new as the records.
 	Copy fsm.RangeCopy `cbor:"10,keyasint,omitempty,omitzero"`
+	// Shares may reach above End. The first epoch after a restore cuts them.
+	Shares []Share `cbor:"11,keyasint,omitempty"`
+}
+
+// Share is the progress of one share group in a range.
+type Share struct {
+	Group          string `cbor:"1,keyasint,omitempty"`
+	share.Progress `cbor:"2,keyasint,omitempty"`
 }
 
 // GroupOffset is what one group has committed for a range. The fields are those of fsm.GroupOffset.
@@ -160,6 +169,11 @@ func (p *Point) check() error {
 		if err := r.checkTier(); err != nil {
 			return fmt.Errorf("range %s: %w", id, err)
 		}
+		for _, s := range r.Shares {
+			if err := s.Check(); err != nil {
+				return fmt.Errorf("range %s, group %q: %w", id, s.Group, err)
+			}
+		}
 		next := r.LogStart
 		for i, o := range r.Objects {
 			if o.Base > next || i > 0 && o.Base < next || o.End <= next || o.Bytes <= 0 || o.Size <= o.Bytes {
@@ -173,6 +187,15 @@ func (p *Point) check() error {
 		}
 	}
 	return nil
+}
+
+func (p *Point) hasShares() bool {
+	for _, r := range p.Ranges() {
+		if len(r.Shares) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // Complete reports whether no range of the topic is stale.

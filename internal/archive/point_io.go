@@ -43,7 +43,13 @@ func (p *Point) Encode() ([]byte, error) {
 		}
 	}
 	if p.hasPacks() {
-		version, body = packedVersion, compress(body)
+		version = packedVersion
+	}
+	if p.hasShares() {
+		version = shareVersion
+	}
+	if version >= packedVersion {
+		body = compress(body)
 	}
 	return appendFrame(appendFrame(nil, summaryMagic, firstVersion, head), pointMagic, version, body), err
 }

@@ -83,6 +83,8 @@ const (
 	Packs
 	// RoutinePoints is the request for a point that need not list the store.
 	RoutinePoints
+	// ShareGroups are groups of that kind, their settings, their progress in the metadata, and version 6 of a point.
+	ShareGroups
 )
 
 // The levels of this build.
@@ -90,7 +92,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 13
+	Max = 14
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -142,6 +144,8 @@ var table = [...]struct {
 
 	Packs:         {13, "packs", "a backup uploads the new records of many ranges as one object"},
 	RoutinePoints: {13, "routine-points", "a backup that tiering asks for does not list the store"},
+
+	ShareGroups: {14, "share-groups", "a topic can be read as a queue, by Kafka's share consumers"},
 }
 
 // All returns the features, ordered by level.

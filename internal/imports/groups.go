@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/vtop-log/vtop"
@@ -96,7 +97,29 @@ func Slowest(st *fsm.State, r vtop.Range) (group string, offset vtop.Offset) {
 			group, offset = id, o.Offset
 		}
 	}
+	for p := range st.Shares().On(r) {
+		if p.Start < offset {
+			group, offset = p.Group, p.Start
+		}
+	}
 	return group, offset
+}
+
+// Position returns the offset that a group has committed in this cluster, or the start offset of a share group.
+func Position(st *fsm.State, group string, r vtop.Range) (*fsm.GroupOffset, bool) {
+	if p, ok := st.Shares().Get(group, r); ok {
+		return p.Position(), true
+	}
+	return st.Offset(group, r)
+}
+
+// Positions is Position for all ranges.
+func Positions(st *fsm.State, group string) []*fsm.GroupOffset {
+	all := slices.Collect(st.Offsets(group))
+	for p := range st.Shares().Of(group) {
+		all = append(all, p.Position())
+	}
+	return all
 }
 
 // MayGetOffsets reports whether a move can add offsets to a group at any moment. A coordinator must not delete such a

@@ -16,7 +16,7 @@ import (
 
 // franzSkips lists, with the reason, the kgo tests that cannot pass or that need another server.
 var franzSkips = []struct{ tests, why string }{
-	{"TestShareGroup.*|TestConsumeRegexShareSkipsInternal", "need share groups (KIP-932)"},
+	{"TestShareGroupOffsetsAdmin", "needs the admin requests of share groups"},
 	{"TestOAuthAuth", "needs a server that accepts tokens without a signature"},
 }
 

@@ -134,6 +134,9 @@ type GroupOffset struct {
 	Lag           int64 `json:"lag"`
 	// Member is the id of the member that reads the range; empty for none.
 	Member string `json:"member,omitempty"`
+	// Finished counts the offsets above Offset that a share group has finished. Lag leaves them out. The Offset of such a
+	// group is that of its oldest unfinished record.
+	Finished int64 `json:"finished,omitempty"`
 }
 
 // Values of ResetRequest.To.

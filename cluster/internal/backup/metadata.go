@@ -49,6 +49,10 @@ func topicOf(st *fsm.State, t *fsm.Topic) archive.Topic {
 	for _, o := range st.HiddenOffsets(t.ID) {
 		add(o.Group, &o.GroupOffset)
 	}
+	for p := range st.Shares().OnTopic(t.ID) {
+		r := &out.Ranges[p.Range.Index]
+		r.Shares = append(r.Shares, archive.Share{Group: p.Group, Progress: p.Progress})
+	}
 	return out
 }
 

@@ -83,8 +83,22 @@ func (b *rangeBackup) giveUp(cause error) error {
 		sealed.Offsets = b.out.Offsets
 		*b.out = sealed
 	}
-	b.out.Stale = textOf(cause)
+	b.out.Stale, b.out.Shares = textOf(cause), b.staleShares(b.out.Shares)
 	return nil
+}
+
+// staleShares returns the progress of the share groups in a stale range. A group keeps what belongs to the old records,
+// because a recovery may have given their offsets to others. No group may be missing: it would begin at the end.
+func (b *rangeBackup) staleShares(old []archive.Share) (shares []archive.Share) {
+	for p := range b.st.Shares().On(b.rg.ID) {
+		s := archive.Share{Group: p.Group, Progress: p.Progress}
+		if i, found := slices.BinarySearchFunc(old, p.Group,
+			func(s archive.Share, group string) int { return cmp.Compare(s.Group, group) }); found {
+			s = old[i]
+		}
+		shares = append(shares, s)
+	}
+	return shares
 }
 
 // sealedEnd returns the end of a range without its slices.

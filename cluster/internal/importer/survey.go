@@ -123,7 +123,7 @@ func (v *survey) clients(ctx context.Context) error {
 		}
 		topics := slices.DeleteFunc(g.Reads(), func(name string) bool { return !v.selection.Has(name) })
 		if v.refuse("group "+id, g.Err); len(topics) > 0 {
-			v.refuse("group "+id, cutover.CheckPortable(now, id, v.selection.Has))
+			v.refuse("group "+id, cutover.CheckPortable(v.st, now, id, v.selection.Has))
 			v.result.Groups = append(v.result.Groups, adminapi.PlannedGroup{Group: id, Topics: topics,
 				Clients: append([]string{}, g.Clients...)})
 		}

@@ -100,6 +100,10 @@ func (p *parts) addOffsets(id vtop.Range, r *archive.Range) {
 		part.Offsets = append(part.Offsets, fsm.RestoredOffset{Group: o.Group,
 			GroupOffset: fsm.GroupOffset{Range: id, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: o.Metadata}})
 	}
+	for _, s := range r.Shares {
+		part := p.next(len(s.Group) + 32*len(s.Runs))
+		part.Shares = append(part.Shares, fsm.ShareProgress{Group: s.Group, Range: id, Progress: s.Progress})
+	}
 }
 
 func (p *parts) addSettings(point *archive.Point, users []fsm.User) {

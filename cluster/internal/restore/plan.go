@@ -155,6 +155,9 @@ func (p *planner) add(t *archive.Topic, name string) {
 		for _, o := range r.Offsets {
 			groups[o.Group] = true
 		}
+		for _, s := range r.Shares {
+			groups[s.Group] = true
+		}
 	}
 	if p.req.Groups || len(p.req.Topics) == 0 {
 		described.Groups = len(groups)

@@ -89,6 +89,9 @@ func (p *planner) unhide(ctx context.Context, t *fsm.Topic, name string) error {
 	for _, o := range p.st.HiddenOffsets(t.ID) {
 		groups[o.Group] = true
 	}
+	for progress := range p.st.Shares().OnTopic(t.ID) {
+		groups[progress.Group] = true
+	}
 	for r := range p.st.RangesOfTopic(t.ID) {
 		described.Replicas = len(r.Voters())
 	}

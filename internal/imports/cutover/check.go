@@ -67,6 +67,9 @@ func QueryOf(st *fsm.State, i *fsm.Import) source.Query {
 		for id := range st.OffsetsOf(t.ID) {
 			groups[id] = true
 		}
+		for p := range st.Shares().OnTopic(t.ID) {
+			groups[p.Group] = true
+		}
 	}
 	q.Groups = slices.AppendSeq(slices.Collect(maps.Keys(groups)), maps.Keys(move.Groups))
 	return q

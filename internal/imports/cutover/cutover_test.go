@@ -154,8 +154,10 @@ var obstacles = []struct {
 	{"a member that has not committed", "", "group h",
 		func(s *scene) { s.now.Groups["h"] = &source.Group{Active: true, Topics: []string{"orders"}} }},
 	{"a group of other topics", "", "", func(s *scene) { s.now.Groups["h"] = &source.Group{Active: true} }},
-	{"a share group", "", "share group",
-		func(s *scene) { s.now.Groups["h"] = &source.Group{Share: true, Topics: []string{"orders"}} }},
+	{"a running share group", "", "group h",
+		func(s *scene) {
+			s.now.Groups["h"] = &source.Group{Share: true, Active: true, Topics: []string{"orders"}}
+		}},
 	{"state that stays", "Streams", "its state", func(s *scene) { s.now.Topics["g-v2-a-changelog"] = source.Topic{} }},
 	{"the state of another group", "", "",
 		func(s *scene) { s.now.Topics["g-v2-a-changelog"], s.now.Listed = source.Topic{}, []string{"g", "g-v2"} }},
@@ -173,6 +175,32 @@ func TestCheck_Obstacles(t *testing.T) {
 			forced, _ := s.check().Finish(adminapi.FinishRequest{Force: true}, nil, noon)
 			s.apply(forced)
 		})
+	}
+}
+
+func TestFinish_HandsOverTheStartOfAShareGroup(t *testing.T) {
+	for _, force := range []bool{false, true} {
+		s := newScene(t)
+		s.now.Groups["g"].Share = true
+		if s.stage(); force { // the staged offsets are enough
+			s.now = &source.View{}
+		}
+		cmd, out := s.check().Finish(adminapi.FinishRequest{Force: force}, nil, noon)
+		if s.apply(cmd); !force {
+			s.want(out.Obstacles, "")
+		}
+		p, has := s.st.Shares().Get("g", own)
+		if _, committed := s.st.Offset("g", own); !has || p.Start != 4 || committed {
+			t.Errorf("forced: %t: the progress is %+v; an offset is committed: %t", force, p, committed)
+		}
+	}
+}
+
+func TestCheckPortable_RefusesAShareGroupBelowItsLevel(t *testing.T) {
+	view := quietView()
+	view.Groups["g"].Share = true
+	if err := CheckPortable(fsm.NewState(), view, "g", nil); err == nil || !strings.Contains(err.Error(), "share group") {
+		t.Errorf("got %v", err)
 	}
 }
 

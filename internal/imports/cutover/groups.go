@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/internal/imports/source"
 	"github.com/vtop-log/vtop/internal/phrase"
@@ -65,8 +66,8 @@ func (c *Check) checkMove(id string, req adminapi.MoveGroupsRequest) error {
 		return source.Refuse("check the name; --new lets a new group read the copies", "the source has no such group")
 	case req.Back:
 		return c.checkBack(id, req.Keep)
-	case g.Share:
-		return errShared
+	case checkKind(c.state, g) != nil:
+		return checkKind(c.state, g)
 	case len(stateTopics(c.now, id, c.isOpened)) > 0:
 		return source.Refuse("stop it, and let vtopctl import finish move it with its topics",
 			"it is an application of Kafka Streams, and cannot write its state while the topics are closed")
@@ -103,7 +104,7 @@ func (c *Check) checkFinish(id string) error {
 		slices.ContainsFunc(c.stateNames, owns)
 	err := c.checkReadable(id)
 	if err == nil && uses {
-		err = cmp.Or(CheckPortable(c.now, id, c.isComplete), c.checkStopped(id), c.checkCopied(id))
+		err = cmp.Or(CheckPortable(c.state, c.now, id, c.isComplete), c.checkStopped(id), c.checkCopied(id))
 	}
 	return cmp.Or(err, c.checkOneOwner(id, ""), c.checkHeld(id))
 }
@@ -115,9 +116,9 @@ func (c *Check) isComplete(topic string) bool {
 }
 
 // CheckPortable refuses a group that could not continue in this cluster with the topics that move.
-func CheckPortable(view *source.View, id string, moves func(topic string) bool) error {
-	if view.Groups[id].Share {
-		return errShared
+func CheckPortable(st *fsm.State, view *source.View, id string, moves func(topic string) bool) error {
+	if err := checkKind(st, view.Groups[id]); err != nil {
+		return err
 	}
 	if left := stateTopics(view, id, moves); len(left) > 0 {
 		return source.Refuse("add its -changelog and -repartition topics to --topics, and finish them together",
@@ -126,8 +127,14 @@ func CheckPortable(view *source.View, id string, moves func(topic string) bool) 
 	return nil
 }
 
-var errShared = source.Refuse("let it process its last records, and add --ignore-group to finish",
-	"it is a share group, which vtop does not have")
+// checkKind refuses a share group until this cluster can have one.
+func checkKind(st *fsm.State, g *source.Group) error {
+	if g.Share && !feature.Enabled(feature.ShareGroups, st.Cluster().Level) {
+		return source.Refuse("upgrade every node, and run vtopctl upgrade finalize",
+			fmt.Sprint("it is a share group, which needs feature level ", feature.ShareGroups.Level()))
+	}
+	return nil
+}
 
 func (c *Check) isOpened(topic string) bool { return !c.move.Opened[topic].ID.IsZero() }
 

@@ -17,7 +17,7 @@ func (c *Check) describe(id string, fromSource offsets, replace bool) adminapi.M
 	for _, o := range fromSource.sorted() {
 		t, _ := c.state.Topic(o.Range.Topic)
 		rg, _ := c.state.Range(o.Range)
-		if here, has := c.state.Offset(id, o.Range); has && !replace {
+		if here, has := imports.Position(c.state, id, o.Range); has && !replace {
 			out.Kept, o = out.Kept+1, *here
 		} else {
 			out.Offsets++
@@ -54,6 +54,10 @@ func (c *Check) noteGroup(id string) {
 	g := c.now.Groups[id]
 	if g.Streams && (len(g.Offsets) == 0 || len(c.within(g)) > 0) {
 		c.notes.add("group "+id, ErrStreamsProtocol.Message, ErrStreamsProtocol.Hint)
+	}
+	if _, moved := c.move.Groups[id]; !moved && g.Share && len(c.within(g)) > 0 {
+		c.notes.add("group "+id, "it is a share group, and gets all records from its oldest unfinished one on again",
+			"its settings, such as share.isolation.level, are not copied: set them here before it starts")
 	}
 	if _, moved := c.move.Groups[id]; !moved && g.Exists && g.Err == nil && !g.Share && len(g.Reads()) == 0 {
 		c.notes.add("group "+id, "it has never committed an offset, so it may read any of the ranges", startsAtReset)

@@ -55,8 +55,8 @@ func (c *Check) latest() groupOffsets {
 	}
 	for id, g := range c.now.Groups {
 		for r, o := range g.Offsets {
-			if rg, same := c.copyOf(r); same && checkOffset(id, o) == nil {
-				out.put(id, fsm.GroupOffset{Range: rg.ID, Offset: o.Offset, Metadata: o.Metadata})
+			if rg, same := c.copyOf(r); same && checkOffset(id, o) == nil && checkKind(c.state, g) == nil {
+				out.put(id, fsm.GroupOffset{Range: rg.ID, Offset: o.Offset, Metadata: o.Metadata, Share: g.Share})
 			}
 		}
 	}

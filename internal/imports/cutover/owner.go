@@ -7,6 +7,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/imports"
 	"github.com/vtop-log/vtop/internal/imports/source"
 	"github.com/vtop-log/vtop/internal/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -18,7 +19,7 @@ func (c *Check) checkOneOwner(id, keep string) error {
 	for _, r := range c.within(c.now.Groups[id]) {
 		t, there := c.topics[r.Topic], c.now.Groups[id].Offsets[r].Offset
 		own := vtop.Range{Topic: t.ID, Index: r.Index}
-		switch here, has := c.state.Offset(id, own); {
+		switch here, has := imports.Position(c.state, id, own); {
 		case conflict != "":
 		case !has && c.move.Covers(id, t):
 			conflict = fmt.Sprintf("it has moved, but has no offset here for %s. It would get the source's, %d", r, there)
@@ -62,7 +63,7 @@ func (c *Check) lostWithCopy(id string) string {
 
 // checkBack refuses to drop offsets that the source has not got.
 func (c *Check) checkBack(id, keep string) error {
-	for o := range c.state.Offsets(id) {
+	for _, o := range imports.Positions(c.state, id) {
 		t, ok := c.state.Topic(o.Range.Topic)
 		if !ok || c.topics[t.Name] == nil || keep == adminapi.KeepSource {
 			continue
@@ -78,7 +79,7 @@ func (c *Check) checkBack(id, keep string) error {
 
 // checkHeld refuses to end the protection of records that the source has deleted, and that a moved group needs.
 func (c *Check) checkHeld(id string) error {
-	for o := range c.state.Offsets(id) {
+	for _, o := range imports.Positions(c.state, id) {
 		t, ok := c.state.Topic(o.Range.Topic)
 		if !ok || c.topics[t.Name] == nil || o.Offset < 0 {
 			continue

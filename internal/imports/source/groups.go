@@ -22,7 +22,7 @@ const groupsAtOnce = 200
 type Group struct {
 	// Exists says that a broker lists the group, or that it has offsets. Active says that it has members, or may have.
 	Exists, Active bool
-	// Share is set for a share group (KIP-932). It has no Offsets, and Topics are those in which it has a position.
+	// Share is set for a share group (KIP-932). Its Offsets are its start offsets, and Topics are those that it knows.
 	Share bool
 	// Streams is set for a streams group (KIP-1071), whose members are not described.
 	Streams bool
@@ -139,6 +139,14 @@ func (c *Client) describeShared(ctx context.Context, groups map[string]*Group, i
 		d, answered := described[id]
 		if groups[id].Topics, groups[id].Err = slices.Collect(maps.Keys(d.Offsets)), d.Err; !answered {
 			groups[id].Err = cmp.Or[error](err, kerr.CoordinatorNotAvailable)
+		}
+		groups[id].Offsets = map[Range]Committed{}
+		for topic, ranges := range d.Offsets {
+			for index, o := range ranges {
+				if o.StartOffset >= 0 || o.Err != nil {
+					groups[id].Offsets[Range{topic, index}] = Committed{Offset: vtop.Offset(o.StartOffset), Err: o.Err}
+				}
+			}
 		}
 	}
 }

@@ -60,6 +60,9 @@ func (p *Planner) resettable(req adminapi.ResetRequest) (*fsm.Topic, []*fsm.Rang
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := lookup.CheckCommits(g); err != nil {
+		return nil, nil, err
+	}
 	t, err := lookup.TopicNamed(p.State, req.Topic)
 	if err != nil {
 		return nil, nil, err

@@ -21,6 +21,8 @@ type position struct {
 	// GroupOffset has the offset -1 and no time if the group has not committed one.
 	fsm.GroupOffset
 	member string
+	// finished counts the offsets above Offset that a share group has finished.
+	finished int64
 }
 
 // PositionsOf returns the ranges for which a group has committed an offset or that it has assigned to a member, by
@@ -29,6 +31,9 @@ func PositionsOf(state *fsm.State, id string, members []group.ConsumerMemberDesc
 	found := map[vtop.Range]position{}
 	for o := range state.Offsets(id) {
 		found[o.Range] = position{GroupOffset: *o}
+	}
+	for p := range state.Shares().Of(id) {
+		found[p.Range] = position{GroupOffset: *p.Position(), finished: p.Finished(p.End())}
 	}
 	add := func(ranges []vtop.Range, member string) {
 		for _, r := range ranges {
@@ -91,9 +96,9 @@ func (sv *Survey) groupOffsets(positions []position) (out []adminapi.GroupOffset
 		t, _ := sv.State.ReadableTopic(at.Range.Topic)
 		o := adminapi.GroupOffset{Topic: t.Name, Range: at.Range.Index, Offset: int64(at.Offset), Metadata: at.Metadata,
 			LeaderEpoch: int32(at.LeaderEpoch), Member: at.member, CommittedAt: lookup.TimeOf(at.CommittedAt),
-			Lag: adminapi.Unknown}
+			Lag: adminapi.Unknown, Finished: at.finished}
 		if o.LogStart, o.HighWatermark = sv.Bounds(at.Range); o.HighWatermark != adminapi.Unknown {
-			o.Lag = LagOf(o.Offset, o.LogStart, o.HighWatermark)
+			o.Lag = max(LagOf(o.Offset, o.LogStart, o.HighWatermark)-o.Finished, 0)
 		}
 		out, total = append(out, o), lookup.SumKnown(total, o.Lag)
 	}

@@ -50,6 +50,9 @@ func compare(ctx context.Context, admin *adminapi.Client, p *archive.Point, plan
 			for _, o := range rg.Offsets {
 				groups[o.Group] = true
 			}
+			for _, s := range rg.Shares {
+				groups[s.Group] = true
+			}
 		}
 	}
 	found, err := observe(ctx, admin, slices.Sorted(maps.Keys(groups)))
@@ -97,7 +100,7 @@ func (o *observed) check(topics []adminapi.RestoredTopic, stored map[string]*arc
 		for i := range stored[t.From].Ranges {
 			rg := &stored[t.From].Ranges[i]
 			o.checkRange(rangeName(t.Name, i), rg, t.Replicas, r)
-			row.Segments, row.GroupOffsets = row.Segments+len(rg.Objects), row.GroupOffsets+len(rg.Offsets)
+			row.Segments, row.GroupOffsets = row.Segments+len(rg.Objects), row.GroupOffsets+len(rg.Offsets)+len(rg.Shares)
 		}
 		row.Equal = r.Differences == before
 		r.Topics, r.Segments, r.GroupOffsets = append(r.Topics, row), r.Segments+row.Segments, r.GroupOffsets+row.GroupOffsets
@@ -118,8 +121,12 @@ func (o *observed) checkRange(name string, want *archive.Range, replicas int, r 
 			r.differf("segment %d of %s has the roots %q, want %s on %d replicas", object.Base, name, found, root, replicas)
 		}
 	}
+	shared := o.checkShares(name, want, r)
 	for _, offset := range want.Offsets {
 		id := offsetID{offset.Group, name}
+		if shared[id.group] {
+			continue // the description of a group that has both shows its progress
+		}
 		got, ok := o.offsets[id]
 		switch delete(o.offsets, id); {
 		case !ok:
@@ -129,4 +136,22 @@ func (o *observed) checkRange(name string, want *archive.Range, replicas int, r 
 				offset.Offset, offset.Metadata)
 		}
 	}
+}
+
+// checkShares compares the progress of the share groups in a range, and returns their ids.
+func (o *observed) checkShares(name string, want *archive.Range, r *Report) map[string]bool {
+	groups := map[string]bool{}
+	for _, s := range want.Shares {
+		id, p := offsetID{s.Group, name}, s.From(want.Start()).Below(want.End())
+		got, ok := o.offsets[id]
+		groups[s.Group] = true
+		switch delete(o.offsets, id); {
+		case !ok:
+			r.differf("share group %q has no progress for %s, want offset %d", s.Group, name, p.Start)
+		case got.Offset != int64(p.Start) || got.Finished != p.Finished(p.End()):
+			r.differf("share group %q is at offset %d of %s and has finished %d above it, want %d and %d", s.Group,
+				got.Offset, name, got.Finished, p.Start, p.Finished(p.End()))
+		}
+	}
+	return groups
 }

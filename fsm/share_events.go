@@ -1,0 +1,86 @@
+package fsm
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/share"
+)
+
+// How the progress of share groups follows the commands about ranges. Each function closes a way in which a group would
+// skip records.
+
+// beginShare gives a group progress for a range. It replaces any that exists.
+func beginShare(d *draft, group string, r vtop.Range, p share.Progress) {
+	d.s.shares.put(&ShareProgress{Group: group, Range: r, Epoch: d.index, Progress: p})
+}
+
+// admitsShares refuses n more ranges with progress if the memory of groups is used up.
+func admitsShares(s *State, n int) *Refusal {
+	if total := s.GroupBytes() + int64(n)*offsetCost; n > 0 && total > MaxGroupState {
+		return refusef(CodeLimit, "with the progress of share groups for %d more ranges, all groups together would take %d "+
+			"bytes, at most %d: delete unused groups", n, total, MaxGroupState)
+	}
+	return nil
+}
+
+// restoreShare is beginShare for a restore or an import. It creates the group if necessary. In a group of another kind,
+// the progress waits until share consumers join.
+func restoreShare(d *draft, p ShareProgress, at int64) *Refusal {
+	if refusal := admitsShares(d.s, 1); refusal != nil {
+		return refusal
+	}
+	if _, exists := d.s.Group(p.Group); !exists {
+		header := &GroupHeader{Kind: GroupShare, ProtocolType: GroupShare.String()}
+		if refusal := d.updateGroup(&GroupItem{Group: p.Group, Header: header}, at); refusal != nil {
+			return refusal
+		}
+	}
+	beginShare(d, p.Group, p.Range, p.Progress)
+	return nil
+}
+
+// shareNewRanges starts the ranges that are added to a topic at offset 0, for every group that reads the topic.
+func shareNewRanges(d *draft, t *Topic, added int) *Refusal {
+	groups := map[string]bool{}
+	for p := range d.s.shares.OnTopic(t.ID) {
+		groups[p.Group] = true
+	}
+	if refusal := admitsShares(d.s, len(groups)*added); refusal != nil {
+		return refusal
+	}
+	for _, group := range slices.Sorted(maps.Keys(groups)) {
+		for i := range int32(added) {
+			beginShare(d, group, vtop.Range{Topic: t.ID, Index: t.Ranges + i}, share.Progress{})
+		}
+	}
+	return nil
+}
+
+// fitShares runs when an epoch starts at the offset end. After a recovery or a restore, that can be below what a group
+// has finished, and new records then get those offsets. No record is written before this rule has run.
+func fitShares(d *draft, r *Range, end vtop.Offset) {
+	for _, p := range slices.Collect(d.s.shares.On(r.ID)) {
+		if p.End() > end || p.Start < r.Start() {
+			beginShare(d, p.Group, r.ID, p.From(r.Start()).Below(end))
+		}
+	}
+}
+
+// trimShares moves the progress past deleted records, and notes those that were not finished.
+func trimShares(d *draft, c *MoveLogStart) {
+	topic, _ := d.s.Topic(c.Range.Topic)
+	for _, p := range slices.Collect(d.s.shares.On(c.Range)) {
+		if p.Start >= c.Start {
+			continue
+		}
+		if unread := p.Unread(c.Start, c.Empty.From); unread > 0 && !topic.Hidden() {
+			g, _ := d.s.Group(p.Group)
+			d.s.groups.all.Set(g.withUnread(UnreadSpan{Topic: topic.Name, Index: c.Range.Index, From: p.Start, To: c.Start,
+				Retention: c.Retention, FirstAt: c.At, LastAt: c.At, Empty: int64(c.Start-p.Start) - unread}))
+			d.touchGroup(p.Group)
+		}
+		d.s.shares.put(&ShareProgress{p.Group, p.Range, p.Epoch, p.From(c.Start)})
+	}
+}

@@ -1,0 +1,123 @@
+package share
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop"
+)
+
+// The errors of an acknowledgement. They are wrapped with details.
+var (
+	// ErrInvalid is for a request that no correct client sends.
+	ErrInvalid = errors.New("invalid request")
+	// ErrNotLocked is for a record that the member does not hold, usually because its lock has expired.
+	ErrNotLocked = errors.New("the member does not hold the record")
+)
+
+// The verdicts on a record, with Kafka's numbers.
+const (
+	// Gap says that the response had no record at the offset. Only records are locked, so it counts as Release.
+	Gap int8 = iota
+	Accept
+	Release
+	Reject
+	Renew
+)
+
+// Ack acknowledges the offsets from First to Last. It has one verdict for all of them, or one for each.
+type Ack struct {
+	First, Last vtop.Offset
+	Verdicts    []int8
+}
+
+// CheckAcks checks the form of a request's acknowledgements for one range. renews says that it may have Renew.
+func CheckAcks(acks []Ack, renews bool) error {
+	last := vtop.Offset(-1)
+	for _, a := range acks {
+		switch n := len(a.Verdicts); {
+		case a.First > a.Last || a.First < last:
+			return fmt.Errorf("%w: the acknowledged offsets %d to %d are out of order", ErrInvalid, a.First, a.Last)
+		case n == 0 || n > 1 && a.Last-a.First != vtop.Offset(n-1):
+			return fmt.Errorf("%w: %d acknowledgements for the offsets %d to %d: want one, or one for each", ErrInvalid, n,
+				a.First, a.Last)
+		}
+		for _, v := range a.Verdicts {
+			if v < Gap || v > Renew || v == Renew && !renews {
+				return fmt.Errorf("%w: acknowledgement of type %d: want 0 to 3, or 4 in a request that renews", ErrInvalid, v)
+			}
+		}
+		last = a.Last
+	}
+	return nil
+}
+
+// Acknowledge applies acknowledgements that have passed CheckAcks: all of them, or after an error none. It ignores the
+// offsets below the start, as Kafka does.
+func (q *Queue) Acknowledge(h Holder, acks []Ack, now time.Time, settings Settings) error {
+	if err := q.checkHolder(h, acks, settings); err != nil {
+		return err
+	}
+	defer q.tidy()
+	for _, a := range acks {
+		for first := max(a.First, q.start); first <= a.Last; {
+			verdict, end := a.runAt(first)
+			q.edit(Offsets{first, end}, func(s *span) {
+				switch verdict {
+				case Accept, Reject:
+					s.state = state{done: true, change: q.nextChange()}
+				case Renew:
+					s.expires = now.Add(settings.LockTime)
+				default:
+					q.fail(s, settings)
+				}
+			})
+			first = end
+		}
+	}
+	return nil
+}
+
+// runAt returns the verdict on an offset, and where the next other one begins.
+func (a Ack) runAt(at vtop.Offset) (verdict int8, end vtop.Offset) {
+	if len(a.Verdicts) == 1 {
+		return a.Verdicts[0], a.Last + 1
+	}
+	verdict, end = a.Verdicts[at-a.First], at+1
+	for end <= a.Last && a.Verdicts[end-a.First] == verdict {
+		end++
+	}
+	return verdict, end
+}
+
+// checkHolder takes time for the spans, not for the offsets that the request names.
+func (q *Queue) checkHolder(h Holder, acks []Ack, settings Settings) error {
+	last := vtop.Offset(-1)
+	for _, a := range acks {
+		switch {
+		case a.Last < q.start:
+			continue
+		case len(q.spans) == 0:
+			return fmt.Errorf("%w: no record of the range is in progress", ErrNotLocked)
+		case a.Last >= q.end():
+			return fmt.Errorf("%w: offset %d is acknowledged, but only those below %d were delivered", ErrInvalid, a.Last,
+				q.end())
+		case a.First == last:
+			return fmt.Errorf("%w: offset %d is acknowledged twice", ErrNotLocked, last)
+		case !settings.Renew && a.renews():
+			return fmt.Errorf("%w any longer than its lock lasts: the group has %s=false", ErrNotLocked, settingRenew)
+		}
+		for i := q.find(a.First); i < len(q.spans) && q.spans[i].First <= a.Last; i++ {
+			if s := q.spans[i]; s.holder != h {
+				return fmt.Errorf("%w at offset %d: its lock has ended, or it was acknowledged before", ErrNotLocked,
+					max(s.First, a.First))
+			}
+		}
+		last = a.Last
+	}
+	return nil
+}
+
+func (a Ack) renews() bool { return slices.Contains(a.Verdicts, Renew) }

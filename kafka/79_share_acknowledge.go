@@ -1,0 +1,58 @@
+package kafka
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/share/leader"
+)
+
+// ShareAcknowledge: v1-2
+//
+//   - The response is sent after the result is in the metadata, so an accepted record never returns. After
+//     REQUEST_TIMED_OUT or NOT_LEADER_OR_FOLLOWER, it may.
+//   - The acknowledgements of one range are applied together or not at all. A record that the member does not hold gets
+//     INVALID_RECORD_STATE.
+//   - A gap releases its record. Kafka finishes it, but vtop never locks an offset without a record.
+//   - v2 can renew locks (KIP-1222).
+
+func runShareAcknowledge(call *call, req *kmsg.ShareAcknowledgeRequest, resp *kmsg.ShareAcknowledgeResponse) {
+	c := &shareCall{call: call}
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			for _, a := range p.AcknowledgementBatches {
+				c.addAck(vtop.Range{Topic: t.TopicID, Index: p.Partition}, a.FirstOffset, a.LastOffset, a.AcknowledgeTypes)
+			}
+		}
+	}
+	err := c.admit(req.GroupID, req.MemberID)
+	if err == nil {
+		c.request, err = c.server.shares.Enter(&c.frame.conn.shares,
+			leader.Step{Group: c.group, Member: *req.MemberID, Epoch: req.ShareSessionEpoch})
+	}
+	if err != nil {
+		if resp.ErrorCode, resp.ErrorMessage = c.answer(c.refuseRanges(err, len(c.acks) > 0)); resp.ErrorCode != 0 {
+			return
+		}
+	} else if c.acknowledge(req.IsRenewAck); req.ShareSessionEpoch == leader.Closes {
+		c.request.Close()
+	}
+	resp.AcquisitionLockTimeoutMillis = c.lockMillis()
+	for _, t := range req.Topics {
+		rt := kmsg.ShareAcknowledgeResponseTopic{TopicID: t.TopicID}
+		for _, p := range t.Partitions {
+			r, rp := vtop.Range{Topic: t.TopicID, Index: p.Partition}, kmsg.ShareAcknowledgeResponseTopicPartition{}
+			if at, ok := c.ackAt[r]; ok {
+				rp.ErrorCode, rp.ErrorMessage = c.ackAnswer(c.acks[at].Err)
+			}
+			hint := c.hint(r, rp.ErrorCode)
+			rp.Partition, rp.CurrentLeader.LeaderID, rp.CurrentLeader.LeaderEpoch = p.Partition, hint.leader, hint.epoch
+			rt.Partitions = append(rt.Partitions, rp)
+		}
+		resp.Topics = append(resp.Topics, rt)
+	}
+	for _, b := range c.leaders {
+		resp.NodeEndpoints = append(resp.NodeEndpoints,
+			kmsg.ShareAcknowledgeResponseNodeEndpoint{NodeID: b.id, Host: b.host, Port: b.port, Rack: b.rack})
+	}
+}

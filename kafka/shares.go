@@ -1,0 +1,228 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/fsm"
+	levels "github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/share"
+	"github.com/vtop-log/vtop/internal/share/leader"
+)
+
+// What the requests of share consumers have in common. Package leader does the work.
+
+// shareNode is a Node that serves share groups: see cluster.Node.
+type shareNode interface {
+	Shares(inside.Key) *leader.Service
+}
+
+// checkShares refuses share consumers below their feature level. That is fatal for them, so the node catches up first.
+func (c *call) checkShares() error {
+	if !levels.Enabled(levels.ShareGroups, c.node.State().Cluster().Level) {
+		if err := c.frame.catchUpOnce(); err != nil {
+			return err
+		}
+	}
+	if err := levels.Require(levels.ShareGroups, c.node.State().Cluster().Level, "a share group"); err != nil {
+		c.server.log.Info("refusing a share consumer", "reason", err) // some clients show only the code
+		return refuse(kerr.UnsupportedVersion, err.Error())
+	}
+	if c.server.shares == nil {
+		return refuse(kerr.UnsupportedVersion, "this node does not serve share groups")
+	}
+	return nil
+}
+
+// maxShareMember is Kafka's limit on the id of a member, which is that of a UUID.
+const maxShareMember = 36
+
+func checkShareMember(group, member *string) error {
+	switch {
+	case group == nil || strings.TrimSpace(*group) == "" || len(*group) > fsm.MaxGroupName:
+		return refusef(kerr.InvalidRequest, "the group id must have 1 to %d bytes", fsm.MaxGroupName)
+	case member == nil || *member == "" || len(*member) > maxShareMember:
+		return refusef(kerr.InvalidRequest, "the member id must have 1 to %d bytes", maxShareMember)
+	}
+	return nil
+}
+
+// shareCall is a ShareFetch or a ShareAcknowledge in progress.
+type shareCall struct {
+	*call
+	group   string
+	request *leader.Request
+	// acks has one entry for each range with acknowledgements, and ackAt its position.
+	acks  []leader.Acks
+	ackAt map[vtop.Range]int
+	// leaders are the brokers that hint has named.
+	leaders  []broker
+	caughtUp bool
+	// catchUpErr is set if the Raft leader has not answered.
+	catchUpErr error
+}
+
+// admit checks who sends the request. While the node may not know the ACLs, it returns vtop.ErrNotReady.
+func (c *shareCall) admit(group, member *string) error {
+	if group == nil {
+		return checkShareMember(group, member)
+	}
+	c.group = *group
+	if err := c.frame.authorize(acl.Group, c.group); err != nil {
+		return err
+	}
+	return cmp.Or(c.checkShares(), checkShareMember(group, member))
+}
+
+// refuseRanges decides about a request that has not entered its session. It returns the error of the complete request,
+// or nil if each of its ranges is to get err.
+//
+// Clients look for another leader only after the error of a range. So if this node is not ready, a member that names
+// none is asked for a new session, in which it names them all.
+func (c *shareCall) refuseRanges(err error, namesRanges bool) error {
+	switch {
+	case !errors.Is(err, vtop.ErrNotReady):
+		return err
+	case !namesRanges:
+		return refuse(kerr.ShareSessionNotFound, err.Error())
+	}
+	for i := range c.acks {
+		c.acks[i].Err = err
+	}
+	return nil
+}
+
+// lockMillis returns the group's time for a lock, or 0 without a session.
+func (c *shareCall) lockMillis() int32 {
+	if c.request == nil {
+		return 0
+	}
+	return int32(c.request.Settings().LockTime.Milliseconds())
+}
+
+// addAck adds one acknowledgement of the request.
+func (c *shareCall) addAck(r vtop.Range, first, last int64, verdicts []int8) {
+	at, known := c.ackAt[r]
+	if !known {
+		if c.ackAt == nil {
+			c.ackAt = map[vtop.Range]int{}
+		}
+		at, c.ackAt[r], c.acks = len(c.acks), len(c.acks), append(c.acks, leader.Acks{Range: r})
+	}
+	c.acks[at].List = append(c.acks[at].List,
+		share.Ack{First: vtop.Offset(first), Last: vtop.Offset(last), Verdicts: verdicts})
+}
+
+// acknowledge returns when each entry of acks has its result.
+func (c *shareCall) acknowledge(renews bool) {
+	if len(c.acks) == 0 {
+		return
+	}
+	for i := range c.acks {
+		a := &c.acks[i]
+		if a.Err = share.CheckAcks(a.List, renews); a.Err == nil {
+			a.Err = c.find(a.Range)
+		}
+	}
+	c.request.Acknowledge(c, c.acks)
+}
+
+// find authorizes a range, and returns an error if it does not exist.
+func (c *shareCall) find(r vtop.Range) error {
+	state, unready := c.server.metadata()
+	if unready != nil {
+		return unready
+	}
+	ref := topicRef{id: r.Topic, byID: true}
+	topic, known := ref.in(state)
+	if err := c.frame.conn.readable.authorize(c.frame, state, ref, topic); err != nil {
+		return err
+	}
+	switch {
+	case isOffsetsRange(r):
+		return refusef(kerr.UnknownTopicOrPartition, "a share group cannot read %s", fsm.OffsetsTopic.Name)
+	case hasRange(topic, r.Index):
+		return nil
+	case !state.Deleted(r.Topic) && c.catchUp():
+		return c.find(r)
+	}
+	return unlessUnready(c.catchUpErr, ref.noRange(known, r.Index))
+}
+
+// catchUp applies all committed metadata, unless the request has done that before. It reports whether it did.
+func (c *shareCall) catchUp() bool {
+	if c.caughtUp {
+		return false
+	}
+	c.caughtUp, c.catchUpErr = true, c.server.catchUp(c)
+	return true
+}
+
+// shareTable maps the errors of share groups to Kafka's codes. The first matching row wins; codeTable has the rest.
+var shareTable = [...]struct {
+	err  error
+	code *kerr.Error
+}{
+	{share.ErrInvalid, kerr.InvalidRequest},
+	{share.ErrNotLocked, kerr.InvalidRecordState},
+	{leader.ErrNoSession, kerr.ShareSessionNotFound},
+	{leader.ErrSessionEpoch, kerr.InvalidShareSessionEpoch},
+	{leader.ErrSessionLimit, kerr.ShareSessionLimitReached},
+	{leader.ErrNotBegun, kerr.UnknownTopicOrPartition},
+}
+
+// answer returns the code and the message for a part of the response, and counts the error. err may be nil.
+func (c *shareCall) answer(err error) (code int16, message *string) {
+	if err == nil {
+		return 0, nil
+	}
+	for _, row := range shareTable {
+		if errors.Is(err, row.err) {
+			return c.readCode(refuse(row.code, "")), text(err)
+		}
+	}
+	return c.readCode(err), text(err)
+}
+
+// ackAnswer is answer for acknowledgements, whose outcome may be unknown.
+func (c *shareCall) ackAnswer(err error) (code int16, message *string) {
+	if c.frame.succeeded = c.frame.succeeded || err == nil; errors.Is(err, vtop.ErrTimeout) {
+		err = refuse(kerr.RequestTimedOut, err.Error())
+	}
+	return c.answer(err)
+}
+
+// hint returns the leader to send with the error codes of a range, or -1 for both fields (KIP-951).
+func (c *shareCall) hint(r vtop.Range, codes ...int16) leaderHint {
+	if slices.Contains(codes, kerr.NotLeaderForPartition.Code) {
+		v := c.frame.conn.view()
+		hint, known := v.hint(r, kerr.NotLeaderForPartition.Code)
+		if b, alive := v.broker(hint.leader); known && alive {
+			if !slices.ContainsFunc(c.leaders, func(other broker) bool { return other.id == b.id }) {
+				c.leaders = append(c.leaders, b)
+			}
+			return hint
+		}
+	}
+	return leaderHint{-1, -1}
+}
+
+// endShareSessions releases the records of the connection's members. cause is why the connection has ended.
+func (c *conn) endShareSessions(cause error) {
+	if c.server.shares == nil {
+		return
+	}
+	byClient := slices.ContainsFunc([]error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE,
+		syscall.ETIMEDOUT}, func(err error) bool { return errors.Is(cause, err) })
+	c.server.shares.Disconnect(&c.shares, byClient && !c.server.isDraining() && context.Cause(c.server.ctx) == nil)
+}
