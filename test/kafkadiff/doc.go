@@ -6,8 +6,10 @@
 //
 //	script_test.go              the table of actions, and the generator
 //	script_transaction_test.go  the same for scripts with transactions
+//	script_share_test.go        the same for scripts with a share group
 //	action_*_test.go            one type for each action, and the generators of members and cluster defaults
 //	member_test.go              a member of a group, in both protocols
+//	worker_test.go              a member of a share group
 //	side_test.go                what a script knows about one server: its names, epochs, producers and logs
 //	answer_test.go              turns a response into fields that can be compared
 //	intended_test.go            the table of intended differences, also the list in docs/kafka.md

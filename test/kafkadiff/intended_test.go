@@ -25,7 +25,7 @@ type intended struct {
 	diverges func(d *difference) bool
 }
 
-var intendedDifferences = []intended{
+var intendedDifferences = append([]intended{
 	// Produce
 	{when: "A batch cannot be decoded, or has an unknown codec",
 		kafka: "often UNKNOWN_SERVER_ERROR", vtop: "INVALID_RECORD, with the reason",
@@ -268,7 +268,7 @@ var intendedDifferences = []intended{
 			return (a.Key == "request_percentage" || a.Key == "controller_mutation_rate") &&
 				d.codes("NONE", "INVALID_REQUEST")
 		}},
-}
+}, intendedForShares...)
 
 // intendedRow returns the row that explains a difference, or nil.
 func intendedRow(d *difference) *intended {

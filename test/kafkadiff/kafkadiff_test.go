@@ -77,10 +77,18 @@ func scriptsOf(firstSeed, count int) (scripts []script) {
 	return scripts
 }
 
-// allScriptsOf is scriptsOf with the seed of each script. It adds one with members for every second seed, and one with
-// cluster defaults for every fourth.
+// allScriptsOf is scriptsOf with the seed of each script. It adds one with members for every second seed, one with
+// cluster defaults for every fourth, and one with a share group for every third. With VTOP_DIFF_ONLY=shares, each seed
+// has only the last.
 func allScriptsOf(firstSeed, count int) (scripts []script, seeds []int) {
 	for seed := firstSeed; seed < firstSeed+count; seed++ {
+		only := os.Getenv("VTOP_DIFF_ONLY") == "shares"
+		if seed%3 == 1 || only {
+			scripts, seeds = append(scripts, generateShares(rand.New(rand.NewPCG(uint64(seed), 2)))), append(seeds, seed)
+		}
+		if only {
+			continue
+		}
 		scripts, seeds = append(scripts, generate(uint64(seed))), append(seeds, seed)
 		if r := rand.New(rand.NewPCG(uint64(seed), 1)); seed%2 == 0 {
 			scripts, seeds = append(scripts, generateMembers(r)), append(seeds, seed)
@@ -145,7 +153,7 @@ func checkVersions(t *testing.T, vtop *server) {
 		t.Fatal(err)
 	}
 	for _, served := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
-		for _, k := range slices.Concat(kinds, transactionKinds, defaultsKinds, memberKinds) {
+		for _, k := range slices.Concat(kinds, transactionKinds, defaultsKinds, memberKinds, shareKinds) {
 			if int16(k.key) == served.ApiKey && k.newest != served.MaxVersion {
 				t.Errorf("vtop serves %s up to version %d, but kinds has %d", k.key.Name(), served.MaxVersion, k.newest)
 			}

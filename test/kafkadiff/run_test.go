@@ -119,9 +119,15 @@ func (r *run) untilRestart() {
 func (r *run) do(st step) {
 	var kafka, vtop answer
 	var wg sync.WaitGroup
-	wg.Go(func() { kafka = r.kafka.do(st) })
-	vtop = r.vtop.do(st)
-	wg.Wait()
+	if takesRecords(st.action) {
+		vtop = r.vtop.do(st)
+		r.kafka.expected = strings.Count(vtop["Records"], "\n")
+		kafka = r.kafka.do(st)
+	} else {
+		wg.Go(func() { kafka = r.kafka.do(st) })
+		vtop = r.vtop.do(st)
+		wg.Wait()
+	}
 	paths := differing(kafka, vtop)
 	if r.kafka.err != nil || r.vtop.err != nil {
 		paths = []string{failedPath}

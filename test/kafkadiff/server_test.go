@@ -71,6 +71,9 @@ func startKafka(t *testing.T) *server {
 		"transaction.abort.timed.out.transaction.cleanup.interval.ms=200",
 		"group.initial.rebalance.delay.ms=0", "group.consumer.assignment.interval.ms=0",
 		fmt.Sprint("group.consumer.max.session.timeout.ms=", memberTimeout),
+		"share.coordinator.state.topic.num.partitions=1", "share.coordinator.state.topic.min.isr=1",
+		"group.share.assignment.interval.ms=0", "group.share.max.session.timeout.ms="+longLock,
+		"group.share.min.record.lock.duration.ms=1000", "group.share.max.record.lock.duration.ms="+longLock,
 		"controller.quorum.append.linger.ms=1", "broker.heartbeat.interval.ms=500", "broker.session.timeout.ms=120000")
 	s := newServer(t, "Kafka", a.Seeds()[0], func(bool) error { return a.Restart(1) })
 	s.lags = true

@@ -45,6 +45,14 @@ type side struct {
 	members    [membersPerScript]*member // nil while one is stopped
 	topicNames map[[16]byte]string       // by id; nil until the first member starts
 
+	shares      beginShares
+	workers     [workersPerScript]*worker // nil until a step needs one
+	workerCount int
+	// returning has the records that a worker has abandoned, until one gets them again.
+	returning deliveries
+	// expected is the number of records that vtop has delivered in this step. It is 0 on the side of vtop.
+	expected int
+
 	transactions bool // the script has them
 	writers      [writersPerScript]identity
 	// hasAdded says that a writer has asked to add something to its open transaction, as the first generation does.

@@ -1,0 +1,25 @@
+//go:build cluster
+
+package kafkadiff
+
+import "slices"
+
+// intendedForShares are the rows of intendedDifferences about share groups.
+var intendedForShares = []intended{
+	{when: "A share consumer acknowledges a record as a gap",
+		kafka: "finishes it", vtop: "releases it, because only offsets with a record are locked"},
+	{when: "The server closes the connection of a share consumer, or a response is not sent completely",
+		kafka: "counts the delivery", vtop: "does not count it"},
+	{when: "A share group has unfinished records far below its newest ones",
+		kafka: "delivers no more once they are `share.partition.max.record.locks` offsets apart",
+		vtop:  "counts only the unfinished records"},
+	{when: "`share.auto.offset.reset=by_duration` finds no record",
+		kafka: "OFFSET_NOT_AVAILABLE until one is written", vtop: "begins at the end"},
+	{when: "A share consumer acknowledges a record of an unknown topic",
+		kafka: "UNKNOWN_SERVER_ERROR", vtop: "UNKNOWN_TOPIC_ID for that partition",
+		matches: func(d *difference) bool {
+			a, _ := d.step.action.(acknowledge)
+			return a.Flaw == "unknown topic" && d.codes("UNKNOWN_SERVER_ERROR", "NONE") &&
+				(d.vtopAnswer["Range.ErrorCode"] == "UNKNOWN_TOPIC_ID" || d.step.version == 1 && slices.Contains(a.Verdicts, renew))
+		}},
+}
