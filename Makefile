@@ -204,7 +204,7 @@ chaos-mixed: build ## a short chaos run with half of the nodes on the latest rel
 chaos-long: build ## repeat chaos on new clusters for MINUTES=60, starting at SEED
 	$(CHAOS) VTOP_CHAOS_MINUTES=$(or $(MINUTES),60) $(GO) test -tags cluster -count=1 -timeout 0 -v -run '^TestChaos$$' ./test/chaos
 
-clients: build ## test Kafka clients and write the results into the docs: PARTS="vtop secure paused old migrate tools franz kfake", also apache
+clients: build ## test Kafka clients and write the results into the docs: PARTS="vtop secure paused old migrate queue tools franz kfake", also apache
 	./tools/clients.sh $(PARTS)
 
 kafka-diff: build ## compare vtop with Apache Kafka on generated scripts: RUNS=1000, starting at SEED=1 (needs Java and Maven)

@@ -16,6 +16,7 @@
 //	{"id":5,"op":"stop","of":4}
 //	{"id":6,"op":"transact","topic":"t","transactional_id":"x","first":0,"count":100,"endings":["abort","commit"]}
 //	{"id":7,"op":"spread","topics":["t","u"],"per_second":120,"apart":false}
+//	{"id":8,"op":"share","topic":"t","group":"g"}
 //
 // produce writes the values first, first+1, … with acks=all to a topic with one range. Without count, it runs until
 // stop. codec is empty, gzip, snappy, lz4 or zstd. consume reads all ranges from the start, without a group. group
@@ -31,12 +32,15 @@
 // With "apart", which only kafkajs knows, each call has one topic and waits for that topic's previous call. spread
 // reports each delivered value as a record, and each failure as a warning.
 //
+// share runs a member of a share group until stop. It accepts the records of each poll, and waits for the answer.
+//
 // With "reset_to_end":true, a consumer that has lost its position continues at the end, as most libraries do by
 // default. consume still begins at the start, and ignores the field if its library cannot separate the two.
 //
 // The program responds with events:
 //
 //	{"id":3,"records":[[range,offset,"value"],…]}   records that the application received
+//	{"id":8,"accepted":[[range,offset,"value"],…]}  records whose acceptance was answered without an error
 //	{"id":3,"warn":"…"}                             an informational message of the library
 //	{"id":2,"done":true,"acked":100}                the end of a command
 //

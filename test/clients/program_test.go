@@ -54,6 +54,7 @@ type event struct {
 		Version string `json:"version"`
 	} `json:"hello"`
 	Records     []record `json:"records"`
+	Accepted    []record `json:"accepted"`
 	Acked       int      `json:"acked"`
 	Warn        string   `json:"warn"`
 	Done        bool     `json:"done"`
@@ -66,10 +67,13 @@ type record struct {
 	r      int32
 	offset int64
 	value  string
+	// at is when the driver has read it.
+	at time.Time
 }
 
 // UnmarshalJSON reads [range, offset, "value"].
 func (r *record) UnmarshalJSON(b []byte) error {
+	r.at = time.Now()
 	return json.Unmarshal(b, &[]any{&r.r, &r.offset, &r.value})
 }
 
@@ -98,10 +102,11 @@ type operation struct {
 	p  *process
 	id int
 	// guarded by p.mu
-	records []record
-	warned  []string
-	end     *event
-	stopped bool // the driver asked for the end
+	records  []record
+	accepted []record
+	warned   []string
+	end      *event
+	stopped  bool // the driver asked for the end
 }
 
 // startProgram starts a program and waits until it said hello.
@@ -178,7 +183,7 @@ func (p *process) take(e event) {
 		p.hello = e.Hello.Version
 	}
 	if op := p.ops[e.ID]; op != nil {
-		op.records = append(op.records, e.Records...)
+		op.records, op.accepted = append(op.records, e.Records...), append(op.accepted, e.Accepted...)
 		if e.Warn != "" {
 			op.warned = append(op.warned[max(0, len(op.warned)-20):], e.Warn)
 		}
@@ -348,4 +353,10 @@ func (o *operation) warnings() string {
 	o.p.mu.Lock()
 	defer o.p.mu.Unlock()
 	return strings.Join(o.warned, "; ")
+}
+
+func (o *operation) acceptedRecords() []record {
+	o.p.mu.Lock()
+	defer o.p.mu.Unlock()
+	return slices.Clone(o.accepted)
 }

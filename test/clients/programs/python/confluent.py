@@ -115,6 +115,22 @@ class Client:
                 self._commit(consumer, out)
         consumer.close()
 
+    def share(self, command, stop, out):
+        consumer = confluent_kafka.ShareConsumer({**self.common, "group.id": command["group"], "error_cb": out.warn})
+        consumer.subscribe([command["topic"]])
+        while not stop.asked():
+            got = []
+            for m in consumer.poll(0.1):
+                if m.error():
+                    out.warn(m.error())
+                else:
+                    got.append((m.partition(), m.offset(), m.value()))
+            if got:
+                out.records(got)
+                stored = {at.partition for at, error in consumer.commit_sync().items() if error is None}
+                out.accepted([r for r in got if r[0] in stored])
+        consumer.close()
+
     @staticmethod
     def _commit(consumer, out):
         try:

@@ -44,6 +44,11 @@ class Out:
         if records:
             self.write(records=[[r, offset, value.decode()] for r, offset, value in records])
 
+    def accepted(self, records):
+        """Reports records whose acceptance the server has answered."""
+        if records:
+            self.write(accepted=[[r, offset, value.decode()] for r, offset, value in records])
+
     def outcome(self, value, error):
         """Reports that a record was delivered, or why it has failed."""
         if error:

@@ -51,6 +51,7 @@ type event struct {
 	ID          int      `json:"id"`
 	Hello       *Hello   `json:"hello,omitempty"`
 	Records     []Record `json:"records,omitempty"`
+	Accepted    []Record `json:"accepted,omitempty"`
 	Acked       int      `json:"acked,omitempty"`
 	Warn        string   `json:"warn,omitempty"`
 	Done        bool     `json:"done,omitempty"`
@@ -80,6 +81,18 @@ func (o *Out) Records(r ...Record) {
 	if len(r) > 0 {
 		o.w.write(event{ID: o.id, Records: r})
 	}
+}
+
+// Accepted reports records whose acceptance the server has answered.
+func (o *Out) Accepted(r ...Record) {
+	if len(r) > 0 {
+		o.w.write(event{ID: o.id, Accepted: r})
+	}
+}
+
+// Sharer is a Client with a share consumer.
+type Sharer interface {
+	Share(ctx context.Context, cmd Command, out *Out) error
 }
 
 // Warn reports an informational message of the library.
@@ -158,6 +171,11 @@ func run(ctx context.Context, client Client, cmd Command, w *writer) {
 		err = Unsupported("its producer has no transactions")
 		if t, ok := client.(Transactor); ok {
 			err = t.Transact(ctx, cmd, out)
+		}
+	case "share":
+		err = Unsupported("it has no share consumer")
+		if s, ok := client.(Sharer); ok {
+			err = s.Share(ctx, cmd, out)
 		}
 	case "spread":
 		err = Unsupported("its producer writes to one topic")
