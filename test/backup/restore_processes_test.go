@@ -67,6 +67,9 @@ func TestStored_EveryVersionIsRestored(t *testing.T) {
 		if name >= "store-3" {
 			wantRecords(c, "outlived", "0:again")
 		}
+		if name >= "store-6" {
+			wantWork(c, "jobs", "b d")
+		}
 		destroy(c)
 	}
 }

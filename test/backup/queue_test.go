@@ -1,0 +1,143 @@
+//go:build cluster
+
+package backup
+
+import (
+	"net/http"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/faultys3"
+	"github.com/vtop-log/vtop/test/internal/queue"
+)
+
+func wantWork(c *harness.Cluster, topic, want string, unfinished ...string) {
+	c.T.Helper()
+	last := want[strings.LastIndexByte(want, ' ')+1:]
+	if got := queue.Work(c.T, c.Bootstrap(), topic, last, unfinished...); got != want {
+		c.T.Fatalf("the share group has got %q, want %q", got, want)
+	}
+}
+
+// startQueue leaves a share group that has finished "a" and "c", but neither "b" nor "d". If it loses its progress, it
+// begins at the end.
+func startQueue(c *harness.Cluster, topic string) {
+	queue.Configure(c.T, client(c), "share.auto.offset.reset=earliest", "share.delivery.count.limit=1000")
+	createTopic(c, topic, 1)
+	for _, value := range []string{"a", "b", "c"} {
+		produce(c, topic, value)
+	}
+	wantWork(c, topic, "a b c", "b")
+	queue.Configure(c.T, client(c), "share.auto.offset.reset=latest")
+	produce(c, topic, "d")
+}
+
+func TestQueue_ProgressSurvivesARestoreAndAnUndelete(t *testing.T) {
+	dir := t.TempDir()
+	old := startTiering(t, 1, dir, "--backup-interval", "1h", "--offsets-retention", "1s")
+	startQueue(old, "jobs")
+	time.Sleep(3 * time.Second) // a group without members and offsets would expire
+	deleteTopic(old, "jobs")
+	time.Sleep(3 * time.Second) // now it does
+	contains(t, ctl(old, 0, "topic", "undelete", "jobs"), "jobs")
+	contains(t, ctl(old, 0, "group", "describe", queue.Group, "-o", "json"), `"kind": "share"`, `"offset": 1,`,
+		`"lag": 2,`, `"finished": 1`)
+	contains(t, ctl(old, 3, "group", "offsets", "reset", queue.Group, "jobs", "--to", "earliest"), "is a share group")
+	takePoints(old, 1)
+	contains(t, ctl(old, 0, "drill", "restore", "-o", "json"), `"group_offsets": 1`)
+	wantWork(old, "jobs", "b d")
+	destroy(old)
+
+	c := harness.Start(t, harness.Options{Nodes: 3})
+	ctl(c, 0, "restore", "--from", dir)
+	produce(c, "jobs", "e")
+	wantWork(c, "jobs", "b d e")
+
+	must(kadm.NewClient(client(c)).CreatePartitions(t.Context(), 1, "jobs"))
+	c.Eventually(limit, "the new range takes a record", func() error {
+		return client(c).ProduceSync(t.Context(), &kgo.Record{Topic: "jobs", Partition: 1, Value: []byte("f")}).FirstErr()
+	})
+	wantWork(c, "jobs", "f")
+}
+
+func TestQueue_APartialPointHasTheProgressOfItsRecords(t *testing.T) {
+	dir := t.TempDir()
+	old := startOn(t, dir)
+	createTopic(old, "early", 1)
+	produce(old, "early", "x")
+	startQueue(old, "jobs")
+	takePoints(old, 1)
+	produce(old, "jobs", "lost")
+	wantWork(old, "jobs", "b d lost")
+	produce(old, "early", "lost")
+	queue.Configure(t, client(old), "share.auto.offset.reset=earliest")
+	wantWork(old, "early", "x lost") // the last point does not have this progress
+	queue.Configure(t, client(old), "share.auto.offset.reset=latest")
+	loseReplicas(old, "jobs", "early")
+	eventuallyCtl(old, old.Nodes[0], "topic", "create", "young")
+	contains(t, ctl(old, 1, "backup", "now"), "-partial")
+	partial := openStore(t, dir, 0).lastPoint().Key().Name()
+	destroy(old)
+
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	ctl(c, 0, "restore", "--from", dir, "--point", partial, "--topic", "jobs,early", "--groups")
+	for topic, want := range map[string]string{"jobs": "b d new", "early": "new"} {
+		produce(c, topic, "new")
+		wantWork(c, topic, want)
+	}
+}
+
+func TestQueue_GetsTheRecordsAtOffsetsThatARecoveryUsesAgain(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3})
+	startQueue(c, "jobs")
+	c.WaitInSync("jobs", limit)
+	lost := []string{c.RangeDir("jobs", 0, c.Nodes[0]), c.RangeDir("jobs", 0, c.Nodes[1])}
+	c.Nodes[2].Stop(limit)
+	produce(c, "jobs", "lost")
+	wantWork(c, "jobs", "b d lost", "b")
+	for i, dir := range lost {
+		c.Nodes[i].Kill()
+		must(0, os.RemoveAll(dir))
+	}
+	for _, n := range c.Nodes {
+		n.Start()
+	}
+	eventuallyCtl(c, c.Nodes[0], "range", "recover", "jobs/0", "--from", "n3", "--accept-data-loss", "--confirm", "jobs/0")
+	produce(c, "jobs", "new")
+	wantRecords(c, "jobs", "0:a 1:b 2:c 3:d 4:new")
+	wantWork(c, "jobs", "b new")
+}
+
+func TestQueue_ReadsTheTierThroughAFailureOfTheStore(t *testing.T) {
+	c, s3, _ := startWithFaultyS3(t, 1, "--backup-interval", "1s")
+	queue.Configure(t, client(c), "share.auto.offset.reset=earliest", "share.delivery.count.limit=2")
+	createTopic(c, "jobs", 1, tiered()...)
+	produce(c, "jobs", "trimmed")
+	produce(c, "jobs", "tiered")
+	awaitTier(c, "jobs")
+	produce(c, "jobs", "local")
+	ctl(c, 0, "topic", "trim", "jobs/0", "--before", "1", "--yes")
+	var refusals atomic.Int32
+	s3.Inject(faultys3.On("GET .*segments/.", func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if refusals.Add(1) <= 5 { // more often than the delivery limit
+			faultys3.Refuse(http.StatusForbidden, "AccessDenied")(w, r, next)
+		} else {
+			next.ServeHTTP(w, r)
+		}
+	}))
+	if wantWork(c, "jobs", "tiered local"); refusals.Load() <= 5 {
+		t.Errorf("the store got only %d requests", refusals.Load())
+	}
+
+	produce(c, "jobs", "unread")
+	contains(t, ctl(c, 0, "topic", "trim", "jobs/0", "--before", "4", "--dry-run"), queue.Group)
+	ctl(c, 0, "topic", "trim", "jobs/0", "--before", "4", "--yes")
+	contains(t, ctl(c, 0, "group", "describe", queue.Group, "-o", "json"), `"never_read": 1,`)
+}
