@@ -107,7 +107,7 @@ func (c *shareCall) lockMillis() int32 {
 	if c.request == nil {
 		return 0
 	}
-	return int32(c.request.Settings().LockTime.Milliseconds())
+	return int32(c.request.Settings.LockTime.Milliseconds())
 }
 
 // addAck adds one acknowledgement of the request.

@@ -43,7 +43,7 @@ func TestFranzGo_OwnTests(t *testing.T) {
 	for _, m := range regexp.MustCompile(`(?m)^ *--- (PASS|FAIL|SKIP): (\S+)`).FindAllStringSubmatch(string(out), -1) {
 		o := map[string]outcome{"PASS": ok, "FAIL": failed, "SKIP": notRun}[m[1]]
 		res.cells = append(res.cells, result{Client: "franz-go", Feature: m[2], Outcome: o})
-		if o == failed || o == notRun && strings.HasPrefix(m[2], "TestSCRAM") {
+		if o == failed || o == notRun && (strings.HasPrefix(m[2], "TestSCRAM") || strings.Contains(m[2], "Share")) {
 			t.Errorf("%s: %s", m[2], m[1])
 		}
 	}

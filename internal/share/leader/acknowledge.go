@@ -22,11 +22,10 @@ type Acks struct {
 // Errors: share.ErrInvalid and share.ErrNotLocked, after which nothing has changed in that range; ErrNotBegun;
 // vtop.ErrNotLeader, vtop.ErrNotReady, vtop.ErrClosed and vtop.ErrTimeout, after which the records may return.
 func (r *Request) Acknowledge(ctx context.Context, all []Acks) {
-	settings := r.Settings()
 	waits := make([]saving, len(all))
 	for i := range all {
 		if a := &all[i]; a.Err == nil {
-			waits[i], a.Err = r.apply(a, settings)
+			waits[i], a.Err = r.apply(a)
 		}
 	}
 	r.service.noteWaiting(r.session.holder)
@@ -41,7 +40,7 @@ func (r *Request) Acknowledge(ctx context.Context, all []Acks) {
 }
 
 // apply returns the change to wait for, whose number is 0 if there is none.
-func (r *Request) apply(a *Acks, settings share.Settings) (saving, error) {
+func (r *Request) apply(a *Acks) (saving, error) {
 	q, start, err := r.service.queueOf(queueKey{r.session.group, a.Range})
 	if err != nil {
 		return saving{}, err
@@ -51,17 +50,12 @@ func (r *Request) apply(a *Acks, settings share.Settings) (saving, error) {
 		rules.Trim(start)
 		before, _ := rules.Changes()
 		now := time.Now()
-		err := rules.Acknowledge(r.session.holder, a.List, now, settings)
+		err := rules.Acknowledge(r.session.holder, a.List, now, r.Settings)
 		if after, _ := rules.Changes(); after > before {
 			w.change = after
 		}
-		q.wakeByLocked(now.Add(settings.LockTime))
+		q.wakeByLocked(now.Add(r.Settings.LockTime))
 		return err
 	})
 	return w, err
-}
-
-// Settings returns the present settings of the group.
-func (r *Request) Settings() share.Settings {
-	return share.Parse(r.service.cfg.State().GroupConfig(r.session.group))
 }

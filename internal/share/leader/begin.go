@@ -40,7 +40,7 @@ func (r *Request) Begin(ctx context.Context, ranges []vtop.Range) map[vtop.Range
 
 // firstStart follows the group's share.auto.offset.reset.
 func (r *Request) firstStart(id vtop.Range) (item fsm.ShareUpdate, _ error) {
-	settings, ranges := r.Settings(), r.service.cfg.Ranges
+	settings, ranges := r.Settings, r.service.cfg.Ranges
 	epoch, err := r.service.leaseOf(r.service.cfg.State(), id)
 	if err != nil {
 		return item, err

@@ -42,7 +42,7 @@ type Limits struct {
 func (r *Request) NewPass(limits Limits, dst []byte,
 	read func(vtop.Range, vtop.FetchSpec, []byte) (vtop.FetchResult, error)) *Pass {
 	return &Pass{request: r, Batches: dst, room: limits.Bytes, read: read, demand: share.Demand{
-		Holder: r.session.holder, Settings: r.Settings(), Now: time.Now(), Records: int64(limits.Records),
+		Holder: r.session.holder, Settings: r.Settings, Now: time.Now(), Records: int64(limits.Records),
 		Strict: limits.Strict, NoNew: r.service.cfg.State().GroupBytes() >= fsm.MaxGroupState}}
 }
 
@@ -190,7 +190,7 @@ func (r *rangeRead) contentOf(b batch.Batch, isAborted bool) (share.Batch, error
 
 // Sent says that the response with the locked records was written completely.
 func (r *Request) Sent() {
-	expires := time.Now().Add(r.Settings().LockTime)
+	expires := time.Now().Add(r.Settings.LockTime)
 	for _, q := range r.unsent {
 		_ = q.use(func(rules *share.Queue) error { // a dropped queue has no locks
 			rules.Sent(r.session.holder, expires)

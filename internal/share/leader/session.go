@@ -65,6 +65,8 @@ type Step struct {
 type Request struct {
 	service *Service
 	session *session
+	// Settings are those of the group when the request began, so that a lock has the time that the response states.
+	Settings share.Settings
 	// Ranges are those of the session. They take turns at being the first.
 	Ranges []vtop.Range
 	// Wake gets a signal when a range that Read has visited may have more records for the member.
@@ -78,8 +80,11 @@ type Request struct {
 // Errors: ErrNoSession, ErrSessionEpoch, ErrSessionLimit.
 func (s *Service) Enter(conn *Connection, step Step) (*Request, error) {
 	r, err := s.advance(conn, step)
-	if err != nil || !step.Fetches {
-		return r, err
+	if err != nil {
+		return nil, err
+	}
+	if r.Settings = share.Parse(s.cfg.State().GroupConfig(step.Group)); !step.Fetches {
+		return r, nil
 	}
 	r.session.mu.Lock()
 	defer r.session.mu.Unlock()
