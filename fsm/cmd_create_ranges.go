@@ -44,7 +44,7 @@ func (c *CreateRanges) apply(d *draft) Outcome {
 	if r := d.admitsPlacement(c.Ranges); r != nil {
 		return Outcome{Refusal: r}
 	}
-	if r := shareNewRanges(d, old, len(c.Ranges)); r != nil {
+	if r := shareNewRanges(d, old.ID, old.Ranges, len(c.Ranges)); r != nil {
 		return Outcome{Refusal: r}
 	}
 	topic := *old

@@ -136,6 +136,9 @@ func (c *ImportTopic) apply(d *draft) Outcome {
 		return Outcome{Refusal: refusef(CodeLimit, "topic %q would have %d configuration keys, at most %d", topic.Name,
 			len(config), MaxConfigKeys)}
 	}
+	if refusal := shareNewRanges(d, c.ID, c.Expected, len(c.Ranges)); refusal != nil {
+		return Outcome{Refusal: refusal}
+	}
 	if c.Expected == 0 || !maps.Equal(config, topic.Config) {
 		topic.Config, topic.ConfigVersion = config, topic.ConfigVersion+1
 	}

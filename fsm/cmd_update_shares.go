@@ -12,7 +12,8 @@ import (
 //	precondition  per item: Epoch is the lease's and has started. With ShareEpoch, it is that of the group's progress.
 //	              Without it, the group is a share group
 //	effect        per item: merges Runs into the progress. Without ShareEpoch, the group begins at Start, unless it has
-//	              progress for the range. The limit on the memory of groups refuses only such a beginning
+//	              begun in the range, and the topic's other ranges get a provisional start. The limit on the memory of
+//	              groups refuses only such a beginning
 //	refused       per item: CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeUnknownGroup; CodeLimit
 //	a repeat      changes nothing and succeeds, also after later commands
 type UpdateShares struct {
@@ -28,6 +29,10 @@ type ShareUpdate struct {
 	ShareEpoch uint64      `cbor:"4,keyasint,omitempty"`
 	Start      vtop.Offset `cbor:"5,keyasint,omitempty"`
 	Runs       []share.Run `cbor:"6,keyasint,omitempty"`
+	// Latest makes the provisional starts the floors of their ranges, instead of their first offsets. At is the time of
+	// the first start in Unix milliseconds, by the proposer's clock.
+	Latest bool  `cbor:"7,keyasint,omitempty"`
+	At     int64 `cbor:"8,keyasint,omitempty"`
 }
 
 func (c *UpdateShares) check(s *shape) {
@@ -53,15 +58,18 @@ func (u ShareUpdate) apply(d *draft) *Refusal {
 	}
 	old, begun := d.s.shares.Get(u.Group, u.Range)
 	switch {
-	case u.ShareEpoch == 0 && begun:
-		return nil
+	case u.ShareEpoch == 0 && !begun:
+		return u.beginTopic(d, r)
 	case u.ShareEpoch == 0:
-		return u.begin(d, r)
+		if old.Provisional != 0 {
+			beginShare(d, old.Group, r.ID, share.Progress{Start: max(u.Start, r.Start())})
+		}
+		return nil
 	case !begun || old.Epoch != u.ShareEpoch:
 		return refusef(CodeStaleEpoch, "the progress of group %q for %s was deleted or replaced since index %d", u.Group,
 			d.s.RangeName(u.Range), u.ShareEpoch)
 	}
-	next := &ShareProgress{old.Group, old.Range, old.Epoch, old.With(u.Runs)}
+	next := &ShareProgress{Group: old.Group, Range: old.Range, Epoch: old.Epoch, Progress: old.With(u.Runs)}
 	if len(next.Runs) > share.MaxRuns {
 		return refusef(CodeLimit, "the progress of group %q for %s would have %d runs, at most %d", u.Group,
 			d.s.RangeName(u.Range), len(next.Runs), share.MaxRuns)
@@ -70,13 +78,25 @@ func (u ShareUpdate) apply(d *draft) *Refusal {
 	return nil
 }
 
-func (u ShareUpdate) begin(d *draft, r *Range) *Refusal {
+// beginTopic gives all ranges a start. A range that is down, or that no member fetches now, would otherwise begin at
+// its end much later, and skip what was written meanwhile.
+func (u ShareUpdate) beginTopic(d *draft, r *Range) *Refusal {
 	g, ok := d.s.Group(u.Group)
 	if !ok || g.Kind != GroupShare {
 		return refusef(CodeUnknownGroup, "share group %q does not exist", u.Group)
 	}
-	if refusal := admitsShares(d.s, 1); refusal != nil {
+	topic, _ := d.s.Topic(r.ID.Topic)
+	if refusal := admitsShares(d.s, int(topic.Ranges)); refusal != nil {
 		return refusal
+	}
+	for other := range d.s.RangesOfTopic(topic.ID) {
+		p := &ShareProgress{Group: g.ID, Range: other.ID, Epoch: d.index, Provisional: max(u.At, 1)}
+		if p.Start = other.Start(); u.Latest {
+			p.Start = other.Floor
+		}
+		if _, has := d.s.shares.Get(g.ID, other.ID); !has {
+			d.s.shares.put(p)
+		}
 	}
 	beginShare(d, g.ID, u.Range, share.Progress{Start: max(u.Start, r.Start())})
 	return nil

@@ -114,7 +114,8 @@ func samples() []Command {
 		&StageOffsets{"old", moved, &SourceReport{1, "h", []SourceFinding{{"a", "b", "c"}}, "d"}},
 		&MoveGroups{"old", 1, moved, true, 2, true},
 		&FinishImport{"old", []TopicCutOver{{uuid(3), []RangeCutOver{{1, 2}}}}, moved, []string{"h"}, 3},
-		&UpdateShares{[]ShareUpdate{{"g", rangeID(3, 1), 2, 0, 4, nil}, {"h", rangeID(3, 1), 2, 3, 0, everyRun}}},
+		&UpdateShares{[]ShareUpdate{{"g", rangeID(3, 1), 2, 0, 4, nil, false, 0},
+			{"h", rangeID(3, 1), 2, 3, 0, everyRun, true, 5}}},
 	}
 }
 
@@ -123,7 +124,7 @@ func everyTieredPart() RestorePart {
 	part.Ranges[0].Tier, part.Tiered = Tier{1, 2, 3, 4}, []TieredSegment{{rangeID(3, 1), borrowed(1, 2)}}
 	part.Topics[0].Source = &TopicSource{"old", "kafka", "lines", uuid(4), map[string]string{"a": "1"}}
 	part.Ranges[0].Copy = RangeCopy{1, 2, 3, 4, 5, 6, 7, "why"}
-	part.Shares = []ShareProgress{{"h", rangeID(3, 1), 2, share.Progress{Start: 3, Runs: everyRun}}}
+	part.Shares = []ShareProgress{{"h", rangeID(3, 1), 2, share.Progress{Start: 3, Runs: everyRun}, 4}}
 	return part
 }
 

@@ -42,9 +42,9 @@ func restoreShare(d *draft, p ShareProgress, at int64) *Refusal {
 }
 
 // shareNewRanges starts the ranges that are added to a topic at offset 0, for every group that reads the topic.
-func shareNewRanges(d *draft, t *Topic, added int) *Refusal {
+func shareNewRanges(d *draft, id vtop.TopicID, first int32, added int) *Refusal {
 	groups := map[string]bool{}
-	for p := range d.s.shares.OnTopic(t.ID) {
+	for p := range d.s.shares.OnTopic(id) {
 		groups[p.Group] = true
 	}
 	if refusal := admitsShares(d.s, len(groups)*added); refusal != nil {
@@ -52,7 +52,7 @@ func shareNewRanges(d *draft, t *Topic, added int) *Refusal {
 	}
 	for _, group := range slices.Sorted(maps.Keys(groups)) {
 		for i := range int32(added) {
-			beginShare(d, group, vtop.Range{Topic: t.ID, Index: t.Ranges + i}, share.Progress{})
+			beginShare(d, group, vtop.Range{Topic: id, Index: first + i}, share.Progress{})
 		}
 	}
 	return nil
@@ -63,7 +63,7 @@ func shareNewRanges(d *draft, t *Topic, added int) *Refusal {
 func fitShares(d *draft, r *Range, end vtop.Offset) {
 	for _, p := range slices.Collect(d.s.shares.On(r.ID)) {
 		if p.End() > end || p.Start < r.Start() {
-			beginShare(d, p.Group, r.ID, p.From(r.Start()).Below(end))
+			d.s.shares.put(&ShareProgress{p.Group, p.Range, d.index, p.From(r.Start()).Below(end), p.Provisional})
 		}
 	}
 }
@@ -81,6 +81,6 @@ func trimShares(d *draft, c *MoveLogStart) {
 				Retention: c.Retention, FirstAt: c.At, LastAt: c.At, Empty: int64(c.Start-p.Start) - unread}))
 			d.touchGroup(p.Group)
 		}
-		d.s.shares.put(&ShareProgress{p.Group, p.Range, p.Epoch, p.From(c.Start)})
+		d.s.shares.put(&ShareProgress{p.Group, p.Range, p.Epoch, p.From(c.Start), p.Provisional})
 	}
 }

@@ -18,6 +18,9 @@ type ShareProgress struct {
 	// Epoch is the Raft index at which the progress was created, or last moved back. It fences the leader's updates.
 	Epoch          uint64 `cbor:"3,keyasint,omitempty"`
 	share.Progress `cbor:"4,keyasint,omitempty"`
+	// Provisional is set until the range's leader has stored its own first start. It is the time at which the group began
+	// in another range of the topic, in Unix milliseconds.
+	Provisional int64 `cbor:"5,keyasint,omitempty"`
 }
 
 // Position returns the start offset in the form of a committed one.

@@ -77,6 +77,33 @@ func TestCreateRanges_StartsShareGroupsAtZero(t *testing.T) {
 	w.wantProgress("q", rangeID(1, 3), share.Progress{})
 }
 
+func TestImportTopic_StartsShareGroupsAtZeroInNewRanges(t *testing.T) {
+	w := importWorld(t)
+	w.s.cluster.Level = LevelMax
+	move := moveGroup(w, 2)
+	move.Groups[0].Offsets[0].Share = true
+	w.ok(move)
+	w.ok(importTopic(1))
+	w.wantProgress("g", vtop.Range{Topic: imported.Topic, Index: 1}, share.Progress{})
+}
+
+func TestUpdateShares_TheFirstStartCoversAllRangesOfItsTopic(t *testing.T) {
+	for latest, want := range map[bool]vtop.Offset{false: 0, true: 100} {
+		w := shareWorld(t)
+		w.grantSlot("new", "n1")
+		w.ok(w.updateOf(GroupItem{Group: "new", Header: &GroupHeader{Kind: GroupShare}}))
+		other := rangeID(1, 1)
+		e := w.ok(&GrantLeases{Items: []Grant{{Range: other, Holder: "n1", Incarnation: 1}}}).Items[0].Epoch
+		w.ok(&StartEpochs{Items: []EpochStart{{Range: other, Epoch: e}}})
+		w.ok(&UpdateShares{[]ShareUpdate{{Group: "new", Range: other, Epoch: e, Latest: latest, At: 7}}})
+		w.wantProgress("new", r0, share.Progress{Start: want})
+		for _, start := range []vtop.Offset{101, 102} {
+			w.ok(&UpdateShares{[]ShareUpdate{{Group: "new", Range: r0, Epoch: w.rng(r0).Lease.Epoch, Start: start}}})
+			w.wantProgress("new", r0, share.Progress{Start: 101})
+		}
+	}
+}
+
 func TestShares_SurviveTheSweepAndAnUndelete(t *testing.T) {
 	w := shareWorld(t)
 	undelete := w.hide()

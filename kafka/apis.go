@@ -130,6 +130,8 @@ var apiTable = []api{
 		array(uuid, array(i32, array(i64, i64, blob))), array(uuid, i32s)),
 	serve(kmsg.ShareAcknowledge, "ShareAcknowledge", 1, 2, typed(runShareAcknowledge),
 		nullStr, nullStr, i32, i8.from(2), array(uuid, array(i32, array(i64, i64, blob)))),
+	serve(kmsg.DescribeShareGroupOffsets, "DescribeShareGroupOffsets", 0, 1, typed(runDescribeShareGroupOffsets),
+		array(str, nullArray(str, i32s))),
 }
 
 // api describes one supported Kafka API.

@@ -256,7 +256,8 @@ func (c *conn) takeSlot(f *frame) error {
 	}
 }
 
-// awaitFrame waits for the first bytes of the next request. A client with a pending request does not count as idle.
+// awaitFrame waits for the first bytes of the next request. A client with a pending request or a locked record does not
+// count as idle.
 func (c *conn) awaitFrame(r *bufio.Reader) error {
 	for {
 		if c.server.isDraining() {
@@ -272,7 +273,7 @@ func (c *conn) awaitFrame(r *bufio.Reader) error {
 		switch {
 		case err == nil:
 			return nil
-		case errors.Is(err, os.ErrDeadlineExceeded) && (c.server.isDraining() || len(c.slots) > 0):
+		case errors.Is(err, os.ErrDeadlineExceeded) && (c.server.isDraining() || len(c.slots) > 0 || c.holdsRecords()):
 		default:
 			return err
 		}

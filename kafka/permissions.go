@@ -45,6 +45,8 @@ var permissions = map[kmsg.Key]needs{
 	kmsg.ShareFetch:          {group: acl.Read, topic: acl.Read},
 	kmsg.ShareAcknowledge:    {group: acl.Read, topic: acl.Read},
 
+	kmsg.DescribeShareGroupOffsets: {group: acl.Describe, topic: acl.Describe},
+
 	kmsg.AddPartitionsToTxn:   {transaction: acl.Write, topic: acl.Write},
 	kmsg.AddOffsetsToTxn:      {transaction: acl.Write, group: acl.Read},
 	kmsg.TxnOffsetCommit:      {transaction: acl.Write, group: acl.Read, topic: acl.Read},

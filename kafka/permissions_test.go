@@ -103,7 +103,7 @@ func sampleRequest(c *fakeCluster, key kmsg.Key, version int16, variant string) 
 	req.SetVersion(version)
 	values := map[string]any{
 		"Topic": "t", "TopicNames": []string{"t"}, "SubscribedTopicNames": []string{"t"}, "TopicID": [16]byte(topic.ID),
-		"Group": "g", "Groups": []string{"g"}, "CoordinatorKey": "g", "CoordinatorKeys": []string{"g"},
+		"GroupID": "g", "Group": "g", "Groups": []string{"g"}, "CoordinatorKey": "g", "CoordinatorKeys": []string{"g"},
 		"TransactionalID": "x", "TransactionalIDs": []string{"x"}, "Partitions": []int32{0}, "Acks": int16(-1),
 		"Records": []byte(oneBatch("x", nil)), "ResourceName": "t", "ResourceType": kmsg.ConfigResourceTypeTopic,
 	}
@@ -124,7 +124,7 @@ func sampleRequest(c *fakeCluster, key kmsg.Key, version int16, variant string) 
 			req.TopicNames = nil
 		}
 	case *kmsg.ShareGroupHeartbeatRequest:
-		req.GroupID, req.MemberID = "g", "m"
+		req.MemberID = "m"
 	case *kmsg.ShareFetchRequest:
 		req.GroupID, req.MemberID, req.Topics[0].Partitions[0].AcknowledgementBatches = new("g"), new("m"), nil
 		req.ForgottenTopicsData = nil

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
@@ -199,6 +201,9 @@ func (c *conn) charge(f *frame, kind quotaKind, n int) time.Duration {
 	owed := b.take(n, rate, time.Now())
 	if kind == quotaFetch { // an empty response is cheap, so the client may ask again early
 		owed = min(owed, maxThrottle)
+	}
+	if f.api.key == kmsg.ShareFetch {
+		owed = min(owed, maxShareThrottle)
 	}
 	if owed > 0 {
 		c.mute.until(time.Now().Add(min(owed, maxThrottle)))

@@ -103,13 +103,12 @@ func (w *shareFetch) serves(r vtop.Range) bool {
 	return false
 }
 
-// begin stores the first start in the ranges that have no progress. A group that does not exist gets no records: its
+// begin stores the first start in the ranges that have none. A group that does not exist gets no records: its
 // members join again with their next heartbeat.
 func (w *shareFetch) begin(ranges []vtop.Range) {
 	state := w.node.State()
 	fresh := slices.DeleteFunc(slices.Clone(ranges), func(r vtop.Range) bool {
-		_, begun := state.Shares().Get(w.group, r)
-		return begun || w.failed[r] != nil
+		return leader.Begun(state, w.group, r) || w.failed[r] != nil
 	})
 	if len(fresh) == 0 {
 		return

@@ -374,7 +374,8 @@ func TestShareGroups_AreRefusedBelowTheirLevel(t *testing.T) {
 func TestShareFetch_WaitsForTheMoveOfItsGroup(t *testing.T) {
 	c := newQueueCluster(t, 1, nil)
 	id := randomUUID()
-	c.mustApply(&fsm.StartImport{Import: fsm.Import{Name: "old", Cluster: "kafka", Brokers: []string{"k:9092"}, Topics: ".*"}})
+	c.mustApply(&fsm.StartImport{Import: fsm.Import{Name: "old", Cluster: "kafka", Brokers: []string{"k:9092"},
+		Topics: ".*"}})
 	c.mustApply(&fsm.ImportTopic{ID: id, Source: fsm.TopicSource{Import: "old", Cluster: "kafka", Name: "copy"},
 		Ranges: [][]vtop.NodeName{{"n1"}}})
 	c.ranges = []vtop.Range{{Topic: id}}
@@ -385,4 +386,91 @@ func TestShareFetch_WaitsForTheMoveOfItsGroup(t *testing.T) {
 	c.mustApply(&fsm.MoveGroups{Import: "old", Through: c.nodes[0].State().Index(), Groups: []fsm.SourceOffsets{
 		{Group: "q", Offsets: []fsm.GroupOffset{{Range: c.ranges[0], Offset: 2, Share: true}}}}})
 	c.want(w.fetch(), "0:2-4#1")
+}
+
+func TestShareFetch_RangesTakeTurnsBetweenAcknowledgements(t *testing.T) {
+	c := newQueueCluster(t, 2, nil)
+	for range 2 {
+		c.write(0, 500, 1, nil)
+		c.write(1, 500, 1, nil)
+	}
+	w := c.worker("a")
+	c.want(w.fetch(), "0:0-499#1")
+	c.want(w.ack(0, 499, share.Accept), "")
+	c.want(w.fetch(), "1:0-499#1")
+}
+
+func TestShareFetch_ARangeThatComesLateDoesNotSkipItsBacklog(t *testing.T) {
+	for name, tc := range map[string]struct {
+		late time.Duration
+		want string
+	}{"with the others": {0, "1:5-5#1"}, "later": {time.Hour, "1:3-5#1"}} {
+		t.Run(name, func(t *testing.T) {
+			c := newQueueCluster(t, 2, nil)
+			c.configure("share.auto.offset.reset", "latest")
+			c.write(1, 3, 1, nil)
+			first, _ := c.nodes[0].State().Range(c.ranges[0])
+			other, _ := c.nodes[0].State().Range(c.ranges[1])
+			c.mustApply(&fsm.ReportFloors{Items: []fsm.FloorReport{{Range: other.ID, Epoch: other.Lease.Epoch,
+				Config: other.ConfigVersion, Floor: 3, QuorumPosition: 3, LogEnd: 3}}})
+			c.mustApply(&fsm.UpdateShares{Items: []fsm.ShareUpdate{{Group: "q", Range: first.ID, Epoch: first.Lease.Epoch,
+				Latest: true, At: time.Now().Add(-tc.late).UnixMilli()}}})
+			c.write(1, 2, 1, nil)
+			w := c.worker("a")
+			w.fetch(func(req *kmsg.ShareFetchRequest) { req.MaxRecords = 0 })
+			c.write(1, 1, 1, nil)
+			c.want(w.fetch(), tc.want)
+		})
+	}
+}
+
+// franz-go gives up a request after 5.5 s, and with it the session and its acknowledgements.
+func TestShareFetch_AQuotaDoesNotHoldUpAcknowledgements(t *testing.T) {
+	c := newQueueCluster(t, 1, func(cfg *Config) { cfg.FetchQuota = 1000 })
+	c.write(0, 1, 1<<20, nil)
+	c.write(0, 1, 1, nil)
+	w := c.worker("a")
+	if resp := w.ask(t, w.fetchRequest()).(*kmsg.ShareFetchResponse); resp.ThrottleMillis != 1000 {
+		t.Errorf("the throttle time is %d ms, want 1000", resp.ThrottleMillis)
+	}
+	c.want(w.ack(0, 0, share.Accept), "")
+	c.want(w.fetch(), "") // the debt remains
+}
+
+func TestShareSession_AConnectionWithLocksIsNotIdle(t *testing.T) {
+	c := newQueueCluster(t, 1, func(cfg *Config) { cfg.IdleTimeout = 500 * time.Millisecond })
+	c.write(0, 1, 1, nil)
+	w := c.worker("a")
+	c.want(w.fetch(), "0:0-0#1")
+	for range 2 {
+		dial(t, c.nodes[0]).closed(t)
+	}
+	c.want(w.ack(0, 0, share.Accept), "")
+	w.closed(t)
+}
+
+func TestDescribeShareGroupOffsets_ListsTheStartOffsets(t *testing.T) {
+	c := newQueueCluster(t, 1, nil)
+	c.write(0, 5, 1, nil)
+	w := c.worker("a")
+	c.want(w.fetch(), "0:0-4#1")
+	c.want(w.ack(0, 0, share.Accept)+w.ack(2, 2, share.Accept), "")
+	r, _ := c.nodes[0].State().Range(c.ranges[0])
+	c.mustApply(&fsm.ReportFloors{Items: []fsm.FloorReport{{Range: r.ID, Epoch: r.Lease.Epoch, Config: r.ConfigVersion,
+		Floor: 5, QuorumPosition: 5, LogEnd: 5}}})
+	describe := func(topics ...kmsg.DescribeShareGroupOffsetsRequestGroupTopic) (text string) {
+		resp := dial(t, c.coordinator("q")).ask(t, &kmsg.DescribeShareGroupOffsetsRequest{Version: 1,
+			Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "q", Topics: topics}}})
+		for _, topic := range resp.(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0].Topics {
+			for _, p := range topic.Partitions {
+				text += fmt.Sprintf("%s/%d at %d, lag %d;", topic.Topic, p.Partition, p.StartOffset, p.Lag)
+			}
+		}
+		return text
+	}
+	c.want(describe(), "jobs/0 at 1, lag 3;")
+	c.want(describe(kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: "jobs", Partitions: []int32{0, 1}}),
+		"jobs/0 at 1, lag 3;jobs/1 at -1, lag -1;")
+	c.enforce(allow(t, "Describe", "Group", "q"))
+	c.want(describe(), "")
 }

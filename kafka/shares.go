@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -216,6 +217,12 @@ func (c *shareCall) hint(r vtop.Range, codes ...int16) leaderHint {
 	}
 	return leaderHint{-1, -1}
 }
+
+func (c *conn) holdsRecords() bool { return c.server.shares != nil && c.server.shares.Holds(&c.shares) }
+
+// maxShareThrottle replaces maxThrottle for share consumers. Their acknowledgements wait behind it, and franz-go drops
+// them with its session if a request takes a few seconds longer than its wait.
+const maxShareThrottle = time.Second
 
 // endShareSessions releases the records of the connection's members. cause is why the connection has ended.
 func (c *conn) endShareSessions(cause error) {

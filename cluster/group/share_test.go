@@ -22,7 +22,8 @@ func TestAssignShared_CoversAllRangesAndMembers(t *testing.T) {
 		choices := [][]assignTopic{topics, topics, topics[:1], nil}[:rapid.IntRange(1, 4).Draw(t, "choices")]
 		var members []assignMember
 		for i := range rapid.IntRange(1, 20).Draw(t, "members") {
-			members = append(members, assignMember{key: fmt.Sprintf("%02d", i), topics: rapid.SampledFrom(choices).Draw(t, "topics")})
+			members = append(members, assignMember{key: fmt.Sprintf("%02d", i),
+				topics: rapid.SampledFrom(choices).Draw(t, "topics")})
 			load, moved := map[vtop.Range]int{}, 0
 			for at, got := range assignShared(members) {
 				m := &members[at]

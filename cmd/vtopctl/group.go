@@ -24,8 +24,14 @@ func groupDeleteCommand(o *options) *cobra.Command {
 		Short: "Delete a group that has no members, and its offsets",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if _, err := call(o, cmd, adminapi.DeleteGroup, adminapi.GroupRequest{ID: args[0]}); err != nil {
+			req := adminapi.GroupRequest{ID: args[0]}
+			g, unknown := call(o, cmd, adminapi.GetGroup, req) // the deletion reports a failure
+			if _, err := call(o, cmd, adminapi.DeleteGroup, req); err != nil {
 				return err
+			}
+			if unknown == nil && g.Kind == "share" && g.Lag > 0 {
+				warnf(cmd, "the group had a lag of %d. Members that join again skip those records, unless you first set "+
+					"share.auto.offset.reset=earliest", g.Lag)
 			}
 			gone := struct {
 				Group   string `json:"group"`

@@ -322,6 +322,22 @@ tests:
               description: 'Start or speed up its consumers, or raise the retention. "vtopctl status" has the details.'
       - {alertname: VtopUnreadRecordsExpiring, eval_time: 45m, exp_alerts: []}
 
+  - name: VtopQueueGivesUpRecords
+    interval: 1m
+    input_series:
+      - series: vtop_kafka_share_given_up_records_total{job="vtop",instance="n1"}
+        values: 0x9 1x80
+    alert_rule_test:
+      - {alertname: VtopQueueGivesUpRecords, eval_time: 9m, exp_alerts: []}
+      - alertname: VtopQueueGivesUpRecords
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'A share group has given up records on n1 at its delivery limit.'
+              description: 'The log of that node has the group, the range and the offsets. Search it for "gives up records".'
+      - {alertname: VtopQueueGivesUpRecords, eval_time: 80m, exp_alerts: []}
+
   # The first loss is in minute 10, and the second in minute 150. The coordinator moves in minute 100.
   - name: VtopUnreadRecordsDeleted
     interval: 1m

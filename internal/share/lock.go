@@ -1,6 +1,7 @@
 package share
 
 import (
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -126,6 +127,11 @@ func (q *Queue) finishEmpty(o Offsets) {
 			s.state = state{done: true, empty: true, change: q.nextChange()}
 		}
 	})
+}
+
+// Holds reports whether a holder has a lock.
+func (q *Queue) Holds(h Holder) bool {
+	return slices.ContainsFunc(q.spans, func(s span) bool { return s.holder == h })
 }
 
 // Sent says that the holder's response was written completely. Only then does a delivery count, and its time begin.

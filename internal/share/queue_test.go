@@ -152,7 +152,8 @@ func (m *model) give(t *rapid.T, h Holder, first vtop.Offset, count int) {
 	for o := max(a.First, start); o <= a.Last; o++ {
 		valid = valid && int(o) < len(m.entries) && m.entries[o].holder == h
 	}
-	if err := errors.Join(CheckAcks([]Ack{a}, true), m.queue.Acknowledge(h, []Ack{a}, m.now, m.settings)); valid != (err == nil) {
+	err := errors.Join(CheckAcks([]Ack{a}, true), m.queue.Acknowledge(h, []Ack{a}, m.now, m.settings))
+	if valid != (err == nil) {
 		t.Fatalf("%+v of holder %d: got %v, but valid is %t", a, h, err, valid)
 	}
 	for o := max(a.First, start); valid && o <= a.Last; o++ {

@@ -65,6 +65,11 @@ func TestQueue_ProgressSurvivesARestoreAndAnUndelete(t *testing.T) {
 		return client(c).ProduceSync(t.Context(), &kgo.Record{Topic: "jobs", Partition: 1, Value: []byte("f")}).FirstErr()
 	})
 	wantWork(c, "jobs", "f")
+	produce(c, "jobs", "g")
+	c.Eventually(limit, "the member has left", func() error {
+		return unless(strings.Contains(ctl(c, 0, "group", "list", "-o", "json"), `"members": 0,`), "it has one")
+	})
+	contains(t, ctl(c, 0, "group", "delete", queue.Group), "had a lag of 1")
 }
 
 func TestQueue_APartialPointHasTheProgressOfItsRecords(t *testing.T) {
@@ -88,6 +93,11 @@ func TestQueue_APartialPointHasTheProgressOfItsRecords(t *testing.T) {
 
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	ctl(c, 0, "restore", "--from", dir, "--point", partial, "--topic", "jobs,early", "--groups")
+	contains(t, ctl(c, 0, "restore", "--from", dir, "--point", partial, "--topic", "jobs", "--as", "x", "--dry-run"),
+		"share groups will skip")
+	if resp := must(queue.Settings(t.Context(), client(c))); resp["share.delivery.count.limit"] != "1000" {
+		t.Errorf("the settings of the group are %v", resp)
+	}
 	for topic, want := range map[string]string{"jobs": "b d new", "early": "new"} {
 		produce(c, topic, "new")
 		wantWork(c, topic, want)

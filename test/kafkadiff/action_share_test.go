@@ -128,7 +128,8 @@ func (a acknowledge) run(s *side) answer {
 	if len(places) <= a.Skip || w.epoch == 0 {
 		return answer{}
 	}
-	places = slices.DeleteFunc(places[a.Skip:], func(at place) bool { return at.index != owner.held.places()[a.Skip].index })
+	index := places[a.Skip].index
+	places = slices.DeleteFunc(places[a.Skip:], func(at place) bool { return at.index != index })
 	places = places[:min(len(places), a.Count)]
 	req := w.request(places, a.Verdicts)
 	req.inFetch = a.InFetch
@@ -212,7 +213,8 @@ func (a abandon) run(s *side) answer {
 	all := w.fetchRequest(0) // Kafka releases only the records of the ranges that the session has
 	all.MaxRecords, all.MinBytes, all.ForgottenTopicsData = 0, 0, nil
 	for i := range s.ranges[1:] {
-		all.Topics[0].Partitions = append(all.Topics[0].Partitions, kmsg.ShareFetchRequestTopicPartition{Partition: int32(i + 1)})
+		all.Topics[0].Partitions = append(all.Topics[0].Partitions,
+			kmsg.ShareFetchRequestTopicPartition{Partition: int32(i + 1)})
 	}
 	w.ask(all)
 	w.epoch++
@@ -298,7 +300,8 @@ func (a strayMember) run(s *side) answer {
 	case "joins as a classic consumer":
 		s.step.version = 5
 		return codeOf(s.ask(&kmsg.JoinGroupRequest{Group: group, SessionTimeoutMillis: 10_000, ProtocolType: "consumer",
-			Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: new(kmsg.ConsumerMemberMetadata).AppendTo(nil)}}}))
+			Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range",
+				Metadata: new(kmsg.ConsumerMemberMetadata).AppendTo(nil)}}}))
 	case "commits an offset":
 		s.step.version = 9
 		return s.ask(s.outsideCommit(group))

@@ -13,6 +13,8 @@ var intendedForShares = []intended{
 	{when: "A share group has unfinished records far below its newest ones",
 		kafka: "delivers no more once they are `share.partition.max.record.locks` offsets apart",
 		vtop:  "counts only the unfinished records"},
+	{when: "A new share group first fetches some partitions much later than others",
+		kafka: "each begins at its end of that time", vtop: "they begin where they were at the group's first fetch"},
 	{when: "`share.auto.offset.reset=by_duration` finds no record",
 		kafka: "OFFSET_NOT_AVAILABLE until one is written", vtop: "begins at the end"},
 	{when: "A share consumer acknowledges a record of an unknown topic",

@@ -24,7 +24,9 @@ var shareKinds = []kind{
 	{kmsg.ShareAcknowledge, 1, 2, 2, func(r *rand.Rand, _ int) action {
 		return abandon{r.IntN(workersPerScript), oneOf(r, "close", "close in a fetch", "disconnect", "time out")}
 	}},
-	{kmsg.ShareGroupHeartbeat, 1, 1, 2, func(r *rand.Rand, _ int) action { return strayMember{oneOf(r, strayMembers...)} }},
+	{kmsg.ShareGroupHeartbeat, 1, 1, 2, func(r *rand.Rand, _ int) action {
+		return strayMember{oneOf(r, strayMembers...)}
+	}},
 }
 
 // generateShares returns a script in which the members of a share group take, acknowledge and abandon records. The last

@@ -37,6 +37,8 @@ func partsOf(job *fsm.Restore, point *archive.Point, topics []*archive.Topic, us
 	p := &parts{list: make([]fsm.RestorePart, 1)}
 	if job.Cluster {
 		p.addSettings(point, users)
+	} else if job.Offsets {
+		p.addShareSettings(point, topics)
 	}
 	for i, t := range topics {
 		bytes := configBytes(t.Config)
@@ -106,12 +108,33 @@ func (p *parts) addOffsets(id vtop.Range, r *archive.Range) {
 	}
 }
 
+// addShareSettings brings the settings of the topics' share groups, which decide what their members get.
+func (p *parts) addShareSettings(point *archive.Point, topics []*archive.Topic) {
+	groups := map[string]bool{}
+	for _, t := range topics {
+		for _, r := range t.Ranges {
+			for _, s := range r.Shares {
+				groups[s.Group] = true
+			}
+		}
+	}
+	for _, group := range slices.Sorted(maps.Keys(groups)) {
+		p.addGroupConfig(group, point.GroupConfigs[group])
+	}
+}
+
+func (p *parts) addGroupConfig(group string, config map[string]string) {
+	if len(config) > 0 {
+		part := p.next(len(group) + configBytes(config))
+		part.GroupConfigs = append(part.GroupConfigs, fsm.AlterGroupConfig{Group: group, Set: config})
+	}
+}
+
 func (p *parts) addSettings(point *archive.Point, users []fsm.User) {
 	part := p.next(configBytes(point.Defaults))
 	part.Defaults, part.ACLMode = point.Defaults, point.ACLMode
 	for _, group := range slices.Sorted(maps.Keys(point.GroupConfigs)) {
-		part = p.next(len(group) + configBytes(point.GroupConfigs[group]))
-		part.GroupConfigs = append(part.GroupConfigs, fsm.AlterGroupConfig{Group: group, Set: point.GroupConfigs[group]})
+		p.addGroupConfig(group, point.GroupConfigs[group])
 	}
 	for _, q := range point.Quotas {
 		part = p.next(2 * fsm.MaxName)

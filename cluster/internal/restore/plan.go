@@ -163,6 +163,9 @@ func (p *planner) add(t *archive.Topic, name string) {
 		described.Groups = len(groups)
 	} else if len(groups) > 0 {
 		p.notef("the groups' offsets for %s are left out; --groups restores them", t.Name)
+		if slices.ContainsFunc(t.Ranges, func(r archive.Range) bool { return len(r.Shares) > 0 }) {
+			p.notef("share groups will skip their unfinished records of %s, unless they begin at the earliest", t.Name)
+		}
 	}
 	if !t.Complete() {
 		p.notef("the point is partial: %s lacks records of that time, and its transactions may be torn", t.Name)

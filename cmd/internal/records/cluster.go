@@ -188,7 +188,7 @@ var likelyCauses = map[error]string{
 	kerr.InvalidTimestamp: "a timestamp is outside the topic's message.timestamp.before.max.ms or " +
 		"message.timestamp.after.max.ms",
 	kerr.MessageTooLarge:           "a record is too large; raise max.message.bytes, or try --compression zstd",
-	kerr.InconsistentGroupProtocol: "its members use another assignor; read without joining it",
+	kerr.InconsistentGroupProtocol: "it is a share group, or its members use another assignor; read without joining it",
 	kerr.InvalidTransactionTimeout: "the timeout is above the nodes' --transaction-max-timeout",
 	kerr.ProducerFenced:            fencedCause,
 	kerr.InvalidProducerEpoch:      fencedCause,

@@ -39,7 +39,7 @@ func (r *Request) Acknowledge(ctx context.Context, all []Acks) {
 	}
 }
 
-// apply returns the change to wait for, whose number is 0 if there is none.
+// apply returns the change to wait for. Its number is 0 if nothing has changed.
 func (r *Request) apply(a *Acks) (saving, error) {
 	q, start, err := r.service.queueOf(queueKey{r.session.group, a.Range})
 	if err != nil {

@@ -73,7 +73,7 @@ func (s *Service) queueOf(key queueKey) (*queue, vtop.Offset, error) {
 	switch q := s.queues[key]; {
 	case s.ctx.Err() != nil:
 		return nil, 0, vtop.ErrClosed
-	case !begun:
+	case !begun || p.Provisional != 0:
 		return nil, 0, ErrNotBegun
 	case q != nil && q.epoch == epoch && q.shareEpoch == p.Epoch:
 		return q, p.Start, nil

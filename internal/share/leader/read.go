@@ -69,7 +69,9 @@ func (p *Pass) Read(id vtop.Range) ([]share.Lock, error) {
 	if len(read.locks) == 0 {
 		return nil, err
 	}
-	r.unsent = append(r.unsent, q)
+	if r.unsent = append(r.unsent, q); len(r.unsent) == 1 {
+		se.first = id
+	}
 	return read.locks, nil
 }
 

@@ -47,7 +47,7 @@ var (
 	ErrSessionEpoch = errors.New("wrong epoch of the share session")
 	// ErrSessionLimit refuses a new session, or more ranges in one.
 	ErrSessionLimit = errors.New("the node has reached its limit of share sessions")
-	// ErrNotBegun says that the group has no progress for the range: see Request.Begin.
+	// ErrNotBegun says that the group has no first start in the range: see Request.Begin.
 	ErrNotBegun = errors.New("the group has not read the range yet")
 )
 

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -43,6 +44,8 @@ type session struct {
 	// latest is the only request that may lock records. The member has given up on earlier ones.
 	latest *Request
 	ended  bool
+	// first is the range that had the first records of the last response. The next one begins after it.
+	first  vtop.Range
 	queues map[vtop.Range]*queue
 }
 
@@ -88,7 +91,11 @@ func (s *Service) Enter(conn *Connection, step Step) (*Request, error) {
 	}
 	r.session.mu.Lock()
 	defer r.session.mu.Unlock()
-	r.session.latest = r
+	next, found := slices.BinarySearchFunc(r.Ranges, r.session.first, vtop.Range.Compare)
+	if found {
+		next++
+	}
+	r.session.latest, r.Ranges, r.Wake = r, slices.Concat(r.Ranges[next:], r.Ranges[:next]), make(chan struct{}, 1)
 	return r, nil
 }
 
@@ -122,12 +129,7 @@ func (s *Service) advance(conn *Connection, step Step) (*Request, error) {
 	if se.ranges, se.epoch = ranges, step.Epoch%math.MaxInt32+1; opens {
 		se.attach(conn)
 	}
-	r := &Request{service: s, session: se}
-	if step.Fetches {
-		first := int(step.Epoch) % max(len(ranges), 1)
-		r.Ranges, r.Wake = slices.Concat(ranges[first:], ranges[:first]), make(chan struct{}, 1)
-	}
-	return r, nil
+	return &Request{service: s, session: se, Ranges: ranges}, nil
 }
 
 // changed returns the ranges of a session after the step.
@@ -182,6 +184,27 @@ func (s *Service) Disconnect(conn *Connection, byClient bool) {
 	for _, se := range ended {
 		s.release(se, byClient)
 	}
+}
+
+// Holds reports whether a member of the connection has a lock. It may work that long without sending a request.
+func (s *Service) Holds(conn *Connection) bool {
+	s.mu.Lock()
+	sessions := slices.Collect(maps.Keys(conn.sessions))
+	s.mu.Unlock()
+	return slices.ContainsFunc(sessions, (*session).holds)
+}
+
+func (se *session) holds() bool {
+	se.mu.Lock()
+	defer se.mu.Unlock()
+	for _, q := range se.queues {
+		q.mu.Lock()
+		holds := q.gone == nil && q.rules.Holds(se.holder)
+		if q.mu.Unlock(); holds {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *Service) removeLocked(se *session) {

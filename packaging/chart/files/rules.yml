@@ -189,6 +189,13 @@ groups:
           summary: 'Records of {{ $labels.topic }} were deleted before group {{ $labels.group }} read them.'
           description: '"vtopctl group describe" lists the ranges, the offsets and the times.'
 
+      - alert: VtopQueueGivesUpRecords
+        expr: increase(vtop_kafka_share_given_up_records_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'A share group has given up records on {{ $labels.instance }} at its delivery limit.'
+          description: 'The log of that node has the group, the range and the offsets. Search it for "gives up records".'
+
       - alert: VtopConsumerGroupRebalancing
         expr: max by (job, group) (vtop_consumer_group_state{state!~"Stable|Empty"}) == 1
         for: 10m

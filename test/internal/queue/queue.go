@@ -24,7 +24,8 @@ func Configure(t testing.TB, cl *kgo.Client, settings ...string) {
 		ResourceName: Group}
 	for _, s := range settings {
 		name, value, _ := strings.Cut(s, "=")
-		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
+		resource.Configs = append(resource.Configs,
+			kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
 	}
 	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}
 	resp, err := req.RequestWith(t.Context(), cl)
@@ -66,4 +67,19 @@ func Work(t testing.TB, seeds []string, topic, last string, unfinished ...string
 		}
 	}
 	return strings.Join(got, " ")
+}
+
+// Settings returns all settings of the group.
+func Settings(ctx context.Context, cl *kgo.Client) (map[string]string, error) {
+	req := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: Group}}}
+	resp, err := req.RequestWith(ctx, cl)
+	if err != nil {
+		return nil, err
+	}
+	all := map[string]string{}
+	for _, c := range resp.Resources[0].Configs {
+		all[c.Name] = *c.Value
+	}
+	return all, kerr.ErrorForCode(resp.Resources[0].ErrorCode)
 }

@@ -59,7 +59,8 @@ func CheckCommits(g *fsm.Group) error {
 		return nil
 	}
 	return adminapi.Errorf(adminapi.CodeConflict, "%q is a share group, whose progress cannot be changed", g.ID).
-		WithHint("to start again, stop its members, set its share.auto.offset.reset, and run vtopctl group delete")
+		WithHint("to start again: stop its members, set its share.auto.offset.reset with kafka-configs, and run " +
+			"vtopctl group delete")
 }
 
 // TransactionNamed is like GroupNamed, for a transactional id.

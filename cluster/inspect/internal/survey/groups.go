@@ -46,9 +46,15 @@ func (sv *Survey) describeGroup(g *fsm.Group, positions []position,
 	c := sv.State.Coordinator(g.Slot)
 	local := states[c.Holder][plain.Valid(g.ID)]
 	offsets, lag := sv.groupOffsets(positions)
+	started := 0
+	for _, p := range positions {
+		if p.Share {
+			started++
+		}
+	}
 	return adminapi.Group{
 		Group: g.ID, Kind: g.Kind.String(), State: cmp.Or(local.State, StateUnknown), Epoch: g.Epoch,
-		Members: g.Members, Offsets: g.Offsets, EmptySince: lookup.TimeOf(g.EmptySince),
+		Members: g.Members, Offsets: g.Offsets + started, EmptySince: lookup.TimeOf(g.EmptySince),
 		Coordinator: string(c.Holder), Slot: int32(g.Slot), CoordinatorEpoch: int32(c.Epoch),
 		Lag: lag, LagKnown: lag != adminapi.Unknown, NeverRead: neverRead(g), Rebalance: local.Rebalance,
 	}, offsets
