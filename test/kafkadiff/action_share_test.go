@@ -46,12 +46,24 @@ func (a beginShares) run(s *side) answer {
 		}
 		return nil
 	})
+	s.keepSession()
 	for i := range s.ranges {
 		if a.Reset == "latest" {
 			s.worker(0).awaitStart(int32(i))
 		}
 	}
 	return s.worker(0).takeAll()
+}
+
+// keepSession opens a session that takes no records. When a group's last session ends, Kafka unloads the group, and
+// may load it again before the released records are stored.
+func (s *side) keepSession() {
+	w := s.newWorker(admin)
+	s.await("open a session", func() error {
+		req := w.fetchRequest(0)
+		req.MaxRecords, req.MinBytes, req.Topics = 0, 0, nil
+		return kerr.ErrorForCode(w.ask(req).(*kmsg.ShareFetchResponse).ErrorCode)
+	})
 }
 
 func (s *side) shareHeartbeat(member string, epoch int32) *kmsg.ShareGroupHeartbeatRequest {
@@ -88,6 +100,7 @@ type resumeShares struct{}
 
 func (resumeShares) run(s *side) answer {
 	s.workers = [workersPerScript]*worker{}
+	s.keepSession()
 	return s.worker(0).takeAll()
 }
 

@@ -78,6 +78,13 @@ func (w writer) usesEmptyID() bool { return w.As == "empty id" }
 
 // awaitTransactions waits until the transactional ids of the script have a coordinator.
 func (s *side) awaitTransactions() {
+	s.await("wait for a block of producer ids", func() error { // Kafka loads it for the first request after a start
+		resp, err := query[*kmsg.InitProducerIDResponse](s, 4, kmsg.NewPtrInitProducerIDRequest())
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(resp.ErrorCode)
+	})
 	for _, id := range []string{s.transactionalID(1), s.transactionalID(2), s.name("unknown")} {
 		s.await("wait for the transaction coordinator", func() error {
 			_, err := query[kmsg.Response](s, 3, &kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKey: id})

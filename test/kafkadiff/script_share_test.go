@@ -42,8 +42,10 @@ func generateShares(r *rand.Rand) script {
 	}
 	writer := &client{writer: writer{Writer: 1}, r: r, ranges: ranges}
 	writer.add(kmsg.InitProducerID, initProducer{writer: writer.writer})
-	write := func() {
-		if transactions && chance(r, 70) {
+	begin := beginShares{Reset: oneOf(r, "earliest", "earliest", "latest", "by_duration:P1D"),
+		Committed: chance(r, 60), Deliveries: oneOf(r, 2, 3, 5), NoRenewal: chance(r, 10)}
+	write := func(inTransaction bool) {
+		if inTransaction && chance(r, 70) {
 			out = append(out, writer.nextWrites()...)
 		} else {
 			out = append(out, anyJobs(r, r.IntN(ranges)))
@@ -52,14 +54,13 @@ func generateShares(r *rand.Rand) script {
 	for index := range ranges {
 		out = append(out, anyJobs(r, index))
 	}
-	for range r.IntN(6) {
-		write()
+	for range r.IntN(6) { // the servers differ in where "latest" is during an open transaction
+		write(transactions && (begin.Reset != "latest" || !begin.Committed))
 	}
 	if !transactions && chance(r, 30) {
 		do(compaction{})
 	}
-	begin, phases := beginShares{Reset: oneOf(r, "earliest", "earliest", "latest", "by_duration:P1D"),
-		Committed: chance(r, 60), Deliveries: oneOf(r, 2, 3, 5), NoRenewal: chance(r, 10)}, oneOf(r, 1, 2, 3)
+	phases := oneOf(r, 1, 2, 3)
 	if do(begin); begin.Reset == "latest" {
 		phases = 1 // Kafka stores the first start only with an acknowledgement
 	}
@@ -71,7 +72,7 @@ func generateShares(r *rand.Rand) script {
 		}
 		for range 10 + r.IntN(20) {
 			if chance(r, 30) {
-				write()
+				write(transactions)
 			} else {
 				st := anyRequest(r, ranges, shareKinds, nil)
 				out = append(out, step{action: st.action, version: st.version})

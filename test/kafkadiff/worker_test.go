@@ -41,28 +41,31 @@ func (d deliveries) places() []place {
 // worker is a share consumer, with its own connection. The servers may split the same records into other responses, and
 // Kafka locks offsets without a record. So a worker reports what a client gives to its application.
 type worker struct {
-	side     *side
-	user, id string
-	conn     *harness.Raw
-	epoch    int32
-	held     deliveries
+	side  *side
+	id    string
+	conn  *harness.Raw
+	epoch int32
+	held  deliveries
 	// finished is the last record that it has accepted or rejected.
 	finished *place
 }
 
 func (s *side) worker(number int) *worker {
 	if s.workers[number] == nil {
-		s.workerCount++
-		w := &worker{side: s, user: admin, id: fmt.Sprint("worker-", s.workerCount), held: deliveries{}}
+		user := admin
 		if number == workersPerScript-1 {
-			w.user = guest
+			user = guest
 		}
-		var err error
-		w.conn, err = s.server.dial(w.user)
-		s.fail(err)
-		s.workers[number] = w
+		s.workers[number] = s.newWorker(user)
 	}
 	return s.workers[number]
+}
+
+func (s *side) newWorker(user string) *worker {
+	s.workerCount++
+	conn, err := s.server.dial(user)
+	s.fail(err)
+	return &worker{side: s, id: fmt.Sprint("worker-", s.workerCount), conn: conn, held: deliveries{}}
 }
 
 // ask returns an empty response after a failure.
