@@ -121,7 +121,11 @@ func (w *world) throughAllSteps(ctx context.Context, done func() bool, script fu
 	began := time.Now()
 	w.produceWhile(ctx, func() bool {
 		took := time.Since(began)
-		return took < 2*backupKeep || (!swept.Load() || !done()) && took < 20*backupKeep
+		if !swept.Load() {
+			return took < 20*backupKeep
+		}
+		// Some steps need luck: only the first order of a node after a point looks for its anchor.
+		return took < 2*backupKeep || !done() && took < 200*backupKeep
 	})
 	if !swept.Load() {
 		w.oracle.fail("no sweep has deleted a segment or slice in %s", time.Since(began))
