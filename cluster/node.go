@@ -177,6 +177,7 @@ func (n *Node) startCore() error {
 	n.meta.Serve(n.mux)
 	transport.TransferLease.Handle(n.mux, n.handleTransferLease)
 	transport.AppendAudit.Handle(n.mux, n.handleAppendAudit)
+	transport.AppendLetters.Handle(n.mux, n.handleAppendLetters)
 	return nil
 }
 

@@ -18,7 +18,7 @@ import (
 //	effect        per item: Delete removes the group with its members, offsets and progress. Otherwise Header replaces
 //	              the group's header, and members and offsets are removed, added or replaced. Offsets of ranges that do
 //	              not exist are ignored, because deleting a topic removes its offsets, too. From level 10, those of a
-//	              hidden topic are set aside for an undelete
+//	              hidden topic are set aside for an undelete. Starts replace or delete the progress of a share group
 //	refused       CodeUnknownNode; CodeStaleIncarnation; per item: CodeStaleEpoch (another process holds the slot now);
 //	              CodeOvertaken (propose it again with a new sequence); CodeUnknownGroup; CodeConflict (the group's
 //	              epoch would fall, a part is missing, or Unused); CodeLimit; CodePendingOffsets (Delete); with Writer:
@@ -62,6 +62,8 @@ type GroupItem struct {
 	Parts map[string][]byte `cbor:"11,keyasint,omitempty" since:"shared-subscriptions"`
 	// Unused refuses Delete if the group has progress as a share group, which other nodes can add at any time.
 	Unused bool `cbor:"12,keyasint,omitempty" since:"share-groups"`
+	// Starts replace the progress of a share group. Only Header may be set with them.
+	Starts []ShareStart `cbor:"13,keyasint,omitempty" since:"share-resets"`
 }
 
 // Slot returns the slot whose holder may propose the item.

@@ -228,6 +228,7 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 			item.Delete, item.Writer, item.Transaction = true, &everyChange().Writer, everyChange()
 			item.Parts, item.PutMembers[0].Parts = map[string][]byte{"k": {1}}, []partRef{{"k", 1}}
 			item.Unused, item.PutOffsets = true, moved[0].Offsets
+			item.Starts = []ShareStart{{rangeID(3, 1), 4}}
 			noZero(t, "UpdateGroups.Items[0]", reflect.ValueOf(item))
 		case *ReportFloors: // the sample is that of the first level
 			item := typed.Items[0]
@@ -239,12 +240,12 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 			noZero(t, "DeleteTopic", reflect.ValueOf(c))
 		case *UpdateShares: // a first start and runs exclude each other, and so do the two states of a run
 			item := typed.Items[1]
-			item.Start, item.Runs = 1, []share.Run{{First: 1, End: 2, Done: true, Deliveries: 3}}
+			item.Start, item.Runs = 1, []share.Run{{First: 1, End: 2, Done: true, Deliveries: 3, Letter: share.AtLimit}}
 			noZero(t, "UpdateShares.Items[1]", reflect.ValueOf(item))
 		case *LoadRestore: // only an import may have the start offset of a share group
 			c := *typed
 			c.Part.Offsets, c.Part.Shares = []RestoredOffset{{"g", moved[0].Offsets[0]}}, slices.Clone(c.Part.Shares)
-			c.Part.Shares[0].Runs = []share.Run{{First: 1, End: 2, Done: true, Deliveries: 3}}
+			c.Part.Shares[0].Runs = []share.Run{{First: 1, End: 2, Done: true, Deliveries: 3, Letter: share.AtLimit}}
 			noZero(t, "LoadRestore", reflect.ValueOf(c))
 		case *ShowOffsetsTopic: // it has no field
 		default:

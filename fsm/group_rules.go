@@ -31,6 +31,7 @@ func (s *shape) groupItem(i *GroupItem) {
 	if i.Header != nil {
 		s.groupHeader(i.Group, i.Header)
 	}
+	s.shareStarts(i)
 	s.atMost("members in one item", len(i.RemoveMembers)+len(i.PutMembers), 2*MaxGroupMembers)
 	s.atMost("offsets in one item", len(i.DropOffsets)+len(i.PutOffsets), MaxGroupOffsets)
 	if s.bad != nil {
@@ -58,7 +59,7 @@ func (s *shape) groupItem(i *GroupItem) {
 
 // lists returns the length of all lists of an item together.
 func (i *GroupItem) lists() int {
-	return len(i.RemoveMembers) + len(i.PutMembers) + len(i.DropOffsets) + len(i.PutOffsets)
+	return len(i.RemoveMembers) + len(i.PutMembers) + len(i.DropOffsets) + len(i.PutOffsets) + len(i.Starts)
 }
 
 func (s *shape) memberID(seen map[string]struct{}, id string) {
@@ -221,6 +222,9 @@ func (d *draft) updateGroup(i *GroupItem, at int64) *Refusal {
 		return nil
 	}
 	c, refusal := d.s.groupWith(i)
+	if refusal == nil {
+		refusal = resetShares(d, &c.group, i.Starts)
+	}
 	if refusal != nil {
 		return refusal
 	}

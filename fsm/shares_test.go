@@ -217,3 +217,29 @@ func TestUpdateShares_AtTheMemoryLimitOnlyAcknowledgementsSucceed(t *testing.T) 
 		t.Errorf("got %+v, want only the acknowledgement to succeed", outs)
 	}
 }
+
+func TestUpdateGroups_ResetsShares(t *testing.T) {
+	w := shareWorld(t)
+	late := w.sharesOf(share.Run{First: 10, End: 50, Done: true})
+	reset := func(to vtop.Offset) *UpdateGroups {
+		return w.updateOf(GroupItem{Group: "q", Starts: []ShareStart{{r0, to}}})
+	}
+	w.ok(w.updateOf(GroupItem{Group: "q", PutMembers: []GroupMember{{ID: "m"}}}))
+	w.refused(reset(5), CodeConflict)
+	w.ok(w.updateOf(GroupItem{Group: "q", RemoveMembers: []string{"m"}}))
+	w.ok(reset(5))
+	w.refused(late, CodeStaleEpoch)
+	w.wantProgress("q", r0, share.Progress{Start: 5})
+	w.ok(reset(NoShareStart))
+	w.reload()
+	if p, has := w.s.Shares().Get("q", r0); has {
+		t.Errorf("the progress is still %+v", p)
+	}
+}
+
+func TestDeadLettersAndResets_NeedTheirLevel(t *testing.T) {
+	w := shareWorld(t)
+	w.s.cluster.Level = Level(feature.DeadLetters.Level() - 1)
+	w.refused(w.sharesOf(share.Run{First: 10, End: 11, Deliveries: 1, Letter: share.Rejected}), CodeLevel)
+	w.refused(w.updateOf(GroupItem{Group: "q", Starts: []ShareStart{{r0, 5}}}), CodeLevel)
+}

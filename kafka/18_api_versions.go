@@ -67,7 +67,9 @@ func supportedFeatures(state *fsm.State) []feature {
 	if levels.Enabled(levels.Transactions, state.Cluster().Level) {
 		out = append(out, feature{"transaction.version", 2, 2, 2})
 	}
-	if levels.Enabled(levels.ShareGroups, state.Cluster().Level) {
+	if levels.Enabled(levels.DeadLetters, state.Cluster().Level) {
+		out = append(out, feature{"share.version", 2, 2, 2})
+	} else if levels.Enabled(levels.ShareGroups, state.Cluster().Level) {
 		out = append(out, feature{"share.version", 1, 1, 1})
 	}
 	if level := state.Cluster().Level; level > 0 {

@@ -138,8 +138,10 @@ func (c *call) groupConfigs(id string) (out []kmsg.DescribeConfigsResponseResour
 	for _, s := range groups.Settings() {
 		all = append(all, share.Setting{Name: s.Name, Default: strconv.FormatInt(s.Default.Milliseconds(), 10), Doc: s.Doc})
 	}
-	if levels.Enabled(levels.ShareGroups, c.node.State().Cluster().Level) {
-		all = append(all, share.All()...)
+	for _, s := range share.All() {
+		if levels.Enabled(share.FeatureOf(s.Name), c.node.State().Cluster().Level) {
+			all = append(all, s)
+		}
 	}
 	for _, s := range all {
 		fallback, kind := s.Default, settingTypes[s.Type]

@@ -9,8 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/defaults"
+	"github.com/vtop-log/vtop/internal/share"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -18,7 +20,8 @@ import (
 //
 //   - Sets and deletes topic settings, atomically for each topic. topicconfig validates the result. validate_only is
 //     supported.
-//   - Any node changes the settings of a group, which need not exist. Package group validates them.
+//   - Any node changes the settings of a group, which need not exist. Package group validates them. Naming a topic
+//     for dead letters needs Write on it.
 //   - Deleting a key that is not set succeeds, even if the key is unknown.
 //   - Append and subtract change a list. They start from the built-in default if the list is not set.
 //   - The broker with the empty name has the cluster defaults. Other broker settings are rejected, with the remedy.
@@ -156,6 +159,11 @@ func (c *call) alterGroup(ctx context.Context, change configChange, validateOnly
 	set, unset, err := change.resolve(c.node.State().GroupConfig(change.name), nil)
 	if err != nil {
 		return err
+	}
+	if topic := share.Parse(set).LetterTopic; topic != "" {
+		if err := c.frame.authorizeAs(needs{topic: acl.Write}, acl.Topic, topic); err != nil {
+			return err
+		}
 	}
 	return groups.AlterSettings(ctx, &fsm.AlterGroupConfig{Group: change.name, Set: set, Delete: unset}, validateOnly)
 }

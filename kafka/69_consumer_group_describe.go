@@ -43,14 +43,21 @@ func (c *call) describeConsumerGroup(st *fsm.State, id string) (none group.Consu
 		return none, err
 	}
 	d, err := groups.ConsumerDescribe(c, id)
+	if refused := c.authorizeAssignments(st, d); refused != nil {
+		return none, refused
+	}
+	return d, err
+}
+
+func (c *call) authorizeAssignments(st *fsm.State, d group.ConsumerDescription) error {
 	for _, m := range d.Members {
 		for _, r := range slices.Concat(m.Assigned, m.Target) {
 			if t, ok := st.ReadableTopic(r.Topic); ok && c.authorizeTopic(t.Name) != nil {
-				return none, c.authorizeTopic(t.Name)
+				return c.authorizeTopic(t.Name)
 			}
 		}
 	}
-	return d, err
+	return nil
 }
 
 const (

@@ -125,6 +125,8 @@ var apiTable = []api{
 		array(str), i32, nullStruct(str, i32)),
 	serve(kmsg.ShareGroupHeartbeat, "ShareGroupHeartbeat", 1, 1, typed(runShareGroupHeartbeat),
 		str, str, i32, nullStr, nullStrs),
+	serve(kmsg.ShareGroupDescribe, "ShareGroupDescribe", 1, 1, typed(runShareGroupDescribe),
+		strs, i8),
 	serve(kmsg.ShareFetch, "ShareFetch", 1, 2, nil,
 		nullStr, nullStr, i32, i32, i32, i32, i32, i32, i8.from(2), i8.from(2),
 		array(uuid, array(i32, array(i64, i64, blob))), array(uuid, i32s)),
@@ -132,6 +134,10 @@ var apiTable = []api{
 		nullStr, nullStr, i32, i8.from(2), array(uuid, array(i32, array(i64, i64, blob)))),
 	serve(kmsg.DescribeShareGroupOffsets, "DescribeShareGroupOffsets", 0, 1, typed(runDescribeShareGroupOffsets),
 		array(str, nullArray(str, i32s))),
+	serve(kmsg.AlterShareGroupOffsets, "AlterShareGroupOffsets", 0, 0, typed(runAlterShareGroupOffsets),
+		str, array(str, array(i32, i64))),
+	serve(kmsg.DeleteShareGroupOffsets, "DeleteShareGroupOffsets", 0, 0, typed(runDeleteShareGroupOffsets),
+		str, array(str)),
 }
 
 // api describes one supported Kafka API.

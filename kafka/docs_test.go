@@ -38,7 +38,7 @@ func TestDocs_Permissions(t *testing.T) {
 			n.transaction = 0
 		case kmsg.ListGroups, kmsg.ListTransactions: // the permission only filters the list
 			n = needs{}
-		case kmsg.ConsumerGroupDescribe: // the page explains the topics
+		case kmsg.ConsumerGroupDescribe, kmsg.ShareGroupDescribe: // the page explains the topics
 			n.topic = 0
 		}
 		rows = append(rows, []string{a.name, needsText(n)})

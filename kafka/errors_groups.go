@@ -48,6 +48,9 @@ var groupTable = [...]struct {
 	{group.ErrUnsupportedAssignor, kerr.UnsupportedAssignor},
 	{group.ErrInvalidRegex, kerr.InvalidRegularExpression},
 
+	{refusal(fsm.CodeLevel), kerr.UnsupportedVersion},
+	{refusal(fsm.CodeLimit), kerr.PolicyViolation},
+
 	{errUnknownTopicID, kerr.UnknownTopicID},
 	{vtop.ErrUnknownRange, kerr.UnknownTopicOrPartition},
 	{vtop.ErrNotReady, kerr.NotCoordinator}, // a process that has just started coordinates no groups

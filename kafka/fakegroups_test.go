@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/inside"
@@ -31,8 +32,25 @@ func (n *fakeNode) startGroups(log hclog.Logger) {
 		n.c.t.Fatal(err)
 	}
 	n.c.t.Cleanup(n.groups.Close)
-	n.shares = leader.Start(leader.Config{Self: n.name, State: n.c.machine.State, Propose: n.propose, Ranges: n, Log: log})
+	n.shares = leader.Start(leader.Config{Self: n.name, State: n.c.machine.State, Propose: n.propose, Ranges: n,
+		Append: n.appendLetters, Now: time.Now, Log: log})
 	n.c.t.Cleanup(n.shares.Close)
+}
+
+// appendLetters appends on the node that leads the range.
+func (n *fakeNode) appendLetters(ctx context.Context, r vtop.Range, b batch.Batch) error {
+	if err := b.Check(); err != nil {
+		return err
+	}
+	rg, _ := n.State().Range(r)
+	done := make(chan error, 1)
+	for _, other := range n.c.nodes {
+		if other.name == rg.Lease.Holder {
+			other.Append(ctx, r, vtop.AnyEpoch, b, -1, func(result vtop.AppendResult) { done <- result.Err })
+			return <-done
+		}
+	}
+	return vtop.ErrNotReady
 }
 
 func (n *fakeNode) Shares(inside.Key) *leader.Service { return n.shares }

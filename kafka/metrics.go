@@ -110,8 +110,10 @@ func (s *Server) registerGauges(reg prometheus.Registerer) {
 		gauge("share_sessions", "Open sessions of share consumers.", func() float64 { return float64(s.shares.Sessions()) })
 		limit("share_sessions_limit", "Maximum number of sessions of share consumers.", leader.MaxSessions)
 		promauto.With(reg).NewCounterFunc(prometheus.CounterOpts{Name: "vtop_kafka_share_given_up_records_total",
-			Help: "Records that share groups have given up at their delivery limit."},
+			Help: "Records that share groups have given up without a dead letter."},
 			func() float64 { return float64(s.shares.GivenUp()) })
+		promauto.With(reg).NewCounterFunc(prometheus.CounterOpts{Name: "vtop_kafka_share_dead_letters_total",
+			Help: "Dead letters that share groups have written."}, func() float64 { return float64(s.shares.Letters()) })
 	}
 	if all := s.cfg.certificates(); len(all) > 0 {
 		gauge("tls_certificate_expiry_seconds", "Earliest expiry time of a Kafka port's certificate, in Unix seconds.",

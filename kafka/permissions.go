@@ -45,7 +45,10 @@ var permissions = map[kmsg.Key]needs{
 	kmsg.ShareFetch:          {group: acl.Read, topic: acl.Read},
 	kmsg.ShareAcknowledge:    {group: acl.Read, topic: acl.Read},
 
+	kmsg.ShareGroupDescribe:        {group: acl.Describe, topic: acl.Describe},
 	kmsg.DescribeShareGroupOffsets: {group: acl.Describe, topic: acl.Describe},
+	kmsg.AlterShareGroupOffsets:    {group: acl.Read, topic: acl.Read},
+	kmsg.DeleteShareGroupOffsets:   {group: acl.Delete, topic: acl.Read},
 
 	kmsg.AddPartitionsToTxn:   {transaction: acl.Write, topic: acl.Write},
 	kmsg.AddOffsetsToTxn:      {transaction: acl.Write, group: acl.Read},

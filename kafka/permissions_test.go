@@ -103,7 +103,8 @@ func sampleRequest(c *fakeCluster, key kmsg.Key, version int16, variant string) 
 	req.SetVersion(version)
 	values := map[string]any{
 		"Topic": "t", "TopicNames": []string{"t"}, "SubscribedTopicNames": []string{"t"}, "TopicID": [16]byte(topic.ID),
-		"GroupID": "g", "Group": "g", "Groups": []string{"g"}, "CoordinatorKey": "g", "CoordinatorKeys": []string{"g"},
+		"GroupID": "g", "Group": "g", "Groups": []string{"g"}, "GroupIDs": []string{"g"},
+		"CoordinatorKey": "g", "CoordinatorKeys": []string{"g"},
 		"TransactionalID": "x", "TransactionalIDs": []string{"x"}, "Partitions": []int32{0}, "Acks": int16(-1),
 		"Records": []byte(oneBatch("x", nil)), "ResourceName": "t", "ResourceType": kmsg.ConfigResourceTypeTopic,
 	}
@@ -227,6 +228,10 @@ func checkPermissions(t *testing.T, c *fakeCluster, key kmsg.Key, version int16,
 	}
 	if key == kmsg.ShareGroupHeartbeat {
 		c.mustApply(&fsm.SetFeatureLevel{Level: fsm.LevelMax})
+	}
+	if key == kmsg.AlterShareGroupOffsets { // the group must have no members
+		c.enforce(allExcept(t)...)
+		dial(t, c.nodes[0]).ask(t, &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: "g", MemberID: "m", MemberEpoch: -1})
 	}
 	if key == kmsg.OffsetDelete || key == kmsg.OffsetCommit {
 		c.enforce(allExcept(t)...) // create the group, so that the result depends only on the permissions

@@ -41,6 +41,7 @@ func (w *shareFetch) wait() error {
 			w.free()
 			continue
 		}
+		deadline = w.request.Deadline(deadline)
 		if len(w.parts) > 0 || w.req.MinBytes <= 0 || !time.Now().Before(deadline) || w.server.isDraining() {
 			return nil
 		}

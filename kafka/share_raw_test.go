@@ -281,7 +281,7 @@ func TestShareAcknowledge_IsAnsweredAfterItIsStored(t *testing.T) {
 	c.set(func(*fakeCluster) { c.proposals = nil })
 	_, resp := w.receive(t, req)
 	c.want(ackError(resp), "")
-	c.want(c.progress(), "{0 [{0 2 false 1}]}")
+	c.want(c.progress(), "{0 [{0 2 false 1 0}]}")
 }
 
 func TestShareFetch_AfterAFailover(t *testing.T) {

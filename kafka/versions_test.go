@@ -18,7 +18,7 @@ import (
 var kafkaFloors = map[kmsg.Key]int16{kmsg.Produce: 3, kmsg.Fetch: 4, kmsg.ListOffsets: 1, 8: 2, 9: 1,
 	kmsg.CreateTopics: 2, kmsg.DeleteTopics: 1,
 	kmsg.OffsetForLeaderEpoch: 2, 27: 1, 29: 1, 30: 1, 31: 1, kmsg.DescribeConfigs: 1, 34: 1, 35: 1,
-	kmsg.ShareGroupHeartbeat: 1, kmsg.ShareFetch: 1, kmsg.ShareAcknowledge: 1}
+	kmsg.ShareGroupHeartbeat: 1, kmsg.ShareGroupDescribe: 1, kmsg.ShareFetch: 1, kmsg.ShareAcknowledge: 1}
 
 // deviations lists the APIs whose versions differ from Kafka 4.4, with the reason.
 var deviations = map[kmsg.Key]string{kmsg.ListOffsets: "Burrow 1.2, which Debian ships, sends only version 0"}

@@ -81,7 +81,7 @@ var keys = []Key{
 	{Name: DeleteRetentionMs, Type: TypeLong, Default: "86400000", max: maxLong,
 		Doc: "Milliseconds for which compaction keeps a tombstone after it has removed the key's older records."},
 	{Name: "errors.deadletterqueue.group.enable", Type: TypeBoolean, Default: "false",
-		Doc: "No effect: share groups have no dead letters."},
+		Doc: "With true, share groups may write dead letters to the topic, if its name begins with dlq and a dot."},
 	{Name: "file.delete.delay.ms", Type: TypeLong, Default: "60000", max: maxLong,
 		Doc: "No effect: vtop deletes files as soon as it no longer needs them."},
 	{Name: "flush.messages", Type: TypeLong, Default: unlimited, min: 1, max: maxLong, Doc: noFlush},

@@ -27,6 +27,9 @@ var (
 	// AppendAudit may be repeated with the same batch after any error: the leader recognizes a duplicate.
 	AppendAudit = newCall[peerpb.AppendAuditRequest, peerpb.AppendAuditResponse](
 		Method{path: peerService + "AppendAudit", name: "append audit events", access: AccessMember, bulk: true}, nil)
+	// AppendLetters writes its batch again if it is repeated.
+	AppendLetters = newCall[peerpb.AppendLettersRequest, peerpb.AppendLettersResponse](
+		Method{path: peerService + "AppendLetters", name: "append dead letters", access: AccessMember, bulk: true}, nil)
 
 	// Fence returns only after every promise in the response is durable (I6). If single ranges are refused, the results
 	// say so. An error means that nothing was promised, or that this is unknown.

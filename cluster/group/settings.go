@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/internal/share"
+	"github.com/vtop-log/vtop/internal/share/letter"
 )
 
 // The settings of a group, under Kafka's names. They apply to members of the consumer protocol, from their next
@@ -64,8 +65,8 @@ func (c *Coordinator) checkSettings(config map[string]string) error {
 			continue
 		}
 		if at < 0 {
-			return fmt.Errorf("%w: unknown name %q: want %s, %s, or one that begins with %q", ErrInvalidSetting, name,
-				settingHeartbeat, settingSession, "share.")
+			return fmt.Errorf("%w: unknown name %q: want %s, %s, or one that begins with %q or %q", ErrInvalidSetting,
+				name, settingHeartbeat, settingSession, "share.", "errors.deadletterqueue.")
 		}
 		if s, d := known[at], millisOr(value, -1); d < s.Min || d > s.Max {
 			return fmt.Errorf("%w: %s=%.40q: want %d to %d", ErrInvalidSetting, name, value, s.Min.Milliseconds(),
@@ -83,8 +84,11 @@ func checkShareSettings(st *fsm.State, change *fsm.AlterGroupConfig) error {
 	err := share.Check(change.Result(st))
 	for name := range change.Set {
 		if err == nil && share.IsSetting(name) {
-			err = feature.Require(feature.ShareGroups, st.Cluster().Level, "the setting "+name)
+			err = feature.Require(share.FeatureOf(name), st.Cluster().Level, "the setting "+name)
 		}
+	}
+	if topic := share.Parse(change.Set).LetterTopic; err == nil && topic != "" {
+		_, err = letter.TopicIn(st, topic)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidSetting, err)

@@ -29,7 +29,9 @@ const (
 	// From packedVersion on, the body of a point is compressed.
 	packedVersion = 5
 	shareVersion  = 6
-	lastVersion   = shareVersion
+	// letterVersion has records that wait for their dead letter.
+	letterVersion = 7
+	lastVersion   = letterVersion
 )
 
 func appendFrame(b []byte, magic string, version uint32, body []byte) []byte {

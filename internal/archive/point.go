@@ -189,13 +189,16 @@ func (p *Point) check() error {
 	return nil
 }
 
-func (p *Point) hasShares() bool {
+// shareVersion returns the version that the progress of share groups needs, or 0.
+func (p *Point) shareVersion() (version uint32) {
 	for _, r := range p.Ranges() {
-		if len(r.Shares) > 0 {
-			return true
+		for _, s := range r.Shares {
+			if version = shareVersion; s.Letters() > 0 {
+				return letterVersion
+			}
 		}
 	}
-	return false
+	return version
 }
 
 // Complete reports whether no range of the topic is stale.

@@ -45,10 +45,7 @@ func (p *Point) Encode() ([]byte, error) {
 	if p.hasPacks() {
 		version = packedVersion
 	}
-	if p.hasShares() {
-		version = shareVersion
-	}
-	if version >= packedVersion {
+	if version = max(version, p.shareVersion()); version >= packedVersion {
 		body = compress(body)
 	}
 	return appendFrame(appendFrame(nil, summaryMagic, firstVersion, head), pointMagic, version, body), err

@@ -85,6 +85,10 @@ const (
 	RoutinePoints
 	// ShareGroups are groups of that kind, their settings, their progress in the metadata, and version 6 of a point.
 	ShareGroups
+	// DeadLetters are their settings, the records in the progress that wait for one, their call, and version 7 of a point.
+	DeadLetters
+	// ShareResets are the changes of a share group's progress by its coordinator.
+	ShareResets
 )
 
 // The levels of this build.
@@ -92,7 +96,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 14
+	Max = 15
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -146,6 +150,9 @@ var table = [...]struct {
 	RoutinePoints: {13, "routine-points", "a backup that tiering asks for does not list the store"},
 
 	ShareGroups: {14, "share-groups", "a topic can be read as a queue, by Kafka's share consumers"},
+
+	DeadLetters: {15, "dead-letters", "a share group writes a letter about each record that it gives up"},
+	ShareResets: {15, "share-resets", "the offsets of a share group can be reset and deleted"},
 }
 
 // All returns the features, ordered by level.

@@ -65,10 +65,12 @@ func (q *Queue) Acknowledge(h Holder, acks []Ack, now time.Time, settings Settin
 		for first := max(a.First, q.start); first <= a.Last; {
 			verdict, end := a.runAt(first)
 			q.edit(Offsets{first, end}, func(s *span) {
-				switch verdict {
-				case Accept, Reject:
+				switch {
+				case verdict == Reject && settings.LetterTopic != "":
+					s.state = state{deliveries: s.deliveries, letter: Rejected, change: q.nextChange()}
+				case verdict == Accept, verdict == Reject:
 					s.state = state{done: true, change: q.nextChange()}
-				case Renew:
+				case verdict == Renew:
 					s.expires = now.Add(settings.LockTime)
 				default:
 					q.fail(s, settings)

@@ -17,7 +17,9 @@ type Demand struct {
 	Strict  bool
 	// NoNew leaves the records alone that were never delivered, because their progress would need more memory.
 	NoNew bool
-	taken bool
+	// NoLast passes over the records that have only their last delivery left.
+	NoLast bool
+	taken  bool
 }
 
 // Batch is what a read has proved about consecutive offsets: those outside Records have nothing for a member.
@@ -36,19 +38,27 @@ type Lock struct {
 
 // Next returns the lowest offset, at or above from, that the demand could lock if it has a record.
 func (q *Queue) Next(d *Demand, from vtop.Offset) (_ vtop.Offset, ok bool) {
-	s := q.firstAvailable(from)
+	s := q.firstAvailable(d, from)
 	return s.First, d.Records > 0 && s.First >= from && q.room(d, s) > 0
 }
 
 // firstAvailable returns the available span with the lowest offsets at or above from. That of the new offsets is empty.
-func (q *Queue) firstAvailable(from vtop.Offset) span {
+func (q *Queue) firstAvailable(d *Demand, from vtop.Offset) span {
 	for _, s := range q.spans[q.find(from):] {
-		if s.available() {
+		if s.available() && (!d.NoLast || !s.isLast(d.Settings)) {
 			s.First = max(s.First, from)
 			return s
 		}
 	}
 	return span{Offsets: Offsets{q.end(), q.end()}}
+}
+
+// isLast reports whether a record is in its last delivery, or has only that one left.
+func (s *state) isLast(settings Settings) bool {
+	if s.holder != 0 {
+		return s.deliveries >= settings.Deliveries
+	}
+	return s.available() && s.deliveries >= settings.Deliveries-1
 }
 
 // isSuspect reports whether a record has failed so often that it may be one that crashes its consumer.
@@ -64,7 +74,7 @@ func (q *Queue) room(d *Demand, s span) (n int64) {
 		return 0
 	case s.Len() == 0:
 		n = d.Settings.Locks - q.open
-	case s.deliveries >= d.Settings.Deliveries-1:
+	case s.isLast(d.Settings):
 		n = 1
 	case d.isSuspect(s):
 		n = max(s.Len()/2, 1)
@@ -90,7 +100,7 @@ func (q *Queue) Lock(d *Demand, b Batch, locks []Lock) (_ []Lock, more bool) {
 	at := b.First
 	for _, records := range b.Records {
 		q.finishEmpty(Offsets{at, records.First})
-		for s := q.firstAvailable(records.First); s.First < records.End; s = q.firstAvailable(s.End) {
+		for s := q.firstAvailable(d, records.First); s.First < records.End; s = q.firstAvailable(d, s.End) {
 			n := min(q.room(d, s), int64(records.End-s.First))
 			if n <= 0 {
 				return locks, false
@@ -132,6 +142,16 @@ func (q *Queue) finishEmpty(o Offsets) {
 // Holds reports whether a holder has a lock.
 func (q *Queue) Holds(h Holder) bool {
 	return slices.ContainsFunc(q.spans, func(s span) bool { return s.holder == h })
+}
+
+// HoldsLast reports whether a holder has a record in its last delivery.
+func (q *Queue) HoldsLast(h Holder, settings Settings) bool {
+	return slices.ContainsFunc(q.spans, func(s span) bool { return s.holder == h && s.isLast(settings) })
+}
+
+// HasLast reports whether any record is in its last delivery, or is available for it.
+func (q *Queue) HasLast(settings Settings) bool {
+	return slices.ContainsFunc(q.spans, func(s span) bool { return s.isLast(settings) })
 }
 
 // Sent says that the holder's response was written completely. Only then does a delivery count, and its time begin.
@@ -188,9 +208,17 @@ func undo(s *span) { s.state = state{deliveries: s.deliveries - 1} }
 
 // fail ends a lock, and counts its delivery.
 func (q *Queue) fail(s *span, settings Settings) {
-	if s.deliveries < settings.Deliveries {
+	switch {
+	case s.deliveries < settings.Deliveries:
 		s.state = state{deliveries: s.deliveries, change: q.nextChange()}
-		return
+	case settings.LetterTopic != "":
+		s.state = state{deliveries: s.deliveries, letter: AtLimit, change: q.nextChange()}
+	default:
+		q.giveUp(s)
 	}
+}
+
+// giveUp finishes a record without a letter.
+func (q *Queue) giveUp(s *span) {
 	s.state, q.givenUp = state{done: true, change: q.nextChange()}, append(q.givenUp, s.Offsets)
 }

@@ -19,16 +19,27 @@ type Progress struct {
 	Runs []Run `cbor:"2,keyasint,omitempty"`
 }
 
-// Run describes the offsets from First to before End. They are done, or available after some failed deliveries.
+// Run describes the offsets from First to before End. They are done. Or they have had some failed deliveries, and are
+// available unless they wait for a dead letter.
 type Run struct {
 	First      vtop.Offset `cbor:"1,keyasint,omitempty"`
 	End        vtop.Offset `cbor:"2,keyasint,omitempty"`
 	Done       bool        `cbor:"3,keyasint,omitempty"`
 	Deliveries int16       `cbor:"4,keyasint,omitempty"`
+	Letter     Cause       `cbor:"5,keyasint,omitempty" since:"dead-letters"`
 }
 
-// With merges changes, which have passed CheckRuns, into the progress. A finished offset stays finished, and a count
-// never falls. So the order of changes does not matter, and a late or repeated one does no harm.
+// Cause says why a record gets a dead letter. It is 0 for one that gets none.
+type Cause uint8
+
+// The causes.
+const (
+	Rejected Cause = iota + 1
+	AtLimit
+)
+
+// With merges changes, which have passed CheckRuns, into the progress. A finished offset stays finished, a letter stays
+// due until then, and a count never falls. So the order of changes does not matter, and a repeated one does no harm.
 func (p Progress) With(changes []Run) Progress {
 	out, old := Progress{Start: p.Start}, p.Runs
 	for at := p.Start; ; {
@@ -38,7 +49,7 @@ func (p Progress) With(changes []Run) Progress {
 		a, b := runAt(old, at), runAt(changes, at)
 		merged := Run{First: at, End: min(a.End, b.End), Done: a.Done || b.Done}
 		if !merged.Done {
-			merged.Deliveries = max(a.Deliveries, b.Deliveries)
+			merged.Deliveries, merged.Letter = max(a.Deliveries, b.Deliveries), max(a.Letter, b.Letter)
 		}
 		out.add(merged)
 		at = merged.End
@@ -72,7 +83,7 @@ func (p *Progress) add(r Run) {
 	case r.Done && r.First == p.Start:
 		p.Start = r.End
 	case last >= 0 && p.Runs[last].End == r.First && p.Runs[last].Done == r.Done &&
-		p.Runs[last].Deliveries == r.Deliveries:
+		p.Runs[last].Deliveries == r.Deliveries && p.Runs[last].Letter == r.Letter:
 		p.Runs[last].End = r.End
 	default:
 		p.Runs = append(p.Runs, r)
@@ -115,6 +126,26 @@ func (p Progress) Finished(end vtop.Offset) (count int64) {
 	return count
 }
 
+// Letters counts the records that wait for their dead letter.
+func (p Progress) Letters() (count int64) {
+	for _, r := range p.Runs {
+		if r.Letter != 0 {
+			count += int64(r.End - r.First)
+		}
+	}
+	return count
+}
+
+// Last counts the records that have only their last delivery left, or are in it.
+func (p Progress) Last(settings Settings) (count int64) {
+	for _, r := range p.Runs {
+		if r.Letter == 0 && r.Deliveries >= settings.Deliveries-1 {
+			count += int64(r.End - r.First)
+		}
+	}
+	return count
+}
+
 // Unread counts the records that the group loses if those below end are deleted. emptyFrom returns how many offsets
 // have no record, from its argument to before end. It is asked only above End, because the leader has finished the
 // empty offsets below that.
@@ -144,7 +175,8 @@ func CheckRuns(runs []Run) error {
 	}
 	var end vtop.Offset
 	for _, r := range runs {
-		if r.First < end || r.End <= r.First || r.Deliveries < 0 || r.Done == (r.Deliveries > 0) {
+		if r.First < end || r.End <= r.First || r.Deliveries < 0 || r.Done == (r.Deliveries > 0) ||
+			r.Letter > AtLimit || r.Done && r.Letter != 0 {
 			return fmt.Errorf("run %+v is invalid, or does not follow offset %d", r, end)
 		}
 		end = r.End

@@ -45,6 +45,8 @@ type state struct {
 	done, empty bool
 	// deliveries includes the one of the present lock.
 	deliveries int16
+	// letter is set while the record waits for its dead letter.
+	letter Cause
 	// holder has a lock until expires. sent says that the response with the record was written completely.
 	holder  Holder
 	expires time.Time
@@ -53,7 +55,7 @@ type state struct {
 	change uint64
 }
 
-func (s *state) available() bool { return !s.done && s.holder == 0 && s.change == 0 }
+func (s *state) available() bool { return !s.done && s.letter == 0 && s.holder == 0 && s.change == 0 }
 
 // isOpen includes an unsaved acknowledgement, so that members cannot run far ahead of what a failover would keep.
 func (s *state) isOpen() bool { return !s.done || s.change != 0 && !s.empty }
@@ -63,7 +65,8 @@ func NewQueue(p Progress) *Queue {
 	q := &Queue{start: p.Start}
 	for _, r := range p.Runs {
 		q.grow(r.First)
-		q.spans = append(q.spans, span{Offsets{r.First, r.End}, state{done: r.Done, deliveries: r.Deliveries}})
+		q.spans = append(q.spans,
+			span{Offsets{r.First, r.End}, state{done: r.Done, deliveries: r.Deliveries, letter: r.Letter}})
 	}
 	q.tidy()
 	return q
@@ -159,7 +162,7 @@ func (q *Queue) Unsaved() (runs []Run, change uint64) {
 	p := Progress{Start: -1} // so that no run moves its start
 	for _, s := range q.spans {
 		if s.change != 0 {
-			p.add(Run{First: s.First, End: s.End, Done: s.done, Deliveries: s.deliveries})
+			p.add(Run{First: s.First, End: s.End, Done: s.done, Deliveries: s.deliveries, Letter: s.letter})
 		}
 	}
 	return p.Runs, q.changes
@@ -175,7 +178,35 @@ func (q *Queue) Saved(change uint64) {
 	})
 }
 
-// GivenUp returns the records that have reached the delivery limit since the last call.
+// Head describes the oldest unfinished offset of a queue.
+type Head struct {
+	Offset vtop.Offset
+	// Deliveries includes the one of Holder, who has a lock until Expires. Holder is 0 if nobody has one.
+	Deliveries int16
+	Holder     Holder
+	Expires    time.Time
+	// Letter says that the record waits for its dead letter.
+	Letter bool
+	// Held counts the locks on all records.
+	Held int64
+}
+
+// Head returns the state of the first offset that is not both finished and saved.
+func (q *Queue) Head() Head {
+	h := Head{Offset: q.start}
+	for i, s := range q.spans {
+		if i == 0 {
+			h.Deliveries, h.Holder, h.Expires, h.Letter = s.deliveries, s.holder, s.expires, s.letter != 0
+		}
+		if s.holder != 0 {
+			h.Held += s.Len()
+		}
+	}
+	return h
+}
+
+// GivenUp returns the records that were given up without a letter since the last call. Those that a member has rejected
+// are among them only if a letter was due.
 func (q *Queue) GivenUp() (records []Offsets) {
 	records, q.givenUp = q.givenUp, nil
 	return records

@@ -19,12 +19,14 @@ type entry struct {
 	// finished and failures are what members have caused, holder is the lock, and unsaved blocks the offset.
 	finished, unsaved bool
 	failures          int16
+	letter            Cause
 	holder            Holder
 	sent              bool
 	expires           time.Time
 	// storedFinished and storedFailures are what a failover must keep.
 	storedFinished bool
 	storedFailures int16
+	storedLetter   Cause
 }
 
 // model runs a Queue and a Progress next to a log with one entry for each offset.
@@ -43,10 +45,11 @@ func TestQueue_FollowsAModelWithOneEntryForEachOffset(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := &model{queue: NewQueue(Progress{}), now: time.Unix(1, 0), settings: Settings{LockTime: 10 * time.Second,
 			Renew: true, Deliveries: rapid.Int16Range(2, 5).Draw(t, "limit"), Locks: rapid.Int64Range(3, 30).Draw(t, "locks")}}
+		m.settings.LetterTopic = rapid.SampledFrom([]string{"", "dlq.jobs"}).Draw(t, "letters")
 		t.Repeat(map[string]func(*rapid.T){
 			"write": m.write, "fetch": m.fetch, "fetch again": m.fetch, "acknowledge": m.acknowledge,
 			"acknowledge held": m.acknowledgeHeld, "end locks": m.endLocks, "save": m.save, "fail over": m.failOver,
-			"delete": m.delete, "": m.check,
+			"delete": m.delete, "post": m.post, "": m.check,
 		})
 		m.drain(t)
 	})
@@ -72,7 +75,7 @@ func (m *model) write(t *rapid.T) {
 func (m *model) fetch(t *rapid.T) {
 	h := anyHolder(t)
 	m.lock(t, &Demand{Holder: h, Settings: m.settings, Now: m.now, Records: rapid.Int64Range(1, 12).Draw(t, "records"),
-		Strict: rapid.Bool().Draw(t, "strict")})
+		Strict: rapid.Bool().Draw(t, "strict"), NoLast: m.queue.HoldsLast(h, m.settings)})
 	if rapid.IntRange(0, 4).Draw(t, "sent") > 0 {
 		m.queue.Sent(h, m.now.Add(m.settings.LockTime))
 		m.eachHeld(h, func(e *entry) {
@@ -97,7 +100,7 @@ func (m *model) lock(t *rapid.T, d *Demand) (count int64) {
 	for _, l := range locks {
 		for o := l.First; o < l.End; o++ {
 			e := &m.entries[o]
-			if !e.record || e.finished || e.unsaved || e.holder != 0 || l.Deliveries != e.failures+1 {
+			if !e.record || e.finished || e.unsaved || e.holder != 0 || e.letter != 0 || l.Deliveries != e.failures+1 {
 				t.Fatalf("offset %d is locked for delivery %d, but is %+v", o, l.Deliveries, *e)
 			}
 			e.holder, e.sent, e.expires = d.Holder, false, m.now.Add(m.settings.LockTime)
@@ -121,7 +124,35 @@ func (m *model) eachHeld(h Holder, fn func(*entry)) {
 func (m *model) end(e *entry, counts bool) {
 	if e.holder = 0; counts {
 		e.failures++
-		e.finished, e.unsaved = e.failures >= m.settings.Deliveries, true
+		if e.unsaved = true; e.failures >= m.settings.Deliveries {
+			m.giveUp(e, AtLimit)
+		}
+	}
+}
+
+func (m *model) giveUp(e *entry, cause Cause) {
+	if e.finished = m.settings.LetterTopic == ""; !e.finished {
+		e.letter = cause
+	}
+}
+
+// post finishes the first records whose letters are due.
+func (m *model) post(t *rapid.T) {
+	limit := rapid.Int64Range(1, 5).Draw(t, "letters")
+	var got, want []Run
+	for _, r := range m.queue.Letters(limit) {
+		for o := r.First; o < r.End; o++ {
+			got = append(got, Run{First: o, Deliveries: r.Deliveries, Letter: r.Letter})
+		}
+	}
+	for i := range m.entries {
+		if e := &m.entries[i]; e.letter != 0 && !e.unsaved && len(want) < int(limit) {
+			want = append(want, Run{First: vtop.Offset(i), Deliveries: e.failures, Letter: e.letter})
+			e.letter, e.finished, e.unsaved = 0, true, true
+		}
+	}
+	if m.queue.FinishLetters(m.queue.Letters(limit), true); !slices.Equal(got, want) {
+		t.Fatalf("the letters %v are due, want %v", got, want)
 	}
 }
 
@@ -158,8 +189,11 @@ func (m *model) give(t *rapid.T, h Holder, first vtop.Offset, count int) {
 	}
 	for o := max(a.First, start); valid && o <= a.Last; o++ {
 		switch e := &m.entries[o]; a.Verdicts[int(o-a.First)%n] {
-		case Accept, Reject:
+		case Accept:
 			e.holder, e.finished, e.unsaved = 0, true, true
+		case Reject:
+			e.holder, e.unsaved, e.failures = 0, true, e.failures+1
+			m.giveUp(e, Rejected)
 		case Renew:
 			e.expires = m.now.Add(m.settings.LockTime)
 		default:
@@ -201,7 +235,7 @@ func (m *model) save(t *rapid.T) {
 	m.queue.Saved(change)
 	for i := range m.entries {
 		e := &m.entries[i]
-		e.unsaved, e.storedFinished, e.storedFailures = false, e.finished, e.failures
+		e.unsaved, e.storedFinished, e.storedFailures, e.storedLetter = false, e.finished, e.failures, e.letter
 	}
 }
 
@@ -209,7 +243,7 @@ func (m *model) failOver(*rapid.T) {
 	m.queue = NewQueue(m.stored)
 	for i := range m.entries {
 		e := &m.entries[i]
-		e.holder, e.unsaved, e.finished, e.failures = 0, false, e.storedFinished, e.storedFailures
+		e.holder, e.unsaved, e.finished, e.failures, e.letter = 0, false, e.storedFinished, e.storedFailures, e.storedLetter
 	}
 }
 
@@ -226,14 +260,22 @@ func (m *model) check(t *rapid.T) {
 		t.Fatal(err)
 	}
 	var open int64
+	holdsLast := map[Holder]bool{}
 	for i, e := range m.entries {
 		got := runAt(above(m.stored.Runs, vtop.Offset(i)), vtop.Offset(i))
 		got.Done = got.Done || vtop.Offset(i) < m.stored.Start
-		if e.record && (got.Done != e.storedFinished || !got.Done && got.Deliveries != e.storedFailures) {
+		if e.record && (got.Done != e.storedFinished || !got.Done && got.Deliveries != e.storedFailures ||
+			got.Letter != e.storedLetter) {
 			t.Fatalf("offset %d is stored as %+v, want %+v", i, got, e)
 		}
 		if e.holder != 0 || e.failures > 0 && !e.finished {
 			open++
+		}
+		if e.holder != 0 && e.failures+1 >= m.settings.Deliveries {
+			if holdsLast[e.holder] {
+				t.Fatalf("offset %d is the second last delivery of holder %d", i, e.holder)
+			}
+			holdsLast[e.holder] = true
 		}
 	}
 	if open > m.settings.Locks || int64(len(m.stored.Runs)) > 2*m.settings.Locks+1 {
@@ -254,6 +296,7 @@ func (m *model) drain(t *rapid.T) {
 				e.holder, e.finished = 0, true
 			}
 		}
+		m.post(t)
 		m.save(t)
 	}
 	if m.check(t); int(m.stored.Start) != len(m.entries) || len(m.stored.Runs) > 0 {
@@ -340,8 +383,9 @@ func TestAcknowledge_RefusesAllOrNothing(t *testing.T) {
 }
 
 func TestProgress_BelowAndUnread(t *testing.T) {
-	p := Progress{10, []Run{{12, 15, true, 0}, {15, 16, false, 2}, {18, 20, true, 0}}}
-	for end, want := range map[vtop.Offset]Progress{5: {Start: 5}, 13: {10, []Run{{12, 13, true, 0}}}, 20: p} {
+	p := Progress{10, []Run{{12, 15, true, 0, 0}, {15, 16, false, 2, Rejected}, {18, 20, true, 0, 0}}}
+	for end, want := range map[vtop.Offset]Progress{5: {Start: 5}, 13: {10, []Run{{12, 13, true, 0, 0}}},
+		20: p} {
 		if got := p.Below(end); !reflect.DeepEqual(got, want) {
 			t.Errorf("below %d: got %+v, want %+v", end, got, want)
 		}

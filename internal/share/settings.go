@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // MaxLocks is the highest value of share.partition.max.record.locks.
@@ -17,6 +19,16 @@ const (
 	SettingHeartbeat = "share.heartbeat.interval.ms"
 	SettingSession   = "share.session.timeout.ms"
 )
+
+// The names of the settings for dead letters (KIP-1191).
+const (
+	SettingLetterTopic = letterPrefix + "topic.name"
+	SettingLetterCopy  = letterPrefix + "copy.record.enable"
+	letterPrefix       = "errors.deadletterqueue."
+)
+
+// LetterTopicPrefix begins the name of every topic for dead letters.
+const LetterTopicPrefix = "dlq."
 
 const (
 	settingAssignEvery = "share.assignment.interval.ms"
@@ -45,6 +57,9 @@ type Settings struct {
 	// negative if it is not set. Without either, the group begins at the end.
 	Earliest bool
 	Back     time.Duration
+	// LetterTopic gets the dead letters, unless it is empty. With LetterCopy, they have the key and the value.
+	LetterTopic string
+	LetterCopy  bool
 }
 
 // Type is the type of a setting's value.
@@ -69,6 +84,8 @@ type Setting struct {
 func All() []Setting { return table[:] }
 
 var table = [...]Setting{
+	{SettingLetterCopy, "false", "Whether a dead letter has the key and the value of its record.", Bool, 0, 0},
+	{SettingLetterTopic, "", "Topic that gets a letter about each record that is rejected or given up.", Text, 0, 0},
 	{settingAssignEvery, "1000", "No effect: members get their ranges immediately.", Number, 0, math.MaxInt32},
 	{settingOffload, "true", "No effect.", Bool, 0, 0},
 	{settingReset, "latest", "Where a new group begins: latest, earliest, or by_duration:PT1H for an hour ago.", Text, 0,
@@ -84,8 +101,18 @@ var table = [...]Setting{
 	{SettingSession, "45000", "Time without heartbeats after which a member is removed.", Number, 6000, 1_800_000},
 }
 
-// IsSetting reports whether a name has the prefix of the settings of share groups.
-func IsSetting(name string) bool { return strings.HasPrefix(name, "share.") }
+// IsSetting reports whether a name has a prefix of the settings of share groups.
+func IsSetting(name string) bool {
+	return strings.HasPrefix(name, "share.") || strings.HasPrefix(name, letterPrefix)
+}
+
+// FeatureOf returns the feature that a setting belongs to.
+func FeatureOf(name string) feature.Feature {
+	if strings.HasPrefix(name, letterPrefix) {
+		return feature.DeadLetters
+	}
+	return feature.ShareGroups
+}
 
 // Parse returns the settings of a group. An invalid value counts as the default.
 func Parse(config map[string]string) Settings {
@@ -166,6 +193,13 @@ func (s *Settings) assign(row Setting, value string) (want string) {
 		s.Locks = n
 	case settingRenew:
 		s.Renew = on
+	case SettingLetterCopy:
+		s.LetterCopy = on
+	case SettingLetterTopic:
+		if value != "" && !strings.HasPrefix(value, LetterTopicPrefix) {
+			return "a topic whose name begins with " + LetterTopicPrefix
+		}
+		s.LetterTopic = value
 	case settingIsolation:
 		if value != "read_committed" && value != "read_uncommitted" {
 			return "read_committed or read_uncommitted"

@@ -2026,6 +2026,96 @@ func (*AppendAuditResponse) Descriptor() ([]byte, []int) {
 	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{25}
 }
 
+type AppendLettersRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// range belongs to a topic that accepts dead letters.
+	Range *Range `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
+	// batch is one record batch without a producer.
+	Batch         []byte `protobuf:"bytes,2,opt,name=batch,proto3" json:"batch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AppendLettersRequest) Reset() {
+	*x = AppendLettersRequest{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AppendLettersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AppendLettersRequest) ProtoMessage() {}
+
+func (x *AppendLettersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AppendLettersRequest.ProtoReflect.Descriptor instead.
+func (*AppendLettersRequest) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *AppendLettersRequest) GetRange() *Range {
+	if x != nil {
+		return x.Range
+	}
+	return nil
+}
+
+func (x *AppendLettersRequest) GetBatch() []byte {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+type AppendLettersResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AppendLettersResponse) Reset() {
+	*x = AppendLettersResponse{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AppendLettersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AppendLettersResponse) ProtoMessage() {}
+
+func (x *AppendLettersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AppendLettersResponse.ProtoReflect.Descriptor instead.
+func (*AppendLettersResponse) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{27}
+}
+
 type FenceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// grant_index is the Raft index that a voter applies before it answers.
@@ -2037,7 +2127,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[26]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2049,7 +2139,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[26]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2062,7 +2152,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{26}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FenceRequest) GetGrantIndex() uint64 {
@@ -2090,7 +2180,7 @@ type FenceItem struct {
 
 func (x *FenceItem) Reset() {
 	*x = FenceItem{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[27]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2102,7 +2192,7 @@ func (x *FenceItem) String() string {
 func (*FenceItem) ProtoMessage() {}
 
 func (x *FenceItem) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[27]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2115,7 +2205,7 @@ func (x *FenceItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceItem.ProtoReflect.Descriptor instead.
 func (*FenceItem) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{27}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FenceItem) GetRange() *Range {
@@ -2149,7 +2239,7 @@ type FenceResponse struct {
 
 func (x *FenceResponse) Reset() {
 	*x = FenceResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2161,7 +2251,7 @@ func (x *FenceResponse) String() string {
 func (*FenceResponse) ProtoMessage() {}
 
 func (x *FenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2174,7 +2264,7 @@ func (x *FenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceResponse.ProtoReflect.Descriptor instead.
 func (*FenceResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{28}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *FenceResponse) GetResults() []*FenceResult {
@@ -2203,7 +2293,7 @@ type FenceResult struct {
 
 func (x *FenceResult) Reset() {
 	*x = FenceResult{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2215,7 +2305,7 @@ func (x *FenceResult) String() string {
 func (*FenceResult) ProtoMessage() {}
 
 func (x *FenceResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2228,7 +2318,7 @@ func (x *FenceResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceResult.ProtoReflect.Descriptor instead.
 func (*FenceResult) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{29}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *FenceResult) GetCode() Code {
@@ -2296,7 +2386,7 @@ type LogEndsRequest struct {
 
 func (x *LogEndsRequest) Reset() {
 	*x = LogEndsRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2308,7 +2398,7 @@ func (x *LogEndsRequest) String() string {
 func (*LogEndsRequest) ProtoMessage() {}
 
 func (x *LogEndsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2321,7 +2411,7 @@ func (x *LogEndsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsRequest.ProtoReflect.Descriptor instead.
 func (*LogEndsRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{30}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LogEndsRequest) GetItems() []*LogEndsItem {
@@ -2342,7 +2432,7 @@ type LogEndsItem struct {
 
 func (x *LogEndsItem) Reset() {
 	*x = LogEndsItem{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2354,7 +2444,7 @@ func (x *LogEndsItem) String() string {
 func (*LogEndsItem) ProtoMessage() {}
 
 func (x *LogEndsItem) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2367,7 +2457,7 @@ func (x *LogEndsItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsItem.ProtoReflect.Descriptor instead.
 func (*LogEndsItem) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{31}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LogEndsItem) GetRange() *Range {
@@ -2393,7 +2483,7 @@ type LogEndsResponse struct {
 
 func (x *LogEndsResponse) Reset() {
 	*x = LogEndsResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2405,7 +2495,7 @@ func (x *LogEndsResponse) String() string {
 func (*LogEndsResponse) ProtoMessage() {}
 
 func (x *LogEndsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2418,7 +2508,7 @@ func (x *LogEndsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsResponse.ProtoReflect.Descriptor instead.
 func (*LogEndsResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{32}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LogEndsResponse) GetResults() []*LogEndsResult {
@@ -2447,7 +2537,7 @@ type LogEndsResult struct {
 
 func (x *LogEndsResult) Reset() {
 	*x = LogEndsResult{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2459,7 +2549,7 @@ func (x *LogEndsResult) String() string {
 func (*LogEndsResult) ProtoMessage() {}
 
 func (x *LogEndsResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2472,7 +2562,7 @@ func (x *LogEndsResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsResult.ProtoReflect.Descriptor instead.
 func (*LogEndsResult) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{33}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LogEndsResult) GetCode() Code {
@@ -2558,7 +2648,7 @@ type PrepareCompactionRequest struct {
 
 func (x *PrepareCompactionRequest) Reset() {
 	*x = PrepareCompactionRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2570,7 +2660,7 @@ func (x *PrepareCompactionRequest) String() string {
 func (*PrepareCompactionRequest) ProtoMessage() {}
 
 func (x *PrepareCompactionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2583,7 +2673,7 @@ func (x *PrepareCompactionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareCompactionRequest.ProtoReflect.Descriptor instead.
 func (*PrepareCompactionRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{34}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PrepareCompactionRequest) GetCommand() []byte {
@@ -2617,7 +2707,7 @@ type PrepareCompactionResponse struct {
 
 func (x *PrepareCompactionResponse) Reset() {
 	*x = PrepareCompactionResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2629,7 +2719,7 @@ func (x *PrepareCompactionResponse) String() string {
 func (*PrepareCompactionResponse) ProtoMessage() {}
 
 func (x *PrepareCompactionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2642,7 +2732,7 @@ func (x *PrepareCompactionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareCompactionResponse.ProtoReflect.Descriptor instead.
 func (*PrepareCompactionResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{35}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PrepareCompactionResponse) GetReady() bool {
@@ -2661,7 +2751,7 @@ type WatermarksRequest struct {
 
 func (x *WatermarksRequest) Reset() {
 	*x = WatermarksRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2673,7 +2763,7 @@ func (x *WatermarksRequest) String() string {
 func (*WatermarksRequest) ProtoMessage() {}
 
 func (x *WatermarksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2686,7 +2776,7 @@ func (x *WatermarksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksRequest.ProtoReflect.Descriptor instead.
 func (*WatermarksRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{36}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WatermarksRequest) GetItems() []*WatermarksItem {
@@ -2710,7 +2800,7 @@ type WatermarksItem struct {
 
 func (x *WatermarksItem) Reset() {
 	*x = WatermarksItem{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2722,7 +2812,7 @@ func (x *WatermarksItem) String() string {
 func (*WatermarksItem) ProtoMessage() {}
 
 func (x *WatermarksItem) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2735,7 +2825,7 @@ func (x *WatermarksItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksItem.ProtoReflect.Descriptor instead.
 func (*WatermarksItem) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{37}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WatermarksItem) GetRange() *Range {
@@ -2775,7 +2865,7 @@ type WatermarksResponse struct {
 
 func (x *WatermarksResponse) Reset() {
 	*x = WatermarksResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2787,7 +2877,7 @@ func (x *WatermarksResponse) String() string {
 func (*WatermarksResponse) ProtoMessage() {}
 
 func (x *WatermarksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2800,7 +2890,7 @@ func (x *WatermarksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksResponse.ProtoReflect.Descriptor instead.
 func (*WatermarksResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{38}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WatermarksResponse) GetResults() []*WatermarksResult {
@@ -2824,7 +2914,7 @@ type WatermarksResult struct {
 
 func (x *WatermarksResult) Reset() {
 	*x = WatermarksResult{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2836,7 +2926,7 @@ func (x *WatermarksResult) String() string {
 func (*WatermarksResult) ProtoMessage() {}
 
 func (x *WatermarksResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2849,7 +2939,7 @@ func (x *WatermarksResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksResult.ProtoReflect.Descriptor instead.
 func (*WatermarksResult) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{39}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WatermarksResult) GetPermitted() bool {
@@ -2896,7 +2986,7 @@ type ReadLogRequest struct {
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[40]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2908,7 +2998,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[40]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2921,7 +3011,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{40}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReadLogRequest) GetRange() *Range {
@@ -2980,7 +3070,7 @@ type ReadLogResponse struct {
 
 func (x *ReadLogResponse) Reset() {
 	*x = ReadLogResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[41]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2992,7 +3082,7 @@ func (x *ReadLogResponse) String() string {
 func (*ReadLogResponse) ProtoMessage() {}
 
 func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[41]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3005,7 +3095,7 @@ func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{41}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ReadLogResponse) GetSegmentBase() int64 {
@@ -3048,7 +3138,7 @@ type TransferLeaseRequest struct {
 
 func (x *TransferLeaseRequest) Reset() {
 	*x = TransferLeaseRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[42]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3060,7 +3150,7 @@ func (x *TransferLeaseRequest) String() string {
 func (*TransferLeaseRequest) ProtoMessage() {}
 
 func (x *TransferLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[42]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3073,7 +3163,7 @@ func (x *TransferLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaseRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{42}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TransferLeaseRequest) GetRange() *Range {
@@ -3107,7 +3197,7 @@ type TransferLeaseResponse struct {
 
 func (x *TransferLeaseResponse) Reset() {
 	*x = TransferLeaseResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[43]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3119,7 +3209,7 @@ func (x *TransferLeaseResponse) String() string {
 func (*TransferLeaseResponse) ProtoMessage() {}
 
 func (x *TransferLeaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[43]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3132,7 +3222,7 @@ func (x *TransferLeaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaseResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaseResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{43}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *TransferLeaseResponse) GetHolder() string {
@@ -3159,7 +3249,7 @@ type BackUpRequest struct {
 
 func (x *BackUpRequest) Reset() {
 	*x = BackUpRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[44]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3171,7 +3261,7 @@ func (x *BackUpRequest) String() string {
 func (*BackUpRequest) ProtoMessage() {}
 
 func (x *BackUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[44]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3184,7 +3274,7 @@ func (x *BackUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackUpRequest.ProtoReflect.Descriptor instead.
 func (*BackUpRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{44}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *BackUpRequest) GetOrder() []byte {
@@ -3203,7 +3293,7 @@ type BackUpResponse struct {
 
 func (x *BackUpResponse) Reset() {
 	*x = BackUpResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[45]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3215,7 +3305,7 @@ func (x *BackUpResponse) String() string {
 func (*BackUpResponse) ProtoMessage() {}
 
 func (x *BackUpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[45]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3228,7 +3318,7 @@ func (x *BackUpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackUpResponse.ProtoReflect.Descriptor instead.
 func (*BackUpResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{45}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *BackUpResponse) GetResult() []byte {
@@ -3253,7 +3343,7 @@ type CheckStoreRequest struct {
 
 func (x *CheckStoreRequest) Reset() {
 	*x = CheckStoreRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[46]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3265,7 +3355,7 @@ func (x *CheckStoreRequest) String() string {
 func (*CheckStoreRequest) ProtoMessage() {}
 
 func (x *CheckStoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[46]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3278,7 +3368,7 @@ func (x *CheckStoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckStoreRequest.ProtoReflect.Descriptor instead.
 func (*CheckStoreRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{46}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CheckStoreRequest) GetSharedKey() string {
@@ -3319,7 +3409,7 @@ type CheckStoreResponse struct {
 
 func (x *CheckStoreResponse) Reset() {
 	*x = CheckStoreResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[47]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3421,7 @@ func (x *CheckStoreResponse) String() string {
 func (*CheckStoreResponse) ProtoMessage() {}
 
 func (x *CheckStoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[47]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3434,7 @@ func (x *CheckStoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckStoreResponse.ProtoReflect.Descriptor instead.
 func (*CheckStoreResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{47}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CheckStoreResponse) GetFailure() string {
@@ -3364,7 +3454,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[48]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3376,7 +3466,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[48]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3389,7 +3479,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{48}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RestoreRequest) GetOrder() []byte {
@@ -3411,7 +3501,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[49]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3423,7 +3513,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[49]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3436,7 +3526,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{49}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RestoreResponse) GetFailure() string {
@@ -3462,7 +3552,7 @@ type PauseWritesRequest struct {
 
 func (x *PauseWritesRequest) Reset() {
 	*x = PauseWritesRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[50]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3474,7 +3564,7 @@ func (x *PauseWritesRequest) String() string {
 func (*PauseWritesRequest) ProtoMessage() {}
 
 func (x *PauseWritesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[50]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3487,7 +3577,7 @@ func (x *PauseWritesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseWritesRequest.ProtoReflect.Descriptor instead.
 func (*PauseWritesRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{50}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PauseWritesRequest) GetItems() []*PauseWritesItem {
@@ -3508,7 +3598,7 @@ type PauseWritesItem struct {
 
 func (x *PauseWritesItem) Reset() {
 	*x = PauseWritesItem{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[51]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3520,7 +3610,7 @@ func (x *PauseWritesItem) String() string {
 func (*PauseWritesItem) ProtoMessage() {}
 
 func (x *PauseWritesItem) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[51]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3533,7 +3623,7 @@ func (x *PauseWritesItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseWritesItem.ProtoReflect.Descriptor instead.
 func (*PauseWritesItem) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{51}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PauseWritesItem) GetRange() *Range {
@@ -3558,7 +3648,7 @@ type PauseWritesResponse struct {
 
 func (x *PauseWritesResponse) Reset() {
 	*x = PauseWritesResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[52]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3570,7 +3660,7 @@ func (x *PauseWritesResponse) String() string {
 func (*PauseWritesResponse) ProtoMessage() {}
 
 func (x *PauseWritesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[52]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3583,7 +3673,7 @@ func (x *PauseWritesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseWritesResponse.ProtoReflect.Descriptor instead.
 func (*PauseWritesResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{52}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{54}
 }
 
 var File_transport_peerpb_peer_proto protoreflect.FileDescriptor
@@ -3740,7 +3830,11 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x13WaitAppliedResponse\"*\n" +
 	"\x12AppendAuditRequest\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\fR\x05batch\"\x15\n" +
-	"\x13AppendAuditResponse\"^\n" +
+	"\x13AppendAuditResponse\"W\n" +
+	"\x14AppendLettersRequest\x12)\n" +
+	"\x05range\x18\x01 \x01(\v2\x13.vtop.peer.v1.RangeR\x05range\x12\x14\n" +
+	"\x05batch\x18\x02 \x01(\fR\x05batch\"\x17\n" +
+	"\x15AppendLettersResponse\"^\n" +
 	"\fFenceRequest\x12\x1f\n" +
 	"\vgrant_index\x18\x01 \x01(\x04R\n" +
 	"grantIndex\x12-\n" +
@@ -3893,8 +3987,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x15JOIN_OUTCOME_ACCEPTED\x10\x01\x12\x1b\n" +
 	"\x17JOIN_OUTCOME_NAME_TAKEN\x10\x02\x12\x18\n" +
 	"\x14JOIN_OUTCOME_PENDING\x10\x03\x12\x1e\n" +
-	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\xaf\n" +
-	"\n" +
+	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\x89\v\n" +
 	"\vPeerService\x12I\n" +
 	"\bIdentify\x12\x1d.vtop.peer.v1.IdentifyRequest\x1a\x1e.vtop.peer.v1.IdentifyResponse\x12C\n" +
 	"\x06Pledge\x12\x1b.vtop.peer.v1.PledgeRequest\x1a\x1c.vtop.peer.v1.PledgeResponse\x12=\n" +
@@ -3910,7 +4003,8 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\rTransferLease\x12\".vtop.peer.v1.TransferLeaseRequest\x1a#.vtop.peer.v1.TransferLeaseResponse\x12R\n" +
 	"\vPauseWrites\x12 .vtop.peer.v1.PauseWritesRequest\x1a!.vtop.peer.v1.PauseWritesResponse\x12R\n" +
 	"\vWaitApplied\x12 .vtop.peer.v1.WaitAppliedRequest\x1a!.vtop.peer.v1.WaitAppliedResponse\x12R\n" +
-	"\vAppendAudit\x12 .vtop.peer.v1.AppendAuditRequest\x1a!.vtop.peer.v1.AppendAuditResponse\x12C\n" +
+	"\vAppendAudit\x12 .vtop.peer.v1.AppendAuditRequest\x1a!.vtop.peer.v1.AppendAuditResponse\x12X\n" +
+	"\rAppendLetters\x12\".vtop.peer.v1.AppendLettersRequest\x1a#.vtop.peer.v1.AppendLettersResponse\x12C\n" +
 	"\x06BackUp\x12\x1b.vtop.peer.v1.BackUpRequest\x1a\x1c.vtop.peer.v1.BackUpResponse\x12O\n" +
 	"\n" +
 	"CheckStore\x12\x1f.vtop.peer.v1.CheckStoreRequest\x1a .vtop.peer.v1.CheckStoreResponse\x12F\n" +
@@ -3929,7 +4023,7 @@ func file_transport_peerpb_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_transport_peerpb_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_transport_peerpb_peer_proto_goTypes = []any{
 	(Code)(0),                         // 0: vtop.peer.v1.Code
 	(JoinOutcome)(0),                  // 1: vtop.peer.v1.JoinOutcome
@@ -3959,33 +4053,35 @@ var file_transport_peerpb_peer_proto_goTypes = []any{
 	(*WaitAppliedResponse)(nil),       // 25: vtop.peer.v1.WaitAppliedResponse
 	(*AppendAuditRequest)(nil),        // 26: vtop.peer.v1.AppendAuditRequest
 	(*AppendAuditResponse)(nil),       // 27: vtop.peer.v1.AppendAuditResponse
-	(*FenceRequest)(nil),              // 28: vtop.peer.v1.FenceRequest
-	(*FenceItem)(nil),                 // 29: vtop.peer.v1.FenceItem
-	(*FenceResponse)(nil),             // 30: vtop.peer.v1.FenceResponse
-	(*FenceResult)(nil),               // 31: vtop.peer.v1.FenceResult
-	(*LogEndsRequest)(nil),            // 32: vtop.peer.v1.LogEndsRequest
-	(*LogEndsItem)(nil),               // 33: vtop.peer.v1.LogEndsItem
-	(*LogEndsResponse)(nil),           // 34: vtop.peer.v1.LogEndsResponse
-	(*LogEndsResult)(nil),             // 35: vtop.peer.v1.LogEndsResult
-	(*PrepareCompactionRequest)(nil),  // 36: vtop.peer.v1.PrepareCompactionRequest
-	(*PrepareCompactionResponse)(nil), // 37: vtop.peer.v1.PrepareCompactionResponse
-	(*WatermarksRequest)(nil),         // 38: vtop.peer.v1.WatermarksRequest
-	(*WatermarksItem)(nil),            // 39: vtop.peer.v1.WatermarksItem
-	(*WatermarksResponse)(nil),        // 40: vtop.peer.v1.WatermarksResponse
-	(*WatermarksResult)(nil),          // 41: vtop.peer.v1.WatermarksResult
-	(*ReadLogRequest)(nil),            // 42: vtop.peer.v1.ReadLogRequest
-	(*ReadLogResponse)(nil),           // 43: vtop.peer.v1.ReadLogResponse
-	(*TransferLeaseRequest)(nil),      // 44: vtop.peer.v1.TransferLeaseRequest
-	(*TransferLeaseResponse)(nil),     // 45: vtop.peer.v1.TransferLeaseResponse
-	(*BackUpRequest)(nil),             // 46: vtop.peer.v1.BackUpRequest
-	(*BackUpResponse)(nil),            // 47: vtop.peer.v1.BackUpResponse
-	(*CheckStoreRequest)(nil),         // 48: vtop.peer.v1.CheckStoreRequest
-	(*CheckStoreResponse)(nil),        // 49: vtop.peer.v1.CheckStoreResponse
-	(*RestoreRequest)(nil),            // 50: vtop.peer.v1.RestoreRequest
-	(*RestoreResponse)(nil),           // 51: vtop.peer.v1.RestoreResponse
-	(*PauseWritesRequest)(nil),        // 52: vtop.peer.v1.PauseWritesRequest
-	(*PauseWritesItem)(nil),           // 53: vtop.peer.v1.PauseWritesItem
-	(*PauseWritesResponse)(nil),       // 54: vtop.peer.v1.PauseWritesResponse
+	(*AppendLettersRequest)(nil),      // 28: vtop.peer.v1.AppendLettersRequest
+	(*AppendLettersResponse)(nil),     // 29: vtop.peer.v1.AppendLettersResponse
+	(*FenceRequest)(nil),              // 30: vtop.peer.v1.FenceRequest
+	(*FenceItem)(nil),                 // 31: vtop.peer.v1.FenceItem
+	(*FenceResponse)(nil),             // 32: vtop.peer.v1.FenceResponse
+	(*FenceResult)(nil),               // 33: vtop.peer.v1.FenceResult
+	(*LogEndsRequest)(nil),            // 34: vtop.peer.v1.LogEndsRequest
+	(*LogEndsItem)(nil),               // 35: vtop.peer.v1.LogEndsItem
+	(*LogEndsResponse)(nil),           // 36: vtop.peer.v1.LogEndsResponse
+	(*LogEndsResult)(nil),             // 37: vtop.peer.v1.LogEndsResult
+	(*PrepareCompactionRequest)(nil),  // 38: vtop.peer.v1.PrepareCompactionRequest
+	(*PrepareCompactionResponse)(nil), // 39: vtop.peer.v1.PrepareCompactionResponse
+	(*WatermarksRequest)(nil),         // 40: vtop.peer.v1.WatermarksRequest
+	(*WatermarksItem)(nil),            // 41: vtop.peer.v1.WatermarksItem
+	(*WatermarksResponse)(nil),        // 42: vtop.peer.v1.WatermarksResponse
+	(*WatermarksResult)(nil),          // 43: vtop.peer.v1.WatermarksResult
+	(*ReadLogRequest)(nil),            // 44: vtop.peer.v1.ReadLogRequest
+	(*ReadLogResponse)(nil),           // 45: vtop.peer.v1.ReadLogResponse
+	(*TransferLeaseRequest)(nil),      // 46: vtop.peer.v1.TransferLeaseRequest
+	(*TransferLeaseResponse)(nil),     // 47: vtop.peer.v1.TransferLeaseResponse
+	(*BackUpRequest)(nil),             // 48: vtop.peer.v1.BackUpRequest
+	(*BackUpResponse)(nil),            // 49: vtop.peer.v1.BackUpResponse
+	(*CheckStoreRequest)(nil),         // 50: vtop.peer.v1.CheckStoreRequest
+	(*CheckStoreResponse)(nil),        // 51: vtop.peer.v1.CheckStoreResponse
+	(*RestoreRequest)(nil),            // 52: vtop.peer.v1.RestoreRequest
+	(*RestoreResponse)(nil),           // 53: vtop.peer.v1.RestoreResponse
+	(*PauseWritesRequest)(nil),        // 54: vtop.peer.v1.PauseWritesRequest
+	(*PauseWritesItem)(nil),           // 55: vtop.peer.v1.PauseWritesItem
+	(*PauseWritesResponse)(nil),       // 56: vtop.peer.v1.PauseWritesResponse
 }
 var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	0,  // 0: vtop.peer.v1.ErrorDetail.code:type_name -> vtop.peer.v1.Code
@@ -4009,61 +4105,64 @@ var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	1,  // 18: vtop.peer.v1.JoinResponse.outcome:type_name -> vtop.peer.v1.JoinOutcome
 	4,  // 19: vtop.peer.v1.JoinResponse.leader:type_name -> vtop.peer.v1.LeaderHint
 	4,  // 20: vtop.peer.v1.ReadIndexResponse.leader:type_name -> vtop.peer.v1.LeaderHint
-	29, // 21: vtop.peer.v1.FenceRequest.items:type_name -> vtop.peer.v1.FenceItem
-	5,  // 22: vtop.peer.v1.FenceItem.range:type_name -> vtop.peer.v1.Range
-	31, // 23: vtop.peer.v1.FenceResponse.results:type_name -> vtop.peer.v1.FenceResult
-	0,  // 24: vtop.peer.v1.FenceResult.code:type_name -> vtop.peer.v1.Code
-	6,  // 25: vtop.peer.v1.FenceResult.runs:type_name -> vtop.peer.v1.EpochRun
-	33, // 26: vtop.peer.v1.LogEndsRequest.items:type_name -> vtop.peer.v1.LogEndsItem
-	5,  // 27: vtop.peer.v1.LogEndsItem.range:type_name -> vtop.peer.v1.Range
-	35, // 28: vtop.peer.v1.LogEndsResponse.results:type_name -> vtop.peer.v1.LogEndsResult
-	0,  // 29: vtop.peer.v1.LogEndsResult.code:type_name -> vtop.peer.v1.Code
-	39, // 30: vtop.peer.v1.WatermarksRequest.items:type_name -> vtop.peer.v1.WatermarksItem
-	5,  // 31: vtop.peer.v1.WatermarksItem.range:type_name -> vtop.peer.v1.Range
-	41, // 32: vtop.peer.v1.WatermarksResponse.results:type_name -> vtop.peer.v1.WatermarksResult
-	5,  // 33: vtop.peer.v1.ReadLogRequest.range:type_name -> vtop.peer.v1.Range
-	5,  // 34: vtop.peer.v1.TransferLeaseRequest.range:type_name -> vtop.peer.v1.Range
-	53, // 35: vtop.peer.v1.PauseWritesRequest.items:type_name -> vtop.peer.v1.PauseWritesItem
-	5,  // 36: vtop.peer.v1.PauseWritesItem.range:type_name -> vtop.peer.v1.Range
-	11, // 37: vtop.peer.v1.PeerService.Identify:input_type -> vtop.peer.v1.IdentifyRequest
-	16, // 38: vtop.peer.v1.PeerService.Pledge:input_type -> vtop.peer.v1.PledgeRequest
-	18, // 39: vtop.peer.v1.PeerService.Join:input_type -> vtop.peer.v1.JoinRequest
-	20, // 40: vtop.peer.v1.PeerService.Propose:input_type -> vtop.peer.v1.ProposeRequest
-	22, // 41: vtop.peer.v1.PeerService.ReadIndex:input_type -> vtop.peer.v1.ReadIndexRequest
-	28, // 42: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
-	32, // 43: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
-	38, // 44: vtop.peer.v1.PeerService.Watermarks:input_type -> vtop.peer.v1.WatermarksRequest
-	42, // 45: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
-	36, // 46: vtop.peer.v1.PeerService.PrepareCompaction:input_type -> vtop.peer.v1.PrepareCompactionRequest
-	44, // 47: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
-	52, // 48: vtop.peer.v1.PeerService.PauseWrites:input_type -> vtop.peer.v1.PauseWritesRequest
-	24, // 49: vtop.peer.v1.PeerService.WaitApplied:input_type -> vtop.peer.v1.WaitAppliedRequest
-	26, // 50: vtop.peer.v1.PeerService.AppendAudit:input_type -> vtop.peer.v1.AppendAuditRequest
-	46, // 51: vtop.peer.v1.PeerService.BackUp:input_type -> vtop.peer.v1.BackUpRequest
-	48, // 52: vtop.peer.v1.PeerService.CheckStore:input_type -> vtop.peer.v1.CheckStoreRequest
-	50, // 53: vtop.peer.v1.PeerService.Restore:input_type -> vtop.peer.v1.RestoreRequest
-	12, // 54: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
-	17, // 55: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
-	19, // 56: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
-	21, // 57: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
-	23, // 58: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
-	30, // 59: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
-	34, // 60: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
-	40, // 61: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
-	43, // 62: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
-	37, // 63: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
-	45, // 64: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
-	54, // 65: vtop.peer.v1.PeerService.PauseWrites:output_type -> vtop.peer.v1.PauseWritesResponse
-	25, // 66: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
-	27, // 67: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
-	47, // 68: vtop.peer.v1.PeerService.BackUp:output_type -> vtop.peer.v1.BackUpResponse
-	49, // 69: vtop.peer.v1.PeerService.CheckStore:output_type -> vtop.peer.v1.CheckStoreResponse
-	51, // 70: vtop.peer.v1.PeerService.Restore:output_type -> vtop.peer.v1.RestoreResponse
-	54, // [54:71] is the sub-list for method output_type
-	37, // [37:54] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	5,  // 21: vtop.peer.v1.AppendLettersRequest.range:type_name -> vtop.peer.v1.Range
+	31, // 22: vtop.peer.v1.FenceRequest.items:type_name -> vtop.peer.v1.FenceItem
+	5,  // 23: vtop.peer.v1.FenceItem.range:type_name -> vtop.peer.v1.Range
+	33, // 24: vtop.peer.v1.FenceResponse.results:type_name -> vtop.peer.v1.FenceResult
+	0,  // 25: vtop.peer.v1.FenceResult.code:type_name -> vtop.peer.v1.Code
+	6,  // 26: vtop.peer.v1.FenceResult.runs:type_name -> vtop.peer.v1.EpochRun
+	35, // 27: vtop.peer.v1.LogEndsRequest.items:type_name -> vtop.peer.v1.LogEndsItem
+	5,  // 28: vtop.peer.v1.LogEndsItem.range:type_name -> vtop.peer.v1.Range
+	37, // 29: vtop.peer.v1.LogEndsResponse.results:type_name -> vtop.peer.v1.LogEndsResult
+	0,  // 30: vtop.peer.v1.LogEndsResult.code:type_name -> vtop.peer.v1.Code
+	41, // 31: vtop.peer.v1.WatermarksRequest.items:type_name -> vtop.peer.v1.WatermarksItem
+	5,  // 32: vtop.peer.v1.WatermarksItem.range:type_name -> vtop.peer.v1.Range
+	43, // 33: vtop.peer.v1.WatermarksResponse.results:type_name -> vtop.peer.v1.WatermarksResult
+	5,  // 34: vtop.peer.v1.ReadLogRequest.range:type_name -> vtop.peer.v1.Range
+	5,  // 35: vtop.peer.v1.TransferLeaseRequest.range:type_name -> vtop.peer.v1.Range
+	55, // 36: vtop.peer.v1.PauseWritesRequest.items:type_name -> vtop.peer.v1.PauseWritesItem
+	5,  // 37: vtop.peer.v1.PauseWritesItem.range:type_name -> vtop.peer.v1.Range
+	11, // 38: vtop.peer.v1.PeerService.Identify:input_type -> vtop.peer.v1.IdentifyRequest
+	16, // 39: vtop.peer.v1.PeerService.Pledge:input_type -> vtop.peer.v1.PledgeRequest
+	18, // 40: vtop.peer.v1.PeerService.Join:input_type -> vtop.peer.v1.JoinRequest
+	20, // 41: vtop.peer.v1.PeerService.Propose:input_type -> vtop.peer.v1.ProposeRequest
+	22, // 42: vtop.peer.v1.PeerService.ReadIndex:input_type -> vtop.peer.v1.ReadIndexRequest
+	30, // 43: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
+	34, // 44: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
+	40, // 45: vtop.peer.v1.PeerService.Watermarks:input_type -> vtop.peer.v1.WatermarksRequest
+	44, // 46: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
+	38, // 47: vtop.peer.v1.PeerService.PrepareCompaction:input_type -> vtop.peer.v1.PrepareCompactionRequest
+	46, // 48: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
+	54, // 49: vtop.peer.v1.PeerService.PauseWrites:input_type -> vtop.peer.v1.PauseWritesRequest
+	24, // 50: vtop.peer.v1.PeerService.WaitApplied:input_type -> vtop.peer.v1.WaitAppliedRequest
+	26, // 51: vtop.peer.v1.PeerService.AppendAudit:input_type -> vtop.peer.v1.AppendAuditRequest
+	28, // 52: vtop.peer.v1.PeerService.AppendLetters:input_type -> vtop.peer.v1.AppendLettersRequest
+	48, // 53: vtop.peer.v1.PeerService.BackUp:input_type -> vtop.peer.v1.BackUpRequest
+	50, // 54: vtop.peer.v1.PeerService.CheckStore:input_type -> vtop.peer.v1.CheckStoreRequest
+	52, // 55: vtop.peer.v1.PeerService.Restore:input_type -> vtop.peer.v1.RestoreRequest
+	12, // 56: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
+	17, // 57: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
+	19, // 58: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
+	21, // 59: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
+	23, // 60: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
+	32, // 61: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
+	36, // 62: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
+	42, // 63: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
+	45, // 64: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
+	39, // 65: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
+	47, // 66: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
+	56, // 67: vtop.peer.v1.PeerService.PauseWrites:output_type -> vtop.peer.v1.PauseWritesResponse
+	25, // 68: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
+	27, // 69: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
+	29, // 70: vtop.peer.v1.PeerService.AppendLetters:output_type -> vtop.peer.v1.AppendLettersResponse
+	49, // 71: vtop.peer.v1.PeerService.BackUp:output_type -> vtop.peer.v1.BackUpResponse
+	51, // 72: vtop.peer.v1.PeerService.CheckStore:output_type -> vtop.peer.v1.CheckStoreResponse
+	53, // 73: vtop.peer.v1.PeerService.Restore:output_type -> vtop.peer.v1.RestoreResponse
+	56, // [56:74] is the sub-list for method output_type
+	38, // [38:56] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_transport_peerpb_peer_proto_init() }
@@ -4077,7 +4176,7 @@ func file_transport_peerpb_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transport_peerpb_peer_proto_rawDesc), len(file_transport_peerpb_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   53,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/internal/share"
 )
 
-// idleTime is how long a queue stays in memory after its last use, unless it has locks or unsaved changes.
+// idleTime is how long a queue stays in memory after its last use, unless it has locks, letters or unsaved changes.
 const idleTime = time.Minute
 
 type queueKey struct {
@@ -41,6 +41,10 @@ type queue struct {
 	timer   *time.Timer
 	timerAt time.Time
 	usedAt  time.Time
+	turn    turn
+	// posting says that post is running. failure is that of its last attempts.
+	posting bool
+	failure LetterFailure
 
 	// listed says that Service.unsaved has the queue. Service.mu guards it.
 	listed bool
@@ -82,7 +86,9 @@ func (s *Service) queueOf(key queueKey) (*queue, vtop.Offset, error) {
 	q := &queue{queueKey: key, service: s, epoch: epoch, shareEpoch: p.Epoch, rules: share.NewQueue(p.Progress),
 		fetches: map[share.Holder]chan<- struct{}{}, saved: make(chan struct{})}
 	q.wakeByLocked(time.Now().Add(idleTime)) // no other goroutine has the queue yet
-	s.queues[key] = q
+	if s.queues[key] = q; q.startsPostingLocked() {
+		s.goPostLocked(q)
+	}
 	return q, p.Start, nil
 }
 
@@ -117,7 +123,7 @@ func (q *queue) settleLocked() {
 			count += o.Len()
 		}
 		q.service.givenUp.Add(uint64(count))
-		q.service.cfg.Log.Warn("a share group gives up records at its delivery limit", "group", q.group,
+		q.service.cfg.Log.Warn("a share group gives up records without a dead letter", "group", q.group,
 			"range", q.r.String(), "records", count, "first_offset", lost[0].First, "last_offset", lost[len(lost)-1].End-1)
 	}
 	if last, saved := q.rules.Changes(); last > saved {
@@ -161,8 +167,8 @@ func (q *queue) onTimer() {
 		return
 	}
 	now := time.Now()
-	next := q.rules.Expire(now, share.Parse(st.GroupConfig(q.group)))
-	if last, saved := q.rules.Changes(); next.IsZero() && last == saved && now.Sub(q.usedAt) >= idleTime {
+	next := q.rules.Expire(now, settingsOf(st, q.group))
+	if last, saved := q.rules.Changes(); next.IsZero() && last == saved && !q.posting && now.Sub(q.usedAt) >= idleTime {
 		q.dropLocked(fmt.Errorf("%w: the queue of range %s was idle", vtop.ErrNotReady, q.r))
 		return
 	}
@@ -204,6 +210,11 @@ func (q *queue) confirm(change uint64) {
 		close(q.saved)
 		q.saved = make(chan struct{})
 		q.wakeFetchesLocked()
+		if q.startsPostingLocked() {
+			q.service.mu.Lock()
+			defer q.service.mu.Unlock()
+			q.service.goPostLocked(q)
+		}
 		return nil
 	})
 }

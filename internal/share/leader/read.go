@@ -64,13 +64,16 @@ func (p *Pass) Read(id vtop.Range) ([]share.Lock, error) {
 	se.queues[id] = q
 	q.reading.Lock()
 	defer q.reading.Unlock()
-	read := &rangeRead{Pass: p, queue: q}
+	read := &rangeRead{Pass: p, queue: q, holdsLast: se.holdsLastLocked(r.Settings)}
 	err = read.run(start)
 	if len(read.locks) == 0 {
 		return nil, err
 	}
 	if r.unsent = append(r.unsent, q); len(r.unsent) == 1 {
 		se.first = id
+	}
+	if read.locks[len(read.locks)-1].Deliveries >= r.Settings.Deliveries {
+		se.last, se.lastAt = q, time.Now()
 	}
 	return read.locks, nil
 }
@@ -79,6 +82,8 @@ func (p *Pass) Read(id vtop.Range) ([]share.Lock, error) {
 type rangeRead struct {
 	*Pass
 	queue *queue
+	// holdsLast says that the member has a record in its last delivery.
+	holdsLast bool
 	// next is the offset after the last batch that was examined.
 	next   vtop.Offset
 	locks  []share.Lock
@@ -91,6 +96,7 @@ func (r *rangeRead) run(start vtop.Offset) error {
 		if err := r.queue.use(func(rules *share.Queue) error {
 			rules.Trim(start)
 			r.queue.fetches[r.demand.Holder] = r.request.Wake
+			r.demand.NoLast = !r.queue.hasTurnLocked(r.demand.Settings) || r.holdsLast
 			r.next, more = rules.Next(&r.demand, r.next)
 			return nil
 		}); err != nil || !more {

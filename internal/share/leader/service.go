@@ -15,8 +15,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/share"
 	"github.com/vtop-log/vtop/wait"
@@ -29,10 +31,13 @@ type Config struct {
 	State   func() *fsm.State
 	Propose func(context.Context, fsm.Command) (fsm.Outcome, error)
 	Ranges  Ranges
-	Log     hclog.Logger
+	// Append returns after a majority has the batch on disk, whichever node leads the range. Now is the cluster's time.
+	Append func(context.Context, vtop.Range, batch.Batch) error
+	Now    func() time.Time
+	Log    hclog.Logger
 }
 
-// Ranges has the methods of replica.Engine that find where a group begins.
+// Ranges has the methods of replica.Engine that read a log.
 type Ranges interface {
 	Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error)
 	StartOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error)
@@ -59,8 +64,9 @@ type Service struct {
 	cancel context.CancelCauseFunc
 	wg     sync.WaitGroup
 	wake   wait.Signal // for the saver
+	posts  *semaphore.Weighted
 
-	givenUp atomic.Uint64
+	givenUp, letters atomic.Uint64
 
 	mu     sync.Mutex
 	queues map[queueKey]*queue
@@ -76,22 +82,29 @@ type Service struct {
 
 // Start returns a running Service. Close stops it.
 func Start(cfg Config) *Service {
-	s := &Service{cfg: cfg, wake: wait.NewSignal(), queues: map[queueKey]*queue{}, sessions: map[sessionKey]*session{}}
+	s := &Service{cfg: cfg, wake: wait.NewSignal(), queues: map[queueKey]*queue{}, sessions: map[sessionKey]*session{},
+		posts: semaphore.NewWeighted(maxPosting)}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.wg.Go(s.runSaver)
+	s.wg.Go(s.runSweep)
 	return s
 }
 
 // Close fails the waiting acknowledgements, and drops all locks without counting their deliveries.
 func (s *Service) Close() {
-	s.cancel(vtop.ErrClosed)
-	s.wg.Wait()
 	s.mu.Lock()
-	queues := slices.Collect(maps.Values(s.queues))
+	s.cancel(vtop.ErrClosed)
 	s.mu.Unlock()
-	for _, q := range queues {
+	s.wg.Wait()
+	for _, q := range s.allQueues() {
 		q.drop(vtop.ErrClosed)
 	}
+}
+
+func (s *Service) allQueues() []*queue {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.queues))
 }
 
 // Sessions returns the number of open sessions.
@@ -101,8 +114,11 @@ func (s *Service) Sessions() int {
 	return len(s.sessions)
 }
 
-// GivenUp counts the records that have reached the delivery limit in this process.
+// GivenUp counts the records that this process has given up without a letter.
 func (s *Service) GivenUp() uint64 { return s.givenUp.Load() }
+
+// Letters counts the dead letters that this process has written.
+func (s *Service) Letters() uint64 { return s.letters.Load() }
 
 // proposeTime limits one attempt to propose, and how long a member waits for it.
 const proposeTime = 5 * time.Second

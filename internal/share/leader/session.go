@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/share"
@@ -47,6 +48,9 @@ type session struct {
 	// first is the range that had the first records of the last response. The next one begins after it.
 	first  vtop.Range
 	queues map[vtop.Range]*queue
+	// last is the queue in which the member may still hold the last delivery that it got at lastAt.
+	last   *queue
+	lastAt time.Time
 }
 
 // Connection has the sessions that end with one connection of a client. The zero value is ready to use.
@@ -86,7 +90,7 @@ func (s *Service) Enter(conn *Connection, step Step) (*Request, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.Settings = share.Parse(s.cfg.State().GroupConfig(step.Group)); !step.Fetches {
+	if r.Settings = settingsOf(s.cfg.State(), step.Group); !step.Fetches {
 		return r, nil
 	}
 	r.session.mu.Lock()
@@ -218,7 +222,7 @@ func (s *Service) removeLocked(se *session) {
 func (s *Service) release(se *session, counts bool) {
 	se.mu.Lock()
 	defer se.mu.Unlock()
-	settings := share.Parse(s.cfg.State().GroupConfig(se.group))
+	settings := settingsOf(s.cfg.State(), se.group)
 	for _, q := range se.queues {
 		_ = q.use(func(rules *share.Queue) error { // a dropped queue has no locks
 			rules.Release(se.holder, counts, settings)
@@ -226,5 +230,5 @@ func (s *Service) release(se *session, counts bool) {
 			return nil
 		})
 	}
-	se.ended, se.queues = true, nil
+	se.ended, se.queues, se.last = true, nil, nil
 }

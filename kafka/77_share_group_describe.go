@@ -1,0 +1,47 @@
+package kafka
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
+)
+
+// ShareGroupDescribe: v1
+//
+//   - As ConsumerGroupDescribe, for share groups. Any other group gets GROUP_ID_NOT_FOUND.
+
+func runShareGroupDescribe(c *call, req *kmsg.ShareGroupDescribeRequest, resp *kmsg.ShareGroupDescribeResponse) {
+	for _, id := range distinct(req.GroupIDs) {
+		st := c.node.State()
+		d, err := c.describeShareGroup(st, id)
+		rg := kmsg.ShareGroupDescribeResponseGroup{GroupID: id, ErrorCode: c.groupCode(err), ErrorMessage: text(err),
+			GroupState: d.State, GroupEpoch: d.Epoch, AssignmentEpoch: d.AssignmentEpoch, Assignor: d.Assignor,
+			AuthorizedOperations: c.frame.operations(req.IncludeAuthorizedOperations && err == nil, acl.Group, id)}
+		for _, m := range d.Members {
+			rm := kmsg.ShareGroupDescribeResponseGroupMember{MemberID: m.ID, RackID: orNil(m.Rack), MemberEpoch: m.Epoch,
+				ClientID: m.ClientID, ClientHost: m.ClientHost, SubscribedTopicNames: m.Topics}
+			for _, t := range assignmentOf(st, m.Assigned).TopicPartitions {
+				rm.Assignment.TopicPartitions = append(rm.Assignment.TopicPartitions,
+					kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition{TopicID: t.TopicID, Topic: t.Topic,
+						Partitions: t.Partitions})
+			}
+			rg.Members = append(rg.Members, rm)
+		}
+		resp.Groups = append(resp.Groups, rg)
+	}
+}
+
+func (c *call) describeShareGroup(st *fsm.State, id string) (none group.ConsumerDescription, _ error) {
+	groups, err := c.coordinatorFor(id)
+	if err != nil {
+		return none, err
+	}
+	d, err := groups.ShareDescribe(c, inside.Key{}, id)
+	if refused := c.authorizeAssignments(st, d); refused != nil {
+		return none, refused
+	}
+	return d, err
+}

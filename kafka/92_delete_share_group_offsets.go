@@ -1,0 +1,63 @@
+package kafka
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
+)
+
+// DeleteShareGroupOffsets: v0
+//
+//   - Deletes the progress of a share group without members for some topics. If it reads them again, it begins as a new
+//     group does.
+//   - A topic in which it has no progress gets UNKNOWN_TOPIC_OR_PARTITION.
+
+func runDeleteShareGroupOffsets(c *call, req *kmsg.DeleteShareGroupOffsetsRequest,
+	resp *kmsg.DeleteShareGroupOffsetsResponse) {
+	groups, err := c.coordinatorFor(req.GroupID)
+	if err == nil {
+		c.catchUpForChange()
+		var names []string
+		for _, t := range req.Topics {
+			names = append(names, t.Topic)
+		}
+		var starts []fsm.ShareStart
+		for _, name := range distinct(names) {
+			some, refused := c.noShareStarts(req.GroupID, name)
+			rt := kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: name, ErrorCode: c.groupCode(refused),
+				ErrorMessage: text(refused)}
+			if refused == nil {
+				rt.TopicID = some[0].Range.Topic
+			}
+			starts, resp.Topics = append(starts, some...), append(resp.Topics, rt)
+		}
+		err = groups.ResetShares(c, inside.Key{}, req.GroupID, starts, false)
+		c.frame.changed(acl.Group, req.GroupID, fmt.Sprintf("delete the start offsets of %q", names), err)
+	}
+	if resp.ErrorCode, resp.ErrorMessage = c.groupCode(err), text(err); err != nil {
+		resp.Topics = nil
+	}
+}
+
+// noShareStarts returns the starts that delete a group's progress for a topic. Without an error, it returns some.
+func (c *call) noShareStarts(group, topic string) (starts []fsm.ShareStart, _ error) {
+	state, unready := c.server.metadata()
+	first, err := c.findRange(state, unready, topic, 0)
+	if err != nil {
+		return nil, err
+	}
+	for r := range state.RangesOfTopic(first.Topic) {
+		if _, has := state.Shares().Get(group, r.ID); has {
+			starts = append(starts, fsm.ShareStart{Range: r.ID, Offset: fsm.NoShareStart})
+		}
+	}
+	if len(starts) == 0 {
+		return nil, refuse(kerr.UnknownTopicOrPartition, "the group has no offsets for this topic")
+	}
+	return starts, nil
+}
