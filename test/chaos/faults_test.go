@@ -76,7 +76,9 @@ func killHolders(b *injection) error {
 }
 
 func (b *injection) killHolder(n *harness.Node, index int32) error {
-	before, err := b.w.lease(exact, index)
+	var before harness.Lease
+	// The range is not served while its lease moves, which may have begun since the claim.
+	err := harness.Within(waitLimit, func() (err error) { before, err = b.w.lease(exact, index); return err })
 	if err != nil || before.Holder != n.Name {
 		return errors.Join(err, b.ready(n)) // an administrator moved it
 	}
