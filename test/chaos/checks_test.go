@@ -29,7 +29,7 @@ func (w *world) check(checks *[]string) error {
 		return err
 	}
 	errs := []error{w.load.given()}
-	for _, topic := range topics {
+	for _, topic := range w.topics {
 		errs = append(errs, w.checkTopic(topic, leases[topic], checks))
 	}
 	ends := map[int32]int64{}
@@ -50,7 +50,7 @@ func (w *world) healthy() (map[string][]harness.Lease, error) {
 		if err != nil || len(jobs) > 0 {
 			return fmt.Errorf("running repairs: %+v (%v)", jobs, err)
 		}
-		for _, topic := range topics {
+		for _, topic := range w.topics {
 			leases, err := w.c.Leases(topic)
 			if err != nil {
 				return err

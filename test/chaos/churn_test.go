@@ -54,9 +54,8 @@ func (c *churn) work(ctx context.Context, number int) {
 }
 
 func (c *churn) act(ctx context.Context, number, n int) (what string, err error) {
-	topic := topics[c.rng.IntN(len(topics))]
-	index := c.rng.Int32N(map[string]int32{exact: exactRanges, plain: plainRanges, trim: trimRanges, keyed: 1,
-		accounts: accountRanges, reported: reportedRanges}[topic])
+	topic := c.w.topics[c.rng.IntN(len(c.w.topics))]
+	index := c.rng.Int32N(c.w.ranges[topic])
 	node := c.w.c.Nodes[c.rng.IntN(nodes)].Name
 	dice, brokers := c.rng.IntN(10), c.rng.Perm(nodes)[:3]
 	running := c.w.c.Running()

@@ -136,13 +136,13 @@ func (b *injection) findLeaderOfBoth(held *harness.Lease) func() (*harness.Node,
 			return nil, err
 		}
 		for _, l := range leases {
-			if l.Holder == leader.Name && l.State == "serving" && slices.Contains(topics, l.Topic) {
+			if l.Holder == leader.Name && l.State == "serving" && slices.Contains(b.w.topics, l.Topic) {
 				*held = l
 				return leader, nil
 			}
 		}
 		for _, l := range leases {
-			if slices.Contains(topics, l.Topic) && slices.ContainsFunc(l.Replicas,
+			if slices.Contains(b.w.topics, l.Topic) && slices.ContainsFunc(l.Replicas,
 				func(r harness.Replica) bool { return r.Node == leader.Name && r.Role == "voter" }) {
 				err = ctl(leader, 10*time.Second, "lease", "transfer", fmt.Sprintf("%s/%d", l.Topic, l.Range), "--to", leader.Name)
 				break
@@ -155,7 +155,7 @@ func (b *injection) findLeaderOfBoth(held *harness.Lease) func() (*harness.Node,
 func (b *injection) findCoordinator() (*harness.Node, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	r := b.w.adm.FindGroupCoordinators(ctx, "classic")["classic"]
+	r := b.w.adm.FindGroupCoordinators(ctx, b.w.group)[b.w.group]
 	if r.Err != nil {
 		return nil, r.Err
 	}

@@ -31,8 +31,6 @@ const (
 	exactRanges, plainRanges, trimRanges, accountRanges, reportedRanges = 3, 2, 1, 2, 6
 )
 
-var topics = []string{exact, plain, trim, keyed, accounts, reported}
-
 // load holds the clients of a run.
 type load struct {
 	w         *world
@@ -113,7 +111,7 @@ func (l *load) SawEnd(r int32, offset int64, _ int32, asked, answered time.Time)
 
 func (l *load) all() []*harness.Ledger {
 	var out []*harness.Ledger
-	for _, topic := range topics {
+	for _, topic := range l.w.topics {
 		out = append(out, l.ledgers[topic]...)
 	}
 	return out
@@ -126,7 +124,7 @@ func (l *load) more(n int, limit time.Duration) error {
 		before[ledger] = ledger.Count()
 	}
 	return harness.Within(limit, func() error {
-		for _, topic := range topics {
+		for _, topic := range l.w.topics {
 			for i, ledger := range l.ledgers[topic] {
 				if got := ledger.Count() - before[ledger]; got < n {
 					return fmt.Errorf("producer %d of %s: %d of %d more records acknowledged within %s (given up: %v)", i, topic, got,
@@ -155,7 +153,7 @@ func (l *load) pause(limit time.Duration) (resume func(), err error) {
 			return nil, err
 		}
 	}
-	for _, topic := range topics {
+	for _, topic := range l.w.topics {
 		for i, ledger := range l.ledgers[topic] {
 			if err := ledger.Pause(limit); err != nil {
 				resume()
@@ -200,7 +198,7 @@ func (l *load) remember() {
 // return an error that clients don't retry.
 func (l *load) given() error {
 	var errs []error
-	for _, topic := range topics {
+	for _, topic := range l.w.topics {
 		for i, ledger := range l.ledgers[topic] {
 			if given := ledger.GivenUp(); len(given) > 0 {
 				errs = append(errs, fmt.Errorf("producer %d of %s gave up %d records, the first: %w", i, topic, len(given),

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -35,13 +36,18 @@ type store struct {
 	// Store reads it without faults.
 	objstore.Store
 	server *faultys3.Server
+	// url is its address with faults, and env the environment that a node needs for it.
+	url string
+	env []string
 
 	mu  sync.Mutex
 	rng *rand.Rand
 	// late has the requests that are still on their way.
 	late      []lateRequest
 	downUntil time.Time
-	injected  map[string]int
+	// Most reads of segments fail until badReadsUntil.
+	badReadsUntil time.Time
+	injected      map[string]int
 }
 
 type lateRequest struct {
@@ -72,7 +78,7 @@ func (w *world) startStore(seed uint64, opt *harness.Options) {
 	opt.Flags = append(opt.Flags, "--store", url, "--backup-interval", backupInterval.String(), "--backup-keep",
 		backupKeep.String())
 	opt.Env = []string{"SSL_CERT_FILE=" + cert, "AWS_ACCESS_KEY_ID=" + keys.ID, "AWS_SECRET_ACCESS_KEY=" + keys.Secret}
-	w.store = s
+	s.url, s.env, w.store = url, opt.Env, s
 }
 
 // choose returns the fault of a request. The PUT of a point is never late, because it would return after the point has
@@ -81,9 +87,15 @@ func (s *store) choose(r *http.Request) (fault string, delay time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	mayBeLate := r.Method == http.MethodDelete || r.Method == http.MethodPut && !strings.Contains(r.URL.Path, "/points/")
+	badRead := r.Method == http.MethodGet && strings.Contains(r.URL.Path, "/segments/") &&
+		time.Now().Before(s.badReadsUntil)
 	switch dice := s.rng.IntN(1000); {
 	case time.Now().Before(s.downUntil):
 		fault = "refused"
+	case badRead && dice < 400:
+		fault = "read refused"
+	case badRead && dice < 700:
+		fault = "read cut"
 	case dice < 1:
 		fault, s.downUntil = "refused", time.Now().Add(storeOutage)
 	case dice < 10:
@@ -121,6 +133,16 @@ func (s *store) serve(w http.ResponseWriter, r *http.Request, s3 http.Handler) {
 	switch fault {
 	case "refused":
 		faultys3.Refuse(http.StatusServiceUnavailable, "SlowDown")(w, r, s3)
+	case "read refused": // the store's client does not retry this error, so it reaches the reader
+		faultys3.Refuse(http.StatusForbidden, "AccessDenied")(w, r, s3)
+	case "read cut":
+		complete := httptest.NewRecorder()
+		send(complete)
+		maps.Copy(w.Header(), complete.Header())
+		w.WriteHeader(complete.Code)
+		_, _ = w.Write(complete.Body.Next(complete.Body.Len() / 2))
+		_ = http.NewResponseController(w).Flush()
+		panic(http.ErrAbortHandler)
 	case "unanswered":
 		send(httptest.NewRecorder())
 		panic(http.ErrAbortHandler)
@@ -129,6 +151,31 @@ func (s *store) serve(w http.ResponseWriter, r *http.Request, s3 http.Handler) {
 	default:
 		send(w)
 	}
+}
+
+// failReads makes most reads of segments fail for a while.
+func (s *store) failReads(d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.badReadsUntil = time.Now().Add(d)
+}
+
+// requests returns the number of requests so far, by their fault.
+func (s *store) requests() map[string]int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.injected)
+}
+
+// storeDown makes the store refuse all requests for a while.
+func storeDown(b *injection) error {
+	s, lasts := b.w.store, 2*storeOutage+time.Duration(b.rng.Int64N(int64(storeOutage)))
+	b.inject("the store refuses all requests")
+	s.mu.Lock()
+	s.downUntil = time.Now().Add(lasts)
+	s.mu.Unlock()
+	time.Sleep(lasts)
+	return nil
 }
 
 // deliver carries out the late requests that are due by a time.

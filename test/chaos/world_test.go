@@ -45,6 +45,11 @@ type world struct {
 	release string
 	// store is nil in such a run.
 	store *store
+	// topics are the permanent topics, and ranges has the number of ranges of each.
+	topics []string
+	ranges map[string]int32
+	// group is the group whose coordinator gets faults.
+	group string
 
 	// claims ensure that a node has one fault at a time, and that the supervisor leaves it alone meanwhile.
 	claims [nodes]sync.Mutex
@@ -64,9 +69,11 @@ type world struct {
 	stalls int     // restarts after the disk watchdog ended a process
 }
 
-func newWorld(t *testing.T, seed uint64, rep *report) *world {
+// newWorld starts a cluster. The flags override those of every run.
+func newWorld(t *testing.T, seed uint64, rep *report, flags ...string) *world {
 	t.Helper()
-	w := &world{t: t, missing: map[need]string{}, report: rep, began: time.Now()}
+	w := &world{t: t, missing: map[need]string{}, ranges: map[string]int32{}, group: "classic", report: rep,
+		began: time.Now()}
 	if r, mixed := releaseOfRun(t); mixed {
 		w.release = r.Binaries(t)
 	}
@@ -83,6 +90,7 @@ func newWorld(t *testing.T, seed uint64, rep *report) *world {
 		opt.Dir = func(i int) string { return filepath.Join(w.disks[i].Dir, "data") }
 	}
 	w.startStore(seed, &opt)
+	opt.Flags = append(opt.Flags, flags...)
 	w.c = harness.Start(t, opt)
 	for len(w.c.Nodes) < nodes {
 		n := w.c.AddNode()
@@ -220,4 +228,5 @@ func (w *world) createTopic(name string, ranges int32, config map[string]*string
 	for i := range ranges {
 		w.c.Holder(name, i)
 	}
+	w.topics, w.ranges[name] = append(w.topics, name), ranges
 }

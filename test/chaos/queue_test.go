@@ -1,0 +1,357 @@
+//go:build cluster
+
+package chaos
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/vtop-log/vtop/drill/audit"
+	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/queue"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+const (
+	// tiered keeps all its records, but only the newest on the disks.
+	tiered, tieredRanges = "tiered", 2
+
+	queueFaults = "kill-holder,kill-leader-of-both,kill-coordinator,kill-all,pause-holder,cut-full,cut-raft-leader," +
+		"power-one,store-down"
+	// deliveryLimit is low enough that deliveries which vtop counts by mistake lose a record, and high enough that the
+	// endings of members don't.
+	deliveryLimit = 10
+)
+
+// queueFlags give the nodes the least memory for responses that they accept. A share fetch takes its memory from the
+// budget for requests, and the quota cuts its response. The point of the restore must outlive the old cluster.
+var queueFlags = []string{"--kafka-response-memory", "8MiB", "--kafka-request-memory", "4MiB", "--kafka-max-request",
+	"4MiB", "--fetch-quota", "512KiB", "--backup-keep", "10m"}
+
+// The members of the lagging topics work only in every second round, so that they find their backlog compacted or
+// tiered. Those of topic exact always work.
+var (
+	laggingTopics = []string{keyed, tiered}
+	queueTopics   = []string{exact, keyed, tiered}
+)
+
+// queueRun is a share group under faults.
+type queueRun struct {
+	*world
+	apps *applications
+	// inherited is what a restore has left of the history of the old cluster.
+	inherited queueHistory
+	faults    int
+	// fromStore counts the records that were only in the store when their members started.
+	fromStore int64
+}
+
+// TestQueues injects faults while a share group works, and then restores the cluster. VTOP_CHAOS_SEED is as for
+// TestChaos, and VTOP_CHAOS_QUEUE_FAULTS replaces the list of faults.
+func TestQueues(t *testing.T) {
+	if os.Getenv("VTOP_CHAOS_MIXED") != "" {
+		t.Skip("the releases have no share groups")
+	}
+	if os.Getenv("VTOP_CHAOS_FAULTS") != "" {
+		t.Skip("VTOP_CHAOS_FAULTS selects faults of TestChaos")
+	}
+	seed, names := number(t, "VTOP_CHAOS_SEED", defaultSeed), cmp.Or(os.Getenv("VTOP_CHAOS_QUEUE_FAULTS"), queueFaults)
+	faults := only(append(catalogue(), fault{name: "store-down", run: storeDown}), names, seed)
+	if len(faults) != len(strings.Split(names, ",")) {
+		t.Fatalf("only %d of the faults %s exist", len(faults), names)
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("run it again: make chaos-queues SEED=%d FAULTS=%s", seed, names)
+		}
+	})
+	q := newQueueRun(newWorld(t, seed, newReport(), queueFlags...), seed)
+	q.setUp()
+	var background sync.WaitGroup
+	defer background.Wait()
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	background.Go(func() { q.store.run(ctx) })
+	supervised, unsupervise := context.WithCancel(ctx)
+	defer unsupervise()
+	background.Go(func() { q.supervise(supervised) })
+
+	q.startProducers(0)
+	stopMembers := q.apps.start(exact)
+	rounds := plan(seed, faults)
+	for _, r := range rounds {
+		q.round(r, (len(rounds)-r.number)%2 == 0)
+	}
+	q.must("the run", q.checkCoverage())
+	point := q.takePoint(stopMembers)
+	unsupervise()
+	q.restore(point, seed)
+}
+
+func newQueueRun(w *world, seed uint64) *queueRun {
+	w.group = queue.Group
+	return &queueRun{world: w, apps: &applications{w: w, seeds: w.c.Bootstrap(), rng: rand.New(rand.NewPCG(seed, 3)),
+		endings: map[ending]int{}}}
+}
+
+func (q *queueRun) must(what string, errs ...error) {
+	q.t.Helper()
+	if err := errors.Join(append(errs, q.taken())...); err != nil {
+		q.t.Fatalf("%s: %v", what, err)
+	}
+}
+
+func (q *queueRun) setUp() {
+	q.createTopic(exact, exactRanges, map[string]*string{"segment.bytes": new("1048576")})
+	q.createTopic(keyed, 1, map[string]*string{"segment.ms": new("2000"), "cleanup.policy": new("compact"),
+		"min.cleanable.dirty.ratio": new("0")})
+	q.createTopic(tiered, tieredRanges, map[string]*string{"segment.ms": new("2000"),
+		"remote.storage.enable": new("true"), "local.retention.ms": new("1000")})
+	client, err := kgo.NewClient(harness.ClientOptions(q.c.Bootstrap())...)
+	q.must("connect", err)
+	defer client.Close()
+	queue.Configure(q.t, client, "share.auto.offset.reset=earliest", "share.session.timeout.ms=6000",
+		"share.heartbeat.interval.ms=1000", fmt.Sprint("share.record.lock.duration.ms=", lockTime.Milliseconds()),
+		fmt.Sprint("share.delivery.count.limit=", deliveryLimit))
+}
+
+// startProducers writes batches of several records to every topic, with ids above base.
+func (q *queueRun) startProducers(base uint64) {
+	q.load = &load{w: q.world, ledgers: map[string][]*harness.Ledger{}}
+	start := func(topic string, opt harness.LedgerOptions) {
+		opt.InFlight, opt.First = 64, base+uint64(opt.Base+1)<<40
+		opt.Client = append(opt.Client, kgo.ProducerLinger(100*time.Millisecond))
+		q.load.ledgers[topic] = append(q.load.ledgers[topic], harness.StartLedger(q.t, q.c.Bootstrap(), topic, opt))
+	}
+	for r := range int32(exactRanges) {
+		start(exact, harness.LedgerOptions{Ranges: 1, Base: r, Size: 512, PerSecond: 100})
+	}
+	start(keyed, harness.LedgerOptions{Ranges: 1, Size: 256, PerSecond: 150, Client: []kgo.Opt{harness.Keyed()}})
+	start(tiered, harness.LedgerOptions{Ranges: tieredRanges, Size: 2048, PerSecond: 100})
+}
+
+// round injects the faults of a round, and judges the history so far.
+func (q *queueRun) round(r round, withBacklog bool) {
+	what, topics := fmt.Sprintf("round %d (%s)", r.number, r), []string{exact}
+	q.must(what, q.load.more(10, waitLimit))
+	if withBacklog {
+		topics = queueTopics
+		q.must(what, q.awaitBacklog())
+		q.store.failReads(10 * time.Second)
+		defer q.apps.start(laggingTopics...)()
+	}
+	began := time.Now()
+	admins := q.startChurn(r)
+	for _, b := range q.inject(r) {
+		q.faults++
+		q.t.Logf("round %d: %s: %s; healed after %s", r.number, b.name, b.did, short(b.healed.Sub(b.began)))
+	}
+	q.must(what, admins.stop())
+	healed := time.Now()
+	q.must(what, q.load.more(20, waitLimit))
+	h, err := q.judge(topics)
+	q.t.Logf("%s: faults for %s, %v finished %s later; %d written, %s; %s", what, short(healed.Sub(began)), topics,
+		short(time.Since(healed)), len(h.written), count(h.deliveries), admins)
+	q.must(what, err)
+}
+
+// awaitBacklog waits until records that no member has had are compacted, and others are only in the store.
+func (q *queueRun) awaitBacklog() error {
+	next := map[position]int64{}
+	for _, d := range q.apps.snapshot() {
+		p := position{d.topic, d.index, 0}
+		next[p] = max(next[p], d.offset+1)
+	}
+	return harness.Within(waitLimit, func() error {
+		if _, err := q.c.CompactedTo(keyed, next[position{keyed, 0, 0}]+200); err != nil {
+			return err
+		}
+		var records int64
+		for index := range int32(tieredRanges) {
+			var segments []adminapi.Segment
+			if err := q.c.Running()[0].Get(fmt.Sprintf("/v1/segments/%s/%d", tiered, index), &segments); err != nil {
+				return err
+			}
+			from := next[position{tiered, index, 0}]
+			i := slices.IndexFunc(segments, func(s adminapi.Segment) bool { return s.State != adminapi.SegmentTiered })
+			if i < 0 || segments[i].Base <= from {
+				return fmt.Errorf("offset %d of %s/%d is still on the disks", from, tiered, index)
+			}
+			records += segments[i].Base - from
+		}
+		q.fromStore += records
+		return nil
+	})
+}
+
+// judge pauses the producers, and waits until the applications have finished all records of some topics.
+func (q *queueRun) judge(topics []string) (h queueHistory, err error) {
+	resume, err := q.load.pause(waitLimit)
+	if err != nil {
+		return h, fmt.Errorf("unavailable: %w", err)
+	}
+	defer resume()
+	if _, err := q.healthy(); err != nil {
+		return h, err
+	}
+	for limit := harness.NewLimit(waitLimit); ; time.Sleep(500 * time.Millisecond) {
+		h = q.history()
+		if h.compacted, err = q.compacted(h.written); err == nil {
+			err = errors.Join(q.load.given(), h.breaches(), q.taken())
+		}
+		if err == nil {
+			err = h.unfinished(topics)
+		}
+		if !errors.Is(err, errUnfinished) || limit.Over() {
+			return h, err
+		}
+	}
+}
+
+// history returns what the producers and the applications have seen. The producers must be paused.
+func (q *queueRun) history() queueHistory {
+	h := queueHistory{written: map[position]content{}}
+	h.deliveries = slices.Concat(q.inherited.deliveries, q.apps.snapshot())
+	maps.Copy(h.written, q.inherited.written)
+	for _, topic := range queueTopics {
+		for _, a := range q.load.acks(topic) {
+			c := content{id: a.ID}
+			if key, tombstone := harness.KeyOf(a.ID); topic == keyed {
+				if c.key = key; tombstone {
+					c.id = 0
+				}
+			}
+			h.written[position{topic, a.Range, a.Offset}] = c
+		}
+	}
+	return h
+}
+
+// compacted returns the records of topic keyed that a consumer no longer finds. Each must have a successor.
+func (q *queueRun) compacted(written map[position]content) (map[position]bool, error) {
+	gone, latest, end := map[position]bool{}, map[string]int64{}, int64(0)
+	for p, c := range written {
+		if p.topic == keyed {
+			gone[p], latest[c.key], end = true, max(latest[c.key], p.offset), max(end, p.offset+1)
+		}
+	}
+	err := q.read(keyed, map[int32]int64{0: end}, func(r *kgo.Record) { delete(gone, position{keyed, 0, r.Offset}) })
+	for key, offset := range latest {
+		if p := (position{keyed, 0, offset}); err == nil && gone[p] {
+			err = fmt.Errorf("the latest record of key %q, at %s, is not in the log", key, p)
+		}
+	}
+	return gone, err
+}
+
+// read reads a topic from its start, without a group.
+func (q *queueRun) read(topic string, ends map[int32]int64, each func(*kgo.Record)) error {
+	client, err := kgo.NewClient(append(harness.ClientOptions(q.c.Bootstrap()), kgo.ConsumeTopics(topic))...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, cancel := harness.WithLimit(context.Background(), waitLimit)
+	defer cancel()
+	return audit.ReadTo(ctx, client, ends, each)
+}
+
+// checkCoverage fails a run that passed only because too little happened.
+func (q *queueRun) checkCoverage() error {
+	deliveries, requests := q.apps.snapshot(), q.store.requests()
+	t := count(deliveries)
+	q.apps.mu.Lock()
+	defer q.apps.mu.Unlock()
+	q.t.Logf("%d faults; %d members, ended with records in hand: %v; %d records were only in the store, whose requests "+
+		"were %v", q.faults, q.apps.members, q.apps.endings, q.fromStore, requests)
+	if t.accepted < t.all/2 || t.released == 0 || t.inHand == 0 || requests["read refused"]+requests["read cut"] == 0 {
+		return fmt.Errorf("too little was tested: %s; the requests of the store were %v", t, requests)
+	}
+	return nil
+}
+
+// takenPoint is a point that was taken between began and ended, and the history until the cluster was lost.
+type takenPoint struct {
+	name         string
+	began, ended time.Time
+	history      queueHistory
+}
+
+// takePoint takes a point while the members work on a backlog. They continue for a while, and then all clients stop.
+func (q *queueRun) takePoint(stopMembers func()) (p takenPoint) {
+	q.must("before the point", q.awaitBacklog())
+	stopLagging := q.apps.start(laggingTopics...)
+	q.must("the point", harness.Within(waitLimit, func() error {
+		var point adminapi.Point
+		p.began = time.Now()
+		out, stderr, code := q.c.Running()[0].Ctl("backup", "now", "-o", "json")
+		if p.ended = time.Now(); code != 0 {
+			return fmt.Errorf("vtopctl backup now: exit code %d: %s", code, stderr)
+		}
+		err := json.Unmarshal([]byte(out), &point)
+		p.name = point.Name
+		return err
+	}))
+	q.must("after the point", q.load.more(200, waitLimit))
+	q.load.stop()
+	stopMembers()
+	stopLagging()
+	p.history = q.history()
+	q.t.Logf("before the restore: %d written, %s", len(p.history.written), count(p.history.deliveries))
+	q.must("after the point", p.history.breaches())
+	return p
+}
+
+// restore loses the cluster, restores a point into a new one from the failing store, and lets the group finish there.
+// New records get the offsets of those that were written after the point.
+func (q *queueRun) restore(p takenPoint, seed uint64) {
+	(&injection{w: q.world}).claimAll() // permanently, so that the supervisor ignores them
+	for _, n := range q.c.Nodes {
+		n.Kill()
+	}
+	c := harness.Start(q.t, harness.Options{Nodes: 3, Env: q.store.env,
+		Flags: append([]string{"--log-level", "debug", "--store", q.store.url}, queueFlags...)})
+	q.must("the restore", ctl(c.Nodes[0], waitLimit, "restore", "--from", q.store.url, "--point", p.name))
+	next := newQueueRun(&world{t: q.t, c: c, topics: q.topics, ranges: q.ranges}, seed)
+	leases, err := next.healthy()
+	q.must("the restore", err)
+	has := func(at position) bool {
+		return slices.ContainsFunc(leases[at.topic], func(l harness.Lease) bool {
+			return l.Range == at.index && at.offset < l.HighWatermark
+		})
+	}
+	for _, topic := range queueTopics {
+		for _, a := range q.load.acks(topic) {
+			if at := (position{topic, a.Range, a.Offset}); a.At.Before(p.began) && !has(at) {
+				q.t.Fatalf("%s was acknowledged before point %s, which lacks it", at, p.name)
+			}
+		}
+	}
+	next.inherited = p.history.restored(p.began, p.ended, has)
+	if next.inherited.unfinished(queueTopics) == nil {
+		q.t.Fatalf("too little was tested: point %s has no unfinished record", p.name)
+	}
+	next.startProducers(1 << 50)
+	defer next.apps.start(exact)()
+	defer next.apps.start(laggingTopics...)()
+	next.must("after the restore", next.load.more(300, waitLimit))
+	h, err := next.judge(queueTopics)
+	q.t.Logf("after the restore: %d records restored, of which %d had an answered acceptance; %d written, %s",
+		len(next.inherited.written), count(next.inherited.deliveries).accepted,
+		len(h.written)-len(next.inherited.written), count(next.apps.snapshot()))
+	next.must("after the restore", err)
+	next.load.stop()
+}
