@@ -14,7 +14,7 @@ PROCESS_TEST = VTOP_BIN=$(or $(VTOP_BIN),$(CURDIR)/bin) $(TEST) -tags=cluster -c
 .PHONY: check-all style smoke-test release-test cluster-disks cluster-failover cluster-features
 .PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-backups bench-quick bench-peers sim-backups sim-operator store-test console-test
 .PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
-.PHONY: release artifact-test arm-test platforms import-test kube-test
+.PHONY: release artifact-test arm-test platforms import-test kube-test bench-queues
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
 
 # Without cgo, as in the packages: see cmd/vtopd/timerslack_linux.go.
@@ -236,6 +236,9 @@ bench-quick: ## compare with the latest release and a bare relay: ROW=sync, BASE
 
 bench-peers: ## compare with another system: PEER=kafka (needs Java and Maven) or PEER=nats
 	@./tools/compare.sh peers
+
+bench-queues: build ## measure share groups: PARTS=rate,failover,memory (rate needs Java and Maven)
+	@GO=$(GO) ./test/bench/queues.sh
 
 clean: ## delete bin
 	rm -rf bin

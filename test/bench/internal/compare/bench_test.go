@@ -3,6 +3,7 @@
 package compare
 
 import (
+	"cmp"
 	"os"
 	"testing"
 	"time"
@@ -42,4 +43,19 @@ func BenchmarkKafka(b *testing.B) {
 	plan, deadline := ReadPlan(b, KafkaRows(), 5), time.Now().Add(PeerLimit)
 	plain, syncing := StartApache(b)
 	plan.Run(b, deadline, StartVtop(b, "vtop", ""), plain, syncing)
+}
+
+// BenchmarkQueueRate is the part "rate" of make bench-queues. It has no time for Kafka with sync.
+func BenchmarkQueueRate(b *testing.B) {
+	plan := ReadPlan(b, QueueRows, 5)
+	text := cmp.Or(os.Getenv("VTOP_BENCH_WARM"), "3m")
+	warming, err := time.ParseDuration(text)
+	if err != nil || warming < 0 {
+		b.Fatalf("WARM is %q, want a time such as 5m", text)
+	}
+	plain, _ := StartApache(b)
+	warmQueues(b, plain, warming)
+	plain.warm = nil // no row needs the mixed work
+	ours := StartVtop(b, "vtop", "")
+	plan.Run(b, time.Now().Add(QueueLimit), ours, plain)
 }

@@ -17,6 +17,8 @@ import (
 const (
 	QuickLimit = 160 * time.Second
 	PeerLimit  = 19 * time.Minute
+	// QueueLimit begins when Java is warm.
+	QueueLimit = 140 * time.Second
 )
 
 // Plan is what the user has asked for.

@@ -1,5 +1,5 @@
 // Package compare runs the same work against vtop and other systems, and prints their figures side by side. It is
-// behind make bench-quick and make bench-peers; docs/internals/benchmarks.md has the method.
+// behind make bench-quick, bench-peers and bench-queues; docs/internals/benchmarks.md has the method.
 //
 // A Row is one kind of work. In a turn, one System does that work. In a round, every system has one turn.
 package compare

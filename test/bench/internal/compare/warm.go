@@ -44,6 +44,20 @@ func warmJVM(t testing.TB, plain, syncing *System) func(Row) {
 	}
 }
 
+// warmQueues lets one group drain backlogs. Its members stay, because Kafka would be idle while new ones join.
+func warmQueues(t testing.TB, plain *System, total time.Duration) {
+	repeat(t, "a share group", total, []exercise{{plain, func(e *entrant) func() {
+		end := time.Now().Add(e.length)
+		e.length = 3 * time.Second
+		turn := draining(10)(e)
+		return func() {
+			for time.Now().Before(end) {
+				turn()
+			}
+		}
+	}, total}})
+}
+
 // repeat does the exercises in a circle until the time is over.
 func repeat(t testing.TB, what string, total time.Duration, exercises []exercise) {
 	fmt.Fprintf(os.Stderr, "\nwarming Java for %s with %s\n", total, what)
@@ -51,6 +65,7 @@ func repeat(t testing.TB, what string, total time.Duration, exercises []exercise
 		x := exercises[i%len(exercises)]
 		e := &entrant{TB: t, machine: &machine{t: t, systems: []*System{x.system}}, system: x.system,
 			length: min(x.length, time.Until(end))}
+		e.longTurn = e.length
 		e.guarded(func() {
 			defer e.leave()
 			x.prepare(e)()
