@@ -229,7 +229,7 @@ func checkPermissions(t *testing.T, c *fakeCluster, key kmsg.Key, version int16,
 	if key == kmsg.ShareGroupHeartbeat {
 		c.mustApply(&fsm.SetFeatureLevel{Level: fsm.LevelMax})
 	}
-	if key == kmsg.AlterShareGroupOffsets { // the group must have no members
+	if key == kmsg.ShareGroupDescribe || key == kmsg.AlterShareGroupOffsets { // without the member and its topic
 		c.enforce(allExcept(t)...)
 		dial(t, c.nodes[0]).ask(t, &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: "g", MemberID: "m", MemberEpoch: -1})
 	}

@@ -73,8 +73,11 @@ func (a *Admin) getGroup(ctx context.Context, n *cluster.Node,
 	if err != nil {
 		return nil, err
 	}
-	p, states := a.lookAtGroups(ctx, n, adminapi.LocalRequest{Topics: survey.TopicsRead(state, g), Readers: true},
-		state.Coordinator(g.Slot).Holder)
+	wanted := adminapi.LocalRequest{Topics: survey.TopicsRead(state, g), Readers: true}
+	if g.Kind == fsm.GroupShare {
+		wanted.Queue = g.ID
+	}
+	p, states := a.lookAtGroups(ctx, n, wanted, state.Coordinator(g.Slot).Holder)
 	if g, err = lookup.GroupNamed(p.State, req.ID); err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ import (
 )
 
 // local returns the state that only this node knows.
-func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.Local, error) {
+func (a *Admin) local(ctx context.Context, req adminapi.LocalRequest) (*adminapi.Local, error) {
 	uptime := time.Since(a.began).Milliseconds()
 	n, err := a.attached()
 	if err != nil {
@@ -66,6 +66,9 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 	out.Problems = a.localProblems(n, state)
 	if req.Readers {
 		out.Forecasts, out.Rebalances = a.forecasts(0), longRebalances(n)
+	}
+	if req.Queue != "" {
+		out.Unfinished = localUnfinished(ctx, n, req.Queue)
 	}
 	if req.Producers {
 		out.Producers = a.localProducers()

@@ -35,7 +35,7 @@ type ConsumerCollector struct {
 	maxSeries int
 }
 
-// NewConsumerCollector returns a collector of at most maxSeries series with a group label. With 0 it exports nothing.
+// NewConsumerCollector returns a collector of at most maxSeries series with a group label.
 func NewConsumerCollector(n *cluster.Node, maxSeries int) *ConsumerCollector {
 	return &ConsumerCollector{n, maxSeries}
 }
@@ -43,7 +43,7 @@ func NewConsumerCollector(n *cluster.Node, maxSeries int) *ConsumerCollector {
 // Describe implements prometheus.Collector.
 func (c *ConsumerCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{descConsumerState, descConsumerMembers, descConsumerReaders, descConsumerLag,
-		descNeverRead, descConsumersOmitted} {
+		descNeverRead, descConsumersOmitted, descQueueHeld, descQueueAge, descQueueOldest, descLettersStuck} {
 		ch <- d
 	}
 }
@@ -51,26 +51,31 @@ func (c *ConsumerCollector) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector. A node that is still catching up with the metadata exports nothing.
 func (c *ConsumerCollector) Collect(ch chan<- prometheus.Metric) {
 	coordinator, err := c.node.Groups()
-	if err != nil || c.maxSeries == 0 {
+	if err != nil {
 		return
 	}
 	groups, err := coordinator.List()
 	if err != nil {
 		return
 	}
-	collectConsumers(c.node.State(), groups, c.maxSeries, func(d *prometheus.Desc, v int64, labels ...string) {
+	gauge := func(d *prometheus.Desc, v int64, labels ...string) {
 		kind := prometheus.GaugeValue
 		if d == descNeverRead {
 			kind = prometheus.CounterValue
 		}
 		ch <- prometheus.MustNewConstMetric(d, kind, float64(v), labels...)
-	})
+	}
+	room := c.maxSeries
+	if room > 0 {
+		room = collectConsumers(c.node.State(), groups, room, gauge)
+	}
+	collectQueues(c.node, room, gauge)
 }
 
 // collectConsumers exports each group completely or not at all. Groups with members come first, so that abandoned
-// groups can't use up the limit.
+// groups can't use up the limit. It returns the room that is left.
 func collectConsumers(state *fsm.State, groups []group.Listed, room int,
-	gauge func(*prometheus.Desc, int64, ...string)) {
+	gauge func(*prometheus.Desc, int64, ...string)) int {
 	const seriesPerGroup, seriesPerTopic = 2, 2
 	var omitted int64
 	for _, active := range []bool{true, false} {
@@ -101,6 +106,7 @@ func collectConsumers(state *fsm.State, groups []group.Listed, room int,
 		}
 	}
 	gauge(descConsumersOmitted, omitted)
+	return room
 }
 
 // consumedTopic describes how one group reads one topic.
@@ -111,7 +117,7 @@ func consumedTopics(state *fsm.State, groupID string) map[vtop.TopicID]consumedT
 	for _, p := range survey.PositionsOf(state, groupID, members) {
 		if r, ok := state.Range(p.Range); ok {
 			// The floor trails the high watermark, so a fast consumer can be ahead of it.
-			lag := survey.LagOf(int64(p.Offset), int64(r.Start()), int64(r.Floor))
+			lag := max(survey.LagOf(int64(p.Offset), int64(r.Start()), int64(r.Floor))-p.Finished, 0)
 			topics[r.ID.Topic] = consumedTopic{lag: topics[r.ID.Topic].lag + lag}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -41,11 +42,21 @@ func (a *Admin) resetOffsets(ctx context.Context, n *cluster.Node,
 		req.At = holder
 		return adminapi.ResetOffsets.Call(ctx, there, req)
 	}
-	errs, err := here.Commit(ctx, group.Commit{Group: req.Group, Claim: group.Claim{Generation: -1}, Offsets: offsets})
-	if err = errors.Join(append(errs, err)...); err != nil {
+	if err := setOffsets(ctx, here, p.State, req.Group, offsets); err != nil {
 		return nil, groupRefusal(err)
 	}
 	return resets, nil
+}
+
+// setOffsets commits offsets, or makes them the starts of a share group.
+func setOffsets(ctx context.Context, here *group.Coordinator, state *fsm.State, id string,
+	offsets []fsm.GroupOffset) error {
+	if g, ok := state.Group(id); ok && g.Kind == fsm.GroupShare {
+		return here.ResetShares(ctx, inside.Key{}, id, lookup.Convert(offsets,
+			func(o fsm.GroupOffset) fsm.ShareStart { return fsm.ShareStart{Range: o.Range, Offset: o.Offset} }), false)
+	}
+	errs, err := here.Commit(ctx, group.Commit{Group: id, Claim: group.Claim{Generation: -1}, Offsets: offsets})
+	return errors.Join(append(errs, err)...)
 }
 
 // timesOf asks the leaders of ranges of one topic for the offsets at a time. A range has no entry if its leader

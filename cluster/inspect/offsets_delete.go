@@ -3,10 +3,13 @@ package inspect
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -15,9 +18,6 @@ func (a *Admin) deleteOffsets(ctx context.Context, n *cluster.Node,
 	req adminapi.DeleteOffsetsRequest) (deleted []adminapi.OffsetReset, _ error) {
 	state := n.State()
 	g, err := lookup.GroupNamed(state, req.Group)
-	if err == nil {
-		err = lookup.CheckCommits(g)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +32,7 @@ func (a *Admin) deleteOffsets(ctx context.Context, n *cluster.Node,
 		return adminapi.DeleteOffsets.Call(ctx, there, req)
 	}
 	var ranges []vtop.Range
-	for o := range state.Offsets(g.ID) {
+	for _, o := range offsetsOf(state, g) {
 		t, ok := state.ReadableTopic(o.Range.Topic)
 		if ok && t.Name == req.Topic && (req.Range == adminapi.AllRanges || req.Range == o.Range.Index) {
 			ranges = append(ranges, o.Range)
@@ -47,9 +47,23 @@ func (a *Admin) deleteOffsets(ctx context.Context, n *cluster.Node,
 		return nil, adminapi.Errorf(adminapi.CodeNotFound, "group %q has no such offset in topic %q", g.ID, req.Topic).
 			WithHint("vtopctl group describe shows its offsets")
 	}
-	errs, err := here.DeleteOffsets(ctx, g.ID, ranges)
+	var errs []error
+	if g.Kind == fsm.GroupShare {
+		err = here.ResetShares(ctx, inside.Key{}, g.ID, lookup.Convert(ranges,
+			func(r vtop.Range) fsm.ShareStart { return fsm.ShareStart{Range: r, Offset: fsm.NoShareStart} }), false)
+	} else {
+		errs, err = here.DeleteOffsets(ctx, g.ID, ranges)
+	}
 	if err = cmp.Or(err, cmp.Or(errs...)); err != nil {
 		return nil, groupRefusal(err)
 	}
 	return deleted, nil
+}
+
+// offsetsOf returns the committed offsets of a group, or the start offsets of a share group.
+func offsetsOf(state *fsm.State, g *fsm.Group) []*fsm.GroupOffset {
+	if g.Kind == fsm.GroupShare {
+		return lookup.Convert(slices.Collect(state.Shares().Of(g.ID)), (*fsm.ShareProgress).Position)
+	}
+	return slices.Collect(state.Offsets(g.ID))
 }

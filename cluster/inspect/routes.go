@@ -35,6 +35,7 @@ func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminap
 	adminapi.DeleteGroup.Handle(mux, whenReady(a, a.deleteGroup))
 	adminapi.ResetOffsets.Handle(mux, whenReady(a, a.resetOffsets))
 	adminapi.DeleteOffsets.Handle(mux, whenReady(a, a.deleteOffsets))
+	adminapi.ConfigureGroup.Handle(mux, whenReady(a, configureGroup))
 	adminapi.ListLocalGroups.Handle(mux, whenReady(a, localGroups))
 	adminapi.ListLocalOffsets.Handle(mux, whenReady(a, a.localOffsets))
 

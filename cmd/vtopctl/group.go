@@ -14,24 +14,22 @@ import (
 )
 
 func groupCommand(o *options) *cobra.Command {
-	return parentCommand("group", "List, describe and delete consumer groups, and set their offsets",
-		groupListCommand(o), groupDescribeCommand(o), groupDeleteCommand(o), groupOffsetsCommand(o))
+	return parentCommand("group", "List, describe and delete groups, and change their offsets and settings",
+		groupListCommand(o), groupDescribeCommand(o), groupAlterCommand(o), groupDeleteCommand(o), groupOffsetsCommand(o))
 }
 
 func groupDeleteCommand(o *options) *cobra.Command {
-	return &cobra.Command{
+	var force bool
+	cmd := &cobra.Command{
 		Use:   "delete GROUP",
 		Short: "Delete a group that has no members, and its offsets",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req := adminapi.GroupRequest{ID: args[0]}
-			g, unknown := call(o, cmd, adminapi.GetGroup, req) // the deletion reports a failure
-			if _, err := call(o, cmd, adminapi.DeleteGroup, req); err != nil {
+			if err := refuseLosingBacklog(o, cmd, args[0], adminapi.RangeRequest{}, force); err != nil {
 				return err
 			}
-			if unknown == nil && g.Kind == "share" && g.Lag > 0 {
-				warnf(cmd, "the group had a lag of %d. Members that join again skip those records, unless you first set "+
-					"share.auto.offset.reset=earliest", g.Lag)
+			if _, err := call(o, cmd, adminapi.DeleteGroup, adminapi.GroupRequest{ID: args[0]}); err != nil {
+				return err
 			}
 			gone := struct {
 				Group   string `json:"group"`
@@ -40,6 +38,8 @@ func groupDeleteCommand(o *options) *cobra.Command {
 			return o.print(cmd, gone, func(w io.Writer) { fmt.Fprintf(w, "group %s deleted\n", plain.Text(args[0])) })
 		},
 	}
+	cmd.Flags().BoolVar(&force, "force", false, forceBacklogHelp)
+	return cmd
 }
 
 func groupOffsetsCommand(o *options) *cobra.Command {
@@ -48,17 +48,21 @@ func groupOffsetsCommand(o *options) *cobra.Command {
 }
 
 func groupOffsetsDeleteCommand(o *options) *cobra.Command {
-	return &cobra.Command{
+	var force bool
+	cmd := &cobra.Command{
 		Use:   "delete GROUP TOPIC[/N]",
 		Short: "Delete the committed offsets of a topic that a group no longer reads",
 		Long: `Deletes the committed offsets of one range or of all ranges of a topic, and prints them. The group may be
 running, but none of its members may subscribe to the topic. If it reads the topic again, it starts where its
-auto.offset.reset says.`,
+auto.offset.reset says. A share group must have no members.`,
 		Example: "  vtopctl group offsets delete billing old-orders",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := topicArg(args[1])
 			if err != nil {
+				return err
+			}
+			if err := refuseLosingBacklog(o, cmd, args[0], r, force); err != nil {
 				return err
 			}
 			req := adminapi.DeleteOffsetsRequest{Group: args[0], Topic: r.Topic, Range: r.Range}
@@ -68,6 +72,8 @@ auto.offset.reset says.`,
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&force, "force", false, forceBacklogHelp)
+	return cmd
 }
 
 func groupOffsetsResetCommand(o *options) *cobra.Command {
@@ -76,7 +82,8 @@ func groupOffsetsResetCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reset GROUP TOPIC[/N]",
 		Short: "Reset the committed offsets of a group that has no members",
-		Long: `Resets the committed offsets of a group that has no members, for one range or for all ranges of a topic.
+		Long: `Resets the committed offsets of a group that has no members, for one range or for all ranges of a topic. A share
+group gets every record from the new offset on, also those that it has finished.
 
 A time selects the first record whose timestamp is that time or later, or the end of the range if no such record exists.
 Write it with a time zone (RFC 3339), as @ and milliseconds since 1970, or relative to this machine's clock: -90s,

@@ -68,6 +68,9 @@ func groupDescribeCommand(o *options) *cobra.Command {
 		Long: `Shows a group's members, assignments and lag. During a rebalance, it names the members that the group waits for. It
 also lists the records that retention or a trim deleted before the group had read them.
 
+For a share group, it shows the oldest unfinished record of each range: its offset, its age by its timestamp, how often it
+was delivered, and the member that holds it.
+
 ` + lagHelp,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -86,6 +89,9 @@ func drawGroup(w io.Writer, g *adminapi.GroupDetail) {
 		g.State, g.Epoch, orDash(plain.Text(g.Protocol)))
 	fmt.Fprintf(w, "coordinator %s, slot %d, epoch %d\n", orDash(g.Coordinator), g.Slot, g.CoordinatorEpoch)
 	fmt.Fprintf(w, "total lag %s\n", display.Number(g.Lag))
+	if len(g.Config) > 0 {
+		fmt.Fprintf(w, "settings %s\n", plain.Line(configText(g.Config)))
+	}
 	if g.Members == 0 {
 		fmt.Fprintf(w, "empty since %s\n", display.Moment(g.EmptySince))
 	}
@@ -103,7 +109,10 @@ func drawGroup(w io.Writer, g *adminapi.GroupDetail) {
 			return row{m.ID, m.InstanceID, m.ClientID, m.ClientHost, m.Epoch, m.Assigned, m.Revoking}
 		})
 	}
-	if len(g.CommittedDetail) > 0 {
+	if len(g.CommittedDetail) > 0 && g.Kind == adminapi.KindShare {
+		fmt.Fprintln(w)
+		drawQueue(w, g.CommittedDetail)
+	} else if len(g.CommittedDetail) > 0 {
 		fmt.Fprintln(w)
 		table(w, "RANGE OFFSET END LAG MEMBER COMMITTED", g.CommittedDetail, func(p adminapi.GroupOffset) row {
 			offset := display.Number(p.Offset)

@@ -334,9 +334,24 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: vtop, instance: n1}
             exp_annotations:
-              summary: 'A share group has given up records on n1 at its delivery limit.'
+              summary: 'A share group has given up records on n1 without dead letters.'
               description: 'The log of that node has the group, the range and the offsets. Search it for "gives up records".'
       - {alertname: VtopQueueGivesUpRecords, eval_time: 80m, exp_alerts: []}
+
+  - name: VtopDeadLettersStuck
+    interval: 1m
+    input_series:
+      - {series: 'vtop_share_group_dead_letters_stuck{job="vtop", instance="n1"}', values: '0x9 2x19 0x10'}
+    alert_rule_test:
+      - {alertname: VtopDeadLettersStuck, eval_time: 13m, exp_alerts: []}
+      - alertname: VtopDeadLettersStuck
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'n1 cannot write the dead letters of a share group.'
+              description: 'Its ranges stop when the waiting records fill their window. vtopctl status shows the reason.'
+      - {alertname: VtopDeadLettersStuck, eval_time: 35m, exp_alerts: []}
 
   # The first loss is in minute 10, and the second in minute 150. The coordinator moves in minute 100.
   - name: VtopUnreadRecordsDeleted

@@ -14,8 +14,9 @@ import (
 // MaxLocks is the highest value of share.partition.max.record.locks.
 const MaxLocks = 10_000
 
-// The names of the settings that the coordinator reads.
+// The names of the settings that other packages read.
 const (
+	SettingReset     = "share.auto.offset.reset"
 	SettingHeartbeat = "share.heartbeat.interval.ms"
 	SettingSession   = "share.session.timeout.ms"
 )
@@ -33,7 +34,6 @@ const LetterTopicPrefix = "dlq."
 const (
 	settingAssignEvery = "share.assignment.interval.ms"
 	settingOffload     = "share.assignor.offload.enable"
-	settingReset       = "share.auto.offset.reset"
 	settingDeliveries  = "share.delivery.count.limit"
 	settingIsolation   = "share.isolation.level"
 	settingLocks       = "share.partition.max.record.locks"
@@ -88,7 +88,7 @@ var table = [...]Setting{
 	{SettingLetterTopic, "", "Topic that gets a letter about each record that is rejected or given up.", Text, 0, 0},
 	{settingAssignEvery, "1000", "No effect: members get their ranges immediately.", Number, 0, math.MaxInt32},
 	{settingOffload, "true", "No effect.", Bool, 0, 0},
-	{settingReset, "latest", "Where a new group begins: latest, earliest, or by_duration:PT1H for an hour ago.", Text, 0,
+	{SettingReset, "latest", "Where a new group begins: latest, earliest, or by_duration:PT1H for an hour ago.", Text, 0,
 		0},
 	{settingDeliveries, "5", "Deliveries after which a record is given up.", Number, 2, 1000},
 	{SettingHeartbeat, "5000", "Time between two heartbeats of a member.", Number, 100, 1_800_000},
@@ -205,7 +205,7 @@ func (s *Settings) assign(row Setting, value string) (want string) {
 			return "read_committed or read_uncommitted"
 		}
 		s.Committed = value == "read_committed"
-	case settingReset:
+	case SettingReset:
 		back, ok := parseByDuration(value)
 		if !ok && value != "earliest" && value != "latest" {
 			return "latest, earliest, or by_duration: and an ISO 8601 duration such as P2D or PT1H30M"

@@ -49,7 +49,6 @@ func TestQueue_ProgressSurvivesARestoreAndAnUndelete(t *testing.T) {
 	contains(t, ctl(old, 0, "topic", "undelete", "jobs"), "jobs")
 	contains(t, ctl(old, 0, "group", "describe", queue.Group, "-o", "json"), `"kind": "share"`, `"offset": 1,`,
 		`"lag": 2,`, `"finished": 1`)
-	contains(t, ctl(old, 3, "group", "offsets", "reset", queue.Group, "jobs", "--to", "earliest"), "is a share group")
 	takePoints(old, 1)
 	contains(t, ctl(old, 0, "drill", "restore", "-o", "json"), `"group_offsets": 1`)
 	wantWork(old, "jobs", "b d")
@@ -69,7 +68,11 @@ func TestQueue_ProgressSurvivesARestoreAndAnUndelete(t *testing.T) {
 	c.Eventually(limit, "the member has left", func() error {
 		return unless(strings.Contains(ctl(c, 0, "group", "list", "-o", "json"), `"members": 0,`), "it has one")
 	})
-	contains(t, ctl(c, 0, "group", "delete", queue.Group), "had a lag of 1")
+	contains(t, ctl(c, 3, "group", "delete", queue.Group), "has a lag of 1 in jobs/0")
+	contains(t, ctl(c, 3, "group", "offsets", "delete", queue.Group, "jobs/0"), "--force")
+	ctl(c, 0, "group", "offsets", "delete", queue.Group, "jobs/1")
+	ctl(c, 0, "group", "offsets", "reset", queue.Group, "jobs/0", "--to", "2")
+	wantWork(c, "jobs", "c d e g")
 }
 
 func TestQueue_APartialPointHasTheProgressOfItsRecords(t *testing.T) {

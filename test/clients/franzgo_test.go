@@ -16,7 +16,6 @@ import (
 
 // franzSkips lists, with the reason, the kgo tests that cannot pass or that need another server.
 var franzSkips = []struct{ tests, why string }{
-	{"TestShareGroupOffsetsAdmin", "needs the requests that change the offsets of a share group"},
 	{"TestOAuthAuth", "needs a server that accepts tokens without a signature"},
 }
 

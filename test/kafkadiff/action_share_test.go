@@ -6,9 +6,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -244,14 +244,7 @@ func (a abandon) run(s *side) answer {
 		s.fail(w.acknowledgeAll(renew))
 		s.setGroup(setting{lockTime, longLock})
 	}
-	last := deliveries{}
-	for at, count := range w.held {
-		if int(count) < s.shares.Deliveries {
-			s.returning[at] = count
-		} else {
-			last[at] = count
-		}
-	}
+	maps.Copy(s.returning, w.held)
 	if a.How == "time out" {
 		clear(w.held)
 	} else {
@@ -259,9 +252,6 @@ func (a abandon) run(s *side) answer {
 		s.workers[a.Worker] = nil
 	}
 	out.with(s.worker(0).takeAll())
-	if len(last) > 0 { // nothing shows when they are given up
-		time.Sleep(2 * time.Second)
-	}
 	return out
 }
 

@@ -117,11 +117,12 @@ func (w *worker) fetch(index int32, limit int, got map[place]string) (locked int
 	return locked, code
 }
 
-// receive notes the locked records, and acknowledges the other locked offsets as gaps.
+// receive notes the locked records, and acknowledges the other locked offsets as gaps. It ends last deliveries.
 func (w *worker) receive(p kmsg.ShareFetchResponseTopicPartition, got map[place]string) (locked int) {
 	records, err := decode(completeBatches(p.Records), 0)
 	w.side.fail(err)
 	var gaps []ackBatch
+	var last []place
 	for _, span := range p.AcquiredRecords {
 		for offset := span.FirstOffset; offset <= span.LastOffset; offset++ {
 			at := place{p.Partition, offset}
@@ -131,7 +132,11 @@ func (w *worker) receive(p kmsg.ShareFetchResponseTopicPartition, got map[place]
 				continue
 			}
 			delete(w.side.returning, at)
-			w.held[at] = span.DeliveryCount
+			if int(span.DeliveryCount) < w.side.shares.Deliveries {
+				w.held[at] = span.DeliveryCount
+			} else {
+				last = append(last, at)
+			}
 			got[at] += fmt.Sprintf("%d/%d key=%s value=%s delivery=%d\n", at.index, offset, digest(records[i].Key),
 				digest(records[i].Value), span.DeliveryCount)
 		}
@@ -141,6 +146,10 @@ func (w *worker) receive(p kmsg.ShareFetchResponseTopicPartition, got map[place]
 	} else if len(gaps) > 0 {
 		w.side.fail(kerr.ErrorForCode(cmp.Or(w.acknowledge(ackRequest{topic: w.side.topicID, index: p.Partition,
 			batches: gaps, epoch: w.epoch, member: w.id}))))
+	}
+	for _, at := range last { // vtop gives a member no other last delivery before that
+		verdict := []int8{release, accept, reject}[at.offset%3]
+		w.side.fail(kerr.ErrorForCode(cmp.Or(w.acknowledge(w.request([]place{at}, []int8{verdict})))))
 	}
 	return locked
 }

@@ -89,6 +89,10 @@ func (r UndeleteRequest) changes() []change {
 	return changeOf("Topic:"+r.Topic, fields{"id": r.ID, "as": r.As, "dry_run": r.DryRun})
 }
 
+func (r ConfigureGroupRequest) changes() []change {
+	return changeOfSettings("Group:"+r.Group, fields{"delete": r.Delete}, "set", r.Set)
+}
+
 func (r DeleteOffsetsRequest) changes() []change {
 	return changeOf("Group:"+r.Group, fields{"topic": r.Topic, "range": r.Range})
 }

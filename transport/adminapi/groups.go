@@ -7,7 +7,7 @@ import (
 // Group is one line of the list of consumer groups.
 type Group struct {
 	Group string `json:"group"`
-	// Kind is the group protocol: classic (a member computes the assignment) or consumer (the coordinator does).
+	// Kind is the group protocol: classic (a member computes the assignment), consumer (the coordinator does) or share.
 	Kind string `json:"kind"`
 	// State uses Kafka's names: Empty, PreparingRebalance, CompletingRebalance, Assigning, Reconciling, Stable. It is
 	// unknown if the coordinator does not respond.
@@ -96,6 +96,8 @@ type GroupDetail struct {
 	// Unread has the latest 100 spans of NeverRead, the newest first.
 	Unread    []UnreadSpan `json:"never_read_list"`
 	Forecasts []Forecast   `json:"forecasts,omitempty"`
+	// Config has the settings that were changed from their defaults.
+	Config map[string]string `json:"config,omitempty"`
 }
 
 // GroupMember is one member of a group, as it is kept in the metadata.
@@ -137,6 +139,8 @@ type GroupOffset struct {
 	// Finished counts the offsets above Offset that a share group has finished. Lag leaves them out. The Offset of such a
 	// group is that of its oldest unfinished record.
 	Finished int64 `json:"finished,omitempty"`
+	// Oldest describes that record. It is nil without one, or if the range's leader does not answer.
+	Oldest *Unfinished `json:"oldest,omitempty"`
 }
 
 // Values of ResetRequest.To.

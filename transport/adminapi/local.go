@@ -16,6 +16,8 @@ type LocalRequest struct {
 	Readers bool `query:"readers"`
 	// Producers asks for Local.Producers.
 	Producers bool `query:"producers"`
+	// Queue asks for Local.Unfinished of the share group with this id.
+	Queue string `query:"queue"`
 }
 
 // AllTopics is not a valid topic name.
@@ -73,6 +75,8 @@ type Local struct {
 	Rebalances []LocalGroup `json:"rebalances,omitempty"`
 	// Producers are the transactional producers that are connected to this node, or recently were.
 	Producers []LocalProducer `json:"producers,omitempty"`
+	// Unfinished has the ranges that this node leads, and in which that group has a backlog.
+	Unfinished []LocalUnfinished `json:"unfinished,omitempty"`
 	// Deprecated: Pins is always empty. See ListPins.
 	Pins []Pin `json:"pins,omitempty"`
 }

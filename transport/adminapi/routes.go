@@ -104,7 +104,8 @@ var (
 	ListLocalGroups  = Route[None, []LocalGroup]{"GET", "/v1/local/groups", Viewers | Nodes}
 	ListLocalOffsets = Route[LocalOffsetsRequest, []LocalOffset]{"GET", "/v1/local/offsets", Viewers | Nodes}
 	// DeleteOffsets returns the deleted offsets. After is -1.
-	DeleteOffsets = Route[DeleteOffsetsRequest, []OffsetReset]{"POST", "/v1/group/delete-offsets", Admins | Nodes}
+	DeleteOffsets  = Route[DeleteOffsetsRequest, []OffsetReset]{"POST", "/v1/group/delete-offsets", Admins | Nodes}
+	ConfigureGroup = Route[ConfigureGroupRequest, *GroupSettings]{"POST", "/v1/group/config", Admins}
 
 	ListTransactions = Route[TransactionsRequest, []Transaction]{"GET", "/v1/transactions", Viewers}
 	GetTransaction   = Route[TransactionRequest, *TransactionDetail]{"GET", "/v1/transaction", Viewers}

@@ -200,7 +200,7 @@ func (p *changePage) readForm(r *http.Request) (confirmed bool, err error) {
 
 // step makes the plan. If the request confirms it, step applies it and returns the next page.
 func (s *Server) step(r *http.Request, p *changePage, confirmed bool) (next string, err error) {
-	if r.PathValue("name") == "resend" { // see maxResend
+	if name := r.PathValue("name"); name == "resend" || name == "redeliver" { // see maxResend
 		select {
 		case s.alone <- struct{}{}:
 			defer func() { <-s.alone }()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/share"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -68,6 +69,9 @@ type groupPage struct {
 	Most    int64
 	// Topic is the topic that a reset proposes.
 	Topic string
+	// IsQueue is set for a share group, and Letters is its topic for dead letters.
+	IsQueue bool
+	Letters string
 }
 
 func (s *Server) group(r *http.Request) (p groupPage, err error) {
@@ -81,6 +85,7 @@ func (s *Server) group(r *http.Request) (p groupPage, err error) {
 		return display.RangeName(o.Topic, o.Range)
 	})
 	p.Members, p.Most = searchedAt(r, "members", p.Detail.MembersDetail, 20, memberText), 1
+	p.IsQueue, p.Letters = p.Detail.Kind == adminapi.KindShare, share.Parse(p.Detail.Config).LetterTopic
 	for _, o := range p.Detail.CommittedDetail {
 		p.Most, p.Topic = max(p.Most, o.Lag), cmp.Or(p.Topic, o.Topic)
 	}

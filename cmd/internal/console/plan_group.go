@@ -39,6 +39,10 @@ func (s *Server) planReset(ctx context.Context, form url.Values) (*plan, error) 
 		p.Table = append(p.Table, []string{display.RangeName(r.Topic, r.Range), before, count(r.After)})
 	}
 	p.say("Group %s reads %s again.", req.Group, display.Counted(again, "offset"))
+	if g, err := once(ctx, s, adminapi.GetGroup, adminapi.GroupRequest{ID: req.Group}); err == nil &&
+		g.Kind == adminapi.KindShare {
+		p.say("As a share group, it also gets the later records again that it has finished.")
+	}
 	if req.To == adminapi.ToTime {
 		p.say("It continues with the first record at or after %s UTC.", instant(req.Time))
 	}

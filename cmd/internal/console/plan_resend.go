@@ -11,38 +11,59 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/topicconfig"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // maxResend limits a record that is sent again. That needs several copies of it, so such changes also take turns.
 const maxResend = topicconfig.MaxBatchBytes
 
 func (s *Server) planResend(ctx context.Context, form url.Values) (*plan, error) {
-	var found *records.Record
-	err := s.readRecord(ctx, form, func(r *records.Record) error {
-		if size := records.SizeOf(r); size > maxResend {
-			return invalid("the record has %s, and the console sends at most %s: run %s", display.Size(int64(size)),
-				display.Size(maxResend), s.resendCommand(r, form))
-		}
-		found = records.Clone(r)
-		return nil
+	found, err := s.recordToResend(ctx, form)
+	if err != nil {
+		return nil, err
+	}
+	return s.planResendOf(ctx, found, form)
+}
+
+// recordToResend returns a copy of the record that the parameters name.
+func (s *Server) recordToResend(ctx context.Context, params url.Values) (found *records.Record, _ error) {
+	err := s.readRecord(ctx, params, func(r *records.Record) (err error) {
+		found, err = s.cloneToResend(r, params)
+		return err
 	})
-	if err == nil {
-		err = s.checkWrite(ctx, found)
+	return found, err
+}
+
+func (s *Server) cloneToResend(r *records.Record, params url.Values) (*records.Record, error) {
+	if size := records.SizeOf(r); size > maxResend {
+		return nil, invalid("the record has %s, and the console sends at most %s: run %s", display.Size(int64(size)),
+			display.Size(maxResend), s.resendCommand(r, params))
 	}
-	if err != nil {
-		return nil, err
-	}
-	t, err := s.topicOf(form)
-	if err != nil {
-		return nil, err
-	}
-	p := &plan{Subject: t.ID, Command: s.resendCommand(found, form), apply: func(ctx context.Context) (string, error) {
+	return records.Clone(r), nil
+}
+
+// planAppend returns a plan without words that appends a record to its range.
+func (s *Server) planAppend(ctx context.Context, r *records.Record, t *adminapi.TopicDetail) (*plan, error) {
+	return &plan{Subject: t.ID, apply: func(ctx context.Context) (string, error) {
 		cluster, err := s.kafka()
 		if err != nil {
 			return "", err
 		}
-		return s.written(records.Resend(ctx, cluster, found))
-	}}
+		return s.written(records.Resend(ctx, cluster, r))
+	}}, s.checkWrite(ctx, r)
+}
+
+// planResendOf is planResend for the record that form names.
+func (s *Server) planResendOf(ctx context.Context, found *records.Record, form url.Values) (*plan, error) {
+	t, err := s.topicOf(form)
+	if err != nil {
+		return nil, err
+	}
+	p, err := s.planAppend(ctx, found, t)
+	if err != nil {
+		return nil, err
+	}
+	p.Command = s.resendCommand(found, form)
 	p.say("The record at offset %d is appended to %s again, with the same key, value and headers. It keeps its "+
 		"timestamp, unless the topic has message.timestamp.type=LogAppendTime.", found.Offset,
 		display.RangeName(found.Topic, found.Partition))

@@ -21,6 +21,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/share/letter"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -196,6 +197,8 @@ type recordPage struct {
 	// TypedKey is the key as a field takes it, and KeyFormat its format. It is empty if the key is too long for a link.
 	TypedKey, KeyFormat string
 	ClusterID           string
+	// Letter is set for a dead letter.
+	Letter *letter.Letter
 }
 
 func (s *Server) record(r *http.Request) (p recordPage, _ error) {
@@ -214,6 +217,7 @@ func (s *Server) record(r *http.Request) (p recordPage, _ error) {
 			p.Headers = append(p.Headers, [2]content{brief(append([]byte{}, h.Key...)), brief(h.Value)})
 		}
 		p.TypedKey, p.KeyFormat = typed(found.Key)
+		p.Letter = letterIn(found)
 		return nil
 	})
 	if err == nil {

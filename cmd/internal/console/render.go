@@ -49,7 +49,9 @@ func parseTemplates(mayChange bool) map[string]*template.Template {
 		"colour":      func(node int) int { return node % nodeColours },
 		"writable":    func(topic string) bool { return mayChange && topic != audit.Topic },
 		"instant":     instant, "span": span, "upperLimit": display.UpperLimit,
-		"last": func(end int64) int64 { return end - 1 },
+		"age":    func(u *adminapi.Unfinished) string { return display.Age(u, time.Now()) },
+		"heldBy": display.HeldBy,
+		"last":   func(end int64) int64 { return end - 1 },
 	}).ParseFS(pages, "pages/layout.html", "pages/parts.html"))
 	files, _ := fs.Glob(pages, "pages/*.html") // fails only for a bad pattern
 	out := map[string]*template.Template{}

@@ -95,6 +95,8 @@ func (d Diagnosis) groupProblems(problems []adminapi.Problem) (groups [][]admina
 			key[1] = ""
 		case kind.ImportStuck: // all nodes read the same source
 			key[1] = problem.Hint
+		case kind.LettersStuck: // all leaders write to the same topic
+			key[1] = problem.Hint
 		case kind.CertEnding: // certificates that were issued together expire together
 			key[1] = ""
 		case kind.Rebalancing, kind.UnreadExpiring, kind.TransactionOpen, kind.ImportBehind, kind.ImportEarly:

@@ -60,6 +60,7 @@ const (
 	ListenersDiffer = "listeners_differ"
 	Journal         = "journal_failing"
 	CompactionStuck = "compaction_stuck"
+	LettersStuck    = "dead_letters_stuck"
 	TieringStuck    = "tiering_stuck"
 	TierUnreadable  = "tier_unreadable"
 	ImportStuck     = "import_stuck"

@@ -53,16 +53,6 @@ func GroupNamed(state *fsm.State, id string) (*fsm.Group, error) {
 	return g, nil
 }
 
-// CheckCommits refuses to change the offsets of a share group, which has none.
-func CheckCommits(g *fsm.Group) error {
-	if g.Kind != fsm.GroupShare {
-		return nil
-	}
-	return adminapi.Errorf(adminapi.CodeConflict, "%q is a share group, whose progress cannot be changed", g.ID).
-		WithHint("to start again: stop its members, set its share.auto.offset.reset with kafka-configs, and run " +
-			"vtopctl group delete")
-}
-
 // TransactionNamed is like GroupNamed, for a transactional id.
 func TransactionNamed(state *fsm.State, id string) (*fsm.Transaction, error) {
 	t, ok := state.Transaction(id)

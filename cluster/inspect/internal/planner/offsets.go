@@ -47,6 +47,8 @@ func (p *Planner) Resets(req adminapi.ResetRequest, times func([]*fsm.Range) map
 		reset := adminapi.OffsetReset{Topic: t.Name, Range: r.ID.Index, Before: adminapi.Unknown, After: to}
 		if o, ok := p.State.Offset(req.Group, r.ID); ok {
 			reset.Before = int64(o.Offset)
+		} else if progress, ok := p.State.Shares().Get(req.Group, r.ID); ok {
+			reset.Before = int64(progress.Start)
 		}
 		resets = append(resets, reset)
 		offsets = append(offsets, fsm.GroupOffset{Range: r.ID, Offset: vtop.Offset(to), LeaderEpoch: vtop.NoEpoch})
@@ -58,9 +60,6 @@ func (p *Planner) Resets(req adminapi.ResetRequest, times func([]*fsm.Range) map
 func (p *Planner) resettable(req adminapi.ResetRequest) (*fsm.Topic, []*fsm.Range, error) {
 	g, err := lookup.GroupNamed(p.State, req.Group)
 	if err != nil {
-		return nil, nil, err
-	}
-	if err := lookup.CheckCommits(g); err != nil {
 		return nil, nil, err
 	}
 	t, err := lookup.TopicNamed(p.State, req.Topic)

@@ -64,10 +64,13 @@ func (sv *Survey) Group(g *fsm.Group, states GroupStates) *adminapi.GroupDetail 
 	members := group.StoredMembers(sv.State, g.ID)
 	out := &adminapi.GroupDetail{
 		AssignmentEpoch: g.AssignmentEpoch, Protocol: g.Protocol, MembersDetail: []adminapi.GroupMember{},
-		Unread:    describeUnread(g),
+		Unread: describeUnread(g), Config: sv.State.GroupConfig(g.ID),
 		Forecasts: slices.DeleteFunc(sv.Forecasts(), func(f adminapi.Forecast) bool { return f.Group != g.ID }),
 	}
 	out.Group, out.CommittedDetail = sv.DescribeGroup(g, members, states)
+	if g.Kind == fsm.GroupShare {
+		sv.addUnfinished(out.CommittedDetail)
+	}
 	for _, m := range members {
 		out.MembersDetail = append(out.MembersDetail, adminapi.GroupMember{
 			ID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, ClientHost: m.ClientHost, Rack: m.Rack, Epoch: m.Epoch,

@@ -21,8 +21,8 @@ type position struct {
 	// GroupOffset has the offset -1 and no time if the group has not committed one.
 	fsm.GroupOffset
 	member string
-	// finished counts the offsets above Offset that a share group has finished.
-	finished int64
+	// Finished counts the offsets above Offset that a share group has finished.
+	Finished int64
 }
 
 // PositionsOf returns the ranges for which a group has committed an offset or that it has assigned to a member, by
@@ -33,7 +33,7 @@ func PositionsOf(state *fsm.State, id string, members []group.ConsumerMemberDesc
 		found[o.Range] = position{GroupOffset: *o}
 	}
 	for p := range state.Shares().Of(id) {
-		found[p.Range] = position{GroupOffset: *p.Position(), finished: p.Finished(p.End())}
+		found[p.Range] = position{GroupOffset: *p.Position(), Finished: p.Finished(p.End())}
 	}
 	add := func(ranges []vtop.Range, member string) {
 		for _, r := range ranges {
@@ -96,11 +96,33 @@ func (sv *Survey) groupOffsets(positions []position) (out []adminapi.GroupOffset
 		t, _ := sv.State.ReadableTopic(at.Range.Topic)
 		o := adminapi.GroupOffset{Topic: t.Name, Range: at.Range.Index, Offset: int64(at.Offset), Metadata: at.Metadata,
 			LeaderEpoch: int32(at.LeaderEpoch), Member: at.member, CommittedAt: lookup.TimeOf(at.CommittedAt),
-			Lag: adminapi.Unknown, Finished: at.finished}
+			Lag: adminapi.Unknown, Finished: at.Finished}
 		if o.LogStart, o.HighWatermark = sv.Bounds(at.Range); o.HighWatermark != adminapi.Unknown {
 			o.Lag = max(LagOf(o.Offset, o.LogStart, o.HighWatermark)-o.Finished, 0)
 		}
 		out, total = append(out, o), lookup.SumKnown(total, o.Lag)
 	}
 	return out, total
+}
+
+// addUnfinished adds what the leaders have reported about a share group. A busy one has moved on since, so each offset
+// becomes that of the reported record.
+func (sv *Survey) addUnfinished(offsets []adminapi.GroupOffset) {
+	reported := map[vtop.NodeName]map[string]*adminapi.LocalUnfinished{}
+	for name, local := range sv.Locals {
+		reported[name] = map[string]*adminapi.LocalUnfinished{}
+		for i, u := range local.Unfinished {
+			reported[name][u.Range] = &local.Unfinished[i]
+		}
+	}
+	for i := range offsets {
+		o := &offsets[i]
+		t, _ := sv.State.ReadableTopicByName(o.Topic)
+		r, exists := sv.State.Range(vtop.Range{Topic: t.ID, Index: o.Range})
+		if exists && o.Lag > 0 && o.Offset >= 0 {
+			if u := reported[r.Lease.Holder][r.ID.String()]; u != nil {
+				o.Oldest, o.Offset = &u.Unfinished, u.Offset
+			}
+		}
+	}
 }

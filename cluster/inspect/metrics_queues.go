@@ -1,0 +1,73 @@
+package inspect
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/share/leader"
+)
+
+// The leaders of the ranges export these, because only they know the locks. Each node has its own oldest record.
+var (
+	descQueueHeld = desc("share_group_in_progress_records",
+		"Records of the topic that members hold, in the ranges that this node leads.", "group", "topic")
+	descQueueAge = desc("share_group_oldest_record_age_seconds",
+		"Age of the oldest unfinished record of the topic, in the ranges that this node leads.", "group", "topic")
+	descQueueOldest = desc("share_group_oldest_record_offset",
+		"Offset of that record. The label member is empty unless one holds it.", "group", "topic", "range", "member")
+	descLettersStuck = desc("share_group_dead_letters_stuck", "Ranges whose dead letters this node cannot write.")
+)
+
+// backlog is what one node knows about the unfinished records of a group in a topic.
+type backlog struct {
+	held   int64
+	oldest leader.Oldest
+}
+
+// collectQueues exports at most room series with a group label. A topic without a backlog has none.
+func collectQueues(n *cluster.Node, room int, gauge func(*prometheus.Desc, int64, ...string)) {
+	const seriesPerTopic = 3
+	gauge(descLettersStuck, int64(len(stuckLetters(n))))
+	ctx, cancel := context.WithTimeout(context.Background(), timestampsTime)
+	defer cancel()
+	state := n.State()
+	for g := range state.Groups() {
+		if g.Kind != fsm.GroupShare {
+			continue
+		}
+		for id, b := range backlogsOf(n.Shares(inside.Key{}).Oldest(ctx, g.ID)) {
+			topic, ok := state.Topic(id)
+			if room -= seriesPerTopic; room < 0 {
+				return
+			} else if !ok {
+				continue
+			}
+			label, o := groupLabel(g.ID), b.oldest
+			gauge(descQueueHeld, b.held, label, topic.Name)
+			gauge(descQueueOldest, int64(o.Offset), label, topic.Name, strconv.Itoa(int(o.Range.Index)), groupLabel(o.Member))
+			if !o.Time.IsZero() {
+				gauge(descQueueAge, int64(max(n.Now().Sub(o.Time), 0)/time.Second), label, topic.Name)
+			}
+		}
+	}
+}
+
+func backlogsOf(ranges []leader.Oldest) map[vtop.TopicID]backlog {
+	topics := map[vtop.TopicID]backlog{}
+	for _, o := range ranges {
+		b, known := topics[o.Range.Topic]
+		if !known || !o.Time.IsZero() && (b.oldest.Time.IsZero() || o.Time.Before(b.oldest.Time)) {
+			b.oldest = o
+		}
+		b.held += o.Held
+		topics[o.Range.Topic] = b
+	}
+	return topics
+}

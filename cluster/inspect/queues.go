@@ -1,0 +1,106 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/share"
+	"github.com/vtop-log/vtop/internal/share/leader"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+const (
+	// timestampsTime is how long one request or scrape reads logs for the timestamps of unfinished records.
+	timestampsTime = 300 * time.Millisecond
+	// lettersGrace is how long dead letters may fail before that is a problem. It is longer than a failover.
+	lettersGrace = 10 * time.Second
+)
+
+// localUnfinished describes the oldest unfinished records of a share group, in the ranges that this node leads.
+func localUnfinished(ctx context.Context, n *cluster.Node, id string) []adminapi.LocalUnfinished {
+	ctx, cancel := context.WithTimeout(ctx, timestampsTime)
+	defer cancel()
+	return lookup.Convert(n.Shares(inside.Key{}).Oldest(ctx, id), func(o leader.Oldest) adminapi.LocalUnfinished {
+		return adminapi.LocalUnfinished{Range: o.Range.String(), Offset: int64(o.Offset), Unfinished: adminapi.Unfinished{
+			Time: o.Time.UTC(), Deliveries: o.Deliveries, Member: o.Member, LockEnds: o.Expires.UTC(), DeadLetter: o.Letter,
+			InProgress: o.Held}}
+	})
+}
+
+// stuckLetters returns the lasting failures of this node, by group and range.
+func stuckLetters(n *cluster.Node) []leader.LetterFailure {
+	all := slices.DeleteFunc(n.Shares(inside.Key{}).LetterFailures(),
+		func(f leader.LetterFailure) bool { return time.Since(f.Since) < lettersGrace })
+	slices.SortFunc(all, func(a, b leader.LetterFailure) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), a.Range.Compare(b.Range))
+	})
+	return all
+}
+
+// letterProblems returns one problem for each group whose dead letters this node cannot write.
+func letterProblems(n *cluster.Node, state *fsm.State) (out []adminapi.Problem) {
+	sameGroup := func(a, b leader.LetterFailure) bool { return a.Group == b.Group }
+	for _, f := range slices.CompactFunc(stuckLetters(n), sameGroup) {
+		out = append(out, adminapi.Problem{Kind: kind.LettersStuck, Subject: "group " + plain.Text(f.Group),
+			Message: fmt.Sprintf("its dead letters for %s cannot be written: %v", state.RangeName(f.Range), f.Err),
+			Hint: fmt.Sprintf("no record is lost, but a range stops when these fill its window. To give them up without "+
+				"letters, run vtopctl group alter --delete-config %s %s", share.SettingLetterTopic,
+				phrase.GroupArgument(f.Group))})
+	}
+	return out
+}
+
+// configureGroup returns once the settings are in the metadata.
+func configureGroup(ctx context.Context, n *cluster.Node,
+	req adminapi.ConfigureGroupRequest) (*adminapi.GroupSettings, error) {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	groups, err := n.Groups()
+	if err = cmp.Or(err, n.CatchUp(ctx)); err != nil { // the topic for dead letters may be new
+		return nil, groupRefusal(err)
+	}
+	if g, err := lookup.GroupNamed(n.State(), req.Group); err == nil {
+		req.Group = g.ID
+	}
+	for _, name := range req.Delete {
+		if _, isSet := n.State().GroupConfig(req.Group)[name]; !isSet && !isGroupSetting(groups, name) {
+			return nil, adminapi.Errorf(adminapi.CodeInvalid, "%.80q is not a setting of groups", name).
+				WithHint("vtopctl group describe shows those that are set")
+		}
+	}
+	err = groups.AlterSettings(ctx, &fsm.AlterGroupConfig{Group: req.Group, Set: req.Set, Delete: req.Delete}, false)
+	if errors.Is(err, group.ErrInvalidSetting) {
+		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
+	} else if err != nil {
+		return nil, groupRefusal(err)
+	}
+	state := n.State()
+	out := &adminapi.GroupSettings{Group: req.Group, Config: map[string]string{}}
+	maps.Copy(out.Config, state.GroupConfig(req.Group))
+	if _, exists := state.Group(req.Group); !exists {
+		out.Notes = append(out.Notes, "no group has this id yet: the settings apply once its first member joins")
+	}
+	if _, moves := req.Set[share.SettingReset]; moves && state.Shares().Has(req.Group) {
+		out.Notes = append(out.Notes, share.SettingReset+" does not apply to the topics in which the group has begun: "+
+			"use vtopctl group offsets reset")
+	}
+	return out, nil
+}
+
+func isGroupSetting(groups *group.Coordinator, name string) bool {
+	return slices.ContainsFunc(groups.Settings(), func(s group.Setting) bool { return s.Name == name }) ||
+		slices.ContainsFunc(share.All(), func(s share.Setting) bool { return s.Name == name })
+}

@@ -1,0 +1,100 @@
+package console
+
+import (
+	"bytes"
+	"context"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/internal/share"
+	"github.com/vtop-log/vtop/internal/share/letter"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// letterIn returns what a record says as a dead letter, or else nil.
+func letterIn(r *records.Record) *letter.Letter {
+	if !strings.HasPrefix(r.Topic, share.LetterTopicPrefix) {
+		return nil
+	}
+	headers := make([]batch.Header, min(len(r.Headers), maxHeaders))
+	for i := range headers {
+		headers[i] = batch.Header(r.Headers[i])
+	}
+	if l, ok := letter.Parse(headers); ok {
+		return &l
+	}
+	return nil
+}
+
+// planRedeliver appends the record that a dead letter names to its range again. If that record is gone, the letter's
+// copy takes its place.
+func (s *Server) planRedeliver(ctx context.Context, form url.Values) (*plan, error) {
+	var dead *records.Record
+	if err := s.readRecord(ctx, form, func(r *records.Record) (err error) {
+		dead, err = s.cloneToResend(r, form)
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	l := letterIn(dead)
+	if l == nil {
+		return nil, invalid("the record at offset %d of %s is not a dead letter", dead.Offset,
+			display.RangeName(dead.Topic, dead.Partition))
+	}
+	source := url.Values{"topic": {l.Topic}, "range": {strconv.Itoa(int(l.Range))},
+		"offset": {strconv.FormatInt(int64(l.Offset), 10)}, "uncommitted": {"on"}}
+	t, err := s.topicOf(source)
+	if err != nil {
+		return nil, err
+	}
+	original, err := s.recordToResend(ctx, source)
+	if err != nil && !fleet.HasCode(err, adminapi.CodeNotFound) {
+		return nil, err
+	}
+	var p *plan
+	hasCopy := dead.Key != nil || dead.Value != nil
+	switch {
+	case err == nil && (!hasCopy || bytes.Equal(dead.Key, original.Key) && bytes.Equal(dead.Value, original.Value)):
+		p, err = s.planResendOf(ctx, original, source)
+		if err == nil && !hasCopy && original.Timestamp.After(dead.Timestamp) {
+			p.say("That record is newer than the letter. If %s was recreated or restored since, it is another one.", l.Topic)
+			p.Confirm = l.Topic
+		}
+	case hasCopy:
+		p, err = s.planCopy(ctx, dead, l, t)
+	default:
+		err = invalid("%s no longer has a record at offset %d, and the letter has no copy of it: look for it in a backup",
+			display.RangeName(l.Topic, l.Range), l.Offset)
+	}
+	if err == nil {
+		p.say("Every group that reads %s gets it, not only %s. The letter stays in %s.", l.Topic, l.Group, dead.Topic)
+	}
+	return p, err
+}
+
+// planCopy appends the key and the value of a letter to the range of its record.
+func (s *Server) planCopy(ctx context.Context, dead *records.Record, l *letter.Letter,
+	t *adminapi.TopicDetail) (*plan, error) {
+	again := &records.Record{Topic: l.Topic, Partition: l.Range, Offset: dead.Offset, Key: dead.Key, Value: dead.Value,
+		Timestamp: dead.Timestamp}
+	p, err := s.planAppend(ctx, again, t)
+	if err != nil {
+		return nil, err
+	}
+	name := display.RangeName(l.Topic, l.Range)
+	p.Basis = "copy"
+	p.Command = s.command("topic consume", []string{display.RangeName(dead.Topic, dead.Partition)}, "from",
+		strconv.FormatInt(dead.Offset, 10), "num", "1", "output", "json") + " | jq -c 'del(.headers)' | " +
+		s.command("topic produce", []string{name})
+	p.say("%s no longer has the record at offset %d. The letter's copy of its key and value is appended instead, without "+
+		"the record's headers.", name, l.Offset)
+	if again.Key != nil && display.OrUnknown(t.Usage).Compacted {
+		err = s.sayReplaced(ctx, p, again)
+	}
+	return p, err
+}

@@ -1,0 +1,44 @@
+package adminapi
+
+import "time"
+
+// KindShare is the Group.Kind of a share group, which reads its topics as queues.
+const KindShare = "share"
+
+// Unfinished describes the record at the GroupOffset.Offset of a share group, which is its oldest unfinished one.
+type Unfinished struct {
+	// Time is the record's timestamp, if the leader could read that. For a tiered record, it is when its segment was sealed.
+	Time time.Time `json:"time,omitzero"`
+	// Deliveries includes the one to Member, which holds the record until LockEnds. Member is empty if none does.
+	Deliveries int16     `json:"deliveries"`
+	Member     string    `json:"member,omitempty"`
+	LockEnds   time.Time `json:"lock_ends,omitzero"`
+	// DeadLetter says that the record is given up, and that its letter is not written yet.
+	DeadLetter bool `json:"dead_letter,omitempty"`
+	// InProgress counts all records of the range that members hold.
+	InProgress int64 `json:"in_progress"`
+}
+
+// LocalUnfinished is an Unfinished as the leader of its range reports it.
+type LocalUnfinished struct {
+	Unfinished
+	Range  string `json:"range"`
+	Offset int64  `json:"offset"`
+}
+
+// ConfigureGroupRequest changes all given settings of a group id, or none. The group need not exist.
+type ConfigureGroupRequest struct {
+	Group  string            `json:"group"`
+	Set    map[string]string `json:"set,omitempty"`
+	Delete []string          `json:"delete,omitempty"`
+}
+
+func (req *ConfigureGroupRequest) check() error { return (&GroupRequest{ID: req.Group}).check() }
+
+// GroupSettings are the settings of a group id that differ from their defaults.
+type GroupSettings struct {
+	Group  string            `json:"group"`
+	Config map[string]string `json:"config"`
+	// Notes say which of the changes have no effect now.
+	Notes []string `json:"notes,omitempty"`
+}
