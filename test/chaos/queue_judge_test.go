@@ -69,6 +69,9 @@ type queueHistory struct {
 	// compacted are the records that a consumer no longer finds in the log. They need not arrive.
 	compacted  map[position]bool
 	deliveries []delivery
+	letters    []letter
+	// afterPoint are the records that an application got, but a restore has lost. The point can have their letters.
+	afterPoint map[position]bool
 }
 
 // findings keeps the first few examples of a kind of breach.
@@ -142,10 +145,14 @@ func (h queueHistory) unfinished(topics []string) error {
 // whether the point has an offset. An acknowledgement is in the point if it was answered before began, and is not if
 // it was made after ended. Any other has an unknown outcome.
 func (h queueHistory) restored(began, ended time.Time, has func(position) bool) queueHistory {
-	out := queueHistory{written: maps.Clone(h.written)}
+	out := queueHistory{written: maps.Clone(h.written), afterPoint: map[position]bool{}}
 	maps.DeleteFunc(out.written, func(p position, _ content) bool { return !has(p) })
 	for _, d := range h.deliveries {
-		if !has(d.position) || d.got.After(ended) {
+		if d.got.After(ended) {
+			continue
+		}
+		if !has(d.position) {
+			out.afterPoint[d.position] = true
 			continue
 		}
 		if d.acked.After(ended) {

@@ -120,12 +120,14 @@ func (q *queueRun) setUp() {
 		"min.cleanable.dirty.ratio": new("0")})
 	q.createTopic(tiered, tieredRanges, map[string]*string{"segment.ms": new("2000"),
 		"remote.storage.enable": new("true"), "local.retention.ms": new("1000")})
+	q.createTopic(deadLetters, deadLetterRanges, map[string]*string{"errors.deadletterqueue.group.enable": new("true")})
 	client, err := kgo.NewClient(harness.ClientOptions(q.c.Bootstrap())...)
 	q.must("connect", err)
 	defer client.Close()
 	queue.Configure(q.t, client, "share.auto.offset.reset=earliest", "share.session.timeout.ms=6000",
 		"share.heartbeat.interval.ms=1000", fmt.Sprint("share.record.lock.duration.ms=", lockTime.Milliseconds()),
-		fmt.Sprint("share.delivery.count.limit=", deliveryLimit))
+		fmt.Sprint("share.delivery.count.limit=", deliveryLimit), "errors.deadletterqueue.topic.name="+deadLetters,
+		"errors.deadletterqueue.copy.record.enable=true")
 }
 
 // startProducers writes batches of several records to every topic, with ids above base.
@@ -163,8 +165,9 @@ func (q *queueRun) round(r round, withBacklog bool) {
 	healed := time.Now()
 	q.must(what, q.load.more(20, waitLimit))
 	h, err := q.judge(topics)
-	q.t.Logf("%s: faults for %s, %v finished %s later; %d written, %s; %s", what, short(healed.Sub(began)), topics,
-		short(time.Since(healed)), len(h.written), count(h.deliveries), admins)
+	q.t.Logf("%s: faults for %s, %v finished %s later; %d written, %s; %d letters; %s", what,
+		short(healed.Sub(began)), topics, short(time.Since(healed)), len(h.written), count(h.deliveries), len(h.letters),
+		admins)
 	q.must(what, err)
 }
 
@@ -208,12 +211,17 @@ func (q *queueRun) judge(topics []string) (h queueHistory, err error) {
 		return h, err
 	}
 	for limit := harness.NewLimit(waitLimit); ; time.Sleep(500 * time.Millisecond) {
+		letters, err := q.readLetters() // first, so that the history has the deliveries that led to them
+		if err != nil {
+			return h, err
+		}
 		h = q.history()
+		h.letters, h.afterPoint = letters, q.inherited.afterPoint
 		if h.compacted, err = q.compacted(h.written); err == nil {
-			err = errors.Join(q.load.given(), h.breaches(), q.taken())
+			err = errors.Join(q.load.given(), h.breaches(), h.wrongLetters(), q.taken())
 		}
 		if err == nil {
-			err = h.unfinished(topics)
+			err = errors.Join(h.unfinished(topics), h.missingLetters(topics))
 		}
 		if !errors.Is(err, errUnfinished) || limit.Over() {
 			return h, err
@@ -352,6 +360,7 @@ func (q *queueRun) restore(p takenPoint, seed uint64) {
 	q.t.Logf("after the restore: %d records restored, of which %d had an answered acceptance; %d written, %s",
 		len(next.inherited.written), count(next.inherited.deliveries).accepted,
 		len(h.written)-len(next.inherited.written), count(next.apps.snapshot()))
+	q.t.Logf("the restored cluster has %d letters", len(h.letters))
 	next.must("after the restore", err)
 	next.load.stop()
 }
