@@ -15,7 +15,7 @@ PROCESS_TEST = VTOP_BIN=$(or $(VTOP_BIN),$(CURDIR)/bin) $(TEST) -tags=cluster -c
 .PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-backups bench-quick bench-peers sim-backups sim-operator store-test console-test
 .PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
 .PHONY: release artifact-test arm-test platforms import-test kube-test bench-queues
-.PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
+.PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-queues chaos-mixed chaos-long clients bench clean
 
 # Without cgo, as in the packages: see cmd/vtopd/timerslack_linux.go.
 build: ## build bin/vtopd and bin/vtopctl
@@ -197,6 +197,10 @@ CHAOS = VTOP_BIN=$(CURDIR)/bin VTOP_CHAOS_SEED=$(SEED) VTOP_CHAOS_FAULTS=$(FAULT
 
 chaos: build ## inject every fault into clusters under load: SEED, RUNS=2, FAULTS=a,b, MIXED=1 (docs/internals/testing.md)
 	$(CHAOS) VTOP_CHAOS_RUNS=$(or $(RUNS),2) $(GO) test -tags cluster -count=1 -timeout 90m -v ./test/chaos
+
+chaos-queues: build ## inject faults while a share group works, and restore it: SEED, FAULTS=a,b
+	VTOP_BIN=$(CURDIR)/bin VTOP_CHAOS_SEED=$(SEED) VTOP_CHAOS_QUEUE_FAULTS=$(FAULTS) \
+	$(GO) test -tags cluster -count=1 -timeout 30m -v -run '^TestQueue' ./test/chaos
 
 chaos-mixed: build ## a short chaos run with half of the nodes on the latest release, or on MIXED=0.2
 	$(MAKE) -o build chaos RUNS=1 MIXED=$(or $(MIXED),1) FAULTS=kill-leader-of-both,kill-coordinator,power-one,wipe-disk,cut-raft-leader,flip-sealed,rolling-restart,kill-in-planned-move

@@ -27,16 +27,14 @@ const maxShareBytes = 2 << 20
 func (w *shareFetch) wait() error {
 	c := w.frame.conn
 	deadline := w.frame.at.Add(min(millis(w.req.MaxWaitMillis), w.server.cfg.MaxTimeout))
-	for _, a := range w.acks {
-		w.confirmed[a.Range] = a.Stored
-	}
+	current := slices.ContainsFunc(w.acks, func(a leader.Acks) bool { return a.Stored })
 	watch := watcher{wake: w.request.Wake, end: w.node.Watch(w.request.Ranges, w.request.Wake)}
 	defer watch.stop()
 	for {
 		if err := w.pass(); err != nil {
 			return err
 		}
-		if w.confirm() {
+		if !current && w.confirm() {
 			w.request.Recall()
 			w.free()
 			continue
@@ -162,6 +160,9 @@ func (w *shareFetch) largestBatch(ranges []vtop.Range) (size int) {
 // confirm makes sure that this node still led the ranges with locks after the request arrived. A leader that was
 // replaced without noticing would deliver records whose acceptance its successor has answered. confirm reports whether
 // a range has failed, and the pass must be repeated without it.
+//
+// That is unnecessary after an acknowledgement of the request was stored: the node has then applied every earlier change
+// of a lease.
 func (w *shareFetch) confirm() (again bool) {
 	var doubtful []vtop.Range
 	for r, part := range w.parts {

@@ -328,6 +328,16 @@ func TestShareFetch_KeepsToTheWindowOfLocks(t *testing.T) {
 	c.want(b.fetch(), "0:100-189#1")
 }
 
+// The member cannot acknowledge while its fetch waits.
+func TestShareFetch_DoesNotWaitWhileItsMemberFillsTheWindow(t *testing.T) {
+	c := newQueueCluster(t, 1, nil)
+	c.configure("share.partition.max.record.locks", "100")
+	c.write(0, 150, 1, nil)
+	w := c.worker("a")
+	c.want(w.fetch(), "0:0-99#1")
+	c.want(w.fetch(func(req *kmsg.ShareFetchRequest) { req.MinBytes, req.MaxWaitMillis = 1, math.MaxInt32 }), "")
+}
+
 func TestShareSession_Limits(t *testing.T) {
 	c := newQueueCluster(t, 1, nil)
 	w := c.worker("")

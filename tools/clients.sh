@@ -34,7 +34,7 @@ status=0
 for part in "$@"; do
   case $part in
     migrate) test=TestGroups_EveryClientMigrates ;;
-    queue) test=TestQueue_EveryShareConsumer ;;
+    queue) test='TestQueue_.*' ;;
     tools) test=TestTools_Vtop ;;
     same) test='TestApache_.*' ;;
     franz) test=TestFranzGo_OwnTests ;;

@@ -144,6 +144,9 @@ func (q *Queue) Holds(h Holder) bool {
 	return slices.ContainsFunc(q.spans, func(s span) bool { return s.holder == h })
 }
 
+// Blocks reports whether the window is full, and the holder of a demand has a part of it.
+func (q *Queue) Blocks(d *Demand) bool { return q.open >= d.Settings.Locks && q.Holds(d.Holder) }
+
 // HoldsLast reports whether a holder has a record in its last delivery.
 func (q *Queue) HoldsLast(h Holder, settings Settings) bool {
 	return slices.ContainsFunc(q.spans, func(s span) bool { return s.holder == h && s.isLast(settings) })

@@ -173,6 +173,7 @@ func TestStored_ThisBuild(t *testing.T) {
 	ctl(from, 0, "topic", "trim", "imported/0", "--before", "1", "--yes")
 	ctl(c, 0, "import", "start", "old", "--from", from.Nodes[0].Kafka, "--topics", "imported", "--wait")
 	startQueue(c, "jobs")
+	leaveLetterDue(c, "refused")
 	createTopic(c, "deleted", 1)
 	produce(c, "deleted", "last")
 	ctl(c, 0, "topic", "delete", "deleted")

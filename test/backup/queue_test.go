@@ -39,6 +39,48 @@ func startQueue(c *harness.Cluster, topic string) {
 	produce(c, topic, "d")
 }
 
+const acceptsLetters = "errors.deadletterqueue.group.enable=true"
+
+// leaveLetterDue lets a group with the topic's name reject a record, while its topic for dead letters is deleted.
+func leaveLetterDue(c *harness.Cluster, topic string) {
+	createTopic(c, topic, 1)
+	produce(c, topic, "bad")
+	createTopic(c, "dlq."+topic, 1, acceptsLetters)
+	ctl(c, 0, "group", "alter", topic, "--config", "share.auto.offset.reset=earliest", "--config",
+		"errors.deadletterqueue.topic.name=dlq."+topic, "--config", "errors.deadletterqueue.copy.record.enable=true")
+	deleteTopic(c, "dlq."+topic)
+	member := client(c, kgo.ShareGroup(topic), kgo.ConsumeTopics(topic))
+	defer member.Close()
+	member.PollFetches(c.T.Context()).Records()[0].Ack(kgo.AckReject)
+	must(0, member.FlushAcks(c.T.Context()))
+}
+
+// wantDueLetter creates that topic again. The letter follows without any member.
+func wantDueLetter(c *harness.Cluster, topic string) {
+	contains(c.T, ctl(c, 0, "group", "describe", topic), "its dead letter is due")
+	createTopic(c, "dlq."+topic, 1, acceptsLetters)
+	c.Eventually(limit, "the letter is written", func() error {
+		return unless(strings.Contains(ctl(c, 0, "group", "describe", topic), "total lag 0"), "the record is unfinished")
+	})
+	wantRecords(c, "dlq."+topic, "0:bad")
+}
+
+func TestQueue_ADueLetterIsReportedAndSurvivesARestore(t *testing.T) {
+	dir := t.TempDir()
+	old := startOn(t, dir)
+	leaveLetterDue(old, "jobs")
+	old.Eventually(limit, "the status names the cause", func() error {
+		status, _, _ := old.Nodes[0].Ctl("status", "-o", "json")
+		return unless(strings.Contains(status, "dead_letters_stuck") && strings.Contains(status, "does not exist"), status)
+	})
+	takePoints(old, 1)
+	destroy(old)
+
+	c := harness.Start(t, harness.Options{Nodes: 3})
+	ctl(c, 0, "restore", "--from", dir)
+	wantDueLetter(c, "jobs")
+}
+
 func TestQueue_ProgressSurvivesARestoreAndAnUndelete(t *testing.T) {
 	dir := t.TempDir()
 	old := startTiering(t, 1, dir, "--backup-interval", "1h", "--offsets-retention", "1s")

@@ -70,6 +70,9 @@ func TestStored_EveryVersionIsRestored(t *testing.T) {
 		if name >= "store-6" {
 			wantWork(c, "jobs", "b d")
 		}
+		if name >= "store-7" {
+			wantDueLetter(c, "refused")
+		}
 		destroy(c)
 	}
 }

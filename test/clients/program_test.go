@@ -37,6 +37,7 @@ type command struct {
 	Protocol   string `json:"protocol,omitempty"`
 	ResetToEnd bool   `json:"reset_to_end,omitempty"`
 	Committed  bool   `json:"committed,omitempty"`
+	CrashAt    string `json:"crash_at,omitempty"`
 
 	TransactionalID string   `json:"transactional_id,omitempty"`
 	Endings         []string `json:"endings,omitempty"`

@@ -38,6 +38,10 @@ func shareClients() []*client {
 // Runs the share consumer of each client with its defaults and those of the group, with more members than ranges.
 func TestQueue_EveryShareConsumer(t *testing.T) {
 	cluster := vtop{harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--log-level", "info"}})}
+	eachShareClient(t, cluster, workThroughFaults)
+}
+
+func eachShareClient(t *testing.T, cluster vtop, run func(*cell) error) {
 	for i, c := range shareClients() {
 		t.Run(c.name, func(t *testing.T) {
 			if err := c.prepared(); err != nil && os.Getenv("VTOP_CLIENTS_STRICT") != "" {
@@ -46,7 +50,7 @@ func TestQueue_EveryShareConsumer(t *testing.T) {
 				t.Skipf("did not run: %v", err)
 			}
 			x := &cell{t: t, target: cluster, client: c, topic: fmt.Sprint("jobs-", i)}
-			if err := x.try(feature{run: workThroughFaults}); err != nil {
+			if err := x.try(feature{run: run}); err != nil {
 				t.Fatal(err)
 			}
 		})

@@ -28,6 +28,7 @@ func allTools() []toolCheck {
 		{"kafka-consumer-groups --list --describe --members --state", toolGroupsDescribe},
 		{"kafka-consumer-groups --reset-offsets", toolGroupsReset},
 		{"kafka-consumer-groups --delete-offsets --delete", toolGroupsDelete},
+		{"kafka-share-groups --list --describe --reset-offsets --delete-offsets --delete", toolShareGroups},
 		{"kafka-groups --list", toolAllGroups},
 		{"kafka-reassign-partitions --execute --verify", toolReassign},
 		{"kafka-leader-election", toolElection},
@@ -228,13 +229,7 @@ func toolGroupsDelete(k *kafkaTools) error {
 		k.want([]string{`Successful`}, groupsTool, "--group", k.topic, "--topic", k.topic+":1", "--delete-offsets"),
 		k.want([]string{`Deletion of requested consumer groups .* was successful`}, groupsTool, "--group", k.topic,
 			"--delete"),
-		eventually(stepTimeout, "the group is gone", func() error {
-			listed, err := k.admin.ListGroups(context.Background())
-			if err == nil && slices.Contains(listed.Groups(), k.topic) {
-				err = errors.New("it is listed")
-			}
-			return err
-		}))
+		k.wantNoGroup(k.topic))
 }
 
 func toolAllGroups(k *kafkaTools) error {

@@ -50,6 +50,7 @@ func TestConsole_DailyWork(t *testing.T) {
 	step("keyboardAlone", keyboardAlone)
 	step("dryRunsRefuse", dryRunsRefuse)
 	step("commandsDoTheSame", commandsDoTheSame)
+	step("operateQueue", operateQueue)
 	ctl(t, c, "", "topic", "create", "fragile", "--ranges", "9", "--replicas", "1")
 	ctl(t, c, "first\n", "topic", "produce", "fragile")
 	ctl(t, c, "", "topic", "consume", "fragile", "--group", "cautious")

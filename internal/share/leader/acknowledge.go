@@ -12,7 +12,7 @@ import (
 type Acks struct {
 	Range vtop.Range
 	List  []share.Ack
-	// Err is the result. Stored says that Raft has stored a change, which proves that this node still led the range.
+	// Err is the result. Stored says that this node has applied a command that it has proposed for the request.
 	Err    error
 	Stored bool
 }

@@ -18,8 +18,6 @@ const (
 	settleTime = 500 * time.Millisecond
 	// turnEvery is the time between two such looks.
 	turnEvery = 100 * time.Millisecond
-	// minHurry is the shortest wait of a fetch whose member holds a last delivery.
-	minHurry = 2 * time.Millisecond
 )
 
 // turn is what a queue knows while it has records for their last delivery.
@@ -86,19 +84,4 @@ func (se *session) holdsLastLocked(settings share.Settings) (holds bool) {
 		se.last = nil
 	}
 	return holds
-}
-
-// Deadline shortens the wait of a fetch while its member holds a last delivery. Clients send the acknowledgement only
-// after the response, and the next last delivery waits for it. The wait grows with the time that the member takes.
-func (r *Request) Deadline(asked time.Time) time.Time {
-	se := r.session
-	se.mu.Lock()
-	defer se.mu.Unlock()
-	if !se.holdsLastLocked(r.Settings) {
-		return asked
-	}
-	if soon := time.Now().Add(max(time.Since(se.lastAt), minHurry)); soon.Before(asked) {
-		return soon
-	}
-	return asked
 }

@@ -70,10 +70,10 @@ func (p *Pass) Read(id vtop.Range) ([]share.Lock, error) {
 		return nil, err
 	}
 	if r.unsent = append(r.unsent, q); len(r.unsent) == 1 {
-		se.first = id
+		se.first, se.servedAt = id, time.Now()
 	}
 	if read.locks[len(read.locks)-1].Deliveries >= r.Settings.Deliveries {
-		se.last, se.lastAt = q, time.Now()
+		se.last = q
 	}
 	return read.locks, nil
 }
@@ -97,7 +97,9 @@ func (r *rangeRead) run(start vtop.Offset) error {
 			rules.Trim(start)
 			r.queue.fetches[r.demand.Holder] = r.request.Wake
 			r.demand.NoLast = !r.queue.hasTurnLocked(r.demand.Settings) || r.holdsLast
-			r.next, more = rules.Next(&r.demand, r.next)
+			if r.next, more = rules.Next(&r.demand, r.next); r.holdsLast || !more && rules.Blocks(&r.demand) {
+				r.request.blocks = true
+			}
 			return nil
 		}); err != nil || !more {
 			return err
@@ -194,6 +196,18 @@ func (r *rangeRead) contentOf(b batch.Batch, isAborted bool) (share.Batch, error
 		}
 	}
 	return out, nil
+}
+
+// Deadline shortens the wait of a fetch if records wait for its member's acknowledgement, because clients send that only
+// after the response. The wait grows with the time that the member takes.
+func (r *Request) Deadline(asked time.Time) time.Time {
+	const shortest = 2 * time.Millisecond
+	r.session.mu.Lock()
+	defer r.session.mu.Unlock()
+	if soon := time.Now().Add(max(time.Since(r.session.servedAt), shortest)); r.blocks && soon.Before(asked) {
+		return soon
+	}
+	return asked
 }
 
 // Sent says that the response with the locked records was written completely.

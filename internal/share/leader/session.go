@@ -48,9 +48,9 @@ type session struct {
 	// first is the range that had the first records of the last response. The next one begins after it.
 	first  vtop.Range
 	queues map[vtop.Range]*queue
-	// last is the queue in which the member may still hold the last delivery that it got at lastAt.
-	last   *queue
-	lastAt time.Time
+	// servedAt is when the member last got records. last is the queue in which it may still hold a last delivery.
+	servedAt time.Time
+	last     *queue
 }
 
 // Connection has the sessions that end with one connection of a client. The zero value is ready to use.
@@ -80,6 +80,8 @@ type Request struct {
 	Wake chan struct{}
 	// unsent has the queues in which Read has locked records.
 	unsent []*queue
+	// blocks says that Read has found other records waiting for an acknowledgement of this member.
+	blocks bool
 }
 
 // Enter checks the epoch of a request, and updates its session.

@@ -50,7 +50,7 @@ public final class Queue {
     return JSON.createObjectNode().put("id", id);
   }
 
-  private static void share(String seeds, JsonNode command) {
+  private static void share(String seeds, JsonNode command) throws InterruptedException {
     int id = command.get("id").asInt();
     Map<String, Object> config = Map.of("bootstrap.servers", seeds, "group.id", command.get("group").asText());
     try (var consumer = new KafkaShareConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
@@ -59,6 +59,12 @@ public final class Queue {
         ConsumerRecords<byte[], byte[]> got = consumer.poll(Duration.ofMillis(100));
         if (got.isEmpty()) {
           continue;
+        }
+        for (ConsumerRecord<byte[], byte[]> r : got) {
+          if (new String(r.value(), StandardCharsets.UTF_8).equals(command.path("crash_at").asText())) {
+            Thread.sleep(200);
+            Runtime.getRuntime().halt(1);
+          }
         }
         report(id, "records", got, null);
         Map<Integer, Boolean> stored = new HashMap<>();

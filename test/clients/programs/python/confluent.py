@@ -1,6 +1,7 @@
 """The test program for confluent-kafka (librdkafka, as its wheel brings it)."""
 
 import os
+import time
 
 import confluent_kafka
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
@@ -125,6 +126,9 @@ class Client:
                     out.warn(m.error())
                 else:
                     got.append((m.partition(), m.offset(), m.value()))
+            if any(value.decode() == command.get("crash_at") for _, _, value in got):
+                time.sleep(0.2)
+                os._exit(1)
             if got:
                 out.records(got)
                 stored = {at.partition for at, error in consumer.commit_sync().items() if error is None}

@@ -4,7 +4,10 @@ package main
 
 import (
 	"context"
+	"os"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -37,6 +40,10 @@ func (c client) Share(ctx context.Context, cmd program.Command, out *program.Out
 		fetches.EachError(func(_ string, index int32, err error) { out.Warn("range %d: %v", index, err) })
 		var got, accepted []program.Record
 		fetches.EachRecord(func(r *kgo.Record) { got = append(got, program.Read(r.Partition, r.Offset, r.Value)) })
+		if slices.ContainsFunc(got, func(r program.Record) bool { return r[2] == cmd.CrashAt }) {
+			time.Sleep(200 * time.Millisecond)
+			os.Exit(1)
+		}
 		out.Records(got...)
 		if cl.MarkAcks(kgo.AckAccept); cl.FlushAcks(ctx) != nil {
 			return nil

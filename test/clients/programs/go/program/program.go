@@ -33,6 +33,7 @@ type Command struct {
 	Protocol   string `json:"protocol"`
 	ResetToEnd bool   `json:"reset_to_end"`
 	Committed  bool   `json:"committed"`
+	CrashAt    string `json:"crash_at"`
 
 	TransactionalID string   `json:"transactional_id"`
 	Endings         []string `json:"endings"`
