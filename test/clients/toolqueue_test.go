@@ -25,7 +25,7 @@ func toolShareGroups(k *kafkaTools) error {
 	}
 	at := func(start, lag int) error {
 		return eventually(stepTimeout, "the offsets", func() error {
-			return tool(fmt.Sprintf(`^%s\s+%s\s+0\s+%d\s+\d+\s+%d\s*$`, queue.Group, k.topic, start, lag), "--describe")
+			return tool(fmt.Sprintf(`^%s\s+%s\s+0\s+%d\s+%d\s*$`, queue.Group, k.topic, start, lag), "--describe")
 		})
 	}
 	reset := func(to int, args ...string) error {
@@ -36,7 +36,7 @@ func toolShareGroups(k *kafkaTools) error {
 		return err
 	}
 	err = errors.Join(k.want([]string{`^` + queue.Group + `\s+Stable`}, shareGroupsTool, "--list", "--state"), at(60, 40),
-		tool(`watched\s+`+k.topic+`:0`, "--describe", "--members"), tool(`Stable\s+1\s*$`, "--describe", "--state"))
+		tool(`watched\s+1\s+`+k.topic+`:0`, "--describe", "--members"), tool(`Stable\s+1\s*$`, "--describe", "--state"))
 	member.Close()
 	return errors.Join(err, reset(0, "--to-earliest", "--dry-run"), at(60, 40),
 		reset(100, "--to-latest", "--execute"), at(100, 0),
