@@ -6,6 +6,8 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/inside"
 	"github.com/vtop-log/vtop/internal/share/leader"
 	"github.com/vtop-log/vtop/internal/share/letter"
@@ -18,7 +20,8 @@ func (n *Node) Shares(inside.Key) *leader.Service { return n.shares }
 
 func (n *Node) startShares() {
 	n.shares = leader.Start(leader.Config{Self: n.cfg.Name, State: n.machine.State, Propose: n.meta.Propose,
-		Ranges: n.engine, Append: n.appendLetters, Now: n.Now, Log: n.log.Named("share")})
+		Ranges: n.engine, Append: n.appendLetters, Now: n.Now, Log: n.log.Named("share"),
+		Assigned: func(m *fsm.GroupMember) []vtop.Range { return group.AssignedRanges(inside.Key{}, m) }})
 }
 
 func (n *Node) appendLetters(ctx context.Context, r vtop.Range, b batch.Batch) error {

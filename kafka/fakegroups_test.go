@@ -33,7 +33,8 @@ func (n *fakeNode) startGroups(log hclog.Logger) {
 	}
 	n.c.t.Cleanup(n.groups.Close)
 	n.shares = leader.Start(leader.Config{Self: n.name, State: n.c.machine.State, Propose: n.propose, Ranges: n,
-		Append: n.appendLetters, Now: time.Now, Log: log})
+		Append: n.appendLetters, Now: time.Now, Log: log,
+		Assigned: func(m *fsm.GroupMember) []vtop.Range { return group.AssignedRanges(inside.Key{}, m) }})
 	n.c.t.Cleanup(n.shares.Close)
 }
 

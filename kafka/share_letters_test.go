@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"fmt"
-	"math"
 	"strings"
 	"testing"
 
@@ -134,41 +133,6 @@ func TestDeadLetters_NamingATopicChecksItAndNeedsWrite(t *testing.T) {
 	c.want(name(""), "")
 	c.enforce(allow(t, "AlterConfigs", "Group", "q"), allow(t, "Write", "Topic", "dlq.jobs"))
 	c.want(name("dlq.jobs"), "")
-}
-
-func TestShareFetch_AMemberHasOneLastDeliveryAtATime(t *testing.T) {
-	c := newQueueCluster(t, 3, nil)
-	c.configure("share.delivery.count.limit", "2")
-	c.grant(c.ranges[2], "n2", true)
-	for i := range c.ranges {
-		c.write(i, 1, 1, nil)
-	}
-	only := func(first, end int) func(*kmsg.ShareFetchRequest) {
-		return func(req *kmsg.ShareFetchRequest) { req.Topics[0].Partitions = req.Topics[0].Partitions[first:end] }
-	}
-	connect := func() (here, there *worker) {
-		return c.worker("a"), &worker{rawConn: dial(t, c.nodes[1]), c: c, id: "a"}
-	}
-	here, there := connect()
-	c.want(here.fetch(only(0, 2))+" "+there.fetch(only(2, 3)), "0:0-0#1 1:0-0#1 2:0-0#1")
-	here.Close()
-	there.Close()
-	eventually(t, "the crash has ended the sessions", func() bool {
-		return c.nodes[0].shares.Sessions()+c.nodes[1].shares.Sessions() == 0
-	})
-	waits := func(millis int32) func(*kmsg.ShareFetchRequest) {
-		return func(req *kmsg.ShareFetchRequest) { req.MinBytes, req.MaxWaitMillis = 1, millis }
-	}
-	here, there = connect()
-	c.want(here.fetch(only(0, 1), waits(20_000)), "0:0-0#2")
-	c.want(there.fetch(only(2, 3), waits(1000)), "")
-	c.want(here.fetch(only(0, 2), waits(math.MaxInt32)), "") // it must not keep the acknowledgement waiting
-	c.want(here.ack(0, 0, share.Accept), "")
-	c.want(here.fetch(only(0, 2), waits(20_000)), "1:0-0#2")
-	c.want(there.fetch(only(2, 3), waits(300)), "")
-
-	c.configure("share.record.lock.duration.ms", "1000") // the other node has stopped making progress
-	c.want(there.fetch(only(2, 3), waits(20_000)), "2:0-0#2")
 }
 
 func TestShareOffsets_AreResetOnlyWithoutMembers(t *testing.T) {

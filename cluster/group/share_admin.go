@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/internal/imports"
@@ -29,6 +30,15 @@ func (c *Coordinator) ShareDescribe(ctx context.Context, _ inside.Key, id string
 		return ConsumerDescription{}, err
 	}
 	return out, nil
+}
+
+// AssignedRanges returns the ranges of a stored member of a share group, in order. It returns none for an invalid one.
+func AssignedRanges(_ inside.Key, stored *fsm.GroupMember) []vtop.Range {
+	m, err := loadConsumerMember(stored)
+	if err != nil {
+		return nil
+	}
+	return m.assigned
 }
 
 // ResetShares replaces the progress of a share group without members: in all given ranges, or after an error in none.

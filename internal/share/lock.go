@@ -17,9 +17,24 @@ type Demand struct {
 	Strict  bool
 	// NoNew leaves the records alone that were never delivered, because their progress would need more memory.
 	NoNew bool
-	// NoLast passes over the records that have only their last delivery left.
-	NoLast bool
-	taken  bool
+	// Kinds passes over the other records.
+	Kinds Kinds
+	taken bool
+}
+
+// Kinds selects records by whether they have only their last delivery left.
+type Kinds uint8
+
+// The selections.
+const (
+	AllKinds Kinds = iota
+	NotLast
+	OnlyLast
+	NoKind
+)
+
+func (k Kinds) has(last bool) bool {
+	return k == AllKinds || k == NotLast && !last || k == OnlyLast && last
 }
 
 // Batch is what a read has proved about consecutive offsets: those outside Records have nothing for a member.
@@ -45,7 +60,7 @@ func (q *Queue) Next(d *Demand, from vtop.Offset) (_ vtop.Offset, ok bool) {
 // firstAvailable returns the available span with the lowest offsets at or above from. That of the new offsets is empty.
 func (q *Queue) firstAvailable(d *Demand, from vtop.Offset) span {
 	for _, s := range q.spans[q.find(from):] {
-		if s.available() && (!d.NoLast || !s.isLast(d.Settings)) {
+		if s.available() && d.Kinds.has(s.isLast(d.Settings)) {
 			s.First = max(s.First, from)
 			return s
 		}
@@ -70,7 +85,7 @@ func (d *Demand) isSuspect(s span) bool { return 2*s.deliveries >= d.Settings.De
 // bad record does not use up the deliveries of its neighbours.
 func (q *Queue) room(d *Demand, s span) (n int64) {
 	switch {
-	case s.Len() == 0 && d.NoNew, d.isSuspect(s) && d.taken:
+	case s.Len() == 0 && (d.NoNew || !d.Kinds.has(false)), d.isSuspect(s) && d.taken:
 		return 0
 	case s.Len() == 0:
 		n = d.Settings.Locks - q.open
@@ -152,9 +167,9 @@ func (q *Queue) HoldsLast(h Holder, settings Settings) bool {
 	return slices.ContainsFunc(q.spans, func(s span) bool { return s.holder == h && s.isLast(settings) })
 }
 
-// HasLast reports whether any record is in its last delivery, or is available for it.
-func (q *Queue) HasLast(settings Settings) bool {
-	return slices.ContainsFunc(q.spans, func(s span) bool { return s.isLast(settings) })
+// OffersLast reports whether a record is available for its last delivery.
+func (q *Queue) OffersLast(settings Settings) bool {
+	return slices.ContainsFunc(q.spans, func(s span) bool { return s.holder == 0 && s.isLast(settings) })
 }
 
 // Sent says that the holder's response was written completely. Only then does a delivery count, and its time begin.

@@ -74,8 +74,12 @@ func (m *model) write(t *rapid.T) {
 
 func (m *model) fetch(t *rapid.T) {
 	h := anyHolder(t)
+	kinds := []Kinds{AllKinds, AllKinds, OnlyLast, NotLast, NoKind}
+	if m.queue.HoldsLast(h, m.settings) {
+		kinds = kinds[3:]
+	}
 	m.lock(t, &Demand{Holder: h, Settings: m.settings, Now: m.now, Records: rapid.Int64Range(1, 12).Draw(t, "records"),
-		Strict: rapid.Bool().Draw(t, "strict"), NoLast: m.queue.HoldsLast(h, m.settings)})
+		Strict: rapid.Bool().Draw(t, "strict"), Kinds: rapid.SampledFrom(kinds).Draw(t, "kinds")})
 	if rapid.IntRange(0, 4).Draw(t, "sent") > 0 {
 		m.queue.Sent(h, m.now.Add(m.settings.LockTime))
 		m.eachHeld(h, func(e *entry) {
@@ -102,6 +106,9 @@ func (m *model) lock(t *rapid.T, d *Demand) (count int64) {
 			e := &m.entries[o]
 			if !e.record || e.finished || e.unsaved || e.holder != 0 || e.letter != 0 || l.Deliveries != e.failures+1 {
 				t.Fatalf("offset %d is locked for delivery %d, but is %+v", o, l.Deliveries, *e)
+			}
+			if !d.Kinds.has(l.Deliveries >= m.settings.Deliveries) {
+				t.Fatalf("offset %d is locked for delivery %d, with the kinds %d", o, l.Deliveries, d.Kinds)
 			}
 			e.holder, e.sent, e.expires = d.Holder, false, m.now.Add(m.settings.LockTime)
 			count, last = count+1, last || l.Deliveries >= m.settings.Deliveries

@@ -27,9 +27,9 @@ func TestCheck_NamesTheValueAndWhatIsAllowed(t *testing.T) {
 		{settingDeliveries, "1", "want 2 to"},
 		{settingRenew, "no", "true or false"},
 		{settingIsolation, "committed", "read_committed or"},
-		{settingReset, "by_duration:1h", "PT1H30M"},
+		{SettingReset, "by_duration:1h", "PT1H30M"},
 		{SettingHeartbeat, "45000", "must be less than"},
-		{"share.auto.offset", "earliest", settingReset},
+		{"share.auto.offset", "earliest", SettingReset},
 	} {
 		err := Check(map[string]string{tc.name: tc.value})
 		if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
@@ -55,7 +55,7 @@ func FuzzSettings(f *testing.F) {
 	for _, row := range All() {
 		f.Add(row.Name, row.Default)
 	}
-	f.Add(settingReset, "by_duration:P106752DT2562048H1S")
+	f.Add(SettingReset, "by_duration:P106752DT2562048H1S")
 	f.Fuzz(func(t *testing.T, name, value string) {
 		config := map[string]string{name: value}
 		s := Parse(config)

@@ -29,13 +29,13 @@ const (
 func (s *Service) runSweep() {
 	for wait.Sleep(s.ctx, wait.UntilTick(sweepEvery)) == nil {
 		st := s.cfg.State()
-		for group, config := range st.GroupConfigs() {
-			if config[share.SettingLetterTopic] == "" {
+		for g := range st.Groups() {
+			if g.Kind != fsm.GroupShare {
 				continue
 			}
-			for p := range st.Shares().Of(group) {
+			for p := range st.Shares().Of(g.ID) {
 				if p.Letters() > 0 {
-					_, _, _ = s.queueOf(queueKey{group, p.Range}) // it fails unless this node leads the range
+					_, _, _ = s.queueOf(queueKey{g.ID, p.Range}) // it fails unless this node leads the range
 				}
 			}
 		}
@@ -108,14 +108,15 @@ func (q *queue) dueLetters(st *fsm.State) (due []share.Run) {
 // postOnce finishes some of the records, unless it returns an error.
 func (q *queue) postOnce(st *fsm.State, due []share.Run) error {
 	settings := settingsOf(st, q.group)
-	source, _ := st.Topic(q.r.Topic)
-	writes := settings.LetterTopic != "" && settings.LetterTopic != source.Name // a letter about a letter would loop
+	topic, _ := st.Topic(q.r.Topic)
+	source, _ := fsm.FormerName(topic.Name)
+	writes := settings.LetterTopic != "" && settings.LetterTopic != source // a letter about a letter would loop
 	if writes {
 		target, err := letter.TopicIn(st, settings.LetterTopic)
 		if err != nil {
 			return err
 		}
-		n, err := q.write(&envelope{queue: q, source: source.Name, due: due}, target, settings.LetterCopy)
+		n, err := q.write(&envelope{queue: q, source: source, due: due}, target, settings.LetterCopy)
 		if due = due[:n]; err != nil {
 			return err
 		}

@@ -41,7 +41,6 @@ type queue struct {
 	timer   *time.Timer
 	timerAt time.Time
 	usedAt  time.Time
-	turn    turn
 	// posting says that post is running. failure is that of its last attempts.
 	posting bool
 	failure LetterFailure
@@ -113,6 +112,13 @@ func (q *queue) use(fn func(*share.Queue) error) error {
 	q.wakeByLocked(q.usedAt.Add(idleTime))
 	q.settleLocked()
 	return err
+}
+
+// sees returns the result of fn for the locked rules, or false if the queue was dropped. fn must not change them.
+func (q *queue) sees(fn func(*share.Queue) bool) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.gone == nil && fn(q.rules)
 }
 
 // settleLocked reports the records that were given up, and has unsaved changes saved.

@@ -41,9 +41,11 @@ type Limits struct {
 // NewPass returns a Pass that appends to dst, which must be empty. Call Sent or Recall after the last Read.
 func (r *Request) NewPass(limits Limits, dst []byte,
 	read func(vtop.Range, vtop.FetchSpec, []byte) (vtop.FetchResult, error)) *Pass {
+	st, now := r.service.cfg.State(), time.Now()
+	r.reviewLast(st, now)
 	return &Pass{request: r, Batches: dst, room: limits.Bytes, read: read, demand: share.Demand{
-		Holder: r.session.holder, Settings: r.Settings, Now: time.Now(), Records: int64(limits.Records),
-		Strict: limits.Strict, NoNew: r.service.cfg.State().GroupBytes() >= fsm.MaxGroupState}}
+		Holder: r.session.holder, Settings: r.Settings, Now: now, Records: int64(limits.Records),
+		Strict: limits.Strict, NoNew: st.GroupBytes() >= fsm.MaxGroupState}}
 }
 
 // Read appends batches of a range, and locks their available records. It reads first, so it locks nothing that the
@@ -64,7 +66,8 @@ func (p *Pass) Read(id vtop.Range) ([]share.Lock, error) {
 	se.queues[id] = q
 	q.reading.Lock()
 	defer q.reading.Unlock()
-	read := &rangeRead{Pass: p, queue: q, holdsLast: se.holdsLastLocked(r.Settings)}
+	read := &rangeRead{Pass: p, queue: q}
+	p.demand.Kinds, read.unsettled = r.kindsLocked(q, p.demand.Now)
 	err = read.run(start)
 	if len(read.locks) == 0 {
 		return nil, err
@@ -73,7 +76,7 @@ func (p *Pass) Read(id vtop.Range) ([]share.Lock, error) {
 		se.first, se.servedAt = id, time.Now()
 	}
 	if read.locks[len(read.locks)-1].Deliveries >= r.Settings.Deliveries {
-		se.last = q
+		se.last.held, se.last.since = true, p.demand.Now
 	}
 	return read.locks, nil
 }
@@ -82,8 +85,8 @@ func (p *Pass) Read(id vtop.Range) ([]share.Lock, error) {
 type rangeRead struct {
 	*Pass
 	queue *queue
-	// holdsLast says that the member has a record in its last delivery.
-	holdsLast bool
+	// unsettled asks for another pass soon.
+	unsettled bool
 	// next is the offset after the last batch that was examined.
 	next   vtop.Offset
 	locks  []share.Lock
@@ -96,8 +99,11 @@ func (r *rangeRead) run(start vtop.Offset) error {
 		if err := r.queue.use(func(rules *share.Queue) error {
 			rules.Trim(start)
 			r.queue.fetches[r.demand.Holder] = r.request.Wake
-			r.demand.NoLast = !r.queue.hasTurnLocked(r.demand.Settings) || r.holdsLast
-			if r.next, more = rules.Next(&r.demand, r.next); r.holdsLast || !more && rules.Blocks(&r.demand) {
+			if r.unsettled {
+				r.queue.wakeByLocked(time.Now().Add(turnEvery))
+			}
+			r.next, more = rules.Next(&r.demand, r.next)
+			if r.demand.Kinds == share.NoKind || !more && rules.Blocks(&r.demand) {
 				r.request.blocks = true
 			}
 			return nil

@@ -31,6 +31,8 @@ type Config struct {
 	State   func() *fsm.State
 	Propose func(context.Context, fsm.Command) (fsm.Outcome, error)
 	Ranges  Ranges
+	// Assigned decodes the ranges of a member, in order.
+	Assigned func(*fsm.GroupMember) []vtop.Range
 	// Append returns after a majority has the batch on disk, whichever node leads the range. Now is the cluster's time.
 	Append func(context.Context, vtop.Range, batch.Batch) error
 	Now    func() time.Time

@@ -48,9 +48,9 @@ type session struct {
 	// first is the range that had the first records of the last response. The next one begins after it.
 	first  vtop.Range
 	queues map[vtop.Range]*queue
-	// servedAt is when the member last got records. last is the queue in which it may still hold a last delivery.
+	// servedAt is when the member last got records.
 	servedAt time.Time
-	last     *queue
+	last     lastDelivery
 }
 
 // Connection has the sessions that end with one connection of a client. The zero value is ready to use.
@@ -203,10 +203,12 @@ func (s *Service) Holds(conn *Connection) bool {
 func (se *session) holds() bool {
 	se.mu.Lock()
 	defer se.mu.Unlock()
+	return se.holdsLocked()
+}
+
+func (se *session) holdsLocked() bool {
 	for _, q := range se.queues {
-		q.mu.Lock()
-		holds := q.gone == nil && q.rules.Holds(se.holder)
-		if q.mu.Unlock(); holds {
+		if q.sees(func(rules *share.Queue) bool { return rules.Holds(se.holder) }) {
 			return true
 		}
 	}
@@ -232,5 +234,5 @@ func (s *Service) release(se *session, counts bool) {
 			return nil
 		})
 	}
-	se.ended, se.queues, se.last = true, nil, nil
+	se.ended, se.queues, se.last = true, nil, lastDelivery{}
 }
