@@ -111,6 +111,42 @@ func TestDeadLetters_AreGivenUpWhenTheGroupNoLongerNamesATopic(t *testing.T) {
 	c.want(fmt.Sprint(c.nodes[0].shares.GivenUp()), "2")
 }
 
+func TestDeadLetters_AreGivenUpByANewLeaderWithoutMembers(t *testing.T) {
+	c := newQueueCluster(t, 1, nil)
+	c.configure(share.SettingLetterTopic, "dlq.absent")
+	c.write(0, 1, 1, nil)
+	w := c.worker("a")
+	c.want(w.fetch(), "0:0-0#1")
+	c.want(w.ack(0, 0, share.Reject), "")
+	c.grant(c.ranges[0], "n2", false)
+	c.configure(share.SettingLetterTopic, "")
+	c.grant(c.ranges[0], "n2", true)
+	c.awaitProgress("{1 []}")
+}
+
+func TestDeadLetters_HaveTheNameThatAnUndeleteBringsBack(t *testing.T) {
+	c := newQueueCluster(t, 1, nil)
+	box := c.letterBox()
+	c.setTopic(box, letter.Enable, "false")
+	c.write(0, 1, 1, nil)
+	w := c.worker("a")
+	c.want(w.fetch(), "0:0-0#1")
+	c.want(w.ack(0, 0, share.Reject), "")
+	c.mustApply(&fsm.DeleteTopic{ID: c.ranges[0].Topic, Keep: true})
+	c.grant(c.ranges[0], "n1", true) // for its last backup
+	c.setTopic(box, letter.Enable, "true")
+	eventually(t, "the letter is written", func() bool { return c.letters(box) != "" })
+	l := c.firstLetter(box)
+	c.want(l.Topic+" "+l.TopicID, "jobs "+c.ranges[0].Topic.String())
+}
+
+func (c *queueCluster) firstLetter(box vtop.Range) (l letter.Letter) {
+	c.set(func(*fakeCluster) {
+		_ = c.log(box).batches[0].Records(1<<30, func(r batch.Record) error { l, _ = letter.Parse(r.Headers); return nil })
+	})
+	return l
+}
+
 func TestDeadLetters_NamingATopicChecksItAndNeedsWrite(t *testing.T) {
 	c := newQueueCluster(t, 1, nil)
 	c.topic("dlq.closed", 1)

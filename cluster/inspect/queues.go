@@ -56,8 +56,8 @@ func letterProblems(n *cluster.Node, state *fsm.State) (out []adminapi.Problem) 
 	for _, f := range slices.CompactFunc(stuckLetters(n), sameGroup) {
 		out = append(out, adminapi.Problem{Kind: kind.LettersStuck, Subject: "group " + plain.Text(f.Group),
 			Message: fmt.Sprintf("its dead letters for %s cannot be written: %v", state.RangeName(f.Range), f.Err),
-			Hint: fmt.Sprintf("no record is lost, but a range stops when these fill its window. To give them up without "+
-				"letters, run vtopctl group alter --delete-config %s %s", share.SettingLetterTopic,
+			Hint: fmt.Sprintf("their records wait until retention deletes them, and a range stops when they fill its "+
+				"window. To give them up without letters, run vtopctl group alter --delete-config %s %s", share.SettingLetterTopic,
 				phrase.GroupArgument(f.Group))})
 	}
 	return out
@@ -76,6 +76,9 @@ func configureGroup(ctx context.Context, n *cluster.Node,
 		req.Group = g.ID
 	}
 	for _, name := range req.Delete {
+		if _, both := req.Set[name]; both {
+			return nil, adminapi.Errorf(adminapi.CodeInvalid, "%.80q is both set and deleted: choose one", name)
+		}
 		if _, isSet := n.State().GroupConfig(req.Group)[name]; !isSet && !isGroupSetting(groups, name) {
 			return nil, adminapi.Errorf(adminapi.CodeInvalid, "%.80q is not a setting of groups", name).
 				WithHint("vtopctl group describe shows those that are set")

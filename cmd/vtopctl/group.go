@@ -116,8 +116,8 @@ is refused unless a range has reached that offset. A warning says how many unrea
 			if err != nil {
 				return err
 			}
-			for _, text := range []string{display.Clamping(req, resets),
-				display.Skipping(cmd.Context(), nodes, req, resets)} {
+			for _, text := range []string{display.Clamping(req, resets), display.Skipping(cmd.Context(), nodes, req, resets),
+				display.DroppingLetters(req, resets), display.LeavingRanges(cmd.Context(), nodes, req, resets)} {
 				if text != "" {
 					warnf(cmd, "%s", text)
 				}

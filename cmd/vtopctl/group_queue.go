@@ -28,24 +28,31 @@ func drawQueue(w io.Writer, offsets []adminapi.GroupOffset) {
 	})
 }
 
-// refuseLosingBacklog refuses to delete the progress of a share group in some ranges, if its members would then begin
-// at their ends, and skip records. A group that cannot be described is left to the deletion, which reports why.
+// refuseLosingBacklog refuses to delete the progress of a share group in some ranges, if dead letters are due there, or
+// if its members would then begin at their ends, and skip records. A group that cannot be described is left to the
+// deletion, which reports why.
 func refuseLosingBacklog(o *options, cmd *cobra.Command, id string, in adminapi.RangeRequest, force bool) error {
 	if force {
 		return nil
 	}
 	g, err := call(o, cmd, adminapi.GetGroup, adminapi.GroupRequest{ID: id})
-	if err != nil || g.Kind != adminapi.KindShare || g.Members > 0 || share.Parse(g.Config).Earliest {
+	if err != nil || g.Kind != adminapi.KindShare || g.Members > 0 {
 		return nil //nolint:nilerr // see above
 	}
+	const remedy = "nothing was changed; use --force to delete it anyway"
+	skips := !share.Parse(g.Config).Earliest
 	for _, p := range g.CommittedDetail {
-		if p.Lag != 0 && (in.Topic == "" || in.Topic == p.Topic && (in.Range == adminapi.AllRanges || in.Range == p.Range)) {
+		switch name := display.RangeName(p.Topic, p.Range); {
+		case p.Offset < 0, in.Topic != "" && (in.Topic != p.Topic || in.Range != adminapi.AllRanges && in.Range != p.Range):
+		case p.DueLetters > 0:
+			return exitf(exitRefused, "%s of %s would get no dead letter (vtopctl status shows why those wait): %s",
+				display.Counted(p.DueLetters, "given-up record"), name, remedy)
+		case p.Lag != 0 && skips:
 			return exitf(exitRefused, "the share group has a lag of %s in %s, which its members would skip when they join "+
-				"again: nothing was changed; use --force to delete it anyway", display.Number(p.Lag),
-				display.RangeName(p.Topic, p.Range))
+				"again: %s", display.Number(p.Lag), name, remedy)
 		}
 	}
 	return nil
 }
 
-const forceBacklogHelp = "also if a share group would then skip its unfinished records"
+const forceBacklogHelp = "also if a share group would then skip unfinished records, or drop dead letters"

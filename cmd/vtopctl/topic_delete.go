@@ -32,6 +32,9 @@ func topicDeleteCommand(o *options) *cobra.Command {
 				prospect += fmt.Sprintf(". Import %s copies the topic again if the source has it, "+
 					"unless its --exclude has the name", t.Import)
 			}
+			if err == nil && len(t.DeadLettersOf) > 0 {
+				prospect += ". " + display.LosingLetterTopic(t)
+			}
 			if !yes && terminal(cmd.InOrStdin()) {
 				fmt.Fprintf(cmd.ErrOrStderr(), "This deletes topic %s and all its records; %s.\n", args[0], prospect)
 				if err := confirmByName(cmd, args[0]); err != nil {

@@ -81,6 +81,42 @@ func TestQueue_ADueLetterIsReportedAndSurvivesARestore(t *testing.T) {
 	wantDueLetter(c, "jobs")
 }
 
+func TestQueue_CommandsSayWhatHappensToDueLetters(t *testing.T) {
+	c := startOn(t, t.TempDir())
+	leaveLetterDue(c, "jobs")
+	produce(c, "jobs", "unread")
+	contains(t, ctl(c, 3, "group", "delete", "jobs"), "1 given-up record of jobs/0", "--force")
+	contains(t, ctl(c, 3, "group", "offsets", "delete", "jobs", "jobs"), "1 given-up record of jobs/0")
+	contains(t, ctl(c, 0, "group", "offsets", "reset", "jobs", "jobs", "--to", "latest", "--dry-run"),
+		"would skip 1 offset of jobs", "1 given-up record would get no dead letter")
+
+	deleteTopic(c, "jobs")
+	createTopic(c, "dlq.jobs", 1, acceptsLetters)
+	ctl(c, 0, "topic", "undelete", "jobs")
+	c.Eventually(limit, "the letter survives an undelete", func() error {
+		return unless(len(readAll(c, "dlq.jobs")) > 0, "it is not written")
+	})
+	contains(t, ctl(c, 0, "topic", "delete", "dlq.jobs"), `the dead letters of "jobs"`)
+	status, _, _ := c.Nodes[0].Ctl("status")
+	contains(t, status, `Group "jobs" cannot write dead letters`)
+}
+
+func TestQueue_CommandsShowWhatHasNotBegun(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	const setting = "share.delivery.count.limit"
+	contains(t, ctl(c, 2, "group", "alter", queue.Group, "--config", setting+"=3", "--delete-config", setting), "both")
+	ctl(c, 0, "group", "alter", queue.Group, "--config", setting+"=3")
+	contains(t, ctl(c, 1, "group", "describe", queue.Group), "not found", setting+"=3")
+
+	startQueue(c, "jobs")
+	createTopic(c, "more", 2)
+	c.Eventually(limit, "the member has left", func() error {
+		return unless(strings.Contains(ctl(c, 0, "group", "list", "-o", "json"), `"members": 0,`), "it has one")
+	})
+	contains(t, ctl(c, 0, "group", "offsets", "reset", queue.Group, "more/1", "--to", "earliest"), "begins at their end")
+	contains(t, ctl(c, 0, "group", "describe", queue.Group), "more/0", "not begun")
+}
+
 func TestQueue_ProgressSurvivesARestoreAndAnUndelete(t *testing.T) {
 	dir := t.TempDir()
 	old := startTiering(t, 1, dir, "--backup-interval", "1h", "--offsets-retention", "1s")

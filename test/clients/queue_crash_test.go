@@ -16,7 +16,8 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// A member with the client's defaults reads ranges on all three nodes, and is started again after each crash.
+// A member with the client's defaults reads ranges on all three nodes, and is started again after each crash. A second
+// bad record arrives when the neighbours of the first have only their last delivery left.
 func TestQueue_ARecordThatCrashesItsConsumerIsGivenUpAlone(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	eachShareClient(t, vtop{c}, func(x *cell) error {
@@ -46,12 +47,18 @@ func crashUntilGivenUp(x *cell) error {
 	}
 	var members []*operation
 	for running := false; !running; {
+		if len(members) == limit-1 {
+			second := &kgo.Record{Topic: x.topic, Value: []byte(value(bad))}
+			if err := cl.ProduceSync(x.t.Context(), second).FirstErr(); err != nil {
+				return err
+			}
+		}
 		p, err := x.program()
 		if err != nil {
 			return err
 		}
 		op, err := p.send(command{Op: "share", Topic: x.topic, Group: x.topic, CrashAt: value(bad)})
-		if members = append(members, op); err != nil || len(members) > limit+1 {
+		if members = append(members, op); err != nil || len(members) > 2*limit+1 {
 			return errors.Join(err, fmt.Errorf("member %d is started, with a limit of %d deliveries", len(members), limit))
 		}
 		if running, err = awaitCrashOrEnd(x, cl, p); err != nil {
@@ -68,11 +75,11 @@ func crashUntilGivenUp(x *cell) error {
 	ctx, cancel := context.WithTimeout(x.t.Context(), stepTimeout)
 	defer cancel()
 	var letters []string
-	for fetches := cl.PollFetches(ctx); len(letters) == 0 && fetches.Err() == nil; {
-		fetches.EachRecord(func(r *kgo.Record) { letters = append(letters, string(r.Value)) })
+	for len(letters) < 2 && ctx.Err() == nil {
+		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) { letters = append(letters, string(r.Value)) })
 	}
-	if !slices.Equal(letters, []string{value(bad)}) || len(accepted) != written-1 || len(members) != limit+1 {
-		return fmt.Errorf("the letters are %q, want only %q", letters, value(bad))
+	if !slices.Equal(letters, []string{value(bad), value(bad)}) || len(accepted) != written-1 || len(members) <= limit+1 {
+		return fmt.Errorf("the letters are %q, want %q twice", letters, value(bad))
 	}
 	return nil
 }

@@ -61,7 +61,25 @@ func operateQueue(b *browser, c *harness.Cluster) {
 	b.apply()
 	b.see("at offset 5", "refused")
 	member.Close()
+	recreateQueue(b, c, producer, jobs)
 	ctl(b.t, c, "", "group", "delete", "workers")
+}
+
+// recreateQueue gives the offset of a letter without a copy to another record, which is older than the letter too.
+func recreateQueue(b *browser, c *harness.Cluster, producer *kgo.Client, jobs []*kgo.Record) {
+	letters := connect(b.t, c, kgo.ConsumeTopics("dlq.jobs"))
+	headers := letters.PollFetches(b.t.Context()).Records()[0].Headers
+	must(b.t, producer.ProduceSync(b.t.Context(), &kgo.Record{Topic: "dlq.jobs", Headers: headers}).FirstErr())
+	ctl(b.t, c, "", "topic", "delete", "jobs")
+	ctl(b.t, c, "", "topic", "create", "jobs", "--ranges", "1")
+	for _, old := range jobs {
+		other := &kgo.Record{Topic: "jobs", Value: []byte("other"), Timestamp: old.Timestamp}
+		must(b.t, connect(b.t, c).ProduceSync(b.t.Context(), other).FirstErr())
+	}
+	b.open("/record?topic=dlq.jobs&range=0&offset=2")
+	b.see("has another id than when the letter was written")
+	b.click("Send the record again")
+	b.see("has another id than when the letter was written")
 }
 
 // wantOldest waits until vtopctl and the metrics show that a member holds offset 1, the only unfinished record.

@@ -141,6 +141,8 @@ type GroupOffset struct {
 	Finished int64 `json:"finished,omitempty"`
 	// Oldest describes that record. It is nil without one, or if the range's leader does not answer.
 	Oldest *Unfinished `json:"oldest,omitempty"`
+	// DueLetters counts the records that it has given up, and whose dead letters are not written yet. Lag includes them.
+	DueLetters int64 `json:"due_letters,omitempty"`
 }
 
 // Values of ResetRequest.To.
@@ -211,6 +213,9 @@ type OffsetReset struct {
 	// Before is -1 if there was no offset.
 	Before int64 `json:"before"`
 	After  int64 `json:"after"`
+	// Of the offsets from Before to After, a share group has finished Finished, and DueLetters wait for their dead letters.
+	Finished   int64 `json:"finished,omitempty"`
+	DueLetters int64 `json:"due_letters,omitempty"`
 }
 
 // LocalGroup is the in-memory state of a group on its coordinator. Only other nodes request it.

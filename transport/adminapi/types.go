@@ -210,6 +210,8 @@ type TopicDetail struct {
 	Compaction []Compaction `json:"compaction,omitempty"`
 	// Settings has every value in effect, with its source.
 	Settings []Setting `json:"settings,omitempty"`
+	// DeadLettersOf lists the groups that name the topic for their dead letters.
+	DeadLettersOf []string `json:"dead_letters_of,omitempty"`
 	// Usage and RangeUsage are set by GetTopic only.
 	*Usage
 	RangeUsage []RangeUsage `json:"range_usage,omitempty"`

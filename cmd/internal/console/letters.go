@@ -31,6 +31,15 @@ func letterIn(r *records.Record) *letter.Letter {
 	return nil
 }
 
+// otherTopic warns if a letter was written about an earlier topic with the name of t. Otherwise it is empty.
+func otherTopic(l *letter.Letter, t *adminapi.TopicDetail) string {
+	if l.TopicID == "" || l.TopicID == t.ID {
+		return ""
+	}
+	return "Topic " + l.Topic + " has another id than when the letter was written. Unless it was restored or imported, " +
+		"it has another record at that offset."
+}
+
 // planRedeliver appends the record that a dead letter names to its range again. If that record is gone, the letter's
 // copy takes its place.
 func (s *Server) planRedeliver(ctx context.Context, form url.Values) (*plan, error) {
@@ -61,8 +70,12 @@ func (s *Server) planRedeliver(ctx context.Context, form url.Values) (*plan, err
 	switch {
 	case err == nil && (!hasCopy || bytes.Equal(dead.Key, original.Key) && bytes.Equal(dead.Value, original.Value)):
 		p, err = s.planResendOf(ctx, original, source)
-		if err == nil && !hasCopy && original.Timestamp.After(dead.Timestamp) {
-			p.say("That record is newer than the letter. If %s was recreated or restored since, it is another one.", l.Topic)
+		doubt := otherTopic(l, t)
+		if doubt == "" && original.Timestamp.After(dead.Timestamp) {
+			doubt = "That record is newer than the letter. If " + l.Topic + " was restored since, it is another one."
+		}
+		if err == nil && !hasCopy && doubt != "" {
+			p.say("%s", doubt)
 			p.Confirm = l.Topic
 		}
 	case hasCopy:

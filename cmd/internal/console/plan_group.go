@@ -46,7 +46,8 @@ func (s *Server) planReset(ctx context.Context, form url.Values) (*plan, error) 
 	if req.To == adminapi.ToTime {
 		p.say("It continues with the first record at or after %s UTC.", instant(req.Time))
 	}
-	p.quote(display.Clamping(req, resets), display.Skipping(ctx, s.cfg.Fleet, req, resets))
+	p.quote(display.Clamping(req, resets), display.Skipping(ctx, s.cfg.Fleet, req, resets),
+		display.DroppingLetters(req, resets), display.LeavingRanges(ctx, s.cfg.Fleet, req, resets))
 	if req.To != adminapi.ToOffset {
 		p.say("The offsets are looked up again when you confirm. They can be higher by then, if records were written or " +
 			"deleted, or if the time is relative.")

@@ -131,6 +131,7 @@ func (s *Server) planDelete(ctx context.Context, form url.Values) (*plan, error)
 		apply: calling(s, adminapi.DeleteTopic, adminapi.TopicRequest{Topic: t.Name}, "/topics")}
 	_, prospect := display.UndoProspect(ctx, s.cfg.Fleet, t.Name)
 	p.say("This deletes topic %s and all its records; %s.", t.Name, prospect)
+	p.quote(display.LosingLetterTopic(t))
 	u := display.OrUnknown(t.Usage)
 	p.say("Records: %s. Size: %s. Clients now write %s and read %s.",
 		display.RecordCount(u.Records, display.UpperLimit(u)), display.Size(display.TotalBytes(u)),

@@ -225,6 +225,10 @@ func (s *Server) record(r *http.Request) (p recordPage, _ error) {
 	}
 	if p.ClusterID = s.clusterName().ID; hidden {
 		p.Warning = hiddenText
+	} else if p.Letter != nil {
+		if t, err := s.topicOf(url.Values{"topic": {p.Letter.Topic}}); err == nil { // its link shows an error
+			p.Warning = otherTopic(p.Letter, t)
+		}
 	}
 	return p, err
 }

@@ -29,7 +29,7 @@ func (e *envelope) wants(end vtop.Offset) bool {
 func (e *envelope) add(of *batch.Record, noCopy string) {
 	r := e.due[e.Len()]
 	e.full = !e.Add(letter.Letter{Topic: e.source, Range: e.queue.r.Index, Offset: r.First, Group: e.queue.group,
-		Deliveries: r.Deliveries, Message: letter.MessageOf(r.Letter), NoCopy: noCopy}, of)
+		Deliveries: r.Deliveries, Message: letter.MessageOf(r.Letter), TopicID: e.queue.r.Topic.String(), NoCopy: noCopy}, of)
 }
 
 // skipTo adds the letters for the offsets below end, without copies.

@@ -20,8 +20,11 @@ const (
 	headerMessage    = "__dlq.errors.message"
 )
 
-// headerNoCopy is vtop's own. It has Letter.NoCopy.
-const headerNoCopy = "vtop.dlq.no.copy"
+// The headers that only vtop gives it.
+const (
+	headerTopicID = "vtop.dlq.topic.id"
+	headerNoCopy  = "vtop.dlq.no.copy"
+)
 
 // Letter says which record a group has given up.
 type Letter struct {
@@ -31,6 +34,8 @@ type Letter struct {
 	Group      string
 	Deliveries int16
 	Message    string
+	// TopicID distinguishes the topic from a later one with its name. It is empty in a letter from Kafka.
+	TopicID string
 	// NoCopy says why the letter lacks the key and the value, although the group asks for them.
 	NoCopy string
 }
@@ -49,6 +54,7 @@ func (l Letter) headers() []batch.Header {
 		{Key: headerTopic, Value: []byte(l.Topic)}, {Key: headerRange, Value: number(int64(l.Range))},
 		{Key: headerOffset, Value: number(int64(l.Offset))}, {Key: headerGroup, Value: []byte(l.Group)},
 		{Key: headerDeliveries, Value: number(int64(l.Deliveries))}, {Key: headerMessage, Value: []byte(l.Message)},
+		{Key: headerTopicID, Value: []byte(l.TopicID)},
 	}
 	if l.NoCopy != "" {
 		all = append(all, batch.Header{Key: headerNoCopy, Value: []byte(l.NoCopy)})
@@ -61,7 +67,7 @@ func Parse(headers []batch.Header) (_ Letter, ok bool) {
 	text := map[string]string{}
 	for _, h := range headers {
 		switch h.Key {
-		case headerTopic, headerRange, headerOffset, headerGroup, headerDeliveries, headerMessage, headerNoCopy:
+		case headerTopic, headerRange, headerOffset, headerGroup, headerDeliveries, headerMessage, headerTopicID, headerNoCopy:
 			text[h.Key] = string(h.Value)
 		}
 	}
@@ -72,5 +78,6 @@ func Parse(headers []batch.Header) (_ Letter, ok bool) {
 		return Letter{}, false
 	}
 	return Letter{Topic: text[headerTopic], Range: int32(index), Offset: vtop.Offset(offset), Group: text[headerGroup],
-		Deliveries: int16(deliveries), Message: text[headerMessage], NoCopy: text[headerNoCopy]}, true
+		Deliveries: int16(deliveries), Message: text[headerMessage], TopicID: text[headerTopicID],
+		NoCopy: text[headerNoCopy]}, true
 }

@@ -17,7 +17,8 @@ func TestBundle_FitsItsTopicAndKeepsEveryLetter(t *testing.T) {
 		codec := rapid.SampledFrom([]string{"producer", "gzip", "snappy", "lz4", "zstd"}).Draw(t, "codec")
 		b := NewBundle(map[string]string{topicconfig.MaxMessageBytes: strconv.Itoa(limit),
 			topicconfig.CompressionType: codec}, 7)
-		l := Letter{Topic: "jobs", Range: 3, Offset: 1 << 40, Group: "workers", Deliveries: 5, Message: "why"}
+		l := Letter{Topic: "jobs", Range: 3, Offset: 1 << 40, Group: "workers", Deliveries: 5, Message: "why",
+			TopicID: "an id"}
 		var values [][]byte
 		for {
 			size := rapid.IntRange(0, 2*limit).Draw(t, "size")

@@ -2,6 +2,7 @@ package letter
 
 import (
 	"fmt"
+	"iter"
 	"strings"
 
 	"github.com/vtop-log/vtop/fsm"
@@ -35,4 +36,15 @@ func Accepts(t *fsm.Topic) error {
 			topicconfig.CleanupPolicy)
 	}
 	return nil
+}
+
+// Senders yields each group that names a topic for its dead letters, with that name.
+func Senders(st *fsm.State) iter.Seq2[string, string] {
+	return func(yield func(group, topic string) bool) {
+		for group, config := range st.GroupConfigs() {
+			if topic := share.Parse(config).LetterTopic; topic != "" && !yield(group, topic) {
+				return
+			}
+		}
+	}
 }

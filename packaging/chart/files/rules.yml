@@ -193,8 +193,16 @@ groups:
         expr: increase(vtop_kafka_share_given_up_records_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: 'A share group has given up records on {{ $labels.instance }} at its delivery limit.'
+          summary: 'A share group has given up records on {{ $labels.instance }} without dead letters.'
           description: 'The log of that node has the group, the range and the offsets. Search it for "gives up records".'
+
+      - alert: VtopDeadLettersStuck
+        expr: vtop_share_group_dead_letters_stuck > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} cannot write the dead letters of a share group.'
+          description: 'Its ranges stop when the waiting records fill their window. vtopctl status shows the reason.'
 
       - alert: VtopConsumerGroupRebalancing
         expr: max by (job, group) (vtop_consumer_group_state{state!~"Stable|Empty"}) == 1

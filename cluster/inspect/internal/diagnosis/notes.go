@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/internal/phrase"
 	"github.com/vtop-log/vtop/internal/registrytopic"
+	"github.com/vtop-log/vtop/internal/share/letter"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -26,7 +27,21 @@ func (d Diagnosis) notes() (out []string) {
 		out = append(out, fmt.Sprintf("Balancing is paused since %s: %s. vtopctl balance resume continues it",
 			b.Since.Format(time.RFC3339), b.Why))
 	}
-	return append(out, d.registryNotes()...)
+	return slices.Concat(out, d.letterNotes(), d.registryNotes())
+}
+
+// letterNotes names the first groups whose next dead letter will fail.
+func (d Diagnosis) letterNotes() (out []string) {
+	const most = 3
+	for group, topic := range letter.Senders(d.State) {
+		if _, exists := d.State.Group(group); !exists || len(out) == most {
+			continue
+		}
+		if _, err := letter.TopicIn(d.State, topic); err != nil {
+			out = append(out, fmt.Sprintf("Group %q cannot write dead letters, because %v", group, err))
+		}
+	}
+	return out
 }
 
 func (d Diagnosis) registryNotes() []string {

@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/defaults"
+	"github.com/vtop-log/vtop/internal/share/letter"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -38,7 +39,13 @@ func (d Diagnosis) GetTopic(_ context.Context, req adminapi.TopicRequest) (*admi
 	topic := DescribeTopic(d.State, t)
 	layers := defaults.Layers{Topic: t.Config, Cluster: topic.Defaults,
 		Replicas: min(topic.Replicas, topic.ReplicationFactor)}
-	return &adminapi.TopicDetail{Topic: topic, Leases: d.leasesOf(t), Changing: d.Changing(t),
+	var senders []string
+	for group, name := range letter.Senders(d.State) {
+		if name == t.Name {
+			senders = append(senders, group)
+		}
+	}
+	return &adminapi.TopicDetail{Topic: topic, Leases: d.leasesOf(t), Changing: d.Changing(t), DeadLettersOf: senders,
 		Compaction: describeCompaction(d.State, t, time.Now()), Settings: DescribeSettings(layers)}, nil
 }
 

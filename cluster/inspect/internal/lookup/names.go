@@ -1,6 +1,7 @@
 package lookup
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -46,7 +47,14 @@ func GroupNamed(state *fsm.State, id string) (*fsm.Group, error) {
 			g, ok = other, true
 		}
 	}
-	if !ok {
+	if config := state.GroupConfig(id); !ok && len(config) > 0 {
+		var settings []string
+		for _, name := range slices.Sorted(maps.Keys(config)) {
+			settings = append(settings, plain.Line(name+"="+config[name]))
+		}
+		return nil, adminapi.Errorf(adminapi.CodeNotFound, "group %q not found", id).
+			WithHint("it begins with its first member, and then has these settings: %s", strings.Join(settings, ", "))
+	} else if !ok {
 		return nil, adminapi.Errorf(adminapi.CodeNotFound, "group %q not found", id).
 			WithHint("vtopctl group list shows the groups")
 	}

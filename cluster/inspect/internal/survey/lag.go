@@ -22,7 +22,8 @@ type position struct {
 	fsm.GroupOffset
 	member string
 	// Finished counts the offsets above Offset that a share group has finished.
-	Finished int64
+	Finished   int64
+	dueLetters int64
 }
 
 // PositionsOf returns the ranges for which a group has committed an offset or that it has assigned to a member, by
@@ -32,8 +33,10 @@ func PositionsOf(state *fsm.State, id string, members []group.ConsumerMemberDesc
 	for o := range state.Offsets(id) {
 		found[o.Range] = position{GroupOffset: *o}
 	}
+	queues := map[vtop.TopicID]bool{}
 	for p := range state.Shares().Of(id) {
-		found[p.Range] = position{GroupOffset: *p.Position(), Finished: p.Finished(p.End())}
+		found[p.Range] = position{GroupOffset: *p.Position(), Finished: p.Finished(p.End()), dueLetters: p.Letters()}
+		queues[p.Range.Topic] = true
 	}
 	add := func(ranges []vtop.Range, member string) {
 		for _, r := range ranges {
@@ -43,6 +46,11 @@ func PositionsOf(state *fsm.State, id string, members []group.ConsumerMemberDesc
 			}
 			p.member = cmp.Or(p.member, member)
 			found[r] = p
+		}
+	}
+	for topic := range queues { // the group skips the records of a range until it begins there
+		for r := range state.RangesOfTopic(topic) {
+			add([]vtop.Range{r.ID}, "")
 		}
 	}
 	for _, m := range members {
@@ -96,7 +104,7 @@ func (sv *Survey) groupOffsets(positions []position) (out []adminapi.GroupOffset
 		t, _ := sv.State.ReadableTopic(at.Range.Topic)
 		o := adminapi.GroupOffset{Topic: t.Name, Range: at.Range.Index, Offset: int64(at.Offset), Metadata: at.Metadata,
 			LeaderEpoch: int32(at.LeaderEpoch), Member: at.member, CommittedAt: lookup.TimeOf(at.CommittedAt),
-			Lag: adminapi.Unknown, Finished: at.Finished}
+			Lag: adminapi.Unknown, Finished: at.Finished, DueLetters: at.dueLetters}
 		if o.LogStart, o.HighWatermark = sv.Bounds(at.Range); o.HighWatermark != adminapi.Unknown {
 			o.Lag = max(LagOf(o.Offset, o.LogStart, o.HighWatermark)-o.Finished, 0)
 		}
