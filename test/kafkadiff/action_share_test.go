@@ -29,7 +29,7 @@ type beginShares struct {
 }
 
 func (a beginShares) run(s *side) answer {
-	s.shares, s.returning = a, deliveries{}
+	s.shares, s.returning, s.lastDue = a, deliveries{}, deliveries{}
 	s.setGroup(setting{"share.auto.offset.reset", a.Reset}, setting{lockTime, longLock},
 		setting{"share.isolation.level", map[bool]string{true: "read_committed", false: "read_uncommitted"}[a.Committed]},
 		setting{"share.delivery.count.limit", fmt.Sprint(a.Deliveries)}, setting{"share.session.timeout.ms", longLock},
@@ -112,7 +112,7 @@ type take struct {
 
 func (a take) run(s *side) answer {
 	w := s.worker(a.Worker)
-	if a.Limit == 0 {
+	if a.Limit == 0 || s.hasLastDue(a.Range) { // vtop makes last deliveries first, and Kafka in the order of offsets
 		return w.takeAll()
 	}
 	return w.collect(func(got map[place]string) int16 { return w.take(a.Range, a.Limit, got) })
@@ -150,9 +150,12 @@ func (a acknowledge) run(s *side) answer {
 	code, rangeCode := w.acknowledge(req)
 	for i, at := range places {
 		if verdict := a.Verdicts[i%len(a.Verdicts)]; code == 0 && rangeCode == 0 && !flawed && verdict != renew {
-			if delete(w.held, at); verdict != release {
+			if verdict == release {
+				w.noteFailed(at)
+			} else {
 				w.finished = &at
 			}
+			delete(w.held, at)
 		}
 	}
 	return answer{"ErrorCode": codeName(code), "Range.ErrorCode": codeName(rangeCode)}
@@ -245,6 +248,7 @@ func (a abandon) run(s *side) answer {
 		s.setGroup(setting{lockTime, longLock})
 	}
 	maps.Copy(s.returning, w.held)
+	w.noteFailed(w.held.places()...)
 	if a.How == "time out" {
 		clear(w.held)
 	} else {
@@ -262,6 +266,7 @@ func (releaseAll) run(s *side) answer {
 	for _, w := range s.workers {
 		if w != nil {
 			s.fail(w.acknowledgeAll(release))
+			w.noteFailed(w.held.places()...)
 			clear(w.held)
 		}
 	}

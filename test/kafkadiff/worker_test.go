@@ -132,6 +132,7 @@ func (w *worker) receive(p kmsg.ShareFetchResponseTopicPartition, got map[place]
 				continue
 			}
 			delete(w.side.returning, at)
+			delete(w.side.lastDue, at)
 			if int(span.DeliveryCount) < w.side.shares.Deliveries {
 				w.held[at] = span.DeliveryCount
 			} else {
@@ -147,7 +148,7 @@ func (w *worker) receive(p kmsg.ShareFetchResponseTopicPartition, got map[place]
 		w.side.fail(kerr.ErrorForCode(cmp.Or(w.acknowledge(ackRequest{topic: w.side.topicID, index: p.Partition,
 			batches: gaps, epoch: w.epoch, member: w.id}))))
 	}
-	for _, at := range last { // vtop gives a member no other last delivery before that
+	for _, at := range last { // vtop gives a member nothing else before that
 		verdict := []int8{release, accept, reject}[at.offset%3]
 		w.side.fail(kerr.ErrorForCode(cmp.Or(w.acknowledge(w.request([]place{at}, []int8{verdict})))))
 	}
@@ -158,11 +159,41 @@ func (w *worker) receive(p kmsg.ShareFetchResponseTopicPartition, got map[place]
 func (w *worker) take(index int32, limit int, got map[place]string) (code int16) {
 	for empty := 0; empty < 2 && code == 0 && (limit == 0 || len(got) < limit); {
 		var locked int
-		if locked, code = w.fetch(index, max(limit-len(got), 0), got); locked == 0 {
+		locked, code = w.fetch(index, max(limit-len(got), 0), got)
+		if locked == 0 && code == 0 && w.side.server.name == "vtop" && len(w.held) > 0 && w.side.hasLastDue(index) {
+			locked, code = w.side.takeLast(index, got)
+		}
+		if locked == 0 {
 			empty++
 		}
 	}
 	return code
+}
+
+// noteFailed says that the deliveries of some held records have failed.
+func (w *worker) noteFailed(places ...place) {
+	for _, at := range places {
+		if int(w.held[at]) == w.side.shares.Deliveries-1 {
+			w.side.lastDue[at] = w.held[at]
+		}
+	}
+}
+
+func (s *side) hasLastDue(index int32) bool {
+	return slices.ContainsFunc(s.lastDue.places(), func(at place) bool { return at.index == index })
+}
+
+// takeLast is fetch by a new worker, because vtop gives no last delivery to one that holds other records.
+func (s *side) takeLast(index int32, got map[place]string) (locked int, code int16) {
+	w := s.newWorker(admin)
+	if s.err != nil {
+		return 0, 0
+	}
+	locked, code = w.fetch(index, 0, got)
+	if s.fail(w.conn.Conn.Close()); len(w.held) > 0 {
+		s.fail(fmt.Errorf("vtop has delivered %v, although a last delivery was due", w.held))
+	}
+	return locked, code
 }
 
 // takesRecords reports whether an action runs on vtop first. An empty response of Kafka may only mean that it is still
