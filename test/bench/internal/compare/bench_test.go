@@ -48,7 +48,7 @@ func BenchmarkKafka(b *testing.B) {
 // BenchmarkQueueRate is the part "rate" of make bench-queues. It has no time for Kafka with sync.
 func BenchmarkQueueRate(b *testing.B) {
 	plan := ReadPlan(b, QueueRows, 5)
-	text := cmp.Or(os.Getenv("VTOP_BENCH_WARM"), "3m")
+	text := cmp.Or(os.Getenv("VTOP_BENCH_WARM"), "9m")
 	warming, err := time.ParseDuration(text)
 	if err != nil || warming < 0 {
 		b.Fatalf("WARM is %q, want a time such as 5m", text)

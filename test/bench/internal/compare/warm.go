@@ -44,18 +44,23 @@ func warmJVM(t testing.TB, plain, syncing *System) func(Row) {
 	}
 }
 
-// warmQueues lets one group drain backlogs. Its members stay, because Kafka would be idle while new ones join.
+// warmQueues lets groups of each size drain backlogs. Each stays for many turns, because Kafka is idle while members join,
+// but for only a minute, because its topic fills the disk.
 func warmQueues(t testing.TB, plain *System, total time.Duration) {
-	repeat(t, "a share group", total, []exercise{{plain, func(e *entrant) func() {
-		end := time.Now().Add(e.length)
-		e.length = 3 * time.Second
-		turn := draining(10)(e)
-		return func() {
-			for time.Now().Before(end) {
-				turn()
+	var exercises []exercise
+	for _, members := range []int{10, 100, 1} {
+		exercises = append(exercises, exercise{plain, func(e *entrant) func() {
+			end := time.Now().Add(e.length)
+			e.length = 3 * time.Second
+			turn := draining(members)(e)
+			return func() {
+				for time.Now().Before(end) {
+					turn()
+				}
 			}
-		}
-	}, total}})
+		}, time.Minute})
+	}
+	repeat(t, "share groups", total, exercises)
 }
 
 // repeat does the exercises in a circle until the time is over.
