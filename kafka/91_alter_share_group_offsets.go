@@ -19,8 +19,8 @@ import (
 //
 //   - Sets where a share group without members continues, and creates the group if necessary. The group forgets which
 //     records it has finished, and how often it got the others. With -1, it has not begun in that partition.
-//   - An offset below the start of the log means that start. One above the end gets OFFSET_OUT_OF_RANGE, because the group
-//     would skip records that are not written yet.
+//   - An offset below the start of the log means that start. One above the end gets OFFSET_OUT_OF_RANGE, because the
+//     group would skip records that are not written yet.
 
 // floorWait is how long an offset above the floor of its range is given to be reported as written.
 const floorWait = 5 * time.Second

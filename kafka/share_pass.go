@@ -161,8 +161,8 @@ func (w *shareFetch) largestBatch(ranges []vtop.Range) (size int) {
 // replaced without noticing would deliver records whose acceptance its successor has answered. confirm reports whether
 // a range has failed, and the pass must be repeated without it.
 //
-// That is unnecessary after an acknowledgement of the request was stored: the node has then applied every earlier change
-// of a lease.
+// That is unnecessary after an acknowledgement of the request was stored: the node has then applied every earlier
+// change of a lease.
 func (w *shareFetch) confirm() (again bool) {
 	var doubtful []vtop.Range
 	for r, part := range w.parts {

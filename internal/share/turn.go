@@ -15,7 +15,7 @@ const settleTime = 500 * time.Millisecond
 //
 //   - Last deliveries are made in the order of the ranges.
 //   - A member that gets a range with records for their last delivery probably replaces one that crashed. The other nodes
-//     give it nothing else until those are finished. Records that it has released itself don't slow it down like that.
+//     give it nothing else until those are finished. Records that it has released itself don't have that effect.
 //   - Both waits end if such records get no fewer for a lock time, because their range may be unreadable.
 //
 // The zero value is ready for the first Look.
@@ -51,7 +51,8 @@ func (t *Turn) Look(ranges []RangeLast, now time.Time, settings Settings) {
 		if total, spread = total+r.Last, spread || !r.Here; r.Last == 0 {
 			continue
 		}
-		at, had := slices.BinarySearchFunc(t.ranges, r.Range, func(a RangeLast, b vtop.Range) int { return a.Range.Compare(b) })
+		at, had := slices.BinarySearchFunc(t.ranges, r.Range,
+			func(a RangeLast, b vtop.Range) int { return a.Range.Compare(b) })
 		r.inherited = !had || t.ranges[at].inherited
 		t.pauses = t.pauses || r.inherited && !r.Here
 		if !t.waits && !r.Here {

@@ -85,6 +85,7 @@ func recreateQueue(b *browser, c *harness.Cluster, producer *kgo.Client, jobs []
 // wantOldest waits until vtopctl and the metrics show that a member holds offset 1, the only unfinished record.
 func wantOldest(c *harness.Cluster, member string) {
 	const labels = `group="workers",topic="jobs"`
+	holder := `group="workers",member="` + member + `",range="0",topic="jobs"`
 	c.Eventually(time.Minute, "the oldest record", func() (err error) {
 		text := strings.Join(strings.Fields(ctl(c.T, c, "", "group", "describe", "workers")), " ")
 		if _, row, _ := strings.Cut(text, "HELD-BY "); !strings.HasPrefix(row, "jobs/0 4 1 1 1 3h") ||
@@ -92,11 +93,11 @@ func wantOldest(c *harness.Cluster, member string) {
 			err = fmt.Errorf("vtopctl shows %s", text)
 		}
 		for series, want := range map[string][2]float64{
-			"vtop_consumer_group_lag_records{" + labels + "}":                                                       {1, 1},
-			"vtop_share_group_in_progress_records{" + labels + "}":                                                  {1, 1},
-			"vtop_share_group_oldest_record_age_seconds{" + labels + "}":                                            {3 * 3600, 4 * 3600},
-			`vtop_share_group_oldest_record_offset{group="workers",member="` + member + `",range="0",topic="jobs"}`: {1, 1},
-			"vtop_kafka_share_dead_letters_total":                                                                   {2, 2},
+			"vtop_consumer_group_lag_records{" + labels + "}":            {1, 1},
+			"vtop_share_group_in_progress_records{" + labels + "}":       {1, 1},
+			"vtop_share_group_oldest_record_age_seconds{" + labels + "}": {3 * 3600, 4 * 3600},
+			"vtop_share_group_oldest_record_offset{" + holder + "}":      {1, 1},
+			"vtop_kafka_share_dead_letters_total":                        {2, 2},
 		} {
 			var sum float64
 			for _, n := range c.Nodes {

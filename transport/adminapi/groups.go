@@ -213,7 +213,7 @@ type OffsetReset struct {
 	// Before is -1 if there was no offset.
 	Before int64 `json:"before"`
 	After  int64 `json:"after"`
-	// Of the offsets from Before to After, a share group has finished Finished, and DueLetters wait for their dead letters.
+	// Of the offsets from Before to After, a share group has finished Finished, and DueLetters wait for a dead letter.
 	Finished   int64 `json:"finished,omitempty"`
 	DueLetters int64 `json:"due_letters,omitempty"`
 }

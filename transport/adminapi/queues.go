@@ -7,7 +7,8 @@ const KindShare = "share"
 
 // Unfinished describes the record at the GroupOffset.Offset of a share group, which is its oldest unfinished one.
 type Unfinished struct {
-	// Time is the record's timestamp, if the leader could read that. For a tiered record, it is when its segment was sealed.
+	// Time is the record's timestamp, if the leader could read it. For a tiered record, it is when its segment was
+	// sealed.
 	Time time.Time `json:"time,omitzero"`
 	// Deliveries includes the one to Member, which holds the record until LockEnds. Member is empty if none does.
 	Deliveries int16     `json:"deliveries"`

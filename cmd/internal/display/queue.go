@@ -69,5 +69,6 @@ func LosingLetterTopic(t *adminapi.TopicDetail) string {
 	for _, id := range t.DeadLettersOf {
 		quoted = append(quoted, strconv.Quote(id))
 	}
-	return fmt.Sprintf("It takes the dead letters of %s, whose queues stop when too many of those wait", phrase.SomeOf(quoted))
+	return fmt.Sprintf("It takes the dead letters of %s, whose queues stop when too many of those wait",
+		phrase.SomeOf(quoted))
 }

@@ -17,7 +17,7 @@ type Oldest struct {
 	share.Head
 	// Member holds it, unless it is empty.
 	Member string
-	// Time is the record's timestamp, or zero if that is not known. For a tiered record, it is when its segment was sealed.
+	// Time is the record's timestamp, or zero if unknown. For a tiered record, it is when its segment was sealed.
 	Time time.Time
 }
 

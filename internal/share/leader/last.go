@@ -11,8 +11,8 @@ import (
 )
 
 // A record that crashes its consumer fails together with all that the member holds, from all nodes. So they reach their
-// last delivery together, and a member must hold nothing else during one: any other record may crash it again. A session
-// sees to that on its node, and its share.Turn among the nodes.
+// last delivery together, and a member must hold nothing else during one: any other record may crash it again. A
+// session sees to that on its node, and its share.Turn among the nodes.
 
 // turnEvery is the time between two looks at the stored progress, and between the passes of a fetch that has to wait.
 const turnEvery = 100 * time.Millisecond

@@ -17,7 +17,7 @@ import (
 // group names a topic for them, even if the window fills.
 
 const (
-	// maxPosting limits the queues that build or append letters at the same time, and maxLetters those of one append (I13).
+	// maxPosting limits the queues that write letters at the same time, and maxLetters those of one append (I13).
 	maxPosting, maxLetters = 16, 1000
 	// postTime limits one append, and maxPostPause the time between two attempts.
 	postTime, maxPostPause = 5 * time.Second, 2 * time.Second

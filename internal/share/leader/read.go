@@ -204,8 +204,8 @@ func (r *rangeRead) contentOf(b batch.Batch, isAborted bool) (share.Batch, error
 	return out, nil
 }
 
-// Deadline shortens the wait of a fetch if records wait for its member's acknowledgement, because clients send that only
-// after the response. The wait grows with the time that the member takes.
+// Deadline shortens the wait of a fetch if records wait for its member's acknowledgement, because clients send that
+// only after the response. The wait grows with the time that the member takes.
 func (r *Request) Deadline(asked time.Time) time.Time {
 	const shortest = 2 * time.Millisecond
 	r.session.mu.Lock()

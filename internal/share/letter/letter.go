@@ -67,7 +67,8 @@ func Parse(headers []batch.Header) (_ Letter, ok bool) {
 	text := map[string]string{}
 	for _, h := range headers {
 		switch h.Key {
-		case headerTopic, headerRange, headerOffset, headerGroup, headerDeliveries, headerMessage, headerTopicID, headerNoCopy:
+		case headerTopic, headerRange, headerOffset, headerGroup, headerDeliveries, headerMessage, headerTopicID,
+			headerNoCopy:
 			text[h.Key] = string(h.Value)
 		}
 	}

@@ -49,7 +49,8 @@ func (p *Planner) Resets(req adminapi.ResetRequest, times func([]*fsm.Range) map
 			reset.Before = int64(o.Offset)
 		} else if progress, ok := p.State.Shares().Get(req.Group, r.ID); ok {
 			passed := progress.Below(vtop.Offset(to))
-			reset.Before, reset.Finished, reset.DueLetters = int64(progress.Start), passed.Finished(passed.End()), passed.Letters()
+			reset.Before = int64(progress.Start)
+			reset.Finished, reset.DueLetters = passed.Finished(passed.End()), passed.Letters()
 		}
 		resets = append(resets, reset)
 		offsets = append(offsets, fsm.GroupOffset{Range: r.ID, Offset: vtop.Offset(to), LeaderEpoch: vtop.NoEpoch})

@@ -44,8 +44,8 @@ func warmJVM(t testing.TB, plain, syncing *System) func(Row) {
 	}
 }
 
-// warmQueues lets groups of each size drain backlogs. Each stays for many turns, because Kafka is idle while members join,
-// but for only a minute, because its topic fills the disk.
+// warmQueues lets groups of each size drain backlogs. Each stays for many turns, because Kafka is idle while members
+// join, but for only a minute, because its topic fills the disk.
 func warmQueues(t testing.TB, plain *System, total time.Duration) {
 	var exercises []exercise
 	for _, members := range []int{10, 100, 1} {
