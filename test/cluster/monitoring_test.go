@@ -20,6 +20,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/transporttest"
@@ -102,6 +103,13 @@ func TestMonitoring_LagAlertFiresAndClears(t *testing.T) {
 	ctl.want(0, "", "", "topic trim orders/0 --before 1")
 	p.await(`ALERTS{alertname="VtopUnreadRecordsDeleted",alertstate="firing",group="abandoned"}`)
 	p.await(`ALERTS{alertname="VtopUnreadRecordsExpiring",alertstate="firing",group="abandoned"}`)
+
+	// A share group has series only while it has a backlog.
+	_, err := client.Request(ctx, &kmsg.AlterShareGroupOffsetsRequest{GroupID: "workers",
+		Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "orders",
+			Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{Partition: 1, StartOffset: 7}}}}})
+	ctl.ok(err)
+	p.await(`vtop_share_group_oldest_record_offset{group="workers",topic="orders",range="1"} == 7`)
 
 	all := monitoringFile(t, "rules.yml") + monitoringFile(t, "dashboard.json") + monitoringFile(t, "README.md")
 	for _, name := range regexp.MustCompile(`\bvtop_\w+`).FindAllString(all, -1) {
