@@ -6,7 +6,7 @@ import (
 	"math"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Decoder reads the records of one batch after another. Unlike Records, it keeps only one decompressed record in

@@ -3,7 +3,7 @@ package batch
 import (
 	"encoding/binary"
 
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // ClearProducer turns a batch of records from another cluster into one without a producer. It keeps only the attributes

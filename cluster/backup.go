@@ -5,8 +5,8 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/cluster/internal/restore"
 	"github.com/vtop-log/vtop/cluster/internal/tiering"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
 // SetBackup gives the node an object store. It is for vtopd, as are the other methods that take an inside.Key.

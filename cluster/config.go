@@ -11,8 +11,8 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/internal/bootclock"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/imports/source"
+	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )

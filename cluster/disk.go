@@ -3,7 +3,7 @@ package cluster
 import (
 	"time"
 
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/wait"
 )

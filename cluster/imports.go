@@ -8,8 +8,8 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/importer"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/imports/source"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/service/imports/source"
 )
 
 // SetImportLogins lets imports log in to their sources.

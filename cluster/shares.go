@@ -8,9 +8,9 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/inside"
-	"github.com/vtop-log/vtop/internal/share/leader"
-	"github.com/vtop-log/vtop/internal/share/letter"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/share/letter"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )

@@ -6,7 +6,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/vtop-log/vtop/internal/limits"
+	"github.com/vtop-log/vtop/internal/base/limits"
 )
 
 // Limits of backups (I13). Beyond them, the oldest points are forgotten. The cluster then takes those for the points of

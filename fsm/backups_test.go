@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/vtop-log/vtop/internal/limits"
+	"github.com/vtop-log/vtop/internal/base/limits"
 )
 
 func backupWorld(t *testing.T) *world {

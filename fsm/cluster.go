@@ -6,7 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // Cluster has the properties of the cluster. The zero value means that the cluster is not bootstrapped yet.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop/acl"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // AlterACLs removes and adds ACLs in one step.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // DeleteTopic deletes a topic. A new topic of the same name gets another id.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // FinishRestore creates everything that a restore brings, in one entry. So no client sees a topic without the offsets

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/limits"
-	"github.com/vtop-log/vtop/internal/share"
+	"github.com/vtop-log/vtop/internal/base/limits"
+	"github.com/vtop-log/vtop/internal/base/share"
 )
 
 // SourceOffsets are offsets that one group has at the source of an import.

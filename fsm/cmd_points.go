@@ -3,7 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/vtop-log/vtop/internal/limits"
+	"github.com/vtop-log/vtop/internal/base/limits"
 )
 
 // RequestPoint asks the Raft leader to take a point now.

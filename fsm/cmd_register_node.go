@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // RegisterNode registers one start of a node: a node name, its data directory and its incarnation.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/floorpack"
+	"github.com/vtop-log/vtop/internal/base/floorpack"
 )
 
 // ReportFloors reports how far the records of ranges are committed.

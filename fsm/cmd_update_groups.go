@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // UpdateGroups stores what a coordinator has decided about consumer groups, their members and committed offsets, and

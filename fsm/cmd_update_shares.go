@@ -2,7 +2,7 @@ package fsm
 
 import (
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/share"
+	"github.com/vtop-log/vtop/internal/base/share"
 )
 
 // UpdateShares stores which records the members of share groups have finished or released.

@@ -4,7 +4,7 @@ import (
 	"sort"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/limits"
+	"github.com/vtop-log/vtop/internal/base/limits"
 )
 
 // EmptyOffsets says how many offsets below a new log start hold nothing for a reader: markers, aborted records, and

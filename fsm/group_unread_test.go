@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // unreadWorld has 1000 records in r0, of which group g has read 10. It returns a function that deletes records.

@@ -3,7 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // HeldPoint is a point that may have the only copy of records. It is not thinned, and its age counts from Since.

@@ -2,7 +2,7 @@ package fsm
 
 import (
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // The offsets of a hidden topic. Pending ones stay in their transaction, so that an undelete never finds its output

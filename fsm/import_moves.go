@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // ImportMove says which groups and topics of an import have left its source. Section 22 of docs/internals/protocol.md

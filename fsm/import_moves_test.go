@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 func atSource(group string, o vtop.Offset) []SourceOffsets {

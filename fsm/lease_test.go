@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 func TestGrantLeases_EpochIsAboveAllEarlierOnes(t *testing.T) {

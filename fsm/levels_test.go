@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop/acl"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // recording is what a release has written into testdata/releases. test/upgrade makes and checks these files.

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/floorpack"
+	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/floorpack"
 )
 
 // A packed report has the same effect as the FloorReport that it was made from. It omits what the state knows:

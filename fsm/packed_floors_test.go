@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 func below(rng *rand.Rand, n vtop.Offset) vtop.Offset { return vtop.Offset(rng.Int64N(int64(n))) }

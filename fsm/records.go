@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // The records of a snapshot: the objects of a state, without the indexes and counters that can be computed from them.

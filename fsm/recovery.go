@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/limits"
+	"github.com/vtop-log/vtop/internal/base/limits"
 )
 
 // How far the counters skip ahead when the metadata is recovered. Raft entries that only the lost nodes had may have

@@ -9,7 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/credential"
-	"github.com/vtop-log/vtop/internal/share"
+	"github.com/vtop-log/vtop/internal/base/share"
 )
 
 // repeatCheck applies commands twice, and compares the second result with the table of commands.

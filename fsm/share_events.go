@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/share"
+	"github.com/vtop-log/vtop/internal/base/share"
 )
 
 // How the progress of share groups follows the commands about ranges. Each function closes a way in which a group would

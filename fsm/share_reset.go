@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/share"
+	"github.com/vtop-log/vtop/internal/base/share"
 )
 
 // ShareStart makes a share group continue at an offset, as if it had got no record from there on.

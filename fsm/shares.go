@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/share"
+	"github.com/vtop-log/vtop/internal/base/share"
 )
 
 // ShareProgress says which records of one range a share group has finished. Package share has its rules. It never

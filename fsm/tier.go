@@ -6,7 +6,7 @@ import (
 	"math"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/limits"
+	"github.com/vtop-log/vtop/internal/base/limits"
 )
 
 // Tier sums up the segments of a range that only the store has. They lie below Range.LogStart, so replication and

@@ -3,7 +3,7 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // checkTransactions checks that no two ids share a producer id, that open transactions, due markers and pending offsets

@@ -17,7 +17,7 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/resend"
+	"github.com/vtop-log/vtop/internal/base/resend"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/wait"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/service/imports"
 )
 
 // OffsetFetch: v1-10

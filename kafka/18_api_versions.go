@@ -5,7 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/fsm"
-	levels "github.com/vtop-log/vtop/internal/feature"
+	levels "github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // ApiVersions: v0-5

@@ -11,8 +11,8 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/defaults"
-	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/service/defaults"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 

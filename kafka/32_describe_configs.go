@@ -11,8 +11,8 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
-	levels "github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/share"
+	levels "github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/share"
 )
 
 // DescribeConfigs: v1-4

@@ -11,8 +11,8 @@ import (
 
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/defaults"
-	"github.com/vtop-log/vtop/internal/share"
+	"github.com/vtop-log/vtop/internal/base/share"
+	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 

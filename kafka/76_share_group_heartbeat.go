@@ -8,7 +8,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // ShareGroupHeartbeat: v1

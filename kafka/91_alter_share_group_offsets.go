@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/wait"
 )
 

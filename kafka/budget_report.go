@@ -3,7 +3,7 @@ package kafka
 import (
 	"time"
 
-	"github.com/vtop-log/vtop/internal/traffic"
+	"github.com/vtop-log/vtop/internal/base/traffic"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
-	"github.com/vtop-log/vtop/internal/traffic"
+	"github.com/vtop-log/vtop/internal/base/traffic"
 )
 
 // Traffic returns the table of the server's connections and their traffic, for the admin API.

@@ -22,8 +22,8 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/auth"
 	"github.com/vtop-log/vtop/cluster"
-	"github.com/vtop-log/vtop/internal/share/leader"
-	"github.com/vtop-log/vtop/internal/traffic"
+	"github.com/vtop-log/vtop/internal/base/traffic"
+	"github.com/vtop-log/vtop/internal/service/share/leader"
 	"github.com/vtop-log/vtop/wait"
 )
 

@@ -7,8 +7,8 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/imports"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/service/imports"
 )
 
 // How the clients of a group wait until it has moved from the source of an import. Package imports has the rules.

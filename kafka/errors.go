@@ -13,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 

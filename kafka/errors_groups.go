@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/service/imports"
 )
 
 // groupTable is the only place that maps consumer group errors to Kafka's codes. The first matching row wins.

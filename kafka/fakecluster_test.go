@@ -19,7 +19,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/share/leader"
+	"github.com/vtop-log/vtop/internal/service/share/leader"
 )
 
 // fakeCluster is a cluster in memory: real metadata (fsm.State), one log for each range that all nodes share, and a

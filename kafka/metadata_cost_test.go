@@ -14,7 +14,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/traffic"
+	"github.com/vtop-log/vtop/internal/base/traffic"
 )
 
 // metadataOn builds a response without a connection, and without waiting.

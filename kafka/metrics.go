@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/vtop-log/vtop/internal/share/leader"
+	"github.com/vtop-log/vtop/internal/service/share/leader"
 )
 
 // serverMetrics holds the Prometheus collectors. Their labels are bounded: supported APIs and Kafka error codes.

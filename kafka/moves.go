@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // leaseMoves is the part of a Node that knows of moving leases; cluster.Core documents it.

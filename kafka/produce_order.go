@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/replica"
-	"github.com/vtop-log/vtop/internal/resend"
+	"github.com/vtop-log/vtop/internal/base/resend"
 )
 
 // How Produce keeps the order of a producer that the log does not know (I14). Package resend has the rule.

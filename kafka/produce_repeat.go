@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/repeat"
+	"github.com/vtop-log/vtop/internal/base/repeat"
 )
 
 // How Produce treats a batch that has the sequence number of other records. Package repeat has the rule.

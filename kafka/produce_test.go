@@ -10,7 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/resend"
+	"github.com/vtop-log/vtop/internal/base/resend"
 )
 
 func TestProduce_Refusals(t *testing.T) {

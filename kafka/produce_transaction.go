@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	levels "github.com/vtop-log/vtop/internal/feature"
+	levels "github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // transactionalData is the part of a Node that writes and reads transactions; replica.Engine documents it. A Node

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/vtop-log/vtop/internal/resend"
+	"github.com/vtop-log/vtop/internal/base/resend"
 )
 
 // refusals remembers, for one connection, which batches of idempotent producers failed with a temporary error. Such a

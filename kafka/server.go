@@ -15,10 +15,10 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/audit"
-	"github.com/vtop-log/vtop/internal/inside"
-	"github.com/vtop-log/vtop/internal/resend"
-	"github.com/vtop-log/vtop/internal/share/leader"
-	"github.com/vtop-log/vtop/internal/traffic"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/resend"
+	"github.com/vtop-log/vtop/internal/base/traffic"
+	"github.com/vtop-log/vtop/internal/service/share/leader"
 	"github.com/vtop-log/vtop/loglimit"
 )
 

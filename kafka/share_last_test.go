@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/vtop-log/vtop/internal/share"
+	"github.com/vtop-log/vtop/internal/base/share"
 )
 
 func only(first, end int) func(*kmsg.ShareFetchRequest) {

@@ -10,8 +10,8 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/share"
-	"github.com/vtop-log/vtop/internal/share/letter"
+	"github.com/vtop-log/vtop/internal/base/share"
+	"github.com/vtop-log/vtop/internal/service/share/letter"
 )
 
 // letterBox creates the topic for the dead letters of "q", with copies.

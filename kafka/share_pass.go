@@ -10,9 +10,9 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/imports"
-	"github.com/vtop-log/vtop/internal/inside"
-	"github.com/vtop-log/vtop/internal/share/leader"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/service/imports"
+	"github.com/vtop-log/vtop/internal/service/share/leader"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 

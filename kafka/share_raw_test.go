@@ -14,8 +14,8 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/share"
-	"github.com/vtop-log/vtop/internal/share/leader"
+	"github.com/vtop-log/vtop/internal/base/share"
+	"github.com/vtop-log/vtop/internal/service/share/leader"
 )
 
 // queueCluster has the topic "jobs", whose ranges n1 leads, and the share group "q", which begins at their start.

@@ -15,10 +15,10 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
-	levels "github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/inside"
-	"github.com/vtop-log/vtop/internal/share"
-	"github.com/vtop-log/vtop/internal/share/leader"
+	levels "github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/share"
+	"github.com/vtop-log/vtop/internal/service/share/leader"
 )
 
 // What the requests of share consumers have in common. Package leader does the work.

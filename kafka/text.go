@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/plain"
 )
 
 // Strings in the protocol are UTF-8, and some clients fail on a response with anything else. But other clients send

@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
-	levels "github.com/vtop-log/vtop/internal/feature"
+	levels "github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // What the requests to a transaction coordinator share.

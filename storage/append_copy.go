@@ -5,7 +5,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // AppendCopy is like Log.AppendLead for an imported batch, which keeps its offsets. The batch must pass

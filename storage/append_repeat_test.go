@@ -7,7 +7,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/repeat"
+	"github.com/vtop-log/vtop/internal/base/repeat"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 

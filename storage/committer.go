@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/internal/cadence"
 	"github.com/vtop-log/vtop/storage/writejournal"
 	"github.com/vtop-log/vtop/wait"

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"

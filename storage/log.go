@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/manifest"

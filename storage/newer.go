@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/vfs"

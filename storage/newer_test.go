@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"

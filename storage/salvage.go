@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/writejournal"

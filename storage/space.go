@@ -9,8 +9,8 @@ import (
 	"syscall"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/diskreserve"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/diskreserve"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/layout"
 )
 

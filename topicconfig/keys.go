@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // The keys that vtop acts on, as Kafka names them.

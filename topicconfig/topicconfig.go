@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // ErrInvalid: a key is unknown or a value is not allowed. Final; the text lists what is allowed.

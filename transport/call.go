@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/limits"
+	"github.com/vtop-log/vtop/internal/base/limits"
 )
 
 // Call is one call between nodes, with the types of its messages. The table of calls is in calls.go.

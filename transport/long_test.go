@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/limits"
+	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/pace"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/compact"
 	"github.com/vtop-log/vtop/topicconfig"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // A process knows how long a node has been silent only since its own start. So the Raft leader records long silences

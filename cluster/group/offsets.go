@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/service/imports"
 )
 
 // Commit is a request to commit offsets of a group.

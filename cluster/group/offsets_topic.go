@@ -8,7 +8,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // OffsetsRange is one range of fsm.OffsetsTopic in one applied state. Its offsets are the positions of the group log,

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/share"
-	"github.com/vtop-log/vtop/internal/share/letter"
+	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/share"
+	"github.com/vtop-log/vtop/internal/service/share/letter"
 )
 
 // The settings of a group, under Kafka's names. They apply to members of the consumer protocol, from their next

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // A share group (KIP-932) is a consumerGroup of the kind fsm.GroupShare. Its members have the same heartbeats, sessions

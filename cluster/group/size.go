@@ -8,7 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop/cluster/group/grouppb"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 const (

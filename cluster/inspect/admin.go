@@ -13,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
-	"github.com/vtop-log/vtop/internal/traffic"
+	"github.com/vtop-log/vtop/internal/base/traffic"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )

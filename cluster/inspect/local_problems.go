@@ -12,8 +12,8 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/inside"
-	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )

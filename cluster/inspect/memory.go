@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
-	"github.com/vtop-log/vtop/internal/input"
-	"github.com/vtop-log/vtop/internal/phrase"
-	"github.com/vtop-log/vtop/internal/traffic"
+	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/base/traffic"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

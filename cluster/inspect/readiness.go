@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop/cluster"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // serveReadyz returns 200 once the node has joined, has the metadata, knows a Raft leader and can serve clients.

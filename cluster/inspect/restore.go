@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/internal/restore"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

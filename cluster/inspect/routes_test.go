@@ -19,7 +19,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop/audit"
-	"github.com/vtop-log/vtop/internal/doctest"
+	"github.com/vtop-log/vtop/internal/base/doctest"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

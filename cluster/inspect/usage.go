@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/traffic"
+	"github.com/vtop-log/vtop/internal/base/traffic"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )

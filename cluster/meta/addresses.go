@@ -14,7 +14,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/wait"

@@ -7,8 +7,8 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/rollback"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
-	"github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )

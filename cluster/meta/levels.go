@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta/internal/gossip"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"

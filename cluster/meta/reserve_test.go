@@ -6,7 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/diskreserve"
+	"github.com/vtop-log/vtop/internal/base/diskreserve"
 )
 
 // I13: on a full disk, the second half of raft.db's reserve is only for commands that free space or keep ranges

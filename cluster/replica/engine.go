@@ -15,7 +15,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/tierread"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/wait"
 )

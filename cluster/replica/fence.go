@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"

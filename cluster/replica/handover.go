@@ -3,7 +3,7 @@ package replica
 import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/handover"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // NewHandover returns the service that pauses ranges before their leases move.

@@ -3,7 +3,7 @@ package replica
 import (
 	"testing"
 
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // A record with acks=1 has its answer while only the leader stores it. A planned move must wait for it too.

@@ -7,8 +7,8 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/internal/importer"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/imports"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/producers"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/tierread"
-	"github.com/vtop-log/vtop/internal/imports"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/storage"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/internal/base/parallel"
 )
 
 // I12: metrics and descriptions report the role, so a replica that has one must be able to act in it.

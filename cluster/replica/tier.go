@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/internal/tierread"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
 )

@@ -11,8 +11,8 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/oldbackups"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
 const backupSafeHelp = `After a restore from another cluster, checks whether that cluster's folder in the store may be deleted. This cluster

@@ -10,7 +10,7 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

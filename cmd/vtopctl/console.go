@@ -15,7 +15,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/console"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 const consoleHelp = `Serves the console on this machine, and prints a link to it. The link works once; then a new one is printed.

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/restoredrill"
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
 const drillRestoreHelp = `Proves that the last complete backup restores. The drill starts a scratch cluster on this machine's loopback address,

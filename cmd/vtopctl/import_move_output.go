@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
-	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

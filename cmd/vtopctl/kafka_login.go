@@ -22,7 +22,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/cmd/internal/sourcelogin"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/kube"
-	"github.com/vtop-log/vtop/internal/phrase"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/kube"
-	"github.com/vtop-log/vtop/internal/input"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/plain"
 )
 
 // This file has the Jobs that Helm runs around an upgrade or a rollback.

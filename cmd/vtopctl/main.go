@@ -18,8 +18,8 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
-	"github.com/vtop-log/vtop/internal/input"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )

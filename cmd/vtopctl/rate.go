@@ -2,7 +2,7 @@ package main
 
 import (
 	"github.com/vtop-log/vtop/cmd/internal/display"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 // byteRate is a flag in bytes a second: 50MB/s, 50MiB/s, 1.5GB/s, or a plain number. MB is a million, MiB is 1024 ×

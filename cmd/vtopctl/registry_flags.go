@@ -11,7 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 const registryPasswordVariable = "VTOPCTL_SCHEMA_REGISTRY_PASSWORD"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"

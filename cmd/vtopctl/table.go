@@ -9,7 +9,7 @@ import (
 
 	"github.com/mitchellh/go-wordwrap"
 
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/plain"
 )
 
 // screenWidth is the width that tables and the status fit into. Only a single word, such as a very long topic name, can

@@ -10,8 +10,8 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/deletion"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
-	"github.com/vtop-log/vtop/internal/defaults"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/plain"
+	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )

@@ -17,7 +17,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/cmd/internal/textsearch"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 const consumeHelp = `Prints the records of a topic, or searches them. By default it reads from the start to the present end.

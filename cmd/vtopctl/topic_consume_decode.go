@@ -7,7 +7,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/jq"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 const decodeHelp = `With --schema-registry, values in Avro, Protobuf or JSON Schema are shown as JSON, and --grep and --regex search that

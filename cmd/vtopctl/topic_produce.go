@@ -22,7 +22,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/partitioner"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 const produceHelp = `Writes records to a topic, from standard input or files. Each record is written once, with acks=all.

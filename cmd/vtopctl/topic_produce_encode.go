@@ -10,8 +10,8 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/byteform"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas"
-	"github.com/vtop-log/vtop/internal/input"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/plain"
 )
 
 const encodeHelp = `With --schema and --schema-registry, each value is JSON, and is written in Avro, Protobuf or JSON Schema. The command

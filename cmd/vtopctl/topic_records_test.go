@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/plain"
 )
 
 func TestRecordPrinter_NothingReachesATerminalRaw(t *testing.T) {

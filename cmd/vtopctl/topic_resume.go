@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop/cmd/internal/records"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 // This file has both halves of resuming topic produce: the advice after a failure, and the flag that it names.

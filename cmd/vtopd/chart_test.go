@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/vtop-log/vtop/internal/doctest"
+	"github.com/vtop-log/vtop/internal/base/doctest"
 )
 
 const sizePattern = `^[0-9]+(\\.[0-9]+)? ?([kKMGT]i?)?B?`

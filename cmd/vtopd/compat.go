@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/pflag"
 
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 // bindAliases binds the names that the help does not show. --kafka-addr-advertise is an alias of --kafka-advertise, and

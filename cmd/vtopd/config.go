@@ -18,8 +18,8 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cmd/internal/sourcelogin"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )

@@ -25,7 +25,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/child"
 	"github.com/vtop-log/vtop/cmd/internal/display"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/wait"
 )
 

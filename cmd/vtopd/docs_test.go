@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/vtop-log/vtop/internal/doctest"
+	"github.com/vtop-log/vtop/internal/base/doctest"
 )
 
 func TestDocs_CommandsExist(t *testing.T) { doctest.CheckCommands(t, rootCommand) }

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 // bindFlags binds each flag to its setting. The help texts are also the comments in packaging/vtopd.toml: see

@@ -12,7 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/auth"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/kafka"
 )
 

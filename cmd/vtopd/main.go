@@ -14,8 +14,8 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/child"
 	"github.com/vtop-log/vtop/cmd/internal/cli"
-	"github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cluster"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 // markRestoredCommand is a command and not a flag of vtopd: a flag that stays in a unit file would rebuild the node at

@@ -12,7 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/cmd/internal/configfile"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 // sources maps the name of a setting to the environment variable, or the file and line, that its value came from.

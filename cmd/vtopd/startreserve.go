@@ -11,7 +11,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/vtop-log/vtop/internal/diskreserve"
+	"github.com/vtop-log/vtop/internal/base/diskreserve"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/wait"
 )

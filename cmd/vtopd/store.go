@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/internal/configfile"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/input"
-	"github.com/vtop-log/vtop/internal/limits"
-	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/limits"
+	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/objstore"
 )
 
 // storeConfig says how the node uses buckets.

@@ -21,7 +21,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/cmd/internal/cli"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"

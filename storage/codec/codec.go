@@ -8,7 +8,7 @@ import (
 	"math"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // Every small file has one frame. All integers are big endian.

@@ -3,8 +3,8 @@ package producers
 import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/inside"
-	"github.com/vtop-log/vtop/internal/repeat"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/repeat"
 )
 
 // Twin returns the stored batch that b may be a retry of. Batches below since were restored.

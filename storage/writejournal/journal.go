@@ -23,7 +23,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/layout"

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
 	"github.com/vtop-log/vtop/transport/adminapi"

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/manual"
 )

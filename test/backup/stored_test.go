@@ -6,14 +6,14 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
 // storedKey encrypts the passwords in the recorded stores.
 const storedKey = "dGhlIGJhY2t1cCBrZXkgb2YgdGhlIHRlc3RzIDAwMDE=\n"
 
 // storedDir has one store for each change of the format. TestStored_ThisBuild records them. Never change one.
-const storedDir = "../../internal/archive/testdata"
+const storedDir = "../../internal/service/archive/testdata"
 
 // storedStores are named by their version. Since feature level 7, a point can have a deleted topic. Version 2 has a
 // tiered one, version 3 one that has outlived its purge, version 4 an imported one, version 5 packs, version 6 a

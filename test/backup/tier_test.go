@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
 	"github.com/vtop-log/vtop/transport/adminapi"

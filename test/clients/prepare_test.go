@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/external"
 )
 

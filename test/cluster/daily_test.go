@@ -25,7 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/test/harness"
 )
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/doctest"
+	"github.com/vtop-log/vtop/internal/base/doctest"
 	"github.com/vtop-log/vtop/test/harness"
 )
 

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/doctest"
-	"github.com/vtop-log/vtop/internal/registrytest"
+	"github.com/vtop-log/vtop/internal/base/doctest"
+	"github.com/vtop-log/vtop/internal/base/registrytest"
 	"github.com/vtop-log/vtop/test/harness"
 )
 

@@ -24,7 +24,7 @@ func nextBuild(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	file, now := "internal/feature/feature.go", fmt.Sprintf("\tMax = %d\n", fsm.LevelMax)
+	file, now := "internal/base/feature/feature.go", fmt.Sprintf("\tMax = %d\n", fsm.LevelMax)
 	src, err := os.ReadFile(filepath.Join(root, file))
 	if err != nil || strings.Count(string(src), now) != 1 {
 		t.Fatalf("%s does not say %q once: %v", file, now, err)

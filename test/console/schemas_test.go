@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/vtop-log/vtop/internal/registrytest"
+	"github.com/vtop-log/vtop/internal/base/registrytest"
 	"github.com/vtop-log/vtop/test/harness"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // PythonProgram returns the command for a script that uses the libraries of test/clients, and downloads those if

@@ -19,7 +19,7 @@ import (
 	"github.com/prometheus/procfs"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/wait"

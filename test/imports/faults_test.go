@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/transporttest"

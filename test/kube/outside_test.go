@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/vtop-log/vtop/internal/doctest"
+	"github.com/vtop-log/vtop/internal/base/doctest"
 )
 
 func TestOutside_NeedsOnlyTheServicesOfThePods(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/vtop-log/vtop/internal/doctest"
+	"github.com/vtop-log/vtop/internal/base/doctest"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )

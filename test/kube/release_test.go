@@ -15,7 +15,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/vtop-log/vtop/internal/doctest"
+	"github.com/vtop-log/vtop/internal/base/doctest"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

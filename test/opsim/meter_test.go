@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/service/objstore"
 )
 
 // S3 lists pageKeys objects in one request, each with about entryBytes of XML around its key.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
 // model is what the clients and the operator of one cluster know. A copy of the disk takes a copy of it along.

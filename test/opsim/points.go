@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
 // store is a bucket, and what the operator knows about it.

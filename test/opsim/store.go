@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/objstore"
 )
 
 // bucket is an object store in memory. It implements objstore.Store, and never fails.

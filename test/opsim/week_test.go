@@ -16,7 +16,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/test/internal/backupcheck"
 )
 

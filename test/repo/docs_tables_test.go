@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vtop-log/vtop/internal/doctest"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/doctest"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/test/internal/release"
 )
 

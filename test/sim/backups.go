@@ -8,7 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/test/history"
 	"github.com/vtop-log/vtop/test/internal/backupcheck"
 	"github.com/vtop-log/vtop/test/simnet"

@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/replica"
-	"github.com/vtop-log/vtop/internal/resend"
+	"github.com/vtop-log/vtop/internal/base/resend"
 	"github.com/vtop-log/vtop/test/simnet"
 )
 

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/service/objstore"
 	"github.com/vtop-log/vtop/test/simnet"
 )
 

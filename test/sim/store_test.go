@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/test/simnet"
 )
 
@@ -89,7 +89,7 @@ func (r storeRequest) step() string {
 		var f runtime.Frame
 		f, more = frames.Next()
 		_, name, ours := strings.Cut(f.Function, "/internal/backup.")
-		if strings.Contains(f.Function, "/internal/parallel.") {
+		if strings.Contains(f.Function, "/internal/base/parallel.") {
 			break // the rest depends on the number of items
 		}
 		if name = notOfStep.ReplaceAllString(name, ""); ours {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/test/simnet"
 	"github.com/vtop-log/vtop/topicconfig"
 )

@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/internal/release"
 )
@@ -44,8 +44,8 @@ func TestRecordings_OfFeaturesComeFromTheReleases(t *testing.T) {
 			t.Logf("release %s has no table of features", r)
 			continue
 		}
-		file := filepath.Join("../../internal/feature/testdata/releases", r.Commit)
-		features := record(t, r, "internal/feature", "features_test.go.txt")
+		file := filepath.Join("../../internal/base/feature/testdata/releases", r.Commit)
+		features := record(t, r, "internal/base/feature", "features_test.go.txt")
 		if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) {
 			if err := os.WriteFile(file, features, 0o644); err != nil {
 				t.Fatal(err)

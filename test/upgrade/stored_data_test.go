@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/release"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/test/harness"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/credential"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 // User is a name with which Kafka clients can log in by password. The API never returns credentials.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/origin"
+	"github.com/vtop-log/vtop/internal/base/origin"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 

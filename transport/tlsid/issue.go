@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Authority is the certificate authority of one cluster. Anyone who has its key can act as any node. So do not store

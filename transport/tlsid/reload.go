@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/objstore"
 )
 
 // An attempt names one object, its anchor, that a node must find in its own store before it uploads. Otherwise a node

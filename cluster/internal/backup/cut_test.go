@@ -6,7 +6,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
 func TestCut_EndsOnlyAtALaterCommit(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/service/objstore"
 )
 
 // lockingStore lists numbered objects, and refuses to delete some of them.

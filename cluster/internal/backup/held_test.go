@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
 func TestWhyShorter_OnlyRecordsThatMayBeLost(t *testing.T) {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/objstore"
-	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/internal/base/parallel"
+	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/objstore"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
 // metadataOf returns the open point of a state, without its records. key may be nil.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/service/objstore"
 	"github.com/vtop-log/vtop/wait"
 )
 

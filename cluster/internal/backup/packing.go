@@ -12,9 +12,9 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/parallel"
+	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
 // A pack stays in the store while a point refers to any of its slices, and every point lists each slice. So a range soon

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
 // All ranges begin together, as after an upgrade. No point may have to merge many of them.

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/objstore"
 )
 
 // smallPoints is the sum of the weights up to which a sweep reads all kept points again. Above it, it reads one.

@@ -21,9 +21,9 @@ import (
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/parallel"
+	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/objstore"
 )
 
 // stock has the objects that a new point may refer to, because no sweep can delete them: those of the last point,

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/service/objstore"
 )
 
 // maxOtherStores limits otherStores (I13).

@@ -14,7 +14,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/pace"
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/wait"

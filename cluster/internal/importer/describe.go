@@ -9,7 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/imports/cutover"
+	"github.com/vtop-log/vtop/internal/service/imports/cutover"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/imports/cutover"
-	"github.com/vtop-log/vtop/internal/imports/source"
+	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/service/imports/cutover"
+	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )

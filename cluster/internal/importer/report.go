@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/imports/source"
-	"github.com/vtop-log/vtop/internal/phrase"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/base/plain"
+	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )

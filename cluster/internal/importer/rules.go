@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/imports/carry"
-	"github.com/vtop-log/vtop/internal/imports/source"
+	"github.com/vtop-log/vtop/internal/service/imports/carry"
+	"github.com/vtop-log/vtop/internal/service/imports/source"
 )
 
 // Rules reads the ACLs or the quotas of a source, and plans their copy.

@@ -13,12 +13,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/imports"
-	"github.com/vtop-log/vtop/internal/imports/source"
-	"github.com/vtop-log/vtop/internal/input"
-	"github.com/vtop-log/vtop/internal/phrase"
-	"github.com/vtop-log/vtop/internal/registrytopic"
+	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/base/registrytopic"
+	"github.com/vtop-log/vtop/internal/service/imports"
+	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/backup"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
 // namedLosses limits the points that noteLosses names.

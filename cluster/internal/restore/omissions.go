@@ -8,8 +8,8 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/audit"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
 // noteOmissions says what other points of the same cluster have, and the restore leaves out.

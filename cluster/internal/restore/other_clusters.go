@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/archive/coverage"
+	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/archive/coverage"
 )
 
 // Without --cluster, single topics come from the cluster's own backups, and a complete restore from those of another.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/defaults"
-	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 

@@ -18,10 +18,10 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/objstore"
-	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/parallel"
+	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/objstore"
 	"github.com/vtop-log/vtop/transport"
 )
 

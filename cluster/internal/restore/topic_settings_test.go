@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/archive"
+	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
 func settings(text string) map[string]string {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/floorpack"
+	"github.com/vtop-log/vtop/internal/base/floorpack"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/layout"
 )

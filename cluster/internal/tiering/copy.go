@@ -9,8 +9,8 @@ import (
 
 	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/objstore"
+	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/objstore"
 )
 
 var errNoPoint = errors.New("the cluster has no backup yet")

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 // typedForms converts what people type, by the type of the flag, to the form that pflag reads.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vtop-log/vtop/internal/doctest"
+	"github.com/vtop-log/vtop/internal/base/doctest"
 )
 
 // The inputs are the forms of https://go.dev/ref/mod#pseudo-versions. N stands for the number of this release.

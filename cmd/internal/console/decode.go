@@ -8,7 +8,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/jq"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 // inConsole turns the flags that package recordview names into what a user of the console can do.

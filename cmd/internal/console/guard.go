@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/vtop-log/vtop/internal/origin"
+	"github.com/vtop-log/vtop/internal/base/origin"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 

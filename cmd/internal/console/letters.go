@@ -11,8 +11,8 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/cmd/internal/records"
-	"github.com/vtop-log/vtop/internal/share"
-	"github.com/vtop-log/vtop/internal/share/letter"
+	"github.com/vtop-log/vtop/internal/base/share"
+	"github.com/vtop-log/vtop/internal/service/share/letter"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

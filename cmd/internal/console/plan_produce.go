@@ -19,7 +19,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/partitioner"
 	"github.com/vtop-log/vtop/cmd/internal/records"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 // autoFormat reads "hex 00 ff" and a dump as bytes, and all else as text.

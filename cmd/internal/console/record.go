@@ -20,8 +20,8 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
-	"github.com/vtop-log/vtop/internal/plain"
-	"github.com/vtop-log/vtop/internal/share/letter"
+	"github.com/vtop-log/vtop/internal/base/plain"
+	"github.com/vtop-log/vtop/internal/service/share/letter"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

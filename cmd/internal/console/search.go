@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/records"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

@@ -26,7 +26,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )

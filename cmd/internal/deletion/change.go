@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/defaults"
+	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/audit"
-	"github.com/vtop-log/vtop/internal/defaults"
+	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

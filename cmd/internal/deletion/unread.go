@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

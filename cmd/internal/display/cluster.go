@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop/acl"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

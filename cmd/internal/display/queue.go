@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
-	"github.com/vtop-log/vtop/internal/phrase"
-	"github.com/vtop-log/vtop/internal/share"
+	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

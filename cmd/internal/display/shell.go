@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/plain"
 )
 
 // ShellWord quotes a text for a POSIX shell, if that is necessary. Characters that can't be printed become escapes in

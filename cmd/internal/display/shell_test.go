@@ -4,7 +4,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/plain"
 )
 
 func TestShellWord_IsPrintableAndBashReadsItBack(t *testing.T) {

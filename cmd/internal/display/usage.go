@@ -3,7 +3,7 @@ package display
 import (
 	"fmt"
 
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

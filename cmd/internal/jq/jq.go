@@ -19,7 +19,7 @@ import (
 
 	"github.com/itchyny/gojq"
 
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 // The limits of a filter. Memory applies to each document, and time to each MiB of it.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/byteform"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

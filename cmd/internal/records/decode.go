@@ -11,8 +11,8 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/aborted"
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/aborted"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Decoder turns batches into records, one at a time. The decoder of the Kafka library expands a complete response, and

@@ -6,7 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/byteform"
 	"github.com/vtop-log/vtop/cmd/internal/textsearch"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/plain"
 )
 
 // Filter selects records. A record must meet all conditions that are set.

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/vtop-log/vtop/cmd/internal/byteform"
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 // Format is the form of an input.

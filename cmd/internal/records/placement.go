@@ -9,7 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/byteform"
 	"github.com/vtop-log/vtop/cmd/internal/partitioner"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/plain"
 )
 
 // In a compacted topic, a record replaces a key's value only in its own range. This file keeps a record from going to

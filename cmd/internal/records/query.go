@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 // Query says which records Consume reads.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cmd/internal/partitioner"
-	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/wait"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/vtop-log/vtop/cmd/internal/records"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/plain"
 )
 
 // SpillJSON is records.SpillJSON with the fields of the decoded key and value. They follow the others.

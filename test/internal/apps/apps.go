@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vtop-log/vtop/internal/doctest"
+	"github.com/vtop-log/vtop/internal/base/doctest"
 	"github.com/vtop-log/vtop/test/harness"
 )
 

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/test/external"
 )
 

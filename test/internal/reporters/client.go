@@ -3,7 +3,7 @@ package reporters
 import (
 	"os/exec"
 
-	"github.com/vtop-log/vtop/internal/inside"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/external"
 )
 

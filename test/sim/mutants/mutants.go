@@ -52,7 +52,7 @@ var All = []Mutant{
 		"storage/append.go", "!c.oldest && b.BaseSequence() != 0", "!c.oldest && b.BaseSequence() < 0",
 	}}},
 	{"an unknown producer begins with any batch after a failed one", 60, []Edit{{
-		"internal/resend/resend.go", "case known && f.sequence == a.Sequence:", "case known:",
+		"internal/base/resend/resend.go", "case known && f.sequence == a.Sequence:", "case known:",
 	}}},
 	{"an unknown producer must begin with 0", 60, []Edit{{
 		"storage/append.go", "!c.oldest && b.BaseSequence() != 0", "b.BaseSequence() != 0",

@@ -8,7 +8,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/defaults"
-	"github.com/vtop-log/vtop/internal/feature"
-	"github.com/vtop-log/vtop/internal/phrase"
-	"github.com/vtop-log/vtop/internal/registrytopic"
-	"github.com/vtop-log/vtop/internal/share/letter"
+	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/base/registrytopic"
+	"github.com/vtop-log/vtop/internal/service/defaults"
+	"github.com/vtop-log/vtop/internal/service/share/letter"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 

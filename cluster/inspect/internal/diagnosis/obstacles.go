@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/cluster/internal/repairwait"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // obstacleKind is a condition under which the controller (cluster/controller/targets.go) or the leader of a range

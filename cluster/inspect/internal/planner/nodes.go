@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
-	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // missedBeatsMS is the silence above which a node that is not alive counts as cut off. A node that is not alive for

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/wait"
 )
 

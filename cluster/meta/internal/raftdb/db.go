@@ -19,7 +19,7 @@ import (
 	bbolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/diskreserve"
+	"github.com/vtop-log/vtop/internal/base/diskreserve"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 

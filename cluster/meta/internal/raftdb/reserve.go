@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/vtop-log/vtop/internal/diskreserve"
+	"github.com/vtop-log/vtop/internal/base/diskreserve"
 )
 
 // Reserve is the disk space that raft.db owns but does not use yet: bbolt's free pages, and blocks that were

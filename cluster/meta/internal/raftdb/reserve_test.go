@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/vtop-log/vtop/internal/diskreserve"
+	"github.com/vtop-log/vtop/internal/base/diskreserve"
 )
 
 // raft.db has its reserve from the start, and the reserve does not change the contents of the file.

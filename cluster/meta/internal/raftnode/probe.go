@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/transport"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
-	"github.com/vtop-log/vtop/internal/parallel"
+	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/transport"
 )
 

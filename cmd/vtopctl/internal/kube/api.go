@@ -18,7 +18,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 // AccountDir is where Kubernetes mounts the token, the CA and the namespace of a pod.

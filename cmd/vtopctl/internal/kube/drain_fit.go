@@ -8,7 +8,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
-	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

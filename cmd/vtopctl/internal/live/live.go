@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop/audit"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/audit"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/archive/coverage"
-	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/archive/coverage"
 )
 
 // findLosses lists what only the old points have. Not only the last one counts, because the old cluster may have lost

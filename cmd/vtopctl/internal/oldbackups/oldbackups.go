@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/live"
-	"github.com/vtop-log/vtop/internal/archive"
-	"github.com/vtop-log/vtop/internal/objstore"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/plain"
+	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/objstore"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/avro"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsonschema"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/protobuf"
-	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/wait"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
-	"github.com/vtop-log/vtop/internal/registrytest"
+	"github.com/vtop-log/vtop/internal/base/registrytest"
 )
 
 func open(t *testing.T, urls ...string) *Registry {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/doctest"
+	"github.com/vtop-log/vtop/internal/base/doctest"
 )
 
 func TestSelectRows(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
-	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // AppendBinary encodes a document in the form that AppendJSON writes. If the schema is a string, the quotes are

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
-	"github.com/vtop-log/vtop/internal/phrase"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // scalar converts a value that is no container. It rounds only floats.

@@ -1,0 +1,61 @@
+package leader
+
+import (
+	"context"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/share"
+)
+
+// Acks are the acknowledgements of a request for one range. They have passed share.CheckAcks.
+type Acks struct {
+	Range vtop.Range
+	List  []share.Ack
+	// Err is the result. Stored says that this node has applied a command that it has proposed for the request.
+	Err    error
+	Stored bool
+}
+
+// Acknowledge applies those acknowledgements that have no error yet, and waits until they are in the replicated state.
+//
+// Errors: share.ErrInvalid and share.ErrNotLocked, after which nothing has changed in that range; ErrNotBegun;
+// vtop.ErrNotLeader, vtop.ErrNotReady, vtop.ErrClosed and vtop.ErrTimeout, after which the records may return.
+func (r *Request) Acknowledge(ctx context.Context, all []Acks) {
+	waits := make([]saving, len(all))
+	for i := range all {
+		if a := &all[i]; a.Err == nil {
+			waits[i], a.Err = r.apply(a)
+		}
+	}
+	r.service.noteWaiting(r.session.holder)
+	ctx, cancel := context.WithTimeout(ctx, proposeTime)
+	defer cancel()
+	for i, w := range waits {
+		if w.change > 0 {
+			all[i].Err = w.awaitSaved(ctx, w.change)
+			all[i].Stored = all[i].Err == nil
+		}
+	}
+}
+
+// apply returns the change to wait for. Its number is 0 if nothing has changed.
+func (r *Request) apply(a *Acks) (saving, error) {
+	q, start, err := r.service.queueOf(queueKey{r.session.group, a.Range})
+	if err != nil {
+		return saving{}, err
+	}
+	w := saving{queue: q}
+	err = q.use(func(rules *share.Queue) error {
+		rules.Trim(start)
+		before, _ := rules.Changes()
+		now := time.Now()
+		err := rules.Acknowledge(r.session.holder, a.List, now, r.Settings)
+		if after, _ := rules.Changes(); after > before {
+			w.change = after
+		}
+		q.wakeByLocked(now.Add(r.Settings.LockTime))
+		return err
+	})
+	return w, err
+}

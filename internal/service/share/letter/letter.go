@@ -1,0 +1,84 @@
+// Package letter has the form of dead letters (KIP-1191), and the rules for their topics. The leader of a range writes
+// them, and the console reads them.
+package letter
+
+import (
+	"strconv"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/base/share"
+)
+
+// The headers that Kafka gives a letter.
+const (
+	headerTopic      = "__dlq.errors.topic"
+	headerRange      = "__dlq.errors.partition"
+	headerOffset     = "__dlq.errors.offset"
+	headerGroup      = "__dlq.errors.group"
+	headerDeliveries = "__dlq.errors.delivery.count"
+	headerMessage    = "__dlq.errors.message"
+)
+
+// The headers that only vtop gives it.
+const (
+	headerTopicID = "vtop.dlq.topic.id"
+	headerNoCopy  = "vtop.dlq.no.copy"
+)
+
+// Letter says which record a group has given up.
+type Letter struct {
+	Topic      string
+	Range      int32
+	Offset     vtop.Offset
+	Group      string
+	Deliveries int16
+	Message    string
+	// TopicID distinguishes the topic from a later one with its name. It is empty in a letter from Kafka.
+	TopicID string
+	// NoCopy says why the letter lacks the key and the value, although the group asks for them.
+	NoCopy string
+}
+
+// MessageOf returns Kafka's text for a cause.
+func MessageOf(cause share.Cause) string {
+	if cause == share.Rejected {
+		return "Offset rejected by client."
+	}
+	return "Offset delivery count exceeded the threshold."
+}
+
+func (l Letter) headers() []batch.Header {
+	number := func(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
+	all := []batch.Header{
+		{Key: headerTopic, Value: []byte(l.Topic)}, {Key: headerRange, Value: number(int64(l.Range))},
+		{Key: headerOffset, Value: number(int64(l.Offset))}, {Key: headerGroup, Value: []byte(l.Group)},
+		{Key: headerDeliveries, Value: number(int64(l.Deliveries))}, {Key: headerMessage, Value: []byte(l.Message)},
+		{Key: headerTopicID, Value: []byte(l.TopicID)},
+	}
+	if l.NoCopy != "" {
+		all = append(all, batch.Header{Key: headerNoCopy, Value: []byte(l.NoCopy)})
+	}
+	return all
+}
+
+// Parse reads the headers of a record. It reports whether they name another record, as those of a letter do.
+func Parse(headers []batch.Header) (_ Letter, ok bool) {
+	text := map[string]string{}
+	for _, h := range headers {
+		switch h.Key {
+		case headerTopic, headerRange, headerOffset, headerGroup, headerDeliveries, headerMessage, headerTopicID,
+			headerNoCopy:
+			text[h.Key] = string(h.Value)
+		}
+	}
+	index, badIndex := strconv.ParseUint(text[headerRange], 10, 31)
+	offset, badOffset := strconv.ParseUint(text[headerOffset], 10, 62)
+	deliveries, _ := strconv.ParseUint(text[headerDeliveries], 10, 15) // only for display
+	if badIndex != nil || badOffset != nil || text[headerTopic] == "" {
+		return Letter{}, false
+	}
+	return Letter{Topic: text[headerTopic], Range: int32(index), Offset: vtop.Offset(offset), Group: text[headerGroup],
+		Deliveries: int16(deliveries), Message: text[headerMessage], TopicID: text[headerTopicID],
+		NoCopy: text[headerNoCopy]}, true
+}
