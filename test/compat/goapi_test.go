@@ -32,11 +32,38 @@ func missingGoAPI(t *testing.T, old, next *build) (missing []string) {
 	for line := range strings.Lines(out) {
 		change, ok := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "- ")
 		promised := old.commit != "991e954" || promisedByTheFirst.MatchString(change)
-		if ok && promised && !strings.HasPrefix(change, risingLevel) {
+		if ok && promised && !strings.HasPrefix(change, risingLevel) && !onlyMovesInternalTypes(change) {
 			missing = append(missing, change)
 		}
 	}
 	return missing
+}
+
+// internalFolder matches the folders before the name of a package in the root's internal directory.
+var internalFolder = regexp.MustCompile(regexp.QuoteMeta(module) + `/internal/(\w+/)*`)
+
+// onlyMovesInternalTypes reports whether two signatures differ only in the folders of internal packages. No outside
+// program can name those folders.
+func onlyMovesInternalTypes(change string) bool {
+	_, signatures, _ := strings.Cut(internalFolder.ReplaceAllString(change, "internal/"), ": changed from ")
+	from, to, found := strings.Cut(signatures, " to ")
+	return found && from == to && internalFolder.MatchString(change)
+}
+
+func TestCompat_OnlyInternalTypesMayMove(t *testing.T) {
+	for signatures, want := range map[string]bool{
+		"func(@/internal/inside.Key) to func(@/internal/base/inside.Key)":      true,
+		"func(@/internal/inside.Key) to func(@/internal/base/inside.Key, int)": false,
+		"func(@/internal/inside.Key) to func(@/internal/base/inside.Lock)":     false,
+		"func(@/storage/vfs.FS) to func(@/internal/base/vfs.FS)":               false,
+		"func(@/storage/vfs.FS) to func(@/vfs.FS)":                             false,
+		"Lease to Lease": false,
+	} {
+		change := "./cluster.F: changed from " + strings.ReplaceAll(signatures, "@", module)
+		if got := onlyMovesInternalTypes(change); got != want {
+			t.Errorf("%s: got %v, want %v", change, got, want)
+		}
+	}
 }
 
 // apidiff returns the path of the tool, in the version that tools/go.mod pins.

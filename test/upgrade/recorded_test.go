@@ -45,7 +45,11 @@ func TestRecordings_OfFeaturesComeFromTheReleases(t *testing.T) {
 			continue
 		}
 		file := filepath.Join("../../internal/base/feature/testdata/releases", r.Commit)
-		features := record(t, r, "internal/base/feature", "features_test.go.txt")
+		pkg := "internal/base/feature"
+		if _, err := os.Stat(filepath.Join(r.Source(t), pkg)); err != nil {
+			pkg = "internal/feature" // up to 0.4
+		}
+		features := record(t, r, pkg, "features_test.go.txt")
 		if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) {
 			if err := os.WriteFile(file, features, 0o644); err != nil {
 				t.Fatal(err)
