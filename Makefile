@@ -56,8 +56,9 @@ test: ## run the unit, property and protocol tests of all packages (no root, loo
 style: ## advice on words, and on the lengths of lines and functions
 	$(TEST) -tags=style -count=1 -run='^(TestWords_|TestLines_|TestFunctions_)' ./test/repo
 
-check-all: ## the long suites that .ci/run leaves out, one at a time (root; ".ci/install all" installs their tools)
-	@./tools/steps.sh "race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "sim-backups RUNS=20" "metasim RUNS=60" \
+check-all: ## the long suites that .ci/run leaves out, after those that have passed (root; ".ci/install all" installs their tools)
+	@./tools/steps.sh --record bin/ci/check-all.passed \
+		"race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "sim-backups RUNS=20" "metasim RUNS=60" \
 		"sim-operator RUNS=20" $(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") store-test console-test \
 		import-test kube-test upgrade-test arm-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=0.2" package-test artifact-test ecosystem-short
 
