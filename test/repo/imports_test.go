@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -14,8 +15,8 @@ const module = "github.com/vtop-log/vtop"
 const featureTable = "internal/base/feature"
 
 // everywhere lists the packages that all others may import.
-var everywhere = []string{featureTable, "internal/base/diskreserve", "internal/base/input", "internal/base/inside", "internal/base/limits",
-	"internal/base/parallel", "internal/base/phrase", "internal/base/plain"}
+var everywhere = []string{featureTable, "internal/base/diskreserve", "internal/base/input", "internal/base/inside",
+	"internal/base/limits", "internal/base/parallel", "internal/base/phrase", "internal/base/plain"}
 
 // layers lists for each package all packages of this module that it may import. A prefix ending in "/..." includes the
 // packages below it. All other imports are forbidden: packages import only lower layers, never siblings, and nothing
@@ -25,11 +26,17 @@ var layers = []struct {
 	may    []string
 	reason string
 }{
+	// Values.
 	{"", nil, "the shared types use only the standard library"},
 	{"batch", []string{""}, "record batch bytes are below every store and protocol"},
 	{"topicconfig", []string{""}, "a topic's configuration is values and their checks"},
-	{"internal/service/defaults", []string{"", "audit", "fsm", "topicconfig"},
-		"both APIs and vtopctl follow the same rules for cluster defaults"},
+	{"loglimit", nil, "the filters of repeated log lines: every port uses them"},
+	{"wait", nil, "pauses and signals between goroutines: the standard library alone"},
+	{"acl", nil, "ACLs are values and pure functions, for the state machine, the Kafka API and vtopctl"},
+	{"credential", nil, "vtopctl derives credentials, the state machine stores them, and the Kafka API verifies them"},
+	{"audit", []string{"wait"}, "the Kafka API and the admin API both report to the audit trail"},
+
+	// internal/base is below the state machine, the store and the transport.
 	{featureTable, nil, "the table of feature levels is below everything that has a format, so all may import it"},
 	{"internal/base/diskreserve", nil, "the store, Raft and the daemon each keep one of the reserves of a disk"},
 	{"internal/base/input", nil, "all that reads what people type or save uses one set of parsers"},
@@ -45,21 +52,15 @@ var layers = []struct {
 	{"internal/base/plain", nil, "all that prints a client's text uses one filter"},
 	{"internal/base/traffic", []string{""}, "the Kafka API counts what clients do, and the admin API reads it"},
 	{"internal/base/resend", []string{""}, "the Kafka API and the simulation order a producer's batches by one rule"},
-	{"internal/base/repeat", []string{"", "batch"}, "the log and the Kafka API share the rule for a reused sequence number"},
-	{"loglimit", nil, "the filters of repeated log lines: every port uses them"},
-	{"wait", nil, "pauses and signals between goroutines: the standard library alone"},
-	{"acl", nil, "ACLs are values and pure functions, for the state machine, the Kafka API and vtopctl"},
-	{"credential", nil, "vtopctl derives credentials, the state machine stores them, and the Kafka API verifies them"},
-	{"audit", []string{"wait"}, "the Kafka API and the admin API both report to the audit trail"},
+	{"internal/base/repeat", []string{"", "batch"},
+		"the log and the Kafka API share the rule for a reused sequence number"},
 	{"internal/base/floorpack", []string{""}, "a node without metadata must read the floors in its Raft log too"},
 	{"internal/base/share", []string{""}, "the rules of share groups are pure, for the state machine and the leader"},
-	{"internal/service/share/letter", []string{"", "batch", "fsm", "internal/base/share", "topicconfig"},
-		"leaders write dead letters, and the console reads them"},
-	{"internal/service/share/leader", []string{"", "batch", "fsm", "internal/base/aborted", "internal/base/share", "internal/service/share/letter",
-		"wait"}, "the node runs it, and the Kafka API calls it"},
+	{"internal/base/aborted", []string{"batch"}, "vtopctl and an import read committed records by one rule"},
+
+	// The three siblings.
 	{"fsm", []string{"", "acl", "credential", "internal/base/floorpack", "internal/base/share"},
 		"the state machine is pure: no disk, network or sibling"},
-	{"auth", []string{"acl", "credential", "fsm", "wait"}, "logins need the users, but not the Kafka protocol"},
 	{"storage/vfs", nil, "a file system knows nothing of what is kept on it"},
 	{"storage/internal/cadence", nil, "the pacer knows only counts and times"},
 	{"storage/internal/lane", nil, "the lane knows only sizes and times"},
@@ -75,32 +76,45 @@ var layers = []struct {
 		"storage/producers", "storage/vfs"}, "staged segments are not part of any log"},
 	{"storage/...", []string{"", "batch", "storage/...", "wait", "internal/base/repeat"},
 		"one node's disk knows nothing of nodes or metadata"},
-	{"transport/adminapi", []string{"", "loglimit", "transport/tlsid", "acl", "credential", "audit", "internal/base/origin"},
-		"the admin API carries ACLs and credentials, and reports its changes and refusals"},
+	{"transport/adminapi", []string{"", "loglimit", "transport/tlsid", "acl", "credential", "audit",
+		"internal/base/origin"}, "the admin API carries ACLs and credentials, and reports its changes and refusals"},
 	{"transport/...", []string{"", "loglimit", "wait", "transport/..."}, "bytes between nodes, whatever they mean"},
-	{"internal/service/objstore", []string{"storage/vfs", "wait"}, "a bucket or a directory knows nothing of what it keeps"},
+
+	// internal/service is above them, and below the node and the programs.
+	{"internal/service/defaults", []string{"", "audit", "fsm", "topicconfig"},
+		"both APIs and vtopctl follow the same rules for cluster defaults"},
+	{"internal/service/share/letter", []string{"", "batch", "fsm", "internal/base/share", "topicconfig"},
+		"leaders write dead letters, and the console reads them"},
+	{"internal/service/share/leader", []string{"", "batch", "fsm", "internal/base/aborted", "internal/base/share",
+		"internal/service/share/letter", "wait"}, "the node runs it, and the Kafka API calls it"},
+	{"auth", []string{"acl", "credential", "fsm", "wait"}, "logins need the users, but not the Kafka protocol"},
+	{"internal/service/objstore", []string{"storage/vfs", "wait"},
+		"a bucket or a directory knows nothing of what it keeps"},
 	{"internal/service/archive/coverage", []string{"", "internal/service/archive", "topicconfig"},
 		"a restore and vtopctl compare the points of two clusters by one pure rule"},
-	{"internal/service/archive", []string{"", "acl", "audit", "fsm", "internal/service/defaults", "internal/service/objstore", "storage/manifest",
-		"internal/base/share", "transport/adminapi"}, "nodes write backups, and vtopctl reads them without a cluster"},
-	{"internal/base/aborted", []string{"batch"}, "vtopctl and an import read committed records by one rule"},
-	{"internal/service/imports/cutover", []string{"", "acl", "fsm", "internal/service/imports", "internal/service/imports/source",
-		"transport/adminapi"}, "the decision about a move is pure"},
+	{"internal/service/archive", []string{"", "acl", "audit", "fsm", "internal/service/defaults",
+		"internal/service/objstore", "storage/manifest", "internal/base/share", "transport/adminapi"},
+		"nodes write backups, and vtopctl reads them without a cluster"},
+	{"internal/service/imports/cutover", []string{"", "acl", "fsm", "internal/service/imports",
+		"internal/service/imports/source", "transport/adminapi"}, "the decision about a move is pure"},
 	{"internal/service/imports/carry", []string{"acl", "fsm", "internal/service/imports/source", "transport/adminapi"},
 		"and so is the one about ACLs and quotas"},
 	{"internal/service/imports/source", []string{"", "acl", "internal/service/imports", "transport/adminapi"},
 		"nodes and vtopctl read a source, and explain its errors"},
 	{"internal/service/imports", []string{"", "audit", "batch", "fsm", "internal/base/aborted", "topicconfig"},
 		"the rules of an import are pure, for the node, both APIs and vtopctl"},
+
+	// The node, the programs and the tests.
 	{"cluster/protocol/...", []string{"", "cluster/protocol/..."}, "the protocol core is pure"},
 	{"cluster/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
-		"loglimit", "wait", "acl", "credential", "audit", "internal/base/traffic", "internal/service/defaults", "internal/service/objstore",
-		"internal/service/archive/...", "internal/base/floorpack", "internal/service/imports/...", "internal/base/registrytopic",
-		"internal/base/share/..."},
-		"one node put together"},
+		"loglimit", "wait", "acl", "credential", "audit", "internal/base/traffic", "internal/service/defaults",
+		"internal/service/objstore", "internal/service/archive/...", "internal/base/floorpack",
+		"internal/service/imports/...", "internal/base/registrytopic", "internal/base/share",
+		"internal/service/share/..."}, "one node put together"},
 	{"kafka/...", []string{"", "batch", "topicconfig", "fsm", "cluster/...", "kafka/...", "loglimit", "wait",
-		"transport/tlsid", "auth", "acl", "credential", "audit", "internal/base/traffic", "internal/base/resend", "internal/service/defaults",
-		"internal/base/repeat", "internal/service/imports", "internal/base/share/..."},
+		"transport/tlsid", "auth", "acl", "credential", "audit", "internal/base/traffic", "internal/base/resend",
+		"internal/service/defaults", "internal/base/repeat", "internal/service/imports", "internal/base/share",
+		"internal/service/share/..."},
 		"the Kafka API is built on the node; all ports reload their certificates in one way"},
 	{"drill/...", []string{"", "transport/adminapi", "drill/...", "wait"},
 		"a drill sees a cluster as its users do: the Kafka protocol and the admin port; vtopctl and the tests use it"},
@@ -126,24 +140,24 @@ var layers = []struct {
 	{"cmd/internal/display", []string{"acl", "cmd/internal/deletion", "cmd/internal/fleet", "cmd/internal/records",
 		"internal/base/share", "transport/adminapi"},
 		"vtopctl and the console say the same, also about the settings of a share group"},
-	{"cmd/internal/console", []string{"", "acl", "audit", "cmd/internal/...", "drill", "fsm", "internal/service/defaults",
-		"internal/base/origin", "topicconfig", "transport/adminapi", "transport/tlsid", "batch", "internal/base/share",
-		"internal/service/share/letter"},
+	{"cmd/internal/console", []string{"", "acl", "audit", "cmd/internal/...", "drill", "fsm",
+		"internal/service/defaults", "internal/base/origin", "topicconfig", "transport/adminapi", "transport/tlsid",
+		"batch", "internal/base/share", "internal/service/share/letter"},
 		"the console is a client like vtopctl; fsm has the limits of its dry runs"},
 	{"cmd/vtopctl/...", []string{"", "batch", "drill/...", "storage/...", "transport/...", "cmd/vtopctl/...", "wait",
-		"cmd/internal/...", "acl", "audit", "credential", "topicconfig", "internal/service/defaults", "internal/service/objstore",
-		"internal/service/archive/...", "internal/service/imports/...", "internal/base/share"},
+		"cmd/internal/...", "acl", "audit", "credential", "topicconfig", "internal/service/defaults",
+		"internal/service/objstore", "internal/service/archive/...", "internal/service/imports/...",
+		"internal/base/share"},
 		"the operator's tool speaks to nodes; storage is for offline work only, and topicconfig for previews"},
 	{"cmd/vtopd/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
 		"kafka/...", "cmd/vtopd/...", "cmd/internal/cli/...", "loglimit", "wait", "acl", "audit", "auth",
-		"internal/service/objstore", "internal/service/archive", "cmd/internal/child", "cmd/internal/console", "cmd/internal/fleet",
-		"cmd/internal/display", "cmd/internal/configfile", "cmd/internal/sourcelogin"},
+		"internal/service/objstore", "internal/service/archive", "cmd/internal/child", "cmd/internal/console",
+		"cmd/internal/fleet", "cmd/internal/display", "cmd/internal/configfile", "cmd/internal/sourcelogin"},
 		"the daemon wires all"},
-	{"test/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
-		"kafka/...", "drill/...", "test/...", "wait", "acl", "credential", "audit", "internal/base/resend", "internal/service/defaults",
-		"internal/service/objstore", "internal/service/archive", "internal/base/floorpack", "internal/base/inside", "internal/base/doctest",
-		"internal/base/registrytest"},
-		"tests may use everything, and nobody uses them"},
+	{"test/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...", "kafka/...",
+		"drill/...", "test/...", "wait", "acl", "credential", "audit", "internal/base/resend", "internal/service/defaults",
+		"internal/service/objstore", "internal/service/archive", "internal/base/floorpack", "internal/base/inside",
+		"internal/base/doctest", "internal/base/registrytest"}, "tests may use everything, and nobody uses them"},
 }
 
 type listed struct {
@@ -189,6 +203,31 @@ func TestImports_PointDownOnly(t *testing.T) {
 	}
 	if seen < 5 {
 		t.Fatalf("go list named %d packages: the test looked at nothing", seen)
+	}
+}
+
+// The folders of internal/ show which way imports go, so the table may not allow an import against them.
+func TestImports_BaseIsBelowTheSiblingsAndServicesAreAbove(t *testing.T) {
+	siblings := []string{"fsm/...", "storage/...", "transport/..."}
+	top := []string{"cluster/...", "kafka/...", "cmd/..."}
+	service := []string{"internal/service/..."}
+	for _, layer := range layers {
+		var above []string
+		switch {
+		case covers("internal/base/...", layer.pkg):
+			above = slices.Concat(siblings, service, top)
+		case granted(siblings, layer.pkg):
+			above = slices.Concat(service, top)
+		case granted(service, layer.pkg):
+			above = top
+		case covers("internal/...", layer.pkg):
+			t.Errorf("%s belongs in internal/base or internal/service", layer.pkg)
+		}
+		for _, pkg := range layer.may {
+			if granted(above, pkg) {
+				t.Errorf("%s may import %s, which is above it", layer.pkg, pkg)
+			}
+		}
 	}
 }
 

@@ -29,7 +29,8 @@ func TestSteps_ContinueAfterThoseThatPassed(t *testing.T) {
 		write("ran", "")
 		out, err := exec.Command("bash", filepath.Join(dir, "tools/steps.sh"), "--record", "passed",
 			"say WORD=ab", "check", "say WORD=a").CombinedOutput()
-		ran := strings.Join(strings.Fields(doctest.Read(t, filepath.Join(dir, "ran"))), " ")
+		lines, _ := os.ReadFile(filepath.Join(dir, "ran")) // a missing file is an empty list, which fails below
+		ran := strings.Join(strings.Fields(string(lines)), " ")
 		if (err == nil) != wantPass || ran != wantRan || !strings.Contains(string(out), wantSaid) {
 			t.Fatalf("ran %q with the error %v, want %q and the message %q:\n%s", ran, err, wantRan, wantSaid, out)
 		}
