@@ -3,6 +3,8 @@
 package upgrade
 
 import (
+	"cmp"
+	"fmt"
 	"os"
 	"reflect"
 	"slices"
@@ -17,21 +19,32 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// One cluster of the latest release is upgraded under load, with one node taken back and upgraded again. It is then
-// finalized, backed up and destroyed. A new cluster must restore every record and offset that both versions wrote.
+// One cluster of the latest release, with a tiered topic, is upgraded under load. One node is taken back and upgraded
+// again. The cluster is then finalized, backed up and destroyed. New clusters must restore a point of the release, and
+// every record and offset that both versions wrote.
 func TestRollingUpgrade_ThenRestored(t *testing.T) {
-	o, store := startRollout(t, release.Latest().Binaries(t)), t.TempDir()
+	store := t.TempDir()
 	withStore := []string{"--store", store}
-	for _, n := range o.c.Nodes {
-		n.Extra = withStore
-		o.restart(n, "")
-	}
+	o := startRollout(t, release.Latest().Binaries(t), withStore...)
+	o.c.MustCtl("topic", "alter", "orders", "--config", "remote.storage.enable=true", "--config", "local.retention.ms=0")
 	back := o.c.Nodes[1]
-	o.restart(back, o.old)
-	o.restart(back, "")
+	o.tierAndRead(back)
+	early := o.orders.Acks()
+	var released adminapi.Point
+	back.CtlJSON(&released, "backup", "now")
+
+	for _, n := range o.c.Nodes {
+		o.restart(n, "")
+		o.tierAndRead(n)
+	}
+	for _, bin := range []string{o.old, ""} {
+		o.restart(back, bin)
+		o.tierAndRead(back)
+	}
 	o.c.MustCtl("upgrade", "finalize")
-	o.c.MustCtl("backup", "now") // under load, so that the last point builds on an earlier one
-	o.orders.WaitMore(300, patience)
+	o.tierAndRead(back)
+	o.c.MustCtl("restore", "--topic", "orders", "--as", "earlier", "--point", released.Name)
+	o.c.VerifyReadable("earlier", early)
 
 	acks, keyed := o.verify()
 	for _, group := range o.groups {
@@ -46,6 +59,16 @@ func TestRollingUpgrade_ThenRestored(t *testing.T) {
 		}
 	}
 
+	earlier := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--store", t.TempDir()}})
+	earlier.MustCtl("restore", "--from", store, "--point", released.Name)
+	read := earlier.VerifyLedger("orders", early)
+	if len(read) >= len(acks) {
+		t.Errorf("the release's point has %d records, want fewer than the %d at the end", len(read), len(acks))
+	}
+	for _, n := range earlier.Nodes {
+		n.Kill()
+	}
+
 	restored := harness.Start(t, harness.Options{Nodes: 3, Flags: withStore})
 	restored.MustCtl("restore", "--from", store)
 	restored.VerifyLedger("orders", acks)
@@ -57,6 +80,31 @@ func TestRollingUpgrade_ThenRestored(t *testing.T) {
 	wantEqualStates(restored)
 	restored.MustCtl("backup", "now")
 	restored.MustCtl("backup", "safe-to-delete", "--stopped")
+}
+
+// tierAndRead makes a node lead orders/0, and move all that is written so far into the store. The node must then serve
+// every acknowledged record of that range, whichever version has tiered it.
+func (o *rollout) tierAndRead(n *harness.Node) {
+	o.t.Helper()
+	o.c.LeadAt("orders", 0, n)
+	acks := slices.DeleteFunc(o.orders.Acks(), func(a harness.Ack) bool { return a.Range != 0 })
+	last := slices.MaxFunc(acks, func(a, b harness.Ack) int { return cmp.Compare(a.Offset, b.Offset) }).Offset
+	o.c.Eventually(patience, "a seal", func() error { return succeeds(n.Ctl("seal", "orders/0")) })
+	o.c.Eventually(patience, "a backup", func() error { return succeeds(n.Ctl("backup", "now")) })
+	o.c.Eventually(patience, fmt.Sprint("offset ", last, " in the tier"), func() error {
+		var segments []adminapi.Segment
+		err := n.Get("/v1/segments/orders/0", &segments)
+		if !slices.ContainsFunc(segments, func(s adminapi.Segment) bool {
+			return s.State == adminapi.SegmentTiered && s.End > last
+		}) {
+			return fmt.Errorf("the segments are %+v: %v", segments, err)
+		}
+		return nil
+	})
+	read := harness.ReadAll(o.t, o.c.Bootstrap(), "orders", map[int32]int64{0: last + 1})
+	if err := harness.CheckLedger(acks, read); err != nil {
+		o.t.Fatalf("read through %s: %v", n.Name, err)
+	}
 }
 
 // An upgraded node plans the restore, but a Raft leader of release 0.4 gives the topic its settings.

@@ -36,10 +36,10 @@ type rollout struct {
 	topics        int
 }
 
-// startRollout starts the binaries in a directory. The empty one means this build.
-func startRollout(t *testing.T, bin string) *rollout {
+// startRollout starts the binaries in a directory, with more flags. The empty directory means this build.
+func startRollout(t *testing.T, bin string, flags ...string) *rollout {
 	o := &rollout{t: t, old: bin}
-	o.c = harness.Start(t, harness.Options{Nodes: 3, Bin: o.old})
+	o.c = harness.Start(t, harness.Options{Nodes: 3, Bin: o.old, Flags: flags})
 	createTopic(o.c, "orders", "--ranges", "3", "--config", "segment.bytes=1048576")
 	createTopic(o.c, "keyed", "--ranges", "1", "--config", "cleanup.policy=compact", "--config", "segment.ms=2000",
 		"--config", "min.cleanable.dirty.ratio=0")
