@@ -157,13 +157,13 @@ func (c *Core) startController() {
 	tuning := c.env.Tuning
 	c.control = controller.Start(controller.Config{
 		Self: c.cfg.Name, Machine: c.machine, Quorum: c.env.Quorum, Tracker: c.tracker, Receiver: receiver,
-		SelfHealth: c.health, LogEnds: c.logEnds, Pause: c.handover.Pause, Extend: c.extend,
+		SelfHealth: c.health, LogEnds: c.logEnds, Extend: c.extend,
 		Interval: tuning.BeatInterval, LogEndTimeout: logEndTimeout,
 		PromotionDeadline: cmp.Or(tuning.PromotionDeadline, promotionDeadline),
 		BalanceEvery:      cmp.Or(tuning.BalanceEvery, balanceEvery), HomeAfter: cmp.Or(tuning.HomeAfter, homeAfter),
 		HealAfter: c.cfg.HealAfter, RepairRate: c.cfg.RepairRate,
 		Clock: c.env.Clock, Expiry: c.clock.Expiry, Log: c.log.Named("controller"),
-	})
+	}.WithPause(inside.Key{}, c.handover.Pause))
 	c.mux.HandleStream(transport.Heartbeat, receiver.Serve)
 }
 

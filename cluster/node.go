@@ -127,8 +127,8 @@ func (n *Node) openStore() (err error) {
 
 func (n *Node) openPeerPlane() (err error) {
 	opt := transport.Options{Self: n.who.Self, TLS: n.cfg.TLS, Log: n.cfg.Log, Admit: n.admit,
-		AllowTransfer: n.allowTransfer, Heard: n.heard, Foreign: n.foreign.Note, Refused: n.auditRefusal,
-		Dialer: n.cfg.host.dialer}
+		AllowTransfer: n.allowTransfer, Heard: n.heard, Refused: n.auditRefusal, Dialer: n.cfg.host.dialer}
+	opt.SetForeign(inside.Key{}, n.foreign.Note)
 	if files := n.cfg.OpenFiles; files > 0 && files < 512 { // few files: silent connections must not take them all
 		opt.MaxPending = max(files/2, 16)
 	}

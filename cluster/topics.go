@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -180,7 +181,7 @@ func lowestProducerID(st *fsm.State) (id int64) {
 	if r := st.Restore(); r != nil {
 		id = r.NextProducerID
 	}
-	for i := range st.Imports() {
+	for i := range st.Imports(inside.Key{}) {
 		id = max(id, i.NextProducerID)
 	}
 	return id

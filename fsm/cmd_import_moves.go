@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
@@ -24,7 +25,7 @@ func (s *shape) sourceOffsets(groups []SourceOffsets) {
 
 // runningMove returns the move of an import that is not paused.
 func runningMove(s *State, name string) (ImportMove, *Refusal) {
-	if i, ok := s.Import(name); !ok || i.Paused {
+	if i, ok := s.Import(inside.Key{}, name); !ok || i.Paused {
 		return ImportMove{}, refusef(CodeConflict, "import %q is not running", name)
 	}
 	return s.moves.Of(name), nil
@@ -69,7 +70,7 @@ func (c *StageOffsets) apply(d *draft) Outcome {
 	for _, g := range c.Groups {
 		for _, o := range g.Offsets {
 			switch t, ok := next.Topic(o.Range.Topic); {
-			case !ok || o.Range.Index >= t.Ranges || t.ImportName() != c.Import || move.Covers(g.Group, t):
+			case !ok || o.Range.Index >= t.Ranges || t.ImportName(inside.Key{}) != c.Import || move.Covers(inside.Key{}, g.Group, t):
 			case o.Offset == NoOffset:
 				next.moves.unstage(offsetKey(g.Group, o.Range))
 			default:
@@ -120,7 +121,7 @@ func (c *MoveGroups) apply(d *draft) Outcome {
 		return Outcome{Refusal: refusal}
 	}
 	h := offsetHandover{draft: d, replace: c.Replace, at: c.At,
-		inScope: func(t *Topic) bool { return t.ImportName() == c.Import && t.ImportIndex <= c.Through }}
+		inScope: func(t *Topic) bool { return t.ImportName(inside.Key{}) == c.Import && t.ImportIndex <= c.Through }}
 	move.Groups = maps.Collect(maps.All(move.Groups))
 	var due []SourceOffsets
 	for _, g := range c.Groups {
@@ -182,7 +183,7 @@ func (c *FinishImport) check(s *shape) {
 }
 
 func (c *FinishImport) apply(d *draft) Outcome {
-	if _, ok := d.s.Import(c.Import); !ok && c.Import != "" {
+	if _, ok := d.s.Import(inside.Key{}, c.Import); !ok && c.Import != "" {
 		return Outcome{Refusal: refusef(CodeConflict, "import %q was cancelled", c.Import)}
 	}
 	move, closed := d.s.moves.Of(c.Import), map[vtop.TopicID]*Topic{}
@@ -198,7 +199,7 @@ func (c *FinishImport) apply(d *draft) Outcome {
 		}
 	}
 	move.Ignored = slices.Compact(slices.Sorted(slices.Values(slices.Concat(move.Ignored, c.Ignored))))
-	stays := func(t *Topic) bool { return t.ImportName() == c.Import && closed[t.ID] == nil }
+	stays := func(t *Topic) bool { return t.ImportName(inside.Key{}) == c.Import && closed[t.ID] == nil }
 	if !slices.ContainsFunc(d.s.topics.Items(), stays) && (len(closed) > 0 || move.FinishedAt == 0) {
 		move.FinishedAt = c.At
 	}
@@ -218,7 +219,7 @@ func (c *FinishImport) apply(d *draft) Outcome {
 }
 
 func (c *FinishImport) admits(s *State, t *Topic, cut TopicCutOver) *Refusal {
-	if t.Hidden() || t.ImportName() != c.Import || int(t.Ranges) != len(cut.Ranges) {
+	if t.Hidden() || t.ImportName(inside.Key{}) != c.Import || int(t.Ranges) != len(cut.Ranges) {
 		return refusef(CodeConflict, "topic %q has changed since it was checked: try again", t.Name)
 	}
 	_, idle := runningMove(s, c.Import)

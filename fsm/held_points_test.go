@@ -3,6 +3,8 @@ package fsm
 import (
 	"slices"
 	"testing"
+
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 func (w *world) wantHeld(ids ...uint64) {
@@ -53,7 +55,7 @@ func TestRecover_HoldsTheLastPointsAndForgetsTheOpenOne(t *testing.T) {
 
 func TestUpdatePoints_ANewStoreIsUnseen(t *testing.T) {
 	w := tieredWorld(t)
-	if w.ok(&UpdatePoints{Forget: []uint64{20}}); len(w.s.Backups().Unseen(w.rng(tierRange), LevelMax)) != 3 {
+	if w.ok(&UpdatePoints{Forget: []uint64{20}}); len(w.s.Backups().Unseen(inside.Key{}, w.rng(tierRange), LevelMax)) != 3 {
 		t.Errorf("the views are %+v", w.s.Backups().Views)
 	}
 }

@@ -61,13 +61,13 @@ type RangeCutOver struct {
 }
 
 // Covers reports whether a group has moved for a closed topic of the import.
-func (m ImportMove) Covers(group string, t *Topic) bool {
+func (m ImportMove) Covers(_ inside.Key, group string, t *Topic) bool {
 	through, moved := m.Groups[group]
 	return moved && t.ImportIndex <= through
 }
 
-// Moves is the part of a State for the moves of imports. Its results are shared: do not write to them.
-type Moves struct {
+// moveTable is the part of a State for the moves of imports. Its results are shared: do not write to them.
+type moveTable struct {
 	byImport treeMap[string, *ImportMove]
 	// staged has the offsets of the source, by topic, group and range. They don't change after their move.
 	staged      tree[*RestoredOffset]
@@ -84,13 +84,13 @@ const (
 
 var moveDomain = domain{
 	create: func(s *State) {
-		s.moves = Moves{byImport: newTreeMap[string, *ImportMove](), staged: newTree(func(a, b *RestoredOffset) bool {
+		s.moves = moveTable{byImport: newTreeMap[string, *ImportMove](), staged: newTree(func(a, b *RestoredOffset) bool {
 			return cmp.Or(compareUUID(a.Range.Topic, b.Range.Topic), cmp.Compare(a.Group, b.Group),
 				cmp.Compare(a.Range.Index, b.Range.Index)) < 0
 		})}
 	},
 	fork: func(from, to *State) {
-		to.moves = Moves{from.moves.byImport.Copy(), from.moves.staged.Copy(), from.moves.stagedBytes}
+		to.moves = moveTable{from.moves.byImport.Copy(), from.moves.staged.Copy(), from.moves.stagedBytes}
 	},
 	check: checkMoves,
 	records: []recordKind{
@@ -102,10 +102,10 @@ var moveDomain = domain{
 }
 
 // Moves returns the moves of all imports.
-func (s *State) Moves() *Moves { return &s.moves }
+func (s *State) Moves(inside.Key) *moveTable { return &s.moves }
 
 // Of returns the move of an import. It is empty if nothing has moved, or if the import does not exist.
-func (m *Moves) Of(name string) ImportMove {
+func (m *moveTable) Of(name string) ImportMove {
 	if found, ok := m.byImport.Get(name); ok {
 		return *found
 	}
@@ -113,7 +113,7 @@ func (m *Moves) Of(name string) ImportMove {
 }
 
 // Staged iterates over the source's offsets for a topic, by group and range.
-func (m *Moves) Staged(topic vtop.TopicID) iter.Seq[*RestoredOffset] {
+func (m *moveTable) Staged(topic vtop.TopicID) iter.Seq[*RestoredOffset] {
 	return func(yield func(*RestoredOffset) bool) {
 		m.staged.Ascend(offsetKey("", vtop.Range{Topic: topic}), func(o *RestoredOffset) bool {
 			return o.Range.Topic == topic && yield(o)
@@ -122,7 +122,7 @@ func (m *Moves) Staged(topic vtop.TopicID) iter.Seq[*RestoredOffset] {
 }
 
 // StagedTopics iterates over the topics for which a group has an offset at the source. It skips the other groups.
-func (m *Moves) StagedTopics(group string) iter.Seq[vtop.TopicID] {
+func (m *moveTable) StagedTopics(group string) iter.Seq[vtop.TopicID] {
 	return func(yield func(vtop.TopicID) bool) {
 		lastGroup := strings.Repeat("\xff", MaxGroupName+1)
 		for o := m.seek("", vtop.TopicID{}); o != nil; o = m.seek(lastGroup, o.Range.Topic) {
@@ -135,7 +135,7 @@ func (m *Moves) StagedTopics(group string) iter.Seq[vtop.TopicID] {
 }
 
 // seek returns the first staged offset from a group of a topic on, or nil.
-func (m *Moves) seek(group string, topic vtop.TopicID) (found *RestoredOffset) {
+func (m *moveTable) seek(group string, topic vtop.TopicID) (found *RestoredOffset) {
 	m.staged.Ascend(offsetKey(group, vtop.Range{Topic: topic}), func(o *RestoredOffset) bool {
 		found = o
 		return false
@@ -144,14 +144,14 @@ func (m *Moves) seek(group string, topic vtop.TopicID) (found *RestoredOffset) {
 }
 
 // StagedAt finds the source's offset of a group for a range.
-func (m *Moves) StagedAt(group string, r vtop.Range) (*RestoredOffset, bool) {
+func (m *moveTable) StagedAt(group string, r vtop.Range) (*RestoredOffset, bool) {
 	return m.staged.Get(offsetKey(group, r))
 }
 
 // OwnsOffsets reports whether a group's offsets for a topic are those of this cluster, and not those of the source. An
 // offset that is committed here proves an earlier move, which a cancellation or a restore has forgotten.
 func OwnsOffsets(_ inside.Key, s *State, group string, t *Topic) (owns bool) {
-	if t.Source == nil || s.moves.Of(t.ImportName()).Covers(group, t) || s.shares.hasTopic(group, t.ID) {
+	if t.Source == nil || s.moves.Of(t.ImportName(inside.Key{})).Covers(inside.Key{}, group, t) || s.shares.hasTopic(group, t.ID) {
 		return true
 	}
 	first := &groupOffset{Group: group, GroupOffset: GroupOffset{Range: vtop.Range{Topic: t.ID}}}
@@ -168,7 +168,7 @@ func offsetKey(group string, r vtop.Range) *RestoredOffset {
 
 func stagedBytes(o *RestoredOffset) int64 { return o.bytes() + int64(len(o.Group)) }
 
-func (m *Moves) stage(o *RestoredOffset) (replaced bool) {
+func (m *moveTable) stage(o *RestoredOffset) (replaced bool) {
 	old, replaced := m.staged.Set(o)
 	if m.stagedBytes += stagedBytes(o); replaced {
 		m.stagedBytes -= stagedBytes(old)
@@ -176,20 +176,20 @@ func (m *Moves) stage(o *RestoredOffset) (replaced bool) {
 	return replaced
 }
 
-func (m *Moves) unstage(key *RestoredOffset) {
+func (m *moveTable) unstage(key *RestoredOffset) {
 	if old, ok := m.staged.Delete(key); ok {
 		m.stagedBytes -= stagedBytes(old)
 	}
 }
 
-func (m *Moves) unstageTopic(topic vtop.TopicID) {
+func (m *moveTable) unstageTopic(topic vtop.TopicID) {
 	for _, o := range slices.Collect(m.Staged(topic)) {
 		m.unstage(o)
 	}
 }
 
 // forget removes a move. Closed topics keep their staged offsets, for a forced cut-over.
-func (m *Moves) forget(name string) {
+func (m *moveTable) forget(name string) {
 	for _, t := range m.Of(name).Opened { // the map order does not matter: the topics are independent
 		m.unstageTopic(t.ID)
 	}
@@ -219,7 +219,7 @@ func loadStagedOffset(s *State, o *RestoredOffset) error {
 
 func checkMoves(s *State) error {
 	for m := range values(s.moves.byImport) {
-		if _, ok := s.Import(m.Import); !ok {
+		if _, ok := s.Import(inside.Key{}, m.Import); !ok {
 			return fmt.Errorf("import %q has a move, but does not exist", m.Import)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Import copies topics from another cluster, the source, with their offsets. Section 21 of docs/internals/protocol.md
@@ -75,18 +76,20 @@ var importDomain = domain{
 	create:  func(s *State) { s.imports = newTreeMap[string, *Import]() },
 	fork:    func(from, to *State) { to.imports = from.imports.Copy() },
 	check:   checkImports,
-	records: []recordKind{newRecordKind(recordImport, (*State).Imports, loadImport)},
+	records: []recordKind{
+		newRecordKind(recordImport, func(s *State) iter.Seq[*Import] { return values(s.imports) }, loadImport),
+	},
 }
 
 // Imports iterates over the imports by name. They are shared: do not write to them.
-func (s *State) Imports() iter.Seq[*Import] { return values(s.imports) }
+func (s *State) Imports(inside.Key) iter.Seq[*Import] { return values(s.imports) }
 
 // Import finds an import by its name.
-func (s *State) Import(name string) (*Import, bool) { return s.imports.Get(name) }
+func (s *State) Import(_ inside.Key, name string) (*Import, bool) { return s.imports.Get(name) }
 
 // ImportName returns the name of the import that the topic belongs to, or "". A topic leaves its import while it is
 // hidden or has another name.
-func (t *Topic) ImportName() string {
+func (t *Topic) ImportName(inside.Key) string {
 	if t.Source == nil || t.Source.Name != t.Name {
 		return ""
 	}
@@ -108,7 +111,7 @@ func checkImports(s *State) error {
 		if t.Source == nil || t.Source.Import == "" {
 			continue
 		}
-		if i, ok := s.Import(t.Source.Import); !ok || i.Cluster != t.Source.Cluster {
+		if i, ok := s.Import(inside.Key{}, t.Source.Import); !ok || i.Cluster != t.Source.Cluster {
 			return fmt.Errorf("topic %q belongs to import %q, which is missing or has another source", t.Name,
 				t.Source.Import)
 		}
@@ -126,7 +129,7 @@ func (s *TopicSource) detached() *TopicSource {
 }
 
 func pauseImports(d *draft) {
-	for _, i := range slices.Collect(d.s.Imports()) {
+	for _, i := range slices.Collect(d.s.Imports(inside.Key{})) {
 		i = new(*i)
 		i.Paused = true
 		d.s.imports.Set(i.Name, i)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
@@ -24,7 +25,7 @@ type ShareProgress struct {
 }
 
 // Position returns the start offset in the form of a committed one.
-func (p *ShareProgress) Position() *GroupOffset {
+func (p *ShareProgress) Position(inside.Key) *GroupOffset {
 	return &GroupOffset{Range: p.Range, Offset: p.Start, Share: true}
 }
 
@@ -33,8 +34,8 @@ const runCost = 32
 
 func (p *ShareProgress) bytes() int64 { return offsetCost + runCost*int64(len(p.Runs)) }
 
-// Shares is the part of a State for the progress of share groups. Its results are shared: do not write to them.
-type Shares struct {
+// shareTable is the part of a State for the progress of share groups. Its results are shared: do not write to them.
+type shareTable struct {
 	byRange tree[*ShareProgress]
 	// byGroup has only the keys, so that an update need not touch it.
 	byGroup tree[shareKey]
@@ -50,12 +51,12 @@ const recordShareProgress = 28
 
 var shareDomain = domain{
 	create: func(s *State) {
-		s.shares = Shares{byRange: newTree(func(a, b *ShareProgress) bool {
+		s.shares = shareTable{byRange: newTree(func(a, b *ShareProgress) bool {
 			return cmp.Or(a.Range.Compare(b.Range), cmp.Compare(a.Group, b.Group)) < 0
 		}), byGroup: newTree(func(a, b shareKey) bool { return cmp.Or(cmp.Compare(a.group, b.group), a.r.Compare(b.r)) < 0 })}
 	},
 	fork: func(from, to *State) {
-		to.shares = Shares{from.shares.byRange.Copy(), from.shares.byGroup.Copy(), from.shares.bytes}
+		to.shares = shareTable{from.shares.byRange.Copy(), from.shares.byGroup.Copy(), from.shares.bytes}
 	},
 	check: checkShares,
 	records: []recordKind{newRecordKind(recordShareProgress,
@@ -69,22 +70,22 @@ var shareDomain = domain{
 }
 
 // Shares returns the progress of all share groups.
-func (s *State) Shares() *Shares { return &s.shares }
+func (s *State) Shares(inside.Key) *shareTable { return &s.shares }
 
 // Get finds the progress of a group for a range.
-func (t *Shares) Get(group string, r vtop.Range) (*ShareProgress, bool) {
+func (t *shareTable) Get(group string, r vtop.Range) (*ShareProgress, bool) {
 	return t.byRange.Get(&ShareProgress{Group: group, Range: r})
 }
 
 // On iterates over the progress of all groups for a range, by group.
-func (t *Shares) On(r vtop.Range) iter.Seq[*ShareProgress] {
+func (t *shareTable) On(r vtop.Range) iter.Seq[*ShareProgress] {
 	return func(yield func(*ShareProgress) bool) {
 		t.byRange.Ascend(&ShareProgress{Range: r}, func(p *ShareProgress) bool { return p.Range == r && yield(p) })
 	}
 }
 
 // OnTopic iterates over the progress of all groups for a topic, by index and group.
-func (t *Shares) OnTopic(id vtop.TopicID) iter.Seq[*ShareProgress] {
+func (t *shareTable) OnTopic(id vtop.TopicID) iter.Seq[*ShareProgress] {
 	return func(yield func(*ShareProgress) bool) {
 		first := &ShareProgress{Range: vtop.Range{Topic: id}}
 		t.byRange.Ascend(first, func(p *ShareProgress) bool { return p.Range.Topic == id && yield(p) })
@@ -92,7 +93,7 @@ func (t *Shares) OnTopic(id vtop.TopicID) iter.Seq[*ShareProgress] {
 }
 
 // Of iterates over the progress of a group, by topic id and index. That includes hidden topics.
-func (t *Shares) Of(group string) iter.Seq[*ShareProgress] {
+func (t *shareTable) Of(group string) iter.Seq[*ShareProgress] {
 	return func(yield func(*ShareProgress) bool) {
 		t.byGroup.Ascend(shareKey{group: group}, func(k shareKey) bool {
 			p, _ := t.Get(k.group, k.r)
@@ -102,7 +103,7 @@ func (t *Shares) Of(group string) iter.Seq[*ShareProgress] {
 }
 
 // Has reports whether a group has any progress.
-func (t *Shares) Has(group string) bool {
+func (t *shareTable) Has(group string) bool {
 	for range t.Of(group) {
 		return true
 	}
@@ -110,7 +111,7 @@ func (t *Shares) Has(group string) bool {
 }
 
 // hasTopic reports whether a group has progress for a range of a topic.
-func (t *Shares) hasTopic(group string, id vtop.TopicID) (found bool) {
+func (t *shareTable) hasTopic(group string, id vtop.TopicID) (found bool) {
 	t.byGroup.Ascend(shareKey{group, vtop.Range{Topic: id}}, func(k shareKey) bool {
 		found = k.group == group && k.r.Topic == id
 		return false
@@ -118,7 +119,7 @@ func (t *Shares) hasTopic(group string, id vtop.TopicID) (found bool) {
 	return found
 }
 
-func (t *Shares) put(p *ShareProgress) (replaced bool) {
+func (t *shareTable) put(p *ShareProgress) (replaced bool) {
 	old, replaced := t.byRange.Set(p)
 	if t.bytes += p.bytes(); replaced {
 		t.bytes -= old.bytes()
@@ -128,7 +129,7 @@ func (t *Shares) put(p *ShareProgress) (replaced bool) {
 	return replaced
 }
 
-func (t *Shares) drop(all iter.Seq[*ShareProgress]) {
+func (t *shareTable) drop(all iter.Seq[*ShareProgress]) {
 	for _, p := range slices.Collect(all) {
 		t.byRange.Delete(p)
 		t.byGroup.Delete(shareKey{p.Group, p.Range})

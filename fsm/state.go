@@ -34,8 +34,8 @@ type State struct {
 	hiddenTables
 	tiered  tree[*TieredSegment]
 	imports treeMap[string, *Import]
-	moves   Moves
-	shares  Shares
+	moves   moveTable
+	shares  shareTable
 
 	// forkMu is only for fork: copying a tree changes a mark in it that readers never use.
 	forkMu sync.Mutex

@@ -5,6 +5,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // StoreView says whether a node has found a point of the cluster in its own store.
@@ -29,7 +30,7 @@ func (v *StoreViews) list() []StoreView {
 
 // Unseen returns the views of the nodes that have a replica of a range, and have not seen the store. The view of a node
 // that was not asked yet has no Failure. Below the feature level, no node is asked, and the result is empty.
-func (b Backups) Unseen(r *Range, level Level) (views []StoreView) {
+func (b Backups) Unseen(_ inside.Key, r *Range, level Level) (views []StoreView) {
 	if !feature.Enabled(feature.StoreViews, level) {
 		return nil
 	}

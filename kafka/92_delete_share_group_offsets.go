@@ -52,7 +52,7 @@ func (c *call) noShareStarts(group, topic string) (starts []fsm.ShareStart, _ er
 		return nil, err
 	}
 	for r := range state.RangesOfTopic(first.Topic) {
-		if _, has := state.Shares().Get(group, r.ID); has {
+		if _, has := state.Shares(inside.Key{}).Get(group, r.ID); has {
 			starts = append(starts, fsm.ShareStart{Range: r.ID, Offset: fsm.NoShareStart})
 		}
 	}

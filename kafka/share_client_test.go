@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Five members share two ranges, release some records once, and follow the leases from node to node.
@@ -52,7 +53,7 @@ func TestShareGroup_FranzGoFinishesEveryRecordWhileLeasesMove(t *testing.T) {
 	}
 	for _, r := range c.ranges {
 		eventually(t, "the group finishes a range", func() bool {
-			p, ok := c.nodes[0].State().Shares().Get("q", r)
+			p, ok := c.nodes[0].State().Shares(inside.Key{}).Get("q", r)
 			return ok && p.Start == vtop.Offset(rounds*perRound/2)
 		})
 	}

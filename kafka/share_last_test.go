@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
@@ -27,7 +28,7 @@ func (c *queueCluster) crash(all ...*worker) {
 		w.Close()
 	}
 	eventually(c.t, "the crash is stored", func() bool {
-		p, _ := c.nodes[0].State().Shares().Get("q", c.ranges[0])
+		p, _ := c.nodes[0].State().Shares(inside.Key{}).Get("q", c.ranges[0])
 		return len(p.Runs) > 0 && c.nodes[0].shares.Sessions()+c.nodes[1].shares.Sessions() == 0
 	})
 }

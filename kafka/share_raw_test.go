@@ -14,6 +14,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/internal/service/share/leader"
 )
@@ -67,7 +68,7 @@ func (c *queueCluster) write(index int, records, size int, edit func(batch.Batch
 }
 
 func (c *queueCluster) progress() string {
-	p, _ := c.nodes[0].State().Shares().Get("q", c.ranges[0])
+	p, _ := c.nodes[0].State().Shares(inside.Key{}).Get("q", c.ranges[0])
 	return fmt.Sprint(p.Progress)
 }
 

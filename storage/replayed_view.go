@@ -21,13 +21,13 @@ import (
 )
 
 // AsReplayed returns a view for tools that read segment files. warn receives the reasons why records may be missing.
-func AsReplayed(_ inside.Key, fsys vfs.FS, warn func(error)) *ReplayedView {
-	return &ReplayedView{FS: fsys, warn: warn, durable: map[string]vtop.Offset{}}
+func AsReplayed(_ inside.Key, fsys vfs.FS, warn func(error)) *replayedView {
+	return &replayedView{FS: fsys, warn: warn, durable: map[string]vtop.Offset{}}
 }
 
-// ReplayedView adds to each segment in a data directory the records that are only in the write journal, or were set
+// replayedView adds to each segment in a data directory the records that are only in the write journal, or were set
 // aside from it. It takes no lock, and is not safe for concurrent use.
-type ReplayedView struct {
+type replayedView struct {
 	vfs.FS
 	warn func(error)
 	// durable has, for each opened tail, an offset that its records must reach.
@@ -40,7 +40,7 @@ type ReplayedView struct {
 }
 
 // Open implements vfs.FS.
-func (v *ReplayedView) Open(name string) (vfs.File, error) {
+func (v *replayedView) Open(name string) (vfs.File, error) {
 	f, err := v.FS.Open(name)
 	if err != nil {
 		return nil, err
@@ -61,17 +61,17 @@ func (v *ReplayedView) Open(name string) (vfs.File, error) {
 }
 
 // Durable returns the offset below which the node had synced the records of an opened tail. It is 0 for other files.
-func (v *ReplayedView) Durable(name string) vtop.Offset { return v.durable[name] }
+func (v *replayedView) Durable(name string) vtop.Offset { return v.durable[name] }
 
 // RangeOf returns the range of a file, if its replica's directory is intact. That may have been moved or renamed.
-func (v *ReplayedView) RangeOf(name string) (vtop.Range, bool) {
+func (v *replayedView) RangeOf(name string) (vtop.Range, bool) {
 	d, _, _ := v.locate(name)
 	meta, err := d.readMeta()
 	return meta.rng, err == nil
 }
 
 // IsDeleted reports whether a segment no longer belongs to its log, so that any of its files may be gone.
-func (v *ReplayedView) IsDeleted(name string) bool {
+func (v *replayedView) IsDeleted(name string) bool {
 	d, file, _ := v.locate(name)
 	segment, ok := manifest.ParseName(file, layout.Log)
 	meta, err := d.readMeta()
@@ -79,13 +79,13 @@ func (v *ReplayedView) IsDeleted(name string) bool {
 }
 
 // IsSalvaged reports whether a file has records that were set aside from a write journal.
-func (*ReplayedView) IsSalvaged(name string) bool {
+func (*replayedView) IsSalvaged(name string) bool {
 	_, ok := salvage.ParseName(filepath.Base(name))
 	return ok
 }
 
 // patches returns what it can, even with an error.
-func (v *ReplayedView) patches(name string) ([]patch, error) {
+func (v *replayedView) patches(name string) ([]patch, error) {
 	d, file, dataDir := v.locate(name)
 	segment, ok := manifest.ParseName(file, layout.Log)
 	if !ok {
@@ -122,7 +122,7 @@ func (v *ReplayedView) patches(name string) ([]patch, error) {
 }
 
 // checkSuccessor returns an error if the tail after a sealed segment is missing.
-func (v *ReplayedView) checkSuccessor(d *replicaDir, sealed manifest.Name, dataDir string) error {
+func (v *replayedView) checkSuccessor(d *replicaDir, sealed manifest.Name, dataDir string) error {
 	m, err := d.readManifest(sealed)
 	if err != nil || dataDir == "" {
 		return nil // verification reports a bad manifest
@@ -138,7 +138,7 @@ func (v *ReplayedView) checkSuccessor(d *replicaDir, sealed manifest.Name, dataD
 }
 
 // mark returns the durable mark of a replica in the loaded directory, or 0.
-func (v *ReplayedView) mark(d *replicaDir) vtop.Offset {
+func (v *replayedView) mark(d *replicaDir) vtop.Offset {
 	if v.marks == nil {
 		return 0
 	}
@@ -152,7 +152,7 @@ func (v *ReplayedView) mark(d *replicaDir) vtop.Offset {
 
 // locate returns the directory and the name of a file. dataDir is empty unless it belongs to a replica in ranges/ or
 // aside/. A symbolic link may lead into the data directory, or out of it.
-func (v *ReplayedView) locate(name string) (d replicaDir, file, dataDir string) {
+func (v *replayedView) locate(name string) (d replicaDir, file, dataDir string) {
 	name, _ = filepath.Abs(name)
 	paths := []string{name}
 	if target, err := filepath.EvalSymlinks(name); err == nil {
@@ -172,7 +172,7 @@ func (v *ReplayedView) locate(name string) (d replicaDir, file, dataDir string) 
 
 // load reads the marks before the blocks, and both before any segment. Records move in that direction, so a running
 // node does not seem to lack any. It leaves blocks nil for format 1, which has no write journal.
-func (v *ReplayedView) load(dir string) error {
+func (v *replayedView) load(dir string) error {
 	if dir == v.dir {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -65,9 +66,6 @@ type Options struct {
 	// Heard is called for every caller that belongs to a cluster while this node belongs to none. It must not block.
 	// Optional.
 	Heard func(from Caller)
-	// Foreign is called for every caller, and every node that answers a call, whose cluster or generation differs from
-	// this node's. One of the two may have no cluster. It must not block. Optional.
-	Foreign func(self Self, peer Caller)
 	// Refused is called for every peer whose certificate or identity a Mux refuses. It must not block. Optional.
 	Refused func(Refusal)
 	// MaxConns limits the accepted connections of a Mux; default 4096. Further connections are closed.
@@ -75,6 +73,8 @@ type Options struct {
 	// MaxPending limits connections that have not identified themselves; default 256. If there are more, the oldest of
 	// them is closed, so that many silent connections cannot lock out the nodes.
 	MaxPending int
+
+	foreign func(self Self, peer Caller) // see SetForeign
 }
 
 func (o Options) withDefaults() (Options, error) {
@@ -96,10 +96,14 @@ func (o Options) withDefaults() (Options, error) {
 	return o, nil
 }
 
-// noteForeign calls Foreign if the peer is of another cluster or generation.
+// SetForeign sets the function that is called for every caller, and every node that answers a call, whose cluster or
+// generation differs from this node's. One of the two may have no cluster. It must not block.
+func (o *Options) SetForeign(_ inside.Key, note func(self Self, peer Caller)) { o.foreign = note }
+
+// noteForeign calls that function if the peer is of another cluster or generation.
 func (o *Options) noteForeign(self Self, peer Caller) {
-	if o.Foreign != nil && (peer.Cluster != self.Cluster || peer.Generation != self.Generation) {
-		o.Foreign(self, peer)
+	if o.foreign != nil && (peer.Cluster != self.Cluster || peer.Generation != self.Generation) {
+		o.foreign(self, peer)
 	}
 }
 

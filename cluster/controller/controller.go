@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -56,8 +57,6 @@ type Config struct {
 	// LogEnds asks a node, possibly this one, for the log ends of its replicas. The answer omits unknown
 	// replicas.
 	LogEnds func(ctx context.Context, node vtop.NodeName, ask []Ask) ([]LogEnd, error)
-	// Pause lets the holders of ranges finish their writes before a planned move. It must limit its own time. Optional.
-	Pause func(context.Context, []*fsm.Range)
 	// Extend extends the time for which this node may serve. asked is when it asked the quorum that has now
 	// answered. The Raft leader needs it because it sends no beats to itself.
 	Extend func(asked time.Duration)
@@ -83,6 +82,15 @@ type Config struct {
 	// only from the start of this process.
 	Expiry func() (wallclock.Reading, error)
 	Log    hclog.Logger
+
+	pause func(context.Context, []*fsm.Range) // see WithPause
+}
+
+// WithPause adds the function that lets the holders of ranges finish their writes before a planned move. It must limit
+// its own time.
+func (c Config) WithPause(_ inside.Key, pause func(context.Context, []*fsm.Range)) Config {
+	c.pause = pause
+	return c
 }
 
 // Controller runs on every node, but is active only on the Raft leader.
@@ -122,8 +130,8 @@ type Controller struct {
 func Start(cfg Config) *Controller {
 	cfg.HealEvery = cmp.Or(cfg.HealEvery, time.Second)
 	cfg.MaxHeals = cmp.Or(cfg.MaxHeals, 8)
-	if cfg.Pause == nil {
-		cfg.Pause = func(context.Context, []*fsm.Range) {}
+	if cfg.pause == nil {
+		cfg.pause = func(context.Context, []*fsm.Range) {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &Controller{

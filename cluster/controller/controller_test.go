@@ -160,7 +160,7 @@ func runAtLevel(t *testing.T, level fsm.Level, silence, after time.Duration, fn 
 				}
 				return w.ends[node], nil
 			},
-			Pause:    w.notePause,
+			pause:    w.notePause,
 			Extend:   func(time.Duration) { w.extends.Add(1) },
 			Interval: 200 * time.Millisecond, LogEndTimeout: 200 * time.Millisecond, PromotionDeadline: 5 * time.Second,
 			BalanceEvery: 10 * time.Second, HomeAfter: 30 * time.Second, HealAfter: w.healAfter, MaxHeals: 2, Clock: w.clock,

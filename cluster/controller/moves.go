@@ -103,7 +103,7 @@ func (c *Controller) Transfer(ctx context.Context, id vtop.Range, to vtop.NodeNa
 		Range: id, Holder: to, Incarnation: n.Incarnation, Expected: r.LastEpoch, Reason: transferReason,
 	}}}
 	if c.serves(r) {
-		c.cfg.Pause(ctx, []*fsm.Range{r})
+		c.cfg.pause(ctx, []*fsm.Range{r})
 	}
 	out, err := c.cfg.Quorum.Propose(ctx, cmd)
 	if err := cmp.Or(err, out.Err()); err != nil {

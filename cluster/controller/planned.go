@@ -37,7 +37,7 @@ func (c *Controller) move(ctx context.Context, grants []placement.Grant, reasons
 		c.propose(ctx, failovers, reasons, ends)
 	}
 	if len(planned) > 0 {
-		c.cfg.Pause(ctx, served)
+		c.cfg.pause(ctx, served)
 		c.propose(ctx, planned, reasons, ends)
 	}
 }

@@ -99,14 +99,14 @@ func TestSweep_KeepsAShareGroupWithProgress(t *testing.T) {
 		if err := errors.Join(joined, left, w.commit(c, w.commitOf("other", 1))); err != nil { // follows the sweep's item
 			t.Fatal(err)
 		}
-		if !w.machine.State().Shares().Has("q") {
+		if !w.machine.State().Shares(inside.Key{}).Has("q") {
 			t.Fatal("the sweep has deleted the progress")
 		}
 	}
 	if err := w.commit(c, w.commitOf("q", 1)); !errors.Is(err, ErrGroupNotFound) {
 		t.Errorf("a commit to the share group: got %v", err)
 	}
-	if err := c.Delete(t.Context(), "q"); err != nil || w.machine.State().Shares().Has("q") {
-		t.Errorf("delete: %v, and the progress is left: %t", err, w.machine.State().Shares().Has("q"))
+	if err := c.Delete(t.Context(), "q"); err != nil || w.machine.State().Shares(inside.Key{}).Has("q") {
+		t.Errorf("delete: %v, and the progress is left: %t", err, w.machine.State().Shares(inside.Key{}).Has("q"))
 	}
 }

@@ -77,8 +77,8 @@ func copyRules(read importer.Rules) rulesHandler {
 // early, and the Raft leader reports those that have stayed behind.
 func misplacedClients(n *cluster.Node) (out []adminapi.Problem) {
 	st := n.State()
-	for i := range st.Imports() {
-		for _, f := range st.Moves().Of(i.Name).Report.Behind {
+	for i := range st.Imports(inside.Key{}) {
+		for _, f := range st.Moves(inside.Key{}).Of(i.Name).Report.Behind {
 			if n.Meta().IsLeader() {
 				out = append(out, adminapi.Problem{Kind: kind.ImportBehind, Subject: "import " + i.Name,
 					Message: f.Subject + ": " + f.Message, Hint: f.Hint})

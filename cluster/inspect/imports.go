@@ -134,7 +134,7 @@ func (c *Collector) collectImports(out scrape) {
 		out <- prometheus.MustNewConstMetric(descImportLag, prometheus.GaugeValue, lag, name)
 		out <- prometheus.MustNewConstMetric(descImportMissed, prometheus.GaugeValue, missed, name)
 		out <- prometheus.MustNewConstMetric(descImportUnknown, prometheus.GaugeValue, unknown, name)
-		if move := c.node.State().Moves().Of(name); move.FinishedAt == 0 {
+		if move := c.node.State().Moves(inside.Key{}).Of(name); move.FinishedAt == 0 {
 			out <- prometheus.MustNewConstMetric(descImportStaged, prometheus.GaugeValue, float64(move.Report.StagedAt/1000),
 				name)
 		}

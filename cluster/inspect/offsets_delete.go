@@ -63,7 +63,8 @@ func (a *Admin) deleteOffsets(ctx context.Context, n *cluster.Node,
 // offsetsOf returns the committed offsets of a group, or the start offsets of a share group.
 func offsetsOf(state *fsm.State, g *fsm.Group) []*fsm.GroupOffset {
 	if g.Kind == fsm.GroupShare {
-		return lookup.Convert(slices.Collect(state.Shares().Of(g.ID)), (*fsm.ShareProgress).Position)
+		return lookup.Convert(slices.Collect(state.Shares(inside.Key{}).Of(g.ID)),
+			func(p *fsm.ShareProgress) *fsm.GroupOffset { return p.Position(inside.Key{}) })
 	}
 	return slices.Collect(state.Offsets(g.ID))
 }

@@ -96,7 +96,7 @@ func configureGroup(ctx context.Context, n *cluster.Node,
 	if _, exists := state.Group(req.Group); !exists {
 		out.Notes = append(out.Notes, "no group has this id yet: the settings apply once its first member joins")
 	}
-	if _, moves := req.Set[share.SettingReset]; moves && state.Shares().Has(req.Group) {
+	if _, moves := req.Set[share.SettingReset]; moves && state.Shares(inside.Key{}).Has(req.Group) {
 		out.Notes = append(out.Notes, share.SettingReset+" does not apply to the topics in which the group has begun: "+
 			"use vtopctl group offsets reset")
 	}

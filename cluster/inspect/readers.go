@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -92,8 +93,8 @@ func offsetsByRange(state *fsm.State, topic vtop.TopicID) (out map[int32]map[str
 			add(id, o)
 		}
 	}
-	for p := range state.Shares().OnTopic(topic) {
-		add(p.Group, p.Position())
+	for p := range state.Shares(inside.Key{}).OnTopic(topic) {
+		add(p.Group, p.Position(inside.Key{}))
 	}
 	return out
 }

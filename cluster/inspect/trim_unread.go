@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -71,7 +72,7 @@ func unreadBefore(state *fsm.State, r *fsm.Range, end vtop.Offset, empty *fsm.Em
 			out[id] = records
 		}
 	}
-	for p := range state.Shares().On(r.ID) {
+	for p := range state.Shares(inside.Key{}).On(r.ID) {
 		if records := p.Unread(end, empty.From); records > 0 {
 			out[p.Group] = records
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/manifest"
@@ -44,8 +45,17 @@ func segmentListCommand(o *options) *cobra.Command {
 	return cmd
 }
 
+// segmentView is the result of storage.AsReplayed, which describes the methods.
+type segmentView interface {
+	vfs.FS
+	Durable(name string) vtop.Offset
+	RangeOf(name string) (vtop.Range, bool)
+	IsDeleted(name string) bool
+	IsSalvaged(name string) bool
+}
+
 // segmentFiles shows a node's segments with the records that are only in its write journal, or warns that it cannot.
-func segmentFiles(cmd *cobra.Command) *storage.ReplayedView {
+func segmentFiles(cmd *cobra.Command) segmentView {
 	warned := map[string]bool{}
 	return storage.AsReplayed(inside.Key{}, vfs.OS(), func(err error) {
 		if !warned[err.Error()] {

@@ -17,7 +17,6 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
-	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -51,7 +50,7 @@ func segmentExportCommand() *cobra.Command {
 
 // export is one run of the command.
 type export struct {
-	files *storage.ReplayedView
+	files segmentView
 	overlap
 	out           *bufio.Writer
 	onlyCommitted bool

@@ -7,7 +7,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cmd/internal/display"
-	"github.com/vtop-log/vtop/storage"
 )
 
 // exportFile is one argument of an export.
@@ -22,7 +21,7 @@ type exportFile struct {
 }
 
 // identifyFiles finds the range of each file. If all salvaged files have one range, it assumes that for unknown files.
-func identifyFiles(view *storage.ReplayedView, paths []string) (files []exportFile) {
+func identifyFiles(view segmentView, paths []string) (files []exportFile) {
 	var salvaged []string
 	for _, path := range paths {
 		f := exportFile{path: path, salvaged: view.IsSalvaged(path)}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/external"
 )
 
@@ -22,7 +23,7 @@ func must[T any](value T, err error) T {
 
 // conda installs packages, and returns the directory of their programs.
 func conda(t *testing.T, packages ...string) string {
-	dir, err := external.CondaPrograms(packages...)
+	dir, err := external.CondaPrograms(inside.Key{}, packages...)
 	if errors.Is(err, external.ErrNotInstalled) {
 		t.Skip("did not run:", err)
 	}

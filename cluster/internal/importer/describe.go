@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports/cutover"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -25,14 +26,14 @@ func (a Answers) Describe(st *fsm.State) *adminapi.Imports {
 	out := &adminapi.Imports{Imports: []adminapi.Import{}, IdleTopics: []string{}}
 	topics, unreported := map[string][]adminapi.ImportedTopic{}, map[string][]failure{}
 	for t := range st.Topics() {
-		if name := t.ImportName(); name != "" {
+		if name := t.ImportName(inside.Key{}); name != "" {
 			topic, failures := a.describeTopic(st, t)
 			topics[name], unreported[name] = append(topics[name], topic), append(unreported[name], failures...)
 		} else if t.Source != nil {
 			out.IdleTopics = append(out.IdleTopics, t.Name)
 		}
 	}
-	for i := range st.Imports() {
+	for i := range st.Imports(inside.Key{}) {
 		one := adminapi.Import{Name: i.Name, SourceCluster: i.Cluster, StartedAt: time.UnixMilli(i.StartedAt).UTC(),
 			Topics: append([]adminapi.ImportedTopic{}, topics[i.Name]...), Problems: []adminapi.Reason{},
 			Settings: adminapi.ImportSettings{ImportSource: adminapi.ImportSource{From: i.Brokers, Login: i.Login},
@@ -54,7 +55,7 @@ func (a Answers) Describe(st *fsm.State) *adminapi.Imports {
 }
 
 func describeMove(st *fsm.State, out *adminapi.Import) {
-	move := st.Moves().Of(out.Name)
+	move := st.Moves(inside.Key{}).Of(out.Name)
 	out.MovedGroups = append([]string{}, slices.Sorted(maps.Keys(move.Groups))...)
 	out.OpenedTopics = append([]string{}, slices.Sorted(maps.Keys(move.Opened))...)
 	out.Obstacles, out.StayedBehind = append([]adminapi.Reason{}, out.Obstacles...), []adminapi.Reason{}

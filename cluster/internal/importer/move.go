@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports/cutover"
 	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -23,7 +24,7 @@ func requireMoves(st *fsm.State) error {
 }
 
 func findImport(st *fsm.State, name string) (*fsm.Import, error) {
-	if i, ok := st.Import(name); ok {
+	if i, ok := st.Import(inside.Key{}, name); ok {
 		return i, nil
 	}
 	return nil, adminapi.Errorf(adminapi.CodeNotFound, "import %q not found", name).

@@ -22,6 +22,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/budget"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/wait"
@@ -100,7 +101,7 @@ func (s *Service) observe(c fsm.Change) {
 		s.changes.Add(1)
 	}
 	jobs, count := s.running(), 0
-	for i := range s.cfg.Machine.State().Imports() {
+	for i := range s.cfg.Machine.State().Imports(inside.Key{}) {
 		if count++; jobs[i.Name] == nil || jobs[i.Name].Import != i {
 			s.wake.Send()
 		}
@@ -134,7 +135,7 @@ func (s *Service) run(ctx context.Context) {
 func (s *Service) updateJobs(ctx context.Context) {
 	old, jobs := maps.Clone(s.running()), map[string]*job{}
 	var added []*job
-	for i := range s.cfg.Machine.State().Imports() {
+	for i := range s.cfg.Machine.State().Imports(inside.Key{}) {
 		login, err := s.login(i.Login)
 		if j := old[i.Name]; j != nil && j.has(i, login, err) {
 			jobs[i.Name] = j

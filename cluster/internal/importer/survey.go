@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/internal/service/imports/cutover"
@@ -33,7 +34,7 @@ func (s *Service) Survey(ctx context.Context, req adminapi.ImportSettings) (*adm
 		client: client, imported: &fsm.Import{Cluster: meta.Cluster, Topics: req.Topics, Exclude: req.Exclude},
 		result: &adminapi.ImportPlan{SourceCluster: meta.Cluster, Topics: []adminapi.PlannedTopic{},
 			Groups: []adminapi.PlannedGroup{}, Users: []string{}}}
-	for i := range v.st.Imports() {
+	for i := range v.st.Imports(inside.Key{}) {
 		if i.Cluster == meta.Cluster { // its copies are no obstacle
 			v.imported.Name, v.out.Name = i.Name, i.Name
 		}
@@ -132,7 +133,7 @@ func (v *survey) clients(ctx context.Context) error {
 }
 
 func (v *survey) rules(ctx context.Context, noun, command string, read Rules) {
-	switch p, err := read(ctx, v.client, v.st, v.st.Moves().Of(v.imported.Name)); {
+	switch p, err := read(ctx, v.client, v.st, v.st.Moves(inside.Key{}).Of(v.imported.Name)); {
 	case errors.Is(err, kerr.SecurityDisabled):
 	case err != nil:
 		v.remarkOn(noun+"s", err)

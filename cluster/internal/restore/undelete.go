@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -89,7 +90,7 @@ func (p *planner) unhide(ctx context.Context, t *fsm.Topic, name string) error {
 	for _, o := range p.st.HiddenOffsets(t.ID) {
 		groups[o.Group] = true
 	}
-	for progress := range p.st.Shares().OnTopic(t.ID) {
+	for progress := range p.st.Shares(inside.Key{}).OnTopic(t.ID) {
 		groups[progress.Group] = true
 	}
 	for r := range p.st.RangesOfTopic(t.ID) {

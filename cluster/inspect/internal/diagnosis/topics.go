@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/internal/service/share/letter"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -23,7 +24,7 @@ func DescribeTopic(state *fsm.State, t *fsm.Topic) adminapi.Topic {
 	maps.Copy(out.Config, t.Config)
 	out.Defaults = state.DefaultsOf(t.Name)
 	if t.Source != nil {
-		out.SourceCluster, out.Import = t.Source.Cluster, t.ImportName()
+		out.SourceCluster, out.Import = t.Source.Cluster, t.ImportName(inside.Key{})
 	}
 	if r, ok := state.Range(vtop.Range{Topic: t.ID}); ok {
 		out.Replicas, out.ReplicationFactor = len(r.Voters()), int(r.Factor)

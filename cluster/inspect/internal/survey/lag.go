@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -34,8 +35,8 @@ func PositionsOf(state *fsm.State, id string, members []group.ConsumerMemberDesc
 		found[o.Range] = position{GroupOffset: *o}
 	}
 	queues := map[vtop.TopicID]bool{}
-	for p := range state.Shares().Of(id) {
-		found[p.Range] = position{GroupOffset: *p.Position(), Finished: p.Finished(p.End()), dueLetters: p.Letters()}
+	for p := range state.Shares(inside.Key{}).Of(id) {
+		found[p.Range] = position{GroupOffset: *p.Position(inside.Key{}), Finished: p.Finished(p.End()), dueLetters: p.Letters()}
 		queues[p.Range.Topic] = true
 	}
 	add := func(ranges []vtop.Range, member string) {

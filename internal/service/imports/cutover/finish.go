@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/internal/service/imports/source"
@@ -81,10 +82,10 @@ func Finished(st *fsm.State, req adminapi.FinishRequest) *adminapi.ImportMove {
 func Uncopied(st *fsm.State, i *fsm.Import, only string, names iter.Seq[string]) []string {
 	selected, _ := imports.Select(i.Topics, i.Exclude) // their commands have checked the patterns
 	narrowed, _ := imports.Select(cmp.Or(only, ".*"), "")
-	opened := st.Moves().Of(i.Name).Opened
+	opened := st.Moves(inside.Key{}).Of(i.Name).Opened
 	return slices.DeleteFunc(slices.Sorted(names), func(name string) bool {
 		t, exists := st.TopicByName(name)
-		return exists && t.ImportName() == i.Name || !opened[name].ID.IsZero() || !selected.Has(name) || !narrowed.Has(name)
+		return exists && t.ImportName(inside.Key{}) == i.Name || !opened[name].ID.IsZero() || !selected.Has(name) || !narrowed.Has(name)
 	})
 }
 
@@ -155,7 +156,7 @@ func (c *Check) cutOver(t *fsm.Topic, reported []adminapi.ImportedRange,
 	force bool) (fsm.TopicCutOver, adminapi.OpenedTopic) {
 	cut, out := fsm.TopicCutOver{ID: t.ID}, adminapi.OpenedTopic{Name: t.Name}
 	known := map[int32]vtop.Offset{}
-	for o := range c.state.Moves().Staged(t.ID) {
+	for o := range c.state.Moves(inside.Key{}).Staged(t.ID) {
 		known[o.Range.Index] = max(known[o.Range.Index], o.Offset)
 	}
 	for rg := range c.state.RangesOfTopic(t.ID) {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/internal/service/imports/source"
@@ -22,7 +23,7 @@ func (c *Check) describe(id string, fromSource offsets, replace bool) adminapi.M
 		} else {
 			out.Offsets++
 		}
-		if !c.move.Covers(id, t) {
+		if !c.move.Covers(inside.Key{}, id, t) {
 			missing[t.Name] = cmp.Or(missing[t.Name], t.Ranges) - 1
 		}
 		out.Lag += int64(max(rg.Floor-max(o.Offset, rg.Start()), 0))

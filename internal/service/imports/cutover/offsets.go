@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/imports/source"
 )
@@ -46,7 +47,7 @@ func (c *Check) copyOf(r source.Range) (*fsm.Range, bool) {
 func (c *Check) latest() groupOffsets {
 	out := groupOffsets{}
 	for _, t := range c.topics {
-		for o := range c.state.Moves().Staged(t.ID) {
+		for o := range c.state.Moves(inside.Key{}).Staged(t.ID) {
 			r, g := source.Range{Topic: t.Name, Index: o.Range.Index}, c.now.Groups[o.Group]
 			if _, same := c.copyOf(r); !same || g == nil || g.Err != nil || checkOffset(o.Group, g.Offsets[r]) != nil {
 				out.put(o.Group, o.GroupOffset)
@@ -76,7 +77,7 @@ func checkOffset(group string, o source.Committed) error {
 func (c *Check) Stage() (commands []*fsm.StageOffsets) {
 	changes := c.latest()
 	for _, t := range c.topics {
-		for old := range c.state.Moves().Staged(t.ID) {
+		for old := range c.state.Moves(inside.Key{}).Staged(t.ID) {
 			if now, has := changes[old.Group][old.Range]; !has {
 				changes.put(old.Group, fsm.GroupOffset{Range: old.Range, Offset: fsm.NoOffset})
 			} else if now == old.GroupOffset {
@@ -89,7 +90,7 @@ func (c *Check) Stage() (commands []*fsm.StageOffsets) {
 	for _, id := range slices.Sorted(maps.Keys(changes)) {
 		due := slices.DeleteFunc(changes[id].sorted(), func(o fsm.GroupOffset) bool {
 			t, _ := c.state.Topic(o.Range.Topic)
-			return c.move.Covers(id, t)
+			return c.move.Covers(inside.Key{}, id, t)
 		})
 		for part := range slices.Chunk(due, perCommand) {
 			if room -= len(part); room < 0 {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/internal/service/imports/source"
@@ -21,10 +22,10 @@ func (c *Check) checkOneOwner(id, keep string) error {
 		own := vtop.Range{Topic: t.ID, Index: r.Index}
 		switch here, has := imports.Position(c.state, id, own); {
 		case conflict != "":
-		case !has && c.move.Covers(id, t):
+		case !has && c.move.Covers(inside.Key{}, id, t):
 			conflict = fmt.Sprintf("it has moved, but has no offset here for %s. It would get the source's, %d", r, there)
 		case !has || here.Offset == there:
-		case c.move.Covers(id, t) && !changedSinceMove(c.state, id, own, there):
+		case c.move.Covers(inside.Key{}, id, t) && !changedSinceMove(c.state, id, own, there):
 			progressed = true
 		default:
 			conflict = fmt.Sprintf("it has offsets in both clusters: for %s, %d here, and %d at the source", r, here.Offset,
@@ -49,7 +50,7 @@ func (c *Check) lostWithCopy(id string) string {
 	}
 	var names []string
 	for name, t := range c.topics {
-		if !c.move.Covers(id, t) && slices.ContainsFunc(c.state.DeletedTopics(name),
+		if !c.move.Covers(inside.Key{}, id, t) && slices.ContainsFunc(c.state.DeletedTopics(name),
 			func(old *fsm.Tombstone) bool { return cmp.Or(old.HiddenAt, old.Index) > through }) {
 			names = append(names, name)
 		}
@@ -94,7 +95,7 @@ func (c *Check) checkHeld(id string) error {
 }
 
 func changedSinceMove(st *fsm.State, group string, r vtop.Range, now vtop.Offset) bool {
-	then, had := st.Moves().StagedAt(group, r)
+	then, had := st.Moves(inside.Key{}).StagedAt(group, r)
 	return !had || then.Offset != now
 }
 

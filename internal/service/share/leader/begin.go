@@ -8,6 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
@@ -51,7 +52,7 @@ func (r *Request) firstStart(id vtop.Range) (item fsm.ShareUpdate, err error) {
 	if item.Epoch, err = r.service.leaseOf(st, id); err != nil {
 		return item, err
 	}
-	if p, ok := st.Shares().Get(item.Group, id); ok {
+	if p, ok := st.Shares(inside.Key{}).Get(item.Group, id); ok {
 		if began = time.UnixMilli(p.Provisional); settings.Back < 0 && time.Since(began).Abs() > startWindow {
 			item.Start = p.Start
 			return item, nil
@@ -85,6 +86,6 @@ func startIn(ranges Ranges, id vtop.Range, epoch vtop.Epoch, s share.Settings, b
 
 // Begun reports whether a group has its own first start in a range.
 func Begun(st *fsm.State, group string, id vtop.Range) bool {
-	p, ok := st.Shares().Get(group, id)
+	p, ok := st.Shares(inside.Key{}).Get(group, id)
 	return ok && p.Provisional == 0
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
@@ -60,7 +61,7 @@ func (r *Request) assignedLocked(st *fsm.State) (all []vtop.Range) {
 	if len(l.assigned) > 0 {
 		return l.assigned
 	}
-	for p := range st.Shares().Of(r.session.group) {
+	for p := range st.Shares(inside.Key{}).Of(r.session.group) {
 		all = append(all, p.Range)
 	}
 	return all
@@ -75,7 +76,7 @@ func (s *Service) lastIn(st *fsm.State, group string, ranges []vtop.Range, setti
 			continue
 		}
 		seen := share.RangeLast{Range: id, Here: r.Lease.Holder == s.cfg.Self}
-		if p, begun := st.Shares().Get(group, id); begun {
+		if p, begun := st.Shares(inside.Key{}).Get(group, id); begun {
 			seen.Last = p.Last(settings)
 		}
 		out = append(out, seen)

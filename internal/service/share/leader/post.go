@@ -8,6 +8,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/internal/service/share/letter"
 	"github.com/vtop-log/vtop/wait"
@@ -33,7 +34,7 @@ func (s *Service) runSweep() {
 			if g.Kind != fsm.GroupShare {
 				continue
 			}
-			for p := range st.Shares().Of(g.ID) {
+			for p := range st.Shares(inside.Key{}).Of(g.ID) {
 				if p.Letters() > 0 {
 					_, _, _ = s.queueOf(queueKey{g.ID, p.Range}) // it fails unless this node leads the range
 				}
@@ -89,7 +90,7 @@ func (q *queue) post() {
 
 // dueLetters returns one run for each record. If it returns none, post must return.
 func (q *queue) dueLetters(st *fsm.State) (due []share.Run) {
-	p, _ := st.Shares().Get(q.group, q.r)
+	p, _ := st.Shares(inside.Key{}).Get(q.group, q.r)
 	_ = q.use(func(rules *share.Queue) error { // a dropped queue has none
 		rules.Trim(p.Start)
 		for _, run := range rules.Letters(maxLetters) {
