@@ -40,8 +40,8 @@ var intendedDifferences = append([]intended{
 				d.hasFlaw("offset delta 1000", "count too low", "append time set")
 		},
 		diverges: func(d *difference) bool { return d.kafkaAnswer["Appended"] != "0" }},
-	{when: "A request has two faults, such as an invalid record and a timestamp out of range, or an invalid value and " +
-		"an unknown topic", kafka: "reports one of them", vtop: "may report the other one", matches: twoFaults},
+	{when: "A request has two faults",
+		kafka: "reports one of them", vtop: "may report the other one", matches: twoFaults},
 	{when: "A batch is refused",
 		kafka: "may add the log start and the indexes of the invalid records", vtop: "returns only the code and a message",
 		matches: func(d *difference) bool {
@@ -51,16 +51,16 @@ var intendedDifferences = append([]intended{
 		}},
 	{when: "An idempotent producer repeats a stored batch",
 		kafka: "returns the batch's greatest timestamp as the append time",
-		vtop:  "returns the append time as for a new batch: none, or the current time with LogAppendTime",
+		vtop:  "returns none, or the current time with LogAppendTime",
 		matches: func(d *difference) bool {
 			return d.field() == "Topics.Partitions.LogAppendTime" && d.vtopAnswer.isDuplicate() &&
 				(d.vtop == "-1" || d.vtop == "now")
 		}},
 	{when: "An idempotent producer continues after a restart",
-		kafka: "remembers only its last batch, and forgets the producer if all records of the range were deleted",
+		kafka: "remembers only its last batch, or nothing if all records were deleted",
 		vtop:  "remembers its last five batches", matches: forgottenByKafka,
 		diverges: func(d *difference) bool { return d.kafkaAnswer["Appended"] != d.vtopAnswer["Appended"] }},
-	{when: "A producer that a partition does not know begins with a sequence above 0",
+	{when: "An unknown producer begins with a sequence above 0",
 		kafka: "stores the batch, even if an earlier one is missing",
 		vtop:  "NOT_ENOUGH_REPLICAS, and [stores the client's retry](guarantees.md#idempotent-producers)"},
 	{when: "A batch has the sequence number of a recent one, but other records",
@@ -79,7 +79,7 @@ var intendedDifferences = append([]intended{
 		kafka: "stores it", vtop: "MESSAGE_TOO_LARGE"},
 
 	// Transactions
-	{when: "A transactional producer sets a timeout above 15 minutes",
+	{when: "A transaction's timeout exceeds 15 minutes",
 		kafka: "INVALID_TRANSACTION_TIMEOUT by default",
 		vtop:  "accepts up to 1 hour by default"},
 	{when: "A producer starts while its transactional id has an open transaction",
@@ -88,7 +88,7 @@ var intendedDifferences = append([]intended{
 		matches: func(d *difference) bool {
 			return d.path == "First.ErrorCode" && d.codes("CONCURRENT_TRANSACTIONS", "NONE")
 		}},
-	{when: "InitProducerId names an epoch that is not the current one",
+	{when: "InitProducerId does not name the current epoch",
 		kafka: "may abort the open transaction, or forget how the last one ended. After a restart, it also fences " +
 			"the previous epoch",
 		vtop: "changes nothing, because the request may be delayed", matches: staleInit, diverges: always},
@@ -104,20 +104,20 @@ var intendedDifferences = append([]intended{
 		kafka: "keeps the epoch, so that a delayed write can open the next transaction",
 		vtop: "raises the epoch. If an earlier transaction had the same epoch, the request may be its delayed ending, " +
 			"and gets CONCURRENT_TRANSACTIONS", matches: oldEndingOfImplicit, diverges: always},
-	{when: "EndTxn 4 or older comes over an older connection than other requests of the transaction, or over one " +
-		"from an earlier time of the node as its coordinator",
+	{when: "EndTxn 4 or older comes over an older connection than the transaction's other requests, or one " +
+		"from the node's earlier time as coordinator",
 		kafka: "ends the transaction",
 		vtop:  "[closes the connection](transactions.md#what-the-older-protocol-cannot-guarantee), and the client retries"},
 	{when: "A write is not part of an open transaction",
 		kafka: "INVALID_TXN_STATE or TRANSACTION_ABORTABLE; under load, not always the one for the request's version",
 		vtop:  "TRANSACTION_ABORTABLE from Produce 11 and TxnOffsetCommit 4 on", matches: codeOfTheVersion},
-	{when: "A write names a wrong transactional id, and its producer has already written to that partition in the " +
-		"open transaction", kafka: "stores it", vtop: "refuses it, like the first write",
+	{when: "A transaction's later write to a partition names a wrong transactional id",
+		kafka: "stores it", vtop: "refuses it, like the first write",
 		matches: checksEveryWrite, diverges: always},
-	{when: "Produce 12 or TxnOffsetCommit 5, or a later version, has an invalid batch, member or metadata",
+	{when: "From Produce 12 and TxnOffsetCommit 5 on, a batch, member or metadata is invalid",
 		kafka: "still adds the partition or the group, which may open a transaction", vtop: "changes nothing",
 		matches: refusalAddsNothing, diverges: always},
-	{when: "A producer's first batch of a transaction of KIP-890 in a partition has a sequence above 0",
+	{when: "A KIP-890 transaction begins in a partition with a sequence above 0",
 		kafka: "usually refuses it too, but may store it",
 		vtop:  "OUT_OF_ORDER_SEQUENCE_NUMBER, because an earlier batch is missing",
 		matches: func(d *difference) bool {
@@ -125,9 +125,9 @@ var intendedDifferences = append([]intended{
 			return w.Mistake == "gap" && d.kafkaAnswer["FirstOfEpoch"] == "true" &&
 				d.codes("NONE", "OUT_OF_ORDER_SEQUENCE_NUMBER")
 		}, diverges: always},
-	{when: "Such a batch comes in Produce 12 or later, but the client has opened the transaction in the older protocol",
+	{when: "Such a batch comes in Produce 12 or later, but the older protocol opened the transaction",
 		kafka: "OUT_OF_ORDER_SEQUENCE_NUMBER",
-		vtop:  "stores the client's retry, because such a producer keeps its sequence from one transaction to the next",
+		vtop:  "stores the client's retry, because such producers keep their sequence across transactions",
 		matches: func(d *difference) bool {
 			w, _ := d.step.action.(write)
 			return w.Mistake == "gap" && d.step.version >= 12 && d.kafkaAnswer["FirstOfEpoch"] == "true" &&
@@ -141,11 +141,11 @@ var intendedDifferences = append([]intended{
 		}, diverges: always},
 	{when: "A transactional id has no open transaction",
 		kafka: "describes it with the start time of the last one, and lists it for a filter by duration",
-		vtop:  "has no start time, and does not list it for such a filter", matches: idleID},
+		vtop:  "does neither", matches: idleID},
 	{when: "DescribeProducers",
 		kafka: "returns the coordinator's epoch, and the greatest timestamp of the producer's last batch",
-		vtop: "returns the number of the producer's last transaction, and the greatest timestamp that the range had " +
-			"seen at that batch", matches: otherProducerFields},
+		vtop: "returns the number of the producer's last transaction, and the range's greatest timestamp " +
+			"at that batch", matches: otherProducerFields},
 	{when: "DeleteRecords or retention reaches an open transaction",
 		kafka:   "deletes its records, and may report a last stable offset below the log start",
 		vtop:    "retention stops there. After DeleteRecords, the last stable offset is at least the log start",
@@ -163,16 +163,16 @@ var intendedDifferences = append([]intended{
 			f, _ := d.step.action.(fetch)
 			return f.Session && d.path == "SessionID" && d.vtop == "0"
 		}},
-	{when: "The next batch of a range exceeds the size limit of the response",
-		kafka:   "fills the response with a part of that batch",
-		vtop:    "returns only complete batches, and uses the room for the next range",
+	{when: "A range's next batch exceeds the response's size limit",
+		kafka:   "returns a part of it",
+		vtop:    "uses the room for the next range",
 		matches: roomForNextRange},
 	{when: "A client has read from an epoch above the leader's, and the leader cannot confirm its lease",
 		kafka: "OFFSET_OUT_OF_RANGE for Fetch, and the offset -1 for OffsetForLeaderEpoch",
-		vtop:  "UNKNOWN_LEADER_EPOCH, so that the client looks for the newer leader and keeps its position"},
+		vtop:  "UNKNOWN_LEADER_EPOCH, so that the client keeps its position"},
 	{when: "A search by time, or for the greatest timestamp, follows DeleteRecords or compaction",
 		kafka:   "may return a deleted record, or miss one that is left",
-		vtop:    "returns the first matching record that is left",
+		vtop:    "returns the first remaining match",
 		matches: exactSearch},
 	{when: "ListOffsets has version 0", kafka: "closes the connection", vtop: "returns the start or the end of a range"},
 	{when: "A client sets `client.rack`", kafka: "needs `replica.selector.class` to refer it to a follower",
@@ -182,22 +182,21 @@ var intendedDifferences = append([]intended{
 
 	// Compaction
 	{when: "Compaction has removed records", kafka: "keeps the offsets of each batch, and returns some empty batches",
-		vtop: "extends the remaining batches over the gaps, and leaves out empty ones. The records are the same, but a " +
-			"size limit may hold more or fewer of them", matches: compactedBatches},
+		vtop: "extends the remaining batches over the gaps, and leaves out empty ones. So a size limit may hold " +
+			"more or fewer records", matches: compactedBatches},
 	{when: "A compacted range ends with batches without records, as older releases left it",
 		kafka: "returns an empty batch",
-		vtop: "returns the last batch that has records, stretched to the end. Clients skip its records, which are below " +
-			"their offset. If no record is left, the fetch waits as on an empty range"},
+		vtop:  "stretches the last nonempty batch to the end, and clients skip its records. Without one, the fetch waits"},
 	{when: "Compaction finds a record without a key", kafka: "removes it", vtop: "keeps it",
 		matches: keepsKeyless, diverges: always},
 	{when: "Retention or compaction needs the age of a segment", kafka: "uses the timestamps of the records",
-		vtop: "uses the time at which the segment was sealed, and also seals the segments of an idle range"},
+		vtop: "uses the time of its seal, and also seals idle ranges"},
 
 	// Groups
 	{when: "A group has neither members nor offsets", kafka: "keeps it until the next cleanup",
 		vtop: "may report that it does not exist", matches: emptyGroup},
-	{when: "A committed offset has a leader epoch that its range has not reached, as a copy from another cluster may. " +
-		"Or a client that is not a member commits an epoch below those of all records",
+	{when: "A committed offset has a leader epoch that its range has not reached, " +
+		"or a non-member commits one below those of all records",
 		kafka: "returns that epoch", vtop: "returns no epoch, so that clients continue at the offset", matches: foreignEpoch},
 	{when: "A static member of a classic group restarts with other topics",
 		kafka: "gives it its old assignment until the next rebalance", vtop: "starts a rebalance",
@@ -230,7 +229,7 @@ var intendedDifferences = append([]intended{
 			return is[alterDefault](d) && d.codes("INVALID_REQUEST", "NONE") && key.Check(set.value) == nil &&
 				(set.value == "delete,delete" || hasAnyPrefix(set.name, []string{"local.retention.", "remote.copy.lag."}))
 		}},
-	{when: "A request changes a setting of one broker, or one that is not the default of a topic setting",
+	{when: "A request changes any broker setting but a cluster default for topics",
 		kafka: "changes many of them", vtop: "INVALID_REQUEST, with the flag of `vtopd` if there is one"},
 	{when: "`min.insync.replicas` exceeds the majority of the replicas, or `unclean.leader.election.enable` is true",
 		kafka: "accepts it", vtop: "refuses it: [`acks=all`](guarantees.md#the-promises) always means a majority",
