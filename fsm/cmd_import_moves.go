@@ -70,7 +70,8 @@ func (c *StageOffsets) apply(d *draft) Outcome {
 	for _, g := range c.Groups {
 		for _, o := range g.Offsets {
 			switch t, ok := next.Topic(o.Range.Topic); {
-			case !ok || o.Range.Index >= t.Ranges || t.ImportName(inside.Key{}) != c.Import || move.Covers(inside.Key{}, g.Group, t):
+			case !ok || o.Range.Index >= t.Ranges || t.ImportName(inside.Key{}) != c.Import ||
+				move.Covers(inside.Key{}, g.Group, t):
 			case o.Offset == NoOffset:
 				next.moves.unstage(offsetKey(g.Group, o.Range))
 			default:

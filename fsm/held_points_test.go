@@ -55,7 +55,8 @@ func TestRecover_HoldsTheLastPointsAndForgetsTheOpenOne(t *testing.T) {
 
 func TestUpdatePoints_ANewStoreIsUnseen(t *testing.T) {
 	w := tieredWorld(t)
-	if w.ok(&UpdatePoints{Forget: []uint64{20}}); len(w.s.Backups().Unseen(inside.Key{}, w.rng(tierRange), LevelMax)) != 3 {
+	w.ok(&UpdatePoints{Forget: []uint64{20}})
+	if len(w.s.Backups().Unseen(inside.Key{}, w.rng(tierRange), LevelMax)) != 3 {
 		t.Errorf("the views are %+v", w.s.Backups().Views)
 	}
 }

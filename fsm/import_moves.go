@@ -151,7 +151,8 @@ func (m *moveTable) StagedAt(group string, r vtop.Range) (*RestoredOffset, bool)
 // OwnsOffsets reports whether a group's offsets for a topic are those of this cluster, and not those of the source. An
 // offset that is committed here proves an earlier move, which a cancellation or a restore has forgotten.
 func OwnsOffsets(_ inside.Key, s *State, group string, t *Topic) (owns bool) {
-	if t.Source == nil || s.moves.Of(t.ImportName(inside.Key{})).Covers(inside.Key{}, group, t) || s.shares.hasTopic(group, t.ID) {
+	if t.Source == nil || s.moves.Of(t.ImportName(inside.Key{})).Covers(inside.Key{}, group, t) ||
+		s.shares.hasTopic(group, t.ID) {
 		return true
 	}
 	first := &groupOffset{Group: group, GroupOffset: GroupOffset{Range: vtop.Range{Topic: t.ID}}}

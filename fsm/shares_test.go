@@ -198,7 +198,8 @@ func TestMoveGroups_HandsOverTheStartOfAShareGroup(t *testing.T) {
 	back := move(3)
 	back.Back = true
 	w.ok(back)
-	if topic, _ := w.s.Topic(imported.Topic); OwnsOffsets(inside.Key{}, w.s, "g", topic) || w.s.Shares(inside.Key{}).Has("g") {
+	topic, _ := w.s.Topic(imported.Topic)
+	if OwnsOffsets(inside.Key{}, w.s, "g", topic) || w.s.Shares(inside.Key{}).Has("g") {
 		t.Error("the group has kept its progress after it was moved back")
 	}
 }

@@ -114,7 +114,8 @@ func CheckSeen(st *fsm.State, r *fsm.Range) (err error) {
 // hasOtherStore reports whether a node with a replica of a topic has answered that it does not see the store.
 func hasOtherStore(st *fsm.State, topic vtop.TopicID) bool {
 	for r := range st.RangesOfTopic(topic) {
-		if slices.ContainsFunc(st.Backups().Unseen(inside.Key{}, r, st.Cluster().Level), func(v fsm.StoreView) bool { return !v.Silent }) {
+		unseen := st.Backups().Unseen(inside.Key{}, r, st.Cluster().Level)
+		if slices.ContainsFunc(unseen, func(v fsm.StoreView) bool { return !v.Silent }) {
 			return true
 		}
 	}

@@ -36,7 +36,8 @@ func PositionsOf(state *fsm.State, id string, members []group.ConsumerMemberDesc
 	}
 	queues := map[vtop.TopicID]bool{}
 	for p := range state.Shares(inside.Key{}).Of(id) {
-		found[p.Range] = position{GroupOffset: *p.Position(inside.Key{}), Finished: p.Finished(p.End()), dueLetters: p.Letters()}
+		found[p.Range] = position{GroupOffset: *p.Position(inside.Key{}), Finished: p.Finished(p.End()),
+			dueLetters: p.Letters()}
 		queues[p.Range.Topic] = true
 	}
 	add := func(ranges []vtop.Range, member string) {

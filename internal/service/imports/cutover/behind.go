@@ -148,7 +148,8 @@ func (w watch) checkGroup(id string, g *source.Group) {
 // owned returns a topic of the import for which a group has moved, or nil.
 func (w watch) owned(group, name string) *fsm.Topic {
 	t, ok := w.state.TopicByName(name)
-	if ok && (w.move.Opened[name].ID == t.ID || t.ImportName(inside.Key{}) == w.move.Import && w.move.Covers(inside.Key{}, group, t)) {
+	if ok && (w.move.Opened[name].ID == t.ID ||
+		t.ImportName(inside.Key{}) == w.move.Import && w.move.Covers(inside.Key{}, group, t)) {
 		return t
 	}
 	return nil

@@ -85,7 +85,8 @@ func Uncopied(st *fsm.State, i *fsm.Import, only string, names iter.Seq[string])
 	opened := st.Moves(inside.Key{}).Of(i.Name).Opened
 	return slices.DeleteFunc(slices.Sorted(names), func(name string) bool {
 		t, exists := st.TopicByName(name)
-		return exists && t.ImportName(inside.Key{}) == i.Name || !opened[name].ID.IsZero() || !selected.Has(name) || !narrowed.Has(name)
+		return exists && t.ImportName(inside.Key{}) == i.Name || !opened[name].ID.IsZero() ||
+			!selected.Has(name) || !narrowed.Has(name)
 	})
 }
 

@@ -95,7 +95,8 @@ func (s *Service) queueOf(key queueKey) (*queue, vtop.Offset, error) {
 // checkCurrent returns an error if the lease or the progress has been replaced.
 func (q *queue) checkCurrent(st *fsm.State) error {
 	epoch, err := q.service.leaseOf(st, q.r)
-	if p, ok := st.Shares(inside.Key{}).Get(q.group, q.r); err == nil && (!ok || p.Epoch != q.shareEpoch || epoch != q.epoch) {
+	p, ok := st.Shares(inside.Key{}).Get(q.group, q.r)
+	if err == nil && (!ok || p.Epoch != q.shareEpoch || epoch != q.epoch) {
 		return fmt.Errorf("%w: range %s has a new lease, or the group new progress", vtop.ErrNotLeader, q.r)
 	}
 	return err
