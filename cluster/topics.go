@@ -188,6 +188,7 @@ func lowestProducerID(st *fsm.State) (id int64) {
 }
 
 // ProducerID returns a producer id that has never been used in this cluster.
+// After a restore or an import, it discards a block of ids that clients may know from the source.
 func (n *Node) ProducerID(ctx context.Context) (int64, error) {
 	p := &n.ids
 	p.mu.Lock()

@@ -135,7 +135,7 @@ func (m *Machine) ApplyCommands(index uint64, cmds ...Command) []Outcome {
 }
 
 // publish updates the cells of the changed ranges, then publishes the state. In this order, nobody can hold a lease
-// that the published state no longer has.
+// that the published state no longer has. A batch of entries or a snapshot updates a cell once, to its final value.
 func (m *Machine) publish(s *State, c Change) {
 	if !c.FloorsOnly { // floors change no lease
 		for _, id := range c.Ranges {

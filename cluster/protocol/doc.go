@@ -1,6 +1,6 @@
 // Package protocol implements the rules of replication as pure functions: whether a replica may promise an epoch,
 // which node may lead, which records are committed, when a replica may accept records, and when the voters may
-// change. docs/internals/protocol.md explains why the rules are sufficient, and defines the invariants I1 to I13 that
+// change. docs/internals/protocol.md explains why the rules are sufficient, and defines the invariants I1 to I14 that
 // the comments refer to.
 //
 // The package has no goroutines, clocks, disks or networks. Package cluster/replica calls the functions with real

@@ -1,7 +1,7 @@
 // Package replica runs the replicas of one node. It makes them lead or follow as the applied metadata requires, and
 // replicates record batches between nodes. A range is a Kafka partition. Its floor is the high watermark as last stored
 // in the metadata, and its catalogue is the metadata's list of its sealed segments. docs/internals/protocol.md defines
-// the other terms and the invariants I1 to I13. Other labels, such as A7, name faults in docs/internals/faults.md.
+// the other terms and the invariants I1 to I14. Other labels, such as A7, name faults in docs/internals/faults.md.
 //
 // The Engine holds one slot for each range that has a replica on this node. When the state machine reports that a range
 // changed, the engine's loop updates the slot's role (roles.go). The loop never waits for a disk or for another node.

@@ -40,6 +40,8 @@ type lastCheck struct {
 	lacks bool
 }
 
+// allowsRoutine reports whether the next attempt may be routine: this leader has taken the last point, nothing has
+// failed since, no operator or restore has asked for a point, and a recent list has had all objects.
 func (c lastCheck) allowsRoutine(b fsm.Backups) bool {
 	return c.point != 0 && c.point == b.Last.ID && !c.small && time.Since(c.at) < maxUnchecked &&
 		b.Requested <= b.Last.Index

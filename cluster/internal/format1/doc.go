@@ -12,5 +12,5 @@
 //
 // Reasons and causes are part of the state, and so of its hash. They keep the wording of that release (texts.go).
 //
-// Machine puts this package in front of an fsm.Machine. docs/internals/format.md describes the whole migration.
+// Machine puts this package in front of an fsm.Machine. Package migrate and docs/internals/format.md have the rest.
 package format1
