@@ -256,7 +256,9 @@ func testBank(t *testing.T, url string, kills, stride int) {
 
 func TestBank_InADirectory(t *testing.T) { testBank(t, t.TempDir(), 2, 15) }
 
+// Four kills hit the Raft leader and the leader of each topic. Every point is restored, and a later one has more
+// objects, so the time grows with the square of the kills.
 func TestBank_OnSeaweedFS(t *testing.T) {
 	url, _ := seaweed(t)
-	testBank(t, url, 8, 1)
+	testBank(t, url, 4, 1)
 }
