@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -174,9 +175,7 @@ func TestSeal_FollowersCutOffIsNotCommitted(t *testing.T) {
 		Wrap: net.Wrap})
 	createTopic(t, c, "ledger", 1, 3)
 	acks := fill(t, c, 1, mib/4, 1024, 1)
-	has := replicasOf(t, c, 0)
-	raftElsewhere(t, c, has)
-	has = replicasOf(t, c, 0)
+	has := avoidRaftLeader(t, c)
 	holder, before := c.Holder("ledger", 0)
 	sealedEnd := seal(t, c, "ledger/0").SealedEnd
 	for _, f := range has[1:] {
@@ -217,25 +216,22 @@ func TestSeal_FollowersCutOffIsNotCommitted(t *testing.T) {
 	c.VerifyLedger("ledger", acks)
 }
 
-// raftElsewhere restarts the Raft leader until it is not one of the given nodes.
-func raftElsewhere(t *testing.T, c *harness.Cluster, nodes []*harness.Node) {
+// avoidRaftLeader moves the Raft leader's replica of ledger/0 to another node, if it has one. It returns the replicas.
+func avoidRaftLeader(t *testing.T, c *harness.Cluster) []*harness.Node {
 	t.Helper()
-	for range 12 {
-		leader := c.RaftLeader()
-		among := false
-		for _, n := range nodes {
-			among = among || n == leader
-		}
-		if !among {
-			return
-		}
-		leader.Stop(15 * time.Second)
-		c.RaftLeader()
-		leader.Start()
-		leader.WaitReady()
-		c.WaitInSync("ledger", 60*time.Second)
+	if leader := c.RaftLeader(); slices.Contains(replicasOf(t, c, 0), leader) {
+		job, stderr, code := leader.Repair(60*time.Second, "ledger/0", "--node", without(t, c, 0).Name,
+			"--replace", leader.Name)
+		mustBeRepaired(t, job, stderr, code)
 	}
-	t.Skip("did not run: the Raft leader was among the replicas a dozen times")
+	var has []*harness.Node
+	c.Eventually(60*time.Second, "three replicas without the Raft leader", func() error {
+		if has = replicasOf(t, c, 0); len(has) != 3 || slices.Contains(has, c.RaftLeader()) {
+			return fmt.Errorf("the replicas are on %s", names(has))
+		}
+		return nil
+	})
+	return has
 }
 
 // catalogued returns the end offset of the catalogued segments of the holder's replica.
