@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -91,6 +92,7 @@ func TestIdentity_OfPodsAndInstances(t *testing.T) {
 		return
 	}
 	file := privateFile(t, proof)
+	var cases sync.WaitGroup
 	for name, variables := range map[string][]string{
 		"IRSA": {"AWS_ENDPOINT_URL_STS=URL", "AWS_WEB_IDENTITY_TOKEN_FILE=" + file,
 			"AWS_ROLE_ARN=arn:aws:iam::1:role/vtop"},
@@ -99,33 +101,46 @@ func TestIdentity_OfPodsAndInstances(t *testing.T) {
 		"ECS": {"AWS_CONTAINER_CREDENTIALS_FULL_URI=URL/task", "AWS_CONTAINER_AUTHORIZATION_TOKEN=" + proof},
 		"EC2": {"AWS_EC2_METADATA_SERVICE_ENDPOINT=URL/"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			service, s3 := &identityService{expiry: map[string]time.Time{}, hangs: true}, faultys3.Start(t)
-			server := httptest.NewServer(service)
-			t.Cleanup(server.Close)
-			s3.Inject(service.guard)
-			for _, variable := range variables {
-				name, value, _ := strings.Cut(variable, "=")
-				t.Setenv(name, strings.Replace(value, "URL", server.URL, 1))
-			}
-			c := harness.Start(t, harness.Options{Nodes: 1,
-				Flags: []string{"--store", s3.URL, "--store-identity", "--backup-interval", "1s"}})
-			createTopic(c, "orders", 1)
-			produce(c, "orders", "a")
-			contains(t, ctl(c, 1, "store", "check"), "--store-identity gets no keys")
+		// Most of a case is a wait for the service that hangs, so all run together, however few CPUs there are.
+		cases.Go(func() { t.Run(name, func(t *testing.T) { testIdentity(t, variables) }) })
+	}
+	cases.Wait()
+}
 
-			service.hang(false)
-			began := time.Now()
-			c.Eventually(limit, "two renewals", func() error { return unless(service.issued() >= 3, "too few keys") })
-			ctl(c, 0, "backup", "now")
-			if most := int(time.Since(began)/time.Second) + 1; service.issued() > most {
-				t.Errorf("%d keys were issued, want at most one for each second", service.issued())
-			}
-			ctl(c, 0, "drill", "restore", "--store-identity")
-			contains(t, ctl(c, 2, "backup", "verify"), "a bucket needs credentials", "--store-identity")
-			if log := c.Nodes[0].Log(); strings.Contains(log, keySecret) || strings.Contains(log, "session-") {
-				t.Errorf("the log has a secret:\n%s", log)
-			}
-		})
+// testIdentity gives a node and vtopctl the variables, in which URL stands for the address of an identityService.
+func testIdentity(t *testing.T, variables []string) {
+	service, s3 := &identityService{expiry: map[string]time.Time{}, hangs: true}, faultys3.Start(t)
+	server := httptest.NewServer(service)
+	t.Cleanup(server.Close)
+	s3.Inject(service.guard)
+	for i, variable := range variables {
+		variables[i] = strings.Replace(variable, "=URL", "="+server.URL, 1)
+	}
+	c := harness.Start(t, harness.Options{Nodes: 1, Env: variables,
+		Flags: []string{"--store", s3.URL, "--store-identity", "--backup-interval", "1s"}})
+	createTopic(c, "orders", 1)
+	produce(c, "orders", "a")
+	contains(t, ctl(c, 1, "store", "check"), "--store-identity gets no keys")
+
+	service.hang(false)
+	began := time.Now()
+	c.Eventually(limit, "two renewals", func() error { return unless(service.issued() >= 3, "too few keys") })
+	ctl(c, 0, "backup", "now")
+	if most := int(time.Since(began)/time.Second) + 1; service.issued() > most {
+		t.Errorf("%d keys were issued, want at most one for each second", service.issued())
+	}
+	inThePod := func(want int, args ...string) string {
+		cmd := c.Nodes[0].CtlCommand(args...)
+		cmd.Env = append(os.Environ(), variables...)
+		out, err := cmd.CombinedOutput()
+		if cmd.ProcessState.ExitCode() != want {
+			t.Fatalf("vtopctl %q: %v, want the exit code %d:\n%s", args, err, want, out)
+		}
+		return strings.Join(strings.Fields(string(out)), " ")
+	}
+	inThePod(0, "drill", "restore", "--store-identity")
+	contains(t, inThePod(2, "backup", "verify"), "a bucket needs credentials", "--store-identity")
+	if log := c.Nodes[0].Log(); strings.Contains(log, keySecret) || strings.Contains(log, "session-") {
+		t.Errorf("the log has a secret:\n%s", log)
 	}
 }

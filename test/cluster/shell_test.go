@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -19,7 +20,18 @@ import (
 
 // topic produce, consume and copy in the loops and pipes of a real shell. kcat checks what is stored.
 func TestShell_Records(t *testing.T) {
-	d := daily{t: t, c: harness.Start(t, harness.Options{Nodes: 3, Flags: steady})}
+	start := func(t *testing.T) daily {
+		return daily{t: t, c: harness.Start(t, harness.Options{Nodes: 3, Flags: steady})}
+	}
+	// These jobs mostly wait for the commands' own time limits. They run next to the others, each on its own cluster.
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	for name, job := range map[string]func(shell){"quota": shell.quota, "node hangs": shell.nodeHangs,
+		"node down": shell.nodeDown} {
+		waiting.Go(func() { t.Run(name, func(t *testing.T) { job(newShell(start(t))) }) })
+	}
+
+	d := start(t)
 	for _, job := range []struct {
 		name string
 		run  func(shell)
@@ -27,8 +39,7 @@ func TestShell_Records(t *testing.T) {
 		{"refused line", shell.refusedLine}, {"commits", shell.commits}, {"shares", shell.shares},
 		{"malformed", shell.malformed}, {"memory", shell.memory},
 		{"copy", shell.copy}, {"copy of odd records", shell.copyOddRecords}, {"copy again", shell.copyAgain},
-		{"quota", shell.quota}, {"failover", shell.failover}, {"node hangs", shell.nodeHangs},
-		{"node down", shell.nodeDown}} {
+		{"failover", shell.failover}} {
 		d.run(job.name, func(d daily) { job.run(newShell(d)) })
 	}
 }
