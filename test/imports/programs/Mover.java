@@ -75,6 +75,7 @@ public class Mover {
         var settings = new StreamsConfig(Map.of("bootstrap.servers", servers, "application.id", group,
             "processing.guarantee", "exactly_once_v2", "state.dir", "state",
             "statestore.cache.max.bytes", 0, // so that each record has a result
+            "consumer.session.timeout.ms", 15_000, // a stopped instance stays in its group so long, by default 45 s
             "default.key.serde", Serdes.StringSerde.class, "default.value.serde", Serdes.StringSerde.class));
         try (var streams = new KafkaStreams(builder.build(), settings)) {
             streams.start();
