@@ -73,9 +73,9 @@ const (
 )
 
 var importDomain = domain{
-	create:  func(s *State) { s.imports = newTreeMap[string, *Import]() },
-	fork:    func(from, to *State) { to.imports = from.imports.Copy() },
-	check:   checkImports,
+	create: func(s *State) { s.imports = newTreeMap[string, *Import]() },
+	fork:   func(from, to *State) { to.imports = from.imports.Copy() },
+	check:  checkImports,
 	records: []recordKind{
 		newRecordKind(recordImport, func(s *State) iter.Seq[*Import] { return values(s.imports) }, loadImport),
 	},
