@@ -8,6 +8,7 @@ package lane
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -33,6 +34,8 @@ type Lane struct {
 	lastSmall time.Time
 	// busy is the size of all pieces that are being synced.
 	busy int64
+	// writers counts the calls of Write that are in progress.
+	writers atomic.Int64
 }
 
 // New returns a lane that measures the disk with pieces of probeBytes. Its window is always several times that size.
@@ -52,8 +55,10 @@ func (l *Lane) NoteSmall() {
 func (l *Lane) Write(size int64, write func(bytes int64) error, sync func() error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), maxDelay)
 	defer cancel()
-	for size > 0 {
-		p, limited := l.plan(size)
+	l.writers.Add(1)
+	defer l.writers.Add(-1)
+	for whole := size; size > 0; {
+		p, limited := l.plan(size, whole)
 		if !limited {
 			return writeAll(size, write, sync)
 		}
@@ -84,8 +89,8 @@ type piece struct {
 	probe        bool
 }
 
-// plan returns the next piece of a write of which rest bytes remain.
-func (l *Lane) plan(rest int64) (p piece, limited bool) {
+// plan returns the next piece of a write of whole bytes, of which rest remain.
+func (l *Lane) plan(rest, whole int64) (p piece, limited bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
@@ -96,6 +101,9 @@ func (l *Lane) plan(rest int64) (p piece, limited bool) {
 		return piece{bytes: min(rest, l.window.probeBytes), share: shares, probe: true}, true
 	}
 	bytes := min(rest, l.window.bytes)
+	if l.writers.Load() > 1 && l.window.isWastedBy(whole) {
+		bytes = min(rest, (whole+1)/2)
+	}
 	return piece{bytes: bytes, share: shares * bytes / l.window.bytes}, true
 }
 

@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -22,6 +23,8 @@ type disk struct {
 	rate    float64
 	latency time.Duration
 	free    time.Time
+	// round is the size of the large writes of load. The default is roundBytes.
+	round int64
 }
 
 func (d *disk) transfer(bytes int64) time.Duration {
@@ -50,7 +53,7 @@ func (d *disk) load(t *testing.T, length time.Duration, lanes ...*Lane) (used fl
 		writers.Go(func() {
 			time.Sleep(time.Duration(i) * 7 * time.Millisecond)
 			for time.Since(began) < length {
-				err := l.Write(roundBytes, func(n int64) error { dirty += n; return nil },
+				err := l.Write(cmp.Or(d.round, roundBytes), func(n int64) error { dirty += n; return nil },
 					func() error { d.sync(dirty); written.Add(dirty); dirty = 0; return nil })
 				if err != nil || dirty != 0 {
 					t.Errorf("Write left %d bytes unsynced, and returned %v", dirty, err)
@@ -110,6 +113,18 @@ func TestWrite_FollowsADiskThatBecomesSlow(t *testing.T) {
 			t.Errorf("large writes got %.2f of the rate, want 0.6", used)
 		}
 	})
+}
+
+// The window must not settle where it has room for one write and most of a second.
+func TestWrite_KeepsASlowDiskBusyAtEverySize(t *testing.T) {
+	for round := int64(1 << 20); round <= 8<<20; round += 1 << 19 {
+		synctest.Test(t, func(t *testing.T) {
+			d := &disk{rate: 200e6, latency: 20 * time.Millisecond, round: round}
+			if used, _ := d.load(t, 10*time.Second, New(probeBytes)); used < 0.7 {
+				t.Errorf("writes of %d KiB got %.2f of the rate, want 0.7", round>>10, used)
+			}
+		})
+	}
 }
 
 func discard(int64) error { return nil }

@@ -11,6 +11,8 @@ const (
 	stretch = 3
 	// extra is added to the window, in sizes of a probe. It evens out the windows of nodes that share a disk.
 	extra = 3
+	// A window above wide probes is mostly the result of slow syncs, and not of extra.
+	wide = 4 * extra
 	// maxWindow is far above what a node buffers.
 	maxWindow = 1 << 30
 	// Probes are probeEvery apart. On a slow disk, the pause is probeShare probes long, up to a period.
@@ -30,6 +32,12 @@ type window struct {
 	fastest, earlier time.Duration
 	// rates has the bytes a second of the last syncs. Their median ignores a single stall.
 	rates [3]float64
+}
+
+// isWastedBy reports whether writes of this size must be halved. If they fit only once, each runs alone, and much of
+// the window is unused. With slow syncs, the rate that they measure then keeps the window too small for a second.
+func (w *window) isWastedBy(size int64) bool {
+	return w.bytes > wide*w.probeBytes && size < w.bytes && w.bytes < 2*size
 }
 
 // takeProbe reports whether the next piece must be a probe.
