@@ -53,7 +53,7 @@ func (p *pacedConsumer) run(t *testing.T, cmd *exec.Cmd) {
 // Three nodes keep a topic that is five times as large as each of their disks. librdkafka and Java read every record,
 // while leaders are killed and a disk is wiped.
 func TestTier_FiveTimesTheDisks(t *testing.T) {
-	const diskBytes, rounds = 160 << 20, 4
+	const diskBytes, reserve, rounds, step = 160 << 20, 4 << 20, 4, 250
 	const records = (5*diskBytes/numbered/rounds + 1) * rounds
 	jars, err := external.KafkaJars()
 	if err != nil {
@@ -62,16 +62,17 @@ func TestTier_FiveTimesTheDisks(t *testing.T) {
 	url, _ := seaweed(t)
 	disks := []*harness.Disk{harness.NewDisk(t, diskBytes), harness.NewDisk(t, diskBytes), harness.NewDisk(t, diskBytes)}
 	c := harness.Start(t, harness.Options{Nodes: 3, Dir: func(i int) string { return filepath.Join(disks[i].Dir, "data") },
-		Flags: storeFlags(t, url, "--backup-interval", "1s", "--disk-reserve", "16MiB")})
-	createTopic(c, "old", 1, "remote.storage.enable=true", "local.retention.bytes=8388608", "segment.bytes=8388608")
+		Flags: storeFlags(t, url, "--backup-interval", "1s", "--disk-reserve", fmt.Sprint(reserve))})
+	createTopic(c, "old", 1, "remote.storage.enable=true", "local.retention.bytes=0", "segment.bytes=8388608")
 	cl, began := bulkClient(c), time.Now()
-	for from := int64(0); from < records; from += 1000 {
-		if produceNumbered(t, cl, "old", from, min(from+1000, records)); from == 30_000 {
+	for from := int64(0); from < records; from += step {
+		if produceNumbered(t, cl, "old", from, min(from+step, records)); from == 30_000 {
 			killLeader(c, "old")
 		}
-		c.Eventually(limit, "the disks have room", func() error { // the store is slower than this producer
-			_, onDisk := segments(c, "old")
-			return unless(len(onDisk) <= 7, fmt.Sprint(len(onDisk), " segments are local"))
+		// The store is slower than this producer. A follower may still have to write the last step.
+		c.Eventually(limit, "the disks have room", func() error {
+			free := min(disks[0].Free(), disks[1].Free(), disks[2].Free())
+			return unless(free > reserve+3*step*numbered, fmt.Sprint(free, " bytes are free"))
 		})
 	}
 

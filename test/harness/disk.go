@@ -176,15 +176,21 @@ func (d *Disk) Remount() {
 	}
 }
 
-// Fill fills the disk until only leave bytes are free. It returns a function that frees the space.
-func (d *Disk) Fill(leave int64) (free func()) {
+// Free returns the bytes that the disk has left.
+func (d *Disk) Free() int64 {
 	d.t.Helper()
-	name := filepath.Join(d.Dir, "ballast")
 	var st unix.Statfs_t
 	if err := unix.Statfs(d.Dir, &st); err != nil {
 		d.t.Fatal(err)
 	}
-	want := int64(st.Bavail)*st.Bsize - leave
+	return int64(st.Bavail) * st.Bsize
+}
+
+// Fill fills the disk until only leave bytes are free. It returns a function that frees the space.
+func (d *Disk) Fill(leave int64) (free func()) {
+	d.t.Helper()
+	name := filepath.Join(d.Dir, "ballast")
+	want := d.Free() - leave
 	f, err := os.Create(name)
 	if err != nil {
 		d.t.Fatal(err)
