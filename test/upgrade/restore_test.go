@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/release"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -29,9 +31,18 @@ func TestRollingUpgrade_ThenRestored(t *testing.T) {
 	o.c.MustCtl("topic", "alter", "orders", "--config", "remote.storage.enable=true", "--config", "local.retention.ms=0")
 	back := o.c.Nodes[1]
 	o.tierAndRead(back)
-	early := o.orders.Acks()
+	for _, group := range o.groups {
+		o.c.Eventually(patience, "a commit in every range", func() error {
+			if offsets, _ := group.Acknowledged(); len(offsets) < 3 {
+				return fmt.Errorf("the group has the offsets %v", offsets)
+			}
+			return nil
+		})
+	}
+	early, least := o.orders.Acks(), groupOffsets(t, o.c)
 	var released adminapi.Point
 	back.CtlJSON(&released, "backup", "now")
+	most := groupOffsets(t, o.c)
 
 	for _, n := range o.c.Nodes {
 		o.restart(n, "")
@@ -65,6 +76,7 @@ func TestRollingUpgrade_ThenRestored(t *testing.T) {
 	if len(read) >= len(acks) {
 		t.Errorf("the release's point has %d records, want fewer than the %d at the end", len(read), len(acks))
 	}
+	wantOffsetsBetween(t, groupOffsets(t, earlier), least, most)
 	for _, n := range earlier.Nodes {
 		n.Kill()
 	}
@@ -91,13 +103,17 @@ func (o *rollout) tierAndRead(n *harness.Node) {
 	last := slices.MaxFunc(acks, func(a, b harness.Ack) int { return cmp.Compare(a.Offset, b.Offset) }).Offset
 	o.c.Eventually(patience, "a seal", func() error { return succeeds(n.Ctl("seal", "orders/0")) })
 	o.c.Eventually(patience, "a backup", func() error { return succeeds(n.Ctl("backup", "now")) })
-	o.c.Eventually(patience, fmt.Sprint("offset ", last, " in the tier"), func() error {
+	o.c.Eventually(patience, fmt.Sprint("offset ", last, " only in the tier"), func() error {
 		var segments []adminapi.Segment
 		err := n.Get("/v1/segments/orders/0", &segments)
 		if !slices.ContainsFunc(segments, func(s adminapi.Segment) bool {
 			return s.State == adminapi.SegmentTiered && s.End > last
 		}) {
 			return fmt.Errorf("the segments are %+v: %v", segments, err)
+		}
+		logs, _ := filepath.Glob(filepath.Join(o.c.RangeDir("orders", 0, n), "*"+manifest.LogSuffix))
+		if len(logs) == 0 || harness.SegmentBase(logs[0]) <= last {
+			return fmt.Errorf("%s has the files %v", n.Name, logs)
 		}
 		return nil
 	})
@@ -147,4 +163,16 @@ func groupOffsets(t *testing.T, c *harness.Cluster) map[string][]int64 {
 		}
 	}
 	return out
+}
+
+// wantOffsetsBetween checks the offsets of groups that went on committing while a point was taken.
+func wantOffsetsBetween(t *testing.T, got, least, most map[string][]int64) {
+	t.Helper()
+	for group, offsets := range got {
+		for i, at := range offsets {
+			if at < least[group][i] || at > most[group][i] {
+				t.Errorf("group %s is at %d in orders/%d, want %d to %d", group, at, i, least[group][i], most[group][i])
+			}
+		}
+	}
 }
