@@ -16,7 +16,7 @@ import (
 )
 
 func TestOutside_NeedsOnlyTheServicesOfThePods(t *testing.T) {
-	onPlane(t, planeOptions{addOns: true, zoneLabels: true}, func(k *plane) {
+	onPlane(t, planeOptions{addOns: true, zoneLabels: true, quickDNS: true}, func(k *plane) {
 		k.installProduction("  bootstrap-wait: 0s\n  kafka-allow-anonymous: true\n  kafka-allow-plaintext: true\n")
 		k.write("outside.yaml", doctest.Blocks(t, "docs/kubernetes.md", "yaml")[0])
 		const outside = upgrade + "-f outside.yaml "

@@ -31,14 +31,14 @@ const (
 	adminToken = "token-of-the-test"
 )
 
-// The settings of CoreDNS that kubeadm installs, with its 30 seconds of cache.
+// The settings of CoreDNS that kubeadm installs. The argument is the time of its cache, in seconds.
 const corefile = `cluster.local {
 	bind ` + nameServer + `
 	kubernetes {
 		kubeconfig kubeconfig test
-		ttl 30
+		ttl %[1]d
 	}
-	cache 30
+	cache %[1]d
 }
 . {
 	bind ` + nameServer + `
@@ -71,6 +71,9 @@ type planeOptions struct {
 	addOns bool
 	// zoneLabels gives pods the zone of their machine, as Kubernetes does from 1.35 on.
 	zoneLabels bool
+	// quickDNS caches names for 2 seconds, instead of kubeadm's 30 that each new pod costs. It is for tests with many
+	// restarts that are not about old addresses.
+	quickDNS bool
 }
 
 // onPlane runs a test in new network, mount and process namespaces, so nothing of it outlasts it.
@@ -89,15 +92,19 @@ func onPlane(t *testing.T, opt planeOptions, test func(k *plane)) {
 	k := &plane{t: t, dir: t.TempDir()}
 	k.env = []string{"HOME=" + k.dir, "KUBECONFIG=" + k.dir + "/kubeconfig", "KUBECTL=" + kubernetes + "/kubectl",
 		"STANDIN=" + k.dir, "PATH=" + strings.Join(append(path, k.dir+"/programs", os.Getenv("PATH")), ":")}
-	k.prepare()
+	k.prepare(opt)
 	k.start(opt)
 	t.Cleanup(k.explainFailure)
 	test(k)
 }
 
-func (k *plane) prepare() {
-	for name, content := range map[string]string{"Corefile": corefile, "admission.json": admission,
-		"kubeconfig": kubeconfig, "tokens": adminToken + ",test,test,system:masters",
+func (k *plane) prepare(opt planeOptions) {
+	cacheSeconds := 30
+	if opt.quickDNS {
+		cacheSeconds = 2
+	}
+	for name, content := range map[string]string{"Corefile": fmt.Sprintf(corefile, cacheSeconds),
+		"admission.json": admission, "kubeconfig": kubeconfig, "tokens": adminToken + ",test,test,system:masters",
 		"resolv.conf": "nameserver " + nameServer + "\n"} {
 		k.write(name, content)
 	}

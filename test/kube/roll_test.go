@@ -47,7 +47,7 @@ func TestRoll_WaitsForAPodThatIsDown(t *testing.T) {
 }
 
 func TestRoll_StopsAfterOnePodOfABrokenImage(t *testing.T) {
-	onPlane(t, planeOptions{}, func(k *plane) {
+	onPlane(t, planeOptions{quickDNS: true}, func(k *plane) {
 		k.sh("mkdir -p images/broken; cp programs/vtopctl images/broken")
 		must(0, external.Run("", "env", "CGO_ENABLED=0", "go", "build", "-o", k.dir+"/images/broken/vtopd",
 			"./testdata/broken"))

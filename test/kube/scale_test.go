@@ -13,7 +13,7 @@ import (
 )
 
 func TestScale_FivePodsBecomeThree(t *testing.T) {
-	onPlane(t, planeOptions{}, func(k *plane) {
+	onPlane(t, planeOptions{quickDNS: true}, func(k *plane) {
 		const toThree = upgrade + fewer + "--set replicas=3 "
 		k.installTrial(5)
 		l := k.startLoad()

@@ -11,7 +11,7 @@ import (
 
 // A cluster without cert-manager and a pod identity gets logins later, grows, shrinks, and is restored.
 func TestProduction_WithTheOperatorsOwnSecrets(t *testing.T) {
-	onPlane(t, planeOptions{}, func(k *plane) {
+	onPlane(t, planeOptions{quickDNS: true}, func(k *plane) {
 		bucket := faultys3.Start(t).URL
 		k.write("production.yaml", `{keysSecret: vtop-keys, tls: {enabled: true, certManager: {enabled: false}},
   logins: {enabled: true}, store: {url: "`+bucket+`", credentialsSecret: bucket},

@@ -66,7 +66,7 @@ func checkRights(k *plane) {
 // Only the permits protect this cluster: no Job has set it up, the nodes don't listen for an old cluster, and none
 // of its nodes is left to call.
 func TestBootstrap_NoLossOfVolumesFormsASecondCluster(t *testing.T) {
-	onPlane(t, planeOptions{}, func(k *plane) {
+	onPlane(t, planeOptions{quickDNS: true}, func(k *plane) {
 		const install = "helm upgrade --install vtop packaging/chart --create-namespace --set settings.bootstrap-wait=0s "
 		k.sh(install + "--no-hooks; " + install + "--no-hooks --set replicas=5")
 		first := k.waitHealthy(5)
