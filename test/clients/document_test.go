@@ -151,6 +151,8 @@ The libraries use their default settings, with these exceptions:
 - kafka-go's Writer tries 30 times. Its default of ten ends after about seven seconds, and it may need twelve to find a new
   leader.
 - kafka-python polls for 2 s at a time. It permanently loses an assignment that arrives just as a poll times out.
+- kafka-python gets a TLS context that turns a reset connection into a KafkaError. After the plain error, it would never
+  ask for metadata again, and so find no new leader.
 - sarama commits immediately after reading, and retries failed commits every 100 ms instead of every second.
 - kafka-go commits every 100 ms. A synchronous commit would retry on the connection to the dead coordinator, and then return
   the error to the application.

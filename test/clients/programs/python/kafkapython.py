@@ -2,11 +2,12 @@
 
 import logging
 import os
+import ssl
 
 import kafka
 from kafka import KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 from kafka.admin import KafkaAdminClient, NewTopic
-from kafka.errors import CommitFailedError, RebalanceInProgressError
+from kafka.errors import CommitFailedError, KafkaConnectionError, RebalanceInProgressError
 
 import program
 
@@ -20,12 +21,24 @@ def setting(kind, name, value, feature):
     return {}
 
 
+class TLSContext(ssl.SSLContext):
+    """Keeps kafka-python 3.0 asking for metadata, which it stops doing after any error that is not a KafkaError."""
+
+    def wrap_socket(self, *args, **kwargs):
+        try:
+            return super().wrap_socket(*args, **kwargs)
+        except OSError as error:  # a dying node resets the connections that it has not accepted yet
+            raise KafkaConnectionError("starting TLS: %s" % error) from error
+
+
 class Client:
     def __init__(self, seeds):
         self.common = {"bootstrap_servers": seeds.split(",")}
         if os.environ.get("VTOP_USER"):
+            context = TLSContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.load_verify_locations(os.environ["VTOP_CA"])
             self.common.update(
-                security_protocol="SASL_SSL", ssl_cafile=os.environ["VTOP_CA"], sasl_mechanism="SCRAM-SHA-512",
+                security_protocol="SASL_SSL", ssl_context=context, sasl_mechanism="SCRAM-SHA-512",
                 sasl_plain_username=os.environ["VTOP_USER"], sasl_plain_password=os.environ["VTOP_PASSWORD"])
 
     def create_topic(self, command, stop, out):
