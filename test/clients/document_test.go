@@ -381,6 +381,9 @@ var differences = []struct{ cells, failure, why string }{
 	{`(apache|kfake)/kafkajs/topic recreated`, `^\d+ of \d+ delivered records are missing`,
 		"After an error in one range, the client gives the sequence numbers of its other ranges to new records, which " +
 			"pass for a retry. vtop compares the records"},
+	{`kfake/(confluent-kafka|aiokafka|kafkajs)/topic recreated`, `(?i)^the new topic: .*out.?of.?order.?sequence`,
+		"The client continues its sequence in the new topic, and kfake refuses that while a range has never had a " +
+			"record. vtop stores the client's retry"},
 	{`kfake/(aiokafka|kafkajs)/txn fencing`, `Unknown error code 90|Unexpected error during batch delivery`,
 		"The commit fails, but with a code that the client does not know. vtop returns INVALID_PRODUCER_EPOCH in the " +
 			"versions before PRODUCER_FENCED"},
