@@ -34,9 +34,8 @@ const pageHead = `# Ecosystem
 This page shows which programs that build on Kafka work with vtop. ` + "`make ecosystem`" + ` runs them and generates the page.
 For client libraries and command-line tools, see [Clients](../clients/README.md).
 
-Each program is an unmodified release from Maven Central, PyPI, npm or Debian,
-	and runs against three vtopd processes with
-default settings. In the middle of its input, the leader of a range that it uses is killed with kill -9. The result is
+Each program is an unmodified release from Maven Central, PyPI, npm or Debian, and runs against three vtopd processes
+with default settings. In the middle of its input, the leader of a range that it uses is killed with kill -9. The result is
 compared with the expected one record by record: before the kill, while the node is down, and after it has returned.
 No record may be missing, changed or out of order. Kafka Streams and Quix Streams may not repeat any. For the others,
 which deliver at least once, repetitions are counted: the producers of Connect and MirrorMaker are not idempotent by
