@@ -72,13 +72,8 @@ func (s *slot) forgetPromotion() {
 		return
 	}
 	s.promotion = nil
-	if s.role != RolePromoting {
-		return
-	}
-	if s.following.Load() != nil {
-		s.becomeLocked(RoleFollowing, "")
-	} else {
-		s.becomeLocked(RoleIdle, "the lease moved before its epoch had started")
+	if s.role == RolePromoting {
+		s.stepBackLocked("the lease moved before its epoch had started")
 	}
 }
 

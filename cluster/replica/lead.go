@@ -328,6 +328,12 @@ func epochAt(runs []vtop.EpochRun, o vtop.Offset) vtop.Epoch {
 // deposed ends the leadership because another node knows a later epoch. This node may not apply that epoch for a while,
 // for example if its disk is too full to write the Raft log.
 func (l *leadership) deposed(granted vtop.Epoch, by vtop.NodeName) {
+	l.resign(fmt.Errorf("%w: epoch %d was granted, as node %q reports, and this node has not applied it yet",
+		vtop.ErrFenced, granted, by))
+}
+
+// resign ends the leadership for good: the engine's loop, which may still have older metadata, does not begin it again.
+func (l *leadership) resign(cause error) {
 	s := l.slot
 	if s.leading.Load() != l {
 		return
@@ -335,8 +341,7 @@ func (l *leadership) deposed(granted vtop.Epoch, by vtop.NodeName) {
 	s.mu.Lock()
 	s.dropped = max(s.dropped, l.epoch)
 	s.mu.Unlock()
-	s.stopLeading(fmt.Errorf("%w: epoch %d was granted, as node %q reports, and this node has not applied it yet",
-		vtop.ErrFenced, granted, by))
+	s.stopLeading(cause)
 }
 
 // live returns the leader's replica and the followers that are connected and reconciled in this epoch. If caughtUp is

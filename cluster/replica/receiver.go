@@ -100,6 +100,9 @@ func (rc *Receiver) follow(ctx context.Context, s *slot, st *fsm.State, rg *fsm.
 	if !rg.Lease.HeldBy(f.session.from.Name, f.session.from.Incarnation) && rg.Lease.Epoch == f.epoch {
 		return &vtop.FencedError{Range: s.r, Claimed: f.epoch, Applied: rg.Lease, Reason: "another process holds the lease"}
 	}
+	if ld := s.leading.Load(); ld != nil && ld.epoch < rg.Lease.Epoch { // the engine's loop has not got to the range yet
+		ld.resign(&vtop.FencedError{Range: s.r, Claimed: ld.epoch, Applied: rg.Lease, Reason: "lease moved"})
+	}
 	if old := s.following.Load(); old != nil && s.unlink(old, "a leader is connecting") && old != f {
 		old.active.Store(false)
 	}

@@ -130,6 +130,15 @@ func (s *slot) becomeLocked(role Role, why string) {
 	s.role, s.why = role, why
 }
 
+// stepBackLocked sets the role after a leadership or a promotion has ended. The next leader may have connected already.
+func (s *slot) stepBackLocked(why string) {
+	if s.following.Load() != nil {
+		s.becomeLocked(RoleFollowing, "")
+	} else {
+		s.becomeLocked(RoleIdle, why)
+	}
+}
+
 // local converts the replica's local state to a protocol.Local.
 func (s *slot) local(mine fsm.Replica) protocol.Local {
 	s.mu.Lock()
@@ -269,7 +278,7 @@ func (s *slot) stopLeading(cause error) {
 	why := cause.Error()
 	s.mu.Lock()
 	if s.leading.CompareAndSwap(ld, nil) {
-		s.becomeLocked(RoleIdle, why)
+		s.stepBackLocked(why)
 	}
 	s.mu.Unlock()
 	s.noteCommitted(ld.epoch, ld.highWatermark())
