@@ -37,6 +37,7 @@ var All = []Release{
 	{Number: "0.2", Commit: "617dbfb", Format: 2, Level: 1},
 	{Number: "0.3", Commit: "62ba44a", Format: 2, Level: 3},
 	{Number: "0.4", Commit: "81a6100", Format: 2, Level: 9},
+	{Number: "0.5", Commit: "f77250d", Format: 2, Level: 15},
 }
 
 // modules has COMMIT.mod and COMMIT.sum for each release. They replace its go.mod and go.sum, which may require
