@@ -89,6 +89,10 @@ const (
 	DeadLetters
 	// ShareResets are the changes of a share group's progress by its coordinator.
 	ShareResets
+	// CoveredChanges is the field Covered of the command ChangeReplicas.
+	CoveredChanges
+	// RoomInBeats is the space in a heartbeat that the node has left for records.
+	RoomInBeats
 )
 
 // The levels of this build.
@@ -96,7 +100,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 15
+	Max = 16
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -153,6 +157,9 @@ var table = [...]struct {
 
 	DeadLetters: {15, "dead-letters", "a share group writes a letter about each record that it gives up"},
 	ShareResets: {15, "share-resets", "the offsets of a share group can be reset and deleted"},
+
+	CoveredChanges: {16, "covered-changes", "a replica can move while full disks keep its range from committing"},
+	RoomInBeats:    {16, "room-in-beats", "balancing moves a replica only to a disk on which it fits"},
 }
 
 // All returns the features, ordered by level.
