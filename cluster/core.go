@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/cluster/internal/aside"
 	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
 	"github.com/vtop-log/vtop/cluster/internal/handover"
@@ -51,6 +52,9 @@ type Core struct {
 	backups  *backup.Service
 	restores *restore.Service
 	tiers    tiering.Service
+	sweeper  *aside.Sweeper
+	// history is set before start. A simulation, whose disks are never set back, leaves it empty.
+	history aside.History
 
 	// joined is set once the node is a member of its cluster and its incarnation is final. The same step sets the
 	// next five fields.
@@ -146,6 +150,7 @@ func (c *Core) start(env Env) (err error) {
 	transport.WaitApplied.Handle(c.mux, c.handleWaitApplied)
 	c.startController()
 	c.startBackups()
+	c.startSweeper()
 	return nil
 }
 
@@ -226,6 +231,7 @@ func (c *Core) follows(r vtop.Range) repair.Following {
 // the store must still work. If ctx ends first, the remaining steps are skipped as in a crash. A Node calls it itself.
 func (c *Core) Stop(ctx context.Context) (err error) {
 	if c.backups != nil {
+		c.sweeper.Close()
 		c.tiers.Close()
 		c.restores.Close()
 		c.backups.Close()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/aside"
 	"github.com/vtop-log/vtop/cluster/internal/catchup"
 	"github.com/vtop-log/vtop/cluster/internal/foreign"
 	"github.com/vtop-log/vtop/cluster/internal/importer"
@@ -163,6 +164,8 @@ func (n *Node) openMeta() (err error) {
 
 // startCore starts the core on Raft and the peer port, and adds the other handlers of that port.
 func (n *Node) startCore() error {
+	n.history = aside.History{OldCopy: func() bool { return n.meta.ReplicasLost() != "" },
+		WasCommitted: n.keeper.WasCommitted}
 	if err := n.start(Env{
 		Self: n.who.Self, Clock: n.cfg.host.clock, Dialer: n.cfg.host.dialer,
 		Quorum: n.meta, Voters: n.voterNames, CaughtUp: n.meta.CaughtUp, CatchUp: n.meta.CatchUp,

@@ -290,7 +290,7 @@ func (s *Store) moveAdoption(r vtop.Range, id vtop.ReplicaID, base vtop.Offset) 
 		return err
 	}
 	if _, err := s.fs.Stat(to); err == nil {
-		if err := s.moveAside(layout.DirName(r), fmt.Sprintf("replaced by the repaired replica %d", id)); err != nil {
+		if err := s.moveReplicaAside(r, fmt.Sprintf("replaced by the repaired replica %d", id)); err != nil {
 			return err
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {

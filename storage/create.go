@@ -159,7 +159,7 @@ func (s *Store) renameNewDir(meta replicaMeta) error {
 	name := layout.DirName(meta.rng)
 	final := filepath.Join(s.dir, layout.RangesDir, name)
 	if _, err := s.fs.Stat(final); err == nil {
-		if err := s.moveAside(name, "left over from a failed attempt to create the replica"); err != nil {
+		if err := s.moveReplicaAside(meta.rng, "left over from a failed attempt to create the replica"); err != nil {
 			return err
 		}
 	}

@@ -28,6 +28,8 @@ type Log struct {
 	replicaDir
 	replicaID vtop.ReplicaID
 	log       hclog.Logger
+	// inherited is true if an earlier process created the directory.
+	inherited bool
 
 	// opMu serializes all file changes other than appends: truncation, reset, reopen, retention and sealing. It is
 	// held across I/O, and is taken before the lease lock and mu.

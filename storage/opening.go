@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/asidenote"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/journal"
@@ -38,7 +39,7 @@ func (s *Store) findReplicas() error {
 		case strings.HasPrefix(name, newPrefix): // an interrupted creation; the replica was never used
 			err = s.fs.RemoveAll(filepath.Join(root, name))
 		case !ok:
-			err = s.moveAside(name, "not a valid name for a range directory")
+			err = s.moveAside(name, asidenote.Note{Cause: "not a valid name for a range directory"})
 		default:
 			s.unopened[r] = &unopened{}
 		}
@@ -89,7 +90,7 @@ func (s *Store) openReplica(r vtop.Range, u *unopened) *Log {
 		return u.log
 	}
 	l := s.newLog(r, 0)
-	u.log = l
+	u.log, l.inherited = l, true
 	for _, key := range u.keys {
 		l.replicaID = max(l.replicaID, key.ReplicaID)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -97,7 +98,7 @@ func isIOError(err error) bool {
 // fails, the next start retries it.
 func (s *Store) Delete(r vtop.Range) error {
 	defer func() {
-		if err := s.salvage.Delete(r); err != nil {
+		if err := errors.Join(s.salvage.Delete(r), s.notes.Remove(salvage.Name(r))); err != nil {
 			s.log.Warn("failed to remove the records that were set aside for a deleted range", "error", err)
 		}
 	}()
@@ -117,10 +118,10 @@ func (s *Store) Delete(r vtop.Range) error {
 	})
 }
 
-// SetAside moves a replica's directory to aside/, where it is never modified. It also removes the replica's promise
-// and mark from the journal, so that the range can get a replica with a new id.
+// SetAside moves a replica's directory to aside/, where the store never modifies it. It also removes the replica's
+// promise and mark from the journal, so that the range can get a replica with a new id.
 func (s *Store) SetAside(r vtop.Range, why string) error {
-	return s.removeReplica(r, func(string) error { return s.moveAside(layout.DirName(r), why) })
+	return s.removeReplica(r, func(string) error { return s.moveReplicaAside(r, why) })
 }
 
 // removeReplica shuts a replica down and calls move. No operation runs on the replica during or after the move.
@@ -172,19 +173,6 @@ func (l *Log) shutDown() error {
 		l.store.salvageUnreplayed(l.rng)
 	}
 	return err
-}
-
-// moveAside moves a directory from ranges/ to aside/ and writes the reason to a file next to it.
-func (s *Store) moveAside(name, why string) error {
-	to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, layout.AsideDir), name)
-	if err != nil {
-		return err
-	}
-	s.log.Warn("setting a replica directory aside", "directory", name, "to", to, "reason", why)
-	if err := vfs.WriteFileAtomic(s.fs, to+layout.Why, []byte(why+"\n")); err != nil {
-		s.log.Warn("failed to record why the directory was set aside", "error", err)
-	}
-	return s.move(filepath.Join(s.dir, layout.RangesDir, name), to)
 }
 
 // move durably moves a directory to another parent. It syncs the new parent first, so that a crash cannot lose the

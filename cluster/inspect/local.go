@@ -67,6 +67,9 @@ func (a *Admin) local(ctx context.Context, req adminapi.LocalRequest) (*adminapi
 	if req.Readers {
 		out.Forecasts, out.Rebalances = a.forecasts(0), longRebalances(n)
 	}
+	if req.SetAside {
+		out.SetAside = summarizeSetAside(n)
+	}
 	if req.Queue != "" {
 		out.Unfinished = localUnfinished(ctx, n, req.Queue)
 	}

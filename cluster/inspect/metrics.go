@@ -72,6 +72,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	c.collectGroups(out)
 	c.collectImports(out)
 	c.collectOperations(out)
+	c.collectSetAside(out)
 	c.collectBackups(c.node.State(), out)
 	c.collectTiers(c.node.State(), out)
 	c.collectTransactions(c.node.State(), out)

@@ -28,6 +28,7 @@ func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminap
 	a.handleBackups(mux)
 	a.handleRestores(mux)
 	a.handleImports(mux)
+	a.handleSetAside(mux)
 
 	adminapi.ListGroups.Handle(mux, whenReady(a, a.listGroups))
 	adminapi.ListTopicGroups.Handle(mux, whenReady(a, a.listTopicGroups))

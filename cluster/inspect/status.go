@@ -38,7 +38,7 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 		return s, nil
 	}
 	_, open := state.TransactionCount()
-	req := adminapi.LocalRequest{Leases: true, Readers: true, Producers: open > 0}
+	req := adminapi.LocalRequest{Leases: true, Readers: true, Producers: open > 0, SetAside: true}
 	p := a.diagnose(ctx, n, req)
 	if req.Topics = p.DamagedTopics(); req.Topics != "" {
 		p = a.diagnose(ctx, n, req)

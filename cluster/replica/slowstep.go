@@ -68,8 +68,8 @@ func (e *Engine) reportForgotten(r vtop.Range, st *fsm.State) {
 }
 
 // clear removes a replica that the metadata does not list on this node, unless a running restore has written it. It
-// deletes the files only if the topic has a tombstone (E4), or belongs to a failed restore. Otherwise it moves them out
-// of the way and keeps them (storage.Store.SetAside).
+// deletes the files only if the topic has a tombstone (E4), or belongs to a failed restore. Otherwise it sets them
+// aside, and package aside decides when they may go.
 func (e *Engine) clear(s *slot, st *fsm.State) {
 	if f := s.takeParked(); f != nil {
 		if st.Index() < f.index {

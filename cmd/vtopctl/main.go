@@ -151,7 +151,7 @@ Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data
 		defaultsCommand(o), txnCommand(o), clientCommand(o), quotaCommand(o), certCommand(o), userCommand(o), aclCommand(o),
 		sealCommand(o), repairCommand(o), healCommand(o), balanceCommand(o), scrubCommand(o), rangeCommand(o),
 		backupCommand(o), restoreCommand(o), storeCommand(o), gossipCommand(o), drillCommand(o), upgradeCommand(o),
-		importCommand(o), consoleCommand(o), kubeCommand(o), versionCommand(o))
+		asideCommand(o), importCommand(o), consoleCommand(o), kubeCommand(o), versionCommand(o))
 	cmd.InitDefaultCompletionCmd()
 	acceptKafkaNames(cmd)
 	cli.ReadAllAsTyped(cmd)

@@ -99,6 +99,10 @@ func drawStatus(w io.Writer, s *adminapi.Status, running []string, all bool) {
 		hidden = append(hidden, english.Plural(len(s.Problems), "individual problem", ""))
 	}
 	if all {
+		if s.SetAside != nil {
+			fmt.Fprint(w, "\nSet aside:\n")
+			drawSetAside(w, s.SetAside.Items)
+		}
 		fmt.Fprint(w, problemsText(s.Problems))
 	} else if len(hidden) > 0 {
 		fmt.Fprintf(w, "(vtopctl status --all also lists %s)\n", english.WordSeries(hidden, "and"))

@@ -56,6 +56,7 @@ var layers = []struct {
 		"the log and the Kafka API share the rule for a reused sequence number"},
 	{"internal/base/floorpack", []string{""}, "a node without metadata must read the floors in its Raft log too"},
 	{"internal/base/share", []string{""}, "the rules of share groups are pure, for the state machine and the leader"},
+	{"internal/base/asidenote", []string{"storage/vfs"}, "the store writes these notes, and the node acts on them"},
 	{"internal/base/aborted", []string{"batch"}, "vtopctl and an import read committed records by one rule"},
 
 	// The three siblings.
@@ -74,7 +75,7 @@ var layers = []struct {
 	{"storage/compact", []string{"", "batch", "storage/manifest"}, "compaction is a pure function of the batches"},
 	{"storage/staging", []string{"", "batch", "storage/codec", "storage/layout", "storage/manifest", "storage/pace",
 		"storage/producers", "storage/vfs"}, "staged segments are not part of any log"},
-	{"storage/...", []string{"", "batch", "storage/...", "wait", "internal/base/repeat"},
+	{"storage/...", []string{"", "batch", "storage/...", "wait", "internal/base/repeat", "internal/base/asidenote"},
 		"one node's disk knows nothing of nodes or metadata"},
 	{"transport/adminapi", []string{"", "loglimit", "transport/tlsid", "acl", "credential", "audit",
 		"internal/base/origin"}, "the admin API carries ACLs and credentials, and reports its changes and refusals"},
@@ -110,7 +111,7 @@ var layers = []struct {
 		"loglimit", "wait", "acl", "credential", "audit", "internal/base/traffic", "internal/service/defaults",
 		"internal/service/objstore", "internal/service/archive/...", "internal/base/floorpack",
 		"internal/service/imports/...", "internal/base/registrytopic", "internal/base/share",
-		"internal/service/share/..."}, "one node put together"},
+		"internal/service/share/...", "internal/base/asidenote"}, "one node put together"},
 	{"kafka/...", []string{"", "batch", "topicconfig", "fsm", "cluster/...", "kafka/...", "loglimit", "wait",
 		"transport/tlsid", "auth", "acl", "credential", "audit", "internal/base/traffic", "internal/base/resend",
 		"internal/service/defaults", "internal/base/repeat", "internal/service/imports", "internal/base/share",

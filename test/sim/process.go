@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -121,6 +122,10 @@ func (h *host) open() *process {
 			w.oracle.fail("set the cluster id in the store of %s: %v", h.name, err)
 			return nil
 		}
+	}
+	if err := p.store.SetLevel(uint32(cmp.Or(w.plan.level, fsm.LevelMax))); err != nil {
+		w.oracle.fail("record the feature level in the store of %s: %v", h.name, err)
+		return nil
 	}
 	w.oracle.opened(p)
 	if index := h.snapshot; index > 0 {

@@ -120,6 +120,8 @@ func (r ScrubRequest) changes() []change {
 	return changeOf(topicResource(r.Topic, r.Range), fields{"max_rate": r.MaxRate})
 }
 
+func (r SetAsideRequest) changes() []change { return changeOf(clusterResource, fields{"node": r.Node}) }
+
 func (r NodeRequest) changes() []change { return changeOf("Node:"+r.Node, nil) }
 
 func (r DrainRequest) changes() []change {
@@ -171,6 +173,13 @@ func (r *RemoveResult) incomplete() error {
 		return nil
 	}
 	return errors.New("the node still has leases or replicas")
+}
+
+func (r *SetAsideList) incomplete() error {
+	if len(r.Unanswered) == 0 {
+		return nil
+	}
+	return errors.New("not all nodes have answered")
 }
 
 func (r *GossipRotation) incomplete() error {

@@ -16,6 +16,8 @@ type LocalRequest struct {
 	Readers bool `query:"readers"`
 	// Producers asks for Local.Producers.
 	Producers bool `query:"producers"`
+	// SetAside asks for Local.SetAside. Older nodes ignore it.
+	SetAside bool `query:"set_aside"`
 	// Queue asks for Local.Unfinished of the share group with this id.
 	Queue string `query:"queue"`
 }
@@ -67,6 +69,8 @@ type Local struct {
 	FullDisk *LocalFullDisk `json:"full_disk,omitempty"`
 	// LargestTopics use the most space on this node, the largest first. It is set only with FullDisk.
 	LargestTopics []LocalTopicSize `json:"largest_topics,omitempty"`
+	// SetAside is set if it was asked for, and the node has set something aside.
+	SetAside *SetAsideSummary `json:"set_aside,omitempty"`
 	// ClusterProblems are those that this node found as the Raft leader, and that belong to no single node.
 	ClusterProblems []Problem `json:"cluster_problems,omitempty"`
 	// Forecasts are for the ranges that this node leads, and Rebalances are the long ones among the groups that it

@@ -161,6 +161,12 @@ var (
 	ScrubRanges = ScrubRoute{"/v1/scrub", Admins}
 	ScrubLocal  = ScrubRoute{"/v1/local/scrub", Admins | Nodes}
 
+	// ListSetAside checks what the nodes have set aside, and PruneSetAside also deletes all that may go.
+	ListSetAside       = Route[SetAsideRequest, *SetAsideList]{"GET", "/v1/aside", Viewers}
+	ListLocalSetAside  = Route[SetAsideRequest, []SetAside]{"GET", "/v1/local/aside", Viewers | Nodes}
+	PruneSetAside      = Route[SetAsideRequest, *SetAsideList]{"DELETE", "/v1/aside", Admins}
+	PruneLocalSetAside = Route[SetAsideRequest, []SetAside]{"DELETE", "/v1/local/aside", Admins | Nodes}
+
 	GetLocal = Route[LocalRequest, *Local]{"GET", "/v1/local", Viewers | Nodes}
 
 	CompareStates = Route[None, *StateHashes]{"GET", "/v1/state-hash", Viewers}

@@ -55,6 +55,8 @@ type Status struct {
 	Tiering []string `json:"tiering,omitempty"`
 	// Notes name what an operator should know, but is no problem: a setting without effect, or paused balancing.
 	Notes []string `json:"notes,omitempty"`
+	// SetAside is missing if the nodes that answered have set nothing aside.
+	SetAside *SetAsideSummary `json:"set_aside,omitempty"`
 }
 
 // Recovery is one run of vtopd recover.

@@ -78,6 +78,22 @@ func Open(fsys vfs.FS, storeDir string, log hclog.Logger) (*Keeper, error) {
 	return k, nil
 }
 
+// RangeOf returns the range of a file with committed records.
+func RangeOf(name string) (vtop.Range, bool) {
+	kept, ok := parseName(name)
+	return kept.Range, ok && kept.Range != vtop.Range{}
+}
+
+// HasEntries reports whether a file has Raft entries, and whether the cluster may have lost committed ones.
+func HasEntries(name string) (has, lost bool) {
+	for _, prefix := range []string{committedPrefix, forkedPrefix, undecidedPrefix} {
+		if _, ok := cutAround(name, prefix+"-", entriesSuffix); ok {
+			return true, prefix != undecidedPrefix
+		}
+	}
+	return false, false
+}
+
 // parseName recognizes the name of a file with committed data.
 func parseName(name string) (kept Kept, ok bool) {
 	rest, isEntries := cutAround(name, committedPrefix+"-", entriesSuffix)

@@ -20,7 +20,7 @@ const readBytes = 1 << 20
 // known is the offset below which the caller itself knows the records to be committed.
 func (k *Keeper) KeepRecords(r vtop.Range, log *storage.Log, from, known vtop.Offset) error {
 	end, _, runs := log.Position()
-	if from >= end || from >= known && !k.wasCommitted(r, from, runs) {
+	if from >= end || from >= known && !k.WasCommitted(r, from, runs) {
 		return nil
 	}
 	name := fmt.Sprintf("%s-%d-%d-%s%s", recordsPrefix, from, end-1, layout.DirName(r), recordsSuffix)
@@ -46,9 +46,9 @@ func (k *Keeper) KeepRecords(r vtop.Range, log *storage.Log, from, known vtop.Of
 	})
 }
 
-// wasCommitted reports whether a floor covers the record at an offset. A record of a later epoch than the floor's is
+// WasCommitted reports whether a floor covers the record at an offset. A record of a later epoch than the floor's is
 // another one: it was written after an operator had accepted a loss.
-func (k *Keeper) wasCommitted(r vtop.Range, at vtop.Offset, runs []vtop.EpochRun) bool {
+func (k *Keeper) WasCommitted(r vtop.Range, at vtop.Offset, runs []vtop.EpochRun) bool {
 	k.mu.Lock()
 	whole, short := k.floors[r], k.floors[vtop.Range{Topic: floorpack.Short(r.Topic), Index: r.Index}]
 	k.mu.Unlock()

@@ -93,6 +93,8 @@ const (
 	CoveredChanges
 	// RoomInBeats is the space in a heartbeat that the node has left for records.
 	RoomInBeats
+	// AsideNotes are the lines after the cause in the notes in store/aside, and the notes in its folder write-journal.
+	AsideNotes
 )
 
 // The levels of this build.
@@ -160,6 +162,7 @@ var table = [...]struct {
 
 	CoveredChanges: {16, "covered-changes", "a replica can move while full disks keep its range from committing"},
 	RoomInBeats:    {16, "room-in-beats", "balancing moves a replica only to a disk on which it fits"},
+	AsideNotes:     {16, "aside-notes", "a node also deletes the replicas that it set aside before its last restart"},
 }
 
 // All returns the features, ordered by level.

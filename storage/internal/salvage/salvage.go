@@ -36,6 +36,9 @@ func ParseName(name string) (b writejournal.Block, ok bool) {
 
 // Area is the salvaged blocks of one data directory. It is safe for concurrent use.
 type Area struct {
+	// Created, if set, is called before a range gets its directory. It must be set before the first Keep.
+	Created func(vtop.Range)
+
 	fs      vfs.FS
 	dataDir string
 	log     hclog.Logger
@@ -53,7 +56,10 @@ func New(fsys vfs.FS, dataDir string, log hclog.Logger) *Area {
 
 func (a *Area) root() string { return filepath.Join(a.dataDir, layout.AsideDir, Dir) }
 
-func (a *Area) dir(r vtop.Range) string { return filepath.Join(a.root(), layout.DirName(r)) }
+// Name returns the directory of a range, relative to layout.AsideDir.
+func Name(r vtop.Range) string { return filepath.Join(Dir, layout.DirName(r)) }
+
+func (a *Area) dir(r vtop.Range) string { return filepath.Join(a.dataDir, layout.AsideDir, Name(r)) }
 
 // Keep writes blocks of a range, which it then owns. If that fails, they wait in memory for Flush.
 func (a *Area) Keep(r vtop.Range, blocks []writejournal.Block) {
@@ -95,7 +101,7 @@ func (a *Area) writeLocked(r vtop.Range) error {
 	// If the entire data directory was removed, a new file there would keep the node from starting.
 	_, err := a.fs.Stat(filepath.Join(a.dataDir, layout.IdentityFile))
 	if err == nil {
-		err = vfs.MkdirAllSync(a.fs, a.dir(r))
+		err = a.makeDir(r)
 	}
 	for _, b := range joined(a.waiting[r]) {
 		if err == nil {
@@ -109,6 +115,16 @@ func (a *Area) writeLocked(r vtop.Range) error {
 	a.log.Warn("set aside the latest records of a lost replica; vtopctl segment export prints them",
 		"range", r.String(), "directory", a.dir(r))
 	return nil
+}
+
+func (a *Area) makeDir(r vtop.Range) error {
+	if _, err := a.fs.Stat(a.dir(r)); errors.Is(err, fs.ErrNotExist) && a.Created != nil {
+		if err := vfs.MkdirAllSync(a.fs, a.root()); err != nil {
+			return err
+		}
+		a.Created(r)
+	}
+	return vfs.MkdirAllSync(a.fs, a.dir(r))
 }
 
 // writeFile never shortens a file: an earlier process may have had more of the same bytes.

@@ -17,6 +17,7 @@ import (
 func (d Diagnosis) FillStatus(s *adminapi.Status, copies []meta.Copy) {
 	s.Nodes, s.Access = d.Nodes(), AclStatus(d.State.Access())
 	s.Upgrade, s.Notes = d.upgradeNote(), d.notes()
+	d.addSetAside(s)
 	d.CheckRaft(s)
 	d.CheckNodes(s)
 	d.CheckNetwork(s)

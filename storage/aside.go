@@ -1,0 +1,58 @@
+package storage
+
+import (
+	"path/filepath"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/asidenote"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/storage/internal/salvage"
+	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/vfs"
+)
+
+// The store only adds to aside/. It cannot know when the files may go, because that depends on the other nodes.
+
+// Aside returns the file system and the directory of the store, and the notes about what it has set aside.
+func (s *Store) Aside(inside.Key) (fsys vfs.FS, dir string, notes *asidenote.Book) {
+	return s.fs, s.dir, s.notes
+}
+
+// ReplicaIn returns the range and the id of the replica whose files are in a directory.
+func ReplicaIn(_ inside.Key, fsys vfs.FS, dir string) (vtop.Range, vtop.ReplicaID, error) {
+	meta, err := (&replicaDir{fs: fsys, dir: dir}).readMeta()
+	return meta.rng, meta.replicaID, err
+}
+
+// moveReplicaAside moves the directory of a range to aside/.
+func (s *Store) moveReplicaAside(r vtop.Range, cause string) error {
+	note := asidenote.Note{Cause: cause, Automatic: true, Inherited: true}
+	if l := s.Get(r); l != nil {
+		note.Inherited = l.inherited
+		if info := l.Info(); info.State == StateQuarantined {
+			note.Kept = "the replica was quarantined: " + info.Reason
+		}
+	}
+	return s.moveAside(layout.DirName(r), note)
+}
+
+// moveAside moves a directory from ranges/ to aside/, and writes its note first.
+func (s *Store) moveAside(name string, note asidenote.Note) error {
+	to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, layout.AsideDir), name)
+	if err != nil {
+		return err
+	}
+	s.log.Info("setting a replica directory aside", "directory", name, "to", to, "reason", note.Cause)
+	if err := s.notes.Write(filepath.Base(to), note); err != nil {
+		s.log.Warn("failed to record why the directory was set aside", "error", err)
+	}
+	return s.move(filepath.Join(s.dir, layout.RangesDir, name), to)
+}
+
+// noteSalvaged writes the note for the blocks of the write journal that a range's segments cannot take.
+func (s *Store) noteSalvaged(r vtop.Range) {
+	note := asidenote.Note{Cause: "the latest records of a lost replica", Automatic: true, Inherited: true}
+	if err := s.notes.Write(salvage.Name(r), note); err != nil {
+		s.log.Warn("failed to record why the records were set aside", "error", err)
+	}
+}
