@@ -38,8 +38,9 @@ func (c ReplicaChange) String() string { return nameOf(c, replicaChangeNames) }
 //	              and it reports no floor
 //	precondition  Epoch is the lease's and has started; Config is the range's configuration version. To change voters,
 //	              all of this must also hold: the last change has settled, which means that a report under this epoch
-//	              and configuration had a quorum position at or above the settle mark; the range has no lost voter if a
-//	              learner is promoted; the leader is not removed; the remaining voters that can vote are a majority
+//	              and configuration had a quorum position at or above the settle mark, or Covered is set; the range has
+//	              no lost voter if a learner is promoted; the leader is not removed; the remaining voters that can vote
+//	              are a majority
 //	effect        one replica changes; the configuration version rises; the quorum position is unknown until the next
 //	              report. If the voters changed, SettleMark becomes the range's settle mark. A repair job whose replica
 //	              is removed fails
@@ -58,6 +59,9 @@ type ChangeReplicas struct {
 	ReplicaID vtop.ReplicaID `cbor:"6,keyasint,omitempty"`
 	// SettleMark is the leader's log end at the time of the proposal.
 	SettleMark vtop.Offset `cbor:"7,keyasint,omitempty"`
+	// Covered says that the new voter, or a majority of the remaining voters, has acknowledged every record that can be
+	// committed. The last change then need not have settled.
+	Covered bool `cbor:"8,keyasint,omitempty" since:"covered-changes"`
 }
 
 func (c *ChangeReplicas) check(s *shape) {
@@ -203,7 +207,7 @@ func (c *ChangeReplicas) find(d *draft, r *Range, role Role) (int, *Refusal) {
 // change and after the next one need not overlap. So a majority of the present voters must first have everything that
 // was written before the last change.
 func (c *ChangeReplicas) settled(d *draft, r *Range) *Refusal {
-	if !r.Settled() {
+	if !r.Settled() && !c.Covered {
 		return refusef(CodeNotSettled,
 			"the last change of the voters of %s has not settled: a majority must reach offset %d, and is known to be at %d "+
 				"(configuration version %d)", d.s.RangeName(r.ID), r.SettleMark, r.QuorumPosition, r.ConfigVersion)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // replicaOn returns the id of the node's replica of r0 that is not lost.
@@ -169,4 +170,22 @@ func TestMarkReplicasLost(t *testing.T) {
 	if got := w.grant("n3"); got != e+1 {
 		t.Errorf("epoch %d", got)
 	}
+}
+
+// Full followers keep the quorum position below the start of the epoch, so the range never settles.
+func TestChangeReplicas_CoveredNeedsNoSettlement(t *testing.T) {
+	w := newWorld(t)
+	w.lead("n1", 70)
+	id := w.ok(w.changeOf(AddLearner, "n4", 0)).ReplicaID
+	w.report(60, 60)
+	promote := w.changeOf(PromoteLearner, "", id)
+	promote.SettleMark = 70
+	w.refused(promote, CodeNotSettled)
+	promote.Covered = true
+	w.needs(feature.CoveredChanges, promote)
+	remove := w.changeOf(RemoveVoter, "", w.replicaOn("n3"))
+	remove.Covered, remove.SettleMark = true, 69
+	w.refused(remove, CodeInvalid)
+	remove.SettleMark = 70
+	w.ok(remove)
 }

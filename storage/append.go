@@ -224,7 +224,7 @@ func (l *Log) writableLocked(e vtop.Epoch) error {
 }
 
 // FollowIntoReserve sets whether AppendFollow may use half of the disk's reserve. It is for records that must be
-// committed before their segment can be deleted.
+// committed before their segment can be deleted, or their range can move. A promotion may always use that half.
 func (l *Log) FollowIntoReserve(allowed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -292,7 +292,7 @@ func (l *Log) AppendFollow(e vtop.Epoch, mode vtop.FenceMode, segmentBase vtop.O
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		defer func() { end = l.end }()
-		return l.followLocked(e, segmentBase, batches)
+		return l.followLocked(e, segmentBase, batches, l.intoReserve || mode == vtop.FencePromote)
 	})
 	return end, err
 }
@@ -322,7 +322,7 @@ func (l *Log) verifyBatches(e vtop.Epoch, batches []byte) error {
 }
 
 // followLocked appends verified batches.
-func (l *Log) followLocked(e vtop.Epoch, segmentBase vtop.Offset, batches []byte) error {
+func (l *Log) followLocked(e vtop.Epoch, segmentBase vtop.Offset, batches []byte, intoReserve bool) error {
 	if err := l.writableLocked(e); err != nil {
 		return err
 	}
@@ -338,7 +338,7 @@ func (l *Log) followLocked(e vtop.Epoch, segmentBase vtop.Offset, batches []byte
 		}
 		if b.IsControl() {
 			l.buffer.force(len(b)) // see Markers.Write
-		} else if err := l.admitLocked(len(b), l.intoReserve); err != nil {
+		} else if err := l.admitLocked(len(b), intoReserve); err != nil {
 			return err
 		}
 		if err := l.boundaryLocked(segmentBase); err != nil {

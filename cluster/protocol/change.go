@@ -45,18 +45,36 @@ type Settlement struct {
 	// Quorum is the highest quorum position reported for the present epoch and configuration version. A new epoch
 	// and a change of voters set it back to NoOffset.
 	Quorum vtop.Offset
+	// OrCovered lets a change begin before the last one has settled, if Leading.Covers allows it. The state machine
+	// must then accept it without a settlement too.
+	OrCovered bool
 }
 
 // Settled reports whether the voters may change again: in this epoch, a majority of the present voters has
 // acknowledged everything that any earlier set of voters can have committed.
 func (s Settlement) Settled() bool { return s.Quorum != NoOffset && s.Quorum >= s.Mark }
 
+// Covers reports whether a change is safe even if the last one has not settled. A range whose followers have full disks
+// may never settle, because its log can end with records that no majority can store.
+//
+// A promotion needs one thing: every majority of the voters has a replica with all committed records. That stays true
+// if the new voter has them, or if a majority of the remaining voters has them. This epoch has committed nothing above
+// the high watermark, and earlier epochs nothing above its start.
+func (l *Leading) Covers(c Change) bool {
+	committed := max(l.high, l.start)
+	if c.Kind == AddVoter {
+		return l.marks.Of(c.Replica) >= committed
+	}
+	rest, err := c.Of(l.voters.Present)
+	return err == nil && rest.Committed(l.marks) >= committed
+}
+
 // Begin starts a change. Until it ends, majorities of the old and of the new voters must acknowledge records, and
 // no floor is reported. logEnd is the leader's log end, read under the lock that admits appends; it is proposed
 // as the settle mark. applied is this node's own applied state.
 //
-// A leader does not propose a change that is not settled. Then every refusal is final for its epoch and version:
-// if one copy of the proposal is refused, no other copy can succeed later.
+// A leader does not propose a change that is neither settled nor covered. Then every refusal is final for its epoch and
+// version: if one copy of the proposal is refused, no other copy can succeed later.
 func (l *Leading) Begin(c Change, logEnd vtop.Offset,
 	applied Settlement) (expected uint64, mark vtop.Offset, err error) {
 	switch {
@@ -69,7 +87,7 @@ func (l *Leading) Begin(c Change, logEnd vtop.Offset,
 	case c.Kind == AddVoter && l.marks.Of(c.Replica) < l.high:
 		return 0, 0, fmt.Errorf("replica %d has acknowledged offset %d, the high watermark is %d: %w",
 			c.Replica, l.marks.Of(c.Replica), l.high, ErrChange)
-	case !applied.Settled():
+	case !applied.Settled() && !(applied.OrCovered && l.Covers(c)):
 		return 0, 0, fmt.Errorf("quorum position %d, settle mark %d: %w", applied.Quorum, applied.Mark, ErrNotSettled)
 	}
 	next, err := c.Of(l.voters.Present)

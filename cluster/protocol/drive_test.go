@@ -195,6 +195,12 @@ func sceneHalf(d *driver) {
 	}
 }
 
+// sceneUnknown: as sceneHalf, and then n1 leads. It does not know that the record is committed.
+func sceneUnknown(d *driver) {
+	sceneHalf(d)
+	d.promote(1)
+}
+
 // sceneAgain: n0 leads epoch 1 and then epoch 2, each time with the same majority.
 func sceneAgain(d *driver) {
 	sceneLed(d)

@@ -39,7 +39,9 @@ var (
 	inFive   = limits{nodes: 5, voters: 5, epochs: 1, values: 1, retries: 1, changes: 2}
 	inRevert = limits{nodes: 3, voters: 3, epochs: 4, values: 3, retries: 6, bounces: 1, reverts: 1, jumps: true,
 		floors: true, partial: true}
-	inAll = limits{nodes: 5, voters: 3, epochs: 6, values: 4, retries: 10, bounces: 4, wipes: 1, fails: 1, changes: 4,
+	inFiveTwice = limits{nodes: 5, voters: 5, epochs: 2, values: 1, retries: 1, changes: 3}
+	inGrowTwice = limits{nodes: 5, voters: 3, epochs: 3, values: 2, retries: 3, changes: 4, spares: 2}
+	inAll       = limits{nodes: 5, voters: 3, epochs: 6, values: 4, retries: 10, bounces: 4, wipes: 1, fails: 1, changes: 4,
 		spares: 3,
 		jumps:  true, floors: true, partial: true, maxNet: 90}
 )
@@ -92,6 +94,8 @@ func TestExplore_SwarmKeepsInvariants(t *testing.T) {
 		{"lost metadata and more epochs", rules{}, inRewind4, sceneEmpty, 1000, 150},
 		{"changes of voters", rules{}, inGrow, sceneGrown, 3000, 90},
 		{"changes of five voters", rules{}, inFive, sceneHalf, 2000, 90},
+		{"changes of five voters in a new epoch", rules{}, inFiveTwice, sceneUnknown, 2000, 90},
+		{"changes of voters between epochs", rules{}, inGrowTwice, sceneGrown, 1000, 200},
 		{"all faults together", rules{}, inAll, sceneEmpty, 1000, 300},
 		{"all faults together, with a learner", rules{}, inAll, sceneGrown, 1000, 300},
 	} {
@@ -134,6 +138,8 @@ func TestExplore_EveryRuleIsNeeded(t *testing.T) {
 		{"a span ends at the lowest later start (I8)", rules{nextStartDecides: true}, inBase, sceneEmpty, 4000, 150},
 		{"both sets acknowledge while a change is in flight", rules{oneSetInFlight: true}, inGrow, sceneGrown, 6000, 90},
 		{"only the quorum position settles a change", rules{settleByHigh: true}, inFive, sceneHalf, 6000, 90},
+		{"a covered change includes what earlier epochs committed", rules{coverByHigh: true}, inFiveTwice, sceneUnknown,
+			6000, 90},
 		{"only a settled change is proposed", rules{proposeUnsettled: true}, inGrow, sceneRefused, 6000, 90},
 		{"a refusal counts when the applied state shows it", rules{refusedEarly: true}, inGrow, sceneGrown, 12000, 90},
 		{"an offset is handed out once in an epoch (I5)", rules{reuseOffset: true}, inFail, sceneEmpty, 4000, 150},

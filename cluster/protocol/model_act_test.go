@@ -201,11 +201,13 @@ func (w *world) propose(i int, c Change) violation {
 	n := &w.nodes[i]
 	n.lead = n.lead.Clone()
 	w.changes++
-	version, mark, err := n.lead.Begin(c, n.end(), w.settlement(n))
+	applied := w.settlement(n)
+	version, mark, err := w.begin(n.lead, c, n.end(), applied)
 	if err != nil {
 		return ""
 	}
-	w.send(msg{kind: msgChange, from: int8(i), epoch: n.lead.Epoch(), version: version, change: c, off: mark})
+	w.send(msg{kind: msgChange, from: int8(i), epoch: n.lead.Epoch(), version: version, change: c, off: mark,
+		covered: !applied.Settled()})
 	if w.rules.oneSetInFlight {
 		n.lead.voters.Next, n.flight = nil, version
 	}

@@ -142,15 +142,25 @@ func (w *world) leaderActions(i int, out []action) []action {
 
 func (w *world) changeAction(i int, c Change, out []action) []action {
 	n := &w.nodes[i]
-	if _, _, err := n.lead.Clone().Begin(c, n.end(), w.settlement(n)); err != nil {
+	if _, _, err := w.begin(n.lead.Clone(), c, n.end(), w.settlement(n)); err != nil {
 		return out
 	}
 	return append(out, action{kind: actChange, n: i, change: c})
 }
 
+// begin is Leading.Begin under the world's rules.
+func (w *world) begin(l *Leading, c Change, end vtop.Offset, applied Settlement) (uint64, vtop.Offset, error) {
+	if start := l.start; w.rules.coverByHigh {
+		l.start = 0
+		defer func() { l.start = start }()
+	}
+	return l.Begin(c, end, applied)
+}
+
 // settlement is the settlement that the leader uses when it proposes a change.
 func (w *world) settlement(n *node) Settlement {
 	s := n.view.set
+	s.OrCovered = true
 	if w.rules.proposeUnsettled {
 		s.Quorum = s.Mark
 	}

@@ -98,7 +98,8 @@ func forgot(n *node, m *meta) bool {
 
 // changeVerdict decides whether the metadata accepts a change of voters.
 func (m *meta) changeVerdict(p msg) (next Set, ok bool) {
-	if m.view.Lease.Epoch != p.epoch || !m.view.Started || m.conf.Version != p.version || !m.set.Settled() {
+	if m.view.Lease.Epoch != p.epoch || !m.view.Started || m.conf.Version != p.version ||
+		!m.set.Settled() && !p.covered {
 		return nil, false
 	}
 	if p.change.Kind == AddVoter && (!m.conf.Learners.Has(p.change.Replica) || m.conf.Lost.Has(p.change.Replica)) {

@@ -38,6 +38,7 @@ type rules struct {
 	leadBelowPromise  bool // I6: a holder leads although it promised a higher epoch
 	refusedEarly      bool // a refusal closes a change before the leader has applied up to it
 	proposeUnsettled  bool // a change is proposed unsettled, and one refusal counts for all its copies
+	coverByHigh       bool // a change is covered without the records below the start of the epoch
 	trustsDisk        bool // I10: a replica votes although it has less than it acknowledged
 }
 
@@ -142,6 +143,7 @@ type msg struct {
 	grant   uint64
 	refusal Refusal
 	change  Change
+	covered bool // the change needs no settlement
 	acks    acked
 }
 

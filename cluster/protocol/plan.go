@@ -16,7 +16,12 @@ type Member struct {
 	// Live: the replica follows the leader now, and has everything that the leader's log had when it started to
 	// follow. The leader's own replica is always live.
 	Live bool
+	// Full: the replica is not live, but answers the leader. It refuses records because its disk is full.
+	Full bool
 }
+
+// answers reports whether the replica can take part in a promotion now.
+func (m Member) answers() bool { return (m.Live || m.Full) && !m.Lost }
 
 // Plan chooses the next replica to add or remove, until every node of the range's target has a voter and no other
 // node has one. It decides only the order: Leading.Begin and the state machine refuse changes that are not safe.
@@ -38,10 +43,11 @@ type Plan struct {
 //  3. Remove a voter that is not live and whose node is not in the target, if the range has more voters than the
 //     target has nodes.
 //  4. Make a learner a voter, if it has all committed records.
-//  5. Remove a live voter whose node is not in the target, if every node of the target has a live voter.
+//  5. Remove a live voter whose node is not in the target, if every node of the target has a voter that answers.
 //
 // So a range never has fewer live copies than before, or than its target has nodes, and after every change a
-// majority of the voters follows the leader.
+// majority of the voters answers the leader. A voter with a full disk counts as a copy: it cannot catch up until
+// replicas have left its disk, so waiting for it would block the moves that it needs.
 func (p Plan) Next() (Change, bool) {
 	for _, m := range p.Learners {
 		if m.Lost || !m.InTarget {
@@ -75,11 +81,11 @@ func (p Plan) ready() vtop.ReplicaID {
 	return 0
 }
 
-// complete reports whether every node of the target has a live voter.
+// complete reports whether every node of the target has a voter that answers.
 func (p Plan) complete() bool {
 	n := 0
 	for _, m := range p.Voters {
-		if m.InTarget && m.Live && !m.Lost {
+		if m.InTarget && m.answers() {
 			n++
 		}
 	}
@@ -87,7 +93,7 @@ func (p Plan) complete() bool {
 }
 
 // removable returns a matching voter that can be removed, or 0. The remaining voters must have acknowledged the
-// high watermark, and a majority of them must follow the leader now. Acknowledgements alone don't prove that: if
+// high watermark, and a majority of them must answer the leader now. Acknowledgements alone don't prove that: if
 // nothing was written for a while, nodes that died long ago have acknowledged everything too.
 func (p Plan) removable(fits func(Member) bool) vtop.ReplicaID {
 	var all Set
@@ -104,7 +110,7 @@ func (p Plan) removable(fits func(Member) bool) vtop.ReplicaID {
 	return 0
 }
 
-// majorityLives reports whether a majority of the voters would follow the leader after one voter was removed and
+// majorityLives reports whether a majority of the voters would answer the leader after one voter was removed and
 // some live ones were added.
 func (p Plan) majorityLives(without vtop.ReplicaID, more int) bool {
 	voters, live := more, more
@@ -113,7 +119,7 @@ func (p Plan) majorityLives(without vtop.ReplicaID, more int) bool {
 			continue
 		}
 		voters++
-		if m.Live && !m.Lost {
+		if m.answers() {
 			live++
 		}
 	}

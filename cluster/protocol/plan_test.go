@@ -18,12 +18,14 @@ func TestPlan_Order(t *testing.T) {
 		down // and in the target
 		gone // and not in the target
 		lost
+		full       // and in the target
+		fullLeaves // and not in the target
 	)
 	members := func(conditions ...int) (out []Member) {
 		for i, c := range conditions {
 			out = append(out, Member{
-				Replica: vtop.ReplicaID(i + 1), InTarget: c != leaves && c != gone, Lost: c == lost,
-				Live: c == stays || c == leaves,
+				Replica: vtop.ReplicaID(i + 1), InTarget: c != leaves && c != gone && c != fullLeaves, Lost: c == lost,
+				Live: c == stays || c == leaves, Full: c == full || c == fullLeaves,
 			})
 		}
 		return out
@@ -60,6 +62,11 @@ func TestPlan_Order(t *testing.T) {
 			Change{RemoveVoter, 2}},
 		{"the leader doesn't remove itself", members(leaves, stays, stays, stays), nil, 3, Change{}},
 		{"nothing is removed if a minority would be live", members(stays, gone, down, down), learner, 3, Change{}},
+		{"a learner is added next to full voters", members(stays, full, fullLeaves), learner, 3, Change{AddVoter, 8}},
+		{"a full voter that leaves is removed", members(stays, fullLeaves, full, stays), nil, 3, Change{RemoveVoter, 2}},
+		{"a live voter leaves although the target has a full one", members(stays, leaves, full, stays), nil, 3,
+			Change{RemoveVoter, 2}},
+		{"a full learner waits", members(stays, stays), []Member{{Replica: 8, InTarget: true, Full: true}}, 3, Change{}},
 		{"a target of fewer nodes", members(stays, leaves, leaves), nil, 1, Change{RemoveVoter, 2}},
 	} {
 		marks := Marks{{1, 10}, {2, 10}, {3, 10}, {4, 10}, {8, 10}, {9, 7}}

@@ -267,3 +267,34 @@ func TestLeading_ChangeInFlight(t *testing.T) {
 		t.Errorf("a lost voter was counted: %d (I10)", l.HighWatermark())
 	}
 }
+
+// The epoch starts at 9, and the full voters 2 and 3 end at 5. So the range never settles.
+func TestLeading_CoveredChangesNeedNoSettlement(t *testing.T) {
+	three, four := Members{Voters: NewSet(1, 2, 3), Learners: NewSet(4)}, Members{Voters: NewSet(1, 2, 3, 4)}
+	for _, c := range []struct {
+		name      string
+		members   Members
+		fourHas   vtop.Offset
+		change    Change
+		orCovered bool
+		want      error
+	}{
+		{"a learner with the entire log is added", three, 9, Change{AddVoter, 4}, true, nil},
+		{"not if the state machine would refuse it", three, 9, Change{AddVoter, 4}, false, ErrNotSettled},
+		{"a learner below the start of the epoch waits", three, 8, Change{AddVoter, 4}, true, ErrNotSettled},
+		{"a voter that is behind is removed", four, 9, Change{RemoveVoter, 2}, true, nil},
+		{"one of only two complete voters stays", four, 9, Change{RemoveVoter, 4}, true, ErrNotSettled},
+		{"no voter is removed while only the leader is complete", four, 8, Change{RemoveVoter, 2}, true, ErrNotSettled},
+	} {
+		l, err := Lead(2, 9, 1, c.members, 5)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range (Marks{{1, 9}, {2, 5}, {3, 5}, {4, c.fourHas}}) {
+			l.Acknowledge(2, m.Replica, m.End)
+		}
+		if _, _, err := l.Begin(c.change, 9, Settlement{Mark: 9, Quorum: 5, OrCovered: c.orCovered}); !errors.Is(err, c.want) {
+			t.Errorf("%s: got %v, want %v", c.name, err, c.want)
+		}
+	}
+}

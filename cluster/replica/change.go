@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/compaction"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // voterChange is a proposed change of the replicas whose outcome is not known yet.
@@ -67,6 +68,8 @@ func (l *leadership) beginChange(change fsm.ReplicaChange, node vtop.NodeName,
 		return nil, fmt.Errorf("range %s: the leader does not have all compacted segments yet: %w", l.r,
 			protocol.ErrNotSettled)
 	}
+	// Without a full follower, the last change settles within a second, and the state machine can check that.
+	orCovered := len(l.fullFollowers()) > 0 && feature.Enabled(feature.CoveredChanges, st.Cluster().Level)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.ended != nil {
@@ -79,7 +82,7 @@ func (l *leadership) beginChange(change fsm.ReplicaChange, node vtop.NodeName,
 	kind := map[fsm.ReplicaChange]protocol.ChangeKind{fsm.PromoteLearner: protocol.AddVoter,
 		fsm.RemoveVoter: protocol.RemoveVoter}[change]
 	if kind != 0 {
-		applied := protocol.Settlement{Mark: rg.SettleMark, Quorum: rg.QuorumPosition}
+		applied := protocol.Settlement{Mark: rg.SettleMark, Quorum: rg.QuorumPosition, OrCovered: orCovered}
 		if rg.ConfigVersion != l.quorum.Version() || rg.Lease.Epoch != l.epoch {
 			return nil, fmt.Errorf("range %s: configuration version %d is applied, but the leader still uses %d: %w", l.r,
 				rg.ConfigVersion,
@@ -91,6 +94,7 @@ func (l *leadership) beginChange(change fsm.ReplicaChange, node vtop.NodeName,
 	}
 	l.change = &voterChange{done: make(chan struct{}), cmd: &fsm.ChangeReplicas{
 		Range: l.r, Epoch: l.epoch, Config: l.quorum.Version(), Change: change, Node: node, ReplicaID: id, SettleMark: mark,
+		Covered: kind != 0 && !rg.Settled(),
 	}}
 	return l.change, nil
 }

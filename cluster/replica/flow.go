@@ -66,6 +66,7 @@ type flow struct {
 	moved     time.Time // when the follower last made progress, or fell behind
 	stalled   bool      // the watchdog has restarted the flow, and Follow has not been sent yet
 	idle      bool      // the follower had every record at the last visit of the watchdog
+	noSpace   bool      // the follower has refused for lack of space on this connection, and made no progress since
 	grace     int       // the rest of connectTicks
 	retry     *time.Timer
 	refusals  int

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/diskreserve"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/wait"
@@ -167,7 +168,7 @@ func (p *peer) lost(err error) {
 			continue
 		}
 		f.startOverLocked()
-		f.why = err
+		f.why, f.noSpace = err, false
 		p.queue.push(f)
 	}
 }
@@ -230,7 +231,7 @@ func (p *peer) acknowledged(a transport.Ack) {
 	}
 	wasFull := p.inflight >= heavyWindow
 	if a.Durable > f.durable {
-		f.durable, f.moved, f.refusals = a.Durable, time.Now(), 0
+		f.durable, f.moved, f.refusals, f.noSpace = a.Durable, time.Now(), 0, false
 	}
 	f.end = max(f.end, a.End)
 	p.inflight -= f.inflight.upTo(a.Durable)
@@ -317,6 +318,7 @@ func (p *peer) refused(m *peerpb.Refuse) {
 			"error", err)
 	}
 	p.pauseLocked(f, err)
+	f.noSpace = errors.Is(err, vtop.ErrNoSpace) || diskreserve.MentionsFull(err)
 	p.wake.Send() // its bytes are no longer in flight
 }
 

@@ -59,6 +59,9 @@ type promotion struct {
 	answers []protocol.Answer
 	choice  protocol.Choice
 	why     string
+	// tooLong are the voters whose records don't fit on this node's disk. Any other majority has all committed records
+	// too, so their promises are not counted.
+	tooLong []vtop.ReplicaID
 }
 
 // promoter starts the epochs of granted leases. It groups ranges into chunks and calls each node once per chunk.
@@ -301,6 +304,9 @@ func (p *promoter) take(f fenced) (next []*promotion) {
 func (pr *promotion) chooseLocked(voter vtop.ReplicaID, a promised) {
 	pr.answers = slices.DeleteFunc(pr.answers, func(old protocol.Answer) bool { return old.Replica == voter })
 	pr.answers = append(pr.answers, answerOf(voter, pr.lease.Epoch, a))
+	pr.answers = slices.DeleteFunc(pr.answers, func(a protocol.Answer) bool {
+		return slices.Contains(pr.tooLong, a.Replica)
+	})
 	pr.choice = pr.rule.Choose(pr.answers)
 }
 

@@ -129,14 +129,16 @@ func (e *Engine) fullDisk(rg *fsm.Range) string {
 // has a segment that is deleted for that reason.
 //
 // Only a committed segment can be deleted, and full followers may lack its last records. They then take them from the
-// reserve of their disks.
+// reserve of their disks. So do the voters of a range that moves, up to the settle mark, because a voter can leave only
+// if the others have its records.
 func (e *Engine) watchLimit(st *fsm.State, rg *fsm.Range, s *slot, log *storage.Log) (deleting bool) {
 	if topic, ok := st.Topic(rg.ID.Topic); ok {
 		oversize := s.limit.oversize(topicconfig.Parse(topic.Settings()), e.lacksSpace(rg))
 		deleting = oversize < math.MaxInt64 &&
 			slices.ContainsFunc(log.Segments(), func(seg storage.SegmentInfo) bool { return seg.Bytes > oversize })
 	}
-	log.FollowIntoReserve(deleting)
+	_, votes := rg.VoterOn(e.self)
+	log.FollowIntoReserve(deleting || votes && !onTarget(rg) && log.End() < rg.SettleMark)
 	return deleting
 }
 

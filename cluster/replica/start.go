@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -89,6 +90,9 @@ func (p *promoter) fetchMissing(pr *promotion) {
 			"from", from, "to", durable, "took", time.Since(began))
 	}
 	p.mu.Lock()
+	if errors.Is(err, vtop.ErrNoSpace) {
+		pr.tooLong = append(pr.tooLong, pr.choice.Sources...)
+	}
 	pr.chooseLocked(pr.self, promised{end: durable, logEnd: end, runs: runs})
 	ready := err == nil && pr.choice.Step == protocol.StepStart
 	if ready {

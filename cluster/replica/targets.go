@@ -78,10 +78,10 @@ func awaitsLearner(st *fsm.State, rg *fsm.Range) (vtop.NodeName, bool) {
 // planFor converts the replicas of a range to a protocol.Plan.
 func planFor(rg *fsm.Range, ld *leadership) protocol.Plan {
 	plan := protocol.Plan{Self: ld.self, Target: len(rg.Target)}
-	live := ld.live(true)
+	live, full := ld.live(true), ld.fullFollowers()
 	for _, rep := range rg.Replicas {
 		m := protocol.Member{Replica: rep.ID, InTarget: slices.Contains(rg.Target, rep.Node), Lost: rep.Lost != "",
-			Live: live[rep.ID]}
+			Live: live[rep.ID], Full: full.Has(rep.ID)}
 		if rep.Role == fsm.Voter {
 			plan.Voters = append(plan.Voters, m)
 		} else {
@@ -92,6 +92,18 @@ func planFor(rg *fsm.Range, ld *leadership) protocol.Plan {
 	defer ld.mu.Unlock()
 	plan.Marks, plan.HighWatermark = ld.quorum.Marks(), ld.quorum.HighWatermark()
 	return plan
+}
+
+// fullFollowers returns the followers that are connected, but refuse records because their disks are full.
+func (l *leadership) fullFollowers() (full protocol.Set) {
+	for _, f := range *l.flows.Load() {
+		f.peer.mu.Lock()
+		if f.noSpace {
+			full = full.With(f.replica)
+		}
+		f.peer.mu.Unlock()
+	}
+	return full
 }
 
 func (e *Engine) changeReplica(ctx context.Context, rg *fsm.Range, change fsm.ReplicaChange, node vtop.NodeName,
