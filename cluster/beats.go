@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/replica"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -38,6 +39,7 @@ func (c *Core) health() liveness.Health {
 	return liveness.Health{
 		Incarnation: c.env.Self().Incarnation,
 		FreeBytes:   c.env.FreeBytes(),
+		RoomBytes:   c.roomBytes(),
 		DiskStalled: stalled,
 		DiskFailing: failing,
 		NoSpace:     errors.Is(c.store.Admits(), vtop.ErrNoSpace),
@@ -46,10 +48,20 @@ func (c *Core) health() liveness.Health {
 	}
 }
 
+// roomBytes returns the free space above the reserve, or 0 below the feature level that reports it.
+func (c *Core) roomBytes() uint64 {
+	if !feature.Enabled(feature.RoomInBeats, c.machine.State().Cluster().Level) {
+		return 0
+	}
+	free, reserve := c.store.Space()
+	return max(free, reserve+1) - reserve
+}
+
 func (c *Core) beat() *peerpb.Beat {
 	h := c.health()
 	return &peerpb.Beat{
 		FreeBytes:     h.FreeBytes,
+		RoomBytes:     h.RoomBytes,
 		DiskOk:        !h.DiskFailing,
 		DiskStalledMs: uint32(min(h.DiskStalled, time.Hour) / time.Millisecond),
 		NoSpace:       h.NoSpace,

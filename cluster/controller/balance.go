@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
+	"math/bits"
 	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/topicconfig"
 )
 
 // evenShares is the last input for which balancing found nothing to move.
@@ -63,13 +66,7 @@ func (h *targeter) balanceReplicas(ctx context.Context) {
 		return
 	}
 	c.spread, c.retry = h.now, 0
-	var disks []placement.Disk
-	for n := range h.state.Nodes() {
-		if h.fit(n.Name) {
-			disks = append(disks, placement.Disk{Name: n.Name, Rack: n.Rack, Full: !h.verdicts[n.Name].HasRoom ||
-				h.now-c.fitSince[n.Name] < c.cfg.HomeAfter})
-		}
-	}
+	disks := h.disks()
 	if c.even.index == h.state.Index() && slices.Equal(c.even.disks, disks) {
 		return
 	}
@@ -84,6 +81,9 @@ func (h *targeter) balanceReplicas(ctx context.Context) {
 			continue // a recent attempt failed
 		}
 		r, _ := h.state.Range(m.Range)
+		if h.lacksRoom(r) {
+			continue // rescue knows which of its replicas can move
+		}
 		reason := fmt.Sprintf("%s holds less data than %s", m.To, m.From)
 		if m.Bytes == 0 {
 			reason = fmt.Sprintf("%s holds less data than %s, or is the preferred leader of fewer ranges", m.To, m.From)
@@ -94,6 +94,32 @@ func (h *targeter) balanceReplicas(ctx context.Context) {
 		c.retry = 0
 	}
 	h.propose(ctx, aims)
+}
+
+// disks returns the fit nodes, with the room that is left after the moves in progress.
+func (h *targeter) disks() (disks []placement.Disk) {
+	for n := range h.state.Nodes() {
+		if !h.fit(n.Name) {
+			continue
+		}
+		verdict := h.verdicts[n.Name]
+		_, wasFull := h.c.full[n.Name]
+		disks = append(disks, placement.Disk{Name: n.Name, Rack: n.Rack, Room: coarse(verdict.Health.RoomBytes),
+			WasFull: wasFull, Full: !verdict.HasRoom || h.now-h.c.fitSince[n.Name] < h.c.cfg.HomeAfter})
+	}
+	for job := range h.state.Repairs() {
+		i := slices.IndexFunc(disks, func(d placement.Disk) bool { return d.Name == job.Destination })
+		if i >= 0 && job.Active() && job.Step <= fsm.RepairTransferring {
+			disks[i].Reserve(placement.Holding{Bytes: max(SealedBytes(h.state, job.Range)-job.BytesDone, 0)})
+		}
+	}
+	return disks
+}
+
+// coarse keeps the six highest bits, so that the room of an idle node is the same in each round.
+func coarse(bytes uint64) int64 {
+	low := max(bits.Len64(bytes)-6, 0)
+	return int64(min(bytes>>low<<low, math.MaxInt64))
 }
 
 // unsteady returns a node that is in a target but is not active and alive, or "". Balancing waits for a node that
@@ -122,12 +148,23 @@ func (h *targeter) unsteady() vtop.NodeName {
 func Moves(state *fsm.State, disks []placement.Disk, limit int) []placement.Move {
 	var ranges []placement.Holding
 	for r := range state.Ranges() {
-		changing := !r.Started || len(r.Replicas) != len(r.Target) || !targetVotes(r)
-		ranges = append(ranges,
-			placement.Holding{Range: r.ID, Bytes: SealedBytes(state, r.ID), Target: r.Target, Fixed: changing})
+		ranges = append(ranges, holding(state, r))
 	}
 	return placement.Spread(disks, ranges, limit)
 }
+
+// holding converts a range for package placement. The metadata does not have the size of the open segment.
+func holding(state *fsm.State, r *fsm.Range) placement.Holding {
+	out := placement.Holding{Range: r.ID, Bytes: SealedBytes(state, r.ID), Target: r.Target,
+		Fixed: !r.Started || len(r.Replicas) != len(r.Target) || !targetVotes(r)}
+	if topic, ok := state.Topic(r.ID.Topic); ok && unsealed(r) > 0 {
+		out.Tail = topicconfig.Parse(topic.Settings()).RollBytes()
+	}
+	return out
+}
+
+// unsealed returns the number of committed records that are in no sealed segment.
+func unsealed(r *fsm.Range) vtop.Offset { return r.Floor - max(r.CatalogueEnd, r.LogStart) }
 
 // SealedBytes returns the size of a range's sealed segments. The open segment does not count, because its size
 // differs between the replicas.

@@ -44,6 +44,9 @@ func (h *targeter) whyUnneeded(job *fsm.RepairJob) string {
 	if why := h.noSource(job); why != "" {
 		return why
 	}
+	if job.Origin == fsm.OriginBalance && h.staysFull(job.Destination) && !h.copied(job) {
+		return fmt.Sprintf("the disk of %s is full", job.Destination)
+	}
 	r, ok := h.state.Range(job.Range)
 	if !ok || job.Replace == job.Destination || job.Step > fsm.RepairCatchingUp {
 		return ""

@@ -118,6 +118,8 @@ type Controller struct {
 	healed, spread time.Duration
 	again          map[subject]again
 	even           evenShares
+	// full has the nodes whose disks are full, or were so recently.
+	full map[vtop.NodeName]fullSpell
 	// retry is the earliest time for the moves of the last balancing round, if it had to postpone all of them.
 	retry time.Duration
 
@@ -137,7 +139,7 @@ func Start(cfg Config) *Controller {
 	c := &Controller{
 		cfg: cfg, wake: wait.NewSignal(), cancel: cancel,
 		attempts: map[vtop.Range]attempt{}, fitSince: map[vtop.NodeName]time.Duration{}, stuck: map[vtop.Range]string{},
-		again: map[subject]again{}, progress: map[vtop.NodeName]progress{},
+		again: map[subject]again{}, progress: map[vtop.NodeName]progress{}, full: map[vtop.NodeName]fullSpell{},
 	}
 	cfg.Machine.Observe(c.observe)
 	c.wg.Go(func() { c.acknowledge(ctx) })

@@ -46,6 +46,8 @@ type world struct {
 	ends    map[vtop.NodeName][]LogEnd
 	silent  map[vtop.NodeName]bool
 	paused  []vtop.NodeName
+	// room is what the nodes report. A negative value is a full disk.
+	room map[vtop.NodeName]int64
 }
 
 // set changes values that the controller's goroutines read.
@@ -133,7 +135,7 @@ func runAtLevel(t *testing.T, level fsm.Level, silence, after time.Duration, fn 
 		w := &world{
 			t: t, machine: fsm.New(fsm.Options{}), start: time.Now().Add(-time.Hour), topic: vtop.UUID{9},
 			ends: map[vtop.NodeName][]LogEnd{}, silent: map[vtop.NodeName]bool{}, alive: map[vtop.NodeName]vtop.Incarnation{},
-			racks: map[vtop.NodeName]string{}, healAfter: after,
+			racks: map[vtop.NodeName]string{}, healAfter: after, room: map[vtop.NodeName]int64{},
 		}
 		w.tracker = liveness.NewTracker(liveness.Limits{Silence: silence, DiskStall: 2 * time.Second}, w.clock)
 		w.must(&fsm.BootstrapCluster{ID: vtop.UUID{7}, Level: level, At: 1})
@@ -148,7 +150,7 @@ func runAtLevel(t *testing.T, level fsm.Level, silence, after time.Duration, fn 
 		w.beat() // or the controller could start before the preferred node's first beat
 		w.control = Start(Config{
 			Self: "n1", Machine: w.machine, Quorum: w, Tracker: w.tracker, Receiver: receiver,
-			SelfHealth: func() liveness.Health { return liveness.Health{Incarnation: 1} },
+			SelfHealth: func() liveness.Health { return w.health("n1", 1) },
 			LogEnds: func(_ context.Context, node vtop.NodeName, asks []Ask) ([]LogEnd, error) {
 				w.mu.Lock()
 				defer w.mu.Unlock()
@@ -181,9 +183,15 @@ func runAtLevel(t *testing.T, level fsm.Level, silence, after time.Duration, fn 
 func (w *world) beat() {
 	for n, inc := range w.alive {
 		if !w.silent[n] {
-			w.tracker.Beat(n, 1, liveness.Health{Incarnation: inc})
+			w.tracker.Beat(n, 1, w.health(n, inc))
 		}
 	}
+}
+
+func (w *world) health(n vtop.NodeName, inc vtop.Incarnation) liveness.Health {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return liveness.Health{Incarnation: inc, NoSpace: w.room[n] < 0, RoomBytes: uint64(max(w.room[n], 0))}
 }
 
 // pass lets time pass, with beats from all nodes that are not silent. When it returns, the controller is idle.

@@ -108,7 +108,26 @@ func (v view) holderLost(r *fsm.Range) string {
 		}
 		return "new range"
 	}
+	if n, ok := v.state.Node(r.Lease.Holder); ok && v.draining(n.Name) && v.alive(n.Name) &&
+		n.Incarnation == r.Lease.Incarnation && v.needsDraining(r) {
+		return ""
+	}
 	return v.processLost(r.Lease.Holder, r.Lease.Incarnation)
+}
+
+// needsDraining reports whether a draining node may have to lead a range. The other voters are no majority without it,
+// and have no room for records that only it has.
+func (v view) needsDraining(r *fsm.Range) bool {
+	voters, fit := r.Voters(), 0
+	for _, rep := range voters {
+		if !rep.CanVote() || !v.fit(rep.Node) {
+			continue
+		}
+		if fit++; v.hasRoom(rep.Node) {
+			return false
+		}
+	}
+	return fit <= len(voters)/2
 }
 
 // processLost returns why a process must not keep its leases, or "".
@@ -153,10 +172,27 @@ func (c *Controller) grant(ctx context.Context, state *fsm.State, need []needy) 
 	for r := range state.Ranges() {
 		leases[r.Lease.Holder]++
 	}
+	var usual, drained []needy
+	for v, i := c.nodeView(), 0; i < len(need); i++ {
+		if v.needsDraining(need[i].r) {
+			drained = append(drained, need[i])
+		} else {
+			usual = append(usual, need[i])
+		}
+	}
+	c.grantAmong(ctx, usual, false, leases, stuck)
+	c.grantAmong(ctx, drained, true, leases, stuck)
+	return stuck
+}
+
+// grantAmong is grant with the fit nodes as candidates, or also with the draining ones. It updates leases and stuck.
+func (c *Controller) grantAmong(ctx context.Context, need []needy, draining bool, leases map[vtop.NodeName]int,
+	stuck map[vtop.Range]string) {
 	for chunk := range slices.Chunk(need, grantChunk) {
-		nodes := c.nodes(c.nodeView()) // many chunks take seconds, in which nodes may start or fail
-		for i := range nodes {
-			nodes[i].Leases = leases[nodes[i].Name]
+		v := c.nodeView() // many chunks take seconds, in which nodes may start or fail
+		nodes := c.nodes(v)
+		for i, n := range nodes {
+			nodes[i].Leases, nodes[i].Fit = leases[n.Name], n.Fit || draining && v.draining(n.Name) && v.alive(n.Name)
 		}
 		ends := c.positions(ctx, nodes, chunk)
 		ranges, reasons := describeAll(chunk, ends)
@@ -171,7 +207,6 @@ func (c *Controller) grant(ctx context.Context, state *fsm.State, need []needy) 
 			c.move(ctx, grants, reasons, ends)
 		}
 	}
-	return stuck
 }
 
 func describeAll(need []needy, ends positions) (ranges []placement.Range, reasons map[vtop.Range]string) {

@@ -90,6 +90,7 @@ func (c *Controller) retarget(ctx context.Context) {
 	c.healed = now
 	c.recordSilences(ctx)
 	h := c.newTargeter(now)
+	h.noteFullDisks()
 	h.cancel(ctx)
 	h.keepSurvivors(ctx)
 	h.transferLeases(ctx)
@@ -117,9 +118,11 @@ func (c *Controller) retarget(ctx context.Context) {
 			delete(c.again, key)
 		}
 	}
+	rescues := h.rescue(aims, c.cfg.MaxHeals-h.running-len(aims))
+	aims = append(aims, rescues...)
 	h.propose(ctx, aims)
 	balancing := Balancing{Blocked: "repairs come first; see vtopctl heal status"}
-	if len(needed)+len(h.stuck) == 0 {
+	if len(needed)+len(h.stuck)+len(rescues) == 0 {
 		h.balanceReplicas(ctx)
 		balancing = h.balancing()
 	}
@@ -138,7 +141,7 @@ func (c *Controller) newTargeter(now time.Duration) *targeter {
 		if job.Active() {
 			c.targets.add(job.Range) // a job can end without a change of its range
 		}
-		if job.Active() && !job.Holes && job.Origin != fsm.OriginOperator {
+		if job.Active() && !job.Holes && job.Origin != fsm.OriginOperator && !h.waitsForRoom(job) {
 			h.running++
 		}
 	}

@@ -124,6 +124,7 @@ func healthOf(b *peerpb.Beat, peer transport.Caller) Health {
 		NoSpace:     b.GetNoSpace(),
 		Leaving:     b.GetDraining(),
 		FreeBytes:   b.GetFreeBytes(),
+		RoomBytes:   b.GetRoomBytes(),
 		Applied:     b.GetAppliedIndex(),
 	}
 }

@@ -22,6 +22,8 @@ type Health struct {
 	NoSpace bool
 	// FreeBytes is only displayed.
 	FreeBytes uint64
+	// RoomBytes is the free space above the reserve, or 0 if it is unknown.
+	RoomBytes uint64
 	// Applied is the metadata index that the node has applied.
 	Applied uint64
 	// Leaving: the node is shutting down and wants to transfer its leases.

@@ -13,6 +13,26 @@ type Disk struct {
 	Rack string
 	// Full: the node gives replicas away, but gets none.
 	Full bool
+	// Room is the number of bytes that the node can take before it is full, or 0 if that is unknown.
+	Room int64
+	// WasFull: the disk was full recently, so it gets only replicas that leave it far from full.
+	WasFull bool
+}
+
+// Takes reports whether a replica of the range fits on the disk.
+func (d Disk) Takes(r Holding) bool {
+	need := r.Bytes + r.Bytes/10
+	if d.WasFull {
+		need = 2 * (r.Bytes + r.Tail)
+	}
+	return !d.Full && (d.Room == 0 && !d.WasFull || need <= d.Room)
+}
+
+// Reserve counts a planned replica against the room.
+func (d *Disk) Reserve(r Holding) {
+	if d.Room > 0 {
+		d.Room = max(d.Room-r.Bytes, 1)
+	}
 }
 
 // Holding is a range as balancing sees it.
@@ -20,6 +40,8 @@ type Holding struct {
 	Range vtop.Range
 	// Bytes is the size of its sealed segments.
 	Bytes int64
+	// Tail is the most that its other records can take.
+	Tail int64
 	// Target are the nodes of the range, the preferred leader first.
 	Target []vtop.NodeName
 	// Fixed: the range counts for the shares, but its replicas must not move now.
@@ -177,7 +199,7 @@ func (s *spread) best(from, to *load, m measure) *Holding {
 		size := [2]int64{r.Bytes, 1}
 		switch {
 		case r.Fixed, size[m] == 0, slices.Contains(r.Target, to.Name), 4*apart[m] < 5*size[m],
-			apart[byBytes] < r.Bytes && !keepsEven(r):
+			apart[byBytes] < r.Bytes && !keepsEven(r), !to.Takes(*r):
 		case best != nil && cmp.Or(cmp.Compare(distance(r.Bytes, ideal), distance(best.Bytes, ideal)),
 			order(misfit(r), misfit(best))) >= 0:
 		case s.racks(swapped(r.Target, from.Name, to.Name)) >= s.racks(r.Target):
@@ -240,6 +262,7 @@ func (s *spread) move(r *Holding, from, to *load) Move {
 	}
 	from.add(r, -1)
 	to.add(r, 1)
+	to.Reserve(*r)
 	r.Fixed = true
 	return m
 }

@@ -75,12 +75,15 @@ func StartLedger(t testing.TB, seeds []string, topic string, opt LedgerOptions) 
 		cfg.PerSecond = 0
 	}
 	l := &Ledger{Ledger: audit.StartLedger(client, cfg), t: t}
-	t.Cleanup(func() {
-		now, cancel := context.WithCancel(context.Background())
-		cancel()
-		_ = l.Ledger.Stop(now) // a test that needs the last acknowledgements has already called Stop
-	})
+	t.Cleanup(l.Abandon) // a test that needs the last acknowledgements has already called Stop
 	return l
+}
+
+// Abandon stops writing, and does not wait for the records in flight.
+func (l *Ledger) Abandon() {
+	now, cancel := context.WithCancel(context.Background())
+	cancel()
+	_ = l.Ledger.Stop(now)
 }
 
 // WaitMore waits for n more acknowledgements, and returns the time of the first.

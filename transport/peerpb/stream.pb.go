@@ -708,8 +708,10 @@ type Beat struct {
 	NoSpace       bool   `protobuf:"varint,10,opt,name=no_space,json=noSpace,proto3" json:"no_space,omitempty"`
 	// durable_count counts the successful fsyncs of the data disk since startup. It shows that the disk makes
 	// progress.
-	DurableCount  uint64 `protobuf:"varint,11,opt,name=durable_count,json=durableCount,proto3" json:"durable_count,omitempty"`
-	DiskReason    string `protobuf:"bytes,12,opt,name=disk_reason,json=diskReason,proto3" json:"disk_reason,omitempty"`
+	DurableCount uint64 `protobuf:"varint,11,opt,name=durable_count,json=durableCount,proto3" json:"durable_count,omitempty"`
+	DiskReason   string `protobuf:"bytes,12,opt,name=disk_reason,json=diskReason,proto3" json:"disk_reason,omitempty"`
+	// room_bytes is the free space above the reserve, or 0 if it is unknown. It is sent from feature level 16.
+	RoomBytes     uint64 `protobuf:"varint,13,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -826,6 +828,13 @@ func (x *Beat) GetDiskReason() string {
 		return x.DiskReason
 	}
 	return ""
+}
+
+func (x *Beat) GetRoomBytes() uint64 {
+	if x != nil {
+		return x.RoomBytes
+	}
+	return 0
 }
 
 // BeatAck answers one Beat.
@@ -1053,7 +1062,7 @@ const file_transport_peerpb_stream_proto_rawDesc = "" +
 	"\bUnfollow\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\rR\x06handle\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x05R\x05epoch\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xec\x02\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x8b\x03\n" +
 	"\x04Beat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x17\n" +
 	"\asent_ns\x18\x02 \x01(\x03R\x06sentNs\x12\x17\n" +
@@ -1070,7 +1079,9 @@ const file_transport_peerpb_stream_proto_rawDesc = "" +
 	" \x01(\bR\anoSpace\x12#\n" +
 	"\rdurable_count\x18\v \x01(\x04R\fdurableCount\x12\x1f\n" +
 	"\vdisk_reason\x18\f \x01(\tR\n" +
-	"diskReason\"\x8b\x02\n" +
+	"diskReason\x12\x1d\n" +
+	"\n" +
+	"room_bytes\x18\r \x01(\x04R\troomBytes\"\x8b\x02\n" +
 	"\aBeatAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\bR\x06leader\x12'\n" +

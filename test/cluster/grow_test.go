@@ -1,0 +1,196 @@
+//go:build cluster
+
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vtop-log/vtop/test/harness"
+)
+
+// growLimit only ends a test that hangs.
+const growLimit = 5 * time.Minute
+
+// fullCluster is three nodes with default settings, each on a small disk, and producers that never give up.
+type fullCluster struct {
+	*harness.Cluster
+	t       *testing.T
+	disks   []*harness.Disk
+	ledgers map[string]*harness.Ledger
+}
+
+func newFullCluster(t *testing.T) *fullCluster {
+	f := &fullCluster{t: t, ledgers: map[string]*harness.Ledger{}}
+	for range 6 {
+		f.disks = append(f.disks, harness.NewDisk(t, 224<<20))
+	}
+	f.Cluster = harness.Start(t, harness.Options{Nodes: 3, Balance: true, Flags: steady,
+		Dir: func(i int) string { return filepath.Join(f.disks[i].Dir, "data") }})
+	return f
+}
+
+// topic creates a topic, and writes small records to it until the test ends.
+func (f *fullCluster) topic(name string, ranges, replicas int, config ...string) {
+	createTopic(f.t, f.Cluster, name, ranges, replicas, config...)
+	f.ledgers[name] = harness.StartLedger(f.t, f.Bootstrap(), name,
+		harness.LedgerOptions{Ranges: int32(ranges), InFlight: 8 * ranges, PerSecond: 100})
+	f.ledgers[name].WaitMore(2*ranges, growLimit)
+}
+
+// writeUntilFull fills the disks with the records of a new topic.
+func (f *fullCluster) writeUntilFull(ranges int, config ...string) {
+	createTopic(f.t, f.Cluster, "bulk", ranges, 3, config...)
+	bulk := harness.StartLedger(f.t, f.Bootstrap(), "bulk",
+		harness.LedgerOptions{Ranges: int32(ranges), Size: 64 << 10, InFlight: 32, PerSecond: 300})
+	f.awaitFull(f.Nodes[0], f.Nodes[1])
+	bulk.Abandon()
+}
+
+// fillInTurn fills the disks of the nodes with a foreign file, one after another. So their logs end at different
+// offsets, and the last node leads with records that no other node has.
+func (f *fullCluster) fillInTurn(fill func(*harness.Disk), nodes ...*harness.Node) {
+	for _, n := range nodes {
+		fill(f.disks[n.Index])
+		f.awaitFull(n)
+	}
+}
+
+func toTheReserve(d *harness.Disk)  { d.Fill(24 << 20) }
+func toTheLastByte(d *harness.Disk) { d.FillUp() }
+
+func (f *fullCluster) awaitFull(nodes ...*harness.Node) {
+	for _, n := range nodes {
+		f.Eventually(growLimit, "a full disk on "+n.Name, func() error { return fullIn(n, n) })
+	}
+}
+
+// join starts more nodes, with empty disks.
+func (f *fullCluster) join(count int) {
+	for range count {
+		f.AddNode().Start()
+	}
+	f.WaitReady()
+}
+
+// awaitWrites waits until every range takes a record and no move is left, and then verifies all records.
+func (f *fullCluster) awaitWrites() {
+	f.Eventually(growLimit, "writes to all ranges", func() error {
+		jobs, err := f.Repairs(false)
+		for _, j := range jobs {
+			err = errors.Join(err, fmt.Errorf("%s to %s is %s: %s", j.Range, j.Destination, j.Step, j.Waiting))
+		}
+		if err != nil {
+			return err
+		}
+		return f.allRangesHaveRoom()
+	})
+	for name, ledger := range f.ledgers {
+		ledger.WaitMore(200, growLimit)
+		f.VerifyReadable(name, ledger.Stop(growLimit))
+	}
+}
+
+// allRangesHaveRoom returns nil if every range has committed its log, and a majority of replicas on disks with room.
+func (f *fullCluster) allRangesHaveRoom() error {
+	leases, err := f.Leases("")
+	full := map[string]bool{}
+	for _, n := range f.Running() {
+		full[n.Name] = fullIn(n, n) == nil
+	}
+	for _, l := range leases {
+		room, nodes := 0, []string{}
+		for _, r := range l.Replicas {
+			if nodes = append(nodes, r.Node); !full[r.Node] && r.Role == "voter" {
+				room++
+			}
+		}
+		if l.State != "serving" || room <= len(l.Replicas)/2 {
+			err = errors.Join(err, fmt.Errorf("%s/%d is %s on %s; full: %v", l.Topic, l.Range, l.State,
+				strings.Join(nodes, ", "), full))
+		}
+	}
+	return err
+}
+
+// Three disks are full of records. Two empty nodes join, and nobody does anything else.
+func TestDisk_FullClusterGrows(t *testing.T) {
+	f := newFullCluster(t)
+	f.topic("ledger", 6, 3)
+	f.writeUntilFull(6, "--config", "segment.bytes=4194304")
+	f.join(2)
+	f.awaitWrites()
+}
+
+// One new node cannot be a majority. It helps by taking replicas, which frees the other disks. No record is sealed.
+func TestDisk_FullClusterGrowsByOneNode(t *testing.T) {
+	f := newFullCluster(t)
+	f.topic("ledger", 12, 3)
+	f.writeUntilFull(4)
+	f.join(1)
+	f.awaitWrites()
+}
+
+// The old disks never have room again, so a majority of every range must move. One old node restarts while it is full.
+func TestDisk_FullToTheLastByteAndGrows(t *testing.T) {
+	f := newFullCluster(t)
+	f.topic("three", 6, 3)
+	f.topic("two", 3, 2)
+	f.topic("one", 3, 1)
+	createTopic(t, f.Cluster, "idle", 3, 3)
+	f.fillInTurn(toTheLastByte, f.Nodes...)
+	f.Nodes[2].Kill()
+	f.Nodes[2].Start()
+	f.join(2)
+	f.awaitWrites()
+}
+
+// The leader still has room, and its followers don't.
+func TestDisk_TwoOfThreeFullAndGrows(t *testing.T) {
+	f := newFullCluster(t)
+	f.topic("ledger", 30, 3)
+	f.fillInTurn(toTheReserve, f.Nodes[:2]...)
+	f.join(1)
+	f.awaitWrites()
+}
+
+// The operator moves the only replica that has all records of its range.
+func TestDisk_FullLeaderIsReplaced(t *testing.T) {
+	f := newFullCluster(t)
+	f.topic("ledger", 4, 3)
+	f.fillInTurn(toTheReserve, f.Nodes...)
+	f.join(3)
+	holder, _ := f.Holder("ledger", 0)
+	if job, stderr, code := f.Nodes[3].Repair(growLimit, "ledger/0", "--node", "n4", "--replace", holder.Name); code != 0 {
+		t.Fatalf("vtopctl repair ended with %d: %s; %+v", code, stderr, job)
+	}
+	f.awaitWrites()
+}
+
+// The drained node has records that the other nodes have no room for. With two replicas, only it can lead.
+func TestDisk_FullLeaderIsDrained(t *testing.T) {
+	f := newFullCluster(t)
+	f.topic("three", 6, 3)
+	f.topic("two", 3, 2)
+	f.topic("one", 3, 1)
+	f.fillInTurn(toTheLastByte, f.Nodes...)
+	f.join(2)
+	if _, stderr, code := f.Nodes[3].Ctl("node", "drain", "n3", "--no-wait"); code != 0 {
+		t.Fatalf("vtopctl node drain ended with %d: %s", code, stderr)
+	}
+	f.Eventually(growLimit, "the end of the drain", func() error {
+		leases, err := f.Leases("")
+		for _, l := range leases {
+			if slices.ContainsFunc(l.Replicas, func(r harness.Replica) bool { return r.Node == "n3" }) {
+				err = errors.Join(err, fmt.Errorf("n3 still has %+v", l))
+			}
+		}
+		return err
+	})
+	f.awaitWrites()
+}
