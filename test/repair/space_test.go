@@ -96,17 +96,14 @@ func TestSpace_AMoveGivesItBack(t *testing.T) {
 	c.VerifyLedger("ledger", acks)
 }
 
-// A damaged tail makes a replica lost. After its repair only that file stays, and it goes with the topic.
-func TestSpace_OnlyTheDamagedFileOfAReplacedReplicaStays(t *testing.T) {
-	c := harness.Start(t, harness.Options{Nodes: 3, Flags: base})
-	createTopic(t, c, "ledger", 1, 3, smallSegments...)
-	fill(t, c, 1, 5*mib, 16<<10, 1)
+// damageTail seals a range, writes a new tail, and restarts a node with a flipped bit in that file, which it returns.
+func damageTail(t *testing.T, c *harness.Cluster, n *harness.Node) string {
+	t.Helper()
 	c.MustCtl("seal", "ledger/0")
 	fill(t, c, 1, 64<<10, 1<<10, 1<<20)
 	c.WaitCaughtUp("ledger", time.Minute)
-	damaged := replicasOf(t, c, 0)[1]
-	dir := c.RangeDir("ledger", 0, damaged)
-	damaged.Stop(time.Minute)
+	dir := c.RangeDir("ledger", 0, n)
+	n.Stop(time.Minute)
 	files, _ := filepath.Glob(filepath.Join(dir, "*.log"))
 	tail := files[len(files)-1]
 	data, err := os.ReadFile(tail)
@@ -117,7 +114,18 @@ func TestSpace_OnlyTheDamagedFileOfAReplacedReplicaStays(t *testing.T) {
 	if err := errors.Join(os.WriteFile(tail, data, 0o600), os.RemoveAll(filepath.Join(dir, "checkpoint"))); err != nil {
 		t.Fatal(err)
 	}
-	damaged.Start()
+	n.Start()
+	return tail
+}
+
+// A damaged tail makes a replica lost. After its repair only that file stays, and it goes with the topic.
+func TestSpace_OnlyTheDamagedFileOfAReplacedReplicaStays(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: base})
+	createTopic(t, c, "ledger", 1, 3, smallSegments...)
+	fill(t, c, 1, 5*mib, 16<<10, 1)
+	damaged := replicasOf(t, c, 0)[1]
+	dir := c.RangeDir("ledger", 0, damaged)
+	tail := damageTail(t, c, damaged)
 	item := awaitAside(c, damaged, "stays", "cannot be checked")
 	if left, _ := segmentsAside(damaged); len(left) != 1 || filepath.Base(left[0]) != filepath.Base(tail) {
 		t.Errorf("%v stay, want only the damaged %s: %+v", left, filepath.Base(tail), item)
@@ -127,16 +135,16 @@ func TestSpace_OnlyTheDamagedFileOfAReplacedReplicaStays(t *testing.T) {
 	awaitSpace(c, damaged, dir)
 }
 
-// The only replica of a range is given up while its node is down. The node returns with the last copy of the records.
+// The only replica of a range is lost, and the operator gives up its records. They are below the new log start, but
+// were not deleted on purpose.
 func TestSpace_RecordsThatARecoveryGaveUpStay(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: base})
 	createTopic(t, c, "ledger", 1, 1, smallSegments...)
 	acks := fill(t, c, 1, 3*mib, 16<<10, 1)
-	c.WaitCaughtUp("ledger", time.Minute)
 	owner := replicasOf(t, c, 0)[0]
 	dir := c.RangeDir("ledger", 0, owner)
-	owner.Kill()
-	other := running(t, c)
+	damageTail(t, c, owner)
+	other := running(t, c, owner)
 	c.Eventually(time.Minute, "the recovery", func() error {
 		_, errOut, code := other.Ctl("range", "recover", "ledger/0", "--empty", "--from", other.Name,
 			"--accept-data-loss", "--confirm", "ledger/0")
@@ -145,11 +153,10 @@ func TestSpace_RecordsThatARecoveryGaveUpStay(t *testing.T) {
 		}
 		return nil
 	})
-	owner.Start()
 	item := awaitAside(c, owner, "stays", "a recovery gave up")
 	c.MustCtl("aside", "prune")
 	files, _ := segmentsAside(owner)
-	if out := c.MustCtl(append([]string{"segment", "export"}, files...)...); strings.Count(out, "\n") < len(acks) {
+	if out := c.MustCtl(append([]string{"segment", "export"}, files[:len(files)-1]...)...); strings.Count(out, "\n") < len(acks) {
 		t.Errorf("%s has %d records, want the %d acknowledged ones", item.Path, strings.Count(out, "\n"), len(acks))
 	}
 	c.MustCtl("topic", "delete", "ledger", "--yes")

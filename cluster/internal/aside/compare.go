@@ -22,7 +22,7 @@ const (
 	notYet likeness = iota
 	same
 	different
-	// incomparable: the node has no such replica, or compaction has rewritten one of the two.
+	// incomparable: the node has no such replica, or the offsets were compacted or tiered.
 	incomparable
 )
 
@@ -37,7 +37,7 @@ func (s *Sweeper) compare(ctx context.Context, dir string, seg *segment, rg *fsm
 		return seg.compared
 	}
 	voter, votes := rg.VoterOn(s.cfg.Self)
-	if seg.generation > 0 || !votes && !slices.Contains(rg.Target, s.cfg.Self) {
+	if seg.generation > 0 || rg.Tiered() && seg.base < rg.LogStart || !votes && !slices.Contains(rg.Target, s.cfg.Self) {
 		return incomparable
 	}
 	log := s.cfg.Store.Get(rg.ID)

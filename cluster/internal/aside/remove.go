@@ -9,14 +9,17 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// deletable returns the files of an item that a verdict lets go. While a segment stays, so does its replica's identity.
+// deletable returns the files of an item that a verdict lets go. While a segment stays, so do the small files that
+// describe its replica.
 func (it *item) deletable(v verdict) []file {
-	keepsRecords := slices.ContainsFunc(v.keep, it.isSegment)
-	keep := map[string]bool{layout.ReplicaFile: keepsRecords}
+	keepsRecords, keep := slices.ContainsFunc(v.keep, it.isSegment), map[string]bool{}
 	for _, name := range v.keep {
 		keep[name] = true
 	}
-	return slices.DeleteFunc(slices.Clone(it.files), func(f file) bool { return keep[f.name] })
+	return slices.DeleteFunc(slices.Clone(it.files), func(f file) bool {
+		return keep[f.name] || keepsRecords &&
+			(f.name == layout.ReplicaFile || f.name == layout.CheckpointFile || filepath.Ext(f.name) == layout.Producers)
+	})
 }
 
 // remove deletes files of an item, and the item itself if they are all. The segments go first, so that the rest can

@@ -185,15 +185,14 @@ func (f facts) wasOldCopy(rg *fsm.Range, id vtop.ReplicaID) bool {
 // Normally epoch and offset identify a record (I5). But a majority that ran on old copies uses the same epochs again,
 // and the disk with the lost history then counts as the old copy. So a doubted segment needs a match of its bytes.
 func (f facts) whyUnproven(rg *fsm.Range, seg *segment, doubted bool) (why string, final bool) {
-	listed, isListed := f.state.Segment(rg.ID, seg.base)
-	twin := isListed && seg.root != [32]byte{} && listed.End == seg.end && listed.Generation == seg.generation
+	root, twin := f.rootOfTwin(rg, seg)
 	recovered := slices.ContainsFunc(rg.LostOffsets, func(l fsm.LostOffsets) bool { return l.From < seg.limit })
 	switch {
 	case seg.damage != "" && (seg.limit > rg.LogStart || recovered):
 		return fmt.Sprintf("%s cannot be checked: %s", seg.file, seg.damage), true
-	case seg.end <= max(seg.base, rg.LogStart):
+	case seg.end <= max(seg.base, rg.Start()):
 		return "", true
-	case twin && listed.Root != seg.root:
+	case twin && root != seg.root:
 		return fmt.Sprintf("%s differs from the cluster's segment at the same offsets", seg.file), true
 	case twin || !doubted:
 		return "", true
@@ -211,4 +210,18 @@ func (f facts) whyUnproven(rg *fsm.Range, seg *segment, doubted bool) (why strin
 		return cause + "this node has nothing to compare " + seg.file + " with", true
 	}
 	return cause + "this node's new replica does not have all its offsets yet", false
+}
+
+// rootOfTwin finds the cluster's segment with the offsets and the generation of a sealed one, also in the tier.
+func (f facts) rootOfTwin(rg *fsm.Range, seg *segment) (root [32]byte, ok bool) {
+	if seg.root == root {
+		return root, false
+	}
+	if listed, ok := f.state.Segment(rg.ID, seg.base); ok {
+		return listed.Root, listed.End == seg.end && listed.Generation == seg.generation
+	}
+	if tiered, ok := f.state.TieredAt(rg.ID, seg.base); ok {
+		return tiered.Root, tiered.Base == seg.base && tiered.End == seg.end && tiered.Generation == seg.generation
+	}
+	return root, false
 }
