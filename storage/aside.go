@@ -6,6 +6,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/asidenote"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/storage/internal/notebook"
 	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -14,7 +15,7 @@ import (
 // The store only adds to aside/. It cannot know when the files may go, because that depends on the other nodes.
 
 // Aside returns the file system and the directory of the store, and the notes about what it has set aside.
-func (s *Store) Aside(inside.Key) (fsys vfs.FS, dir string, notes *asidenote.Book) {
+func (s *Store) Aside(inside.Key) (fsys vfs.FS, dir string, notes *notebook.Book) {
 	return s.fs, s.dir, s.notes
 }
 

@@ -15,10 +15,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/asidenote"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/repeat"
 	"github.com/vtop-log/vtop/storage/internal/lane"
+	"github.com/vtop-log/vtop/storage/internal/notebook"
 	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/journal"
@@ -43,7 +43,7 @@ type Store struct {
 	journal *journal.Journal
 	writes  *writejournal.Journal
 	salvage *salvage.Area
-	notes   *asidenote.Book
+	notes   *notebook.Book
 	files   *fileCache
 	chunks  chunkPool
 	// pieces pools buffers of one manifest chunk.
@@ -133,7 +133,7 @@ func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
 	s.committer = newCommitter(s)
 	s.leadCalls.New = newLeadCall
 	s.fs = watchedFS{fsys, &s.dirSyncFailed}
-	s.notes = asidenote.NewBook(s.fs, filepath.Join(dir, layout.AsideDir), func() uint32 { return s.Identity().Level })
+	s.notes = notebook.New(s.fs, filepath.Join(dir, layout.AsideDir), func() uint32 { return s.Identity().Level })
 	s.salvage = salvage.New(s.fs, dir, s.log)
 	s.salvage.Created = s.noteSalvaged
 	s.stopped, s.stop = context.WithCancel(context.Background())

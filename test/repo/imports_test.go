@@ -56,7 +56,7 @@ var layers = []struct {
 		"the log and the Kafka API share the rule for a reused sequence number"},
 	{"internal/base/floorpack", []string{""}, "a node without metadata must read the floors in its Raft log too"},
 	{"internal/base/share", []string{""}, "the rules of share groups are pure, for the state machine and the leader"},
-	{"internal/base/asidenote", []string{"storage/vfs"}, "the store writes these notes, and the node acts on them"},
+	{"internal/base/asidenote", nil, "the store writes these notes, and the node acts on them"},
 	{"internal/base/aborted", []string{"batch"}, "vtopctl and an import read committed records by one rule"},
 
 	// The three siblings.

@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/wait"
 )
 
 const (
@@ -25,7 +26,16 @@ type disk struct {
 	fs vfs.FS
 	// store is the directory of the store.
 	store string
-	notes *asidenote.Book
+	notes notebook
+}
+
+// notebook is the store's collection of notes, which package notebook in storage/internal describes.
+type notebook interface {
+	Read(name string) (asidenote.Note, error)
+	Write(name string, n asidenote.Note) error
+	Save(name string) error
+	Remove(name string) error
+	Written() wait.Signal
 }
 
 // find lists all items with their files, and reads only their notes.
@@ -41,7 +51,7 @@ func (d disk) find() ([]*item, error) {
 	}
 	var items []*item
 	for _, name := range names {
-		if name != salvageDir && !strings.HasSuffix(strings.TrimSuffix(name, vfs.TempSuffix), asidenote.Suffix) {
+		if name != salvageDir && !strings.HasSuffix(strings.TrimSuffix(name, vfs.TempSuffix), layout.Why) {
 			items = d.add(items, &item{path: filepath.Join(root, name), name: name})
 		}
 	}

@@ -109,7 +109,7 @@ func (s *Sweeper) run() {
 		if slices.ContainsFunc(reports, Report.pending) {
 			pause = busyPause
 		}
-		wait.Signal(s.disk.notes.Written).WaitAtMost(s.stopped, pause)
+		s.disk.notes.Written().WaitAtMost(s.stopped, pause)
 		if wait.Sleep(s.stopped, gatherPause+itemPause*time.Duration(len(s.Last()))) != nil {
 			return
 		}

@@ -1,4 +1,4 @@
-// Package asidenote keeps the notes that say why a directory is in store/aside, and who may delete it.
+// Package asidenote has the format of the notes that say why a directory is in store/aside, and who may delete it.
 package asidenote
 
 import "strings"
@@ -23,7 +23,8 @@ const (
 	keptPrefix    = "keep: "
 )
 
-func (n Note) encode() []byte {
+// Encode returns the text of the note's file.
+func (n Note) Encode() []byte {
 	lines := []string{oneLine(n.Cause)}
 	if n.Automatic {
 		lines = append(lines, automaticLine)
@@ -39,9 +40,9 @@ func (n Note) encode() []byte {
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-// decode accepts any text. A line that it does not know may be a damaged reason to keep the directory, so it counts as
+// Decode accepts any text. A line that it does not know may be a damaged reason to keep the directory, so it counts as
 // one.
-func decode(data []byte) Note {
+func Decode(data []byte) Note {
 	cause, rest, _ := strings.Cut(string(data), "\n")
 	n := Note{Cause: oneLine(cause)}
 	for line := range strings.Lines(rest) {

@@ -1,4 +1,5 @@
-package asidenote
+// Package notebook keeps the notes about the directories in store/aside.
+package notebook
 
 import (
 	"errors"
@@ -6,61 +7,59 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/vtop-log/vtop/internal/base/asidenote"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/wait"
 )
 
-const (
-	// Suffix turns the name of a directory into that of its note.
-	Suffix = ".why"
-	// maxBytes limits the file of a note.
-	maxBytes = 64 << 10
-)
+// maxBytes limits the file of a note.
+const maxBytes = 64 << 10
 
 // Book has the notes of one store. It remembers those that this process has written, because a full disk or a low
 // feature level can keep them from the disk. Names are relative to store/aside. It is safe for concurrent use, but one
 // name must have one writer at a time.
 type Book struct {
-	fs    vfs.FS
-	dir   string
-	level func() uint32
-	// Written receives a value after each Write.
-	Written chan struct{}
+	fs      vfs.FS
+	dir     string
+	level   func() uint32
+	written wait.Signal
 
 	mu    sync.Mutex
 	notes map[string]remembered
 }
 
 type remembered struct {
-	Note
+	asidenote.Note
 	// saved is true if the file has all of the note.
 	saved bool
 }
 
-// NewBook does no I/O. level returns the feature level that the store has recorded.
-func NewBook(fsys vfs.FS, dir string, level func() uint32) *Book {
-	return &Book{fs: fsys, dir: dir, level: level, Written: make(chan struct{}, 1), notes: map[string]remembered{}}
+// New does no I/O. level returns the feature level that the store has recorded.
+func New(fsys vfs.FS, dir string, level func() uint32) *Book {
+	return &Book{fs: fsys, dir: dir, level: level, written: wait.NewSignal(), notes: map[string]remembered{}}
 }
 
-func (b *Book) path(name string) string { return filepath.Join(b.dir, name+Suffix) }
+func (b *Book) path(name string) string { return filepath.Join(b.dir, name+layout.Why) }
 
 // Write durably replaces a note. After an error, the note holds until the process ends, or until Save succeeds.
-func (b *Book) Write(name string, n Note) (err error) {
+func (b *Book) Write(name string, n asidenote.Note) (err error) {
 	complete := feature.Enabled(feature.AsideNotes, b.level())
 	if complete {
-		err = vfs.WriteFileAtomic(b.fs, b.path(name), n.encode())
+		err = vfs.WriteFileAtomic(b.fs, b.path(name), n.Encode())
 	} else if filepath.Base(name) == name { // earlier releases have no notes in folders
-		err = vfs.WriteFileAtomic(b.fs, b.path(name), Note{Cause: n.Cause}.encode())
+		err = vfs.WriteFileAtomic(b.fs, b.path(name), asidenote.Note{Cause: n.Cause}.Encode())
 	}
 	b.mu.Lock()
 	b.notes[name] = remembered{n, complete && err == nil}
 	b.mu.Unlock()
-	select {
-	case b.Written <- struct{}{}:
-	default:
-	}
+	b.written.Send()
 	return err
 }
+
+// Written is sent after each Write.
+func (b *Book) Written() wait.Signal { return b.written }
 
 // Save writes a note that only this process knows, if the feature level allows it by now.
 func (b *Book) Save(name string) error {
@@ -68,7 +67,7 @@ func (b *Book) Save(name string) error {
 	if !ok || n.saved || !feature.Enabled(feature.AsideNotes, b.level()) {
 		return nil
 	}
-	if err := vfs.WriteFileAtomic(b.fs, b.path(name), n.encode()); err != nil {
+	if err := vfs.WriteFileAtomic(b.fs, b.path(name), n.Encode()); err != nil {
 		return err
 	}
 	b.mu.Lock()
@@ -85,15 +84,15 @@ func (b *Book) remembered(name string) (remembered, bool) {
 }
 
 // Read returns a note. It is empty if the directory has none.
-func (b *Book) Read(name string) (Note, error) {
+func (b *Book) Read(name string) (asidenote.Note, error) {
 	if n, ok := b.remembered(name); ok {
 		return n.Note, nil
 	}
 	data, err := vfs.ReadFile(b.fs, b.path(name), maxBytes)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Note{}, nil
+		return asidenote.Note{}, nil
 	}
-	return decode(data), err
+	return asidenote.Decode(data), err
 }
 
 // Remove removes a note, if it exists.
