@@ -184,7 +184,7 @@ console-test: build ## test the console in Chromium, which it installs (Debian, 
 	$(PROCESS_TEST) ./test/console
 
 release-test: build ## the part of upgrade-test that compares the API and opens the stored data and backups of every release
-	$(PROCESS_TEST) -run='^(TestCompat|TestStored_AfterACleanStop|TestStored_BackupAndTiers|TestGoldenFiles_|TestRecordings_)' \
+	$(PROCESS_TEST) -run='^(TestCompat|TestStored_AfterACleanStop|TestStored_BackupAndTiers|TestStored_Unfinished|TestGoldenFiles_|TestRecordings_)' \
 		./test/compat ./test/upgrade
 	$(PROCESS_TEST) -run='^TestStored_EveryVersion' ./test/backup
 
