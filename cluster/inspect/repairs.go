@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/wait"
 )
 
 var _ planner.Node = (*cluster.Node)(nil)
@@ -61,6 +62,27 @@ func cancelRepair(ctx context.Context, n *cluster.Node, req adminapi.RepairID) (
 		}
 	}
 	return getRepair(ctx, n, req)
+}
+
+// settleTime limits how long a request for repairs waits until the state of the replicas is clear. settlePause is the
+// time between its surveys.
+const (
+	settleTime  = 10 * time.Second
+	settlePause = 250 * time.Millisecond
+)
+
+// submitRepairs first waits for a node that has just started. Its replicas would otherwise be refused as unusable, or
+// skipped although they are about to be marked lost.
+func (a *Admin) submitRepairs(ctx context.Context, n *cluster.Node,
+	req adminapi.RepairRequest) ([]adminapi.Repair, error) {
+	local, giveUp := adminapi.LocalRequest{Topics: ofTopic(req)}, time.Now().Add(settleTime)
+	p := a.plan(ctx, n, local)
+	for !p.Settled(req) && time.Now().Before(giveUp) && wait.Sleep(ctx, settlePause) == nil {
+		p = a.plan(ctx, n, local)
+	}
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	return p.SubmitRepairs(ctx, req)
 }
 
 func seal(ctx context.Context, n planner.Node, req adminapi.SealRequest) (*adminapi.SealResult, error) {

@@ -102,7 +102,7 @@ func (a *Admin) handleRepairs(mux *adminapi.Server) {
 			return seal(ctx, n, req)
 		}))
 	adminapi.RecoverRange.Handle(mux, namingBackup(a, planning(a, ofTopic, (*planner.Planner).RecoverRange)))
-	adminapi.SubmitRepairs.Handle(mux, planning(a, ofTopic, (*planner.Planner).SubmitRepairs))
+	adminapi.SubmitRepairs.Handle(mux, whenReady(a, a.submitRepairs))
 	adminapi.ListRepairs.Handle(mux, whenReady(a, listRepairs))
 	adminapi.GetRepair.Handle(mux, whenReady(a, getRepair))
 	adminapi.CancelRepair.Handle(mux, whenReady(a, cancelRepair))

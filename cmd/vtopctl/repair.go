@@ -27,7 +27,8 @@ have to stop anything or delete files. Intact data on the destination is not cop
 
 A repair is a job in the cluster. It survives a crash of vtopctl, the destination, a source or the leader. vtopctl waits
 for it, and switches to another node if its endpoint fails. Ctrl-C stops the waiting, never the job: use repair cancel.
-If you repeat the command, it waits for the running job. On a healthy replica it does nothing.
+If you repeat the command, it waits for the running job. It also waits for a job that the cluster has started, which
+continues without --seal-tail, --source and --max-rate. On a healthy replica it does nothing.
 
 The result shows the offsets that were read back from the destination. Exit codes:
   0    the replica has all records up to the floor and votes (outcome "healthy"), or needed no repair
@@ -96,8 +97,10 @@ func (w *waiter) repair(cmd *cobra.Command, req adminapi.RepairRequest) error {
 	if err != nil {
 		return notStarted(err)
 	}
+	warned := map[string]bool{"": true}
 	for _, job := range jobs {
-		if job.Warning != "" {
+		if !warned[job.Warning] {
+			warned[job.Warning] = true
 			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", job.Warning)
 		}
 	}

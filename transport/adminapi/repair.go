@@ -89,7 +89,7 @@ type Repair struct {
 	Outcome string `json:"outcome"`
 	Cause   string `json:"cause"`
 	// Warning is set in the response to SubmitRepairs if the repair makes a change that the request did not name. It
-	// says how to undo that change.
+	// says how to undo that change. It also names the options that a running repair lacks, if the request joins one.
 	Warning string `json:"warning,omitempty"`
 
 	// CreatedAt and UpdatedAt come from the nodes' clocks, and are only informational.

@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,8 +27,8 @@ type request struct {
 	// replaces is the node that it replaces in the target. add raises the replication factor instead.
 	replaces vtop.NodeName
 	add      bool
-	// warning is set if the node chose replaces or add, because the request had neither, or if the replica that
-	// it replaces is not removed.
+	// warning is set if the node chose replaces or add, because the request had neither, if the replica that it
+	// replaces is not removed, or if it joins a repair that lacks some of its options.
 	warning string
 	// nothing says why there is nothing to repair, err why the request is refused.
 	nothing string
@@ -96,16 +97,60 @@ func (p *Planner) SubmitRepairs(ctx context.Context, req adminapi.RepairRequest)
 	return repairs, err
 }
 
-// requestsOf returns the repairs of all replicas of a node that need one.
+// requestsOf returns the repairs of all replicas of a node that need one, including those that are already running.
 func (p *Planner) requestsOf(dest vtop.NodeName, req adminapi.RepairRequest) []request {
 	var out []request
 	for r := range p.State.RangesOf(dest) {
-		if _, votes := r.VoterOn(dest); votes && p.Damage(dest, r) == "" && p.WhyUnusable(dest, r) == "" {
-			continue
+		_, votes := r.VoterOn(dest)
+		_, running := p.State.ActiveRepair(r.ID, dest)
+		switch {
+		case !running && votes && p.Damage(dest, r) == "" && p.WhyUnusable(dest, r) == "":
+		case !running && !votes && !slices.Contains(r.Target, dest) && !req.Add && req.Replaces == "":
+			out = append(out, p.rebuildsElsewhere(r, dest, req)...)
+		default:
+			out = append(out, p.request(r, req))
 		}
-		out = append(out, p.request(r, req))
+	}
+	for job := range p.State.Repairs() { // a job has no replica on the node until it has copied the segments
+		active, _ := p.State.ActiveRepair(job.Range, dest)
+		if r, ok := p.State.Range(job.Range); ok && active != nil && active.ID == job.ID {
+			if !slices.ContainsFunc(r.Replicas, func(rep fsm.Replica) bool { return rep.Node == dest }) {
+				out = append(out, p.request(r, req))
+			}
+		}
 	}
 	return out
+}
+
+// rebuildsElsewhere returns the requests that join the repairs which replace the lost replica of a node.
+func (p *Planner) rebuildsElsewhere(r *fsm.Range, node vtop.NodeName, req adminapi.RepairRequest) (out []request) {
+	for job := range p.State.ActiveRepairs(r.ID) {
+		if job.Replace == node {
+			req.Destination = string(job.Destination)
+			out = append(out, p.request(r, req))
+		}
+	}
+	return out
+}
+
+// Settled reports whether the destination of a request and the metadata agree about its voters. They differ for a
+// moment after the node has started, and while the metadata has yet to record a lost or a new replica.
+func (p *Planner) Settled(req adminapi.RepairRequest) bool {
+	dest := vtop.NodeName(req.Destination)
+	if p.Locals[dest] == nil {
+		return true // the request is refused, or its job waits for the node
+	}
+	_, named, _ := lookup.RangeNamed(p.State, adminapi.RangeRequest{Topic: req.Topic, Range: req.Range})
+	for r := range p.State.RangesOf(dest) {
+		rep, votes := r.VoterOn(dest)
+		if !votes || !req.All && (named == nil || named.ID != r.ID) {
+			continue
+		}
+		if p.OwnReport(r, rep) == nil || p.WhyUnusable(dest, r) != "" {
+			return false
+		}
+	}
+	return true
 }
 
 // request finds out what the replica of a range on the destination needs.
@@ -132,7 +177,7 @@ func (p *Planner) request(r *fsm.Range, req adminapi.RepairRequest) request {
 	}
 	w.warning = p.whyNotRemoved(w, name)
 	if running {
-		w.err = joins(job, w, name)
+		w.join(job, req.All, name)
 		return w
 	}
 	if w.err = p.sourcesVote(r, w.by.Sources, name); w.err != nil {
@@ -155,6 +200,8 @@ func (p *Planner) request(r *fsm.Range, req adminapi.RepairRequest) request {
 			WithHint("see vtopctl status, or move it: vtopctl repair %s --node OTHER --replace %s", name, rep.Node)
 	case votes:
 		w.nothing = fmt.Sprintf("replica %d of %s on %s is a healthy voter: nothing to repair", rep.ID, name, rep.Node)
+	case p.empty(r) && req.All && slices.Contains(r.Target, w.node):
+		w.by.SealTail = false // healing rebuilds an empty replica too, and there is no tail to seal
 	case p.empty(r):
 		w.err = NeverWritten(name)
 	case !req.All && !w.add && w.replaces == "":
@@ -200,29 +247,38 @@ func (w *request) makeRoom(topic, name string) {
 		name, len(r.Target), strings.Join(lookup.NodeNames(r.Target), ", "), w.node, topic, r.Factor)
 }
 
-// joins returns nil if a running repair matches the request. Options that the request does not set are ignored.
-func joins(job *fsm.RepairJob, w request, name string) error {
-	var other []string
-	q := w.by
-	if w.replaces != "" && w.replaces != job.Replace {
-		other = append(other, fmt.Sprintf("--replace %s (it has %q)", w.replaces, job.Replace))
+// join makes the request wait for a running repair. Options that the request does not set are ignored.
+//
+// Options that only tune the copy are dropped with a warning, because an operator cannot know which repairs the cluster
+// has just started. They are refused only if the request names the range of an operator's own repair.
+func (w *request) join(job *fsm.RepairJob, all bool, name string) {
+	var flags, other []string
+	differs := func(flag, format string, args ...any) {
+		flags, other = append(flags, flag), append(other, flag+" "+fmt.Sprintf(format, args...))
+	}
+	q, movesAnother := w.by, w.replaces != "" && w.replaces != job.Replace
+	if movesAnother {
+		differs("--replace", "%s (it has %q)", w.replaces, job.Replace)
 	}
 	if q.SealTail && !job.SealTail {
-		other = append(other, "--seal-tail (it seals nothing)")
+		differs("--seal-tail", "(it seals nothing)")
 	}
 	if q.MaxRate != 0 && q.MaxRate != job.MaxRate {
-		other = append(other, fmt.Sprintf("--max-rate %d bytes a second (it has %d)", q.MaxRate, job.MaxRate))
+		differs("--max-rate", "%d bytes a second (it has %d)", q.MaxRate, job.MaxRate)
 	}
 	if len(q.Sources) > 0 && !lookup.SameNodes(q.Sources, job.Sources) {
-		other = append(other, fmt.Sprintf("--source %v (it has %v)", q.Sources, job.Sources))
+		differs("--source", "%v (it has %v)", q.Sources, job.Sources)
 	}
-	if len(other) == 0 {
-		return nil
+	switch {
+	case len(flags) == 0:
+	case movesAnother || !all && job.Origin == fsm.OriginOperator:
+		w.err = adminapi.Errorf(adminapi.CodeConflict,
+			"repair %d is already copying %s to %s (%s), without %s", job.ID, name, job.Destination, job.Step,
+			strings.Join(other, ", ")).
+			WithHint("omit those options to join it, or run vtopctl repair cancel %d and retry", job.ID)
+	default:
+		w.warning = cmp.Or(w.warning, "repairs that are already running continue without "+strings.Join(flags, ", "))
 	}
-	return adminapi.Errorf(adminapi.CodeConflict,
-		"repair %d is already copying %s to %s (%s), without %s", job.ID, name, job.Destination, job.Step,
-		strings.Join(other, ", ")).
-		WithHint("omit those options to join it, or run vtopctl repair cancel %d and retry", job.ID)
 }
 
 // sourcesVote refuses sources without a voter: the repair would wait for them permanently.
