@@ -255,39 +255,6 @@ func drawReplaced(w io.Writer, r *adminapi.ReplaceResult, dryRun, noWait bool) {
 	}
 }
 
-func nodeSafeToStopCommand(o *options) *cobra.Command {
-	return &cobra.Command{
-		Use:   "safe-to-stop NODE",
-		Short: "Check whether a node can be stopped without losing a majority",
-		Long: `Checks that, without this node, every range keeps a majority of running, healthy and up-to-date voters, and Raft keeps
-its majority. If anything can't be checked, stopping the node counts as not safe.
-
-Exit codes: 0 safe, 1 not safe (all reasons are listed), 2 usage error or no response. For a rolling restart:
-
-  until vtopctl node safe-to-stop n2; do sleep 1; done`,
-		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			req := adminapi.NodeRequest{Node: args[0]}
-			return notStarted(showAndCheck(o, cmd, adminapi.GetSafeToStop, req, drawSafeToStop, stopVerdict))
-		},
-	}
-}
-
-func drawSafeToStop(w io.Writer, s *adminapi.SafeToStop) {
-	if s.Safe {
-		fmt.Fprintf(w, "%s may be stopped: every range and the metadata keep their majority\n", s.Node)
-	}
-	drawReasons(w, s.Node+" must not be stopped now:", s.Reasons)
-	drawReasons(w, "could not be checked:", s.Unknown)
-}
-
-func stopVerdict(s *adminapi.SafeToStop) error {
-	if s.Safe {
-		return nil
-	}
-	return exitf(exitFailed, "not safe to stop %s: %d reasons, %d unknown", s.Node, len(s.Reasons), len(s.Unknown))
-}
-
 func nodeHashCommand(o *options) *cobra.Command {
 	return &cobra.Command{
 		Use:     "hash",

@@ -34,6 +34,10 @@ type Reason struct {
 	Subject string `json:"subject"`
 	Message string `json:"message"`
 	Hint    string `json:"hint,omitempty"`
+	// Permanent and PausesTopic are set only in SafeToStop. Permanent says that the reason lasts until an operator acts.
+	// PausesTopic names the topic if the reason is that it has fewer than three replicas.
+	Permanent   bool   `json:"permanent,omitempty"`
+	PausesTopic string `json:"pauses_topic,omitempty"`
 }
 
 // RemoveResult says whether a node was taken out of the metadata.

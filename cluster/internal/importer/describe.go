@@ -60,7 +60,7 @@ func describeMove(st *fsm.State, out *adminapi.Import) {
 	out.OpenedTopics = append([]string{}, slices.Sorted(maps.Keys(move.Opened))...)
 	out.Obstacles, out.StayedBehind = append([]adminapi.Reason{}, out.Obstacles...), []adminapi.Reason{}
 	for _, f := range move.Report.Behind {
-		out.StayedBehind = append(out.StayedBehind, adminapi.Reason(f))
+		out.StayedBehind = append(out.StayedBehind, adminapi.Reason{Subject: f.Subject, Message: f.Message, Hint: f.Hint})
 	}
 	if out.OffsetsExcept = move.Report.Except; move.Report.StagedAt != 0 {
 		out.OffsetsAt = time.UnixMilli(move.Report.StagedAt).UTC()

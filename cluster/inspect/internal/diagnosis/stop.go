@@ -1,14 +1,17 @@
 package diagnosis
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -17,16 +20,19 @@ func (d Diagnosis) GetSafeToStop(_ context.Context, req adminapi.NodeRequest) (*
 	if n, ok := d.State.Node(name); !ok || n.State == fsm.NodeGone {
 		return nil, lookup.NoNode(req.Node)
 	}
-	quorums := []placement.Quorum{d.metadataQuorum()}
+	out := &adminapi.SafeToStop{Node: req.Node, Reasons: []adminapi.Reason{}, Unknown: []adminapi.Reason{}}
+	active := 0
+	for n := range d.State.Nodes() {
+		if n.State == fsm.NodeActive {
+			active++
+		}
+	}
+	raft := d.metadataQuorum()
+	addObstacles(out, raft, d.tooFewNodes(name, raft, active))
 	for r := range d.State.RangesOf(name) {
-		quorums = append(quorums, d.quorumOf(r))
+		addObstacles(out, d.quorumOf(r), d.tooFewReplicas(name, r, active))
 	}
-	reasons, unknown := placement.SafeToStop(name, quorums)
-	out := &adminapi.SafeToStop{
-		Node: req.Node, Safe: len(reasons)+len(unknown) == 0,
-		Reasons: obstacles(reasons, "bring the other voters back, or wait until they have caught up"),
-		Unknown: obstacles(unknown, "retry; vtopctl status shows which nodes do not respond"),
-	}
+	out.Safe = len(out.Reasons)+len(out.Unknown) == 0
 	if _, ok := d.Node.RaftLeader(); !ok {
 		out.Safe = false
 		out.Unknown = append(out.Unknown,
@@ -36,10 +42,62 @@ func (d Diagnosis) GetSafeToStop(_ context.Context, req adminapi.NodeRequest) (*
 	return out, nil
 }
 
-func obstacles(in []placement.Obstacle, hint string) []adminapi.Reason {
-	return lookup.Convert(in, func(o placement.Obstacle) adminapi.Reason {
-		return adminapi.Reason{Subject: o.Subject, Message: o.Message, Hint: hint}
-	})
+// fewestToSpare is the smallest number of voters that keeps a majority without one of them.
+const fewestToSpare = 3
+
+// addObstacles adds what a quorum has against the stop. tooFew has the advice if the quorum is too small to spare any
+// voter, and is otherwise empty.
+func addObstacles(out *adminapi.SafeToStop, q placement.Quorum, tooFew adminapi.Reason) {
+	reasons, unknown := placement.SafeToStop(vtop.NodeName(out.Node), []placement.Quorum{q})
+	for _, o := range reasons {
+		why := tooFew
+		why.Subject, why.Message = o.Subject, o.Message
+		why.Hint = cmp.Or(why.Hint, "bring the other voters back, or wait until they have caught up")
+		out.Reasons = append(out.Reasons, why)
+	}
+	for _, o := range unknown {
+		out.Unknown = append(out.Unknown, adminapi.Reason{Subject: o.Subject, Message: o.Message,
+			Hint: "retry; vtopctl status shows which nodes do not respond"})
+	}
+}
+
+// tooFewNodes returns the advice for a cluster that cannot get enough Raft voters. A draining node gives up its vote.
+func (d Diagnosis) tooFewNodes(name vtop.NodeName, raft placement.Quorum, active int) adminapi.Reason {
+	n, _ := d.State.Node(name)
+	if len(raft.Voters) >= fewestToSpare || active >= fewestToSpare || n.State != fsm.NodeActive && active > 0 {
+		return adminapi.Reason{}
+	}
+	return adminapi.Reason{Permanent: true, Hint: fmt.Sprintf("the cluster has %s, and needs three to spare a Raft "+
+		"voter. Add nodes, or stop %s without this check and accept that the cluster pauses",
+		phrase.Counted(active, "active node"), name)}
+}
+
+// tooFewReplicas returns the advice for a range that has too few voters. Waiting helps only if the range is about to
+// get more, or to leave the node.
+func (d Diagnosis) tooFewReplicas(name vtop.NodeName, r *fsm.Range, active int) adminapi.Reason {
+	topic, ok := d.State.Topic(r.ID.Topic)
+	voters := len(r.Voters())
+	switch {
+	case !ok || voters >= fewestToSpare:
+		return adminapi.Reason{}
+	case !slices.Contains(r.Target, name):
+		return adminapi.Reason{Hint: fmt.Sprintf("wait until its replica has left %s; see vtopctl repair list", name)}
+	case max(len(r.Target), min(int(r.Factor), active)) >= fewestToSpare:
+		return adminapi.Reason{Hint: "wait until it has its new replicas; see vtopctl repair list and vtopctl heal status"}
+	}
+	former, hidden := fsm.FormerName(topic.Name)
+	remedy := fmt.Sprintf("Run 'vtopctl topic alter %s --replicas 3'", former)
+	switch {
+	case hidden:
+		remedy = "It is deleted, and goes after its last backup. Wait for that (see vtopctl status)"
+	case r.Factor >= fewestToSpare:
+		remedy = "Add nodes until three are active"
+	case active < fewestToSpare:
+		remedy = fmt.Sprintf("Add nodes until three are active and run 'vtopctl topic alter %s --replicas 3'", former)
+	}
+	return adminapi.Reason{Permanent: !hidden, PausesTopic: former,
+		Hint: fmt.Sprintf("topic %s has %s, so it pauses while %s is down. %s, or accept the pause with --pause-topics %[1]s",
+			former, phrase.Counted(voters, "replica"), name, remedy)}
 }
 
 // metadataQuorum returns the Raft voters. A voter is fit if the Raft leader considers it alive and it responded

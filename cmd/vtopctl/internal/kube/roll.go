@@ -119,8 +119,12 @@ func (r *Roll) checkSafe(ctx context.Context, node string) error {
 	}
 	reasons := slices.DeleteFunc(slices.Concat(verdict.Reasons, verdict.Unknown), func(why adminapi.Reason) bool {
 		topic, _, isRange := strings.Cut(why.Subject, "/")
-		return isRange && pausing[topic]
+		return isRange && pausing[topic] || MayPause(r.PauseTopics, why.PausesTopic)
 	})
+	if i := slices.IndexFunc(reasons, func(why adminapi.Reason) bool { return why.Permanent }); i >= 0 {
+		advice := strings.Replace(reasons[i].Hint, "--pause-topics ", "the value roll.pauseTopics: ", 1)
+		return blockedf("%s cannot become safe to stop: %s: %s", node, reasons[i].Subject, advice)
+	}
 	if len(reasons) > 0 {
 		return fmt.Errorf("%s is not safe to stop: %s", node, firstOf(reasons))
 	}
@@ -138,10 +142,7 @@ func (r *Roll) pausingTopics(ctx context.Context) (map[string]bool, error) {
 			continue
 		}
 		pausing[t.Name] = true
-		if !slices.ContainsFunc(r.PauseTopics, func(pattern string) bool {
-			matches, _ := path.Match(pattern, t.Name)
-			return matches
-		}) {
+		if !MayPause(r.PauseTopics, t.Name) {
 			refused = append(refused, t.Name)
 		}
 	}
@@ -150,6 +151,14 @@ func (r *Roll) pausingTopics(ctx context.Context) (map[string]bool, error) {
 			"alter TOPIC --replicas 3', or accept the pause in the value roll.pauseTopics", phrase.UpTo(listedTopics, refused))
 	}
 	return pausing, err
+}
+
+// MayPause reports whether one of the patterns of --pause-topics matches a topic. No pattern matches the empty name.
+func MayPause(patterns []string, topic string) bool {
+	return topic != "" && slices.ContainsFunc(patterns, func(pattern string) bool {
+		matches, _ := path.Match(pattern, topic)
+		return matches
+	})
 }
 
 // checkVolumes ends the wait for pods that can never become ready, because they have the volumes of removed nodes.
