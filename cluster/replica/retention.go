@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/service/retention"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -26,7 +27,7 @@ import (
 // The result says when to call retain again.
 func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership, cfg topicconfig.Config,
 	dropTier bool, hold hold) (next alarm) {
-	oversize := ld.slot.limit.oversize(cfg, e.lacksSpace(rg))
+	limits := retention.Total(cfg, ld.slot.limit.oversize(cfg, e.lacksSpace(rg)))
 	lastSealed, ok := lastSealTime(st, rg)
 	if !ok {
 		return next
@@ -38,8 +39,8 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 	}
 	limit := min(rg.Floor, max(hold.until, rg.LogStart), ld.log.Stable())
 	for seg := range sealedAbove(st, rg, start) {
-		old := doubt == nil && cfg.RetentionTime >= 0 && clock.Now.Sub(time.UnixMilli(seg.SealedAt)) > cfg.RetentionTime
-		many := cfg.RetentionBytes >= 0 && (left-seg.Bytes >= cfg.RetentionBytes || seg.Bytes > oversize)
+		old := doubt == nil && limits.TooOld(clock.Now.Sub(time.UnixMilli(seg.SealedAt)))
+		many := limits.TooMuch(seg.Bytes, left)
 		next.busy = next.busy || old || many
 		if cfg.RetentionTime >= 0 {
 			next.expiry = time.UnixMilli(seg.SealedAt).Add(cfg.RetentionTime)
@@ -134,7 +135,7 @@ func (e *Engine) fullDisk(rg *fsm.Range) string {
 func (e *Engine) watchLimit(st *fsm.State, rg *fsm.Range, s *slot, log *storage.Log) (deleting bool) {
 	if topic, ok := st.Topic(rg.ID.Topic); ok {
 		oversize := s.limit.oversize(topicconfig.Parse(topic.Settings()), e.lacksSpace(rg))
-		deleting = oversize < math.MaxInt64 &&
+		deleting = oversize < retention.NoOversize &&
 			slices.ContainsFunc(log.Segments(), func(seg storage.SegmentInfo) bool { return seg.Bytes > oversize })
 	}
 	_, votes := rg.VoterOn(e.self)
@@ -144,9 +145,6 @@ func (e *Engine) watchLimit(st *fsm.State, rg *fsm.Range, s *slot, log *storage.
 
 // lacksSpace reports whether full disks would keep a range from taking writes while this node leads it.
 func (e *env) lacksSpace(rg *fsm.Range) bool {
-	if e.store.Admits() != nil {
-		return true
-	}
 	voters, full := 0, 0
 	for _, rep := range rg.Replicas {
 		if rep.Role == fsm.Learner {
@@ -156,7 +154,7 @@ func (e *env) lacksSpace(rg *fsm.Range) bool {
 			full++
 		}
 	}
-	return voters-full <= voters/2
+	return retention.LacksSpace(e.store.Admits() != nil, voters, full)
 }
 
 // limitWatch detects that an operator lowers retention.bytes while full disks keep the range from taking writes.
@@ -181,11 +179,10 @@ func (w *limitWatch) oversize(cfg topicconfig.Config, lacksSpace bool) int64 {
 	}
 	w.lowered = lacksSpace && w.known && (limit < w.last || w.lowered && limit == w.last)
 	w.last, w.known = limit, true
-	// The new limit itself allows a range twice its size, and a segment of one batch.
-	if allowed := max(limit, cfg.RollBytes(), int64(cfg.MaxMessageBytes)); w.lowered && allowed < math.MaxInt64/2 {
-		return 2 * allowed
+	if w.lowered {
+		return retention.Oversize(cfg)
 	}
-	return math.MaxInt64
+	return retention.NoOversize
 }
 
 // hold describes which records retention keeps for the repairs of a range.

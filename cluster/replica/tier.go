@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/tierread"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/service/retention"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -143,11 +144,10 @@ func (e *Engine) tierDuties(st *fsm.State, rg *fsm.Range, ld *leadership, cfg to
 			until = seg.End
 			continue
 		}
-		expiry := time.UnixMilli(seg.SealedAt).Add(cfg.LocalTime)
-		old := doubt == nil && cfg.LocalTime >= 0 && clock.Now.After(expiry)
-		due := old || cfg.LocalBytes >= 0 && left-seg.Bytes >= cfg.LocalBytes
+		sealedAt, limits := time.UnixMilli(seg.SealedAt), retention.Local(cfg)
+		due := doubt == nil && limits.TooOld(clock.Now.Sub(sealedAt)) || limits.TooMuch(seg.Bytes, left)
 		if !due && cfg.LocalTime >= 0 {
-			next.expiry = expiry
+			next.expiry = sealedAt.Add(cfg.LocalTime)
 		}
 		if !due || seg.End > limit {
 			next.busy = next.busy || due

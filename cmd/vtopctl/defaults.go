@@ -126,7 +126,7 @@ func (f *configureFlags) confirmDeletions(cmd *cobra.Command, previews []*deleti
 			len(previews), display.Counted(records, "record"))
 	}
 	switch {
-	case len(previews) == 0 || f.yes:
+	case !slices.ContainsFunc(previews, (*deletion.Preview).Deletes) || f.yes:
 		return nil
 	case terminal(cmd.InOrStdin()):
 		return confirmByName(cmd, "defaults")

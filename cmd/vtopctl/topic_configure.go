@@ -59,7 +59,7 @@ func (f *configureFlags) run(o *options, cmd *cobra.Command, topic adminapi.Topi
 	}
 	t, err := call(o, cmd, adminapi.ConfigureTopic, req)
 	if mayBeApplied := err == nil || fleet.HasCode(err,
-		adminapi.CodeTimeout); mayBeApplied && preview.Deletes() && !asks {
+		adminapi.CodeTimeout); mayBeApplied && (preview.Deletes() || preview.FreesTooLittle()) && !asks {
 		drawDeletion(cmd.ErrOrStderr(), "warning: ", preview)
 	}
 	if err != nil {

@@ -90,7 +90,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'The data disk of {{ $labels.instance }} is almost full.'
-          description: 'Add space, shorten retention or delete a topic.'
+          description: 'Add space, delete a topic, or shorten retention: vtopctl topic alter --dry-run says what a limit deletes.'
 
       - alert: VtopDiskFull
         expr: vtop_disk_free_bytes < vtop_disk_reserve_bytes or increase(vtop_batches_refused_no_space_total[5m]) > 0

@@ -144,7 +144,7 @@ tests:
           - exp_labels: {severity: warning, job: vtop, instance: n1}
             exp_annotations:
               summary: 'The data disk of n1 is almost full.'
-              description: 'Add space, shorten retention or delete a topic.'
+              description: 'Add space, delete a topic, or shorten retention: vtopctl topic alter --dry-run says what a limit deletes.'
       - {alertname: VtopDiskAlmostFull, eval_time: 50m, exp_alerts: []}
 
   - name: VtopDiskFull

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop/internal/service/defaults"
@@ -21,19 +22,36 @@ type change struct {
 	before, after topicconfig.Config
 	// dropsTier says that the change deletes all tiered records.
 	dropsTier bool
+	// tiering has the local limits after the request. canTier says that such limits have an effect.
+	tiering           topicconfig.Tiering
+	canTier, imported bool
+	// seeksSpace says that the request sets a limit with which an operator may try to free a full disk.
+	seeksSpace bool
 }
 
 func newChange(t adminapi.Topic, req adminapi.ConfigureTopicRequest) change {
 	after := t
 	after.Config = defaults.Changed(t.Config, req.Set, req.Delete)
-	return changeOf(t, after)
+	c := changeOf(t, after)
+	c.seeksSpace = c.seeksSpace || slices.ContainsFunc(spaceSettings, func(name string) bool {
+		value, set := req.Set[name]
+		return set && !strings.HasPrefix(value, "-") // also if the topic has that value already
+	})
+	return c
 }
+
+var spaceSettings = []string{topicconfig.RetentionBytes, topicconfig.RetentionMs, topicconfig.LocalRetentionBytes,
+	topicconfig.LocalRetentionMs, topicconfig.SegmentBytes, topicconfig.SegmentMs}
 
 func changeOf(before, after adminapi.Topic) change {
 	was, will := defaults.Changed(before.Defaults, before.Config, nil), defaults.Changed(after.Defaults, after.Config, nil)
-	c := change{topicconfig.Parse(was), topicconfig.Parse(will),
-		topicconfig.ParseTiering(will).Drop && !topicconfig.ParseTiering(was).Drop}
-	if before.SourceCluster != "" { // an imported topic deletes only what its source does
+	tiered, tiering := topicconfig.ParseTiering(was), topicconfig.ParseTiering(will)
+	withLimit := defaults.Changed(will, map[string]string{topicconfig.LocalRetentionBytes: "0"}, nil)
+	c := change{before: topicconfig.Parse(was), after: topicconfig.Parse(will), dropsTier: tiering.Drop && !tiered.Drop,
+		tiering: tiering, canTier: topicconfig.ParseTiering(withLimit).Moves(), imported: before.SourceCluster != ""}
+	c.seeksSpace = c.lowersTime() || c.lowersBytes() || lowered(tiered.LocalTime, tiering.LocalTime) ||
+		lowered(tiered.LocalBytes, tiering.LocalBytes)
+	if c.imported { // an imported topic deletes only what its source does
 		c.after.RetentionTime, c.after.RetentionBytes, c.dropsTier = -1, -1, false
 		c.after.Compact = c.after.Compact && c.before.Compact
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/service/retention"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -27,7 +28,7 @@ type Loss struct {
 	// Expired is deleted by retention, even if nothing more is written.
 	Expired Amount `json:"expired"`
 	// Oversize is in segments larger than retention.bytes. Such a segment goes entirely when that much is written after
-	// it, and may go immediately if the disks are full.
+	// it. In a range that full disks have stopped, it counts as Expired or not at all.
 	Oversize Amount `json:"oversize"`
 	// Compactable is newly open to compaction. How much of it goes depends on the keys.
 	Compactable Amount `json:"compactable"`
@@ -39,6 +40,48 @@ type rangeLog struct {
 	// since is the earliest time at which the range is known to have existed.
 	since    time.Time
 	segments []adminapi.Segment
+	// lacksSpace says that full disks have stopped the range. committed is then its high watermark.
+	lacksSpace bool
+	committed  int64
+}
+
+// retained omits the segments that have no record above the log start.
+func (l rangeLog) retained() rangeLog {
+	l.segments = slices.DeleteFunc(slices.Clone(l.segments), func(s adminapi.Segment) bool {
+		return s.End <= max(s.Base, l.start)
+	})
+	return l
+}
+
+// size includes the tiered segments, unlike onDisk.
+func (l rangeLog) size() (bytes int64) {
+	for _, s := range l.segments {
+		bytes += s.SizeBytes
+	}
+	return bytes
+}
+
+func (l rangeLog) onDisk() (bytes int64) {
+	for _, s := range l.segments {
+		if s.State != adminapi.SegmentTiered {
+			bytes += s.SizeBytes
+		}
+	}
+	return bytes
+}
+
+func (l rangeLog) hasSegmentAbove(size int64) bool {
+	return slices.ContainsFunc(l.segments, func(s adminapi.Segment) bool {
+		return s.State != adminapi.SegmentTiered && s.SizeBytes > size
+	})
+}
+
+// limits returns those that the leader of a range applies after the change.
+func (c change) limits(log rangeLog) retention.Limits {
+	if log.lacksSpace && c.lowersBytes() {
+		return retention.Total(c.after, retention.Oversize(c.after))
+	}
+	return retention.Total(c.after, retention.NoOversize)
 }
 
 // estimate returns the loss in one range, and the offset after the last affected record.
@@ -46,19 +89,14 @@ type rangeLog struct {
 // A segment's age counts from its seal. The open segment counts from the seal before it, because a lower limit closes
 // it immediately if it is that old.
 func (c change) estimate(log rangeLog, now time.Time) (loss Loss, end int64) {
-	segments := slices.DeleteFunc(slices.Clone(log.segments), func(s adminapi.Segment) bool {
-		return s.End <= max(s.Base, log.start)
-	})
-	var left int64
-	for _, s := range segments {
-		left += s.SizeBytes
-	}
+	log = log.retained()
+	segments, left := log.segments, log.size()
 	age := now.Sub(log.since)
 	for _, s := range segments {
 		if s.Catalogued {
 			age = now.Sub(s.SealedAt)
 		}
-		if part := c.fate(&loss, s, age, left); part != nil {
+		if part := c.fate(&loss, log, s, age, left); part != nil {
 			part.add(Amount{s.End - max(s.Base, log.start), s.SizeBytes})
 			end = s.End
 		}
@@ -71,17 +109,18 @@ func (c change) estimate(log rangeLog, now time.Time) (loss Loss, end int64) {
 }
 
 // fate returns the part of loss to which a segment belongs, or nil if the change spares it. left is the size of the
-// segment and all later ones. It predicts the decisions of cluster/replica/retention.go.
-func (c change) fate(loss *Loss, s adminapi.Segment, age time.Duration, left int64) *Amount {
+// segment and all later ones.
+func (c change) fate(loss *Loss, log rangeLog, s adminapi.Segment, age time.Duration, left int64) *Amount {
+	limits := c.limits(log)
 	outlives := func(limit time.Duration) bool { return limit < shortLimit || age > limit }
 	closes := s.State != "tail" || s.SizeBytes >= c.after.RollBytes() || outlives(c.after.RollAge())
 	bySize := closes && (c.lowersBytes() || c.exposesTail() && s.State == "tail")
 	protected := !s.Catalogued || age < c.before.MinCompactionLag
 	switch {
-	case c.lowersTime() && outlives(c.after.RetentionTime), c.dropsTier && s.State == adminapi.SegmentTiered,
-		bySize && left-s.SizeBytes >= c.after.RetentionBytes:
+	case c.lowersTime() && limits.TooOld(max(age, shortLimit)), c.dropsTier && s.State == adminapi.SegmentTiered,
+		bySize && limits.TooMuch(s.SizeBytes, left):
 		return &loss.Expired
-	case bySize && s.SizeBytes > c.after.RetentionBytes:
+	case bySize && !log.lacksSpace && s.SizeBytes > c.after.RetentionBytes:
 		return &loss.Oversize
 	case c.startsCompaction(),
 		c.lowersLag() && closes && protected && outlives(c.after.MinCompactionLag),

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop/internal/base/parallel"
+	"github.com/vtop-log/vtop/internal/service/retention"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -27,6 +29,8 @@ type Preview struct {
 	// LossUnknown and UnreadUnknown say why Loss and Unread are incomplete, if they are.
 	LossUnknown   string `json:"loss_unknown,omitempty"`
 	UnreadUnknown string `json:"unread_unknown,omitempty"`
+	// FullDisks is set if full disks have stopped ranges of the topic, and the change has a limit that could free space.
+	FullDisks *Space `json:"full_disks,omitempty"`
 	// Refusal is why the node is expected to refuse the change.
 	Refusal error `json:"-"`
 }
@@ -34,7 +38,10 @@ type Preview struct {
 // Deletes reports whether the change deletes stored records, or may do so.
 func (p *Preview) Deletes() bool { return p.Loss != Loss{} || p.LossUnknown != "" }
 
-// stepLimit limits each of the three steps of Predict, so that a node that hangs delays the change only briefly.
+// FreesTooLittle reports whether the change leaves the disks as full as they are, or nearly so.
+func (p *Preview) FreesTooLittle() bool { return p.FullDisks != nil && p.FullDisks.TooLittle }
+
+// stepLimit limits each of the steps of Predict, so that a node that hangs delays the change only briefly.
 const stepLimit = 5 * time.Second
 
 // replicaWait is how long measure waits for the leaders of a new topic to create their replicas.
@@ -57,15 +64,53 @@ func Predict(ctx context.Context, node *adminapi.Client, req adminapi.ConfigureT
 		return p
 	}
 	p.Refusal = validate(topics[at], req)
-	p.predict(ctx, node, newChange(topics[at], req))
+	p.predict(ctx, node, newChange(topics[at], req), fullNodes(ctx, node))
 	return p
 }
 
-func (p *Preview) predict(ctx context.Context, node *adminapi.Client, c change) {
+// diskLookup returns the nodes whose disks are full.
+type diskLookup func() map[string]bool
+
+// fullNodes asks at most once, and only when the result is needed. If the node does not answer, no disk counts as full:
+// the preview then announces no fewer records, but gives no advice about space.
+func fullNodes(ctx context.Context, node *adminapi.Client) diskLookup {
+	return sync.OnceValue(func() map[string]bool {
+		ctx, cancel := context.WithTimeout(ctx, stepLimit)
+		defer cancel()
+		nodes, _ := adminapi.ListNodes.Call(ctx, node, adminapi.None{})
+		full := map[string]bool{}
+		for _, n := range nodes {
+			if n.DiskState == "full" {
+				full[n.Name] = true
+			}
+		}
+		return full
+	})
+}
+
+func lacksSpace(l *adminapi.LeaseDetail, fullNodes map[string]bool) bool {
+	voters, full := 0, 0
+	for _, rep := range l.Replicas {
+		if rep.Role == "learner" {
+			continue
+		}
+		if voters++; fullNodes[rep.Node] {
+			full++
+		}
+	}
+	return voters > 0 && retention.LacksSpace(fullNodes[l.Holder], voters, full)
+}
+
+func (p *Preview) predict(ctx context.Context, node *adminapi.Client, c change, full diskLookup) {
 	if p.Causes, p.Compacted = c.causes(), c.before.Compact; len(p.Causes) == 0 {
+		if c.seeksSpace && len(full()) > 0 {
+			scratch := Preview{Topic: p.Topic} // the change deletes nothing, even if a range cannot be measured
+			scratch.measure(ctx, node, c, full())
+			p.FullDisks = scratch.FullDisks
+		}
 		return
 	}
-	if ends := p.measure(ctx, node, c); len(ends) > 0 {
+	if ends := p.measure(ctx, node, c, full()); len(ends) > 0 {
 		var gaps sync.WaitGroup
 		defer gaps.Wait()
 		gaps.Go(func() { p.Gaps = hasGaps(ctx, node, p.Topic) })
@@ -82,7 +127,7 @@ func hasGaps(ctx context.Context, node *adminapi.Client, topic string) bool {
 }
 
 // measure adds up the loss of all ranges. For each affected range, it returns the offset at which the loss ends.
-func (p *Preview) measure(ctx context.Context, node *adminapi.Client, c change) map[int32]int64 {
+func (p *Preview) measure(ctx context.Context, node *adminapi.Client, c change, full map[string]bool) map[int32]int64 {
 	ctx, cancel := context.WithTimeout(ctx, stepLimit)
 	defer cancel()
 	leases, err := adminapi.GetTopicLeases.Call(ctx, node, adminapi.TopicRequest{Topic: p.Topic})
@@ -104,7 +149,8 @@ func (p *Preview) measure(ctx context.Context, node *adminapi.Client, c change) 
 	})
 	ends, failed := map[int32]int64{}, 0
 	for i, l := range leases {
-		if errs[i] != nil {
+		logs[i] = logs[i].retained()
+		if logs[i].lacksSpace = lacksSpace(l, full); errs[i] != nil {
 			failed++
 			p.LossUnknown = fmt.Sprintf("can't measure %d of %d ranges; %s/%d: %v", failed, len(leases), l.Topic, l.Range,
 				errs[i])
@@ -115,11 +161,21 @@ func (p *Preview) measure(ctx context.Context, node *adminapi.Client, c change) 
 			ends[l.Range] = end
 		}
 	}
+	if c.seeksSpace {
+		p.FullDisks = c.space(logs, time.Now())
+	}
+	if p.FullDisks != nil { // without an answer, the advice only lacks a caveat
+		open, _ := adminapi.ListTransactions.Call(ctx, node, adminapi.TransactionsRequest{Topic: p.Topic})
+		p.FullDisks.OpenTransactions = len(open)
+	}
 	return ends
 }
 
 func readLog(ctx context.Context, node *adminapi.Client, l *adminapi.LeaseDetail) (log rangeLog, err error) {
-	log = rangeLog{start: l.LogStart, since: l.Since}
+	log = rangeLog{start: l.LogStart, since: l.Since, committed: l.HighWatermark}
+	if l.HighWatermark == adminapi.Unknown {
+		log.committed = math.MaxInt64
+	}
 	if n := len(l.Changes); n > 0 {
 		log.since = l.Changes[n-1].At
 	}

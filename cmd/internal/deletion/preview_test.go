@@ -71,3 +71,31 @@ func TestPredict_LeaderIsStillCreatingItsReplica(t *testing.T) {
 		t.Errorf("got %+v, want an empty topic that was measured and loses nothing", p)
 	}
 }
+
+func TestPredict_FullDiskAndAnOpenTransaction(t *testing.T) {
+	mux := adminapi.NewServer(adminapi.Guard{}, audit.New(hclog.NewNullLogger()))
+	answer(mux, adminapi.ListTopics, []adminapi.Topic{{Name: "t"}})
+	answer(mux, adminapi.ListNodes, []adminapi.Node{{Name: "n1", DiskState: "full"}})
+	answer(mux, adminapi.GetTopicLeases, []*adminapi.LeaseDetail{{Lease: adminapi.Lease{Topic: "t", Holder: "n1",
+		HighWatermark: 10, Replicas: []adminapi.Replica{{Node: "n1", Role: "voter"}}}}})
+	answer(mux, adminapi.ListSegments, []adminapi.Segment{{End: 10, SizeBytes: 6e6, State: "tail"}})
+	answer(mux, adminapi.ListTransactions, []adminapi.Transaction{{ID: "billing"}})
+	server := httptest.NewServer(mux)
+	defer server.Close()
+
+	node, set := adminapi.NewClient(server.Listener.Addr().String(), nil), map[string]string{"retention.bytes": "4000000"}
+	previews, err := PredictDefaults(t.Context(), node, adminapi.DefaultsRequest{Set: set})
+	if err != nil || len(previews) != 1 {
+		t.Fatalf("a new default gives %+v, %v", previews, err)
+	}
+	for _, p := range append(previews, Predict(t.Context(), node, adminapi.ConfigureTopicRequest{
+		TopicRequest: adminapi.TopicRequest{Topic: "t"}, Set: set})) {
+		if p.Deletes() || !p.FreesTooLittle() || p.FullDisks.Remedy == nil || p.FullDisks.OpenTransactions != 1 {
+			t.Errorf("got %+v and %+v, want no deletion, a remedy and the transaction", p, p.FullDisks)
+		}
+	}
+}
+
+func answer[Req, Resp any](mux *adminapi.Server, route adminapi.Route[Req, Resp], resp Resp) {
+	route.Handle(mux, func(context.Context, Req) (Resp, error) { return resp, nil })
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/deletion"
@@ -26,7 +27,7 @@ func Deletion(p *deletion.Preview) (lines []string) {
 		line("%s", cause)
 	}
 	part(p.Expired, bound, "")
-	part(p.Oversize, bound, " in segments larger than the limit, once newer records fill it or if disks are full")
+	part(p.Oversize, bound, " in segments larger than the limit, once newer records fill it")
 	part(p.Compactable, true, " by compaction, depending on their keys")
 	for _, id := range slices.Sorted(maps.Keys(p.Unread)) {
 		line("%s", Unread(id, p.Unread[id], bound || p.Compactable.Records > 0))
@@ -40,7 +41,45 @@ func Deletion(p *deletion.Preview) (lines []string) {
 	if !p.Deletes() {
 		line("this change deletes no records now")
 	}
-	return lines
+	return append(lines, freedSpace(p.Topic, p.FullDisks)...)
+}
+
+// freedSpace says what a change does for full disks, and what helps if that is too little.
+func freedSpace(topic string, s *deletion.Space) []string {
+	if s == nil {
+		return nil
+	}
+	freed := "none"
+	if s.Freed > 0 {
+		freed = Size(s.Freed)
+	}
+	result := fmt.Sprintf("full disks have stopped %s of %s with %s, and this change frees %s of that soon",
+		Counted(int64(s.Ranges), "range"), topic, Size(s.Bytes), freed)
+	if s.OpenTransactions > 0 {
+		result += fmt.Sprintf(". Nothing goes from the first record of an open transaction on: see vtopctl txn list --topic %s", topic)
+	}
+	if !s.TooLittle {
+		return []string{result}
+	}
+	var advice string
+	switch r := s.Remedy; {
+	case r != nil:
+		effect := "by deleting records permanently"
+		if strings.HasPrefix(r.Setting, "local.") {
+			effect = "by moving records to the store with the next backup"
+		}
+		if r.Seal {
+			effect += "; run vtopctl seal on each range too"
+		}
+		advice = fmt.Sprintf("only entire segments go: %s=%d for %s frees %s, %s", r.Setting, r.Limit, topic,
+			Size(r.Freed), effect)
+	case s.Trimmable:
+		advice = "no limit by size frees more: add space, or delete all its records with vtopctl topic trim " + topic +
+			" --before end"
+	default:
+		advice = "no limit by size frees more: add space, or delete a topic"
+	}
+	return []string{result, advice}
 }
 
 // UndoProspect says whether a deletion can be undone. A node of a release without backups doesn't know the question.

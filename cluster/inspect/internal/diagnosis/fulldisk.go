@@ -15,7 +15,8 @@ import (
 
 const (
 	fullDiskHint = "delete topics (vtopctl topic delete) or other files, or add space; writes then resume " +
-		"without a restart. Lowering a topic's retention.bytes also frees space, but can delete all its records"
+		"without a restart. A lower retention.bytes frees only entire segments, and can delete all records of a topic: " +
+		"'vtopctl topic alter TOPIC --config retention.bytes=SIZE --dry-run' names a limit that helps"
 	StartHint = "enlarge that file system, or delete other files from it, but none in the data directory. The node " +
 		"then starts by itself. Topics can be deleted once a majority of the nodes has started"
 )
