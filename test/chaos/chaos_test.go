@@ -113,6 +113,9 @@ func run(t *testing.T, seed uint64, faults []fault, rep *report) {
 	}
 	t.Logf("idle goroutines and open files: before %v, after %v; the disk watchdog ended %d processes unplanned", before,
 		after, w.stalls)
+	if err := w.awaitWell(); err != nil {
+		t.Error(err)
+	}
 }
 
 // round injects the faults of a round, waits for recovery, and runs the checks.

@@ -97,6 +97,7 @@ func TestQueues(t *testing.T) {
 	}
 	q.must("the run", q.checkCoverage())
 	point := q.takePoint(stopMembers)
+	q.must("the run", q.awaitWell())
 	unsupervise()
 	q.restore(point, seed)
 }
@@ -353,8 +354,10 @@ func (q *queueRun) restore(p takenPoint, seed uint64) {
 		q.t.Fatalf("too little was tested: point %s has no unfinished record", p.name)
 	}
 	next.startProducers(1 << 50)
-	defer next.apps.start(exact)()
-	defer next.apps.start(laggingTopics...)()
+	stopMembers := next.apps.start(exact)
+	defer stopMembers()
+	stopLagging := next.apps.start(laggingTopics...)
+	defer stopLagging()
 	next.must("after the restore", next.load.more(300, waitLimit))
 	h, err := next.judge(queueTopics)
 	q.t.Logf("after the restore: %d records restored, of which %d had an answered acceptance; %d written, %s",
@@ -363,4 +366,7 @@ func (q *queueRun) restore(p takenPoint, seed uint64) {
 	q.t.Logf("the restored cluster has %d letters", len(h.letters))
 	next.must("after the restore", err)
 	next.load.stop()
+	stopMembers()
+	stopLagging()
+	next.must("after the restore", next.awaitWell())
 }

@@ -78,7 +78,8 @@ func (f *fullCluster) join(count int) {
 	f.WaitReady()
 }
 
-// awaitWrites waits until every range takes a record and no move is left, and then verifies all records.
+// awaitWrites waits until every range takes a record and no move is left, and then verifies all records and
+// disks.
 func (f *fullCluster) awaitWrites() {
 	f.Eventually(growLimit, "writes to all ranges", func() error {
 		jobs, err := f.Repairs(false)
@@ -93,6 +94,9 @@ func (f *fullCluster) awaitWrites() {
 	for name, ledger := range f.ledgers {
 		ledger.WaitMore(200, growLimit)
 		f.VerifyReadable(name, ledger.Stop(growLimit))
+	}
+	if err := f.AwaitWell(growLimit); err != nil {
+		f.t.Error(err)
 	}
 }
 

@@ -56,6 +56,8 @@ type Cluster struct {
 	base  string
 	certs string // directory of the certificates; empty without TLS
 	http  *http.Client
+	// unwell is the reason that EndsUnwell was given.
+	unwell string
 }
 
 // binaries builds the programs once per test binary, unless VTOP_BIN names a directory that contains them.
@@ -102,6 +104,7 @@ func New(t testing.TB, opt Options) *Cluster {
 	}
 	c := &Cluster{T: t, opt: opt, base: base, http: &http.Client{Timeout: 5 * time.Second}}
 	t.Cleanup(c.cleanup)
+	t.Cleanup(c.endWell) // runs first
 	if opt.TLS {
 		c.makeCerts()
 	}

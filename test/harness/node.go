@@ -35,6 +35,7 @@ type Node struct {
 	Bin string
 
 	cluster *Cluster
+	keeps   []string // see KeepsAside
 	logPath string
 
 	paused atomic.Bool

@@ -141,6 +141,7 @@ func (w *world) run(scenario func(context.Context)) {
 	w.bootstrap(ctx)
 	if len(w.oracle.failed()) == 0 {
 		scenario(ctx)
+		w.awaitWell(ctx)
 	}
 	for _, h := range w.hosts {
 		h.kill(false)

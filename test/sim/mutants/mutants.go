@@ -135,6 +135,10 @@ var All = []Mutant{
 		"storage/staging/write.go", "	if err := m.VerifyChunk(i, data); err != nil {\n		return",
 		"	if err := error(nil); err != nil {\n		return",
 	}}},
+	{"keep a moved replica", 300, []Edit{{
+		"cluster/internal/aside/sweeper.go", "s.round(s.stopped, automatic)",
+		"s.round(s.stopped, func(*item) bool { return false })",
+	}}},
 	{"a floor above what is committed", 100, []Edit{{
 		"cluster/protocol/leading.go", "return Position{l.epoch, l.version, l.high, quorum}, true",
 		"return Position{l.epoch, l.version, max(l.high, l.marks.Of(l.self)), quorum}, true",
