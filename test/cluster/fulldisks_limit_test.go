@@ -13,8 +13,8 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// fullCluster has the topic "bulk", with one range whose open segment has most of the records, on full disks.
-type fullCluster struct {
+// filledDisks has the topic "bulk", with one range whose open segment has most of the records, on full disks.
+type filledDisks struct {
 	*harness.Cluster
 	t     *testing.T
 	disks []*harness.Disk
@@ -23,12 +23,12 @@ type fullCluster struct {
 const diskReserve = 32 << 20
 
 // fillDisks writes about so many bytes, and then fills the disks of the first nodes until they are below their reserve.
-func fillDisks(t *testing.T, nodes, full, bytes int, flags []string, settings ...string) fullCluster {
+func fillDisks(t *testing.T, nodes, full, bytes int, flags []string, settings ...string) filledDisks {
 	var disks []*harness.Disk
 	for range nodes {
 		disks = append(disks, harness.NewMemoryDisk(t, 200<<20))
 	}
-	c := fullCluster{t: t, disks: disks, Cluster: harness.Start(t, harness.Options{
+	c := filledDisks{t: t, disks: disks, Cluster: harness.Start(t, harness.Options{
 		Nodes: nodes, Flags: append([]string{"--disk-reserve", fmt.Sprint(diskReserve)}, flags...),
 		Dir: func(i int) string { return filepath.Join(disks[i].Dir, "data") },
 	})}
@@ -56,7 +56,7 @@ func fillDisks(t *testing.T, nodes, full, bytes int, flags []string, settings ..
 }
 
 // alter returns all that topic alter prints.
-func (c fullCluster) alter(flags ...string) string {
+func (c filledDisks) alter(flags ...string) string {
 	c.t.Helper()
 	out, errOut, code := c.Nodes[0].Ctl(append([]string{"topic", "alter", "bulk", "--config"}, flags...)...)
 	if c.t.Logf("topic alter %v:\n%s%s", flags, out, errOut); code != 0 {
@@ -66,7 +66,7 @@ func (c fullCluster) alter(flags ...string) string {
 }
 
 // waitForSpace waits until the segments have left the disks, and no disk is full.
-func (c fullCluster) waitForSpace() {
+func (c filledDisks) waitForSpace() {
 	c.t.Helper()
 	c.Eventually(90*time.Second, "free space", func() error {
 		out, errOut, code := c.Nodes[0].Ctl("node", "list", "-o", "json")
