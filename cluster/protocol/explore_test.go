@@ -39,11 +39,12 @@ var (
 	inFive   = limits{nodes: 5, voters: 5, epochs: 1, values: 1, retries: 1, changes: 2}
 	inRevert = limits{nodes: 3, voters: 3, epochs: 4, values: 3, retries: 6, bounces: 1, reverts: 1, jumps: true,
 		floors: true, partial: true}
-	inFiveTwice = limits{nodes: 5, voters: 5, epochs: 2, values: 1, retries: 1, changes: 3}
-	inGrowTwice = limits{nodes: 5, voters: 3, epochs: 3, values: 2, retries: 3, changes: 4, spares: 2}
-	inAll       = limits{nodes: 5, voters: 3, epochs: 6, values: 4, retries: 10, bounces: 4, wipes: 1, fails: 1, changes: 4,
+	inAll = limits{nodes: 5, voters: 3, epochs: 6, values: 4, retries: 10, bounces: 4, wipes: 1, fails: 1, changes: 4,
 		spares: 3,
 		jumps:  true, floors: true, partial: true, maxNet: 90}
+
+	inFiveTwice = limits{nodes: 5, voters: 5, epochs: 2, values: 1, retries: 1, changes: 3}
+	inGrowTwice = limits{nodes: 5, voters: 3, epochs: 3, values: 2, retries: 3, changes: 4, spares: 2}
 )
 
 // TestExplore_Exhaustive visits every possible state of three nodes, two epochs, one record and one crash, with every

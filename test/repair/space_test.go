@@ -197,7 +197,8 @@ func TestSpace_ARestoredDiskKeepsOnlyWhatTheClusterLacks(t *testing.T) {
 	fill(t, c, 1, (2*len(lost)+100)<<10, 1<<10, 2<<20)
 	run(harness.Binary(t, "vtopd"), "mark-restored", "--data-dir", good.Dir)
 	good.Start()
-	good.KeepsAside(filepath.Base(awaitAside(c, good, "stays", "old copy").Path), "it has the records of the lost history")
+	kept := awaitAside(c, good, "stays", "old copy")
+	good.KeepsAside(filepath.Base(kept.Path), "it has the records of the lost history")
 	healthy(t, c, "ledger", 1, 3)
 	c.MustCtl("aside", "prune")
 	if files, bytes := segmentsAside(good); bytes < int64(len(lost))<<10 {

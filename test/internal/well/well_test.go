@@ -101,7 +101,8 @@ func TestReadDisk_MeasuresAndFindsDamage(t *testing.T) {
 		}
 	}
 	disk, err := ReadDisk(fsys, "/store")
-	if err != nil || len(disk.Entries) != 5 || disk.Entries["trash"].bytes() != 1 || disk.Entries["staging/a"].bytes() != 2 {
+	if err != nil || len(disk.Entries) != 5 || disk.Entries["trash"].bytes() != 1 ||
+		disk.Entries["staging/a"].bytes() != 2 {
 		t.Fatalf("got %+v, %v", disk, err)
 	}
 	for name, want := range map[string]bool{"aside/intact.1": false, "aside/flipped.1": true, "aside/unnamed.1": true} {
