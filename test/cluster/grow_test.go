@@ -163,16 +163,18 @@ func TestDisk_TwoOfThreeFullAndGrows(t *testing.T) {
 	f.awaitWrites()
 }
 
-// The operator moves the only replica that has all records of its range.
+// The operator moves the only replica that has all records of its range. The others take them into their reserve.
 func TestDisk_FullLeaderIsReplaced(t *testing.T) {
 	f := newFullCluster(t)
 	f.topic("ledger", 4, 3)
 	f.fillInTurn(toTheReserve, f.Nodes...)
 	f.join(3)
+	f.MustCtl("balance", "pause", "--why", "no other move may help")
 	holder, _ := f.Holder("ledger", 0)
 	if job, stderr, code := f.Nodes[3].Repair(growLimit, "ledger/0", "--node", "n4", "--replace", holder.Name); code != 0 {
 		t.Fatalf("vtopctl repair ended with %d: %s; %+v", code, stderr, job)
 	}
+	f.MustCtl("balance", "resume")
 	f.awaitWrites()
 }
 
@@ -196,5 +198,17 @@ func TestDisk_FullLeaderIsDrained(t *testing.T) {
 		}
 		return err
 	})
+	f.awaitWrites()
+}
+
+// Records fill the disks to their reserve, and another program takes the rest. Moves must free space even so.
+func TestDisk_FullOfRecordsAndOtherFilesAndGrows(t *testing.T) {
+	f := newFullCluster(t)
+	f.topic("ledger", 6, 3)
+	f.writeUntilFull(6, "--config", "segment.bytes=4194304")
+	for _, n := range f.Nodes {
+		toTheLastByte(f.disks[n.Index])
+	}
+	f.join(3)
 	f.awaitWrites()
 }
