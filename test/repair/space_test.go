@@ -276,3 +276,28 @@ func TestSpace_FilesOfAnEarlierReleaseWaitForTheCommand(t *testing.T) {
 	awaitSpace(c, old, dir)
 	c.VerifyLedger("ledger", acks)
 }
+
+// An operator has moved a replica to store/aside, and linked it back. The only voter confirms the records, but from
+// these very files.
+func TestSpace_AReplicaInUseStaysUnderAnyName(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 1, Flags: base})
+	createTopic(t, c, "ledger", 1, 1, smallSegments...)
+	acks := fill(t, c, 1, 3*mib, 16<<10, 1)
+	n := c.Nodes[0]
+	dir := c.RangeDir("ledger", 0, n)
+	aside := filepath.Join(n.Dir, "store", "aside", filepath.Base(dir)+".1")
+	n.Stop(time.Minute)
+	if err := errors.Join(os.Rename(dir, aside), os.Symlink(aside, dir)); err != nil {
+		t.Fatal(err)
+	}
+	n.Start()
+	n.WaitReady()
+	c.WaitCaughtUp("ledger", time.Minute)
+	before, _ := segmentsAside(n)
+	out := c.MustCtl("aside", "prune")
+	if after, _ := segmentsAside(n); !slices.Equal(before, after) || !strings.Contains(out, "in use") {
+		t.Fatalf("%d of %d segments are left:\n%s", len(after), len(before), out)
+	}
+	c.VerifyLedger("ledger", acks)
+	n.KeepsAside(filepath.Base(aside), "it is the replica")
+}

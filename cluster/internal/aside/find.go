@@ -79,11 +79,23 @@ func (d disk) add(items []*item, it *item) []*item {
 		it.note, err = d.notes.Read(it.name)
 		it.failure = errors.Join(it.failure, err)
 		it.describeDirectory()
+		it.inUse = it.hasSegments() && d.isInUse(it)
 	}
 	return append(items, it)
 }
 
-// filesIn lists the file root/name, or the files below it.
+// isInUse reports whether a link makes a directory the node's present replica of its range.
+func (d disk) isInUse(it *item) bool {
+	present, err := d.fs.Open(filepath.Join(layout.RangePath(d.store, it.rng), layout.ReplicaFile))
+	if err != nil {
+		return false
+	}
+	defer present.Close()
+	same, _ := d.fs.SameFile(filepath.Join(it.path, layout.ReplicaFile), present) // read reports a failure
+	return same
+}
+
+// filesIn lists the file root/name, or the files below it. An empty subdirectory counts as a file.
 func (d disk) filesIn(root, name string, depth int) (files []file, err error) {
 	info, err := d.fs.Stat(filepath.Join(root, name))
 	if err != nil {
@@ -93,6 +105,9 @@ func (d disk) filesIn(root, name string, depth int) (files []file, err error) {
 		return []file{{name, info.Size, info.ModTime.UnixNano()}}, nil
 	}
 	names, err := d.fs.ReadDir(filepath.Join(root, name))
+	if name != "" && len(names) == 0 {
+		return []file{{name: name}}, err
+	}
 	for _, inner := range names {
 		more, failed := d.filesIn(root, filepath.Join(name, inner), depth-1)
 		if files = append(files, more...); err == nil {

@@ -77,6 +77,8 @@ type item struct {
 	files []file
 	// failure is the disk error that kept the item from being listed or read.
 	failure error
+	// inUse is true if the files are also those of the node's present replica.
+	inUse bool
 	// content is nil until the item was read.
 	content *content
 }

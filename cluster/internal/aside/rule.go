@@ -46,6 +46,8 @@ func (f facts) judge(it *item) verdict {
 	switch {
 	case it.failure != nil:
 		return verdict{fate: Stays, reason: "it cannot be read: " + it.failure.Error()}
+	case it.inUse:
+		return verdict{fate: Stays, reason: "it is in use: a link makes it this node's present replica"}
 	case deleted(f.state, it.rng):
 		v := verdict{fate: MayGo, reason: "its topic was deleted"}
 		v.keepStrangers(it)

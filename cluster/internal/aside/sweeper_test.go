@@ -119,6 +119,8 @@ func TestSweeper_AppliesTheRule(t *testing.T) {
 		"the identity is damaged": {func(w *world) { w.edit(layout.ReplicaFile, flipLast) }, Stays, "damaged", all},
 		"an operator has put a file there": {func(w *world) { w.put(moved+"/export.jsonl", "{}") },
 			MayGo, `did not write the file "export.jsonl"`, ""},
+		"an operator has made an empty folder there": {func(w *world) { w.must(w.fs.MkdirAll(moved + "/export")) },
+			MayGo, `did not write the file "export"`, ""},
 		"the disk cannot be read": {func(w *world) { w.fs.SetHook(vfs.Fail(vfs.On(vfs.OpRead, tail), syscall.EIO)) },
 			Stays, "input/output error", all},
 	} {
