@@ -347,6 +347,15 @@ var situations = map[string]struct {
 		"lines/0 takes no writes: it needs disk space on n2 or n3. Delete topics, or add space on n2 or n3",
 		"disk_full disk_full", nil,
 	},
+	"a full disk has old replicas": {
+		func(w *world) *planner.Planner {
+			p := w.withFullDisks("n2", "n3")
+			p.Locals["n2"].SetAside = &adminapi.SetAsideSummary{Count: 1, Bytes: 1 << 30, DeletableBytes: 1 << 30}
+			return p
+		},
+		"lines/0 takes no writes: it needs disk space on n2 or n3. Run vtopctl aside prune, delete topics, or add " +
+			"space on n2 or n3", "disk_full disk_full", []string{"aside prune --node n2", "1.0 GiB of old replicas"},
+	},
 	"a node has just restarted on a full disk, and still counts as alive": {
 		func(w *world) *planner.Planner {
 			p := w.without()

@@ -31,6 +31,23 @@ func TestStatus_NodeThatAnswersIsNotDown(t *testing.T) {
 	}
 }
 
+// Old replicas are the first thing to delete from a full disk, because no record is lost with them.
+func TestStatus_AFullDiskNamesWhatAPruneFrees(t *testing.T) {
+	for deletable, want := range map[int64]string{
+		20 << 20: "run 'vtopctl aside prune --node n3', which deletes 20 MiB of old replicas and loses no records. " +
+			"If that is too little, delete topics",
+		0: "delete topics",
+	} {
+		p := newWorld(t).survey()
+		p.Locals["n3"] = &adminapi.Local{Node: "n3", FullDisk: &adminapi.LocalFullDisk{NeededBytes: 64 << 20},
+			SetAside: &adminapi.SetAsideSummary{Count: 2, Bytes: 30 << 20, DeletableBytes: deletable}}
+		s := &adminapi.Status{Nodes: []adminapi.Node{{Name: "n3", State: "active", Alive: true}}}
+		if p.CheckNodes(s); len(s.Problems) != 1 || !strings.HasPrefix(s.Problems[0].Hint, want) {
+			t.Errorf("got %+v, want a hint that begins with %q", s.Problems, want)
+		}
+	}
+}
+
 // A full disk is listed with its path and before its symptoms, even without a Raft leader.
 func TestStatus_FullDisksComeFirst(t *testing.T) {
 	w := newWorld(t)

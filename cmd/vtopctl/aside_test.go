@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"io"
+	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -39,6 +40,18 @@ func TestAsidePrune_RepeatsTheCallWhileItMakesProgress(t *testing.T) {
 		err = errors.Join(err, pruneVerdict(list))
 		if _, _, got := sumSetAside(list.Items); got != c.deleted || calls != len(c.answers) || (err != nil) != c.fails {
 			t.Errorf("%s: %d bytes in %d calls, error %v; want %+v", name, got, calls, err, c)
+		}
+	}
+}
+
+// A node adds only its largest items to the status.
+func TestStatus_SaysHowManyItemsItLeavesOut(t *testing.T) {
+	for count, want := range map[int]bool{1: false, 251: true} {
+		var out strings.Builder
+		drawStatus(&out, &adminapi.Status{Ready: true,
+			SetAside: &adminapi.SetAsideSummary{Count: count, Items: []adminapi.SetAside{{Node: "n1"}}}}, nil, true)
+		if strings.Contains(out.String(), "more") != want || want && !strings.Contains(out.String(), "250 more") {
+			t.Errorf("with 1 of %d items:\n%s", count, &out)
 		}
 	}
 }

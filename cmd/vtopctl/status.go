@@ -102,6 +102,9 @@ func drawStatus(w io.Writer, s *adminapi.Status, running []string, all bool) {
 		if s.SetAside != nil {
 			fmt.Fprint(w, "\nSet aside:\n")
 			drawSetAside(w, s.SetAside.Items)
+			if more := s.SetAside.Count - len(s.SetAside.Items); more > 0 {
+				fmt.Fprintf(w, "(and %d more; vtopctl aside list shows all)\n", more)
+			}
 		}
 		fmt.Fprint(w, problemsText(s.Problems))
 	} else if len(hidden) > 0 {

@@ -152,7 +152,7 @@ func (d Diagnosis) causeOf(group []adminapi.Problem) *cause {
 		d.explainLost(c, group)
 	case kind.FullDisk:
 		c.nodes, c.brief = []vtop.NodeName{node}, fmt.Sprintf("the disk of %s is full", node)
-		c.Message, c.action = c.brief+": "+first.Message, "delete topics or add space"
+		c.Message, c.action = c.brief+": "+first.Message, d.pruneFirst("delete topics or add space", node)
 		if d.Unstarted[node] != nil {
 			c.action = "free disk space there"
 		}

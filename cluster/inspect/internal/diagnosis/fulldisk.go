@@ -28,6 +28,10 @@ func FullDiskProblem(node string, l *adminapi.Local) adminapi.Problem {
 		out.Message, out.Hint = l.Reason, StartHint
 		return out
 	}
+	if bytes := prunable(l); bytes > 0 {
+		out.Hint = fmt.Sprintf("run 'vtopctl aside prune --node %s', which deletes %s of old replicas and loses no "+
+			"records. If that is too little, %s", node, humanize.IBytes(uint64(bytes)), fullDiskHint)
+	}
 	missing := "more space" // the reserve is free, but buffered records or the Raft log do not fit
 	if d.FreeBytes < d.NeededBytes {
 		missing = humanize.IBytes(d.NeededBytes-d.FreeBytes) + " more"
@@ -45,6 +49,22 @@ func FullDiskProblem(node string, l *adminapi.Local) adminapi.Problem {
 			}), ", ")
 	}
 	return out
+}
+
+// prunable returns the bytes that vtopctl aside prune deletes on a node. l may be nil.
+func prunable(l *adminapi.Local) int64 {
+	if l == nil || l.SetAside == nil {
+		return 0
+	}
+	return l.SetAside.DeletableBytes
+}
+
+// pruneFirst begins an action for full disks with the command that loses no records, if that frees space there.
+func (d Diagnosis) pruneFirst(action string, full ...vtop.NodeName) string {
+	if slices.ContainsFunc(full, func(name vtop.NodeName) bool { return prunable(d.Locals[name]) > 0 }) {
+		return "run vtopctl aside prune, " + action
+	}
+	return action
 }
 
 // fullAmong narrows a shortfall to the nodes that have no space.
@@ -69,5 +89,5 @@ func (d Diagnosis) freeSpace(s shortfall) string {
 	if len(started) < s.count {
 		return "free disk space on " + s.String()
 	}
-	return "delete topics, or add space on " + s.String()
+	return d.pruneFirst("delete topics, or add space on "+s.String(), s.from...)
 }

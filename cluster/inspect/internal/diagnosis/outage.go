@@ -132,7 +132,7 @@ func (d Diagnosis) apparentOutage(r *fsm.Range) *outage {
 	case short.count > 0 && len(d.fullAmong(short).from) == len(short.from):
 		o.needs, o.action, o.nodes = "disk space on "+short.String(), d.freeSpace(short), short.from
 	case short.count <= 0 && d.NoSpace(holder) && state == "serving":
-		o.needs, o.action = "disk space", fmt.Sprintf("delete topics or add space on %s", holder)
+		o.needs, o.action = "disk space", d.pruneFirst(fmt.Sprintf("delete topics or add space on %s", holder), holder)
 	case short.count > 0 && d.connecting(r) >= short.count:
 		o.needs, o.action, o.transient = takeOver, checkAgain, true
 	case short.count > 0:
