@@ -97,3 +97,30 @@ func TestSafeToStop_TwoRaftVoters(t *testing.T) {
 		}
 	}
 }
+
+// A full voter never catches up, and a lost one never comes back while healing is paused.
+func TestSafeToStop_NamesWhatAnotherVoterNeeds(t *testing.T) {
+	lose := func(w *world) { w.loseAndRebuild([]vtop.Range{lines}, 0) }
+	for _, row := range []struct {
+		name string
+		set  func(*world)
+		full []vtop.NodeName
+		hint string
+	}{
+		{"it is behind", func(w *world) { w.flows["n3"] = "idle" }, nil, "wait until they have caught up"},
+		{"its disk is full", func(w *world) { w.flows["n3"] = "idle" }, []vtop.NodeName{"n3"}, "free disk space on n3"},
+		{"only this node's disk is full", func(w *world) { w.flows["n3"] = "idle" }, []vtop.NodeName{"n1"}, "caught up"},
+		{"it is lost", lose, nil, "wait until healing has rebuilt"},
+		{"it is lost, and healing is paused", func(w *world) {
+			lose(w)
+			w.apply(&fsm.SetHeal{Paused: true, Why: "maintenance", At: 1})
+		}, nil, "vtopctl repair --node n3 --all"},
+	} {
+		w := newWorld(t)
+		row.set(w)
+		got := reasonAbout(t, w.withFullDisks(row.full...).Diagnosis, "lines")
+		if !strings.Contains(got.Hint, row.hint) {
+			t.Errorf("%s: got %+v, want the hint %q", row.name, got, row.hint)
+		}
+	}
+}

@@ -30,7 +30,8 @@ func (d Diagnosis) GetSafeToStop(_ context.Context, req adminapi.NodeRequest) (*
 	raft := d.metadataQuorum()
 	addObstacles(out, raft, d.tooFewNodes(name, raft, active))
 	for r := range d.State.RangesOf(name) {
-		addObstacles(out, d.quorumOf(r), d.tooFewReplicas(name, r, active))
+		q := d.quorumOf(r)
+		addObstacles(out, q, cmp.Or(d.tooFewReplicas(name, r, active), d.cannotCatchUp(name, r, q)))
 	}
 	out.Safe = len(out.Reasons)+len(out.Unknown) == 0
 	if _, ok := d.Node.RaftLeader(); !ok {
@@ -45,12 +46,12 @@ func (d Diagnosis) GetSafeToStop(_ context.Context, req adminapi.NodeRequest) (*
 // fewestToSpare is the smallest number of voters that keeps a majority without one of them.
 const fewestToSpare = 3
 
-// addObstacles adds what a quorum has against the stop. tooFew has the advice if the quorum is too small to spare any
-// voter, and is otherwise empty.
-func addObstacles(out *adminapi.SafeToStop, q placement.Quorum, tooFew adminapi.Reason) {
+// addObstacles adds what a quorum has against the stop. advice is empty if the other voters only need to run and
+// catch up.
+func addObstacles(out *adminapi.SafeToStop, q placement.Quorum, advice adminapi.Reason) {
 	reasons, unknown := placement.SafeToStop(vtop.NodeName(out.Node), []placement.Quorum{q})
 	for _, o := range reasons {
-		why := tooFew
+		why := advice
 		why.Subject, why.Message = o.Subject, o.Message
 		why.Hint = cmp.Or(why.Hint, "bring the other voters back, or wait until they have caught up")
 		out.Reasons = append(out.Reasons, why)
@@ -98,6 +99,25 @@ func (d Diagnosis) tooFewReplicas(name vtop.NodeName, r *fsm.Range, active int) 
 	return adminapi.Reason{Permanent: !hidden, PausesTopic: former,
 		Hint: fmt.Sprintf("topic %s has %s, so it pauses while %s is down. %s, or accept the pause with --pause-topics %[1]s",
 			former, phrase.Counted(voters, "replica"), name, remedy)}
+}
+
+// cannotCatchUp returns the advice for a range with another voter that does not become fit just by running.
+// q is the result of quorumOf.
+func (d Diagnosis) cannotCatchUp(name vtop.NodeName, r *fsm.Range, q placement.Quorum) adminapi.Reason {
+	for i, rep := range r.Voters() {
+		switch m := q.Voters[i]; {
+		case m.Fit || m.Node == name:
+		case d.Full(m.Node):
+			return adminapi.Reason{Hint: fmt.Sprintf("free disk space on %s, which cannot catch up without it; "+
+				"vtopctl status says how", m.Node)}
+		case rep.Lost != "" && d.State.Heal().Paused:
+			return adminapi.Reason{Hint: fmt.Sprintf("healing is paused, so rebuild the lost replica with "+
+				"'vtopctl repair --node %s --all', or run 'vtopctl heal resume'", m.Node)}
+		case rep.Lost != "":
+			return adminapi.Reason{Hint: "wait until healing has rebuilt the lost replica; see vtopctl heal status"}
+		}
+	}
+	return adminapi.Reason{}
 }
 
 // metadataQuorum returns the Raft voters. A voter is fit if the Raft leader considers it alive and it responded
