@@ -70,6 +70,13 @@ func (l rangeLog) onDisk() (bytes int64) {
 	return bytes
 }
 
+// committedOnDisk returns what a trim can free. It spares the records that are not committed, and so their segment.
+func (l rangeLog) committedOnDisk() int64 {
+	uncommitted := func(s adminapi.Segment) bool { return s.End > l.committed }
+	l.segments = slices.DeleteFunc(slices.Clone(l.segments), uncommitted)
+	return l.onDisk()
+}
+
 func (l rangeLog) hasSegmentAbove(size int64) bool {
 	return slices.ContainsFunc(l.segments, func(s adminapi.Segment) bool {
 		return s.State != adminapi.SegmentTiered && s.SizeBytes > size

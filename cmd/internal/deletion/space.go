@@ -24,7 +24,9 @@ type Space struct {
 	Remedy    *Remedy `json:"remedy,omitempty"`
 	// OpenTransactions counts those in the topic. No segment goes from their first records on, whatever Freed says.
 	OpenTransactions int `json:"open_transactions,omitempty"`
-	// Trimmable says that topic trim accepts the topic.
+	// DeletionWaits says that an announced deletion needs space first, because the full followers lack its last records.
+	DeletionWaits bool `json:"deletion_waits,omitempty"`
+	// Trimmable says that topic trim accepts the topic, and frees more than the change.
 	Trimmable bool `json:"trimmable"`
 }
 
@@ -40,12 +42,14 @@ type Remedy struct {
 
 // space returns nil if no range lacks space, or if those that do have nothing on the disks.
 func (c change) space(logs []rangeLog, now time.Time) *Space {
-	out := &Space{Trimmable: !c.imported && (c.after.Delete || !c.after.Compact)}
+	out := &Space{}
 	var full []rangeLog
-	var excess int64
+	var excess, trimmed int64
 	for _, log := range logs {
 		if size := log.onDisk(); log.lacksSpace && size > 0 {
 			full, out.Bytes = append(full, log), out.Bytes+size
+			trimmed += log.committedOnDisk()
+			out.DeletionWaits = out.DeletionWaits || c.waitsForSpace(log, now)
 			if limit := c.diskLimit(); limit >= 0 {
 				excess += max(size-limit, 0)
 			}
@@ -55,10 +59,16 @@ func (c change) space(logs []rangeLog, now time.Time) *Space {
 		return nil
 	}
 	out.Freed = c.freedInAll(full, now)
+	out.Trimmable = !c.imported && (c.after.Delete || !c.after.Compact) && trimmed > out.Freed
 	if out.TooLittle = out.Freed == 0 || out.Freed < excess/2; out.TooLittle {
 		out.Remedy = c.remedy(full, now, max(excess/2, out.Bytes/10, out.Freed+1))
 	}
 	return out
+}
+
+func (c change) waitsForSpace(log rangeLog, now time.Time) bool {
+	loss, end := c.estimate(log, now)
+	return loss.Expired.Records > 0 && end > log.committed && c.freed(log, now) == 0
 }
 
 // diskLimit returns the bytes that the settings allow a range on the disks, or -1.

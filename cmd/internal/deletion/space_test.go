@@ -104,3 +104,32 @@ func TestChange_UncommittedSegmentNeedsALimitBySize(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+// A trim deletes only committed records, so their segment stays if the full followers lack its last ones.
+func TestChange_AdvisesATrimOnlyIfItFreesSpace(t *testing.T) {
+	now := time.Now()
+	c := newChange(adminapi.Topic{}, adminapi.ConfigureTopicRequest{Set: settingsOf(t, "retention.bytes=0")})
+	for committed, want := range map[int64]bool{100: true, 97: false} {
+		log := fullLog(now, 9e5)
+		log.segments[0].End, log.committed = 100, committed
+		if got := c.space([]rangeLog{log}, now); got.Remedy != nil || got.Trimmable != want {
+			t.Errorf("with %d of 100 records committed, got %+v", committed, got)
+		}
+	}
+}
+
+// The segment is closed and beyond the limit, but too small for the full followers to take its last records.
+func TestChange_SaysThatADeletionWaitsForSpace(t *testing.T) {
+	now := time.Now()
+	c := newChange(adminapi.Topic{}, adminapi.ConfigureTopicRequest{Set: settingsOf(t, "retention.bytes=0")})
+	for _, row := range []struct {
+		size, committed int64
+		waits           bool
+	}{{12e5, 97, true}, {12e5, 100, false}, {6e6, 97, false}, {9e5, 97, false}} {
+		log := fullLog(now, row.size)
+		log.segments[0].End, log.committed = 100, row.committed
+		if got := c.space([]rangeLog{log}, now); got.DeletionWaits != row.waits {
+			t.Errorf("%+v: got %+v", row, got)
+		}
+	}
+}

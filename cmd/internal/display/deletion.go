@@ -55,6 +55,9 @@ func freedSpace(topic string, s *deletion.Space) []string {
 	}
 	result := fmt.Sprintf("full disks have stopped %s of %s with %s, and this change frees %s of that soon",
 		Counted(int64(s.Ranges), "range"), topic, Size(s.Bytes), freed)
+	if s.DeletionWaits {
+		result += ". Records whose segment the full followers cannot complete are deleted only once those have space"
+	}
 	if s.OpenTransactions > 0 {
 		result += fmt.Sprintf(". Nothing goes from the first record of an open transaction on: see vtopctl txn list --topic %s", topic)
 	}
