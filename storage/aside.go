@@ -6,6 +6,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/asidenote"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/internal/notebook"
 	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -19,9 +20,18 @@ func (s *Store) Aside(inside.Key) (fsys vfs.FS, dir string, notes *notebook.Book
 	return s.fs, s.dir, s.notes
 }
 
-// ReplicaIn returns the range and the id of the replica whose files are in a directory.
+// ReplicaIn returns the range and the id of the replica whose files are in a directory. The directory may have
+// data format 1, because the migration leaves aside/ as it is.
 func ReplicaIn(_ inside.Key, fsys vfs.FS, dir string) (vtop.Range, vtop.ReplicaID, error) {
-	meta, err := (&replicaDir{fs: fsys, dir: dir}).readMeta()
+	const format1Bytes, tagBytes = 52, 8
+	data, err := vfs.ReadFile(fsys, filepath.Join(dir, layout.ReplicaFile), codec.MaxFile)
+	if err != nil {
+		return vtop.Range{}, 0, err
+	}
+	if payload, err := codec.Decode(magicReplica, data); err == nil && len(payload) == format1Bytes {
+		data = codec.Encode(magicReplica, append(payload, make([]byte, tagBytes)...))
+	}
+	meta, err := decodeReplicaMeta(data)
 	return meta.rng, meta.replicaID, err
 }
 

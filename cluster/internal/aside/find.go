@@ -146,7 +146,7 @@ func (it *item) describeDirectory() {
 		it.rng = r
 	}
 	// All releases use these words.
-	if strings.Contains(it.note.Cause, "lists no replica") {
+	if strings.Contains(it.note.Cause, "no replica of") {
 		it.cause = Removed
 	} else if strings.Contains(it.note.Cause, "replaced by") {
 		it.cause = Replaced

@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
@@ -319,4 +320,21 @@ func TestSweeper_DeletesNothingAfterClose(t *testing.T) {
 	if _, err := w.sweeper.Prune(context.Background()); err == nil || w.segments() != all {
 		t.Errorf("a prune returned %v, and left %q", err, w.segments())
 	}
+}
+
+// The migration gives a tag only to the replicas in use. Release 0.1 also has other words in its note.
+func TestSweeper_ReadsAReplicaOfRelease01(t *testing.T) {
+	w := newWorld(t)
+	w.put(moved+layout.Why, "the metadata names no replica of it on this node\n")
+	w.edit(layout.ReplicaFile, func(data []byte) []byte {
+		payload, err := codec.Decode("vtoprepl", data)
+		w.must(err)
+		return codec.Encode("vtoprepl", payload[:52])
+	})
+	w.restart()
+	reports := w.sweep()
+	if w.want(reports, MayGo, "3 of 3 voters", all); reports[0].Cause != Removed {
+		t.Errorf("the cause is %s, want %s", reports[0].Cause, Removed)
+	}
+	w.want(w.prune(), MayGo, "3 of 3 voters", "gone")
 }
