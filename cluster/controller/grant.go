@@ -194,9 +194,13 @@ func (c *Controller) grantAmong(ctx context.Context, need []needy, draining bool
 		for i, n := range nodes {
 			nodes[i].Leases, nodes[i].Fit = leases[n.Name], n.Fit || draining && v.draining(n.Name) && v.alive(n.Name)
 		}
-		ends := c.positions(ctx, nodes, chunk)
+		ends := c.positions(ctx, v, chunk)
 		ranges, reasons := describeAll(chunk, ends)
 		grants, left := placement.Plan(nodes, ranges)
+		grants = slices.DeleteFunc(grants, func(g placement.Grant) bool {
+			r, ok := v.state.Range(g.Range)
+			return ok && v.dropsRecords(r, g.Holder, ends)
+		})
 		for _, r := range left {
 			stuck[r] = reasons[r]
 		}
@@ -273,13 +277,22 @@ type positions struct {
 	promised map[vtop.Range]vtop.Epoch
 }
 
-// positions asks the fit voters for their log ends, except for ranges that were never written. A voter that does
-// not answer in time has an unknown position and is chosen last. That is safe, because the promotion finds the
-// longest log itself.
-func (c *Controller) positions(ctx context.Context, nodes []placement.Node, need []needy) positions {
-	fit := map[vtop.NodeName]bool{}
-	for _, n := range nodes {
-		fit[n.Name] = n.Fit
+// on returns the log end of a node's voter, or placement.UnknownEnd.
+func (p positions) on(r *fsm.Range, node vtop.NodeName) vtop.Offset {
+	voter, _ := r.VoterOn(node)
+	if e, ok := p.ends[Ask{r.ID, voter.ID}]; ok {
+		return e.End
+	}
+	return placement.UnknownEnd
+}
+
+// positions asks the fit and the draining voters for their log ends, except for ranges that were never written. A voter
+// that does not answer in time has an unknown position and is chosen last. That is safe, because the promotion finds
+// the longest log itself.
+func (c *Controller) positions(ctx context.Context, v view, need []needy) positions {
+	asked := map[vtop.NodeName]bool{}
+	for n := range v.state.Nodes() {
+		asked[n.Name] = v.fit(n.Name) || v.draining(n.Name) && v.alive(n.Name)
 	}
 	asks := map[vtop.NodeName][]Ask{}
 	for _, n := range need {
@@ -287,7 +300,7 @@ func (c *Controller) positions(ctx context.Context, nodes []placement.Node, need
 			continue
 		}
 		for _, rep := range n.r.Voters() {
-			if fit[rep.Node] && rep.CanVote() {
+			if asked[rep.Node] && rep.CanVote() {
 				asks[rep.Node] = append(asks[rep.Node], Ask{n.r.ID, rep.ID})
 			}
 		}

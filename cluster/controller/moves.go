@@ -35,7 +35,7 @@ func (c *Controller) balance(ctx context.Context, nodes []placement.Node) {
 	if len(away) == 0 {
 		return
 	}
-	ends := c.positions(ctx, nodes, away)
+	ends := c.positions(ctx, v, away)
 	ranges, reasons := describeAll(away, ends)
 	if moves := placement.Balance(nodes, ranges, limit); len(moves) > 0 {
 		c.move(ctx, moves, reasons, ends)
@@ -98,6 +98,10 @@ func (c *Controller) Transfer(ctx context.Context, id vtop.Range, to vtop.NodeNa
 	}
 	if r.Lease.HeldBy(n.Name, n.Incarnation) {
 		return r.Lease.Epoch, nil
+	}
+	if v := c.nodeView(); v.fullDisksHinder(r, to) && v.dropsRecords(r, to, c.positions(ctx, v, []needy{{r: r}})) {
+		return refuse("full disks keep it from getting all records of %s, and those written with acks=1 would be lost; "+
+			"free disk space first", r.Lease.Holder)
 	}
 	cmd := &fsm.GrantLeases{At: time.Now().UnixMilli(), Items: []fsm.Grant{{
 		Range: id, Holder: to, Incarnation: n.Incarnation, Expected: r.LastEpoch, Reason: transferReason,

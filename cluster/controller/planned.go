@@ -20,6 +20,23 @@ func (c *Controller) serves(r *fsm.Range) bool {
 	return v.Incarnation == r.Lease.Incarnation && (v.Alive || v.Stopping(inside.Key{}))
 }
 
+// fullDisksHinder reports whether a full disk may keep a planned move from first committing the holder's log.
+func (v view) fullDisksHinder(r *fsm.Range, to vtop.NodeName) bool {
+	return v.isFull(r.Lease.Holder) || v.isFull(to) || v.lacksRoom(r)
+}
+
+// dropsRecords reports whether a lease must stay with its running holder, because full disks keep the successor from
+// having all its records. The successor could start its epoch without them, although acks=1 has acknowledged them.
+func (v view) dropsRecords(r *fsm.Range, to vtop.NodeName, ends positions) bool {
+	from := v.verdicts[r.Lease.Holder]
+	if !r.Started || !from.Alive || from.Incarnation != r.Lease.Incarnation || !v.fullDisksHinder(r, to) {
+		return false
+	}
+	held := ends.on(r, r.Lease.Holder)
+	// A holder with room can accept more records until the lease has moved.
+	return held != placement.UnknownEnd && (ends.on(r, to) < held || from.HasRoom && v.isFull(to))
+}
+
 // move proposes grants. Failovers come first, because planned moves wait for the writes of their holders.
 func (c *Controller) move(ctx context.Context, grants []placement.Grant, reasons map[vtop.Range]string,
 	ends positions) {

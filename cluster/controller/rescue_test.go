@@ -1,6 +1,8 @@
 package controller
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -119,6 +121,50 @@ func TestRescue_DrainingNodeLeadsIfNoOtherCan(t *testing.T) {
 		w.register("n2", 2)
 		expect("n2 has restarted", "n2")
 		w.setRoom(1<<30, "n3")
-		expect("n3 has room", "n3")
+		expect("n3 has room, and lacks records", "n2")
+		w.set(func() { w.ends["n3"] = w.ends["n2"] })
+		expect("n3 has room and all records", "n3")
 	})
+}
+
+// A new holder starts its epoch with any majority. If that lacks the old holder, its records with acks=1 are gone.
+func TestRescue_LeaseWaitsForTheRecordsOfARunningHolder(t *testing.T) {
+	id := vtop.Range{Topic: vtop.UUID{8}}
+	for name, move := range map[string]func(*world){
+		"the holder is drained": func(w *world) { w.must(&fsm.UpdateNode{Name: "n2", State: fsm.NodeDraining}) },
+		"a follower gets room":  func(w *world) { w.setRoom(1<<20, "n3") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runHealing(t, healAfter, func(w *world) {
+				expect := func(what string, want vtop.NodeName) {
+					t.Helper()
+					w.pass(2 * time.Second)
+					w.startAll()
+					if r, _ := w.machine.State().Range(id); r.Lease.Holder != want {
+						t.Fatalf("%s: the lease is %+v, want it on %s", what, r.Lease, want)
+					}
+				}
+				logEnd := func(node vtop.NodeName, end vtop.Offset) {
+					w.set(func() { w.ends[node] = []LogEnd{{Range: id, End: end, LastEpoch: 1}} })
+				}
+				w.must(&fsm.CreateTopic{ID: id.Topic, Name: "three", Ranges: [][]vtop.NodeName{{"n2", "n3", "n1"}}, At: 1})
+				expect("at first", "n2")
+				logEnd("n1", 9)
+				logEnd("n2", 12)
+				logEnd("n3", 10)
+				w.setRoom(noRoom, "n1", "n3")
+				w.pass(time.Second)
+				w.setRoom(noRoom, "n2")
+				w.pass(time.Second)
+				var refusal *TransferError
+				if _, err := w.control.Transfer(context.Background(), id, "n3", 0); !errors.As(err, &refusal) {
+					t.Errorf("a transfer to n3 returned %v, want a refusal", err)
+				}
+				move(w)
+				expect("n3 lacks two records", "n2")
+				logEnd("n3", 12)
+				expect("n3 has all records", "n3")
+			})
+		})
+	}
 }

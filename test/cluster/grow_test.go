@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -10,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop/test/harness"
 )
@@ -76,6 +79,22 @@ func (f *fullCluster) join(count int) {
 		f.AddNode().Start()
 	}
 	f.WaitReady()
+}
+
+// drain waits until a node has no replicas.
+func (f *fullCluster) drain(name string) {
+	if _, stderr, code := f.Nodes[3].Ctl("node", "drain", name, "--no-wait"); code != 0 {
+		f.t.Fatalf("vtopctl node drain ended with %d: %s", code, stderr)
+	}
+	f.Eventually(growLimit, "the end of the drain", func() error {
+		leases, err := f.Leases("")
+		for _, l := range leases {
+			if slices.ContainsFunc(l.Replicas, func(r harness.Replica) bool { return r.Node == name }) {
+				err = errors.Join(err, fmt.Errorf("%s still has %+v", name, l))
+			}
+		}
+		return err
+	})
 }
 
 // awaitWrites waits until every range takes a record and no move is left, and then verifies all records and
@@ -186,18 +205,7 @@ func TestDisk_FullLeaderIsDrained(t *testing.T) {
 	f.topic("one", 3, 1)
 	f.fillInTurn(toTheLastByte, f.Nodes...)
 	f.join(2)
-	if _, stderr, code := f.Nodes[3].Ctl("node", "drain", "n3", "--no-wait"); code != 0 {
-		t.Fatalf("vtopctl node drain ended with %d: %s", code, stderr)
-	}
-	f.Eventually(growLimit, "the end of the drain", func() error {
-		leases, err := f.Leases("")
-		for _, l := range leases {
-			if slices.ContainsFunc(l.Replicas, func(r harness.Replica) bool { return r.Node == "n3" }) {
-				err = errors.Join(err, fmt.Errorf("n3 still has %+v", l))
-			}
-		}
-		return err
-	})
+	f.drain("n3")
 	f.awaitWrites()
 }
 
@@ -210,5 +218,48 @@ func TestDisk_FullOfRecordsAndOtherFilesAndGrows(t *testing.T) {
 		toTheLastByte(f.disks[n.Index])
 	}
 	f.join(3)
+	f.awaitWrites()
+}
+
+// writeToLeaderOnly fills the disks of n1 and n2, writes records with acks=1 that only n3 has room for, and fills its
+// disk too.
+func (f *fullCluster) writeToLeaderOnly(topic string) (acks []harness.Ack) {
+	createTopic(f.t, f.Cluster, topic, 3, 3)
+	f.fillInTurn(toTheLastByte, f.Nodes[:2]...)
+	for i := range int32(3) {
+		f.Eventually(growLimit, "a lease on n3", func() error {
+			if holder, _ := f.Holder(topic, i); holder != f.Nodes[2] {
+				return fmt.Errorf("%s leads %s/%d", holder.Name, topic, i)
+			}
+			return nil
+		})
+	}
+	client, err := kgo.NewClient(kgo.SeedBrokers(f.Bootstrap()...), kgo.RequiredAcks(kgo.LeaderAck()),
+		kgo.DisableIdempotentWrite(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	defer client.Close()
+	ctx, cancel := harness.WithLimit(context.Background(), growLimit)
+	defer cancel()
+	for id := uint64(1); id <= 30; id++ {
+		record := &kgo.Record{Topic: topic, Partition: int32(id % 3), Value: harness.Payload(id, 256<<10)}
+		if err := client.ProduceSync(ctx, record).FirstErr(); err != nil {
+			f.t.Fatalf("record %d: %v", id, err)
+		}
+		acks = append(acks, harness.Ack{ID: id, Range: record.Partition, Offset: record.Offset})
+	}
+	f.fillInTurn(toTheLastByte, f.Nodes[2])
+	return acks
+}
+
+// The other voters are a majority, and could start an epoch without the records of the drained node.
+func TestDisk_DrainKeepsRecordsThatOnlyTheLeaderHas(t *testing.T) {
+	f := newFullCluster(t)
+	acks := f.writeToLeaderOnly("events")
+	f.join(2)
+	f.drain("n3")
+	f.Eventually(growLimit, "room for all ranges", f.allRangesHaveRoom)
+	f.VerifyReadable("events", acks)
 	f.awaitWrites()
 }
