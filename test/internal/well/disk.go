@@ -7,7 +7,6 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
@@ -27,7 +26,7 @@ type Disk struct {
 type Entry struct {
 	// Files has the size of each file, by its path below the entry.
 	Files map[string]int64
-	// Damaged is set for a replica in aside/ whose files don't show which records it has.
+	// Damaged is set for a replica in aside/ that has no id, or only damaged segments.
 	Damaged bool
 }
 
@@ -57,7 +56,7 @@ func ReadDisk(fsys vfs.FS, store string) (Disk, error) {
 		e := Entry{Files: map[string]int64{}}
 		err = e.add(fsys, at, ".")
 		if _, isFile := e.Files["."]; err == nil && !isFile && path.Dir(name) == layout.AsideDir {
-			e.Damaged = !e.intact(fsys, at)
+			e.Damaged = e.onlyDamage(fsys, at)
 		}
 		d.Entries[name] = e
 	}
@@ -77,25 +76,24 @@ func (e Entry) add(fsys vfs.FS, root, name string) error {
 	return err
 }
 
-// intact reports whether a replica has its id, and segments without a hole or an invalid batch. It does not ask the
-// code that deletes such directories, so that a mistake there is found.
-func (e Entry) intact(fsys vfs.FS, dir string) bool {
+// onlyDamage reports whether a replica lacks its id, or has segments that all have a hole or an invalid batch. It does
+// not ask the code that deletes such directories, so that a mistake there is found.
+func (e Entry) onlyDamage(fsys vfs.FS, dir string) (damaged bool) {
 	id, err := vfs.ReadFile(fsys, filepath.Join(dir, layout.ReplicaFile), e.Files[layout.ReplicaFile])
 	if err != nil || !endsWithChecksum(id) {
-		return false
+		return true
 	}
 	for file, size := range e.Files {
-		if strings.HasSuffix(file, layout.Hole) {
-			return false
-		}
 		if name, isLog := manifest.ParseName(file, layout.Log); isLog {
+			_, hasHole := e.Files[name.File(layout.Hole)]
 			data, err := vfs.ReadFile(fsys, filepath.Join(dir, file), size)
-			if err != nil || !validBatches(data, name.Base) {
+			if !hasHole && err == nil && validBatches(data, name.Base) {
 				return false
 			}
+			damaged = true
 		}
 	}
-	return true
+	return damaged
 }
 
 // endsWithChecksum checks a small file, as docs/internals/format.md describes it.

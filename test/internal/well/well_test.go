@@ -90,7 +90,9 @@ func TestReadDisk_MeasuresAndFindsDamage(t *testing.T) {
 		"trash": {1}, "staging/a/stage": {1, 2},
 		"aside/intact.1/replica": id, "aside/intact.1/" + segment: records,
 		"aside/flipped.1/replica": id, "aside/flipped.1/" + segment: flipped,
-		"aside/unnamed.1/replica": id[1:], "aside/unnamed.1/" + segment: records,
+		"aside/mixed.1/replica": id, "aside/mixed.1/" + segment: records,
+		"aside/mixed.1/" + layout.FileName(1, layout.Log): flipped,
+		"aside/unnamed.1/replica":                         id[1:], "aside/unnamed.1/" + segment: records,
 	} {
 		name = filepath.Join("/store", name)
 		if err := fsys.MkdirAll(filepath.Dir(name)); err != nil {
@@ -101,11 +103,12 @@ func TestReadDisk_MeasuresAndFindsDamage(t *testing.T) {
 		}
 	}
 	disk, err := ReadDisk(fsys, "/store")
-	if err != nil || len(disk.Entries) != 5 || disk.Entries["trash"].bytes() != 1 ||
+	if err != nil || len(disk.Entries) != 6 || disk.Entries["trash"].bytes() != 1 ||
 		disk.Entries["staging/a"].bytes() != 2 {
 		t.Fatalf("got %+v, %v", disk, err)
 	}
-	for name, want := range map[string]bool{"aside/intact.1": false, "aside/flipped.1": true, "aside/unnamed.1": true} {
+	for name, want := range map[string]bool{"aside/intact.1": false, "aside/flipped.1": true, "aside/unnamed.1": true,
+		"aside/mixed.1": false} {
 		if got := disk.Entries[name].Damaged; got != want {
 			t.Errorf("%s is damaged: %t, want %t", name, got, want)
 		}
