@@ -19,6 +19,8 @@ import (
 type evenShares struct {
 	index uint64
 	disks []placement.Disk
+	// noRoom: replicas would move if the disks had more room.
+	noRoom bool
 }
 
 // Balancing says when the Raft leader can start the next move.
@@ -42,6 +44,10 @@ func (h *targeter) balancing() Balancing {
 	}
 	if h.running >= c.cfg.MaxHeals {
 		return Balancing{Blocked: fmt.Sprintf("at most %d replicas move at a time", c.cfg.MaxHeals)}
+	}
+	if c.even.noRoom {
+		return Balancing{Blocked: "the nodes that hold less have too little room; for an hour after a disk was full, it " +
+			"needs room for twice a range's sealed segments and segment.bytes"}
 	}
 	roundAfter := func(at time.Duration) time.Duration {
 		rounds := max(1, (at-c.spread+c.cfg.BalanceEvery-1)/max(c.cfg.BalanceEvery, 1))
@@ -71,8 +77,8 @@ func (h *targeter) balanceReplicas(ctx context.Context) {
 		return
 	}
 	moves := Moves(h.state, disks, c.cfg.MaxHeals-h.running)
-	if len(moves) == 0 {
-		c.even = evenShares{h.state.Index(), disks}
+	if c.even = (evenShares{}); len(moves) == 0 {
+		c.even = evenShares{h.state.Index(), disks, len(Moves(h.state, unlimited(disks), 1)) > 0}
 	}
 	var aims []aim
 	for _, m := range moves {
@@ -114,6 +120,14 @@ func (h *targeter) disks() (disks []placement.Disk) {
 		}
 	}
 	return disks
+}
+
+// unlimited returns the disks as if each had room for any replica, unless it is full.
+func unlimited(disks []placement.Disk) (out []placement.Disk) {
+	for _, d := range disks {
+		out = append(out, placement.Disk{Name: d.Name, Rack: d.Rack, Full: d.Full})
+	}
+	return out
 }
 
 // coarse keeps the six highest bits, so that the room of an idle node is the same in each round.

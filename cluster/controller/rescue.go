@@ -11,8 +11,12 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// fullMemory is how long a disk that was full gets only the replicas that certainly fit.
-const fullMemory = time.Hour
+const (
+	// fullMemory is how long a disk that was full gets only the replicas that certainly fit.
+	fullMemory = time.Hour
+	// restartTime is how long a silent node still counts towards a majority with room.
+	restartTime = 30 * time.Second
+)
 
 // fullSpell is the last period in which a node's disk was full.
 type fullSpell struct {
@@ -46,20 +50,24 @@ func (v view) isFull(name vtop.NodeName) bool {
 	return v.verdicts[name].Alive && !v.verdicts[name].HasRoom
 }
 
+// isDown reports whether a node has been silent for longer than a restart takes.
+func (v view) isDown(name vtop.NodeName) bool { return v.verdicts[name].SilentFor >= restartTime }
+
 // staysFull reports whether a disk has been full for so long that replicas should leave it.
 func (h *targeter) staysFull(name vtop.NodeName) bool {
 	return h.isFull(name) && h.now-h.c.full[name].since >= h.c.cfg.HomeAfter
 }
 
-// lacksRoom reports whether full disks leave the range's target without a majority that accepts records.
+// lacksRoom reports whether full disks, alone or with nodes that are down, leave the range's target without a majority
+// that accepts records.
 func (v view) lacksRoom(r *fsm.Range) bool {
 	room := len(r.Target)
 	for _, node := range r.Target {
-		if v.isFull(node) {
+		if v.isFull(node) || v.isDown(node) {
 			room--
 		}
 	}
-	return room <= len(r.Target)/2
+	return room <= len(r.Target)/2 && slices.ContainsFunc(r.Target, v.isFull)
 }
 
 // copied reports whether the destination of a job has become a voter.

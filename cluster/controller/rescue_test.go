@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -167,4 +168,46 @@ func TestRescue_LeaseWaitsForTheRecordsOfARunningHolder(t *testing.T) {
 			})
 		})
 	}
+}
+
+// One full disk stops a range if another voter is down, and healing would begin only after --heal-after.
+func TestRescue_NodeThatIsDownHasNoRoom(t *testing.T) {
+	runHealing(t, 10*time.Minute, func(w *world) {
+		w.pass(time.Second)
+		w.startAll()
+		w.spare("n4")
+		w.setRoom(noRoom, "n2")
+		w.pass(time.Minute)
+		w.hush("n3")
+		w.pass(20 * time.Second)
+		w.startAll()
+		w.noJob("n3 may only be restarting")
+		w.pass(20 * time.Second)
+		if job := w.oneJob(); job.Replace != "n2" || job.Destination != "n4" {
+			t.Fatalf("job %+v, want one from n2 to n4", job)
+		}
+	})
+}
+
+// vtopctl plans the moves without the room of the disks, and would announce the next one for an hour.
+func TestBalance_SaysThatADiskHasTooLittleRoom(t *testing.T) {
+	runHealing(t, healAfter, func(w *world) {
+		w.wideTopic(7)
+		for r := range w.machine.State().Ranges() {
+			w.must(floors(r, r.ConfigVersion, 10))
+		}
+		w.setRoom(noRoom, "n4")
+		w.spare("n4")
+		w.pass(time.Minute)
+		w.setRoom(1<<20, "n4")
+		w.obeyFor(2 * time.Minute)
+		if why := w.control.Healing().Balancing.Blocked; !strings.Contains(why, "too little room") {
+			t.Errorf("the reason is %q", why)
+		}
+		w.setRoom(1<<40, "n4")
+		w.obeyFor(3 * time.Minute)
+		if held, _ := w.holds(); held["n4"] == 0 || w.control.Healing().Balancing.Blocked != "" {
+			t.Errorf("the nodes hold %v; %+v", held, w.control.Healing())
+		}
+	})
 }

@@ -24,9 +24,9 @@ type worklist struct {
 // condition is everything about a node that decides whether a range needs attention. A check that depends on another
 // property of a verdict must add it here.
 type condition struct {
-	node                 *fsm.Node
-	incarnation          vtop.Incarnation
-	alive, hasRoom, gone bool
+	node                       *fsm.Node
+	incarnation                vtop.Incarnation
+	alive, hasRoom, down, gone bool
 }
 
 // view is the input of one check.
@@ -98,7 +98,7 @@ func (c *Controller) take(w *worklist) view {
 	for n := range v.state.Nodes() {
 		verdict := v.verdicts[n.Name]
 		conditions = append(conditions, condition{node: n, incarnation: verdict.Incarnation, alive: verdict.Alive,
-			hasRoom: verdict.HasRoom, gone: verdict.SilentFor >= c.goneAfter(n)})
+			hasRoom: verdict.HasRoom, down: v.isDown(n.Name), gone: verdict.SilentFor >= c.goneAfter(n)})
 	}
 	if listed == nil || !slices.Equal(conditions, w.conditions) {
 		w.conditions, v.ranges, v.complete = conditions, slices.Collect(v.state.Ranges()), true

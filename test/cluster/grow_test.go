@@ -263,3 +263,16 @@ func TestDisk_DrainKeepsRecordsThatOnlyTheLeaderHas(t *testing.T) {
 	f.VerifyReadable("events", acks)
 	f.awaitWrites()
 }
+
+// The node that is down is no help for a majority, and its replicas are rebuilt only after ten minutes.
+func TestDisk_FullClusterGrowsWhileANodeIsDown(t *testing.T) {
+	f := newFullCluster(t)
+	f.topic("ledger", 6, 3)
+	createTopic(t, f.Cluster, "idle", 2, 3)
+	f.fillInTurn(toTheLastByte, f.Nodes...)
+	f.join(2)
+	f.Nodes[0].Kill()
+	f.ledgers["ledger"].WaitMore(200, growLimit)
+	f.Nodes[0].Start()
+	f.awaitWrites()
+}
