@@ -53,3 +53,14 @@ func TestBalance(t *testing.T) {
 		t.Fatalf("got %+v", b)
 	}
 }
+
+func TestBalance_CountsRangesThatFullDisksStop(t *testing.T) {
+	w := newWorld(t)
+	w.addTopic("more", 4, "n1", "n2", "n3")
+	if b := w.withFullDisks("n2").Balance(); b.StoppedRanges != 0 || len(b.Moves) == 0 {
+		t.Errorf("one full disk: got %+v, want only moves for equal shares", b)
+	}
+	if b := w.withFullDisks("n2", "n3").Balance(); b.StoppedRanges != 5 || len(b.Moves) != 0 {
+		t.Errorf("two full disks: got %+v, want five stopped ranges, and no moves for equal shares", b)
+	}
+}

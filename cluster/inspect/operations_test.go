@@ -220,3 +220,22 @@ func TestStatus_NamesEnoughNodesToStart(t *testing.T) {
 		}
 	}
 }
+
+func TestStatus_SaysThatAMoveWaitsForRoom(t *testing.T) {
+	w := newWorld(t).moveToN4()
+	for _, step := range []fsm.RepairStep{fsm.RepairSealing, fsm.RepairTransferring, fsm.RepairAdopting} {
+		w.reportRepair(step, "")
+	}
+	w.apply(&fsm.ChangeReplicas{Range: lines, Epoch: 1, Config: w.rng().ConfigVersion, Change: fsm.AddLearner, Node: "n4"})
+	w.reportRepair(fsm.RepairCatchingUp, "").reportRepair(fsm.RepairPromoting, "not a voter yet")
+	if s := fmt.Sprint(w.status(w.withFullDisks("n2"))); strings.Contains(s, "last records") {
+		t.Errorf("a majority has room, but the status is %s", s)
+	}
+	s := w.status(w.withFullDisks("n2", "n3"))
+	const action = "free disk space on n2 or n3, or upgrade all nodes and run vtopctl upgrade finalize"
+	i := slices.IndexFunc(s.Problems, func(p adminapi.Problem) bool { return p.Kind == kind.RepairStuck })
+	if i < 0 || !strings.Contains(s.Problems[i].Message, "full disks") || !strings.Contains(s.Problems[i].Hint, action) ||
+		!strings.Contains(fmt.Sprint(s.Notes), action) {
+		t.Errorf("got %+v and the notes %q", s.Problems, s.Notes)
+	}
+}

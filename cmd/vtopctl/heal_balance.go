@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -54,12 +55,13 @@ func drawBalance(w io.Writer, s *adminapi.BalanceStatus) {
 	switch {
 	case s.Paused:
 		drawPause(w, "balancing", s.Pause)
-	case len(s.Repairs)+len(s.Moves) == 0:
+	case len(s.Repairs)+len(s.Moves)+s.StoppedRanges == 0:
 		fmt.Fprintln(w, "balanced: no replica needs to move")
-	default:
+	case len(s.Repairs)+len(s.Moves) > 0:
 		fmt.Fprintf(w, "balancing: %d replicas are on their way; %d more moves are planned (vtopctl balance --dry-run "+
 			"lists them)\n", len(s.Repairs), len(s.Moves))
 	}
+	drawStopped(w, s)
 	switch next := s.Waiting; {
 	case next == nil:
 	case next.LeftMS == adminapi.Unknown:
@@ -72,9 +74,27 @@ func drawBalance(w io.Writer, s *adminapi.BalanceStatus) {
 	})
 }
 
+// drawStopped announces the moves that are planned only when they start.
+func drawStopped(w io.Writer, s *adminapi.BalanceStatus) {
+	if s.StoppedRanges == 0 {
+		return
+	}
+	when := "if a suitable node has room"
+	if s.Paused {
+		when = "only after vtopctl balance resume"
+	}
+	fmt.Fprintf(w, "full disks stop %s; replicas leave those disks, in moves that are not listed, %s\n",
+		phrase.Counted(s.StoppedRanges, "range"), when)
+}
+
 func drawMoves(w io.Writer, s *adminapi.BalanceStatus) {
+	drawStopped(w, s)
 	if len(s.Moves) == 0 {
-		fmt.Fprintln(w, "balanced: no replica needs to move")
+		if len(s.Repairs) > 0 {
+			fmt.Fprintf(w, "%d replicas are on their way (vtopctl repair list); no more moves are planned\n", len(s.Repairs))
+		} else if s.StoppedRanges == 0 {
+			fmt.Fprintln(w, "balanced: no replica needs to move")
+		}
 		return
 	}
 	table(w, "RANGE FROM TO COPIES TARGET", s.Moves, func(m adminapi.BalanceMove) row {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"strings"
 	"testing"
 
@@ -27,6 +28,16 @@ func TestBalanceStatus_SaysWhyAndUntilWhenMovesWait(t *testing.T) {
 		drawBalance(&got, &adminapi.BalanceStatus{Moves: make([]adminapi.BalanceMove, 1), Waiting: &waiting})
 		if !strings.Contains(got.String(), want) {
 			t.Errorf("no %q in:\n%s", want, &got)
+		}
+	}
+}
+
+func TestBalance_IsNotBalancedWhileFullDisksStopRanges(t *testing.T) {
+	for _, draw := range []func(io.Writer, *adminapi.BalanceStatus){drawBalance, drawMoves} {
+		var got strings.Builder
+		draw(&got, &adminapi.BalanceStatus{StoppedRanges: 6})
+		if !strings.HasPrefix(got.String(), "full disks stop 6 ranges") || strings.Contains(got.String(), "balanced") {
+			t.Errorf("got:\n%s", &got)
 		}
 	}
 }

@@ -50,8 +50,11 @@ type BalanceStatus struct {
 	Pause
 	// Nodes lists the nodes that take part in balancing: those that are active and alive.
 	Nodes []BalanceNode `json:"nodes"`
-	// Moves lists the next planned moves, at most 1000. It is empty if the cluster is balanced.
+	// Moves lists the next planned moves, at most 1000. It is empty if the shares are equal.
 	Moves []BalanceMove `json:"moves"`
+	// StoppedRanges is the number of ranges that take no writes because of full disks. Their replicas move to nodes with
+	// room, whatever the shares are. Moves does not have these moves.
+	StoppedRanges int `json:"stopped_ranges,omitempty"`
 	// Repairs are the moves under way.
 	Repairs []Repair `json:"repairs"`
 	// Waiting says why the planned moves have not started. It is missing if there are none, or during a pause.

@@ -121,10 +121,13 @@ func (d Diagnosis) CheckCopies(s *adminapi.Status) {
 func (d Diagnosis) CheckRepairs(s *adminapi.Status) {
 	for j := range d.State.Repairs() {
 		if why := d.whyRepairStuck(j); why != "" {
+			hint := fmt.Sprintf("see vtopctl repair status %d, or stop it with vtopctl repair cancel %d", j.ID, j.ID)
+			if room := d.roomFor(j); room.count > 0 {
+				hint = d.makeRoom(room)
+			}
 			s.Problems = append(s.Problems, adminapi.Problem{
 				Kind: kind.RepairStuck, Subject: fmt.Sprintf("repair %d of %s on %s", j.ID, j.Name, j.Destination),
-				Node: string(j.Destination), Range: j.Name, Message: why,
-				Hint: fmt.Sprintf("see vtopctl repair status %d, or stop it with vtopctl repair cancel %d", j.ID, j.ID),
+				Node: string(j.Destination), Range: j.Name, Message: why, Hint: hint,
 			})
 		}
 	}

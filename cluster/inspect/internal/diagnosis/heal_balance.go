@@ -76,7 +76,11 @@ func (d Diagnosis) Balance() *adminapi.BalanceStatus {
 	for n := range d.State.Nodes() {
 		held[n.Name] = &adminapi.BalanceNode{Node: string(n.Name)}
 	}
+	stopped := map[vtop.Range]bool{}
 	for r := range d.State.Ranges() {
+		if d.lacksRoom(r) {
+			stopped[r.ID] = true
+		}
 		bytes := controller.SealedBytes(d.State, r.ID)
 		for _, node := range r.Target {
 			held[node].Bytes += bytes
@@ -92,7 +96,11 @@ func (d Diagnosis) Balance() *adminapi.BalanceStatus {
 			out.Nodes = append(out.Nodes, *held[n.Name])
 		}
 	}
+	out.StoppedRanges = len(stopped)
 	for _, m := range controller.Moves(d.State, disks, maxMoves) {
+		if stopped[m.Range] {
+			continue // the Raft leader chooses other moves for it
+		}
 		move := adminapi.BalanceMove{Range: d.State.RangeName(m.Range), From: string(m.From), To: string(m.To),
 			Bytes: m.Bytes, Target: lookup.NodeNames(m.Target)}
 		out.Moves = append(out.Moves, move)
@@ -101,6 +109,15 @@ func (d Diagnosis) Balance() *adminapi.BalanceStatus {
 		out.Waiting = d.whyNoMove(out.Moves)
 	}
 	return out
+}
+
+// lacksRoom reports whether full disks, alone or with nodes that are down, leave a range's target without a majority.
+func (d Diagnosis) lacksRoom(r *fsm.Range) bool {
+	if !slices.ContainsFunc(r.Target, d.Full) {
+		return false
+	}
+	room := slices.DeleteFunc(slices.Clone(r.Target), func(n vtop.NodeName) bool { return d.Full(n) || !d.Alive(n) })
+	return len(room) <= len(r.Target)/2
 }
 
 // whyNoMove returns what the earliest of the planned moves waits for.

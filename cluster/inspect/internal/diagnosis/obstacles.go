@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/cluster/internal/repairwait"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
@@ -87,12 +88,54 @@ func (d Diagnosis) whyRepairStuck(j *fsm.RepairJob) string {
 	case !j.Active():
 	case !d.Alive(j.Destination):
 		return survey.DescribeRepair(j, d.Alive).Waiting
+	case d.roomFor(j).count > 0:
+		return fmt.Sprintf("%s, because full disks keep a majority from storing the leader's last records", j.Waiting)
 	case repairwait.Stuck(j.Waiting):
 		return j.Waiting
 	case j.Step < fsm.RepairPromoting && d.Full(j.Destination):
 		return fmt.Sprintf("the disk of its destination %s is full", j.Destination)
 	}
 	return ""
+}
+
+// roomFor returns the full followers that must get room before the voters of a stuck job's range can change again.
+func (d Diagnosis) roomFor(j *fsm.RepairJob) (out shortfall) {
+	r, ok := d.State.Range(j.Range)
+	if !ok || j.Step != fsm.RepairPromoting || !repairwait.Stuck(j.Waiting) || !r.Started || r.Settled() {
+		return out
+	}
+	voters := r.Voters()
+	for _, v := range voters {
+		if v.Node != r.Lease.Holder && d.Full(v.Node) {
+			out.from = append(out.from, v.Node)
+		}
+	}
+	slices.Sort(out.from)
+	out.count = len(voters)/2 + 1 - (len(voters) - len(out.from))
+	return out
+}
+
+// makeRoom returns the action for a result of roomFor.
+func (d Diagnosis) makeRoom(s shortfall) string {
+	other := "add a node, to which another replica then moves"
+	switch {
+	case !feature.Enabled(feature.CoveredChanges, d.State.Cluster().Level):
+		other = "upgrade all nodes and run vtopctl upgrade finalize, after which moves need no such majority"
+	case d.State.Balance().Paused:
+		other = "run vtopctl balance resume, so that another replica can move too"
+	}
+	return fmt.Sprintf("free disk space on %s, or %s", s, other)
+}
+
+// roomNotes repeats the action for the first move that waits for room, because the status lists only the full disk.
+func (d Diagnosis) roomNotes() []string {
+	for j := range d.State.Repairs() {
+		if s := d.roomFor(j); s.count > 0 {
+			return []string{fmt.Sprintf("The move of %s to %s waits until a majority has room for its last records: %s",
+				j.Name, j.Destination, d.makeRoom(s))}
+		}
+	}
+	return nil
 }
 
 // repairOf returns a repair that adds a replica to the range, or nil. It prefers one that is stuck.
@@ -217,8 +260,11 @@ func (o *obstacleFinder) explain(b *blockage) (reason, action string) {
 		return "healing is paused", "run vtopctl heal resume"
 	case repairStuck:
 		j, _ := o.repairOf(r)
-		return fmt.Sprintf("repair %d on %s waits: %s", j.ID, j.Destination, o.whyRepairStuck(j)),
-			fmt.Sprintf("resolve that, or run vtopctl repair cancel %d to let the cluster choose again", j.ID)
+		reason = fmt.Sprintf("repair %d on %s waits: %s", j.ID, j.Destination, o.whyRepairStuck(j))
+		if s := o.roomFor(j); s.count > 0 {
+			return reason, o.makeRoom(s)
+		}
+		return reason, fmt.Sprintf("resolve that, or run vtopctl repair cancel %d to let the cluster choose again", j.ID)
 	case repairFailed:
 		j := o.last[r.ID]
 		if j.Step == fsm.RepairCancelled {
