@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	fullDiskHint = "delete topics (vtopctl topic delete) or other files, or add space; writes then resume " +
+	fullDiskHint = "delete topics (vtopctl topic delete) or other files, or add space or nodes; writes then resume " +
 		"without a restart. A lower retention.bytes frees only entire segments, and can delete all records of a topic: " +
 		"'vtopctl topic alter TOPIC --config retention.bytes=SIZE --dry-run' names a limit that helps"
 	StartHint = "enlarge that file system, or delete other files from it, but none in the data directory. The node " +
