@@ -67,6 +67,10 @@ func (f *fullCluster) fillInTurn(fill func(*harness.Disk), nodes ...*harness.Nod
 func toTheReserve(d *harness.Disk)  { d.Fill(24 << 20) }
 func toTheLastByte(d *harness.Disk) { d.FillUp() }
 
+// justIntoTheReserve leaves more than the half of the reserve that followers never use, even if the write journal takes
+// its second file meanwhile.
+func justIntoTheReserve(d *harness.Disk) { d.Fill(58 << 20) }
+
 func (f *fullCluster) awaitFull(nodes ...*harness.Node) {
 	for _, n := range nodes {
 		f.Eventually(growLimit, "a full disk on "+n.Name, func() error { return fullIn(n, n) })
@@ -185,15 +189,15 @@ func TestDisk_TwoOfThreeFullAndGrows(t *testing.T) {
 // The operator moves the only replica that has all records of its range. The others take them into their reserve.
 func TestDisk_FullLeaderIsReplaced(t *testing.T) {
 	f := newFullCluster(t)
-	f.topic("ledger", 4, 3)
-	f.fillInTurn(toTheReserve, f.Nodes...)
-	f.join(3)
+	acks := f.writeToLeaderOnly("events", justIntoTheReserve)
 	f.MustCtl("balance", "pause", "--why", "no other move may help")
-	holder, _ := f.Holder("ledger", 0)
-	if job, stderr, code := f.Nodes[3].Repair(growLimit, "ledger/0", "--node", "n4", "--replace", holder.Name); code != 0 {
+	f.join(3)
+	if job, stderr, code := f.Nodes[3].Repair(growLimit, "events/0", "--node", "n4", "--replace", "n3"); code != 0 {
 		t.Fatalf("vtopctl repair ended with %d: %s; %+v", code, stderr, job)
 	}
 	f.MustCtl("balance", "resume")
+	f.Eventually(growLimit, "room for all ranges", f.allRangesHaveRoom)
+	f.VerifyReadable("events", acks)
 	f.awaitWrites()
 }
 
@@ -223,9 +227,9 @@ func TestDisk_FullOfRecordsAndOtherFilesAndGrows(t *testing.T) {
 
 // writeToLeaderOnly fills the disks of n1 and n2, writes records with acks=1 that only n3 has room for, and fills its
 // disk too.
-func (f *fullCluster) writeToLeaderOnly(topic string) (acks []harness.Ack) {
+func (f *fullCluster) writeToLeaderOnly(topic string, fill func(*harness.Disk)) (acks []harness.Ack) {
 	createTopic(f.t, f.Cluster, topic, 3, 3)
-	f.fillInTurn(toTheLastByte, f.Nodes[:2]...)
+	f.fillInTurn(fill, f.Nodes[:2]...)
 	for i := range int32(3) {
 		f.Eventually(growLimit, "a lease on n3", func() error {
 			if holder, _ := f.Holder(topic, i); holder != f.Nodes[2] {
@@ -249,14 +253,14 @@ func (f *fullCluster) writeToLeaderOnly(topic string) (acks []harness.Ack) {
 		}
 		acks = append(acks, harness.Ack{ID: id, Range: record.Partition, Offset: record.Offset})
 	}
-	f.fillInTurn(toTheLastByte, f.Nodes[2])
+	f.fillInTurn(fill, f.Nodes[2])
 	return acks
 }
 
 // The other voters are a majority, and could start an epoch without the records of the drained node.
 func TestDisk_DrainKeepsRecordsThatOnlyTheLeaderHas(t *testing.T) {
 	f := newFullCluster(t)
-	acks := f.writeToLeaderOnly("events")
+	acks := f.writeToLeaderOnly("events", toTheLastByte)
 	f.join(2)
 	f.drain("n3")
 	f.Eventually(growLimit, "room for all ranges", f.allRangesHaveRoom)
