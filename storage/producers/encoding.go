@@ -36,24 +36,26 @@ func (t *Table) Encode() []byte { return t.EncodeWith(nil) }
 
 // EncodeWith is like Encode, and includes the aborts that Apply has returned for the last segment.
 func (t *Table) EncodeWith(aborts []Abort) []byte {
-	b := make([]byte, 0, 20+len(t.byID)*(producerSize+2*producedSize)+len(aborts)*abortSize)
+	b := make([]byte, 0, 20+t.Len()*(producerSize+2*producedSize)+len(aborts)*abortSize)
 	b = binary.BigEndian.AppendUint64(b, uint64(t.clock))
 	b = binary.BigEndian.AppendUint64(b, t.ticks)
 	transactions := len(aborts) > 0 || t.hasTransactions()
 	if transactions {
-		b = binary.BigEndian.AppendUint32(b, uint32(len(t.byID))|hasTransactions)
+		b = binary.BigEndian.AppendUint32(b, uint32(t.Len())|hasTransactions)
 		b = binary.BigEndian.AppendUint64(b, uint64(t.FirstOpen()))
 		b = binary.BigEndian.AppendUint32(b, uint32(len(aborts)))
 	} else {
-		b = binary.BigEndian.AppendUint32(b, uint32(len(t.byID)))
+		b = binary.BigEndian.AppendUint32(b, uint32(t.Len()))
 	}
 	for _, a := range aborts {
 		for _, field := range [...]int64{a.ProducerID, int64(a.First), int64(a.Marker), int64(a.Stable)} {
 			b = binary.BigEndian.AppendUint64(b, uint64(field))
 		}
 	}
-	for _, list := range [...]*producer{&t.idle, &t.open} {
-		for p := list.newer; p != list; p = p.newer {
+	var spare producer
+	for _, list := range [...]place{idleList, openList} {
+		for at := range t.set.oldestFirst(list) {
+			p := t.set.peek(at, &spare)
 			if b = p.appendTo(b); transactions {
 				b = p.appendSpan(b)
 			}
@@ -63,8 +65,8 @@ func (t *Table) EncodeWith(aborts []Abort) []byte {
 }
 
 func (t *Table) hasTransactions() bool {
-	for p := t.idle.newer; p != &t.idle; p = p.newer {
-		if p.spanState != noTransactions {
+	for at := range t.set.oldestFirst(idleList) {
+		if t.set.hasTransactions(at) {
 			return true
 		}
 	}
@@ -86,16 +88,23 @@ func (p *producer) appendTo(b []byte) []byte {
 	return b
 }
 
-func (s spanState) appendSpan(b []byte) []byte {
-	var flags byte
+func (s spanState) flags() (flags byte) {
 	if s.committed {
 		flags |= flagCommitted
 	}
 	if s.unsequenced {
 		flags |= flagUnsequenced
 	}
+	return flags
+}
+
+func (s *spanState) setFlags(flags byte) {
+	s.committed, s.unsequenced = flags&flagCommitted != 0, flags&flagUnsequenced != 0
+}
+
+func (s spanState) appendSpan(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, uint64(s.first))
-	return append(binary.BigEndian.AppendUint32(b, uint32(s.marker)), flags)
+	return append(binary.BigEndian.AppendUint32(b, uint32(s.marker)), s.flags())
 }
 
 // Summary is the beginning of an encoded state.
@@ -166,8 +175,9 @@ func (t *Table) decode(r *codec.Reader) ([]Abort, error) {
 	if err != nil {
 		return nil, err
 	}
+	t.set = newSet(int(h.count))
 	for range h.count {
-		if p, ok := readProducer(r, h.transactions); !ok || !t.load(p) {
+		if p, ok := readProducer(r, h.transactions); !ok || !t.load(&p) {
 			return nil, fmt.Errorf("%w: producer %d", vtop.ErrDamaged, p.id)
 		}
 	}
@@ -195,8 +205,8 @@ func readAbort(r *codec.Reader) Abort {
 }
 
 // readProducer reads one producer, and reports whether its fields are consistent.
-func readProducer(r *codec.Reader, transactions bool) (*producer, bool) {
-	p := &producer{id: int64(r.U64()), epoch: int16(r.U16()), clock: int64(r.U64()), ticks: r.U64(), count: int(r.U8()),
+func readProducer(r *codec.Reader, transactions bool) (producer, bool) {
+	p := producer{id: int64(r.U64()), epoch: int16(r.U16()), clock: int64(r.U64()), ticks: r.U64(), count: int(r.U8()),
 		spanState: noTransactions}
 	if p.count > lastBatches {
 		return p, false
@@ -207,7 +217,7 @@ func readProducer(r *codec.Reader, transactions bool) (*producer, bool) {
 	var flags byte
 	if transactions {
 		p.first, p.marker, flags = vtop.Offset(r.U64()), int32(r.U32()), r.U8()
-		p.committed, p.unsequenced = flags&flagCommitted != 0, flags&flagUnsequenced != 0
+		p.setFlags(flags)
 	}
 	switch {
 	case flags > flagCommitted|flagUnsequenced || p.first < 0 || p.marker < noMarker:
@@ -220,15 +230,14 @@ func readProducer(r *codec.Reader, transactions bool) (*producer, bool) {
 
 // load adds a decoded producer, and reports whether it may follow the earlier ones.
 func (t *Table) load(p *producer) bool {
-	if t.byID[p.id] != nil || p.ticks == 0 || p.ticks > t.ticks || p.clock > t.clock {
+	if t.set.find(p.id) != nil || p.ticks == 0 || p.ticks > t.ticks || p.clock > t.clock {
 		return false
 	}
-	t.byID[p.id] = p
+	newest := t.set.links[p.list()].older
+	t.set.add(p)
 	if p.first == NoSpan {
-		t.idle.pushNewest(p)
-		return t.openCount == 0 && p.ticks > p.older.ticks
+		return t.openCount == 0 && (newest == idleList || p.ticks > t.set.ticks(newest))
 	}
-	t.open.pushNewest(p)
 	t.openCount++
-	return t.openCount == 1 || p.first > p.older.first
+	return newest == openList || p.first > t.set.first(newest)
 }

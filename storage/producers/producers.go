@@ -3,6 +3,7 @@ package producers
 
 import (
 	"fmt"
+	"iter"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -31,16 +32,13 @@ type Duplicate struct {
 
 // Table holds the last batches of every idempotent producer of a range. A segment's root covers it, so it must be a
 // pure function of the log: eviction depends only on log order and batch timestamps, never on a clock or on memory
-// pressure. It is not safe for concurrent use; the owning log guards it.
+// pressure. It is not safe for concurrent use, not even for lookups; the owning log guards it.
 type Table struct {
 	limits Limits
 
-	byID map[int64]*producer
-	// Each producer is in one of two circular lists. open has those with an open span, ordered by its first offset. idle
-	// has the others, ordered by their last batches. The fields are sentinels, not real producers: idle.newer is the
-	// oldest producer, and idle.older is the newest. The lists point to them, so never copy a Table.
-	idle, open producer
-	openCount  int
+	set set
+	// openCount is the number of producers with an open span.
+	openCount int
 	// clock is the latest batch time seen, in ms; ticks counts idempotent batches.
 	clock int64
 	ticks uint64
@@ -55,9 +53,8 @@ type producer struct {
 	last  [lastBatches]producedBatch
 	spanState
 	// clock and ticks are the table's values at this producer's last batch.
-	clock        int64
-	ticks        uint64
-	newer, older *producer
+	clock int64
+	ticks uint64
 }
 
 type producedBatch struct {
@@ -66,15 +63,10 @@ type producedBatch struct {
 }
 
 // New returns an empty table.
-func New(limits Limits) *Table {
-	t := &Table{limits: limits, byID: map[int64]*producer{}}
-	t.idle.newer, t.idle.older = &t.idle, &t.idle
-	t.open.newer, t.open.older, t.open.first = &t.open, &t.open, NoSpan
-	return t
-}
+func New(limits Limits) *Table { return &Table{limits: limits, set: newSet(0)} }
 
 // Len is the number of producers known.
-func (t *Table) Len() int { return len(t.byID) }
+func (t *Table) Len() int { return t.set.count }
 
 // Check validates a batch from an idempotent producer on the leader. It returns nil, nil if the batch should be
 // appended. An unknown producer may have been forgotten, so any sequence number passes (D4). The caller must then rule
@@ -88,7 +80,7 @@ func (t *Table) Check(b batch.Batch) (*Duplicate, error) {
 // producer may have begun again for what is a new topic to it, or be another one with the same id. known is false if
 // the table has no other batch of this producer and epoch.
 func (t *Table) CheckSince(b batch.Batch, since vtop.Offset) (dup *Duplicate, known bool, err error) {
-	p := t.byID[b.ProducerID()]
+	p := t.set.find(b.ProducerID())
 	if p != nil && !p.restored(b, since) {
 		known = p.epoch == b.ProducerEpoch() && p.count > 0
 		if dup, err = p.checkSequence(b, since); dup != nil || err != nil {
@@ -102,7 +94,7 @@ func (t *Table) CheckSince(b batch.Batch, since vtop.Offset) (dup *Duplicate, kn
 // their contents show whether b is a retry of it. A batch whose transaction has ended has no twin, because it may be
 // aborted.
 func (t *Table) RestoredTwin(b batch.Batch, since vtop.Offset) *Duplicate {
-	p := t.byID[b.ProducerID()]
+	p := t.set.find(b.ProducerID())
 	if p == nil || p.epoch != b.ProducerEpoch() {
 		return nil
 	}
@@ -164,7 +156,7 @@ func (t *Table) Apply(b batch.Batch) (abort Abort, aborted bool) {
 		return t.addMarker(b)
 	}
 	t.clock = max(t.clock, b.MaxTimestamp())
-	p := t.byID[id]
+	p := t.set.find(id)
 	if p == nil {
 		p = t.insert(id)
 	}
@@ -179,8 +171,7 @@ func (t *Table) Apply(b batch.Batch) (abort Abort, aborted bool) {
 	p.count, p.unsequenced = p.count+1, false
 	if b.IsTransactional() && p.first == NoSpan {
 		p.first = b.BaseOffset()
-		p.unlink()
-		t.open.pushNewest(p)
+		t.set.requeue()
 		t.openCount++
 	}
 	t.touch(p)
@@ -189,36 +180,30 @@ func (t *Table) Apply(b batch.Batch) (abort Abort, aborted bool) {
 
 // insert adds an unknown producer.
 func (t *Table) insert(id int64) *producer {
-	p := &producer{id: id, spanState: noTransactions}
-	t.byID[id] = p
-	t.idle.pushNewest(p)
-	return p
+	return t.set.add(&producer{id: id, spanState: noTransactions})
 }
 
-// touch records that the last batch is from p, and evicts producers that have been idle for too long.
+// touch records that the last batch has changed p, which the set holds. It then evicts producers that have been idle
+// for too long, after which p is invalid.
 func (t *Table) touch(p *producer) {
-	p.clock, p.ticks = t.clock, t.ticks
+	p.clock, p.ticks, t.set.changed = t.clock, t.ticks, true
 	if p.first == NoSpan {
-		p.unlink()
-		t.idle.pushNewest(p)
+		t.set.requeue()
 	}
-	for idle := len(t.byID) - t.openCount; idle > t.limits.Max || idle > 0 && t.expired(t.idle.newer); idle-- {
-		oldest := t.idle.newer
-		oldest.unlink()
-		delete(t.byID, oldest.id)
+	if !t.overdue() {
+		return
 	}
+	for t.overdue() {
+		t.set.remove(t.set.oldest(idleList))
+	}
+	t.set.shrink()
 }
 
-func (t *Table) expired(p *producer) bool {
-	return t.clock-p.clock > t.limits.Expiry.Milliseconds() && t.ticks-p.ticks >= expiryMinBatches
-}
-
-func (p *producer) unlink() { p.newer.older, p.older.newer = p.older, p.newer }
-
-// pushNewest appends next to the list whose sentinel is p.
-func (p *producer) pushNewest(next *producer) {
-	next.older, next.newer = p.older, p
-	next.older.newer, next.newer.older = next, next
+// overdue reports whether the oldest producer without an open span must be evicted.
+func (t *Table) overdue() bool {
+	idle, oldest := t.Len()-t.openCount, t.set.oldest(idleList)
+	return idle > 0 && (idle > t.limits.Max ||
+		t.clock-t.set.clock(oldest) > t.limits.Expiry.Milliseconds() && t.ticks-t.set.ticks(oldest) >= expiryMinBatches)
 }
 
 // Info describes one idempotent producer.
@@ -258,12 +243,15 @@ func (p *producer) lastSequence() int32 {
 // List returns up to limit producers: first those with an open span, oldest span first, and then the others, most
 // recent writer first.
 func (t *Table) List(limit int) []Info {
-	out := make([]Info, 0, max(min(limit, len(t.byID)), 0))
-	for p := t.open.newer; p != &t.open && len(out) < limit; p = p.newer {
-		out = append(out, p.info())
-	}
-	for p := t.idle.older; p != &t.idle && len(out) < limit; p = p.older {
-		out = append(out, p.info())
+	out := make([]Info, 0, max(min(limit, t.Len()), 0))
+	var spare producer
+	for _, list := range [...]iter.Seq[place]{t.set.oldestFirst(openList), t.set.newestFirst(idleList)} {
+		for at := range list {
+			if len(out) >= limit {
+				return out
+			}
+			out = append(out, t.set.peek(at, &spare).info())
+		}
 	}
 	return out
 }

@@ -123,19 +123,19 @@ func TestProducers_Expiry(t *testing.T) {
 	}
 	add(1, 0, 1000)
 	add(2, 0, 1<<50)
-	if table.byID[1] == nil {
+	if table.set.find(1) == nil {
 		t.Fatal("the producer expired immediately after a clock jump")
 	}
 	for i := range int32(expiryMinBatches) {
 		add(2, 1+i, 2000)
 	}
-	if table.byID[1] != nil || table.byID[2] == nil {
-		t.Fatalf("idle producer known: %v, busy one: %v", table.byID[1] != nil, table.byID[2] != nil)
+	if table.set.find(1) != nil || table.set.find(2) == nil {
+		t.Fatalf("idle producer known: %v, busy one: %v", table.set.find(1) != nil, table.set.find(2) != nil)
 	}
 	for i := range int32(2 * expiryMinBatches) {
 		add(3, i, 3000)
 	}
-	if table.byID[2] == nil {
+	if table.set.find(2) == nil {
 		t.Fatal("forgotten although the clock of the log did not move")
 	}
 }

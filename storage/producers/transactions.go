@@ -42,12 +42,18 @@ type Abort struct {
 }
 
 // FirstOpen returns the first offset of the oldest open span, or NoSpan.
-func (t *Table) FirstOpen() vtop.Offset { return t.open.newer.first }
+func (t *Table) FirstOpen() vtop.Offset {
+	if t.openCount == 0 {
+		return NoSpan
+	}
+	return t.set.first(t.set.oldest(openList))
+}
 
 // OpenSpans lists the producers that have an open span, oldest span first.
 func (t *Table) OpenSpans() (out []Info) {
-	for p := t.open.newer; p != &t.open; p = p.newer {
-		out = append(out, p.info())
+	var spare producer
+	for at := range t.set.oldestFirst(openList) {
+		out = append(out, t.set.peek(at, &spare).info())
 	}
 	return out
 }
@@ -55,13 +61,13 @@ func (t *Table) OpenSpans() (out []Info) {
 // HasMarker reports whether the log has this marker, or a later one of its producer. Appending it again could then end
 // the producer's next transaction. Numbers are compared modulo 2^31.
 func (t *Table) HasMarker(m batch.Marker) bool {
-	p := t.byID[m.ProducerID]
+	p := t.set.find(m.ProducerID)
 	return p != nil && p.marker != noMarker && (p.marker-m.Number)&math.MaxInt32 < 1<<30
 }
 
 // HasBatch reports whether the table remembers a batch of this producer and epoch.
 func (t *Table) HasBatch(id int64, epoch int16) bool {
-	p := t.byID[id]
+	p := t.set.find(id)
 	return p != nil && p.epoch == epoch && p.count > 0
 }
 
@@ -81,7 +87,7 @@ func (t *Table) checkSpan(p *producer, b batch.Batch) error {
 // addMarker ends the producer's span, if it has one. The marker's time is the leader's, so it does not move the clock.
 func (t *Table) addMarker(b batch.Batch) (abort Abort, aborted bool) {
 	m := b.Marker()
-	p := t.byID[m.ProducerID]
+	p := t.set.find(m.ProducerID)
 	if p == nil {
 		p = t.insert(m.ProducerID)
 		p.epoch, p.unsequenced = m.ProducerEpoch, true
@@ -98,6 +104,6 @@ func (t *Table) addMarker(b batch.Batch) (abort Abort, aborted bool) {
 	if first == NoSpan || m.Commit {
 		return Abort{}, false
 	}
-	span := vtop.AbortedSpan{ProducerID: p.id, First: first, Marker: b.BaseOffset()}
+	span := vtop.AbortedSpan{ProducerID: m.ProducerID, First: first, Marker: b.BaseOffset()}
 	return Abort{span, min(t.FirstOpen(), span.Marker+1)}, true
 }

@@ -9,7 +9,7 @@ import (
 
 // Twin returns the stored batch that b may be a retry of. Batches below since were restored.
 func (t *Table) Twin(_ inside.Key, b batch.Batch, since vtop.Offset) (twin repeat.Twin, found bool) {
-	p := t.byID[b.ProducerID()]
+	p := t.set.find(b.ProducerID())
 	if p == nil || p.epoch != b.ProducerEpoch() {
 		return repeat.Twin{}, false
 	}
@@ -29,7 +29,7 @@ func (t *Table) Twin(_ inside.Key, b batch.Batch, since vtop.Offset) (twin repea
 // CheckAfter is CheckSince after the verdict on the twin of b, if it has one. Only a twin can be a duplicate.
 func (t *Table) CheckAfter(_ inside.Key, verdict repeat.Verdict, b batch.Batch,
 	since vtop.Offset) (dup *Duplicate, known bool, err error) {
-	if p := t.byID[b.ProducerID()]; p != nil {
+	if p := t.set.find(b.ProducerID()); p != nil {
 		if verdict == repeat.Store {
 			return nil, true, t.checkSpan(p, b)
 		}
