@@ -106,6 +106,7 @@ func TestTable_HeapPerProducer(t *testing.T) {
 		"markers with a new epoch":  {count: 5000, batches: 6, together: 8, records: 10, transactional: true},
 		"random ids":                {count: 5000, batches: 5, together: 50, records: 500, randomIDs: true},
 		"few jobs":                  {count: 100, batches: 5, together: 8, records: 10},
+		"few long jobs":             {count: 100, batches: 50, together: 8, records: 10},
 		"more jobs than the limit":  {count: 45_000, batches: 5, together: 50, records: 500},
 		"most jobs have expired":    {count: 1000, batches: 5, together: 50, records: 10, expired: 9000},
 		"half of them have expired": {count: 4000, batches: 5, together: 50, records: 500, expired: 4000},

@@ -80,7 +80,11 @@ func (t *Table) Check(b batch.Batch) (*Duplicate, error) {
 // producer may have begun again for what is a new topic to it, or be another one with the same id. known is false if
 // the table has no other batch of this producer and epoch.
 func (t *Table) CheckSince(b batch.Batch, since vtop.Offset) (dup *Duplicate, known bool, err error) {
-	p := t.set.find(b.ProducerID())
+	return t.check(t.set.find(b.ProducerID()), b, since)
+}
+
+// check is CheckSince after the lookup. p is nil for an unknown producer.
+func (t *Table) check(p *producer, b batch.Batch, since vtop.Offset) (dup *Duplicate, known bool, err error) {
 	if p != nil && !p.restored(b, since) {
 		known = p.epoch == b.ProducerEpoch() && p.count > 0
 		if dup, err = p.checkSequence(b, since); dup != nil || err != nil {
@@ -183,10 +187,10 @@ func (t *Table) insert(id int64) *producer {
 	return t.set.add(&producer{id: id, spanState: noTransactions})
 }
 
-// touch records that the last batch has changed p, which the set holds. It then evicts producers that have been idle
+// touch records that the last batch has changed p, which is the set's latest. It then evicts producers that have been idle
 // for too long, after which p is invalid.
 func (t *Table) touch(p *producer) {
-	p.clock, p.ticks, t.set.changed = t.clock, t.ticks, true
+	p.clock, p.ticks, t.set.latest.changed = t.clock, t.ticks, true
 	if p.first == NoSpan {
 		t.set.requeue()
 	}

@@ -117,7 +117,7 @@ func (g *page) column(i, column int) uint64 {
 func (g *page) read(i int, r *row) {
 	data, at := g.data, i*int(g.stride)
 	for c, width := range g.widths[:g.used] {
-		r[c] = binary.LittleEndian.Uint64(data[at:at+word]) & masks[width]
+		r[c] = binary.LittleEndian.Uint64(data[at:at+word:at+word]) & masks[width]
 		at += int(width)
 	}
 }
@@ -137,7 +137,7 @@ func (g *page) tryWrite(i int, r *row) bool {
 	following := binary.LittleEndian.Uint64(data[at+int(g.stride):])
 	var excess uint64
 	for c, width := range g.widths[:g.used] {
-		binary.LittleEndian.PutUint64(data[at:at+word], r[c])
+		binary.LittleEndian.PutUint64(data[at:at+word:at+word], r[c])
 		excess |= r[c] &^ masks[width]
 		at += int(width)
 	}

@@ -1,15 +1,15 @@
 package producers
 
 import (
-	"hash/maphash"
 	"iter"
 	"math/bits"
+	"math/rand/v2"
 
 	"github.com/vtop-log/vtop"
 )
 
 // A set stores producers by id and in two lists. A range remembers a producer for days after its last batch, so the
-// set keeps them packed in pages, without pointers. Only the producer that was looked up last is unpacked.
+// set keeps them packed in pages, without pointers. It holds only a few recent ones unpacked.
 type set struct {
 	count int
 	// links and pages have an entry and a row for each place. The first two places are the sentinels of the lists.
@@ -22,9 +22,21 @@ type set struct {
 	// removed counts the removals since the set was built.
 	removed int
 
-	// held is the producer at heldAt, unless that is nowhere. While changed is set, its row is missing or out of date.
-	held    producer
-	heldAt  place
+	// holders has the unpacked producers, each at its place modulo the length. latest is the one that was used last.
+	holders []holder
+	latest  *holder
+	// swaps counts the lookups that had to unpack a producer, up to busySwaps.
+	swaps int
+}
+
+// A set begins with one holder. After busySwaps, producers evidently take turns, and it gets busyHolders: a power of 2.
+const busySwaps, busyHolders = 1024, 8
+
+// A holder has the producer of one place, unless that is nowhere.
+type holder struct {
+	producer
+	at place
+	// changed is set while the row is missing or out of date.
 	changed bool
 }
 
@@ -46,36 +58,58 @@ type link struct{ newer, older, chain place }
 func newSet(room int) set {
 	links := make([]link, sentinels, sentinels+room)
 	links[openList] = link{newer: openList, older: openList}
-	return set{links: links, pages: make([]page, 0, (cap(links)+pageRows-1)/pageRows), buckets: make([]place, room/2+4)}
+	holders := make([]holder, 1)
+	return set{links: links, pages: make([]page, 0, (cap(links)+pageRows-1)/pageRows), buckets: make([]place, room/2+4),
+		holders: holders, latest: &holders[0]}
 }
 
 // seed keeps clients from choosing ids that share a bucket. No order depends on it.
-var seed = maphash.MakeSeed()
+var seed = rand.Uint64()
 
 func (s *set) bucket(id int64) *place {
-	i, _ := bits.Mul64(maphash.Comparable(seed, id), uint64(len(s.buckets)))
+	const golden = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio
+	high, low := bits.Mul64(uint64(id)^seed, golden)
+	i, _ := bits.Mul64((high^low)*golden, uint64(len(s.buckets)))
 	return &s.buckets[i]
 }
 
-// find holds the producer with an id and returns it, or returns nil. The result is valid until another one is held.
+func (s *set) holder(at place) *holder { return &s.holders[int(at)&(len(s.holders)-1)] }
+
+// find returns the producer with an id, or nil. The result is valid until another one is found or added.
 func (s *set) find(id int64) *producer {
-	if s.heldAt != nowhere && s.held.id == id {
-		return &s.held
+	if h := s.latest; h.id == id && h.at != nowhere {
+		return &h.producer
 	}
+	return s.search(id)
+}
+
+func (s *set) search(id int64) *producer {
 	for at := *s.bucket(id); at != nowhere; at = s.links[at].chain {
 		if s.id(at) == id {
-			s.release()
-			s.unpack(at, &s.held)
-			s.heldAt = at
-			return &s.held
+			if s.latest = s.holder(at); s.latest.at != at {
+				s.swapIn(at)
+			}
+			return &s.latest.producer
 		}
 	}
 	return nil
 }
 
-// add holds a copy of a producer whose id is new, and returns it. It becomes the newest of its list.
+// swapIn unpacks a producer into its holder, which is the latest.
+func (s *set) swapIn(at place) {
+	s.release(s.latest)
+	if len(s.holders) < busyHolders {
+		if s.swaps++; s.swaps == busySwaps {
+			s.holders = make([]holder, busyHolders)
+			s.latest = s.holder(at)
+		}
+	}
+	s.unpack(at, &s.latest.producer)
+	s.latest.at = at
+}
+
+// add stores a copy of a producer whose id is new, and returns it like find. It becomes the newest of its list.
 func (s *set) add(p *producer) *producer {
-	s.release()
 	if s.count >= 2*len(s.buckets) {
 		s.growBuckets()
 	}
@@ -86,11 +120,13 @@ func (s *set) add(p *producer) *producer {
 		at = place(len(s.links))
 		s.links = extend(s.links)
 	}
-	s.held, s.heldAt, s.changed = *p, at, true
+	h := s.holder(at)
+	s.release(h)
+	h.producer, h.at, h.changed, s.latest = *p, at, true, h
 	s.count++
 	s.index(at)
 	s.push(at, p.list())
-	return &s.held
+	return &h.producer
 }
 
 // extend appends an empty element. Unlike append, it leaves at most an eighth of a long slice unused.
@@ -127,8 +163,8 @@ func (s *set) remove(at place) {
 	*from, s.links[at].chain, s.free = s.links[at].chain, s.free, at
 	s.unlink(at)
 	s.count, s.removed = s.count-1, s.removed+1
-	if at == s.heldAt {
-		s.heldAt, s.changed = nowhere, false
+	if h := s.holder(at); h.at == at {
+		h.at, h.changed = nowhere, false
 	}
 }
 
@@ -156,10 +192,10 @@ func (p *producer) list() place {
 	return openList
 }
 
-// requeue makes the held producer the newest of its list.
+// requeue makes the latest producer the newest of its list.
 func (s *set) requeue() {
-	s.unlink(s.heldAt)
-	s.push(s.heldAt, s.held.list())
+	s.unlink(s.latest.at)
+	s.push(s.latest.at, s.latest.list())
 }
 
 func (s *set) unlink(at place) {
@@ -192,22 +228,22 @@ func (s *set) newestFirst(list place) iter.Seq[place] {
 	}
 }
 
-// release writes the changes of the held producer to its row.
-func (s *set) release() {
-	if !s.changed {
+// release writes the changes of a held producer to its row.
+func (s *set) release(h *holder) {
+	if !h.changed {
 		return
 	}
-	p := &s.held
+	p := &h.producer
 	if len(s.pages) == 0 {
 		s.origin = origin{p.id, p.clock, p.ticks, p.last[0].base}
 	}
-	for int(s.heldAt/pageRows) >= len(s.pages) {
+	for int(h.at/pageRows) >= len(s.pages) {
 		s.pages = extend(s.pages)
 	}
 	var r row
 	s.origin.pack(p, &r)
-	s.pages[s.heldAt/pageRows].write(int(s.heldAt%pageRows), &r)
-	s.changed = false
+	s.pages[h.at/pageRows].write(int(h.at%pageRows), &r)
+	h.changed = false
 }
 
 func (s *set) unpack(at place, p *producer) {
@@ -218,8 +254,8 @@ func (s *set) unpack(at place, p *producer) {
 
 // peek returns a producer without holding it. It may use spare for that.
 func (s *set) peek(at place, spare *producer) *producer {
-	if at == s.heldAt {
-		return &s.held
+	if h := s.holder(at); h.at == at {
+		return &h.producer
 	}
 	s.unpack(at, spare)
 	return spare
@@ -232,38 +268,38 @@ func (s *set) column(at place, column int) uint64 {
 }
 
 func (s *set) id(at place) int64 {
-	if at == s.heldAt {
-		return s.held.id
+	if h := s.holder(at); h.at == at {
+		return h.id
 	}
 	return int64(s.column(at, colID)) ^ s.origin.id
 }
 
 func (s *set) clock(at place) int64 {
-	if at == s.heldAt {
-		return s.held.clock
+	if h := s.holder(at); h.at == at {
+		return h.clock
 	}
 	return int64(s.column(at, colClock)) ^ s.origin.clock
 }
 
 func (s *set) ticks(at place) uint64 {
-	if at == s.heldAt {
-		return s.held.ticks
+	if h := s.holder(at); h.at == at {
+		return h.ticks
 	}
 	return s.column(at, colTicks) ^ s.origin.ticks
 }
 
 // first requires a place in openList.
 func (s *set) first(at place) vtop.Offset {
-	if at == s.heldAt {
-		return s.held.first
+	if h := s.holder(at); h.at == at {
+		return h.first
 	}
 	return vtop.Offset(s.column(at, colFirst)) ^ s.origin.offset
 }
 
 // hasTransactions requires a place in idleList.
 func (s *set) hasTransactions(at place) bool {
-	if at == s.heldAt {
-		return s.held.spanState != noTransactions
+	if h := s.holder(at); h.at == at {
+		return h.spanState != noTransactions
 	}
 	return s.column(at, colMarker) != 0
 }

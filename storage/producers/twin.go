@@ -29,7 +29,8 @@ func (t *Table) Twin(_ inside.Key, b batch.Batch, since vtop.Offset) (twin repea
 // CheckAfter is CheckSince after the verdict on the twin of b, if it has one. Only a twin can be a duplicate.
 func (t *Table) CheckAfter(_ inside.Key, verdict repeat.Verdict, b batch.Batch,
 	since vtop.Offset) (dup *Duplicate, known bool, err error) {
-	if p := t.set.find(b.ProducerID()); p != nil {
+	p := t.set.find(b.ProducerID())
+	if p != nil {
 		if verdict == repeat.Store {
 			return nil, true, t.checkSpan(p, b)
 		}
@@ -37,7 +38,7 @@ func (t *Table) CheckAfter(_ inside.Key, verdict repeat.Verdict, b batch.Batch,
 			since = current[0].base
 		}
 	}
-	return t.CheckSince(b, since)
+	return t.check(p, b, since)
 }
 
 // current returns the batches that the producer may retry: those from since on, and from the last one that has reused a
