@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sort"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
@@ -64,7 +63,7 @@ func (l *Log) AbortedBetween(from, to vtop.Offset) (spans []vtop.AbortedSpan, _ 
 		if err != nil {
 			return nil, err
 		}
-		for _, a := range aborts[sort.Search(len(aborts), func(i int) bool { return aborts[i].Marker >= from }):] {
+		for a := range aborts.from(from) {
 			if a.First < to {
 				spans = append(spans, a.AbortedSpan)
 			}
@@ -79,7 +78,7 @@ func (l *Log) AbortedBetween(from, to vtop.Offset) (spans []vtop.AbortedSpan, _ 
 
 // abortList has the aborts of one segment, or identifies the manifest that has them.
 type abortList struct {
-	aborts []producers.Abort
+	aborts packedAborts
 	base   vtop.Offset
 	root   [32]byte
 }
@@ -103,7 +102,7 @@ func (l *Log) abortLists(from, to vtop.Offset) (lists []abortList, _ error) {
 				from, vtop.ErrDamaged, s.hole)
 		case s.generation > 0:
 			return nil, fmt.Errorf("range %s: %w: offset %d is being compacted", l.rng, vtop.ErrNotReady, from)
-		case len(s.aborts) > 0 || s.sealedAborts > 0 && s.firstAborted < to:
+		case s.aborts.count > 0 || s.sealedAborts > 0 && s.firstAborted < to:
 			lists = append(lists, abortList{s.aborts, s.base, s.root})
 		}
 		if min(s.end, s.firstOpen) >= to {
@@ -114,21 +113,21 @@ func (l *Log) abortLists(from, to vtop.Offset) (lists []abortList, _ error) {
 }
 
 // load returns the aborts. Those of a sealed segment are cached for as long as its file is open.
-func (list abortList) load(l *Log) ([]producers.Abort, error) {
-	if len(list.aborts) > 0 {
+func (list abortList) load(l *Log) (packedAborts, error) {
+	if list.aborts.count > 0 {
 		return list.aborts, nil
 	}
 	aborts, err := l.readAborts(list.base, list.root)
 	if errors.Is(err, ErrNoSegment) || errors.Is(err, ErrWrongRoot) {
-		return nil, fmt.Errorf("%w: %w", vtop.ErrNotReady, err)
+		return packedAborts{}, fmt.Errorf("%w: %w", vtop.ErrNotReady, err)
 	}
 	return aborts, err
 }
 
-func (l *Log) readAborts(base vtop.Offset, root [32]byte) ([]producers.Abort, error) {
+func (l *Log) readAborts(base vtop.Offset, root [32]byte) (packedAborts, error) {
 	r, err := l.openSealed(base, root)
 	if err != nil {
-		return nil, err
+		return packedAborts{}, err
 	}
 	defer r.Close()
 	if cached := r.handle.aborts.Load(); cached != nil {
@@ -136,12 +135,13 @@ func (l *Log) readAborts(base vtop.Offset, root [32]byte) ([]producers.Abort, er
 	}
 	m, err := r.readManifest()
 	if err != nil {
-		return nil, err
+		return packedAborts{}, err
 	}
 	_, aborts, err := producers.DecodeWith(l.store.opt.producers(), m.Producers)
 	if err != nil {
-		return nil, r.damaged(err.Error())
+		return packedAborts{}, r.damaged(err.Error())
 	}
-	r.handle.aborts.Store(&aborts)
-	return aborts, nil
+	packed := packAborts(aborts)
+	r.handle.aborts.Store(&packed)
+	return packed, nil
 }

@@ -167,7 +167,7 @@ func (c *leadCall) checkProducer() (isNew bool, _ error) {
 
 // assignLocked gives an admitted batch the next offsets and appends it, in a new segment if the tail is full.
 func (l *Log) assignLocked(e vtop.Epoch, b batch.Batch) {
-	if tail := l.segs.tail(); tail.size > 0 && tail.size+int64(len(b)) > l.segLimit || len(tail.aborts) >= maxAborts {
+	if tail := l.segs.tail(); tail.size > 0 && tail.size+int64(len(b)) > l.segLimit || tail.aborts.count >= maxAborts {
 		l.rollLocked()
 	}
 	b.Stamp(l.end, e)
@@ -263,7 +263,7 @@ func (l *Log) putLocked(b batch.Batch) {
 func (l *Log) rollLocked() {
 	tail := l.segs.tail()
 	tail.state = SegmentClosed
-	tail.snapshot, tail.firstOpen = l.producers.EncodeWith(tail.aborts), l.producers.FirstOpen()
+	tail.snapshot, tail.firstOpen = l.producers.EncodeWith(tail.aborts.all()), l.producers.FirstOpen()
 	l.flusher.closing = append(l.flusher.closing, tail)
 	l.segs = append(l.segs, l.newSegment(l.end))
 	l.tailSince = time.Time{}

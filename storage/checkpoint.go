@@ -7,7 +7,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/layout"
-	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -50,7 +49,7 @@ func (c *checkpointer) take(final bool) {
 		return
 	}
 	state := checkpoint{key: l.key()}
-	var aborts []producers.Abort // of the last prefix
+	var aborts packedAborts // of the last prefix
 	for _, s := range l.segs.unsealed() {
 		s.checkpointed = s.size
 		if s.size > 0 {
@@ -59,7 +58,7 @@ func (c *checkpointer) take(final bool) {
 			aborts = s.aborts
 		}
 	}
-	state.producers = l.producers.EncodeWith(aborts)
+	state.producers = l.producers.EncodeWith(aborts.all())
 	data := state.encode()
 	c.pending, c.end, c.size = data, l.end, max(int64(len(data)), 4<<10)
 }

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/vtop-log/vtop/storage/manifest"
-	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -19,7 +18,7 @@ type handle struct {
 	// index, manifest (without the producer state) and aborts are cached for a sealed segment on first use.
 	index    atomic.Pointer[index]
 	manifest atomic.Pointer[manifest.Manifest]
-	aborts   atomic.Pointer[[]producers.Abort]
+	aborts   atomic.Pointer[packedAborts]
 
 	// fileCache.mu guards the remaining fields.
 	users int

@@ -351,7 +351,7 @@ func (r *recovery) walk(s *segment, f vfs.File, fileSize int64, limit vtop.Offse
 	})
 	s.end, s.size = walked.End, from+walked.Size
 	s.durable, s.synced = s.size, s.size
-	s.firstOpen, r.aborts = r.producers.FirstOpen(), s.aborts
+	s.firstOpen, r.aborts = r.producers.FirstOpen(), s.aborts.all()
 	if errors.As(err, &bad) {
 		bad.Pos = s.size
 		return bad, nil

@@ -60,7 +60,7 @@ func (r *recovery) skipPrefix(s *segment, f vfs.File, fileSize int64, synced vto
 	if state == nil || err != nil {
 		return
 	}
-	r.producers, s.aborts = state, aborts
+	r.producers, s.aborts = state, packAborts(aborts)
 	r.runs.addAll(p.runs)
 	s.end, s.size, s.index, s.checkpointed, s.skipped = p.end, p.size, p.index, p.size, p.size
 }

@@ -39,10 +39,9 @@ type segment struct {
 	gone bool
 	// snapshot is the encoded producer state at end. It is kept from closing until the flusher has written it.
 	snapshot []byte
-	// aborts has the spans whose abort marker is in the segment. It only grows, so a reader may keep it without the lock.
-	// A sealed segment has them in its manifest instead: sealedAborts is their number, and firstAborted their lowest
-	// offset.
-	aborts       []producers.Abort
+	// aborts has the spans whose abort marker is in the segment. A sealed segment has them in its manifest instead:
+	// sealedAborts is their number, and firstAborted their lowest offset.
+	aborts       packedAborts
 	sealedAborts int
 	firstAborted vtop.Offset
 	// firstOpen is the first offset of the spans that are open at end, or producers.NoSpan. It is not set for the tail,
@@ -85,17 +84,17 @@ func (s *segment) name() manifest.Name { return manifest.Name{Base: s.base, Gene
 // track adds the segment's next batch to the producer state, and keeps the span that it aborts.
 func (s *segment) track(state *producers.Table, b batch.Batch) {
 	if abort, ok := state.Apply(b); ok {
-		s.aborts = append(s.aborts, abort)
+		s.aborts.add(abort)
 	}
 }
 
 // sealAborts drops the aborts from memory, once the manifest has them.
 func (s *segment) sealAborts() {
 	s.firstAborted = producers.NoSpan
-	for _, a := range s.aborts {
+	for a := range s.aborts.from(s.base) {
 		s.firstAborted = min(s.firstAborted, a.First)
 	}
-	s.aborts, s.sealedAborts = nil, len(s.aborts)
+	s.aborts, s.sealedAborts = packedAborts{}, s.aborts.count
 }
 
 // segments lists the segments of a log in order, without gaps.
