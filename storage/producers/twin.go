@@ -10,7 +10,7 @@ import (
 // Twin returns the stored batch that b may be a retry of. Batches below since were restored.
 func (t *Table) Twin(_ inside.Key, b batch.Batch, since vtop.Offset) (twin repeat.Twin, found bool) {
 	p := t.set.find(b.ProducerID())
-	if p == nil || p.epoch != b.ProducerEpoch() {
+	if p == nil || p.epoch != b.ProducerEpoch() || !p.hasBatchAt(b.BaseSequence()) {
 		return repeat.Twin{}, false
 	}
 	for _, old := range p.current(since) {
@@ -30,15 +30,26 @@ func (t *Table) Twin(_ inside.Key, b batch.Batch, since vtop.Offset) (twin repea
 func (t *Table) CheckAfter(_ inside.Key, verdict repeat.Verdict, b batch.Batch,
 	since vtop.Offset) (dup *Duplicate, known bool, err error) {
 	p := t.set.find(b.ProducerID())
-	if p != nil {
-		if verdict == repeat.Store {
-			return nil, true, t.checkSpan(p, b)
-		}
+	if p != nil && verdict == repeat.Store {
+		return nil, true, t.checkSpan(p, b)
+	}
+	if p != nil && p.hasBatchAt(b.BaseSequence()) {
 		if current := p.current(since); len(current) > 0 {
 			since = current[0].base
 		}
 	}
 	return t.check(p, b, since)
+}
+
+// hasBatchAt reports whether one of the last batches begins with a sequence number. For most new batches none does,
+// which spares them the search for a twin.
+func (p *producer) hasBatchAt(sequence int32) bool {
+	for i := range p.last[:p.count] {
+		if p.last[i].firstSeq == sequence {
+			return true
+		}
+	}
+	return false
 }
 
 // current returns the batches that the producer may retry: those from since on, and from the last one that has reused a
