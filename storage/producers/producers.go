@@ -187,7 +187,7 @@ func (t *Table) insert(id int64) *producer {
 	return t.set.add(&producer{id: id, spanState: noTransactions})
 }
 
-// touch records that the last batch has changed p, which is the set's latest. It then evicts producers that have been idle
+// touch records that the last batch has changed p, the latest of the set. It then evicts producers that have been idle
 // for too long, after which p is invalid.
 func (t *Table) touch(p *producer) {
 	p.clock, p.ticks, t.set.latest.changed = t.clock, t.ticks, true
