@@ -1,7 +1,9 @@
 package fsm
 
+import "github.com/vtop-log/vtop/internal/base/limits"
+
 // AlterGroupConfig sets and deletes settings of a group id. The proposer checks keys and values (package group); the
-// state machine only limits their number and length.
+// state machine only limits their number, length and memory.
 //
 //	op            34, since level 1
 //	proposed by   any node for a client
@@ -27,16 +29,24 @@ func (c *AlterGroupConfig) Result(s *State) map[string]string {
 }
 
 func (c *AlterGroupConfig) apply(d *draft) (out Outcome) {
-	switch config, configs := c.Result(d.s), d.s.groupConfigs; {
+	old, config, configs := d.s.GroupConfig(c.Group), c.Result(d.s), d.s.groupConfigs
+	grown := groupConfigBytes(c.Group, config) - groupConfigBytes(c.Group, old)
+	switch total := d.s.groupConfigBytes + grown; {
 	case len(config) == 0:
 		configs.Delete(c.Group)
 	case len(config) > MaxConfigKeys:
 		out.Refusal = refusef(CodeLimit, "group %q would have %d settings, at most %d", c.Group, len(config), MaxConfigKeys)
-	case d.s.GroupConfig(c.Group) == nil && configs.Len() >= MaxGroupConfigs:
+	case !d.s.limitsGroupsByMemory() && old == nil && configs.Len() >= MaxGroupConfigs:
 		out.Refusal = refusef(CodeLimit, "%d groups have settings, at most %d: delete those of unused groups",
 			configs.Len(), MaxGroupConfigs)
+	case d.s.limitsGroupsByMemory() && grown > 0 && total > limits.GroupSettingsBytes:
+		out.Refusal = refusef(CodeLimit, "group %q: the settings of all groups would take %d bytes, at most %d: delete "+
+			"those of unused groups", c.Group, total, limits.GroupSettingsBytes)
 	default:
 		configs.Set(c.Group, config)
+	}
+	if out.Refusal == nil {
+		d.s.groupConfigBytes += grown
 	}
 	return out
 }

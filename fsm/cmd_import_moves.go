@@ -1,10 +1,12 @@
 package fsm
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/base/share"
@@ -17,10 +19,17 @@ type SourceOffsets struct {
 }
 
 func (s *shape) sourceOffsets(groups []SourceOffsets) {
-	s.atMost("groups", len(groups), MaxGroups)
 	for _, g := range groups {
 		s.groupItem(&GroupItem{Group: g.Group, Epoch: 1, PutOffsets: g.Offsets})
 	}
+}
+
+// checkGroupCount refuses a list of more than MaxGroups groups at the levels at which that limit applies.
+func checkGroupCount(groups int, level Level) error {
+	if groups <= MaxGroups {
+		return nil
+	}
+	return feature.Require(feature.GroupMemory, level, fmt.Sprintf("an import of %d groups", groups))
 }
 
 // runningMove returns the move of an import that is not paused.
@@ -60,6 +69,8 @@ func (c *StageOffsets) check(s *shape) {
 		s.text("hint", f.Hint)
 	}
 }
+
+func (c *StageOffsets) checkValues(level Level) error { return checkGroupCount(len(c.Groups), level) }
 
 func (c *StageOffsets) apply(d *draft) Outcome {
 	move, refusal := runningMove(d.s, c.Import)
@@ -116,6 +127,8 @@ func (c *MoveGroups) check(s *shape) {
 	s.sourceOffsets(c.Groups)
 }
 
+func (c *MoveGroups) checkValues(level Level) error { return checkGroupCount(len(c.Groups), level) }
+
 func (c *MoveGroups) apply(d *draft) Outcome {
 	move, refusal := runningMove(d.s, c.Import)
 	if refusal != nil {
@@ -170,7 +183,6 @@ type TopicCutOver struct {
 
 func (c *FinishImport) check(s *shape) {
 	s.utf8("name of the import", c.Import, MaxName)
-	s.atMost("ignored groups", len(c.Ignored), MaxGroups)
 	s.must(c.At > 0, "the time is %d", c.At)
 	s.sourceOffsets(c.Groups)
 	seen := map[vtop.TopicID]struct{}{}
@@ -181,6 +193,10 @@ func (c *FinishImport) check(s *shape) {
 				"invalid gap from offset %d to %d", r.Copied, r.Next)
 		}
 	}
+}
+
+func (c *FinishImport) checkValues(level Level) error {
+	return checkGroupCount(max(len(c.Groups), len(c.Ignored)), level)
 }
 
 func (c *FinishImport) apply(d *draft) Outcome {
@@ -244,8 +260,12 @@ type offsetHandover struct {
 
 // run also stores the resulting move. After a refusal, nothing has changed.
 func (h offsetHandover) run(groups []SourceOffsets, after ImportMove, each func(SourceOffsets) *Refusal) *Refusal {
-	if record, _ := encoder.Marshal(&after); len(record) > MaxCommand || len(after.Groups) > MaxGroups ||
-		len(after.Opened) > MaxTopics || len(after.Ignored) > MaxGroups {
+	maxGroups := MaxGroups
+	if h.s.limitsGroupsByMemory() {
+		maxGroups = maxListLength // a snapshot with a longer list could not be read
+	}
+	if record, _ := encoder.Marshal(&after); len(record) > MaxCommand || len(after.Groups) > maxGroups ||
+		len(after.Opened) > MaxTopics || len(after.Ignored) > maxGroups {
 		return refusef(CodeLimit, "import %q has moved too many groups and topics: cancel it, and start it again",
 			after.Import)
 	}

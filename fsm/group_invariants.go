@@ -15,13 +15,16 @@ func (s *State) checkGroups() error {
 			return fmt.Errorf("coordinator slot %d: %w", slot, err)
 		}
 	}
-	members, offsets, total := 0, 0, int64(0)
+	members, offsets, total, unread := 0, 0, int64(0), int64(0)
+	var slotMembers [GroupSlots]int32
 	for g := range s.Groups() {
 		bytes, err := s.checkGroup(g)
 		if err != nil {
 			return fmt.Errorf("group %q: %w", g.ID, err)
 		}
 		members, offsets, total = members+g.Members, offsets+g.Offsets, total+bytes
+		unread += g.unreadBytes()
+		slotMembers[g.Slot] += int32(g.Members)
 	}
 	for o := range all(s.txns.pending) {
 		total += o.bytes()
@@ -30,8 +33,14 @@ func (s *State) checkGroups() error {
 		return fmt.Errorf("groups count %d members, %d exist; groups count %d offsets, %d exist, %d are in the index by "+
 			"range", members, s.groups.members.Len(), offsets, s.groups.offsets.Len(), s.groups.byRange.Len())
 	}
-	if s.groups.bytes != total || total > MaxGroupState || s.groups.all.Len() > MaxGroups {
+	if s.groups.bytes != total || total > MaxGroupState || s.GroupCount() > MaxGroups && !s.limitsGroupsByMemory() {
 		return fmt.Errorf("I13: %d groups take %d bytes, but the counter is %d", s.groups.all.Len(), total, s.groups.bytes)
+	}
+	if s.groups.unreadBytes != unread {
+		return fmt.Errorf("I13: spans of unread records take %d bytes, but the counter is %d", unread, s.groups.unreadBytes)
+	}
+	if s.groups.slotMembers != slotMembers {
+		return fmt.Errorf("the slots have %v members, but the counters are %v", slotMembers, s.groups.slotMembers)
 	}
 	return s.checkGroupLog()
 }

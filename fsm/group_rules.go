@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/limits"
 )
 
 // Rules that the commands about consumer groups share.
@@ -120,10 +121,10 @@ func (s *State) groupWith(i *GroupItem) (c groupChange, refusal *Refusal) {
 		c.group = *old
 	case i.Header == nil:
 		return c, refusef(CodeUnknownGroup, "group %q does not exist", i.Group)
-	case s.GroupCount() >= MaxGroups:
-		return c, refusef(CodeLimit, "cannot create group %q: %d groups exist, at most %d", i.Group, s.GroupCount(),
-			MaxGroups)
 	default:
+		if refusal := s.admitsGroup(i.Group); refusal != nil {
+			return c, refusal
+		}
 		c.group = Group{ID: i.Group, Slot: GroupSlot(i.Group)}
 	}
 	if h := i.Header; h != nil {
@@ -191,11 +192,12 @@ func (s *State) countOffsets(c *groupChange, i *GroupItem) {
 // groupWithin refuses a change that exceeds a limit (I13). A change that makes a group smaller is always accepted.
 func (s *State) groupWithin(c *groupChange, i *GroupItem) *Refusal {
 	old, ok := s.Group(i.Group)
+	total := s.GroupBytes() + c.grown
 	if !ok {
-		old = new(Group)
+		old, total = new(Group), total+s.overheadOf(1)
 	}
 	g := &c.group
-	switch total := s.GroupBytes() + c.grown; {
+	switch {
 	case g.Members > MaxGroupMembers && g.Members > old.Members:
 		return refusef(CodeLimit, "group %q would have %d members, at most %d", i.Group, g.Members, MaxGroupMembers)
 	case g.Bytes > MaxGroupBytes && g.Bytes > old.Bytes:
@@ -203,8 +205,8 @@ func (s *State) groupWithin(c *groupChange, i *GroupItem) *Refusal {
 	case g.Offsets > MaxGroupOffsets && g.Offsets > old.Offsets:
 		return refusef(CodeLimit, "group %q would have offsets of %d ranges, at most %d", i.Group, g.Offsets, MaxGroupOffsets)
 	case total > MaxGroupState && c.grown > 0:
-		return refusef(CodeLimit, "group %q: all groups together would take %d bytes, at most %d: delete unused groups",
-			i.Group, total, MaxGroupState)
+		return refusef(CodeLimit, "group %q: all groups together would take %d bytes, at most %d: %s", i.Group, total,
+			MaxGroupState, limits.GroupsRemedy)
 	}
 	return nil
 }
@@ -243,7 +245,10 @@ func (d *draft) updateGroup(i *GroupItem, at int64) *Refusal {
 	}
 	if !ok {
 		c.group.CreatedAt = at
+	} else {
+		d.s.groups.slotMembers[old.Slot] -= int32(old.Members)
 	}
+	d.s.groups.slotMembers[c.group.Slot] += int32(c.group.Members)
 	if c.header || c.group.Offsets != old.Offsets {
 		d.s.groups.all.Set(&c.group)
 	}
@@ -288,6 +293,8 @@ func (d *draft) deleteGroup(id string, at int64) {
 	}
 	d.s.groups.all.Delete(old)
 	d.s.groups.bytes -= old.Bytes
+	d.s.groups.unreadBytes -= old.unreadBytes()
+	d.s.groups.slotMembers[old.Slot] -= int32(old.Members)
 	d.s.shares.drop(d.s.shares.Of(id))
 	for _, m := range slices.Collect(d.s.storedMembers(id)) {
 		d.s.groups.members.Delete(groupMember{id, m})

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // groupTables is the part of a State for consumer groups.
@@ -20,6 +21,10 @@ type groupTables struct {
 	byRange tree[*groupOffset]
 	// bytes is the size of all groups with their members, offsets and pending offsets, at most MaxGroupState.
 	bytes int64
+	// unreadBytes is the size of their spans of unread records.
+	unreadBytes int64
+	// slotMembers is the number of members in the groups of each slot.
+	slotMembers [GroupSlots]int32
 
 	log groupLog
 }
@@ -76,7 +81,7 @@ func (g *groupTables) fork() groupTables {
 	return groupTables{
 		coordinators: g.coordinators, all: g.all.Copy(), members: g.members.Copy(), offsets: g.offsets.Copy(),
 		byRange: g.byRange.Copy(),
-		bytes:   g.bytes, log: g.log.fork(),
+		bytes:   g.bytes, unreadBytes: g.unreadBytes, slotMembers: g.slotMembers, log: g.log.fork(),
 	}
 }
 
@@ -117,8 +122,8 @@ func (s *State) GroupsOf(slot Slot) iter.Seq[*Group] {
 	}
 }
 
-// GroupBytes is the memory of all groups with their members, offsets and progress, which MaxGroupState limits.
-func (s *State) GroupBytes() int64 { return s.groups.bytes + s.shares.bytes }
+// SlotHasMembers reports whether a group of a slot has members.
+func (s *State) SlotHasMembers(_ inside.Key, slot Slot) bool { return s.groups.slotMembers[slot] > 0 }
 
 // GroupCount is the number of groups.
 func (s *State) GroupCount() int { return s.groups.all.Len() }
@@ -216,6 +221,7 @@ func (s *State) loadCoordinator(c *Coordinator) error {
 func (s *State) loadGroup(g *Group) error {
 	g.Slot, g.Bytes = GroupSlot(g.ID), g.GroupHeader.bytes(g.ID)+partBytes(g.Parts)
 	s.groups.bytes += g.Bytes
+	s.groups.unreadBytes += g.unreadBytes()
 	if _, twice := s.groups.all.Set(g); twice {
 		return fmt.Errorf("duplicate group %q", g.ID)
 	}
@@ -232,6 +238,7 @@ func (s *State) loadMember(m *groupMember) error {
 		return fmt.Errorf("empty member of group %q", g.ID)
 	}
 	g.Members++
+	s.groups.slotMembers[g.Slot]++
 	g.Bytes += m.bytes()
 	s.groups.bytes += m.bytes()
 	if _, twice := s.groups.members.Set(groupMember{g.ID, m.GroupMember}); twice {

@@ -45,11 +45,18 @@ func (d *draft) noteUnread(c *MoveLogStart, from vtop.Offset) {
 		span := UnreadSpan{Topic: topic.Name, Index: c.Range.Index, From: max(from, o.Offset), To: c.Start,
 			Retention: c.Retention, FirstAt: c.At, LastAt: c.At}
 		if span.Empty = c.Empty.From(span.From); o.Offset >= 0 && span.records() > 0 {
-			old, _ := d.s.Group(id)
-			d.s.groups.all.Set(old.withUnread(span))
-			d.touchGroup(id)
+			d.addUnread(id, span)
 		}
 	}
+}
+
+// addUnread adds a span to a group that exists.
+func (d *draft) addUnread(id string, span UnreadSpan) {
+	old, _ := d.s.Group(id)
+	g := old.withUnread(span)
+	d.s.groups.all.Set(g)
+	d.s.groups.unreadBytes += g.unreadBytes() - old.unreadBytes()
+	d.touchGroup(id)
 }
 
 // withUnread returns a copy of the group with one more span, which extends an adjacent one with the same cause.
@@ -66,8 +73,9 @@ func (g Group) withUnread(span UnreadSpan) *Group {
 		span.From, span.FirstAt, span.Empty = g.Unread[i].From, g.Unread[i].FirstAt, span.Empty+g.Unread[i].Empty
 		g.Unread = slices.Delete(g.Unread, i, i+1)
 	}
-	g.UnreadTotals = append(g.UnreadTotals[max(0, len(g.UnreadTotals)-MaxUnreadTopics+1):], total)
-	g.Unread = append(g.Unread[max(0, len(g.Unread)-MaxUnreadSpans+1):], span)
+	// Unlike append, Concat leaves no spare capacity, which unreadCost does not include.
+	g.UnreadTotals = slices.Concat(g.UnreadTotals[max(0, len(g.UnreadTotals)-MaxUnreadTopics+1):], []UnreadTotal{total})
+	g.Unread = slices.Concat(g.Unread[max(0, len(g.Unread)-MaxUnreadSpans+1):], []UnreadSpan{span})
 	return &g
 }
 

@@ -25,6 +25,7 @@ func GroupSlot(group string) Slot {
 
 // Limits of groups (I13). Items of UpdateGroups that exceed them are refused with CodeLimit.
 const (
+	// MaxGroups applies below feature level 16. From then on, only MaxGroupState limits the number of groups.
 	MaxGroups       = 50_000
 	MaxGroupMembers = 5000
 	// MaxGroupName is the longest group id, member id, instance id, client id, host, rack and protocol name in bytes.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
@@ -20,7 +21,7 @@ func beginShare(d *draft, group string, r vtop.Range, p share.Progress) {
 func admitsShares(s *State, n int) *Refusal {
 	if total := s.GroupBytes() + int64(n)*offsetCost; n > 0 && total > MaxGroupState {
 		return refusef(CodeLimit, "with the progress of share groups for %d more ranges, all groups together would take %d "+
-			"bytes, at most %d: delete unused groups", n, total, MaxGroupState)
+			"bytes, at most %d: %s", n, total, MaxGroupState, limits.GroupsRemedy)
 	}
 	return nil
 }
@@ -76,10 +77,8 @@ func trimShares(d *draft, c *MoveLogStart) {
 			continue
 		}
 		if unread := p.Unread(c.Start, c.Empty.From); unread > 0 && !topic.Hidden() {
-			g, _ := d.s.Group(p.Group)
-			d.s.groups.all.Set(g.withUnread(UnreadSpan{Topic: topic.Name, Index: c.Range.Index, From: p.Start, To: c.Start,
-				Retention: c.Retention, FirstAt: c.At, LastAt: c.At, Empty: int64(c.Start-p.Start) - unread}))
-			d.touchGroup(p.Group)
+			d.addUnread(p.Group, UnreadSpan{Topic: topic.Name, Index: c.Range.Index, From: p.Start, To: c.Start,
+				Retention: c.Retention, FirstAt: c.At, LastAt: c.At, Empty: int64(c.Start-p.Start) - unread})
 		}
 		d.s.shares.put(&ShareProgress{p.Group, p.Range, p.Epoch, p.From(c.Start), p.Provisional})
 	}

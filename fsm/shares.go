@@ -77,6 +77,9 @@ func (t *shareTable) Get(group string, r vtop.Range) (*ShareProgress, bool) {
 	return t.byRange.Get(&ShareProgress{Group: group, Range: r})
 }
 
+// All iterates over the progress of all groups, by range and group.
+func (t *shareTable) All() iter.Seq[*ShareProgress] { return all(t.byRange) }
+
 // On iterates over the progress of all groups for a range, by group.
 func (t *shareTable) On(r vtop.Range) iter.Seq[*ShareProgress] {
 	return func(yield func(*ShareProgress) bool) {

@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // slotMoves is the maximum number of slots with groups that leave a healthy coordinator in one round. The clients
@@ -91,10 +92,9 @@ func (v view) slots(sites []*site) []*slotHolder {
 	out := make([]*slotHolder, 0, fsm.GroupSlots)
 	for lease := range v.state.Coordinators() {
 		h := &slotHolder{lease: lease, lost: v.processLost(lease.Holder, lease.Incarnation)}
-		for g := range v.state.GroupsOf(lease.Slot) {
-			if h.busy, h.pinned = true, g.Members > 0; h.pinned {
-				break
-			}
+		for range v.state.GroupsOf(lease.Slot) {
+			h.busy, h.pinned = true, v.state.SlotHasMembers(inside.Key{}, lease.Slot)
+			break
 		}
 		verdict := v.verdicts[lease.Holder]
 		h.alive = verdict.Alive && verdict.Incarnation == lease.Incarnation

@@ -95,6 +95,8 @@ const (
 	RoomInBeats
 	// AsideNotes are the lines after the cause in the notes in store/aside, and the notes in its folder write-journal.
 	AsideNotes
+	// GroupMemory is the rule that memory limits groups and their settings, instead of their number.
+	GroupMemory
 )
 
 // The levels of this build.
@@ -163,6 +165,7 @@ var table = [...]struct {
 	CoveredChanges: {16, "covered-changes", "a replica can move while full disks keep its range from committing"},
 	RoomInBeats:    {16, "room-in-beats", "balancing moves a replica only to a disk on which it fits"},
 	AsideNotes:     {16, "aside-notes", "a node also deletes the replicas that it set aside before its last restart"},
+	GroupMemory:    {16, "group-memory", "memory limits groups and their settings, instead of their number"},
 }
 
 // All returns the features, ordered by level.

@@ -18,7 +18,13 @@ const (
 	EmptyCounts = 1000
 	// SkippedEpochs is how far the epochs skip ahead in a recovery of the metadata, and in a restore of another history.
 	SkippedEpochs = 1_000_000
+	// GroupSettingsBytes limits the memory for the settings of all group ids. They never expire, so they must not use up
+	// the memory of the groups themselves.
+	GroupSettingsBytes = 128 << 20
 )
+
+// GroupsRemedy says how to make room at a limit of all groups together.
+const GroupsRemedy = `delete unused groups with "vtopctl group delete --idle-for 24h"`
 
 const (
 	// BackupKeep is the highest value of --backup-keep. It keeps the number of points below Points.

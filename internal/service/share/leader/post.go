@@ -30,14 +30,12 @@ const (
 func (s *Service) runSweep() {
 	for wait.Sleep(s.ctx, wait.UntilTick(sweepEvery)) == nil {
 		st := s.cfg.State()
-		for g := range st.Groups() {
-			if g.Kind != fsm.GroupShare {
+		for p := range st.Shares(inside.Key{}).All() {
+			if p.Letters() == 0 {
 				continue
 			}
-			for p := range st.Shares(inside.Key{}).Of(g.ID) {
-				if p.Letters() > 0 {
-					_, _, _ = s.queueOf(queueKey{g.ID, p.Range}) // it fails unless this node leads the range
-				}
+			if g, ok := st.Group(p.Group); ok && g.Kind == fsm.GroupShare {
+				_, _, _ = s.queueOf(queueKey{g.ID, p.Range}) // it fails unless this node leads the range
 			}
 		}
 	}
