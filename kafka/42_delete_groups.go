@@ -4,24 +4,38 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/service/idle"
 )
 
 // DeleteGroups: v0-3
 //
-//   - Deletes groups of either protocol with their offsets, each independently. The response is sent after the change
-//     is applied.
+//   - Deletes groups of either protocol with their offsets, each independently. The deletions share entries of the
+//     metadata. The response is sent after they are applied.
 //   - A group with members gets NON_EMPTY_GROUP, and an unknown group GROUP_ID_NOT_FOUND.
 
 func runDeleteGroups(c *call, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroupsResponse) {
-	for _, id := range distinct(req.Groups) {
-		rg := kmsg.NewDeleteGroupsResponseGroup()
-		rg.Group = id
-		groups, err := c.coordinatorFor(id)
-		if err == nil {
-			err = groups.Delete(c, id)
-			c.frame.changed(acl.Group, id, "", err)
+	ids := distinct(req.Groups)
+	errs := make(map[string]error, len(ids))
+	var groups *group.Coordinator
+	var allowed []string
+	for _, id := range ids {
+		if coordinator, err := c.coordinatorFor(id); err != nil {
+			errs[id] = err
+		} else {
+			groups, allowed = coordinator, append(allowed, id)
 		}
-		rg.ErrorCode, rg.ErrorMessage = c.groupCode(err), text(err)
+	}
+	if groups != nil {
+		for i, err := range groups.DeleteMany(c, inside.Key{}, allowed, idle.Deletion{}) {
+			errs[allowed[i]] = err
+			c.frame.changed(acl.Group, allowed[i], "", err)
+		}
+	}
+	for _, id := range ids {
+		rg := kmsg.NewDeleteGroupsResponseGroup()
+		rg.Group, rg.ErrorCode, rg.ErrorMessage = id, c.groupCode(errs[id]), text(errs[id])
 		resp.Groups = append(resp.Groups, rg)
 	}
 }

@@ -25,13 +25,14 @@ import (
 // Answers are sent only after the replicated state has their contents.
 type Coordinator struct {
 	// Set once.
-	cfg    Config
-	log    hclog.Logger
-	slots  *coord.Slots
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	wg     sync.WaitGroup
-	wake   wait.Signal // slots or topics have changed
+	cfg     Config
+	log     hclog.Logger
+	slots   *coord.Slots
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	wg      sync.WaitGroup
+	wake    wait.Signal // slots or topics have changed
+	crowded wait.Signal // the table of groups has grown
 
 	topicsMoved atomic.Bool
 	bytes       atomic.Int64 // size of the members of all groups
@@ -41,6 +42,8 @@ type Coordinator struct {
 
 	mu     sync.Mutex
 	groups map[string]*group
+	// inUse is the number of groups that the last eviction has left in the table.
+	inUse int
 
 	// Used only by run.
 	loaded coord.Loaded
@@ -54,7 +57,7 @@ func New(cfg Config) (*Coordinator, error) {
 		return nil, err
 	}
 	c := &Coordinator{cfg: cfg, log: cfg.Log.Named("group"), slots: cfg.Slots, wake: wait.NewSignal(),
-		groups: map[string]*group{}}
+		crowded: wait.NewSignal(), groups: map[string]*group{}}
 	if c.slots == nil {
 		c.slots = coord.Start(coord.Config{
 			Self: cfg.Self, Incarnation: cfg.Incarnation, Machine: cfg.Machine, Clock: cfg.Clock, Propose: cfg.Propose,
@@ -113,6 +116,8 @@ func (c *Coordinator) run() {
 			}
 		case <-sweep.C:
 			c.sweep()
+		case <-c.crowded:
+			c.evictUnused()
 		case <-soon:
 			soon = nil
 			c.expire()

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"fmt"
 	"maps"
 	"sync"
 	"time"
@@ -13,15 +12,17 @@ import (
 	"github.com/vtop-log/vtop/internal/service/imports"
 )
 
+// sweepBatch is the number of changed groups after which expire pauses, so that clients find room in the proposer's
+// queue (I13).
+const sweepBatch = 2000
+
 // sweep deletes expired offsets in all slots, and drops unused groups from memory.
 func (c *Coordinator) sweep() {
 	for slot, epoch := range c.loaded {
 		c.unswept[slot] = epoch != vtop.NoEpoch
 	}
 	c.expire()
-	for _, g := range c.inMemory() {
-		g.evict()
-	}
+	c.evictUnused()
 }
 
 // expire deletes expired offsets, and groups without members, offsets and progress (KIP-211). The age of an offset
@@ -34,15 +35,15 @@ func (c *Coordinator) expire() {
 	if doubt != nil {
 		return
 	}
-	st := c.cfg.Machine.State()
+	st, changed := c.cfg.Machine.State(), 0
 	for slot := range fsm.Slot(fsm.GroupSlots) {
-		if _, err := c.slots.Serves(slot); err != nil || !c.unswept[slot] {
+		if _, err := c.slots.Serves(slot); err != nil || !c.unswept[slot] || changed >= sweepBatch {
 			continue
 		}
 		c.unswept[slot] = false
 		for stored := range st.GroupsOf(slot) {
-			if c.needsSweep(st, stored, clock.Now) {
-				c.sweepGroup(stored.ID, clock.Now)
+			if c.needsSweep(st, stored, clock.Now) && c.sweepGroup(stored.ID, clock.Now) {
+				changed++
 			}
 			if c.ctx.Err() != nil {
 				return
@@ -66,22 +67,22 @@ func (c *Coordinator) needsSweep(st *fsm.State, g *fsm.Group, now time.Time) boo
 		now.Sub(time.UnixMilli(g.EmptySince)).Abs() >= c.cfg.Sweep
 }
 
-// sweepGroup checks one group. It does not wait for the proposer. If an item is refused, the next sweep tries
-// again.
-func (c *Coordinator) sweepGroup(id string, now time.Time) {
+// sweepGroup checks one group, and reports whether it has queued a change. It does not wait for the proposer. If an
+// item is refused, the next sweep tries again.
+func (c *Coordinator) sweepGroup(id string, now time.Time) bool {
 	epoch, err := c.slots.Serves(fsm.GroupSlot(id))
 	if err != nil {
-		return
+		return false
 	}
 	g, _, err := c.lookup(id, epoch, false)
 	if err != nil || g == nil {
-		return
+		return false
 	}
 	defer g.mu.Unlock()
 	st, idle, expendable := g.expendableLocked()
 	stored, ok := st.Group(id)
 	if !ok || expendable == nil {
-		return
+		return false
 	}
 	var old []vtop.Range
 	for o := range st.Offsets(id) {
@@ -98,7 +99,10 @@ func (c *Coordinator) sweepGroup(id string, now time.Time) {
 		g.queueLocked(g.deleteUnusedLocked(st))
 	case len(old) > 0:
 		g.queueLocked(&fsm.GroupItem{DropOffsets: old[:min(len(old), 10*maxItemOffsets)]})
+	default:
+		return false
 	}
+	return true
 }
 
 // expendableLocked returns the applied state, and a function that reports whether old offsets of a topic may expire in
@@ -130,15 +134,6 @@ func (c *Coordinator) expired(g *fsm.Group, o *fsm.GroupOffset, now time.Time) b
 		since = max(since, g.EmptySince)
 	}
 	return c.cfg.Retention >= 0 && now.UnixMilli()-since >= c.cfg.Retention.Milliseconds()
-}
-
-// evict drops a group from memory if the replicated state has everything.
-func (g *group) evict() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.idleLocked() && len(g.waiting) == 0 {
-		g.dropLocked(fmt.Errorf("%w: the group was not in use", ErrNotCoordinator))
-	}
 }
 
 // idleLocked reports whether the group has no members, and the replicated state has all its changes.

@@ -66,13 +66,14 @@ func (c *Coordinator) lookup(id string, epoch vtop.Epoch, create bool) (*group, 
 		c.mu.Lock()
 		g := c.groups[id]
 		if g == nil {
-			if _, stored := v.state.Group(id); !stored && !create {
+			_, stored := v.state.Group(id)
+			if !stored && !create {
 				c.mu.Unlock()
 				return nil, v, nil
 			}
-			if len(c.groups) >= fsm.MaxGroups {
+			if err := c.admitLocked(stored); err != nil {
 				c.mu.Unlock()
-				return nil, v, fmt.Errorf("%w: %d groups in memory, at most %d", ErrNotAvailable, fsm.MaxGroups, fsm.MaxGroups)
+				return nil, v, err
 			}
 			g = &group{c: c, id: id, slot: fsm.GroupSlot(id), epoch: epoch, waiting: map[ticket]chan answer{}}
 			c.groups[id] = g

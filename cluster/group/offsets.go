@@ -145,27 +145,6 @@ func (g *group) checkOffset(r *Commit, o *fsm.GroupOffset, anyMember bool) error
 	return g.consumer.checkCommitOf(r.MemberID, r.InstanceID, r.Generation, o.Range)
 }
 
-// Delete deletes a group without members and pending offsets, and its offsets or progress.
-func (c *Coordinator) Delete(ctx context.Context, id string) error {
-	g, v, err := c.enterAny(ctx, id, false)
-	if err != nil {
-		return err
-	}
-	return g.update(ctx, v, func(g *group, v view) (*fsm.GroupItem, error) {
-		if n := g.memberCount(); n > 0 {
-			return nil, fmt.Errorf("%w: %q has %d", ErrNotEmpty, id, n)
-		}
-		for o := range v.state.PendingOffsets(id) {
-			return nil, &fsm.Refusal{Code: fsm.CodePendingOffsets,
-				Message: fmt.Sprintf("the open transaction of %q has offsets for group %q", o.Transaction, id)}
-		}
-		if _, ok := v.state.Group(id); !ok && g.queued == g.applied {
-			return nil, fmt.Errorf("%w: %q", ErrGroupNotFound, id)
-		}
-		return g.deleteLocked(), nil
-	})
-}
-
 func (g *group) memberCount() int {
 	if g.consumer != nil {
 		return len(g.consumer.members)

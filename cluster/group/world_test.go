@@ -36,6 +36,7 @@ type world struct {
 	asleep    bool          // the lease deadline has passed
 	clock     time.Duration // of that deadline, until it has passed
 	late      []fsm.Command // delayed until deliver is called
+	latency   time.Duration // of each proposal
 	retention time.Duration
 	expiry    func() (wallclock.Reading, error)
 }
@@ -91,6 +92,7 @@ func (w *world) applyLocked(cmd fsm.Command) fsm.Outcome {
 }
 
 func (w *world) propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
+	time.Sleep(w.latency)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.entries++
