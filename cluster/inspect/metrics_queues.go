@@ -25,8 +25,8 @@ var (
 	descLettersStuck = desc("share_group_dead_letters_stuck", "Ranges whose dead letters this node cannot write.")
 )
 
-// backlog is what one node knows about the unfinished records of a group in a topic.
-type backlog struct {
+// queueBacklog is what one node knows about the unfinished records of a group in a topic.
+type queueBacklog struct {
 	held   int64
 	oldest leader.Oldest
 }
@@ -59,8 +59,8 @@ func collectQueues(n *cluster.Node, room int, gauge func(*prometheus.Desc, int64
 	}
 }
 
-func backlogsOf(ranges []leader.Oldest) map[vtop.TopicID]backlog {
-	topics := map[vtop.TopicID]backlog{}
+func backlogsOf(ranges []leader.Oldest) map[vtop.TopicID]queueBacklog {
+	topics := map[vtop.TopicID]queueBacklog{}
 	for _, o := range ranges {
 		b, known := topics[o.Range.Topic]
 		if !known || !o.Time.IsZero() && (b.oldest.Time.IsZero() || o.Time.Before(b.oldest.Time)) {

@@ -34,6 +34,7 @@ func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminap
 	adminapi.ListTopicGroups.Handle(mux, whenReady(a, a.listTopicGroups))
 	adminapi.GetGroup.Handle(mux, whenReady(a, a.getGroup))
 	adminapi.DeleteGroup.Handle(mux, whenReady(a, a.deleteGroup))
+	adminapi.DeleteGroups.Handle(mux, whenReady(a, a.deleteGroups))
 	adminapi.ResetOffsets.Handle(mux, whenReady(a, a.resetOffsets))
 	adminapi.DeleteOffsets.Handle(mux, whenReady(a, a.deleteOffsets))
 	adminapi.ConfigureGroup.Handle(mux, whenReady(a, configureGroup))

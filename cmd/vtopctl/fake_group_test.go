@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -50,6 +51,26 @@ func (f *fakeCluster) DeleteGroup(ctx context.Context, req adminapi.GroupRequest
 			WithHint("stop its members first")
 	}
 	return adminapi.None{}, err
+}
+
+// DeleteGroups lists two more groups as idle: billing, which has members by the time of its deletion, and busy, whose
+// coordinator is overloaded as long as the request has other groups.
+func (f *fakeCluster) DeleteGroups(ctx context.Context,
+	req adminapi.DeleteGroupsRequest) (out adminapi.GroupDeletions, _ error) {
+	if len(req.Groups) == 0 {
+		return adminapi.GroupDeletions{{Group: []byte("idle")}, {Group: []byte("billing")}, {Group: []byte("busy")}}, nil
+	}
+	for _, id := range req.Groups {
+		result := adminapi.GroupDeletion{Group: id}
+		if string(id) != "busy" {
+			_, err := f.DeleteGroup(ctx, adminapi.GroupRequest{ID: string(id)})
+			result.Error, _ = errors.AsType[*adminapi.Error](err)
+		} else if len(req.Groups) > 1 {
+			result.Error = adminapi.Errorf(adminapi.CodeUnavailable, "overloaded")
+		}
+		out = append(out, result)
+	}
+	return out, nil
 }
 
 func (f *fakeCluster) ResetOffsets(ctx context.Context, req adminapi.ResetRequest) ([]adminapi.OffsetReset, error) {

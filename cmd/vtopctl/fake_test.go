@@ -102,6 +102,7 @@ func (n *fakeNode) handler() *adminapi.Server {
 	adminapi.ListGroups.Handle(mux, n.Groups)
 	adminapi.GetGroup.Handle(mux, n.Group)
 	adminapi.DeleteGroup.Handle(mux, n.DeleteGroup)
+	adminapi.DeleteGroups.Handle(mux, n.DeleteGroups)
 	adminapi.ResetOffsets.Handle(mux, n.ResetOffsets)
 	adminapi.ListTransactions.Handle(mux, n.Transactions)
 	adminapi.GetTransaction.Handle(mux, n.Transaction)

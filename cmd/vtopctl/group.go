@@ -9,37 +9,12 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
-	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 func groupCommand(o *options) *cobra.Command {
 	return parentCommand("group", "List, describe and delete groups, and change their offsets and settings",
 		groupListCommand(o), groupDescribeCommand(o), groupAlterCommand(o), groupDeleteCommand(o), groupOffsetsCommand(o))
-}
-
-func groupDeleteCommand(o *options) *cobra.Command {
-	var force bool
-	cmd := &cobra.Command{
-		Use:   "delete GROUP",
-		Short: "Delete a group that has no members, and its offsets",
-		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := refuseLosingBacklog(o, cmd, args[0], adminapi.RangeRequest{}, force); err != nil {
-				return err
-			}
-			if _, err := call(o, cmd, adminapi.DeleteGroup, adminapi.GroupRequest{ID: args[0]}); err != nil {
-				return err
-			}
-			gone := struct {
-				Group   string `json:"group"`
-				Deleted bool   `json:"deleted"`
-			}{args[0], true}
-			return o.print(cmd, gone, func(w io.Writer) { fmt.Fprintf(w, "group %s deleted\n", plain.Text(args[0])) })
-		},
-	}
-	cmd.Flags().BoolVar(&force, "force", false, forceBacklogHelp)
-	return cmd
 }
 
 func groupOffsetsCommand(o *options) *cobra.Command {

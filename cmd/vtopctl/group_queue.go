@@ -2,12 +2,13 @@ package main
 
 import (
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
-	"github.com/vtop-log/vtop/internal/base/share"
+	"github.com/vtop-log/vtop/internal/service/share/backlog"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -39,18 +40,11 @@ func refuseLosingBacklog(o *options, cmd *cobra.Command, id string, in adminapi.
 	if err != nil || g.Kind != adminapi.KindShare || g.Members > 0 {
 		return nil //nolint:nilerr // see above
 	}
-	const remedy = "nothing was changed; use --force to delete it anyway"
-	skips := !share.Parse(g.Config).Earliest
-	for _, p := range g.CommittedDetail {
-		switch name := display.RangeName(p.Topic, p.Range); {
-		case p.Offset < 0, in.Topic != "" && (in.Topic != p.Topic || in.Range != adminapi.AllRanges && in.Range != p.Range):
-		case p.DueLetters > 0:
-			return exitf(exitRefused, "%s of %s would get no dead letter (vtopctl status shows why those wait): %s",
-				display.Counted(p.DueLetters, "given-up record"), name, remedy)
-		case p.Lag != 0 && skips:
-			return exitf(exitRefused, "the share group has a lag of %s in %s, which its members would skip when they join "+
-				"again: %s", display.Number(p.Lag), name, remedy)
-		}
+	ranges := slices.DeleteFunc(g.CommittedDetail, func(p adminapi.GroupOffset) bool {
+		return in.Topic != "" && (in.Topic != p.Topic || in.Range != adminapi.AllRanges && in.Range != p.Range)
+	})
+	if loss := backlog.Loss(g.Config, ranges); loss != "" {
+		return exitf(exitRefused, "%s: nothing was changed; use --force to delete it anyway", loss)
 	}
 	return nil
 }

@@ -27,8 +27,9 @@ func event(sender tlsid.Subject, remote, request, resource string) audit.Event {
 func pathOf(r *http.Request) string { return "Path:" + r.URL.Path }
 
 // changed reports the result of a call that the client was allowed to make.
-func (s *Server) changed(r *http.Request, request string, changes []change, err error) {
-	for _, c := range changes {
+func (s *Server) changed(r *http.Request, request string, changes []change, result error) {
+	for i, c := range changes {
+		err := resultOf(result, i, len(changes))
 		e := event(senderOf(r), r.RemoteAddr, request, c.resource)
 		if e.Detail = c.detail; err == nil && c.detailIfOK != "" {
 			e.Detail = c.detailIfOK

@@ -138,6 +138,18 @@ func (r DrillRequest) changes() []change {
 
 func (r GroupRequest) changes() []change { return changeOf("Group:"+r.ID, nil) }
 
+// changes has an item for each group, or one for a dry run.
+func (r DeleteGroupsRequest) changes() (out []change) {
+	if r.DryRun {
+		return changeOf(clusterResource, fields{"groups": len(r.Groups), "idle_ms": r.IdleMS, "dry_run": true})
+	}
+	detail := changeOf("", fields{"idle_ms": r.IdleMS, "force": r.Force})[0].detail
+	for _, id := range r.Groups {
+		out = append(out, change{resource: "Group:" + string(id), detail: detail})
+	}
+	return out
+}
+
 func (r ResetRequest) changes() []change {
 	return changeOf("Group:"+r.Group, fields{"topic": r.Topic, "range": r.Range, "to": r.To, "offset": r.Offset,
 		"time": r.Time, "dry_run": r.DryRun})
@@ -167,6 +179,33 @@ func (r ACLsRequest) changes() (out []change) {
 }
 
 // A response with the method incomplete can report a failure although the call returned no error.
+
+// itemErrors has the result of each item of changer.changes.
+type itemErrors []error
+
+func (itemErrors) Error() string { return "the items have separate results" }
+
+// resultOf returns the result of one of n items, given that of their call.
+func resultOf(call error, item, n int) error {
+	each, ok := errors.AsType[itemErrors](call)
+	switch {
+	case !ok:
+		return call
+	case len(each) != n: // a dry run
+		return nil
+	}
+	return each[item]
+}
+
+func (r GroupDeletions) incomplete() error {
+	each := make(itemErrors, len(r))
+	for i := range r {
+		if r[i].Error != nil {
+			each[i] = r[i].Error
+		}
+	}
+	return each
+}
 
 func (r *RemoveResult) incomplete() error {
 	if r.Removed {

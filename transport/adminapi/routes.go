@@ -103,6 +103,8 @@ var (
 	ResetOffsets     = Route[ResetRequest, []OffsetReset]{"POST", "/v1/group/reset", Admins | Nodes}
 	ListLocalGroups  = Route[None, []LocalGroup]{"GET", "/v1/local/groups", Viewers | Nodes}
 	ListLocalOffsets = Route[LocalOffsetsRequest, []LocalOffset]{"GET", "/v1/local/offsets", Viewers | Nodes}
+	// DeleteGroups may be repeated.
+	DeleteGroups = Route[DeleteGroupsRequest, GroupDeletions]{"POST", "/v1/groups/delete", Admins | Nodes}
 	// DeleteOffsets returns the deleted offsets. After is -1.
 	DeleteOffsets  = Route[DeleteOffsetsRequest, []OffsetReset]{"POST", "/v1/group/delete-offsets", Admins | Nodes}
 	ConfigureGroup = Route[ConfigureGroupRequest, *GroupSettings]{"POST", "/v1/group/config", Admins}
