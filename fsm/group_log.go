@@ -79,7 +79,10 @@ type groupLog struct {
 
 func newGroupLog() groupLog {
 	byKey := func(a, b *GroupLogEntry) bool {
-		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index)) < 0
+		if a.Group != b.Group {
+			return a.Group < b.Group
+		}
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index)) < 0
 	}
 	byPosition := func(a, b *GroupLogEntry) bool { return a.slot < b.slot || a.slot == b.slot && a.Position < b.Position }
 	return groupLog{byKey: newTree(byKey), byPosition: newTree(byPosition), deletions: newTree(byPosition)}

@@ -60,15 +60,21 @@ type groupOffset struct {
 func newGroupTables() groupTables {
 	g := groupTables{
 		log: newGroupLog(),
-		all: newTree(func(a, b *Group) bool { return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.ID, b.ID)) < 0 }),
+		all: newTree(func(a, b *Group) bool { return a.Slot < b.Slot || a.Slot == b.Slot && a.ID < b.ID }),
 		members: newTree(func(a, b groupMember) bool {
 			return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.ID, b.ID)) < 0
 		}),
 		offsets: newTree(func(a, b *groupOffset) bool {
-			return cmp.Or(cmp.Compare(a.Group, b.Group), a.Range.Compare(b.Range)) < 0
+			if a.Group != b.Group {
+				return a.Group < b.Group
+			}
+			return a.Range.Compare(b.Range) < 0
 		}),
 		byRange: newTree(func(a, b *groupOffset) bool {
-			return cmp.Or(a.Range.Compare(b.Range), cmp.Compare(a.Group, b.Group)) < 0
+			if a.Range != b.Range {
+				return a.Range.Compare(b.Range) < 0
+			}
+			return a.Group < b.Group
 		}),
 	}
 	for slot := range g.coordinators {
