@@ -84,7 +84,7 @@ func (a *aclFlags) checkNames(o *options, cmd *cobra.Command, entries []acl.Entr
 		}
 		if why := whyDoubtful(e.Name, false); why != "" {
 			if _, asked := hasGroup[e.Name]; !asked && e.Type == acl.Group {
-				hasGroup[e.Name] = o.hasGroup(cmd, e.Name)
+				hasGroup[e.Name] = o.groupNames(cmd)(e.Name)
 			}
 			if e.Type != acl.Group || !hasGroup[e.Name] {
 				doubt = fmt.Sprintf("%s %q %s", e.Type, e.Name, why)

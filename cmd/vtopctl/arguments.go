@@ -5,6 +5,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"sync"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -57,26 +58,32 @@ func cleanFlags(flags *pflag.FlagSet) (err error) {
 // cleanArgs changes args in place, by the placeholders in the usage line. The name of a group or a user may begin or
 // end with a blank, so it is kept if the cluster has it.
 func (o *options) cleanArgs(cmd *cobra.Command, args []string) {
+	hasGroup := sync.OnceValue(func() func(string) bool { return o.groupNames(cmd) })
 	for i, arg := range args {
 		kind, clean := placeholder(cmd.Use, i), input.Clean(arg)
 		switch {
 		case clean == arg || clean == "" || kind == "" || kind == "PRINCIPAL":
 		case kind == "PATH":
 			args[i] = input.Path(arg)
-		case kind == "GROUP" && o.hasGroup(cmd, arg), kind == "USER" && o.hasUser(cmd, arg):
+		case kind == "GROUP" && hasGroup()(arg), kind == "USER" && o.hasUser(cmd, arg):
 		default:
 			args[i] = clean
 		}
 	}
 }
 
-// hasGroup also returns true if the cluster does not answer, so that no other group is changed.
-func (o *options) hasGroup(cmd *cobra.Command, name string) bool {
+// groupNames returns a function that reports whether a group exists. That also returns true if the cluster does not
+// answer, so that no other group is changed.
+func (o *options) groupNames(cmd *cobra.Command) (has func(name string) bool) {
 	groups, err := ask(cmd.Context(), o, fleet.AskTime, adminapi.ListGroups, adminapi.None{})
-	return err != nil || slices.ContainsFunc(groups, func(g adminapi.Group) bool { return g.Group == name })
+	names := make(map[string]bool, len(groups))
+	for _, g := range groups {
+		names[g.Group] = true
+	}
+	return func(name string) bool { return err != nil || names[name] }
 }
 
-// hasUser is like hasGroup.
+// hasUser also returns true if the cluster does not answer.
 func (o *options) hasUser(cmd *cobra.Command, name string) bool {
 	users, err := ask(cmd.Context(), o, fleet.AskTime, adminapi.ListUsers, adminapi.None{})
 	return err != nil || slices.ContainsFunc(users, func(u adminapi.User) bool { return u.Name == name })

@@ -105,7 +105,7 @@ func deleteManyGroups(o *options, cmd *cobra.Command, ids []string, f groupDelet
 		req: adminapi.DeleteGroupsRequest{IdleMS: f.idleFor.Milliseconds(), Force: f.force, DryRun: f.dryRun}}
 	results, err := d.run(cmd.Context(), slices.Compact(slices.Sorted(slices.Values(ids))))
 	bar.close()
-	if err != nil && !d.answered {
+	if err != nil && !d.answered && cmd.Context().Err() == nil {
 		return explainOldNode(err)
 	}
 	if err := o.print(cmd, results, func(w io.Writer) { drawGroupResults(w, results, named, f.dryRun) }); err != nil {
