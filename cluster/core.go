@@ -25,6 +25,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
@@ -46,6 +47,7 @@ type Core struct {
 	clock    *wallclock.Clock
 	tracker  *liveness.Tracker
 	belief   liveness.Belief
+	gate     *admit.Gate
 	engine   *replica.Engine
 	handover *handover.Service
 	control  *controller.Controller
@@ -133,9 +135,10 @@ func (c *Core) start(env Env) (err error) {
 		Behind: c.cfg.LeaseTime}, env.Clock)
 	c.belief = liveness.Belief{Self: c.cfg.Name, Tracker: c.tracker, Voters: env.Voters,
 		MayLead: func() bool { return c.TimeLeft() > 0 }}
+	c.openGate()
 	c.engine, err = replica.New(replica.Config{
 		Self: c.cfg.Name, Incarnation: func() vtop.Incarnation { return env.Self().Incarnation },
-		Machine: c.machine, Store: c.store, Network: env.Network, Propose: env.Quorum.Propose,
+		Machine: c.machine, Store: c.store, Network: env.Network, Propose: c.proposeInTurn,
 		CaughtUp: func() bool { return c.joined.Load() && env.CaughtUp() }, CatchUp: env.CatchUp, Diverged: env.Diverged,
 		DiskFull:   func(node vtop.NodeName) bool { return c.Verdict(node).Health.NoSpace },
 		RepairHold: c.cfg.RepairHold, RepairRate: c.cfg.RepairRate, TargetInterval: env.Tuning.TargetInterval,
@@ -192,8 +195,8 @@ func (c *Core) Join() error {
 func (c *Core) startCoordinators() error {
 	slots := coord.Start(coord.Config{
 		Self: c.cfg.Name, Incarnation: c.env.Self().Incarnation, Machine: c.machine, Clock: c.env.Clock,
-		Propose: c.env.Quorum.Propose, Fresh: c.env.CatchUp, CaughtUp: c.env.CaughtUp, Alive: c.Alive, Now: c.clock.Now,
-		Log: c.log.Named("group"),
+		Propose: c.proposeInTurn, Fresh: c.env.CatchUp, CaughtUp: c.env.CaughtUp, Alive: c.Alive, Now: c.clock.Now,
+		Gate: c.gate, Log: c.log.Named("group"),
 	})
 	c.slots.Store(slots)
 	c.transactions.Store(txn.Start(txn.Config{

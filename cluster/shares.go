@@ -19,8 +19,8 @@ import (
 func (n *Node) Shares(inside.Key) *leader.Service { return n.shares }
 
 func (n *Node) startShares() {
-	n.shares = leader.Start(leader.Config{Self: n.cfg.Name, State: n.machine.State, Propose: n.meta.Propose,
-		Ranges: n.engine, Append: n.appendLetters, Now: n.Now, Log: n.log.Named("share"),
+	n.shares = leader.Start(leader.Config{Self: n.cfg.Name, State: n.machine.State, Propose: n.proposeInTurn,
+		Gate: n.gate, Ranges: n.engine, Append: n.appendLetters, Now: n.Now, Log: n.log.Named("share"),
 		Assigned: func(m *fsm.GroupMember) []vtop.Range { return group.AssignedRanges(inside.Key{}, m) }})
 }
 

@@ -80,7 +80,7 @@ func (n *Node) AlterTopicConfig(ctx context.Context, id vtop.TopicID, set map[st
 // Propose submits a command to Raft and returns its outcome once it is applied locally. A rejected command is an
 // error. Individual items of the outcome may also be rejected.
 func (n *Node) Propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
-	out, err := n.meta.Propose(ctx, cmd)
+	out, err := n.proposeInTurn(ctx, cmd)
 	if err == nil {
 		err = out.Err()
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Machine is one node's state machine: it applies the commands that Raft has committed, publishes the State, and
@@ -20,6 +21,8 @@ type Machine struct {
 	state   atomic.Pointer[State]
 	// moments are the states that StateAt waits for.
 	moments moments
+	// busy is the time that ApplyBatch has taken.
+	busy atomic.Int64
 
 	mu        sync.Mutex
 	observers []func(Change)
@@ -93,6 +96,9 @@ func (m *Machine) Leases() *LeaseView { return m.leases }
 // configurations) never reach a state machine and do not count. So to find out whether it has caught up, a node asks
 // the Raft leader for the leader's Applied after a barrier; an index from Raft would be wrong.
 func (m *Machine) Applied() uint64 { return m.State().Index() }
+
+// Busy is the time that this machine has spent on applying Raft's entries.
+func (m *Machine) Busy(inside.Key) time.Duration { return time.Duration(m.busy.Load()) }
 
 // WaitApplied returns nil when the command at index has been applied and published, or the cause of ctx. index must be
 // that of a command (Outcome.Index) or another node's Applied. With the index of one of Raft's own entries, it may

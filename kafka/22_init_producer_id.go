@@ -40,7 +40,9 @@ func runInitProducerID(c *call, req *kmsg.InitProducerIDRequest, resp *kmsg.Init
 		resp.ProducerID, resp.ProducerEpoch = id, 0
 		return
 	}
-	if _, final := errors.AsType[*answerError](err); !final {
+	if c.frame.noteOverload(err) {
+		err = refuse(kerr.CoordinatorLoadInProgress, err.Error())
+	} else if _, final := errors.AsType[*answerError](err); !final {
 		c.server.log.Warn("cannot allocate a producer id", "error", err)
 		err = refuse(kerr.CoordinatorNotAvailable, err.Error())
 	}

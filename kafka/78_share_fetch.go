@@ -50,14 +50,16 @@ type sharePart struct {
 
 // answerShareFetch runs a ShareFetch request and writes its response.
 func (c *conn) answerShareFetch(f *frame) error {
+	if err := c.awaitBackOff(f); err != nil {
+		return err
+	}
 	elements, err := f.api.check(f.version, f.flexible, f.body)
 	if err != nil {
 		return err
 	}
-	if err := f.work.acquire(c.ctx, int64(elements-freeRanges)*elementCost, c.reading); err != nil {
+	if err := c.coverShareFetch(f, elements); err != nil {
 		return err
 	}
-	f.work.expose(c.evict) // the client chooses how long the request waits
 	req, err := f.decode()
 	if err != nil {
 		return err
@@ -66,7 +68,7 @@ func (c *conn) answerShareFetch(f *frame) error {
 	w := &shareFetch{req: req.(*kmsg.ShareFetchRequest), resp: req.ResponseKind().(*kmsg.ShareFetchResponse),
 		memory: claim{budget: c.server.work, client: c.ip}, parts: map[vtop.Range]sharePart{},
 		failed: map[vtop.Range]error{}, confirmed: map[vtop.Range]bool{}}
-	w.call = &call{Context: c.ctx, server: c.server, node: c.server.node, frame: f}
+	w.call = c.newCall(f)
 	defer w.free()
 	step := w.step()
 	if err := w.enter(step); err != nil {
@@ -79,10 +81,13 @@ func (c *conn) answerShareFetch(f *frame) error {
 		return w.send()
 	}
 	defer w.request.Recall()
-	w.acknowledge(w.req.IsRenewAck)
+	overloaded := w.acknowledge(w.req.IsRenewAck)
 	if w.req.ShareSessionEpoch == leader.Closes {
 		w.request.Close()
-	} else if !w.req.IsRenewAck && c.fetchDebt(f) == 0 {
+	} else if !w.req.IsRenewAck && !overloaded && c.fetchDebt(f) == 0 {
+		if err := c.coverShareFetch(f, elements); err != nil { // again, if the acknowledgements have waited at the gate
+			return err
+		}
 		if err := w.wait(); err != nil {
 			return err
 		}
@@ -92,6 +97,15 @@ func (c *conn) answerShareFetch(f *frame) error {
 		return err
 	}
 	w.request.Sent()
+	return nil
+}
+
+// coverShareFetch reserves the memory of a decoded request, unless it has that.
+func (c *conn) coverShareFetch(f *frame, elements int) error {
+	if err := f.work.acquire(c.ctx, int64(elements-freeRanges)*elementCost-f.work.bytes, c.reading); err != nil {
+		return err
+	}
+	f.work.expose(c.evict) // the client chooses how long the request waits
 	return nil
 }
 

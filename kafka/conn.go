@@ -97,7 +97,8 @@ type conn struct {
 	tierPauseEnd time.Time // see tierFetch
 	fetchCap     int       // maximum record bytes per response; shrinks for a slow reader
 	reading      standing  // how fast the client has read its last Fetch response
-	failures     int       // consecutive responses that had only errors
+	backOff      backOff
+	failures     int // consecutive responses that had only errors
 }
 
 // The sizes of the buffers that an idle connection keeps.
@@ -434,6 +435,9 @@ func (c *conn) answerOther(f *frame, out *buffer) error {
 		out.appendResponse(f, unsupportedApiVersions(c.server.apis))
 		return nil
 	}
+	if err := c.awaitBackOff(f); err != nil {
+		return err
+	}
 	elements, err := f.api.check(f.version, f.flexible, f.body)
 	if err != nil {
 		return err
@@ -449,7 +453,7 @@ func (c *conn) answerOther(f *frame, out *buffer) error {
 		f.work.release()
 	}
 	repeated := cleanRequest(req, c.server.node.State())
-	resp, err := f.api.run(&call{Context: c.ctx, server: c.server, node: c.server.node, frame: f}, req)
+	resp, err := f.api.run(c.newCall(f), req)
 	if err != nil {
 		return err
 	}

@@ -81,6 +81,7 @@ func (c *call) groupCode(err error) int16 {
 	if err == nil {
 		return 0
 	}
+	c.frame.noteOverload(err)
 	e := c.server.groupError(err)
 	c.server.metrics.failed(c.frame.api.key, e.Code)
 	return e.Code

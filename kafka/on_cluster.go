@@ -1,6 +1,13 @@
 package kafka
 
-import "github.com/vtop-log/vtop/cluster"
+import (
+	"context"
+
+	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/admit"
+	"github.com/vtop-log/vtop/internal/base/inside"
+)
 
 // OnCluster adapts a cluster node to the Node interface.
 func OnCluster(n *cluster.Node) Node {
@@ -14,4 +21,15 @@ type onCluster struct {
 	Followers
 	transactionalData
 	orderedData
+}
+
+// AddRanges passes the node's gate first.
+func (n onCluster) AddRanges(ctx context.Context, add fsm.RangeAddition) error {
+	ticket, err := n.Gate(inside.Key{}).Enter(ctx, admit.Request{Way: admit.Transactions, Subject: add.ID,
+		Cost: len(add.Ranges)})
+	if err != nil {
+		return err
+	}
+	defer ticket.Done()
+	return n.transactionalData.AddRanges(ctx, add)
 }

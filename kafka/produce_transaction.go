@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/admit"
 	levels "github.com/vtop-log/vtop/internal/base/feature"
 )
 
@@ -120,7 +121,7 @@ func (a *admission) joinTransaction() error {
 	for _, o := range t.outside {
 		add.Ranges = append(add.Ranges, o.part.r)
 	}
-	ctx, cancel := context.WithDeadline(a.conn.ctx, a.roomBy)
+	ctx, cancel := context.WithDeadline(admit.WithClient(a.conn.ctx, a.conn.sender(a.frame)), a.roomBy)
 	defer cancel()
 	return transactionError(t.node.AddRanges(ctx, add))
 }

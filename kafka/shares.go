@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
@@ -124,10 +125,11 @@ func (c *shareCall) addAck(r vtop.Range, first, last int64, verdicts []int8) {
 		share.Ack{First: vtop.Offset(first), Last: vtop.Offset(last), Verdicts: verdicts})
 }
 
-// acknowledge returns when each entry of acks has its result.
-func (c *shareCall) acknowledge(renews bool) {
+// acknowledge returns when each entry of acks has its result. If the cluster is overloaded, the member's next fetch
+// must wait.
+func (c *shareCall) acknowledge(renews bool) (overloaded bool) {
 	if len(c.acks) == 0 {
-		return
+		return false
 	}
 	for i := range c.acks {
 		a := &c.acks[i]
@@ -135,7 +137,11 @@ func (c *shareCall) acknowledge(renews bool) {
 			a.Err = c.find(a.Range)
 		}
 	}
-	c.request.Acknowledge(c, c.acks)
+	pause := c.request.Acknowledge(c, c.acks)
+	if pause > 0 {
+		c.frame.conn.pause(kmsg.ShareFetch, min(pause, maxShareThrottle))
+	}
+	return pause > 0
 }
 
 // find authorizes a range, and returns an error if it does not exist.

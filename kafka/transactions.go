@@ -104,6 +104,7 @@ func (c *call) transactionCode(err error) int16 {
 	if err == nil {
 		return c.groupCode(nil)
 	}
+	c.frame.noteOverload(err)
 	return c.groupCode(refuse(knownCode(c.server.transactionError(err), c.frame.api.key, c.frame.version), ""))
 }
 

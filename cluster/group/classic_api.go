@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/admit"
 )
 
 // Join adds the caller to the next generation of a classic group. It waits until the other members have joined
@@ -19,11 +20,16 @@ func (c *Coordinator) Join(ctx context.Context, r Join) Joined {
 	if err := c.checkMemory(); err != nil {
 		return refused(err)
 	}
+	done, err := c.admit(ctx, r.request())
+	if err != nil {
+		return refused(err)
+	}
 	g, v, err := c.enter(ctx, r.Group, true)
 	if errors.Is(err, errShareGroup) {
 		err = fmt.Errorf("%w: %q is a share group", ErrInconsistentProtocol, r.Group)
 	}
 	if err != nil {
+		done()
 		return refused(err)
 	}
 	if g.consumer != nil && g.memberCount() == 0 {
@@ -37,6 +43,7 @@ func (c *Coordinator) Join(ctx context.Context, r Join) Joined {
 		g.classic.shares = sharesLists(v.state)
 		g.performLocked(g.classic.join(v.now, t, &r))
 	}
+	g.holdLocked(func(error) { done() }) // before the wait for the other members
 	g.mu.Unlock()
 	a, err := g.await(ctx, t, ch)
 	if err != nil {
@@ -51,8 +58,13 @@ func (c *Coordinator) Join(ctx context.Context, r Join) Joined {
 // Sync returns the member's assignment in the present generation. It waits for the leader's Sync. The errors are
 // the same as for Join.
 func (c *Coordinator) Sync(ctx context.Context, r Sync) Synced {
+	done, err := c.admit(ctx, r.request())
+	if err != nil {
+		return Synced{Err: err}
+	}
 	g, v, err := c.enter(ctx, r.Group, false)
 	if err != nil {
+		done()
 		return Synced{Err: memberless(err)}
 	}
 	session := g.sessionOf(r.MemberID)
@@ -63,6 +75,7 @@ func (c *Coordinator) Sync(ctx context.Context, r Sync) Synced {
 	} else {
 		g.performLocked(g.classic.sync(v.now, t, &r))
 	}
+	g.holdLocked(func(error) { done() }) // before the wait for the leader
 	g.mu.Unlock()
 	a, err := g.await(ctx, t, ch)
 	if err == nil && a.synced.Err == nil {
@@ -108,6 +121,11 @@ func (c *Coordinator) mayConfirm(session time.Duration) error {
 // Leave removes members from a group. The first result has one error per leaver, in the same order. If the group does
 // not exist, each leaver is an unknown member.
 func (c *Coordinator) Leave(ctx context.Context, id string, leavers []Leaver) (errs []error, err error) {
+	done, err := c.admit(ctx, admit.Request{Way: admit.Joins, Subject: id, Cost: memberCost * len(leavers), Finishes: true})
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	err = c.update(ctx, id, false, func(g *group, v view) (*fsm.GroupItem, error) {
 		if g.consumer == nil {
 			var eff effects

@@ -30,8 +30,13 @@ func (c *Coordinator) ConsumerHeartbeat(ctx context.Context, h ConsumerHeartbeat
 	if err := c.checkMemory(); err != nil && h.Epoch == consumerJoins {
 		return ConsumerAnswer{}, err
 	}
+	done, err := c.admitHeartbeat(ctx, &h)
+	if err != nil {
+		return ConsumerAnswer{}, err
+	}
+	defer done()
 	var out ConsumerAnswer
-	err := c.update(ctx, h.Group, h.Epoch == consumerJoins, func(g *group, v view) (item *fsm.GroupItem, err error) {
+	err = c.update(ctx, h.Group, h.Epoch == consumerJoins, func(g *group, v view) (item *fsm.GroupItem, err error) {
 		if g.consumer == nil {
 			out, err = g.upgradeLocked(v, &h)
 		} else {

@@ -36,6 +36,11 @@ func (c *Coordinator) CommitIn(ctx context.Context, w fsm.Writer, r Commit) ([]e
 
 // commit stores offsets within the transaction of w, or without one if w is nil.
 func (c *Coordinator) commit(ctx context.Context, r Commit, w *fsm.Writer) ([]error, error) {
+	leave, err := c.admit(ctx, r.request(w))
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	g, v, err := c.enter(ctx, r.Group, r.Generation < 0)
 	if isNotFound(err) {
 		return nil, fmt.Errorf("%w: %w", ErrIllegalGeneration, err)
@@ -52,16 +57,20 @@ func (c *Coordinator) commit(ctx context.Context, r Commit, w *fsm.Writer) ([]er
 		c.slots.Proposer.Committing(r.Group, r.MemberID, v.now)
 	}
 	done := make(chan error, len(items))
-	for i, item := range items {
-		if err = g.queueOffsetsLocked(item, done); err != nil {
-			items = items[:i]
+	var queued []*coord.Change
+	for _, item := range items {
+		ch := &coord.Change{Item: *item, Ordered: item.Header != nil, Urgent: item.Writer != nil}
+		if err = g.queueOffsetsLocked(ch, done); err != nil {
 			break
 		}
+		queued = append(queued, ch)
 	}
 	g.scheduleLocked()
 	g.mu.Unlock()
-	for range items {
-		err = errors.Join(err, c.slots.AwaitResult(ctx, done))
+	for range queued {
+		if err = errors.Join(err, c.slots.AwaitResult(ctx, done, queued...)); errors.Is(err, vtop.ErrTimeout) {
+			break
+		}
 	}
 	if err != nil {
 		return nil, translate(err)
@@ -71,8 +80,8 @@ func (c *Coordinator) commit(ctx context.Context, r Commit, w *fsm.Writer) ([]er
 }
 
 // queueOffsetsLocked passes an item with offsets to the proposer. Unless that fails, done receives its result.
-func (g *group) queueOffsetsLocked(item *fsm.GroupItem, done chan<- error) error {
-	ch := &coord.Change{Item: *item, Ordered: item.Header != nil, Urgent: item.Writer != nil}
+func (g *group) queueOffsetsLocked(ch *coord.Change, done chan<- error) error {
+	item := &ch.Item
 	g.committing.add(item.PutOffsets, 1)
 	err := g.propose(ch, func(err error) {
 		if ch.Ordered {
@@ -162,7 +171,12 @@ func (g *group) deleteLocked() *fsm.GroupItem {
 // has one error per range.
 func (c *Coordinator) DeleteOffsets(ctx context.Context, id string, ranges []vtop.Range) ([]error, error) {
 	errs := make([]error, len(ranges))
-	err := c.update(ctx, id, false, func(g *group, v view) (*fsm.GroupItem, error) {
+	done, err := c.admitAdmin(ctx, id, len(ranges))
+	if err != nil {
+		return errs, err
+	}
+	defer done()
+	err = c.update(ctx, id, false, func(g *group, v view) (*fsm.GroupItem, error) {
 		if g.classic != nil && g.memberCount() > 0 && g.classic.protocolType != consumerProtocol {
 			return nil, fmt.Errorf("%w: %q has the protocol type %q", ErrNotEmpty, id, g.classic.protocolType)
 		}

@@ -28,6 +28,11 @@ func (c *Coordinator) ShareHeartbeat(ctx context.Context, _ inside.Key, h Consum
 	if err := c.checkMemory(); err != nil && h.Epoch == consumerJoins {
 		return ConsumerAnswer{}, err
 	}
+	done, err := c.admitHeartbeat(ctx, &h)
+	if err != nil {
+		return ConsumerAnswer{}, err
+	}
+	defer done()
 	var out ConsumerAnswer
 	g, v, err := c.enterAny(ctx, h.Group, h.Epoch == consumerJoins)
 	if isNotFound(err) {

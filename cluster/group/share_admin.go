@@ -51,6 +51,11 @@ func (c *Coordinator) ResetShares(ctx context.Context, _ inside.Key, id string, 
 	if err := feature.Require(feature.ShareResets, level, "changing the offsets of a share group"); err != nil {
 		return &fsm.Refusal{Code: fsm.CodeLevel, Message: err.Error()}
 	}
+	done, err := c.admitAdmin(ctx, id, len(starts))
+	if err != nil {
+		return err
+	}
+	defer done()
 	g, v, err := c.enterAny(ctx, id, create && len(starts) > 0)
 	if err != nil {
 		return err

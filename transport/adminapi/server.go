@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/transport/tlsid"
@@ -78,9 +79,15 @@ func (s *Server) register(c Call, resourceOf func(*http.Request) string, serve h
 		} else if err := c.permit(r); err != nil {
 			s.refuse(w, r, c.pattern(), resourceOf(r), err)
 		} else {
-			serve(w, r)
+			serve(w, asClient(r))
 		}
 	})
+}
+
+// asClient makes the changes of a call pass the node's gate, in a lane apart from the clients of the Kafka API.
+func asClient(r *http.Request) *http.Request {
+	e := event(senderOf(r), r.RemoteAddr, "", "")
+	return r.WithContext(admit.WithClient(r.Context(), &admit.Client{User: e.Principal, Host: e.Address, ID: "admin API"}))
 }
 
 // handle registers a call whose request is a Req. serve must call done with the result before it ends the response.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -51,8 +52,9 @@ type Change struct {
 	// exactly once, from one goroutine and in the order of the owner's changes. It must not block.
 	Done func(error)
 	// Result is set before Done receives nil.
-	Result fsm.Item
-	size   int
+	Result     fsm.Item
+	size, cost int
+	abandoned  atomic.Bool
 }
 
 // Owner is a pointer to the object in a coordinator's memory that a change belongs to, such as a consumer group.
@@ -71,8 +73,6 @@ const (
 	// maxQueued and maxQueuedBytes limit the changes that wait to be proposed.
 	maxQueued      = 50_000
 	maxQueuedBytes = 64 << 20
-	// maxBatch is the maximum number of changes in a command; fsm.MaxGroupBatch limits its size.
-	maxBatch = 5000
 	// proposeTime limits an attempt to propose. proposePause is the time between two attempts.
 	proposeTime  = 5 * time.Second
 	proposePause = 50 * time.Millisecond
@@ -102,6 +102,7 @@ func (p *Proposer) Add(ch *Change) error {
 		return &fsm.Refusal{Code: fsm.CodeLimit,
 			Message: fmt.Sprintf("%s: a change of %d bytes, at most %d", ch.Item.Subject(), ch.size, fsm.MaxGroupBatch)}
 	}
+	ch.cost = costOf(p.cfg.Machine.State(), ch)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -116,6 +117,18 @@ func (p *Proposer) Add(ch *Change) error {
 	p.urgent = p.urgent || ch.Urgent
 	p.wake.Send()
 	return nil
+}
+
+// costOf returns the work of a change in the units of package admit.
+func costOf(st *fsm.State, ch *Change) int {
+	i := &ch.Item
+	entries := len(i.PutOffsets) + len(i.DropOffsets) + len(i.PutMembers) + len(i.RemoveMembers) + len(i.Starts)
+	if i.Delete {
+		if g, ok := st.Group(i.Group); ok {
+			entries += int(g.Offsets)
+		}
+	}
+	return admit.ItemCost + max(entries, admit.CostOfBytes(ch.size))
 }
 
 // Committing records a consumer that commits. This determines how long changes wait for others.
@@ -139,7 +152,7 @@ func (p *Proposer) Committing(group, member string, now time.Time) {
 func (p *Proposer) gatherTime() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.urgent {
+	if p.urgent || p.cfg.Gate.Crowded() {
 		return 0
 	}
 	return min(time.Duration(max(len(p.recent), len(p.before))-1)*gatherEach, maxGather)
@@ -203,20 +216,21 @@ func (p *Proposer) end() {
 
 // take removes a batch from the front of the queue. It takes at most one ordered change per owner,
 // and nothing that was queued after the second one: if the first is refused, changes that depend on it must not
-// have been proposed yet.
+// have been proposed yet. The batch has at most the gate's window of work, and one owner gets only a share of that.
 func (p *Proposer) take() []*Change {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var batch []*Change
-	size := 0
-	ordered, blocked := map[Owner]bool{}, map[Owner]bool{}
+	size, room := 0, p.cfg.Gate.Batch()
+	ordered, blocked, taken := map[Owner]bool{}, map[Owner]bool{}, map[Owner]int{}
 	rest := p.queue[:0:0]
 	for i, ch := range p.queue {
-		if len(batch) >= maxBatch || size+ch.size > fsm.MaxGroupBatch {
+		if room.Full() || size+ch.size > fsm.MaxGroupBatch {
 			rest = append(rest, p.queue[i:]...)
 			break
 		}
-		if blocked[ch.Owner] || ch.Ordered && ordered[ch.Owner] {
+		if blocked[ch.Owner] || ch.Ordered && ordered[ch.Owner] || ch.Owner != nil && taken[ch.Owner] >= room.Share() ||
+			!room.Add(ch.cost) {
 			blocked[ch.Owner] = true
 			rest = append(rest, ch)
 			continue
@@ -224,6 +238,7 @@ func (p *Proposer) take() []*Change {
 		ordered[ch.Owner] = ordered[ch.Owner] || ch.Ordered
 		batch = append(batch, ch)
 		size += ch.size
+		taken[ch.Owner] += ch.cost
 	}
 	p.queue = rest
 	p.bytes -= size
@@ -249,7 +264,7 @@ func (p *Proposer) commit(batch []*Change) {
 
 // prune removes changes that can't be applied any more because the slot has another epoch, and ordered changes of
 // owners that were dropped from memory. The latter stay in the batch if they were proposed before, because it must
-// be known whether they took effect.
+// be known whether they took effect. It also removes the changes that nobody waits for, unless others depend on them.
 func (p *Proposer) prune(batch []*Change, first bool) []*Change {
 	st := p.cfg.Machine.State()
 	out := batch[:0:0]
@@ -260,6 +275,8 @@ func (p *Proposer) prune(batch []*Change, first bool) []*Change {
 			ch.Done(fmt.Errorf("%w: slot %d is held by %q under epoch %d", ErrNotCoordinator, l.Slot, l.Holder, l.Epoch))
 		case first && ch.Ordered && ch.Owner.Dropped():
 			ch.Done(fmt.Errorf("%w: the group was dropped", ErrNotAvailable))
+		case !ch.Ordered && ch.abandoned.Load():
+			ch.Done(fmt.Errorf("%w: %w", ErrNotAvailable, vtop.ErrTimeout))
 		default:
 			out = append(out, ch)
 		}
@@ -284,6 +301,9 @@ func (p *Proposer) propose(batch []*Change) (again []*Change) {
 	case errors.As(err, &refusal):
 	case err != nil:
 		p.cfg.Log.Debug("failed to commit group changes, retrying", "changes", len(batch), "error", err)
+		if ctx.Err() != nil {
+			p.awaitCatchUp()
+		}
 		return batch
 	default:
 		refusal = out.Refusal
@@ -309,6 +329,18 @@ func (p *Proposer) propose(batch []*Change) (again []*Change) {
 		}
 	}
 	return again
+}
+
+// awaitCatchUp returns when the Raft group has applied what it has. A command that has timed out may only be waiting
+// for that, and a copy of it would make the wait longer.
+func (p *Proposer) awaitCatchUp() {
+	for {
+		ctx, cancel := context.WithTimeout(p.ctx, proposeTime)
+		err := p.cfg.Fresh(ctx)
+		if cancel(); err == nil || wait.Sleep(p.ctx, proposePause) != nil {
+			return
+		}
+	}
 }
 
 // LeaseLost reports whether the state machine refused a change because this process does not hold the slot any more.

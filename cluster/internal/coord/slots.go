@@ -17,6 +17,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -24,7 +25,7 @@ import (
 var (
 	// ErrNotCoordinator: another process holds the slot.
 	ErrNotCoordinator = errors.New("not the coordinator of this group")
-	// ErrLoading: this node holds the slot or may get it, but can't answer yet.
+	// ErrLoading: this node holds the slot or may get it, but can't answer yet. It may be overloaded.
 	ErrLoading = errors.New("coordinator is loading the group")
 	// ErrNotAvailable: the slot has no holder at present, or the holder can't reach the metadata quorum or is
 	// overloaded.
@@ -41,6 +42,8 @@ type Config struct {
 	Clock   func() time.Duration
 	// Propose commits a command and returns after it was applied on this node, like meta.Meta's method.
 	Propose func(context.Context, fsm.Command) (fsm.Outcome, error)
+	// Gate (one of its own) admits the requests of clients.
+	Gate *admit.Gate
 	// Fresh returns after everything that was committed before the call is applied on this node.
 	Fresh func(context.Context) error
 	// CaughtUp reports whether this process has applied everything that was committed when it started. Alive reports
@@ -78,6 +81,7 @@ type Slots struct {
 func Start(cfg Config) *Slots {
 	cfg.GrantWait = cmp.Or(cfg.GrantWait, time.Second)
 	cfg.CommitTimeout = cmp.Or(cfg.CommitTimeout, 5*time.Second)
+	cfg.Gate = cmp.Or(cfg.Gate, admit.New(admit.Config{}))
 	s := &Slots{cfg: cfg, moved: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.Proposer = newProposer(s.ctx, cfg)
@@ -167,6 +171,21 @@ func (s *Slots) Await(ctx context.Context, slot fsm.Slot) (epoch vtop.Epoch, err
 	return epoch, err
 }
 
+// Admit waits for the turn of a client's request that will change a slot of this process. The caller must call done
+// when the change is applied. A refusal is ErrLoading, after which clients pause and keep their coordinator.
+func (s *Slots) Admit(ctx context.Context, slot fsm.Slot, r admit.Request) (done func(), err error) {
+	if _, err := s.Await(ctx, slot); err != nil {
+		return nil, err
+	}
+	ticket, err := s.cfg.Gate.Enter(ctx, r)
+	if errors.Is(err, vtop.ErrOverloaded) {
+		return nil, fmt.Errorf("%w: %w", ErrLoading, err)
+	} else if err != nil {
+		return nil, err
+	}
+	return ticket.Done, nil
+}
+
 // awaitMove calls done after every change of slots or nodes, until it returns true or GrantWait has passed. It
 // returns an error only if ctx ends.
 func (s *Slots) awaitMove(ctx context.Context, done func() bool) error {
@@ -247,8 +266,9 @@ func (s *Slots) CatchUp(ctx context.Context) error {
 	}
 }
 
-// AwaitResult waits until done delivers the result of a change, at most for CommitTimeout.
-func (s *Slots) AwaitResult(ctx context.Context, done <-chan error) error {
+// AwaitResult waits until done delivers the result of a change, at most for CommitTimeout. After that time, the changes
+// in unwanted are not proposed any more: their client has been told to retry.
+func (s *Slots) AwaitResult(ctx context.Context, done <-chan error, unwanted ...*Change) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.CommitTimeout)
 	defer cancel()
 	select {
@@ -258,6 +278,9 @@ func (s *Slots) AwaitResult(ctx context.Context, done <-chan error) error {
 	}
 	if err := context.Cause(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		return err
+	}
+	for _, ch := range unwanted {
+		ch.abandoned.Store(true)
 	}
 	return fmt.Errorf("%w: %w: the metadata quorum has not committed the change within %s",
 		ErrNotAvailable, vtop.ErrTimeout, s.cfg.CommitTimeout)

@@ -20,6 +20,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/coord"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -183,12 +184,16 @@ func (c *Coordinator) Serves(slot fsm.Slot) error {
 // propose returns the result of a change after it was applied.
 func (c *Coordinator) propose(ctx context.Context, epoch vtop.Epoch, change *fsm.TransactionChange) (fsm.Producer,
 	error) {
+	leave, err := c.slots.Admit(ctx, fsm.TransactionSlot(change.ID), c.request(change))
+	if err != nil {
+		return fsm.Producer{}, err
+	}
+	defer leave()
 	done := make(chan error, 1)
 	queued := &coord.Change{Item: fsm.GroupItem{Epoch: epoch, Transaction: change}, Urgent: true,
 		Done: func(err error) { done <- err }}
-	err := c.slots.Proposer.Add(queued)
-	if err == nil {
-		err = c.slots.AwaitResult(ctx, done)
+	if err = c.slots.Proposer.Add(queued); err == nil {
+		err = c.slots.AwaitResult(ctx, done, queued)
 	}
 	if err == nil {
 		return queued.Result.Producer, nil
@@ -197,6 +202,18 @@ func (c *Coordinator) propose(ctx context.Context, epoch vtop.Epoch, change *fsm
 		err = fmt.Errorf("%w: %s", coord.ErrNotCoordinator, r.Message)
 	}
 	return fsm.Producer{}, err
+}
+
+// request describes a change to the gate. An ending is never refused, because consumers wait for it.
+func (c *Coordinator) request(change *fsm.TransactionChange) admit.Request {
+	r := admit.Request{Way: admit.Transactions, Subject: change.ID, Cost: len(change.Ranges)}
+	if change.Action == fsm.TransactionCommit || change.Action == fsm.TransactionAbort {
+		r.Finishes = true
+		if t, ok := c.machine.State().Transaction(change.ID); ok && t.Open != nil {
+			r.Cost = 2 * len(t.Open.Ranges) // a marker becomes due in each, and is reported
+		}
+	}
+	return r
 }
 
 // retryWhenFull makes the refusal at a limit of the cluster temporary, because the client did nothing wrong.

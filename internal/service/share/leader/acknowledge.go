@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
@@ -19,9 +20,20 @@ type Acks struct {
 
 // Acknowledge applies those acknowledgements that have no error yet, and waits until they are in the replicated state.
 //
+// Under overload they wait for their turn, but are not refused: their records would be delivered again. pause then says
+// for how long the member should get no further ones.
+//
 // Errors: share.ErrInvalid and share.ErrNotLocked, after which nothing has changed in that range; ErrNotBegun;
 // vtop.ErrNotLeader, vtop.ErrNotReady, vtop.ErrClosed and vtop.ErrTimeout, after which the records may return.
-func (r *Request) Acknowledge(ctx context.Context, all []Acks) {
+func (r *Request) Acknowledge(ctx context.Context, all []Acks) (pause time.Duration) {
+	cost := 0
+	for i := range all {
+		cost += rangeCost + len(all[i].List)
+	}
+	// A member may close its connection without waiting for the response. Without an end of ctx, there is no error.
+	ticket, _ := r.service.cfg.Gate.Enter(context.WithoutCancel(ctx),
+		admit.Request{Way: admit.Acknowledgements, Subject: r.session.group, Cost: cost, Finishes: true})
+	defer ticket.Done()
 	waits := make([]saving, len(all))
 	for i := range all {
 		if a := &all[i]; a.Err == nil {
@@ -37,6 +49,7 @@ func (r *Request) Acknowledge(ctx context.Context, all []Acks) {
 			all[i].Stored = all[i].Err == nil
 		}
 	}
+	return ticket.Pause
 }
 
 // apply returns the change to wait for. Its number is 0 if nothing has changed.

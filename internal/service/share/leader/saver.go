@@ -19,6 +19,8 @@ const (
 	// commandBytes is the estimated size at which a command ends. One more item still fits into fsm.MaxCommand.
 	commandBytes, itemBytes, runBytes = 2 << 20, 128, 32
 	retryPause                        = 50 * time.Millisecond
+	// rangeCost is the work of storing the progress in one range, without its runs.
+	rangeCost = 2
 )
 
 // activeMembers counts the sessions that have acknowledged records in the present second and in the one before.
@@ -83,7 +85,7 @@ func (s *Service) gather() bool {
 		s.mu.Lock()
 		some, pause := len(s.unsaved) > 0, s.members.gatherTime()
 		s.mu.Unlock()
-		if some && pause == 0 {
+		if some && (pause == 0 || s.cfg.Gate.Crowded()) {
 			return true
 		}
 		if some && due == nil {
@@ -114,13 +116,13 @@ func (s *Service) take() (queues []saving, items []fsm.ShareUpdate) {
 		q.listed = false
 	}
 	s.mu.Unlock()
-	st, bytes := s.cfg.State(), 0
+	st, bytes, room := s.cfg.State(), 0, s.cfg.Gate.Batch()
 	for _, q := range listed {
 		if err := q.checkCurrent(st); err != nil {
 			q.drop(err)
 			continue
 		}
-		if bytes >= commandBytes {
+		if bytes >= commandBytes || !room.Add(rangeCost+1) {
 			s.list(q)
 			continue
 		}

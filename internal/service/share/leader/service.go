@@ -6,6 +6,7 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -20,17 +21,20 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/wait"
 )
 
-// Config has what a Service needs from its node. All fields are required.
+// Config has what a Service needs from its node. All fields but Gate are required.
 type Config struct {
 	Self vtop.NodeName
 	// State returns the newest applied state. Propose returns after the command was applied on this node.
 	State   func() *fsm.State
 	Propose func(context.Context, fsm.Command) (fsm.Outcome, error)
-	Ranges  Ranges
+	// Gate admits the acknowledgements.
+	Gate   *admit.Gate
+	Ranges Ranges
 	// Assigned decodes the ranges of a member, in order.
 	Assigned func(*fsm.GroupMember) []vtop.Range
 	// Append returns after a majority has the batch on disk, whichever node leads the range. Now is the cluster's time.
@@ -84,6 +88,7 @@ type Service struct {
 
 // Start returns a running Service. Close stops it.
 func Start(cfg Config) *Service {
+	cfg.Gate = cmp.Or(cfg.Gate, admit.New(admit.Config{}))
 	s := &Service{cfg: cfg, wake: wait.NewSignal(), queues: map[queueKey]*queue{}, sessions: map[sessionKey]*session{},
 		posts: semaphore.NewWeighted(maxPosting)}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())

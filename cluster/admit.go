@@ -1,0 +1,69 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/admit"
+	"github.com/vtop-log/vtop/internal/base/inside"
+)
+
+// Gate returns the gate through which this node's clients reach the Raft group.
+func (c *Core) Gate(inside.Key) *admit.Gate { return c.gate }
+
+func (c *Core) openGate() {
+	c.gate = admit.New(admit.Config{Slowest: c.slowestNode, Progress: func() admit.Progress {
+		return admit.Progress{Applied: c.machine.Applied(), Busy: c.machine.Busy(inside.Key{})}
+	}})
+}
+
+// recentBeat is the age up to which a heartbeat shows how far a node is.
+const recentBeat = 500 * time.Millisecond
+
+// slowestNode returns the live node that has applied the least. Only a Raft voter gets the heartbeats that tell.
+func (c *Core) slowestNode() (name vtop.NodeName, applied uint64) {
+	for node := range c.machine.State().Nodes() {
+		if node.Name == c.cfg.Name || node.State == fsm.NodeGone {
+			continue
+		}
+		v := c.tracker.Verdict(node.Name)
+		if v.Alive && v.Incarnation > 0 && v.SilentFor < recentBeat && (name == "" || v.Health.Applied < applied) {
+			name, applied = node.Name, v.Health.Applied
+		}
+	}
+	return name, applied
+}
+
+// proposeInTurn proposes a command. If it serves the request of a client, it passes the gate first. The node's own
+// commands have no client in their context.
+func (c *Core) proposeInTurn(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
+	if admit.ClientOf(ctx) != nil {
+		ticket, err := c.gate.Enter(ctx, requestFor(cmd))
+		if err != nil {
+			return fsm.Outcome{}, err
+		}
+		defer ticket.Done()
+	}
+	return c.env.Quorum.Propose(ctx, cmd)
+}
+
+// rangeCost is the work of a new range, with its grant and its first epoch.
+const rangeCost = 16
+
+func requestFor(cmd fsm.Command) admit.Request {
+	raw, _ := fsm.Encode(cmd) // Propose reports the error
+	r := admit.Request{Way: admit.Admin, Cost: admit.EntryCost + admit.CostOfBytes(len(raw))}
+	switch cmd := cmd.(type) {
+	case *fsm.AllocateProducerIDs:
+		r.Way = admit.ProducerIDs
+	case *fsm.UpdateShares: // where a group begins
+		r.Way, r.Cost = admit.Joins, r.Cost+len(cmd.Items)
+	case *fsm.CreateTopic:
+		r.Cost += rangeCost * len(cmd.Ranges)
+	case *fsm.CreateRanges:
+		r.Cost += rangeCost * len(cmd.Ranges)
+	}
+	return r
+}

@@ -1,0 +1,66 @@
+package group
+
+import (
+	"context"
+
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/admit"
+)
+
+// What the requests of groups cost, and which of them may be refused under overload. Only a new member's join is
+// refused: a member that is refused later would make its whole group rebalance.
+
+// admit waits for the turn of a request that may change the group r.Subject. The caller must call done.
+func (c *Coordinator) admit(ctx context.Context, r admit.Request) (done func(), err error) {
+	if err := checkID(r.Subject); err != nil {
+		return nil, err
+	}
+	return c.slots.Admit(ctx, fsm.GroupSlot(r.Subject), r)
+}
+
+// admitHeartbeat lets a heartbeat that changes nothing pass at once, so that no session ends because of a backlog.
+func (c *Coordinator) admitHeartbeat(ctx context.Context, h *ConsumerHeartbeat) (done func(), err error) {
+	if h.Epoch > consumerJoins && h.Topics == nil && h.Regex == nil && len(h.Owned) == 0 {
+		return func() {}, nil
+	}
+	return c.admit(ctx, admit.Request{Way: admit.Joins, Subject: h.Group, Cost: memberCost + len(h.Topics) + len(h.Owned)/8,
+		Finishes: h.Epoch != consumerJoins})
+}
+
+// admitAdmin is admit for an operator's change of n offsets.
+func (c *Coordinator) admitAdmin(ctx context.Context, id string, n int) (done func(), err error) {
+	return c.admit(ctx, admit.Request{Way: admit.Admin, Subject: id, Cost: n})
+}
+
+// memberCost is the work of storing a member and the header of its group, without their variable parts.
+const memberCost = 8
+
+func (r *Commit) request(w *fsm.Writer) admit.Request {
+	bytes := 0
+	for i := range r.Offsets {
+		bytes += len(r.Offsets[i].Metadata)
+	}
+	out := admit.Request{Way: admit.Commits, Subject: r.Group, Cost: len(r.Offsets) + admit.CostOfBytes(bytes)}
+	if w != nil { // the offsets are stored again when the transaction ends
+		out.Way, out.Cost = admit.Transactions, 2*out.Cost
+	}
+	return out
+}
+
+func (r *Join) request() admit.Request {
+	bytes := 0
+	for _, p := range r.Protocols {
+		bytes += len(p.Metadata)
+	}
+	return admit.Request{Way: admit.Joins, Subject: r.Group, Cost: memberCost + admit.CostOfBytes(bytes),
+		Finishes: r.MemberID != ""}
+}
+
+func (r *Sync) request() admit.Request {
+	bytes := 0
+	for _, a := range r.Assignments {
+		bytes += len(a.MemberAssignment)
+	}
+	return admit.Request{Way: admit.Joins, Subject: r.Group, Finishes: true,
+		Cost: memberCost*len(r.Assignments) + admit.CostOfBytes(bytes)}
+}

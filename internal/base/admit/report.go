@@ -1,0 +1,110 @@
+package admit
+
+import (
+	"time"
+
+	"github.com/vtop-log/vtop"
+)
+
+const (
+	// longWait is the wait from which a gate has a backlog.
+	longWait = time.Second
+	// A backlog is described again after describeEvery, and forgotten backlogMemory after the last sign of it.
+	describeEvery, backlogMemory = time.Second, 3 * time.Second
+)
+
+// Counts are the numbers of requests since the start.
+type Counts struct{ Admitted, Refused uint64 }
+
+// Backlog describes the requests that wait, and who sends most of the work.
+type Backlog struct {
+	// Requests wait, and CatchUp is the time that they will take.
+	Requests int
+	CatchUp  time.Duration
+	// Refusing says that requests were refused lately.
+	Refusing bool
+	// Behind is the node for whose sake the gate is slower, if there is one.
+	Behind vtop.NodeName
+
+	// Way and User have Percent of the work, for Subjects groups or transactional ids.
+	Way               Way
+	User              string
+	Percent, Subjects int
+	// Subject has the most work among those, and Host and ClientID are of one of its requests.
+	Subject, Host, ClientID string
+
+	describedAt, seenAt, refusedAt time.Time
+}
+
+// Report is the state of a Gate.
+type Report struct {
+	Counts map[Way]Counts
+	// CatchUp is the time that the requests which wait now will take.
+	CatchUp time.Duration
+	// Backlog is nil unless requests have lately been refused, or have waited for a second.
+	Backlog *Backlog
+}
+
+// Report returns the present state.
+func (g *Gate) Report() Report {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now := time.Now()
+	r := Report{Counts: map[Way]Counts{}, CatchUp: g.catchUpLocked(now)}
+	for way, counts := range g.counts {
+		r.Counts[way] = *counts
+	}
+	if b := g.backlog; now.Sub(b.seenAt) < backlogMemory {
+		b.Refusing = now.Sub(b.refusedAt) < backlogMemory
+		r.Backlog = &b
+	}
+	return r
+}
+
+func (g *Gate) catchUpLocked(now time.Time) time.Duration {
+	if g.waiting.cost == 0 {
+		return 0
+	}
+	g.rate.add(now, 0)
+	return g.rate.timeFor(g.waiting.cost, g.working)
+}
+
+// noteBacklogLocked records that a request, which does not wait now, was refused or has waited long.
+func (g *Gate) noteBacklogLocked(t *Ticket, now time.Time) {
+	if g.backlog.seenAt = now; now.Sub(g.backlog.describedAt) < describeEvery {
+		return
+	}
+	b := describe(append(g.waiting.byTurn.Items(), t))
+	b.CatchUp = max(g.catchUpLocked(now), now.Sub(t.arrived))
+	if g.hold > 0 {
+		b.Behind = g.behind
+	}
+	b.describedAt, b.seenAt, b.refusedAt = now, now, g.backlog.refusedAt
+	g.backlog = b
+}
+
+// describe finds the way and the user with the most work.
+func describe(requests []*Ticket) Backlog {
+	total := 0
+	senders := map[laneKey]int{}
+	var top laneKey
+	for _, t := range requests {
+		key := laneKey{way: t.way, user: t.client.User}
+		if total, senders[key] = total+t.cost, senders[key]+t.cost; senders[key] > senders[top] {
+			top = key
+		}
+	}
+	b := Backlog{Requests: len(requests), Way: top.way, User: top.user, Percent: 100 * senders[top] / total}
+	subjects, most := map[string]int{}, 0
+	for _, t := range requests {
+		if t.way != top.way || t.client.User != top.user {
+			continue
+		}
+		if subjects[t.subject] += t.cost; subjects[t.subject] > most {
+			most, b.Subject, b.Host, b.ClientID = subjects[t.subject], t.subject, t.client.Host, t.client.ID
+		}
+	}
+	delete(subjects, "")
+	b.Subjects = len(subjects)
+	return b
+}

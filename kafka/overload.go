@@ -1,0 +1,82 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/internal/base/admit"
+)
+
+// What a connection does about the gate to the Raft group. Package admit has the rule.
+
+// newCall returns the argument for the handler of a request.
+func (c *conn) newCall(f *frame) *call {
+	client := c.sender(f)
+	if c.backOff.until.After(f.at) {
+		client.Since = c.backOff.until
+	}
+	switch f.api.key {
+	case kmsg.OffsetCommit, kmsg.TxnOffsetCommit, kmsg.AddPartitionsToTxn, kmsg.ShareFetch, kmsg.ShareAcknowledge:
+		client.Waits = f.work.release // or a backlog would keep the memory from all other requests
+	}
+	return &call{Context: admit.WithClient(c.ctx, client), server: c.server, node: c.server.node, frame: f}
+}
+
+// sender describes the client of a request to the gate.
+func (c *conn) sender(f *frame) *admit.Client {
+	return &admit.Client{User: c.client.Principal, Host: c.ip, ID: f.client, Since: f.at}
+}
+
+// backOff delays the retry of a request that the gate has refused. Most clients retry after 100 ms, and some at once.
+// Other requests, such as heartbeats, are not delayed, so the responses have no throttle time.
+type backOff struct {
+	key          kmsg.Key
+	since, until time.Time
+}
+
+// pause delays the next request of a kind.
+func (c *conn) pause(key kmsg.Key, d time.Duration) {
+	now := time.Now()
+	c.backOff = backOff{key, now, now.Add(d)}
+}
+
+// noteOverload makes the client pause, and returns true, if err is a refusal by the gate.
+func (f *frame) noteOverload(err error) bool {
+	refusal, refused := errors.AsType[*admit.Refusal](err)
+	if refused {
+		f.conn.pause(f.api.key, refusal.Pause)
+	}
+	return refused
+}
+
+// awaitBackOff waits before a retry. A request that had arrived before the refusal is no retry.
+func (c *conn) awaitBackOff(f *frame) error {
+	left := time.Until(c.backOff.until)
+	if left <= 0 || f.api.key != c.backOff.key || f.at.Before(c.backOff.since) {
+		return nil
+	}
+	c.timer.Reset(left)
+	defer c.timer.Stop()
+	select {
+	case <-c.timer.C:
+	case <-c.server.draining:
+	case <-c.ctx.Done():
+		return context.Cause(c.ctx)
+	}
+	return nil
+}
+
+// throttledFrom has the first version of each request whose clients retry after THROTTLING_QUOTA_EXCEEDED (KIP-599).
+var throttledFrom = map[kmsg.Key]int16{kmsg.CreateTopics: 6, kmsg.DeleteTopics: 5, kmsg.CreatePartitions: 3}
+
+// asThrottled gives a refusal by the gate the code that the client of an admin request retries, if there is one.
+func (f *frame) asThrottled(err error) error {
+	if from, has := throttledFrom[f.api.key]; f.noteOverload(err) && has && f.version >= from {
+		return refuse(kerr.ThrottlingQuotaExceeded, err.Error())
+	}
+	return err
+}
