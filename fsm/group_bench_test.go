@@ -28,3 +28,37 @@ func BenchmarkApply_CommitsOf1000Groups(b *testing.B) {
 		m.ApplyCommands(m.Applied()+1, cmd)
 	}
 }
+
+// Each entry has one commit of 300 offsets. Its cost should not depend on the number of groups.
+func BenchmarkApply_LargeCommits(b *testing.B) {
+	for _, groups := range []int{10, 1500} {
+		b.Run(fmt.Sprint(groups, " groups"), func(b *testing.B) {
+			slots := &GrantCoordinators{}
+			for slot := range Slot(GroupSlots) {
+				slots.Items = append(slots.Items, CoordinatorGrant{Slot: slot, Holder: "n1", Incarnation: 1})
+			}
+			m := New(Options{})
+			m.Replace(bigState(b, 1000))
+			m.ApplyCommands(m.Applied()+1, slots)
+			item := GroupItem{Epoch: 1, Header: &GroupHeader{Kind: GroupClassic}}
+			for i := range int32(300) {
+				item.PutOffsets = append(item.PutOffsets, GroupOffset{Range: rangeID(1, i), Offset: 7})
+			}
+			commit := func() {
+				index := m.Applied() + 1
+				item.Group = fmt.Sprint("group-", index%uint64(groups))
+				out := m.ApplyCommands(index, &UpdateGroups{Node: "n1", Incarnation: 1, Sequence: index, Items: []GroupItem{item}})
+				if err := out[0].Items[0].Err(); err != nil {
+					b.Fatal(err)
+				}
+			}
+			for range groups {
+				commit()
+			}
+			item.Header = nil
+			for b.Loop() {
+				commit()
+			}
+		})
+	}
+}

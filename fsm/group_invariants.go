@@ -87,8 +87,8 @@ func (s *State) checkGroup(g *Group) (total int64, err error) {
 		if ok := s.readable(o.Range); !ok || o.LeaderEpoch < vtop.NoEpoch || len(o.Metadata) > MaxOffsetMetadata {
 			return 0, fmt.Errorf("invalid offset %+v; range exists: %t", *o, ok)
 		}
-		if twin, ok := s.groups.byRange.Get(&groupOffset{Group: g.ID, GroupOffset: *o}); !ok || twin.GroupOffset != *o {
-			return 0, fmt.Errorf("offset %+v differs from the one in the index by range", *o)
+		if _, ok := s.groups.byRange.Get(rangeReader{o.Range, g.ID}); !ok {
+			return 0, fmt.Errorf("offset %+v is missing from the index by range", *o)
 		}
 		offsets++
 		total += o.bytes()

@@ -1,10 +1,8 @@
 package fsm
 
 import (
-	"cmp"
 	"fmt"
 	"iter"
-	"math"
 	"slices"
 
 	"github.com/vtop-log/vtop"
@@ -75,21 +73,26 @@ type groupLog struct {
 	// deletions has the entries of deleted keys by position, and deleted their number.
 	deletions tree[*GroupLogEntry]
 	deleted   [GroupSlots]int32
+	// ends has the position after the newest entry of each slot.
+	ends [GroupSlots]vtop.Offset
 }
 
 func newGroupLog() groupLog {
 	byKey := func(a, b *GroupLogEntry) bool {
-		if a.Group != b.Group {
+		switch {
+		case a.Group != b.Group:
 			return a.Group < b.Group
+		case a.Topic != b.Topic:
+			return a.Topic < b.Topic
 		}
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index)) < 0
+		return a.Index < b.Index
 	}
 	byPosition := func(a, b *GroupLogEntry) bool { return a.slot < b.slot || a.slot == b.slot && a.Position < b.Position }
 	return groupLog{byKey: newTree(byKey), byPosition: newTree(byPosition), deletions: newTree(byPosition)}
 }
 
 func (l *groupLog) fork() groupLog {
-	return groupLog{l.byKey.Copy(), l.byPosition.Copy(), l.deletions.Copy(), l.deleted}
+	return groupLog{l.byKey.Copy(), l.byPosition.Copy(), l.deletions.Copy(), l.deleted, l.ends}
 }
 
 // GroupLog iterates over the entries of a slot, starting at a position.
@@ -102,7 +105,7 @@ func (s *State) GroupLog(slot Slot, from vtop.Offset) iter.Seq[*GroupLogEntry] {
 }
 
 // GroupLogEnd returns the position of the next change in a slot.
-func (s *State) GroupLogEnd(slot Slot) vtop.Offset { return s.groups.log.end(slot) }
+func (s *State) GroupLogEnd(slot Slot) vtop.Offset { return s.groups.log.ends[slot] }
 
 // GroupLogEmpty reports whether no group has ever been stored.
 func (s *State) GroupLogEmpty() bool { return s.groups.log.byKey.Len() == 0 }
@@ -122,20 +125,10 @@ func (s *State) logKey(o *groupOffset) GroupLogKey {
 	return GroupLogKey{o.Group, t.Name, o.Range.Index}
 }
 
-func (l *groupLog) end(slot Slot) (end vtop.Offset) {
-	l.byPosition.Descend(&GroupLogEntry{slot: slot, Position: math.MaxInt64}, func(e *GroupLogEntry) bool {
-		if e.slot == slot {
-			end = e.Position + 1
-		}
-		return false
-	})
-	return end
-}
-
 // append gives an entry the next position of its slot. Above the limit, it removes the slot's oldest deletion.
 func (l *groupLog) append(e GroupLogEntry) {
 	e.slot = GroupSlot(e.Group)
-	e.Position = l.end(e.slot)
+	e.Position = l.ends[e.slot]
 	l.put(&e)
 	if l.deleted[e.slot] > MaxGroupLogDeletions {
 		var oldest *GroupLogEntry
@@ -152,6 +145,7 @@ func (l *groupLog) put(e *GroupLogEntry) bool {
 		l.vacate(old)
 	}
 	l.byPosition.Set(e)
+	l.ends[e.slot] = max(l.ends[e.slot], e.Position+1)
 	if e.Deleted {
 		l.deletions.Set(e)
 		l.deleted[e.slot]++

@@ -175,13 +175,14 @@ func (s *State) countOffsets(c *groupChange, i *GroupItem) {
 			c.grown -= o.bytes()
 		}
 	}
+	find := s.offsetFinder()
 	for n := range i.PutOffsets {
 		o := &i.PutOffsets[n]
 		if !s.readable(o.Range) {
 			continue
 		}
 		c.grown += o.bytes()
-		if old, ok := s.Offset(i.Group, o.Range); ok {
+		if old := find(i.Group, o.Range); old != nil {
 			c.grown -= old.bytes()
 		} else {
 			c.group.Offsets++
@@ -280,8 +281,9 @@ func (d *draft) updateGroup(i *GroupItem, at int64) *Refusal {
 func (d *draft) putOffset(group string, o GroupOffset, at int64) {
 	o.CommittedAt = at
 	put := &groupOffset{Group: group, GroupOffset: o}
-	d.s.groups.offsets.Set(put)
-	d.s.groups.byRange.Set(put)
+	if _, replaced := d.s.groups.offsets.Set(put); !replaced {
+		d.s.groups.byRange.Set(put.reader())
+	}
 	d.s.groups.log.append(GroupLogEntry{GroupLogKey: d.s.logKey(put), At: at})
 }
 
@@ -309,7 +311,7 @@ func (d *draft) deleteGroup(id string, at int64) {
 
 func (d *draft) dropOffset(o *groupOffset, at int64) {
 	if _, existed := d.s.groups.offsets.Delete(o); existed {
-		d.s.groups.byRange.Delete(o)
+		d.s.groups.byRange.Delete(o.reader())
 		d.s.groups.log.append(GroupLogEntry{GroupLogKey: d.s.logKey(o), At: at, Deleted: true})
 	}
 }

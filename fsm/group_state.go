@@ -17,8 +17,9 @@ type groupTables struct {
 	all     tree[*Group]
 	members tree[groupMember]
 	offsets tree[*groupOffset]
-	// byRange has the same offsets ordered by range, to find those of a deleted topic.
-	byRange tree[*groupOffset]
+	// byRange has the keys of the offsets, ordered by range. It has no values, because those of one commit would be
+	// spread over all its nodes, which would all have to be copied.
+	byRange tree[rangeReader]
 	// bytes is the size of all groups with their members, offsets and pending offsets, at most MaxGroupState.
 	bytes int64
 	// unreadBytes is the size of their spans of unread records.
@@ -57,6 +58,14 @@ type groupOffset struct {
 	GroupOffset `cbor:"2,keyasint,omitempty"`
 }
 
+// rangeReader is a group that has an offset in a range.
+type rangeReader struct {
+	Range vtop.Range
+	group string
+}
+
+func (o *groupOffset) reader() rangeReader { return rangeReader{o.Range, o.Group} }
+
 func newGroupTables() groupTables {
 	g := groupTables{
 		log: newGroupLog(),
@@ -70,11 +79,11 @@ func newGroupTables() groupTables {
 			}
 			return a.Range.Compare(b.Range) < 0
 		}),
-		byRange: newTree(func(a, b *groupOffset) bool {
+		byRange: newTree(func(a, b rangeReader) bool {
 			if a.Range != b.Range {
 				return a.Range.Compare(b.Range) < 0
 			}
-			return a.Group < b.Group
+			return a.group < b.group
 		}),
 	}
 	for slot := range g.coordinators {
@@ -182,20 +191,33 @@ func (s *State) Offsets(group string) iter.Seq[*GroupOffset] {
 
 // OffsetsOf iterates over the committed offsets of all groups for a topic, by index and group.
 func (s *State) OffsetsOf(topic vtop.TopicID) iter.Seq2[string, *GroupOffset] {
-	return func(yield func(string, *GroupOffset) bool) {
-		first := &groupOffset{GroupOffset: GroupOffset{Range: vtop.Range{Topic: topic}}}
-		s.groups.byRange.Ascend(first, func(o *groupOffset) bool {
-			return o.Range.Topic == topic && yield(o.Group, &o.GroupOffset)
-		})
-	}
+	return s.offsetsFrom(vtop.Range{Topic: topic}, func(r vtop.Range) bool { return r.Topic == topic })
 }
 
 // OffsetsOn is like OffsetsOf for one range.
 func (s *State) OffsetsOn(r vtop.Range) iter.Seq2[string, *GroupOffset] {
+	return s.offsetsFrom(r, func(other vtop.Range) bool { return other == r })
+}
+
+// offsetsFrom iterates over the committed offsets by range and group, from a range on, until one is not wanted.
+func (s *State) offsetsFrom(first vtop.Range, wanted func(vtop.Range) bool) iter.Seq2[string, *GroupOffset] {
 	return func(yield func(string, *GroupOffset) bool) {
-		s.groups.byRange.Ascend(&groupOffset{GroupOffset: GroupOffset{Range: r}}, func(o *groupOffset) bool {
-			return o.Range == r && yield(o.Group, &o.GroupOffset)
+		find := s.offsetFinder()
+		s.groups.byRange.Ascend(rangeReader{Range: first}, func(at rangeReader) bool {
+			return wanted(at.Range) && yield(at.group, find(at.group, at.Range))
 		})
+	}
+}
+
+// offsetFinder returns an Offset for many calls by one goroutine, whose result is nil if there is no such offset.
+func (s *State) offsetFinder() func(group string, r vtop.Range) *GroupOffset {
+	find, key := s.groups.offsets.Finder(), new(groupOffset)
+	return func(group string, r vtop.Range) *GroupOffset {
+		key.Group, key.Range = group, r
+		if o, ok := find(key); ok {
+			return &o.GroupOffset
+		}
+		return nil
 	}
 }
 
@@ -264,6 +286,6 @@ func (s *State) loadOffset(o *groupOffset) error {
 	if _, twice := s.groups.offsets.Set(o); twice {
 		return fmt.Errorf("duplicate offset of group %q for range %s", g.ID, o.Range)
 	}
-	s.groups.byRange.Set(o)
+	s.groups.byRange.Set(o.reader())
 	return nil
 }

@@ -16,6 +16,8 @@ import (
 // tree is an ordered set. Items that are not less than each other have the same key.
 type tree[T any] interface {
 	Get(key T) (item T, found bool)
+	// Finder returns a Get for one goroutine, which is faster if each key is near the last one. So are Set and Delete.
+	Finder() func(key T) (item T, found bool)
 	Set(item T) (previous T, replaced bool)
 	Delete(key T) (previous T, found bool)
 	PopMin() (item T, found bool)
@@ -32,12 +34,23 @@ type tree[T any] interface {
 }
 
 func newTree[T any](less func(a, b T) bool) tree[T] {
-	return libraryTree[T]{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}
+	return &libraryTree[T]{BTreeG: btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}
 }
 
-type libraryTree[T any] struct{ *btree.BTreeG[T] }
+// libraryTree remembers the paths of its last changes. They only shorten a search, and never change its result.
+type libraryTree[T any] struct {
+	*btree.BTreeG[T]
+	lastSet, lastDelete btree.PathHint
+}
 
-func (t libraryTree[T]) Copy() tree[T] { return libraryTree[T]{t.BTreeG.Copy()} }
+func (t *libraryTree[T]) Set(item T) (T, bool)   { return t.SetHint(item, &t.lastSet) }
+func (t *libraryTree[T]) Delete(key T) (T, bool) { return t.DeleteHint(key, &t.lastDelete) }
+func (t *libraryTree[T]) Copy() tree[T]          { return &libraryTree[T]{BTreeG: t.BTreeG.Copy()} }
+
+func (t *libraryTree[T]) Finder() func(T) (T, bool) {
+	var last btree.PathHint
+	return func(key T) (T, bool) { return t.GetHint(key, &last) }
+}
 
 func all[T any](t tree[T]) iter.Seq[T] { return t.Scan }
 

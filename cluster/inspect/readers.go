@@ -64,9 +64,13 @@ func (a *Admin) forecasts(maxAge time.Duration) []adminapi.Forecast {
 	before := w.ranges
 	w.ranges = map[vtop.Range]*watchedRange{}
 	for t := range state.Topics() {
-		for index, offsets := range offsetsByRange(state, t.ID) {
+		for index := range t.Ranges {
 			r, _ := state.Range(vtop.Range{Topic: t.ID, Index: index})
-			if end, leads := leaderEnd(n, r); leads {
+			end, leads := leaderEnd(n, r)
+			if !leads {
+				continue
+			}
+			if offsets := offsetsOn(state, r.ID); offsets != nil {
 				w.ranges[r.ID] = cmp.Or(before[r.ID], new(watchedRange))
 				w.ranges[r.ID].observe(offsets, r.Start(), end, now)
 				found = append(found, w.ranges[r.ID].forecasts(n, state, r, offsets, &w.search, now)...)
@@ -77,23 +81,20 @@ func (a *Admin) forecasts(maxAge time.Duration) []adminapi.Forecast {
 	return w.found
 }
 
-// offsetsByRange returns the committed offsets of a topic, and the start offsets of share groups, by range and group.
-func offsetsByRange(state *fsm.State, topic vtop.TopicID) (out map[int32]map[string]*fsm.GroupOffset) {
+// offsetsOn returns the committed offsets in a range, and the start offsets of share groups, by group; nil if none.
+func offsetsOn(state *fsm.State, r vtop.Range) (out map[string]*fsm.GroupOffset) {
 	add := func(id string, o *fsm.GroupOffset) {
 		if out == nil {
-			out = map[int32]map[string]*fsm.GroupOffset{}
+			out = map[string]*fsm.GroupOffset{}
 		}
-		if out[o.Range.Index] == nil {
-			out[o.Range.Index] = map[string]*fsm.GroupOffset{}
-		}
-		out[o.Range.Index][id] = o
+		out[id] = o
 	}
-	for id, o := range state.OffsetsOf(topic) {
+	for id, o := range state.OffsetsOn(r) {
 		if o.Offset >= 0 {
 			add(id, o)
 		}
 	}
-	for p := range state.Shares(inside.Key{}).OnTopic(topic) {
+	for p := range state.Shares(inside.Key{}).On(r) {
 		add(p.Group, p.Position(inside.Key{}))
 	}
 	return out
