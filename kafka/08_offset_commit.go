@@ -21,6 +21,7 @@ import (
 //     with manual assignment sends no generation, and may commit while the group has no members.
 //   - A member of a group that does not exist gets GROUP_ID_NOT_FOUND, or ILLEGAL_GENERATION before v9.
 //   - A range that is unknown or forbidden gets its own error, whatever the coordinator says about the others.
+//   - Under overload, all offsets get COORDINATOR_LOAD_IN_PROGRESS, and none is stored (overload.go).
 //   - v10 refers to topics by id. An unknown one gets UNKNOWN_TOPIC_ID.
 //   - Without a member, a leader epoch from before the range's first one is not stored (foreign_epochs.go).
 //   - A group that has not moved from the source of an imported topic gets POLICY_VIOLATION.
@@ -28,6 +29,21 @@ import (
 //   - The retention time of v2-4 is ignored. The cluster's setting applies.
 
 func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
+	var size commitSize
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			size.add(p.Metadata)
+		}
+	}
+	groups, refused := c.coordinatorFor(req.Group)
+	if refused == nil {
+		done, err := c.admitCommit(groups, req.Group, size)
+		if err != nil {
+			refuseOffsets(req, resp, c.groupCode(err))
+			return
+		}
+		defer done()
+	}
 	commit := group.Commit{Group: req.Group,
 		Claim: group.Claim{MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation}}
 	state, unready := c.server.metadata()
@@ -42,7 +58,6 @@ func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCo
 	dropForeignEpochs(state, commit)
 	var errs []error // one for each range that exists
 	var err error
-	groups, refused := c.coordinatorFor(req.Group)
 	if refused == nil && len(commit.Offsets) > 0 {
 		errs, err = groups.Commit(c, commit)
 		c.auditCommit(state, commit, errs, err)
@@ -61,6 +76,18 @@ func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCo
 				ErrorCode: c.groupCode(cmp.Or(refused, rangeErr, err))})
 		}
 		resp.Topics = append(resp.Topics, rt)
+	}
+}
+
+// refuseOffsets gives all offsets one code.
+func refuseOffsets(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, code int16) {
+	for _, t := range req.Topics {
+		ranges := make([]kmsg.OffsetCommitResponseTopicPartition, len(t.Partitions))
+		for i, p := range t.Partitions {
+			ranges[i].Partition, ranges[i].ErrorCode = p.Partition, code
+		}
+		resp.Topics = append(resp.Topics,
+			kmsg.OffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: ranges})
 	}
 }
 

@@ -31,6 +31,14 @@ func runTxnOffsetCommit(c *call, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.Tx
 	commit := group.Commit{Group: req.Group,
 		Claim: group.Claim{MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation}}
 	refused := c.authorizeOffsets(req.TransactionalID, req.Group)
+	if groups, err := c.node.Groups(); refused == nil && err == nil {
+		done, err := c.admitCommit(groups, req.Group, sizeOfTxnCommit(req))
+		if err != nil {
+			refuseTxnOffsets(req, resp, c.transactionCode(err))
+			return
+		}
+		defer done()
+	}
 	state, unready := c.server.metadata()
 	replaced := replacedTopics(state, req)
 	find := func(t kmsg.TxnOffsetCommitRequestTopic, index int32) (vtop.Range, error) {
@@ -67,6 +75,27 @@ func runTxnOffsetCommit(c *call, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.Tx
 				ErrorCode: c.transactionCode(cmp.Or(rangeErr, err))})
 		}
 		resp.Topics = append(resp.Topics, rt)
+	}
+}
+
+func sizeOfTxnCommit(req *kmsg.TxnOffsetCommitRequest) (size commitSize) {
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			size.add(p.Metadata)
+		}
+	}
+	return size
+}
+
+// refuseTxnOffsets gives all offsets one code.
+func refuseTxnOffsets(req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse, code int16) {
+	for _, t := range req.Topics {
+		ranges := make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(t.Partitions))
+		for i, p := range t.Partitions {
+			ranges[i].Partition, ranges[i].ErrorCode = p.Partition, code
+		}
+		resp.Topics = append(resp.Topics,
+			kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: ranges})
 	}
 }
 

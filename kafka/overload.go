@@ -8,7 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/internal/base/admit"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // What a connection does about the gate to the Raft group. Package admit has the rule.
@@ -29,6 +32,25 @@ func (c *conn) newCall(f *frame) *call {
 // sender describes the client of a request to the gate.
 func (c *conn) sender(f *frame) *admit.Client {
 	return &admit.Client{User: c.client.Principal, Host: c.ip, ID: f.client, Since: f.at}
+}
+
+// commitSize counts the offsets of a request, and the bytes of their metadata.
+type commitSize struct{ offsets, bytes int }
+
+func (s *commitSize) add(metadata *string) {
+	if s.offsets++; metadata != nil {
+		s.bytes += len(*metadata)
+	}
+}
+
+// admitCommit waits for the turn of a commit, and fails if it does not get one. It leaves the other errors of the
+// coordinator to the commit itself, whose ranges may have errors of their own.
+func (c *call) admitCommit(groups *group.Coordinator, id string, size commitSize) (done func(), err error) {
+	done, err = groups.AdmitCommit(c, inside.Key{}, id, size.offsets, size.bytes, c.frame.api.key == kmsg.TxnOffsetCommit)
+	if err != nil && !errors.Is(err, vtop.ErrOverloaded) && c.Err() == nil {
+		return func() {}, nil
+	}
+	return done, err
 }
 
 // backOff delays the retry of a request that the gate has refused. Most clients retry after 100 ms, and some at once.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/admit"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // What the requests of groups cost, and which of them may be refused under overload. Only a new member's join is
@@ -16,6 +17,17 @@ func (c *Coordinator) admit(ctx context.Context, r admit.Request) (done func(), 
 		return nil, err
 	}
 	return c.slots.Admit(ctx, fsm.GroupSlot(r.Subject), r)
+}
+
+// AdmitCommit waits for the turn of a commit of n offsets with some bytes of metadata. Call it before the Commit is
+// built, so that a refusal costs little, and call done after Commit or CommitIn.
+func (c *Coordinator) AdmitCommit(ctx context.Context, _ inside.Key, id string, n, bytes int,
+	inTransaction bool) (done func(), err error) {
+	r := admit.Request{Way: admit.Commits, Subject: id, Cost: n + admit.CostOfBytes(bytes)}
+	if inTransaction { // the offsets are stored again when the transaction ends
+		r.Way, r.Cost = admit.Transactions, 2*r.Cost
+	}
+	return c.admit(ctx, r)
 }
 
 // admitHeartbeat lets a heartbeat that changes nothing pass at once, so that no session ends because of a backlog.
@@ -34,18 +46,6 @@ func (c *Coordinator) admitAdmin(ctx context.Context, id string, n int) (done fu
 
 // memberCost is the work of storing a member and the header of its group, without their variable parts.
 const memberCost = 8
-
-func (r *Commit) request(w *fsm.Writer) admit.Request {
-	bytes := 0
-	for i := range r.Offsets {
-		bytes += len(r.Offsets[i].Metadata)
-	}
-	out := admit.Request{Way: admit.Commits, Subject: r.Group, Cost: len(r.Offsets) + admit.CostOfBytes(bytes)}
-	if w != nil { // the offsets are stored again when the transaction ends
-		out.Way, out.Cost = admit.Transactions, 2*out.Cost
-	}
-	return out
-}
 
 func (r *Join) request() admit.Request {
 	bytes := 0

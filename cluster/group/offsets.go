@@ -36,11 +36,6 @@ func (c *Coordinator) CommitIn(ctx context.Context, w fsm.Writer, r Commit) ([]e
 
 // commit stores offsets within the transaction of w, or without one if w is nil.
 func (c *Coordinator) commit(ctx context.Context, r Commit, w *fsm.Writer) ([]error, error) {
-	leave, err := c.admit(ctx, r.request(w))
-	if err != nil {
-		return nil, err
-	}
-	defer leave()
 	g, v, err := c.enter(ctx, r.Group, r.Generation < 0)
 	if isNotFound(err) {
 		return nil, fmt.Errorf("%w: %w", ErrIllegalGeneration, err)
