@@ -19,8 +19,11 @@ import (
 // newCall returns the argument for the handler of a request.
 func (c *conn) newCall(f *frame) *call {
 	client := c.sender(f)
-	if c.backOff.until.After(f.at) {
+	if c.backOff.until.After(f.at) && !f.at.Before(c.backOff.since) {
 		client.Since = c.backOff.until
+	}
+	if client.Retries = c.backOff.refused && f.api.key == c.backOff.key; client.Retries {
+		c.backOff.refused = false
 	}
 	switch f.api.key {
 	case kmsg.OffsetCommit, kmsg.TxnOffsetCommit, kmsg.AddPartitionsToTxn, kmsg.ShareFetch, kmsg.ShareAcknowledge:
@@ -58,12 +61,14 @@ func (c *call) admitCommit(groups *group.Coordinator, id string, size commitSize
 type backOff struct {
 	key          kmsg.Key
 	since, until time.Time
+	// refused lasts until the retry.
+	refused bool
 }
 
 // pause delays the next request of a kind.
 func (c *conn) pause(key kmsg.Key, d time.Duration) {
 	now := time.Now()
-	c.backOff = backOff{key, now, now.Add(d)}
+	c.backOff = backOff{key: key, since: now, until: now.Add(d), refused: true}
 }
 
 // noteOverload makes the client pause, and returns true, if err is a refusal by the gate.

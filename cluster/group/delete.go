@@ -61,6 +61,13 @@ func (c *Coordinator) deleteOne(ctx context.Context, id string, how idle.Deletio
 		}
 		now = clock.Now
 	}
+	if stored, ok := c.cfg.Machine.State().Group(id); ok && !how.DryRun {
+		done, err := c.admitAdmin(ctx, id, int(stored.Offsets))
+		if err != nil {
+			return err
+		}
+		defer done()
+	}
 	g, v, err := c.enterAny(ctx, id, false)
 	if err != nil {
 		return err

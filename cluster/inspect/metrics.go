@@ -11,8 +11,8 @@ import (
 	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
-// Collector reads the metrics of a node on each scrape. The number of series is bounded: no label names a topic
-// or a client.
+// Collector reads the metrics of a node on each scrape. The number of series is bounded: no label names a topic,
+// and only one series a client.
 type Collector struct{ node *cluster.Node }
 
 // NewCollector creates the collector of a node.
@@ -70,6 +70,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		c.collectCompaction(out)
 	}
 	c.collectGroups(out)
+	c.collectBacklog(out)
 	c.collectImports(out)
 	c.collectOperations(out)
 	c.collectSetAside(out)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -17,14 +18,18 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-const readersEvery = 10 * time.Second
+const (
+	readersEvery = 10 * time.Second
+	// Above manyOffsets, a look takes too long for a status or a scrape, and they get the result of the last one.
+	manyOffsets = 100_000
+)
 
 // readerWatch follows the committed offsets in the ranges that this node leads. It has one entry for each of them.
 type readerWatch struct {
 	mu     sync.Mutex
 	ranges map[vtop.Range]*watchedRange
 	// found is the result of the last look, which was at lookedAt.
-	found    []adminapi.Forecast
+	found    atomic.Pointer[[]adminapi.Forecast]
 	lookedAt time.Time
 	search   recordSearch
 }
@@ -38,7 +43,7 @@ type watchedRange struct {
 // lose unread records. It also observes a disk that fills because tiering is stuck.
 func (a *Admin) WatchReaders(ctx context.Context) {
 	for wait.Sleep(ctx, wait.UntilTick(readersEvery)) == nil {
-		a.forecasts(0)
+		a.lookAtReaders(0)
 		if n, err := a.ready(); err == nil {
 			a.filling.observe(n)
 		}
@@ -46,18 +51,32 @@ func (a *Admin) WatchReaders(ctx context.Context) {
 }
 
 // forecasts returns for each group and topic the earliest expected loss in the ranges that this node leads, in order
-// of time. It looks again unless the last result is younger than maxAge.
+// of time. It looks again unless the last result is younger than maxAge, or there are many offsets.
 func (a *Admin) forecasts(maxAge time.Duration) []adminapi.Forecast {
 	n, err := a.ready()
 	if err != nil {
 		return nil
+	}
+	if n.State().OffsetCount() <= manyOffsets {
+		a.lookAtReaders(maxAge)
+	}
+	if found := a.readers.found.Load(); found != nil {
+		return *found
+	}
+	return nil
+}
+
+func (a *Admin) lookAtReaders(maxAge time.Duration) {
+	n, err := a.ready()
+	if err != nil {
+		return
 	}
 	w := &a.readers
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	state, now := n.State(), time.Now()
 	if now.Sub(w.lookedAt) < maxAge {
-		return w.found
+		return
 	}
 	var found []adminapi.Forecast
 	w.search.nextRecord, w.search.left = n.Engine().NextRecord, searchTime
@@ -77,8 +96,8 @@ func (a *Admin) forecasts(maxAge time.Duration) []adminapi.Forecast {
 			}
 		}
 	}
-	w.found, w.lookedAt = survey.MergeForecasts(found), now
-	return w.found
+	w.found.Store(new(survey.MergeForecasts(found)))
+	w.lookedAt = now
 }
 
 // offsetsOn returns the committed offsets in a range, and the start offsets of share groups, by group; nil if none.

@@ -285,6 +285,22 @@ tests:
               description: 'Look for a client that leaks connections, or raise --kafka-max-connections.'
       - {alertname: VtopConnectionsNearLimit, eval_time: 50m, exp_alerts: []}
 
+  - name: VtopMetadataBacklog
+    interval: 1m
+    input_series:
+      - series: vtop_metadata_backlog_top_share{job="vtop",instance="n1",way="commits",user="User:ann",client_id="sync"}
+        values: _x20 1x19 stale
+    alert_rule_test:
+      - {alertname: VtopMetadataBacklog, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopMetadataBacklog
+        eval_time: 24m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, way: commits, user: 'User:ann'}
+            exp_annotations:
+              summary: 'The commits of User:ann overload the metadata, so they wait or are refused.'
+              description: '"vtopctl status" names the client id, the host and the groups, and says what to change.'
+      - {alertname: VtopMetadataBacklog, eval_time: 50m, exp_alerts: []}
+
   # The coordinator moves from n1 to n2 in minute 25. That must not restart the 10 minutes.
   - name: VtopConsumerLag
     interval: 1m

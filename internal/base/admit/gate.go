@@ -12,11 +12,14 @@ import (
 
 // The limits of a Gate (I13).
 const (
-	// MaxWait is the longest expected wait with which a request is accepted. A request whose wait turns out to be twice
+	// maxWait is the longest expected wait with which a request is accepted. A request whose wait turns out to be twice
 	// its limit is refused then.
-	MaxWait = 2 * time.Second
+	maxWait = 2 * time.Second
+	// firstWait is the limit unless the request is a retry. Otherwise the clients that were served, and so return first,
+	// would keep all places.
+	firstWait = maxWait * 3 / 4
 	// minWait is the limit for a request that has already waited behind others of its connection.
-	minWait = MaxWait / 8
+	minWait = maxWait / 8
 	// maxAhead limits the work ahead of a request on fast machines, and with it the memory: about 250 bytes for a unit.
 	maxAhead = 256 << 10
 	// A refused client pauses for minPause to maxPause. With the wait, that is less than the timeouts of all clients.
@@ -92,9 +95,9 @@ func (g *Gate) Enter(ctx context.Context, r Request) (*Ticket, error) {
 	if t.client == nil {
 		t.client = &Client{}
 	}
-	limit := MaxWait
+	limit := maxWait
 	if !r.Finishes {
-		limit = min(max(2*MaxWait-now.Sub(cmp.Or(t.client.Since, now)), minWait), MaxWait)
+		limit = t.client.limit(now)
 	}
 	g.mu.Lock()
 	if g.waiting.cost == 0 && g.fitsLocked(t) {
@@ -124,16 +127,26 @@ func (g *Gate) Enter(ctx context.Context, r Request) (*Ticket, error) {
 	return t, nil
 }
 
+// limit returns the longest expected wait with which the client's request is accepted.
+func (c *Client) limit(now time.Time) time.Duration {
+	left := max(2*maxWait-now.Sub(cmp.Or(c.Since, now)), minWait)
+	if c.Retries {
+		return min(left, maxWait)
+	}
+	return min(left, firstWait)
+}
+
 // judgeLocked returns a refusal if a new request would wait for longer than limit. The first of a lane never does.
 func (g *Gate) judgeLocked(t *Ticket, limit time.Duration, now time.Time) *Refusal {
 	g.rate.add(now, 0)
 	own := g.waiting.byKey[laneOf(t)]
-	if own == nil || g.waiting.cost <= maxAhead && g.rate.timeFor(g.waiting.cost, g.working) <= limit {
+	most := int(maxAhead * limit / maxWait)
+	if own == nil || g.waiting.cost <= most && g.rate.timeFor(g.waiting.cost, g.working) <= limit {
 		return nil
 	}
 	ahead := g.waiting.ahead(own)
 	wait := g.rate.timeFor(ahead, g.working)
-	if ahead <= maxAhead && wait <= limit {
+	if ahead <= most && wait <= limit {
 		return nil
 	}
 	// The refused clients of a lane return as fast as it is served, so refusing them costs little, however many they are.

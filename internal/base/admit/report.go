@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -26,14 +27,20 @@ type Backlog struct {
 	// Behind is the node for whose sake the gate is slower, if there is one.
 	Behind vtop.NodeName
 
-	// Way and User have Percent of the work, for Subjects groups or transactional ids.
-	Way               Way
-	User              string
-	Percent, Subjects int
-	// Subject has the most work among those, and Host and ClientID are of one of its requests.
-	Subject, Host, ClientID string
+	// Way and User have Percent of the work. The other fields are about that part.
+	Way                     Way
+	User                    string
+	Percent                 int
+	Subject, Host, ClientID Top
 
 	describedAt, seenAt, refusedAt time.Time
+}
+
+// Top is the value with the most work among All different ones. Most says that it has more than half of the work.
+type Top struct {
+	Name string
+	All  int
+	Most bool
 }
 
 // Report is the state of a Gate.
@@ -95,16 +102,23 @@ func describe(requests []*Ticket) Backlog {
 		}
 	}
 	b := Backlog{Requests: len(requests), Way: top.way, User: top.user, Percent: 100 * senders[top] / total}
-	subjects, most := map[string]int{}, 0
+	requests = slices.DeleteFunc(requests, func(t *Ticket) bool { return t.way != top.way || t.client.User != top.user })
+	b.Subject = topOf(requests, func(t *Ticket) string { return t.subject })
+	b.Host = topOf(requests, func(t *Ticket) string { return t.client.Host })
+	b.ClientID = topOf(requests, func(t *Ticket) string { return t.client.ID })
+	return b
+}
+
+func topOf(requests []*Ticket, valueOf func(*Ticket) string) (top Top) {
+	costs, total := map[string]int{}, 0
 	for _, t := range requests {
-		if t.way != top.way || t.client.User != top.user {
+		if total += t.cost; valueOf(t) == "" {
 			continue
 		}
-		if subjects[t.subject] += t.cost; subjects[t.subject] > most {
-			most, b.Subject, b.Host, b.ClientID = subjects[t.subject], t.subject, t.client.Host, t.client.ID
+		if costs[valueOf(t)] += t.cost; costs[valueOf(t)] > costs[top.Name] {
+			top.Name = valueOf(t)
 		}
 	}
-	delete(subjects, "")
-	b.Subjects = len(subjects)
-	return b
+	top.All, top.Most = len(costs), 2*costs[top.Name] > total
+	return top
 }

@@ -51,6 +51,8 @@ type Client struct {
 	User, Host, ID string
 	// Since is when the request arrived, or zero for now. Its wait behind others of its connection counts.
 	Since time.Time
+	// Retries says that the last such request of the client was refused.
+	Retries bool
 	// Waits, if set, is called when the request starts to wait, provided that the gate's own limit covers its memory.
 	// It is called on the goroutine of Enter.
 	Waits func()

@@ -52,10 +52,10 @@ type Batch struct{ size, used int }
 // Share is the most that one change counts for, and how much of one client's work a command should carry.
 func (b *Batch) Share() int { return b.size / 4 }
 
-// Add counts a change and returns true, unless it does not fit. The first change always fits.
+// Add counts a change and returns true, if it leaves as much room as it takes. The first change always does.
 func (b *Batch) Add(cost int) bool {
 	cost = min(cost, b.Share())
-	if b.used+cost > b.size {
+	if b.used+2*cost > b.size {
 		return false
 	}
 	b.used += cost
@@ -63,4 +63,4 @@ func (b *Batch) Add(cost int) bool {
 }
 
 // Full reports whether no further change fits.
-func (b *Batch) Full() bool { return b.used+ItemCost > b.size }
+func (b *Batch) Full() bool { return b.used+2*ItemCost > b.size }

@@ -19,7 +19,7 @@ var urgency = []string{
 	kind.NodeUnfit, kind.ReplicaLost, kind.Quarantined, kind.Failed, kind.NoMajority, kind.Unavailable, kind.Unreadable,
 	kind.SetAside,
 	kind.Damaged, kind.MetadataDiffers, kind.CertExpired, kind.NoCoordinator, kind.DrainStuck, kind.MoveStuck,
-	kind.FactorStuck, kind.HealStuck, kind.UnderReplicated,
+	kind.FactorStuck, kind.HealStuck, kind.UnderReplicated, kind.Backlog,
 }
 
 func rank(kind string) int {
@@ -65,6 +65,12 @@ func (d Diagnosis) rootCauses(problems []adminapi.Problem, outages []*outage) (o
 		case kind.NoMajority, kind.Unavailable: // the outages cover them
 		case kind.UnderReplicated, kind.NoCoordinator, kind.RepairStuck, kind.HealStuck:
 			symptoms = append(symptoms, group)
+		case kind.Backlog:
+			if len(out) > 0 && out[0].Kind == kind.NoRaftLeader { // then requests wait at any load
+				symptoms = append(symptoms, group)
+			} else {
+				out = append(out, d.causeOf(group))
+			}
 		case kind.NodeUnfit:
 			if d.Condition(vtop.NodeName(first.Node)) != adminapi.NodeCutOff { // otherwise network_cut covers it
 				out = append(out, d.causeOf(group))
@@ -96,6 +102,8 @@ func (d Diagnosis) groupProblems(problems []adminapi.Problem) (groups [][]admina
 		case kind.ImportStuck: // all nodes read the same source
 			key[1] = problem.Hint
 		case kind.LettersStuck: // all leaders write to the same topic
+			key[1] = problem.Hint
+		case kind.Backlog: // a client loads all nodes in the same way
 			key[1] = problem.Hint
 		case kind.CertEnding: // certificates that were issued together expire together
 			key[1] = ""
@@ -159,6 +167,8 @@ func (d Diagnosis) causeOf(group []adminapi.Problem) *cause {
 	case kind.DiskStalled:
 		c.nodes, c.brief = []vtop.NodeName{node}, fmt.Sprintf("the disk of %s does not complete writes", node)
 		c.action = "check the disk and the kernel log"
+	case kind.Backlog:
+		c.brief, c.action = "clients change the metadata faster than the cluster can store it", "see below"
 	case kind.NodePending:
 		c.nodes, c.brief = []vtop.NodeName{node}, fmt.Sprintf("%s was started with an unknown data directory", node)
 		c.action = "see below"

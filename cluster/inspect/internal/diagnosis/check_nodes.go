@@ -77,6 +77,10 @@ func (d Diagnosis) CheckNodes(s *adminapi.Status) {
 		case !n.Alive && other != "":
 			problem.Kind, problem.Message = kind.NodeUnfit, other
 			problem.Hint = "check the vtopd log on that machine"
+		case d.Lagging(name):
+			problem.Kind = kind.NodeUnfit
+			problem.Hint = "its heartbeats arrive, but it did not answer this query in time: check the load of its machine, " +
+				"its log, and whether the other nodes reach its ports"
 		case !n.Alive && (local != nil || n.Condition == adminapi.NodeCutOff):
 			problem.Kind = kind.NodeUnfit
 			problem.Message = cmp.Or(problem.Message, "not responding")

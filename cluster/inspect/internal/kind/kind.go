@@ -56,6 +56,7 @@ const (
 	Clock           = "clock_differs"
 	Connections     = "connections_near_limit"
 	MemoryWait      = "clients_wait_for_memory"
+	Backlog         = "metadata_backlog"
 	ListenerClosed  = "listener_closed"
 	ListenersDiffer = "listeners_differ"
 	Journal         = "journal_failing"

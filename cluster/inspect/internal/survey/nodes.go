@@ -137,12 +137,19 @@ func (sv *Survey) Condition(name vtop.NodeName) string {
 		return adminapi.NodeCutOff
 	case sv.starting(name):
 		return adminapi.NodeStarting
-	case sv.Locals[name] != nil || sv.OtherProcesses[name] != "" || sv.Claimed(name):
+	case sv.Locals[name] != nil || sv.OtherProcesses[name] != "" || sv.Claimed(name) || sv.Lagging(name):
 		return adminapi.NodeUnfit
 	case sv.Unreachable[name]:
 		return adminapi.NodeUnreachable
 	}
 	return adminapi.NodeDown
+}
+
+// Lagging reports whether a node that is not alive has only been too slow for the survey: its heartbeats still reach the
+// Raft leader, so the network is not the cause.
+func (sv *Survey) Lagging(name vtop.NodeName) bool {
+	v, judged := sv.Verdict(name)
+	return judged && !v.Alive && v.Incarnation != 0 && v.SilentMS <= missedBeatsMS && sv.Unreachable[name]
 }
 
 func (sv *Survey) ActiveNodes() (count int) {
