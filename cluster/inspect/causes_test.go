@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/planner"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -256,6 +257,34 @@ var situations = map[string]struct {
 		},
 		"All ranges take writes. Degraded: n3 cannot reach n1 or n2. Repair the network between the nodes", "network_cut",
 		[]string{"n3 is running but cannot reach n1 or n2"},
+	},
+	"a node is too busy to answer or to apply": {
+		func(w *world) *planner.Planner {
+			p := w.without("n3")
+			p.Unreachable["n3"] = true
+			p.RaftLeader.Verdicts = slices.DeleteFunc(p.RaftLeader.Verdicts,
+				func(v adminapi.LocalVerdict) bool { return v.Node == "n3" })
+			p.RaftLeader.Verdicts = append(p.RaftLeader.Verdicts,
+				adminapi.LocalVerdict{Node: "n3", Incarnation: 1, SilentMS: 150, Reason: "metadata is out of date"})
+			return p
+		},
+		"All ranges take writes. Degraded: see the problem below", "node_unfit",
+		[]string{"metadata is out of date", "check the load of its machine"},
+	},
+	"clients overload the metadata": {
+		func(w *world) *planner.Planner {
+			p := w.without()
+			for _, l := range p.Locals {
+				l.Problems = backlogProblems(&admit.Backlog{Requests: 512, CatchUp: 1940 * time.Millisecond, Refusing: true,
+					Way: admit.Commits, User: "User:ann", Percent: 98, Subject: admit.Top{Name: "sync-7", All: 500},
+					Host: admit.Top{Name: "10.0.0.7", All: 3, Most: true}, ClientID: admit.Top{Name: "sync\x1b", All: 1}})
+			}
+			return p
+		},
+		"All ranges take writes. Degraded: clients change the metadata faster than the cluster can store it. See below",
+		"metadata_backlog", []string{"512 requests wait for the Raft group, which needs 1.9s to catch up, and more are " +
+			`refused. 98% of the work is offset commits of "User:ann", with the client id "sync\x1b", at 3 hosts, mostly ` +
+			`"10.0.0.7", in 500 groups such as "sync-7"`, "commit less often"},
 	},
 	"a holder answers too late": {
 		func(w *world) *planner.Planner { return w.withSlowHolder() }, slowHolder, "range_unavailable",

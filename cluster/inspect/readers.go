@@ -20,8 +20,9 @@ import (
 
 const (
 	readersEvery = 10 * time.Second
-	// Above manyOffsets, a look takes too long for a status or a scrape, and they get the result of the last one.
-	manyOffsets = 100_000
+	// Above manyOffsets, a look takes too long for a status or a scrape, and they get the result of the last one. Each
+	// such number also adds readersEvery to the time between two looks, up to readersSeldom.
+	manyOffsets, readersSeldom = 100_000, time.Minute
 )
 
 // readerWatch follows the committed offsets in the ranges that this node leads. It has one entry for each of them.
@@ -43,8 +44,8 @@ type watchedRange struct {
 // lose unread records. It also observes a disk that fills because tiering is stuck.
 func (a *Admin) WatchReaders(ctx context.Context) {
 	for wait.Sleep(ctx, wait.UntilTick(readersEvery)) == nil {
-		a.lookAtReaders(0)
 		if n, err := a.ready(); err == nil {
+			a.lookAtReaders(n, min(readersEvery*time.Duration(n.State().OffsetCount()/manyOffsets), readersSeldom))
 			a.filling.observe(n)
 		}
 	}
@@ -58,7 +59,7 @@ func (a *Admin) forecasts(maxAge time.Duration) []adminapi.Forecast {
 		return nil
 	}
 	if n.State().OffsetCount() <= manyOffsets {
-		a.lookAtReaders(maxAge)
+		a.lookAtReaders(n, maxAge)
 	}
 	if found := a.readers.found.Load(); found != nil {
 		return *found
@@ -66,11 +67,7 @@ func (a *Admin) forecasts(maxAge time.Duration) []adminapi.Forecast {
 	return nil
 }
 
-func (a *Admin) lookAtReaders(maxAge time.Duration) {
-	n, err := a.ready()
-	if err != nil {
-		return
-	}
+func (a *Admin) lookAtReaders(n *cluster.Node, maxAge time.Duration) {
 	w := &a.readers
 	w.mu.Lock()
 	defer w.mu.Unlock()

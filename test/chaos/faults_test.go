@@ -23,6 +23,7 @@ func catalogue() []fault {
 		{name: "kill-follower", run: killing(follower)},
 		{name: "kill-raft-leader", run: killing(raftLeader)},
 		{name: "kill-coordinator", run: killing(coordinator)},
+		{name: "kill-in-storm", alone: true, run: killInStorm},
 		{name: "kill-all", alone: true, run: killAll},
 		{name: "pause-holder", run: pausing(holder)},
 		{name: "pause-follower", run: pausing(follower)},

@@ -228,7 +228,8 @@ func (t *Ticket) Done() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := time.Now()
-	if g.marks.add(progress); g.window.finished(t.cost, progress.Busy-t.busy, now.Sub(t.entered)) || g.hold > 0 {
+	g.marks.add(progress)
+	if held := g.hold > 0; g.window.finished(t.cost, progress.Busy-t.busy, now.Sub(t.entered), held) || held {
 		name, applied := g.cfg.Slowest()
 		if g.hold, g.behind = 0, name; name != "" {
 			g.hold = g.marks.hold(applied, progress)

@@ -29,8 +29,8 @@ type window struct {
 func (w *window) share() int { return w.size / 4 }
 
 // finished records a request that has spent elapsed in the window, while the state machine was busy for busy. After a
-// window's worth of them, it adapts the size and returns true.
-func (w *window) finished(cost int, busy, elapsed time.Duration) bool {
+// window's worth of them, it adapts the size and returns true. The window shrinks while it is held for another node.
+func (w *window) finished(cost int, busy, elapsed time.Duration, held bool) bool {
 	w.tight = w.tight || cost > w.share()
 	w.cost, w.count, w.busy, w.elapsed = w.cost+cost, w.count+1, w.busy+busy, w.elapsed+elapsed
 	if w.cost < w.size {
@@ -38,6 +38,9 @@ func (w *window) finished(cost int, busy, elapsed time.Duration) bool {
 	}
 	target := max(applyTarget*time.Duration(w.count), w.elapsed/slowShare)
 	size, factor := w.size, float64(target)/float64(max(w.busy, 1))
+	if held {
+		factor = min(factor, 0.5)
+	}
 	if factor < 1 || w.tight {
 		factor = (1 + min(factor, 3)) / 2 // half of the way, because one round is a noisy sample
 		size = int(float64(size)*factor) + growthStep

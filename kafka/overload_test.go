@@ -1,0 +1,88 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/admit"
+)
+
+// While the Raft group stands, three large commits fill the gate. The fourth waits without holding the memory for
+// requests, is refused, and is never stored.
+func TestOverload_RefusedCommitChangesNothing(t *testing.T) {
+	t.Parallel()
+	const ranges = 100
+	c := newFakeCluster(t, 1, nil)
+	c.topic("t", ranges)
+	c.set(func(c *fakeCluster) { c.proposals = func(fsm.Command) error { return vtop.ErrNotReady } })
+	node, work := c.nodes[0], c.nodes[0].server.work
+	large := func(group string) *kmsg.OffsetCommitRequest {
+		req := commitRequest(group, "", -1, "t", make([]int64, ranges)...)
+		for i := range ranges {
+			req.Topics[0].Partitions[i].Metadata = new(strings.Repeat("m", 1000))
+		}
+		return req
+	}
+	for i := range int64(3) {
+		before := work.used.Load()
+		dial(t, node).send(t, large(fmt.Sprint("admitted-", i)))
+		eventually(t, "the commit", func() bool { return work.used.Load() > before })
+	}
+	eventually(t, "three changes", func() bool { return node.groups.Stats().Waiting >= 2 })
+	conn := dial(t, node)
+	for _, p := range conn.ask(t, large("refused")).(*kmsg.OffsetCommitResponse).Topics[0].Partitions {
+		wantCode(t, "the fourth commit", p.ErrorCode, kerr.CoordinatorLoadInProgress)
+	}
+	c.set(func(c *fakeCluster) { c.proposals = nil })
+	wantCode(t, "a later commit", dial(t, node).commit(t, commitRequest("small", "", -1, "t", 1)), nil)
+	if _, stored := node.State().Group("refused"); stored {
+		t.Error("the refused commit was stored")
+	}
+}
+
+func TestOverload_DelaysOnlyTheRetry(t *testing.T) {
+	closed, cancel := context.WithCancel(t.Context())
+	cancel() // so a request that has to wait fails
+	c := &conn{ctx: closed, server: &Server{}, timer: time.NewTimer(time.Hour)}
+	request := func(key kmsg.Key) *frame { return &frame{conn: c, api: &api{key: key}, at: time.Now()} }
+	pipelined := request(kmsg.OffsetCommit)
+	pipelined.at = pipelined.at.Add(-time.Second)
+	request(kmsg.OffsetCommit).noteOverload(fmt.Errorf("commit: %w", &admit.Refusal{Pause: time.Hour}))
+	if err := errors.Join(c.awaitBackOff(pipelined), c.awaitBackOff(request(kmsg.Heartbeat))); err != nil {
+		t.Errorf("an earlier commit or a heartbeat was delayed: %v", err)
+	}
+	if c.awaitBackOff(request(kmsg.OffsetCommit)) == nil {
+		t.Error("the retry was not delayed")
+	}
+	var retries []bool
+	for _, key := range []kmsg.Key{kmsg.Heartbeat, kmsg.OffsetCommit, kmsg.OffsetCommit} {
+		retries = append(retries, admit.ClientOf(c.newCall(request(key))).Retries)
+	}
+	if !slices.Equal(retries, []bool{false, true, false}) {
+		t.Errorf("a heartbeat and two commits count as retries: %v, want only the first commit", retries)
+	}
+}
+
+func TestOverload_AdminRequestsGetACodeThatClientsRetry(t *testing.T) {
+	for _, row := range []struct {
+		key     kmsg.Key
+		version int16
+		want    *kerr.Error
+	}{
+		{kmsg.CreateTopics, 6, kerr.ThrottlingQuotaExceeded}, {kmsg.CreateTopics, 5, kerr.RequestTimedOut},
+		{kmsg.DeleteTopics, 5, kerr.ThrottlingQuotaExceeded}, {kmsg.IncrementalAlterConfigs, 1, kerr.RequestTimedOut},
+	} {
+		f := &frame{conn: &conn{}, api: &api{key: row.key}, version: row.version}
+		wantCode(t, row.key.Name(), new(Server).code(classAdmin, f.asThrottled(&admit.Refusal{})), row.want)
+	}
+}
