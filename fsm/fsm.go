@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"time"
-
 	"github.com/hashicorp/raft"
 )
 
@@ -20,7 +18,7 @@ func (m *Machine) Apply(entry *raft.Log) any {
 // and nothing of the batch is published.
 func (m *Machine) ApplyBatch(entries []*raft.Log) []any {
 	defer m.stop()
-	began, d := time.Now(), newDraft(m.State())
+	began, d := m.clock(), newDraft(m.State())
 	answers := make([]any, len(entries))
 	applied := 0
 	for i, entry := range entries {
@@ -35,7 +33,7 @@ func (m *Machine) ApplyBatch(entries []*raft.Log) []any {
 		answers[i] = d.run(entry.Index, cmd)
 		applied++
 	}
-	if m.busy.Add(int64(time.Since(began))); applied > 0 {
+	if m.busy.Add(int64(m.clock() - began)); applied > 0 {
 		m.publish(d.s, d.change())
 	}
 	return answers

@@ -29,9 +29,9 @@ func (s *State) checkGroups() error {
 	for o := range all(s.txns.pending) {
 		total += o.bytes()
 	}
-	if s.groups.members.Len() != members || s.groups.offsets.Len() != offsets || s.groups.byRange.Len() != offsets {
+	if s.groups.members.Len() != members || s.groups.offsets.Len() != offsets || s.groups.byRange.count() != offsets {
 		return fmt.Errorf("groups count %d members, %d exist; groups count %d offsets, %d exist, %d are in the index by "+
-			"range", members, s.groups.members.Len(), offsets, s.groups.offsets.Len(), s.groups.byRange.Len())
+			"range", members, s.groups.members.Len(), offsets, s.groups.offsets.Len(), s.groups.byRange.count())
 	}
 	if s.groups.bytes != total || total > MaxGroupState || s.GroupCount() > MaxGroups && !s.limitsGroupsByMemory() {
 		return fmt.Errorf("I13: %d groups take %d bytes, but the counter is %d", s.groups.all.Len(), total, s.groups.bytes)
@@ -87,7 +87,7 @@ func (s *State) checkGroup(g *Group) (total int64, err error) {
 		if ok := s.readable(o.Range); !ok || o.LeaderEpoch < vtop.NoEpoch || len(o.Metadata) > MaxOffsetMetadata {
 			return 0, fmt.Errorf("invalid offset %+v; range exists: %t", *o, ok)
 		}
-		if _, ok := s.groups.byRange.Get(rangeReader{o.Range, g.ID}); !ok {
+		if !s.groups.byRange.has(g.ID, o.Range) {
 			return 0, fmt.Errorf("offset %+v is missing from the index by range", *o)
 		}
 		offsets++

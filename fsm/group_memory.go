@@ -10,7 +10,7 @@ import (
 const (
 	// groupOverhead is what a group takes in addition to groupCost, in the group log and the trees. It is separate
 	// because groupCost is part of Group.Bytes and of the rules of older levels.
-	groupOverhead = 256
+	groupOverhead = 320
 	// unreadCost is the cost of an UnreadSpan or an UnreadTotal, in addition to the name of its topic.
 	unreadCost = 96
 )

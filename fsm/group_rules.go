@@ -282,7 +282,7 @@ func (d *draft) putOffset(group string, o GroupOffset, at int64) {
 	o.CommittedAt = at
 	put := &groupOffset{Group: group, GroupOffset: o}
 	if _, replaced := d.s.groups.offsets.Set(put); !replaced {
-		d.s.groups.byRange.Set(put.reader())
+		d.s.groups.byRange.add(group, o.Range)
 	}
 	d.s.groups.log.append(GroupLogEntry{GroupLogKey: d.s.logKey(put), At: at})
 }
@@ -311,7 +311,7 @@ func (d *draft) deleteGroup(id string, at int64) {
 
 func (d *draft) dropOffset(o *groupOffset, at int64) {
 	if _, existed := d.s.groups.offsets.Delete(o); existed {
-		d.s.groups.byRange.Delete(o.reader())
+		d.s.groups.byRange.remove(o.Group, o.Range)
 		d.s.groups.log.append(GroupLogEntry{GroupLogKey: d.s.logKey(o), At: at, Deleted: true})
 	}
 }

@@ -129,10 +129,12 @@ func TestState_CheckSeesEveryBreachOfGroups(t *testing.T) {
 			"groups count 1 members, 2 exist"},
 		"a member without id": {func(s *State) { s.groups.members.Set(groupMember{"g", &GroupMember{}}) },
 			"has an empty id"},
-		"an offset of no group": {func(s *State) { s.groups.offsets.Set(stray); s.groups.byRange.Set(stray.reader()) },
-			"groups count 2 offsets, 3 exist"},
-		"an offset not by its range": {func(s *State) { s.groups.byRange.PopMin() }, "is missing from the index"},
-		"an index that lags":         {func(s *State) { s.groups.byRange.Set(stray.reader()) }, "by range"},
+		"an offset of no group": {func(s *State) {
+			s.groups.offsets.Set(stray)
+			s.groups.byRange.add(stray.Group, stray.Range)
+		}, "groups count 2 offsets, 3 exist"},
+		"an offset not by its range": {func(s *State) { s.groups.byRange.blocks.PopMin() }, "is missing from the index"},
+		"an index that lags":         {func(s *State) { s.groups.byRange.add(stray.Group, stray.Range) }, "by range"},
 		"the sum of all is wrong":    {func(s *State) { s.groups.bytes++ }, "I13:"},
 		"a negative leader epoch": {func(s *State) {
 			s.groups.offsets.Set(&groupOffset{Group: "g", GroupOffset: GroupOffset{Range: r0, LeaderEpoch: -1}})

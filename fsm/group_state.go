@@ -17,9 +17,7 @@ type groupTables struct {
 	all     tree[*Group]
 	members tree[groupMember]
 	offsets tree[*groupOffset]
-	// byRange has the keys of the offsets, ordered by range. It has no values, because those of one commit would be
-	// spread over all its nodes, which would all have to be copied.
-	byRange tree[rangeReader]
+	byRange offsetIndex
 	// bytes is the size of all groups with their members, offsets and pending offsets, at most MaxGroupState.
 	bytes int64
 	// unreadBytes is the size of their spans of unread records.
@@ -58,14 +56,6 @@ type groupOffset struct {
 	GroupOffset `cbor:"2,keyasint,omitempty"`
 }
 
-// rangeReader is a group that has an offset in a range.
-type rangeReader struct {
-	Range vtop.Range
-	group string
-}
-
-func (o *groupOffset) reader() rangeReader { return rangeReader{o.Range, o.Group} }
-
 func newGroupTables() groupTables {
 	g := groupTables{
 		log: newGroupLog(),
@@ -79,12 +69,7 @@ func newGroupTables() groupTables {
 			}
 			return a.Range.Compare(b.Range) < 0
 		}),
-		byRange: newTree(func(a, b rangeReader) bool {
-			if a.Range != b.Range {
-				return a.Range.Compare(b.Range) < 0
-			}
-			return a.group < b.group
-		}),
+		byRange: newOffsetIndex(),
 	}
 	for slot := range g.coordinators {
 		g.coordinators[slot] = &Coordinator{Slot: Slot(slot)}
@@ -95,7 +80,7 @@ func newGroupTables() groupTables {
 func (g *groupTables) fork() groupTables {
 	return groupTables{
 		coordinators: g.coordinators, all: g.all.Copy(), members: g.members.Copy(), offsets: g.offsets.Copy(),
-		byRange: g.byRange.Copy(),
+		byRange: g.byRange.fork(),
 		bytes:   g.bytes, unreadBytes: g.unreadBytes, slotMembers: g.slotMembers, log: g.log.fork(),
 	}
 }
@@ -191,21 +176,22 @@ func (s *State) Offsets(group string) iter.Seq[*GroupOffset] {
 
 // OffsetsOf iterates over the committed offsets of all groups for a topic, by index and group.
 func (s *State) OffsetsOf(topic vtop.TopicID) iter.Seq2[string, *GroupOffset] {
-	return s.offsetsFrom(vtop.Range{Topic: topic}, func(r vtop.Range) bool { return r.Topic == topic })
+	return func(yield func(string, *GroupOffset) bool) {
+		for r := range s.groups.byRange.rangesOf(topic) {
+			for group, o := range s.OffsetsOn(r) {
+				if !yield(group, o) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // OffsetsOn is like OffsetsOf for one range.
 func (s *State) OffsetsOn(r vtop.Range) iter.Seq2[string, *GroupOffset] {
-	return s.offsetsFrom(r, func(other vtop.Range) bool { return other == r })
-}
-
-// offsetsFrom iterates over the committed offsets by range and group, from a range on, until one is not wanted.
-func (s *State) offsetsFrom(first vtop.Range, wanted func(vtop.Range) bool) iter.Seq2[string, *GroupOffset] {
 	return func(yield func(string, *GroupOffset) bool) {
 		find := s.offsetFinder()
-		s.groups.byRange.Ascend(rangeReader{Range: first}, func(at rangeReader) bool {
-			return wanted(at.Range) && yield(at.group, find(at.group, at.Range))
-		})
+		s.groups.byRange.on(r)(func(group string) bool { return yield(group, find(group, r)) })
 	}
 }
 
@@ -286,6 +272,6 @@ func (s *State) loadOffset(o *groupOffset) error {
 	if _, twice := s.groups.offsets.Set(o); twice {
 		return fmt.Errorf("duplicate offset of group %q for range %s", g.ID, o.Range)
 	}
-	s.groups.byRange.Set(o.reader())
+	s.groups.byRange.add(o.Group, o.Range)
 	return nil
 }

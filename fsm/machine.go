@@ -18,6 +18,7 @@ type Machine struct {
 	log     hclog.Logger
 	onFault func(*Fault)
 	leases  *LeaseView
+	clock   func() time.Duration
 	state   atomic.Pointer[State]
 	// moments are the states that StateAt waits for.
 	moments moments
@@ -80,7 +81,7 @@ func New(opt Options) *Machine {
 		opt.Log = hclog.NewNullLogger()
 	}
 	m := &Machine{log: opt.Log.Named("fsm"), onFault: opt.OnFault, leases: NewLeaseView(opt.Clock),
-		moved: make(chan struct{})}
+		clock: opt.Clock, moved: make(chan struct{})}
 	m.state.Store(NewState())
 	m.moments.lowest.Store(noMoment)
 	return m

@@ -27,9 +27,11 @@ func TestOverload_RefusedCommitChangesNothing(t *testing.T) {
 	c.set(func(c *fakeCluster) { c.proposals = func(fsm.Command) error { return vtop.ErrNotReady } })
 	node, work := c.nodes[0], c.nodes[0].server.work
 	large := func(group string) *kmsg.OffsetCommitRequest {
-		req := commitRequest(group, "", -1, "t", make([]int64, ranges)...)
-		for i := range ranges {
-			req.Topics[0].Partitions[i].Metadata = new(strings.Repeat("m", 1000))
+		req := commitRequest(group, "", -1, "t", 0)
+		req.Topics[0].Partitions = make([]kmsg.OffsetCommitRequestTopicPartition, ranges)
+		for i := range int32(ranges) {
+			req.Topics[0].Partitions[i] = kmsg.OffsetCommitRequestTopicPartition{Partition: i,
+				Metadata: new(strings.Repeat("m", 1000))}
 		}
 		return req
 	}

@@ -66,7 +66,7 @@ func TestCoordinator_DeletionsStopWithoutAQuorum(t *testing.T) {
 		w.before = func(fsm.Command) error { return vtop.ErrTimeout }
 		c := w.start("n1")
 		for _, err := range c.DeleteMany(t.Context(), inside.Key{}, ids, idle.Deletion{}) {
-			if !errors.Is(err, ErrNotAvailable) {
+			if !errors.Is(err, ErrNotAvailable) && !errors.Is(err, vtop.ErrOverloaded) {
 				t.Fatalf("got %v, want an error that clients retry", err)
 			}
 		}
