@@ -63,7 +63,7 @@ func (d *draft) removeTopic(topic *Topic, at int64, point uint64) {
 	d.s.shares.drop(d.s.shares.OnTopic(topic.ID))
 	d.dropTransactionsOf(topic.ID)
 	d.s.moves.unstageTopic(topic.ID)
-	d.s.topics.Delete(topic)
+	d.s.topics.Delete(keyedTopic{id: topic.ID})
 	d.s.names.Delete(topic.Name)
 	d.topics = true
 	stone := &Tombstone{Topic: topic.ID, Index: d.index, DeletedAt: at}

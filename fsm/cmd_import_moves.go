@@ -217,7 +217,7 @@ func (c *FinishImport) apply(d *draft) Outcome {
 	}
 	move.Ignored = slices.Compact(slices.Sorted(slices.Values(slices.Concat(move.Ignored, c.Ignored))))
 	stays := func(t *Topic) bool { return t.ImportName(inside.Key{}) == c.Import && closed[t.ID] == nil }
-	if !slices.ContainsFunc(d.s.topics.Items(), stays) && (len(closed) > 0 || move.FinishedAt == 0) {
+	if !slices.ContainsFunc(slices.Collect(d.s.allTopics()), stays) && (len(closed) > 0 || move.FinishedAt == 0) {
 		move.FinishedAt = c.At
 	}
 	if refusal := h.run(c.Groups, move, h.commit); refusal != nil {

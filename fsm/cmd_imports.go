@@ -75,7 +75,7 @@ func (c *CancelImport) check(s *shape) { s.name("name of the import", c.Name) }
 func (c *CancelImport) apply(d *draft) Outcome {
 	d.s.imports.Delete(c.Name)
 	d.s.moves.forget(c.Name)
-	for _, t := range d.s.topics.Items() {
+	for _, t := range slices.Collect(d.s.allTopics()) {
 		if t.Source != nil && t.Source.Import == c.Name {
 			t = new(*t)
 			t.Source = t.Source.detached()

@@ -102,7 +102,7 @@ func (s *State) HiddenOffsets(topic vtop.TopicID) (offsets []*RestoredOffset) {
 
 func (s *State) checkHidden() error {
 	count := 0
-	for t := range all(s.topics) {
+	for t := range s.allTopics() {
 		if _, marked := FormerName(t.Name); marked != t.Hidden() {
 			return fmt.Errorf("topic %q: hidden is %t", t.Name, t.Hidden())
 		}

@@ -53,8 +53,9 @@ func (s *shape) groupItem(i *GroupItem) {
 	}
 	for n := range i.PutOffsets {
 		s.groupOffset(&i.PutOffsets[n])
-		s.must(addNew(ranges, i.PutOffsets[n].Range), "group %q: an item names range %s twice", i.Group,
-			i.PutOffsets[n].Range)
+		if !addNew(ranges, i.PutOffsets[n].Range) { // the arguments are allocated, so only then
+			s.must(false, "group %q: an item names range %s twice", i.Group, i.PutOffsets[n].Range)
+		}
 	}
 }
 

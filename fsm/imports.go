@@ -107,7 +107,7 @@ func checkImports(s *State) error {
 	if n := s.imports.Len(); n > maxImports {
 		return fmt.Errorf("I13: %d imports", n)
 	}
-	for t := range all(s.topics) {
+	for t := range s.allTopics() {
 		if t.Source == nil || t.Source.Import == "" {
 			continue
 		}

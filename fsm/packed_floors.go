@@ -54,7 +54,7 @@ func (s *State) wholeID(short vtop.TopicID) vtop.TopicID {
 		}
 		return matches && len(found) < 2
 	}
-	s.topics.Ascend(&Topic{ID: short}, func(t *Topic) bool { return note(t.ID) })
+	s.topics.Ascend(keyedTopic{id: short}, func(t keyedTopic) bool { return note(t.id) })
 	s.tombstones.Ascend(&Tombstone{Topic: short}, func(t *Tombstone) bool { return note(t.Topic) })
 	if len(found) != 1 {
 		return short

@@ -47,11 +47,22 @@ type Tombstone struct {
 
 // topicTables is the part of a State for topics.
 type topicTables struct {
-	topics     tree[*Topic]
+	topics     tree[keyedTopic]
 	names      treeMap[string, vtop.TopicID]
 	tombstones tree[*Tombstone]
 	// tombstonesByIndex orders the tombstones by index, so that the oldest can be removed first.
 	tombstonesByIndex treeMap[uint64, vtop.TopicID]
+}
+
+// keyedTopic keeps the id in the tree, so that a search allocates nothing.
+type keyedTopic struct {
+	id vtop.TopicID
+	t  *Topic
+}
+
+// allTopics iterates over the topics by id, with the hidden ones.
+func (s *State) allTopics() iter.Seq[*Topic] {
+	return func(yield func(*Topic) bool) { s.topics.Scan(func(e keyedTopic) bool { return yield(e.t) }) }
 }
 
 const recordTopic, recordTombstone = 3, 6
@@ -59,7 +70,7 @@ const recordTopic, recordTombstone = 3, 6
 var topicDomain = domain{
 	create: func(s *State) {
 		s.topicTables = topicTables{
-			topics:            newTree(func(a, b *Topic) bool { return compareUUID(a.ID, b.ID) < 0 }),
+			topics:            newTree(func(a, b keyedTopic) bool { return compareUUID(a.id, b.id) < 0 }),
 			names:             newTreeMap[string, vtop.TopicID](),
 			tombstones:        newTree(func(a, b *Tombstone) bool { return compareUUID(a.Topic, b.Topic) < 0 }),
 			tombstonesByIndex: newTreeMap[uint64, vtop.TopicID](),
@@ -72,13 +83,16 @@ var topicDomain = domain{
 	},
 	check: (*State).checkTopics,
 	records: []recordKind{
-		newRecordKind(recordTopic, func(s *State) iter.Seq[*Topic] { return all(s.topics) }, (*State).loadTopic),
+		newRecordKind(recordTopic, (*State).allTopics, (*State).loadTopic),
 		newRecordKind(recordTombstone, (*State).Tombstones, (*State).loadTombstone),
 	},
 }
 
 // Topic finds a topic by its id, also a hidden one.
-func (s *State) Topic(id vtop.TopicID) (*Topic, bool) { return s.topics.Get(&Topic{ID: id}) }
+func (s *State) Topic(id vtop.TopicID) (*Topic, bool) {
+	e, ok := s.topics.Get(keyedTopic{id: id})
+	return e.t, ok
+}
 
 // TopicByName finds a topic by its name.
 func (s *State) TopicByName(name string) (*Topic, bool) {
@@ -119,7 +133,7 @@ func (s *State) Tombstones() iter.Seq[*Tombstone] { return all(s.tombstones) }
 
 func (d *draft) putTopic(topic *Topic) {
 	d.s.inherit(topic)
-	d.s.topics.Set(topic)
+	d.s.topics.Set(keyedTopic{topic.ID, topic})
 	d.topics = true
 }
 
@@ -136,7 +150,7 @@ func (s *State) loadTopic(t *Topic) error {
 	if t.Hidden() {
 		s.hidden.Set(t.Deletion.Index, t.ID)
 	}
-	_, twice := s.topics.Set(t)
+	_, twice := s.topics.Set(keyedTopic{t.ID, t})
 	if _, named := s.names.Set(t.Name, t.ID); twice || named {
 		return fmt.Errorf("duplicate topic %q (%s)", t.Name, t.ID)
 	}
@@ -153,7 +167,7 @@ func (s *State) loadTombstone(t *Tombstone) error {
 
 func (s *State) checkTopics() error {
 	total := 0
-	for t := range all(s.topics) {
+	for t := range s.allTopics() {
 		if id, ok := s.names.Get(t.Name); !ok || id != t.ID {
 			return fmt.Errorf("topic %q (%s): the index by name has %s", t.Name, t.ID, id)
 		}

@@ -44,7 +44,7 @@ func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCo
 		}
 		defer done()
 	}
-	commit := group.Commit{Group: req.Group,
+	commit := group.Commit{Group: req.Group, Offsets: make([]fsm.GroupOffset, 0, size.offsets),
 		Claim: group.Claim{MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation}}
 	state, unready := c.server.metadata()
 	byID := req.Version >= 10
@@ -66,7 +66,8 @@ func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCo
 		err = refuse(kerr.GroupIDNotFound, err.Error())
 	}
 	for _, t := range req.Topics {
-		rt := kmsg.OffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
+		rt := kmsg.OffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID,
+			Partitions: make([]kmsg.OffsetCommitResponseTopicPartition, 0, len(t.Partitions))}
 		for _, p := range t.Partitions {
 			_, rangeErr := c.findRangeOf(state, unready, topicRef{t.Topic, t.TopicID, byID}, p.Partition)
 			if refused == nil && err == nil && rangeErr == nil {

@@ -125,7 +125,8 @@ func (g *group) commitItemsLocked(v view, r *Commit, w *fsm.Writer) (errs []erro
 			continue
 		}
 		if item == nil || len(item.PutOffsets) == maxItemOffsets {
-			item = &fsm.GroupItem{Group: g.id, Epoch: g.epoch, Writer: w}
+			item = &fsm.GroupItem{Group: g.id, Epoch: g.epoch, Writer: w,
+				PutOffsets: make([]fsm.GroupOffset, 0, min(len(r.Offsets)-i, maxItemOffsets))}
 			items = append(items, item)
 		}
 		o.LeaderEpoch = max(o.LeaderEpoch, vtop.NoEpoch)

@@ -93,7 +93,8 @@ type Config struct {
 	// answered, before it starts Raft: one of them may know that this node's disk is an old copy. Default 3 s.
 	RestoredWait time.Duration
 
-	// SnapshotBytes is the size of the log entries after which a snapshot is taken; default 16 MiB.
+	// SnapshotBytes is the size of the log entries after which a snapshot is taken, unless the last one is larger;
+	// default 16 MiB.
 	SnapshotBytes uint64
 	// TrailingBytes limits the size of the log entries that are kept after a snapshot; default 16 MiB.
 	TrailingBytes uint64

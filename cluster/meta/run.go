@@ -126,7 +126,7 @@ func (m *Meta) housekeeping(s *raftnode.Node) {
 				m.log.Warn("the disk is full, but transferring the Raft leadership failed", "error", err)
 			}
 		}
-		if stored := m.db().Log.Bytes.Load(); stored-marked >= m.cfg.SnapshotBytes {
+		if stored := m.db().Log.Bytes.Load(); m.snapshotIsDue(stored - marked) {
 			if s.Snapshot(m.ctx) {
 				marked = stored
 			}
@@ -137,4 +137,14 @@ func (m *Meta) housekeeping(s *raftnode.Node) {
 			m.addrs.identifyAll(m.ctx)
 		}
 	}
+}
+
+// snapshotIsDue reports whether the log has grown by enough bytes. Unless the disk is full, that is at least the size of
+// the last snapshot, so that large metadata is not written again and again while clients are busy.
+func (m *Meta) snapshotIsDue(grown uint64) bool {
+	if grown < m.cfg.SnapshotBytes {
+		return false
+	}
+	newest, err := m.db().Snapshots.List()
+	return err != nil || len(newest) == 0 || m.db().Reserve.Full.Load() || grown >= uint64(newest[0].Size)
 }

@@ -22,9 +22,9 @@ import (
 const (
 	stormRanges = 300
 	// A storm is measured for stormTime, once all its clients have been served, or after stormWarmUp.
-	stormWarmUp, stormTime = 20 * time.Second, 10 * time.Second
-	// queueRecords is more than one member can acknowledge in that time.
-	queueRecords = 30_000
+	stormWarmUp, stormTime = 30 * time.Second, 30 * time.Second
+	// The nodes take one snapshot in that time. queueRecords is more than one member can acknowledge in that time.
+	queueRecords = 60_000
 )
 
 // saturating has the numbers of clients that keep two cores busy.

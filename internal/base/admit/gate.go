@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -23,7 +24,7 @@ const (
 	// maxAhead limits the work ahead of a request on fast machines, and with it the memory: about 250 bytes for a unit.
 	maxAhead = 256 << 10
 	// A refused client pauses for minPause to maxPause. With the wait, that is less than the timeouts of all clients.
-	minPause, maxPause = 100 * time.Millisecond, 3 * time.Second
+	minPause, maxPause = 100 * time.Millisecond, 4 * time.Second
 )
 
 // Config has what a Gate must know about the Raft group. Both functions are optional, and must not block.
@@ -151,8 +152,9 @@ func (g *Gate) judgeLocked(t *Ticket, limit time.Duration, now time.Time) *Refus
 	}
 	// The refused clients of a lane return as fast as it is served, so refusing them costs little, however many they are.
 	pause := max(own.pausedUntil.Sub(now), 0) + wait*time.Duration(t.cost)/time.Duration(own.cost)
-	pause = min(pause, maxPause)
-	own.pausedUntil = now.Add(pause)
+	if own.pausedUntil = now.Add(min(pause, maxPause)); pause > maxPause {
+		pause = maxPause - rand.N(maxPause/4) // or the last ones of a crowd would be refused each time
+	}
 	return &Refusal{Way: t.way, Wait: wait, Pause: max(pause, minPause)}
 }
 
