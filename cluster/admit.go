@@ -58,8 +58,8 @@ func requestFor(cmd fsm.Command) admit.Request {
 	switch cmd := cmd.(type) {
 	case *fsm.AllocateProducerIDs:
 		r.Way = admit.ProducerIDs
-	case *fsm.UpdateShares: // where a group begins
-		r.Way, r.Cost = admit.Joins, r.Cost+len(cmd.Items)
+	case *fsm.UpdateShares: // where a group begins, which must not move to a later time
+		r.Way, r.Cost, r.Finishes = admit.Joins, r.Cost+len(cmd.Items), true
 	case *fsm.CreateTopic:
 		r.Cost += rangeCost * len(cmd.Ranges)
 	case *fsm.CreateRanges:

@@ -18,13 +18,14 @@ func (m *Machine) Apply(entry *raft.Log) any {
 // and nothing of the batch is published.
 func (m *Machine) ApplyBatch(entries []*raft.Log) []any {
 	defer m.stop()
-	began, d := m.clock(), newDraft(m.State())
+	d := newDraft(m.State())
 	answers := make([]any, len(entries))
 	applied := 0
 	for i, entry := range entries {
 		if entry.Type != raft.LogCommand {
 			continue
 		}
+		began := m.clock()
 		cmd, err := Decode(entry.Data)
 		if err != nil {
 			panic(&Fault{Index: entry.Index, Err: err})
@@ -32,8 +33,13 @@ func (m *Machine) ApplyBatch(entries []*raft.Log) []any {
 		d.s = m.moments.before(entry.Index, d.s)
 		answers[i] = d.run(entry.Index, cmd)
 		applied++
+		switch cmd.(type) {
+		case *ReportFloors, *GrantLeases, *StartEpochs, *ReleaseLeases:
+		default:
+			m.busy.Add(int64(m.clock() - began))
+		}
 	}
-	if m.busy.Add(int64(m.clock() - began)); applied > 0 {
+	if applied > 0 {
 		m.publish(d.s, d.change())
 	}
 	return answers

@@ -22,7 +22,7 @@ type Machine struct {
 	state   atomic.Pointer[State]
 	// moments are the states that StateAt waits for.
 	moments moments
-	// busy is the time that ApplyBatch has taken.
+	// busy is a time.Duration: see Busy.
 	busy atomic.Int64
 
 	mu        sync.Mutex
@@ -98,7 +98,7 @@ func (m *Machine) Leases() *LeaseView { return m.leases }
 // the Raft leader for the leader's Applied after a barrier; an index from Raft would be wrong.
 func (m *Machine) Applied() uint64 { return m.State().Index() }
 
-// Busy is the time that this machine has spent on applying Raft's entries.
+// Busy is the time that this machine has spent on applying Raft's entries, except leases, epochs and floors.
 func (m *Machine) Busy(inside.Key) time.Duration { return time.Duration(m.busy.Load()) }
 
 // WaitApplied returns nil when the command at index has been applied and published, or the cause of ctx. index must be

@@ -28,7 +28,7 @@ const (
 )
 
 // saturating has the numbers of clients that keep two cores busy.
-var saturating = map[storm.Way]int{storm.Commits: 15, storm.Joins: 40, storm.Acknowledgements: 40,
+var saturating = map[storm.Way]int{storm.Commits: 15, storm.Joins: 60, storm.Acknowledgements: 55,
 	storm.Transactions: 15, storm.ProducerIDs: 40, storm.Admin: 40}
 
 // BenchmarkOverload prints the operations that pass at 1, 10 and 100 times the load that saturates the cluster, for

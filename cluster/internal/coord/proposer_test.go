@@ -143,7 +143,7 @@ func TestProposer_KeepsCommandsSmall(t *testing.T) {
 			t.Errorf("commands %v: want all changes, and the small one in the second command", got)
 		}
 		for _, groups := range got {
-			if len(groups) > 15 {
+			if len(groups) > 12 {
 				t.Errorf("a command has %d changes: %v", len(groups), groups)
 			}
 		}

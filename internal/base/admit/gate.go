@@ -260,7 +260,7 @@ func (g *Gate) releaseLocked(t *Ticket, now time.Time) {
 func (g *Gate) Batch() Batch {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return Batch{size: g.window.size}
+	return Batch{size: max(g.window.size, firstWindow)}
 }
 
 // Crowded reports whether requests wait, or half of the window is taken. A proposer then gains nothing by waiting for

@@ -244,9 +244,9 @@ func TestGate_LimitsWaitsWhileRaftStands(t *testing.T) {
 }
 
 func TestGate_GrowsItsWindowOnSlowDisks(t *testing.T) {
-	g := &group{sync: time.Second, perUnit: 5 * time.Microsecond}
+	g := &group{sync: time.Second, perUnit: 2 * time.Microsecond}
 	inGroup(t, g, func(t *testing.T) {
-		g.storm("ann", 1000, Request{Way: Commits, Cost: 10})
+		g.storm("ann", 700, Request{Way: Commits, Cost: 10})
 		time.Sleep(20 * time.Second)
 		g.locked(func() { g.refused, g.longest = 0, 0 })
 		time.Sleep(20 * time.Second)

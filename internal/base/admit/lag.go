@@ -19,7 +19,8 @@ const (
 // Progress is how far this node's state machine is.
 type Progress struct {
 	Applied uint64
-	// Busy is the time that it has spent on applying entries since its start.
+	// Busy is the time that it has spent on applying entries since its start. Leases, epochs and floors do not count:
+	// holding clients back would not make them fewer.
 	Busy time.Duration
 }
 

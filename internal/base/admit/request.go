@@ -26,8 +26,9 @@ var Ways = [...]Way{Commits, Joins, Acknowledgements, Transactions, ProducerIDs,
 
 // Costs in units of work.
 const (
-	// ItemCost is the fixed cost of a change that shares a Raft entry with others, and EntryCost that of a Raft entry.
-	ItemCost, EntryCost = 8, 256
+	// ItemCost is the fixed cost of a request, and EntryCost that of a Raft entry of its own. They also limit how many
+	// requests one entry can wake up, and how many calls the Raft leader gets.
+	ItemCost, EntryCost = 32, 224
 	bytesPerUnit        = 64
 )
 

@@ -160,6 +160,14 @@ groups:
           summary: '{{ $labels.instance }} uses over 90% of its client connections.'
           description: 'Look for a client that leaks connections, or raise --kafka-max-connections.'
 
+      - alert: VtopMetadataBacklog
+        expr: max by (job, way, user) (max_over_time(vtop_metadata_backlog_top_share[1m])) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The {{ $labels.way }} of {{ $labels.user }} overload the metadata, so they wait or are refused.'
+          description: '"vtopctl status" names the client id, the host and the groups, and says what to change.'
+
       - alert: VtopConsumerLag
         expr: max by (job, group, topic) (vtop_consumer_group_lag_records) > 10000
         for: 10m

@@ -82,7 +82,7 @@ func ask[R kmsg.Response](c *client, req kmsg.Request, code func(R) int16) (resp
 		err := kerr.ErrorForCode(code(resp))
 		switch {
 		case errors.Is(err, kerr.CoordinatorLoadInProgress), errors.Is(err, kerr.ThrottlingQuotaExceeded),
-			errors.Is(err, kerr.RequestTimedOut) && c.Way == Admin:
+			errors.Is(err, kerr.RequestTimedOut) && req.Key() == kmsg.IncrementalAlterConfigs.Int16():
 			c.refused.Add(1)
 		case !errors.Is(err, kerr.ConcurrentTransactions):
 			return resp, err
