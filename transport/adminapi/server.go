@@ -16,8 +16,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )

@@ -14,7 +14,9 @@ type laneKey struct {
 	size int
 }
 
-func laneOf(t *Ticket) laneKey { return laneKey{t.way, t.client.User, bits.Len(uint(t.cost-ItemCost))} }
+func laneOf(t *Ticket) laneKey {
+	return laneKey{t.way, t.client.User, bits.Len(uint(t.cost - ItemCost))}
+}
 
 // lane has requests that wait in the order of their arrival. It exists only while it has some.
 type lane struct {
