@@ -70,7 +70,7 @@ func contents(s *State) []any {
 	for c := range s.Coordinators() {
 		out = append(out, *c)
 	}
-	for e := range all(s.groups.log.byPosition) {
+	for e := range s.groupLogEntries() {
 		out = append(out, *e)
 	}
 	for id, config := range s.GroupConfigs() {

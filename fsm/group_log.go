@@ -69,12 +69,23 @@ type GroupLogEntry struct {
 // groupLog orders the groups and committed offsets of each slot by their last change, like a log that is always
 // completely compacted. The newest entry of a slot is only ever replaced by a newer one, so no position is used twice.
 type groupLog struct {
-	byKey, byPosition tree[*GroupLogEntry]
+	byPosition tree[loggedChange]
+	// byKey has the entries of groups and of deleted keys. An offset knows its position, and needs no entry.
+	byKey tree[*GroupLogEntry]
 	// deletions has the entries of deleted keys by position, and deleted their number.
 	deletions tree[*GroupLogEntry]
 	deleted   [GroupSlots]int32
 	// ends has the position after the newest entry of each slot.
 	ends [GroupSlots]vtop.Offset
+}
+
+// loggedChange is one position of the log. It has either an offset, which was committed at that time, or an entry.
+type loggedChange struct {
+	slot     Slot
+	position vtop.Offset
+	offset   *groupOffset
+	at       int64
+	entry    *GroupLogEntry
 }
 
 func newGroupLog() groupLog {
@@ -87,28 +98,43 @@ func newGroupLog() groupLog {
 		}
 		return a.Index < b.Index
 	}
-	byPosition := func(a, b *GroupLogEntry) bool { return a.slot < b.slot || a.slot == b.slot && a.Position < b.Position }
-	return groupLog{byKey: newTree(byKey), byPosition: newTree(byPosition), deletions: newTree(byPosition)}
+	byPosition := func(a, b loggedChange) bool { return a.slot < b.slot || a.slot == b.slot && a.position < b.position }
+	deletions := func(a, b *GroupLogEntry) bool { return a.slot < b.slot || a.slot == b.slot && a.Position < b.Position }
+	return groupLog{byKey: newTree(byKey), byPosition: newTree(byPosition), deletions: newTree(deletions)}
 }
 
 func (l *groupLog) fork() groupLog {
-	return groupLog{l.byKey.Copy(), l.byPosition.Copy(), l.deletions.Copy(), l.deleted, l.ends}
+	return groupLog{l.byPosition.Copy(), l.byKey.Copy(), l.deletions.Copy(), l.deleted, l.ends}
 }
 
 // GroupLog iterates over the entries of a slot, starting at a position.
 func (s *State) GroupLog(slot Slot, from vtop.Offset) iter.Seq[*GroupLogEntry] {
 	return func(yield func(*GroupLogEntry) bool) {
-		s.groups.log.byPosition.Ascend(&GroupLogEntry{slot: slot, Position: from}, func(e *GroupLogEntry) bool {
-			return e.slot == slot && yield(e)
+		s.groups.log.byPosition.Ascend(loggedChange{slot: slot, position: from}, func(c loggedChange) bool {
+			return c.slot == slot && yield(s.entryOf(c))
 		})
 	}
+}
+
+// groupLogEntries iterates over the entries of all slots.
+func (s *State) groupLogEntries() iter.Seq[*GroupLogEntry] {
+	return func(yield func(*GroupLogEntry) bool) {
+		s.groups.log.byPosition.Scan(func(c loggedChange) bool { return yield(s.entryOf(c)) })
+	}
+}
+
+func (s *State) entryOf(c loggedChange) *GroupLogEntry {
+	if c.offset == nil {
+		return c.entry
+	}
+	return &GroupLogEntry{GroupLogKey: s.logKey(c.offset), Position: c.position, At: c.at, slot: c.slot}
 }
 
 // GroupLogEnd returns the position of the next change in a slot.
 func (s *State) GroupLogEnd(slot Slot) vtop.Offset { return s.groups.log.ends[slot] }
 
 // GroupLogEmpty reports whether no group has ever been stored.
-func (s *State) GroupLogEmpty() bool { return s.groups.log.byKey.Len() == 0 }
+func (s *State) GroupLogEmpty() bool { return s.groups.log.byPosition.Len() == 0 }
 
 // LoggedOffset finds the committed offset with a key.
 func (s *State) LoggedOffset(key GroupLogKey) (*GroupOffset, bool) {
@@ -133,19 +159,15 @@ func (l *groupLog) append(e GroupLogEntry) {
 	if l.deleted[e.slot] > MaxGroupLogDeletions {
 		var oldest *GroupLogEntry
 		l.deletions.Ascend(&GroupLogEntry{slot: e.slot}, func(d *GroupLogEntry) bool { oldest = d; return false })
-		l.byKey.Delete(oldest)
-		l.vacate(oldest)
+		l.remove(oldest.GroupLogKey)
 	}
 }
 
 // put adds an entry, and reports whether it replaced one with the same key.
 func (l *groupLog) put(e *GroupLogEntry) bool {
-	old, replaced := l.byKey.Set(e)
-	if replaced {
-		l.vacate(old)
-	}
-	l.byPosition.Set(e)
-	l.ends[e.slot] = max(l.ends[e.slot], e.Position+1)
+	replaced := l.remove(e.GroupLogKey)
+	l.byKey.Set(e)
+	l.place(loggedChange{slot: e.slot, position: e.Position, entry: e})
 	if e.Deleted {
 		l.deletions.Set(e)
 		l.deleted[e.slot]++
@@ -153,24 +175,47 @@ func (l *groupLog) put(e *GroupLogEntry) bool {
 	return replaced
 }
 
-// vacate leaves a gap at the position of an entry.
-func (l *groupLog) vacate(e *GroupLogEntry) {
-	l.byPosition.Delete(e)
+// remove leaves a gap at the position of a key's entry, and reports whether there was one.
+func (l *groupLog) remove(key GroupLogKey) bool {
+	e, found := l.byKey.Delete(&GroupLogEntry{GroupLogKey: key})
+	if !found {
+		return false
+	}
+	l.vacate(e.slot, e.Position)
 	if e.Deleted {
 		l.deletions.Delete(e)
 		l.deleted[e.slot]--
 	}
+	return true
+}
+
+func (l *groupLog) place(c loggedChange) {
+	l.byPosition.Set(c)
+	l.ends[c.slot] = max(l.ends[c.slot], c.position+1)
+}
+
+func (l *groupLog) vacate(slot Slot, position vtop.Offset) {
+	l.byPosition.Delete(loggedChange{slot: slot, position: position})
 }
 
 // skippedPositions is more than the number of changes that a recovery of the metadata can lose in one slot.
 const skippedPositions = 1 << 40
 
-// skipAhead moves all entries above the positions of lost changes, so that readers receive the recovered values.
-func (l *groupLog) skipAhead() {
-	for _, e := range slices.Backward(l.byPosition.Items()) {
-		moved := *e
-		moved.Position += skippedPositions
-		l.put(&moved)
+// skipGroupLogAhead moves all entries above the positions of lost changes, so that readers receive the recovered values.
+func (s *State) skipGroupLogAhead() {
+	l := &s.groups.log
+	for _, c := range slices.Backward(l.byPosition.Items()) {
+		if c.offset == nil {
+			moved := *c.entry
+			moved.Position += skippedPositions
+			l.put(&moved)
+			continue
+		}
+		l.vacate(c.slot, c.position)
+		c.position += skippedPositions
+		c.offset = &groupOffset{Group: c.offset.Group, GroupOffset: c.offset.GroupOffset, position: c.position}
+		s.groups.offsets.Set(c.offset)
+		l.place(c)
 	}
 }
 
@@ -179,30 +224,47 @@ func (s *State) checkGroupLog() error {
 	l := &s.groups.log
 	for e := range all(l.byKey) {
 		_, exists := s.Group(e.Group)
-		if e.GroupLogKey != (GroupLogKey{Group: e.Group}) {
+		ofOffset := e.GroupLogKey != GroupLogKey{Group: e.Group}
+		if ofOffset {
 			_, exists = s.LoggedOffset(e.GroupLogKey)
 		}
-		if exists == e.Deleted || e.Position < 0 || l.deleted[e.slot] > MaxGroupLogDeletions {
+		if exists == e.Deleted || ofOffset && exists || e.Position < 0 || l.deleted[e.slot] > MaxGroupLogDeletions {
 			return fmt.Errorf("invalid group log entry %+v; key exists: %t, deletions in its slot: %d", *e, exists,
 				l.deleted[e.slot])
 		}
 	}
-	if want := s.GroupCount() + s.OffsetCount() + l.deletions.Len(); l.byKey.Len() != want || l.byPosition.Len() != want {
-		return fmt.Errorf("the group log has %d keys at %d positions, expected %d", l.byKey.Len(), l.byPosition.Len(), want)
+	keys := l.byKey.Len()
+	for o := range all(s.groups.offsets) {
+		if c, _ := l.byPosition.Get(loggedChange{slot: GroupSlot(o.Group), position: o.position}); c.offset == o {
+			keys++
+		}
+	}
+	if want := s.GroupCount() + s.OffsetCount() + l.deletions.Len(); keys != want || l.byPosition.Len() != want {
+		return fmt.Errorf("the group log has %d keys at %d positions, expected %d", keys, l.byPosition.Len(), want)
 	}
 	return nil
 }
+
+// notLogged is the position of an offset whose entry is not loaded yet.
+const notLogged = -1
 
 func (s *State) loadGroupLogEntry(e *GroupLogEntry) error {
 	// Share the names, as the state that was saved did.
 	if g, ok := s.Group(e.Group); ok {
 		e.Group = g.ID
 	}
-	if t, ok := s.TopicByName(e.Topic); ok {
+	var o *groupOffset
+	if t, ok := s.ReadableTopicByName(e.Topic); ok {
 		e.Topic = t.Name
+		key := GroupOffset{Range: vtop.Range{Topic: t.ID, Index: e.Index}}
+		o, _ = s.groups.offsets.Get(&groupOffset{Group: e.Group, GroupOffset: key})
 	}
 	e.slot = GroupSlot(e.Group)
-	if s.groups.log.put(e) {
+	switch {
+	case o != nil && o.position == notLogged && !e.Deleted && e.Position >= 0:
+		o.position = e.Position // the offset is not published yet
+		s.groups.log.place(loggedChange{slot: e.slot, position: e.Position, offset: o, at: e.At})
+	case o != nil && o.position != notLogged, s.groups.log.put(e):
 		return fmt.Errorf("duplicate key %+v in the group log", e.GroupLogKey)
 	}
 	return nil

@@ -281,11 +281,15 @@ func (d *draft) updateGroup(i *GroupItem, at int64) *Refusal {
 // putOffset stores a committed offset. The caller updates the counters.
 func (d *draft) putOffset(group string, o GroupOffset, at int64) {
 	o.CommittedAt = at
-	put := &groupOffset{Group: group, GroupOffset: o}
-	if _, replaced := d.s.groups.offsets.Set(put); !replaced {
+	log, slot := &d.s.groups.log, GroupSlot(group)
+	put := &groupOffset{Group: group, GroupOffset: o, position: log.ends[slot]}
+	if old, replaced := d.s.groups.offsets.Set(put); replaced {
+		log.vacate(slot, old.position)
+	} else {
 		d.s.groups.byRange.add(group, o.Range)
+		log.remove(d.s.logKey(put)) // its deletion
 	}
-	d.s.groups.log.append(GroupLogEntry{GroupLogKey: d.s.logKey(put), At: at})
+	log.place(loggedChange{slot: slot, position: put.position, offset: put, at: at})
 }
 
 // deleteGroup removes a group with its members, offsets and progress, if it exists.
@@ -311,7 +315,8 @@ func (d *draft) deleteGroup(id string, at int64) {
 }
 
 func (d *draft) dropOffset(o *groupOffset, at int64) {
-	if _, existed := d.s.groups.offsets.Delete(o); existed {
+	if old, existed := d.s.groups.offsets.Delete(o); existed {
+		d.s.groups.log.vacate(GroupSlot(o.Group), old.position)
 		d.s.groups.byRange.remove(o.Group, o.Range)
 		d.s.groups.log.append(GroupLogEntry{GroupLogKey: d.s.logKey(o), At: at, Deleted: true})
 	}

@@ -58,7 +58,7 @@ func TestLoad_RefusesGroupsThatDoNotFit(t *testing.T) {
 	held := rec(recordCoordinator, s.CoordinatorOf("g"))
 	group := rec(recordGroup, g)
 	member := rec(recordMember, groupMember{"g", m})
-	offset := rec(recordOffset, groupOffset{"g", *o})
+	offset := rec(recordOffset, groupOffset{Group: "g", GroupOffset: *o})
 	logged := rec(recordGroupLog, GroupLogEntry{GroupLogKey: GroupLogKey{Group: "g"}})
 	for name, c := range map[string]struct {
 		b    []byte

@@ -41,8 +41,7 @@ var groupDomain = domain{
 			(*State).loadMember),
 		newRecordKind(recordOffset, func(s *State) iter.Seq[*groupOffset] { return all(s.groups.offsets) },
 			(*State).loadOffset),
-		newRecordKind(recordGroupLog, func(s *State) iter.Seq[*GroupLogEntry] { return all(s.groups.log.byPosition) },
-			(*State).loadGroupLogEntry),
+		newRecordKind(recordGroupLog, (*State).groupLogEntries, (*State).loadGroupLogEntry),
 	},
 }
 
@@ -54,6 +53,8 @@ type groupMember struct {
 type groupOffset struct {
 	Group       string `cbor:"1,keyasint,omitempty"`
 	GroupOffset `cbor:"2,keyasint,omitempty"`
+	// position is that in the group log.
+	position vtop.Offset
 }
 
 func newGroupTables() groupTables {
@@ -267,6 +268,7 @@ func (s *State) loadOffset(o *groupOffset) error {
 		return fmt.Errorf("offset of unknown group %q", o.Group)
 	}
 	o.Group = g.ID // share the name, as the state that was saved did
+	o.position = notLogged
 	g.Offsets++
 	s.groups.bytes += o.bytes()
 	if _, twice := s.groups.offsets.Set(o); twice {

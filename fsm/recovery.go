@@ -353,7 +353,7 @@ func (r recovering) skipNumbers() error {
 		}
 		r.putCoordinator(&Coordinator{Slot: c.Slot, Epoch: c.Epoch + skippedEpochs})
 	}
-	s.groups.log.skipAhead()
+	s.skipGroupLogAhead()
 	return nil
 }
 
