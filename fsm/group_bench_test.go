@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"testing"
+	"time"
 )
 
 // 1000 consumers, each in its own group, that each commit one range: the commits of one moment in a busy cluster.
@@ -59,6 +60,9 @@ func BenchmarkApply_LargeCommits(b *testing.B) {
 			for b.Loop() {
 				commit()
 			}
+			began := time.Now()
+			m.ApplyCommands(m.Applied()+1, &DeleteTopic{ID: item.PutOffsets[0].Range.Topic})
+			b.ReportMetric(time.Since(began).Seconds(), "s/deletion-of-the-topic")
 		})
 	}
 }

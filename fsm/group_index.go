@@ -77,6 +77,19 @@ func (x offsetIndex) on(r vtop.Range) iter.Seq[string] {
 	}
 }
 
+// of iterates over the ranges of a topic and their groups, in order.
+func (x offsetIndex) of(topic vtop.TopicID) iter.Seq2[vtop.Range, string] {
+	return func(yield func(vtop.Range, string) bool) {
+		for r := range x.rangesOf(topic) {
+			for group := range x.on(r) {
+				if !yield(r, group) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // rangesOf iterates over the ranges of a topic in which some group has an offset, in order.
 func (x offsetIndex) rangesOf(topic vtop.TopicID) iter.Seq[vtop.Range] {
 	return func(yield func(vtop.Range) bool) {

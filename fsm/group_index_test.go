@@ -29,10 +29,8 @@ func TestOffsetIndex_AgreesWithASet(t *testing.T) {
 		}
 		var got, want []entry
 		for topic := uint64(1); topic <= 3; topic++ {
-			for r := range index.rangesOf(rangeID(topic, 0).Topic) {
-				for group := range index.on(r) {
-					got = append(got, entry{r, group})
-				}
+			for r, group := range index.of(rangeID(topic, 0).Topic) {
+				got = append(got, entry{r, group})
 			}
 			for i := range ranges * 4 {
 				if e := (entry{rangeID(topic, i/4), fmt.Sprint("g", i%4)}); set[e] {

@@ -14,7 +14,7 @@ import (
 // Nodes of different releases must keep the same groups and the same group log, whatever tables they use for them. The
 // hash is what this test computes in release 0.5.
 func TestGroups_HaveTheSnapshotsOfTheLastRelease(t *testing.T) {
-	const want = "7a3e00e871237ec5bd19d59cdbcd8aac0616fc0890f82b54309a924cccceeffd"
+	const want = "28b26f572c8be78ba9d9bc3dfb998c5f6bd30e447d6ca7c902de312d2190753a"
 	const ranges, level = 200, 15
 	rng, sum := rand.New(rand.NewPCG(1, 2)), sha256.New()
 	slots := &GrantCoordinators{}
@@ -24,10 +24,16 @@ func TestGroups_HaveTheSnapshotsOfTheLastRelease(t *testing.T) {
 	s, _ := NewState().Apply(1, &BootstrapCluster{ID: vtop.UUID{9}, Level: level},
 		&RegisterNode{Name: "n1", Identity: Identity{Storage: vtop.UUID{2}, RaftID: "n1", Incarnation: 1,
 			BootNonce: vtop.UUID{3}, MaxLevel: level}}, slots)
+	var groups []string // of two slots, so that a deleted topic has more offsets in one than the log keeps deletions
+	for i := 0; len(groups) < 20; i++ {
+		if id := fmt.Sprint("g", i); GroupSlot(id) < 2 {
+			groups = append(groups, id)
+		}
+	}
 	var topics [2]vtop.TopicID
 	for step := range uint64(3000) {
 		at, topic := int64(step+1), &topics[rng.IntN(2)]
-		item := GroupItem{Group: fmt.Sprint("g", rng.IntN(20)), Epoch: 1, Header: &GroupHeader{Kind: GroupClassic}}
+		item := GroupItem{Group: groups[rng.IntN(len(groups))], Epoch: 1, Header: &GroupHeader{Kind: GroupClassic}}
 		for n, index := range rng.Perm(ranges)[:1+rng.IntN(ranges)>>rng.IntN(8)] {
 			if r := (vtop.Range{Topic: *topic, Index: int32(index)}); n%5 == 4 {
 				item.DropOffsets = append(item.DropOffsets, r)

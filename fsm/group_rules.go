@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/vtop-log/vtop"
@@ -315,30 +316,57 @@ func (d *draft) deleteGroup(id string, at int64) {
 }
 
 func (d *draft) dropOffset(o *groupOffset, at int64) {
-	if old, existed := d.s.groups.offsets.Delete(o); existed {
-		d.s.groups.log.vacate(GroupSlot(o.Group), old.position)
-		d.s.groups.byRange.remove(o.Group, o.Range)
+	if d.s.removeOffset(o) {
 		d.s.groups.log.append(GroupLogEntry{GroupLogKey: d.s.logKey(o), At: at, Deleted: true})
 	}
 }
 
-// dropOffsetsOf removes the committed offsets of a deleted topic.
+// removeOffset reports whether the offset existed. The caller logs the deletion, and updates the counters.
+func (s *State) removeOffset(key *groupOffset) bool {
+	old, existed := s.groups.offsets.Delete(key)
+	if existed {
+		s.groups.log.vacate(GroupSlot(old.Group), old.position)
+		s.groups.byRange.remove(old.Group, old.Range)
+	}
+	return existed
+}
+
+// dropOffsetsOf removes the committed offsets of a deleted topic. There may be a million, and all other commands wait.
+// So it takes one group at a time, and logs only those deletions that the log would keep.
 func (d *draft) dropOffsetsOf(topic vtop.TopicID, at int64) {
-	var gone []*groupOffset
-	for group, o := range d.s.OffsetsOf(topic) {
-		gone = append(gone, &groupOffset{Group: group, GroupOffset: *o})
+	tables, groups := &d.s.groups, map[string]struct{}{}
+	var left [GroupSlots]int
+	for _, group := range tables.byRange.of(topic) {
+		groups[group] = struct{}{}
+		left[GroupSlot(group)]++
 	}
-	counts := make(map[string]int)
-	for _, o := range gone {
-		d.dropOffset(o, at)
-		d.s.groups.bytes -= o.bytes()
-		counts[o.Group]++
+	for r, group := range tables.byRange.of(topic) {
+		slot := GroupSlot(group)
+		if left[slot]--; left[slot] >= MaxGroupLogDeletions {
+			tables.log.ends[slot]++
+			continue
+		}
+		key := d.s.logKey(&groupOffset{Group: group, GroupOffset: GroupOffset{Range: r}})
+		tables.log.append(GroupLogEntry{GroupLogKey: key, At: at, Deleted: true})
 	}
-	for id, n := range counts { // the map order does not matter: each group is changed independently
+	for _, id := range slices.Sorted(maps.Keys(groups)) {
+		var gone []*groupOffset
+		first := &groupOffset{Group: id, GroupOffset: GroupOffset{Range: vtop.Range{Topic: topic}}}
+		tables.offsets.Ascend(first, func(o *groupOffset) bool {
+			if o.Group != id || o.Range.Topic != topic {
+				return false
+			}
+			gone = append(gone, o)
+			return true
+		})
+		for _, o := range gone {
+			d.s.removeOffset(o)
+			tables.bytes -= o.bytes()
+		}
 		old, _ := d.s.Group(id)
 		g := *old
-		g.Offsets -= n
-		d.s.groups.all.Set(&g)
+		g.Offsets -= len(gone)
+		tables.all.Set(&g)
 		d.touchGroup(id)
 	}
 }

@@ -178,13 +178,8 @@ func (s *State) Offsets(group string) iter.Seq[*GroupOffset] {
 // OffsetsOf iterates over the committed offsets of all groups for a topic, by index and group.
 func (s *State) OffsetsOf(topic vtop.TopicID) iter.Seq2[string, *GroupOffset] {
 	return func(yield func(string, *GroupOffset) bool) {
-		for r := range s.groups.byRange.rangesOf(topic) {
-			for group, o := range s.OffsetsOn(r) {
-				if !yield(group, o) {
-					return
-				}
-			}
-		}
+		find := s.offsetFinder()
+		s.groups.byRange.of(topic)(func(r vtop.Range, group string) bool { return yield(group, find(group, r)) })
 	}
 }
 
