@@ -8,12 +8,14 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/idle"
 )
 
-// deleteWindow is the number of deletions of one request that wait for the metadata together (I13).
-const deleteWindow = 500
+// A round is the deletions of one request that wait for the metadata together (I13). It ends at deleteWindow groups or
+// at deleteWindowOffsets offsets. With more, the gate would refuse some of them because of the others.
+const deleteWindow, deleteWindowOffsets = 500, 4096
 
 // Delete deletes a group without members and pending offsets, and its offsets or progress.
 func (c *Coordinator) Delete(ctx context.Context, id string) error {
@@ -26,10 +28,16 @@ func (c *Coordinator) Delete(ctx context.Context, id string) error {
 // With how.IdleFor, a group that is not idle gets idle.ErrInUse. That is checked under the lock that queues the
 // deletion, so every join and commit is either seen, or ordered after the deletion.
 func (c *Coordinator) DeleteMany(ctx context.Context, _ inside.Key, ids []string, how idle.Deletion) []error {
+	if client := admit.ClientOf(ctx); client != nil {
+		// The time of earlier rounds is work, and must not shorten the wait that the gate allows a later one.
+		each := *client
+		each.Since = time.Time{}
+		ctx = admit.WithClient(ctx, &each)
+	}
 	errs := make([]error, len(ids))
 	var stop error
-	for first := 0; first < len(ids); first += deleteWindow {
-		end := min(first+deleteWindow, len(ids))
+	for first, end := 0, 0; first < len(ids); first = end {
+		end = first + roundLength(c.cfg.Machine.State(), ids[first:])
 		var wg sync.WaitGroup
 		for i := first; i < end; i++ {
 			if errs[i] = stop; stop == nil {
@@ -44,6 +52,16 @@ func (c *Coordinator) DeleteMany(ctx context.Context, _ inside.Key, ids []string
 		}
 	}
 	return errs
+}
+
+// roundLength returns how many of some groups are deleted in the next round.
+func roundLength(st *fsm.State, ids []string) (n int) {
+	for offsets := 0; n < min(len(ids), deleteWindow) && offsets < deleteWindowOffsets; n++ {
+		if stored, ok := st.Group(ids[n]); ok {
+			offsets += stored.Offsets
+		}
+	}
+	return n
 }
 
 // unavailable reports whether an error is about the coordinator, and not about one group.
@@ -62,7 +80,7 @@ func (c *Coordinator) deleteOne(ctx context.Context, id string, how idle.Deletio
 		now = clock.Now
 	}
 	if stored, ok := c.cfg.Machine.State().Group(id); ok && !how.DryRun {
-		done, err := c.admitAdmin(ctx, id, int(stored.Offsets))
+		done, err := c.admitAdmin(ctx, id, stored.Offsets)
 		if err != nil {
 			return err
 		}

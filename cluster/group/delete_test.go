@@ -10,12 +10,17 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/idle"
 )
 
 // endedGroups stores groups with one offset and no members, and leaves all slots with n1.
 func (w *world) endedGroups(n int) (ids []string) {
+	return w.endedGroupsWith(n, w.commitOf("", 1).Offsets)
+}
+
+func (w *world) endedGroupsWith(n int, offsets []fsm.GroupOffset) (ids []string) {
 	grantAll := func() {
 		for slot := range fsm.Slot(fsm.GroupSlots) {
 			w.must(&fsm.GrantCoordinators{Items: []fsm.CoordinatorGrant{{Slot: slot, Holder: "n1", Incarnation: 1,
@@ -28,7 +33,7 @@ func (w *world) endedGroups(n int) (ids []string) {
 		id := fmt.Sprint("job-", i)
 		ids = append(ids, id)
 		fill.Items = append(fill.Items, fsm.GroupItem{Group: id, Epoch: w.machine.State().CoordinatorOf(id).Epoch,
-			Header: &fsm.GroupHeader{Kind: fsm.GroupClassic}, PutOffsets: w.commitOf(id, 1).Offsets})
+			Header: &fsm.GroupHeader{Kind: fsm.GroupClassic}, PutOffsets: offsets})
 		if len(fill.Items) == 10_000 || i == n-1 {
 			fill.Sequence++
 			w.must(fill)
@@ -55,6 +60,30 @@ func TestCoordinator_DeletionsShareEntries(t *testing.T) {
 		}
 		if n := w.machine.State().GroupCount(); n != 0 || w.entries > 20 {
 			t.Errorf("%d groups are left after %d entries", n, w.entries)
+		}
+	})
+}
+
+// A client repeats the whole request after one refusal, and is then told that the groups which it has deleted do not
+// exist. So the gate must not refuse a deletion because of the others in its request, however long they take.
+func TestCoordinator_DeletionsDoNotOverloadTheGate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorldAt(t, 1, fsm.LevelMax)
+		wide := &fsm.CreateTopic{ID: vtop.TopicID{2}, Name: "wide"}
+		var offsets []fsm.GroupOffset
+		for i := range int32(300) {
+			wide.Ranges = append(wide.Ranges, []vtop.NodeName{"n1"})
+			offsets = append(offsets, fsm.GroupOffset{Range: vtop.Range{Topic: wide.ID, Index: i}})
+		}
+		w.must(wide)
+		ids := w.endedGroupsWith(200, offsets)
+		w.latency = 600 * time.Millisecond
+		// The request has already used up its wait, as it has after some seconds of deletions.
+		ctx := admit.WithClient(t.Context(), &admit.Client{Since: time.Now().Add(-time.Minute)})
+		for i, err := range w.start("n1").DeleteMany(ctx, inside.Key{}, ids, idle.Deletion{}) {
+			if err != nil {
+				t.Fatalf("%s: %v", ids[i], err)
+			}
 		}
 	})
 }
