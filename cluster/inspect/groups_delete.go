@@ -33,7 +33,7 @@ func (a *Admin) deleteGroups(ctx context.Context, n *cluster.Node,
 		if req.At != "" { // the local coordinator refuses the groups that have moved
 			holder = n.Self()
 		}
-		out[i].Group, byHolder[holder] = id, append(byHolder[holder], i)
+		byHolder[holder] = append(byHolder[holder], i)
 	}
 	answers, errs := askAll(ctx, slices.Collect(maps.Keys(byHolder)), changeTimeout,
 		func(ctx context.Context, holder vtop.NodeName) (adminapi.GroupDeletions, error) {
@@ -46,7 +46,7 @@ func (a *Admin) deleteGroups(ctx context.Context, n *cluster.Node,
 			if len(answers[holder]) == len(indexes) {
 				out[i] = answers[holder][k]
 			} else {
-				out[i].Error = coordinatorFailure(holder, errs[holder])
+				out[i] = unansweredDeletion(state, req.Groups[i], coordinatorFailure(holder, errs[holder]))
 			}
 		}
 	}
@@ -62,7 +62,17 @@ func idleGroups(state *fsm.State, d time.Duration, now time.Time) (out adminapi.
 	return out
 }
 
-// coordinatorFailure is the result for the groups of a coordinator that has returned no results.
+// unansweredDeletion is the result for a group that its coordinator may or may not have deleted. IdleSince is from the
+// state before the call, so that the caller knows that the group existed if a retry does not find it.
+func unansweredDeletion(before *fsm.State, id []byte, err *adminapi.Error) adminapi.GroupDeletion {
+	result := adminapi.GroupDeletion{Group: id, Error: err}
+	if g, ok := before.Group(string(id)); ok {
+		result.IdleSince = idle.Since(before, g)
+	}
+	return result
+}
+
+// coordinatorFailure is the error for the groups of a coordinator that has returned no results.
 func coordinatorFailure(holder vtop.NodeName, err error) *adminapi.Error {
 	if holder == "" {
 		return adminapi.Errorf(adminapi.CodeUnavailable, "the group currently has no coordinator")

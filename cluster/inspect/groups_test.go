@@ -50,6 +50,19 @@ func (w *world) group(id string, states survey.GroupStates) *adminapi.GroupDetai
 	return w.survey().Group(g, states)
 }
 
+// A coordinator may fail after it has deleted a group. vtopctl must then not report that group as not found.
+func TestDeleteGroups_UnansweredShowsThatTheGroupExisted(t *testing.T) {
+	w := newWorld(t)
+	w.withGroup("g", 0, 90)
+	failure := coordinatorFailure("n2", vtop.ErrTimeout)
+	for id, want := range map[string]time.Time{"g": time.UnixMilli(60_000), "none": {}} {
+		got := unansweredDeletion(w.state, []byte(id), failure)
+		if string(got.Group) != id || !got.IdleSince.Equal(want) || got.Error.Code != adminapi.CodeUnavailable {
+			t.Errorf("%s: got %+v, want it unavailable and idle since %s", id, got, want)
+		}
+	}
+}
+
 func TestGroup_Described(t *testing.T) {
 	w := newWorld(t)
 	w.withGroup("g", 2, 90)
