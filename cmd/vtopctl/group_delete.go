@@ -19,9 +19,9 @@ import (
 
 const groupDeleteHelp = `Deletes groups that have no members, with their offsets. That cannot be undone. Their settings stay.
 
---idle-for selects the groups that have had no member, no commit and no open transaction for that long. Each coordinator
-checks that again as it deletes a group. With names, it selects only among those. Without names, you must type the
-number of groups to confirm if standard input is a terminal, unless you pass --yes.
+--idle-for selects the groups that have had no member and no commit for that long, and have no open transaction. Each
+coordinator checks that again as it deletes a group. With names, it selects only among those. Without names, you must
+type the number of groups to confirm if standard input is a terminal, unless you pass --yes.
 
 Exit codes: 0 success, also if --idle-for without names finds no group or keeps some; 1 a named group was not found, or
 a deletion failed; 2 usage error or no response; 3 a named group was kept. --dry-run has the same codes.`
@@ -54,7 +54,8 @@ func groupDeleteCommand(o *options) *cobra.Command {
 		},
 	}
 	cmd.Flags().Var(input.DurationFlag(&f.idleFor), "idle-for", "only groups that have been unused this long, such as 24h")
-	cmd.Flags().Var(input.TextFlag(&f.prefix), "prefix", "with --idle-for: only groups whose id begins with this")
+	// The prefix is not cleaned: without a blank at its end, it would select more groups.
+	cmd.Flags().StringVar(&f.prefix, "prefix", "", "with --idle-for: only groups whose id begins with this")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show the groups without deleting them")
 	cmd.Flags().BoolVar(&f.force, "force", false, forceBacklogHelp)
 	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "don't ask for confirmation")
@@ -128,6 +129,9 @@ func selectIdleGroups(cmd *cobra.Command, nodes *fleet.Fleet, f groupDeleteFlags
 		if id := string(g.Group); strings.HasPrefix(id, f.prefix) {
 			ids = append(ids, id)
 		}
+	}
+	if len(ids) == 0 && f.prefix != input.Clean(f.prefix) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "no idle group begins with %q: blanks and quotes are part of --prefix\n", f.prefix)
 	}
 	if len(ids) == 0 || f.yes || f.dryRun || !terminal(cmd.InOrStdin()) {
 		return ids, nil
