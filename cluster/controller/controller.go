@@ -111,6 +111,8 @@ type Controller struct {
 	listedLate time.Duration
 	fitSince   map[vtop.NodeName]time.Duration
 	balanced   time.Duration
+	// mostGroups is the highest number of groups since slotsBalanced.
+	mostGroups int
 	// slotsBalanced is when slots with groups were last balanced, unplaced are the slots that no node can take.
 	slotsBalanced time.Duration
 	unplaced      unplaced

@@ -17,6 +17,10 @@ import (
 // of each of these slots have to find the new coordinator.
 const slotMoves = 2
 
+// manyDeleted is the fall in the number of groups that postpones such a round. Some clients repeat a whole DeleteGroups
+// if one of its slots moves, and then report the deleted groups as not found.
+const manyDeleted = 20
+
 // site is a node that can coordinate consumer groups.
 type site struct {
 	placement.Node
@@ -57,9 +61,12 @@ func (c *Controller) coordinate(ctx context.Context, v view, nodes []placement.N
 	s := &spread{sites: sites, slots: v.slots(sites)}
 	s.place()
 	s.even()
-	if now-c.slotsBalanced >= c.cfg.BalanceEvery {
-		c.slotsBalanced = now
-		s.evenBusy(slotMoves)
+	groups := v.state.GroupCount()
+	if c.mostGroups = max(c.mostGroups, groups); now-c.slotsBalanced >= c.cfg.BalanceEvery {
+		if c.mostGroups-groups < manyDeleted {
+			s.evenBusy(slotMoves)
+		}
+		c.slotsBalanced, c.mostGroups = now, groups
 	}
 	c.noteUnplaced(now, s.unplaced)
 	if len(s.grants) > 0 {

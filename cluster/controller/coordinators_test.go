@@ -285,3 +285,34 @@ func moves(grants []fsm.CoordinatorGrant, slot fsm.Slot) bool {
 	}
 	return false
 }
+
+// franz-go repeats a whole DeleteGroups if one slot has moved, and then reports the deleted groups as not found.
+func TestCoordinators_StayWhileManyGroupsAreDeleted(t *testing.T) {
+	run(t, func(w *world) {
+		w.pass(2 * time.Second)
+		w.busy()
+		w.set(func() { w.silent["n2"] = true })
+		w.pass(4 * time.Second)
+		change := func(step int, item fsm.GroupItem) {
+			for i := range 2 * manyDeleted {
+				item.Group = fmt.Sprint("ended-", step, "-", i)
+				c := w.machine.State().CoordinatorOf(item.Group)
+				item.Epoch = c.Epoch
+				w.must(&fsm.UpdateGroups{Node: c.Holder, Incarnation: c.Incarnation, Sequence: c.Sequence + 1,
+					Items: []fsm.GroupItem{item}})
+			}
+		}
+		const steps = 15
+		for step := range steps {
+			change(step, fsm.GroupItem{Header: &fsm.GroupHeader{Kind: fsm.GroupClassic}})
+		}
+		w.set(func() { w.silent["n2"] = false })
+		for step := range steps {
+			w.pass(4 * time.Second)
+			change(step, fsm.GroupItem{Delete: true})
+		}
+		w.wantHeld("n1:32 n3:32")
+		w.pass(3 * time.Minute)
+		w.wantHeld("n1:22 n2:21 n3:21")
+	})
+}
