@@ -372,7 +372,8 @@ func (c *conn) pace(f *frame) error {
 		return nil
 	}
 	pause := errorPace
-	if f.produce != nil { // librdkafka may have thousands in flight, whose delays must not add up
+	// librdkafka may have thousands in flight, whose delays must not add up.
+	if f.produce != nil || f.api.key == kmsg.OffsetCommit {
 		pause -= time.Since(f.at)
 	}
 	c.timer.Reset(pause)

@@ -19,7 +19,8 @@ import (
 // newCall returns the argument for the handler of a request.
 func (c *conn) newCall(f *frame) *call {
 	client := c.sender(f)
-	if c.backOff.until.After(f.at) && !f.at.Before(c.backOff.since) {
+	client.Followed = c.followed(f)
+	if c.backOff.until.After(f.at) && c.backOff.key == f.api.key && (client.Followed || !f.at.Before(c.backOff.since)) {
 		client.Since = c.backOff.until
 	}
 	if client.Retries = c.backOff.refused && f.api.key == c.backOff.key; client.Retries {
@@ -30,6 +31,12 @@ func (c *conn) newCall(f *frame) *call {
 		client.Waits = f.work.release // or a backlog would keep the memory from all other requests
 	}
 	return &call{Context: admit.WithClient(c.ctx, client), server: c.server, node: c.server.node, frame: f}
+}
+
+// followed reports whether a request is a commit with another one behind it. Such commits are refused during a pause,
+// and not delayed: their delays would add up in front of the client's heartbeats.
+func (c *conn) followed(f *frame) bool {
+	return f.api.key == kmsg.OffsetCommit && c.queue.has(kmsg.OffsetCommit)
 }
 
 // sender describes the client of a request to the gate.
@@ -68,7 +75,11 @@ type backOff struct {
 // pause delays the next request of a kind.
 func (c *conn) pause(key kmsg.Key, d time.Duration) {
 	now := time.Now()
-	c.backOff = backOff{key: key, since: now, until: now.Add(d), refused: true}
+	since := now
+	if c.backOff.key == key && now.Before(c.backOff.until) { // the pause goes on
+		since = c.backOff.since
+	}
+	c.backOff = backOff{key: key, since: since, until: now.Add(d), refused: true}
 }
 
 // noteOverload makes the client pause, and returns true, if err is a refusal by the gate.
@@ -88,11 +99,16 @@ func (c *conn) awaitBackOff(f *frame) error {
 	}
 	c.timer.Reset(left)
 	defer c.timer.Stop()
-	select {
-	case <-c.timer.C:
-	case <-c.server.draining:
-	case <-c.ctx.Done():
-		return context.Cause(c.ctx)
+	for !c.followed(f) {
+		select {
+		case <-c.wake: // the writer looks at the queue again before it parks
+		case <-c.timer.C:
+			return nil
+		case <-c.server.draining:
+			return nil
+		case <-c.ctx.Done():
+			return context.Cause(c.ctx)
+		}
 	}
 	return nil
 }

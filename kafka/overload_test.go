@@ -88,3 +88,28 @@ func TestOverload_AdminRequestsGetACodeThatClientsRetry(t *testing.T) {
 		wantCode(t, row.key.Name(), new(Server).code(classAdmin, f.asThrottled(&admit.Refusal{})), row.want)
 	}
 }
+
+// The heartbeats of a client that commits without waiting for responses are behind all of its commits.
+func TestOverload_PipelinedCommitsDoNotWaitThroughAPause(t *testing.T) {
+	closed, cancel := context.WithCancel(t.Context())
+	cancel() // so a request that has to wait fails
+	c := &conn{ctx: closed, server: &Server{}, timer: time.NewTimer(time.Hour)}
+	commit := func() *frame { return &frame{conn: c, api: &api{key: kmsg.OffsetCommit}, at: time.Now()} }
+	earlier := commit()
+	earlier.at = earlier.at.Add(-time.Second)
+	c.pause(kmsg.OffsetCommit, time.Hour)
+	later, last := commit(), commit()
+	c.queue.push(last)
+	for _, f := range []*frame{earlier, later} {
+		if err := c.awaitBackOff(f); err != nil {
+			t.Fatalf("a commit with another one behind it was delayed: %v", err)
+		}
+		_, err := admit.New(admit.Config{}).Enter(c.newCall(f), admit.Request{Way: admit.Commits})
+		if !f.noteOverload(err) {
+			t.Fatalf("a commit during the pause got %v, want a refusal", err)
+		}
+	}
+	if c.awaitBackOff(c.queue.pop()) == nil {
+		t.Error("the last commit was not delayed")
+	}
+}

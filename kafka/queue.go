@@ -1,8 +1,11 @@
 package kafka
 
 import (
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // queue holds the pending requests of one connection in order. The reader pushes, and the writer peeks and pops.
@@ -45,6 +48,13 @@ func (q *queue) pop() *frame {
 	return f
 }
 
+// has reports whether a request of a kind is in the queue.
+func (q *queue) has(key kmsg.Key) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return slices.ContainsFunc(q.items, func(f *frame) bool { return f.api.key == key })
+}
+
 func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -57,7 +67,7 @@ func (c *conn) enqueue(f *frame) {
 	p := f.produce
 	alone := c.queue.push(f)
 	switch {
-	case p == nil && alone:
+	case p == nil && (alone || f.api.key == kmsg.OffsetCommit): // a commit ends the delay of the one before it
 		c.wake.Send()
 	case p != nil:
 		if alone {

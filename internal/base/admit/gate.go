@@ -2,6 +2,7 @@ package admit
 
 import (
 	"cmp"
+	"container/list"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -81,7 +82,8 @@ type Ticket struct {
 	cost    int
 
 	// Protected by gate.mu.
-	turn, arrival    uint64
+	turn, arrival    uint64        // turn is set once it is the first of its lane
+	inLane           *list.Element // nil unless it waits
 	admitted         chan struct{}
 	arrived, entered time.Time
 	busy             time.Duration // Progress.Busy when it entered
@@ -101,6 +103,11 @@ func (g *Gate) Enter(ctx context.Context, r Request) (*Ticket, error) {
 		limit = t.client.limit(now)
 	}
 	g.mu.Lock()
+	if refusal := g.judgePipelineLocked(t, now); refusal != nil {
+		g.counts[t.way].Refused++ // but it is no sign of a backlog, or one pipeline could keep that alive
+		g.mu.Unlock()
+		return nil, refusal
+	}
 	if g.waiting.cost == 0 && g.fitsLocked(t) {
 		g.admitLocked(t, now)
 		g.mu.Unlock()
@@ -135,6 +142,19 @@ func (c *Client) limit(now time.Time) time.Duration {
 		return min(left, maxWait)
 	}
 	return min(left, firstWait)
+}
+
+// judgePipelineLocked returns a refusal for a commit that holds up its connection. Under overload, a client that does
+// not wait for responses sends commits faster than they are served, and its heartbeats are behind all of them.
+func (g *Gate) judgePipelineLocked(t *Ticket, now time.Time) *Refusal {
+	switch waited := now.Sub(t.client.Since); {
+	case !t.client.Followed:
+	case waited < 0:
+		return &Refusal{Way: t.way, Wait: -waited, Pause: -waited}
+	case waited > longWait && now.Sub(g.backlog.seenAt) < backlogMemory:
+		return &Refusal{Way: t.way, Wait: waited, Pause: longWait}
+	}
+	return nil
 }
 
 // judgeLocked returns a refusal if a new request would wait for longer than limit. The first of a lane never does.
@@ -217,8 +237,7 @@ func (g *Gate) serveLocked(now time.Time) {
 		if !some || !g.fitsLocked(t) {
 			return
 		}
-		g.waiting.remove(t)
-		g.waiting.turn = t.turn
+		g.waiting.serve(t)
 		g.admitLocked(t, now)
 		close(t.admitted)
 	}

@@ -283,3 +283,55 @@ func TestGate_WaitsForANodeThatFallsBehind(t *testing.T) {
 		}
 	})
 }
+
+// Requests whose clients have given up were never served, so they must not use up the share of their lane.
+func TestGate_CanceledRequestsCostTheirLaneNothing(t *testing.T) {
+	g := fastDisks()
+	inGroup(t, g, func(t *testing.T) {
+		g.storm("bob", 100, largeCommit)
+		for i := range 100 {
+			g.wg.Go(func() {
+				for time.Sleep(time.Duration(i) * time.Millisecond); g.ctx.Err() == nil; time.Sleep(time.Millisecond) {
+					ctx, cancel := context.WithCancel(WithClient(g.ctx, &Client{User: "ann"}))
+					time.AfterFunc(100*time.Millisecond, cancel)
+					if ticket, err := g.gate.Enter(ctx, largeCommit); err == nil {
+						g.propose(ticket.cost)
+						ticket.Done()
+					}
+				}
+			})
+		}
+		time.Sleep(10 * time.Second)
+		if took, err := g.send(&Client{User: "ann"}, largeCommit); err != nil || took > longWait {
+			t.Errorf("a patient client: %v after %s", err, took)
+		}
+	})
+}
+
+// A client that commits without waiting for responses has its heartbeats behind all of its commits.
+func TestGate_RefusesAPipelineThatFallsBehind(t *testing.T) {
+	g := fastDisks()
+	inGroup(t, g, func(t *testing.T) {
+		small := Request{Way: Commits, Cost: 1}
+		late := func() *Client { return &Client{Since: time.Now().Add(-2 * longWait), Followed: true} }
+		if _, err := g.send(late(), small); err != nil {
+			t.Errorf("without a backlog: %v", err)
+		}
+		g.storm("ann", 1500, largeCommit)
+		time.Sleep(5 * time.Second)
+		for name, row := range map[string]struct {
+			client  func() *Client
+			refused bool
+		}{
+			"late":           {late, true},
+			"during a pause": {func() *Client { return &Client{Since: time.Now().Add(minPause), Followed: true} }, true},
+			"in time":        {func() *Client { return &Client{Since: time.Now(), Followed: true} }, false},
+			"late, but last": {func() *Client { return &Client{Since: late().Since} }, false},
+		} {
+			if took, err := g.send(row.client(), small); errors.Is(err, vtop.ErrOverloaded) != row.refused ||
+				row.refused && took > 0 {
+				t.Errorf("%s: %v after %s, want refused to be %t", name, err, took, row.refused)
+			}
+		}
+	})
+}

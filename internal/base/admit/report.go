@@ -81,7 +81,7 @@ func (g *Gate) noteBacklogLocked(t *Ticket, now time.Time) {
 	if g.backlog.seenAt = now; now.Sub(g.backlog.describedAt) < describeEvery {
 		return
 	}
-	b := describe(append(g.waiting.byTurn.Items(), t))
+	b := describe(append(g.waiting.all(), t))
 	b.CatchUp = max(g.catchUpLocked(now), now.Sub(t.arrived))
 	if g.hold > 0 {
 		b.Behind = g.behind

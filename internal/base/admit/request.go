@@ -54,6 +54,9 @@ type Client struct {
 	Since time.Time
 	// Retries says that the last such request of the client was refused.
 	Retries bool
+	// Followed says that a later commit waits behind this one in its connection. Since is in the future if the client
+	// has to pause until then.
+	Followed bool
 	// Waits, if set, is called when the request starts to wait, provided that the gate's own limit covers its memory.
 	// It is called on the goroutine of Enter.
 	Waits func()
