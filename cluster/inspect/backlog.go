@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/internal/base/inside"
@@ -24,6 +25,16 @@ var wayWords = map[admit.Way]struct{ requests, subject, remedy string }{
 	admit.Transactions:     {"transactions", "transactional id", "use fewer and longer transactions"},
 	admit.ProducerIDs:      {"starts of producers", "", "keep its producers open"},
 	admit.Admin:            {"admin requests", "group", "send fewer admin requests at a time"},
+}
+
+// gateReport leaves out the backlog while there is no Raft leader. Requests then wait at any load, so no client is the
+// cause.
+func gateReport(n *cluster.Node) admit.Report {
+	r := n.Gate(inside.Key{}).Report()
+	if _, known := n.RaftLeader(); !known {
+		r.Backlog = nil
+	}
+	return r
 }
 
 func backlogProblems(b *admit.Backlog) []adminapi.Problem {
@@ -81,7 +92,7 @@ var (
 )
 
 func (c *Collector) collectBacklog(out scrape) {
-	r := c.node.Gate(inside.Key{}).Report()
+	r := gateReport(c.node)
 	out.gauge("metadata_backlog_seconds", r.CatchUp.Seconds(),
 		"Time that the Raft group needs for the requests of clients that wait at this node.")
 	for way, counts := range r.Counts {

@@ -25,7 +25,7 @@ const openingGrace = 5 * time.Second
 func (a *Admin) localProblems(n *cluster.Node, state *fsm.State) []adminapi.Problem {
 	out := append(a.CertificateProblems(time.Now()), a.connectionProblems()...)
 	out = append(out, a.memoryProblems()...)
-	out = append(out, backlogProblems(n.Gate(inside.Key{}).Report().Backlog)...)
+	out = append(out, backlogProblems(gateReport(n).Backlog)...)
 	out = append(out, diagnosis.OtherClusterProblems(n.ForeignNodes(inside.Key{}))...)
 	out = append(out, listenerProblems(n, state)...)
 	out = append(out, setAsideProblems(state, n.SetAside())...)

@@ -61,3 +61,38 @@ func TestOverload_StormOfCommits(t *testing.T) {
 	})
 	c.VerifyLedger("quiet", ledger.Stop(limit))
 }
+
+// Without a Raft majority, requests wait at any load, so their client is not the cause.
+func TestOverload_NoClientIsBlamedWithoutAMajority(t *testing.T) {
+	const ranges, limit = 300, time.Minute
+	c := harness.Start(t, harness.Options{Nodes: 3})
+	c.MustCtl("topic", "create", "busy", "--ranges", fmt.Sprint(ranges))
+	s := storm.Start(t, storm.Config{Seeds: c.Bootstrap(), Way: storm.Commits, Name: "innocent", Clients: 150,
+		Topic: "busy", Ranges: ranges})
+	c.Eventually(limit, "a commit of every group", func() error {
+		if s.Served() < 150 {
+			return fmt.Errorf("%d are served", s.Served())
+		}
+		return nil
+	})
+	alone, refused := c.RaftLeader(), s.Refused()
+	for _, n := range c.Nodes {
+		if n != alone {
+			n.Pause()
+			defer n.Resume()
+		}
+	}
+	c.Eventually(limit, "a refusal without a Raft leader", func() error {
+		if leads, err := alone.Metric("vtop_raft_leader"); err != nil || leads == 1 || s.Refused() == refused {
+			return fmt.Errorf("leads: %v, refusals: %d, error: %v", leads, s.Refused()-refused, err)
+		}
+		return nil
+	})
+	if _, err := alone.Metric(`vtop_metadata_backlog_top_share{client_id="innocent",host="127.0.0.1",subject="",` +
+		`user="User:ANONYMOUS",way="commits"}`); err == nil {
+		t.Error("a metric names the client")
+	}
+	if status, _, _ := alone.Ctl("status", "--all"); strings.Contains(status, "innocent") {
+		t.Errorf("the status names the client:\n%s", status)
+	}
+}
