@@ -113,3 +113,32 @@ func TestOverload_PipelinedCommitsDoNotWaitThroughAPause(t *testing.T) {
 		t.Error("the last commit was not delayed")
 	}
 }
+
+// A group stores one change of its members in each Raft round. While the Raft group stands, two groups get more joins
+// than fit into the gate. They must not keep its places, and each group refuses further joins.
+func TestOverload_JoinsOfOneGroupLeaveTheGateToOthers(t *testing.T) {
+	t.Parallel()
+	const perGroup = 64
+	c := newFakeCluster(t, 1, nil)
+	c.topic("t", 1)
+	c.set(func(c *fakeCluster) { c.proposals = func(fsm.Command) error { return vtop.ErrNotReady } })
+	defer c.set(func(c *fakeCluster) { c.proposals = nil })
+	node := c.nodes[0]
+	join := func(group string, member int) *kmsg.ConsumerGroupHeartbeatRequest {
+		return &kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: group, MemberID: fmt.Sprint("m", member),
+			RebalanceTimeoutMillis: 60_000, SubscribedTopicNames: []string{"t"},
+			Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}
+	}
+	for i := range perGroup {
+		dial(t, node).send(t, join("a", i))
+		dial(t, node).send(t, join("b", i))
+	}
+	// The proposer has taken the first change of one group or of both.
+	eventually(t, "all joins to pass the gate", func() bool { return node.groups.Stats().Waiting >= 2*perGroup-2 })
+	next := perGroup
+	eventually(t, "a refused join", func() bool { // an earlier join may still be on its way
+		next++
+		resp := dial(t, node).ask(t, join("a", next)).(*kmsg.ConsumerGroupHeartbeatResponse)
+		return resp.ErrorCode == kerr.CoordinatorLoadInProgress.Code
+	})
+}

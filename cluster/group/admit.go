@@ -2,6 +2,9 @@ package group
 
 import (
 	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/admit"
@@ -37,6 +40,34 @@ func (c *Coordinator) admitHeartbeat(ctx context.Context, h *ConsumerHeartbeat) 
 	}
 	return c.admit(ctx, admit.Request{Way: admit.Joins, Subject: h.Group, Cost: memberCost + len(h.Topics) + len(h.Owned)/8,
 		Finishes: h.Epoch != consumerJoins})
+}
+
+// A group stores one change of its members in each Raft round, however idle the Raft group is.
+const (
+	// ticketedChanges is how many of a group's queued changes keep their places in the gate. The others would only keep
+	// other groups out.
+	ticketedChanges = 4
+	// maxQueuedChanges is the number at which new members are refused (I13), for joinPause to five times that.
+	maxQueuedChanges, joinPause = 64, 250 * time.Millisecond
+)
+
+// change is the argument of group.update.
+type change = func(*group, view) (*fsm.GroupItem, error)
+
+// inTurn applies these limits to a change of members. It may call done early, so done must allow a second call.
+func inTurn(joins bool, done func(), fn change) change {
+	return func(g *group, v view) (*fsm.GroupItem, error) {
+		queued := g.queued - g.applied
+		if joins && queued >= maxQueuedChanges {
+			pause := joinPause + rand.N(4*joinPause)
+			return nil, fmt.Errorf("%w: %d changes of group %q wait: %w", ErrLoading, queued, g.id,
+				&admit.Refusal{Way: admit.Joins, Wait: pause, Pause: pause})
+		}
+		if queued >= ticketedChanges {
+			defer done()
+		}
+		return fn(g, v)
+	}
 }
 
 // admitAdmin is admit for an operator's change of n offsets.

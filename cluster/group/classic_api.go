@@ -126,7 +126,7 @@ func (c *Coordinator) Leave(ctx context.Context, id string, leavers []Leaver) (e
 		return nil, err
 	}
 	defer done()
-	err = c.update(ctx, id, false, func(g *group, v view) (*fsm.GroupItem, error) {
+	err = c.update(ctx, id, false, inTurn(false, done, func(g *group, v view) (*fsm.GroupItem, error) {
 		if g.consumer == nil {
 			var eff effects
 			errs, eff = g.classic.leave(v.now, leavers)
@@ -141,7 +141,7 @@ func (c *Coordinator) Leave(ctx context.Context, id string, leavers []Leaver) (e
 			}
 		}
 		return nil, nil
-	})
+	}))
 	if errors.Is(err, ErrGroupNotFound) {
 		return slices.Repeat([]error{memberless(err)}, len(leavers)), nil
 	}

@@ -36,14 +36,15 @@ func (c *Coordinator) ConsumerHeartbeat(ctx context.Context, h ConsumerHeartbeat
 	}
 	defer done()
 	var out ConsumerAnswer
-	err = c.update(ctx, h.Group, h.Epoch == consumerJoins, func(g *group, v view) (item *fsm.GroupItem, err error) {
+	joins := h.Epoch == consumerJoins
+	err = c.update(ctx, h.Group, joins, inTurn(joins, done, func(g *group, v view) (item *fsm.GroupItem, err error) {
 		if g.consumer == nil {
 			out, err = g.upgradeLocked(v, &h)
 		} else {
 			out, item, err = g.consumer.heartbeat(v, &h)
 		}
 		return item, err
-	})
+	}))
 	// The group was deleted after its last member left. Clients handle an unknown member better than an unknown group.
 	if isNotFound(err) {
 		err = fmt.Errorf("%w: group %q does not exist: join again", ErrUnknownMember, h.Group)

@@ -41,7 +41,8 @@ func (c *Coordinator) ShareHeartbeat(ctx context.Context, _ inside.Key, h Consum
 	if err != nil {
 		return out, err
 	}
-	err = g.update(ctx, v, func(g *group, v view) (item *fsm.GroupItem, err error) {
+	joins := h.Epoch == consumerJoins
+	err = g.update(ctx, v, inTurn(joins, done, func(g *group, v view) (item *fsm.GroupItem, err error) {
 		next, err := g.asSharedLocked(v)
 		if err != nil {
 			return nil, err
@@ -50,7 +51,7 @@ func (c *Coordinator) ShareHeartbeat(ctx context.Context, _ inside.Key, h Consum
 			g.classic, g.consumer = nil, next
 		}
 		return item, err
-	})
+	}))
 	return out, err
 }
 

@@ -172,7 +172,8 @@ func (s *Slots) Await(ctx context.Context, slot fsm.Slot) (epoch vtop.Epoch, err
 }
 
 // Admit waits for the turn of a client's request that will change a slot of this process. The caller must call done
-// when the change is applied. A refusal is ErrLoading, after which clients pause and keep their coordinator.
+// when the change is applied, and may repeat that. A refusal is ErrLoading, after which clients pause and keep their
+// coordinator.
 func (s *Slots) Admit(ctx context.Context, slot fsm.Slot, r admit.Request) (done func(), err error) {
 	if _, err := s.Await(ctx, slot); err != nil {
 		return nil, err
@@ -183,7 +184,7 @@ func (s *Slots) Admit(ctx context.Context, slot fsm.Slot, r admit.Request) (done
 	} else if err != nil {
 		return nil, err
 	}
-	return ticket.Done, nil
+	return sync.OnceFunc(ticket.Done), nil
 }
 
 // awaitMove calls done after every change of slots or nodes, until it returns true or GrantWait has passed. It
