@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -13,7 +14,18 @@ import (
 // Gate returns the gate through which this node's clients reach the Raft group.
 func (c *Core) Gate(inside.Key) *admit.Gate { return c.gate }
 
+// Admissions reports what waits at the node's gates.
+func (c *Core) Admissions(inside.Key) admit.Report {
+	r, creations := c.gate.Report(), c.creations.Report()
+	admin := r.Counts[admit.Admin]
+	admin.Refused += creations.Counts[admit.Admin].Refused
+	r.Counts[admit.Admin], r.CatchUp, r.Backlog = admin, max(r.CatchUp, creations.CatchUp),
+		cmp.Or(r.Backlog, creations.Backlog)
+	return r
+}
+
 func (c *Core) openGate() {
+	c.creations = admit.New(admit.Config{})
 	c.gate = admit.New(admit.Config{Slowest: c.slowestNode, Progress: func() admit.Progress {
 		return admit.Progress{Applied: c.machine.Applied(), Busy: c.machine.Busy(inside.Key{})}
 	}})
@@ -39,13 +51,22 @@ func (c *Core) slowestNode() (name vtop.NodeName, applied uint64) {
 // proposeInTurn proposes a command. If it serves the request of a client, it passes the gate first. The node's own
 // commands have no client in their context.
 func (c *Core) proposeInTurn(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
-	if admit.ClientOf(ctx) != nil {
-		ticket, err := c.gate.Enter(ctx, requestFor(cmd))
+	if admit.ClientOf(ctx) == nil {
+		return c.env.Quorum.Propose(ctx, cmd)
+	}
+	ctx = admit.InSteps(ctx)
+	if ranges := newRanges(cmd); ranges > 0 {
+		done, err := c.admitCreation(ctx, ranges)
 		if err != nil {
 			return fsm.Outcome{}, err
 		}
-		defer ticket.Done()
+		defer done()
 	}
+	ticket, err := c.gate.Enter(ctx, requestFor(cmd))
+	if err != nil {
+		return fsm.Outcome{}, err
+	}
+	defer ticket.Done()
 	return c.env.Quorum.Propose(ctx, cmd)
 }
 
@@ -54,16 +75,12 @@ const rangeCost = 16
 
 func requestFor(cmd fsm.Command) admit.Request {
 	raw, _ := fsm.Encode(cmd) // Propose reports the error
-	r := admit.Request{Way: admit.Admin, Cost: admit.EntryCost + admit.CostOfBytes(len(raw))}
+	r := admit.Request{Way: admit.Admin, Cost: admit.EntryCost + admit.CostOfBytes(len(raw)) + rangeCost*newRanges(cmd)}
 	switch cmd := cmd.(type) {
 	case *fsm.AllocateProducerIDs:
 		r.Way = admit.ProducerIDs
 	case *fsm.UpdateShares: // where a group begins, which must not move to a later time
 		r.Way, r.Cost, r.Finishes = admit.Joins, r.Cost+len(cmd.Items), true
-	case *fsm.CreateTopic:
-		r.Cost += rangeCost * len(cmd.Ranges)
-	case *fsm.CreateRanges:
-		r.Cost += rangeCost * len(cmd.Ranges)
 	}
 	return r
 }

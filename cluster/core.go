@@ -43,18 +43,19 @@ type Core struct {
 	// started is from before the metadata was opened.
 	started time.Time
 
-	env      Env
-	clock    *wallclock.Clock
-	tracker  *liveness.Tracker
-	belief   liveness.Belief
-	gate     *admit.Gate
-	engine   *replica.Engine
-	handover *handover.Service
-	control  *controller.Controller
-	backups  *backup.Service
-	restores *restore.Service
-	tiers    tiering.Service
-	sweeper  *aside.Sweeper
+	env     Env
+	clock   *wallclock.Clock
+	tracker *liveness.Tracker
+	belief  liveness.Belief
+	// gate admits all changes by clients, and creations those with new ranges before that.
+	gate, creations *admit.Gate
+	engine          *replica.Engine
+	handover        *handover.Service
+	control         *controller.Controller
+	backups         *backup.Service
+	restores        *restore.Service
+	tiers           tiering.Service
+	sweeper         *aside.Sweeper
 	// history is set before start. A simulation, whose disks are never set back, leaves it empty.
 	history aside.History
 

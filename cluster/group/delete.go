@@ -28,12 +28,7 @@ func (c *Coordinator) Delete(ctx context.Context, id string) error {
 // With how.IdleFor, a group that is not idle gets idle.ErrInUse. That is checked under the lock that queues the
 // deletion, so every join and commit is either seen, or ordered after the deletion.
 func (c *Coordinator) DeleteMany(ctx context.Context, _ inside.Key, ids []string, how idle.Deletion) []error {
-	if client := admit.ClientOf(ctx); client != nil {
-		// The time of earlier rounds is work, and must not shorten the wait that the gate allows a later one.
-		each := *client
-		each.Since = time.Time{}
-		ctx = admit.WithClient(ctx, &each)
-	}
+	ctx = admit.InSteps(ctx)
 	errs := make([]error, len(ids))
 	var stop error
 	for first, end := 0, 0; first < len(ids); first = end {

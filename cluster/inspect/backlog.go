@@ -24,13 +24,13 @@ var wayWords = map[admit.Way]struct{ requests, subject, remedy string }{
 	admit.Acknowledgements: {"acknowledgements", "share group", "acknowledge more records at a time"},
 	admit.Transactions:     {"transactions", "transactional id", "use fewer and longer transactions"},
 	admit.ProducerIDs:      {"starts of producers", "", "keep its producers open"},
-	admit.Admin:            {"admin requests", "group", "send fewer admin requests at a time"},
+	admit.Admin:            {"admin requests", "group", "create fewer topics, or send fewer changes at a time"},
 }
 
 // gateReport leaves out the backlog while there is no Raft leader. Requests then wait at any load, so no client is the
 // cause.
 func gateReport(n *cluster.Node) admit.Report {
-	r := n.Gate(inside.Key{}).Report()
+	r := n.Admissions(inside.Key{})
 	if _, known := n.RaftLeader(); !known {
 		r.Backlog = nil
 	}

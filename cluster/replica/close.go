@@ -25,6 +25,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	e.cancel(cause)
 	e.dirty.close()
 	e.unopened.close()
+	e.directories.close()
 	e.decided.close()
 	e.slow.close()
 	e.wgMu.Lock()

@@ -19,12 +19,14 @@ func (e *Engine) runCreation() {
 		if !ok {
 			return
 		}
+		e.directoriesDue.Add(int64(len(ranges)))
 		for chunk := range slices.Chunk(ranges, createChunk) {
 			if e.ctx.Err() != nil {
 				return
 			}
 			e.createMissing(e.machine.State(), chunk)
 			e.slow.add(chunk...)
+			e.directoriesDue.Add(-int64(len(chunk)))
 		}
 	}
 }

@@ -45,14 +45,17 @@ type Engine struct {
 	holes    *holeFiller
 	adder    *adder
 
-	cancel     context.CancelCauseFunc
-	dirty      *work       // ranges that changed in the metadata, for loop
-	unopened   *work       // ranges that may need a directory, for runCreation
-	decided    *work       // ranges that may have a new due marker, for runMarkers
-	targetsNow wait.Signal // a target, a repair job or a set of replicas has changed
-	admitting  atomic.Bool
-	arrivals   handover.Arrivals
-	metrics    metrics
+	cancel      context.CancelCauseFunc
+	dirty       *work       // ranges that changed in the metadata, for loop
+	unopened    *work       // ranges that may need a directory, for runCreation
+	directories *work       // slow steps that create or remove a directory, for directoryWorker
+	decided     *work       // ranges that may have a new due marker, for runMarkers
+	targetsNow  wait.Signal // a target, a repair job or a set of replicas has changed
+	admitting   atomic.Bool
+	// directoriesDue counts the ranges in directories, and those that runCreation has taken.
+	directoriesDue atomic.Int64
+	arrivals       handover.Arrivals
+	metrics        metrics
 }
 
 // New starts an engine on an open store. The engine does nothing until the node has caught up with the metadata. The
@@ -62,7 +65,8 @@ func New(cfg Config) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Engine{dirty: newWork(), unopened: newWork(), decided: newWork(), targetsNow: wait.NewSignal()}
+	e := &Engine{dirty: newWork(), unopened: newWork(), directories: newWork(), decided: newWork(),
+		targetsNow: wait.NewSignal()}
 	e.env = &env{
 		cfg: cfg, self: cfg.Self, machine: cfg.Machine, store: cfg.Store, log: cfg.Log.Named("replica"),
 		slots: &slotTable{engine: e, slots: make(map[vtop.Range]*slot)}, watches: newWatches(), slow: newWork(),
@@ -98,6 +102,9 @@ func New(cfg Config) (*Engine, error) {
 	}
 	for range slowWorkers {
 		e.goroutine(e.slowWorker)
+	}
+	for range directoryWorkers {
+		e.goroutine(e.directoryWorker)
 	}
 	return e, nil
 }
@@ -350,6 +357,11 @@ func (e *Engine) slowWorker() {
 		r, ok := e.slow.take()
 		if !ok {
 			return
+		}
+		if e.changesDirectory(r) {
+			e.directoriesDue.Add(1)
+			e.directories.add(r)
+			continue
 		}
 		e.slowStep(r)
 		e.slow.done(r)

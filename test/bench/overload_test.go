@@ -29,7 +29,7 @@ const (
 
 // saturating has the numbers of clients that keep two cores busy.
 var saturating = map[storm.Way]int{storm.Commits: 15, storm.Joins: 60, storm.Acknowledgements: 55,
-	storm.Transactions: 15, storm.ProducerIDs: 40, storm.Admin: 40}
+	storm.Transactions: 15, storm.ProducerIDs: 40, storm.Admin: 40, storm.Topics: 10}
 
 // BenchmarkOverload prints the operations that pass at 1, 10 and 100 times the load that saturates the cluster, for
 // each way in which clients reach the Raft group. Next to each storm, a neighbour commits one offset at a time, and a
@@ -77,7 +77,7 @@ func printStorms(way storm.Way, rows []stormRow) {
 func measureStorm(b *testing.B, way storm.Way, clients int) stormRow {
 	c := harness.Start(b, harness.Options{Nodes: 3})
 	cfg := storm.Config{Seeds: c.Bootstrap(), Way: way, Name: "storm", Clients: clients, Topic: "busy", Ranges: stormRanges}
-	if way == storm.Acknowledgements {
+	if way == storm.Acknowledgements || way == storm.Topics {
 		cfg.Ranges = ranges
 	}
 	makeTopic(b, cfg.Seeds, cfg.Topic, cfg.Ranges)

@@ -4,15 +4,42 @@ package cluster
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/storm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
+
+// Clients create and delete topics faster than the disks can follow. A failover does not wait for their directories, and
+// the disks catch up soon after them.
+func TestOverload_StormOfTopics(t *testing.T) {
+	const limit = 2 * time.Minute
+	c := harness.Start(t, harness.Options{Nodes: 3})
+	c.MustCtl("topic", "create", "quiet", "--ranges", "3")
+	ledger := harness.StartLedger(t, c.Bootstrap(), "quiet", harness.LedgerOptions{Ranges: 3, Size: 100, InFlight: 10,
+		PerSecond: 100})
+	s := storm.Start(t, storm.Config{Seeds: c.Bootstrap(), Way: storm.Topics, Name: "ci", Clients: 200, Ranges: 20})
+	time.Sleep(20 * time.Second)
+	victim, _ := c.Holder("quiet", 0)
+	victim.Kill()
+	killed := time.Now()
+	ledger.WaitMore(50, limit)
+	t.Logf("50 more records %s after the kill; %d topics, %d refusals, other errors: %v", time.Since(killed), s.Passed(),
+		s.Refused(), s.Failures())
+	s.Stop()
+	dirs, _ := filepath.Glob(filepath.Join(c.Running()[0].Dir, "store", layout.RangesDir, "*"))
+	if len(dirs) > 3000 {
+		t.Errorf("%d directories of ranges exist or wait for their removal", len(dirs))
+	}
+	victim.Start()
+	c.VerifyLedger("quiet", ledger.Stop(limit))
+}
 
 // More groups commit than the Raft group can serve. All are served in turn, the others go on, the status names the
 // cause, and nothing remains afterwards.

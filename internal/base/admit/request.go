@@ -69,6 +69,18 @@ func WithClient(ctx context.Context, c *Client) context.Context {
 	return context.WithValue(ctx, clientKey{}, c)
 }
 
+// InSteps returns a context for a request that makes several changes, one after the other. The time that its earlier
+// steps have taken does not shorten the wait that a later one is allowed.
+func InSteps(ctx context.Context) context.Context {
+	client := ClientOf(ctx)
+	if client == nil {
+		return ctx
+	}
+	each := *client
+	each.Since = time.Time{}
+	return WithClient(ctx, &each)
+}
+
 // ClientOf returns the client of a context, or nil for the node's own work.
 func ClientOf(ctx context.Context) *Client {
 	c, _ := ctx.Value(clientKey{}).(*Client)

@@ -3,6 +3,7 @@ package storm
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 
@@ -27,15 +28,17 @@ const (
 	ProducerIDs Way = "producer_ids"
 	// Admin: a setting of the topic changes.
 	Admin Way = "admin"
+	// Topics: a topic is created and deleted.
+	Topics Way = "topics"
 )
 
 // Ways lists all ways.
-var Ways = []Way{Commits, Joins, Acknowledgements, Transactions, ProducerIDs, Admin}
+var Ways = []Way{Commits, Joins, Acknowledgements, Transactions, ProducerIDs, Admin, Topics}
 
 // ways has the functions that connect a client, and return its operation.
 var ways = map[Way]func(context.Context, *client) (operation func() error, _ error){
 	Commits: commits, Joins: joins, Acknowledgements: acknowledgements, Transactions: transactions,
-	ProducerIDs: producerIDs, Admin: admin,
+	ProducerIDs: producerIDs, Admin: admin, Topics: topics,
 }
 
 func commits(ctx context.Context, c *client) (func() error, error) {
@@ -126,6 +129,19 @@ func admin(ctx context.Context, c *client) (func() error, error) {
 	const week = 7 * 24 * 3600 * 1000
 	return func() error {
 		return configure(c, kmsg.ConfigResourceTypeTopic, c.Topic, "retention.ms", strconv.FormatInt(week+c.passed, 10))
+	}, c.connectToAny(ctx)
+}
+
+func topics(ctx context.Context, c *client) (func() error, error) {
+	return func() error {
+		_, err := ask(c, &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: int32(requestTimeout.Milliseconds()),
+			Topics: []kmsg.CreateTopicsRequestTopic{{Topic: c.id, NumPartitions: c.Ranges, ReplicationFactor: -1}}},
+			func(r *kmsg.CreateTopicsResponse) int16 { return r.Topics[0].ErrorCode })
+		if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
+			_, err = ask(c, &kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: int32(requestTimeout.Milliseconds()),
+				TopicNames: []string{c.id}}, func(r *kmsg.DeleteTopicsResponse) int16 { return r.Topics[0].ErrorCode })
+		}
+		return err
 	}, c.connectToAny(ctx)
 }
 

@@ -1,0 +1,50 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/admit"
+	"github.com/vtop-log/vtop/internal/base/inside"
+)
+
+// A new range costs the Raft group little, but each of its nodes a directory and several syncs. So clients that create
+// ranges first pass a second gate, whose tickets last until this node's disk has caught up. Deletions need none, because
+// only what was created can be deleted.
+
+const (
+	// directoryCost lets about 256 new ranges into the largest window. fewDirectories may be due without holding it.
+	directoryCost, fewDirectories = 128, 64
+	// longestCreation is shorter than a wait at the gate, so a client that creates one topic after the other is only slowed.
+	longestCreation, creationCheck = 2 * time.Second, 10 * time.Millisecond
+)
+
+func newRanges(cmd fsm.Command) int {
+	switch cmd := cmd.(type) {
+	case *fsm.CreateTopic:
+		return len(cmd.Ranges)
+	case *fsm.CreateRanges:
+		return len(cmd.Ranges)
+	}
+	return 0
+}
+
+// admitCreation waits for the turn of a client that creates ranges. The caller must call done after its proposal.
+func (c *Core) admitCreation(ctx context.Context, ranges int) (done func(), err error) {
+	ticket, err := c.creations.Enter(ctx, admit.Request{Way: admit.Admin, Cost: directoryCost * ranges})
+	if err != nil {
+		return nil, err
+	}
+	return func() { c.releaseWhenCreated(ticket, time.Now().Add(longestCreation)) }, nil
+}
+
+func (c *Core) releaseWhenCreated(ticket *admit.Ticket, latest time.Time) {
+	time.AfterFunc(creationCheck, func() {
+		if c.engine.DirectoriesDue(inside.Key{}) > fewDirectories && time.Now().Before(latest) {
+			c.releaseWhenCreated(ticket, latest)
+		} else {
+			ticket.Done()
+		}
+	})
+}
