@@ -34,7 +34,7 @@ func (c *Core) openGate() {
 // recentBeat is the age up to which a heartbeat shows how far a node is.
 const recentBeat = 500 * time.Millisecond
 
-// slowestNode returns the live node that has applied the least. Only a Raft voter gets the heartbeats that tell.
+// slowestNode returns the live node that has applied the least. Only a Raft voter gets the heartbeats for that.
 func (c *Core) slowestNode() (name vtop.NodeName, applied uint64) {
 	for node := range c.machine.State().Nodes() {
 		if node.Name == c.cfg.Name || node.State == fsm.NodeGone {

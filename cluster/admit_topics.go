@@ -16,7 +16,7 @@ import (
 const (
 	// directoryCost lets about 256 new ranges into the largest window. fewDirectories may be due without holding it.
 	directoryCost, fewDirectories = 128, 64
-	// longestCreation is shorter than a wait at the gate, so a client that creates one topic after the other is only slowed.
+	// longestCreation is shorter than a request may wait, so a lone client is slowed down, but never refused.
 	longestCreation, creationCheck = 2 * time.Second, 10 * time.Millisecond
 )
 

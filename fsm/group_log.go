@@ -201,7 +201,7 @@ func (l *groupLog) vacate(slot Slot, position vtop.Offset) {
 // skippedPositions is more than the number of changes that a recovery of the metadata can lose in one slot.
 const skippedPositions = 1 << 40
 
-// skipGroupLogAhead moves all entries above the positions of lost changes, so that readers receive the recovered values.
+// skipGroupLogAhead moves all entries above the positions of lost changes, so that readers get the recovered values.
 func (s *State) skipGroupLogAhead() {
 	l := &s.groups.log
 	for _, c := range slices.Backward(l.byPosition.Items()) {

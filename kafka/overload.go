@@ -23,8 +23,11 @@ func (c *conn) newCall(f *frame) *call {
 	if c.backOff.until.After(f.at) && c.backOff.key == f.api.key && (client.Followed || !f.at.Before(c.backOff.since)) {
 		client.Since = c.backOff.until
 	}
-	if client.Retries = c.backOff.refused && f.api.key == c.backOff.key; client.Retries {
-		c.backOff.refused = false
+	if b := &c.backOff; f.api.key == b.key {
+		if !b.refused {
+			b.refusals = 0
+		}
+		client.Refusals, b.refused = b.refusals, false
 	}
 	switch f.api.key {
 	case kmsg.OffsetCommit, kmsg.TxnOffsetCommit, kmsg.AddPartitionsToTxn, kmsg.ShareFetch, kmsg.ShareAcknowledge:
@@ -63,23 +66,28 @@ func (c *call) admitCommit(groups *group.Coordinator, id string, size commitSize
 	return done, err
 }
 
-// backOff delays the retry of a request that the gate has refused. Most clients retry after 100 ms, and some at once.
+// backOff delays the retry of a request that the gate has refused. Most clients retry after 100 ms, and some immediately.
 // Other requests, such as heartbeats, are not delayed, so the responses have no throttle time.
 type backOff struct {
 	key          kmsg.Key
 	since, until time.Time
-	// refused lasts until the retry.
-	refused bool
+	// refusals counts those in a row. refused says that the last request of this kind was one of them.
+	refusals int
+	refused  bool
 }
 
 // pause delays the next request of a kind.
 func (c *conn) pause(key kmsg.Key, d time.Duration) {
 	now := time.Now()
-	since := now
-	if c.backOff.key == key && now.Before(c.backOff.until) { // the pause goes on
-		since = c.backOff.since
+	b := &c.backOff
+	if b.key != key {
+		*b = backOff{key: key}
 	}
-	c.backOff = backOff{key: key, since: since, until: now.Add(d), refused: true}
+	if !now.Before(b.until) { // otherwise the pause goes on
+		b.since = now
+		b.refusals++
+	}
+	b.until, b.refused = now.Add(d), true
 }
 
 // noteOverload makes the client pause, and returns true, if err is a refusal by the gate.

@@ -66,12 +66,12 @@ func TestOverload_DelaysOnlyTheRetry(t *testing.T) {
 	if c.awaitBackOff(request(kmsg.OffsetCommit)) == nil {
 		t.Error("the retry was not delayed")
 	}
-	var retries []bool
+	var retries []int
 	for _, key := range []kmsg.Key{kmsg.Heartbeat, kmsg.OffsetCommit, kmsg.OffsetCommit} {
-		retries = append(retries, admit.ClientOf(c.newCall(request(key))).Retries)
+		retries = append(retries, admit.ClientOf(c.newCall(request(key))).Refusals)
 	}
-	if !slices.Equal(retries, []bool{false, true, false}) {
-		t.Errorf("a heartbeat and two commits count as retries: %v, want only the first commit", retries)
+	if !slices.Equal(retries, []int{0, 1, 0}) {
+		t.Errorf("a heartbeat and two commits follow %v refusals, want one only for the first commit", retries)
 	}
 }
 

@@ -33,13 +33,13 @@ func (c *Coordinator) AdmitCommit(ctx context.Context, _ inside.Key, id string, 
 	return c.admit(ctx, r)
 }
 
-// admitHeartbeat lets a heartbeat that changes nothing pass at once, so that no session ends because of a backlog.
+// admitHeartbeat lets a heartbeat that changes nothing pass immediately, so that no session ends because of a backlog.
 func (c *Coordinator) admitHeartbeat(ctx context.Context, h *ConsumerHeartbeat) (done func(), err error) {
 	if h.Epoch > consumerJoins && h.Topics == nil && h.Regex == nil && len(h.Owned) == 0 {
 		return func() {}, nil
 	}
-	return c.admit(ctx, admit.Request{Way: admit.Joins, Subject: h.Group, Cost: memberCost + len(h.Topics) + len(h.Owned)/8,
-		Finishes: h.Epoch != consumerJoins})
+	return c.admit(ctx, admit.Request{Way: admit.Joins, Subject: h.Group, Finishes: h.Epoch != consumerJoins,
+		Cost: memberCost + len(h.Topics) + len(h.Owned)/8})
 }
 
 // A group stores one change of its members in each Raft round, however idle the Raft group is.

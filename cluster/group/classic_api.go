@@ -121,7 +121,8 @@ func (c *Coordinator) mayConfirm(session time.Duration) error {
 // Leave removes members from a group. The first result has one error per leaver, in the same order. If the group does
 // not exist, each leaver is an unknown member.
 func (c *Coordinator) Leave(ctx context.Context, id string, leavers []Leaver) (errs []error, err error) {
-	done, err := c.admit(ctx, admit.Request{Way: admit.Joins, Subject: id, Cost: memberCost * len(leavers), Finishes: true})
+	done, err := c.admit(ctx, admit.Request{Way: admit.Joins, Subject: id, Finishes: true,
+		Cost: memberCost * len(leavers)})
 	if err != nil {
 		return nil, err
 	}

@@ -139,8 +139,8 @@ func (m *Meta) housekeeping(s *raftnode.Node) {
 	}
 }
 
-// snapshotIsDue reports whether the log has grown by enough bytes. Unless the disk is full, that is at least the size of
-// the last snapshot, so that large metadata is not written again and again while clients are busy.
+// snapshotIsDue reports whether the log has grown by enough bytes. Unless the disk is full, that is at least the size
+// of the last snapshot, so that large metadata is not written again and again while clients are busy.
 func (m *Meta) snapshotIsDue(grown uint64) bool {
 	if grown < m.cfg.SnapshotBytes {
 		return false

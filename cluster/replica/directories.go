@@ -5,8 +5,8 @@ import (
 	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
-// The store creates and removes one directory at a time. Slow steps that do so have their own workers. Otherwise a large
-// deletion would occupy all others, and no replica could begin to follow after a failover.
+// The store creates and removes one directory at a time. Slow steps that do so have their own workers. Otherwise a
+// large deletion would occupy all others, and no replica could begin to follow after a failover.
 
 const directoryWorkers = 2
 

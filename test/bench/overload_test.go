@@ -22,8 +22,8 @@ import (
 const (
 	stormRanges = 300
 	// A storm is measured for stormTime, once all its clients have been served, or after stormWarmUp.
-	stormWarmUp, stormTime = 30 * time.Second, 30 * time.Second
-	// The nodes take one snapshot in that time. queueRecords is more than one member can acknowledge in that time.
+	stormWarmUp, stormTime = 30 * time.Second, 20 * time.Second
+	// queueRecords is more than one member can acknowledge in that time.
 	queueRecords = 60_000
 )
 
@@ -76,7 +76,8 @@ func printStorms(way storm.Way, rows []stormRow) {
 
 func measureStorm(b *testing.B, way storm.Way, clients int) stormRow {
 	c := harness.Start(b, harness.Options{Nodes: 3})
-	cfg := storm.Config{Seeds: c.Bootstrap(), Way: way, Name: "storm", Clients: clients, Topic: "busy", Ranges: stormRanges}
+	cfg := storm.Config{Seeds: c.Bootstrap(), Way: way, Name: "storm", Clients: clients, Topic: "busy",
+		Ranges: stormRanges}
 	if way == storm.Acknowledgements || way == storm.Topics {
 		cfg.Ranges = ranges
 	}

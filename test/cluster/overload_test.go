@@ -16,8 +16,8 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// Clients create and delete topics faster than the disks can follow. A failover does not wait for their directories, and
-// the disks catch up soon after them.
+// Clients create and delete topics faster than the disks can follow. A failover does not wait for their directories,
+// and the backlog of the disks stays small.
 func TestOverload_StormOfTopics(t *testing.T) {
 	const limit = 2 * time.Minute
 	c := harness.Start(t, harness.Options{Nodes: 3})

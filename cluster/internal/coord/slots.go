@@ -268,7 +268,7 @@ func (s *Slots) CatchUp(ctx context.Context) error {
 }
 
 // AwaitResult waits until done delivers the result of a change, at most for CommitTimeout. After that time, the changes
-// in unwanted are not proposed any more: their client has been told to retry.
+// in unwanted are not proposed any more: their client will retry.
 func (s *Slots) AwaitResult(ctx context.Context, done <-chan error, unwanted ...*Change) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.CommitTimeout)
 	defer cancel()

@@ -14,16 +14,13 @@ import (
 
 // The limits of a Gate (I13).
 const (
-	// maxWait is the longest expected wait with which a request is accepted. A request whose wait turns out to be twice
-	// its limit is refused then.
-	maxWait = 2 * time.Second
-	// firstWait is the limit unless the request is a retry. Otherwise the clients that were served, and so return first,
-	// would keep all places.
-	firstWait = maxWait * 3 / 4
+	// firstWait is the longest expected wait with which a request is accepted. Each refusal in a row adds waitStep, up to
+	// maxWait. Otherwise the clients that were served, and so return first, would keep all places.
+	firstWait, waitStep, maxWait = 1500 * time.Millisecond, 250 * time.Millisecond, 3 * time.Second
 	// minWait is the limit for a request that has already waited behind others of its connection.
-	minWait = maxWait / 8
+	minWait = 250 * time.Millisecond
 	// maxAhead limits the work ahead of a request on fast machines, and with it the memory: about 250 bytes for a unit.
-	maxAhead = 256 << 10
+	maxAhead = 384 << 10
 	// A refused client pauses for minPause to maxPause. With the wait, that is less than the timeouts of all clients.
 	minPause, maxPause = 100 * time.Millisecond, 4 * time.Second
 )
@@ -98,7 +95,7 @@ func (g *Gate) Enter(ctx context.Context, r Request) (*Ticket, error) {
 	if t.client == nil {
 		t.client = &Client{}
 	}
-	limit := maxWait
+	limit := firstWait
 	if !r.Finishes {
 		limit = t.client.limit(now)
 	}
@@ -124,12 +121,12 @@ func (g *Gate) Enter(ctx context.Context, r Request) (*Ticket, error) {
 	t.admitted, g.window.tight = make(chan struct{}), true
 	g.waiting.add(t)
 	g.serveLocked(now)
-	covered := g.waiting.cost <= 2*maxAhead
+	covered := g.waiting.cost <= 3*maxAhead/2
 	g.mu.Unlock()
 	if covered && t.client.Waits != nil {
 		t.client.Waits()
 	}
-	if err := g.await(ctx, t, 2*limit, r.Finishes); err != nil {
+	if err := g.await(ctx, t, limit+min(limit, firstWait), r.Finishes); err != nil {
 		return nil, err
 	}
 	return t, nil
@@ -137,11 +134,8 @@ func (g *Gate) Enter(ctx context.Context, r Request) (*Ticket, error) {
 
 // limit returns the longest expected wait with which the client's request is accepted.
 func (c *Client) limit(now time.Time) time.Duration {
-	left := max(2*maxWait-now.Sub(cmp.Or(c.Since, now)), minWait)
-	if c.Retries {
-		return min(left, maxWait)
-	}
-	return min(left, firstWait)
+	left := max(maxWait+firstWait-now.Sub(cmp.Or(c.Since, now)), minWait)
+	return min(left, firstWait+waitStep*time.Duration(c.Refusals), maxWait)
 }
 
 // judgePipelineLocked returns a refusal for a commit that holds up its connection. Under overload, a client that does
@@ -178,7 +172,7 @@ func (g *Gate) judgeLocked(t *Ticket, limit time.Duration, now time.Time) *Refus
 	return &Refusal{Way: t.way, Wait: wait, Pause: max(pause, minPause)}
 }
 
-// await returns nil once a waiting request is admitted.
+// await returns nil once a waiting request is admitted. The estimate of its wait may have been far too low.
 func (g *Gate) await(ctx context.Context, t *Ticket, longest time.Duration, finishes bool) error {
 	timer := time.NewTimer(longest)
 	defer timer.Stop()

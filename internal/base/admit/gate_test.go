@@ -29,9 +29,9 @@ type group struct {
 	slow        int
 	slowApplied uint64
 
-	served  map[string]int
-	refused int
-	longest time.Duration
+	served                map[string]int
+	refused, mostRefusals int
+	longest               time.Duration
 }
 
 func inGroup(t *testing.T, g *group, test func(t *testing.T)) {
@@ -83,14 +83,14 @@ func (g *group) send(c *Client, r Request) (time.Duration, error) {
 	return time.Since(began), err
 }
 
-// storm starts clients that send one request after the other, and pause only as they are told.
+// storm starts clients that send one request after the other, and pause only as long as they must.
 func (g *group) storm(user string, clients int, r Request) {
 	for i := range clients {
 		r.Subject = fmt.Sprint(user, "-", i)
 		r := r
 		g.wg.Go(func() {
-			for retries := false; g.ctx.Err() == nil; {
-				took, err := g.send(&Client{User: user, Host: "10.0.0.7", ID: r.Subject, Retries: retries}, r)
+			for refusals := 0; g.ctx.Err() == nil; {
+				took, err := g.send(&Client{User: user, Host: "10.0.0.7", ID: r.Subject, Refusals: refusals}, r)
 				refusal, refused := errors.AsType[*Refusal](err)
 				g.locked(func() {
 					if g.longest = max(g.longest, took); refused {
@@ -99,8 +99,11 @@ func (g *group) storm(user string, clients int, r Request) {
 						g.served[r.Subject]++
 					}
 				})
-				if retries = refused; refused {
+				if refusals++; refused {
+					g.locked(func() { g.mostRefusals = max(g.mostRefusals, refusals) })
 					time.Sleep(refusal.Pause)
+				} else {
+					refusals = 0
 				}
 			}
 		})
@@ -131,11 +134,13 @@ func TestGate_KeepsTheRateAndTheLogShortAtAnyLoad(t *testing.T) {
 				t.Errorf("%d clients: a lease waited %s", clients, took)
 			}
 			g.locked(func() {
-				if g.longest > 2*maxWait+time.Second/10 || (g.refused > 0) != (clients > 150) {
+				if g.longest > maxWait+time.Second || (g.refused > 0) != (clients > 150) {
 					t.Errorf("%d clients: the longest wait was %s, with %d refusals", clients, g.longest, g.refused)
 				}
-				if clients <= 1500 && len(g.served) != clients {
-					t.Errorf("only %d of %d clients were served", len(g.served), clients)
+				fair := int(time.Duration(clients*largeCommit.Cost) * g.perUnit / (maxPause * 3 / 4)) // pauses until its turn
+				if len(g.served) != clients || g.mostRefusals > 2*(fair+1) {
+					t.Errorf("%d of %d clients were served, and one was refused %d times in a row", len(g.served), clients,
+						g.mostRefusals)
 				}
 			})
 		})
@@ -186,7 +191,7 @@ func TestGate_RefusesAtOnceAndNamesTheCause(t *testing.T) {
 		r := g.gate.Report()
 		b := r.Backlog
 		if b == nil || !b.Refusing || b.User != "ann" || b.Way != Commits || b.Percent < 95 || b.Subject.All < 100 ||
-			b.Subject.Most || b.Host != (Top{"10.0.0.7", 1, true}) || b.CatchUp < time.Second || b.CatchUp > 2*maxWait {
+			b.Subject.Most || b.Host != (Top{"10.0.0.7", 1, true}) || b.CatchUp < time.Second || b.CatchUp > maxWait+time.Second {
 			t.Errorf("backlog %+v", b)
 		}
 		if r.Counts[Commits].Refused == 0 || r.Counts[Joins].Refused != 0 || r.Counts[Joins].Admitted == 0 {

@@ -52,8 +52,8 @@ type Client struct {
 	User, Host, ID string
 	// Since is when the request arrived, or zero for now. Its wait behind others of its connection counts.
 	Since time.Time
-	// Retries says that the last such request of the client was refused.
-	Retries bool
+	// Refusals counts how many such requests of the client were refused in a row.
+	Refusals int
 	// Followed says that a later commit waits behind this one in its connection. Since is in the future if the client
 	// has to pause until then.
 	Followed bool

@@ -1,6 +1,6 @@
 // Package storm overloads the Raft group with many clients, each of which sends one request after the other. The
-// clients are plain connections, so that thousands fit into one process. They retry a refusal at once, which is worse
-// than any library does.
+// clients are plain connections, so that thousands fit into one process. They retry a refusal immediately, which is
+// worse than any library does.
 package storm
 
 import (

@@ -145,8 +145,8 @@ func (sv *Survey) Condition(name vtop.NodeName) string {
 	return adminapi.NodeDown
 }
 
-// Lagging reports whether a node that is not alive has only been too slow for the survey: its heartbeats still reach the
-// Raft leader, so the network is not the cause.
+// Lagging reports whether a node that is not alive has only been too slow for the survey: its heartbeats still reach
+// the Raft leader, so the network is not the cause.
 func (sv *Survey) Lagging(name vtop.NodeName) bool {
 	v, judged := sv.Verdict(name)
 	return judged && !v.Alive && v.Incarnation != 0 && v.SilentMS <= missedBeatsMS && sv.Unreachable[name]
