@@ -19,7 +19,7 @@ func runDeleteGroups(c *call, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGr
 	ids := distinct(req.Groups)
 	errs := make(map[string]error, len(ids))
 	var groups *group.Coordinator
-	var allowed []string
+	allowed := make([]string, 0, len(ids))
 	for _, id := range ids {
 		if coordinator, err := c.coordinatorFor(id); err != nil {
 			errs[id] = err
@@ -33,6 +33,7 @@ func runDeleteGroups(c *call, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGr
 			c.frame.changed(acl.Group, allowed[i], "", err)
 		}
 	}
+	resp.Groups = make([]kmsg.DeleteGroupsResponseGroup, 0, len(ids))
 	for _, id := range ids {
 		rg := kmsg.NewDeleteGroupsResponseGroup()
 		rg.Group, rg.ErrorCode, rg.ErrorMessage = id, c.groupCode(errs[id]), text(errs[id])

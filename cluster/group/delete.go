@@ -19,7 +19,7 @@ const deleteWindow, deleteWindowOffsets = 500, 4096
 
 // Delete deletes a group without members and pending offsets, and its offsets or progress.
 func (c *Coordinator) Delete(ctx context.Context, id string) error {
-	return c.deleteOne(ctx, id, idle.Deletion{})
+	return c.DeleteMany(ctx, inside.Key{}, []string{id}, idle.Deletion{})[0]
 }
 
 // DeleteMany is Delete for distinct groups, which share entries of the metadata. It returns one error for each id. Once
@@ -32,11 +32,12 @@ func (c *Coordinator) DeleteMany(ctx context.Context, _ inside.Key, ids []string
 	errs := make([]error, len(ids))
 	var stop error
 	for first, end := 0, 0; first < len(ids); first = end {
-		end = first + roundLength(c.cfg.Machine.State(), ids[first:])
+		round := nextRound(c.cfg.Machine.State(), ids[first:])
+		end = first + len(round)
 		var wg sync.WaitGroup
 		for i := first; i < end; i++ {
 			if errs[i] = stop; stop == nil {
-				wg.Go(func() { errs[i] = c.deleteOne(ctx, ids[i], how) })
+				wg.Go(func() { errs[i] = c.deleteOne(ctx, ids[i], round[i-first], how) })
 			}
 		}
 		wg.Wait()
@@ -49,14 +50,15 @@ func (c *Coordinator) DeleteMany(ctx context.Context, _ inside.Key, ids []string
 	return errs
 }
 
-// roundLength returns how many of some groups are deleted in the next round.
-func roundLength(st *fsm.State, ids []string) (n int) {
-	for offsets := 0; n < min(len(ids), deleteWindow) && offsets < deleteWindowOffsets; n++ {
-		if stored, ok := st.Group(ids[n]); ok {
+// nextRound returns the first of some groups, which are deleted together. One that is not stored is nil.
+func nextRound(st *fsm.State, ids []string) (round []*fsm.Group) {
+	for offsets := 0; len(round) < min(len(ids), deleteWindow) && offsets < deleteWindowOffsets; {
+		stored, ok := st.Group(ids[len(round)])
+		if round = append(round, stored); ok {
 			offsets += stored.Offsets
 		}
 	}
-	return n
+	return round
 }
 
 // unavailable reports whether an error is about the coordinator, and not about one group.
@@ -65,7 +67,8 @@ func unavailable(err error) bool {
 	return !refused && (errors.Is(err, ErrNotAvailable) || errors.Is(err, ErrLoading))
 }
 
-func (c *Coordinator) deleteOne(ctx context.Context, id string, how idle.Deletion) error {
+// deleteOne deletes a group. It uses seen, which may be outdated or nil, only for the cost at the gate.
+func (c *Coordinator) deleteOne(ctx context.Context, id string, seen *fsm.Group, how idle.Deletion) error {
 	var now time.Time
 	if how.IdleFor > 0 {
 		clock, doubt := c.cfg.Expiry()
@@ -74,8 +77,8 @@ func (c *Coordinator) deleteOne(ctx context.Context, id string, how idle.Deletio
 		}
 		now = clock.Now
 	}
-	if stored, ok := c.cfg.Machine.State().Group(id); ok && !how.DryRun {
-		done, err := c.admitAdmin(ctx, id, stored.Offsets)
+	if seen != nil && !how.DryRun {
+		done, err := c.admitAdmin(ctx, id, seen.Offsets)
 		if err != nil {
 			return err
 		}
