@@ -162,7 +162,7 @@ var All = []Mutant{
 		"storage/install.go", "= m.End, m.End, n.state, time.Time{}", "= m.End, m.End, l.producers, time.Time{}",
 	}}},
 	{"answer a commit before it is stored", 60, []Edit{{
-		"cluster/group/offsets.go", "errors.Join(err, c.slots.AwaitResult(ctx, done))", "errors.Join(err, ctx.Err())",
+		"cluster/group/offsets.go", "errors.Join(err, c.slots.AwaitResult(ctx, done, queued...))", "errors.Join(err, ctx.Err())",
 	}}},
 }
 
