@@ -27,7 +27,7 @@ const (
 	queueRecords = 60_000
 )
 
-// saturating has the numbers of clients that keep two cores busy.
+// saturating has the numbers of clients that keep most of two cores busy.
 var saturating = map[storm.Way]int{storm.Commits: 15, storm.Joins: 60, storm.Acknowledgements: 55,
 	storm.Transactions: 15, storm.ProducerIDs: 40, storm.Admin: 40, storm.Topics: 10}
 
