@@ -7,6 +7,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport"
 )
 
@@ -53,10 +54,14 @@ func member(st *fsm.State, from transport.Self) error {
 	return nil
 }
 
-// recheckPeers closes the connections of nodes that were removed or replaced.
+// recheckPeers closes the connections of nodes that were removed or replaced, and those to earlier starts of a node.
 func (n *Node) recheckPeers() {
 	for n.nodesChanged.Wait(n.ctx) {
 		n.mux.Recheck()
+		n.client.CloseEnded(inside.Key{}, func(peer transport.Caller) bool {
+			node, known := n.State().Node(peer.Name)
+			return known && node.Storage == peer.Storage && node.Incarnation > peer.Incarnation
+		})
 	}
 }
 

@@ -38,7 +38,8 @@ type conn struct {
 
 	// under set.mu
 	kind kind
-	// from and access are those of the last call or of the stream, for Mux.Recheck. access is 0 before the first call.
+	// from and access are those of the last call or of the stream, for Mux.Recheck and Client.CloseEnded. access is 0
+	// before the first call.
 	from    Caller
 	access  Access
 	pending *list.Element

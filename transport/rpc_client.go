@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
@@ -107,6 +108,16 @@ func (c *Client) Close() error {
 	return nil
 }
 
+// CloseEnded closes the pooled connections to processes that have ended. A machine that loses power does not close its
+// connections, so each of them would fail one call after the restart.
+func (c *Client) CloseEnded(_ inside.Key, ended func(Caller) bool) {
+	for _, n := range c.conns.noted() {
+		if ended(n.from) {
+			_ = n.conn.Close() // the pool reads from it, and so notices
+		}
+	}
+}
+
 // The host of the URL has the name and the address of the target, hex-encoded. So the connection pool never uses a
 // connection to one node for a call to another node that now has the same address.
 const hostSuffix = ":9640"
@@ -187,6 +198,9 @@ func (c *Client) checkAnswer(self Self, to Target, header http.Header, used *con
 	from, err := responderOf(hello, to, proven)
 	if err != nil {
 		return err
+	}
+	if used != nil {
+		c.conns.note(used, from, AccessAny)
 	}
 	c.opt.noteForeign(self, from)
 	return sameGeneration(self, from)

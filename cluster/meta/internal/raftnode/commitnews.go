@@ -82,7 +82,7 @@ func (t *watchedTransport) announce(news *message) {
 	}
 	go func() {
 		var resp raft.AppendEntriesResponse
-		if err := t.NetworkTransport.AppendEntries(news.id, news.target, &news.req, &resp); err == nil && resp.Success {
+		if err := t.appends.send(news.id, news.target, &news.req, &resp); err == nil && resp.Success {
 			t.idle.accepted(news.id, &news.req)
 			t.progress(news.id, news.req.LeaderCommitIndex, resp.Term) // Raft's own message is delayed from now on
 		}

@@ -17,8 +17,8 @@ func (n *Node) AdaptElectionTimeout() {
 		return
 	}
 	if want > c.ElectionTimeout {
-		n.log.Warn("Raft elections do not finish: waiting longer for votes; check the latency of the voters' disks",
-			"election_timeout", want)
+		// This node cannot know whether the votes were split, lost or slow.
+		n.log.Warn("Raft elections do not finish: waiting longer for votes", "election_timeout", want)
 	}
 	c.ElectionTimeout = want
 	if err := n.Raft.ReloadConfig(c); err != nil {

@@ -74,14 +74,9 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, err
 	}
 	idle := newIdleLog(cache)
-	network := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		ServerAddressProvider: cfg.Addresses, Logger: n.log.Named("raft.net"),
-		Stream:  &layer{node: n, accepted: map[vtop.NodeName]int{}},
-		MaxPool: raftMaxPool, MaxRPCsInFlight: 1, Timeout: raftIOTimeout,
-	})
-	n.trans = &watchedTransport{NetworkTransport: network, progress: cfg.Progress, idle: idle,
-		beforeSnapshot: kept.beforeSnapshot, in: make(chan raft.RPC), done: make(chan struct{}),
-		news: commitNews{followers: map[vtop.NodeName]*follower{}}}
+	n.trans = newTransport(raft.NetworkTransportConfig{ServerAddressProvider: cfg.Addresses,
+		Logger: n.log.Named("raft.net"), Stream: &layer{node: n, accepted: map[vtop.NodeName]int{}}})
+	n.trans.progress, n.trans.idle, n.trans.beforeSnapshot = cfg.Progress, idle, kept.beforeSnapshot
 	stable := &stableStore{StableStore: cfg.DB.Votes, log: n.log, closed: ctx.Done(), fatal: func(err error) {
 		cfg.Fail(fmt.Errorf("%s: store Raft's term: %w", cfg.DB.Path(), err))
 	}}
@@ -95,7 +90,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		return err
 	})
 	if err != nil {
-		_ = network.Close()
+		n.trans.stop()
 		return nil, n.notStarted(err)
 	}
 	n.trans.unreachable.raft.Store(n.Raft)
@@ -163,9 +158,7 @@ func (n *Node) Stop() error {
 	n.Raft.DeregisterObserver(n.watch)
 	done := make(chan error, 1)
 	go func() { done <- n.Raft.Shutdown().Error() }()
-	_ = n.trans.Close() // and with it all connections
 	n.trans.stop()
-	n.trans.CloseStreams()
 	select {
 	case err := <-done:
 		return err

@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/vtop-log/vtop"
 )
 
 // errEmptyServer refuses a vote request: see watchedTransport.receive.
@@ -13,7 +15,9 @@ var errEmptyServer = errors.New("this Raft server is empty and can't vote until 
 // and their answers, for VerifyLeader. It also prevents a server without a Raft configuration from voting, because
 // hashicorp/raft would grant its vote to any candidate (I10).
 type watchedTransport struct {
+	// NetworkTransport accepts connections, and opens a new one for each request: see appendPool.
 	*raft.NetworkTransport
+	appends appendPool
 	// progress is Config.Progress.
 	progress func(id raft.ServerID, index, term uint64)
 	idle     *idleLog
@@ -27,6 +31,14 @@ type watchedTransport struct {
 	news        commitNews
 }
 
+// newTransport starts to accept connections. The caller sets progress, idle and beforeSnapshot.
+func newTransport(cfg raft.NetworkTransportConfig) *watchedTransport {
+	cfg.MaxPool, cfg.MaxRPCsInFlight, cfg.Timeout = 0, 1, raftIOTimeout
+	fresh := raft.NewNetworkTransportWithConfig(&cfg)
+	return &watchedTransport{NetworkTransport: fresh, appends: newAppendPool(fresh, cfg), in: make(chan raft.RPC),
+		done: make(chan struct{}), news: commitNews{followers: map[vtop.NodeName]*follower{}}}
+}
+
 // Consumer implements raft.Transport.
 func (t *watchedTransport) Consumer() <-chan raft.RPC { return t.in }
 
@@ -35,7 +47,7 @@ func (t *watchedTransport) AppendEntries(id raft.ServerID, target raft.ServerAdd
 	resp *raft.AppendEntriesResponse) error {
 	t.idle.delay(id, req, t.done)
 	sent := request{term: req.Term, number: t.acks.nextNumber()}
-	err := t.NetworkTransport.AppendEntries(id, target, req, resp)
+	err := t.appends.send(id, target, req, resp)
 	if err != nil {
 		if !isHeartbeat(req) {
 			t.unreachable.awaitAnswer(id, req.Term)
@@ -60,6 +72,7 @@ func (t *watchedTransport) AppendEntries(id raft.ServerID, target raft.ServerAdd
 // not stored its term.
 func (t *watchedTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest,
 	resp *raft.RequestVoteResponse) error {
+	t.appends.empty()
 	err := t.NetworkTransport.RequestVote(id, target, req, resp)
 	if err == nil {
 		t.progress(id, 0, resp.Term)
@@ -95,4 +108,10 @@ func (t *watchedTransport) receive(r *raft.Raft) {
 	}
 }
 
-func (t *watchedTransport) stop() { close(t.done) }
+// stop closes all connections, and ends receive.
+func (t *watchedTransport) stop() {
+	_ = t.Close() // never fails
+	t.appends.close()
+	close(t.done)
+	t.CloseStreams()
+}
