@@ -1,10 +1,72 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
+	"net"
+	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/selffault"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
+
+// faults are those that a drill can inject into a running node.
+type faults struct {
+	disk    selffault.Disk
+	network selffault.Network
+}
+
+// syncsPerStall is how many slow syncs must fit into DiskStallLimit. The watchdog times operations with several syncs,
+// and a drill must not make it end the process.
+const syncsPerStall = 5
+
+var errNoFaults = errors.New("the node was started without support for this fault")
+
+// AllowDrills lets SlowDisk and CutOff work. Without it, nothing stands between the node and its files and sockets.
+func (c *Config) AllowDrills(inside.Key) { c.host.faults = new(faults) }
+
+// withFaults routes the files and the dials of a node that allows drills through its faults.
+func (c *Config) withFaults() {
+	f := c.host.faults
+	if f == nil {
+		return
+	}
+	if c.host.dialer == nil {
+		c.host.dialer = &net.Dialer{}
+	}
+	c.FS, c.host.dialer = f.disk.FS(c.FS), f.network.Dialer(c.host.dialer)
+}
+
+// SlowDisk returns a function that makes each sync of this node take longer by delay, for length.
+func (n *Node) SlowDisk(_ inside.Key, delay, length time.Duration) (start func(), err error) {
+	f := n.cfg.host.faults
+	if f == nil {
+		return nil, errNoFaults
+	}
+	if most := n.cfg.DiskStallLimit / syncsPerStall; delay > most {
+		return nil, fmt.Errorf("a delay of %s for each sync could reach its --disk-stall-limit of %s: use at most %s",
+			delay, n.cfg.DiskStallLimit, most)
+	}
+	return func() { f.disk.Slow(delay, length) }, nil
+}
+
+// CutOff returns a function that silences the peer connections of this node, in both directions, for length.
+func (n *Node) CutOff(_ inside.Key, length time.Duration) (start func(), err error) {
+	f := n.cfg.host.faults
+	if f == nil {
+		return nil, errNoFaults
+	}
+	return func() { f.network.Cut(length) }, nil
+}
+
+// endFaults lets a closing node finish its writes and close its sockets.
+func (n *Node) endFaults() {
+	if f := n.cfg.host.faults; f != nil {
+		f.disk.Slow(0, 0)
+		f.network.Reconnect()
+	}
+}
 
 // HasReplica reports whether this node's disk has a replica of r.
 func (n *Node) HasReplica(r vtop.Range) bool { return n.store.Has(r) }

@@ -58,6 +58,7 @@ type Node struct {
 // background; see Ready. An error indicates a problem with the directory, the ports or the settings.
 func Start(cfg Config) (_ *Node, err error) {
 	cfg.withDefaults()
+	cfg.withFaults()
 	if err := cfg.Groups.CheckLease(cfg.LeaseTime); err != nil {
 		return nil, err
 	}
@@ -142,7 +143,7 @@ func (n *Node) openPeerPlane() (err error) {
 
 func (n *Node) openMeta() (err error) {
 	id := n.store.Identity()
-	n.meta, err = meta.Open(n.ctx, meta.Config{
+	cfg := meta.Config{
 		Who: n.who, Boot: vtop.NewUUID(), Cluster: id.Cluster, HoldsData: len(n.store.List()) > 0 || !id.Cluster.IsZero(),
 		SetCluster: n.store.SetCluster,
 		RaiseIncarnation: func(above vtop.Incarnation) (vtop.Incarnation, error) {
@@ -155,8 +156,12 @@ func (n *Node) openMeta() (err error) {
 		HeartbeatTimeout: n.cfg.RaftHeartbeat, HealAfter: n.cfg.HealAfter,
 		Level: fsm.Level(id.Level), Keeper: n.keeper,
 		Machine: n.machine, Peers: n.client, Raft: n.mux.Raft(), Log: n.cfg.Log,
-	})
-	if err != nil {
+	}
+	if f := n.cfg.host.faults; f != nil {
+		cfg.FS = f.disk.FS(vfs.OS())
+		cfg.DelaySyncs(inside.Key{}, f.disk.BeforeSync)
+	}
+	if n.meta, err = meta.Open(n.ctx, cfg); err != nil {
 		return fmt.Errorf("metadata: %w", err)
 	}
 	return nil
@@ -283,6 +288,7 @@ func (n *Node) endHung(stalled time.Duration) {
 // closeParts closes the parts in reverse start order. Each part waits for its own goroutines.
 func (n *Node) closeParts(ctx context.Context) error {
 	n.cancel()
+	n.endFaults()
 	n.wg.Wait()
 	if n.importer != nil {
 		n.importer.Close()

@@ -68,8 +68,10 @@ type Config struct {
 	Keep  bool
 	// Duration (2 min) is how long the drill injects faults. Interval (10 s) is the minimum time between faults.
 	Duration, Interval time.Duration
-	// Pause (5 s) is how long a node is paused.
+	// Pause is how long a node is paused (5 s), has a slow disk (30 s) or is cut off (15 s).
 	Pause time.Duration
+	// SyncDelay (500 ms) is how much longer each sync of a slow disk takes.
+	SyncDelay time.Duration
 	// Patience (2 min) is how long the cluster may take to become healthy, or safe for the next fault.
 	Patience time.Duration
 	// Parallel (1) is the number of simultaneous faults.
@@ -96,7 +98,8 @@ const maxRecords = 2_000_000
 func (c *Config) Check() error {
 	c.Duration = cmp.Or(c.Duration, 2*time.Minute)
 	c.Interval = cmp.Or(c.Interval, 10*time.Second)
-	c.Pause = cmp.Or(c.Pause, 5*time.Second)
+	c.Pause = cmp.Or(c.Pause, kindOf(c.Kind).length, 5*time.Second)
+	c.SyncDelay = cmp.Or(c.SyncDelay, 500*time.Millisecond)
 	c.Patience = cmp.Or(c.Patience, 2*time.Minute)
 	c.Parallel = cmp.Or(c.Parallel, c.AtOnce, 1)
 	c.AtOnce = c.Parallel
@@ -110,6 +113,8 @@ func (c *Config) Check() error {
 		return fmt.Errorf("duration %s, interval %s, patience %s: all must be positive", c.Duration, c.Interval, c.Patience)
 	case c.Pause < time.Millisecond || c.Pause > adminapi.MaxDrillPause:
 		return fmt.Errorf("pause of %s: want up to %s", c.Pause, adminapi.MaxDrillPause)
+	case c.SyncDelay < time.Millisecond || c.SyncDelay > adminapi.MaxDrillSyncDelay:
+		return fmt.Errorf("sync delay of %s: want 1ms to %s", c.SyncDelay, adminapi.MaxDrillSyncDelay)
 	case c.Parallel < 1:
 		return fmt.Errorf("%d simultaneous faults: want 1 or more", c.Parallel)
 	case c.Ranges < 1 || c.Ranges > 100 || c.Replicas < 0:

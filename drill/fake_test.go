@@ -3,6 +3,7 @@ package drill
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -34,6 +35,10 @@ type fakeAdmin struct {
 	twoHold bool
 	verdict string
 	onDrill func()
+	// old lists the nodes that know only the faults of release 0.5.
+	old []string
+	// problems are those of the status.
+	problems []adminapi.Problem
 }
 
 var fakeNames = []string{"n1", "n2", "n3"}
@@ -81,7 +86,7 @@ func (f *fakeAdmin) countLocked(name string) (n int) {
 }
 
 func (f *fakeAdmin) Status(context.Context) (*adminapi.Status, error) {
-	return &adminapi.Status{ClusterID: "7f0c", Ready: true, Node: "n1"}, nil
+	return &adminapi.Status{ClusterID: "7f0c", Ready: true, Node: "n1", Problems: f.problems}, nil
 }
 
 // Nodes also counts down to the return of the nodes that are down.
@@ -97,7 +102,7 @@ func (f *fakeAdmin) Nodes(context.Context) ([]adminapi.Node, error) {
 		}
 		up := f.down[name] == 0
 		out = append(out, adminapi.Node{Name: name, State: "active", Alive: up, AllowsDrills: up && f.allow,
-			Incarnation: f.incarnations[name], AdminAddr: name})
+			Incarnation: f.incarnations[name], AdminAddr: name, RaftRole: map[string]string{"n3": "leader"}[name]})
 	}
 	return out, nil
 }
@@ -197,6 +202,9 @@ func (f *fakeAdmin) Drill(_ context.Context, node adminapi.Node,
 	req adminapi.DrillRequest) (*adminapi.DrillResult, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if slices.Contains(f.old, node.Name) {
+		return nil, adminapi.Errorf(adminapi.CodeInvalid, "fault %q: want kill, pause, restart or wipe", req.Fault)
+	}
 	f.call(req.Fault)
 	if f.countLocked("safe") == 0 {
 		f.t.Errorf("%s got a fault without a safe-to-stop check", node.Name)

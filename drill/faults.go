@@ -22,7 +22,8 @@ type target struct {
 	replica uint64
 	job     uint64
 	what    string
-	// until is the earliest end of a pause. A node that responds before then has not been paused yet.
+	// until is the earliest end of a pause, a slow disk or a cut. A node that responds before then has not been
+	// paused yet.
 	until time.Time
 	// missed is when the node was first seen running without its wiped replica.
 	missed time.Time
@@ -46,6 +47,9 @@ type kind struct {
 	noun, verb string
 	// takesNode is set if the fault takes a node down. The node must allow drills and must be safe to stop.
 	takesNode bool
+	// length is the default length of a fault during which the node keeps running, and 0 for other faults. It is about
+	// twice the time that the cluster and its clients need to get around the node.
+	length time.Duration
 	// choose selects the target of fault n, counted from 0. chosen lists the targets of simultaneous faults.
 	choose func(w *clusterView, n int, chosen []target) (target, error)
 	// inject injects the fault.
@@ -75,6 +79,14 @@ var kinds = []kind{
 	{name: "wipe-replica", noun: "replica", verb: "wiped",
 		about:     "delete the files of a replica and kill its node",
 		takesNode: true, choose: chooseFollower, inject: onNode(adminapi.DrillWipe), over: rebuilt},
+	{name: adminapi.DrillSlowDisk, noun: "disk", verb: "slowed down",
+		about:     "make each sync of a node take longer, first on the Raft leader",
+		takesNode: true, length: 30 * time.Second, choose: chooseEitherLeader("slow disk on %s"),
+		inject: onNode(adminapi.DrillSlowDisk), over: ended},
+	{name: adminapi.DrillCutOff, noun: "node", verb: "cut off",
+		about:     "silence the traffic between a node and its peers, while clients still reach it",
+		takesNode: true, length: 15 * time.Second, choose: chooseEitherLeader("cut-off of %s"),
+		inject: onNode(adminapi.DrillCutOff), over: ended},
 }
 
 // Kinds returns the names of all drills.
@@ -234,8 +246,10 @@ func onNode(what string) func(context.Context, *runner, *target) error {
 	return func(ctx context.Context, r *runner, t *target) error {
 		req := adminapi.DrillRequest{Node: t.node.Name, Fault: what}
 		switch what {
-		case adminapi.DrillPause:
+		case adminapi.DrillPause, adminapi.DrillCutOff:
 			req.PauseMS = r.cfg.Pause.Milliseconds()
+		case adminapi.DrillSlowDisk:
+			req.PauseMS, req.SyncDelayMS = r.cfg.Pause.Milliseconds(), r.cfg.SyncDelay.Milliseconds()
 		case adminapi.DrillWipe:
 			req.Topic, req.Range = r.topic, t.rng
 		}

@@ -2,11 +2,13 @@ package drill
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -36,31 +38,53 @@ func (r *runner) injectAll(ctx context.Context) {
 // start; ctx ends when the operator interrupts the drill. If healed is false, no further fault may follow.
 func (r *runner) round(timed, ctx context.Context, n int) (injected int, healed bool) {
 	targets, err := r.choose(timed, n)
-	if err != nil {
+	if r.refusal != nil && n == 0 && errors.Is(err, errNoTarget) {
+		return 0, false
+	} else if err != nil {
 		if timed.Err() == nil || n == 0 { // a drill without any fault must say why
 			r.note("skipped a fault: %v", err)
 		}
 		return 0, true
 	}
 	first := len(r.report.Faults)
-	for i := range targets {
-		t := &targets[i]
-		r.enter("injecting: " + t.what)
-		b := Fault{N: n + i + 1, What: t.what, Node: t.node.Name, Range: t.rng, AtMS: time.Since(r.report.Started).
-			Milliseconds(), HealthyMS: -1, DownFromMS: -1, DownRange: -1}
-		r.event("fault %d: %s", b.N, t.what)
-		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), endLimit)
-		err := r.kind.inject(call, r, t)
-		cancel()
-		if err != nil {
-			// The fault may have happened with only the response lost, so wait for recovery as usual.
-			b.Unconfirmed = true
-			r.note("the request for fault %d (%s) returned an error: %v", b.N, t.what, err)
+	var hit []target
+	for _, t := range targets {
+		if r.inject(ctx, &t, n+len(hit)+1) {
+			hit = append(hit, t)
+		} else if len(hit) == 0 { // only the first target was checked for safety
+			return r.round(timed, ctx, n)
 		}
-		r.report.Faults = append(r.report.Faults, b)
-		r.injected.Add(1)
 	}
-	return len(targets), r.heal(ctx, targets, r.report.Faults[first:])
+	faults := r.report.Faults[first:]
+	if r.cfg.Kind == adminapi.DrillSlowDisk {
+		r.enter("waiting until the status names the slow disk")
+		var wg sync.WaitGroup
+		for i := range hit {
+			wg.Go(func() { r.awaitNamed(context.WithoutCancel(ctx), &hit[i], &faults[i]) })
+		}
+		wg.Wait()
+	}
+	return len(hit), r.heal(ctx, hit, faults)
+}
+
+// inject injects the fault with the given number, and adds it to the report. It returns false if the node refuses it.
+func (r *runner) inject(ctx context.Context, t *target, number int) bool {
+	r.enter("injecting: " + t.what)
+	f := Fault{N: number, What: t.what, Node: t.node.Name, Range: t.rng,
+		AtMS: time.Since(r.report.Started).Milliseconds(), HealthyMS: -1, DownFromMS: -1, DownRange: -1}
+	r.event("fault %d: %s", f.N, t.what)
+	call, cancel := context.WithTimeout(context.WithoutCancel(ctx), endLimit)
+	defer cancel()
+	if err := r.kind.inject(call, r, t); r.refuses(t.node, err) {
+		return false
+	} else if err != nil {
+		// The fault may have happened with only the response lost, so wait for recovery as usual.
+		f.Unconfirmed = true
+		r.note("the request for fault %d (%s) returned an error: %v", f.N, t.what, err)
+	}
+	r.report.Faults = append(r.report.Faults, f)
+	r.injected.Add(1)
+	return true
 }
 
 // choose waits until the topic is healthy and the first target is safe to stop. It does not check further targets,
@@ -79,7 +103,9 @@ func (r *runner) choose(ctx context.Context, n int) ([]target, error) {
 		targets = targets[:0]
 		for i := range r.cfg.Parallel {
 			t, err := r.kind.choose(w, n+i, targets)
-			if err != nil && len(targets) == 0 {
+			if err != nil && r.refusal != nil && n == 0 && len(targets) == 0 {
+				return &permanentError{err}
+			} else if err != nil && len(targets) == 0 {
 				return err
 			} else if err != nil {
 				break
@@ -114,6 +140,9 @@ func (r *runner) readCluster(ctx context.Context) (*clusterView, error) {
 	nodes, err := r.admin.Nodes(ctx)
 	if err != nil {
 		return nil, err
+	}
+	for i, n := range nodes {
+		nodes[i].AllowsDrills = n.AllowsDrills && !slices.Contains(r.refused, n.Name)
 	}
 	leases, err := r.admin.Leases(ctx, r.topic)
 	if err == nil && len(leases) == 0 {

@@ -74,6 +74,9 @@ type Fault struct {
 	DownRange  int32 `json:"down_range"`
 	// HealthyMS is the time until every replica voted and followed again, or -1 if the drill did not see that.
 	HealthyMS int64 `json:"healthy_ms"`
+	// NamedMS is the time until the status named the node as a slow disk, or -1 if it did not during the fault. Other
+	// faults leave it out.
+	NamedMS int64 `json:"named_ms,omitempty"`
 	// Failed is the error if the fault or the recovery from it failed.
 	Failed string `json:"failed,omitempty"`
 	// Unconfirmed is set if the request to inject the fault returned an error. The fault may not have happened.
@@ -224,6 +227,11 @@ func (r *Report) Draw(w io.Writer) {
 			dash(b.Failed)})
 	}
 	columns(w, []string{"FAULT", "AT", "WHAT", "PAUSE", "HEALTHY-AFTER", "ERROR"}, rows)
+	for _, f := range r.Faults {
+		if text := named(f); text != "" {
+			fmt.Fprintf(w, "  fault %d: %s was %s\n", f.N, f.Node, text)
+		}
+	}
 	fmt.Fprintln(w)
 	rows = rows[:0]
 	for _, c := range r.Checks {

@@ -159,6 +159,7 @@ func TestReport_VerdictNamesTheFaults(t *testing.T) {
 	want := map[string]string{
 		"leader-transfer": "1 lease transferred", "leader-kill": "1 leader killed", "leader-pause": "1 leader paused",
 		"node-restart": "1 node restarted", "repair": "1 replica rebuilt", "wipe-replica": "1 replica wiped",
+		"slow-disk": "1 disk slowed down", "cut-off": "1 node cut off",
 	}
 	r := sample()
 	r.Faults = r.Faults[:1]

@@ -43,13 +43,16 @@ type runner struct {
 	phase    atomic.Value
 	// injected counts faults.
 	injected atomic.Int32
+	// refused lists the nodes that will not inject this kind of fault. refusal is the answer of the last one.
+	refused []string
+	refusal error
 }
 
 // Run runs one drill. cfg must have passed Check. When ctx ends, Run stops injecting faults, waits for recovery, runs
 // the checks, and returns a Report with Interrupted set.
 //
 // An error means that the drill could not start. Run then returns no report and leaves nothing behind. If no node
-// allows drills, the error is an *adminapi.Error with CodeNotAllowed.
+// allows drills, or all that were asked refuse the fault, the error is an *adminapi.Error with CodeNotAllowed.
 func Run(ctx context.Context, cfg Config, admin Admin) (*Report, error) {
 	r := &runner{cfg: cfg, admin: admin, kind: kindOf(cfg.Kind), topic: cfg.Topic, report: &Report{
 		Drill: cfg.Kind, Load: Load{PerSecond: cfg.PerSecond, RecordSize: cfg.Size}, Faults: []Fault{}, Notes: []string{},
@@ -63,6 +66,10 @@ func Run(ctx context.Context, cfg Config, admin Admin) (*Report, error) {
 		return nil, errors.Join(err, r.cleanUp(ctx, false))
 	}
 	r.injectAll(ctx)
+	if r.refusal != nil && len(r.report.Faults) == 0 {
+		r.abandonLoad(ctx)
+		return nil, errors.Join(r.refusal, r.cleanUp(ctx, false))
+	}
 	r.report.Interrupted = ctx.Err() != nil
 	r.conclude(context.WithoutCancel(ctx))
 	broken := slices.ContainsFunc(r.report.Checks, func(c Check) bool { return !c.Held })
@@ -184,13 +191,18 @@ func (r *runner) load(ctx context.Context) error {
 		return nil
 	})
 	if err != nil {
-		r.observer.Stop()
-		now, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-		defer cancel()
-		_ = r.ledger.Stop(now) // err already has the cause
+		r.abandonLoad(ctx)
 		return fmt.Errorf("cannot start the drill: %w", err)
 	}
 	return nil
+}
+
+// abandonLoad stops the clients of a drill that will have no report.
+func (r *runner) abandonLoad(ctx context.Context) {
+	r.observer.Stop()
+	now, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	_ = r.ledger.Stop(now) // the caller returns the cause
 }
 
 // run returns the id of this drill, which its records carry in a header.

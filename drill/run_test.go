@@ -49,7 +49,7 @@ func checkNamed(r *Report, name string) Check {
 }
 
 func TestRun_PassesAndLeavesNothingBehind(t *testing.T) {
-	for _, kind := range []string{"leader-kill", "leader-transfer", "node-restart", "leader-pause"} {
+	for _, kind := range []string{"leader-kill", "leader-transfer", "node-restart", "leader-pause", "cut-off"} {
 		t.Run(kind, func(t *testing.T) {
 			f, r := drillUntil(t, kind, nil, faults(2))
 			if !r.Held() || len(r.Faults) < 2 || r.Load.Acked < warmUp || r.Load.Read != r.Load.Acked {

@@ -13,12 +13,20 @@ import (
 
 // openRaftDir opens the Raft directory. If its contents are damaged, the node starts without them: see rebuild.
 func (ad *admission) openRaftDir() (*raftdb.DB, error) {
-	st, err := raftdb.Open(ad.cfg.RaftDir, ad.name(), ad.log)
+	st, err := ad.openDB()
 	if !errors.Is(err, raftdb.ErrDamaged) {
 		return st, err
 	}
 	ad.log.Error("this node's metadata is damaged: not taking part in Raft until it is rebuilt", "error", err)
 	return raftdb.Unusable(ad.cfg.RaftDir, err), nil
+}
+
+func (ad *admission) openDB() (*raftdb.DB, error) {
+	db, err := raftdb.Open(ad.cfg.RaftDir, ad.name(), ad.log)
+	if err == nil && ad.cfg.beforeSync != nil {
+		db.DelaySyncs(ad.cfg.beforeSync)
+	}
+	return db, err
 }
 
 // ifVotersAreLost is the last remedy for a node that waits for a Raft leader.
@@ -72,7 +80,7 @@ func (ad *admission) renewStores() error {
 	if err != nil {
 		return err
 	}
-	st, err := raftdb.Open(ad.cfg.RaftDir, ad.name(), ad.log)
+	st, err := ad.openDB()
 	if err != nil {
 		return err
 	}

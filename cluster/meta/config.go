@@ -17,6 +17,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/rollback"
 	"github.com/vtop-log/vtop/cluster/meta/internal/gossip"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
 )
@@ -114,9 +115,14 @@ type Config struct {
 	Log   hclog.Logger
 
 	gossipKey []byte
+	// beforeSync is set by DelaySyncs.
+	beforeSync func()
 	// lookupHost replaces the resolver for the advertised gossip address in tests.
 	lookupHost func(ctx context.Context, host string) ([]string, error)
 }
+
+// DelaySyncs makes each sync of raft.db call beforeSync first, so that a drill can slow it down.
+func (c *Config) DelaySyncs(_ inside.Key, beforeSync func()) { c.beforeSync = beforeSync }
 
 const defaultPeerPort = "9640"
 

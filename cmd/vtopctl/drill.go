@@ -39,7 +39,7 @@ The drill injects a fault only when all replicas of the topic vote and follow th
 node safe-to-stop agrees. It injects one fault at a time, unless you set --parallel. After Ctrl-C it injects no more
 faults, waits for the cluster to recover, and prints the report.
 
-leader-kill, leader-pause, node-restart and wipe-replica require vtopd --allow-drills, which vtopd dev sets.
+All drills except leader-transfer and repair require vtopd --allow-drills, which vtopd dev sets.
 
 Exit codes: 0 faults were injected and all checks passed, 1 a check failed (the topic is kept) or the cluster did not
 recover, 2 usage error or no response, 3 refused, 130 interrupted, but the cluster recovered and all checks passed.`
@@ -67,7 +67,9 @@ func drillCommand(o *options) *cobra.Command {
 	flags.BoolVar(&f.cfg.Keep, "keep", false, "don't delete the temporary topic")
 	flags.DurationVar(&f.cfg.Duration, "duration", 0, "inject faults for this long (default 2m)")
 	flags.DurationVar(&f.cfg.Interval, "interval", 0, "minimum time between faults (default 10s)")
-	flags.DurationVar(&f.cfg.Pause, "pause", 0, "how long leader-pause stops a node (default 5s)")
+	flags.DurationVar(&f.cfg.Pause, "pause", 0,
+		"how long a fault lasts: leader-pause (default 5s), slow-disk (default 30s) or cut-off (default 15s)")
+	flags.DurationVar(&f.cfg.SyncDelay, "sync-delay", 0, "how much longer each sync takes in slow-disk (default 500ms)")
 	flags.DurationVar(&f.cfg.Patience, "patience", 0,
 		"how long to wait for the cluster to become healthy, or safe for the next fault (default 2m)")
 	flags.IntVar(&f.cfg.Parallel, "parallel", 0,

@@ -65,27 +65,45 @@ func (d *drills) ReturnsBy() string {
 }
 
 // Inject implements inspect.Drills.
-func (d *drills) Inject(req adminapi.DrillRequest, wipe func() error) (*adminapi.DrillResult, error) {
-	if os.Getpid() == 1 && req.Fault != adminapi.DrillRestart {
+func (d *drills) Inject(req adminapi.DrillRequest, act func() error) (*adminapi.DrillResult, error) {
+	if os.Getpid() == 1 && req.Fault != adminapi.DrillRestart && !keepsRunning(req.Fault) {
 		return nil, adminapi.Errorf(adminapi.CodeNotAllowed,
 			"vtopd is process 1 of its container, so the kernel does not let it kill or pause itself").
-			WithHint("run the container with an init process (docker run --init) and vtopd --supervised; node-restart " +
-				"works without that")
+			WithHint("run the container with an init process (docker run --init) and vtopd --supervised; node-restart, " +
+				"slow-disk and cut-off work without that")
 	}
 	if !d.busy.CompareAndSwap(false, true) {
 		return nil, adminapi.Errorf(adminapi.CodeConflict, "another drill fault is in progress on this node")
 	}
-	if err := d.prepare(req, wipe); err != nil {
+	if err := d.prepare(req, act); err != nil {
 		d.busy.Store(false)
 		return nil, adminapi.Errorf(adminapi.CodeInternal, "the fault could not be prepared: %v", err)
+	}
+	if keepsRunning(req.Fault) {
+		return &adminapi.DrillResult{PID: os.Getpid()}, nil
 	}
 	return &adminapi.DrillResult{PID: os.Getpid(), InMS: faultDelay.Milliseconds()}, nil
 }
 
+// keepsRunning reports whether the process runs throughout a fault, and so ends it without a helper.
+func keepsRunning(fault string) bool {
+	return fault == adminapi.DrillSlowDisk || fault == adminapi.DrillCutOff
+}
+
 // prepare first starts the helper that will resume or restart this process, and then schedules the fault.
-func (d *drills) prepare(req adminapi.DrillRequest, wipe func() error) error {
+func (d *drills) prepare(req adminapi.DrillRequest, act func() error) error {
+	pause := time.Duration(req.PauseMS) * time.Millisecond
+	if keepsRunning(req.Fault) { // it starts immediately, because it does not affect the response
+		if err := act(); err != nil {
+			return err
+		}
+		time.AfterFunc(pause, func() {
+			d.busy.Store(false)
+			d.log.Info("a drill fault has ended", "fault", req.Fault)
+		})
+		return nil
+	}
 	if req.Fault == adminapi.DrillPause {
-		pause := time.Duration(req.PauseMS) * time.Millisecond
 		if err := startHelper("pause", pause.String()); err != nil {
 			return err
 		}
@@ -98,7 +116,7 @@ func (d *drills) prepare(req adminapi.DrillRequest, wipe func() error) error {
 		}
 	}
 	time.AfterFunc(faultDelay, func() {
-		if err := d.terminate(req.Fault, wipe); err != nil {
+		if err := d.terminate(req.Fault, act); err != nil {
 			d.log.Error("failed to inject a drill fault", "fault", req.Fault, "error", err)
 			d.busy.Store(false)
 		}

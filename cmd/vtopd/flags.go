@@ -69,7 +69,7 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 	f.Var(input.DurationFlag(&c.kafka.MaxTransactionTimeout), "transaction-max-timeout",
 		"longest transaction.timeout.ms that a producer may have; an open transaction holds read_committed readers back")
 	f.BoolVar(&c.allowDrills, "allow-drills", c.allowDrills,
-		"allow vtopctl drill to kill, pause and restart this node, and to wipe its replicas")
+		"allow vtopctl drill to kill, pause, restart, slow down and cut off this node, and to wipe its replicas")
 	f.BoolVar(&c.supervised, "supervised", c.supervised,
 		"a supervisor restarts this process, so it must not restart itself in a drill (systemd is detected)")
 	f.Var(input.PathFlag(&c.importLogins), "import-logins",

@@ -141,7 +141,8 @@ func (d *daemon) openAdmin() error {
 	if d.cfg.allowDrills {
 		drills := newDrills(d.cfg.supervised, d.log)
 		d.operators.AllowDrills(drills)
-		d.log.Warn("drills may kill, pause, restart and wipe this process (--allow-drills)", "returns_by", drills.ReturnsBy())
+		d.log.Warn("drills may kill, pause, restart, wipe, slow down and cut off this process (--allow-drills)",
+			"returns_by", drills.ReturnsBy())
 	}
 	c := d.cfg
 	hosts := []string{c.adminAddr, c.Advertise.Admin, c.PeerBind, c.Advertise.Peer, c.GossipBind, c.Advertise.Gossip}
@@ -251,6 +252,9 @@ func (d *daemon) nodeConfig() cluster.Config {
 	c.SetBackup(inside.Key{}, backup)
 	if d.cfg.importLogins != "" {
 		c.SetImportLogins(inside.Key{}, sourcelogin.In(d.cfg.importLogins))
+	}
+	if d.cfg.allowDrills {
+		c.AllowDrills(inside.Key{})
 	}
 	c.Advertise = fsm.Addresses{
 		Kafka: d.listeners[0].advertised(), Peer: cmp.Or(given.Peer, c.PeerBind),

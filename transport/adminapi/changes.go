@@ -133,7 +133,11 @@ func (r ReplaceRequest) changes() []change {
 }
 
 func (r DrillRequest) changes() []change {
-	return changeOf("Node:"+r.Node, fields{"fault": r.Fault, "pause_ms": r.PauseMS, "topic": r.Topic, "range": r.Range})
+	f := fields{"fault": r.Fault, "pause_ms": r.PauseMS, "topic": r.Topic, "range": r.Range}
+	if r.Fault == DrillSlowDisk {
+		f["sync_delay_ms"] = r.SyncDelayMS
+	}
+	return changeOf("Node:"+r.Node, f)
 }
 
 func (r GroupRequest) changes() []change { return changeOf("Group:"+r.ID, nil) }

@@ -14,19 +14,28 @@ const (
 	DrillRestart = "restart"
 	// DrillWipe: the directory of one replica is removed, then the process is killed.
 	DrillWipe = "wipe"
+	// DrillSlowDisk: for PauseMS, each sync takes SyncDelayMS longer, and succeeds.
+	DrillSlowDisk = "slow-disk"
+	// DrillCutOff: for PauseMS, the peer connections are silent in both directions. The other ports keep working.
+	DrillCutOff = "cut-off"
 )
 
-// MaxDrillPause bounds DrillPause.
+// MaxDrillPause bounds DrillPause, DrillSlowDisk and DrillCutOff.
 const MaxDrillPause = time.Minute
+
+// MaxDrillSyncDelay bounds the delay of DrillSlowDisk.
+const MaxDrillSyncDelay = 2 * time.Second
 
 // DrillRequest asks a node to inject a fault into its own process.
 type DrillRequest struct {
 	// Node is the target. Any other node refuses the request.
 	Node string `json:"node"`
-	// Fault is kill, pause, restart or wipe.
+	// Fault is kill, pause, restart, wipe, slow-disk or cut-off.
 	Fault string `json:"fault"`
-	// PauseMS is the length of a pause in milliseconds, from 1 to MaxDrillPause.
+	// PauseMS is the length of a pause, a slow disk or a cut in milliseconds, from 1 to MaxDrillPause.
 	PauseMS int64 `json:"pause_ms,omitempty"`
+	// SyncDelayMS is how much longer each sync of a slow disk takes, from 1 to MaxDrillSyncDelay.
+	SyncDelayMS int64 `json:"sync_delay_ms,omitempty"`
 	// Topic and Range identify the replica to wipe.
 	Topic string `json:"topic,omitempty"`
 	Range int32  `json:"range,omitempty"`
@@ -55,16 +64,21 @@ func (req *DrillRequest) check() error {
 	}
 	switch req.Fault {
 	case DrillKill, DrillRestart:
-	case DrillPause:
+	case DrillSlowDisk:
+		if most := MaxDrillSyncDelay.Milliseconds(); req.SyncDelayMS < 1 || req.SyncDelayMS > most {
+			return Errorf(CodeInvalid, "sync delay of %d ms: want 1 to %d", req.SyncDelayMS, most)
+		}
+		fallthrough
+	case DrillPause, DrillCutOff:
 		if req.PauseMS < 1 || req.PauseMS > MaxDrillPause.Milliseconds() {
-			return Errorf(CodeInvalid, "pause of %d ms: want 1 to %d", req.PauseMS, MaxDrillPause.Milliseconds())
+			return Errorf(CodeInvalid, "%s of %d ms: want 1 to %d", req.Fault, req.PauseMS, MaxDrillPause.Milliseconds())
 		}
 	case DrillWipe:
 		if req.Topic == "" || req.Range < 0 {
 			return Errorf(CodeInvalid, "wipe of topic %q range %d: want a topic, and a number from 0", req.Topic, req.Range)
 		}
 	default:
-		return Errorf(CodeInvalid, "fault %q: want kill, pause, restart or wipe", req.Fault)
+		return Errorf(CodeInvalid, "fault %q: want kill, pause, restart, wipe, slow-disk or cut-off", req.Fault)
 	}
 	return nil
 }

@@ -37,6 +37,8 @@ func TestDrill_OnlyValidRequestsArrive(t *testing.T) {
 		"n1 restart 0 /0":    {Node: "n1", Fault: DrillRestart},
 		"n1 pause 5000 /0":   {Node: "n1", Fault: DrillPause, PauseMS: 5000},
 		"n1 wipe 0 orders/3": {Node: "n1", Fault: DrillWipe, Topic: "orders", Range: 3},
+		"n1 cut-off 9 /0":    {Node: "n1", Fault: DrillCutOff, PauseMS: 9},
+		"n1 slow-disk 9 /0":  {Node: "n1", Fault: DrillSlowDisk, PauseMS: 9, SyncDelayMS: 500},
 	} {
 		out, err := RunDrill.Call(ctx, c, req)
 		if err != nil || node.asked != want || out.Fault != req.Fault || out.ReturnsBy != "systemd" {
@@ -45,12 +47,16 @@ func TestDrill_OnlyValidRequestsArrive(t *testing.T) {
 	}
 	node.asked = ""
 	for want, req := range map[string]DrillRequest{
-		"no node":    {Fault: DrillKill},
-		"want kill":  {Node: "n1", Fault: "burn"},
-		"1 to 60000": {Node: "n1", Fault: DrillPause, PauseMS: 60_001},
-		"pause of 0": {Node: "n1", Fault: DrillPause},
-		"topic \"\"": {Node: "n1", Fault: DrillWipe},
-		"range -1":   {Node: "n1", Fault: DrillWipe, Topic: "orders", Range: -1},
+		"no node":          {Fault: DrillKill},
+		"want kill":        {Node: "n1", Fault: "burn"},
+		"1 to 60000":       {Node: "n1", Fault: DrillPause, PauseMS: 60_001},
+		"pause of 0":       {Node: "n1", Fault: DrillPause},
+		"topic \"\"":       {Node: "n1", Fault: DrillWipe},
+		"range -1":         {Node: "n1", Fault: DrillWipe, Topic: "orders", Range: -1},
+		"cut-off of 60001": {Node: "n1", Fault: DrillCutOff, PauseMS: 60_001},
+		"slow-disk of 0":   {Node: "n1", Fault: DrillSlowDisk, SyncDelayMS: 500},
+		"delay of 0":       {Node: "n1", Fault: DrillSlowDisk, PauseMS: 9},
+		"1 to 2000":        {Node: "n1", Fault: DrillSlowDisk, PauseMS: 9, SyncDelayMS: 2001},
 	} {
 		_, err := RunDrill.Call(ctx, c, req)
 		var refusal *Error

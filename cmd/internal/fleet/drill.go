@@ -68,6 +68,9 @@ func (a *drillAdmin) Drill(ctx context.Context, node adminapi.Node,
 	if node.AdminAddr == "" {
 		return nil, adminapi.Errorf(adminapi.CodeUnreachable, "node %s advertises no admin address", node.Name)
 	}
+	if req.Fault == adminapi.DrillCutOff { // the node will still respond, but with outdated metadata
+		a.fleet.askLast(node.AdminAddr)
+	}
 	ctx, cancel := context.WithTimeout(ctx, AskTime)
 	defer cancel()
 	return adminapi.RunDrill.Call(ctx, a.fleet.Client(node.AdminAddr), req)

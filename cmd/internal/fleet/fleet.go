@@ -120,6 +120,15 @@ func (f *Fleet) answered(at int) {
 	f.at = at
 }
 
+// askLast starts the next call at the endpoint after the given one.
+func (f *Fleet) askLast(endpoint string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if i := slices.Index(f.endpoints, endpoint); i >= 0 {
+		f.at = (i + 1) % len(f.endpoints)
+	}
+}
+
 // Ask makes a call at one endpoint after the other; see Try.
 func Ask[Req, Resp any](ctx context.Context, f *Fleet, limit time.Duration, route adminapi.Route[Req, Resp],
 	req Req) (Resp, error) {

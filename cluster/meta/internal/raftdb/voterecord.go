@@ -25,6 +25,8 @@ type VoteRecord struct {
 	// writing is held during a write. Readers get the last durable values.
 	writing sync.Mutex
 	values  atomic.Pointer[map[string][]byte]
+	// beforeCommit is set by DB.DelaySyncs.
+	beforeCommit func()
 }
 
 // openVoteRecord reads the record. A new raft.db has none.
@@ -58,6 +60,9 @@ func (r *VoteRecord) Set(key, val []byte) error {
 		return err
 	}
 	raw := binary.BigEndian.AppendUint32(nil, crc32.Checksum(body, castagnoli))
+	if r.beforeCommit != nil {
+		r.beforeCommit()
+	}
 	if err := Guard(func() error { return r.bolt.Set([]byte(voteRecordKey), append(raw, body...)) }); err != nil {
 		return err
 	}
