@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -186,5 +187,18 @@ func TestLongestOutage(t *testing.T) {
 		if got := LongestOutage(acks, at(c.fault), at(c.ended)); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
+	}
+}
+
+// A range can lose its majority, or the cluster all its nodes, without a new epoch.
+func TestLeases_SpansEndWhereWritesAreNotKnown(t *testing.T) {
+	l := NewLeases(time.Unix(0, 0))
+	for _, second := range []int64{0, 1, 2, 3, 4, 74} {
+		l.Saw(time.Unix(second, 0), []adminapi.Lease{{Holder: "n1", Epoch: 1, State: "serving",
+			Needs: map[int64]string{2: "n2 or n3"}[second]}})
+	}
+	want := []Span{{0, "n1", 1, 0, 1000}, {0, "n1", 1, 3000, 4000}, {0, "n1", 1, 74_000, 74_000}}
+	if spans, _, _ := l.Outcome(); !slices.Equal(spans, want) {
+		t.Errorf("got %+v, want %+v", spans, want)
 	}
 }

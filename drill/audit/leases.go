@@ -55,8 +55,12 @@ func NewLeases(started time.Time) *Leases {
 		open: map[rangeOf]int{}}
 }
 
+// maxSpanGap is the longest time between two reports that one span covers. Nothing is known about a longer one, in
+// which no node may have responded.
+const maxSpanGap = 3 * time.Second
+
 // Saw records the leases that a node reported. The node's metadata may be stale, so an epoch below the highest one
-// seen gets no span. Its holder is still checked.
+// seen gets no span. Its holder is still checked. A range that cannot take writes gets no span either.
 func (l *Leases) Saw(at time.Time, leases []adminapi.Lease) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,12 +73,13 @@ func (l *Leases) Saw(at time.Time, leases []adminapi.Lease) {
 			continue
 		}
 		l.highest[r] = s.Epoch
-		if l.heldLocked(r, s.Epoch, s.Holder); s.Holder == "" || s.State != "serving" {
+		if l.heldLocked(r, s.Epoch, s.Holder); s.Holder == "" || s.State != "serving" || s.Needs != "" {
 			delete(l.open, r)
 			continue
 		}
 		n, ok := l.open[r]
-		if ok && l.spans[n].Node == s.Holder && l.spans[n].Epoch == s.Epoch {
+		if ok && l.spans[n].Node == s.Holder && l.spans[n].Epoch == s.Epoch &&
+			ms-l.spans[n].ToMS <= maxSpanGap.Milliseconds() {
 			l.spans[n].ToMS = ms
 			continue
 		}

@@ -47,7 +47,7 @@ func killLeader(b *browser, c *harness.Cluster) {
 	b.until(newest + ` == "n1"`)
 	c.Nodes[0].Kill()
 	b.until(`["n2", "n3"].includes(` + newest + `)`)
-	b.inspect("leases", "pause at least")
+	b.inspect("leases", "pause before it:")
 	b.click("orders/0")
 	b.inspect("range", "n1 voter offline", "tail")
 	b.open("/")

@@ -314,6 +314,8 @@ type Lease struct {
 	// Needs says what the range needs to take writes again, for example "n2 or n4"; empty if it takes writes. A range
 	// whose leader still serves reads has the state serving.
 	Needs string `json:"needs,omitempty"`
+	// Uncertain is set with Needs if the range may take writes nevertheless: the responding node cannot know.
+	Uncertain bool `json:"uncertain,omitempty"`
 	// Replicas are voters first, in preferred order, then learners.
 	Replicas []Replica `json:"replicas"`
 }

@@ -172,8 +172,8 @@ func (s *Server) drill(*http.Request) (drillsPage, error) {
 		newChart("Latency of writes", times, 2, millis, series{"p99", p99})}
 	if p.Running && p.Topic != "" {
 		// While a fault keeps the cluster from answering, the page has no timeline.
-		leases, _ := query(s, adminapi.GetTopicLeases, adminapi.TopicRequest{Topic: p.Topic})
-		p.Timeline = newTimeline(leases, 0, time.Now())
+		leases, _ := watchLeases(s, adminapi.GetTopicLeases, adminapi.TopicRequest{Topic: p.Topic}, allLeases)
+		p.Timeline = newTimeline(leases, &s.writes, 0, time.Now())
 	}
 	return p, nil
 }

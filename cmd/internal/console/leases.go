@@ -36,7 +36,7 @@ func (s *Server) leases(r *http.Request) (p leasesPage, _ error) {
 		return display.RangeName(r.Topic, r.Range)
 	})
 	details, err := s.detailsOf(p.Items)
-	p.Timeline = newTimeline(details, windows[p.Window], time.Now())
+	p.Timeline = newTimeline(details, &s.writes, windows[p.Window], time.Now())
 	return p, err
 }
 
@@ -49,12 +49,13 @@ func (s *Server) detailsOf(ranges []adminapi.RangeRequest) ([]*adminapi.LeaseDet
 	for i, r := range ranges {
 		names[i] = display.RangeName(r.Topic, r.Range)
 	}
-	details, err := query(s, adminapi.GetLeases, adminapi.LeasesRequest{Ranges: strings.Join(names, ",")})
+	details, err := watchLeases(s, adminapi.GetLeases, adminapi.LeasesRequest{Ranges: strings.Join(names, ",")},
+		allLeases)
 	if !fleet.HasCode(err, adminapi.CodeNotFound) {
 		return details, err
 	}
 	for _, r := range ranges { // the node runs an older release
-		if l, err := query(s, adminapi.GetLease, r); err == nil {
+		if l, err := watchLeases(s, adminapi.GetLease, r, oneLease); err == nil {
 			details = append(details, l)
 		} else if !fleet.HasCode(err, adminapi.CodeNotFound) {
 			return nil, err
@@ -97,11 +98,11 @@ func (s *Server) oneRange(r *http.Request) (p rangePage, _ error) {
 	if err != nil {
 		return p, err
 	}
-	lease, err := query(s, adminapi.GetLease, req)
+	lease, err := watchLeases(s, adminapi.GetLease, req, oneLease)
 	if err != nil {
 		return p, err
 	}
-	p.Timeline = newTimeline([]*adminapi.LeaseDetail{lease}, 0, time.Now())
+	p.Timeline = newTimeline(oneLease(lease), &s.writes, 0, time.Now())
 	segments, err := query(s, adminapi.ListSegments, adminapi.SegmentsRequest{RangeRequest: req})
 	segments = slices.Clone(segments)
 	slices.Reverse(segments)

@@ -74,6 +74,7 @@ type Server struct {
 	identity  identity
 	cache     cache
 	load      load
+	writes    writes
 	drills    drills
 	// reads has an item for each read of records that is in progress.
 	reads chan struct{}

@@ -51,7 +51,7 @@ func TestEpochs_OldestOfACutHistoryMayFollowAFailure(t *testing.T) {
 		changes = append(changes, adminapi.LeaseChange{Epoch: 20 - i/2, Why: []string{"started", "granted"}[i%2],
 			At: time.Unix(int64(100-i), 0)})
 	}
-	if got := epochsOf(changes); got[len(got)-1].Pause != "at least 1s" {
+	if got := epochsOf(changes, &rangeWrites{}); got[len(got)-1].Pause != "unknown" {
 		t.Errorf("got %+v", got[len(got)-1])
 	}
 }
@@ -73,20 +73,20 @@ func TestPlan_ShowsOnePageOfItsTable(t *testing.T) {
 	}
 }
 
-func TestEpochs_PauseIncludesLeasesThatNeverServed(t *testing.T) {
+func TestEpochs_HandoverIncludesLeasesThatNeverServed(t *testing.T) {
 	change := func(epoch int32, why string, second int64) adminapi.LeaseChange {
 		return adminapi.LeaseChange{Epoch: epoch, Why: why, At: time.Unix(second, 0)}
 	}
 	got := epochsOf([]adminapi.LeaseChange{change(3, "started", 17), change(3, "granted: too slow", 16),
-		change(2, "granted: n1 left", 11), change(1, "released", 10), change(1, "started", 1)})
-	if len(got) != 3 || got[0].Pause != "7s" || got[0].Reason != "too slow" || !got[0].Ended.IsZero() ||
-		!got[1].Started.IsZero() || got[2].Ended.Unix() != 10 || got[2].Pause != "" {
+		change(2, "granted: n1 left", 11), change(1, "released", 10), change(1, "started", 1)}, &rangeWrites{})
+	if len(got) != 3 || got[0].Handover != "7s" || got[0].Reason != "too slow" || !got[0].Ended.IsZero() ||
+		!got[1].Started.IsZero() || got[2].Ended.Unix() != 10 || got[2].Handover != "" || got[0].Pause != "unknown" {
 		t.Errorf("got %+v", got)
 	}
 	// The holder may have been dead for most of its epoch.
 	got = epochsOf([]adminapi.LeaseChange{change(2, "started", 101), change(2, "granted: n1 restarted", 100),
-		change(1, "started", 2), change(1, "granted: new", 1)})
-	if got[0].Pause != "at least 1s" || got[1].Pause != "1s" {
+		change(1, "started", 2), change(1, "granted: new", 1)}, &rangeWrites{})
+	if got[0].Pause != "unknown" || got[1].Pause != "" || got[1].Handover != "1s" {
 		t.Errorf("after a failure, got %+v", got)
 	}
 }

@@ -43,7 +43,7 @@ func (d Diagnosis) Lease(t *fsm.Topic, r *fsm.Range) adminapi.Lease {
 	leader := d.LeaderReport(r)
 	out.State, out.Reason = d.StateOf(r, leader)
 	if o := d.outageOf(r); o != nil {
-		out.Needs = o.needs
+		out.Needs, out.Uncertain = o.needs, o.unknown
 		if o.noMajority && out.State != "serving" {
 			out.State, out.Reason = "unavailable", cmp.Or(out.Reason, o.reason())
 		}
