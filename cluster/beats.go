@@ -67,6 +67,7 @@ func (c *Core) beat() *peerpb.Beat {
 		NoSpace:       h.NoSpace,
 		Draining:      h.Leaving,
 		AppliedIndex:  h.Applied,
+		Unreached:     c.cutOff.Unreached(),
 	}
 }
 

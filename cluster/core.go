@@ -16,6 +16,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/aside"
 	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
+	"github.com/vtop-log/vtop/cluster/internal/cutoff"
 	"github.com/vtop-log/vtop/cluster/internal/handover"
 	"github.com/vtop-log/vtop/cluster/internal/restore"
 	"github.com/vtop-log/vtop/cluster/internal/tiering"
@@ -69,6 +70,8 @@ type Core struct {
 	transactions atomic.Pointer[txn.Coordinator]
 
 	leaving atomic.Bool
+	// cutOff changes only in a Node.
+	cutOff cutoff.Watch
 }
 
 // Env is what a Core needs from its process. Fields are required unless they say otherwise.

@@ -41,9 +41,10 @@ type Node struct {
 	shares   *leader.Service
 
 	// opened is set after meta and the core; the peer port accepts connections before that.
-	opened       atomic.Bool
-	nodesChanged wait.Signal
-	levelChanged wait.Signal
+	opened        atomic.Bool
+	nodesChanged  wait.Signal
+	levelChanged  wait.Signal
+	cutOffChanged wait.Signal
 	// removal is set once a peer reports that this node was removed from the cluster.
 	removal atomic.Pointer[error]
 
@@ -63,7 +64,7 @@ func Start(cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n := &Node{Core: Core{cfg: cfg, log: cfg.Log, started: time.Now()},
-		nodesChanged: wait.NewSignal(), levelChanged: wait.NewSignal()}
+		nodesChanged: wait.NewSignal(), levelChanged: wait.NewSignal(), cutOffChanged: wait.NewSignal()}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
@@ -101,6 +102,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	n.wg.Go(n.scrub)
 	n.wg.Go(n.watchDisk)
 	n.wg.Go(func() { n.meta.ResignIfUnreachable(n.ctx, n.belief.HasHeartbeatMajority, cfg.host.clock) })
+	n.wg.Go(n.watchCutOff)
 	n.wg.Go(n.watchClock)
 	n.wg.Go(n.recordLevel)
 	return n, nil

@@ -181,6 +181,7 @@ func (c *conn) logEnd(err error) {
 	switch {
 	case err == nil, errors.Is(err, io.EOF), errors.Is(err, errStopped), errors.Is(err, net.ErrClosed):
 	case errors.Is(err, errLogin), errors.Is(err, errUndecided), errors.Is(err, errSession): // already reported
+	case errors.Is(err, errCutOff): // the node logs that once
 	case errors.Is(err, errEvicted):
 		c.server.metrics.evictedConns.Inc()
 		c.server.remoteLog.Log(hclog.Warn, c.nc.RemoteAddr().String(),

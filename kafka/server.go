@@ -77,6 +77,7 @@ type Server struct {
 	conns     map[*conn]struct{}
 	perIP     map[string]int
 	silent    list.List // the connections that have not sent a request yet, oldest first
+	cutOff    bool      // see SetCutOff
 }
 
 // New makes a server, and registers its metrics with reg, which may be nil. One registry can serve only one Server.
@@ -164,6 +165,12 @@ func (s *Server) admit(nc net.Conn, p *port) {
 	}
 	limitUnsent(nc)
 	s.mu.Lock()
+	if s.cutOff {
+		s.mu.Unlock()
+		discardOnClose(nc)
+		nc.Close()
+		return
+	}
 	full := s.cfg.MaxConnectionsPerIP > 0 && s.perIP[ip] >= s.cfg.MaxConnectionsPerIP ||
 		len(s.conns) >= s.cfg.MaxConnections && !s.makeRoomLocked()
 	if s.isDraining() || full {

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -29,7 +30,7 @@ func (a *Admin) serveReadyz(w http.ResponseWriter, r *http.Request) {
 			err = fmt.Errorf("not caught up: %w", err)
 		}
 	} else if err == nil {
-		err = whyNoRaftLeader(n)
+		err = cmp.Or(whyNoRaftLeader(n), whyCutOff(n))
 	}
 	if err == nil {
 		err = a.whyNotServing(n)
@@ -63,6 +64,13 @@ func asksCaughtUp(query url.Values) (bool, error) {
 func whyNoRaftLeader(n *cluster.Node) error {
 	if _, ok := n.RaftLeader(); !ok {
 		return errors.New("no Raft leader is known: a majority of the Raft voters must run and reach one another")
+	}
+	return nil
+}
+
+func whyCutOff(n *cluster.Node) error {
+	if why := n.WhyCutOff(inside.Key{}); why != "" {
+		return errors.New("this node is cut off from the cluster, and refuses Kafka clients: " + why)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@
 //   - Does a process with this data directory answer? That decides about a node name (admission in cluster/meta).
 //   - Has the connection to this leader just started to fail? That delays a Metadata response until the verdict has
 //     arrived (pingTable in kafka).
+//   - May the cluster be working without this node? It then sends its clients away (package cutoff).
 //   - Is this node a member of gossip? That only suggests an address (package gossip).
 //   - Did this node respond to the survey? The status uses that if it has no verdict (survey.Survey.responds).
 //

@@ -126,13 +126,14 @@ func healthOf(b *peerpb.Beat, peer transport.Caller) Health {
 		FreeBytes:   b.GetFreeBytes(),
 		RoomBytes:   b.GetRoomBytes(),
 		Applied:     b.GetAppliedIndex(),
+		unreached:   b.GetUnreached(),
 	}
 }
 
 // isNews reports whether a beat has news that should be acted on immediately.
 func isNews(last, now Health) bool {
 	return last.Incarnation != now.Incarnation || last.DiskFailing != now.DiskFailing || last.NoSpace != now.NoSpace ||
-		last.Leaving != now.Leaving
+		last.Leaving != now.Leaving || last.unreached != now.unreached
 }
 
 // Look checks whether the process of a node is running, if the node has no stream here. A new Raft leader needs

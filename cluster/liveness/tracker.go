@@ -28,6 +28,8 @@ type Health struct {
 	Applied uint64
 	// Leaving: the node is shutting down and wants to transfer its leases.
 	Leaving bool
+	// unreached: the node receives no Raft messages, so it cannot learn of changes of the metadata.
+	unreached bool
 }
 
 // Limits are the times after which a problem makes a node unfit.
@@ -193,6 +195,8 @@ func (t *Tracker) Verdict(node vtop.NodeName) Verdict {
 		v.Reason = fmt.Sprintf("disk stalled for %s", r.health.DiskStalled.Round(time.Millisecond))
 	case r.health.DiskFailing:
 		v.Reason = "the disk is failing"
+	case r.health.unreached:
+		v.Reason = "it receives nothing from the Raft leader: check that other nodes can connect to its peer port"
 	case r.due > 0:
 		v.Reason = fmt.Sprintf("metadata is out of date: applied index %d, but index %d was known %s earlier",
 			r.health.Applied, r.due, t.limits.Behind)

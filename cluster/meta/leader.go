@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -144,6 +145,15 @@ func (m *Meta) HintLeaderDead(name vtop.NodeName) {
 func (m *Meta) HasLeaderContact() bool {
 	s := m.server.Load()
 	return s != nil && s.HasLeaderContact()
+}
+
+// SinceLeaderContact returns the time since the last message from a Raft leader. It is 0 on the leader.
+func (m *Meta) SinceLeaderContact(inside.Key) time.Duration {
+	s := m.server.Load()
+	if s == nil || s.Raft.State() == raft.Leader {
+		return 0
+	}
+	return time.Since(s.Raft.LastContact())
 }
 
 // OthersFormMajority reports whether enough other voters answer to elect a leader without this server's vote. It

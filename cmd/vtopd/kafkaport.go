@@ -6,6 +6,7 @@ import (
 	"net"
 
 	"github.com/vtop-log/vtop/cluster/inspect"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/kafka"
 )
 
@@ -40,6 +41,8 @@ func (d *daemon) serveKafka(ctx context.Context) error {
 			if closing == nil {
 				err = d.listenKafka(server, d.listeners[1:], failed)
 			}
+		case <-d.node.CutOffChanged(inside.Key{}):
+			server.SetCutOff(inside.Key{}, d.node.WhyCutOff(inside.Key{}) != "")
 		case <-ctx.Done():
 			d.log.Info("stopping: transferring leases to other nodes first")
 			return nil

@@ -711,7 +711,10 @@ type Beat struct {
 	DurableCount uint64 `protobuf:"varint,11,opt,name=durable_count,json=durableCount,proto3" json:"durable_count,omitempty"`
 	DiskReason   string `protobuf:"bytes,12,opt,name=disk_reason,json=diskReason,proto3" json:"disk_reason,omitempty"`
 	// room_bytes is the free space above the reserve, or 0 if it is unknown. It is sent from feature level 16.
-	RoomBytes     uint64 `protobuf:"varint,13,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
+	RoomBytes uint64 `protobuf:"varint,13,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
+	// unreached: the Raft leader acknowledges these beats, but its Raft messages do not arrive. It is sent from feature
+	// level 16.
+	Unreached     bool `protobuf:"varint,15,opt,name=unreached,proto3" json:"unreached,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -835,6 +838,13 @@ func (x *Beat) GetRoomBytes() uint64 {
 		return x.RoomBytes
 	}
 	return 0
+}
+
+func (x *Beat) GetUnreached() bool {
+	if x != nil {
+		return x.Unreached
+	}
+	return false
 }
 
 // BeatAck answers one Beat.
@@ -1062,7 +1072,7 @@ const file_transport_peerpb_stream_proto_rawDesc = "" +
 	"\bUnfollow\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\rR\x06handle\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x05R\x05epoch\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x8b\x03\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xa9\x03\n" +
 	"\x04Beat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x17\n" +
 	"\asent_ns\x18\x02 \x01(\x03R\x06sentNs\x12\x17\n" +
@@ -1081,7 +1091,8 @@ const file_transport_peerpb_stream_proto_rawDesc = "" +
 	"\vdisk_reason\x18\f \x01(\tR\n" +
 	"diskReason\x12\x1d\n" +
 	"\n" +
-	"room_bytes\x18\r \x01(\x04R\troomBytes\"\x8b\x02\n" +
+	"room_bytes\x18\r \x01(\x04R\troomBytes\x12\x1c\n" +
+	"\tunreached\x18\x0f \x01(\bR\tunreached\"\x8b\x02\n" +
 	"\aBeatAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\bR\x06leader\x12'\n" +

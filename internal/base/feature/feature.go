@@ -93,6 +93,8 @@ const (
 	CoveredChanges
 	// RoomInBeats is the space in a heartbeat that the node has left for records.
 	RoomInBeats
+	// UnreachedInBeats is the report in a heartbeat that the node receives nothing from the Raft leader.
+	UnreachedInBeats
 	// AsideNotes are the lines after the cause in the notes in store/aside, and the notes in its folder write-journal.
 	AsideNotes
 	// GroupMemory is the rule that memory limits groups and their settings, instead of their number.
@@ -162,10 +164,11 @@ var table = [...]struct {
 	DeadLetters: {15, "dead-letters", "a share group writes a letter about each record that it gives up"},
 	ShareResets: {15, "share-resets", "the offsets of a share group can be reset and deleted"},
 
-	CoveredChanges: {16, "covered-changes", "a replica can move while full disks keep its range from committing"},
-	RoomInBeats:    {16, "room-in-beats", "balancing moves a replica only to a disk on which it fits"},
-	AsideNotes:     {16, "aside-notes", "a node also deletes the replicas that it set aside before its last restart"},
-	GroupMemory:    {16, "group-memory", "memory limits groups and their settings, instead of their number"},
+	CoveredChanges:   {16, "covered-changes", "a replica can move while full disks keep its range from committing"},
+	RoomInBeats:      {16, "room-in-beats", "balancing moves a replica only to a disk on which it fits"},
+	UnreachedInBeats: {16, "unreached-in-beats", "a node whose peer port is blocked gives up its leases sooner"},
+	AsideNotes:       {16, "aside-notes", "a node also deletes the replicas that it set aside before its last restart"},
+	GroupMemory:      {16, "group-memory", "memory limits groups and their settings, instead of their number"},
 }
 
 // All returns the features, ordered by level.

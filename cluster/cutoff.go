@@ -1,0 +1,49 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"time"
+
+	"github.com/vtop-log/vtop/cluster/internal/cutoff"
+	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/transport"
+	"github.com/vtop-log/vtop/transport/peerpb"
+)
+
+// WhyCutOff says why clients should use other nodes: see package cutoff. It is empty while they may use this one.
+func (n *Node) WhyCutOff(inside.Key) string { return n.cutOff.Reason() }
+
+// CutOffChanged receives a value after WhyCutOff has changed. It is for one receiver.
+func (n *Node) CutOffChanged(inside.Key) <-chan struct{} { return n.cutOffChanged }
+
+// watchCutOff begins when the node has caught up. Before that, it leads nothing that a client could wait for.
+func (n *Node) watchCutOff() {
+	if n.meta.WaitCaughtUp(n.ctx) != nil {
+		return
+	}
+	n.cutOff.Run(n.ctx, cutoff.Config{
+		Limit: max(n.cfg.NodeTimeout, n.cfg.RaftHeartbeat, cutoff.MinLimit), Clock: n.tracker.Now,
+		SinceAck: func() time.Duration { return n.cfg.LeaseTime - n.TimeLeft() }, SinceRaft: n.sinceRaftMessage,
+		MayReport: func() bool { return feature.Enabled(feature.UnreachedInBeats, n.State().Cluster().Level) },
+		Voters:    func() ([]transport.Target, int) { return n.otherVoters(), len(n.voterNames()) },
+		Dialer:    cmp.Or[transport.NetDialer](n.env.Dialer, &net.Dialer{}), HasLeader: n.hasRaftLeader,
+		Log: n.log.Named("liveness"),
+	}, n.cutOffChanged.Send)
+}
+
+// sinceRaftMessage returns 0 if the network is not the reason for missing messages: Raft takes none while it waits to
+// store a term, and a removed node gets none.
+func (n *Node) sinceRaftMessage() time.Duration {
+	if _, full := n.meta.LogReserve(); full || n.disk.Stalled() > diskStallSuspect || n.removal.Load() != nil {
+		return 0
+	}
+	return n.meta.SinceLeaderContact(inside.Key{})
+}
+
+func (n *Node) hasRaftLeader(ctx context.Context, voter transport.Target) bool {
+	resp, err := transport.Identify.CallAt(ctx, n.client, voter, &peerpb.IdentifyRequest{})
+	return err == nil && resp.GetLeaderContact() && resp.GetLeader() != nil
+}

@@ -1,0 +1,202 @@
+//go:build cluster
+
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/apps"
+)
+
+const sendsAway, acceptsAgain = "this node is cut off from the cluster", "accepting Kafka clients again"
+
+// peerCut is a fault between a node that is cut off and another node.
+type peerCut func(net *harness.Network, victim, other *harness.Node) (heal func())
+
+func cutBothWays(net *harness.Network, victim, other *harness.Node) func() {
+	net.Cut(victim.Index, other.Index)
+	return func() { net.Heal(victim.Index, other.Index) }
+}
+
+func cutPacketsOut(net *harness.Network, victim, other *harness.Node) func() {
+	net.CutOneWay(victim.Index, other.Index)
+	return func() { net.HealOneWay(victim.Index, other.Index) }
+}
+
+func cutConnectionsOut(net *harness.Network, victim, other *harness.Node) func() {
+	net.CutPort(victim.Index, other.Peer)
+	return func() { net.HealPort(victim.Index, other.Peer) }
+}
+
+func reversed(cut peerCut) peerCut {
+	return func(net *harness.Network, victim, other *harness.Node) func() { return cut(net, other, victim) }
+}
+
+// A node that is cut off from its peers resets the connections of its clients until the cut ends, and no other node
+// does. Applications with default settings lose no record. Their times are only logged.
+//
+// With VTOP_CUT_CLIENTS=all, the applications on Java and librdkafka run too.
+func TestNetwork_CutOffNodeSendsClientsAway(t *testing.T) {
+	for _, tc := range []struct {
+		name           string
+		cut            peerCut
+		nodes, victims int
+		role           string
+	}{
+		{"both ways", cutBothWays, 3, 1, "voter"},
+		{"both ways, Raft leader", cutBothWays, 3, 1, "leader"},
+		{"packets out", cutPacketsOut, 3, 1, "voter"},
+		{"packets in, Raft leader", reversed(cutPacketsOut), 3, 1, "leader"},
+		{"connections out", cutConnectionsOut, 3, 1, "voter"},
+		{"connections out, Raft leader", cutConnectionsOut, 3, 1, "leader"},
+		{"connections in", reversed(cutConnectionsOut), 3, 1, "voter"},
+		{"connections in, Raft leader", reversed(cutConnectionsOut), 3, 1, "leader"},
+		{"non-voter", cutBothWays, 4, 1, "nonvoter"},
+		{"two of five", cutBothWays, 5, 2, "leader"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			net := harness.NewNetwork(t, tc.nodes)
+			c := harness.Start(t, harness.Options{Nodes: tc.nodes, Flags: []string{"--allow-plaintext"}, Host: net.Host,
+				Wrap: net.Wrap})
+			running := startApps(t, c)
+			first := nodeInRole(t, c, tc.role)
+			victims := []*harness.Node{first, c.Nodes[(first.Index+1)%tc.nodes]}[:tc.victims]
+			began := time.Now()
+			var heals []func()
+			for _, victim := range victims {
+				for _, other := range c.Nodes {
+					if !slices.Contains(victims, other) {
+						heals = append(heals, tc.cut(net, victim, other))
+					}
+				}
+			}
+			for _, victim := range victims {
+				c.Eventually(time.Minute, victim.Name+" resets connections", func() error { return resets(victim.Kafka) })
+				t.Logf("%s resets connections after %s", victim.Name, time.Since(began).Round(time.Millisecond))
+				if err := victim.Get("/readyz", nil); err == nil {
+					t.Errorf("%s is ready", victim.Name)
+				}
+			}
+			time.Sleep(5 * time.Second) // also records that are sent later must get through
+			for client, app := range running {
+				r := app.Stop(began)
+				t.Logf("%s: slowest acknowledgement %s, delivery %s, commit %s; %d errors: %.200q", client, r.Acknowledgement,
+					r.Delivery, r.Commit, len(r.Errors), r.Errors[:min(len(r.Errors), 2)])
+				if slices.ContainsFunc(r.Errors, func(line string) bool { return strings.HasPrefix(line, "failed") }) {
+					t.Errorf("%s has failed to write records", client)
+				}
+			}
+			for _, heal := range heals {
+				heal()
+			}
+			c.WaitReady()
+			for _, n := range c.Nodes {
+				want := 0
+				if slices.Contains(victims, n) {
+					want = 1
+				}
+				wantServing(t, n, want)
+			}
+		})
+	}
+}
+
+func startApps(t *testing.T, c *harness.Cluster) map[apps.Client]*apps.App {
+	clients := []apps.Client{apps.Franz}
+	if os.Getenv("VTOP_CUT_CLIENTS") == "all" {
+		clients = apps.Clients
+	}
+	running := map[apps.Client]*apps.App{}
+	for _, client := range clients {
+		createTopic(t, c, string(client), 12, 3)
+		running[client] = apps.Start(t, client, c.Bootstrap(), string(client))
+	}
+	return running
+}
+
+// nodeInRole returns the Raft leader, another voter or a non-voter.
+func nodeInRole(t *testing.T, c *harness.Cluster, role string) *harness.Node {
+	leader := c.RaftLeader()
+	if role == "leader" {
+		return leader
+	}
+	s, err := leader.Status()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range s.Nodes {
+		if n.RaftRole == role {
+			return c.Node(n.Name)
+		}
+	}
+	t.Fatalf("no node is a %s: %+v", role, s.Nodes)
+	return nil
+}
+
+// resets returns nil if a new connection is reset before the client has sent anything.
+func resets(addr string) error {
+	conn, err := net.Dial("tcp", addr)
+	if err == nil {
+		defer conn.Close()
+		_ = conn.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
+		_, err = conn.Read(make([]byte, 1))
+	}
+	if !errors.Is(err, syscall.ECONNRESET) {
+		return fmt.Errorf("a new connection to %s: %w, want a reset", addr, err)
+	}
+	return nil
+}
+
+// wantServing checks that a node answers clients, and how often it has sent them away.
+func wantServing(t *testing.T, n *harness.Node, cuts int) {
+	t.Helper()
+	if _, err := harness.DialRaw(t, n.Kafka).Ask(&kmsg.ApiVersionsRequest{}, time.Minute); err != nil {
+		t.Errorf("%s: %v", n.Name, err)
+	}
+	if log := n.Log(); strings.Count(log, sendsAway) != cuts || strings.Count(log, acceptsAgain) != cuts {
+		t.Errorf("%s has sent its clients away %d times and accepted them again %d times, want %d", n.Name,
+			strings.Count(log, sendsAway), strings.Count(log, acceptsAgain), cuts)
+	}
+}
+
+// Clients keep their connections to a node that lacks a majority, if they have nowhere better to go.
+func TestNetwork_NodeWithoutPeersKeepsItsClients(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3})
+	n, others := c.Nodes[0], c.Nodes[1:]
+	raw := harness.DialRaw(t, n.Kafka)
+	for _, fault := range []struct {
+		name       string
+		nodes      []*harness.Node
+		begin, end func(*harness.Node)
+	}{
+		{"its own pause", c.Nodes[:1], (*harness.Node).Pause, (*harness.Node).Resume},
+		{"a pause of the others", others, (*harness.Node).Pause, (*harness.Node).Resume},
+		{"the death of the others", others, (*harness.Node).Kill, (*harness.Node).Start},
+	} {
+		for _, n := range fault.nodes {
+			fault.begin(n)
+		}
+		time.Sleep(7 * time.Second) // more than twice --node-timeout
+		for _, n := range fault.nodes {
+			fault.end(n)
+		}
+		c.WaitReady()
+		if _, err := raw.Ask(&kmsg.ApiVersionsRequest{}, time.Minute); err != nil {
+			t.Fatalf("after %s: %v", fault.name, err)
+		}
+	}
+	for _, n := range c.Nodes {
+		wantServing(t, n, 0)
+	}
+}
