@@ -27,7 +27,7 @@ func (a *Admin) local(ctx context.Context, req adminapi.LocalRequest) (*adminapi
 	if err != nil {
 		return &adminapi.Local{UptimeMS: uptime, Reason: err.Error(), FullDisk: a.noRoomToStart.Load()}, nil
 	}
-	self := n.Identity()
+	self, kafkaProbes := n.Identity(), a.startKafkaProbes(ctx, n, req)
 	_, knowsLeader := n.Meta().LeaderName()
 	out := &adminapi.Local{
 		Node: string(self.Name), StorageID: self.Storage.String(), Generation: self.Generation, UptimeMS: uptime,
@@ -76,6 +76,7 @@ func (a *Admin) local(ctx context.Context, req adminapi.LocalRequest) (*adminapi
 	if req.Producers {
 		out.Producers = a.localProducers()
 	}
+	out.KafkaProbes = kafkaProbes()
 	return out, nil
 }
 

@@ -38,11 +38,12 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 		return s, nil
 	}
 	_, open := state.TransactionCount()
-	req := adminapi.LocalRequest{Leases: true, Readers: true, Producers: open > 0, SetAside: true}
+	req := adminapi.LocalRequest{Leases: true, Readers: true, Producers: open > 0, SetAside: true, KafkaProbes: true}
 	p := a.diagnose(ctx, n, req)
 	if req.Topics = p.DamagedTopics(); req.Topics != "" {
 		p = a.diagnose(ctx, n, req)
 	}
+	s.Problems = append(s.Problems, a.unreachableKafkaPorts(ctx, p)...)
 	addBackups(n, s)
 	addRestore(n, s)
 	s.Tiering = tierNotes(n)

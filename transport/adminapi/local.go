@@ -20,6 +20,8 @@ type LocalRequest struct {
 	SetAside bool `query:"set_aside"`
 	// Queue asks for Local.Unfinished of the share group with this id.
 	Queue string `query:"queue"`
+	// KafkaProbes asks for Local.KafkaProbes. Older nodes ignore it.
+	KafkaProbes bool `query:"kafka_probes"`
 }
 
 // AllTopics is not a valid topic name.
@@ -61,6 +63,8 @@ type Local struct {
 	Problems []Problem `json:"problems"`
 	// GossipFaults are the gossip ports that this node can't reach.
 	GossipFaults []LocalGossipFault `json:"gossip_faults,omitempty"`
+	// KafkaProbes are this node's attempts to connect to the Kafka addresses of other nodes.
+	KafkaProbes []LocalKafkaProbe `json:"kafka_probes,omitempty"`
 	// Healing is the state of automatic repairs. Only the Raft leader sets it.
 	Healing *LocalHealing `json:"healing,omitempty"`
 	// Drills is set if this process was started with --allow-drills.
@@ -128,6 +132,15 @@ type LocalGossipFault struct {
 	UDP    bool   `json:"udp"`
 	TCP    bool   `json:"tcp"`
 	Reason string `json:"reason"`
+}
+
+// LocalKafkaProbe is an attempt to connect to an advertised Kafka address.
+type LocalKafkaProbe struct {
+	Node string `json:"node"`
+	// Listener is 0 for the first listener.
+	Listener int `json:"listener"`
+	// Failure is empty if the address accepts connections.
+	Failure string `json:"failure,omitempty"`
 }
 
 // LocalHealing contains the Raft leader's limit of concurrent repairs, and the ranges that can't get a missing

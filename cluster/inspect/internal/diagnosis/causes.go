@@ -17,7 +17,7 @@ var urgency = []string{
 	kind.OtherCluster,
 	kind.FullDisk, kind.NoRaftLeader, kind.CertRefused, kind.NetworkCut, kind.DiskStalled, kind.NodeDown, kind.NodePending,
 	kind.NodeUnfit, kind.ReplicaLost, kind.Quarantined, kind.Failed, kind.NoMajority, kind.Unavailable, kind.Unreadable,
-	kind.SetAside,
+	kind.KafkaUnreachable, kind.SetAside,
 	kind.Damaged, kind.MetadataDiffers, kind.CertExpired, kind.NoCoordinator, kind.DrainStuck, kind.MoveStuck,
 	kind.FactorStuck, kind.HealStuck, kind.UnderReplicated, kind.Backlog,
 }
@@ -107,6 +107,8 @@ func (d Diagnosis) groupProblems(problems []adminapi.Problem) (groups [][]admina
 			key[1] = problem.Hint
 		case kind.CertEnding: // certificates that were issued together expire together
 			key[1] = ""
+		case kind.KafkaUnreachable: // one line for each listener
+			key[1] = problem.Subject
 		case kind.Rebalancing, kind.UnreadExpiring, kind.TransactionOpen, kind.ImportBehind, kind.ImportEarly:
 			// each needs its own action
 			key[1] = problem.Message

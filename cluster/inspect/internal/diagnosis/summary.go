@@ -56,6 +56,10 @@ func (d Diagnosis) summary(s *adminapi.Status, outages []*outage, found causes) 
 		if problem.Kind == kind.Unreadable {
 			return fmt.Sprintf("Consumers of %s are stuck at a damaged segment: see below", problem.Subject)
 		}
+		if problem.Kind == kind.KafkaUnreachable {
+			return fmt.Sprintf("Clients may not reach %s: no other node can connect to its Kafka address. See below",
+				problem.Node)
+		}
 	}
 	const available = "All ranges take writes. "
 	switch {

@@ -3,19 +3,20 @@ package kind
 
 // Problems of the metadata and of nodes.
 const (
-	NoRaftLeader    = "no_raft_leader"
-	MetadataDiffers = "metadata_differs"
-	Limit           = "limit_near"
-	OtherCluster    = "other_cluster"
-	NetworkCut      = "network_cut"
-	GossipBlocked   = "gossip_blocked"
-	FullDisk        = "disk_full"
-	DiskStalled     = "disk_stalled"
-	CopiedDisk      = "copied_disk"
-	NodeDown        = "node_down"
-	NodePending     = "node_pending"
-	NodeUnfit       = "node_unfit"
-	CertRefused     = "certificate_refused"
+	NoRaftLeader     = "no_raft_leader"
+	MetadataDiffers  = "metadata_differs"
+	Limit            = "limit_near"
+	OtherCluster     = "other_cluster"
+	NetworkCut       = "network_cut"
+	GossipBlocked    = "gossip_blocked"
+	KafkaUnreachable = "kafka_port_unreachable"
+	FullDisk         = "disk_full"
+	DiskStalled      = "disk_stalled"
+	CopiedDisk       = "copied_disk"
+	NodeDown         = "node_down"
+	NodePending      = "node_pending"
+	NodeUnfit        = "node_unfit"
+	CertRefused      = "certificate_refused"
 )
 
 // Problems of ranges and groups.

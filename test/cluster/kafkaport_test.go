@@ -1,0 +1,71 @@
+//go:build cluster
+
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// The status names a node whose Kafka address no other node reaches, unless they reach no such address at all. The
+// probes are no clients.
+func TestNetwork_UnreachableKafkaPortIsReported(t *testing.T) {
+	net := harness.NewNetwork(t, 3)
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--allow-plaintext"}, Host: net.Host, Wrap: net.Wrap})
+	createTopic(t, c, "ledger", 3, 3)
+	victim := c.Nodes[1]
+	block := func(change func(from int, to string), nodes ...*harness.Node) {
+		for _, to := range nodes {
+			for _, from := range c.Nodes {
+				if from != to {
+					change(from.Index, to.Kafka)
+				}
+			}
+		}
+	}
+	named := func(why string) {
+		t.Helper()
+		for _, asked := range c.Nodes {
+			statusNames(t, asked, "the Kafka port of n2", func(s *adminapi.Status) error {
+				if p := s.Problems; len(p) != 1 || p[0].Kind != "kafka_port_unreachable" || p[0].Node != victim.Name ||
+					!strings.Contains(p[0].Message, why) {
+					return fmt.Errorf("the problems are %+v", p)
+				}
+				return nil
+			})
+		}
+		stdout, _, _ := c.Nodes[0].Ctl("status")
+		t.Log(stdout)
+	}
+	notNamed := func(when string) {
+		t.Helper()
+		for _, asked := range c.Nodes {
+			if s, err := asked.Status(); err != nil || strings.Contains(fmt.Sprint(s.Problems), "kafka_port_unreachable") {
+				t.Errorf("%s: status %+v, error %v", when, s, err)
+			}
+		}
+	}
+	restart := func(flags ...string) {
+		victim.Kill()
+		notNamed("the node is down")
+		victim.Extra = flags
+		victim.Start()
+		c.WaitReady()
+	}
+	notNamed("all ports are open")
+	block(net.CutPort, victim)
+	named("no answer")
+	block(net.CutPort, c.Nodes[0], c.Nodes[2])
+	notNamed("all ports are closed to nodes")
+	block(net.HealPort, c.Nodes...)
+	restart("--kafka-advertise", net.Host(victim.Index)+":1")
+	named("connection refused")
+	restart("--kafka-advertise", "localhost:9092")
+	named("own machine")
+	restart()
+	notNamed("the address is correct again")
+}
