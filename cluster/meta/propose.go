@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/wait"
@@ -91,7 +92,7 @@ func (m *Meta) proposeOnce(ctx context.Context, cmd fsm.Command, raw []byte) (fs
 		return fsm.Outcome{}, fmt.Errorf("%w: node %q does not know a raft leader", errNotProposed, m.name())
 	}
 	to := leaderTarget(hint)
-	resp, err := transport.Propose.CallAt(ctx, m.cfg.Peers, to, &peerpb.ProposeRequest{Command: raw})
+	resp, err := m.forward(ctx, s, to, raw)
 	if err != nil {
 		return fsm.Outcome{}, classify(err)
 	}
@@ -103,6 +104,24 @@ func (m *Meta) proposeOnce(ctx context.Context, cmd fsm.Command, raw []byte) (fs
 		return fsm.Outcome{}, out.Refusal
 	}
 	return out, m.machine.WaitApplied(ctx, out.Index)
+}
+
+// replacedChecks gives a leader that has transferred its role half a second to answer the proposals that it still has.
+const replacedChecks = 5
+
+// forward sends a command to the leader. It stops waiting once another node leads, because the first may be silent.
+func (m *Meta) forward(ctx context.Context, s *raftnode.Node, to transport.Target,
+	raw []byte) (*peerpb.ProposeResponse, error) {
+	call, stop := parallel.Until(ctx, replacedChecks, func() bool {
+		leader := s.LeaderName()
+		return leader != "" && leader != to.Name
+	})
+	defer stop()
+	resp, err := transport.Propose.CallAt(call, m.cfg.Peers, to, &peerpb.ProposeRequest{Command: raw})
+	if errors.Is(err, context.Canceled) && ctx.Err() == nil && call.Err() != nil {
+		return nil, fmt.Errorf("node %q has not answered, and is no longer the Raft leader", to.Name)
+	}
+	return resp, err
 }
 
 // proposeHere checks a command, and proposes it with this node's own Raft server, which leads.

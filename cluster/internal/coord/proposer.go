@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/admit"
+	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -76,6 +77,8 @@ const (
 	// proposeTime limits an attempt to propose. proposePause is the time between two attempts.
 	proposeTime  = 5 * time.Second
 	proposePause = 50 * time.Millisecond
+	// movedChecks gives an attempt half a second to end by itself after its slots have moved.
+	movedChecks = 5
 )
 
 func newProposer(ctx context.Context, cfg Config) *Proposer {
@@ -266,12 +269,11 @@ func (p *Proposer) commit(batch []*Change) {
 // owners that were dropped from memory. The latter stay in the batch if they were proposed before, because it must
 // be known whether they took effect. It also removes the changes that nobody waits for, unless others depend on them.
 func (p *Proposer) prune(batch []*Change, first bool) []*Change {
-	st := p.cfg.Machine.State()
 	out := batch[:0:0]
 	for _, ch := range batch {
-		l := st.Coordinator(ch.Item.Slot())
 		switch {
-		case !l.HeldBy(p.cfg.Self, p.cfg.Incarnation) || l.Epoch != ch.Item.Epoch:
+		case !p.holdsSlotOf(ch):
+			l := p.cfg.Machine.State().Coordinator(ch.Item.Slot())
 			ch.Done(fmt.Errorf("%w: slot %d is held by %q under epoch %d", ErrNotCoordinator, l.Slot, l.Holder, l.Epoch))
 		case first && ch.Ordered && ch.Owner.Dropped():
 			ch.Done(fmt.Errorf("%w: the group was dropped", ErrNotAvailable))
@@ -284,6 +286,12 @@ func (p *Proposer) prune(batch []*Change, first bool) []*Change {
 	return out
 }
 
+// holdsSlotOf reports whether this process holds the slot of a change, in the epoch of that change.
+func (p *Proposer) holdsSlotOf(ch *Change) bool {
+	l := p.cfg.Machine.State().Coordinator(ch.Item.Slot())
+	return l.HeldBy(p.cfg.Self, p.cfg.Incarnation) && l.Epoch == ch.Item.Epoch
+}
+
 // propose makes one attempt, and returns the changes to try again.
 func (p *Proposer) propose(batch []*Change) (again []*Change) {
 	p.sequence++
@@ -294,7 +302,10 @@ func (p *Proposer) propose(batch []*Change) (again []*Change) {
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, proposeTime)
 	defer cancel()
-	out, err := p.cfg.Propose(ctx, cmd)
+	// A Raft leader that this node cannot reach moves its slots. Their clients must not wait for the timeout.
+	attempt, stop := parallel.Until(ctx, movedChecks, func() bool { return !slices.ContainsFunc(batch, p.holdsSlotOf) })
+	out, err := p.cfg.Propose(attempt, cmd)
+	stop()
 	p.entries.Add(1)
 	var refusal *fsm.Refusal
 	switch {

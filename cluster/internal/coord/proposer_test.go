@@ -149,3 +149,15 @@ func TestProposer_KeepsCommandsSmall(t *testing.T) {
 		}
 	})
 }
+
+// The Raft leader does not answer, but it can still move the slot.
+func TestProposer_StopsWaitingWhenTheSlotHasMoved(t *testing.T) {
+	inWorld(t, func(w *world) {
+		ch, done := w.add("g", 1, false)
+		synctest.Wait()
+		w.slots.Proposer.cfg.Machine.ApplyCommands(4, &fsm.ReleaseCoordinators{Node: "n1", Incarnation: 1})
+		if err := w.slots.AwaitResult(w.t.Context(), done, ch); !errors.Is(err, ErrNotCoordinator) {
+			t.Errorf("got %v, want ErrNotCoordinator", err)
+		}
+	})
+}

@@ -50,3 +50,28 @@ func While(ctx context.Context, holds func() bool) (_ context.Context, stop func
 		}
 	})
 }
+
+// Until returns a context that ends once useless has been true in checks consecutive checks, one every 100 ms. Unlike
+// While, it starts no goroutine for work that ends before the first check. Call stop when it is no longer needed.
+func Until(ctx context.Context, checks int, useless func() bool) (_ context.Context, stop func()) {
+	const every = 100 * time.Millisecond
+	ctx, cancel := context.WithCancel(ctx)
+	first := time.AfterFunc(every, func() {
+		defer cancel()
+		for ticks, seen := time.Tick(every), 0; ctx.Err() == nil; {
+			if seen++; !useless() {
+				seen = 0
+			} else if seen == checks {
+				return
+			}
+			select {
+			case <-ctx.Done():
+			case <-ticks:
+			}
+		}
+	})
+	return ctx, func() {
+		first.Stop()
+		cancel()
+	}
+}
