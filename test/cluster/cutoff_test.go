@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/test/harness"
@@ -62,14 +64,14 @@ func TestNetwork_CutOffNodeSendsClientsAway(t *testing.T) {
 		{"connections out, Raft leader", cutConnectionsOut, 3, 1, "leader"},
 		{"connections in", reversed(cutConnectionsOut), 3, 1, "voter"},
 		{"connections in, Raft leader", reversed(cutConnectionsOut), 3, 1, "leader"},
-		{"non-voter", cutBothWays, 4, 1, "nonvoter"},
+		{"non-voter", cutBothWays, 6, 1, "nonvoter"},
 		{"two of five", cutBothWays, 5, 2, "leader"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			net := harness.NewNetwork(t, tc.nodes)
 			c := harness.Start(t, harness.Options{Nodes: tc.nodes, Flags: []string{"--allow-plaintext"}, Host: net.Host,
 				Wrap: net.Wrap})
-			running := startApps(t, c)
+			running := startApps(t, c, 2*tc.victims+1)
 			first := nodeInRole(t, c, tc.role)
 			victims := []*harness.Node{first, c.Nodes[(first.Index+1)%tc.nodes]}[:tc.victims]
 			began := time.Now()
@@ -112,14 +114,14 @@ func TestNetwork_CutOffNodeSendsClientsAway(t *testing.T) {
 	}
 }
 
-func startApps(t *testing.T, c *harness.Cluster) map[apps.Client]*apps.App {
+func startApps(t *testing.T, c *harness.Cluster, replicas int) map[apps.Client]*apps.App {
 	clients := []apps.Client{apps.Franz}
 	if os.Getenv("VTOP_CUT_CLIENTS") == "all" {
 		clients = apps.Clients
 	}
 	running := map[apps.Client]*apps.App{}
 	for _, client := range clients {
-		createTopic(t, c, string(client), 12, 3)
+		createTopic(t, c, string(client), 12, replicas)
 		running[client] = apps.Start(t, client, c.Bootstrap(), string(client))
 	}
 	return running
@@ -198,5 +200,62 @@ func TestNetwork_NodeWithoutPeersKeepsItsClients(t *testing.T) {
 	}
 	for _, n := range c.Nodes {
 		wantServing(t, n, 0)
+	}
+}
+
+// All nodes are cut off from one another, so a client with default settings gets resets everywhere, on a TLS listener
+// and on another one. It keeps its records until the cut ends.
+func TestNetwork_ClientsOutlastResetsOnAllListeners(t *testing.T) {
+	net := harness.NewNetwork(t, 3)
+	c := harness.New(t, harness.Options{Nodes: 3, TLS: true, Host: net.Host, Wrap: net.Wrap})
+	var secure []string
+	for _, n := range c.Nodes {
+		base := filepath.Join(c.CertDir(), n.Name+kafkaFiles)
+		secure = append(secure, net.Host(n.Index)+":9093")
+		n.Extra = []string{"--allow-plaintext", "--kafka-addr", n.Kafka + "," + secure[n.Index], "--kafka-listener-settings",
+			"2:kafka-tls-cert=" + base + ".crt,2:kafka-tls-key=" + base + ".key"}
+		renew(t, c, authorityOf(t, c), n, time.Hour, kafkaFiles)
+		n.Start()
+	}
+	c.WaitReady()
+	createTopic(t, c, "ledger", 3, 3)
+	ctx, cancel := harness.WithLimit(t.Context(), 3*time.Minute)
+	defer cancel()
+	verify := clientTLS(t, c)
+	verify.ServerName = "127.0.0.1" // the host in the certificates
+	var clients []*kgo.Client
+	for _, options := range [][]kgo.Opt{
+		{kgo.SeedBrokers(c.Bootstrap()...)}, {kgo.SeedBrokers(secure...), kgo.DialTLSConfig(verify)},
+	} {
+		client, err := kgo.NewClient(options...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		if err := client.ProduceSync(ctx, &kgo.Record{Topic: "ledger"}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		clients = append(clients, client)
+	}
+	eachPair := func(change func(a, b int)) { change(0, 1); change(0, 2); change(1, 2) }
+	eachPair(net.Cut)
+	results := make(chan error, 200)
+	for i := range cap(results) {
+		record := &kgo.Record{Topic: "ledger", Key: fmt.Append(nil, i)}
+		clients[i%2].Produce(ctx, record, func(_ *kgo.Record, err error) { results <- err })
+	}
+	for _, addr := range slices.Concat(c.Bootstrap(), secure) {
+		c.Eventually(time.Minute, "resets", func() error { return resets(addr) })
+	}
+	time.Sleep(10 * time.Second) // the clients try again several times
+	eachPair(net.Heal)
+	for range cap(results) {
+		if err := <-results; err != nil {
+			t.Fatalf("a client gave up a record: %v", err)
+		}
+	}
+	c.WaitReady()
+	for _, n := range c.Nodes {
+		wantServing(t, n, 1)
 	}
 }

@@ -38,12 +38,10 @@ func TestNetwork_UnreachableKafkaPortIsReported(t *testing.T) {
 				return nil
 			})
 		}
-		stdout, _, _ := c.Nodes[0].Ctl("status")
-		t.Log(stdout)
 	}
 	notNamed := func(when string) {
 		t.Helper()
-		for _, asked := range c.Nodes {
+		for _, asked := range c.Running() {
 			if s, err := asked.Status(); err != nil || strings.Contains(fmt.Sprint(s.Problems), "kafka_port_unreachable") {
 				t.Errorf("%s: status %+v, error %v", when, s, err)
 			}

@@ -33,22 +33,13 @@ func TestNetwork_HolderAndRaftLeaderCutOffTogether(t *testing.T) {
 	if code := mustProduce(t, raw, 1, harness.NotInLedger); code != 0 {
 		t.Fatalf("acks 1 before the cut: code %d", code)
 	}
-	split := func(change func(a, b int)) {
-		for _, in := range minority {
-			for _, n := range c.Nodes {
-				if n != minority[0] && n != minority[1] {
-					change(in.Index, n.Index)
-				}
-			}
-		}
-	}
 	cut := time.Now()
-	split(net.Cut)
+	rejoin := isolateWithClients(net, c, minority...)
 	waitNotHolder(t, other, holder, before.Epoch)
 	t.Logf("served elsewhere %s after the cut", time.Since(cut).Round(time.Millisecond))
 	untilRefused(t, holder, cut)
 	ledger.WaitMore(200, 60*time.Second)
-	split(net.Heal)
+	rejoin()
 	c.WaitInSync("ledger", 90*time.Second)
 	ledger.WaitMore(200, 60*time.Second)
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))

@@ -5,6 +5,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,7 +18,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// A2, C4: the holder is silently cut off from the other nodes, while clients still reach it. Within its lease time,
+// A2, C4: the holder is cut off from the other nodes, while clients still reach it. Within its lease time,
 // it stops acknowledging and acting as leader. It never contradicts records that the other nodes acknowledge, and
 // follows again after the cut. The test runs with and without the holder being the Raft leader.
 func TestNetwork_HolderCutOffStopsWithinItsLease(t *testing.T) {
@@ -38,17 +39,35 @@ func TestNetwork_HolderCutOffStopsWithinItsLease(t *testing.T) {
 				t.Fatalf("acks 1 before the cut: code %d", code)
 			}
 			cut := time.Now()
-			net.Isolate(holder.Index)
+			rejoin := isolateWithClients(net, c, holder)
 			waitNotHolder(t, c.Nodes[(holder.Index+1)%3], holder, before.Epoch)
 			t.Logf("served elsewhere %s after the cut", time.Since(cut).Round(time.Millisecond))
 			untilRefused(t, holder, cut)
 			ledger.WaitMore(200, 60*time.Second)
-			net.Rejoin(holder.Index)
+			rejoin()
 			c.WaitInSync("ledger", 90*time.Second)
 			ledger.WaitMore(200, 60*time.Second)
 			c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
 		})
 	}
+}
+
+// isolateWithClients cuts a group of nodes off from the others, which only see silence. The group takes the others for
+// dead, so it keeps answering its clients, and a test can check those answers.
+func isolateWithClients(net *harness.Network, c *harness.Cluster, group ...*harness.Node) (rejoin func()) {
+	across := func(changes ...func(from, to int)) {
+		for _, change := range changes {
+			for _, in := range group {
+				for _, out := range c.Nodes {
+					if !slices.Contains(group, out) {
+						change(in.Index, out.Index)
+					}
+				}
+			}
+		}
+	}
+	across(net.Cut, net.Refuse)
+	return func() { across(net.HealRefusal, net.Heal) }
 }
 
 // untilRefused queries only the holder until it refuses both writes and ListOffsets, and checks that it keeps
@@ -137,7 +156,7 @@ func TestNetwork_HolderCutOffReportsNoEndOffset(t *testing.T) {
 	if code := produceInSequence(t, raw, 0); code != 0 {
 		t.Fatalf("the holder refuses the first batch of a producer with code %d", code)
 	}
-	net.Isolate(holder.Index)
+	rejoin := isolateWithClients(net, c, holder)
 	other := c.Nodes[(holder.Index+1)%3]
 	waitNotHolder(t, other, holder, before.Epoch)
 	lease, err := other.LeaseDetail("ledger", 0)
@@ -169,7 +188,7 @@ func TestNetwork_HolderCutOffReportsNoEndOffset(t *testing.T) {
 		t.Errorf("the holder that is cut off refuses the third batch of a producer with code %d: the client may write it "+
 			"twice", code)
 	}
-	net.Rejoin(holder.Index)
+	rejoin()
 	c.WaitInSync("ledger", 90*time.Second)
 	c.VerifyLedger("ledger", acks)
 }

@@ -172,6 +172,19 @@ func (n *Network) HealOneWay(from, to int) {
 	n.must("-n", n.Namespace(from), "neigh", "del", n.Host(to), "dev", "eth0")
 }
 
+// Refuse makes a node's own machine refuse its connections to another node, as if that process had ended. Together
+// with Cut, it gives a node that is cut off but keeps its clients, because they seem to have nowhere to go.
+func (n *Network) Refuse(from, to int) {
+	n.t.Helper()
+	n.must("-n", n.Namespace(from), "route", "add", "local", n.Host(to), "dev", "lo")
+}
+
+// HealRefusal undoes Refuse.
+func (n *Network) HealRefusal(from, to int) {
+	n.t.Helper()
+	n.must("-n", n.Namespace(from), "route", "del", "local", n.Host(to), "dev", "lo")
+}
+
 // CutPort silently drops the packets from a node to one TCP address, given as HOST:PORT. It routes them through a
 // separate table whose only gateway is blackHole.
 func (n *Network) CutPort(from int, to string) { n.cutPort(from, to, "tcp") }
