@@ -111,7 +111,7 @@ func (s *scene) play(p phase) {
 	}
 }
 
-// The times are virtual. Each case begins with a healthy minute. The node ends up cut off after an odd number of changes.
+// The times are virtual. Each case begins with a healthy minute. After an odd number of changes, the node is cut off.
 func TestWatch_Decisions(t *testing.T) {
 	const soon, long = 4400 * time.Millisecond, time.Minute
 	alone := func(voters string, length time.Duration) phase { return phase{voters: voters, length: length} }

@@ -19,6 +19,6 @@
 //  13. A leader whose disk hangs keeps its role. It disconnects from Raft (unfitleader.go).
 //  14. Raft logs several lines per second about a peer that is down. They are counted as duplicates (noisylog.go).
 //  15. A follower learns of a commit only after a pause. The one that has proposed is told at once (commitnews.go).
-//  16. A request on a pooled connection fails if the other server has restarted. Only appends use the pool, and they are
-//     repeated on a new connection (pool.go).
+//  16. A request on a pooled connection fails if the other server has restarted. Only appends use the pool, and they
+//     are repeated on a new connection (pool.go).
 package raftnode
