@@ -9,11 +9,11 @@
 //
 // Otherwise clients have nowhere better to go, and keep getting answers. A dead process refuses connections, the kernel
 // accepts them for a paused or overloaded one, and during an election no voter has a leader. Polls run only while
-// acknowledgements or Raft messages are missing. The next acknowledgement ends the state.
+// acknowledgements or Raft messages are missing. The state ends when both arrive again.
 //
-// So a node never sends clients away while its leases are being renewed. If only its incoming connections are blocked,
-// they would be renewed until its metadata is out of date. It then reports in its heartbeats that it is unreached, and
-// package liveness on the Raft leader lets the leases move.
+// So a node never begins to send clients away while its leases are being renewed. If only its incoming connections are
+// blocked, they would be renewed until its metadata is out of date. So it reports in its heartbeats that it is
+// unreached, and package liveness on the Raft leader lets the leases move.
 //
 // A wrong decision costs clients a reconnection. It never changes who may write.
 package cutoff
@@ -143,11 +143,13 @@ func (j *judge) decideCutOff() {
 	sinceAck, settled := j.cfg.SinceAck(), j.hasPolled && now-j.agreeSince >= j.cfg.Limit-j.late
 	// An unreached node has asked the leader to stop its acknowledgements, so it need not wait for the limit.
 	givenUp := sinceAck >= j.cfg.Limit || sinceAck >= j.late && j.Unreached()
+	// Without Raft messages, a node that may report that would be cut off again.
+	back := sinceAck < j.late && (j.cfg.SinceRaft() < j.late || !j.cfg.MayReport())
 	switch cutOff := j.Reason() != ""; {
 	case !cutOff && givenUp && settled && j.found != "":
 		j.reason.Store(new(j.found))
 		j.cfg.Log.Warn("this node is cut off from the cluster: closing the connections of Kafka clients", "reason", j.found)
-	case cutOff && sinceAck < j.late:
+	case cutOff && back:
 		j.reason.Store(nil)
 		j.cfg.Log.Info("accepting Kafka clients again", "reason", "the Raft leader acknowledges heartbeats")
 	case cutOff && settled && j.found == "":

@@ -130,6 +130,7 @@ func TestWatch_Decisions(t *testing.T) {
 		{name: "incoming connections are blocked", phases: []phase{blockedPort(soon)}, changes: 1},
 		{name: "they stay blocked", phases: []phase{blockedPort(long)}, changes: 1},
 		{name: "they work again", phases: []phase{blockedPort(long), healthy}, changes: 2},
+		{name: "only one direction is repaired", phases: []phase{alone("ss", long), blockedPort(long)}, changes: 1},
 		{name: "an older leader renews the leases", phases: []phase{blockedPort(long)}, oldLevel: true},
 		{name: "and then stops", phases: []phase{blockedPort(long), alone("ll", soon)}, oldLevel: true, changes: 1},
 		{name: "only the leader is out of reach", phases: []phase{alone("sl", soon)}, changes: 1},

@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/parallel"
 )
 
-// poll returns the evidence that the cluster may be working without this node; "" if there is none.
+// poll returns the evidence that the cluster may be working without this node, or "".
 func (j *judge) poll(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, j.late)
 	defer cancel()
