@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
+	"github.com/vtop-log/vtop/wait"
 )
 
 const barrierTimeout = 5 * time.Second
@@ -166,6 +167,16 @@ func (m *Meta) ResignIfUnreachable(ctx context.Context, hasHeartbeatMajority fun
 	raftnode.ResignIfUnreachable(ctx, m, hasHeartbeatMajority, clock, m.cfg.Log)
 }
 
+// ResignIfSlow hands the Raft leadership over whenever demoted reports that this node's disk is slow. fit reports
+// whether another node could lead instead. It returns when ctx ends.
+func (m *Meta) ResignIfSlow(ctx context.Context, _ inside.Key, demoted func() bool, fit func(vtop.NodeName) bool) {
+	for wait.Sleep(ctx, wait.UntilTick(time.Second)) == nil {
+		if m.IsLeader() && demoted() {
+			m.server.Load().ResignFor(ctx, fit)
+		}
+	}
+}
+
 // ErrDiskHung: this node is disconnected from Raft, so that another node can lead.
 var ErrDiskHung = raftnode.ErrDiskHung
 
@@ -183,5 +194,5 @@ func (m *Meta) barrier(ctx context.Context) error {
 }
 
 func (m *Meta) commitBarrier(ctx context.Context) (struct{}, error) {
-	return struct{}{}, raftnode.Await(ctx, func() error { return m.server.Load().Raft.Barrier(barrierTimeout).Error() })
+	return struct{}{}, m.server.Load().Barrier(ctx)
 }

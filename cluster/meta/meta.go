@@ -17,6 +17,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -215,6 +216,9 @@ func (m *Meta) Heard(from transport.Caller) { m.bootstrapper.recordCall(from) }
 // LogStall returns how long the present write of Raft's log has taken; 0 if no write is running. The disk watchdog
 // needs it, because Raft itself remains the leader if its disk hangs.
 func (m *Meta) LogStall() time.Duration { return m.db().Log.Stall() }
+
+// LogSyncTime returns how long a sync of Raft's log takes at present; 0 if there was no recent write.
+func (m *Meta) LogSyncTime(inside.Key) time.Duration { return m.db().Log.SyncTime() }
 
 // Stats returns statistics of Raft and of this package as text.
 func (m *Meta) Stats() map[string]string {

@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -37,6 +38,18 @@ var errNotProposed = errors.New("not proposed")
 // Propose retries until ctx ends, or for 30 s if ctx has no deadline. It retries only if the command was
 // certainly not proposed, or if it is harmless to apply the command twice (fsm.Repeatable).
 func (m *Meta) Propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
+	return m.propose(ctx, cmd, m.machine.WaitApplied)
+}
+
+// Commit is Propose, but does not wait until this node has applied the command.
+func (m *Meta) Commit(ctx context.Context, _ inside.Key, cmd fsm.Command) (fsm.Outcome, error) {
+	return m.propose(ctx, cmd, func(context.Context, uint64) error { return nil })
+}
+
+// waiter waits for the committed command at an index.
+type waiter func(ctx context.Context, index uint64) error
+
+func (m *Meta) propose(ctx context.Context, cmd fsm.Command, await waiter) (fsm.Outcome, error) {
 	raw, err := fsm.Encode(cmd)
 	if err != nil {
 		return fsm.Outcome{}, err
@@ -51,14 +64,17 @@ func (m *Meta) Propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error
 			m.name())
 	}
 	defer m.proposals.Release(1)
-	return m.proposeUntil(ctx, cmd, raw)
+	return m.proposeUntil(ctx, cmd, raw, await)
 }
 
-func (m *Meta) proposeUntil(ctx context.Context, cmd fsm.Command, raw []byte) (fsm.Outcome, error) {
+func (m *Meta) proposeUntil(ctx context.Context, cmd fsm.Command, raw []byte, await waiter) (fsm.Outcome, error) {
 	pause := wait.Backoff{Min: 5 * time.Millisecond, Max: 250 * time.Millisecond}
 	unknown := false
 	for {
 		out, err := m.proposeOnce(ctx, cmd, raw)
+		if err == nil {
+			err = await(ctx, out.Index)
+		}
 		if err == nil {
 			return out, nil
 		}
@@ -103,7 +119,7 @@ func (m *Meta) proposeOnce(ctx context.Context, cmd fsm.Command, raw []byte) (fs
 	if out.Refusal != nil && out.Index == 0 {
 		return fsm.Outcome{}, out.Refusal
 	}
-	return out, m.machine.WaitApplied(ctx, out.Index)
+	return out, nil
 }
 
 // replacedChecks gives a leader that has transferred its role half a second to answer the proposals that it still has.

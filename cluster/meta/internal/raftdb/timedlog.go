@@ -14,7 +14,9 @@ type TimedLog struct {
 
 	// started is the start of the present write in nanoseconds since base, plus one; 0 if no write is running.
 	started atomic.Int64
-	base    time.Time
+	// ended is the end of the last write in nanoseconds since base.
+	ended atomic.Int64
+	base  time.Time
 	// LastWrite is the duration of the last finished write in nanoseconds.
 	LastWrite atomic.Int64
 	Writes    atomic.Uint64
@@ -36,8 +38,10 @@ func (s *TimedLog) StoreLogs(logs []*raft.Log) error {
 	begin := time.Since(s.base)
 	s.started.Store(int64(begin) + 1)
 	err := s.LogStore.StoreLogs(logs)
+	end := time.Since(s.base)
+	s.LastWrite.Store(int64(end - begin))
+	s.ended.Store(int64(end))
 	s.started.Store(0)
-	s.LastWrite.Store(int64(time.Since(s.base) - begin))
 	s.Writes.Add(1)
 	if err != nil {
 		s.Failed.Add(1)
@@ -60,6 +64,18 @@ func (s *TimedLog) DeleteRange(first, last uint64) error {
 	s.started.Store(int64(time.Since(s.base)) + 1)
 	defer s.started.Store(0)
 	return s.LogStore.DeleteRange(first, last)
+}
+
+// A write syncs its pages, and then the page that refers to them. It shows the speed of the disk for recentWrite.
+const syncsPerWrite, recentWrite = 2, time.Second
+
+// SyncTime returns how long a sync has taken in the present write or a recent one; 0 if there is none.
+func (s *TimedLog) SyncTime() time.Duration {
+	write := s.Stall()
+	if time.Since(s.base)-time.Duration(s.ended.Load()) < recentWrite {
+		write = max(write, time.Duration(s.LastWrite.Load()))
+	}
+	return write / syncsPerWrite
 }
 
 // Stall returns how long the present write has taken; 0 if no write is running.

@@ -11,7 +11,7 @@
 //  6. The log after a snapshot is limited in entries. It is also limited in bytes (BoundTrailing in snapshot.go).
 //  7. Raft panics if it can't store its term or vote. The write waits for disk space instead (stablestore.go).
 //  8. A server whose port is blocked knows no leader. It asks the voters (findleader.go).
-//  9. VerifyLeader counts non-voters and old answers. They are counted again (verify.go).
+//  9. VerifyLeader counts non-voters and old answers, and waits for the disk. The answers are counted here (verify.go).
 //  10. GetConfiguration reports no index, so a change can't be made conditional. The index is read from the log
 //     (configindex.go).
 //  11. A leadership transfer may never end, and Raft refuses proposals meanwhile. The node then stops (transfer.go).
@@ -21,4 +21,6 @@
 //  15. A follower learns of a commit only after a pause. The one that has proposed is told at once (commitnews.go).
 //  16. A request on a pooled connection fails if the other server has restarted. Only appends use the pool, and they
 //     are repeated on a new connection (pool.go).
+//  17. Every proposal waits for the leader's disk. A leader whose disk alone is slow resigns (slowleader.go).
+//  18. A new term is stored several times. The repeats are skipped (stablestore.go).
 package raftnode

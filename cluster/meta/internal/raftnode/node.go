@@ -59,8 +59,13 @@ type Node struct {
 
 	hints    chan vtop.NodeName
 	transfer transferWatch
+	slow     slowLeader
+	// resigned is when this process last resigned after a slow write.
+	resigned atomic.Pointer[time.Time]
 	// reportedLeader is the leader that the voters named when they were last asked.
 	reportedLeader reportedLeader
+	// hurrying is set while Raft is asked to send its heartbeats.
+	hurrying atomic.Bool
 }
 
 // Start starts the Raft server. After it has succeeded, call Run. To stop the server, end ctx and call Stop.
@@ -73,7 +78,9 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	idle := newIdleLog(cache)
+	n.slow.LogStore, n.slow.decide = cache, n.resignIfAlone
+	n.slow.leads = func() bool { return n.started.Load() && n.Raft.State() == raft.Leader }
+	idle := newIdleLog(&n.slow)
 	n.trans = newTransport(raft.NetworkTransportConfig{ServerAddressProvider: cfg.Addresses,
 		Logger: n.log.Named("raft.net"), Stream: &layer{node: n, accepted: map[vtop.NodeName]int{}}})
 	n.trans.progress, n.trans.idle, n.trans.beforeSnapshot = cfg.Progress, idle, kept.beforeSnapshot
@@ -143,7 +150,7 @@ func (n *Node) raftConfig() *raft.Config {
 	c.LeaderLeaseTimeout = n.leaderLease()
 	c.CommitTimeout = commitTimeout
 	c.MaxAppendEntries = maxAppendEntries
-	c.BatchApplyCh = true
+	c.BatchApplyCh = false // a proposal in that buffer cannot be held back from a slow disk: see slowleader.go
 	c.NoLegacyTelemetry = true
 	c.TrailingLogs, c.SnapshotThreshold = n.cfg.TrailingLogs, n.cfg.SnapshotThreshold
 	c.SnapshotInterval = snapshotInterval
@@ -200,14 +207,24 @@ func (n *Node) WaitForChange() bool {
 // Apply proposes a command, and waits until it is applied here or ctx ends. The errors are those of Raft's Apply.
 func (n *Node) Apply(ctx context.Context, command []byte) (raft.ApplyFuture, error) {
 	var future raft.ApplyFuture
-	err := Await(ctx, func() error {
-		future = n.Raft.Apply(command, enqueueTimeout)
+	err := n.enqueue(ctx, func(timeout time.Duration) error {
+		future = n.Raft.Apply(command, timeout)
 		return future.Error()
 	})
 	if n.transfer.note(err); err != nil {
 		return nil, err
 	}
 	return future, nil
+}
+
+// Barrier returns nil when all earlier entries are applied here. The errors are those of Raft's Barrier.
+func (n *Node) Barrier(ctx context.Context) error {
+	for {
+		err := n.enqueue(ctx, func(timeout time.Duration) error { return n.Raft.Barrier(timeout).Error() })
+		if !errors.Is(err, raft.ErrEnqueueTimeout) || ctx.Err() != nil {
+			return err
+		}
+	}
 }
 
 // UsedFormat1 reports whether the state machine has received metadata of data format 1.

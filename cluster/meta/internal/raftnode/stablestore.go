@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"runtime"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -21,6 +22,10 @@ type stableStore struct {
 	log    hclog.Logger
 	fatal  func(error)
 	closed <-chan struct{}
+
+	mu sync.Mutex
+	// numbers has what this process has stored with SetUint64.
+	numbers map[string]uint64
 }
 
 // Set implements raft.StableStore.
@@ -29,9 +34,19 @@ func (s *stableStore) Set(key, val []byte) error {
 	return nil
 }
 
-// SetUint64 implements raft.StableStore.
+// SetUint64 implements raft.StableStore. Raft stores a new term once for each message that arrives before the first of
+// these writes has ended. On a slow disk that takes seconds, so repeats are skipped.
 func (s *stableStore) SetUint64(key []byte, val uint64) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if old, stored := s.numbers[string(key)]; stored && old == val {
+		return nil
+	}
 	s.keep(func() error { return s.StableStore.SetUint64(key, val) })
+	if s.numbers == nil {
+		s.numbers = map[string]uint64{}
+	}
+	s.numbers[string(key)] = val
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/transport"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // transferTimeout limits a leadership transfer; Raft itself gives up after an election timeout.
@@ -30,10 +31,23 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return n.transferTo(ctx, target)
+}
+
+// transferTo returns as soon as this server no longer leads. Raft reports that only after it has stored the new term.
+func (n *Node) transferTo(ctx context.Context, target raft.Server) error {
 	n.trans.unreachable.transferTerm.Store(n.Raft.CurrentTerm())
 	resume := n.trans.idle.suspend()
 	defer resume()
-	err = Await(ctx, func() error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		for n.Raft.State() == raft.Leader && wait.Sleep(ctx, resignPoll) == nil {
+			continue
+		}
+		cancel()
+	}()
+	err := Await(ctx, func() error {
 		return n.Raft.LeadershipTransferToServer(target.ID, target.Address).Error()
 	})
 	if err != nil && n.Raft.State() == raft.Leader {
@@ -44,15 +58,17 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 }
 
 // transferTarget returns the voter that should become the leader: among those that answer, the one that has applied the
-// most.
+// most. One that has recently been slow is the last choice.
 func (n *Node) transferTarget(ctx context.Context) (raft.Server, error) {
 	servers := n.OtherVoters()
 	results := make([]ServerStatus, len(servers))
 	parallel.ForPeers(len(servers), func(i int) { results[i] = n.Probe(ctx, servers[i].ID) })
-	best := -1
+	best, bestSlow := -1, false
 	for i, r := range results {
-		if r.Answers && (best < 0 || r.Applied > results[best].Applied) {
-			best = i
+		_, slowest := n.trans.times.of(servers[i].ID)
+		slow := slowest >= holdAfter
+		if r.Answers && (best < 0 || bestSlow && !slow || slow == bestSlow && r.Applied > results[best].Applied) {
+			best, bestSlow = i, slow
 		}
 	}
 	if best < 0 {

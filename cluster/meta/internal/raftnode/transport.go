@@ -2,6 +2,8 @@ package raftnode
 
 import (
 	"errors"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -29,6 +31,9 @@ type watchedTransport struct {
 	unreachable unreachable
 	acks        leaderAcks
 	news        commitNews
+	times       appendTimes
+	// abstainsIn is the term in which this server refuses its vote: see handOver.
+	abstainsIn atomic.Uint64
 }
 
 // newTransport starts to accept connections. The caller sets progress, idle and beforeSnapshot.
@@ -47,6 +52,7 @@ func (t *watchedTransport) AppendEntries(id raft.ServerID, target raft.ServerAdd
 	resp *raft.AppendEntriesResponse) error {
 	t.idle.delay(id, req, t.done)
 	sent := request{term: req.Term, number: t.acks.nextNumber()}
+	began := time.Now()
 	err := t.appends.send(id, target, req, resp)
 	if err != nil {
 		if !isHeartbeat(req) {
@@ -60,6 +66,9 @@ func (t *watchedTransport) AppendEntries(id raft.ServerID, target raft.ServerAdd
 	}
 	stored := uint64(0)
 	if resp.Success {
+		if n := len(req.Entries); n > 0 {
+			t.times.add(id, req.Entries[n-1].Index, time.Since(began))
+		}
 		t.idle.accepted(id, req)
 		t.announce(t.news.accepted(id, target, req))
 		stored = min(req.PrevLogEntry+uint64(len(req.Entries)), req.LeaderCommitIndex)
@@ -97,6 +106,10 @@ func (t *watchedTransport) receive(r *raft.Raft) {
 		case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest:
 			if len(r.GetConfiguration().Configuration().Servers) == 0 {
 				rpc.Respond(nil, errEmptyServer)
+				continue
+			}
+			if vote, ok := req.(*raft.RequestVoteRequest); ok && vote.Term == t.abstainsIn.Load() {
+				rpc.Respond(&raft.RequestVoteResponse{Term: r.CurrentTerm()}, nil)
 				continue
 			}
 		}

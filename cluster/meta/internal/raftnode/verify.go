@@ -18,15 +18,21 @@ const verifyTimeout = 3 * time.Second
 // VerifyLeader returns nil if a majority of the voters has answered a request that this node sent as Raft leader after
 // the call. So no other node was the leader when the call began. It waits until ctx ends, but at most 3 s.
 //
-// hashicorp/raft's VerifyLeader proves less: it also counts non-voters, and answers to earlier requests. It only serves
-// to send the heartbeats immediately.
+// hashicorp/raft's VerifyLeader proves less: it also counts non-voters, and answers to earlier requests. It also waits
+// behind the writes of the log, while the heartbeats go on. So it only serves to send them earlier.
 func (n *Node) VerifyLeader(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
 	acks := &n.trans.acks
 	asked := request{term: n.Raft.CurrentTerm(), number: acks.nextNumber()}
-	if err := Await(ctx, func() error { return n.Raft.VerifyLeader().Error() }); err != nil {
-		return fmt.Errorf("verify raft leadership: %w", err)
+	if n.Raft.State() != raft.Leader {
+		return fmt.Errorf("verify raft leadership: %w", raft.ErrNotLeader)
+	}
+	if n.hurrying.CompareAndSwap(false, true) {
+		go func() {
+			defer n.hurrying.Store(false)
+			n.Raft.VerifyLeader() // this blocks while Raft's queue is full
+		}()
 	}
 	for {
 		voters := raftdb.VotersOf(n.Servers())
@@ -39,6 +45,7 @@ func (n *Node) VerifyLeader(ctx context.Context) error {
 		}
 		select {
 		case <-more:
+		case <-time.After(n.leaderLease()): // the role may have ended
 		case <-ctx.Done():
 			return fmt.Errorf("verify raft leadership: %d of %d voters confirmed it, want a majority: %w", got,
 				len(voters), context.Cause(ctx))

@@ -1,0 +1,62 @@
+package raftnode
+
+import (
+	"cmp"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// steadyFor is how long a slow append is remembered, at least. Under heavy load, all disks are slow now and then.
+const steadyFor = 30 * time.Second
+
+// appendTimes records how far the other servers have stored this leader's entries, and how quickly. The zero value is
+// ready to use.
+type appendTimes struct {
+	mu      sync.Mutex
+	servers map[raft.ServerID]appendRecord
+}
+
+// appendRecord has the slowest append of the present period of steadyFor, and of the period before it.
+type appendRecord struct {
+	stored         uint64
+	period         time.Time
+	slowest, older time.Duration
+}
+
+func (r appendRecord) at(now time.Time) appendRecord {
+	switch age := now.Sub(r.period); {
+	case age >= 2*steadyFor:
+		r.period, r.slowest, r.older = now, 0, 0
+	case age >= steadyFor:
+		r.period, r.slowest, r.older = r.period.Add(steadyFor), 0, r.slowest
+	}
+	return r
+}
+
+func (a *appendTimes) add(id raft.ServerID, stored uint64, took time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.servers == nil {
+		a.servers = map[raft.ServerID]appendRecord{}
+	}
+	r := a.servers[id].at(time.Now())
+	r.stored, r.slowest = stored, max(r.slowest, took)
+	a.servers[id] = r
+}
+
+// of returns the last index that a server has stored, and the time of its slowest recent append.
+func (a *appendTimes) of(id raft.ServerID) (stored uint64, slowest time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	r := a.servers[id].at(time.Now())
+	return r.stored, max(r.slowest, r.older)
+}
+
+// compare orders servers by what they have stored.
+func (a *appendTimes) compare(x, y raft.Server) int {
+	storedX, _ := a.of(x.ID)
+	storedY, _ := a.of(y.ID)
+	return cmp.Compare(storedX, storedY)
+}
