@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/parallel"
@@ -62,7 +63,8 @@ func (f *flusher) discardBlocks(from vtop.Offset) error {
 // is a disk that is not mounted. If the operator has accepted the loss, all replicas are lost instead (I10).
 func (s *Store) openWrites(id Identity) (lost string, err error) {
 	s.writes, err = writejournal.Open(writejournal.Config{FS: s.fs, DataDir: s.dir, Storage: id.Storage,
-		Dir: s.opt.JournalDir, FileBytes: s.opt.JournalBytes, CheckSpace: s.checkSpace, OnSync: s.opt.OnSync, Log: s.log,
+		Dir: s.opt.JournalDir, FileBytes: s.opt.JournalBytes, CheckSpace: s.checkSpace, Log: s.log,
+		OnSync:     func(took time.Duration) { s.probeTimer.journalSynced(); s.opt.OnSync(took) },
 		WriteLarge: s.lane.Write})
 	if err != nil {
 		return "", err

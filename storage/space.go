@@ -118,6 +118,7 @@ func (s *Store) endProbes() {
 }
 
 func (s *Store) runProbe(done chan struct{}) {
+	s.probeTimer.next(true)
 	if s.writes.Vanished(inside.Key{}) {
 		s.RescueJournaled(inside.Key{})
 	}
@@ -125,9 +126,12 @@ func (s *Store) runProbe(done chan struct{}) {
 	if s.opt.JournalDir != "" {
 		// A hung journal disk blocks small writes, so the probe waits for it. Its errors do not fail the probe, because
 		// the logs then sync their own files.
+		s.probeTimer.next(false)
 		journalErr = s.probeOnce(s.writes.Dir())
 	}
+	s.probeTimer.next(false)
 	err := errors.Join(s.probeOnce(s.dir), s.measureSpace())
+	s.probeTimer.finish()
 	// ENOSPC from a disk that reports free space remains a failure, because Admits would keep accepting writes.
 	if errors.Is(err, syscall.ENOSPC) && s.Admits() != nil {
 		err = fmt.Errorf("%w: %w", vtop.ErrNoSpace, err)

@@ -84,6 +84,8 @@ type Store struct {
 	identityMu sync.Mutex
 	identity   Identity
 
+	probeTimer probeTimer
+
 	// probeMu guards the running probe and the result of the last one.
 	probeMu               sync.Mutex
 	probing               chan struct{}

@@ -19,7 +19,7 @@ type DiskConfig struct {
 	Probe func(context.Context) error
 	// InFlight returns how long the present write of the Raft log has taken; 0 if no write is running. May be nil.
 	InFlight func() time.Duration
-	// Interval is the time between two probes.
+	// Interval is the time between two probes. One that takes longer is followed by the next immediately.
 	Interval time.Duration
 	// Limit is the stall after which OnStall is called once. Time in which this process was paused does not
 	// count.
@@ -72,7 +72,8 @@ func (d *Disk) Close() {
 
 func (d *Disk) probe(ctx context.Context) {
 	for {
-		d.started.Store(max(int64(d.cfg.Clock()), 1))
+		began := d.cfg.Clock()
+		d.started.Store(max(int64(began), 1))
 		err := d.cfg.Probe(ctx)
 		d.started.Store(0)
 		if ctx.Err() != nil || errors.Is(err, vtop.ErrClosed) {
@@ -86,10 +87,8 @@ func (d *Disk) probe(ctx context.Context) {
 				d.cfg.Log.Info("data disk works again")
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if d.cfg.Clock()-began < d.cfg.Interval && wait.Sleep(ctx, wait.UntilTick(d.cfg.Interval)) != nil {
 			return
-		case <-time.After(wait.UntilTick(d.cfg.Interval)):
 		}
 	}
 }
