@@ -296,6 +296,25 @@ func (c *cluster) gate(name vtop.NodeName) (waits, let chan struct{}, open func(
 	return waits, let, sync.OnceFunc(func() { close(opened) })
 }
 
+func TestEngine_AcksOneDoesNotWaitForALeaderThatIsSlowerThanTheMajority(t *testing.T) {
+	c := newCluster(t, 3, 1, withCrashFS())
+	r := c.r(0)
+	c.lead("a", r)
+	a := c.nodes["a"]
+	a.mustProduce(r, "x")
+	c.awaitSame("a", r)
+	_, _, open := c.gate("a")
+	defer open()
+	if res := c.answer(a.send(r, 1, plain("y"))); res.Err != nil || a.store.Get(r).Durable() != 1 {
+		t.Fatalf("got %+v with the leader durable up to %d, want an answer before its sync", res, a.store.Get(r).Durable())
+	}
+	for _, name := range []vtop.NodeName{"b", "c"} {
+		if end := c.nodes[name].store.Get(r).Durable(); end != 2 {
+			t.Errorf("%s is durable up to %d, want 2", name, end)
+		}
+	}
+}
+
 // An acknowledgement needs fsyncs on exactly a majority (I1). One hung disk does not delay it, and data that is only in
 // memory does not count, even on the leader.
 func TestEngine_AcknowledgementIsAMajorityOfSyncs(t *testing.T) {

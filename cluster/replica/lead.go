@@ -112,7 +112,7 @@ func (l *leadership) admit(base, last vtop.Offset, acks int16, done func(vtop.Ap
 		l.mu.Unlock()
 		w.fail(err)
 		return
-	case acks == 1 && last >= l.log.Durable():
+	case acks == 1 && last >= max(l.log.Durable(), l.highWatermark()):
 		l.one.add(w)
 	case acks != 1 && l.quorum.Verdict(protocol.Pending{Epoch: l.epoch, End: last + 1}) == protocol.Wait:
 		l.all.add(w)
@@ -161,10 +161,11 @@ func (l *leadership) acknowledge(id vtop.ReplicaID, end vtop.Offset) {
 	l.answer(ready, moved)
 }
 
-// raiseLocked publishes the quorum's high watermark and moves the waiters below it to ready.
+// raiseLocked publishes the quorum's high watermark and moves the waiters below it to ready. That includes those with
+// acks=1: a majority is more than they asked for, and may be faster than this node's disk.
 func (l *leadership) raiseLocked(ready []waiter) []waiter {
 	l.visible.Store(int64(l.quorum.HighWatermark()))
-	return l.all.below(l.highWatermark(), ready)
+	return l.one.below(l.highWatermark(), l.all.below(l.highWatermark(), ready))
 }
 
 // answer completes waiters; the caller must hold no lock. It reports success only while the lease is held. A process

@@ -16,7 +16,7 @@ import (
 // once, possibly before Append returns, and never under a lock of this package:
 //
 //	acks  0: when the batch is admitted;
-//	acks  1: when it is durable on this node;
+//	acks  1: when it is durable on this node, or on a majority;
 //	acks -1: when it is durable on a majority of the voters, in the epoch that admitted it (I1).
 //
 // An admitted batch fails with vtop.ErrNotLeader if its epoch ends, and with vtop.ErrTimeout if it waits too long. In
