@@ -34,10 +34,11 @@ func (c *Core) openGate() {
 // recentBeat is the age up to which a heartbeat shows how far a node is.
 const recentBeat = 500 * time.Millisecond
 
-// slowestNode returns the live node that has applied the least. Only a Raft voter gets the heartbeats for that.
+// slowestNode returns the live node that has applied the least. Only a Raft voter gets the heartbeats for that. A
+// node whose disk is slow is left out, because clients must not wait for that disk.
 func (c *Core) slowestNode() (name vtop.NodeName, applied uint64) {
 	for node := range c.machine.State().Nodes() {
-		if node.Name == c.cfg.Name || node.State == fsm.NodeGone {
+		if node.Name == c.cfg.Name || node.State == fsm.NodeGone || c.DiskVerdict(inside.Key{}, node.Name).Slow {
 			continue
 		}
 		v := c.tracker.Verdict(node.Name)

@@ -41,6 +41,7 @@ func (c *Core) health() liveness.Health {
 		FreeBytes:   c.env.FreeBytes(),
 		RoomBytes:   c.roomBytes(),
 		DiskStalled: stalled,
+		SyncTime:    c.reportedSyncTime(),
 		DiskFailing: failing,
 		NoSpace:     errors.Is(c.store.Admits(), vtop.ErrNoSpace),
 		Leaving:     c.leaving.Load(),
@@ -57,6 +58,14 @@ func (c *Core) roomBytes() uint64 {
 	return max(free, reserve+1) - reserve
 }
 
+// reportedSyncTime returns 0 below the feature level that reports it.
+func (c *Core) reportedSyncTime() time.Duration {
+	if !feature.Enabled(feature.SlowDisks, c.machine.State().Cluster().Level) {
+		return 0
+	}
+	return c.env.SyncTime()
+}
+
 func (c *Core) beat() *peerpb.Beat {
 	h := c.health()
 	return &peerpb.Beat{
@@ -64,6 +73,7 @@ func (c *Core) beat() *peerpb.Beat {
 		RoomBytes:     h.RoomBytes,
 		DiskOk:        !h.DiskFailing,
 		DiskStalledMs: uint32(min(h.DiskStalled, time.Hour) / time.Millisecond),
+		SyncUs:        uint64(h.SyncTime.Microseconds()),
 		NoSpace:       h.NoSpace,
 		Draining:      h.Leaving,
 		AppliedIndex:  h.Applied,

@@ -59,6 +59,8 @@ type Core struct {
 	sweeper         *aside.Sweeper
 	// history is set before start. A simulation, whose disks are never set back, leaves it empty.
 	history aside.History
+	// commit is set before start, too: see coord.Config.Commit.
+	commit func(context.Context, fsm.Command) (fsm.Outcome, error)
 
 	// joined is set once the node is a member of its cluster and its incarnation is final. The same step sets the
 	// next five fields.
@@ -103,6 +105,8 @@ type Env struct {
 	// if that is unknown.
 	Disk      func() (stalled time.Duration, failing bool)
 	FreeBytes func() uint64
+	// SyncTime returns how long a small sync takes at present. Without it, this node's disk never counts as slow.
+	SyncTime func() time.Duration
 	// Diverged is replica.Config.Diverged. Optional.
 	Diverged func(r vtop.Range, log *storage.Log, from, known vtop.Offset) error
 	// BeforeMarkers is replica.Config.BeforeMarkers. Optional.
@@ -133,6 +137,9 @@ func StartCore(cfg Config, machine *fsm.Machine, store *storage.Store, mux *tran
 
 func (c *Core) start(env Env) (err error) {
 	env.Tuning.BeatInterval = cmp.Or(env.Tuning.BeatInterval, beatInterval)
+	if env.SyncTime == nil {
+		env.SyncTime = func() time.Duration { return 0 }
+	}
 	c.env = env
 	c.clock = wallclock.New(wallclock.Config{Self: c.cfg.Name, Voters: env.Voters, Wall: time.Now, Monotonic: env.Clock})
 	c.tracker = liveness.NewTracker(liveness.Limits{Silence: c.cfg.NodeTimeout, DiskStall: diskStallSuspect,
@@ -154,6 +161,7 @@ func (c *Core) start(env Env) (err error) {
 	c.engine.Serve(c.mux)
 	c.handover = replica.NewHandover(inside.Key{}, c.engine)
 	transport.PauseWrites.Handle(c.mux, c.handover.Handle)
+	transport.AnnounceGrants.Handle(c.mux, c.handover.HandleGrants)
 	transport.WaitApplied.Handle(c.mux, c.handleWaitApplied)
 	c.startController()
 	c.startBackups()
@@ -175,7 +183,7 @@ func (c *Core) startController() {
 		BalanceEvery:      cmp.Or(tuning.BalanceEvery, balanceEvery), HomeAfter: cmp.Or(tuning.HomeAfter, homeAfter),
 		HealAfter: c.cfg.HealAfter, RepairRate: c.cfg.RepairRate,
 		Clock: c.env.Clock, Expiry: c.clock.Expiry, Log: c.log.Named("controller"),
-	}.WithPause(inside.Key{}, c.handover.Pause))
+	}.WithPause(inside.Key{}, c.handover.Pause).WithAnnounce(inside.Key{}, c.handover.Announce))
 	c.mux.HandleStream(transport.Heartbeat, receiver.Serve)
 }
 
@@ -200,7 +208,7 @@ func (c *Core) startCoordinators() error {
 	slots := coord.Start(coord.Config{
 		Self: c.cfg.Name, Incarnation: c.env.Self().Incarnation, Machine: c.machine, Clock: c.env.Clock,
 		Propose: c.proposeInTurn, Fresh: c.env.CatchUp, CaughtUp: c.env.CaughtUp, Alive: c.Alive, Now: c.clock.Now,
-		Gate: c.gate, Log: c.log.Named("group"),
+		Commit: c.commit, DiskLate: c.diskLate, Announced: &c.handover.Announced, Gate: c.gate, Log: c.log.Named("group"),
 	})
 	c.slots.Store(slots)
 	c.transactions.Store(txn.Start(txn.Config{

@@ -37,7 +37,7 @@ func (n *Node) watchCutOff() {
 // sinceRaftMessage returns 0 if the network is not the reason for missing messages: Raft takes none while it waits to
 // store a term, and a removed node gets none.
 func (n *Node) sinceRaftMessage() time.Duration {
-	if _, full := n.meta.LogReserve(); full || n.disk.Stalled() > diskStallSuspect || n.removal.Load() != nil {
+	if _, full := n.meta.LogReserve(); full || n.diskLate() || n.removal.Load() != nil {
 		return 0
 	}
 	return n.meta.SinceLeaderContact(inside.Key{})

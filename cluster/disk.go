@@ -3,6 +3,8 @@ package cluster
 import (
 	"time"
 
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/slowdisk"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/wait"
@@ -11,6 +13,43 @@ import (
 // Disk returns the disk watchdog's current findings.
 func (n *Node) Disk() (stalled time.Duration, failing bool) {
 	return n.disk.Stalled(), n.disk.Failing()
+}
+
+// syncTime is measured on small writes, whose time does not depend on the size of the clients' batches.
+func (n *Node) syncTime() time.Duration {
+	probe, _, _ := n.store.ProbeTimes(inside.Key{})
+	if probe > slowdisk.Long {
+		return probe // the Raft log gives only an estimate
+	}
+	return max(probe, n.meta.LogSyncTime(inside.Key{}))
+}
+
+// syncsPerLogWrite is the highest number of syncs in a write of the Raft log.
+const syncsPerLogWrite = 3
+
+// diskHung is like Disk, but does not mistake the several syncs of a slow disk for one that hangs.
+func (n *Node) diskHung() (stalled time.Duration, failing bool) {
+	_, probing, sinceWorked := n.store.ProbeTimes(inside.Key{})
+	logging := n.meta.LogStall()
+	if sinceWorked < logging {
+		logging /= syncsPerLogWrite
+	}
+	return max(probing, logging), n.disk.Failing()
+}
+
+// diskLate reports whether this node's disk is slow at this moment. It needs no verdict.
+func (c *Core) diskLate() bool { return c.env.SyncTime() > slowdisk.Long }
+
+// DiskVerdict returns this node's view of the speed of a node's disk. Only a Raft voter gets the heartbeats for that.
+func (c *Core) DiskVerdict(key inside.Key, name vtop.NodeName) slowdisk.Verdict {
+	return c.control.DiskVerdict(key, name)
+}
+
+func (n *Node) resignIfSlow() {
+	demoted := func() bool { return n.DiskVerdict(inside.Key{}, n.cfg.Name).Demoted }
+	n.meta.ResignIfSlow(n.ctx, inside.Key{}, demoted, func(name vtop.NodeName) bool {
+		return n.Verdict(name).HasRoom && !n.DiskVerdict(inside.Key{}, name).Avoided()
+	})
 }
 
 // DiskSpace returns the free bytes of the data disk, and the reserve below which the node rejects records.
@@ -57,7 +96,7 @@ func (n *Node) onDamage(d storage.Damage) {
 // watchDisk stops leading ranges and disconnects from Raft while the disk hangs.
 func (n *Node) watchDisk() {
 	for wait.Sleep(n.ctx, wait.UntilTick(beatInterval)) == nil {
-		stalled := n.disk.Stalled()
+		stalled, _ := n.diskHung()
 		if stalled > diskStallSuspect {
 			n.stopLeadingRanges()
 		}

@@ -103,6 +103,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	n.wg.Go(n.watchDisk)
 	n.wg.Go(func() { n.meta.ResignIfUnreachable(n.ctx, n.belief.HasHeartbeatMajority, cfg.host.clock) })
 	n.wg.Go(n.watchCutOff)
+	n.wg.Go(n.resignIfSlow)
 	n.wg.Go(n.watchClock)
 	n.wg.Go(n.recordLevel)
 	return n, nil
@@ -173,12 +174,15 @@ func (n *Node) openMeta() (err error) {
 func (n *Node) startCore() error {
 	n.history = aside.History{OldCopy: func() bool { return n.meta.ReplicasLost() != "" },
 		WasCommitted: n.keeper.WasCommitted}
+	n.commit = func(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
+		return n.meta.Commit(ctx, inside.Key{}, cmd)
+	}
 	if err := n.start(Env{
 		Self: n.who.Self, Clock: n.cfg.host.clock, Dialer: n.cfg.host.dialer,
 		Quorum: n.meta, Voters: n.voterNames, CaughtUp: n.meta.CaughtUp, CatchUp: n.meta.CatchUp,
 		VoterGone: n.meta.HintLeaderDead,
 		Network:   n.peers(), Address: n.peerAddress, DialHeartbeat: n.dialHeartbeat,
-		Disk: n.Disk, FreeBytes: n.freeBytes, Diverged: n.keeper.KeepRecords,
+		Disk: n.diskHung, SyncTime: n.syncTime, FreeBytes: n.freeBytes, Diverged: n.keeper.KeepRecords,
 	}); err != nil {
 		return err
 	}

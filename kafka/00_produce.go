@@ -339,7 +339,7 @@ func (a *admission) waitFor(r vtop.Range, err error) bool {
 	case errors.Is(err, vtop.ErrNotLeader):
 		if a.caughtUp {
 			a.conn.misdirected = time.Now()
-		} else if time.Since(a.conn.misdirected) >= errorPace { // a backlog of requests must not catch up one by one
+		} else if time.Since(a.conn.misdirected) >= errorPace && a.conn.needsCatchUp(r) { // not once per queued request
 			a.catchUp() // if the Raft leader does not respond, use the local metadata
 			return true
 		}

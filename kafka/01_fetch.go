@@ -426,7 +426,7 @@ func (w *fetch) fail(e *fetchEncoder, v *view, r vtop.Range, err error) {
 	code := w.conn.server.code(classRead, err)
 	notLeader := errors.Is(err, vtop.ErrNotLeader) && w.confirmed[r] == nil // else Confirm checked the metadata
 	switch {
-	case notLeader && !w.caughtUp:
+	case notLeader && !w.caughtUp && w.conn.needsCatchUp(r):
 		w.outdated = true
 	case notLeader && time.Since(w.frame.at) < w.conn.server.cfg.LeaderWait && w.conn.server.leaderComing(r):
 		w.promoting, w.leadBy = true, true

@@ -4,13 +4,40 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // leaseMoves is the part of a Node that knows of moving leases; cluster.Core documents it.
 type leaseMoves interface {
 	LeaseArrived(inside.Key) (recently bool, next <-chan struct{})
+	LeaseElsewhere(inside.Key, *fsm.State, vtop.Range) (vtop.Lease, bool)
 	Stopping(inside.Key, vtop.NodeName) bool
+}
+
+// elsewhere returns the lease of a range that another node holds, if this node's slow disk must not delay the answer.
+// The lease may be later than the one in the state.
+func (v *view) elsewhere(r vtop.Range) (vtop.Lease, bool) {
+	if v.moves == nil {
+		return vtop.Lease{}, false
+	}
+	return v.moves.LeaseElsewhere(inside.Key{}, v.state, r)
+}
+
+// needsCatchUp reports whether a request that this node cannot lead should first wait for all committed metadata, which
+// takes long on a slow disk. It need not if it knows where to go, or if the state names this node: then it waits for the
+// next change of the range anyway.
+func (c *conn) needsCatchUp(r vtop.Range) bool {
+	v := c.view()
+	if _, moved := v.elsewhere(r); moved {
+		return false
+	}
+	rg, ok := v.state.Range(r)
+	if !ok || rg.Lease.Holder != v.node.Self() {
+		return true
+	}
+	_, led := v.leader(rg)
+	return !led
 }
 
 // arrivalWait replaces a longer MaxWait after this node has taken over a lease. A consumer has one fetch in flight for

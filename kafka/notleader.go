@@ -32,8 +32,9 @@ func (s *Server) catchUp(ctx context.Context) error {
 // node was just granted the lease, or if the range lost its leader in the last few seconds.
 func (s *Server) leaderComing(r vtop.Range) bool {
 	v := viewOf(s.node)
+	v.moves = s.moves
 	rg, ok := v.state.Range(r)
-	if !ok {
+	if _, moved := v.elsewhere(r); !ok || moved {
 		return false
 	}
 	if _, led := v.leader(rg); led {
@@ -119,6 +120,9 @@ func carriesLeaderHint(code int16) bool {
 // NOT_LEADER_OR_FOLLOWER would point the client back to this node.
 func (v *view) hint(r vtop.Range, code int16) (leaderHint, bool) {
 	rg, ok := v.state.Range(r)
+	if lease, moved := v.elsewhere(r); moved {
+		rg = &fsm.Range{Lease: lease, LastEpoch: lease.Epoch}
+	}
 	if !ok || rg.Lease.Holder == v.node.Self() && code == kerr.NotLeaderForPartition.Code {
 		return leaderHint{}, false
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -75,6 +76,10 @@ func TestServer_CloseResetsIdleConnections(t *testing.T) {
 
 // stoppingNode is leaseMoves for a cluster in which that node stops.
 type stoppingNode vtop.NodeName
+
+func (stoppingNode) LeaseElsewhere(inside.Key, *fsm.State, vtop.Range) (vtop.Lease, bool) {
+	return vtop.Lease{}, false
+}
 
 func (stoppingNode) LeaseArrived(inside.Key) (bool, <-chan struct{}) { return false, nil }
 

@@ -21,7 +21,9 @@ type view struct {
 	listener int
 	// listsDown, if set, chooses the nodes that are down and yet belong in the list of brokers.
 	listsDown func(vtop.NodeName) bool
-	judged    map[vtop.NodeName]judgement
+	// moves is optional.
+	moves  leaseMoves
+	judged map[vtop.NodeName]judgement
 }
 
 func viewOf(n Node) *view { return &view{state: n.State(), node: n} }
@@ -30,7 +32,7 @@ func viewOf(n Node) *view { return &view{state: n.State(), node: n} }
 func (c *conn) view() *view { return c.viewAt(c.server.node.State()) }
 
 func (c *conn) viewAt(state *fsm.State) *view {
-	return &view{state: state, node: c.server.node, listener: c.port.position}
+	return &view{state: state, node: c.server.node, listener: c.port.position, moves: c.server.moves}
 }
 
 // judgement is a node with its liveness. It is zero for an unknown node.

@@ -22,6 +22,8 @@ var (
 		Method{path: peerService + "TransferLease", name: "transfer lease", access: AccessMember}, nil)
 	PauseWrites = newCall[peerpb.PauseWritesRequest, peerpb.PauseWritesResponse](
 		Method{path: peerService + "PauseWrites", name: "pause writes", access: AccessMember}, nil)
+	AnnounceGrants = newCall[peerpb.AnnounceGrantsRequest, peerpb.AnnounceGrantsResponse](
+		Method{path: peerService + "AnnounceGrants", name: "announce grants", access: AccessMember}, nil)
 	WaitApplied = newCall[peerpb.WaitAppliedRequest, peerpb.WaitAppliedResponse](
 		Method{path: peerService + "WaitApplied", name: "wait applied", access: AccessMember}, nil)
 	// AppendAudit may be repeated with the same batch after any error: the leader recognizes a duplicate.

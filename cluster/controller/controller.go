@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/handover"
+	"github.com/vtop-log/vtop/cluster/internal/slowdisk"
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
@@ -83,7 +85,8 @@ type Config struct {
 	Expiry func() (wallclock.Reading, error)
 	Log    hclog.Logger
 
-	pause func(context.Context, []*fsm.Range) // see WithPause
+	pause    func(context.Context, []*fsm.Range)                   // see WithPause
+	announce func(context.Context, vtop.NodeName, handover.Grants) // see WithAnnounce
 }
 
 // WithPause adds the function that lets the holders of ranges finish their writes before a planned move. It must limit
@@ -93,12 +96,20 @@ func (c Config) WithPause(_ inside.Key, pause func(context.Context, []*fsm.Range
 	return c
 }
 
+// WithAnnounce adds the function that reports committed grants to a node with a slow disk. It must limit its own time.
+func (c Config) WithAnnounce(_ inside.Key, announce func(context.Context, vtop.NodeName, handover.Grants)) Config {
+	c.announce = announce
+	return c
+}
+
 // Controller runs on every node, but is active only on the Raft leader.
 type Controller struct {
 	cfg    Config
 	wake   wait.Signal
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
+
+	disks slowdisk.Judge
 
 	// The ranges that may need a new holder, a return to their preferred node, or a new target.
 	leases, away, targets worklist
@@ -204,6 +215,7 @@ func (c *Controller) acknowledge(ctx context.Context) {
 		}
 		c.cfg.Tracker.Applied(c.cfg.Machine.Applied())
 		c.cfg.Tracker.Beat(c.cfg.Self, 0, c.cfg.SelfHealth())
+		c.judgeDisks()
 		if !c.cfg.Quorum.IsLeader() {
 			continue
 		}

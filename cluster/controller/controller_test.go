@@ -48,6 +48,9 @@ type world struct {
 	paused  []vtop.NodeName
 	// room is what the nodes report. A negative value is a full disk.
 	room map[vtop.NodeName]int64
+	// syncs are the sync times that the nodes report. announced has "node:holder" for each announced grant.
+	syncs     map[vtop.NodeName]time.Duration
+	announced []string
 }
 
 // set changes values that the controller's goroutines read.
@@ -163,6 +166,7 @@ func runAtLevel(t *testing.T, level fsm.Level, silence, after time.Duration, fn 
 				return w.ends[node], nil
 			},
 			pause:    w.notePause,
+			announce: w.noteAnnouncement,
 			Extend:   func(time.Duration) { w.extends.Add(1) },
 			Interval: 200 * time.Millisecond, LogEndTimeout: 200 * time.Millisecond, PromotionDeadline: 5 * time.Second,
 			BalanceEvery: 10 * time.Second, HomeAfter: 30 * time.Second, HealAfter: w.healAfter, MaxHeals: 2, Clock: w.clock,
@@ -191,7 +195,8 @@ func (w *world) beat() {
 func (w *world) health(n vtop.NodeName, inc vtop.Incarnation) liveness.Health {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return liveness.Health{Incarnation: inc, NoSpace: w.room[n] < 0, RoomBytes: uint64(max(w.room[n], 0))}
+	return liveness.Health{Incarnation: inc, NoSpace: w.room[n] < 0, RoomBytes: uint64(max(w.room[n], 0)),
+		SyncTime: w.syncs[n]}
 }
 
 // pass lets time pass, with beats from all nodes that are not silent. When it returns, the controller is idle.

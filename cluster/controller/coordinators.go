@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/handover"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
@@ -29,6 +30,9 @@ type site struct {
 	// busy is the number of its slots with groups, and slots the number of all its slots.
 	busy, slots int
 }
+
+// relieves reports whether the node's disk is neither full nor slow.
+func (n *site) relieves() bool { return n.HasRoom && !n.Slow }
 
 // slotHolder is a slot and its holder.
 type slotHolder struct {
@@ -56,7 +60,7 @@ func (c *Controller) coordinate(ctx context.Context, v view, nodes []placement.N
 	now := c.now()
 	sites := make([]*site, 0, len(nodes))
 	for _, n := range nodes {
-		sites = append(sites, &site{Node: n, home: n.HasRoom && c.fitLongEnough(n.Name, now)})
+		sites = append(sites, &site{Node: n, home: n.HasRoom && !n.Slow && c.fitLongEnough(n.Name, now)})
 	}
 	s := &spread{sites: sites, slots: v.slots(sites)}
 	s.place()
@@ -91,10 +95,10 @@ func (c *Controller) noteUnplaced(now time.Duration, slots int) {
 // slots finds out which slots need another holder, and counts the slots that each node keeps.
 func (v view) slots(sites []*site) []*slotHolder {
 	byName := map[vtop.NodeName]*site{}
-	room := false
+	room, relief := false, false
 	for _, n := range sites {
 		byName[n.Name] = n
-		room = room || n.HasRoom
+		room, relief = room || n.HasRoom, relief || n.relieves()
 	}
 	out := make([]*slotHolder, 0, fsm.GroupSlots)
 	for lease := range v.state.Coordinators() {
@@ -110,6 +114,8 @@ func (v view) slots(sites []*site) []*slotHolder {
 			h.lost = "no holder"
 		case h.lost == "" && !verdict.HasRoom && room:
 			h.lost = fmt.Sprintf("%s: %s", lease.Holder, verdict.Reason)
+		case h.lost == "" && v.disks[lease.Holder].Demoted && relief:
+			h.lost = slowReason(lease.Holder)
 		}
 		if h.lost == "" {
 			byName[lease.Holder].hold(h, 1)
@@ -135,17 +141,15 @@ type spread struct {
 	unplaced int
 }
 
-// place gives every lost slot to the fit node with the fewest slots. Nodes with a full disk get slots only if all
-// disks are full. If no node is fit, the slot stays with its holder, if that is still running.
+// place gives every lost slot to the fit node with the fewest slots. A slow disk is the second choice, and a full
+// one the last. If no node is fit, the slot stays with its holder, if that is still running.
 func (s *spread) place() {
 	for _, h := range s.slots {
 		if h.lost == "" {
 			continue
 		}
-		to := s.least(func(n *site) bool { return n.HasRoom }, h.busy)
-		if to == nil {
-			to = s.least(func(n *site) bool { return n.Fit }, h.busy)
-		}
+		to := cmp.Or(s.least((*site).relieves, h.busy), s.least(func(n *site) bool { return n.HasRoom }, h.busy),
+			s.least(func(n *site) bool { return n.Fit }, h.busy))
 		if to == nil {
 			if !h.alive {
 				s.unplaced++
@@ -190,7 +194,7 @@ func (s *spread) move(h *slotHolder, from, to *site, reason string) {
 // even moves slots without groups until no node has two more than another.
 func (s *spread) even() {
 	for {
-		to := s.least(func(n *site) bool { return n.HasRoom }, false)
+		to := s.least((*site).relieves, false)
 		h, from := s.heaviest(false, func(n *site) int { return n.slots })
 		if to == nil || h == nil || from.slots-to.slots < 2 {
 			return
@@ -232,16 +236,20 @@ func (c *Controller) proposeSlots(ctx context.Context, grants []fsm.CoordinatorG
 		return
 	}
 	granted, why := map[vtop.NodeName]int{}, map[vtop.NodeName]string{}
+	announced := handover.Grants{Index: out.Index, Slots: map[fsm.Slot]vtop.Lease{}}
 	for i, item := range out.Items {
 		if err := item.Err(); err != nil {
 			c.cfg.Log.Info("coordinator grant refused", "slot", item.Slot, "error", err)
 			continue
 		}
+		announced.Slots[item.Slot] = vtop.Lease{Holder: grants[i].Holder, Incarnation: grants[i].Incarnation,
+			Epoch: item.Epoch}
 		granted[grants[i].Holder]++
 		why[grants[i].Holder] = grants[i].Reason
 		c.cfg.Log.Debug("coordinator granted", "slot", item.Slot, "holder", grants[i].Holder, "epoch", item.Epoch, "reason",
 			grants[i].Reason)
 	}
+	c.announce(ctx, announced)
 	for node, n := range granted {
 		c.cfg.Log.Info("coordinators granted", "holder", node, "slots", n, "reason", why[node])
 	}

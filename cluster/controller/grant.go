@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/handover"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
 )
@@ -65,7 +66,8 @@ func (c *Controller) nodes(v view) []placement.Node {
 		} else if _, ok := c.fitSince[n.Name]; !ok {
 			c.fitSince[n.Name] = now
 		}
-		out = append(out, placement.Node{Name: n.Name, Incarnation: n.Incarnation, Fit: fit, HasRoom: v.hasRoom(n.Name)})
+		out = append(out, placement.Node{Name: n.Name, Incarnation: n.Incarnation, Fit: fit, HasRoom: v.hasRoom(n.Name),
+			Slow: v.disks[n.Name].Avoided()})
 	}
 	return out
 }
@@ -76,13 +78,13 @@ func (c *Controller) fitLongEnough(node vtop.NodeName, now time.Duration) bool {
 	return fit && now-since >= c.cfg.HomeAfter
 }
 
-// needy returns the ranges whose holder has failed, has a full disk, or did not start its epoch in time.
+// needy returns the ranges whose holder has failed, has a full or slow disk, or did not start its epoch in time.
 func (c *Controller) needy(v view) []needy {
 	now := c.now()
 	c.noteAttempts(v.ranges, now)
 	var out []needy
 	for _, r := range v.ranges {
-		reason := cmp.Or(v.holderLost(r), v.holderFull(r))
+		reason := cmp.Or(v.holderLost(r), v.holderFull(r), v.holderSlow(r))
 		switch a := c.attempts[r.ID]; {
 		case reason != "":
 			delete(c.attempts, r.ID)
@@ -199,7 +201,8 @@ func (c *Controller) grantAmong(ctx context.Context, need []needy, draining bool
 		grants, left := placement.Plan(nodes, ranges)
 		grants = slices.DeleteFunc(grants, func(g placement.Grant) bool {
 			r, ok := v.state.Range(g.Range)
-			return ok && v.dropsRecords(r, g.Holder, ends)
+			staysSlow := ok && g.Holder == r.Lease.Holder && reasons[g.Range] == slowReason(g.Holder)
+			return staysSlow || ok && v.dropsRecords(r, g.Holder, ends)
 		})
 		for _, r := range left {
 			stuck[r] = reasons[r]
@@ -238,6 +241,7 @@ func (c *Controller) propose(ctx context.Context, grants []placement.Grant, reas
 		c.cfg.Log.Warn("failed to grant leases", "leases", len(cmd.Items), "error", err)
 		return
 	}
+	announced := handover.Grants{Index: out.Index}
 	for i, item := range out.Items {
 		name := c.cfg.Machine.State().RangeName(item.Range)
 		if err := item.Err(); err != nil {
@@ -246,7 +250,10 @@ func (c *Controller) propose(ctx context.Context, grants []placement.Grant, reas
 		}
 		c.cfg.Log.Info("lease granted", "range", name, "holder", cmd.Items[i].Holder, "epoch", item.Epoch, "reason",
 			cmd.Items[i].Reason)
+		announced.Ranges = append(announced.Ranges, vtop.Lease{Range: item.Range, Holder: cmd.Items[i].Holder,
+			Incarnation: cmd.Items[i].Incarnation, Epoch: item.Epoch})
 	}
+	c.announce(ctx, announced)
 }
 
 // describe converts a range for package placement. The voters are in the order of the target.

@@ -18,7 +18,7 @@ func (c *Controller) balance(ctx context.Context, nodes []placement.Node) {
 	v, now := c.take(&c.away), c.now()
 	home := map[vtop.NodeName]bool{}
 	for i, n := range nodes {
-		home[n.Name] = n.HasRoom && c.fitLongEnough(n.Name, now)
+		home[n.Name] = n.HasRoom && !n.Slow && c.fitLongEnough(n.Name, now)
 		nodes[i].HasRoom = home[n.Name] // any other node keeps its leases, but gets none back yet
 	}
 	limit := min(max(1, v.state.RangeCount()/20), grantChunk)
@@ -99,7 +99,12 @@ func (c *Controller) Transfer(ctx context.Context, id vtop.Range, to vtop.NodeNa
 	if r.Lease.HeldBy(n.Name, n.Incarnation) {
 		return r.Lease.Epoch, nil
 	}
-	if v := c.nodeView(); v.fullDisksHinder(r, to) && v.dropsRecords(r, to, c.positions(ctx, v, []needy{{r: r}})) {
+	v, moved := c.nodeView(), *r
+	moved.Lease.Holder, moved.Started, moved.GrantReason = to, true, transferReason
+	if v.holderSlow(&moved) != "" {
+		return refuse("its disk is slow, so the lease would leave it again; see vtopctl status")
+	}
+	if v.fullDisksHinder(r, to) && v.dropsRecords(r, to, c.positions(ctx, v, []needy{{r: r}})) {
 		return refuse("full disks keep it from getting all records of %s, and those written with acks=1 would be lost; "+
 			"free disk space first", r.Lease.Holder)
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/slowdisk"
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/fsm"
 )
@@ -27,12 +28,14 @@ type condition struct {
 	node                       *fsm.Node
 	incarnation                vtop.Incarnation
 	alive, hasRoom, down, gone bool
+	slow, demoted, avoided     bool
 }
 
 // view is the input of one check.
 type view struct {
 	state    *fsm.State
 	verdicts map[vtop.NodeName]liveness.Verdict
+	disks    map[vtop.NodeName]slowdisk.Verdict
 	// ranges may need attention. They are in the order of State.Ranges.
 	ranges []*fsm.Range
 	// complete is true if all ranges are listed, because the condition of a node may have changed.
@@ -78,11 +81,12 @@ func (w *worklist) addAll() {
 
 // nodeView returns a view without ranges.
 func (c *Controller) nodeView() view {
-	v := view{state: c.cfg.Machine.State(), verdicts: map[vtop.NodeName]liveness.Verdict{}}
+	v := view{state: c.cfg.Machine.State(), verdicts: map[vtop.NodeName]liveness.Verdict{},
+		disks: map[vtop.NodeName]slowdisk.Verdict{}}
 	for n := range v.state.Nodes() {
 		verdict := c.cfg.Tracker.Verdict(n.Name)
 		verdict.SilentFor = c.silenceOf(n, verdict)
-		v.verdicts[n.Name] = verdict
+		v.verdicts[n.Name], v.disks[n.Name] = verdict, c.disks.Verdict(n.Name)
 	}
 	return v
 }
@@ -98,7 +102,8 @@ func (c *Controller) take(w *worklist) view {
 	for n := range v.state.Nodes() {
 		verdict := v.verdicts[n.Name]
 		conditions = append(conditions, condition{node: n, incarnation: verdict.Incarnation, alive: verdict.Alive,
-			hasRoom: verdict.HasRoom, down: v.isDown(n.Name), gone: verdict.SilentFor >= c.goneAfter(n)})
+			hasRoom: verdict.HasRoom, down: v.isDown(n.Name), gone: verdict.SilentFor >= c.goneAfter(n),
+			slow: v.disks[n.Name].Slow, demoted: v.disks[n.Name].Demoted, avoided: v.disks[n.Name].Avoided()})
 	}
 	if listed == nil || !slices.Equal(conditions, w.conditions) {
 		w.conditions, v.ranges, v.complete = conditions, slices.Collect(v.state.Ranges()), true

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
@@ -20,7 +21,7 @@ type Commit struct {
 	Offsets []fsm.GroupOffset
 }
 
-// Commit stores offsets. It returns after they were applied to the replicated state, so no coordinator will
+// Commit stores offsets. It returns after they were committed to the replicated state, so no coordinator will
 // return older ones afterwards. The first result has one error per offset, in the same order. The second result
 // applies to all offsets.
 func (c *Coordinator) Commit(ctx context.Context, r Commit) ([]error, error) {
@@ -78,12 +79,17 @@ func (c *Coordinator) commit(ctx context.Context, r Commit, w *fsm.Writer) ([]er
 func (g *group) queueOffsetsLocked(ch *coord.Change, done chan<- error) error {
 	item := &ch.Item
 	g.committing.add(item.PutOffsets, 1)
+	var once sync.Once
+	answer := func(err error) { once.Do(func() { done <- err }) }
+	if !ch.Ordered && item.Writer == nil {
+		ch.Committed = answer
+	}
 	err := g.propose(ch, func(err error) {
 		if ch.Ordered {
 			g.itemDone(err)
 		}
 		g.committing.add(item.PutOffsets, -1)
-		done <- err
+		answer(err)
 	})
 	if err != nil {
 		g.committing.add(item.PutOffsets, -1)

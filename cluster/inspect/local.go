@@ -85,8 +85,17 @@ func verdictOf(n *cluster.Node, name vtop.NodeName) adminapi.LocalVerdict {
 	return adminapi.LocalVerdict{
 		Node: string(name), Alive: v.Alive, Reason: v.Reason, SilentMS: v.SilentFor.Milliseconds(),
 		DiskStalledMS: v.Health.DiskStalled.Milliseconds(), DiskFailing: v.Health.DiskFailing, NoSpace: v.Health.NoSpace,
-		FreeBytes: freeBytes(v.Health.FreeBytes), Incarnation: uint64(v.Incarnation),
+		FreeBytes: freeBytes(v.Health.FreeBytes), Incarnation: uint64(v.Incarnation), Disk: diskOf(n, name),
 	}
+}
+
+func diskOf(n *cluster.Node, name vtop.NodeName) adminapi.LocalDisk {
+	v := n.DiskVerdict(inside.Key{}, name)
+	if !v.Long && !v.Slow && !v.Demoted {
+		return adminapi.LocalDisk{}
+	}
+	return adminapi.LocalDisk{SyncUS: v.Sync.Microseconds(), OthersUS: v.Others.Microseconds(), Long: v.Long, Slow: v.Slow,
+		Demoted: v.Demoted, ReturnsMS: v.Returns.Milliseconds(), FollowsLoad: v.FollowsLoad}
 }
 
 // freeBytes converts 0 to unknown, because 0 means that the node did not measure or report its free space. A

@@ -80,6 +80,14 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	stalled, failing := c.node.Disk()
 	out.gauge("disk_stalled_seconds", stalled.Seconds(), "Age of the oldest unfinished disk write.")
 	out.gauge("disk_failing", lookup.Truth(failing), "1 if the last test write to the disk failed.")
+	slow := 0
+	for node := range c.node.State().Nodes() {
+		if c.node.DiskVerdict(inside.Key{}, node.Name).Slow {
+			slow++
+		}
+	}
+	out.gauge("nodes_with_slow_disk", float64(slow),
+		"Nodes whose syncs take much longer than those of the others. Only Raft voters count them.")
 	free, reserve := c.node.DiskSpace()
 	out.gauge("disk_free_bytes", float64(free), "Free space on the data disk.")
 	out.gauge("disk_reserve_bytes", float64(reserve), "The node rejects records when less than this is free.")

@@ -120,6 +120,7 @@ func healthOf(b *peerpb.Beat, peer transport.Caller) Health {
 		Storage:     peer.Storage,
 		Incarnation: peer.Incarnation,
 		DiskStalled: time.Duration(b.GetDiskStalledMs()) * time.Millisecond,
+		SyncTime:    time.Duration(min(b.GetSyncUs(), uint64(time.Hour.Microseconds()))) * time.Microsecond,
 		DiskFailing: !b.GetDiskOk(),
 		NoSpace:     b.GetNoSpace(),
 		Leaving:     b.GetDraining(),

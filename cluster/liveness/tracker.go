@@ -16,6 +16,8 @@ type Health struct {
 	Incarnation vtop.Incarnation
 	// DiskStalled is how long the disk has not responded to a write; 0 if it responds.
 	DiskStalled time.Duration
+	// SyncTime is how long a sync takes at present, or 0 if it is unknown.
+	SyncTime time.Duration
 	// DiskFailing: the last test write failed.
 	DiskFailing bool
 	// NoSpace: the free space of the data disk is below its reserve, so the node can't accept writes.

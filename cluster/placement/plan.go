@@ -16,6 +16,8 @@ type Node struct {
 	HasRoom bool
 	// Leases is the number of leases that it holds in the applied state.
 	Leases int
+	// Slow: its disk is much slower than those of the other nodes.
+	Slow bool
 }
 
 // UnknownEnd is the log end of a voter that has not answered, or was not asked.
@@ -55,10 +57,10 @@ type Grant struct {
 
 // Plan chooses a holder for each of the given ranges. Ranges without a voter that can lead are returned in stuck.
 //
-// Plan prefers, in this order: a voter whose disk accepts writes, one without damaged segments, the one whose log
-// is furthest ahead because it has nothing to fetch, the one with the fewest leases including those of this plan,
-// and then the order of preference. For a fresh range the number of leases is ignored: Assign has already spread
-// the preferred leaders, and the lease would only have to return later.
+// Plan prefers, in this order: a voter whose disk accepts writes, one without damaged segments, one whose disk is not
+// slow, the one whose log is furthest ahead because it has nothing to fetch, the one with the fewest leases including
+// those of this plan, and then the order of preference. For a fresh range the number of leases is ignored: Assign has
+// already spread the preferred leaders, and the lease would only have to return later.
 func Plan(nodes []Node, ranges []Range) (grants []Grant, stuck []vtop.Range) {
 	byName := make(map[vtop.NodeName]*Node, len(nodes))
 	for _, n := range nodes {
@@ -101,6 +103,9 @@ func better(n *Node, v Voter, b *Node, bv Voter, r Range) bool {
 	}
 	if v.Damaged != bv.Damaged {
 		return bv.Damaged
+	}
+	if n.Slow != b.Slow {
+		return b.Slow
 	}
 	if v.LastEpoch != bv.LastEpoch {
 		return v.LastEpoch > bv.LastEpoch

@@ -13,6 +13,12 @@ func NewHandover(_ inside.Key, e *Engine) *handover.Service {
 		Leading: func(r vtop.Range, epoch vtop.Epoch) (handover.Leadership, bool) {
 			ld, err := e.serving(r, epoch)
 			return ld, err == nil
+		},
+		Depose: func(lease vtop.Lease, by vtop.NodeName) {
+			if ld, err := e.serving(lease.Range, vtop.AnyEpoch); err == nil && ld.epoch < lease.Epoch {
+				ld.deposed(lease.Epoch, by)
+			}
+			e.watches.moved(lease.Range) // a follower may have deposed it before, without naming the successor
 		}}
 }
 

@@ -108,6 +108,14 @@ groups:
           summary: 'Writes to the data disk of {{ $labels.instance }} fail.'
           description: 'Check the kernel log. Replace the disk or the node.'
 
+      - alert: VtopSlowDisk
+        expr: max by (job) (vtop_nodes_with_slow_disk) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The disk of one node is much slower than the others.'
+          description: '"vtopctl status" names the node, and says whether clients wait for it.'
+
       - alert: VtopFsyncSlow
         expr: histogram_quantile(0.99, rate(vtop_fsync_seconds_bucket[5m])) > 0.5
         for: 10m

@@ -181,6 +181,21 @@ tests:
               description: 'Check the kernel log. Replace the disk or the node.'
       - {alertname: VtopDiskErrors, eval_time: 50m, exp_alerts: []}
 
+  - name: VtopSlowDisk
+    interval: 1m
+    input_series:
+      - {series: 'vtop_nodes_with_slow_disk{job="vtop", instance="n1"}', values: '0x19 1x9 0x30'}
+    alert_rule_test:
+      - {alertname: VtopSlowDisk, eval_time: 21m, exp_alerts: []}
+      - alertname: VtopSlowDisk
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop}
+            exp_annotations:
+              summary: 'The disk of one node is much slower than the others.'
+              description: '"vtopctl status" names the node, and says whether clients wait for it.'
+      - {alertname: VtopSlowDisk, eval_time: 40m, exp_alerts: []}
+
   - name: VtopFsyncSlow
     interval: 1m
     input_series:

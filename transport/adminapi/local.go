@@ -122,6 +122,23 @@ type LocalVerdict struct {
 	DiskFailing   bool   `json:"disk_failing"`
 	NoSpace       bool   `json:"no_space"`
 	FreeBytes     int64  `json:"free_bytes"`
+	// Disk is zero unless the node's disk is slow, or recently was.
+	Disk LocalDisk `json:"disk,omitzero"`
+}
+
+// LocalDisk compares the speed of a node's disk with that of the other nodes.
+type LocalDisk struct {
+	// SyncUS is its recent sync time in microseconds, and OthersUS the median of the other nodes.
+	SyncUS   int64 `json:"sync_us"`
+	OthersUS int64 `json:"others_us"`
+	// Long: its syncs have been long for a while. Slow: they are also much longer than those of the others.
+	Long bool `json:"long"`
+	Slow bool `json:"slow"`
+	// Demoted: the node gives up its leases and groups, until its disk has been normal for ReturnsMS.
+	Demoted   bool  `json:"demoted"`
+	ReturnsMS int64 `json:"returns_ms"`
+	// FollowsLoad: a slow node keeps its leases, because moving them has only moved the slowness.
+	FollowsLoad bool `json:"follows_load"`
 }
 
 // LocalGossipFault is a gossip port that does not answer the node, although its owner answers on the peer port.

@@ -3676,6 +3676,172 @@ func (*PauseWritesResponse) Descriptor() ([]byte, []int) {
 	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{54}
 }
 
+type AnnounceGrantsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// index is that of the Raft entry with the grants.
+	Index         uint64            `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	Grants        []*AnnouncedGrant `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AnnounceGrantsRequest) Reset() {
+	*x = AnnounceGrantsRequest{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AnnounceGrantsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AnnounceGrantsRequest) ProtoMessage() {}
+
+func (x *AnnounceGrantsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AnnounceGrantsRequest.ProtoReflect.Descriptor instead.
+func (*AnnounceGrantsRequest) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *AnnounceGrantsRequest) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *AnnounceGrantsRequest) GetGrants() []*AnnouncedGrant {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
+}
+
+// AnnouncedGrant is the new lease of a range or, if range is absent, of a coordinator slot.
+type AnnouncedGrant struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Range         *Range                 `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
+	Slot          uint32                 `protobuf:"varint,2,opt,name=slot,proto3" json:"slot,omitempty"`
+	Holder        string                 `protobuf:"bytes,3,opt,name=holder,proto3" json:"holder,omitempty"`
+	Incarnation   uint64                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Epoch         int32                  `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AnnouncedGrant) Reset() {
+	*x = AnnouncedGrant{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AnnouncedGrant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AnnouncedGrant) ProtoMessage() {}
+
+func (x *AnnouncedGrant) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AnnouncedGrant.ProtoReflect.Descriptor instead.
+func (*AnnouncedGrant) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *AnnouncedGrant) GetRange() *Range {
+	if x != nil {
+		return x.Range
+	}
+	return nil
+}
+
+func (x *AnnouncedGrant) GetSlot() uint32 {
+	if x != nil {
+		return x.Slot
+	}
+	return 0
+}
+
+func (x *AnnouncedGrant) GetHolder() string {
+	if x != nil {
+		return x.Holder
+	}
+	return ""
+}
+
+func (x *AnnouncedGrant) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+func (x *AnnouncedGrant) GetEpoch() int32 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+type AnnounceGrantsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AnnounceGrantsResponse) Reset() {
+	*x = AnnounceGrantsResponse{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AnnounceGrantsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AnnounceGrantsResponse) ProtoMessage() {}
+
+func (x *AnnounceGrantsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AnnounceGrantsResponse.ProtoReflect.Descriptor instead.
+func (*AnnounceGrantsResponse) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{57}
+}
+
 var File_transport_peerpb_peer_proto protoreflect.FileDescriptor
 
 const file_transport_peerpb_peer_proto_rawDesc = "" +
@@ -3944,7 +4110,17 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x0fPauseWritesItem\x12)\n" +
 	"\x05range\x18\x01 \x01(\v2\x13.vtop.peer.v1.RangeR\x05range\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x05R\x05epoch\"\x15\n" +
-	"\x13PauseWritesResponse*\xa1\x06\n" +
+	"\x13PauseWritesResponse\"c\n" +
+	"\x15AnnounceGrantsRequest\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x124\n" +
+	"\x06grants\x18\x02 \x03(\v2\x1c.vtop.peer.v1.AnnouncedGrantR\x06grants\"\x9f\x01\n" +
+	"\x0eAnnouncedGrant\x12)\n" +
+	"\x05range\x18\x01 \x01(\v2\x13.vtop.peer.v1.RangeR\x05range\x12\x12\n" +
+	"\x04slot\x18\x02 \x01(\rR\x04slot\x12\x16\n" +
+	"\x06holder\x18\x03 \x01(\tR\x06holder\x12 \n" +
+	"\vincarnation\x18\x04 \x01(\x04R\vincarnation\x12\x14\n" +
+	"\x05epoch\x18\x05 \x01(\x05R\x05epoch\"\x18\n" +
+	"\x16AnnounceGrantsResponse*\xa1\x06\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rCODE_INTERNAL\x10\x01\x12\x0f\n" +
@@ -3987,7 +4163,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x15JOIN_OUTCOME_ACCEPTED\x10\x01\x12\x1b\n" +
 	"\x17JOIN_OUTCOME_NAME_TAKEN\x10\x02\x12\x18\n" +
 	"\x14JOIN_OUTCOME_PENDING\x10\x03\x12\x1e\n" +
-	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\x89\v\n" +
+	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\xe6\v\n" +
 	"\vPeerService\x12I\n" +
 	"\bIdentify\x12\x1d.vtop.peer.v1.IdentifyRequest\x1a\x1e.vtop.peer.v1.IdentifyResponse\x12C\n" +
 	"\x06Pledge\x12\x1b.vtop.peer.v1.PledgeRequest\x1a\x1c.vtop.peer.v1.PledgeResponse\x12=\n" +
@@ -4001,7 +4177,8 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\aReadLog\x12\x1c.vtop.peer.v1.ReadLogRequest\x1a\x1d.vtop.peer.v1.ReadLogResponse\x12d\n" +
 	"\x11PrepareCompaction\x12&.vtop.peer.v1.PrepareCompactionRequest\x1a'.vtop.peer.v1.PrepareCompactionResponse\x12X\n" +
 	"\rTransferLease\x12\".vtop.peer.v1.TransferLeaseRequest\x1a#.vtop.peer.v1.TransferLeaseResponse\x12R\n" +
-	"\vPauseWrites\x12 .vtop.peer.v1.PauseWritesRequest\x1a!.vtop.peer.v1.PauseWritesResponse\x12R\n" +
+	"\vPauseWrites\x12 .vtop.peer.v1.PauseWritesRequest\x1a!.vtop.peer.v1.PauseWritesResponse\x12[\n" +
+	"\x0eAnnounceGrants\x12#.vtop.peer.v1.AnnounceGrantsRequest\x1a$.vtop.peer.v1.AnnounceGrantsResponse\x12R\n" +
 	"\vWaitApplied\x12 .vtop.peer.v1.WaitAppliedRequest\x1a!.vtop.peer.v1.WaitAppliedResponse\x12R\n" +
 	"\vAppendAudit\x12 .vtop.peer.v1.AppendAuditRequest\x1a!.vtop.peer.v1.AppendAuditResponse\x12X\n" +
 	"\rAppendLetters\x12\".vtop.peer.v1.AppendLettersRequest\x1a#.vtop.peer.v1.AppendLettersResponse\x12C\n" +
@@ -4023,7 +4200,7 @@ func file_transport_peerpb_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_transport_peerpb_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_transport_peerpb_peer_proto_goTypes = []any{
 	(Code)(0),                         // 0: vtop.peer.v1.Code
 	(JoinOutcome)(0),                  // 1: vtop.peer.v1.JoinOutcome
@@ -4082,6 +4259,9 @@ var file_transport_peerpb_peer_proto_goTypes = []any{
 	(*PauseWritesRequest)(nil),        // 54: vtop.peer.v1.PauseWritesRequest
 	(*PauseWritesItem)(nil),           // 55: vtop.peer.v1.PauseWritesItem
 	(*PauseWritesResponse)(nil),       // 56: vtop.peer.v1.PauseWritesResponse
+	(*AnnounceGrantsRequest)(nil),     // 57: vtop.peer.v1.AnnounceGrantsRequest
+	(*AnnouncedGrant)(nil),            // 58: vtop.peer.v1.AnnouncedGrant
+	(*AnnounceGrantsResponse)(nil),    // 59: vtop.peer.v1.AnnounceGrantsResponse
 }
 var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	0,  // 0: vtop.peer.v1.ErrorDetail.code:type_name -> vtop.peer.v1.Code
@@ -4122,47 +4302,51 @@ var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	5,  // 35: vtop.peer.v1.TransferLeaseRequest.range:type_name -> vtop.peer.v1.Range
 	55, // 36: vtop.peer.v1.PauseWritesRequest.items:type_name -> vtop.peer.v1.PauseWritesItem
 	5,  // 37: vtop.peer.v1.PauseWritesItem.range:type_name -> vtop.peer.v1.Range
-	11, // 38: vtop.peer.v1.PeerService.Identify:input_type -> vtop.peer.v1.IdentifyRequest
-	16, // 39: vtop.peer.v1.PeerService.Pledge:input_type -> vtop.peer.v1.PledgeRequest
-	18, // 40: vtop.peer.v1.PeerService.Join:input_type -> vtop.peer.v1.JoinRequest
-	20, // 41: vtop.peer.v1.PeerService.Propose:input_type -> vtop.peer.v1.ProposeRequest
-	22, // 42: vtop.peer.v1.PeerService.ReadIndex:input_type -> vtop.peer.v1.ReadIndexRequest
-	30, // 43: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
-	34, // 44: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
-	40, // 45: vtop.peer.v1.PeerService.Watermarks:input_type -> vtop.peer.v1.WatermarksRequest
-	44, // 46: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
-	38, // 47: vtop.peer.v1.PeerService.PrepareCompaction:input_type -> vtop.peer.v1.PrepareCompactionRequest
-	46, // 48: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
-	54, // 49: vtop.peer.v1.PeerService.PauseWrites:input_type -> vtop.peer.v1.PauseWritesRequest
-	24, // 50: vtop.peer.v1.PeerService.WaitApplied:input_type -> vtop.peer.v1.WaitAppliedRequest
-	26, // 51: vtop.peer.v1.PeerService.AppendAudit:input_type -> vtop.peer.v1.AppendAuditRequest
-	28, // 52: vtop.peer.v1.PeerService.AppendLetters:input_type -> vtop.peer.v1.AppendLettersRequest
-	48, // 53: vtop.peer.v1.PeerService.BackUp:input_type -> vtop.peer.v1.BackUpRequest
-	50, // 54: vtop.peer.v1.PeerService.CheckStore:input_type -> vtop.peer.v1.CheckStoreRequest
-	52, // 55: vtop.peer.v1.PeerService.Restore:input_type -> vtop.peer.v1.RestoreRequest
-	12, // 56: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
-	17, // 57: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
-	19, // 58: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
-	21, // 59: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
-	23, // 60: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
-	32, // 61: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
-	36, // 62: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
-	42, // 63: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
-	45, // 64: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
-	39, // 65: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
-	47, // 66: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
-	56, // 67: vtop.peer.v1.PeerService.PauseWrites:output_type -> vtop.peer.v1.PauseWritesResponse
-	25, // 68: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
-	27, // 69: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
-	29, // 70: vtop.peer.v1.PeerService.AppendLetters:output_type -> vtop.peer.v1.AppendLettersResponse
-	49, // 71: vtop.peer.v1.PeerService.BackUp:output_type -> vtop.peer.v1.BackUpResponse
-	51, // 72: vtop.peer.v1.PeerService.CheckStore:output_type -> vtop.peer.v1.CheckStoreResponse
-	53, // 73: vtop.peer.v1.PeerService.Restore:output_type -> vtop.peer.v1.RestoreResponse
-	56, // [56:74] is the sub-list for method output_type
-	38, // [38:56] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	58, // 38: vtop.peer.v1.AnnounceGrantsRequest.grants:type_name -> vtop.peer.v1.AnnouncedGrant
+	5,  // 39: vtop.peer.v1.AnnouncedGrant.range:type_name -> vtop.peer.v1.Range
+	11, // 40: vtop.peer.v1.PeerService.Identify:input_type -> vtop.peer.v1.IdentifyRequest
+	16, // 41: vtop.peer.v1.PeerService.Pledge:input_type -> vtop.peer.v1.PledgeRequest
+	18, // 42: vtop.peer.v1.PeerService.Join:input_type -> vtop.peer.v1.JoinRequest
+	20, // 43: vtop.peer.v1.PeerService.Propose:input_type -> vtop.peer.v1.ProposeRequest
+	22, // 44: vtop.peer.v1.PeerService.ReadIndex:input_type -> vtop.peer.v1.ReadIndexRequest
+	30, // 45: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
+	34, // 46: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
+	40, // 47: vtop.peer.v1.PeerService.Watermarks:input_type -> vtop.peer.v1.WatermarksRequest
+	44, // 48: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
+	38, // 49: vtop.peer.v1.PeerService.PrepareCompaction:input_type -> vtop.peer.v1.PrepareCompactionRequest
+	46, // 50: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
+	54, // 51: vtop.peer.v1.PeerService.PauseWrites:input_type -> vtop.peer.v1.PauseWritesRequest
+	57, // 52: vtop.peer.v1.PeerService.AnnounceGrants:input_type -> vtop.peer.v1.AnnounceGrantsRequest
+	24, // 53: vtop.peer.v1.PeerService.WaitApplied:input_type -> vtop.peer.v1.WaitAppliedRequest
+	26, // 54: vtop.peer.v1.PeerService.AppendAudit:input_type -> vtop.peer.v1.AppendAuditRequest
+	28, // 55: vtop.peer.v1.PeerService.AppendLetters:input_type -> vtop.peer.v1.AppendLettersRequest
+	48, // 56: vtop.peer.v1.PeerService.BackUp:input_type -> vtop.peer.v1.BackUpRequest
+	50, // 57: vtop.peer.v1.PeerService.CheckStore:input_type -> vtop.peer.v1.CheckStoreRequest
+	52, // 58: vtop.peer.v1.PeerService.Restore:input_type -> vtop.peer.v1.RestoreRequest
+	12, // 59: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
+	17, // 60: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
+	19, // 61: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
+	21, // 62: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
+	23, // 63: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
+	32, // 64: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
+	36, // 65: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
+	42, // 66: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
+	45, // 67: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
+	39, // 68: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
+	47, // 69: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
+	56, // 70: vtop.peer.v1.PeerService.PauseWrites:output_type -> vtop.peer.v1.PauseWritesResponse
+	59, // 71: vtop.peer.v1.PeerService.AnnounceGrants:output_type -> vtop.peer.v1.AnnounceGrantsResponse
+	25, // 72: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
+	27, // 73: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
+	29, // 74: vtop.peer.v1.PeerService.AppendLetters:output_type -> vtop.peer.v1.AppendLettersResponse
+	49, // 75: vtop.peer.v1.PeerService.BackUp:output_type -> vtop.peer.v1.BackUpResponse
+	51, // 76: vtop.peer.v1.PeerService.CheckStore:output_type -> vtop.peer.v1.CheckStoreResponse
+	53, // 77: vtop.peer.v1.PeerService.Restore:output_type -> vtop.peer.v1.RestoreResponse
+	59, // [59:78] is the sub-list for method output_type
+	40, // [40:59] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_transport_peerpb_peer_proto_init() }
@@ -4176,7 +4360,7 @@ func file_transport_peerpb_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transport_peerpb_peer_proto_rawDesc), len(file_transport_peerpb_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   55,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

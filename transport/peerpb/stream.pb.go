@@ -712,6 +712,8 @@ type Beat struct {
 	DiskReason   string `protobuf:"bytes,12,opt,name=disk_reason,json=diskReason,proto3" json:"disk_reason,omitempty"`
 	// room_bytes is the free space above the reserve, or 0 if it is unknown. It is sent from feature level 16.
 	RoomBytes uint64 `protobuf:"varint,13,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
+	// sync_us is how long a sync takes on the node at present, or 0 if it is unknown. It is sent from feature level 16.
+	SyncUs uint64 `protobuf:"varint,14,opt,name=sync_us,json=syncUs,proto3" json:"sync_us,omitempty"`
 	// unreached: the Raft leader acknowledges these beats, but its Raft messages do not arrive. It is sent from feature
 	// level 16.
 	Unreached     bool `protobuf:"varint,15,opt,name=unreached,proto3" json:"unreached,omitempty"`
@@ -836,6 +838,13 @@ func (x *Beat) GetDiskReason() string {
 func (x *Beat) GetRoomBytes() uint64 {
 	if x != nil {
 		return x.RoomBytes
+	}
+	return 0
+}
+
+func (x *Beat) GetSyncUs() uint64 {
+	if x != nil {
+		return x.SyncUs
 	}
 	return 0
 }
@@ -1072,7 +1081,7 @@ const file_transport_peerpb_stream_proto_rawDesc = "" +
 	"\bUnfollow\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\rR\x06handle\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x05R\x05epoch\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xa9\x03\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xc2\x03\n" +
 	"\x04Beat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x17\n" +
 	"\asent_ns\x18\x02 \x01(\x03R\x06sentNs\x12\x17\n" +
@@ -1091,7 +1100,8 @@ const file_transport_peerpb_stream_proto_rawDesc = "" +
 	"\vdisk_reason\x18\f \x01(\tR\n" +
 	"diskReason\x12\x1d\n" +
 	"\n" +
-	"room_bytes\x18\r \x01(\x04R\troomBytes\x12\x1c\n" +
+	"room_bytes\x18\r \x01(\x04R\troomBytes\x12\x17\n" +
+	"\async_us\x18\x0e \x01(\x04R\x06syncUs\x12\x1c\n" +
 	"\tunreached\x18\x0f \x01(\bR\tunreached\"\x8b\x02\n" +
 	"\aBeatAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +

@@ -38,6 +38,9 @@ type Proposer struct {
 
 	sequence         uint64 // used only by run
 	entries, changes atomic.Uint64
+	// finishing has a goroutine for each of the unapplied commands: see latedisk.go.
+	finishing sync.WaitGroup
+	unapplied atomic.Int32
 }
 
 // Change is an item that waits to be stored.
@@ -52,6 +55,9 @@ type Change struct {
 	// Done receives nil once the item is applied, a *fsm.Refusal, ErrNotCoordinator or ErrNotAvailable. It is called
 	// exactly once, from one goroutine and in the order of the owner's changes. It must not block.
 	Done func(error)
+	// Committed is optional, and only for a change on which no other depends. If this node's disk is late, it receives
+	// the result before Done does. Done may then be called from another goroutine, out of order, and without Result.
+	Committed func(error)
 	// Result is set before Done receives nil.
 	Result     fsm.Item
 	size, cost int
@@ -208,6 +214,7 @@ func (p *Proposer) gather() bool {
 
 // end refuses all queued and future changes.
 func (p *Proposer) end() {
+	defer p.finishing.Wait()
 	p.mu.Lock()
 	left := p.queue
 	p.queue, p.bytes, p.closed = nil, 0, true
@@ -304,7 +311,7 @@ func (p *Proposer) propose(batch []*Change) (again []*Change) {
 	defer cancel()
 	// A Raft leader that this node cannot reach moves its slots. Their clients must not wait for the timeout.
 	attempt, stop := parallel.Until(ctx, movedChecks, func() bool { return !slices.ContainsFunc(batch, p.holdsSlotOf) })
-	out, err := p.cfg.Propose(attempt, cmd)
+	out, err := p.cfg.Commit(attempt, cmd)
 	stop()
 	p.entries.Add(1)
 	var refusal *fsm.Refusal
@@ -323,12 +330,25 @@ func (p *Proposer) propose(batch []*Change) (again []*Change) {
 		refusal = &fsm.Refusal{Code: fsm.CodeInvalid,
 			Message: fmt.Sprintf("got %d results for %d items", len(out.Items), len(batch))}
 	}
-	for i, ch := range batch {
-		r := refusal
-		if r == nil {
-			r = out.Items[i].Refusal
+	return p.report(batch, out, refusal)
+}
+
+// report passes the outcome of a command to its changes, and returns those to try again. refusal applies to all.
+func (p *Proposer) report(batch []*Change, out fsm.Outcome, refusal *fsm.Refusal) (again []*Change) {
+	results := make([]*fsm.Refusal, len(batch))
+	for i := range results {
+		if results[i] = refusal; refusal == nil {
+			results[i] = out.Items[i].Refusal
 		}
-		switch {
+	}
+	finished, closed := p.awaitApplied(batch, out.Index, results)
+	if finished {
+		return nil
+	}
+	for i, ch := range batch {
+		switch r := results[i]; {
+		case closed != nil:
+			ch.Done(closed)
 		case r == nil:
 			p.changes.Add(1)
 			ch.Result = out.Items[i]

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/handover"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/wait"
@@ -42,6 +43,12 @@ type Config struct {
 	Clock   func() time.Duration
 	// Propose commits a command and returns after it was applied on this node, like meta.Meta's method.
 	Propose func(context.Context, fsm.Command) (fsm.Outcome, error)
+	// Commit (Propose) may return before the command is applied on this node. DiskLate (never) reports whether this
+	// node's disk delays that.
+	Commit   func(context.Context, fsm.Command) (fsm.Outcome, error)
+	DiskLate func() bool
+	// Announced (none) has the grants that this node has heard of, but not applied.
+	Announced *handover.Announced
 	// Gate (one of its own) admits the requests of clients.
 	Gate *admit.Gate
 	// Fresh returns after everything that was committed before the call is applied on this node.
@@ -82,6 +89,13 @@ func Start(cfg Config) *Slots {
 	cfg.GrantWait = cmp.Or(cfg.GrantWait, time.Second)
 	cfg.CommitTimeout = cmp.Or(cfg.CommitTimeout, 5*time.Second)
 	cfg.Gate = cmp.Or(cfg.Gate, admit.New(admit.Config{}))
+	cfg.Announced = cmp.Or(cfg.Announced, &handover.Announced{})
+	if cfg.Commit == nil {
+		cfg.Commit = cfg.Propose
+	}
+	if cfg.DiskLate == nil {
+		cfg.DiskLate = func() bool { return false }
+	}
 	s := &Slots{cfg: cfg, moved: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.Proposer = newProposer(s.ctx, cfg)
@@ -140,7 +154,7 @@ func (s *Slots) Serves(slot fsm.Slot) (vtop.Epoch, error) {
 	if err := context.Cause(s.ctx); err != nil {
 		return vtop.NoEpoch, err
 	}
-	l := s.cfg.Machine.State().Coordinator(slot)
+	l := s.lease(s.cfg.Machine.State(), slot)
 	switch {
 	case !l.HeldBy(s.cfg.Self, s.cfg.Incarnation):
 		return vtop.NoEpoch, fmt.Errorf("%w: slot %d is held by %q", ErrNotCoordinator, slot, l.Holder)
@@ -150,6 +164,15 @@ func (s *Slots) Serves(slot fsm.Slot) (vtop.Epoch, error) {
 		return vtop.NoEpoch, fmt.Errorf("%w: the metadata quorum has not answered within the lease time", ErrNotAvailable)
 	}
 	return l.Epoch, nil
+}
+
+// lease returns the latest lease of a slot that this node knows. An announced one never names this node.
+func (s *Slots) lease(st *fsm.State, slot fsm.Slot) vtop.Lease {
+	if announced, ok := s.cfg.Announced.Slot(st, slot); ok {
+		return announced
+	}
+	l := st.Coordinator(slot)
+	return vtop.Lease{Holder: l.Holder, Incarnation: l.Incarnation, Epoch: l.Epoch}
 }
 
 // Await is Serves, but if the slot has no living holder, it waits for the grant: another node may have applied
@@ -220,7 +243,7 @@ func (s *Slots) livingHolder(slot fsm.Slot) vtop.NodeName {
 		return "" // the state may be older than the restart, when this node held the slot
 	}
 	st := s.cfg.Machine.State()
-	l := st.Coordinator(slot)
+	l := s.lease(st, slot)
 	if l.Holder == s.cfg.Self {
 		if l.Incarnation == s.cfg.Incarnation {
 			return s.cfg.Self

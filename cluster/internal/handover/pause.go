@@ -24,13 +24,16 @@ type Leadership interface {
 	Finished() bool
 }
 
-// Service is both sides of the call PauseWrites. All fields are required.
+// Service is both sides of the calls PauseWrites and AnnounceGrants. All fields but Announced are required.
 type Service struct {
 	Self    vtop.NodeName
 	State   func() *fsm.State
 	Network transport.Peers
 	// Leading returns false unless this node leads the range in that epoch.
 	Leading func(vtop.Range, vtop.Epoch) (Leadership, bool)
+	// Depose ends this node's leadership of a range, if the lease is a later one. by is the node that has reported it.
+	Depose    func(lease vtop.Lease, by vtop.NodeName)
+	Announced Announced
 	// Arrivals is the successor's side of the moves.
 	Arrivals *Arrivals
 	Log      hclog.Logger

@@ -99,6 +99,8 @@ const (
 	AsideNotes
 	// GroupMemory is the rule that memory limits groups and their settings, instead of their number.
 	GroupMemory
+	// SlowDisks is the sync time in a heartbeat, and the call AnnounceGrants.
+	SlowDisks
 )
 
 // The levels of this build.
@@ -169,6 +171,7 @@ var table = [...]struct {
 	UnreachedInBeats: {16, "unreached-in-beats", "a node whose peer port is blocked gives up its leases sooner"},
 	AsideNotes:       {16, "aside-notes", "a node also deletes the replicas that it set aside before its last restart"},
 	GroupMemory:      {16, "group-memory", "memory limits groups and their settings, instead of their number"},
+	SlowDisks:        {16, "slow-disks", "leases and groups leave a node whose disk is much slower than the others"},
 }
 
 // All returns the features, ordered by level.

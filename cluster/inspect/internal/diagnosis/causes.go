@@ -17,7 +17,7 @@ var urgency = []string{
 	kind.OtherCluster,
 	kind.FullDisk, kind.NoRaftLeader, kind.CertRefused, kind.NetworkCut, kind.DiskStalled, kind.NodeDown, kind.NodePending,
 	kind.NodeUnfit, kind.ReplicaLost, kind.Quarantined, kind.Failed, kind.NoMajority, kind.Unavailable, kind.Unreadable,
-	kind.KafkaUnreachable, kind.SetAside,
+	kind.KafkaUnreachable, kind.SetAside, kind.SlowDisk,
 	kind.Damaged, kind.MetadataDiffers, kind.CertExpired, kind.NoCoordinator, kind.DrainStuck, kind.MoveStuck,
 	kind.FactorStuck, kind.HealStuck, kind.UnderReplicated, kind.Backlog,
 }
@@ -169,6 +169,9 @@ func (d Diagnosis) causeOf(group []adminapi.Problem) *cause {
 	case kind.DiskStalled:
 		c.nodes, c.brief = []vtop.NodeName{node}, fmt.Sprintf("the disk of %s does not complete writes", node)
 		c.action = "check the disk and the kernel log"
+	case kind.SlowDisk:
+		c.nodes, c.brief = []vtop.NodeName{node}, fmt.Sprintf("the disk of %s is slow", node)
+		c.Message, c.action = c.brief+": "+first.Message, "check that disk"
 	case kind.Backlog:
 		c.brief, c.action = "clients change the metadata faster than the cluster can store it", "see below"
 	case kind.NodePending:

@@ -60,6 +60,8 @@ func (d Diagnosis) CheckNodes(s *adminapi.Status) {
 		local, other := d.Locals[name], d.OtherProcesses[name]
 		problem := adminapi.Problem{Subject: n.Name, Node: n.Name, Message: v.Reason}
 		switch {
+		case v.Disk.Slow && v.Alive && !v.NoSpace && d.FullDisk(name) == nil:
+			problem = d.slowDiskProblem(name, v.Disk)
 		case judged && (v.DiskStalledMS > 1000 || v.DiskFailing):
 			problem.Kind = kind.DiskStalled
 			if problem.Message == "" {

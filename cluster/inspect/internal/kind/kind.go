@@ -12,6 +12,7 @@ const (
 	KafkaUnreachable = "kafka_port_unreachable"
 	FullDisk         = "disk_full"
 	DiskStalled      = "disk_stalled"
+	SlowDisk         = "slow_disk"
 	CopiedDisk       = "copied_disk"
 	NodeDown         = "node_down"
 	NodePending      = "node_pending"

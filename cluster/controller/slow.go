@@ -1,0 +1,85 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/handover"
+	"github.com/vtop-log/vtop/cluster/internal/slowdisk"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
+)
+
+// What the controller does about a slow disk. Package slowdisk has the verdicts.
+
+// recentSync is the age up to which a heartbeat shows the speed of a disk.
+const recentSync = time.Second
+
+// DiskVerdict returns what this node concludes from the sync times in the heartbeats that it gets.
+func (c *Controller) DiskVerdict(_ inside.Key, name vtop.NodeName) slowdisk.Verdict {
+	return c.disks.Verdict(name)
+}
+
+// judgeDisks passes the sync times of all nodes to the judge. The Raft leader logs a change of the demoted node.
+func (c *Controller) judgeDisks() {
+	syncs := map[vtop.NodeName]time.Duration{}
+	for n := range c.cfg.Machine.State().Nodes() {
+		if n.State == fsm.NodeGone {
+			continue
+		}
+		syncs[n.Name] = 0
+		if v := c.cfg.Tracker.Verdict(n.Name); v.SilentFor < recentSync {
+			syncs[n.Name] = v.Health.SyncTime
+		}
+	}
+	before := c.disks.Demoted()
+	c.disks.Observe(c.now(), syncs)
+	now := c.disks.Demoted()
+	if now == before || !c.cfg.Quorum.IsLeader() {
+		return
+	}
+	if before != "" {
+		c.cfg.Log.Info("disk is no longer slow: the node may lead again", "node", before)
+	}
+	if v := c.disks.Verdict(now); now != "" {
+		c.cfg.Log.Warn("disk is slow: moving leases and groups to other nodes", "node", now,
+			"sync", v.Sync.Round(time.Millisecond), "other_nodes", v.Others.Round(100*time.Microsecond))
+	}
+	c.Wake()
+}
+
+// announce reports committed grants to the nodes whose disks are slow, without waiting for them. Verdicts exist only at
+// the feature level that has the call.
+func (c *Controller) announce(ctx context.Context, grants handover.Grants) {
+	for n := range c.cfg.Machine.State().Nodes() {
+		if c.cfg.announce != nil && n.Name != c.cfg.Self && c.disks.Verdict(n.Name).Slow {
+			c.wg.Go(func() { c.cfg.announce(ctx, n.Name, grants) })
+		}
+	}
+}
+
+// relieves reports whether a node can take work from a slow one.
+func (v view) relieves(name vtop.NodeName) bool { return v.hasRoom(name) && !v.disks[name].Avoided() }
+
+// holderSlow returns a reason if the holder is demoted, and the other voters are a majority that needs no slow disk.
+// Otherwise a move would gain nothing, and its promotion would wait for that disk. An operator may return a lease
+// to a node as soon as its disk has recovered.
+func (v view) holderSlow(r *fsm.Range) string {
+	if disk := v.disks[r.Lease.Holder]; !r.Started || !disk.Demoted || !disk.Slow && r.GrantReason == transferReason {
+		return ""
+	}
+	voters, others := r.Voters(), 0
+	for _, rep := range voters {
+		if rep.CanVote() && v.relieves(rep.Node) {
+			others++
+		}
+	}
+	if others <= len(voters)/2 {
+		return ""
+	}
+	return slowReason(r.Lease.Holder)
+}
+
+func slowReason(node vtop.NodeName) string { return fmt.Sprintf("%s: its disk is slow", node) }

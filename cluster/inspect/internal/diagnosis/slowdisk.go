@@ -1,0 +1,87 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// slowDiskProblem describes a disk that is much slower than the others, and says who still waits for it.
+func (d Diagnosis) slowDiskProblem(name vtop.NodeName, disk adminapi.LocalDisk) adminapi.Problem {
+	p := adminapi.Problem{Kind: kind.SlowDisk, Subject: string(name), Node: string(name),
+		Message: fmt.Sprintf("a sync takes %s, and %s on the other nodes", syncTime(disk.SyncUS), syncTime(disk.OthersUS)),
+		Hint:    "check the disk, the limits of its volume, and what else uses it"}
+	switch {
+	case disk.Demoted:
+		p.Message += ". Its leases and groups go to other nodes, and it keeps its replicas"
+		p.Hint += ". The leases return once the disk has been normal for " + returnsIn(disk)
+	case disk.FollowsLoad:
+		p.Message += ". It keeps its leases, because moving them has only made the next node slow"
+		p.Hint = "the load is too high for one disk: add nodes or faster disks, or set quotas"
+	default:
+		p.Message += ". It keeps its leases, because only one node at a time gives them up"
+	}
+	if n := d.rangesThatNeed(name); n > 0 {
+		p.Message += fmt.Sprintf(". %s no majority without it, and still %s for this disk",
+			phrase.Counted(n, "range")+phrase.Plural(n, " has", " have"), phrase.Plural(n, "waits", "wait"))
+	}
+	return p
+}
+
+// rangesThatNeed counts the ranges whose other voters are no majority of running nodes with quick disks.
+func (d Diagnosis) rangesThatNeed(name vtop.NodeName) (count int) {
+	quick := map[vtop.NodeName]bool{}
+	for _, n := range lookup.Members(d.State) {
+		v, _ := d.Verdict(n)
+		quick[n] = v.Alive && !v.NoSpace && !v.Disk.Slow
+	}
+	for r := range d.State.RangesOf(name) {
+		voters := r.Voters()
+		half := len(voters) / 2
+		helpers := slices.DeleteFunc(voters, func(v fsm.Replica) bool { return !v.CanVote() || !quick[v.Node] })
+		if own, votes := r.VoterOn(name); votes && own.CanVote() && len(helpers) <= half {
+			count++
+		}
+	}
+	return count
+}
+
+// slowDiskNotes names a node whose disk has recovered, and the disks that are slow together.
+func (d Diagnosis) slowDiskNotes() (out []string) {
+	var long []string
+	var longest int64
+	for _, name := range lookup.Members(d.State) {
+		switch v, _ := d.Verdict(name); {
+		case v.Disk.Slow || !v.Alive:
+		case v.Disk.Long:
+			long, longest = append(long, string(name)), max(longest, v.Disk.SyncUS)
+		case v.Disk.Demoted:
+			out = append(out, fmt.Sprintf("The disk of %s was slow. If it stays normal, its leases return in %s", name,
+				returnsIn(v.Disk)))
+		}
+	}
+	if len(long) > 0 {
+		out = append(out, fmt.Sprintf("A sync takes up to %s on %s. The other disks are not much faster, so no leases "+
+			"move: check the load and the disks", syncTime(longest), phrase.SomeOf(long)))
+	}
+	return out
+}
+
+func syncTime(micros int64) time.Duration {
+	t := time.Duration(micros) * time.Microsecond
+	if t < time.Millisecond {
+		return t
+	}
+	return t.Round(time.Millisecond)
+}
+
+func returnsIn(disk adminapi.LocalDisk) string {
+	return (time.Duration(disk.ReturnsMS) * time.Millisecond).Round(time.Second).String()
+}

@@ -1,0 +1,42 @@
+package inspect
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+func TestStatus_SlowDisks(t *testing.T) {
+	long := adminapi.LocalDisk{SyncUS: 503_000, OthersUS: 800, Long: true}
+	slow, demoted, follows := long, long, long
+	slow.Slow, demoted.Slow, follows.Slow = true, true, true
+	demoted.Demoted, demoted.ReturnsMS, follows.FollowsLoad = true, 90_000, true
+	for name, tc := range map[string]struct {
+		disks         map[string]adminapi.LocalDisk
+		problem, note string
+	}{
+		"demoted":   {disks: map[string]adminapi.LocalDisk{"n2": demoted}, problem: "503ms, and 800µs on the other nodes. Its leases"},
+		"two":       {disks: map[string]adminapi.LocalDisk{"n2": demoted, "n3": slow}, problem: "1 range has no majority without it"},
+		"load":      {disks: map[string]adminapi.LocalDisk{"n2": follows}, problem: "add nodes or faster disks"},
+		"recovered": {disks: map[string]adminapi.LocalDisk{"n2": {Demoted: true, ReturnsMS: 61_000}}, note: "return in 1m1s"},
+		"all":       {disks: map[string]adminapi.LocalDisk{"n1": long, "n2": long}, note: "up to 503ms on n1 and n2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			p := w.without()
+			for i, v := range p.RaftLeader.Verdicts {
+				p.RaftLeader.Verdicts[i].Disk = tc.disks[v.Node]
+			}
+			s := w.status(p)
+			if named := strings.Contains(s.Summary, "the disk of n2 is slow"); named != (tc.problem != "") ||
+				!strings.Contains(fmt.Sprint(s.Problems), tc.problem) || !named && len(s.Problems) > 0 {
+				t.Errorf("%s\nproblems %+v, want %q", s.Summary, s.Problems, tc.problem)
+			}
+			if !strings.Contains(fmt.Sprint(s.Notes), tc.note) {
+				t.Errorf("notes %q, want %q", s.Notes, tc.note)
+			}
+		})
+	}
+}
