@@ -71,3 +71,10 @@ func TestDrill_NodeLimitsItsFaults(t *testing.T) {
 		})
 	}
 }
+
+func TestDrill_SlowDiskIsNamed(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--allow-drills"}})
+	if _, fault := oneFault(t, c, "slow-disk"); fault.NamedMS <= 0 {
+		t.Errorf("got %+v, want the node named in the status", fault)
+	}
+}
