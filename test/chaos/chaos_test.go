@@ -151,7 +151,9 @@ func (w *world) round(r round) {
 		silence := w.load.silence(b)
 		w.t.Logf("round %d: %s: %s; healed after %s, no record acknowledged for %s", r.number, b.name, b.did,
 			short(b.healed.Sub(b.began)), short(silence))
-		w.report.saw(b.name, len(injected), silence)
+		if w.report.saw(b.name, len(injected), silence); b.healthy != nil {
+			w.report.healthy[b.name] = max(w.report.healthy[b.name], *b.healthy)
+		}
 	}
 	w.t.Logf("round %d (%s): faults for %s, served %s later, checked in %s; %s; %s", r.number, r, short(healed.Sub(began)),
 		short(served.Sub(healed)), short(time.Since(served)), strings.Join(checks, ", "), admins)

@@ -4,6 +4,8 @@ package chaos
 
 import (
 	"time"
+
+	"github.com/vtop-log/vtop/test/harness"
 )
 
 func networkFaults() []fault {
@@ -40,6 +42,17 @@ func cutOneWay(b *injection) error {
 		return err
 	}
 	defer release()
+	end, err := dropOneWay(b, n, as.String())
+	if err != nil {
+		return err
+	}
+	b.hold(time.Second, 14*time.Second)
+	end()
+	return b.ready(n)
+}
+
+// dropOneWay is a silentFault.
+func dropOneWay(b *injection, n *harness.Node, as string) (end func(), _ error) {
 	mute := b.heads()
 	each := func(do func(from, to int)) {
 		for i := range nodes {
@@ -54,9 +67,7 @@ func cutOneWay(b *injection) error {
 	}
 	b.inject("%s, %s: outgoing packets dropped: %v; incoming packets dropped: %v", n.Name, as, mute, !mute)
 	each(b.w.net.CutOneWay)
-	b.hold(time.Second, 14*time.Second)
-	each(b.w.net.HealOneWay)
-	return b.ready(n)
+	return func() { each(b.w.net.HealOneWay) }, nil
 }
 
 // cutPort blocks either the incoming or the outgoing peer connections of a node. Gossip and all other traffic still

@@ -41,6 +41,7 @@ func catalogue() []fault {
 		{name: "topic-made-again", run: recreateTopic},
 	}
 	out = append(out, diskFaults()...)
+	out = append(out, silentFaults()...)
 	return append(out, networkFaults()...)
 }
 

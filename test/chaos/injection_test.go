@@ -26,6 +26,8 @@ type injection struct {
 	did    string // what it did, for the log
 	// rests is the range whose producer the fault pauses. The gap in its acknowledgements is not an outage.
 	rests *int32
+	// healthy is the longest time without a write in a healthy range, if the fault measures it.
+	healthy *time.Duration
 }
 
 // inject records the time and the description of the fault.

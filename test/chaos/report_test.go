@@ -17,6 +17,7 @@ import (
 // report collects the results of all runs, by kind of fault.
 type report struct {
 	silences   map[string]*silences
+	healthy    map[string]time.Duration // the longest pause of a healthy range
 	skipped    map[string]string
 	deliveries map[reporters.Client]reporters.Counts
 	rounds     int
@@ -31,6 +32,7 @@ type silences struct {
 
 func newReport() *report {
 	return &report{silences: map[string]*silences{}, skipped: map[string]string{},
+		healthy:    map[string]time.Duration{},
 		deliveries: map[reporters.Client]reporters.Counts{}}
 }
 
@@ -61,6 +63,9 @@ func (r *report) String() string {
 		fmt.Fprintf(tab, "%s\t%s\t%s\n", name, columns(s.alone), columns(s.overlapped))
 	}
 	_ = tab.Flush()
+	for _, name := range slices.Sorted(maps.Keys(r.healthy)) {
+		fmt.Fprintf(&out, "%s: healthy ranges took no writes for at most %s\n", name, short(r.healthy[name]))
+	}
 	for _, client := range slices.Sorted(maps.Keys(r.deliveries)) {
 		fmt.Fprintf(&out, "%s: %s\n", client, r.deliveries[client])
 	}
