@@ -12,7 +12,7 @@ TEST         = $(GO) run ./test/internal/runtests $(TESTFLAGS)
 PROCESS_TEST = VTOP_BIN=$(or $(VTOP_BIN),$(CURDIR)/bin) $(TEST) -tags=cluster -count=1 -p=1 -timeout=30m
 
 .PHONY: check-all style smoke-test release-test cluster-disks cluster-failover cluster-features
-.PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-backups bench-quick bench-peers sim-backups sim-operator store-test console-test
+.PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-backups bench-quick bench-peers sim-backups sim-silent sim-operator store-test console-test
 .PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
 .PHONY: release artifact-test arm-test platforms import-test kube-test bench-queues
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-queues chaos-mixed chaos-long clients bench clean
@@ -59,7 +59,8 @@ style: ## advice on words, and on the lengths of lines and functions
 check-all: ## the long suites that .ci/run leaves out, after those that have passed (root; ".ci/install all" installs their tools)
 	@./tools/steps.sh --record bin/ci/check-all.passed \
 		"race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "sim-backups RUNS=20" "metasim RUNS=60" \
-		"sim-operator RUNS=20" $(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") store-test console-test \
+		"sim-silent RUNS=24" "sim-operator RUNS=20" \
+		$(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") store-test console-test \
 		import-test kube-test upgrade-test arm-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=0.2" package-test artifact-test ecosystem-short
 
 # The rules of format 1 are left out: they start no goroutine, and are slow under the detector.
@@ -123,6 +124,9 @@ sim-transactions: ## the same with transactions: RUNS=300, starting at SEED=1
 
 sim-backups: ## the same with transactions and a store that fails: RUNS=300, starting at SEED=1
 	@$(MAKE) --no-print-directory sim SIM_TEST=TestBackupRuns RUNS=$(or $(RUNS),300)
+
+sim-silent: ## the same with one slow disk or one-way cut, and a limit on the pauses of healthy ranges: RUNS=200
+	@$(MAKE) --no-print-directory sim SIM_TEST=TestSilentRuns RUNS=$(or $(RUNS),200)
 
 sim-operator: ## mix deletions, restores, recoveries and clones with clients: RUNS=100, starting at SEED=1
 	VTOP_OPSIM_SEED=$(or $(SEED),1) VTOP_OPSIM_RUNS=$(or $(RUNS),100) \

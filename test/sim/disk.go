@@ -18,11 +18,13 @@ type disk struct {
 	mu     sync.Mutex
 	rng    *rand.Rand
 	live   bool          // the store is open: syncs take time
-	slow   time.Duration // additional delay of each sync
+	slow   time.Duration // the most that is added to a sync, at random
 	fail   bool          // the next sync of a log fails
 	frozen chan struct{} // the process is paused until this is closed; nil: it runs
 	dieIn  int           // modifying calls until the process dies; 0 means never
 	died   func()
+	// syncDelay is added in full to each sync, including those of the Raft log.
+	syncDelay time.Duration
 }
 
 // hook is a vfs.Hook.
@@ -59,7 +61,7 @@ func (d *disk) hook(op vfs.Op) error {
 	// Don't delay staged segments: they are under a shared read lock, and virtual time stops while a goroutine waits for
 	// a lock.
 	if d.live && op.Kind.IsSync() && !strings.Contains(op.Name, "/staging/") {
-		wait = 50*time.Microsecond + time.Duration(d.rng.IntN(600))*time.Microsecond
+		wait = d.syncDelay + 50*time.Microsecond + time.Duration(d.rng.IntN(600))*time.Microsecond
 		if d.slow > 0 {
 			wait += time.Duration(d.rng.Int64N(int64(d.slow)))
 		}
@@ -67,6 +69,18 @@ func (d *disk) hook(op vfs.Op) error {
 	d.mu.Unlock()
 	time.Sleep(wait)
 	return nil
+}
+
+// syncTime replaces the measurement of a real node. It is the longest time that a sync can take at present.
+func (d *disk) syncTime() (took time.Duration) {
+	d.with(func() { took = 650*time.Microsecond + d.slow + d.syncDelay })
+	return took
+}
+
+// logWrite returns how much longer than usual a write of the Raft log takes, which syncs twice.
+func (d *disk) logWrite() (delay time.Duration) {
+	d.with(func() { delay = 2 * d.syncDelay })
+	return delay
 }
 
 func (d *disk) with(fn func()) {

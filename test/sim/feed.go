@@ -30,7 +30,17 @@ func (g *ledger) feed(p *process) {
 		if simnet.Sleep(p.ctx, g.world.net.Delay("raft", p.name())/2+p.host.lagging()) != nil || p.host.thaw(p.ctx) != nil {
 			return
 		}
-		next = g.apply(p, next)
+		delay := p.disk.logWrite()
+		if delay == 0 || g.leads(p) { // a leader has written the entries before it committed them
+			next = g.apply(p, next)
+			continue
+		}
+		if simnet.Sleep(p.ctx, delay) != nil {
+			return
+		}
+		for next <= have { // one write stores all entries that had arrived
+			next = g.apply(p, next)
+		}
 	}
 }
 

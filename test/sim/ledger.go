@@ -276,6 +276,11 @@ func (g *ledger) proposeOnce(ctx context.Context, p *process, raw []byte) (fsm.O
 			return fsm.Outcome{}, err
 		}
 	}
+	if leader := g.world.process(v.leader); leader != nil && leader.disk.logWrite() > 0 {
+		if err := simnet.Sleep(ctx, 2*leader.disk.logWrite()); err != nil { // the write in progress, and its own
+			return fsm.Outcome{}, err
+		}
+	}
 	e, err := g.take(v.leader, raw)
 	if err != nil {
 		return fsm.Outcome{}, err

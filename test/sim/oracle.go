@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
@@ -53,6 +54,8 @@ type counts struct {
 	acked, read, grants, repairs, seals, cuts, kills, lost, compactions, commits, tiered int
 	// transactions counts the committed ones, and readCommitted their records that readers got.
 	transactions, aborts, readCommitted int
+	// longestGap is the longest time without a write in a healthy range during a silent fault.
+	longestGap time.Duration
 }
 
 func newOracle(w *world) *oracle {
@@ -346,5 +349,5 @@ func (c *counts) plus(d counts) {
 	c.seals, c.cuts, c.kills, c.lost = c.seals+d.seals, c.cuts+d.cuts, c.kills+d.kills, c.lost+d.lost
 	c.compactions, c.commits, c.tiered = c.compactions+d.compactions, c.commits+d.commits, c.tiered+d.tiered
 	c.transactions, c.aborts = c.transactions+d.transactions, c.aborts+d.aborts
-	c.readCommitted += d.readCommitted
+	c.readCommitted, c.longestGap = c.readCommitted+d.readCommitted, max(c.longestGap, d.longestGap)
 }

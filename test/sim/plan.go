@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -21,6 +22,8 @@ type plan struct {
 	transactionalIDs int
 	// level is the feature level of the cluster, or 0 for the highest.
 	level fsm.Level
+	// then runs after the events, while the clients work. Optional.
+	then func(context.Context)
 }
 
 // event is one fault. Its target is resolved when it is injected.

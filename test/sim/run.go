@@ -204,6 +204,9 @@ func (w *world) runPlan(ctx context.Context) {
 			break
 		}
 	}
+	if w.plan.then != nil {
+		w.plan.then(ctx)
+	}
 	_ = simnet.Sleep(ctx, time.Second) // let the last fault take effect
 	w.restore()
 	w.faults.Wait()
@@ -306,7 +309,7 @@ func (w *world) restore() {
 		h.unfreeze()
 		h.setLag(0)
 		if p := h.running(); p != nil {
-			p.disk.with(func() { p.disk.slow, p.disk.fail, p.disk.dieIn = 0, false, 0 })
+			p.disk.with(func() { p.disk.slow, p.disk.syncDelay, p.disk.fail, p.disk.dieIn = 0, 0, false, 0 })
 		} else {
 			h.kill(false) // cleans up a process that died unnoticed
 			h.start()

@@ -95,7 +95,8 @@ func runInChild(t *testing.T, seed int) (c counts) {
 	}
 	if _, after, ok := strings.Cut(string(out), countsMark); ok {
 		if _, err := fmt.Sscan(after, &c.acked, &c.read, &c.grants, &c.repairs, &c.seals, &c.cuts, &c.kills,
-			&c.lost, &c.compactions, &c.commits, &c.transactions, &c.aborts, &c.readCommitted, &c.tiered); err != nil {
+			&c.lost, &c.compactions, &c.commits, &c.transactions, &c.aborts, &c.readCommitted, &c.tiered,
+			&c.longestGap); err != nil {
 			t.Errorf("seed %d: %v", seed, err)
 		}
 	}
@@ -119,6 +120,9 @@ func TestBackupRuns(t *testing.T) {
 		t.Fatalf("%d runs have tiered no segment", ran)
 	}
 }
+
+// TestSilentRuns is the simulation with one long fault: a slow disk or a one-way cut.
+func TestSilentRuns(t *testing.T) { scenario{runSilent, "sim-silent"}.runSeeds(t, 8) }
 
 func (s scenario) runSeeds(t *testing.T, defaultRuns int) (total counts, ran int) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
@@ -147,10 +151,13 @@ func (s scenario) runSeeds(t *testing.T, defaultRuns int) (total counts, ran int
 		}
 	}
 	t.Logf("%d runs in %s: %+v", ran, time.Since(began).Round(time.Millisecond), total)
+	if total.longestGap > 0 {
+		t.Logf("healthy ranges took no writes for at most %s", total.longestGap.Round(time.Millisecond))
+	}
 	if runs == 1 {
 		fmt.Println(countsMark, total.acked, total.read, total.grants, total.repairs, total.seals, total.cuts, total.kills,
 			total.lost, total.compactions, total.commits, total.transactions, total.aborts, total.readCommitted,
-			total.tiered)
+			total.tiered, int64(total.longestGap))
 	}
 	if total.acked < 5*ran && !t.Failed() && runs > 1 {
 		t.Fatalf("only %d records were acknowledged in %d runs: too few to test anything", total.acked, ran)

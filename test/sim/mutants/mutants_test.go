@@ -20,7 +20,7 @@ const (
 
 // TestMutants_StillApply keeps the list in step with the code.
 func TestMutants_StillApply(t *testing.T) {
-	for _, m := range slices.Concat(All, Transactions, backups, Metadata, operator) {
+	for _, m := range slices.Concat(All, Transactions, backups, silent, Metadata, operator) {
 		if _, err := Overlay(root, t.TempDir(), m.Edits); err != nil {
 			t.Errorf("%s: %v", m.Name, err)
 		}
@@ -62,6 +62,11 @@ func TestMutants_AreFound(t *testing.T) {
 	for _, m := range backups {
 		if selected("backups: " + m.Name) {
 			t.Run(m.Name, func(t *testing.T) { findInSim(t, m, "TestBackupRuns") })
+		}
+	}
+	for _, m := range silent {
+		if selected("silent: " + m.Name) {
+			t.Run(m.Name, func(t *testing.T) { findInSim(t, m, "TestSilentRuns") })
 		}
 	}
 	for _, m := range Metadata {
