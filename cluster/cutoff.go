@@ -25,7 +25,8 @@ func (n *Node) watchCutOff() {
 		return
 	}
 	n.cutOff.Run(n.ctx, cutoff.Config{
-		Limit: max(n.cfg.NodeTimeout, n.cfg.RaftHeartbeat, cutoff.MinLimit), Clock: n.tracker.Now,
+		Limit: max(n.cfg.NodeTimeout, n.cfg.RaftHeartbeat, cutoff.MinLimit), LeaseTime: n.cfg.LeaseTime,
+		Clock:    n.tracker.Now,
 		SinceAck: func() time.Duration { return n.cfg.LeaseTime - n.TimeLeft() }, SinceRaft: n.sinceRaftMessage,
 		MayReport: func() bool { return feature.Enabled(feature.UnreachedInBeats, n.State().Cluster().Level) },
 		Voters:    func() ([]transport.Target, int) { return n.otherVoters(), len(n.voterNames()) },
@@ -43,7 +44,7 @@ func (n *Node) sinceRaftMessage() time.Duration {
 	return n.meta.SinceLeaderContact(inside.Key{})
 }
 
-func (n *Node) hasRaftLeader(ctx context.Context, voter transport.Target) bool {
+func (n *Node) hasRaftLeader(ctx context.Context, voter transport.Target) (bool, error) {
 	resp, err := transport.Identify.CallAt(ctx, n.client, voter, &peerpb.IdentifyRequest{})
-	return err == nil && resp.GetLeaderContact() && resp.GetLeader() != nil
+	return resp.GetLeaderContact() && resp.GetLeader() != nil, err
 }

@@ -41,6 +41,16 @@ func cutConnectionsOut(net *harness.Network, victim, other *harness.Node) func()
 	return func() { net.HealPort(victim.Index, other.Peer) }
 }
 
+// rejectPackets lets the connections of the victim be refused, as by a firewall that rejects packets.
+func rejectPackets(net *harness.Network, victim, other *harness.Node) func() {
+	net.Cut(victim.Index, other.Index)
+	net.Refuse(victim.Index, other.Index)
+	return func() {
+		net.HealRefusal(victim.Index, other.Index)
+		net.Heal(victim.Index, other.Index)
+	}
+}
+
 func reversed(cut peerCut) peerCut {
 	return func(net *harness.Network, victim, other *harness.Node) func() { return cut(net, other, victim) }
 }
@@ -64,6 +74,7 @@ func TestNetwork_CutOffNodeSendsClientsAway(t *testing.T) {
 		{"connections out, Raft leader", cutConnectionsOut, 3, 1, "leader"},
 		{"connections in", reversed(cutConnectionsOut), 3, 1, "voter"},
 		{"connections in, Raft leader", reversed(cutConnectionsOut), 3, 1, "leader"},
+		{"rejected packets", rejectPackets, 3, 1, "voter"},
 		{"non-voter", cutBothWays, 6, 1, "nonvoter"},
 		{"two of five", cutBothWays, 5, 2, "leader"},
 	} {
@@ -172,34 +183,32 @@ func wantServing(t *testing.T, n *harness.Node, cuts int) {
 	}
 }
 
-// Clients keep their connections to a node that lacks a majority, if they have nowhere better to go.
-func TestNetwork_NodeWithoutPeersKeepsItsClients(t *testing.T) {
+// A pause of a node costs its clients no connection. If the others are dead, it sends them away only while it would still
+// claim to lead, and then answers them again.
+func TestNetwork_NodeWithoutPeersAnswersItsClients(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	n, others := c.Nodes[0], c.Nodes[1:]
 	raw := harness.DialRaw(t, n.Kafka)
-	for _, fault := range []struct {
-		name       string
-		nodes      []*harness.Node
-		begin, end func(*harness.Node)
-	}{
-		{"its own pause", c.Nodes[:1], (*harness.Node).Pause, (*harness.Node).Resume},
-		{"a pause of the others", others, (*harness.Node).Pause, (*harness.Node).Resume},
-		{"the death of the others", others, (*harness.Node).Kill, (*harness.Node).Start},
-	} {
-		for _, n := range fault.nodes {
-			fault.begin(n)
-		}
-		time.Sleep(7 * time.Second) // more than twice --node-timeout
-		for _, n := range fault.nodes {
-			fault.end(n)
-		}
-		c.WaitReady()
-		if _, err := raw.Ask(&kmsg.ApiVersionsRequest{}, time.Minute); err != nil {
-			t.Fatalf("after %s: %v", fault.name, err)
-		}
+	n.Pause()
+	time.Sleep(7 * time.Second) // more than twice --node-timeout
+	n.Resume()
+	c.WaitReady()
+	if _, err := raw.Ask(&kmsg.ApiVersionsRequest{}, time.Minute); err != nil {
+		t.Fatalf("after its own pause: %v", err)
 	}
-	for _, n := range c.Nodes {
-		wantServing(t, n, 0)
+	for _, other := range others {
+		other.Kill()
+	}
+	c.Eventually(time.Minute, "the end of the resets", func() error {
+		if !strings.Contains(n.Log(), acceptsAgain) {
+			return errors.New(n.LogTail(2))
+		}
+		return nil
+	})
+	time.Sleep(7 * time.Second)
+	wantServing(t, n, 1)
+	for _, other := range others {
+		other.Start()
 	}
 }
 

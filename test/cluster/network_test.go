@@ -25,26 +25,22 @@ func TestNetwork_HolderCutOffStopsWithinItsLease(t *testing.T) {
 	for _, leader := range []bool{false, true} {
 		t.Run(fmt.Sprintf("Raft leader %v", leader), func(t *testing.T) {
 			net := harness.NewNetwork(t, 3)
-			c := harness.Start(t, harness.Options{
-				Nodes: 3, Flags: append([]string{"--allow-plaintext", "--raft-heartbeat", "500ms", "--lease-time", "5s"},
-					steady...),
-				Host: net.Host, Wrap: net.Wrap,
-			})
+			c, holder := startWithPatientNode(t, net, leader, "--raft-heartbeat", "500ms", "--lease-time", "5s")
 			createTopic(t, c, "ledger", 1, 3)
 			ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 1, InFlight: 16})
 			ledger.WaitMore(200, 30*time.Second)
-			holder, before := c.PlaceHolder("ledger", leader)
+			before := c.LeadAt("ledger", 0, holder)
 			raw := harness.DialRaw(t, holder.Kafka)
 			if code := mustProduce(t, raw, 1, harness.NotInLedger); code != 0 {
 				t.Fatalf("acks 1 before the cut: code %d", code)
 			}
 			cut := time.Now()
-			rejoin := isolateWithClients(net, c, holder)
+			net.Isolate(holder.Index)
 			waitNotHolder(t, c.Nodes[(holder.Index+1)%3], holder, before.Epoch)
 			t.Logf("served elsewhere %s after the cut", time.Since(cut).Round(time.Millisecond))
 			untilRefused(t, holder, cut)
 			ledger.WaitMore(200, 60*time.Second)
-			rejoin()
+			net.Rejoin(holder.Index)
 			c.WaitInSync("ledger", 90*time.Second)
 			ledger.WaitMore(200, 60*time.Second)
 			c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
@@ -52,7 +48,32 @@ func TestNetwork_HolderCutOffStopsWithinItsLease(t *testing.T) {
 	}
 }
 
-// isolateWithClients cuts a group of nodes off from the others, which only see silence. The group takes the others for
+// startWithPatientNode starts three nodes. One of them keeps answering its clients when it is cut off, so that a test
+// can check those answers. leads says whether it is the Raft leader.
+func startWithPatientNode(t *testing.T, net *harness.Network, leads bool, flags ...string) (*harness.Cluster,
+	*harness.Node) {
+	c := harness.New(t, harness.Options{Nodes: 3, Flags: slices.Concat([]string{"--allow-plaintext"}, flags, steady),
+		Host: net.Host, Wrap: net.Wrap})
+	patient := c.Nodes[0]
+	patient.Extra = []string{"--node-timeout", "10m"}
+	for _, n := range c.Nodes {
+		n.Start()
+	}
+	c.WaitReady()
+	c.Eventually(time.Minute, "the Raft leader", func() error {
+		leader := c.RaftLeader()
+		if (leader == patient) == leads {
+			return nil
+		}
+		leader.Stop(time.Minute)
+		leader.Start()
+		c.WaitReady()
+		return fmt.Errorf("it was %s", leader.Name)
+	})
+	return c, patient
+}
+
+// isolateWithClients cuts several nodes off from the others, which only see silence. The group takes the others for
 // dead, so it keeps answering its clients, and a test can check those answers.
 func isolateWithClients(net *harness.Network, c *harness.Cluster, group ...*harness.Node) (rejoin func()) {
 	across := func(changes ...func(from, to int)) {
@@ -143,20 +164,17 @@ func receiveEnd(t *testing.T, raw *harness.Raw) (end int64, code int16) {
 // that the log ends there, or that a producer's sequence has a gap.
 func TestNetwork_HolderCutOffReportsNoEndOffset(t *testing.T) {
 	net := harness.NewNetwork(t, 3)
-	c := harness.Start(t, harness.Options{
-		Nodes: 3, Flags: append([]string{"--allow-plaintext", "--lease-time", "40s"}, steady...), Host: net.Host,
-		Wrap: net.Wrap,
-	})
+	c, holder := startWithPatientNode(t, net, false, "--lease-time", "40s")
 	createTopic(t, c, "ledger", 1, 3)
 	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 1, InFlight: 16})
 	ledger.WaitMore(200, 30*time.Second)
 	acks := ledger.Stop(60 * time.Second)
-	holder, before := c.PlaceHolder("ledger", false)
+	before := c.LeadAt("ledger", 0, holder)
 	raw := harness.DialRaw(t, holder.Kafka)
 	if code := produceInSequence(t, raw, 0); code != 0 {
 		t.Fatalf("the holder refuses the first batch of a producer with code %d", code)
 	}
-	rejoin := isolateWithClients(net, c, holder)
+	net.Isolate(holder.Index)
 	other := c.Nodes[(holder.Index+1)%3]
 	waitNotHolder(t, other, holder, before.Epoch)
 	lease, err := other.LeaseDetail("ledger", 0)
@@ -188,7 +206,7 @@ func TestNetwork_HolderCutOffReportsNoEndOffset(t *testing.T) {
 		t.Errorf("the holder that is cut off refuses the third batch of a producer with code %d: the client may write it "+
 			"twice", code)
 	}
-	rejoin()
+	net.Rejoin(holder.Index)
 	c.WaitInSync("ledger", 90*time.Second)
 	c.VerifyLedger("ledger", acks)
 }

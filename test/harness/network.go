@@ -173,7 +173,7 @@ func (n *Network) HealOneWay(from, to int) {
 }
 
 // Refuse makes a node's own machine refuse its connections to another node, as if that process had ended. Together
-// with Cut, it gives a node that is cut off but keeps its clients, because they seem to have nowhere to go.
+// with Cut, it is like a firewall that rejects packets.
 func (n *Network) Refuse(from, to int) {
 	n.t.Helper()
 	n.must("-n", n.Namespace(from), "route", "add", "local", n.Host(to), "dev", "lo")

@@ -6,10 +6,12 @@
 //
 //  1. A majority of the Raft voters is silent: their machines neither accept nor refuse a connection.
 //  2. Another voter has a Raft leader, from which this node receives nothing.
+//  3. No other voter answers, and this node's leases have not expired yet. The others may be dead or paused, but a
+//     firewall that rejects packets and a proxy look the same. Afterwards the node no longer claims to lead, so
+//     it can keep its clients.
 //
-// Otherwise clients have nowhere better to go, and keep getting answers. A dead process refuses connections, the kernel
-// accepts them for a paused or overloaded one, and during an election no voter has a leader. Polls run only while
-// acknowledgements or Raft messages are missing. The state ends when both arrive again.
+// Otherwise clients have nowhere better to go, and keep getting answers: during an election, for example, no voter has
+// a leader. Polls run only while acknowledgements or Raft messages are missing. The state ends when both arrive again.
 //
 // So a node never begins to send clients away while its leases are being renewed. If only its incoming connections are
 // blocked, they would be renewed until its metadata is out of date. So it reports in its heartbeats that it is
@@ -39,6 +41,8 @@ const checkEvery = 200 * time.Millisecond
 type Config struct {
 	// Limit is how long the node may be without acknowledgements before it can count as cut off.
 	Limit time.Duration
+	// LeaseTime is the time without acknowledgements after which the leases expire.
+	LeaseTime time.Duration
 	// Clock returns the time without the pauses of this process, and the sum of those: see liveness.Tracker.Now.
 	Clock func() (now, slept time.Duration)
 	// SinceAck is the age of the last heartbeat that a Raft leader has acknowledged. SinceRaft is the age of the last Raft
@@ -49,8 +53,8 @@ type Config struct {
 	// Voters returns the other Raft voters whose addresses are known, and the number of all voters.
 	Voters func() (others []transport.Target, all int)
 	Dialer transport.NetDialer
-	// HasLeader asks a voter whether it is in contact with a Raft leader.
-	HasLeader func(context.Context, transport.Target) bool
+	// HasLeader asks a voter whether it is in contact with a Raft leader. It fails if there is no answer.
+	HasLeader func(context.Context, transport.Target) (bool, error)
 	Log       hclog.Logger
 }
 
@@ -154,7 +158,7 @@ func (j *judge) decideCutOff() {
 		j.cfg.Log.Info("accepting Kafka clients again", "reason", "the Raft leader acknowledges heartbeats")
 	case cutOff && settled && j.found == "":
 		j.reason.Store(nil)
-		j.cfg.Log.Info("accepting Kafka clients again", "reason", "no majority can be working without this node")
+		j.cfg.Log.Info("accepting Kafka clients again", "reason", "there is no sign of a majority that works without this node")
 	default:
 		return
 	}

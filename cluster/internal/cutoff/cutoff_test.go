@@ -70,7 +70,7 @@ func (s *scene) config(others int, nonVoter, oldLevel bool) Config {
 	}
 	return Config{
 		Limit: MinLimit, SinceAck: since(&s.lastAck), SinceRaft: since(&s.lastRaft), Dialer: s, Log: hclog.NewNullLogger(),
-		MayReport: func() bool { return !oldLevel },
+		LeaseTime: 10 * time.Second, MayReport: func() bool { return !oldLevel },
 		Clock: func() (now, slept time.Duration) {
 			slept = locked(s, func() time.Duration { return s.slept })
 			return time.Since(began) - slept, slept
@@ -84,11 +84,11 @@ func (s *scene) config(others int, nonVoter, oldLevel bool) Config {
 			}
 			return targets, others + 1
 		},
-		HasLeader: func(ctx context.Context, to transport.Target) bool {
+		HasLeader: func(ctx context.Context, to transport.Target) (bool, error) {
 			if s.voter(to.Addr) == 'p' {
 				<-ctx.Done()
 			}
-			return s.voter(to.Addr) == 'l'
+			return s.voter(to.Addr) == 'l', ctx.Err()
 		},
 	}
 }
@@ -139,13 +139,17 @@ func TestWatch_Decisions(t *testing.T) {
 		{name: "the silent voters turn out to be dead", phases: []phase{alone("ss", long), alone("rr", soon)}, changes: 2},
 		{name: "one poll gets through", phases: []phase{alone("ss", long), alone("nn", time.Second), alone("ss", long)},
 			changes: 1},
+		{name: "a firewall rejects packets", phases: []phase{alone("rr", soon)}, changes: 1},
+		{name: "a proxy forwards nothing", phases: []phase{alone("pp", soon)}, changes: 1},
+		{name: "the others are dead", phases: []phase{alone("rr", long), alone("dd", long)}, changes: 2},
+		{name: "one is dead and one silent", phases: []phase{alone("rs", long)}, changes: 2},
+		{name: "the others stay paused", phases: []phase{alone("pp", long)}, changes: 2},
 
 		{name: "a cluster of one", phases: []phase{alone("", long)}},
 		{name: "a cluster of two", phases: []phase{alone("s", long)}},
 		{name: "two halves", phases: []phase{alone("nss", long)}},
-		{name: "the others are dead", phases: []phase{alone("rr", long), alone("dd", long)}},
-		{name: "one is dead and one silent", phases: []phase{alone("rs", long)}},
-		{name: "the others are paused or overloaded", phases: []phase{alone("pp", long)}},
+		{name: "three of five are dead", phases: []phase{alone("nrrr", long)}},
+		{name: "the other of two is dead", phases: []phase{alone("r", long)}},
 		{name: "elections fail", phases: []phase{alone("nn", long), alone("ll", time.Second), healthy}},
 		{name: "a silent leader is replaced", phases: []phase{alone("sl", time.Second), alone("sn", 3*time.Second), healthy}},
 		{name: "a slow disk delays acknowledgements", phases: []phase{{voters: "ll", raft: true, length: long}}},
