@@ -17,15 +17,15 @@ import (
 //	?  the responding node cannot know
 func TestWrites_ClaimOnlyWhatWasSeen(t *testing.T) {
 	for name, c := range map[string]struct{ readings, periods, pause string }{
-		"a console that opens after the outage":      {"e", "", "unknown"},
-		"no Raft majority":                           {"wwwwxxxxxeww", "wrote 0-4, none 8-16, wrote 18-20", "between 8s and 14s"},
-		"no majority of replicas, in the same epoch": {"wwwirrrwww", "wrote 0-2, none 8-12, wrote 14-16", "unknown"},
-		"all nodes down":                             {"www-----eww", "wrote 0-2, wrote 16-18", "at most 14s"},
-		"a silent holder that still seems to serve":  {"wwwiie", "wrote 0-2", "at most 8s"},
-		"a page that was closed for a while":         {"www---www", "wrote 0-2, wrote 12-14", "unknown"},
-		"an idle range":                              {"iiixxxe", "none 6-10", "unknown, but over 4s"},
-		"an outage long before the epoch":            {"xxx---e", "none 0-4", "unknown"},
-		"answers of a node that is cut off":          {"i????e", "", "unknown"},
+		"opened after the outage":           {"e", "", "unknown"},
+		"no Raft majority":                  {"wwwwxxxxxeww", "wrote 0-4, none 8-16, wrote 18-20", "between 8s and 14s"},
+		"no majority of replicas":           {"wwwirrrwww", "wrote 0-2, none 8-12, wrote 14-16", "unknown"},
+		"all nodes down":                    {"www-----eww", "wrote 0-2, wrote 16-18", "at most 14s"},
+		"a holder that only seems to serve": {"wwwiie", "wrote 0-2", "at most 8s"},
+		"a page that was closed":            {"www---www", "wrote 0-2, wrote 12-14", "unknown"},
+		"an idle range":                     {"iiixxxe", "none 6-10", "unknown, but over 4s"},
+		"an outage long before the epoch":   {"xxx---e", "none 0-4", "unknown"},
+		"answers of a node that is cut off": {"i????e", "", "unknown"},
 	} {
 		var all writes
 		began := time.Unix(1000, 0)

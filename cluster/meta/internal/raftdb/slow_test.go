@@ -20,7 +20,8 @@ func TestDelaySyncs_CoversLogAndVotes(t *testing.T) {
 			timed++
 		}
 	})
-	err = errors.Join(db.Log.StoreLog(&raft.Log{Index: 1}), db.Log.DeleteRange(1, 1), db.Votes.SetUint64(CurrentTermKey, 2))
+	err = errors.Join(db.Log.StoreLog(&raft.Log{Index: 1}), db.Log.DeleteRange(1, 1),
+		db.Votes.SetUint64(CurrentTermKey, 2))
 	if err != nil || syncs != 6 || timed != 4 {
 		t.Errorf("got %d syncs, %d of them timed, and %v; want 6, and the 4 of the log timed", syncs, timed, err)
 	}
