@@ -114,7 +114,7 @@ func (v view) slots(sites []*site) []*slotHolder {
 			h.lost = "no holder"
 		case h.lost == "" && !verdict.HasRoom && room:
 			h.lost = fmt.Sprintf("%s: %s", lease.Holder, verdict.Reason)
-		case h.lost == "" && v.disks[lease.Holder].Demoted && relief:
+		case h.lost == "" && v.givesUp(lease.Holder) && relief:
 			h.lost = slowReason(lease.Holder)
 		}
 		if h.lost == "" {

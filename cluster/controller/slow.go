@@ -60,6 +60,10 @@ func (c *Controller) announce(ctx context.Context, grants handover.Grants) {
 	}
 }
 
+// givesUp reports whether a node's work must move. The Raft leader leaves its own to its successor: it resigns if it can,
+// and each of its grants would keep the paused ranges waiting for its disk.
+func (v view) givesUp(name vtop.NodeName) bool { return v.disks[name].Demoted && name != v.self }
+
 // relieves reports whether a node can take work from a slow one.
 func (v view) relieves(name vtop.NodeName) bool { return v.hasRoom(name) && !v.disks[name].Avoided() }
 
@@ -67,7 +71,8 @@ func (v view) relieves(name vtop.NodeName) bool { return v.hasRoom(name) && !v.d
 // Otherwise a move would gain nothing, and its promotion would wait for that disk. An operator may return a lease
 // to a node as soon as its disk has recovered.
 func (v view) holderSlow(r *fsm.Range) string {
-	if disk := v.disks[r.Lease.Holder]; !r.Started || !disk.Demoted || !disk.Slow && r.GrantReason == transferReason {
+	holder := r.Lease.Holder
+	if !r.Started || !v.givesUp(holder) || !v.disks[holder].Slow && r.GrantReason == transferReason {
 		return ""
 	}
 	voters, others := r.Voters(), 0
@@ -79,7 +84,7 @@ func (v view) holderSlow(r *fsm.Range) string {
 	if others <= len(voters)/2 {
 		return ""
 	}
-	return slowReason(r.Lease.Holder)
+	return slowReason(holder)
 }
 
 func slowReason(node vtop.NodeName) string { return fmt.Sprintf("%s: its disk is slow", node) }

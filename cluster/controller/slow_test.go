@@ -97,6 +97,21 @@ func TestSlowDisk_KeepsALeaseThatNeedsItsVote(t *testing.T) {
 	})
 }
 
+func TestSlowDisk_RaftLeaderLeavesItsOwnMovesToItsSuccessor(t *testing.T) {
+	run(t, func(w *world) {
+		w.pass(time.Second)
+		if _, err := w.control.Transfer(w.t.Context(), w.started(0).ID, "n1", 0); err != nil {
+			w.t.Fatal(err)
+		}
+		w.started(0)
+		held := w.held()
+		w.slowDown("n1")
+		w.pass(10 * time.Second)
+		w.wantHolder("n1", 2)
+		w.wantHeld(held)
+	})
+}
+
 func TestSlowDisk_IsTheLastChoiceInAFailover(t *testing.T) {
 	run(t, func(w *world) {
 		w.pass(time.Second)

@@ -33,6 +33,7 @@ type condition struct {
 
 // view is the input of one check.
 type view struct {
+	self     vtop.NodeName
 	state    *fsm.State
 	verdicts map[vtop.NodeName]liveness.Verdict
 	disks    map[vtop.NodeName]slowdisk.Verdict
@@ -82,7 +83,7 @@ func (w *worklist) addAll() {
 // nodeView returns a view without ranges.
 func (c *Controller) nodeView() view {
 	v := view{state: c.cfg.Machine.State(), verdicts: map[vtop.NodeName]liveness.Verdict{},
-		disks: map[vtop.NodeName]slowdisk.Verdict{}}
+		disks: map[vtop.NodeName]slowdisk.Verdict{}, self: c.cfg.Self}
 	for n := range v.state.Nodes() {
 		verdict := c.cfg.Tracker.Verdict(n.Name)
 		verdict.SilentFor = c.silenceOf(n, verdict)

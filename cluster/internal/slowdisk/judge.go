@@ -42,10 +42,11 @@ const (
 	relapse = 2 * time.Second
 	// The quiet time is firstQuiet, and doubles up to longestQuiet if a node is demoted within memory of its return.
 	firstQuiet, longestQuiet, memory = 90 * time.Second, time.Hour, time.Hour
-	// relief: a disk that recovers this soon after its demotion may have suffered only from its load.
-	relief = 6 * time.Second
-	// standstill is the time without demotions after the slowness has followed the leases twice.
-	standstill = 30 * time.Minute
+	// The slowness has followed the leases if a disk recovers within relief of its demotion, and another gets its verdict
+	// within handedOn of it.
+	relief, handedOn = 3 * time.Second, 15 * time.Second
+	// After that has happened twice in a row, no node is demoted for standstill quiet times.
+	standstill = 3
 )
 
 // Verdict is the judgement of one node's disk. The zero value means that the disk is fine or unknown.
@@ -115,7 +116,7 @@ func (j *Judge) Observe(now time.Duration, syncs map[vtop.NodeName]time.Duration
 	for name, d := range j.disks {
 		sync := syncs[name]
 		if sync > 0 {
-			d.others = medianWithout(averages, d.average)
+			d.others = j.others(name, averages)
 		}
 		standsOut := sync > Long && d.others > 0 && sync > Factor*d.others
 		d.long.add(now, step, sync > Long)
@@ -127,7 +128,8 @@ func (j *Judge) Observe(now time.Duration, syncs map[vtop.NodeName]time.Duration
 	j.demote()
 }
 
-// average updates the disks, and returns the sorted averages of those that have reported.
+// average updates the disks, and returns the sorted averages of those that have reported. It leaves out the demoted
+// node, which would hide the next slow disk.
 func (j *Judge) average(step time.Duration, syncs map[vtop.NodeName]time.Duration) (sorted []time.Duration) {
 	if j.disks == nil {
 		j.disks = map[vtop.NodeName]*disk{}
@@ -142,21 +144,24 @@ func (j *Judge) average(step time.Duration, syncs map[vtop.NodeName]time.Duratio
 		}
 		d := j.disks[name]
 		d.average += time.Duration(float64(sync-d.average) * float64(step) / float64(smoothing+step))
-		sorted = append(sorted, d.average)
+		if name != j.demoted {
+			sorted = append(sorted, d.average)
+		}
 	}
 	slices.Sort(sorted)
 	return sorted
 }
 
-// medianWithout returns the median of the sorted values other than own, or 0 if there are none. Of two in the middle it
-// takes the higher, so only a minority of the disks can stand out.
-func medianWithout(sorted []time.Duration, own time.Duration) time.Duration {
-	if len(sorted) < 2 {
-		return 0
-	}
+// others returns the median of the averages without a node's own, or 0 if there are none. Of two in the middle it takes
+// the higher, so that no verdict begins if most disks are slow. For the demoted node it takes the lower, so that it does
+// not seem to recover when another disk gets slow.
+func (j *Judge) others(name vtop.NodeName, sorted []time.Duration) time.Duration {
 	middle := (len(sorted) - 1) / 2
-	if own <= sorted[middle] {
+	if name != j.demoted && j.disks[name].average <= sorted[middle] {
 		middle++
+	}
+	if len(sorted) == 0 || middle == len(sorted) {
+		return 0
 	}
 	return sorted[middle]
 }
@@ -176,9 +181,9 @@ func (j *Judge) demote() {
 	if next == "" || j.now < j.stillUntil || old != nil && old.slow.proven {
 		return
 	}
-	followed := old != nil && old.troubled-j.since < relief
+	followed := old != nil && old.troubled-j.since < relief && j.now-j.since < handedOn
 	if followed && j.followed {
-		j.stillUntil = j.now + standstill
+		j.stillUntil = j.now + standstill*old.quiet
 		return
 	}
 	if old != nil {

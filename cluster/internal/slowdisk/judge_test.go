@@ -71,10 +71,15 @@ func TestJudge_Demotions(t *testing.T) {
 		{"a single node", 1, func(int, at, node) at { return slow }, nil},
 		{"the others report nothing", 3, func(n int, _ at, _ node) at { return []at{slow, 0, 0}[n-1] }, nil},
 		{"one disk after the other", 3, func(n int, at at, _ node) at { return slowIf(during(at, 30*n, 30*n+30)) },
-			[]string{"n1@34", "n2@69", "n3@99", "-@209"}},
+			[]string{"n1@34", "n2@64", "n3@94", "-@209"}},
+		{"short spells on one disk after the other", 3, func(n int, at at, _ node) at {
+			return slowIf(during(at, 12*n, 12*n+9))
+		}, []string{"n1@16", "n2@28", "n3@40", "-@134"}},
+		{"a second disk joins the first", 3, func(n int, at at, _ node) at { return slowIf(n < 3 && during(at, 30*n, 1e4)) },
+			[]string{"n1@34"}},
 		{"the slowness follows the leases", 3, func(n int, at at, demoted node) at {
 			return slowIf(at > 10e9 && (n == 1) == (demoted != "n1") && n < 3)
-		}, []string{"n1@15", "n2@24", "-@114"}},
+		}, []string{"n1@15", "n2@20", "-@110", "n1@295", "n2@300", "-@480", "n1@845", "n2@850"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if got := play(&Judge{}, tc.nodes, 20*time.Minute, tc.sync); !slices.Equal(got, tc.want) {

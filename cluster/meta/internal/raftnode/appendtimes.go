@@ -9,7 +9,7 @@ import (
 )
 
 // steadyFor is how long a slow append is remembered, at least. Under heavy load, all disks are slow now and then.
-const steadyFor = 30 * time.Second
+const steadyFor = 10 * time.Second
 
 // appendTimes records how far the other servers have stored this leader's entries, and how quickly. The zero value is
 // ready to use.
@@ -59,4 +59,20 @@ func (a *appendTimes) compare(x, y raft.Server) int {
 	storedX, _ := a.of(x.ID)
 	storedY, _ := a.of(y.ID)
 	return cmp.Compare(storedX, storedY)
+}
+
+// successor returns one of the other voters whose recent appends all took less than limit. It must have stored the entry
+// at index, and so must enough of them for a majority: otherwise every commit needs this server's disk anyway.
+func (a *appendTimes) successor(others []raft.Server, index uint64, limit time.Duration) (next raft.Server, ok bool) {
+	have := 0
+	for _, s := range others {
+		stored, slowest := a.of(s.ID)
+		if stored < index {
+			continue
+		}
+		if have++; !ok && slowest < limit {
+			next, ok = s, true
+		}
+	}
+	return next, ok && have > (len(others)+1)/2
 }

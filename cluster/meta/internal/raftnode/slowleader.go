@@ -26,7 +26,7 @@ const (
 	// A follower is quick if it takes less than 1/quickFactor of the leader's time.
 	quickFactor = 5
 	// resignEvery is the shortest time between two such resignations of one process.
-	resignEvery = 2 * time.Minute
+	resignEvery = 30 * time.Second
 	// resignRetry is the pause after a transfer that has failed.
 	resignRetry = 10 * time.Second
 	// resignPoll is the time between two checks while proposals are held.
@@ -119,35 +119,24 @@ func (n *Node) enqueue(ctx context.Context, add func(timeout time.Duration) erro
 // resignIfAlone resigns after a slow write, unless the other disks are slow too.
 func (n *Node) resignIfAlone(index uint64, took time.Duration) {
 	limit := took / quickFactor
-	if last := n.resigned.Load(); last != nil && time.Since(*last) < resignEvery || n.quickMajority(0, limit) == nil {
+	if last := n.resigned.Load(); last != nil && time.Since(*last) < resignEvery {
+		return
+	}
+	others := n.OtherVoters()
+	if _, possible := n.trans.times.successor(others, 0, limit); !possible {
 		return
 	}
 	for began := time.Now(); time.Since(began) < min(limit, slowWrite) && wait.Sleep(n.ctx, resignPoll) == nil; {
-		if quick := n.quickMajority(index, limit); quick != nil {
+		if next, found := n.trans.times.successor(others, index, limit); found {
 			n.resigned.Store(new(time.Now()))
 			n.log.Warn("a write of the Raft log was slow on this node only: handing the Raft leadership over",
 				"took", took.Round(time.Millisecond))
-			if err := n.handOver(n.ctx, quick[0]); err != nil {
+			if err := n.handOver(n.ctx, next); err != nil {
 				n.log.Warn("failed to transfer the Raft leadership", "error", err)
 			}
 			return
 		}
 	}
-}
-
-// quickMajority returns the other voters that have stored the entry at index, and whose recent appends all took less
-// than limit. It returns nil unless they are a majority: then every commit needs this server's disk anyway.
-func (n *Node) quickMajority(index uint64, limit time.Duration) []raft.Server {
-	others := n.OtherVoters()
-	voters := len(others) + 1
-	quick := slices.DeleteFunc(others, func(s raft.Server) bool {
-		stored, slowest := n.trans.times.of(s.ID)
-		return stored < index || slowest >= limit
-	})
-	if len(quick) <= voters/2 {
-		return nil
-	}
-	return quick
 }
 
 // ResignFor hands the leadership to one of the voters for which fit is true, if these are a majority. It is for a

@@ -66,6 +66,29 @@ func TestAppendTimes_RememberASlowAppendForAWhile(t *testing.T) {
 	})
 }
 
+func TestAppendTimes_Successor(t *testing.T) {
+	const quick, slow, limit = time.Millisecond, time.Second, 200 * time.Millisecond
+	for name, tc := range map[string]struct {
+		stored [2]uint64
+		took   [2]time.Duration
+		want   raft.ServerID
+	}{
+		"both are quick":            {[2]uint64{5, 5}, [2]time.Duration{quick, quick}, "n2"},
+		"one was slow a moment ago": {[2]uint64{5, 5}, [2]time.Duration{slow, quick}, "n3"},
+		"both were":                 {[2]uint64{5, 5}, [2]time.Duration{slow, slow}, ""},
+		"one lacks the entry":       {[2]uint64{5, 4}, [2]time.Duration{quick, quick}, ""},
+	} {
+		var a appendTimes
+		others := []raft.Server{{ID: "n2"}, {ID: "n3"}}
+		for i, s := range others {
+			a.add(s.ID, tc.stored[i], tc.took[i])
+		}
+		if next, ok := a.successor(others, 5, limit); ok != (tc.want != "") || ok && next.ID != tc.want {
+			t.Errorf("%s: got %q, %v, want %q", name, next.ID, ok, tc.want)
+		}
+	}
+}
+
 func TestStableStore_StoresATermOnce(t *testing.T) {
 	inner := &slowStore{InmemStore: raft.NewInmemStore()}
 	s := &stableStore{StableStore: inner, log: hclog.NewNullLogger()}
