@@ -8,6 +8,6 @@ var silent = []Mutant{
 		err := c.cfg.Quorum.VerifyLeader(verify)`,
 	}}},
 	{"a slow disk keeps its leases", 8, []Edit{{
-		"cluster/controller/slow.go", "	return slowReason(r.Lease.Holder)", `	return ""`,
+		"cluster/controller/slow.go", "	return slowReason(holder)", `	return ""`,
 	}}},
 }
