@@ -49,7 +49,8 @@ func (c *Controller) round(ctx context.Context) {
 	c.coordinate(ctx, v, nodes)
 	need := c.needy(v)
 	c.noteStuck(v.state, c.grant(ctx, v.state, need))
-	if now := c.now(); len(need) == 0 && now-c.balanced >= c.cfg.BalanceEvery {
+	// A slow disk of this node would keep the ranges of a planned move paused.
+	if now := c.now(); len(need) == 0 && now-c.balanced >= c.cfg.BalanceEvery && !v.disks[v.self].Suspect {
 		c.balanced = now
 		c.balance(ctx, nodes)
 	}

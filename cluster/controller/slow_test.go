@@ -8,6 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/handover"
+	"github.com/vtop-log/vtop/fsm"
 )
 
 // slowDown makes the syncs of the named nodes slow, and those of all others quick.
@@ -109,6 +110,25 @@ func TestSlowDisk_RaftLeaderLeavesItsOwnMovesToItsSuccessor(t *testing.T) {
 		w.pass(10 * time.Second)
 		w.wantHolder("n1", 2)
 		w.wantHeld(held)
+	})
+}
+
+// The range would be paused for the time of a slow grant.
+func TestSlowDisk_RaftLeaderPostponesBalancing(t *testing.T) {
+	run(t, func(w *world) {
+		w.pass(time.Second)
+		r := w.started(0)
+		w.set(func() {
+			w.ends["n1"], w.ends["n2"], w.ends["n3"] = []LogEnd{{Range: r.ID}}, []LogEnd{{Range: r.ID}}, nil
+		})
+		w.must(&fsm.GrantLeases{Items: []fsm.Grant{{Range: r.ID, Holder: "n1", Incarnation: 1, Expected: 1}}})
+		w.started(0)
+		w.slowDown("n1")
+		w.pass(time.Minute)
+		w.wantHolder("n1", 2)
+		w.slowDown()
+		w.pass(time.Second)
+		w.wantHolder("n2", 3)
 	})
 }
 

@@ -55,6 +55,8 @@ type Verdict struct {
 	Sync, Others time.Duration
 	// Long: its syncs have been long for a while. Slow: they also stand out.
 	Long, Slow bool
+	// Suspect: its last sync has stood out, which may be chance.
+	Suspect bool
 	// Demoted: the node's work is moved away. Returns is when that ends, from now, if its disk stays quiet.
 	Demoted bool
 	Returns time.Duration
@@ -225,6 +227,7 @@ func (j *Judge) Verdict(name vtop.NodeName) Verdict {
 		return Verdict{}
 	}
 	v := Verdict{Sync: d.average, Others: d.others, Long: d.long.proven, Slow: d.slow.proven, Demoted: name == j.demoted}
+	v.Suspect = d.slow.amount > 0 && d.slow.last == j.now
 	if v.Demoted {
 		v.Returns = d.troubled + d.quiet - j.now
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // steadyFor is how long a slow append is remembered, at least. Under heavy load, all disks are slow now and then.
-const steadyFor = 10 * time.Second
+const steadyFor = 5 * time.Second
 
 // appendTimes records how far the other servers have stored this leader's entries, and how quickly. The zero value is
 // ready to use.
