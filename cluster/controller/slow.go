@@ -60,8 +60,8 @@ func (c *Controller) announce(ctx context.Context, grants handover.Grants) {
 	}
 }
 
-// givesUp reports whether a node's work must move. The Raft leader leaves its own to its successor: it resigns if it can,
-// and each of its grants would keep the paused ranges waiting for its disk.
+// givesUp reports whether a node's work must move. The Raft leader leaves its own to its successor: it resigns if it
+// can, and each of its grants would keep the paused ranges waiting for its disk.
 func (v view) givesUp(name vtop.NodeName) bool { return v.disks[name].Demoted && name != v.self }
 
 // relieves reports whether a node can take work from a slow one.

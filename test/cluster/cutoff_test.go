@@ -183,8 +183,8 @@ func wantServing(t *testing.T, n *harness.Node, cuts int) {
 	}
 }
 
-// A pause of a node costs its clients no connection. If the others are dead, it sends them away only while it would still
-// claim to lead, and then answers them again.
+// A pause of a node costs its clients no connection. If the others are dead, it sends them away only while it would
+// still claim to lead, and then answers them again.
 func TestNetwork_NodeWithoutPeersAnswersItsClients(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	n, others := c.Nodes[0], c.Nodes[1:]

@@ -158,7 +158,7 @@ func (j *judge) decideCutOff() {
 		j.cfg.Log.Info("accepting Kafka clients again", "reason", "the Raft leader acknowledges heartbeats")
 	case cutOff && settled && j.found == "":
 		j.reason.Store(nil)
-		j.cfg.Log.Info("accepting Kafka clients again", "reason", "there is no sign of a majority that works without this node")
+		j.cfg.Log.Info("accepting Kafka clients again", "reason", "no majority is known to work without this node")
 	default:
 		return
 	}

@@ -155,8 +155,8 @@ func (j *Judge) average(step time.Duration, syncs map[vtop.NodeName]time.Duratio
 }
 
 // others returns the median of the averages without a node's own, or 0 if there are none. Of two in the middle it takes
-// the higher, so that no verdict begins if most disks are slow. For the demoted node it takes the lower, so that it does
-// not seem to recover when another disk gets slow.
+// the higher, so that no verdict begins if most disks are slow. For the demoted node it takes the lower, so that it
+// does not seem to recover when another disk gets slow.
 func (j *Judge) others(name vtop.NodeName, sorted []time.Duration) time.Duration {
 	middle := (len(sorted) - 1) / 2
 	if name != j.demoted && j.disks[name].average <= sorted[middle] {

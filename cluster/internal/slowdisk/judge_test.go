@@ -54,8 +54,9 @@ func TestJudge_Demotions(t *testing.T) {
 	}{
 		{"one disk is slow for a while", 3, func(n int, at at, _ node) at { return slowIf(n == 1 && during(at, 10, 40)) },
 			[]string{"n1@14", "-@129"}},
-		{"a short hiccup now and then", 3, func(n int, at at, _ node) at { return slowIf(n == 1 && at%(20*time.Second) < 3e9) },
-			nil},
+		{"a short hiccup now and then", 3, func(n int, at at, _ node) at {
+			return slowIf(n == 1 && at%(20*time.Second) < 3e9)
+		}, nil},
 		{"a disk that stutters", 3, func(n int, at at, _ node) at { return slowIf(n == 1 && at%(2*time.Second) >= 1e9) },
 			[]string{"n1@13"}},
 		{"slow every other minute", 3, func(n int, at at, _ node) at { return slowIf(n == 1 && at/time.Minute%2 == 1) },

@@ -69,7 +69,7 @@ func (s *TimedLog) DeleteRange(first, last uint64) error {
 // A write syncs its pages, and then the page that refers to them. It shows the speed of the disk for recentWrite.
 const syncsPerWrite, recentWrite = 2, time.Second
 
-// SyncTime returns how long a sync has taken in the present write or a recent one; 0 if there is none.
+// SyncTime returns how long a sync has taken in the present write or a recent one, or else 0.
 func (s *TimedLog) SyncTime() time.Duration {
 	write := s.Stall()
 	if time.Since(s.base)-time.Duration(s.ended.Load()) < recentWrite {

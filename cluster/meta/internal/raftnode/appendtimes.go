@@ -61,8 +61,8 @@ func (a *appendTimes) compare(x, y raft.Server) int {
 	return cmp.Compare(storedX, storedY)
 }
 
-// successor returns one of the other voters whose recent appends all took less than limit. It must have stored the entry
-// at index, and so must enough of them for a majority: otherwise every commit needs this server's disk anyway.
+// successor returns one of the other voters whose recent appends all took less than limit. It must have stored the
+// entry at index, and so must enough of them for a majority: otherwise every commit needs this server's disk anyway.
 func (a *appendTimes) successor(others []raft.Server, index uint64, limit time.Duration) (next raft.Server, ok bool) {
 	have := 0
 	for _, s := range others {
