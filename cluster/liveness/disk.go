@@ -123,5 +123,5 @@ func witnessed(seen, stalled, gap, most time.Duration) time.Duration {
 	if stalled <= gap {
 		return min(stalled, most) // it began after the previous call
 	}
-	return seen + min(gap, most)
+	return min(seen+min(gap, most), stalled) // the oldest write may have ended, while a later one goes on
 }

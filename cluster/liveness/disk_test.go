@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/wait"
 )
 
 func startTestDisk(t *testing.T, probe func(context.Context) error, inFlight func() time.Duration,
@@ -108,6 +109,19 @@ func TestDisk_PauseOfTheProcessIsNoHang(t *testing.T) {
 			t.Fatalf("ended the process after %s: less than the limit without the pause", s)
 		}
 		close(hang)
+		d.Close()
+	})
+}
+
+// On a slow disk, a probe and a write of the Raft log overlap, so one of them is always seconds old.
+func TestDisk_OverlappingSlowWritesAreNoHang(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const write = 3 * time.Second
+		start := time.Now()
+		d := startTestDisk(t, func(ctx context.Context) error { return wait.Sleep(ctx, write) },
+			func() time.Duration { return (time.Since(start) + write/2) % write },
+			func(s time.Duration) { t.Errorf("ended the process after a stall of %s", s) })
+		time.Sleep(time.Minute)
 		d.Close()
 	})
 }
