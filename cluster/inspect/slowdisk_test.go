@@ -40,3 +40,39 @@ func TestStatus_SlowDisks(t *testing.T) {
 		})
 	}
 }
+
+// Syncs of over a second look like a short stall, and the node can fall behind with the metadata.
+func TestStatus_VerySlowDisks(t *testing.T) {
+	long := adminapi.LocalDisk{SyncUS: 1_500_000, OthersUS: 800, Long: true}
+	slow := long
+	slow.Slow, slow.Demoted = true, true
+	for name, tc := range map[string]struct {
+		verdict adminapi.LocalVerdict
+		want    string
+	}{
+		"behind":          {adminapi.LocalVerdict{Disk: slow, Reason: "out of date"}, "slow_disk"},
+		"behind, in sync": {adminapi.LocalVerdict{Disk: slow, Reason: "out of date", DiskStalledMS: 1400}, "slow_disk"},
+		"hung":            {adminapi.LocalVerdict{Disk: slow, Reason: "stalled", DiskStalledMS: 7000}, "disk_stalled"},
+		"like the others": {adminapi.LocalVerdict{Disk: long, Alive: true, DiskStalledMS: 1400}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			p := w.without()
+			for i, v := range p.RaftLeader.Verdicts {
+				if v.Node == "n2" {
+					tc.verdict.Node, tc.verdict.Incarnation = v.Node, v.Incarnation
+					p.RaftLeader.Verdicts[i] = tc.verdict
+				}
+			}
+			var got adminapi.Problem
+			for _, problem := range w.status(p).Problems {
+				if problem.Subject == "n2" {
+					got = problem
+				}
+			}
+			if got.Kind != tc.want || !strings.Contains(got.Message, tc.verdict.Reason) {
+				t.Errorf("got %+v, want %q with the reason %q", got, tc.want, tc.verdict.Reason)
+			}
+		})
+	}
+}

@@ -60,9 +60,9 @@ func (d Diagnosis) CheckNodes(s *adminapi.Status) {
 		local, other := d.Locals[name], d.OtherProcesses[name]
 		problem := adminapi.Problem{Subject: n.Name, Node: n.Name, Message: v.Reason}
 		switch {
-		case v.Disk.Slow && v.Alive && !v.NoSpace && d.FullDisk(name) == nil:
-			problem = d.slowDiskProblem(name, v.Disk)
-		case judged && (v.DiskStalledMS > 1000 || v.DiskFailing):
+		case v.Disk.Slow && (v.Alive || local != nil && !diskStalled(v)) && !v.NoSpace && d.FullDisk(name) == nil:
+			problem = d.slowDiskProblem(name, v)
+		case judged && diskStalled(v):
 			problem.Kind = kind.DiskStalled
 			if problem.Message == "" {
 				problem.Message = fmt.Sprintf("storage stalled for %dms", v.DiskStalledMS)

@@ -13,8 +13,15 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
+// diskStalled reports whether a disk fails or hangs. One whose syncs are known to be long gets the two seconds after
+// which its node stops leading.
+func diskStalled(v adminapi.LocalVerdict) bool {
+	return v.DiskFailing || v.DiskStalledMS > 2000 || v.DiskStalledMS > 1000 && !v.Disk.Long
+}
+
 // slowDiskProblem describes a disk that is much slower than the others, and says who still waits for it.
-func (d Diagnosis) slowDiskProblem(name vtop.NodeName, disk adminapi.LocalDisk) adminapi.Problem {
+func (d Diagnosis) slowDiskProblem(name vtop.NodeName, v adminapi.LocalVerdict) adminapi.Problem {
+	disk := v.Disk
 	p := adminapi.Problem{Kind: kind.SlowDisk, Subject: string(name), Node: string(name),
 		Message: fmt.Sprintf("a sync takes %s, and %s on the other nodes", syncTime(disk.SyncUS), syncTime(disk.OthersUS)),
 		Hint:    "check the disk, the limits of its volume, and what else uses it"}
@@ -31,6 +38,9 @@ func (d Diagnosis) slowDiskProblem(name vtop.NodeName, disk adminapi.LocalDisk) 
 	if n := d.rangesThatNeed(name); n > 0 {
 		p.Message += fmt.Sprintf(". %s no majority without it, and still %s for this disk",
 			phrase.Counted(n, "range")+phrase.Plural(n, " has", " have"), phrase.Plural(n, "waits", "wait"))
+	}
+	if !v.Alive {
+		p.Message += ". The node counts as unfit: " + v.Reason
 	}
 	return p
 }
