@@ -45,6 +45,12 @@ func (c *Core) DiskVerdict(key inside.Key, name vtop.NodeName) slowdisk.Verdict 
 	return c.control.DiskVerdict(key, name)
 }
 
+// DiskAvoided reports whether a node is demoted, and its disk is still slow. Only Raft voters know that.
+func (c *Core) DiskAvoided(key inside.Key, name vtop.NodeName) bool {
+	v := c.DiskVerdict(key, name)
+	return v.Demoted && v.Slow
+}
+
 func (n *Node) resignIfSlow() {
 	demoted := func() bool { return n.DiskVerdict(inside.Key{}, n.cfg.Name).Demoted }
 	n.meta.ResignIfSlow(n.ctx, inside.Key{}, demoted, func(name vtop.NodeName) bool {

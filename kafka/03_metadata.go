@@ -23,6 +23,7 @@ import (
 //
 //   - The brokers are the live nodes. The leader of a range is its lease holder if that is alive, even during
 //     promotion. The in-sync replicas are the live voters that the leader has not reported as lagging.
+//   - A node with a slow disk is left out of the brokers once it has given up all its leases and groups.
 //   - A connection over which librdkafka has used a transactional id also gets the nodes that are down. librdkafka
 //     hangs if a group's coordinator leaves the list (its issue 5511), but looks for a new one if it is only down.
 //   - Every producer of librdkafka gets a node that is stopping. If one response both drops a leader and names its

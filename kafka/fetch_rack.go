@@ -28,6 +28,8 @@ func (k *rackFetch) read(v *view, r vtop.Range, spec vtop.FetchSpec, dst []byte)
 		if result, to := k.refer(v, rg, spec, dst); to != nil {
 			return result, to, nil
 		}
+	case self.Rack == k.rack && v.avoids(self.Name):
+		return vtop.FetchResult{Dst: dst, HighWatermark: -1, LogStart: -1}, leader, nil
 	case self.Rack == k.rack:
 		k.followed = append(k.followed, r)
 		if result, err := v.node.FetchFollower(k.permits[r], spec, dst); err == nil {
@@ -68,7 +70,7 @@ func (k *rackFetch) nodes(v *view, r vtop.Range, clientEpoch vtop.Epoch) (rg *fs
 func (k *rackFetch) refer(v *view, rg *fsm.Range, spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, *fsm.Node) {
 	var near []vtop.NodeName
 	for _, rep := range rg.Replicas {
-		if n, ok := v.state.Node(rep.Node); ok && n.Rack == k.rack && rep.CanVote() && v.alive(n) {
+		if n, ok := v.state.Node(rep.Node); ok && n.Rack == k.rack && rep.CanVote() && v.alive(n) && !v.avoids(n.Name) {
 			near = append(near, n.Name)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 // leaseMoves is the part of a Node that knows of moving leases; cluster.Core documents it.
 type leaseMoves interface {
+	DiskAvoided(inside.Key, vtop.NodeName) bool
 	LeaseArrived(inside.Key) (recently bool, next <-chan struct{})
 	LeaseElsewhere(inside.Key, *fsm.State, vtop.Range) (vtop.Lease, bool)
 	Stopping(inside.Key, vtop.NodeName) bool
@@ -24,9 +25,29 @@ func (v *view) elsewhere(r vtop.Range) (vtop.Lease, bool) {
 	return v.moves.LeaseElsewhere(inside.Key{}, v.state, r)
 }
 
+// avoids reports whether clients should not use a node if another one can serve them, because its disk is slow.
+func (v *view) avoids(name vtop.NodeName) bool {
+	return v.moves != nil && v.moves.DiskAvoided(inside.Key{}, name)
+}
+
+// omits reports whether Metadata leaves out a live node, because its disk is slow and no client needs it. Clients ask
+// any listed node for metadata and producer ids, and this one would answer late or from an old state.
+func (v *view) omits(n *fsm.Node) bool {
+	if !v.avoids(n.Name) || v.controller() == int32(n.Broker) {
+		return false
+	}
+	for range v.state.CoordinatorsOf(n.Name) {
+		return false
+	}
+	for range v.state.LeasesOf(n.Name) {
+		return false
+	}
+	return true
+}
+
 // needsCatchUp reports whether a request that this node cannot lead should first wait for all committed metadata, which
-// takes long on a slow disk. It need not if it knows where to go, or if the state names this node: then it waits for the
-// next change of the range anyway.
+// takes long on a slow disk. It need not if it knows where to go, or if the state names this node: then it waits for
+// the next change of the range anyway.
 func (c *conn) needsCatchUp(r vtop.Range) bool {
 	v := c.view()
 	if _, moved := v.elsewhere(r); moved {

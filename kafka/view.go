@@ -74,11 +74,11 @@ type broker struct {
 // alive says whether clients may be sent to a node.
 func (v *view) alive(n *fsm.Node) bool { return v.judge(n.Name).alive }
 
-// brokers lists the live nodes, and those of listsDown that have not been removed, sorted by name.
+// brokers lists the live nodes but those of omits, and those of listsDown that have not been removed, sorted by name.
 func (v *view) brokers() []broker {
 	var out []broker
 	for n := range v.state.Nodes() {
-		listed := v.alive(n) || v.listsDown != nil && n.State != fsm.NodeGone && v.listsDown(n.Name)
+		listed := v.alive(n) && !v.omits(n) || v.listsDown != nil && n.State != fsm.NodeGone && v.listsDown(n.Name)
 		if b, ok := v.asBroker(n); ok && listed {
 			out = append(out, b)
 		}

@@ -1,0 +1,56 @@
+package kafka
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
+)
+
+// slowNode is leaseMoves for a cluster in which the disk of one node is slow.
+type slowNode struct {
+	stoppingNode
+	name vtop.NodeName
+}
+
+func (n slowNode) DiskAvoided(_ inside.Key, name vtop.NodeName) bool { return name == n.name }
+
+func TestMetadata_OmitsASlowNodeWithoutWork(t *testing.T) {
+	// n1 leads a range, n2 coordinates all groups, and n4 is the controller.
+	all := []int32{1, 2, 3, 4}
+	for slow, want := range map[vtop.NodeName][]int32{"n1": all, "n2": all, "n3": {1, 2, 4}, "n4": all} {
+		c := newFakeCluster(t, 4, nil)
+		c.topic("t", 1)
+		for slot := range fsm.Slot(fsm.GroupSlots) {
+			c.moveSlot(slot, "n2")
+		}
+		for _, n := range c.nodes {
+			c.set(func(*fakeCluster) { n.server.moves = slowNode{name: slow} })
+			var got []int32
+			for _, b := range dial(t, n).ask(t, metadataRequest(9, false)).(*kmsg.MetadataResponse).Brokers {
+				got = append(got, b.NodeID)
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("%s is slow: got the brokers %v, want %v", slow, got, want)
+			}
+		}
+	}
+}
+
+func TestFetch_NoReferralToASlowNode(t *testing.T) {
+	c := newFakeCluster(t, 3, nil)
+	c.topic("t", 1)
+	dial(t, c.nodes[0]).ask(t, produceRequest(9, -1, "t", 0, oneBatch("x", nil)))
+	for node, want := range []int32{-1, 1} {
+		c.set(func(c *fakeCluster) { c.nodes[node].server.moves = slowNode{name: "n2"} })
+		req := fetchRequest(12, "t", 0, 0)
+		req.Rack = "rack-n2"
+		if p := fetched(dial(t, c.nodes[node]).ask(t, req)); p.ErrorCode != 0 || p.PreferredReadReplica != want {
+			t.Errorf("n%d answers %+v, want a referral to %d", node+1, p, want)
+		}
+	}
+}
