@@ -51,6 +51,15 @@ func (c *Core) DiskAvoided(key inside.Key, name vtop.NodeName) bool {
 	return v.Demoted && v.Slow
 }
 
+// syncTimeOf returns the sync time in a node's heartbeats; 0 if the node may have ended. A slow node counts even if it
+// is unfit to lead, because it still votes.
+func (n *Node) syncTimeOf(name vtop.NodeName) time.Duration {
+	if v := n.Verdict(name); v.SilentFor < recentBeat && (v.Alive || v.Health.SyncTime > slowdisk.Long) {
+		return v.Health.SyncTime
+	}
+	return 0
+}
+
 func (n *Node) resignIfSlow() {
 	demoted := func() bool { return n.DiskVerdict(inside.Key{}, n.cfg.Name).Demoted }
 	n.meta.ResignIfSlow(n.ctx, inside.Key{}, demoted, func(name vtop.NodeName) bool {

@@ -94,6 +94,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	if err := n.startCore(); err != nil {
 		return nil, err
 	}
+	n.meta.UseSyncTimes(inside.Key{}, n.syncTimeOf)
 	n.startImporter()
 	n.startShares()
 	n.wg.Go(n.recheckPeers)

@@ -177,6 +177,19 @@ func (m *Meta) ResignIfSlow(ctx context.Context, _ inside.Key, demoted func() bo
 	}
 }
 
+// UseSyncTimes lets elections wait for slow disks. of returns how long a sync takes on a node; 0 if that is unknown, or
+// if the node does not run.
+func (m *Meta) UseSyncTimes(_ inside.Key, of func(vtop.NodeName) time.Duration) {
+	m.syncTimes.Store(&of)
+}
+
+func (m *Meta) syncTimeOf(name vtop.NodeName) time.Duration {
+	if of := m.syncTimes.Load(); of != nil {
+		return (*of)(name)
+	}
+	return 0
+}
+
 // ErrDiskHung: this node is disconnected from Raft, so that another node can lead.
 var ErrDiskHung = raftnode.ErrDiskHung
 

@@ -37,6 +37,7 @@ type Meta struct {
 	reads    *sharedCall[uint64]
 	// readyTerm is the term in which this node leads and has applied its barrier; 0 if it does not lead.
 	readyTerm atomic.Uint64
+	syncTimes atomic.Pointer[func(vtop.NodeName) time.Duration] // see UseSyncTimes
 
 	gossipKeys *gossip.Keys
 	gossip     atomic.Pointer[gossip.Service]

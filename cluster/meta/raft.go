@@ -17,7 +17,7 @@ func (m *Meta) startRaft(founders []member) (*raftnode.Node, error) {
 		Network: m.cfg.Raft, Calls: m.cfg.Peers,
 		Addresses: m.addrs, Lookup: m.addrs.targetOf, Identify: m.addrs.identifyAndRecord,
 		CheckPeer: m.addrs.refuseOldServer, Superseded: m.admission.superseded,
-		DialFailed: m.addrs.dialRefused, Progress: m.addrs.known.progress,
+		DialFailed: m.addrs.dialRefused, Progress: m.addrs.known.progress, SyncTime: m.syncTimeOf,
 		Keeper: m.cfg.Keeper, ReportedIndex: index, ReportedTerm: term, Fail: m.Fail, Log: m.log,
 	})
 }

@@ -143,6 +143,31 @@ func TestDisk_SlowRaftLeaderRenewsLeases(t *testing.T) {
 	stopped.Start()
 }
 
+// The election needs the vote of the slow node, which takes longer to store than Raft waits for an answer.
+func TestDisk_SlowVoterElectsARaftLeader(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3})
+	leader := c.RaftLeader()
+	slow := otherThan(c, leader)
+	createTopic(t, c, "ledger", 6, 3)
+	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 6, InFlight: 32})
+	injection := slowSyncs(slow, 900*time.Millisecond)
+	awaitRelieved(c, "ledger", slow)
+	createTopic(t, c, "latest", 1, 3) // the slow node lacks the last entries, so it cannot win
+	began := time.Now()
+	leader.Kill()
+	t.Logf("%s leads after %s", c.RaftLeader().Name, time.Since(began).Round(time.Millisecond))
+	c.Eventually(time.Minute, "the leases to leave "+leader.Name, func() error {
+		count, err := leasesOf(c, "ledger", leader)
+		if count > 0 {
+			err = fmt.Errorf("it holds %d", count)
+		}
+		return err
+	})
+	injection.Stop()
+	leader.Start()
+	c.VerifyLedger("ledger", ledger.Stop(time.Minute))
+}
+
 // If all disks are slow, no move would help.
 func TestDisk_SlowEverywhereMovesNothing(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3})

@@ -53,6 +53,8 @@ type Config struct {
 	Superseded func(transport.Caller) bool
 	// DialFailed receives the error of a connection that could not be opened.
 	DialFailed func(transport.Target, error)
+	// SyncTime returns how long a sync takes on a node; 0 if that is unknown, or if the node does not run.
+	SyncTime func(vtop.NodeName) time.Duration
 	// Progress records that another server has stored the committed entry at index, and has reached term.
 	Progress func(id raft.ServerID, index, term uint64)
 

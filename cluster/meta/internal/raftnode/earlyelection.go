@@ -113,6 +113,7 @@ func (n *Node) ElectEarly(leader raft.ServerID) (started bool) {
 // without a pre-vote, and other servers vote even if they still consider the old leader alive. It reports false
 // if Raft did not take the message within the timeout.
 func (n *Node) StartElection(timeout time.Duration) bool {
+	n.AdaptElectionTimeout() // Raft reads it when the election starts
 	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 	return n.Deliver(raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)}, timeout)
 }

@@ -1,10 +1,24 @@
 package raftnode
 
-import "time"
+import (
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
+)
+
+// A vote is three writes of two syncs each, and may wait for one more sync. longestVote covers the slowest disk that
+// does not count as hung.
+const syncsPerVote, longestVote = 7, 15 * time.Second
 
 // AdaptElectionTimeout raises Raft's election timeout while elections fail, and resets it when there is a leader. On
-// slow disks, storing a vote takes longer than the usual timeout, so each election would end the one before it.
+// slow disks, storing a vote takes longer than the usual timeout, so each election would end the one before it. If a
+// majority is known to need such a disk, the first election already waits for it.
 func (n *Node) AdaptElectionTimeout() {
+	n.adapting.Lock()
+	defer n.adapting.Unlock()
 	c := n.Raft.ReloadableConfig()
 	want := c.HeartbeatTimeout
 	if _, id := n.Raft.LeaderWithID(); id == "" {
@@ -13,10 +27,11 @@ func (n *Node) AdaptElectionTimeout() {
 		lastLeaderTerm := n.LastEntry().Term
 		want *= electionFactor(n.Raft.CurrentTerm() - lastLeaderTerm)
 	}
-	if c.ElectionTimeout == want {
+	vote := n.voteTime()
+	if want = max(want, vote); c.ElectionTimeout == want {
 		return
 	}
-	if want > c.ElectionTimeout {
+	if want > c.ElectionTimeout && want > vote {
 		// This node cannot know whether the votes were split, lost or slow.
 		n.log.Warn("Raft elections do not finish: waiting longer for votes", "election_timeout", want)
 	}
@@ -24,6 +39,26 @@ func (n *Node) AdaptElectionTimeout() {
 	if err := n.Raft.ReloadConfig(c); err != nil {
 		n.log.Error("failed to change Raft's election timeout", "error", err)
 	}
+}
+
+// voteTime returns how long the quickest majority of the running voters needs to store its votes; 0 if that is unknown.
+// It is 0 on the leader, where the election timeout limits for how long a transfer refuses proposals.
+func (n *Node) voteTime() time.Duration {
+	if n.Raft.State() == raft.Leader {
+		return 0
+	}
+	voters := raftdb.VotersOf(n.Servers())
+	var syncs []time.Duration
+	for _, v := range voters {
+		if sync := n.cfg.SyncTime(raftdb.ServerName(v.ID)); sync > 0 {
+			syncs = append(syncs, sync)
+		}
+	}
+	if len(syncs) <= len(voters)/2 {
+		return 0
+	}
+	slices.Sort(syncs)
+	return min(syncsPerVote*syncs[len(voters)/2], longestVote)
 }
 
 // electionFactor returns the multiple of the usual election timeout, given the number of terms without a leader.

@@ -66,6 +66,8 @@ type Node struct {
 	reportedLeader reportedLeader
 	// hurrying is set while Raft is asked to send its heartbeats.
 	hurrying atomic.Bool
+	// adapting is held by AdaptElectionTimeout.
+	adapting sync.Mutex
 }
 
 // Start starts the Raft server. After it has succeeded, call Run. To stop the server, end ctx and call Stop.

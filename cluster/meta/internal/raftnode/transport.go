@@ -78,15 +78,24 @@ func (t *watchedTransport) AppendEntries(id raft.ServerID, target raft.ServerAdd
 }
 
 // RequestVote implements raft.Transport. The answer to a pre-vote is not recorded, because the other server has
-// not stored its term.
+// not stored its term. A slow disk can take longer than raftIOTimeout to store a vote, so a request that has timed out
+// is repeated while the election lasts. The other server answers the copy without another write.
 func (t *watchedTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest,
 	resp *raft.RequestVoteResponse) error {
 	t.appends.empty()
-	err := t.NetworkTransport.RequestVote(id, target, req, resp)
-	if err == nil {
-		t.progress(id, 0, resp.Term)
+	for first := time.Now(); ; {
+		began := time.Now()
+		err := t.NetworkTransport.RequestVote(id, target, req, resp)
+		if err == nil {
+			t.progress(id, 0, resp.Term)
+			return nil
+		}
+		r := t.unreachable.raft.Load()
+		if time.Since(began) < raftIOTimeout || time.Since(first) >= longestVote || r == nil ||
+			r.State() != raft.Candidate || r.CurrentTerm() != req.Term {
+			return err
+		}
 	}
-	return err
 }
 
 // receive passes requests to r until stop is called.
