@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm"
 )
 
 const (
@@ -35,8 +34,8 @@ type progress struct {
 }
 
 // noteAttempts begins an attempt for each new lease, and ends the attempts whose epoch has started.
-func (c *Controller) noteAttempts(ranges []*fsm.Range, now time.Duration) {
-	for _, r := range ranges {
+func (c *Controller) noteAttempts(v view, now time.Duration) {
+	for _, r := range v.ranges {
 		a, ok := c.attempts[r.ID]
 		switch {
 		case ok && r.Started:
@@ -45,7 +44,7 @@ func (c *Controller) noteAttempts(ranges []*fsm.Range, now time.Duration) {
 				c.progress[a.lease.Holder] = progress{starts: c.progress[a.lease.Holder].starts + 1, last: now}
 			}
 		case !r.Started && r.Lease != a.lease:
-			deadline := c.cfg.PromotionDeadline
+			deadline := min(c.cfg.PromotionDeadline+v.slowPromotion(r), maxDeadline)
 			if a.failed {
 				deadline = min(2*a.deadline, maxDeadline)
 			}

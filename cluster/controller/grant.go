@@ -82,7 +82,7 @@ func (c *Controller) fitLongEnough(node vtop.NodeName, now time.Duration) bool {
 // needy returns the ranges whose holder has failed, has a full or slow disk, or did not start its epoch in time.
 func (c *Controller) needy(v view) []needy {
 	now := c.now()
-	c.noteAttempts(v.ranges, now)
+	c.noteAttempts(v, now)
 	var out []needy
 	for _, r := range v.ranges {
 		reason := cmp.Or(v.holderLost(r), v.holderFull(r), v.holderSlow(r))

@@ -87,4 +87,27 @@ func (v view) holderSlow(r *fsm.Range) string {
 	return slowReason(holder)
 }
 
+// syncsPerPromotion is the number of syncs that a promotion may wait for on one node: the node stores the grant, its
+// promise and the start of the epoch, each behind other writes.
+const syncsPerPromotion = 16
+
+// slowPromotion returns the additional time for a promotion whose majority needs a slow disk. Another holder would wait
+// for that disk too.
+func (v view) slowPromotion(r *fsm.Range) time.Duration {
+	voters, quick, slowest := r.Voters(), 0, time.Duration(0)
+	for _, rep := range voters {
+		switch node := v.verdicts[rep.Node]; {
+		case !rep.CanVote():
+		case node.Health.SyncTime > slowdisk.Long && node.SilentFor < recentSync:
+			slowest = max(slowest, node.Health.SyncTime)
+		case node.Alive:
+			quick++
+		}
+	}
+	if quick > len(voters)/2 {
+		return 0
+	}
+	return syncsPerPromotion * slowest
+}
+
 func slowReason(node vtop.NodeName) string { return fmt.Sprintf("%s: its disk is slow", node) }

@@ -144,3 +144,19 @@ func TestSlowDisk_IsTheLastChoiceInAFailover(t *testing.T) {
 		w.wantHolder("n3", 2)
 	})
 }
+
+func TestSlowDisk_PromotionThatNeedsItsVoteGetsMoreTime(t *testing.T) {
+	run(t, func(w *world) {
+		w.pass(time.Second)
+		w.started(0)
+		w.slowDown("n3")
+		w.pass(6 * time.Second)
+		w.hush("n2")
+		w.pass(4 * time.Second)
+		w.wantHolder("n1", 2)
+		w.pass(12 * time.Second)
+		w.wantHolder("n1", 2)
+		w.pass(10 * time.Second)
+		w.wantHolder("n3", 3)
+	})
+}
