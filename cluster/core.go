@@ -59,8 +59,9 @@ type Core struct {
 	sweeper         *aside.Sweeper
 	// history is set before start. A simulation, whose disks are never set back, leaves it empty.
 	history aside.History
-	// commit is set before start, too: see coord.Config.Commit.
-	commit func(context.Context, fsm.Command) (fsm.Outcome, error)
+	// commit and slowRound are set before start, too: see coord.Config.
+	slowRound func() time.Duration
+	commit    func(context.Context, fsm.Command) (fsm.Outcome, error)
 
 	// joined is set once the node is a member of its cluster and its incarnation is final. The same step sets the
 	// next five fields.
@@ -208,7 +209,8 @@ func (c *Core) startCoordinators() error {
 	slots := coord.Start(coord.Config{
 		Self: c.cfg.Name, Incarnation: c.env.Self().Incarnation, Machine: c.machine, Clock: c.env.Clock,
 		Propose: c.proposeInTurn, Fresh: c.env.CatchUp, CaughtUp: c.env.CaughtUp, Alive: c.Alive, Now: c.clock.Now,
-		Commit: c.commit, DiskLate: c.diskLate, Announced: &c.handover.Announced, Gate: c.gate, Log: c.log.Named("group"),
+		Commit: c.commit, DiskLate: c.diskLate, SlowRound: c.slowRound, Announced: &c.handover.Announced,
+		Gate: c.gate, Log: c.log.Named("group"),
 	})
 	c.slots.Store(slots)
 	c.transactions.Store(txn.Start(txn.Config{

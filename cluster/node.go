@@ -175,6 +175,7 @@ func (n *Node) openMeta() (err error) {
 func (n *Node) startCore() error {
 	n.history = aside.History{OldCopy: func() bool { return n.meta.ReplicasLost() != "" },
 		WasCommitted: n.keeper.WasCommitted}
+	n.slowRound = func() time.Duration { return n.meta.SlowRound(inside.Key{}) }
 	n.commit = func(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 		return n.meta.Commit(ctx, inside.Key{}, cmd)
 	}

@@ -44,7 +44,7 @@ func (m *Meta) updateReadyTerm(s *raftnode.Node) {
 	if !leads || ready == term {
 		return
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, barrierTimeout)
+	ctx, cancel := context.WithTimeout(m.ctx, barrierTimeout+s.SlowRound())
 	defer cancel()
 	if err := m.barrier(ctx); err != nil {
 		m.log.Warn("new Raft leader failed to commit a barrier, retrying", "term", term, "error", err)
@@ -181,6 +181,19 @@ func (m *Meta) ResignIfSlow(ctx context.Context, _ inside.Key, demoted func() bo
 // if the node does not run.
 func (m *Meta) UseSyncTimes(_ inside.Key, of func(vtop.NodeName) time.Duration) {
 	m.syncTimes.Store(&of)
+}
+
+// SlowRound returns the time that slow disks add to a proposal at present. It is 0 unless a commit needs such a disk.
+func (m *Meta) SlowRound(inside.Key) time.Duration {
+	if s := m.server.Load(); s != nil {
+		return s.SlowRound()
+	}
+	return 0
+}
+
+// whileSlow returns a timeout that grows by SlowRound.
+func (m *Meta) whileSlow(timeout time.Duration) func() time.Duration {
+	return func() time.Duration { return timeout + m.SlowRound(inside.Key{}) }
 }
 
 func (m *Meta) syncTimeOf(name vtop.NodeName) time.Duration {

@@ -79,8 +79,8 @@ func Open(ctx context.Context, cfg Config) (*Meta, error) {
 			"join", n, "bootstrap_expect", m.cfg.BootstrapExpect)
 	}
 	m.ctx, m.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	m.barriers = newSharedCall(m.commitBarrier, barrierTimeout, 0)
-	m.reads = newSharedCall(m.askReadIndex, readTimeout, readPause)
+	m.barriers = newSharedCall(m.commitBarrier, m.whileSlow(barrierTimeout), 0)
+	m.reads = newSharedCall(m.askReadIndex, m.whileSlow(readTimeout), readPause)
 	m.group.Go(func() { m.barriers.loop(m.ctx) })
 	m.group.Go(func() { m.reads.loop(m.ctx) })
 	m.group.Go(m.run)

@@ -18,7 +18,7 @@ func TestSharedReads(t *testing.T) {
 			index := committed.Load()
 			time.Sleep(3 * time.Millisecond)
 			return index, nil
-		}, readTimeout, readPause)
+		}, fixedReadTimeout, readPause)
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		wg.Go(func() { reads.loop(ctx) })
@@ -50,7 +50,7 @@ func TestSharedReads(t *testing.T) {
 // A single caller does not wait for others.
 func TestSharedReads_OneCallerIsAnsweredImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		reads := newSharedCall(func(context.Context) (uint64, error) { return 7, nil }, readTimeout, readPause)
+		reads := newSharedCall(func(context.Context) (uint64, error) { return 7, nil }, fixedReadTimeout, readPause)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go reads.loop(ctx)
@@ -63,3 +63,5 @@ func TestSharedReads_OneCallerIsAnsweredImmediately(t *testing.T) {
 		}
 	})
 }
+
+func fixedReadTimeout() time.Duration { return readTimeout }

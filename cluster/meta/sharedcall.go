@@ -15,8 +15,9 @@ import (
 type sharedCall[T any] struct {
 	do func(context.Context) (T, error)
 	// timeout limits one run, and pause is the time between two runs.
-	timeout, pause time.Duration
-	wake           wait.Signal
+	timeout func() time.Duration
+	pause   time.Duration
+	wake    wait.Signal
 
 	mu   sync.Mutex
 	next *sharedRun[T]
@@ -28,7 +29,8 @@ type sharedRun[T any] struct {
 	err   error
 }
 
-func newSharedCall[T any](do func(context.Context) (T, error), timeout, pause time.Duration) *sharedCall[T] {
+func newSharedCall[T any](do func(context.Context) (T, error), timeout func() time.Duration,
+	pause time.Duration) *sharedCall[T] {
 	return &sharedCall[T]{do: do, timeout: timeout, pause: pause, wake: wait.NewSignal(),
 		next: &sharedRun[T]{done: make(chan struct{})}}
 }
@@ -56,7 +58,7 @@ func (s *sharedCall[T]) loop(ctx context.Context) {
 		default:
 		}
 		s.mu.Unlock()
-		bounded, cancel := context.WithTimeout(ctx, s.timeout)
+		bounded, cancel := context.WithTimeout(ctx, s.timeout())
 		run.value, run.err = s.do(bounded)
 		cancel()
 		close(run.done)

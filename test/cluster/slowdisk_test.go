@@ -203,3 +203,23 @@ func TestDisk_SlowEverywhereMovesNothing(t *testing.T) {
 	}
 	c.VerifyLedger("ledger", ledger.Stop(time.Minute))
 }
+
+// A Raft round then takes longer than the usual timeouts. An application that starts meanwhile still joins its group,
+// reads its offsets and commits, which apps.Start waits for.
+func TestDisk_SlowEverywhereStillServesGroups(t *testing.T) {
+	if testing.Short() {
+		t.Skip("did not run: it takes over a minute")
+	}
+	c := harness.Start(t, harness.Options{Nodes: 3})
+	createTopic(t, c, "orders", 3, 3)
+	c.WaitInSync("orders", time.Minute)
+	for _, n := range c.Nodes {
+		defer slowSyncs(n, 900*time.Millisecond).Stop()
+	}
+	began := time.Now()
+	app := apps.Start(t, apps.Franz, c.Bootstrap(), "orders")
+	t.Logf("the first commit came after %s", time.Since(began).Round(time.Second))
+	if r := app.Stop(time.Now().Add(-time.Second)); len(r.Errors) > 0 {
+		t.Errorf("errors: %q", r.Errors)
+	}
+}

@@ -2,7 +2,6 @@ package coord
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
@@ -19,39 +18,65 @@ const (
 	maxUnapplied = 1024
 )
 
-// awaitApplied waits until a committed command is applied here, and returns nil. If the disk delays that, it answers
-// the changes that allow it. If all do, it reports that their Done is taken care of, and does not wait.
-func (p *Proposer) awaitApplied(batch []*Change, index uint64, results []*fsm.Refusal) (finished bool, err error) {
-	for p.cfg.Machine.Applied() < index && !p.cfg.DiskLate() && p.ctx.Err() == nil {
+// awaitApplied waits until a committed command is applied here, and earlier changes are done. If the disk delays that,
+// it answers the changes that allow it. Without a refusal, which later changes would depend on, it then leaves the rest
+// to a goroutine and reports that, so that the next command need not wait.
+func (p *Proposer) awaitApplied(batch []*Change, out fsm.Outcome, results []*fsm.Refusal) (handed bool, err error) {
+	machine := p.cfg.Machine
+	for machine.Applied() < out.Index && !p.cfg.DiskLate() && p.ctx.Err() == nil {
 		ctx, cancel := context.WithTimeout(p.ctx, diskCheck)
-		_ = p.cfg.Machine.WaitApplied(ctx, index) // the loop checks the result
+		_ = machine.WaitApplied(ctx, out.Index) // the loop checks the result
 		cancel()
 	}
-	if p.cfg.Machine.Applied() >= index {
-		return false, nil
+	if machine.Applied() < out.Index {
+		if refused := answerEarly(batch, results); !refused && p.unapplied.Load() < maxUnapplied {
+			p.finishLater(batch, out)
+			return true, nil
+		}
 	}
-	all := !slices.ContainsFunc(results, func(r *fsm.Refusal) bool { return r != nil })
+	p.finishing.Wait()
+	return false, machine.WaitApplied(p.ctx, out.Index)
+}
+
+func answerEarly(batch []*Change, results []*fsm.Refusal) (refused bool) {
 	for i, ch := range batch {
-		switch r := results[i]; {
+		r := results[i]
+		switch refused = refused || r != nil; {
 		case ch.Committed == nil:
-			all = false
 		case r == nil:
 			ch.Committed(nil)
 		case LeaseLost(r):
 			ch.Committed(r)
 		}
 	}
-	if !all || p.unapplied.Load() >= maxUnapplied {
-		return false, p.cfg.Machine.WaitApplied(p.ctx, index)
-	}
+	return refused
+}
+
+// finishLater calls Done for the changes of a successful command once it is applied, after those of earlier commands.
+func (p *Proposer) finishLater(batch []*Change, out fsm.Outcome) {
+	before, finished := p.lastFinished, make(chan struct{})
+	p.lastFinished = finished
 	p.unapplied.Add(1)
 	p.changes.Add(uint64(len(batch)))
 	p.finishing.Go(func() {
+		defer close(finished)
 		defer p.unapplied.Add(-1)
-		err := p.cfg.Machine.WaitApplied(p.ctx, index)
-		for _, ch := range batch {
+		if before != nil {
+			<-before
+		}
+		err := p.cfg.Machine.WaitApplied(p.ctx, out.Index)
+		for i, ch := range batch {
+			ch.Result = out.Items[i]
 			ch.Done(err)
 		}
 	})
-	return true, nil
+}
+
+// fail ends a change that is not proposed, after the earlier ones.
+func (p *Proposer) fail(ch *Change, err error) {
+	if ch.Committed != nil {
+		ch.Committed(err)
+	}
+	p.finishing.Wait()
+	ch.Done(err)
 }

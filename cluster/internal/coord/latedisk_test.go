@@ -2,6 +2,7 @@ package coord
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,9 +21,10 @@ func TestProposer_AnswersBeforeALateDisk(t *testing.T) {
 				return fsm.Outcome{Index: index + 1, Items: make([]fsm.Item, len(cmd.(*fsm.UpdateGroups).Items))}, nil
 			}
 			early, done := make(chan error, 3), make(chan error, 3)
-			for _, ordered := range []bool{false, false, true} {
+			var order []int
+			for i, ordered := range []bool{false, true, false} {
 				ch := &Change{Owner: owner("g"), Item: fsm.GroupItem{Group: "g", Epoch: 1}, Ordered: ordered,
-					Done: func(err error) { done <- err }}
+					Done: func(err error) { order = append(order, i); done <- err }}
 				if !ordered {
 					ch.Committed = func(err error) { early <- err }
 				}
@@ -35,8 +37,8 @@ func TestProposer_AnswersBeforeALateDisk(t *testing.T) {
 				t.Errorf("late disk %v: %d early answers and %d final ones, want %d and 0", late, len(early), len(done), want)
 			}
 			machine.ApplyCommands(index+1, &fsm.GrantCoordinators{})
-			if synctest.Wait(); len(done) != 3 {
-				t.Errorf("late disk %v: %d changes are done after they were applied, want 3", late, len(done))
+			if synctest.Wait(); len(done) != 3 || !slices.IsSorted(order) {
+				t.Errorf("late disk %v: the changes %v are done, want all three in order", late, order)
 			}
 		})
 	}

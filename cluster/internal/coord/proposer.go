@@ -39,8 +39,9 @@ type Proposer struct {
 	sequence         uint64 // used only by run
 	entries, changes atomic.Uint64
 	// finishing has a goroutine for each of the unapplied commands: see latedisk.go.
-	finishing sync.WaitGroup
-	unapplied atomic.Int32
+	finishing    sync.WaitGroup
+	unapplied    atomic.Int32
+	lastFinished chan struct{} // closed by the last of them; used only by run
 }
 
 // Change is an item that waits to be stored.
@@ -53,10 +54,10 @@ type Change struct {
 	// Urgent says that the item is proposed without waiting for others.
 	Urgent bool
 	// Done receives nil once the item is applied, a *fsm.Refusal, ErrNotCoordinator or ErrNotAvailable. It is called
-	// exactly once, from one goroutine and in the order of the owner's changes. It must not block.
+	// exactly once, for one change at a time and in the order of the owner's changes. It must not block.
 	Done func(error)
 	// Committed is optional, and only for a change on which no other depends. If this node's disk is late, it receives
-	// the result before Done does. Done may then be called from another goroutine, out of order, and without Result.
+	// the result before Done does.
 	Committed func(error)
 	// Result is set before Done receives nil.
 	Result     fsm.Item
@@ -220,7 +221,7 @@ func (p *Proposer) end() {
 	p.queue, p.bytes, p.closed = nil, 0, true
 	p.mu.Unlock()
 	for _, ch := range left {
-		ch.Done(context.Cause(p.ctx))
+		p.fail(ch, context.Cause(p.ctx))
 	}
 }
 
@@ -264,7 +265,7 @@ func (p *Proposer) commit(batch []*Change) {
 		}
 		if !first && wait.Sleep(p.ctx, proposePause) != nil {
 			for _, ch := range batch {
-				ch.Done(context.Cause(p.ctx))
+				p.fail(ch, context.Cause(p.ctx))
 			}
 			return
 		}
@@ -281,11 +282,11 @@ func (p *Proposer) prune(batch []*Change, first bool) []*Change {
 		switch {
 		case !p.holdsSlotOf(ch):
 			l := p.cfg.Machine.State().Coordinator(ch.Item.Slot())
-			ch.Done(fmt.Errorf("%w: slot %d is held by %q under epoch %d", ErrNotCoordinator, l.Slot, l.Holder, l.Epoch))
+			p.fail(ch, fmt.Errorf("%w: slot %d is held by %q under epoch %d", ErrNotCoordinator, l.Slot, l.Holder, l.Epoch))
 		case first && ch.Ordered && ch.Owner.Dropped():
-			ch.Done(fmt.Errorf("%w: the group was dropped", ErrNotAvailable))
+			p.fail(ch, fmt.Errorf("%w: the group was dropped", ErrNotAvailable))
 		case !ch.Ordered && ch.abandoned.Load():
-			ch.Done(fmt.Errorf("%w: %w", ErrNotAvailable, vtop.ErrTimeout))
+			p.fail(ch, fmt.Errorf("%w: %w", ErrNotAvailable, vtop.ErrTimeout))
 		default:
 			out = append(out, ch)
 		}
@@ -307,7 +308,7 @@ func (p *Proposer) propose(batch []*Change) (again []*Change) {
 	for _, ch := range batch {
 		cmd.Items = append(cmd.Items, ch.Item)
 	}
-	ctx, cancel := context.WithTimeout(p.ctx, proposeTime)
+	ctx, cancel := context.WithTimeout(p.ctx, proposeTime+p.cfg.SlowRound())
 	defer cancel()
 	// A Raft leader that this node cannot reach moves its slots. Their clients must not wait for the timeout.
 	attempt, stop := parallel.Until(ctx, movedChecks, func() bool { return !slices.ContainsFunc(batch, p.holdsSlotOf) })
@@ -341,7 +342,7 @@ func (p *Proposer) report(batch []*Change, out fsm.Outcome, refusal *fsm.Refusal
 			results[i] = out.Items[i].Refusal
 		}
 	}
-	finished, closed := p.awaitApplied(batch, out.Index, results)
+	finished, closed := p.awaitApplied(batch, out, results)
 	if finished {
 		return nil
 	}
@@ -366,7 +367,7 @@ func (p *Proposer) report(batch []*Change, out fsm.Outcome, refusal *fsm.Refusal
 // for that, and a copy of it would make the wait longer.
 func (p *Proposer) awaitCatchUp() {
 	for {
-		ctx, cancel := context.WithTimeout(p.ctx, proposeTime)
+		ctx, cancel := context.WithTimeout(p.ctx, proposeTime+p.cfg.SlowRound())
 		err := p.cfg.Fresh(ctx)
 		if cancel(); err == nil || wait.Sleep(p.ctx, proposePause) != nil {
 			return

@@ -47,6 +47,8 @@ type Config struct {
 	// node's disk delays that.
 	Commit   func(context.Context, fsm.Command) (fsm.Outcome, error)
 	DiskLate func() bool
+	// SlowRound (0) is the time that slow disks add to a command. It extends every wait for the metadata quorum.
+	SlowRound func() time.Duration
 	// Announced (none) has the grants that this node has heard of, but not applied.
 	Announced *handover.Announced
 	// Gate (one of its own) admits the requests of clients.
@@ -92,6 +94,9 @@ func Start(cfg Config) *Slots {
 	cfg.Announced = cmp.Or(cfg.Announced, &handover.Announced{})
 	if cfg.Commit == nil {
 		cfg.Commit = cfg.Propose
+	}
+	if cfg.SlowRound == nil {
+		cfg.SlowRound = func() time.Duration { return 0 }
 	}
 	if cfg.DiskLate == nil {
 		cfg.DiskLate = func() bool { return false }
@@ -273,7 +278,7 @@ func (s *Slots) Holder(ctx context.Context, slot fsm.Slot) (name vtop.NodeName, 
 // CommitTimeout. Reads need this. A coordinator that was replaced may not know it for up to the lease
 // time, and would return older values than its successor has acknowledged.
 func (s *Slots) CatchUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.CommitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.CommitTimeout+s.cfg.SlowRound())
 	defer cancel()
 	defer context.AfterFunc(s.ctx, cancel)()
 	for {
@@ -293,7 +298,8 @@ func (s *Slots) CatchUp(ctx context.Context) error {
 // AwaitResult waits until done delivers the result of a change, at most for CommitTimeout. After that time, the changes
 // in unwanted are not proposed any more: their client will retry.
 func (s *Slots) AwaitResult(ctx context.Context, done <-chan error, unwanted ...*Change) error {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.CommitTimeout)
+	limit := s.cfg.CommitTimeout + s.cfg.SlowRound()
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	select {
 	case err := <-done:
@@ -307,5 +313,5 @@ func (s *Slots) AwaitResult(ctx context.Context, done <-chan error, unwanted ...
 		ch.abandoned.Store(true)
 	}
 	return fmt.Errorf("%w: %w: the metadata quorum has not committed the change within %s",
-		ErrNotAvailable, vtop.ErrTimeout, s.cfg.CommitTimeout)
+		ErrNotAvailable, vtop.ErrTimeout, limit)
 }

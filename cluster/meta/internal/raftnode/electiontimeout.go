@@ -1,12 +1,9 @@
 package raftnode
 
 import (
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 )
 
 // A vote is three writes of two syncs each, and may wait for one more sync. longestVote covers the slowest disk that
@@ -47,18 +44,7 @@ func (n *Node) voteTime() time.Duration {
 	if n.Raft.State() == raft.Leader {
 		return 0
 	}
-	voters := raftdb.VotersOf(n.Servers())
-	var syncs []time.Duration
-	for _, v := range voters {
-		if sync := n.cfg.SyncTime(raftdb.ServerName(v.ID)); sync > 0 {
-			syncs = append(syncs, sync)
-		}
-	}
-	if len(syncs) <= len(voters)/2 {
-		return 0
-	}
-	slices.Sort(syncs)
-	return min(syncsPerVote*syncs[len(voters)/2], longestVote)
+	return min(syncsPerVote*n.majoritySync(), longestVote)
 }
 
 // electionFactor returns the multiple of the usual election timeout, given the number of terms without a leader.
