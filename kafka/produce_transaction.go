@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/admit"
 	levels "github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/parallel"
 )
 
 // transactionalData is the part of a Node that writes and reads transactions; replica.Engine documents it. A Node
@@ -28,6 +31,8 @@ const (
 	abortableVersion = 11
 	// implicitVersion is the first version of Produce that adds its ranges to the transaction (KIP-890).
 	implicitVersion = 12
+	// movedChecks gives the addition of ranges half a second to end by itself after their leases have moved.
+	movedChecks = 5
 )
 
 // transactionalWrite is the state of a Produce request with a transactional id.
@@ -123,7 +128,22 @@ func (a *admission) joinTransaction() error {
 	}
 	ctx, cancel := context.WithDeadline(admit.WithClient(a.conn.ctx, a.conn.sender(a.frame)), a.roomBy)
 	defer cancel()
-	return transactionError(t.node.AddRanges(ctx, add))
+	// A Raft leader that this node cannot reach moves its leases. Their clients must not wait for the timeout.
+	attempt, stop := parallel.Until(ctx, movedChecks, func() bool {
+		return !slices.ContainsFunc(add.Ranges, a.conn.server.holdsLease)
+	})
+	defer stop()
+	err := t.node.AddRanges(attempt, add)
+	if err != nil && attempt.Err() != nil && ctx.Err() == nil {
+		return fmt.Errorf("%w: the lease has moved while the range was being added to the transaction", vtop.ErrNotLeader)
+	}
+	return transactionError(err)
+}
+
+// holdsLease reports whether the metadata names this node as the holder of a range.
+func (s *Server) holdsLease(r vtop.Range) bool {
+	rg, ok := s.node.State().Range(r)
+	return ok && rg.Lease.Holder == s.node.Self()
 }
 
 // whyOutside returns the error for a batch that is not part of a transaction in an up-to-date state.

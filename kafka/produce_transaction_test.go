@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -206,5 +207,41 @@ func TestReadPastGaps_AfterAMarker(t *testing.T) {
 		})
 	if err != nil || string(result.Dst) != string(gap) {
 		t.Errorf("got %x, want %x: %v", result.Dst, gap, err)
+	}
+}
+
+// unansweredAdditions is the data of a node that cannot connect to the Raft leader, but receives its messages.
+type unansweredAdditions struct {
+	transactionalData
+	waiting func()
+}
+
+func (unansweredAdditions) AppendTransactional(_ vtop.Range, _ string, _ bool, _ batch.Batch,
+	done func(vtop.AppendResult)) {
+	done(vtop.AppendResult{Base: -1, LogStart: -1, Err: vtop.ErrNotInTransaction})
+}
+
+func (u unansweredAdditions) AddRanges(ctx context.Context, _ fsm.RangeAddition) error {
+	u.waiting()
+	<-ctx.Done()
+	return fmt.Errorf("%w: %w", vtop.ErrTimeout, ctx.Err())
+}
+
+// The lease moves while a request waits to add its range to the transaction. The client gets the new leader, and not an
+// error after the timeout of its request.
+func TestProduce_TransactionFollowsAMovedLease(t *testing.T) {
+	c := newFakeCluster(t, 2, nil)
+	if err := c.apply(&fsm.SetFeatureLevel{Level: fsm.LevelMax}); err != nil {
+		t.Fatal(err)
+	}
+	r, n := c.topic("t", 1)[0], c.nodes[0]
+	n.server.orderedData = nil
+	n.server.transactionalData = unansweredAdditions{waiting: func() { c.grant(r, "n2", true) }}
+	req := (&rawProducer{id: "id", Producer: fsm.Producer{ID: 1}}).produce(implicitVersion, "t", 0, "a", 0)
+	req.TimeoutMillis = 10_000
+	got := produced(dial(t, n).ask(t, req))
+	if got.ErrorCode != kerr.NotLeaderForPartition.Code || got.CurrentLeader.LeaderID != 2 {
+		t.Errorf("got %v and the leader %d, want NOT_LEADER_OR_FOLLOWER and 2", kerr.ErrorForCode(got.ErrorCode),
+			got.CurrentLeader.LeaderID)
 	}
 }
