@@ -61,9 +61,10 @@ type reading struct {
 	writable, refusing bool
 }
 
+// readingOf keeps only the wall clock, because the monotonic clock stands still while this machine sleeps.
 func readingOf(l *adminapi.Lease, asked, answered time.Time) reading {
 	writable := l.State == "serving" && l.Needs == ""
-	return reading{asked, answered, l.Epoch, l.HighWatermark, writable, !writable && !l.Uncertain}
+	return reading{asked.Round(0), answered.Round(0), l.Epoch, l.HighWatermark, writable, !writable && !l.Uncertain}
 }
 
 // rangeWrites is what the readings of one range have shown.

@@ -80,3 +80,12 @@ func TestWrites_AreLimited(t *testing.T) {
 		t.Errorf("got %d ranges, %d periods and %d pauses", len(all.ranges), len(seen.periods), len(seen.pauses))
 	}
 }
+
+// The monotonic clock stands still while a laptop sleeps. By that clock, the readings before and after the sleep would
+// be neighbours, and a range would have taken writes throughout.
+func TestWrites_UseTheWallClock(t *testing.T) {
+	now := time.Now()
+	if r := readingOf(&adminapi.Lease{}, now, now); r.asked != now.Round(0) || r.answered != now.Round(0) {
+		t.Errorf("got a reading from %v to %v, want times without the monotonic clock", r.asked, r.answered)
+	}
+}
