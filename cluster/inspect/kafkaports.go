@@ -12,10 +12,10 @@ import (
 )
 
 // startKafkaProbes probes the Kafka addresses of other nodes if req asks for that. results waits for the probes. A node
-// whose own ports are not open yet makes none, so that it is not taken for blocked.
+// whose own ports are not open yet, or that is stopping, makes none, so that it is not taken for blocked.
 func (a *Admin) startKafkaProbes(ctx context.Context, n *cluster.Node,
 	req adminapi.LocalRequest) (results func() []adminapi.LocalKafkaProbe) {
-	if !req.KafkaProbes || n.Ready() != nil || a.kafkaPortClosed() {
+	if !req.KafkaProbes || n.Ready() != nil || a.kafkaPortClosed() || n.Verdict(n.Self()).Health.Leaving {
 		return func() []adminapi.LocalKafkaProbe { return nil }
 	}
 	members := slices.DeleteFunc(slices.Collect(n.State().Nodes()), func(m *fsm.Node) bool {

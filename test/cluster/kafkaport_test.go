@@ -3,12 +3,16 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // The status names a node whose Kafka address no other node reaches, unless they reach no such address at all. The
@@ -66,4 +70,30 @@ func TestNetwork_UnreachableKafkaPortIsReported(t *testing.T) {
 	named("own machine")
 	restart()
 	notNamed("the address is correct again")
+}
+
+// A stopping node closes its Kafka port while it still answers its peers. That is no reason for an alarm, also if it
+// has left the Raft leadership to a restarted node, which has received no heartbeat from it.
+func TestStatus_StoppingNodeHasNoUnreachableKafkaPort(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3})
+	createTopic(t, c, "ledger", 6, 3)
+	for range 6 {
+		restarted := c.RaftLeader()
+		restarted.Kill()
+		restarted.Start()
+		c.WaitReady()
+		stopping := c.RaftLeader()
+		stop := parallel.Background(t.Context(), func(ctx context.Context) {
+			for i := 0; wait.Sleep(ctx, time.Millisecond) == nil; i++ {
+				if s, err := c.Nodes[i%3].Status(); err == nil && strings.Contains(fmt.Sprint(s.Problems), "kafka_port") {
+					t.Errorf("while %s stops: %+v", stopping.Name, s.Problems)
+					return
+				}
+			}
+		})
+		stopping.Stop(time.Minute)
+		stop()
+		stopping.Start()
+		c.WaitReady()
+	}
 }
