@@ -37,7 +37,7 @@ func (n *site) relieves() bool { return n.HasRoom && !n.Slow }
 // slotHolder is a slot and its holder.
 type slotHolder struct {
 	lease *fsm.Coordinator
-	// busy: the slot has groups, so their clients notice a move.
+	// busy: the slot has groups or transactional ids, so their clients notice a move.
 	busy bool
 	// pinned: one of the groups has members. A move could cost them their sessions, so balance is no reason for one.
 	pinned bool
@@ -54,8 +54,8 @@ type unplaced struct {
 }
 
 // coordinate gives the slots of failed coordinators to the nodes with the fewest slots, and balances the others.
-// Slots without groups move immediately, because no client notices it. Slots with groups move a few at a time,
-// once per BalanceEvery, and only while those groups have no members.
+// Slots without groups and transactional ids move immediately, because no client notices it. The others move a few at a
+// time, once per BalanceEvery, and only while their groups have no members.
 func (c *Controller) coordinate(ctx context.Context, v view, nodes []placement.Node) {
 	now := c.now()
 	sites := make([]*site, 0, len(nodes))
@@ -101,8 +101,9 @@ func (v view) slots(sites []*site) []*slotHolder {
 		room, relief = room || n.HasRoom, relief || n.relieves()
 	}
 	out := make([]*slotHolder, 0, fsm.GroupSlots)
+	transactional := v.slotsWithTransactions()
 	for lease := range v.state.Coordinators() {
-		h := &slotHolder{lease: lease, lost: v.processLost(lease.Holder, lease.Incarnation)}
+		h := &slotHolder{lease: lease, lost: v.processLost(lease.Holder, lease.Incarnation), busy: transactional[lease.Slot]}
 		for range v.state.GroupsOf(lease.Slot) {
 			h.busy, h.pinned = true, v.state.SlotHasMembers(inside.Key{}, lease.Slot)
 			break
@@ -123,6 +124,19 @@ func (v view) slots(sites []*site) []*slotHolder {
 		out = append(out, h)
 	}
 	return out
+}
+
+// slotsWithTransactions marks the slots that have a transactional id. A few hundred ids mark them all.
+func (v view) slotsWithTransactions() (has [fsm.GroupSlots]bool) {
+	left := len(has)
+	for t := range v.state.Transactions() {
+		if slot := fsm.TransactionSlot(t.ID); !has[slot] {
+			if has[slot], left = true, left-1; left == 0 {
+				break
+			}
+		}
+	}
+	return has
 }
 
 func (n *site) hold(h *slotHolder, count int) {

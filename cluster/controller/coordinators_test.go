@@ -90,6 +90,29 @@ func TestCoordinators_OfASilentNodeMoveToTheOthers(t *testing.T) {
 	})
 }
 
+// A node whose network comes and goes must not take the coordinators of transactions with it each time.
+func TestCoordinators_OfTransactionsDoNotReturnImmediately(t *testing.T) {
+	run(t, func(w *world) {
+		w.pass(2 * time.Second)
+		for i := range 1000 {
+			id := fmt.Sprint("t", i)
+			c := w.machine.State().Coordinator(fsm.TransactionSlot(id))
+			w.must(&fsm.UpdateGroups{Node: c.Holder, Incarnation: c.Incarnation, Sequence: uint64(i + 1), At: 1,
+				Items: []fsm.GroupItem{{Epoch: c.Epoch, Transaction: &fsm.TransactionChange{Action: fsm.TransactionInit,
+					Writer: fsm.Writer{ID: id}, TimeoutMS: 1000}}}})
+		}
+		w.set(func() { w.silent["n2"] = true })
+		w.pass(4 * time.Second)
+		w.set(func() { w.silent["n2"] = false })
+		w.pass(20 * time.Second)
+		w.wantHeld("n1:32 n3:32")
+		w.pass(3 * time.Minute)
+		if !strings.Contains(w.held(), "n2:21") {
+			w.t.Errorf("slots are held as %q, want them balanced again", w.held())
+		}
+	})
+}
+
 func TestCoordinators_LeaveANodeThatStopsDrainsOrRestarts(t *testing.T) {
 	for name, leave := range map[string]func(w *world){
 		"stops": func(w *world) {
