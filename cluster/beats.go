@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -83,6 +84,21 @@ func (c *Core) beat() *peerpb.Beat {
 
 // Alive reports whether this node considers a node to be running: see liveness.Belief.
 func (c *Core) Alive(name vtop.NodeName) bool { return c.belief.Alive(name) }
+
+// doubtAfter is the silence from which a node may be about to lose its leases. A node that is cut off sends its clients
+// away at most cutOffDelay after the others have given up on it.
+const doubtAfter, cutOffDelay = 3 * beatInterval, 1500 * time.Millisecond
+
+// FallingSilent reports whether a node has missed several heartbeats, but is not considered dead yet. Only Raft voters
+// know that. While this node's own heartbeats begin to go unanswered, it doubts all nodes.
+func (c *Core) FallingSilent(_ inside.Key, name vtop.NodeName) bool {
+	sinceAck := c.cfg.LeaseTime - c.TimeLeft()
+	if sinceAck > doubtAfter+beatInterval && sinceAck < min(c.cfg.NodeTimeout+cutOffDelay, c.cfg.LeaseTime) {
+		return true
+	}
+	v := c.Verdict(name)
+	return name != c.cfg.Name && v.Alive && v.Incarnation != 0 && v.SilentFor > doubtAfter
+}
 
 // Ping makes one empty call to a node, and returns nil if that node is serving.
 func (c *Core) Ping(ctx context.Context, name vtop.NodeName) error {

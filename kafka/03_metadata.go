@@ -166,18 +166,23 @@ func (c *call) metadataCode(err error) int16 {
 	return c.server.code(classAdmin, err)
 }
 
-// metadataWithLeaders builds the response again until no new leader is expected, or Config.LeaderWait has passed.
+// metadataWithLeaders builds the response again until no new leader is expected, or Config.LeaderWait has passed. For
+// a leader that is falling silent, that time begins with its verdict.
 func (c *call) metadataWithLeaders(req *kmsg.MetadataRequest, all bool) *metadataResponse {
 	deadline := c.frame.at.Add(c.server.cfg.LeaderWait)
 	var watch watcher
 	defer watch.stop()
 	for {
 		resp := c.metadata(req, all)
+		doubtful := c.awaitsVerdict(resp)
+		if doubtful {
+			deadline = time.Now().Add(c.server.cfg.LeaderWait)
+		}
 		if !time.Now().Before(deadline) || c.server.isDraining() {
 			return resp
 		}
 		waiting := c.leaderless(resp, all)
-		if len(waiting) == 0 && !c.server.pings.anyFails(c.server.ctx, c.node, resp.leaders()) {
+		if len(waiting) == 0 && !doubtful && !c.server.pings.anyFails(c.server.ctx, c.node, resp.leaders()) {
 			return resp
 		}
 		if len(waiting) > 0 && !watch.begin(c.node, waiting) {

@@ -11,6 +11,7 @@ import (
 // leaseMoves is the part of a Node that knows of moving leases; cluster.Core documents it.
 type leaseMoves interface {
 	DiskAvoided(inside.Key, vtop.NodeName) bool
+	FallingSilent(inside.Key, vtop.NodeName) bool
 	LeaseArrived(inside.Key) (recently bool, next <-chan struct{})
 	LeaseElsewhere(inside.Key, *fsm.State, vtop.Range) (vtop.Lease, bool)
 	Stopping(inside.Key, vtop.NodeName) bool
@@ -59,6 +60,24 @@ func (c *conn) needsCatchUp(r vtop.Range) bool {
 	}
 	_, led := v.leader(rg)
 	return !led
+}
+
+// verdictWait limits the wait of a Metadata request for the verdict on a silent leader.
+const verdictWait = 4 * time.Second
+
+// awaitsVerdict reports whether a Metadata response should wait, because it names a leader that is falling silent. That
+// is for franz-go, which would not ask again for five seconds, and has its own connections for records. In other clients
+// the wait would hold up the responses of healthy ranges.
+func (c *call) awaitsVerdict(resp *metadataResponse) bool {
+	if c.server.moves == nil || time.Since(c.frame.at) > verdictWait || !c.frame.conn.traffic.IsFranz() {
+		return false
+	}
+	for leader := range resp.leaders() {
+		if c.server.moves.FallingSilent(inside.Key{}, leader.name) {
+			return true
+		}
+	}
+	return false
 }
 
 // arrivalWait replaces a longer MaxWait after this node has taken over a lease. A consumer has one fetch in flight for

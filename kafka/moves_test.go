@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -51,6 +52,31 @@ func TestFetch_NoReferralToASlowNode(t *testing.T) {
 		req.Rack = "rack-n2"
 		if p := fetched(dial(t, c.nodes[node]).ask(t, req)); p.ErrorCode != 0 || p.PreferredReadReplica != want {
 			t.Errorf("n%d answers %+v, want a referral to %d", node+1, p, want)
+		}
+	}
+}
+
+// silentNode is leaseMoves for a cluster in which n1 misses heartbeats, until it has been asked about a number of times.
+type silentNode struct {
+	stoppingNode
+	asks *atomic.Int32
+}
+
+func (n silentNode) FallingSilent(_ inside.Key, name vtop.NodeName) bool {
+	return name == "n1" && n.asks.Add(-1) >= 0
+}
+
+func TestMetadata_OfFranzWaitsForTheVerdictOnASilentLeader(t *testing.T) {
+	c := newFakeCluster(t, 3, nil)
+	c.topic("t", 1)
+	for software, want := range map[string]int32{"kgo": -1, "apache-kafka-java": 3} {
+		var asks atomic.Int32
+		asks.Store(3)
+		c.set(func(c *fakeCluster) { c.nodes[1].server.moves = silentNode{asks: &asks} })
+		conn := dial(t, c.nodes[1])
+		conn.ask(t, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: software, ClientSoftwareVersion: "1"})
+		if conn.ask(t, metadataRequest(9, false, "t")); asks.Load() != want {
+			t.Errorf("%s got its answer with %d doubts left, want %d", software, asks.Load(), want)
 		}
 	}
 }

@@ -81,6 +81,8 @@ func (stoppingNode) LeaseElsewhere(inside.Key, *fsm.State, vtop.Range) (vtop.Lea
 	return vtop.Lease{}, false
 }
 
+func (stoppingNode) FallingSilent(inside.Key, vtop.NodeName) bool { return false }
+
 func (stoppingNode) DiskAvoided(inside.Key, vtop.NodeName) bool { return false }
 
 func (stoppingNode) LeaseArrived(inside.Key) (bool, <-chan struct{}) { return false, nil }

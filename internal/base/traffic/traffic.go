@@ -121,6 +121,13 @@ func (c *Conn) IsRdkafka() bool {
 		strings.Contains(c.who.Version, "rdkafka")
 }
 
+// IsFranz reports whether the client is franz-go, under its default name.
+func (c *Conn) IsFranz() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.who.Software == "kgo"
+}
+
 // IsTransactional reports whether the client has used a transactional id.
 func (c *Conn) IsTransactional() bool {
 	c.mu.Lock()
