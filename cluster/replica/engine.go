@@ -228,6 +228,7 @@ func (e *Engine) updateRole(st *fsm.State, r vtop.Range) {
 	}
 	topic, _ := st.Topic(r.Topic)
 	s.imported.Store(topic.Source != nil)
+	s.limit.begin(topic)
 	held := rg.Lease.HeldBy(e.self, e.cfg.Incarnation())
 	if ld := s.leading.Load(); ld != nil && (!held || !rg.Started || ld.epoch != rg.Lease.Epoch || ld.self != mine.ID) {
 		s.stopLeading(&vtop.FencedError{Range: r, Claimed: ld.epoch, Applied: rg.Lease, Reason: "lease moved"})

@@ -126,21 +126,34 @@ func (e *Engine) fullDisk(rg *fsm.Range) string {
 	return ""
 }
 
-// watchLimit runs on every replica, so that the next leader knows of a lowered limit too. It reports whether the log
-// has a segment that is deleted for that reason.
+// watchLimit runs on every replica, so that the next leader knows of a lowered limit too. It reports whether such a
+// limit applies, because the leader's log end may be reported later.
 //
 // Only a committed segment can be deleted, and full followers may lack its last records. They then take them from the
 // reserve of their disks. So do the voters of a range that moves, up to the settle mark, because a voter can leave only
 // if the others have its records.
-func (e *Engine) watchLimit(st *fsm.State, rg *fsm.Range, s *slot, log *storage.Log) (deleting bool) {
+func (e *Engine) watchLimit(st *fsm.State, rg *fsm.Range, s *slot, log *storage.Log) (lowered bool) {
+	deleting := false
 	if topic, ok := st.Topic(rg.ID.Topic); ok {
 		oversize := s.limit.oversize(topicconfig.Parse(topic.Settings()), e.lacksSpace(rg))
-		deleting = oversize < retention.NoOversize &&
-			slices.ContainsFunc(log.Segments(), func(seg storage.SegmentInfo) bool { return seg.Bytes > oversize })
+		lowered = oversize < retention.NoOversize
+		deleting = lowered &&
+			slices.ContainsFunc(log.Segments(), func(seg storage.SegmentInfo) bool {
+				return sizeAtLeader(seg, rg.LogEnd) > oversize
+			})
 	}
 	_, votes := rg.VoterOn(e.self)
 	log.FollowIntoReserve(deleting || votes && !onTarget(rg) && log.End() < rg.SettleMark)
-	return deleting
+	return lowered
+}
+
+// sizeAtLeader estimates a segment's size in the leader's log, which ends at leaderEnd. The records that a follower's
+// tail lacks count twice its average, because too low an estimate would keep the disks full.
+func sizeAtLeader(seg storage.SegmentInfo, leaderEnd vtop.Offset) int64 {
+	if seg.State != storage.SegmentTail || seg.End <= seg.Base || seg.End >= leaderEnd {
+		return seg.Bytes
+	}
+	return seg.Bytes + 2*int64(leaderEnd-seg.End)*(seg.Bytes/int64(seg.End-seg.Base))
 }
 
 // lacksSpace reports whether full disks would keep a range from taking writes while this node leads it.
@@ -167,6 +180,16 @@ type limitWatch struct {
 	// last is the limit at the previous call, if known is set.
 	last           int64
 	known, lowered bool
+}
+
+// begin records the first limit. An operator may lower it before the first round of duties.
+func (w *limitWatch) begin(topic *fsm.Topic) {
+	w.mu.Lock()
+	known := w.known
+	w.mu.Unlock()
+	if !known {
+		w.oversize(topicconfig.Parse(topic.Settings()), false)
+	}
 }
 
 // oversize returns the size above which a segment is deleted regardless of the bytes that remain.

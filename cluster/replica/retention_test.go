@@ -8,6 +8,8 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/service/retention"
+	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -160,5 +162,26 @@ func TestLimitWatch_NeedsALowerLimitOnFullDisks(t *testing.T) {
 		if got := w.oversize(cfg, step.full); got != step.want {
 			t.Errorf("%s: segments above %d bytes are deleted, want %d", step.what, got, step.want)
 		}
+	}
+}
+
+// The leader's tail is just above the size from which it is deleted, and the follower's just below.
+func TestSizeAtLeader_CountsTheRecordsThatAFollowerLacks(t *testing.T) {
+	const record, oversize = 65_600, 18_400_000
+	tail := storage.SegmentInfo{State: storage.SegmentTail, Base: 100, End: 380, Bytes: 280 * record}
+	if size := sizeAtLeader(tail, 382); size <= oversize {
+		t.Errorf("two records behind: %d bytes, want more than %d", size, oversize)
+	}
+	if size := sizeAtLeader(tail, 380); size != tail.Bytes {
+		t.Errorf("up to date: %d bytes, want %d", size, tail.Bytes)
+	}
+}
+
+func TestLimitWatch_SeesAChangeBeforeTheFirstDuties(t *testing.T) {
+	c := newCluster(t, 1, 1)
+	c.lead("a", c.r(0))
+	w := &c.nodes["a"].engine.slots.get(c.r(0), false).limit
+	if w.oversize(topicconfig.Parse(map[string]string{"retention.bytes": "3000000"}), true) == retention.NoOversize {
+		t.Error("the lower limit was not noticed")
 	}
 }
