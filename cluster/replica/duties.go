@@ -158,6 +158,9 @@ func (e *Engine) replicaDuties(ctx context.Context, s *slot) alarm {
 	// segment, this call is the only one that closes it.
 	e.closeCatalogued(st, s.r, log)
 	s.publish(st, log)
+	if closed := log.Closed(); len(closed) > 0 && closed[0].End <= rg.LogStart {
+		e.slow.add(s.r) // it was closed after the log start had moved
+	}
 	next := alarm{busy: e.Compactor.Follow(st, rg)}
 	next.busy = e.watchLimit(st, rg, s, log) || next.busy
 	if ld != nil {

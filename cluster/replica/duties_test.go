@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -348,4 +349,28 @@ func TestTopicDeletion_RemovesTheDirectories(t *testing.T) {
 	if res := a.produce(r, "y"); !errors.Is(res.Err, vtop.ErrUnknownRange) {
 		t.Fatalf("%+v", res)
 	}
+}
+
+// A follower applies the seal and the deletion of a segment together, and no later record closes its tail.
+func TestDuties_FollowerDeletesATailThatItNeverSawInTheCatalogue(t *testing.T) {
+	c := newCluster(t, 3, 1)
+	r := c.r(0)
+	epoch, a, b := c.lead("a", r), c.nodes["a"], c.nodes["b"]
+	a.mustProduce(r, "x", "y")
+	c.awaitSame("a", r)
+	resume := b.lag()
+	if _, err := a.store.Get(r).CloseTail(epoch); err != nil {
+		t.Fatal(err)
+	}
+	c.catalogued("a", r, 1)
+	c.mustPropose(&fsm.MoveLogStart{Range: r, Epoch: epoch, Start: 2})
+	slow := &b.engine.slots.get(r, false).slow
+	slow.Lock()
+	resume()
+	c.await("b to apply both", func() bool { return b.machine.Applied() >= c.state().Index() })
+	slow.Unlock()
+	c.await("b to delete the records", func() bool {
+		c.duties("b")
+		return !slices.ContainsFunc(b.store.Get(r).Segments(), func(s storage.SegmentInfo) bool { return s.Bytes > 0 })
+	})
 }

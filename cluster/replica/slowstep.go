@@ -332,14 +332,17 @@ func (e *Engine) followLogStart(s *slot, rg *fsm.Range, log *storage.Log) {
 }
 
 // closeCatalogued closes the tail if the last catalogued segment ends at the log end, so that the next record starts a
-// new segment on every replica (I9). Earlier segment boundaries arrive with the records that follow them.
+// new segment on every replica (I9). Earlier segment boundaries arrive with the records that follow them. Retention may
+// already have removed that segment from the catalogue: the tail must then be closed, so that it can be deleted.
 func (e *Engine) closeCatalogued(st *fsm.State, r vtop.Range, log *storage.Log) {
-	last, ok := st.LastSegment(r)
-	if !ok || log == nil || last.End != log.End() {
+	rg, ok := st.Range(r)
+	if !ok || log == nil || rg.CatalogueEnd != log.End() {
 		return
 	}
-	if err := log.CloseAt(last.End); err != nil {
-		e.log.Warn("cannot close a catalogued segment", "range", st.RangeName(r), "base", last.Base, "end",
-			last.End, "error", err)
+	if _, listed := st.LastSegment(r); !listed && (rg.CatalogueEnd > rg.LogStart || divergesBelow(st, log, log.End())) {
+		return
+	}
+	if err := log.CloseAt(rg.CatalogueEnd); err != nil {
+		e.log.Warn("cannot close a catalogued segment", "range", st.RangeName(r), "end", rg.CatalogueEnd, "error", err)
 	}
 }
