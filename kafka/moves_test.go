@@ -56,7 +56,8 @@ func TestFetch_NoReferralToASlowNode(t *testing.T) {
 	}
 }
 
-// silentNode is leaseMoves for a cluster in which n1 misses heartbeats, until it has been asked about a number of times.
+// silentNode is leaseMoves for a cluster in which n1 misses heartbeats, until it has been asked about a number of
+// times.
 type silentNode struct {
 	stoppingNode
 	asks *atomic.Int32

@@ -17,8 +17,10 @@ func TestStatus_SlowDisks(t *testing.T) {
 		disks         map[string]adminapi.LocalDisk
 		problem, note string
 	}{
-		"demoted":   {disks: map[string]adminapi.LocalDisk{"n2": demoted}, problem: "503ms, and 800µs on the other nodes. Its leases"},
-		"two":       {disks: map[string]adminapi.LocalDisk{"n2": demoted, "n3": slow}, problem: "1 range has no majority without it"},
+		"demoted": {disks: map[string]adminapi.LocalDisk{"n2": demoted},
+			problem: "503ms, and 800µs on the other nodes. Its leases"},
+		"two": {disks: map[string]adminapi.LocalDisk{"n2": demoted, "n3": slow},
+			problem: "1 range has no majority without it"},
 		"load":      {disks: map[string]adminapi.LocalDisk{"n2": follows}, problem: "add nodes or faster disks"},
 		"recovered": {disks: map[string]adminapi.LocalDisk{"n2": {Demoted: true, ReturnsMS: 61_000}}, note: "return in 1m1s"},
 		"all":       {disks: map[string]adminapi.LocalDisk{"n1": long, "n2": long}, note: "up to 503ms on n1 and n2"},
