@@ -32,7 +32,7 @@ import (
 //   - acks=-1 always waits for a majority (I1). acks=1 waits for the local fsync. acks=0 has no response: as in
 //     Kafka, an error closes the connection, which makes the client look up the new leader.
 //   - Before the node rejects a range that it does not lead or know, it applies all metadata that was committed when
-//     the request arrived (Node.CatchUp). If the Raft leader does not respond, an unknown topic gets
+//     the request arrived (catchUp, refresh). If the Raft leader does not respond, an unknown topic gets
 //     NOT_LEADER_OR_FOLLOWER. If the range has no live leader, the request waits up to Config.LeaderWait.
 //   - Admission waits up to Config.LeaderWait while this node is being promoted to leader, and up to the request's
 //     timeout while the range's buffers are full or its lease is about to move. After that, only that range fails,
@@ -245,7 +245,7 @@ func (a *admission) topic(p *produceCall, t *kmsg.ProduceRequestTopic) {
 		case err != nil:
 			part.fail(err)
 		case !hasRange(topic, rp.Partition):
-			part.fail(unlessUnready(a.catchUpErr, ref.noRange(topic != nil, rp.Partition)))
+			part.fail(a.frame.unlessOutdated(ref.noRange(topic != nil, rp.Partition)))
 		default:
 			a.part(part, vtop.Range{Topic: topic.ID, Index: rp.Partition}, rp.Records, topic.Settings())
 		}
@@ -269,8 +269,8 @@ func (a *admission) find(ref topicRef, parts []kmsg.ProduceRequestTopicPartition
 		return nil, a.frame.protectAuditTopic(acl.Write, acl.Topic, topic.Name)
 	}
 	missing := func(rp kmsg.ProduceRequestTopicPartition) bool { return !hasRange(topic, rp.Partition) }
-	if !a.caughtUp && slices.ContainsFunc(parts, missing) && !a.state.Deleted(ref.id) {
-		a.catchUp()
+	if slices.ContainsFunc(parts, missing) && !a.state.Deleted(ref.id) && a.frame.refresh() {
+		a.state = a.conn.server.node.State()
 		return a.find(ref, parts)
 	}
 	return topic, nil

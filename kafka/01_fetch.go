@@ -68,19 +68,19 @@ type fetch struct {
 	small  bool  // the pass has no memory reserved: see attemptSmall
 	memory claim // for the response
 	// Results of the last pass over the ranges.
-	bytes      int
-	gapBytes   int                 // the part of bytes that is in batches without a record for the client
-	reads      []rangeRead         // the ranges that had records or an error
-	read       map[vtop.Range]bool // the ranges that had records to read
-	behind     bool                // a range has more records than the response
-	final      bool                // an error, a diverging epoch or a referral must be returned now
-	promoting  bool                // a range will soon have a leader, on this node or another
-	leadBy     bool                // wait no longer than Config.LeaderWait, then return the error
-	outdated   bool                // a refusal may be wrong because this node has not caught up with the metadata
-	leaders    []broker            // the brokers named in leader hints
-	doubtful   []vtop.Range        // the client's offset is above the end here, and the lease is not confirmed yet
-	caughtUp   bool                // Server.catchUp was called
-	catchUpErr error               // the Raft leader did not answer
+	bytes     int
+	gapBytes  int                 // the part of bytes that is in batches without a record for the client
+	reads     []rangeRead         // the ranges that had records or an error
+	read      map[vtop.Range]bool // the ranges that had records to read
+	behind    bool                // a range has more records than the response
+	final     bool                // an error, a diverging epoch or a referral must be returned now
+	promoting bool                // a range will soon have a leader, on this node or another
+	leadBy    bool                // wait no longer than Config.LeaderWait, then return the error
+	outdated  bool                // a refusal may be wrong because this node has not caught up with the metadata
+	leaders   []broker            // the brokers named in leader hints
+	doubtful  []vtop.Range        // the client's offset is above the end here, and the lease is not confirmed yet
+	caughtUp  bool                // Server.catchUp was called
+	missing   bool                // a range is unknown, and frame.refresh may find it
 	// confirmed holds the results of Node.Confirm for the doubtful ranges.
 	confirmed map[vtop.Range]error
 }
@@ -161,7 +161,7 @@ func (w *fetch) wait() (out *buffer, err error) {
 		if w.leadBy || w.promoting && leadBy.After(until) {
 			until = leadBy
 		}
-		unsure := w.outdated || len(w.doubtful) > 0 || w.near.needsPermits()
+		unsure := w.outdated || w.missing || len(w.doubtful) > 0 || w.near.needsPermits()
 		// Even at shutdown, an unconfirmed OFFSET_OUT_OF_RANGE must not reach the client.
 		if !unsure && (w.enough() || !time.Now().Before(until)) || s.isDraining() && len(w.doubtful) == 0 {
 			return out, nil
@@ -253,7 +253,7 @@ func (w *fetch) pass(out *buffer) {
 	state, unready := w.conn.server.metadata()
 	v := w.conn.viewAt(state)
 	e := fetchEncoder{encoder: encoder{b: out.b[:0], version: w.frame.version}, committed: w.req.IsolationLevel == 1}
-	w.bytes, w.final, w.promoting, w.leadBy, w.outdated = 0, false, false, false, false
+	w.bytes, w.final, w.promoting, w.leadBy, w.outdated, w.missing = 0, false, false, false, false, false
 	w.ranges, w.leaders, w.doubtful, w.reads = w.ranges[:0], w.leaders[:0], w.doubtful[:0], w.reads[:0]
 	w.near.followed, w.behind, w.gapBytes = w.near.followed[:0], false, 0
 	w.entry, w.turn, w.tier = 0, turn{first: w.turn.first, spare: w.turn.spare}, tierFetch{}
@@ -291,12 +291,12 @@ func (w *fetch) absent(e *fetchEncoder, v *view, ref topicRef, index int32) {
 	_, known := ref.in(v.state)
 	err := ref.noRange(known, index)
 	if !v.state.Deleted(ref.id) {
-		if !w.caughtUp {
-			w.outdated = true
+		if !w.frame.refreshed {
+			w.missing = true
 			e.close(w.conn.server.code(classRead, err), -1, -1, fetchTail{})
 			return
 		}
-		err = unlessUnready(w.catchUpErr, err)
+		err = w.frame.unlessOutdated(err)
 	}
 	w.fail(e, v, vtop.Range{}, err)
 }
@@ -406,7 +406,11 @@ func (w *fetch) verify() {
 		w.near.renew(w.conn)
 	}
 	if w.outdated {
-		w.caughtUp, w.catchUpErr = true, w.conn.server.catchUp(w.conn.ctx)
+		w.caughtUp = true
+		_ = w.conn.server.catchUp(w.conn.ctx) // if the Raft leader does not respond, use the local metadata
+	}
+	if w.missing {
+		w.frame.refresh()
 	}
 	if len(w.doubtful) == 0 {
 		return

@@ -29,6 +29,8 @@ import (
 //   - Every producer of librdkafka gets a node that is stopping. If one response both drops a leader and names its
 //     successor, librdkafka can leave the range without a broker for a second.
 //   - A range without a live leader gets LEADER_NOT_AVAILABLE and its last epoch, which never decreases.
+//   - Before a requested topic is called unknown, the node asks the Raft leader (new_topics.go). Without an answer, the
+//     topic gets LEADER_NOT_AVAILABLE.
 //   - A topic that is requested by name and does not exist is created, if both the client (v4) and Config allow it.
 //   - A request waits up to Config.LeaderWait if a holder died in the last few seconds (see also pingTable). A request
 //     for specific topics also waits for ranges without a holder, such as new ones. This saves the client a backoff.
@@ -56,10 +58,22 @@ func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	if req.Version < 12 && usesIDOrNullName(req) {
 		return c.metadataRefused(req, kerr.InvalidRequest), nil
 	}
+	if lacksTopic(c.node.State(), req) {
+		c.frame.refresh()
+	}
 	if c.server.cfg.AutoCreate && (req.Version < 4 || req.AllowAutoTopicCreation) {
 		c.createMissing(viewOf(c.node), req)
 	}
 	return c.metadataWithLeaders(req, all), nil
+}
+
+// lacksTopic reports whether a requested topic is not in the state, but may be in a later one.
+func lacksTopic(state *fsm.State, req *kmsg.MetadataRequest) bool {
+	return slices.ContainsFunc(req.Topics, func(t kmsg.MetadataRequestTopic) bool {
+		ref := requestedTopic(&t)
+		_, known := ref.in(state)
+		return !known && ref.mayAppear(state)
+	})
 }
 
 // metadata builds the response from the present state.
@@ -140,10 +154,13 @@ func (c *call) metadataRefused(req *kmsg.MetadataRequest, code *kerr.Error) *met
 
 // metadataUnknown builds the response for a topic that does not exist.
 func (c *call) metadataUnknown(req *kmsg.MetadataRequest, ref topicRef) topicMetadata {
+	if ref.byID && c.frame.refreshErr != nil {
+		return c.metadataError(ref, c.frame.refreshErr)
+	}
 	if ref.byID {
 		return topicMetadata{code: kerr.UnknownTopicID.Code, id: ref.id}
 	}
-	if err := cmp.Or(c.frame.createErr[ref.name], checkTopicName(ref.name)); err != nil {
+	if err := cmp.Or(c.frame.createErr[ref.name], checkTopicName(ref.name), c.frame.refreshErr); err != nil {
 		return c.metadataError(ref, err)
 	}
 	return topicMetadata{code: kerr.UnknownTopicOrPartition.Code, name: &ref.name,

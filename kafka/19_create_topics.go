@@ -19,7 +19,7 @@ import (
 // CreateTopics: v2-7
 //
 //   - Any node accepts the request. Each topic is created atomically with all its ranges. The response is sent after
-//     this node has applied the change.
+//     this node has applied the change, and has waited for the others (new_topics.go).
 //   - A partition count or replication factor of -1 selects the default from Config.
 //   - The cluster places the replicas, unless the request assigns them (assignment.go).
 //   - Package topicconfig validates the settings. The message of INVALID_CONFIG lists the allowed values.

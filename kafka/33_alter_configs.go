@@ -11,7 +11,6 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 func runAlterConfigs(c *call, req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) {
 	ctx, cancel := c.within(0)
 	defer cancel()
-	c.catchUpForChange()
 	for _, q := range req.Resources {
 		change := configChange{kind: q.ResourceType, name: q.ResourceName, resetOthers: true}
 		for _, kv := range q.Configs {

@@ -21,7 +21,6 @@ import (
 func runCreatePartitions(c *call, req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse) {
 	ctx, cancel := c.within(req.TimeoutMillis)
 	defer cancel()
-	c.catchUpForChange()
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		rt := kmsg.NewCreatePartitionsResponseTopic()

@@ -32,7 +32,6 @@ func runIncrementalAlterConfigs(c *call, req *kmsg.IncrementalAlterConfigsReques
 	resp *kmsg.IncrementalAlterConfigsResponse) {
 	ctx, cancel := c.within(0)
 	defer cancel()
-	c.catchUpForChange()
 	for i := range req.Resources {
 		q := &req.Resources[i]
 		rr := kmsg.NewIncrementalAlterConfigsResponseResource()

@@ -126,6 +126,8 @@ func (p *topicPage) add(name string, t *fsm.Topic) bool {
 	if t == nil {
 		if rt.ErrorCode = kerr.UnknownTopicOrPartition.Code; checkTopicName(name) != nil {
 			rt.ErrorCode = kerr.InvalidTopicException.Code
+		} else if err := p.call.frame.refreshErr; err != nil {
+			rt.ErrorCode = p.call.metadataCode(err)
 		}
 		p.resp.Topics = append(p.resp.Topics, rt)
 		return true

@@ -29,7 +29,6 @@ func runAlterShareGroupOffsets(c *call, req *kmsg.AlterShareGroupOffsetsRequest,
 	resp *kmsg.AlterShareGroupOffsetsResponse) {
 	groups, err := c.coordinatorFor(req.GroupID)
 	if err == nil {
-		c.catchUpForChange()
 		var starts []fsm.ShareStart
 		starts, resp.Topics = c.checkShareStarts(req.Topics)
 		err = groups.ResetShares(c, inside.Key{}, req.GroupID, starts, true)

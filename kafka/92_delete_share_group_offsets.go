@@ -21,7 +21,6 @@ func runDeleteShareGroupOffsets(c *call, req *kmsg.DeleteShareGroupOffsetsReques
 	resp *kmsg.DeleteShareGroupOffsetsResponse) {
 	groups, err := c.coordinatorFor(req.GroupID)
 	if err == nil {
-		c.catchUpForChange()
 		var names []string
 		for _, t := range req.Topics {
 			names = append(names, t.Topic)

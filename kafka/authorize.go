@@ -229,6 +229,6 @@ func (f *frame) change(t acl.ResourceType, name, detail string, validateOnly boo
 // changed reports an authorized change to the audit trail. err is its result.
 func (f *frame) changed(t acl.ResourceType, name, detail string, err error) {
 	e := f.event(t, name)
-	e.Detail = detail
+	e.Detail, f.madeChange = detail, f.madeChange || err == nil
 	f.conn.server.audit.Change(e, err)
 }

@@ -455,10 +455,15 @@ func (c *conn) answerOther(f *frame, out *buffer) error {
 		f.work.release()
 	}
 	repeated := cleanRequest(req, c.server.node.State())
-	resp, err := f.api.run(c.newCall(f), req)
+	if needsRefresh(req, c.server.node.State()) && c.server.node.Ready() == nil {
+		f.refresh()
+	}
+	call := c.newCall(f)
+	resp, err := f.api.run(call, req)
 	if err != nil {
 		return err
 	}
+	call.spread()
 	cleanResponse(resp, repeated)
 	out.appendResponse(f, resp)
 	return nil

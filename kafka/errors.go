@@ -154,6 +154,7 @@ func refusef(code *kerr.Error, format string, args ...any) error {
 
 // adminAnswer returns the error code and message for a part of an admin response, and counts the error. err may be nil.
 func (c *call) adminAnswer(err error) (int16, *string) {
+	err = c.frame.unlessOutdated(err)
 	code := c.server.code(classAdmin, c.frame.asThrottled(err))
 	if err != nil {
 		c.server.metrics.failed(c.frame.api.key, code)

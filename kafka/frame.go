@@ -53,6 +53,9 @@ type frame struct {
 	// askedLeader is set once catchUpOnce has run, and catchUpErr is its result.
 	askedLeader bool
 	catchUpErr  error
+	// refreshed is set once refresh has run, and refreshErr is its result. madeChange is set once a change has succeeded.
+	refreshed, madeChange bool
+	refreshErr            error
 	// unsupported marks an ApiVersions request of an unsupported version. Only that API responds in this case.
 	unsupported bool
 	// response is set on a SASL request, which the reader has already run. bare marks one without a request header.

@@ -15,9 +15,9 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// catchUp applies all metadata that was committed before the call. A client may learn about a new leader or topic
+// catchUp applies all metadata that was committed before the call. A client may learn about a new leader
 // from another node before this node does. So the handlers call catchUp once before they report that this node
-// does not lead or know a range; a wrong error would cost the client a backoff. It fails if the Raft leader does not
+// does not lead a range; a wrong error would cost the client a backoff. It fails if the Raft leader does not
 // respond within Config.LeaderWait.
 func (s *Server) catchUp(ctx context.Context) error {
 	if s.cfg.LeaderWait == 0 {
@@ -51,11 +51,19 @@ func (c *call) awaitLeading(listed iter.Seq[namedRange]) (state *fsm.State, unre
 		_, err := c.node.StartOffset(r, vtop.AnyEpoch)
 		return err != nil
 	}
-	if ranges, all := c.listedRanges(state, listed); unready != nil || all && !slices.ContainsFunc(ranges, refuses) {
+	ranges, all := c.listedRanges(state, listed)
+	if unready == nil && !all {
+		c.frame.refresh()
+		state = c.node.State()
+		ranges, _ = c.listedRanges(state, listed)
+	}
+	if unready != nil || !slices.ContainsFunc(ranges, refuses) {
 		return state, unready
 	}
-	unready = c.server.catchUp(c)
-	ranges, _ := c.listedRanges(c.node.State(), listed)
+	if all {
+		unready = c.server.catchUp(c)
+		ranges, _ = c.listedRanges(c.node.State(), listed)
+	}
 	for len(ranges) > 0 && time.Since(c.frame.at) < c.server.cfg.LeaderWait && !c.server.isDraining() {
 		_, err := c.node.StartOffset(ranges[0], vtop.AnyEpoch)
 		coming := errors.Is(err, vtop.ErrNotReady) || errors.Is(err, vtop.ErrNotLeader) && c.server.leaderComing(ranges[0])
@@ -129,7 +137,3 @@ func (v *view) hint(r vtop.Range, code int16) (leaderHint, bool) {
 	id, ok := v.leader(rg)
 	return leaderHint{id, int32(rg.LastEpoch)}, ok
 }
-
-// catchUpForChange is for requests that derive a change from the current metadata: the client may have made its last
-// change through another node. If the Raft leader does not respond in time, they use the local metadata.
-func (c *call) catchUpForChange() { _ = c.server.catchUp(c) }

@@ -31,13 +31,14 @@ type Server struct {
 	// Set once.
 	cfg  Config
 	node Node
-	// levels, transactions, transactionalData, tiers, orderedData, moves and shares are nil if the Node is none.
+	// levels, transactions, transactionalData, tiers, orderedData, moves, news and shares are nil if the Node is none.
 	levels            levelRaiser
 	transactions      transactionNode
 	transactionalData transactionalData
 	tiers             tiers
 	orderedData       orderedData
 	moves             leaseMoves
+	news              topicNews
 	shares            *leader.Service
 	log               hclog.Logger
 	audit             *audit.Trail
@@ -101,6 +102,7 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 	s.tiers, _ = node.(tiers)
 	s.orderedData, _ = node.(orderedData)
 	s.moves, _ = node.(leaseMoves)
+	s.news, _ = node.(topicNews)
 	if n, ok := node.(shareNode); ok {
 		s.shares = n.Shares(inside.Key{})
 	}

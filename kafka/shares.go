@@ -70,8 +70,6 @@ type shareCall struct {
 	// leaders are the brokers that hint has named.
 	leaders  []broker
 	caughtUp bool
-	// catchUpErr is set if the Raft leader has not answered.
-	catchUpErr error
 }
 
 // admit checks who sends the request. While the node may not know the ACLs, it returns vtop.ErrNotReady.
@@ -160,10 +158,10 @@ func (c *shareCall) find(r vtop.Range) error {
 		return refusef(kerr.UnknownTopicOrPartition, "a share group cannot read %s", fsm.OffsetsTopic.Name)
 	case hasRange(topic, r.Index):
 		return nil
-	case !state.Deleted(r.Topic) && c.catchUp():
+	case !state.Deleted(r.Topic) && c.frame.refresh():
 		return c.find(r)
 	}
-	return unlessUnready(c.catchUpErr, ref.noRange(known, r.Index))
+	return c.frame.unlessOutdated(ref.noRange(known, r.Index))
 }
 
 // catchUp applies all committed metadata, unless the request has done that before. It reports whether it did.
@@ -171,7 +169,8 @@ func (c *shareCall) catchUp() bool {
 	if c.caughtUp {
 		return false
 	}
-	c.caughtUp, c.catchUpErr = true, c.server.catchUp(c)
+	c.caughtUp = true
+	_ = c.server.catchUp(c) // if the Raft leader does not respond, use the local metadata
 	return true
 }
 

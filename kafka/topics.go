@@ -99,14 +99,15 @@ func (c *call) findRange(state *fsm.State, unready error, topic string, index in
 	if t, _ := state.ReadableTopicByName(topic); hasRange(t, index) {
 		return vtop.Range{Topic: t.ID, Index: index}, nil
 	}
-	return vtop.Range{}, unlessUnready(unready, fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, topic, index))
+	unknown := fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, topic, index)
+	return vtop.Range{}, unlessUnready(unready, c.frame.unlessOutdated(unknown))
 }
 
 // findRangeOf is findRange for a request that may refer to the topic by its id.
 func (c *call) findRangeOf(state *fsm.State, unready error, ref topicRef, index int32) (vtop.Range, error) {
 	name, known := ref.nameIn(state)
 	if !known {
-		return vtop.Range{}, unlessUnready(unready, ref.unknown())
+		return vtop.Range{}, unlessUnready(unready, c.frame.unlessOutdated(ref.unknown()))
 	}
 	return c.findRange(state, unready, name, index)
 }

@@ -18,7 +18,7 @@ import (
 func (a *Admin) handleImportMoves(mux *adminapi.Server) {
 	adminapi.PlanImport.Handle(mux, whenReady(a, planImport))
 	adminapi.MoveGroups.Handle(mux, whenReady(a, moveGroups))
-	adminapi.FinishImport.Handle(mux, whenReady(a, a.finishImport))
+	adminapi.FinishImport.Handle(mux, spreading(a, whenReady(a, a.finishImport)))
 	adminapi.CopyACLs.Handle(mux, whenReady(a, copyRules(importer.ACLs)))
 	adminapi.CopyQuotas.Handle(mux, whenReady(a, copyRules(importer.Quotas)))
 }

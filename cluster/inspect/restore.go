@@ -17,7 +17,7 @@ func (a *Admin) handleRestores(mux *adminapi.Server) {
 	adminapi.GetRestore.Handle(mux, whenReady(a, getRestore))
 	adminapi.BeginRestore.Handle(mux, whenReady(a, beginRestore))
 	adminapi.CancelRestore.Handle(mux, whenReady(a, cancelRestore))
-	adminapi.UndeleteTopic.Handle(mux, whenReady(a, undeleteTopic))
+	adminapi.UndeleteTopic.Handle(mux, spreading(a, whenReady(a, undeleteTopic)))
 }
 
 func getRestore(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.Restore, error) {

@@ -59,13 +59,13 @@ func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminap
 func (a *Admin) handleTopics(mux *adminapi.Server) {
 	adminapi.ListTopics.Handle(mux, whenReady(a, listTopics))
 	adminapi.GetTopic.Handle(mux, whenReady(a, a.getTopicWithUsage))
-	adminapi.CreateTopic.Handle(mux, whenReady(a, a.createTopic))
-	adminapi.AlterTopic.Handle(mux, planning(a, ofTopic, (*planner.Planner).AlterTopic))
-	adminapi.ConfigureTopic.Handle(mux, whenReady(a, configureTopic))
+	adminapi.CreateTopic.Handle(mux, spreading(a, whenReady(a, a.createTopic)))
+	adminapi.AlterTopic.Handle(mux, spreading(a, planning(a, ofTopic, (*planner.Planner).AlterTopic)))
+	adminapi.ConfigureTopic.Handle(mux, spreading(a, whenReady(a, configureTopic)))
 	adminapi.ListDefaults.Handle(mux, whenReady(a, listDefaults))
 	adminapi.AlterDefaults.Handle(mux, whenReady(a, alterDefaults))
-	adminapi.DeleteTopic.Handle(mux, whenReady(a, deleteTopic))
-	adminapi.AddRanges.Handle(mux, whenReady(a, addRanges))
+	adminapi.DeleteTopic.Handle(mux, spreading(a, whenReady(a, deleteTopic)))
+	adminapi.AddRanges.Handle(mux, spreading(a, whenReady(a, addRanges)))
 	adminapi.TrimTopic.Handle(mux, whenReady(a, a.trimTopic))
 	adminapi.TrimLocal.Handle(mux, whenReady(a, trimLocal))
 	adminapi.CountLocalUnread.Handle(mux, whenReady(a, a.countUnread))
@@ -150,7 +150,12 @@ func whenReady[Req, Resp any](a *Admin,
 		if err != nil {
 			return out, err
 		}
-		return answer(ctx, n, req)
+		var outdated error
+		if lacksTopic(n, req) {
+			outdated = refresh(ctx, n)
+		}
+		out, err = answer(ctx, n, req)
+		return out, unlessOutdated(err, outdated)
 	}
 }
 

@@ -104,8 +104,12 @@ func forCaller(err error) error {
 }
 
 func (m *Meta) handleReadIndex(ctx context.Context, _ transport.Caller,
-	_ *peerpb.ReadIndexRequest) (*peerpb.ReadIndexResponse, error) {
-	index, err := m.leaderReadIndex(ctx)
+	req *peerpb.ReadIndexRequest) (*peerpb.ReadIndexResponse, error) {
+	read := m.leaderReadIndex
+	if req.GetSkipBarrier() {
+		read = m.leaderLastCommand
+	}
+	index, err := read(ctx)
 	if err != nil {
 		return nil, err
 	}

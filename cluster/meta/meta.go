@@ -35,6 +35,9 @@ type Meta struct {
 	// barriers commits a Raft barrier while this node leads. reads asks the Raft leader for its read index.
 	barriers *sharedCall[struct{}]
 	reads    *sharedCall[uint64]
+	// refreshes asks the Raft leader for its last command. confirmed is this node's last proof of its role for that.
+	refreshes *sharedCall[uint64]
+	confirmed atomic.Pointer[confirmedRole]
 	// readyTerm is the term in which this node leads and has applied its barrier; 0 if it does not lead.
 	readyTerm atomic.Uint64
 	syncTimes atomic.Pointer[func(vtop.NodeName) time.Duration] // see UseSyncTimes
@@ -81,6 +84,8 @@ func Open(ctx context.Context, cfg Config) (*Meta, error) {
 	m.ctx, m.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	m.barriers = newSharedCall(m.commitBarrier, m.whileSlow(barrierTimeout), 0)
 	m.reads = newSharedCall(m.askReadIndex, m.whileSlow(readTimeout), readPause)
+	m.refreshes = newSharedCall(m.askLastCommand, m.whileSlow(refreshTimeout), refreshPause)
+	m.group.Go(func() { m.refreshes.loop(m.ctx) })
 	m.group.Go(func() { m.barriers.loop(m.ctx) })
 	m.group.Go(func() { m.reads.loop(m.ctx) })
 	m.group.Go(m.run)

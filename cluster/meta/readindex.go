@@ -12,8 +12,11 @@ import (
 
 // CatchUp returns nil once this node has applied everything that was committed when CatchUp was called. Otherwise the
 // error is vtop.ErrNotReady: the Raft leader did not answer, or ctx ended.
-func (m *Meta) CatchUp(ctx context.Context) error {
-	index, err := m.ReadIndex(ctx)
+func (m *Meta) CatchUp(ctx context.Context) error { return m.applyUpTo(ctx, m.reads) }
+
+// applyUpTo waits until this node has applied the index that the Raft leader gives as the answer to a question.
+func (m *Meta) applyUpTo(ctx context.Context, question *sharedCall[uint64]) error {
+	index, err := question.get(ctx, m.ctx)
 	if err == nil {
 		err = m.machine.WaitApplied(ctx, index)
 	}
@@ -32,6 +35,10 @@ func (m *Meta) askReadIndex(ctx context.Context) (uint64, error) {
 	if m.IsLeader() {
 		return m.leaderReadIndex(ctx)
 	}
+	return m.askLeader(ctx, &peerpb.ReadIndexRequest{})
+}
+
+func (m *Meta) askLeader(ctx context.Context, req *peerpb.ReadIndexRequest) (uint64, error) {
 	var hint *peerpb.LeaderHint
 	if s := m.server.Load(); s != nil {
 		hint = s.FindLeader(ctx)
@@ -39,7 +46,7 @@ func (m *Meta) askReadIndex(ctx context.Context) (uint64, error) {
 	if hint == nil {
 		return 0, fmt.Errorf("%w: node %q knows of no raft leader", vtop.ErrNotReady, m.name())
 	}
-	resp, err := transport.ReadIndex.CallAt(ctx, m.cfg.Peers, leaderTarget(hint), &peerpb.ReadIndexRequest{})
+	resp, err := transport.ReadIndex.CallAt(ctx, m.cfg.Peers, leaderTarget(hint), req)
 	if err != nil {
 		return 0, err
 	}

@@ -1770,7 +1770,9 @@ func (x *ProposeResponse) GetIndex() uint64 {
 }
 
 type ReadIndexRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// skip_barrier asks for the last committed command, without a write to the log. An older leader ignores it.
+	SkipBarrier   bool `protobuf:"varint,1,opt,name=skip_barrier,json=skipBarrier,proto3" json:"skip_barrier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1803,6 +1805,13 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
 	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ReadIndexRequest) GetSkipBarrier() bool {
+	if x != nil {
+		return x.SkipBarrier
+	}
+	return false
 }
 
 type ReadIndexResponse struct {
@@ -3985,8 +3994,9 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\acommand\x18\x01 \x01(\fR\acommand\"A\n" +
 	"\x0fProposeResponse\x12\x18\n" +
 	"\aoutcome\x18\x01 \x01(\fR\aoutcome\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\x12\n" +
-	"\x10ReadIndexRequest\"o\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"5\n" +
+	"\x10ReadIndexRequest\x12!\n" +
+	"\fskip_barrier\x18\x01 \x01(\bR\vskipBarrier\"o\n" +
 	"\x11ReadIndexResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x120\n" +

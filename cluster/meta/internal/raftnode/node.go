@@ -60,6 +60,7 @@ type Node struct {
 	hints    chan vtop.NodeName
 	transfer transferWatch
 	slow     slowLeader
+	commands commandSearch
 	// resigned is when this process last resigned after a slow write.
 	resigned atomic.Pointer[time.Time]
 	// reportedLeader is the leader that the voters named when they were last asked.
