@@ -13,7 +13,9 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/traffic"
+	"github.com/vtop-log/vtop/internal/base/volatile"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -43,9 +45,10 @@ type Admin struct {
 	traffic atomic.Pointer[traffic.Table]
 	readers readerWatch
 	filling fillWatch
-	// certs and drills are not changed once the port is open.
-	certs  []portCertificate
-	drills Drills
+	// volatile, certs and drills are not changed once the port is open.
+	volatile []adminapi.LocalVolatileDir
+	certs    []portCertificate
+	drills   Drills
 
 	mu      sync.Mutex
 	clients map[string]*adminapi.Client
@@ -63,6 +66,13 @@ func New(id *tlsid.Identity, trail *audit.Trail, log hclog.Logger) *Admin {
 func (a *Admin) SetStatus(why string) {
 	a.status.Store(&why)
 	a.noRoomToStart.Store(nil)
+}
+
+// ReportVolatile sets the node's directories that are in memory. Call it before the port opens.
+func (a *Admin) ReportVolatile(_ inside.Key, dirs []volatile.Dir) {
+	for _, d := range dirs {
+		a.volatile = append(a.volatile, adminapi.LocalVolatileDir(d))
+	}
 }
 
 // Attach sets the node.

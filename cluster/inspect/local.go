@@ -37,6 +37,7 @@ func (a *Admin) local(ctx context.Context, req adminapi.LocalRequest) (*adminapi
 		GossipFaults:      lookup.Convert(n.Meta().GossipFaults(), localGossipFault),
 		Stuck:             adminapi.GroupRanges(n.Stuck()),
 		MovesDrainedVotes: true,
+		VolatileDirs:      a.volatile,
 		BootstrapExpect:   n.BootstrapExpect(inside.Key{}),
 	}
 	if err := n.Ready(); err != nil {

@@ -140,6 +140,7 @@ func runDev(ctx context.Context, out io.Writer, dataDir string, count, portBase 
 	group.Go(func() error {
 		defer stopNodes()
 		fmt.Fprintf(out, "starting %d nodes, data under %s\n", count, dataDir)
+		noteVolatileDev(out, nodes)
 		if err := devReady(ctx, nodes); err != nil {
 			return err
 		}

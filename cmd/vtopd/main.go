@@ -123,6 +123,7 @@ func checkConfig(cmd *cobra.Command, c config, log hclog.Logger) error {
 		}
 		warnIfOpen(log, l.kafkaAddr, l.kafka)
 	}
+	warnIfVolatile(log, c)
 	fmt.Fprintf(cmd.OutOrStdout(), "configuration is valid: node %s, data directory %s\n", c.Name, c.DataDir)
 	return nil
 }

@@ -137,6 +137,7 @@ func (d *daemon) openAdmin() error {
 		d.operators.AddCertificate("peer and admin ports", d.tls)
 		d.registry.MustRegister(inspect.CertificateMetrics(d.tls)...)
 	}
+	d.operators.ReportVolatile(inside.Key{}, warnIfVolatile(d.log, d.cfg))
 	d.operators.WatchKafkaPort(d.kafkaPortsOpen)
 	if d.cfg.allowDrills {
 		drills := newDrills(d.cfg.supervised, d.log)

@@ -58,6 +58,7 @@ var layers = []struct {
 	{"internal/base/floorpack", []string{""}, "a node without metadata must read the floors in its Raft log too"},
 	{"internal/base/share", []string{""}, "the rules of share groups are pure, for the state machine and the leader"},
 	{"internal/base/asidenote", nil, "the store writes these notes, and the node acts on them"},
+	{"internal/base/volatile", nil, "vtopd finds the directories in memory, and the status uses the same words"},
 	{"internal/base/aborted", []string{"batch"}, "vtopctl and an import read committed records by one rule"},
 
 	// The three siblings.
@@ -116,7 +117,7 @@ var layers = []struct {
 	{"cluster/protocol/...", []string{"", "cluster/protocol/..."}, "the protocol core is pure"},
 	{"cluster/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
 		"loglimit", "wait", "acl", "credential", "audit", "internal/base/traffic", "internal/service/defaults",
-		"internal/service/objstore", "internal/service/archive/...", "internal/base/floorpack",
+		"internal/service/objstore", "internal/service/archive/...", "internal/base/floorpack", "internal/base/volatile",
 		"internal/service/imports/...", "internal/base/registrytopic", "internal/base/share",
 		"internal/service/share/...", "internal/base/asidenote", "internal/service/retention",
 		"internal/service/idle", "internal/base/admit"}, "one node put together"},
@@ -161,7 +162,8 @@ var layers = []struct {
 	{"cmd/vtopd/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
 		"kafka/...", "cmd/vtopd/...", "cmd/internal/cli/...", "loglimit", "wait", "acl", "audit", "auth",
 		"internal/service/objstore", "internal/service/archive", "cmd/internal/child", "cmd/internal/console",
-		"cmd/internal/fleet", "cmd/internal/display", "cmd/internal/configfile", "cmd/internal/sourcelogin"},
+		"cmd/internal/fleet", "cmd/internal/display", "cmd/internal/configfile", "cmd/internal/sourcelogin",
+		"internal/base/volatile"},
 		"the daemon wires all"},
 	{"test/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...", "kafka/...",
 		"drill/...", "test/...", "wait", "acl", "credential", "audit", "internal/base/resend", "internal/service/defaults",

@@ -71,6 +71,8 @@ type Local struct {
 	Drills *LocalDrills `json:"drills,omitempty"`
 	// FullDisk is set while this node accepts no records because there is no space.
 	FullDisk *LocalFullDisk `json:"full_disk,omitempty"`
+	// VolatileDirs were in memory when the process started. An older vtopd does not report them.
+	VolatileDirs []LocalVolatileDir `json:"volatile_dirs,omitempty"`
 	// LargestTopics use the most space on this node, the largest first. It is set only with FullDisk.
 	LargestTopics []LocalTopicSize `json:"largest_topics,omitempty"`
 	// SetAside is set if it was asked for, and the node has set something aside.
@@ -101,6 +103,13 @@ type LocalFullDisk struct {
 	NeededBytes uint64 `json:"needed_bytes"`
 	// RaftBytes is how much Raft's log can still take on this disk.
 	RaftBytes int64 `json:"raft_bytes"`
+}
+
+// LocalVolatileDir is a directory whose files a reboot loses. Setting is the flag of vtopd that leads to it.
+type LocalVolatileDir struct {
+	Setting    string `json:"setting"`
+	Path       string `json:"path"`
+	FileSystem string `json:"file_system"`
 }
 
 // LocalTopicSize is the size of a topic's replicas on one node.

@@ -27,7 +27,7 @@ func (d Diagnosis) notes() (out []string) {
 		out = append(out, fmt.Sprintf("Balancing is paused since %s: %s. vtopctl balance resume continues it",
 			b.Since.Format(time.RFC3339), b.Why))
 	}
-	return slices.Concat(out, d.roomNotes(), d.slowDiskNotes(), d.letterNotes(), d.registryNotes())
+	return slices.Concat(d.volatileNotes(), out, d.roomNotes(), d.slowDiskNotes(), d.letterNotes(), d.registryNotes())
 }
 
 // letterNotes names the first groups whose next dead letter will fail.

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package volatile
+
+func (mounts) inMemory(string) string { return "" }
