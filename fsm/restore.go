@@ -31,6 +31,9 @@ type RestorePlan struct {
 	NextProducerID int64 `cbor:"10,keyasint,omitempty"`
 	// Bytes is the size of all replicas. It is for display only.
 	Bytes int64 `cbor:"11,keyasint,omitempty"`
+	// JoinSlices makes one segment of consecutive small slices. It is a part of the plan, because the feature level can
+	// rise during a restore.
+	JoinSlices bool `cbor:"12,keyasint,omitempty" since:"joined-slices"`
 }
 
 // RestoreTopic is one topic of a restore.

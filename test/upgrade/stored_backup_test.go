@@ -81,6 +81,29 @@ func TestStored_BackupAndTiersAreContinued(t *testing.T) {
 	c.MustCtl("drill", "restore", "--dir", t.TempDir())
 }
 
+// A restore joins the slices of a release only after the upgrade is finalized.
+func TestStored_SlicesAreJoinedFromTheirLevel(t *testing.T) {
+	r := release.LastWithout(feature.JoinedSlices)
+	c := startRelease(t, r, harness.Options{Flags: []string{"--store", t.TempDir()}})
+	c.createTopic("orders", 1, 3)
+	for range 5 {
+		c.produce("orders", 0, 20, 100, kgo.NoCompression())
+		c.MustCtl("backup", "now")
+	}
+	c.stopAll()
+	c.startAll("")
+	c.requireHealthy()
+	restore := func(as, want string) {
+		c.MustCtl("restore", "--topic", "orders", "--as", as)
+		if out, _, _ := c.Nodes[0].Ctl("scrub", as+"/0"); !strings.Contains(out, want+" ok, 0 bad, 0 unknown") {
+			t.Errorf("want %s segments of %s on all replicas together:\n%s", want, as, out)
+		}
+	}
+	restore("below", "15")
+	c.MustCtl("upgrade", "finalize")
+	restore("joined", "6")
+}
+
 // lastPoint opens a directory as a store, and reads its last point.
 func (c *storedCluster) lastPoint(dir string) (objstore.Store, *archive.Point) {
 	at, err := objstore.Parse(dir)

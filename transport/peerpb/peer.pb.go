@@ -3503,7 +3503,9 @@ type RestoreResponse struct {
 	// Empty on success.
 	Failure string `protobuf:"bytes,1,opt,name=failure,proto3" json:"failure,omitempty"`
 	// Set if a retry cannot succeed.
-	Final         bool `protobuf:"varint,2,opt,name=final,proto3" json:"final,omitempty"`
+	Final bool `protobuf:"varint,2,opt,name=final,proto3" json:"final,omitempty"`
+	// The root of the segment, if the order has joined slices.
+	Root          []byte `protobuf:"bytes,3,opt,name=root,proto3" json:"root,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3550,6 +3552,13 @@ func (x *RestoreResponse) GetFinal() bool {
 		return x.Final
 	}
 	return false
+}
+
+func (x *RestoreResponse) GetRoot() []byte {
+	if x != nil {
+		return x.Root
+	}
+	return nil
 }
 
 type PauseWritesRequest struct {
@@ -4111,10 +4120,11 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x12CheckStoreResponse\x12\x18\n" +
 	"\afailure\x18\x01 \x01(\tR\afailure\"&\n" +
 	"\x0eRestoreRequest\x12\x14\n" +
-	"\x05order\x18\x01 \x01(\fR\x05order\"A\n" +
+	"\x05order\x18\x01 \x01(\fR\x05order\"U\n" +
 	"\x0fRestoreResponse\x12\x18\n" +
 	"\afailure\x18\x01 \x01(\tR\afailure\x12\x14\n" +
-	"\x05final\x18\x02 \x01(\bR\x05final\"I\n" +
+	"\x05final\x18\x02 \x01(\bR\x05final\x12\x12\n" +
+	"\x04root\x18\x03 \x01(\fR\x04root\"I\n" +
 	"\x12PauseWritesRequest\x123\n" +
 	"\x05items\x18\x01 \x03(\v2\x1d.vtop.peer.v1.PauseWritesItemR\x05items\"R\n" +
 	"\x0fPauseWritesItem\x12)\n" +

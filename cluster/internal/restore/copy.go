@@ -22,8 +22,8 @@ import (
 const (
 	// downloads is the number of objects that a node downloads at a time, each with a buffer of one chunk (I13).
 	downloads = 8
-	// An object of at most smallObject bytes counts for a fraction, because it mostly waits for the store. A range has
-	// dozens of such slices.
+	// An object of at most smallObject bytes counts for a fraction, because it mostly waits for the store. An order to
+	// join slices counts as large, because it downloads several at a time.
 	smallObject, smallPerLarge = 4 << 20, 4
 	// reportEvery is the time between two reports of the progress.
 	reportEvery = time.Second
@@ -39,6 +39,8 @@ type copier struct {
 	index  uint64
 	nodes  map[vtop.NodeName]*nodeCopy
 	copied atomic.Int64
+	// segments has those of each range of the point.
+	segments map[*archive.Range][]*segment
 }
 
 // nodeCopy is the work of one node.
@@ -61,7 +63,8 @@ type replicaCopy struct {
 }
 
 func newCopier(s *Service, job *fsm.Restore, topics []*archive.Topic) *copier {
-	c := &copier{Service: s, job: job, index: s.Machine.Applied(), nodes: map[vtop.NodeName]*nodeCopy{}}
+	c := &copier{Service: s, job: job, index: s.Machine.Applied(), nodes: map[vtop.NodeName]*nodeCopy{},
+		segments: map[*archive.Range][]*segment{}}
 	for i, t := range job.Topics {
 		for index, nodes := range t.Ranges {
 			r := replicaCopy{vtop.Range{Topic: t.ID, Index: int32(index)}, fmt.Sprintf("%s/%d", topics[i].Name, index),
@@ -69,6 +72,7 @@ func newCopier(s *Service, job *fsm.Restore, topics []*archive.Topic) *copier {
 			if r.End() == 0 {
 				continue // it starts like a range of a new topic
 			}
+			c.segments[r.Range] = segmentsOf(r.Objects, job.JoinSlices)
 			for _, name := range nodes {
 				if c.nodes[name] == nil {
 					c.nodes[name] = &nodeCopy{name: name, slots: semaphore.NewWeighted(downloads * smallPerLarge),
@@ -147,7 +151,7 @@ func majoritiesWithout(job *fsm.Restore, absent []vtop.NodeName) bool {
 // copyReplica retries until the node has the replica. It believes a final error only the second time, because a broken
 // download can look like a damaged object.
 func (c *copier) copyReplica(ctx context.Context, n *nodeCopy, r replicaCopy) error {
-	counted, pause := make([]bool, len(r.Objects)), retry
+	counted, pause := make([]bool, len(c.segments[r.Range])), retry
 	for refused := false; ; {
 		err := c.tryReplica(ctx, n, r, counted)
 		if err == nil || ctx.Err() != nil {
@@ -163,37 +167,43 @@ func (c *copier) copyReplica(ctx context.Context, n *nodeCopy, r replicaCopy) er
 	}
 }
 
-// tryReplica sends all orders of a replica. counted says which objects are part of the progress already.
+// tryReplica sends all orders of a replica. counted says which segments are part of the progress already.
 func (c *copier) tryReplica(ctx context.Context, n *nodeCopy, r replicaCopy, counted []bool) error {
-	send := func(ctx context.Context, o *order) error {
+	send := func(ctx context.Context, o *order) (root []byte, _ error) {
 		weight := int64(smallPerLarge)
-		if o.Object != nil && o.Object.Bytes <= smallObject {
+		if o.Object != nil && o.Object.Bytes <= smallObject && len(o.Slices) == 0 {
 			weight = 1
 		}
 		if err := n.slots.Acquire(ctx, weight); err != nil {
-			return err
+			return nil, err
 		}
 		defer n.slots.Release(weight)
 		o.Restore, o.Index, o.Range = c.job.ID, c.index, r.id
-		err := c.send(ctx, n.name, o)
+		root, err := c.send(ctx, n.name, o)
 		if err == nil {
 			n.trouble.Store(nil)
 		}
-		return err
+		return root, err
 	}
-	positions := make([]int, len(r.Objects))
+	segments := c.segments[r.Range]
+	positions := make([]int, len(segments))
 	for i := range positions {
 		positions[i] = i
 	}
 	if err := parallel.Each(ctx, positions, downloads, func(ctx context.Context, i int) error {
-		err := send(ctx, &order{Object: &r.Objects[i]})
+		o := segments[i].order()
+		root, err := send(ctx, o)
+		if err == nil {
+			err = segments[i].agree(root)
+		}
 		if err == nil && !counted[i] {
 			counted[i] = true
-			c.copied.Add(r.Objects[i].Bytes)
+			c.copied.Add(o.Object.Bytes)
 		}
 		return err
 	}); err != nil {
 		return err
 	}
-	return send(ctx, &order{Adopt: adoptionOf(r.Range)})
+	_, err := send(ctx, &order{Adopt: adoptionOf(r.Range, objectsOf(segments))})
+	return err
 }

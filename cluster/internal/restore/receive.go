@@ -14,12 +14,13 @@ import (
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/objstore"
 	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/staging"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// order is the request of transport.Restore. Either Object or Adopt is set. A repeat of an order does no work.
+// order is the request of transport.Restore. Either Object or Adopt is set. A repeat of an order writes nothing.
 type order struct {
 	// Restore is the id of the restore. Index is a Raft index at which it is running.
 	Restore uint64     `cbor:"1,keyasint"`
@@ -28,6 +29,8 @@ type order struct {
 	// Object is to be downloaded into the range's staging area.
 	Object *archive.Object `cbor:"4,keyasint,omitempty"`
 	Adopt  *adoption       `cbor:"5,keyasint,omitempty"`
+	// Slices are set if Object is joined from them. Its root may be unknown then, and the response has it.
+	Slices []archive.Object `cbor:"6,keyasint,omitempty"`
 }
 
 // adoption turns the staged segments into a replica. It has a hash instead of their list, which can be too long for a
@@ -35,16 +38,16 @@ type order struct {
 type adoption struct {
 	LogStart vtop.Offset `cbor:"1,keyasint,omitempty"`
 	End      vtop.Offset `cbor:"2,keyasint,omitempty"`
-	// First is nil for an empty range. Roots is the hash of the roots of all segments.
+	// First is the point's first object, or nil for an empty range. Roots is the hash of the roots of all segments.
 	First *archive.Object `cbor:"3,keyasint,omitempty"`
 	Roots [32]byte        `cbor:"4,keyasint"`
 	// Tiered has the producer state of a range that has only tiered segments. Its Range is not set.
 	Tiered *fsm.TieredSegment `cbor:"5,keyasint,omitempty"`
 }
 
-func adoptionOf(r *archive.Range) *adoption {
+func adoptionOf(r *archive.Range, segments []archive.Object) *adoption {
 	a, roots := &adoption{LogStart: r.LogStart, End: r.End(), Tiered: lastTiered(vtop.Range{}, r)}, blake3.New()
-	for _, o := range r.Objects {
+	for _, o := range segments {
 		_, _ = roots.Write(o.Root[:]) // writing to a hash never fails
 	}
 	if a.Roots = [32]byte(roots.Sum(nil)); len(r.Objects) > 0 {
@@ -53,8 +56,8 @@ func adoptionOf(r *archive.Range) *adoption {
 	return a
 }
 
-// send gives an order to a node, which may be this one.
-func (s *Service) send(ctx context.Context, node vtop.NodeName, o *order) error {
+// send gives an order to a node, which may be this one. It returns the root of a joined segment.
+func (s *Service) send(ctx context.Context, node vtop.NodeName, o *order) (root []byte, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, limits.LongCall)
 	defer cancel()
 	if node == s.Self {
@@ -62,15 +65,15 @@ func (s *Service) send(ctx context.Context, node vtop.NodeName, o *order) error 
 	}
 	encoded, err := archive.Marshal(o)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	switch resp, err := transport.Restore.Call(ctx, s.Peers, node, &peerpb.RestoreRequest{Order: encoded}); {
 	case err != nil || resp.GetFailure() == "":
-		return err
+		return resp.GetRoot(), err
 	case resp.GetFinal():
-		return refusal{errors.New(resp.GetFailure())}
+		return nil, refusal{errors.New(resp.GetFailure())}
 	default:
-		return errors.New(resp.GetFailure())
+		return nil, errors.New(resp.GetFailure())
 	}
 }
 
@@ -81,25 +84,29 @@ func (s *Service) handle(ctx context.Context, _ transport.Caller,
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", transport.ErrInvalid, err)
 	}
-	if err := s.obey(ctx, o); err != nil {
+	root, err := s.obey(ctx, o)
+	if err != nil {
 		return &peerpb.RestoreResponse{Failure: fsm.Clip(err.Error()), Final: errors.Is(err, ErrRefused)}, nil
 	}
-	return &peerpb.RestoreResponse{}, nil
+	return &peerpb.RestoreResponse{Root: root}, nil
 }
 
-func (s *Service) obey(ctx context.Context, o *order) (err error) {
+func (s *Service) obey(ctx context.Context, o *order) (root []byte, err error) {
 	if err := s.Machine.WaitApplied(ctx, o.Index); err != nil {
-		return err
+		return nil, err
 	}
 	r := receiver{Service: s, job: s.Machine.State().Restore(), id: o.Range}
 	if r.from, r.replica = r.job.ReplicaOn(o.Range, s.Self); r.replica == 0 || r.job.ID != o.Restore {
-		return fmt.Errorf("%w: no running restore has this replica", vtop.ErrNotReady)
+		return nil, fmt.Errorf("%w: no running restore has this replica", vtop.ErrNotReady)
 	}
-	if log := s.Disk.Get(o.Range); log != nil && log.ReplicaID() == r.replica && log.Err() == nil {
-		return nil
+	joins := o.Object != nil && len(o.Slices) > 0
+	if r.adopted() != nil && !joins {
+		return nil, nil
 	}
 	switch r.store, err = s.open(r.job.Store); {
 	case err != nil:
+	case joins:
+		root, err = r.join(ctx, *o.Object, o.Slices)
 	case o.Object != nil:
 		err = r.download(ctx, *o.Object)
 	case o.Adopt != nil:
@@ -109,13 +116,13 @@ func (s *Service) obey(ctx context.Context, o *order) (err error) {
 	}
 	switch {
 	case errors.Is(err, vtop.ErrNoSpace) && !r.job.Cluster: // waiting would keep the disk full for the other topics
-		return refusef("%w. Free some space, or restore with fewer --replicas", err)
+		return nil, refusef("%w. Free some space, or restore with fewer --replicas", err)
 	case errors.Is(err, objstore.ErrNotFound):
-		return refusef("%w. Every node must see the same store. %s", err, brokenPointAdvice)
+		return nil, refusef("%w. Every node must see the same store. %s", err, brokenPointAdvice)
 	case archive.Lost(err):
-		return refusef("%w. %s", err, brokenPointAdvice)
+		return nil, refusef("%w. %s", err, brokenPointAdvice)
 	}
-	return classify(err)
+	return root, classify(err)
 }
 
 // receiver writes one replica of this node.
@@ -126,6 +133,14 @@ type receiver struct {
 	// id is the new range, and from the one in the point.
 	id, from vtop.Range
 	replica  vtop.ReplicaID
+}
+
+// adopted returns the replica's log, or nil if the node does not have it yet.
+func (r receiver) adopted() *storage.Log {
+	if log := r.Disk.Get(r.id); log != nil && log.ReplicaID() == r.replica && log.Err() == nil {
+		return log
+	}
+	return nil
 }
 
 // download verifies each chunk as it writes it (I9).
@@ -156,6 +171,47 @@ func (r receiver) download(ctx context.Context, o archive.Object) error {
 		return err
 	}
 	return area.Finish(o.Base)
+}
+
+// join stages the segment that slices form, and returns its root.
+func (r receiver) join(ctx context.Context, o archive.Object, sources []archive.Object) (root []byte, err error) {
+	var area *staging.Area // nil once the adoption is committed; a new Raft leader then needs only the root
+	if log := r.adopted(); log != nil {
+		for _, seg := range log.Segments() {
+			if seg.Base == o.Base && seg.End == o.End && seg.State == storage.SegmentSealed && seg.Hole == "" {
+				return seg.Root[:], nil
+			}
+		}
+	} else if area, err = r.Disk.Stage(r.id); err != nil && !errors.Is(err, vtop.ErrNotReady) {
+		return nil, err
+	}
+	if area != nil && area.Has(o.Base, o.Root) {
+		return o.Root[:], nil
+	}
+	if err := r.Yield(ctx, int(o.Bytes)); err != nil {
+		return nil, err
+	}
+	m, data, err := archive.Join(ctx, r.store, r.job.Source, r.from, sources)
+	if err != nil {
+		return nil, err
+	}
+	if area != nil {
+		err = stage(area, m, data)
+	}
+	return m.Root[:], err
+}
+
+func stage(area *staging.Area, m *manifest.Manifest, data []byte) error {
+	if _, err := area.Begin(m.Base, m.Root, m.Encode()); err != nil {
+		return err
+	}
+	for i := range m.Chunks {
+		pos, length := m.ChunkRange(i)
+		if err := area.WriteChunk(m.Base, i, data[pos:][:length]); err != nil {
+			return err
+		}
+	}
+	return area.Finish(m.Base)
 }
 
 // adopt makes the staged segments a replica, which the engine leaves alone until the restore ends.

@@ -79,9 +79,13 @@ func (s *Service) run(ctx context.Context, job *fsm.Restore) error {
 	if err := s.checkProducers(ctx, store, s.Machine.State(), p, topics); err != nil {
 		return err
 	}
-	absent, err := newCopier(s, job, topics).run(ctx)
+	c := newCopier(s, job, topics)
+	absent, err := c.run(ctx)
 	if err != nil {
 		return err
+	}
+	for r, segments := range c.segments { // a majority of each range has reported the roots
+		r.Objects = objectsOf(segments)
 	}
 	here := s.target(&job.RestorePlan, s.Machine.State())
 	for i, t := range topics {

@@ -2,8 +2,8 @@
 // the rules.
 //
 // Any node chooses a point (search.go), and plans and begins a restore (plan.go, undelete.go). The Raft leader runs it
-// (run.go): on its orders, each node downloads its replicas (copy.go, receive.go). It then proposes the point's
-// metadata (parts.go).
+// (run.go): on its orders, each node downloads its replicas (copy.go, receive.go), and joins their small slices
+// (join.go). It then proposes the point's metadata (parts.go).
 package restore
 
 import (

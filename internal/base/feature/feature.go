@@ -101,6 +101,8 @@ const (
 	GroupMemory
 	// SlowDisks is the sync time in a heartbeat, and the call AnnounceGrants.
 	SlowDisks
+	// JoinedSlices is the field JoinSlices of a restore's plan, and the order that joins slices.
+	JoinedSlices
 )
 
 // The levels of this build.
@@ -172,6 +174,7 @@ var table = [...]struct {
 	AsideNotes:       {16, "aside-notes", "a node also deletes the replicas that it set aside before its last restart"},
 	GroupMemory:      {16, "group-memory", "memory limits groups and their settings, instead of their number"},
 	SlowDisks:        {16, "slow-disks", "leases and groups leave a node whose disk is much slower than the others"},
+	JoinedSlices:     {16, "joined-slices", "a restore makes one segment of a range's small slices"},
 }
 
 // All returns the features, ordered by level.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -18,8 +19,9 @@ const unlimitedRate = 1 << 40
 
 // observed is what the scratch cluster says about its data. Ranges are named TOPIC/N.
 type observed struct {
-	// roots has the hash of the bytes on each replica's disk.
+	// roots has the hash of the bytes on each replica's disk, and ends the offset after each segment.
 	roots   map[segmentID][]string
+	ends    map[segmentID]vtop.Offset
 	leases  map[string]adminapi.Lease
 	offsets map[offsetID]adminapi.GroupOffset
 }
@@ -36,8 +38,7 @@ func rangeName[N int | int32](topic string, index N) string {
 }
 
 // compare adds the topics of a plan to the report, and a failure for each difference from the point.
-func compare(ctx context.Context, admin *adminapi.Client, p *archive.Point, plan *adminapi.RestorePlan,
-	r *Report) error {
+func (d *drill) compare(ctx context.Context, p *archive.Point, plan *adminapi.RestorePlan) error {
 	stored, groups := map[string]*archive.Topic{}, map[string]bool{}
 	for i, t := range p.Contents {
 		stored[t.Name] = &p.Contents[i]
@@ -55,21 +56,25 @@ func compare(ctx context.Context, admin *adminapi.Client, p *archive.Point, plan
 			}
 		}
 	}
-	found, err := observe(ctx, admin, slices.Sorted(maps.Keys(groups)))
+	found, err := observe(ctx, d.admin, slices.Sorted(maps.Keys(groups)))
 	if err != nil {
 		return err
 	}
-	found.check(plan.Topics, stored, r)
+	if err := d.joinSlices(ctx, p.Cluster, plan.Topics, stored, found); err != nil {
+		return err
+	}
+	found.check(plan.Topics, stored, d.report)
 	return nil
 }
 
 // observe has every replica read and hash its segments again.
 func observe(ctx context.Context, admin *adminapi.Client, groups []string) (*observed, error) {
-	o := &observed{map[segmentID][]string{}, map[string]adminapi.Lease{}, map[offsetID]adminapi.GroupOffset{}}
+	o := &observed{map[segmentID][]string{}, map[segmentID]vtop.Offset{}, map[string]adminapi.Lease{},
+		map[offsetID]adminapi.GroupOffset{}}
 	all := adminapi.ScrubRequest{Range: adminapi.AllRanges, MaxRate: unlimitedRate}
 	_, err := adminapi.ScrubRanges.Call(ctx, admin, all, func(v adminapi.ScrubVerdict) error {
 		id := segmentID{v.Range, v.Base}
-		o.roots[id] = append(o.roots[id], cmp.Or(v.Found, v.Reason))
+		o.roots[id], o.ends[id] = append(o.roots[id], cmp.Or(v.Found, v.Reason)), vtop.Offset(v.End)
 		return nil
 	})
 	if err != nil {

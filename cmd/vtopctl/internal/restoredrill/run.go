@@ -106,7 +106,7 @@ func (d *drill) run(ctx context.Context, dir string) error {
 	}
 	d.report.RecoveryTimeMS = time.Since(d.report.Started).Milliseconds()
 	d.Progress("comparing the records and offsets with the point")
-	return cmp.Or(compare(ctx, d.admin, point, plan, d.report), d.checkTiers(ctx, point))
+	return cmp.Or(d.compare(ctx, point, plan), d.checkTiers(ctx, point))
 }
 
 // checkScope fails a drill that would prove nothing, and notes what any other leaves out.

@@ -2,8 +2,9 @@
 // objects.
 //
 // Equal names, ids, offsets and epochs prove nothing: two clusters that were restored from one point have all of them
-// for different records. But a restore keeps the root of every segment. So two ranges count as equal up to the last
-// root that they share, as far as their epoch tables agree. In doubt, a record counts as missing.
+// for different records. But a restore keeps the roots of a range's segments and of its last slice. So two ranges count
+// as equal up to the last root that they share, as far as their epoch tables agree. In doubt, a record counts as
+// missing.
 package coverage
 
 import (
