@@ -2,6 +2,7 @@ package storage
 
 import (
 	"path/filepath"
+	"strings"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/asidenote"
@@ -49,7 +50,7 @@ func (s *Store) moveReplicaAside(r vtop.Range, cause string) error {
 
 // moveAside moves a directory from ranges/ to aside/, and writes its note first.
 func (s *Store) moveAside(name string, note asidenote.Note) error {
-	to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, layout.AsideDir), name)
+	to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, layout.AsideDir), strings.TrimPrefix(name, newPrefix))
 	if err != nil {
 		return err
 	}

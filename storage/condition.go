@@ -9,6 +9,8 @@ import (
 type condition struct {
 	state  State
 	reason string
+	// lostWhileOpen is true if the replica was lost after its last recovery, so that the log's end is still right.
+	lostWhileOpen bool
 	// shut is true once the store was closed or the replica deleted.
 	shut bool
 	// failure is the disk error that caused StateFailed. syncFailed means that the tail's file must not be synced
@@ -62,7 +64,7 @@ func (c *condition) updateHoles(segs []*segment) {
 // recovered sets the state after recovery. lost is the reason why the replica must no longer vote, or empty. A
 // replica that was marked lost while its files were being changed stays lost.
 func (c *condition) recovered(segs []*segment, lost string) {
-	c.failure, c.syncFailed = nil, false
+	c.failure, c.syncFailed, c.lostWhileOpen = nil, false, false
 	if c.state == StateLost {
 		return
 	}

@@ -41,6 +41,7 @@ func (p *readPlan) damaged(at vtop.Offset, reason string) error {
 }
 
 func (l *Log) loseLocked(reason string) {
+	l.lostWhileOpen = l.lostWhileOpen || l.state != StateLost && !l.unrecovered
 	l.lose(reason)
 	l.flusher.wakeLocked()
 	l.broadcastLocked()

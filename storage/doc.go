@@ -21,7 +21,7 @@
 //   - The durable mark is an offset in the journal below which the log is known to have been synced.
 //   - A checkpoint describes the unsealed records up to one offset, so that recovery does not have to read them.
 //   - A promise is a replica's durable commitment to reject all epochs below a given one.
-//   - A lost replica may be missing data that it acknowledged, so it must never vote again.
+//   - A lost replica may be missing data that it acknowledged, so it must not vote. Only KeepPrefix ends that.
 //   - An epoch run is a sequence of records with the same leader epoch, like an entry in Kafka's leader epoch cache.
 //   - The incarnation counts how often the data directory has been opened.
 //   - To set a replica aside is to move its directory to aside/, where it is kept but no longer used.

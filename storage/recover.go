@@ -54,6 +54,9 @@ type recovery struct {
 	suspect vtop.Offset
 	// lost is the reason why the replica must no longer vote, or empty.
 	lost string
+	// improvised is set only in the search for a prefix. A producer state that is gone then does not end the recovery:
+	// it is rebuilt from the records that are left, and stored here by its offset.
+	improvised map[vtop.Offset][]byte
 }
 
 // trust says which work a recovery may skip.
@@ -72,11 +75,7 @@ const (
 // the result, as a hole or in the field lost.
 func (l *Log) recoverFiles(meta replicaMeta, mark vtop.Offset, trust trust) (*recovery, error) {
 	known := l.store.journal.Get(l.key())
-	mark = max(mark, known.Raised)
-	r := &recovery{
-		log: l, meta: meta, mark: mark, suspect: -1, end: meta.base, sealed: map[vtop.Offset]*manifest.Manifest{},
-		sealedEnd: known.Sealed, trust: trust,
-	}
+	r := l.newRecovery(meta, max(mark, known.Raised), known.Sealed, trust)
 	// A previous process may have created or removed files without syncing the directory. Sync it now, so that a
 	// power failure cannot undo changes that recovery has seen.
 	if trust != trustSyncs {
@@ -84,15 +83,8 @@ func (l *Log) recoverFiles(meta replicaMeta, mark vtop.Offset, trust trust) (*re
 			return nil, &syncError{err}
 		}
 	}
-	if err := r.list(); err != nil {
-		return nil, err
-	}
-	r.readManifests()
-	for i, base := range r.bases {
-		last := i == len(r.bases)-1 && base >= r.sealedEnd // a sealed segment is never the tail
-		if err := r.segment(base, last); err != nil || r.lost != "" {
-			return r, err
-		}
+	if err := r.readSegments(); err != nil || r.lost != "" {
+		return r, err
 	}
 	if r.end < r.sealedEnd && !r.segs.endsIn(SegmentTail) {
 		r.unknownHole(r.end, r.sealedEnd, "its files are missing")
@@ -112,6 +104,28 @@ func (l *Log) recoverFiles(meta replicaMeta, mark vtop.Offset, trust trust) (*re
 		r.checkEpochs(known)
 	}
 	return r, nil
+}
+
+func (l *Log) newRecovery(meta replicaMeta, mark, sealedEnd vtop.Offset, trust trust) *recovery {
+	return &recovery{
+		log: l, meta: meta, mark: mark, suspect: -1, end: meta.base, sealed: map[vtop.Offset]*manifest.Manifest{},
+		sealedEnd: sealedEnd, trust: trust,
+	}
+}
+
+// readSegments recovers the segments in order, until one shows that the replica is lost.
+func (r *recovery) readSegments() error {
+	if err := r.list(); err != nil {
+		return err
+	}
+	r.readManifests()
+	for i, base := range r.bases {
+		last := i == len(r.bases)-1 && base >= r.sealedEnd // a sealed segment is never the tail
+		if err := r.segment(base, last); err != nil || r.lost != "" {
+			return err
+		}
+	}
+	return nil
 }
 
 // applyRecoveryLocked installs the result of a recovery. It resets all state derived from the log, so that no stale

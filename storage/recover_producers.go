@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -18,7 +19,7 @@ func (r *recovery) needProducers() error {
 	if r.producers != nil {
 		return nil
 	}
-	from := len(r.segs)
+	from, gone := len(r.segs), ""
 	var state *producers.Table
 	for ; state == nil; from-- {
 		at := r.end
@@ -33,14 +34,27 @@ func (r *recovery) needProducers() error {
 			break
 		}
 		if from == 0 || r.segs[from-1].hole != "" || r.segs[from-1].generation > 0 {
-			r.lost = fmt.Sprintf("the producer state at offset %d is missing and cannot be rebuilt from the log", at)
-			return nil
+			gone = fmt.Sprintf("the producer state at offset %d is missing and cannot be rebuilt from the log", at)
+			state = producers.New(r.log.store.opt.producers())
+			break
 		}
 	}
 	for _, s := range r.segs[from:] {
-		if err := r.replay(s, state); err != nil || r.lost != "" {
+		if gone != "" && r.improvised == nil {
+			break
+		}
+		damage, err := r.replay(s, state)
+		if err != nil {
 			return err
 		}
+		gone = cmp.Or(gone, damage)
+	}
+	switch {
+	case gone != "" && r.improvised == nil:
+		r.lost = gone
+		return nil
+	case gone != "":
+		r.improvised[r.end] = state.EncodeWith(r.aborts)
 	}
 	r.producers = state
 	return nil
@@ -108,11 +122,11 @@ func (r *recovery) savedProducers(at vtop.Offset) (*producers.Table, []producers
 	return t, aborts, err
 }
 
-// replay adds the batches of a segment to a producer state.
-func (r *recovery) replay(s *segment, state *producers.Table) error {
+// replay adds the batches of a segment to a producer state. damage says why it has stopped early, or is empty.
+func (r *recovery) replay(s *segment, state *producers.Table) (damage string, err error) {
 	f, err := r.log.store.fs.Open(s.path)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer f.Close()
 	r.aborts = nil
@@ -126,8 +140,7 @@ func (r *recovery) replay(s *segment, state *producers.Table) error {
 		if s.state == SegmentSealed {
 			s.hole = err.Error()
 		}
-		r.lost = fmt.Sprintf("the producer state at offset %d cannot be rebuilt: segment %d: %v", r.end, s.base, err)
-		return nil
+		return fmt.Sprintf("the producer state at offset %d cannot be rebuilt: segment %d: %v", r.end, s.base, err), nil
 	}
-	return err
+	return "", err
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/parallel"
+	"github.com/vtop-log/vtop/internal/base/remains"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -79,7 +80,7 @@ func (s *Store) openWrites(id Identity) (lost string, err error) {
 	}
 	accept := filepath.Join(s.dir, layout.AcceptLossFile)
 	if _, statErr := s.fs.Stat(accept); statErr == nil {
-		return "the write journal was lost: " + err.Error(), nil
+		return remains.JournalLost + ": " + err.Error(), nil
 	}
 	kind := ErrBadDirectory
 	if isIOError(err) {
@@ -87,7 +88,8 @@ func (s *Store) openWrites(id Identity) (lost string, err error) {
 	}
 	return "", fmt.Errorf("%w: the write journal may hold acknowledged records: %w. Check --journal-dir and that its "+
 		"disk is mounted. If the journal is permanently lost, create the file %s and start again: this node's "+
-		"replicas are then rebuilt from other nodes, and a range without another replica loses its latest records",
+		"replicas are then rebuilt from other nodes. A range without another replica loses its latest records, and "+
+		"continues with the others after vtopctl range recover",
 		kind, err, accept)
 }
 

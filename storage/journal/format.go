@@ -29,7 +29,7 @@ import (
 //	12    - body: 8 synced (all bytes of the file below were synced when this was written), then entries
 //
 // An entry has 37 bytes: 1 kind, 16 topic id, 4 range index, 8 replica id, 8 value. For each replica and kind, the
-// last entry wins. A lost replica stays lost, and kindForget removes all entries of a replica.
+// last entry wins. A lost replica stays lost until kindForget, which removes all its earlier entries.
 const (
 	magic       = "vtopjrnl"
 	frameMagic  = "vjf1"
