@@ -26,7 +26,7 @@ import (
 //	              above From are removed, and the catalogue continues where the first of them began. [From, To) is added
 //	              to LostOffsets. The configuration version rises. Repair jobs whose replica was removed fail.
 //	              Open transactions with the range are aborted. If the floor falls, its earlier due markers are dropped.
-//	              From level 10, the last points are held
+//	              From level 10, the last points are held. From level 16, groups note the lost records as never read
 //	refused       CodeUnknownRange; CodeStaleConfig; CodeStaleEpoch; CodeUnknownReplica; CodeBelowFloor (From is below
 //	              the log start: the replica has no record of the range); CodeConflict (the floor is above To: the range
 //	              still gets records, so measure again)
@@ -94,10 +94,12 @@ func (c *RecoverRange) apply(d *draft) Outcome {
 	if r.Lease.Holder != "" {
 		r.endLease(d, LeaseRevoked, "recovered from a lost majority: "+c.Reason, c.At)
 	}
-	r.LostOffsets = appendCapped(r.LostOffsets, LostOffsets{
+	lost := LostOffsets{
 		From: c.From, To: c.To, Epoch: old.LastEpoch, Kept: r.Replicas[0].Replica, Floor: old.Floor, Reason: c.Reason,
 		Index: d.index, At: c.At,
-	}, MaxLostOffsets)
+	}
+	r.LostOffsets = appendCapped(r.LostOffsets, lost, MaxLostOffsets)
+	noteLostUnread(d, r, lost)
 	r.Floor = min(old.Floor, c.From)
 	r.LogEnd = c.From
 	r.noteAcked()
@@ -158,10 +160,14 @@ func (c *RecoverRange) startEmpty(d *draft, r *Range) {
 	if r.Lease.Holder != "" {
 		r.endLease(d, LeaseRevoked, "given up: "+c.Reason, c.At)
 	}
-	r.LostOffsets = appendCapped(r.LostOffsets, LostOffsets{
+	lost := LostOffsets{
 		From: r.LogStart, To: c.To, Epoch: r.LastEpoch, Kept: fresh.Replica, Floor: r.Floor, Reason: c.Reason, Index: d.index,
 		At: c.At,
-	}, MaxLostOffsets)
+	}
+	r.LostOffsets = appendCapped(r.LostOffsets, lost, MaxLostOffsets)
+	if onlyGap := r.Tiered() && c.To == r.LogStart+1 && max(r.Floor, r.LogEnd) == r.LogStart; !onlyGap {
+		noteLostUnread(d, r, lost)
+	}
 	if t, _ := d.s.Topic(r.ID.Topic); t.Source != nil && c.To > r.LogStart { // an import cannot fill in earlier offsets
 		r.Copy.Stopped = fmt.Sprintf("a recovery has given up the records below offset %d", c.To)
 	}

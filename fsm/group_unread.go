@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // Limits of a group's unread records (I13). Beyond them, the entries that changed longest ago are dropped.
@@ -20,13 +21,15 @@ type UnreadSpan struct {
 	Index int32       `cbor:"2,keyasint,omitempty"`
 	From  vtop.Offset `cbor:"3,keyasint,omitempty"`
 	To    vtop.Offset `cbor:"4,keyasint,omitempty"`
-	// Retention is false if a client or an operator deleted the records.
+	// Retention is false if a client or an operator deleted the records, or if a recovery gave them up.
 	Retention bool `cbor:"5,keyasint,omitempty"`
 	// FirstAt and LastAt are the times of the first and the last deletion in Unix milliseconds, or 0 if unknown.
 	FirstAt int64 `cbor:"6,keyasint,omitempty"`
 	LastAt  int64 `cbor:"7,keyasint,omitempty"`
 	// Empty is the number of offsets that are known to have held nothing for a reader.
 	Empty int64 `cbor:"8,keyasint,omitempty" since:"empty-offsets"`
+	// Recovery is true if a recovery gave the records up. Other records may have their offsets by now.
+	Recovery bool `cbor:"9,keyasint,omitempty" since:"unread-in-recoveries"`
 }
 
 func (u UnreadSpan) records() int64 { return int64(u.To-u.From) - u.Empty }
@@ -50,6 +53,33 @@ func (d *draft) noteUnread(c *MoveLogStart, from vtop.Offset) {
 	}
 }
 
+// noteLostUnread adds a span to each consumer group and share group that has not read all that a recovery gives up.
+// The records are gone, so of their empty offsets only the gap of a forced cut-over is known.
+func noteLostUnread(d *draft, r *Range, lost LostOffsets) {
+	topic, _ := d.s.Topic(r.ID.Topic)
+	if !feature.Enabled(feature.UnreadInRecoveries, d.s.cluster.Level) || topic.Hidden() {
+		return
+	}
+	emptyFrom := func(from vtop.Offset) int64 {
+		return int64(max(min(r.CutOver.Next, lost.To)-max(r.CutOver.Copied, from), 0))
+	}
+	note := func(group string, from vtop.Offset, unread int64) {
+		if unread > 0 {
+			d.addUnread(group, UnreadSpan{Topic: topic.Name, Index: r.ID.Index, From: from, To: lost.To, Recovery: true,
+				FirstAt: lost.At, LastAt: lost.At, Empty: int64(lost.To-from) - unread})
+		}
+	}
+	for id, o := range d.s.OffsetsOn(r.ID) {
+		if from := max(lost.From, o.Offset); o.Offset >= 0 {
+			note(id, from, int64(lost.To-from)-emptyFrom(from))
+		}
+	}
+	for _, p := range slices.Collect(d.s.shares.On(r.ID)) {
+		rest := p.From(lost.From)
+		note(p.Group, rest.Start, rest.Unread(lost.To, emptyFrom))
+	}
+}
+
 // addUnread adds a span to a group that exists.
 func (d *draft) addUnread(id string, span UnreadSpan) {
 	old, _ := d.s.Group(id)
@@ -68,7 +98,8 @@ func (g Group) withUnread(span UnreadSpan) *Group {
 		g.UnreadTotals = slices.Delete(g.UnreadTotals, i, i+1)
 	}
 	if i := slices.IndexFunc(g.Unread, func(u UnreadSpan) bool {
-		return u.Topic == span.Topic && u.Index == span.Index && u.To == span.From && u.Retention == span.Retention
+		return u.Topic == span.Topic && u.Index == span.Index && u.To == span.From && u.Retention == span.Retention &&
+			u.Recovery == span.Recovery
 	}); i >= 0 {
 		span.From, span.FirstAt, span.Empty = g.Unread[i].From, g.Unread[i].FirstAt, span.Empty+g.Unread[i].Empty
 		g.Unread = slices.Delete(g.Unread, i, i+1)

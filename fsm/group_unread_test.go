@@ -41,8 +41,8 @@ func TestMoveLogStart_NotesWhatAGroupHasNotRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	g, _ := loaded.Group("g")
-	want := []UnreadSpan{{"lines", 0, 10, 30, true, 20, 30, 0}, {"lines", 0, 30, 35, false, 35, 35, 0},
-		{"lines", 0, 50, 60, false, 60, 60, 0}}
+	want := []UnreadSpan{{"lines", 0, 10, 30, true, 20, 30, 0, false}, {"lines", 0, 30, 35, false, 35, 35, 0, false},
+		{"lines", 0, 50, 60, false, 60, 60, 0, false}}
 	if !slices.Equal(g.Unread, want) || !slices.Equal(g.UnreadTotals, []UnreadTotal{{"lines", 35}}) {
 		t.Errorf("got %+v and %+v, want %+v", g.Unread, g.UnreadTotals, want)
 	}
@@ -91,8 +91,50 @@ func TestMoveLogStart_EmptyOffsetsAreNoLoss(t *testing.T) {
 	w.ok(with(14, EmptyCount{12, 2}))
 	w.ok(with(20, EmptyCount{14, 3}, EmptyCount{19, 1}))
 	w.ok(with(30, EmptyCount{29, 1})) // the count has not reached the group's offset
-	g, want := w.group("g"), []UnreadSpan{{"lines", 0, 14, 30, true, 20, 30, 4}}
+	g, want := w.group("g"), []UnreadSpan{{"lines", 0, 14, 30, true, 20, 30, 4, false}}
 	if !slices.Equal(g.Unread, want) || !slices.Equal(g.UnreadTotals, []UnreadTotal{{"lines", 12}}) {
 		t.Errorf("got %+v and %+v, want %+v", g.Unread, g.UnreadTotals, want)
+	}
+}
+
+// A recovery gives up records that a consumer group or a share group has not read.
+func TestRecoverRange_NotesWhatGroupsHaveNotRead(t *testing.T) {
+	span := func(from, empty int64) []UnreadSpan {
+		return []UnreadSpan{{Topic: "lines", From: vtop.Offset(from), To: 100, Recovery: true, FirstAt: 7, LastAt: 7,
+			Empty: empty}}
+	}
+	for name, c := range map[string]struct {
+		level          Level
+		keep           vtop.Offset // 0 for an empty replica
+		consumer, jobs []UnreadSpan
+	}{
+		"empty":                     {LevelMax, 0, span(40, 0), span(10, 20)},
+		"from before the offset":    {LevelMax, 25, span(40, 0), span(30, 10)},
+		"from after the offset":     {LevelMax, 85, span(85, 0), span(90, 0)},
+		"without a loss":            {LevelMax, 100, nil, nil},
+		"below the feature's level": {Level(feature.UnreadInRecoveries.Level() - 1), 0, nil, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := shareWorld(t)
+			for group, offset := range map[string]vtop.Offset{"behind": 40, "done": 100, "no position": -1} {
+				w.grantSlot(group, "n1")
+				w.ok(w.updateOf(GroupItem{Group: group, Header: &GroupHeader{Kind: GroupConsumer},
+					PutOffsets: []GroupOffset{{Range: r0, Offset: offset}}}))
+			}
+			w.s.cluster.Level = c.level
+			r := w.rng(r0)
+			cmd := &RecoverRange{Range: r0, Empty: "n3", Config: r.ConfigVersion, Epoch: r.LastEpoch, To: 100, Reason: "lost",
+				At: 7}
+			if kept, _ := r.VoterOn("n3"); c.keep > 0 {
+				cmd.Empty, cmd.Keep, cmd.From = "", kept.ID, c.keep
+			}
+			w.ok(cmd)
+			w.reload()
+			for group, want := range map[string][]UnreadSpan{"behind": c.consumer, "q": c.jobs, "done": nil, "no position": nil} {
+				if got := w.group(group).Unread; !slices.Equal(got, want) {
+					t.Errorf("group %s: got %+v, want %+v", group, got, want)
+				}
+			}
+		})
 	}
 }

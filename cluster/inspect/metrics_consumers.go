@@ -23,7 +23,7 @@ var (
 		"Records that the group can still read, summed over its committed and assigned ranges of the topic.", "group",
 		"topic")
 	descNeverRead = desc("consumer_group_never_read_records_total",
-		"Records that retention or a trim deleted before the group had read them.", "group", "topic")
+		"Records that retention, a trim or a recovery removed before the group had read them.", "group", "topic")
 	descConsumersOmitted = desc("consumer_groups_omitted",
 		"Groups that this node coordinates but does not export because of --metrics-max-group-series.")
 )

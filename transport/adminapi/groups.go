@@ -57,6 +57,7 @@ type AwaitedMember struct {
 const (
 	CauseRetention = "retention"
 	CauseTrim      = "trim"
+	CauseRecovery  = "recovery"
 )
 
 // UnreadSpan says that the offsets in [From, To) were deleted before a group had committed them as read.

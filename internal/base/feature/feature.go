@@ -103,6 +103,8 @@ const (
 	SlowDisks
 	// JoinedSlices is the field JoinSlices of a restore's plan, and the order that joins slices.
 	JoinedSlices
+	// UnreadInRecoveries is the rule that a recovery notes the lost records that groups have not read.
+	UnreadInRecoveries
 )
 
 // The levels of this build.
@@ -175,6 +177,8 @@ var table = [...]struct {
 	GroupMemory:      {16, "group-memory", "memory limits groups and their settings, instead of their number"},
 	SlowDisks:        {16, "slow-disks", "leases and groups leave a node whose disk is much slower than the others"},
 	JoinedSlices:     {16, "joined-slices", "a restore makes one segment of a range's small slices"},
+
+	UnreadInRecoveries: {16, "unread-in-recoveries", "records that a recovery gives up count as never read"},
 }
 
 // All returns the features, ordered by level.

@@ -120,6 +120,8 @@ func describeUnread(g *fsm.Group) (spans []adminapi.UnreadSpan) {
 			Cause: adminapi.CauseTrim, FirstAt: lookup.TimeOf(u.FirstAt), LastAt: lookup.TimeOf(u.LastAt), Empty: u.Empty}
 		if u.Retention {
 			out.Cause = adminapi.CauseRetention
+		} else if u.Recovery {
+			out.Cause = adminapi.CauseRecovery
 		}
 		return out
 	})
