@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -18,16 +17,16 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/storage/layout"
-	"github.com/vtop-log/vtop/storage/manifest"
-	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 const exportHelp = `Print the records of segment files as JSON lines, which 'vtopctl topic produce' reads. It needs no node.
 
-Use it for records that a node has set aside. The field topic has the topic's id. The command stops at the first
-damaged batch, after the records before it. Leave the files of a killed node in their data directory, because their
-latest records are read from its write journal. If records that the node had synced are missing, the command prints
-the others and exits with 3.
+Use it for records that a node has set aside. The field topic has the topic's id. Leave the files of a killed node in
+their data directory, because their latest records are read from its write journal. If records that the node had
+synced are missing, the command prints the others and exits with 3.
+
+The command stops at the first damaged batch, after the records before it. With --skip-damage, it continues with the
+next intact batch of the file, names the offsets that it has skipped, and exits with 3.
 
 A record of an aborted transaction has "transaction":"aborted". It has "transaction":"unknown" if the files don't have
 the end of its transaction, or are pipes: pass the following segments of the range too, in order. 'topic produce'
@@ -45,14 +44,20 @@ func segmentExportCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&e.onlyCommitted, "committed", false,
 		"leave out the records of transactions that are not known to be committed")
+	cmd.Flags().Int64Var(&e.from, "from", 0, "leave out the records below this offset")
+	cmd.Flags().BoolVar(&e.source.skipDamage, "skip-damage", false, "also print the records after a damaged batch")
 	return cmd
 }
 
 // export is one run of the command.
 type export struct {
-	files segmentView
+	files  segmentView
+	source batchSource
 	overlap
-	out           *bufio.Writer
+	out  *bufio.Writer
+	from int64
+	// skipped describes the damaged parts of the files.
+	skipped       []error
 	onlyCommitted bool
 	outcomes      map[batchPlace]records.Outcome
 	// aborted and unknown count records.
@@ -62,8 +67,9 @@ type export struct {
 func (e *export) run(cmd *cobra.Command, paths []string) (err error) {
 	e.files = segmentFiles(cmd)
 	files := identifyFiles(e.files, paths)
-	e.overlap = findOverlap(e.files, files)
-	e.out, e.outcomes = bufio.NewWriter(cmd.OutOrStdout()), findOutcomes(e.files, files, e.repeated)
+	e.source.files = e.files
+	e.overlap = findOverlap(e.source, files)
+	e.out, e.outcomes = bufio.NewWriter(cmd.OutOrStdout()), findOutcomes(e.source, files, e.repeated)
 	for i := 0; i < len(paths) && err == nil; i++ {
 		err = e.segment(i, &files[i])
 	}
@@ -80,7 +86,7 @@ func (e *export) run(cmd *cobra.Command, paths []string) (err error) {
 		for _, path := range repeating {
 			fmt.Fprintf(cmd.ErrOrStderr(), "warning: offsets of %s may be printed more than once\n", path)
 		}
-		err = errors.Join(missing...)
+		err = errors.Join(append(e.skipped, missing...)...)
 	}
 	return errors.Join(err, e.out.Flush())
 }
@@ -96,7 +102,7 @@ type batchPlace struct{ file, at int }
 
 // findOutcomes returns the outcome of each transactional batch whose marker is in the files. A marker counts only if
 // no offset between the two is missing, because it may otherwise end a later transaction. The export reports errors.
-func findOutcomes(view vfs.FS, files []exportFile, repeated map[batchPlace]bool) map[batchPlace]records.Outcome {
+func findOutcomes(source batchSource, files []exportFile, repeated map[batchPlace]bool) map[batchPlace]records.Outcome {
 	outcomes := map[batchPlace]records.Outcome{}
 	openIn, next := map[string]map[int64][]batchPlace{}, map[string]vtop.Offset{} // by range
 	for i, f := range files {
@@ -107,7 +113,7 @@ func findOutcomes(view vfs.FS, files []exportFile, repeated map[batchPlace]bool)
 			openIn[f.rng] = map[int64][]batchPlace{}
 		}
 		open := openIn[f.rng]
-		_ = eachBatch(view, f.path, func(b batch.Batch, at int) error {
+		_, _ = source.each(f.path, func(b batch.Batch, at int) error {
 			if repeated[batchPlace{i, at}] {
 				return nil
 			}
@@ -134,46 +140,6 @@ func findOutcomes(view vfs.FS, files []exportFile, repeated map[batchPlace]bool)
 	return outcomes
 }
 
-// eachBatch visits the batches of a file, with the byte at which each begins.
-func eachBatch(files vfs.FS, path string, visit func(b batch.Batch, at int) error) error {
-	file, err := openSegment(files, path)
-	if err != nil {
-		return usagef("%w", err)
-	}
-	defer file.Close()
-	for in, at := bufio.NewReader(file), 0; ; {
-		b, err := readBatch(in)
-		if errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return invalidBatch(path, at, err)
-		}
-		if err := visit(b, at); err != nil {
-			return err
-		}
-		at += len(b)
-	}
-}
-
-// openSegment opens a segment file or a pipe.
-func openSegment(files vfs.FS, path string) (io.ReadCloser, error) {
-	if !isRegular(path) {
-		return os.Open(path)
-	}
-	file, size, err := vfs.OpenSized(files, path)
-	if err != nil {
-		return nil, err
-	}
-	return struct {
-		io.Reader
-		io.Closer
-	}{io.NewSectionReader(file, 0, size), file}, nil
-}
-
-func invalidBatch(path string, at int, err error) error {
-	return fmt.Errorf("%s: no valid batch at byte %d: %w", path, at, err)
-}
-
 func (e *export) segment(file int, f *exportFile) error {
 	path := f.path
 	var line []byte
@@ -181,7 +147,7 @@ func (e *export) segment(file int, f *exportFile) error {
 	topic, index := rangeOfFile(path)
 	f.first, _ = layout.ParseFileName(filepath.Base(path), layout.Log) // for an empty file
 	f.end = f.first
-	err := eachBatch(e.files, path, func(b batch.Batch, at int) error {
+	skipped, err := e.source.each(path, func(b batch.Batch, at int) error {
 		if at == 0 {
 			f.first = b.BaseOffset()
 		}
@@ -193,6 +159,9 @@ func (e *export) segment(file int, f *exportFile) error {
 			outcome = cmp.Or(e.outcomes[batchPlace{file, at}], records.Unknown)
 		}
 		err := decoder.Each(topic, index, b, func(r *records.Record) error {
+			if r.Offset < e.from {
+				return nil
+			}
 			switch outcome {
 			case records.Aborted:
 				e.aborted++
@@ -216,7 +185,7 @@ func (e *export) segment(file int, f *exportFile) error {
 		}
 		return err
 	})
-	f.durable = e.files.Durable(path)
+	f.durable, e.skipped = e.files.Durable(path), append(e.skipped, skipped...)
 	return err
 }
 
@@ -234,25 +203,4 @@ func rangeOfFile(path string) (topic string, index int32) {
 	}
 	n, _ := strconv.ParseInt(m[2], 10, 32)
 	return m[1], int32(n)
-}
-
-// readBatch returns the next batch. It returns io.EOF at the end, and at the zeros after the last batch of a tail.
-func readBatch(in *bufio.Reader) (batch.Batch, error) {
-	head, err := in.Peek(batch.HeaderSize)
-	if len(head) == 0 || string(head) == string(make([]byte, len(head))) {
-		return nil, io.EOF
-	} else if err != nil {
-		return nil, io.ErrUnexpectedEOF
-	}
-	size, err := batch.PeekSize(head)
-	if err != nil {
-		return nil, err
-	} else if size > manifest.MaxBatch {
-		return nil, fmt.Errorf("a size of %d bytes, at most %d", size, manifest.MaxBatch)
-	}
-	b := make(batch.Batch, size)
-	if _, err := io.ReadFull(in, b); err != nil {
-		return nil, io.ErrUnexpectedEOF
-	}
-	return b, b.CheckStored()
 }

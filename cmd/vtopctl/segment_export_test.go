@@ -106,3 +106,47 @@ func TestSegmentExport_PrintsSalvagedRecordsOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestSegmentExport_SkipsDamageOnlyOnRequest(t *testing.T) {
+	flip := func(b []byte) { b[len(b)-2]++ }
+	for name, c := range map[string]struct {
+		damaged      int
+		damage       func([]byte)
+		args         []string
+		want, reason string
+	}{
+		"without the flag": {2, flip, nil, "0 1 ", "no valid batch"},
+		"a record":         {2, flip, []string{"--skip-damage"}, "0 1 3 4 ", "the offsets [2, 3)"},
+		"a length":         {2, func(b []byte) { b[9]++ }, []string{"--skip-damage"}, "0 1 3 4 ", "the offsets [2, 3)"},
+		"zeros":            {2, func(b []byte) { clear(b) }, []string{"--skip-damage"}, "0 1 3 4 ", "the offsets [2, 3)"},
+		"the first batch":  {0, flip, []string{"--skip-damage"}, "1 2 3 4 ", "the offsets [0, 1)"},
+		"the last batch":   {4, flip, []string{"--skip-damage"}, "0 1 2 3 ", "the offsets from 4 on"},
+		"from an offset":   {2, flip, []string{"--skip-damage", "--from", "2"}, "3 4 ", "the offsets [2, 3)"},
+		"an unused end":    {4, func(b []byte) { clear(b) }, []string{"--skip-damage"}, "0 1 2 3 ", ""},
+	} {
+		path := segmentFile(t, 0, "plain plain plain plain plain")
+		data, err := os.ReadFile(path)
+		size := len(data) / 5
+		c.damage(data[c.damaged*size:][:size])
+		if err := errors.Join(err, os.WriteFile(path, data, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		cmd := segmentExportCommand()
+		cmd.SetArgs(append(c.args, path))
+		cmd.SetOut(&out)
+		cmd.SilenceErrors, cmd.SilenceUsage = true, true
+		err = cmd.Execute()
+		got := ""
+		for line := range strings.Lines(out.String()) {
+			var r struct{ Offset json.Number }
+			if err := json.Unmarshal([]byte(line), &r); err != nil {
+				t.Fatal(err)
+			}
+			got += r.Offset.String() + " "
+		}
+		if got != c.want || (err == nil) != (c.reason == "") || err != nil && !strings.Contains(err.Error(), c.reason) {
+			t.Errorf("%s: got %q and %v, want %q and %q", name, got, err, c.want, c.reason)
+		}
+	}
+}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // overlap describes the batches that are in several files of an export. A node that sets aside records from its write
@@ -19,7 +18,7 @@ type overlap struct {
 }
 
 // findOverlap compares only the offsets that were set aside, so the size of the journal limits its memory.
-func findOverlap(view vfs.FS, files []exportFile) overlap {
+func findOverlap(source batchSource, files []exportFile) overlap {
 	versions := map[string]map[vtop.Offset][]uint64{} // the hashes of the batches so far, by range
 	for _, f := range files {
 		if !f.salvaged || !isRegular(f.path) {
@@ -28,7 +27,7 @@ func findOverlap(view vfs.FS, files []exportFile) overlap {
 		if versions[f.rng] == nil {
 			versions[f.rng] = map[vtop.Offset][]uint64{}
 		}
-		_ = eachBatch(view, f.path, func(b batch.Batch, _ int) error { // the export reports errors
+		_, _ = source.each(f.path, func(b batch.Batch, _ int) error { // the export reports errors
 			versions[f.rng][b.BaseOffset()] = nil
 			return nil
 		})
@@ -39,7 +38,7 @@ func findOverlap(view vfs.FS, files []exportFile) overlap {
 		if offsets == nil || !isRegular(f.path) {
 			continue
 		}
-		_ = eachBatch(view, f.path, func(b batch.Batch, at int) error {
+		_, _ = source.each(f.path, func(b batch.Batch, at int) error {
 			if seen, ok := offsets[b.BaseOffset()]; ok {
 				offsets[b.BaseOffset()] = o.note(batchPlace{i, at}, maphash.Bytes(seed, b), seen)
 			}
