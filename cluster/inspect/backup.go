@@ -136,6 +136,7 @@ func addLostInBackup(plan *adminapi.RecoverPlan) {
 	}
 	if plan.Backup != nil && plan.Backup.To > known {
 		plan.Lost = append(plan.Lost, adminapi.LostOffsets{From: known, To: plan.Backup.To, Promised: true})
+		plan.NothingLost = false
 	}
 }
 

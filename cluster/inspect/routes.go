@@ -102,7 +102,8 @@ func (a *Admin) handleRepairs(mux *adminapi.Server) {
 		func(ctx context.Context, n *cluster.Node, req adminapi.SealRequest) (*adminapi.SealResult, error) {
 			return seal(ctx, n, req)
 		}))
-	adminapi.RecoverRange.Handle(mux, namingBackup(a, planning(a, ofTopic, (*planner.Planner).RecoverRange)))
+	adminapi.RecoverRange.Handle(mux, namingBackup(a, planning(a, ofTopic, a.recoverRange)))
+	adminapi.GetLocalPrefix.Handle(mux, whenReady(a, localPrefix))
 	adminapi.SubmitRepairs.Handle(mux, whenReady(a, a.submitRepairs))
 	adminapi.ListRepairs.Handle(mux, whenReady(a, listRepairs))
 	adminapi.GetRepair.Handle(mux, whenReady(a, getRepair))

@@ -112,7 +112,7 @@ func (s *slot) applyAcceptedLoss(rg *fsm.Range) {
 	if last.Index <= s.acceptedLoss.Index {
 		return
 	}
-	s.acceptedLoss = last
+	s.acceptedLoss, s.lossProposed = last, 0 // the kept replica can be lost again
 	s.committed = min(s.committed, last.From)
 }
 

@@ -123,6 +123,9 @@ func lostOn(rg *fsm.Range, self vtop.NodeName) (why string, lost bool) {
 // empty (I10). If the replica may have lost data, openSlow reports it as lost and returns the reason as an error. The
 // caller holds s.slow.
 func (e *Engine) openSlow(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replica) (*storage.Log, error) {
+	if err := s.keepPrefix(rg, mine); err != nil {
+		return nil, err
+	}
 	if log := s.opened(); log != nil && log.ReplicaID() == mine.ID {
 		return log, e.checkHealth(s, rg, mine, log)
 	}

@@ -502,6 +502,12 @@ func (f *fakeCluster) RecoverRange(_ context.Context, req adminapi.RecoverReques
 		Voters: []adminapi.RecoverVoter{{Node: "n3", ReplicaID: 3, Alive: true, State: "following", LogEnd: 90},
 			{Node: "n1", ReplicaID: 1, State: "unknown", LogEnd: adminapi.Unknown}},
 	}
+	if req.From == "" {
+		p.From, p.Longest, p.Lost, p.NothingLost = "n3", "n3", nil, req.Topic == "idle"
+	}
+	if req.Topic == "holes" {
+		p.Unreadable = []adminapi.OffsetSpan{{From: 10, To: 20}}
+	}
 	if req.Topic == "moves" {
 		f.plan++
 	}

@@ -18,9 +18,13 @@ func rangeCommand(o *options) *cobra.Command {
 const rangeRecoverHelp = `Makes one replica the only voter of a range that has permanently lost its majority. Records that this replica lacks are
 lost, even if they were acknowledged. The command lists their offsets first, and stores them in the range's history.
 
+The replica may be a lost one. The range then continues with its records up to the first missing or damaged one, at
+their offsets. The node sets the rest aside.
+
 If you can bring the other replicas back, do that instead: a range loses nothing while it waits.
 
-  vtopctl range recover orders/0 --from n3 --dry-run             show what would be lost
+  vtopctl range recover orders/0 --dry-run                       name the longest replica, and what would be lost
+  vtopctl range recover orders/0 --from n3 --dry-run             the same for another replica
   vtopctl range recover orders/0 --from n3 --accept-data-loss    recover
   vtopctl range recover orders/0 --from n3 --empty --dry-run     if no replica is left: continue with an empty one
 
@@ -41,6 +45,9 @@ func rangeRecoverCommand(o *options) *cobra.Command {
 			r, err := rangeArg(args[0])
 			if err != nil {
 				return err
+			}
+			if req.From == "" && (req.Empty || !req.DryRun) {
+				return usagef(`required flag(s) "from" not set: a dry run without it names the longest replica`)
 			}
 			if !req.DryRun && !req.AcceptDataLoss {
 				return usagef("a recovery can lose records permanently: check with --dry-run first, then add --accept-data-loss")
@@ -76,14 +83,13 @@ func rangeRecoverCommand(o *options) *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&req.From, "from", "", "node whose replica to keep; choose the one with the most records")
+	f.StringVar(&req.From, "from", "", "node whose replica to keep (default in a dry run: the longest)")
 	f.BoolVar(&req.AcceptDataLoss, "accept-data-loss", false,
 		"accept the permanent loss of records that this replica lacks")
 	f.BoolVar(&req.Empty, "empty", false,
 		"no replica is left: give up every record, and continue with an empty replica on --from")
 	f.BoolVar(&req.DryRun, "dry-run", false, "list what would be lost, and change nothing")
 	f.StringVar(&confirm, "confirm", "", "name of the range; skips the confirmation prompt")
-	cobra.CheckErr(cmd.MarkFlagRequired("from"))
 	return cmd
 }
 
@@ -111,8 +117,17 @@ func drawRecover(w io.Writer, p *adminapi.RecoverPlan) {
 		}
 		fmt.Fprintf(w, "  lost: [%s, %s), %s\n", display.Number(l.From), display.Number(l.To), what)
 	}
-	if len(p.Lost) == 0 {
+	if p.NothingLost {
+		fmt.Fprintln(w, "  lost: nothing; it is proven that this replica has every acknowledged record")
+	} else if len(p.Lost) == 0 {
 		fmt.Fprintln(w, "  lost: no known records")
+	}
+	for _, hole := range p.Unreadable {
+		fmt.Fprintf(w, "  unreadable: [%s, %s), a sealed segment that is damaged or missing\n", display.Number(hole.From),
+			display.Number(hole.To))
+	}
+	if p.Longest != "" && !p.Applied {
+		fmt.Fprintf(w, "  the longest replica is on %s\n", p.Longest)
 	}
 	for _, id := range p.Transactions {
 		fmt.Fprintf(w, "  aborted in all its ranges: the open transaction of %s\n", plain.Text(id))

@@ -221,7 +221,8 @@ func written(m *meta.Remains) string {
 func lossOf(f fsm.RangeRecovery) string {
 	switch {
 	case f.Fate == fsm.FateLost && f.Reason != "":
-		return "no usable replica: " + f.Reason
+		return fmt.Sprintf("no usable replica: %s; to keep its intact records once this node runs: vtopctl range recover "+
+			"%s --dry-run", f.Reason, f.Name)
 	case f.Fate == fsm.FateLost:
 		return fmt.Sprintf("everything, no replica is left; to start again: vtopctl range recover %s --from NODE --empty "+
 			"--dry-run", f.Name)

@@ -39,6 +39,7 @@ var steps = []step{
 	{"vtopd recover", (*site).recoverMetadata, 1, nil},
 	{"lose replica", (*site).loseReplica, 2, []string{"restore", "wait"}},
 	{"lose records", (*site).loseLastRecords, 1, []string{"restore", "wait"}},
+	{"damage replica", (*site).damageReplica, 3, []string{"restore", "transactions"}},
 	{"clone", (*site).clone, 4, []string{"transactions"}},
 	{"claim", (*site).claim, 3, []string{"wait"}},
 	{"wait", (*site).passTime, 3, nil},

@@ -3,7 +3,7 @@ package adminapi
 // RecoverRequest is for a range that lost its majority.
 type RecoverRequest struct {
 	RangeRequest
-	// From is the node whose replica is kept.
+	// From is the node whose replica is kept. A dry run without it shows the plan for the longest one.
 	From string `json:"from"`
 	// Empty gives up every record: no replica is left, and From gets an empty one.
 	Empty bool `json:"empty,omitempty"`
@@ -16,8 +16,8 @@ type RecoverRequest struct {
 }
 
 func (req *RecoverRequest) check() error {
-	if req.From == "" {
-		return Errorf(CodeInvalid, "add --from NODE").WithHint("say --from NODE")
+	if req.From == "" && (req.Empty || !req.DryRun) {
+		return Errorf(CodeInvalid, "add --from NODE").WithHint("a dry run without --from names the longest replica")
 	}
 	if !req.DryRun && !req.AcceptDataLoss {
 		return Errorf(CodeInvalid, "a recovery can lose acknowledged records permanently").
@@ -40,6 +40,12 @@ type RecoverPlan struct {
 	KeepEnd  int64 `json:"keep_end"`
 	// Lost are offsets that were acknowledged, or may have been, and will be gone.
 	Lost []LostOffsets `json:"lost"`
+	// Unreadable are the offsets below KeepEnd that the replica has in damaged or missing sealed segments.
+	Unreadable []OffsetSpan `json:"unreadable,omitempty"`
+	// NothingLost is true only if it is proven that the replica has every acknowledged record. An empty Lost is no proof.
+	NothingLost bool `json:"nothing_lost"`
+	// Longest is the node whose replica has the most readable offsets, among those that have answered.
+	Longest string `json:"longest,omitempty"`
 	// Transactions are the transactional ids whose open transaction includes the range. The recovery aborts them.
 	Transactions []string `json:"aborted_transactions,omitempty"`
 	// Voters lists the current voters and their reported state.
@@ -58,9 +64,39 @@ type RecoverPlan struct {
 type LostOffsets struct {
 	From int64 `json:"from"`
 	To   int64 `json:"to"`
-	// Promised is true for offsets below the floor. For other offsets, no remaining node knows whether they were
-	// acknowledged.
+	// Promised is true for offsets that are known to have been committed. For other offsets, no remaining node knows
+	// whether they were acknowledged.
 	Promised bool `json:"promised"`
+}
+
+// OffsetSpan is the offsets in [From, To).
+type OffsetSpan struct {
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+}
+
+// LocalPrefixRequest asks a node about its replica of a range.
+type LocalPrefixRequest struct {
+	RangeRequest
+	ReplicaID int64 `query:"replica_id"`
+}
+
+// LocalPrefix is the valid beginning of a replica's log, from which a recovery can continue.
+type LocalPrefix struct {
+	// End follows the last valid record, which has the epoch LastEpoch.
+	End       int64 `json:"end"`
+	LastEpoch int32 `json:"last_epoch"`
+	// The replica is known to have had records below Reached, and to have synced those below Synced.
+	Reached int64 `json:"reached"`
+	Synced  int64 `json:"synced"`
+	// Bounded is true if it is proven that it has acknowledged nothing above both Reached and the range's floor.
+	Bounded bool `json:"bounded"`
+	// HasMore is true if it has data after End that may be records of the range.
+	HasMore bool `json:"has_more"`
+	// Holes are its sealed segments that are known to be damaged or missing.
+	Holes []OffsetSpan `json:"holes,omitempty"`
+	// ForgetsProducers is true if it has lost a saved state of the producers that its records cannot replace.
+	ForgetsProducers bool `json:"forgets_producers,omitempty"`
 }
 
 // RecoverVoter is one voter of a range that lost its majority.
@@ -71,7 +107,7 @@ type RecoverVoter struct {
 	// State is the state that the replica reported: damaged if it lacks only a bad segment, unknown if it did not
 	// respond.
 	State string `json:"state"`
-	// LogEnd is -1 if unknown.
+	// LogEnd is the end of its valid records, or -1 if unknown.
 	LogEnd int64  `json:"log_end"`
 	Reason string `json:"reason,omitempty"`
 }

@@ -65,6 +65,8 @@ var (
 	SealRange = Route[SealRequest, *SealResult]{"POST", "/v1/ranges/{topic}/{range}/seal", Admins}
 	// RecoverRange returns the plan, Applied if the request was for more than a dry run.
 	RecoverRange = Route[RecoverRequest, *RecoverPlan]{"POST", "/v1/ranges/{topic}/{range}/recover", Admins}
+	// GetLocalPrefix measures the node's replica for a recovery. It reads the unsealed segments of a lost one.
+	GetLocalPrefix = Route[LocalPrefixRequest, *LocalPrefix]{"GET", "/v1/local/prefix/{topic}/{range}", Admins | Nodes}
 
 	// SubmitRepairs returns one job per range: a new job, or the running job for the same range and destination. If no
 	// repair is needed, the entry has OutcomeNothingToRepair and no ID.

@@ -62,7 +62,7 @@ func (d Diagnosis) rangeProblems(r *fsm.Range, o *outage) (out []adminapi.Proble
 		out = append(out, adminapi.Problem{
 			Kind: kind.NoMajority, Subject: name,
 			Message: fmt.Sprintf("takes no writes with %d of its %d voters: %s", usable, voters, o.reason()),
-			Hint: fmt.Sprintf("%s; if the disks are permanently lost, run vtopctl range recover %s --from NODE --dry-run",
+			Hint: fmt.Sprintf("%s; if the disks are permanently lost, run vtopctl range recover %s --dry-run",
 				o.action, name),
 		})
 	}
@@ -81,10 +81,14 @@ func (d Diagnosis) checkLost(s *adminapi.Status, t *fsm.Topic, r *fsm.Range) {
 		name, node := d.State.RangeName(r.ID), string(rep.Node)
 		s.LostReplicas = append(s.LostReplicas,
 			adminapi.LostReplica{Topic: t.Name, Range: r.ID.Index, Node: node, ReplicaID: uint64(rep.ID), Reason: rep.Lost})
+		hint := fmt.Sprintf("the replica no longer votes, and is rebuilt automatically if its node is alive; otherwise run "+
+			"vtopctl repair %s --node OTHER --replace %s", name, node)
+		if _, oneOfTwo := survivorOfTwo(r); !oneOfTwo && r.AbleVoters() <= len(r.Voters())/2 {
+			hint = fmt.Sprintf("keep its files, because too few voters are left to rebuild it; vtopctl range recover %s "+
+				"--dry-run shows the records that can be kept", name)
+		}
 		s.Problems = append(s.Problems, adminapi.Problem{
-			Kind: kind.ReplicaLost, Subject: name + " on " + node, Node: node, Range: name, Message: rep.Lost,
-			Hint: fmt.Sprintf("the replica no longer votes, and is rebuilt automatically if its node is alive; otherwise run "+
-				"vtopctl repair %s --node OTHER --replace %s", name, node),
+			Kind: kind.ReplicaLost, Subject: name + " on " + node, Node: node, Range: name, Message: rep.Lost, Hint: hint,
 		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
@@ -25,6 +26,9 @@ type Node interface {
 // Planner carries out one request.
 type Planner struct {
 	diagnosis.Diagnosis
+	// AskPrefix, if set, has a node measure its replica for a recovery.
+	AskPrefix func(ctx context.Context, rep fsm.Replica) (*adminapi.LocalPrefix, error)
+
 	node   Node
 	dryRun bool
 }

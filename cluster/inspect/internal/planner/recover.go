@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -17,22 +18,20 @@ func (p *Planner) RecoverRange(ctx context.Context, req adminapi.RecoverRequest)
 	if err != nil {
 		return nil, err
 	}
+	all := p.measure(ctx, r, vtop.NodeName(req.From))
 	if req.Empty {
-		return p.startEmpty(ctx, r, req)
+		return p.startEmpty(ctx, r, all, req)
 	}
-	rep, err := p.kept(r, vtop.NodeName(req.From))
-	if err != nil {
-		return nil, err
-	}
-	plan, to, err := p.recoverPlan(ctx, r, rep)
+	kept, err := p.kept(r, all, vtop.NodeName(req.From))
 	if err == nil && !req.DryRun {
-		err = p.mayRecover(r, rep)
+		err = p.mayRecover(r, kept.Replica)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return p.carryOutPlan(ctx, req, plan, fsm.RecoverRange{
-		Range: r.ID, Keep: rep.ID, Epoch: r.LastEpoch, From: vtop.Offset(plan.KeepEnd), To: to,
+	_, reached := all.bounds(r)
+	return p.carryOutPlan(ctx, req, p.recoverPlan(r, all, kept), fsm.RecoverRange{
+		Range: r.ID, Keep: kept.ID, Epoch: r.LastEpoch, From: kept.end(), To: reached,
 		Reason: fmt.Sprintf("an operator at %s accepted the loss", p.node.Self()),
 	})
 }
@@ -59,7 +58,7 @@ func (p *Planner) carryOutPlan(ctx context.Context, req adminapi.RecoverRequest,
 }
 
 // startEmpty restarts a range with an empty replica after all of its replicas were lost.
-func (p *Planner) startEmpty(ctx context.Context, r *fsm.Range,
+func (p *Planner) startEmpty(ctx context.Context, r *fsm.Range, all measurements,
 	req adminapi.RecoverRequest) (*adminapi.RecoverPlan, error) {
 	name := p.State.RangeName(r.ID)
 	for _, rep := range r.Replicas {
@@ -70,7 +69,7 @@ func (p *Planner) startEmpty(ctx context.Context, r *fsm.Range,
 					"it with an empty one", rep.Node, name, rep.Node)
 		}
 	}
-	to := max(r.Floor, r.LogEnd)
+	_, to := all.bounds(r)
 	if r.Tiered() { // only a gap tells readers that the new log lacks the markers of the tier's open spans
 		to = max(to, r.LogStart+1)
 	}
@@ -83,10 +82,14 @@ func (p *Planner) startEmpty(ctx context.Context, r *fsm.Range,
 	if r.Tiered() {
 		plan.LogStart = int64(r.Start())
 	}
-	for _, v := range r.Voters() {
-		plan.Voters = append(plan.Voters,
-			adminapi.RecoverVoter{Node: string(v.Node), ReplicaID: uint64(v.ID), State: "unknown", LogEnd: adminapi.Unknown,
-				Reason: v.Lost})
+	for _, m := range all {
+		plan.Voters = append(plan.Voters, p.describeVoter(r, m))
+	}
+	if best, _ := all.longest(r, vtop.NodeName(req.From)); best.readable(r) > 0 {
+		plan.Longest = string(best.Node)
+		plan.Warnings = append(plan.Warnings, adminapi.Reason{Subject: plan.Longest,
+			Message: fmt.Sprintf("it still has %d of the offsets that --empty gives up", best.readable(r)),
+			Hint:    fmt.Sprintf("--from %s without --empty keeps them", best.Node)})
 	}
 	return p.carryOutPlan(ctx, req, plan, fsm.RecoverRange{
 		Range: r.ID, Empty: vtop.NodeName(req.From), Epoch: r.LastEpoch, To: to,
@@ -94,33 +97,56 @@ func (p *Planner) startEmpty(ctx context.Context, r *fsm.Range,
 	})
 }
 
-// kept returns the replica to recover from. It fails if that replica is unsuitable, or if the range still has a
-// majority.
-func (p *Planner) kept(r *fsm.Range, from vtop.NodeName) (fsm.Replica, error) {
+// kept returns the replica to recover from, which is the longest if no node is named. It fails if that replica is
+// unsuitable, or if the range still has a majority.
+func (p *Planner) kept(r *fsm.Range, all measurements, from vtop.NodeName) (kept measured, _ error) {
 	name := p.State.RangeName(r.ID)
-	rep, ok := lookup.ReplicaOn(r, from) // a lost replica qualifies too: its files may still exist
-	if !ok {
-		return rep, adminapi.Errorf(adminapi.CodeNotFound, "node %s has no replica of %s", from, name).
-			WithHint("vtopctl lease show %s lists them", name)
+	if i := slices.IndexFunc(all, func(m measured) bool { return m.Node == from && m.Lost == "" }); i >= 0 {
+		kept = all[i]
+	} else if i := slices.IndexFunc(all, func(m measured) bool { return m.Node == from }); i >= 0 {
+		kept = all[i] // a lost replica qualifies too: its files may still exist
 	}
-	if rep.Role != fsm.Voter {
-		return rep, adminapi.Errorf(adminapi.CodeConflict,
+	switch rep, listed := lookup.ReplicaOn(r, from); {
+	case from != "" && !listed:
+		return kept, adminapi.Errorf(adminapi.CodeNotFound, "node %s has no replica of %s", from, name).
+			WithHint("vtopctl lease show %s lists them", name)
+	case listed && rep.Role != fsm.Voter && kept.prefix == nil:
+		return kept, adminapi.Errorf(adminapi.CodeConflict,
 			"replica %d of %s on %s is a learner, so its log may be incomplete", rep.ID, name, from).
 			WithHint("choose a node that has a voter")
 	}
-	voters, fit := r.Voters(), 0
-	for _, v := range voters {
-		if v.CanVote() && p.OwnReport(r, v) != nil {
+	if err := p.hasMajority(r, all); err != nil {
+		return kept, err
+	}
+	if from != "" && kept.prefix == nil {
+		return kept, p.noLogEnd(r, all, kept)
+	} else if from != "" {
+		return kept, nil
+	}
+	kept, ok := all.longest(r, "")
+	if !ok {
+		return kept, adminapi.Errorf(adminapi.CodeUnavailable, "no running node has a usable replica of %s", name).
+			WithHint("%s", noReplicaLeft)
+	}
+	return kept, nil
+}
+
+// hasMajority returns an error if the range needs no recovery. A log that contradicts the epoch table does not vote.
+func (p *Planner) hasMajority(r *fsm.Range, all measurements) error {
+	fit := 0
+	for _, m := range all {
+		if m.CanVote() && p.OwnReport(r, m.Replica) != nil && (m.prefix == nil || m.prefix.Reached == m.prefix.End) {
 			fit++
 		}
 	}
-	if fit >= len(voters)/2+1 {
-		return rep, adminapi.Errorf(adminapi.CodeConflict,
-			"%d of the %d voters of %s are alive and healthy: the range still has a majority", fit, len(voters), name).
-			WithHint("there is nothing to recover; vtopctl lease show %s shows why it is not serving, and vtopctl "+
-				"repair restores replicas", name)
+	if fit <= len(all)/2 {
+		return nil
 	}
-	return rep, nil
+	name := p.State.RangeName(r.ID)
+	return adminapi.Errorf(adminapi.CodeConflict,
+		"%d of the %d voters of %s are alive and healthy: the range still has a majority", fit, len(all), name).
+		WithHint("there is nothing to recover; vtopctl lease show %s shows why it is not serving, and vtopctl "+
+			"repair restores replicas", name)
 }
 
 // mayRecover checks that the last holder has stopped serving. A holder that is cut off stops when its lease
@@ -144,101 +170,17 @@ func (p *Planner) mayRecover(r *fsm.Range, rep fsm.Replica) error {
 }
 
 // noLogEnd explains why a replica cannot be the source of a recovery.
-func (p *Planner) noLogEnd(name string, rep fsm.Replica, cause error) error {
-	err := adminapi.Errorf(adminapi.CodeUnavailable, "cannot get the log end of replica %d of %s on %s: %v", rep.ID, name,
-		rep.Node, cause)
-	if rep.Lost == "" || !p.Alive(rep.Node) {
-		return err.WithHint("start vtopd on %s: its log end determines which records are lost", rep.Node)
+func (p *Planner) noLogEnd(r *fsm.Range, all measurements, m measured) error {
+	err := adminapi.Errorf(adminapi.CodeUnavailable, "cannot get the log end of replica %d of %s on %s: %v", m.ID,
+		p.State.RangeName(r.ID), m.Node, m.err)
+	if m.Lost == "" || !p.Alive(m.Node) {
+		return err.WithHint("start vtopd on %s: its log end determines which records are lost", m.Node)
 	}
-	return err.WithHint("the replica is lost. If its directory was missing at the start, put it back and restart %s. "+
-		"If no replica works, save their records with vtopctl segment export, including any in store/aside/write-journal, "+
-		"recover with --empty, and write them again with vtopctl topic produce", rep.Node)
+	if best, ok := all.longest(r, ""); ok {
+		return err.WithHint("the replica is lost. Put its files back, or use --from %s, which has the longest log", best.Node)
+	}
+	return err.WithHint("%s", noReplicaLeft)
 }
 
-// recoverPlan determines which offsets are kept and which are lost. to is above every offset that any replica
-// is known to have had.
-func (p *Planner) recoverPlan(ctx context.Context, r *fsm.Range,
-	rep fsm.Replica) (plan *adminapi.RecoverPlan, to vtop.Offset, err error) {
-	name := p.State.RangeName(r.ID)
-	plan = &adminapi.RecoverPlan{
-		Range: name, From: string(rep.Node), ReplicaID: uint64(rep.ID), ConfigVersion: r.ConfigVersion, Floor: int64(r.Floor),
-		LogStart: int64(r.Start()),
-		Lost:     []adminapi.LostOffsets{}, Voters: []adminapi.RecoverVoter{}, Warnings: []adminapi.Reason{},
-	}
-	end, last, err := p.node.LogEnd(ctx, rep.Node, r.ID, rep.ID)
-	if err != nil {
-		return nil, 0, p.noLogEnd(name, rep, err)
-	}
-	end = r.ProvenEnd(end, last)
-	plan.KeepEnd = int64(end)
-	to = max(end, r.Floor, r.LogEnd)
-	if rep.Lost != "" {
-		plan.Warnings = append(plan.Warnings, adminapi.Reason{
-			Subject: plan.From, Message: "its replica counts as lost and may lack records that it once had: " + rep.Lost,
-			Hint: "compare the log ends, and choose the replica with the most records",
-		})
-	}
-	for _, v := range r.Voters() {
-		to = max(to, p.recoverVoter(ctx, r, v, plan, end))
-	}
-	if voters := len(r.Voters()); voters-r.AbleVoters() > voters/2 {
-		plan.Warnings = append(plan.Warnings, adminapi.Reason{
-			Subject: name,
-			Message: fmt.Sprintf("the lost voters were a majority, and may have acknowledged records from offset %d on", to),
-			Hint:    "the metadata lags behind the last writes, so it cannot list them; check with the producers",
-		})
-	}
-	if end < r.Floor {
-		plan.Lost = append(plan.Lost, adminapi.LostOffsets{From: int64(end), To: int64(r.Floor), Promised: true})
-	}
-	if from := max(end, r.Floor); from < to {
-		plan.Lost = append(plan.Lost, adminapi.LostOffsets{From: int64(from), To: int64(to)})
-	}
-	return plan, to, nil
-}
-
-// recoverVoter adds one voter to the plan and returns its log end. Missing information becomes a warning.
-func (p *Planner) recoverVoter(ctx context.Context, r *fsm.Range, v fsm.Replica, plan *adminapi.RecoverPlan,
-	kept vtop.Offset) vtop.Offset {
-	out := adminapi.RecoverVoter{Node: string(v.Node), ReplicaID: uint64(v.ID), Alive: p.OwnReport(r, v) != nil,
-		State: "unknown", LogEnd: adminapi.Unknown, Reason: v.Lost}
-	warn := func(message, hint string) {
-		plan.Warnings = append(plan.Warnings, adminapi.Reason{Subject: string(v.Node), Message: message, Hint: hint})
-	}
-	end, last, err := vtop.Offset(0), vtop.Epoch(0), error(nil)
-	switch {
-	case v.Lost != "":
-		out.State = "lost"
-		if p.Locals[v.Node] == nil {
-			break
-		}
-		out.Alive = true
-		if end, last, err = p.node.LogEnd(ctx, v.Node, r.ID, v.ID); err == nil { // its files still exist
-			end = r.ProvenEnd(end, last)
-			out.LogEnd = int64(end)
-		}
-	case !out.Alive:
-		out.Reason = "it does not respond"
-		warn("it does not respond, and may have records that no other replica has",
-			"if its disk may still be usable, start that node instead")
-	default:
-		out.State = p.OwnReport(r, v).Role
-		if end, last, err = p.node.LogEnd(ctx, v.Node, r.ID, v.ID); err != nil {
-			out.Reason = err.Error()
-			warn("its log end is unknown: "+err.Error(), "ask again")
-			break
-		}
-		end = r.ProvenEnd(end, last)
-		out.LogEnd = int64(end)
-		if hole := p.Damage(v.Node, r); hole != "" { // the damage is below the log end, so the offsets do not show it
-			out.State, out.Reason = "damaged", hole
-			warn("a sealed segment is damaged and cannot be read: "+hole,
-				"only a healthy voter can restore those records, and the recovery removes the other voters")
-		}
-	}
-	if end > kept {
-		warn(fmt.Sprintf("it has %d more offsets than %s", end-kept, plan.From), fmt.Sprintf("--from %s loses less", v.Node))
-	}
-	plan.Voters = append(plan.Voters, out)
-	return end
-}
+const noReplicaLeft = "if you can, start the nodes that are down, or put the files back. Otherwise save the records in " +
+	"store/aside/write-journal with vtopctl segment export, and recover with --from NODE --empty"

@@ -1,0 +1,231 @@
+package planner
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/limits"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// measured is what a recovery knows about one voter.
+type measured struct {
+	fsm.Replica
+	// prefix is nil if the voter was not measured. err then says why, unless its node is down.
+	prefix *adminapi.LocalPrefix
+	err    error
+}
+
+func (m measured) end() vtop.Offset { return vtop.Offset(m.prefix.End) }
+
+// readable counts the offsets that readers could get from the voter. It is -1 if the range cannot continue from it.
+func (m measured) readable(r *fsm.Range) int64 {
+	if m.prefix == nil || m.end() < r.LogStart {
+		return -1
+	}
+	count := m.prefix.End - int64(r.LogStart)
+	for _, hole := range m.holes(r) {
+		count -= hole.To - hole.From
+	}
+	return count
+}
+
+func (m measured) holes(r *fsm.Range) (holes []adminapi.OffsetSpan) {
+	for _, hole := range m.prefix.Holes {
+		if hole.From, hole.To = max(hole.From, int64(r.LogStart)), min(hole.To, m.prefix.End); hole.From < hole.To {
+			holes = append(holes, hole)
+		}
+	}
+	return holes
+}
+
+// measurements has one entry for each voter of a range.
+type measurements []measured
+
+// measure asks all running nodes of a range's voters, and the node from in any case.
+func (p *Planner) measure(ctx context.Context, r *fsm.Range, from vtop.NodeName) measurements {
+	var all measurements
+	for _, v := range r.Voters() {
+		all = append(all, measured{Replica: v})
+	}
+	var wg sync.WaitGroup
+	for i := range all {
+		if m := &all[i]; m.Node == from || p.Locals[m.Node] != nil {
+			wg.Go(func() { m.prefix, m.err = p.prefixOf(ctx, r, m.Replica) })
+		}
+	}
+	wg.Wait()
+	return all
+}
+
+// prefixOf falls back on the log end for a node of an earlier release, which reports it only for a usable replica.
+func (p *Planner) prefixOf(ctx context.Context, r *fsm.Range, rep fsm.Replica) (out *adminapi.LocalPrefix, err error) {
+	if p.AskPrefix != nil {
+		out, err = p.AskPrefix(ctx, rep)
+	}
+	if out == nil {
+		end, last, endErr := p.node.LogEnd(ctx, rep.Node, r.ID, rep.ID)
+		if endErr != nil {
+			return nil, cmp.Or(err, endErr)
+		}
+		out = &adminapi.LocalPrefix{End: int64(end), Reached: int64(end), LastEpoch: int32(last)}
+	}
+	// The node's epoch table may be older than this one.
+	if end := int64(r.ProvenEnd(vtop.Offset(out.End), vtop.Epoch(out.LastEpoch))); end < out.End {
+		out.End, out.Reached, out.Synced = end, end, min(out.Synced, end)
+	}
+	return out, nil
+}
+
+// longest returns the voter with the most readable offsets. Among equals, it prefers the given node, and then a voter
+// that is not lost.
+func (all measurements) longest(r *fsm.Range, preferred vtop.NodeName) (best measured, ok bool) {
+	rank := func(m measured) int {
+		return slices.Index([]bool{m.Node == preferred, m.Lost == "", true}, true)
+	}
+	best = slices.MaxFunc(all, func(a, b measured) int {
+		return cmp.Or(cmp.Compare(a.readable(r), b.readable(r)), cmp.Compare(rank(b), rank(a)))
+	})
+	return best, best.readable(r) >= 0
+}
+
+// bounds returns the offset below which the records are known to have been committed, and the one above all that any
+// replica is known to have had.
+func (all measurements) bounds(r *fsm.Range) (committed, reached vtop.Offset) {
+	committed, reached = r.Floor, max(r.Floor, r.LogEnd)
+	for _, m := range all {
+		if m.prefix == nil {
+			continue
+		}
+		reached = max(reached, vtop.Offset(m.prefix.Reached))
+		if len(all) == 1 { // one sync is a majority
+			committed = max(committed, vtop.Offset(m.prefix.Synced))
+		}
+	}
+	return committed, reached
+}
+
+// lostFrom lists the offsets from end on that the range is known to have had.
+func (all measurements) lostFrom(r *fsm.Range, end vtop.Offset) []adminapi.LostOffsets {
+	lost := []adminapi.LostOffsets{}
+	committed, reached := all.bounds(r)
+	if end < committed {
+		lost = append(lost, adminapi.LostOffsets{From: int64(end), To: int64(committed), Promised: true})
+	}
+	if from := max(end, committed); from < reached {
+		lost = append(lost, adminapi.LostOffsets{From: int64(from), To: int64(reached)})
+	}
+	return lost
+}
+
+// seesAllAcknowledged reports whether no record was acknowledged beyond the measured bounds. That holds if the
+// bounded logs include the leader's, or one of every majority. The latter needs the settle mark, because earlier
+// voters have acknowledged the records below it. After lost metadata, it is unknown which voters existed.
+func (p *Planner) seesAllAcknowledged(r *fsm.Range, all measurements) bool {
+	if last, _ := r.Epochs.Last(); r.EverStarted() && r.LastEpoch-last.Epoch > limits.SkippedEpochs/2 {
+		return false
+	}
+	bounded := 0
+	for _, m := range all {
+		if m.prefix == nil || !m.prefix.Bounded {
+			continue
+		}
+		if own := p.OwnReport(r, m.Replica); r.Started && r.Lease.Holder == m.Node && own != nil && own.Role == "leading" {
+			return true
+		}
+		bounded++
+	}
+	_, reached := all.bounds(r)
+	return reached >= r.SettleMark && len(all)-bounded <= len(all)/2
+}
+
+// recoverPlan determines which offsets are kept and which are lost.
+func (p *Planner) recoverPlan(r *fsm.Range, all measurements, kept measured) *adminapi.RecoverPlan {
+	name := p.State.RangeName(r.ID)
+	longest, _ := all.longest(r, kept.Node)
+	plan := &adminapi.RecoverPlan{
+		Range: name, From: string(kept.Node), ReplicaID: uint64(kept.ID), ConfigVersion: r.ConfigVersion,
+		Floor: int64(r.Floor), LogStart: int64(r.Start()), KeepEnd: kept.prefix.End, Longest: string(longest.Node),
+		Lost: all.lostFrom(r, kept.end()), Unreadable: kept.holes(r),
+		Voters: []adminapi.RecoverVoter{}, Warnings: []adminapi.Reason{},
+	}
+	certain := p.seesAllAcknowledged(r, all)
+	plan.NothingLost = certain && len(plan.Lost)+len(plan.Unreadable) == 0
+	warn := func(subject, message, hint string) {
+		plan.Warnings = append(plan.Warnings, adminapi.Reason{Subject: subject, Message: message, Hint: hint})
+	}
+	if kept.Lost != "" && !plan.NothingLost {
+		warn(plan.From, "its replica counts as lost and may lack records that it once had",
+			"the range continues with the records that are intact, up to the first one that is not")
+	}
+	if kept.prefix.HasMore {
+		warn(plan.From, fmt.Sprintf("it has more data after offset %d, and sets that aside", plan.KeepEnd-1),
+			fmt.Sprintf("afterwards, vtopctl aside list names the files, and vtopctl segment export --from %d "+
+				"--skip-damage prints their records", plan.KeepEnd))
+	}
+	if kept.prefix.ForgetsProducers {
+		warn(plan.From, "it has lost what it knew about earlier producers, so a retried batch may be stored twice, and "+
+			"older records of an aborted transaction may count as committed", "restart the producers of this range")
+	}
+	for _, m := range all {
+		plan.Voters = append(plan.Voters, p.describeVoter(r, m))
+		if message, hint := p.doubtAbout(r, m, certain); message != "" {
+			warn(string(m.Node), message, hint)
+		}
+		if more := m.readable(r) - kept.readable(r); more > 0 && m.prefix != nil {
+			warn(string(m.Node), fmt.Sprintf("it has %d more offsets than %s", more, plan.From),
+				fmt.Sprintf("--from %s loses less", m.Node))
+		}
+	}
+	if _, reached := all.bounds(r); !certain && len(all)-r.AbleVoters() > len(all)/2 {
+		warn(name, fmt.Sprintf("the lost voters were a majority, and may have acknowledged records from offset %d on",
+			reached), "the last second of writes leaves no trace, so they cannot be listed; check with the producers")
+	}
+	return plan
+}
+
+func (p *Planner) describeVoter(r *fsm.Range, m measured) adminapi.RecoverVoter {
+	own := p.OwnReport(r, m.Replica)
+	out := adminapi.RecoverVoter{Node: string(m.Node), ReplicaID: uint64(m.ID), Alive: own != nil, State: "unknown",
+		LogEnd: adminapi.Unknown, Reason: m.Lost}
+	if m.prefix != nil {
+		out.LogEnd = m.prefix.End
+	}
+	switch hole := p.Damage(m.Node, r); {
+	case m.Lost != "":
+		out.State, out.Alive = "lost", p.Locals[m.Node] != nil
+	case own == nil:
+		out.Reason = "it does not respond"
+	case m.err != nil:
+		out.State, out.Reason = own.Role, m.err.Error()
+	case hole != "":
+		out.State, out.Reason = "damaged", hole
+	default:
+		out.State = own.Role
+	}
+	return out
+}
+
+// doubtAbout says what is unknown or wrong about a voter. certain is the result of seesAllAcknowledged.
+func (p *Planner) doubtAbout(r *fsm.Range, m measured, certain bool) (message, hint string) {
+	switch hole := p.Damage(m.Node, r); {
+	case m.prefix != nil && m.Lost == "" && hole != "":
+		return "a sealed segment is damaged and cannot be read: " + hole,
+			"only a healthy voter can restore those records, and the recovery removes the other voters"
+	case m.prefix != nil || certain:
+		return "", ""
+	case m.Lost != "" && m.err != nil:
+		return "its files cannot be used: " + m.err.Error(), "if you can put them back, ask again afterwards"
+	case m.Lost != "":
+		return "", ""
+	case p.OwnReport(r, m.Replica) == nil:
+		return "it does not respond, and may have records that no other replica has",
+			"if its disk may still be usable, start that node instead"
+	}
+	return "its log end is unknown: " + m.err.Error(), "ask again"
+}
