@@ -12,6 +12,9 @@ var operator = []Mutant{
 	{"the same cluster id is taken for the same history", 20, []Edit{{
 		"cluster/internal/restore/producers.go", "case isAhead(producer, owner):", "case false:",
 	}}},
+	{"a recovery drops the tail of a lost replica", 20, []Edit{{
+		"storage/prefix.go", "		err = m.readTail()", "		_ = m.readTail",
+	}}},
 	{"a deletion drops the pending offsets", 20, []Edit{{
 		"fsm/cmd_hidden_topics.go", "if !d.s.hidesPending() {", "if true {",
 	}}},
