@@ -130,7 +130,8 @@ func TestRecoverRange_NotesWhatGroupsHaveNotRead(t *testing.T) {
 			}
 			w.ok(cmd)
 			w.reload()
-			for group, want := range map[string][]UnreadSpan{"behind": c.consumer, "q": c.jobs, "done": nil, "no position": nil} {
+			for group, want := range map[string][]UnreadSpan{"behind": c.consumer, "q": c.jobs,
+				"done": nil, "no position": nil} {
 				if got := w.group(group).Unread; !slices.Equal(got, want) {
 					t.Errorf("group %s: got %+v, want %+v", group, got, want)
 				}

@@ -187,10 +187,11 @@ func (r *Range) AckedBy(id vtop.ReplicaID) vtop.Offset {
 }
 
 // ProvenEnd returns the end that a replica's log will have after reconciliation. If its last epoch has records at or
-// above the start of a later epoch, those were never committed, and are cut before the replica leads (I8).
+// above the start of a later epoch, those were never committed, and are cut before the replica leads (I8). A log
+// without records has no last epoch, and keeps its end.
 func (r *Range) ProvenEnd(end vtop.Offset, last vtop.Epoch) vtop.Offset {
 	for _, e := range r.Epochs {
-		if e.Epoch > last {
+		if e.Epoch > last && last != vtop.NoEpoch {
 			end = min(end, e.Start)
 		}
 	}

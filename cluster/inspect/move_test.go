@@ -301,7 +301,8 @@ func TestProvenEnd(t *testing.T) {
 		end  vtop.Offset
 		last vtop.Epoch
 		want vtop.Offset
-	}{{70, 1, 50}, {40, 1, 40}, {90, 3, 80}, {90, 5, 90}, {90, 4, 80}, {90, 6, 90}} {
+	}{{70, 1, 50}, {40, 1, 40}, {90, 3, 80}, {90, 5, 90}, {90, 4, 80}, {90, 6, 90},
+		{60, vtop.NoEpoch, 60}} { // an empty log, whose earlier records are tiered
 		if got := (&fsm.Range{Epochs: table}).ProvenEnd(row.end, row.last); got != row.want {
 			t.Errorf("end %d of epoch %d: %d, want %d", row.end, row.last, got, row.want)
 		}
