@@ -33,7 +33,7 @@ const restoreExitHelp = `Exit codes: 0 restored, 1 failed or cancelled, 2 usage 
 
 func restoreCommand(o *options) *cobra.Command {
 	w := &waiter{options: o}
-	var req adminapi.RestoreRequest
+	req := adminapi.RestoreRequest{JoinSlices: true}
 	var config []string
 	cmd := &cobra.Command{
 		Use: "restore", Short: "Restore a cluster or single topics from a backup", Long: restoreHelp, Args: cobra.NoArgs,

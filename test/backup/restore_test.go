@@ -38,6 +38,7 @@ func (n node) restore(req adminapi.RestoreRequest) error {
 	if n.Backups(inside.Key{}).Store == nil {
 		req.From = "/source"
 	}
+	req.JoinSlices = true // as vtopctl
 	_, err := n.Restores(inside.Key{}).Begin(n.t.Context(), req)
 	return cmp.Or(err, n.awaitRestore())
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -102,6 +103,32 @@ func TestStored_SlicesAreJoinedFromTheirLevel(t *testing.T) {
 	restore("below", "15")
 	c.MustCtl("upgrade", "finalize")
 	restore("joined", "6")
+}
+
+// The restore drill of a release compares the root of each slice, also if its scratch cluster runs this build.
+func TestStored_BackupAndTiersPassTheDrillOfARelease(t *testing.T) {
+	old, this := release.LastWithout(feature.JoinedSlices).Binaries(t), filepath.Dir(harness.Binary(t, "vtopd"))
+	for name, run := range map[string]struct {
+		vtopctl, vtopd string
+		segments       int
+	}{"old vtopctl": {old, this, 5}, "old vtopd": {this, old, 5}, "both new": {this, this, 2}} {
+		t.Run(name, func(t *testing.T) {
+			opt := harness.Options{Nodes: 1, Bin: run.vtopd, Flags: []string{"--store", t.TempDir()}}
+			c := &storedCluster{Cluster: harness.Start(t, opt), t: t}
+			c.createTopic("orders", 1, 1)
+			for range 5 {
+				c.produce("orders", 0, 20, 100, kgo.NoCompression())
+				c.MustCtl("backup", "now")
+			}
+			var report struct{ Segments int }
+			c.Nodes[0].Bin = run.vtopctl
+			c.Nodes[0].CtlJSON(&report, "drill", "restore", "--topic", "orders", "--dir", t.TempDir(), "--vtopd",
+				filepath.Join(run.vtopd, "vtopd"))
+			if report.Segments != run.segments {
+				t.Errorf("the drill has compared %d segments, want %d", report.Segments, run.segments)
+			}
+		})
+	}
 }
 
 // lastPoint opens a directory as a store, and reads its last point.

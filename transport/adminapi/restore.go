@@ -22,6 +22,9 @@ type RestoreRequest struct {
 	// WithoutPasswords leaves out the users, so that no key is needed.
 	WithoutPasswords bool `json:"without_passwords,omitempty"`
 	DryRun           bool `json:"dry_run,omitempty"`
+	// JoinSlices makes one segment of a range's small uploads, which is faster. Otherwise, and below feature level 16,
+	// every segment has a root of the point. The restore drill of a vtopctl before 0.6 relies on that.
+	JoinSlices bool `json:"join_slices,omitempty"`
 }
 
 func (r RestoreRequest) check() error {

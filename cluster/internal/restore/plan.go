@@ -197,7 +197,7 @@ func (p *planner) begin(ctx context.Context) (*adminapi.RestorePlan, error) {
 	cmd := &fsm.BeginRestore{At: p.Clock.Now().UnixMilli(), RestorePlan: fsm.RestorePlan{
 		ID: rand.Uint64() | 1, Store: p.out.Store, Source: p.point.Cluster, Point: p.point.Point, Cluster: whole,
 		Offsets: whole || p.req.Groups, Set: p.req.Config, NextProducerID: p.point.NextProducerID,
-		JoinSlices: feature.Enabled(feature.JoinedSlices, p.st.Cluster().Level),
+		JoinSlices: p.req.JoinSlices && feature.Enabled(feature.JoinedSlices, p.st.Cluster().Level),
 	}}
 	if p.isOtherHistory() {
 		cmd.NextProducerID += skippedProducerIDs + rand.Int64N(maxSkips*skippedProducerIDs)

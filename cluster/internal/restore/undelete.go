@@ -23,7 +23,7 @@ import (
 // Errors: those of Begin.
 func (s *Service) Undelete(ctx context.Context, req adminapi.UndeleteRequest) (*adminapi.RestorePlan, error) {
 	p, err := s.newPlanner(ctx, feature.Undelete,
-		adminapi.RestoreRequest{Topics: []string{req.Topic}, Groups: true, DryRun: req.DryRun})
+		adminapi.RestoreRequest{Topics: []string{req.Topic}, Groups: true, DryRun: req.DryRun, JoinSlices: true})
 	if err != nil {
 		return nil, err
 	}

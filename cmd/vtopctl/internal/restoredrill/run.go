@@ -79,7 +79,7 @@ type drill struct {
 func (d *drill) run(ctx context.Context, dir string) error {
 	// Without a cleanup policy, retention and compaction leave the segments as they were restored.
 	req := adminapi.RestoreRequest{From: d.From, Cluster: d.Cluster, Topics: d.Topics, Groups: true, DryRun: true,
-		Config: map[string]string{topicconfig.CleanupPolicy: ""}, WithoutPasswords: d.KeyFile == ""}
+		Config: map[string]string{topicconfig.CleanupPolicy: ""}, WithoutPasswords: d.KeyFile == "", JoinSlices: true}
 	plan, err := adminapi.BeginRestore.Call(ctx, d.admin, req)
 	if err != nil {
 		return err
