@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/topicconfig"
 )
 
 // objectsFrom returns an object of one offset for each letter: S is a segment, s a slice, p a packed slice, and H a
@@ -72,5 +74,21 @@ func TestSegment_NeedsTheSameRootFromAllNodes(t *testing.T) {
 	}
 	if err := s.agree(other[:]); !errors.Is(err, ErrRefused) || s.describe().Root != root {
 		t.Errorf("another root gives %v, and leaves %x", err, s.describe().Root)
+	}
+}
+
+// The retention of a joined segment counts from its latest slice, so its first one is no reason for a warning.
+func TestExpiresSoon_CountsJoinedSegments(t *testing.T) {
+	const day = 24 * time.Hour
+	objects := objectsFrom("sssssss")
+	for i := range objects {
+		objects[i].SealedAt *= day.Milliseconds()
+	}
+	topic, at := &archive.Topic{Ranges: []archive.Range{{Objects: objects}}}, objects[6].SealedAt
+	for _, limit := range []topicconfig.Config{{RetentionTime: 6 * day, RetentionBytes: -1},
+		{RetentionTime: -1, RetentionBytes: 300}} {
+		if !expiresSoon(topic, limit, at, false) || expiresSoon(topic, limit, at, true) {
+			t.Errorf("with %v and %d bytes, want a warning only without a join", limit.RetentionTime, limit.RetentionBytes)
+		}
 	}
 }

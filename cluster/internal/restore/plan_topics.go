@@ -40,7 +40,7 @@ func (p *planner) planTopicSettings(cmd *fsm.BeginRestore) error {
 		}
 		if t.Source != nil {
 			closed = append(closed, as.Name)
-		} else if expiresSoon(t, topicconfig.Parse(s.now()), p.point.At) {
+		} else if expiresSoon(t, topicconfig.Parse(s.now()), p.point.At, cmd.JoinSlices) {
 			expiring = append(expiring, as.Name)
 		}
 	}
@@ -88,8 +88,9 @@ func (p *planner) checkSettings(t *archive.Topic, as fsm.RestoreTopic, s *topicS
 }
 
 // expiresSoon reports whether retention deletes a segment soon after the restore of a point, whose time is at.
-func expiresSoon(t *archive.Topic, limit topicconfig.Config, at int64) bool {
+func expiresSoon(t *archive.Topic, limit topicconfig.Config, at int64, join bool) bool {
 	return slices.ContainsFunc(t.Ranges, func(r archive.Range) bool {
+		r.Objects = objectsOf(segmentsOf(r.Objects, join))
 		segments := slices.Collect(r.Segments())
 		if len(segments) == 0 {
 			return false
