@@ -47,6 +47,8 @@ type Node struct {
 	cutOffChanged wait.Signal
 	// removal is set once a peer reports that this node was removed from the cluster.
 	removal atomic.Pointer[error]
+	// late has the names of the nodes for which Spread does not wait.
+	late sync.Map
 
 	ids producerIDs
 

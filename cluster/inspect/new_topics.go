@@ -32,11 +32,10 @@ func lacksTopic(n *cluster.Node, req any) bool {
 	return err != nil
 }
 
-// unlessOutdated replaces "not found" if refresh has failed, because the topic may be new.
-func unlessOutdated(err, refreshErr error) error {
+// noteOutdated adds to "not found" that the topic may be new, if refresh has failed. Programs rely on the code.
+func noteOutdated(err, refreshErr error) error {
 	if e, ok := errors.AsType[*adminapi.Error](err); ok && e.Code == adminapi.CodeNotFound && refreshErr != nil {
-		return adminapi.Errorf(adminapi.CodeUnavailable, "%s, but this node cannot check that with the Raft leader",
-			e.Message).WithHint("check the name. Is there a Raft leader? see vtopctl status")
+		return e.WithHint("this node may lack recent changes, because no Raft leader answers: see vtopctl status")
 	}
 	return err
 }

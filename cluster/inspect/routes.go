@@ -156,7 +156,7 @@ func whenReady[Req, Resp any](a *Admin,
 			outdated = refresh(ctx, n)
 		}
 		out, err = answer(ctx, n, req)
-		return out, unlessOutdated(err, outdated)
+		return out, noteOutdated(err, outdated)
 	}
 }
 

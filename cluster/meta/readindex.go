@@ -35,22 +35,23 @@ func (m *Meta) askReadIndex(ctx context.Context) (uint64, error) {
 	if m.IsLeader() {
 		return m.leaderReadIndex(ctx)
 	}
-	return m.askLeader(ctx, &peerpb.ReadIndexRequest{})
+	leader, err := m.findLeader(ctx)
+	if err != nil {
+		return 0, err
+	}
+	resp, err := transport.ReadIndex.CallAt(ctx, m.cfg.Peers, leader, &peerpb.ReadIndexRequest{})
+	return resp.GetIndex(), err
 }
 
-func (m *Meta) askLeader(ctx context.Context, req *peerpb.ReadIndexRequest) (uint64, error) {
+func (m *Meta) findLeader(ctx context.Context) (transport.Target, error) {
 	var hint *peerpb.LeaderHint
 	if s := m.server.Load(); s != nil {
 		hint = s.FindLeader(ctx)
 	}
 	if hint == nil {
-		return 0, fmt.Errorf("%w: node %q knows of no raft leader", vtop.ErrNotReady, m.name())
+		return transport.Target{}, fmt.Errorf("%w: node %q knows of no raft leader", vtop.ErrNotReady, m.name())
 	}
-	resp, err := transport.ReadIndex.CallAt(ctx, m.cfg.Peers, leaderTarget(hint), req)
-	if err != nil {
-		return 0, err
-	}
-	return resp.GetIndex(), nil
+	return leaderTarget(hint), nil
 }
 
 func (m *Meta) leaderReadIndex(ctx context.Context) (uint64, error) {

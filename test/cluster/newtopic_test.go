@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -219,5 +220,52 @@ func TestNewTopic_MissingTopicCostsNoRaftEntry(t *testing.T) {
 		if t.Logf("%s: %d Raft entries, %s", use, entries, took); entries >= requests {
 			t.Errorf("%s: %d Raft entries for %d requests", use, entries, requests)
 		}
+	}
+}
+
+// A node can be silent without being considered down: a non-voter considers no node down. Only one change waits for it.
+func TestNewTopic_SilentNodeDelaysOneChange(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
+	clients, leader := topicClients(t, c), slices.Index(c.Nodes, c.RaftLeader())
+	changer, silent := clients[leader], clients[(leader+1)%3]
+	logged := func(what string) int {
+		return strings.Count(changer.node.Log(), what+" a change of topics: node="+silent.node.Name)
+	}
+	silent.node.Pause()
+	for i := range 5 {
+		changer.create(fmt.Sprint("during", i))
+	}
+	silent.node.Resume()
+	if waits := logged("has not confirmed"); waits != 1 {
+		t.Fatalf("%d changes have waited for the silent node, want 1", waits)
+	}
+	c.Eventually(time.Minute, "the late confirmation", func() error {
+		if logged("is no longer late for") == 0 {
+			return errors.New("it is not in the log")
+		}
+		return nil
+	})
+	for i := range 10 {
+		name := fmt.Sprint("after", i)
+		if changer.create(name); silent.listed(name) != 0 {
+			t.Errorf("the node does not list %s", name)
+		}
+	}
+}
+
+// Programs know the code not_found from releases, also while the cluster has no Raft leader.
+func TestNewTopic_NotFoundWithoutRaftLeader(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
+	left := c.Nodes[(slices.Index(c.Nodes, c.RaftLeader())+1)%3]
+	for _, n := range c.Nodes {
+		if n != left {
+			n.Kill()
+		}
+	}
+	_, err := adminapi.GetTopic.Call(t.Context(), adminapi.NewClient(left.Admin, nil),
+		adminapi.TopicRequest{Topic: "missing"})
+	e, ok := errors.AsType[*adminapi.Error](err)
+	if !ok || e.Code != adminapi.CodeNotFound || !strings.Contains(e.Hint, "Raft leader") {
+		t.Errorf("got %#v, want not_found with a hint about the Raft leader", err)
 	}
 }
