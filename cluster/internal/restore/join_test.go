@@ -88,7 +88,7 @@ func TestExpiresSoon_CountsJoinedSegments(t *testing.T) {
 	for _, limit := range []topicconfig.Config{{RetentionTime: 6 * day, RetentionBytes: -1},
 		{RetentionTime: -1, RetentionBytes: 300}} {
 		if !expiresSoon(topic, limit, at, false) || expiresSoon(topic, limit, at, true) {
-			t.Errorf("with %v and %d bytes, want a warning only without a join", limit.RetentionTime, limit.RetentionBytes)
+			t.Errorf("%v, %d bytes: want a warning only without a join", limit.RetentionTime, limit.RetentionBytes)
 		}
 	}
 }
