@@ -164,3 +164,28 @@ func TestDamage_RecordsBeyondThePrefixAreSetAside(t *testing.T) {
 		t.Errorf("the group has never read %+v, want the offsets from %d to %d", group.Unread, plan.KeepEnd, end)
 	}
 }
+
+// A range whose records were all deleted or tiered has no record that shows an epoch. It still has lost nothing.
+func TestDamage_JournalLossKeepsARangeWithoutLocalRecords(t *testing.T) {
+	journals := t.TempDir()
+	c := harness.Start(t, harness.Options{Nodes: 1, Flags: append([]string{"--journal-dir", journals}, steady...)})
+	createTopic(t, c, "ledger", 1, 1)
+	end := int64(len(writeLedger(t, c, "ledger", 100, 1)))
+	c.MustCtl("topic", "trim", "ledger", "--before", "end", "--yes")
+	c.Eventually(time.Minute, "the deletion of the segment", func() error {
+		if files, _ := filepath.Glob(filepath.Join(c.RangeDir("ledger", 0, c.Nodes[0]), "*"+layout.Log)); len(files) > 0 {
+			return fmt.Errorf("%v are left", files)
+		}
+		return nil
+	})
+	loseJournals(t, c, journals)
+
+	plan := planRecovery(c, "ledger")
+	if !plan.NothingLost || plan.KeepEnd != end {
+		t.Fatalf("the plan is %+v, want no loss below %d", plan, end)
+	}
+	c.MustCtl("range", "recover", plan.Range, "--from", plan.From, "--accept-data-loss", "--confirm", plan.Range)
+	if more := writeLedger(t, c, "ledger", 20, 1_000_000); more[0].Offset != end {
+		t.Errorf("new records begin at %d, want %d", more[0].Offset, end)
+	}
+}
