@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"context"
+	"errors"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
@@ -10,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/remains"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -27,13 +29,16 @@ func (a *Admin) recoverRange(p *planner.Planner, ctx context.Context,
 	return p.RecoverRange(ctx, req)
 }
 
+// localPrefix answers with CodeConflict if the replica has no usable files. CodeNotFound is left to earlier releases.
 func localPrefix(ctx context.Context, n *cluster.Node, req adminapi.LocalPrefixRequest) (*adminapi.LocalPrefix, error) {
+	var p remains.Prefix
 	_, r, err := lookup.RangeNamed(n.State(), req.RangeRequest)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		p, err = replica.Prefix(ctx, inside.Key{}, n.Engine(), r.ID, vtop.ReplicaID(req.ReplicaID))
 	}
-	p, err := replica.Prefix(ctx, inside.Key{}, n.Engine(), r.ID, vtop.ReplicaID(req.ReplicaID))
-	if err != nil {
+	if errors.Is(err, vtop.ErrReplicaLost) {
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "%v", err)
+	} else if err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeUnavailable, "%v", err)
 	}
 	out := &adminapi.LocalPrefix{End: int64(p.End), LastEpoch: int32(p.LastEpoch), Reached: int64(p.Reached),

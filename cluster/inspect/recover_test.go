@@ -1,9 +1,11 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/vtop-log/vtop"
@@ -21,7 +23,8 @@ func (w *world) planWith(found prefixes, req adminapi.RecoverRequest) (*adminapi
 			prefix.LastEpoch, prefix.Reached = 1, max(prefix.Reached, prefix.End)
 			return &prefix, nil
 		}
-		return nil, errors.New("its directory is missing")
+		return nil, cmp.Or[error](w.prefixErrors[rep.Node],
+			adminapi.Errorf(adminapi.CodeConflict, "its directory is missing"))
 	}
 	req.RangeRequest, req.DryRun = linesRange, true
 	return p.RecoverRange(context.Background(), req)
@@ -87,6 +90,38 @@ func TestRecover_ClaimsNoLossOnlyWithProof(t *testing.T) {
 		}
 		if plan, err := w.planWith(c.found, adminapi.RecoverRequest{}); err != nil || plan.NothingLost != c.want {
 			t.Errorf("%s: got %+v, %v", name, plan, err)
+		}
+	}
+}
+
+// A replica that could not be measured may have all records. No message may lead to --empty without saying so.
+func TestRecover_WarnsOfAReplicaThatWasNotMeasured(t *testing.T) {
+	for want, hide := range map[string]func(*world){
+		"start that node": func(w *world) { w.down["n2"] = true },
+		"upgrade": func(w *world) {
+			w.prefixErrors = map[vtop.NodeName]error{"n2": adminapi.Errorf(adminapi.CodeNotFound, "no such call")}
+		},
+		"ask again": func(w *world) { w.prefixErrors = map[vtop.NodeName]error{"n2": context.DeadlineExceeded} },
+	} {
+		w := allLost(t)
+		hide(w)
+		for _, from := range []string{"", "n1", "n2"} {
+			_, err := w.planWith(nil, adminapi.RecoverRequest{From: from})
+			wantRefusal(t, err, adminapi.CodeUnavailable)
+			if hint := err.(*adminapi.Error).Hint; !strings.Contains(hint, "n2") || strings.Contains(hint, "--empty") &&
+				!w.down["n2"] {
+				t.Errorf("%s, from %q: the hint is %q", want, from, hint)
+			}
+		}
+		short := adminapi.LocalPrefix{End: 50, Reached: 100, Bounded: true}
+		for _, empty := range []bool{false, true} {
+			plan, err := w.planWith(prefixes{"n1": short, "n3": short}, adminapi.RecoverRequest{From: "n1", Empty: empty})
+			must(t, err)
+			if !slices.ContainsFunc(plan.Warnings, func(r adminapi.Reason) bool {
+				return r.Subject == "n2" && strings.Contains(fmt.Sprint(r), want)
+			}) {
+				t.Errorf("%s, empty %t: the warnings are %+v", want, empty, plan.Warnings)
+			}
 		}
 	}
 }

@@ -36,6 +36,8 @@ type world struct {
 	ends map[vtop.NodeName]int64
 	// lostFiles is a node that still has the files of its lost replica.
 	lostFiles vtop.NodeName
+	// prefixErrors are the answers of nodes that cannot measure a prefix, although they may have files.
+	prefixErrors map[vtop.NodeName]error
 	// problems and flows are the problems and replication states that the nodes report.
 	problems map[vtop.NodeName][]adminapi.Problem
 	flows    map[vtop.NodeName]string

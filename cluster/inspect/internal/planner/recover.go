@@ -84,6 +84,9 @@ func (p *Planner) startEmpty(ctx context.Context, r *fsm.Range, all measurements
 	}
 	for _, m := range all {
 		plan.Voters = append(plan.Voters, p.describeVoter(r, m))
+		if message, hint := p.whyUnmeasured(m); message != "" {
+			plan.Warnings = append(plan.Warnings, adminapi.Reason{Subject: string(m.Node), Message: message, Hint: hint})
+		}
 	}
 	if best, _ := all.longest(r, vtop.NodeName(req.From)); best.readable(r) > 0 {
 		plan.Longest = string(best.Node)
@@ -126,7 +129,7 @@ func (p *Planner) kept(r *fsm.Range, all measurements, from vtop.NodeName) (kept
 	kept, ok := all.longest(r, "")
 	if !ok {
 		return kept, adminapi.Errorf(adminapi.CodeUnavailable, "no running node has a usable replica of %s", name).
-			WithHint("%s", noReplicaLeft)
+			WithHint("%s", p.withoutReplica(all))
 	}
 	return kept, nil
 }
@@ -176,11 +179,25 @@ func (p *Planner) noLogEnd(r *fsm.Range, all measurements, m measured) error {
 	if m.Lost == "" || !p.Alive(m.Node) {
 		return err.WithHint("start vtopd on %s: its log end determines which records are lost", m.Node)
 	}
+	if message, hint := p.whyUnmeasured(m); message != "" {
+		return err.WithHint("%s: %s; %s", m.Node, message, hint)
+	}
 	if best, ok := all.longest(r, ""); ok {
 		return err.WithHint("the replica is lost. Put its files back, or use --from %s, which has the longest log", best.Node)
 	}
-	return err.WithHint("%s", noReplicaLeft)
+	return err.WithHint("%s", p.withoutReplica(all))
 }
 
-const noReplicaLeft = "if you can, start the nodes that are down, or put the files back. Otherwise save the records in " +
-	"store/aside/write-journal with vtopctl segment export, and recover with --from NODE --empty"
+// withoutReplica is the hint if no usable replica was found. It names --empty only if no running node may have one.
+func (p *Planner) withoutReplica(all measurements) string {
+	first := "put the files back"
+	for _, m := range all {
+		if message, hint := p.whyUnmeasured(m); message != "" && p.Locals[m.Node] != nil {
+			return fmt.Sprintf("%s: %s; %s", m.Node, message, hint)
+		} else if message != "" {
+			first = "start " + string(m.Node) + ", or " + first
+		}
+	}
+	return "if you can, " + first + ". Otherwise save the records in store/aside/write-journal with vtopctl segment " +
+		"export, and recover with --from NODE --empty"
+}

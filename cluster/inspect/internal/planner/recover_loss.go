@@ -3,6 +3,7 @@ package planner
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -22,6 +23,11 @@ type measured struct {
 }
 
 func (m measured) end() vtop.Offset { return vtop.Offset(m.prefix.End) }
+
+func (m measured) failedWith(code adminapi.Code) bool {
+	err, ok := errors.AsType[*adminapi.Error](m.err)
+	return ok && err.Code == code
+}
 
 // readable counts the offsets that readers could get from the voter. It is -1 if the range cannot continue from it.
 func (m measured) readable(r *fsm.Range) int64 {
@@ -164,7 +170,7 @@ func (p *Planner) recoverPlan(r *fsm.Range, all measurements, kept measured) *ad
 			"the range continues with the records that are intact, up to the first one that is not")
 	}
 	if kept.prefix.HasMore {
-		warn(plan.From, fmt.Sprintf("it has more data after offset %d, and sets that aside", plan.KeepEnd-1),
+		warn(plan.From, fmt.Sprintf("it has more data from offset %d on, and sets that aside", plan.KeepEnd),
 			fmt.Sprintf("afterwards, vtopctl aside list names the files, and vtopctl segment export --from %d "+
 				"--skip-damage prints their records", plan.KeepEnd))
 	}
@@ -174,7 +180,7 @@ func (p *Planner) recoverPlan(r *fsm.Range, all measurements, kept measured) *ad
 	}
 	for _, m := range all {
 		plan.Voters = append(plan.Voters, p.describeVoter(r, m))
-		if message, hint := p.doubtAbout(r, m, certain); message != "" {
+		if message, hint := p.doubtAbout(r, m); message != "" && !plan.NothingLost {
 			warn(string(m.Node), message, hint)
 		}
 		if more := m.readable(r) - kept.readable(r); more > 0 && m.prefix != nil {
@@ -211,21 +217,28 @@ func (p *Planner) describeVoter(r *fsm.Range, m measured) adminapi.RecoverVoter 
 	return out
 }
 
-// doubtAbout says what is unknown or wrong about a voter. certain is the result of seesAllAcknowledged.
-func (p *Planner) doubtAbout(r *fsm.Range, m measured, certain bool) (message, hint string) {
+// doubtAbout says what is unknown or wrong about a voter.
+func (p *Planner) doubtAbout(r *fsm.Range, m measured) (message, hint string) {
 	switch hole := p.Damage(m.Node, r); {
 	case m.prefix != nil && m.Lost == "" && hole != "":
 		return "a sealed segment is damaged and cannot be read: " + hole,
 			"only a healthy voter can restore those records, and the recovery removes the other voters"
-	case m.prefix != nil || certain:
-		return "", ""
-	case m.Lost != "" && m.err != nil:
+	case m.failedWith(adminapi.CodeConflict):
 		return "its files cannot be used: " + m.err.Error(), "if you can put them back, ask again afterwards"
-	case m.Lost != "":
+	}
+	return p.whyUnmeasured(m)
+}
+
+// whyUnmeasured says why a voter that may still have records was not measured. It returns "" for any other voter.
+func (p *Planner) whyUnmeasured(m measured) (message, hint string) {
+	switch n, ok := p.State.Node(m.Node); {
+	case m.prefix != nil || m.failedWith(adminapi.CodeConflict) || m.Lost != "" && (!ok || n.State == fsm.NodeGone):
 		return "", ""
-	case p.OwnReport(r, m.Replica) == nil:
+	case p.Locals[m.Node] == nil:
 		return "it does not respond, and may have records that no other replica has",
 			"if its disk may still be usable, start that node instead"
+	case m.failedWith(adminapi.CodeNotFound):
+		return "it may have intact records, which its release cannot measure", "upgrade that node, and ask again"
 	}
-	return "its log end is unknown: " + m.err.Error(), "ask again"
+	return fmt.Sprintf("its log end is unknown: %v", m.err), "ask again"
 }
