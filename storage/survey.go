@@ -35,6 +35,9 @@ type SurveyedReplica struct {
 	Producers []producers.Info
 }
 
+// startOnce is the remedy for a journal that cannot be read, because only a start can replace it.
+const startOnce = "start vtopd once, follow its messages, stop it, and try again"
+
 // TakeSurvey reads the data directory of a stopped node, and holds its lock until Close. vfs.ErrLocked means that the
 // node is running. Only the lock file is written.
 func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error) {
@@ -70,11 +73,11 @@ func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error
 	out.Identity = id
 	// A damaged journal is an error, because the next start would declare every replica lost.
 	if s.journal, err = journal.Read(s.fs, dir, id.Storage, s.log); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w; %s", err, startOnce)
 	}
 	blocks, err := writejournal.Read(fsys, dir, id.Storage)
 	if err != nil {
-		return nil, fmt.Errorf("the write journal may hold acknowledged records: %w", err)
+		return nil, fmt.Errorf("the write journal may hold acknowledged records: %w; %s", err, startOnce)
 	}
 	if err := s.surveyReplay(view, blocks); err != nil {
 		return nil, err

@@ -335,8 +335,8 @@ func TestWriteJournal_Lost(t *testing.T) {
 			ok(t, lose(disk))
 			_, err := tryOpen(disk, secondDisk)
 			wantErr(t, err, ErrBadDirectory)
-			if _, err := TakeSurvey(disk, testDir, nil); err == nil {
-				t.Error("the survey ignores the loss")
+			if _, err := TakeSurvey(disk, testDir, nil); err == nil || !strings.Contains(err.Error(), startOnce) {
+				t.Errorf("the survey ignores the loss, or names no remedy: %v", err)
 			}
 			accept := filepath.Join(testDir, layout.AcceptLossFile)
 			ok(t, vfs.WriteFileAtomic(disk, accept, nil))
