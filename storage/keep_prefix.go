@@ -38,7 +38,7 @@ func (s *Store) KeepPrefix(ctx context.Context, _ inside.Key, ask remains.Ask, n
 	if err == nil && m.End < need {
 		err = fmt.Errorf("%w: its valid records end at offset %d, below %d", vtop.ErrReplicaLost, m.End, need)
 	}
-	for _, step := range []func() error{m.stop, m.setAsideRest, m.detach, m.removeRest, m.cutTail, m.commit} {
+	for _, step := range []func() error{m.stop, m.copyTail, m.setAsideRest, m.detach, m.removeRest, m.cutTail, m.commit} {
 		if err == nil {
 			err = step()
 		}
@@ -179,26 +179,39 @@ func (m *prefixSearch) removeFiles(match func(manifest.Name) bool) error {
 	return err
 }
 
-// cutTail ends the tail with the prefix, and unseals it. It changes only a copy, because the file has other links if it
-// was sealed or set aside.
-func (m *prefixSearch) cutTail() error {
-	name := m.path(m.tail, layout.Log)
-	_, err := m.fs.Stat(m.path(m.tail, layout.Manifest))
-	if sealed := !errors.Is(err, fs.ErrNotExist); sealed || m.surplus || len(m.patches) > 0 {
-		if err := m.copyTail(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return m.removeFiles(func(manifest.Name) bool { return true })
-}
+// tailCopy is the name of the tail's replacement. Recovery removes it after a crash.
+func (m *prefixSearch) tailCopy() string { return m.path(m.tail, layout.Log) + vfs.TempSuffix }
 
-func (m *prefixSearch) copyTail(name string) error {
-	f, err := m.fs.Open(name)
-	if err != nil {
+// copyTail prepares a tail that ends with the prefix. The file itself must not change, because it has other links if it
+// was sealed or set aside. This is the step that needs space, so it runs before a retry would set anything aside again.
+func (m *prefixSearch) copyTail() error {
+	if err := m.remove(m.tailCopy()); err != nil {
+		return err
+	}
+	_, err := m.fs.Stat(m.path(m.tail, layout.Manifest))
+	if sealed := !errors.Is(err, fs.ErrNotExist); !sealed && !m.surplus && len(m.patches) == 0 {
+		return nil
+	}
+	f, err := m.fs.Open(m.path(m.tail, layout.Log))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	defer f.Close()
-	return vfs.CopyAtomic(m.fs, name, patchedFile{f, m.patches, m.size}, m.size)
+	return vfs.CopyAtomic(m.fs, m.tailCopy(), patchedFile{f, m.patches, m.size}, m.size)
+}
+
+// cutTail replaces the tail with its copy, if it needed one, and unseals it.
+func (m *prefixSearch) cutTail() error {
+	err := m.fs.Rename(m.tailCopy(), m.path(m.tail, layout.Log))
+	if err == nil {
+		err = m.fs.SyncDir(m.dir)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return m.removeFiles(func(manifest.Name) bool { return true })
 }
 
 // commit replaces the replica's entries in the promise journal with one write. Only the promise stays (I6).

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -390,5 +391,27 @@ func TestKeepPrefix_AfterRandomDamage(t *testing.T) {
 				t.Fatalf("seed %d: record %d of the prefix %+v is wrong (%v)", seed, o, p, err)
 			}
 		}
+	}
+}
+
+// The node retries every few seconds. A disk without room for the copy of the tail must not get a directory each time.
+func TestKeepPrefix_SetsAsideOnceOnAFullDisk(t *testing.T) {
+	c, w := lossCases()["a record of a closed segment"], newLossWorld(t)
+	c.lose(w)
+	w.fs.SetHook(vfs.Fail(func(op vfs.Op) bool {
+		return op.Kind == vfs.OpWrite && strings.Contains(op.Name, logFile(20))
+	}, syscall.ENOSPC))
+	for range 3 {
+		_, err := w.s.KeepPrefix(bg, inside.Key{}, w.ask, c.want.End)
+		wantErr(t, err, syscall.ENOSPC)
+	}
+	w.fs.SetHook(nil)
+	_, err := w.s.KeepPrefix(bg, inside.Key{}, w.ask, c.want.End)
+	ok(t, err)
+	names, _ := w.fs.ReadDir(filepath.Join(testDir, layout.AsideDir))
+	if names = slices.DeleteFunc(names, func(name string) bool {
+		return !strings.HasPrefix(name, layout.DirName(w.ask.Range)) || strings.HasSuffix(name, ".why")
+	}); len(names) != 1 {
+		t.Errorf("set aside: %v, want one directory", names)
 	}
 }

@@ -90,7 +90,8 @@ func (s *slot) keepPrefix(rg *fsm.Range, mine fsm.Replica) error {
 		return nil
 	}
 	if s.reopening.Left() > 0 {
-		return fmt.Errorf("%w: range %s waits to cut its log again", vtop.ErrStorage, s.r)
+		return fmt.Errorf("%w: range %s failed to cut its log, and will try again; check the disk and its free space",
+			vtop.ErrStorage, s.r)
 	}
 	_, err := e.store.KeepPrefix(e.ctx, inside.Key{}, askAbout(rg, mine), max(loss.From, rg.LogStart))
 	switch {
