@@ -166,8 +166,12 @@ func (r *Remains) replay(machine raft.FSM, log raft.LogStore, servers *raft.Conf
 	return nil
 }
 
-// Alone reports whether this node is the only Raft voter. Then it has its majority, and no recovery is needed.
-func (r *Remains) Alone() bool { return len(r.Voters) == 1 && r.Voters[0].ServerID == r.serverID }
+// Alone reports whether this node is the only Raft voter. Then it has its majority, and no recovery is needed. A disk
+// that is marked as restored does not vote, so it is never alone.
+func (r *Remains) Alone() bool {
+	_, err := os.Stat(filepath.Join(r.stateDir, restoredFile))
+	return len(r.Voters) == 1 && r.Voters[0].ServerID == r.serverID && err != nil
+}
 
 // ServerID returns the id of the node's Raft server.
 func (r *Remains) ServerID() string { return r.serverID }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
 )
 
@@ -183,6 +184,23 @@ func TestRecover_AnotherSurvivorFollows(t *testing.T) {
 	n, _ := c.fsm.State().Node("b")
 	if n.Storage != b.disk.storage || n.RaftID == old.ServerID() || n.State != fsm.NodeActive {
 		t.Errorf("b is registered as %+v", n)
+	}
+}
+
+// The only voter waits for other nodes once it is marked as restored. Only a recovery ends that.
+func TestRecover_TheOnlyVoterWasRestored(t *testing.T) {
+	w := newCluster(t, "a")
+	disk := w.box("a").disk
+	w.stopAll()
+	if err := MarkRestored(vfs.OS(), filepath.Join(disk.dir, "meta"), "a test"); err != nil {
+		t.Fatal(err)
+	}
+	r := disk.remains(t)
+	if r.Alone() {
+		t.Fatal("the disk counts as needing no recovery")
+	}
+	if _, err := recoverAlone(r); err != nil || !disk.remains(t).Alone() {
+		t.Errorf("the disk still needs a recovery: %v", err)
 	}
 }
 
