@@ -129,6 +129,10 @@ func TestDamage_RecordsBeyondThePrefixAreSetAside(t *testing.T) {
 	if err := admin(t, c).CommitAllOffsets(t.Context(), "billing", offsets); err != nil {
 		t.Fatal(err)
 	}
+	offsets.AddOffset("ledger", 0, int64(len(acks)), -1)
+	if err := admin(t, c).CommitAllOffsets(t.Context(), "ahead", offsets); err != nil {
+		t.Fatal(err)
+	}
 	tail := filepath.Join(c.RangeDir("ledger", 0, n), layout.FileName(0, layout.Log))
 	n.Stop(time.Minute)
 	data, err := os.ReadFile(tail)
@@ -147,6 +151,10 @@ func TestDamage_RecordsBeyondThePrefixAreSetAside(t *testing.T) {
 	if want := []adminapi.LostOffsets{{From: plan.KeepEnd, To: end, Promised: true}}; !slices.Equal(plan.Lost, want) ||
 		plan.KeepEnd < end/3 {
 		t.Fatalf("the plan is %+v, want the loss %+v", plan, want)
+	}
+	if text := fmt.Sprint(plan.Warnings); !strings.Contains(text, "offsets reset ahead ledger/0") ||
+		strings.Contains(text, "billing") {
+		t.Errorf("the warnings must name only the group that would skip new records: %s", text)
 	}
 	recoverAndCheck(t, c, "ledger", plan, acks)
 

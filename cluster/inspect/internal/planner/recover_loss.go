@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/limits"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -192,7 +193,23 @@ func (p *Planner) recoverPlan(r *fsm.Range, all measurements, kept measured) *ad
 		warn(name, fmt.Sprintf("the lost voters were a majority, and may have acknowledged records from offset %d on",
 			reached), "the last second of writes leaves no trace, so they cannot be listed; check with the producers")
 	}
+	if ahead := p.groupsBeyond(r, kept.end()); len(ahead) > 0 {
+		warn(name, fmt.Sprintf("%s had read beyond the kept records, and may skip the new ones that get those offsets",
+			phrase.SomeOf(ahead)), fmt.Sprintf("afterwards, stop each such group, and run vtopctl group offsets reset %s %s "+
+			"--to %d", phrase.GroupArgument(ahead[0]), name, plan.KeepEnd))
+	}
 	return plan
+}
+
+// groupsBeyond lists the consumer groups whose committed offset is above end. Share groups go back by themselves.
+func (p *Planner) groupsBeyond(r *fsm.Range, end vtop.Offset) (groups []string) {
+	for id, o := range p.State.OffsetsOn(r.ID) {
+		if o.Offset > end {
+			groups = append(groups, id)
+		}
+	}
+	slices.Sort(groups)
+	return groups
 }
 
 func (p *Planner) describeVoter(r *fsm.Range, m measured) adminapi.RecoverVoter {
