@@ -103,7 +103,7 @@ func problemOf(state *fsm.State, info storage.ReplicaInfo) (adminapi.Problem, bo
 	case storage.StateQuarantined:
 		problem.Kind = kind.Quarantined
 		problem.Hint = "the replica was not modified and serves nothing: keep its directory, and compare it with " +
-			"the other replicas"
+			"the other replicas. If the range has no majority without it, see vtopctl range recover --help"
 	case storage.StateHoles:
 		problem.Kind = kind.Damaged
 		problem.Hint = "the replica keeps its vote, but does not serve that segment until a repair has copied it " +
