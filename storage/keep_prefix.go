@@ -100,7 +100,7 @@ func (m *prefixSearch) stop() error {
 	return m.store.journal.Write(m.key().Lost())
 }
 
-// rest lists the files of the segments that are not whole parts of the prefix, the newest first.
+// rest lists the files of the segments from the tail on, and of stray ones, the newest first.
 func (m *prefixSearch) rest() (files []string, err error) {
 	names, err := m.fs.ReadDir(m.dir)
 	for _, file := range slices.Backward(names) {

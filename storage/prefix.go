@@ -69,8 +69,8 @@ func (segs segments) holesBelow(end vtop.Offset) (holes []remains.Span) {
 	return holes
 }
 
-// prefixSearch finds the valid prefix in the files of a lost replica. The prefix consists of whole segments, as recovery
-// finds them, and of the first batches of one more segment, which becomes the tail.
+// prefixSearch finds the valid prefix in the files of a lost replica. The prefix consists of whole segments, as
+// recovery finds them, and of the first batches of one more segment, which becomes the tail.
 type prefixSearch struct {
 	remains.Prefix
 	store *Store
@@ -322,8 +322,8 @@ func (m *prefixSearch) endedWhileOpen() bool {
 	return m.old.lostWhileOpen
 }
 
-// journalHadNoMore reports whether a lost write journal had no record above both the prefix and the catalogue. The first
-// write of a segment never goes there. So that holds if the tail is empty, or ends where the catalogue says.
+// journalHadNoMore reports whether a lost write journal had no record above both the prefix and the catalogue. The
+// first write of a segment never goes there. So that holds if the tail is empty, or ends where the catalogue says.
 func (m *prefixSearch) journalHadNoMore() bool {
 	return m.ask.OnlyJournalLost() && !m.HasMore && (m.size == 0 && m.Reached == m.End || m.Reached <= m.ask.CatalogueEnd)
 }

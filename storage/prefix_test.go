@@ -162,7 +162,8 @@ func lossCases() map[string]lossCase {
 		"a sealed segment in the middle": {afterKill(loseJournal, without(logFile(10))),
 			with(upTo(35, false), func(p *remains.Prefix) { p.Holes = []remains.Span{{From: 10, To: 20}} })},
 		"the end of the last sealed segment": {afterKill(shortened(17), without(logFile(20), logFile(30))), upTo(17, true)},
-		"the producers after a hole": {afterKill(without(logFile(10), manifestFile(10), layout.FileName(20, layout.Producers))),
+		"the producers after a hole": {
+			afterKill(without(logFile(10), manifestFile(10), layout.FileName(20, layout.Producers))),
 			with(upTo(40, false), func(p *remains.Prefix) {
 				p.Holes, p.ForgetsProducers = []remains.Span{{From: 10, To: 20}}, true
 			})},

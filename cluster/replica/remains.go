@@ -94,6 +94,11 @@ func (s *slot) keepPrefix(rg *fsm.Range, mine fsm.Replica) error {
 			vtop.ErrStorage, s.r)
 	}
 	_, err := e.store.KeepPrefix(e.ctx, inside.Key{}, askAbout(rg, mine), max(loss.From, rg.LogStart))
+	s.mu.Lock()
+	if s.cutFailure = ""; errors.Is(err, vtop.ErrStorage) {
+		s.cutFailure = err.Error()
+	}
+	s.mu.Unlock()
 	switch {
 	case err == nil:
 		s.forgetLog()

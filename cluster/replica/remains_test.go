@@ -3,13 +3,17 @@ package replica
 import (
 	"path/filepath"
 	"slices"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // tear shortens the first segment of a running node by some bytes, and waits until the replica counts as lost.
@@ -154,4 +158,23 @@ func TestTransactions_PrefixEndsBeforeAMarker(t *testing.T) {
 	x.write(a, "x=committed")
 	x.commit()
 	c.wantCommitted(a.fetchLeader, 4, "x=committed")
+}
+
+// I12: a recovery that waits for its disk is a problem of that replica, until a retry succeeds.
+func TestRecover_ReportsACutThatFails(t *testing.T) {
+	c, r, a := tornCluster(t)
+	cmd := a.recoveryFrom(r)
+	crashFS(c, "a").SetHook(func(op vfs.Op) error {
+		if vfs.On(vfs.OpWrite, "*"+vfs.TempSuffix)(op) {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	c.mustPropose(cmd)
+	c.await("the failure to be reported", func() bool {
+		info := a.engine.Replicas()[0]
+		return info.State == storage.StateFailed && strings.Contains(info.Reason, syscall.ENOSPC.Error())
+	})
+	crashFS(c, "a").SetHook(nil)
+	c.await("the retry", func() bool { return a.engine.Replicas()[0].State == storage.StateHealthy })
 }

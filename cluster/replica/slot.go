@@ -51,6 +51,8 @@ type slot struct {
 	reconciled protocol.Compared
 	// contradiction describes how a quarantined log contradicts the metadata (I8). It is empty otherwise.
 	contradiction string
+	// cutFailure is the disk error that keeps a recovery from cutting the log (remains.go). It is empty otherwise.
+	cutFailure string
 	// committed is the offset below which this replica knows that its records are committed, or -1. On a leader, it
 	// comes from its own high watermark. On a follower, it is the leader's high watermark, capped at the follower's log
 	// end when it arrived. A follower accepts it only after reconciling in that leader's epoch.
@@ -216,13 +218,15 @@ func (s *slot) quarantine(why string) error {
 	return &storage.QuarantineError{Range: s.r, Reason: why}
 }
 
-// Replicas is like storage.Store.List, but also shows the quarantines that only the engine knows about (I12).
+// Replicas is like storage.Store.List, but also shows the quarantines and failures that only the engine knows (I12).
 func (e *Engine) Replicas() []storage.ReplicaInfo {
 	infos := e.store.List()
 	for i, info := range infos {
-		if s := e.slots.get(info.Range, false); s != nil && info.State != storage.StateLost {
+		if s := e.slots.get(info.Range, false); s != nil {
 			s.mu.Lock()
-			if s.contradiction != "" {
+			if s.cutFailure != "" {
+				infos[i].State, infos[i].Reason = storage.StateFailed, s.cutFailure
+			} else if s.contradiction != "" && info.State != storage.StateLost {
 				infos[i].State, infos[i].Reason = storage.StateQuarantined, s.contradiction
 			}
 			s.mu.Unlock()
@@ -237,7 +241,7 @@ func (s *slot) forgetLog() {
 	defer s.mu.Unlock()
 	s.reopening = wait.Retry{}
 	s.log, s.promise, s.reconciled = nil, protocol.Promise{}, protocol.Compared{}
-	s.contradiction, s.committed = "", protocol.NoOffset
+	s.contradiction, s.cutFailure, s.committed = "", "", protocol.NoOffset
 }
 
 // requireReconcile records that the log changed other than by an append, so it must be reconciled again.

@@ -166,7 +166,10 @@ func (p *Planner) recoverPlan(r *fsm.Range, all measurements, kept measured) *ad
 	warn := func(subject, message, hint string) {
 		plan.Warnings = append(plan.Warnings, adminapi.Reason{Subject: subject, Message: message, Hint: hint})
 	}
-	if kept.Lost != "" && !plan.NothingLost {
+	if kept.Lost != "" && plan.NothingLost {
+		warn(plan.From, "the proof assumes that no data directory was restored from a snapshot or a backup",
+			"an older copy also fails to match its write journal, and lacks all later records")
+	} else if kept.Lost != "" {
 		warn(plan.From, "its replica counts as lost and may lack records that it once had",
 			"the range continues with the records that are intact, up to the first one that is not")
 	}
