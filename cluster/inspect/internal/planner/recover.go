@@ -185,7 +185,7 @@ func (p *Planner) noLogEnd(r *fsm.Range, all measurements, m measured) error {
 	if best, ok := all.longest(r, ""); ok {
 		return err.WithHint("the replica is lost. Put its files back, or use --from %s, which has the longest log", best.Node)
 	}
-	return err.WithHint("%s", p.withoutReplica(all))
+	return err.WithHint("the replica is lost; %s", p.withoutReplica(all))
 }
 
 // withoutReplica is the hint if no usable replica was found. It names --empty only if no running node may have one.
