@@ -38,7 +38,7 @@ func (r *runner) conclude(ctx context.Context) {
 		}
 	} else {
 		breaches = append(breaches, audit.CheckLedger(r.topic, acks, read, starts)...)
-		breaches = append(breaches, r.observer.Check(read)...)
+		breaches = append(breaches, r.observer.CheckFrom(read, starts)...)
 		breaches = append(breaches, audit.CheckTransactions(r.ledger.Transactions(), read, !maps.Equal(starts, r.began))...)
 	}
 	r.history(ctx, unknown)
@@ -53,7 +53,7 @@ func (r *runner) conclude(ctx context.Context) {
 	if len(given) > 0 {
 		r.note("the producer gave up on %d records; first error: %v", len(given), given[0].Err)
 	}
-	seen[audit.K1] = coverage{int64(len(acks)), "acknowledged records"}
+	seen[audit.K1] = coverage{r.countKept(acks, starts), "acknowledged records"}
 	seen[audit.K2] = coverage{observed, "records read twice"}
 	seen[audit.K3] = coverage{asked, "offset queries"}
 	seen[audit.K4] = coverage{int64(len(read)), "records read back"}
@@ -101,8 +101,8 @@ func (r *runner) caughtUp(ctx context.Context) error {
 	return nil
 }
 
-// readBack reads the topic to its end with a new client. It starts each range at its end offset from before the
-// drill, or at its current start offset if that is higher. starts returns these offsets.
+// readBack reads the drill's part of the topic with a new client. Retention may delete records meanwhile, so read is
+// complete only from starts.
 func (r *runner) readBack(ctx context.Context) (read []audit.Read, starts map[int32]int64, err error) {
 	r.enter("reading all records back")
 	ctx, cancel := context.WithTimeout(ctx, 5*endLimit)
@@ -111,19 +111,15 @@ func (r *runner) readBack(ctx context.Context) (read []audit.Read, starts map[in
 	if err != nil {
 		return nil, nil, err
 	}
-	ends, err := kadm.NewClient(offsets).ListEndOffsets(ctx, r.topic)
-	firsts, err2 := kadm.NewClient(offsets).ListStartOffsets(ctx, r.topic)
-	offsets.Close()
-	if err = errors.Join(err, err2, ends.Error(), firsts.Error()); err != nil {
+	defer offsets.Close()
+	admin := kadm.NewClient(offsets)
+	ends, err := admin.ListEndOffsets(ctx, r.topic)
+	starts, startsErr := r.starts(ctx, admin)
+	if err = errors.Join(err, ends.Error(), startsErr); err != nil {
 		return nil, nil, err
 	}
-	starts = map[int32]int64{}
 	from, left := map[int32]kgo.Offset{}, map[int32]int64{}
 	ends.Each(func(l kadm.ListedOffset) {
-		starts[l.Partition] = r.began[l.Partition]
-		if first, ok := firsts.Lookup(r.topic, l.Partition); ok {
-			starts[l.Partition] = max(starts[l.Partition], first.Offset)
-		}
 		if l.Offset > starts[l.Partition] {
 			from[l.Partition], left[l.Partition] = kgo.NewOffset().At(starts[l.Partition]), l.Offset
 		}
@@ -141,7 +137,35 @@ func (r *runner) readBack(ctx context.Context) (read []audit.Read, starts map[in
 			read = append(read, r.readOf(rec))
 		}
 	})
+	if err == nil {
+		starts, err = r.starts(ctx, admin)
+	}
 	return read, starts, err
+}
+
+// starts returns the end offset of each range from before the drill, or its current start offset if that is higher.
+func (r *runner) starts(ctx context.Context, admin *kadm.Client) (map[int32]int64, error) {
+	listed, err := admin.ListStartOffsets(ctx, r.topic)
+	if err = errors.Join(err, listed.Error()); err != nil {
+		return nil, err
+	}
+	starts := maps.Clone(r.began)
+	listed.Each(func(l kadm.ListedOffset) { starts[l.Partition] = max(starts[l.Partition], l.Offset) })
+	return starts, nil
+}
+
+// countKept returns the number of acknowledged records at or above starts, and adds a note about the others.
+func (r *runner) countKept(acks []audit.Ack, starts map[int32]int64) int64 {
+	deleted := 0
+	for _, a := range acks {
+		if a.Offset < starts[a.Range] {
+			deleted++
+		}
+	}
+	if deleted > 0 {
+		r.note("retention or a trim deleted %d acknowledged records before the checks, which leave them out", deleted)
+	}
+	return int64(len(acks) - deleted)
 }
 
 // readOf converts a record. The result has an id only if the header names this drill and the value is intact.

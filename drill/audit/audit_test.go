@@ -79,6 +79,16 @@ func TestCompareRead_FindsMissingAndChangedRecords(t *testing.T) {
 		"offset 1 of t/0 has changed")
 }
 
+func TestObserver_MissesOnlyRecordsAboveTheLatestStart(t *testing.T) {
+	o := newObserver(ObserverConfig{Topic: "t"})
+	o.sawRecord(&kgo.Record{Offset: 0})
+	o.sawRecord(&kgo.Record{Offset: 1})
+	wantBreach(t, "both are deleted", o.CheckFrom(nil, map[int32]int64{0: 2}), "", "")
+	wantBreach(t, "one is deleted", o.CheckFrom(nil, map[int32]int64{0: 1}), K2, "offset 1 of t/0 is missing")
+	o.sawStart(kadm.ListedOffset{Offset: 2}, time.Now())
+	wantBreach(t, "the observer knows a later start", o.CheckFrom(nil, map[int32]int64{0: 1}), "", "")
+}
+
 func TestObserver_FindsDecreasingOffsets(t *testing.T) {
 	o := newObserver(ObserverConfig{Topic: "t"})
 	now := time.Now()

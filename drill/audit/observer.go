@@ -230,14 +230,22 @@ func (o *Observer) Stop() {
 }
 
 // Check returns the breaches found so far. final is the content of the topic after all writes have stopped.
-func (o *Observer) Check(final []Read) []Breach {
+func (o *Observer) Check(final []Read) []Breach { return o.CheckFrom(final, nil) }
+
+// CheckFrom is Check for a topic with retention. starts has the start offsets from after final was read, because the
+// observer's own may be older than that.
+func (o *Observer) CheckFrom(final []Read, starts map[int32]int64) []Breach {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	first := maps.Clone(o.first)
+	for r, start := range starts {
+		first[r] = max(first[r], start)
+	}
 	out := slices.Clone(o.breaches)
 	for _, s := range o.startsBack {
 		out = append(out, s.breach)
 	}
-	return append(out, compareRead(o.cfg.Topic, o.read, final, o.first)...)
+	return append(out, compareRead(o.cfg.Topic, o.read, final, first)...)
 }
 
 // compareRead compares the records consumed during the run with the final log, at or above starts.
