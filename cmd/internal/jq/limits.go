@@ -21,7 +21,8 @@ const (
 )
 
 // limitMemory lets Linux refuse a large allocation, which can be filled before the watchdog runs again. The kernel also
-// counts memory that the runtime has given back, so its limit is higher.
+// counts memory that the runtime has given back, so its limit is higher. The limit is on addresses, because
+// RLIMIT_DATA lets the runtime map any amount of memory over addresses that it has reserved.
 func limitMemory() error {
 	debug.SetMemoryLimit(maxMemory * 3 / 4) // so that garbage does not count
 	if runtime.GOOS != "linux" {
@@ -36,11 +37,11 @@ func limitMemory() error {
 		return err
 	}
 	var limit syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_DATA, &limit); err != nil {
+	if err := syscall.Getrlimit(syscall.RLIMIT_AS, &limit); err != nil {
 		return err
 	}
-	limit.Cur = min(limit.Cur, status.VmData+2*maxMemory)
-	return syscall.Setrlimit(syscall.RLIMIT_DATA, &limit)
+	limit.Cur = min(limit.Cur, status.VmSize+2*maxMemory)
+	return syscall.Setrlimit(syscall.RLIMIT_AS, &limit)
 }
 
 func timeFor(value, key []byte) time.Duration {

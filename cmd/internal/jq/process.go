@@ -55,7 +55,9 @@ func startProcess(filter string) (_ *process, err error) {
 	}
 	cmd := exec.Command(program, processFlag, filter)
 	crash := new(bytes.Buffer)
-	cmd.Args[0], cmd.Env, cmd.Stderr = os.Args[0], []string{"GOMAXPROCS=2", "GOTRACEBACK=none", "TZ=UTC"}, crash
+	cmd.Args[0], cmd.Stderr = os.Args[0], crash
+	// In a build with cgo, glibc would reserve 64 MiB of the limited addresses for each thread.
+	cmd.Env = []string{"GOMAXPROCS=2", "GOTRACEBACK=none", "TZ=UTC", "MALLOC_ARENA_MAX=1"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for the parent
 	in, err := cmd.StdinPipe()
 	if err != nil {
