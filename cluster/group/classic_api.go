@@ -26,6 +26,7 @@ func (c *Coordinator) Join(ctx context.Context, r Join) Joined {
 	}
 	g, v, err := c.enter(ctx, r.Group, true)
 	if errors.Is(err, errShareGroup) {
+		c.noteWrongType(r.Group, r.ClientID, r.ClientHost, err)
 		err = fmt.Errorf("%w: %q is a share group", ErrInconsistentProtocol, r.Group)
 	}
 	if err != nil {

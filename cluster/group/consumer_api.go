@@ -45,6 +45,7 @@ func (c *Coordinator) ConsumerHeartbeat(ctx context.Context, h ConsumerHeartbeat
 		}
 		return item, err
 	}))
+	c.noteWrongType(h.Group, h.ClientID, h.ClientHost, err)
 	// The group was deleted after its last member left. Clients handle an unknown member better than an unknown group.
 	if isNotFound(err) {
 		err = fmt.Errorf("%w: group %q does not exist: join again", ErrUnknownMember, h.Group)

@@ -18,6 +18,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
+	"github.com/vtop-log/vtop/internal/service/share/refused"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -39,6 +40,7 @@ type Coordinator struct {
 	counts      counters
 	watches     slotWatches
 	early       imports.Early
+	refusals    refused.Table
 
 	mu     sync.Mutex
 	groups map[string]*group
@@ -212,3 +214,6 @@ func newMemberID(prefix string) string {
 
 // Early returns the table of the groups that wait for their move from the source of an import.
 func (c *Coordinator) Early(inside.Key) *imports.Early { return &c.early }
+
+// Refusals returns the table of the clients that this node has kept out of a group.
+func (c *Coordinator) Refusals(inside.Key) *refused.Table { return &c.refusals }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/service/share/refused"
 )
 
 // A share group (KIP-932) is a consumerGroup of the kind fsm.GroupShare. Its members have the same heartbeats, sessions
@@ -16,6 +18,9 @@ import (
 
 // errShareGroup refuses a request for consumer groups.
 var errShareGroup = fmt.Errorf("%w: it is a share group, whose id no consumer group can use", ErrGroupNotFound)
+
+// errConsumerGroup refuses a request for share groups. It comes with ErrGroupNotFound.
+var errConsumerGroup = errors.New("is a consumer group: choose another id for the share group, or delete that one")
 
 // ShareHeartbeat is ConsumerHeartbeat for a member of a share group. It reads only Group, MemberID, Epoch, Rack, Topics
 // and the fields of the client.
@@ -52,7 +57,18 @@ func (c *Coordinator) ShareHeartbeat(ctx context.Context, _ inside.Key, h Consum
 		}
 		return item, err
 	}))
+	c.noteWrongType(h.Group, h.ClientID, h.ClientHost, err)
 	return out, err
+}
+
+// noteWrongType reports a member to the status, if err refuses it for the type of its group.
+func (c *Coordinator) noteWrongType(id, client, host string, err error) {
+	who := refused.Client{ID: client, Host: strings.TrimPrefix(host, "/")}
+	if errors.Is(err, errShareGroup) {
+		c.refusals.Note(id, refused.NotConsumerGroup, who, err)
+	} else if errors.Is(err, errConsumerGroup) {
+		c.refusals.Note(id, refused.NotShareGroup, who, err)
+	}
 }
 
 // asShared validates the heartbeat of a share consumer, and completes it. One with topics asks for the assignment.
@@ -76,8 +92,7 @@ func (g *group) asSharedLocked(v view) (*consumerGroup, error) {
 	}
 	stored, exists := v.state.Group(g.id)
 	if !g.idleLocked() || exists && stored.Offsets > 0 || v.state.HasPendingOffsets(g.id) {
-		return nil, fmt.Errorf("%w: %q is a consumer group: choose another id for the share group, or delete that one",
-			ErrGroupNotFound, g.id)
+		return nil, fmt.Errorf("%w: %q %w", ErrGroupNotFound, g.id, errConsumerGroup)
 	}
 	next := newConsumerGroup(g.id, 0, &g.c.cfg.Limits)
 	if next.kind = fsm.GroupShare; exists {

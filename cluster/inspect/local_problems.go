@@ -42,6 +42,7 @@ func (a *Admin) localProblems(n *cluster.Node, state *fsm.State) []adminapi.Prob
 	out = append(out, a.tierProblems(n, state)...)
 	out = append(out, importProblems(n)...)
 	out = append(out, letterProblems(n, state)...)
+	out = append(out, refusalProblems(n, state)...)
 	replicas := n.Replicas()
 	out = append(out, openingProblems(state, replicas, time.Since(a.began))...)
 	for _, info := range replicas {

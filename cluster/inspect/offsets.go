@@ -48,12 +48,15 @@ func (a *Admin) resetOffsets(ctx context.Context, n *cluster.Node,
 	return resets, nil
 }
 
-// setOffsets commits offsets, or makes them the starts of a share group.
+// setOffsets commits offsets, or makes them the starts of a share group. A consumer group without offsets becomes one
+// if it has the settings of a queue, because offsets would keep its share consumers out.
 func setOffsets(ctx context.Context, here *group.Coordinator, state *fsm.State, id string,
 	offsets []fsm.GroupOffset) error {
-	if g, ok := state.Group(id); ok && g.Kind == fsm.GroupShare {
+	if g, ok := state.Group(id); ok && (g.Kind == fsm.GroupShare ||
+		g.Offsets == 0 && hasQueueSettings(state.GroupConfig(id))) {
 		return here.ResetShares(ctx, inside.Key{}, id, lookup.Convert(offsets,
-			func(o fsm.GroupOffset) fsm.ShareStart { return fsm.ShareStart{Range: o.Range, Offset: o.Offset} }), false)
+			func(o fsm.GroupOffset) fsm.ShareStart { return fsm.ShareStart{Range: o.Range, Offset: o.Offset} }),
+			g.Kind != fsm.GroupShare)
 	}
 	errs, err := here.Commit(ctx, group.Commit{Group: id, Claim: group.Claim{Generation: -1}, Offsets: offsets})
 	return errors.Join(append(errs, err)...)

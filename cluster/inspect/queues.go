@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop/cluster"
@@ -19,6 +20,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/share/refused"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -63,6 +65,35 @@ func letterProblems(n *cluster.Node, state *fsm.State) (out []adminapi.Problem) 
 	return out
 }
 
+// refusalProblems returns the clients that this node has recently kept out of a group.
+func refusalProblems(n *cluster.Node, state *fsm.State) (out []adminapi.Problem) {
+	groups, err := n.Groups()
+	if err != nil {
+		return nil
+	}
+	for _, g := range groups.Refusals(inside.Key{}).Recent(state) {
+		p := adminapi.Problem{Kind: kind.GroupType, Subject: "group " + plain.Text(g.ID)}
+		clients := strings.Join(lookup.Convert(g.Clients,
+			func(c refused.Client) string { return fmt.Sprintf("%.80q at %s", c.ID, plain.Text(c.Host)) }), ", ")
+		switch g.Cause {
+		case refused.NotShareGroup:
+			p.Message = "it is a consumer group, and has refused share consumers in the last minute: " + clients
+			p.Hint = "give them another group id. Or, if the id is meant for the queue, stop its other consumers and run " +
+				"vtopctl group delete " + phrase.GroupArgument(g.ID) + ", which drops its offsets and keeps its settings"
+		case refused.NotConsumerGroup:
+			p.Message = "it is a share group, and has refused other consumers in the last minute: " + clients
+			p.Hint = "give them another group id, or make them share consumers"
+		}
+		out = append(out, p)
+	}
+	return out
+}
+
+// hasQueueSettings reports whether an operator has prepared an id for a share group.
+func hasQueueSettings(config map[string]string) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(config)), share.IsSetting)
+}
+
 // configureGroup returns once the settings are in the metadata.
 func configureGroup(ctx context.Context, n *cluster.Node,
 	req adminapi.ConfigureGroupRequest) (*adminapi.GroupSettings, error) {
@@ -93,8 +124,11 @@ func configureGroup(ctx context.Context, n *cluster.Node,
 	state := n.State()
 	out := &adminapi.GroupSettings{Group: req.Group, Config: map[string]string{}}
 	maps.Copy(out.Config, state.GroupConfig(req.Group))
-	if _, exists := state.Group(req.Group); !exists {
+	if g, exists := state.Group(req.Group); !exists {
 		out.Notes = append(out.Notes, "no group has this id yet: the settings apply once its first member joins")
+	} else if g.Kind != fsm.GroupShare && g.Members+g.Offsets > 0 && hasQueueSettings(req.Set) {
+		out.Notes = append(out.Notes, "this is a consumer group, which ignores the settings of a queue and refuses share "+
+			"consumers: choose another id, or delete the group")
 	}
 	if _, moves := req.Set[share.SettingReset]; moves && state.Shares(inside.Key{}).Has(req.Group) {
 		out.Notes = append(out.Notes, share.SettingReset+" does not apply to the topics in which the group has begun: "+

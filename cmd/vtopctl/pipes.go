@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -54,8 +55,12 @@ var parentID = regexp.MustCompile(`(?m)^PPid:\s+(\d+)`)
 
 // readerLeft reports whether the reader of a pipe has closed it, or does so within a moment.
 func readerLeft(pipe *os.File) bool {
-	const moment = 20 // milliseconds
+	const moment = 20 * time.Millisecond
+	return readerLeftWithin(pipe, moment)
+}
+
+func readerLeftWithin(pipe *os.File, wait time.Duration) bool {
 	// Linux reports a closed pipe in any case, but macOS watches only descriptors that have an event.
-	n, _ := unix.Poll([]unix.PollFd{{Fd: int32(pipe.Fd()), Events: unix.POLLHUP}}, moment)
+	n, _ := unix.Poll([]unix.PollFd{{Fd: int32(pipe.Fd()), Events: unix.POLLHUP}}, int(wait.Milliseconds()))
 	return n > 0
 }

@@ -41,6 +41,8 @@ such as --header-hex id=00ff, leave no doubt.
 get those records. That includes records that a filter drops, and all that fit into a pipe: use --num instead of head.
 With --no-commit it only shows what the group would read next, and changes nothing.
 
+` + queueHelp + `
+
 Records of aborted transactions are skipped, and a range ends at the first record of an open transaction.
 --isolation-level read_uncommitted prints them all, as Kafka's consumers do by default.
 
@@ -67,10 +69,12 @@ type consumeFlags struct {
 	headers                        []string
 	ignoreCase, fromBeginning      bool
 	format, delimiter, isolation   string
+	queue                          bool
+	ack                            string
 }
 
 func topicConsumeCommand(o *options) *cobra.Command {
-	f := &consumeFlags{format: "table", isolation: readCommitted}
+	f := &consumeFlags{format: "table", isolation: readCommitted, ack: "accept"}
 	cmd := &cobra.Command{
 		Use: "consume TOPIC[/N]", Short: "Print, follow or search the records of a topic", Long: consumeHelp,
 		Example: `  vtopctl topic consume orders --last 10
@@ -79,7 +83,8 @@ func topicConsumeCommand(o *options) *cobra.Command {
   vtopctl topic consume orders --schema-registry http://registry:8081 --filter '.customer.id == 17'
   vtopctl topic consume orders/2 --from 1200 --until 1300 -o json
   vtopctl topic consume orders --from end --follow
-  vtopctl topic consume orders --group billing --no-commit -n 1`,
+  vtopctl topic consume orders --group billing --no-commit -n 1
+  vtopctl topic consume jobs --group workers --queue -n 1 --ack reject`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(o, cmd, args[0]) },
 	}
@@ -98,6 +103,8 @@ func topicConsumeCommand(o *options) *cobra.Command {
 	addRangeFlag(cmd, "read only this range")
 	flags.StringVarP(&f.query.Group, "group", "g", "", "read as a member of this consumer group, and commit offsets")
 	flags.BoolVar(&f.query.Peek, "no-commit", false, "start at the offsets of --group, but don't join it or commit")
+	flags.BoolVar(&f.queue, "queue", false, "read as a member of the share group that --group names")
+	addChoice(cmd, &f.ack, "ack", "", "what --queue does with a printed record", "accept", "release", "reject")
 	addChoice(cmd, &f.isolation, "isolation-level", "", "records of transactions", readCommitted, "read_uncommitted")
 	flags.StringVarP(&f.key, "key", "k", "", "only records with exactly this key")
 	flags.StringArrayVarP(&f.headers, "header", "H", nil,
@@ -124,7 +131,11 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 	if f.query.Topic, f.query.Range, err = topicAndRange(cmd, arg); err != nil {
 		return err
 	}
-	if err := errors.Join(f.parsePositions(cmd, time.Now()), f.parseFilter(cmd), f.checkGroup()); err != nil {
+	filterErr := f.parseFilter(cmd)
+	if err := f.checkQueue(cmd); err != nil {
+		return err
+	}
+	if err := errors.Join(f.parsePositions(cmd, time.Now()), filterErr, f.checkGroup()); err != nil {
 		return err
 	}
 	f.query.Committed = f.isolation == readCommitted
@@ -167,11 +178,17 @@ func (f *consumeFlags) warn(cmd *cobra.Command) {
 func (f *consumeFlags) read(cmd *cobra.Command, cluster records.Cluster, printer *recordPrinter) error {
 	signal.Ignore(syscall.SIGPIPE) // so that the command can leave its group when the reader of its output ends
 	meter := printer.meter
+	observer := meter.observer()
+	observer.Warn = func(text string) { warnf(cmd, "%s", text) }
+	var sink records.Sink = printer
+	if out := statOf(os.Stdout); f.queue && out != nil && out.Mode()&os.ModeNamedPipe != 0 {
+		sink = &pipeSink{Sink: printer, ctx: cmd.Context(), pipe: os.Stdout}
+	}
 	var done records.Progress
 	ended := make(chan error, 1)
 	go func() {
 		var err error
-		done, err = records.Consume(cmd.Context(), cluster, f.query, printer, meter.observer())
+		done, err = records.Consume(cmd.Context(), cluster, f.query, sink, observer)
 		printer.view.Close()
 		meter.clear()
 		for _, text := range printer.view.Caveats(done, printer.undecoded) {
@@ -181,8 +198,12 @@ func (f *consumeFlags) read(cmd *cobra.Command, cluster records.Cluster, printer
 		ended <- err
 	}()
 	stop := context.AfterFunc(cmd.Context(), func() {
-		time.Sleep(abandonAfter)
-		ended <- context.Canceled
+		if time.Sleep(abandonAfter); f.queue {
+			ended <- errors.New("interrupted while the output or a node was blocked: the group may deliver the last " +
+				"records again")
+		} else {
+			ended <- context.Canceled
+		}
 	})
 	defer stop()
 	switch err := <-ended; {
@@ -201,7 +222,7 @@ func (f *consumeFlags) read(cmd *cobra.Command, cluster records.Cluster, printer
 	return nil
 }
 
-func (f *consumeFlags) commits() bool { return f.query.Group != "" && !f.query.Peek }
+func (f *consumeFlags) commits() bool { return f.query.Group != "" && !f.query.Peek && !f.queue }
 
 // reportPipe says how many records a group has committed, if the reader of a pipe may have dropped some. A writer can't
 // see that: head reads all that is in the pipe. The note stays out of a pipe that has the records too.

@@ -53,6 +53,8 @@ type Commits struct {
 type Observer struct {
 	// Note reports what a user should know, such as offsets that were deleted before they could be read.
 	Note func(string)
+	// Warn reports that the call is about to do what the user probably does not want.
+	Warn func(string)
 	// Progress is called a few times a second or more often.
 	Progress func(Progress)
 	// Candidate receives the matches that a search for Query.First or Query.Last meets, before it knows which it
@@ -65,6 +67,12 @@ type Observer struct {
 func (o Observer) note(text string) {
 	if o.Note != nil {
 		o.Note(text)
+	}
+}
+
+func (o Observer) warn(text string) {
+	if o.Warn != nil {
+		o.Warn(text)
 	}
 }
 
@@ -100,7 +108,14 @@ func Consume(ctx context.Context, cluster Cluster, q Query, sink Sink, observer 
 	commits := q.Group != "" && !q.Peek
 	q.Shown = q.Shown || q.Follow || commits
 	c := s.newConsumer(l, q, sink)
-	if commits {
+	if q.Group != "" && q.Ack == 0 {
+		if err := c.checkNoQueue(ctx, cluster); err != nil {
+			return Progress{}, err
+		}
+	}
+	if q.Ack != 0 {
+		err = c.readQueue(ctx, cluster)
+	} else if commits {
 		err = c.readInGroup(ctx, cluster)
 	} else if err = c.readAlone(ctx); err == nil && c.matched == 0 && c.unshown > 0 {
 		q.Shown = true

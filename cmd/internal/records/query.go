@@ -37,6 +37,9 @@ type Query struct {
 	// Group joins a consumer group, starts at its offsets and commits new ones. With Peek, the read only starts at them.
 	Group string
 	Peek  bool
+	// Ack, unless it is zero, makes Group a share group, and is the verdict on each record that the sink has taken. Such
+	// a query has only Topic, Follow and Limit in addition.
+	Ack Verdict
 	// Committed skips the records of aborted transactions, and reads no further than the first record of an open one.
 	Committed bool
 }

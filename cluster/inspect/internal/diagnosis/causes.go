@@ -103,6 +103,8 @@ func (d Diagnosis) groupProblems(problems []adminapi.Problem) (groups [][]admina
 			key[1] = problem.Hint
 		case kind.LettersStuck: // all leaders write to the same topic
 			key[1] = problem.Hint
+		case kind.GroupType: // each group needs its own action
+			key[1] = problem.Subject + problem.Hint
 		case kind.Backlog: // a client loads all nodes in the same way
 			key[1] = problem.Hint
 		case kind.CertEnding: // certificates that were issued together expire together

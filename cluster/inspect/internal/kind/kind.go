@@ -64,6 +64,7 @@ const (
 	Journal         = "journal_failing"
 	CompactionStuck = "compaction_stuck"
 	LettersStuck    = "dead_letters_stuck"
+	GroupType       = "group_type_conflict"
 	TieringStuck    = "tiering_stuck"
 	TierUnreadable  = "tier_unreadable"
 	ImportStuck     = "import_stuck"

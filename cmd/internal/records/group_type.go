@@ -1,0 +1,116 @@
+package records
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/base/share"
+)
+
+// An id belongs to a consumer group or to a share group, and its first member decides that. These questions only lead
+// to advice, so a node that does not answer them changes nothing.
+
+// checkNoQueue warns before a consumer group takes an id that is meant for a queue. It refuses to join a share group.
+func (c *consumer) checkNoQueue(ctx context.Context, cluster Cluster) error {
+	id := c.query.Group
+	switch shared := c.isShareGroup(ctx, id); {
+	case shared && c.query.Peek:
+		c.note(fmt.Sprintf("group %q is a share group, whose progress --no-commit does not follow; vtopctl group "+
+			"describe shows its oldest unfinished records", id))
+	case shared:
+		return fmt.Errorf("can't join group %q as a consumer: it is a share group; add --queue to take its records, or "+
+			"read without --group", id)
+	case c.query.Peek:
+	case slices.ContainsFunc(slices.Collect(maps.Keys(cluster.groupSettings(ctx, id))), share.IsSetting):
+		c.observer.warn(fmt.Sprintf("group %q has the settings of a queue, but without --queue it is read as a consumer "+
+			"group, which refuses share consumers; to undo that, run vtopctl group delete %s, which keeps the settings",
+			id, phrase.GroupArgument(id)))
+	}
+	return nil
+}
+
+func (s *session) isShareGroup(ctx context.Context, id string) bool {
+	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	defer cancel()
+	req := kmsg.NewPtrShareGroupDescribeRequest()
+	req.GroupIDs = []string{id}
+	resp, err := req.RequestWith(ctx, s)
+	return err == nil && len(resp.Groups) == 1 && resp.Groups[0].ErrorCode == 0
+}
+
+// groupSettings returns those that were set, or nil if they are unknown. It does not ask without the permission,
+// because the nodes would report a missing ACL.
+func (c Cluster) groupSettings(ctx context.Context, id string) map[string]string {
+	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	defer cancel()
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(kmsg.DescribeGroups.Int16(), 5) // later ones have no permissions for an unused id
+	client, err := c.client(kgo.MaxVersions(versions))
+	if err != nil {
+		return nil
+	}
+	defer client.Close()
+	describe := kmsg.NewPtrDescribeGroupsRequest()
+	describe.Groups, describe.IncludeAuthorizedOperations = []string{id}, true
+	if d, err := describe.RequestWith(ctx, client); err != nil || len(d.Groups) != 1 ||
+		d.Groups[0].AuthorizedOperations&(1<<kmsg.ACLOperationDescribeConfigs) == 0 {
+		return nil
+	}
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig,
+		ResourceName: id}}
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil || len(resp.Resources) != 1 || resp.Resources[0].ErrorCode != 0 {
+		return nil
+	}
+	set := map[string]string{}
+	for _, entry := range resp.Resources[0].Configs {
+		if entry.Source == kmsg.ConfigSourceGroupConfig && entry.Value != nil {
+			set[entry.Name] = *entry.Value
+		}
+	}
+	return set
+}
+
+// queueProgress reports whether a share group has begun in any of some ranges, and counts its unfinished offsets there.
+func (s *scan) queueProgress(ctx context.Context, id string, ranges []int32) (begun bool, lag int64, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	defer cancel()
+	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
+	req.Groups = []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: id,
+		Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: s.topic, Partitions: ranges}}}}
+	resp, err := req.RequestWith(ctx, s)
+	if err != nil {
+		return false, 0, err
+	}
+	for _, g := range resp.Groups {
+		err = kerr.ErrorForCode(g.ErrorCode)
+		for _, t := range g.Topics {
+			for _, p := range t.Partitions {
+				begun, lag = begun || p.StartOffset >= 0, lag+max(p.Lag, 0)
+			}
+		}
+	}
+	return begun, lag, err
+}
+
+// beginsAtEnd reports whether the worker's first fetch is known to make its group skip the records of the topic.
+func (w *worker) beginsAtEnd(ctx context.Context, cluster Cluster) bool {
+	if slices.Max(append(slices.Collect(maps.Values(w.ends)), 0)) == 0 {
+		return false
+	}
+	if begun, _, err := w.queueProgress(ctx, w.query.Group, slices.Collect(maps.Keys(w.ends))); begun || err != nil {
+		return false
+	}
+	set := cluster.groupSettings(ctx, w.query.Group)
+	settings := share.Parse(set)
+	return set != nil && !settings.Earliest && settings.Back < 0
+}

@@ -1,0 +1,278 @@
+package records
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/base/share"
+	"github.com/vtop-log/vtop/wait"
+)
+
+// Verdict is what a member of a queue does with a record that it has written to its sink.
+type Verdict int8
+
+// The verdicts.
+const (
+	Accept  = Verdict(share.Accept)
+	Release = Verdict(share.Release)
+	Reject  = Verdict(share.Reject)
+)
+
+const (
+	// maxJobs limits the records of one response.
+	maxJobs = 500
+	// A worker that does not follow ends when it has had no record for drainedAfter, or for stuckAfter if the group has
+	// unfinished ones. An empty response alone proves nothing.
+	drainedAfter, stuckAfter = time.Second, 5 * time.Second
+)
+
+// worker reads as a member of a share group. Every record that it fetches uses up one of its deliveries. So it does not
+// use the share consumer of the Kafka library, which fetches in advance and from all nodes. It asks one leader at a
+// time, and acknowledges a response before it asks for the next.
+//
+// With Release it holds its records until it ends. Otherwise it would get them again, until they are given up.
+type worker struct {
+	*consumer
+	seat  *seat
+	nodes map[int32]*shareSession
+	// ends has the end of each range when the read began, and caughtUp the ranges that have delivered a later record.
+	ends     map[int32]int64
+	caughtUp map[int32]bool
+	// streak counts the records that the sink has taken since it was last slow.
+	streak int64
+	// quietSince is the time of the last record or failure. failingSince is zero unless the last round has failed.
+	quietSince, failingSince time.Time
+	failureNoted             bool
+	// unacknowledged counts the written records whose acknowledgement has failed, and unwritten the other fetched ones.
+	unacknowledged, unwritten int64
+}
+
+func (c *consumer) readQueue(ctx context.Context, cluster Cluster) (err error) {
+	w := &worker{consumer: c, nodes: map[int32]*shareSession{}, caughtUp: map[int32]bool{}}
+	if w.ends, err = c.offsetsAt(ctx, c.newRanges(), atEnd); err != nil {
+		return err
+	}
+	begins := w.beginsAtEnd(ctx, cluster)
+	if w.seat, err = c.takeSeat(ctx, c.query.Group, c.layout.id); err != nil {
+		return err
+	}
+	if begins {
+		c.note(fmt.Sprintf("group %q is new to %s, and begins at the end; to get the earlier records, stop its members "+
+			"and run vtopctl group offsets reset %s %[2]s --to earliest", c.query.Group, c.topic,
+			phrase.GroupArgument(c.query.Group)))
+	}
+	err = w.work(ctx)
+	w.finish(ctx)
+	if w.unacknowledged == 0 {
+		return err
+	} else if err != nil && ctx.Err() == nil && !errors.Is(err, errEnough) {
+		c.note(err.Error())
+	}
+	return fmt.Errorf("records were printed but not acknowledged (%d), so group %q may deliver them again",
+		w.unacknowledged, c.query.Group)
+}
+
+func (w *worker) work(ctx context.Context) error {
+	w.quietSince = time.Now()
+	for {
+		assigned, err := w.seat.ranges()
+		if err = cmp.Or(ctx.Err(), err, w.refresh(ctx, layoutEvery)); err != nil {
+			return cmp.Or(ctx.Err(), err)
+		}
+		wanted := slices.DeleteFunc(slices.Clone(assigned), func(index int32) bool { return w.caughtUp[index] })
+		if len(wanted) == 0 && len(assigned) > 0 {
+			return nil
+		}
+		if err := w.round(ctx, wanted); err != nil {
+			return err
+		}
+		if !w.query.Follow && w.drained(ctx, assigned) {
+			return nil
+		}
+	}
+}
+
+// round asks each leader once. It waits for records only if the round before had none.
+func (w *worker) round(ctx context.Context, ranges []int32) error {
+	byLeader := map[int32][]int32{}
+	for _, index := range ranges {
+		leader := w.layout.leader(index)
+		byLeader[leader] = append(byLeader[leader], index)
+	}
+	var failure error
+	if len(ranges) == 0 {
+		failure = fmt.Errorf("group %q has assigned no range of %s", w.query.Group, w.topic)
+	}
+	before := w.matched
+	for _, leader := range slices.Sorted(maps.Keys(byLeader)) {
+		if err := cmp.Or(ctx.Err(), w.step()); err != nil { // so that it fetches nothing for a reader that has left
+			return err
+		}
+		node := w.node(leader)
+		err := node.fetch(ctx, byLeader[leader], w.appetite(), min(time.Since(w.quietSince), fetchWait)/
+			time.Duration(len(byLeader)))
+		if err != nil {
+			failure = explain(err, fmt.Sprintf("read %s as a queue", w.topic))
+		}
+		if err := w.deliver(ctx, node); err != nil {
+			return err
+		}
+	}
+	return w.afterRound(ctx, failure, w.matched > before, ranges)
+}
+
+// afterRound returns a failure that ends the read. Otherwise it prepares another attempt.
+func (w *worker) afterRound(ctx context.Context, failure error, progress bool, ranges []int32) error {
+	now := time.Now()
+	if failure != nil || progress {
+		w.quietSince = now
+	}
+	if failure == nil {
+		w.failingSince, w.failureNoted = time.Time{}, false
+		return nil
+	}
+	if w.stale = true; w.failingSince.IsZero() {
+		w.failingSince = now
+	}
+	switch failing := now.Sub(w.failingSince); {
+	case final(failure), failing > w.patience && !w.query.Follow && !progress:
+		return w.withOutage(ctx, failure, "read", ranges...)
+	case failing > noteAfter && !w.failureNoted:
+		w.failureNoted = true
+		w.note(w.withOutage(ctx, failure, "read", ranges...).Error() + "; retrying")
+	}
+	if progress {
+		return nil
+	}
+	return wait.Sleep(ctx, retryPause)
+}
+
+func (w *worker) node(leader int32) *shareSession {
+	if w.nodes[leader] == nil {
+		w.nodes[leader] = &shareSession{client: w.Client, leader: leader, group: w.query.Group, member: w.seat.member,
+			topic: w.layout.id}
+	}
+	return w.nodes[leader]
+}
+
+// appetite returns how many records to ask for. It grows slowly, so that few are left when the reader of a pipe ends.
+func (w *worker) appetite() int32 {
+	n := min(max(w.streak/8, 1), maxJobs)
+	if w.query.Limit > 0 {
+		n = min(n, w.query.Limit-w.matched)
+	}
+	return int32(n)
+}
+
+// deliver writes the records of a response to the sink, and acknowledges them. Even an interrupted read does that,
+// because their deliveries already count.
+func (w *worker) deliver(ctx context.Context, node *shareSession) error {
+	began := time.Now()
+	err := node.each(&w.decoder, w.topic, func(r *Record) (Verdict, error) {
+		if w.enough() || w.locksEnding() {
+			return 0, errEnough
+		}
+		if err := w.sink.Write(r); err != nil {
+			return 0, err
+		} else if err := w.sink.Flush(); err != nil {
+			return 0, err
+		}
+		w.read, w.matched, w.streak = w.read+1, w.matched+1, w.streak+1
+		if !w.query.Follow && r.Offset >= w.ends[r.Partition] {
+			w.caughtUp[r.Partition] = true
+		}
+		return w.query.Ack, nil
+	})
+	if errors.Is(err, errEnough) {
+		err = nil
+	}
+	if time.Since(began) > fetchWait {
+		w.streak = 0
+	}
+	if w.query.Ack != Release {
+		return cmp.Or(err, w.acknowledge(ctx, node))
+	}
+	if err == nil && w.locksEnding() {
+		w.note("stopping, because the locks of the first records end soon")
+		return errEnough
+	}
+	return err
+}
+
+// locksEnding reports whether half of the time for a record that the worker holds is over.
+func (w *worker) locksEnding() bool {
+	for _, node := range w.nodes {
+		if len(node.held) > 0 && time.Since(node.heldSince) > node.lockTime/2 {
+			return true
+		}
+	}
+	return false
+}
+
+// acknowledge sends the verdicts on all records that a session holds. It returns an error only if the next
+// acknowledgement would fail too.
+func (w *worker) acknowledge(ctx context.Context, node *shareSession) (fatal error) {
+	for _, r := range node.acknowledge(ctx) {
+		if w.unwritten += r.unwritten; r.err == nil || r.written == 0 {
+			continue
+		}
+		w.unacknowledged += r.written
+		err := explain(r.err, fmt.Sprintf("acknowledge records of %s/%d", w.topic, r.index))
+		if errors.Is(err, kerr.InvalidRecordState) {
+			err = fmt.Errorf("%w; if the reader of the output is slow, raise share.record.lock.duration.ms", err)
+		} else if errors.Is(err, ErrDenied) {
+			fatal = err
+			continue
+		}
+		w.note(err.Error())
+	}
+	return fatal
+}
+
+// drained reports whether the member's ranges have nothing more for it, and says what the group has left.
+func (w *worker) drained(ctx context.Context, assigned []int32) bool {
+	quiet := time.Since(w.quietSince)
+	if quiet < drainedAfter {
+		return false
+	}
+	var lag int64
+	if w.query.Ack != Release {
+		_, lag, _ = w.queueProgress(ctx, w.query.Group, assigned) // after an error, the quiet time is all that it knows
+	}
+	if lag > 0 && quiet < stuckAfter {
+		return false
+	} else if lag > 0 {
+		w.note(fmt.Sprintf("group %q has unfinished records that it does not deliver now (%d); vtopctl group describe "+
+			"shows why", w.query.Group, lag))
+	}
+	if others := len(w.layout.leaders) - len(assigned); others > 0 {
+		w.note(fmt.Sprintf("group %q has assigned %d of the %d ranges of %s only to other members", w.query.Group, others,
+			len(w.layout.leaders), w.topic))
+	}
+	return true
+}
+
+// finish releases what the worker holds, and leaves the group.
+func (w *worker) finish(ctx context.Context) {
+	for _, node := range w.nodes {
+		if err := w.acknowledge(ctx, node); err != nil {
+			w.note(err.Error())
+		}
+	}
+	w.seat.leave(ctx) // the sessions end with their connections
+	const counts = "which counts as a delivery towards share.delivery.count.limit"
+	if n := w.matched - w.unacknowledged; w.query.Ack == Release && n > 0 {
+		w.note(fmt.Sprintf("released %s, %s", phrase.Counted(int(n), "record"), counts))
+	}
+	if w.unwritten > 0 {
+		w.note(fmt.Sprintf("released %s unprinted, %s", phrase.Counted(int(w.unwritten), "record"), counts))
+	}
+}

@@ -1,0 +1,120 @@
+// Package refused remembers the clients that a node has kept out of a group, for the status. Most clients retry such a
+// refusal without a message.
+package refused
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/vtop-log/vtop/fsm"
+)
+
+const (
+	// Memory is how long a refusal is reported. It is longer than the pause between two attempts of a client.
+	Memory = time.Minute
+	// The limits of a Table. maxText applies to a client's id, and to a reason.
+	maxGroups, maxClients, maxText = 100, 5, 400
+)
+
+// Cause says why a client was refused.
+type Cause uint8
+
+// The causes.
+const (
+	// NotShareGroup refuses a share consumer the id of a consumer group.
+	NotShareGroup Cause = iota
+	// NotConsumerGroup refuses a consumer of either protocol the id of a share group.
+	NotConsumerGroup
+	// Waits is for a share consumer that retries, because its protocol has no code for the reason.
+	Waits
+)
+
+// Client has texts that the client has chosen.
+type Client struct{ ID, Host string }
+
+// Group has the recent refusals of one group with one cause.
+type Group struct {
+	ID    string
+	Cause Cause
+	// Reason is the last one. Clients has the most recent ones, sorted.
+	Reason  string
+	Clients []Client
+}
+
+type key struct {
+	group string
+	cause Cause
+}
+
+type entry struct {
+	at      time.Time
+	reason  string
+	clients map[Client]time.Time
+}
+
+// Table is safe for concurrent use. The zero value is ready.
+type Table struct {
+	mu      sync.Mutex
+	entries map[key]*entry
+}
+
+// Note records a refusal. A full table ignores further groups.
+func (t *Table) Note(group string, cause Cause, client Client, reason error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	k, now := key{strings.Clone(group), cause}, time.Now()
+	e := t.entries[k]
+	if e == nil {
+		if t.expireLocked(); len(t.entries) >= maxGroups {
+			return
+		} else if t.entries == nil {
+			t.entries = map[key]*entry{}
+		}
+		e = &entry{clients: map[Client]time.Time{}}
+		t.entries[k] = e
+	}
+	e.at, e.reason, e.clients[Client{cut(client.ID), cut(client.Host)}] = now, cut(reason.Error()), now
+	if len(e.clients) > maxClients {
+		delete(e.clients, slices.MinFunc(slices.Collect(maps.Keys(e.clients)),
+			func(a, b Client) int { return e.clients[a].Compare(e.clients[b]) }))
+	}
+}
+
+func cut(text string) string { return strings.Clone(text[:min(len(text), maxText)]) }
+
+func (t *Table) expireLocked() {
+	maps.DeleteFunc(t.entries, func(_ key, e *entry) bool { return time.Since(e.at) > Memory })
+}
+
+// Recent returns the refusals in the order of their groups, without those for a type that the group no longer has.
+func (t *Table) Recent(st *fsm.State) (out []Group) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.expireLocked()
+	for k, e := range t.entries {
+		if !k.applies(st) {
+			continue
+		}
+		maps.DeleteFunc(e.clients, func(_ Client, at time.Time) bool { return time.Since(at) > Memory })
+		out = append(out, Group{ID: k.group, Cause: k.cause, Reason: e.reason,
+			Clients: slices.SortedFunc(maps.Keys(e.clients),
+				func(a, b Client) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Host, b.Host)) })})
+	}
+	slices.SortFunc(out, func(a, b Group) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Cause, b.Cause)) })
+	return out
+}
+
+func (k key) applies(st *fsm.State) bool {
+	g, exists := st.Group(k.group)
+	switch shared := exists && g.Kind == fsm.GroupShare; k.cause {
+	case NotShareGroup:
+		return exists && !shared && g.Members+g.Offsets > 0 || st.HasPendingOffsets(k.group)
+	case NotConsumerGroup:
+		return shared
+	}
+	return true
+}
