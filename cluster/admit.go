@@ -82,6 +82,8 @@ func requestFor(cmd fsm.Command) admit.Request {
 		r.Way = admit.ProducerIDs
 	case *fsm.UpdateShares: // where a group begins, which must not move to a later time
 		r.Way, r.Cost, r.Finishes = admit.Joins, r.Cost+len(cmd.Items), true
+	case *fsm.BeginShares:
+		r.Way, r.Finishes = admit.Joins, true
 	}
 	return r
 }

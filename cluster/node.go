@@ -196,6 +196,7 @@ func (n *Node) startCore() error {
 	transport.TransferLease.Handle(n.mux, n.handleTransferLease)
 	transport.AppendAudit.Handle(n.mux, n.handleAppendAudit)
 	transport.AppendLetters.Handle(n.mux, n.handleAppendLetters)
+	transport.FindStarts.Handle(n.mux, n.handleFindStarts)
 	return nil
 }
 

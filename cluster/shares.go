@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
@@ -21,7 +22,50 @@ func (n *Node) Shares(inside.Key) *leader.Service { return n.shares }
 func (n *Node) startShares() {
 	n.shares = leader.Start(leader.Config{Self: n.cfg.Name, State: n.machine.State, Propose: n.proposeInTurn,
 		Gate: n.gate, Ranges: n.engine, Append: n.appendLetters, Now: n.Now, Log: n.log.Named("share"),
-		Assigned: func(m *fsm.GroupMember) []vtop.Range { return group.AssignedRanges(inside.Key{}, m) }})
+		FindStarts: n.findStarts,
+		Assigned:   func(m *fsm.GroupMember) []vtop.Range { return group.AssignedRanges(inside.Key{}, m) }})
+}
+
+// findStarts asks the leader of some ranges where a new group begins. After an error, it returns the answers so far.
+func (n *Node) findStarts(ctx context.Context, node vtop.NodeName, ranges []vtop.Range,
+	rule leader.StartRule) (starts []vtop.Offset, _ error) {
+	const perCall = 1000
+	if node == n.cfg.Name {
+		return rule.Find(ctx, n.engine, ranges), nil
+	}
+	for some := range slices.Chunk(ranges, perCall) {
+		req := &peerpb.FindStartsRequest{Committed: rule.Committed, Since: rule.Since}
+		for _, r := range some {
+			req.Ranges = append(req.Ranges, transport.RangeTo(r))
+		}
+		resp, err := transport.FindStarts.Call(ctx, n.peers(), node, req)
+		if err != nil {
+			return starts, err
+		}
+		if len(resp.GetOffsets()) != len(some) {
+			return starts, fmt.Errorf("%w: got %d starts for %d ranges", transport.ErrInvalid, len(resp.GetOffsets()), len(some))
+		}
+		for _, offset := range resp.GetOffsets() {
+			starts = append(starts, vtop.Offset(offset))
+		}
+	}
+	return starts, nil
+}
+
+func (n *Node) handleFindStarts(ctx context.Context, _ transport.Caller,
+	req *peerpb.FindStartsRequest) (*peerpb.FindStartsResponse, error) {
+	ranges := make([]vtop.Range, len(req.GetRanges()))
+	for i, r := range req.GetRanges() {
+		var err error
+		if ranges[i], err = transport.RangeFrom(r); err != nil {
+			return nil, err
+		}
+	}
+	resp, rule := &peerpb.FindStartsResponse{}, leader.StartRule{Committed: req.GetCommitted(), Since: req.GetSince()}
+	for _, start := range rule.Find(ctx, n.engine, ranges) {
+		resp.Offsets = append(resp.Offsets, int64(start))
+	}
+	return resp, nil
 }
 
 func (n *Node) appendLetters(ctx context.Context, r vtop.Range, b batch.Batch) error {

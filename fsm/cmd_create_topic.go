@@ -13,7 +13,8 @@ import (
 //	proposed by   any node, through the Raft leader; the proposer chooses the topic id and the placement
 //	precondition  neither the name nor the id is in use; every node of the placement is registered and not gone
 //	effect        creates ranges 0 to n-1 with one voter on each of their nodes, which are also the target. Replica ids
-//	              are assigned here. Epochs begin above the highest one that any deleted topic has used
+//	              are assigned here. Epochs begin above the highest one that any deleted topic has used. From
+//	              level 16, the share groups that subscribe to the name begin at offset 0
 //	refused       CodeTopicExists; CodeUnknownNode; CodeNodeGone; CodeLimit; CodeConflict if the id was used before
 //	a repeat      with the same id and name changes nothing and succeeds
 type CreateTopic struct {
@@ -44,6 +45,9 @@ func (c *CreateTopic) apply(d *draft) Outcome {
 		return Outcome{}
 	}
 	if r := cmp.Or(d.s.nameFree(c.Name), d.s.idFree(c.ID), d.s.admitsTopics(1), d.admitsPlacement(c.Ranges)); r != nil {
+		return Outcome{Refusal: r}
+	}
+	if r := shareNewTopic(d, c.ID, c.Name, len(c.Ranges)); r != nil {
 		return Outcome{Refusal: r}
 	}
 	topic := &Topic{

@@ -78,6 +78,7 @@ var commands = map[Op]commandType{
 	62: {reflect.TypeFor[MoveGroups](), feature.ImportMoves, repeatHarmless, waitsForSpace},
 	63: {reflect.TypeFor[FinishImport](), feature.ImportMoves, repeatHarmless, waitsForSpace},
 	64: {reflect.TypeFor[UpdateShares](), feature.ShareGroups, repeatHarmless, waitsForSpace},
+	65: {reflect.TypeFor[BeginShares](), feature.FixedStarts, repeatHarmless, waitsForSpace},
 }
 
 // commandType is one row of the table of commands.

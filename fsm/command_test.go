@@ -117,6 +117,7 @@ func samples() []Command {
 		&FinishImport{"old", []TopicCutOver{{uuid(3), []RangeCutOver{{1, 2}}}}, moved, []string{"h"}, 3},
 		&UpdateShares{[]ShareUpdate{{"g", rangeID(3, 1), 2, 0, 4, nil, false, 0},
 			{"h", rangeID(3, 1), 2, 3, 0, everyRun, true, 5}}},
+		&BeginShares{"g", []TopicStart{{uuid(3), []vtop.Offset{1, 2}}}, 4},
 	}
 }
 

@@ -155,7 +155,7 @@ type GroupMember struct {
 	Epoch         int32 `cbor:"8,keyasint,omitempty"`
 	PreviousEpoch int32 `cbor:"9,keyasint,omitempty"`
 	// State, Subscription, Assignment (the present one) and Target (the next one) belong to the coordinator. The state
-	// machine does not read them.
+	// machine reads only the topics in the Subscription of a share group's member.
 	State        uint8  `cbor:"10,keyasint,omitempty"`
 	Subscription []byte `cbor:"11,keyasint,omitempty"`
 	Assignment   []byte `cbor:"12,keyasint,omitempty"`

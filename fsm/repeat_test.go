@@ -133,6 +133,7 @@ func TestCommands_AppliedTwice(t *testing.T) {
 	}
 	queue := shareWorld(t)
 	c.apply(queue.s, queue.sharesOf(share.Run{First: 12, End: 20, Done: true}))
+	c.apply(newQueueWorld(t).s, &BeginShares{Group: "new", Topics: []TopicStart{{Topic: r0.Topic}}})
 	begin := beginRestore()
 	for _, cmd := range []Command{begin, &ReportRestore{ID: begin.ID, Copied: 1}, loadRestore()} {
 		c.apply(w.s, cmd)

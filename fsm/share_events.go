@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
@@ -48,10 +50,35 @@ func shareNewRanges(d *draft, id vtop.TopicID, first int32, added int) *Refusal 
 	for p := range d.s.shares.OnTopic(id) {
 		groups[p.Group] = true
 	}
+	return shareEmptyRanges(d, slices.Sorted(maps.Keys(groups)), id, first, added)
+}
+
+// shareNewTopic starts a topic that is created empty at offset 0, for every share group that subscribes to its name.
+// The members learn of the topic only with a later heartbeat.
+func shareNewTopic(d *draft, id vtop.TopicID, name string, ranges int) *Refusal {
+	if !feature.Enabled(feature.FixedStarts, d.s.cluster.Level) {
+		return nil
+	}
+	var groups []string
+	for g := range d.s.Groups() {
+		if g.Kind != GroupShare {
+			continue
+		}
+		for subscribed := range SubscribedTopics(inside.Key{}, d.s, g.ID) {
+			if string(subscribed) == name {
+				groups = append(groups, g.ID)
+				break
+			}
+		}
+	}
+	return shareEmptyRanges(d, groups, id, 0, ranges)
+}
+
+func shareEmptyRanges(d *draft, groups []string, id vtop.TopicID, first int32, added int) *Refusal {
 	if refusal := admitsShares(d.s, len(groups)*added); refusal != nil {
 		return refusal
 	}
-	for _, group := range slices.Sorted(maps.Keys(groups)) {
+	for _, group := range groups {
 		for i := range int32(added) {
 			beginShare(d, group, vtop.Range{Topic: id, Index: first + i}, share.Progress{})
 		}

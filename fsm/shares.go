@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 
 	"github.com/vtop-log/vtop"
@@ -20,13 +21,34 @@ type ShareProgress struct {
 	Epoch          uint64 `cbor:"3,keyasint,omitempty"`
 	share.Progress `cbor:"4,keyasint,omitempty"`
 	// Provisional is set until the range's leader has stored its own first start. It is the time at which the group began
-	// in another range of the topic, in Unix milliseconds.
+	// in another range of the topic, in Unix milliseconds. Nodes cause such starts only below level 16: see BeginShares.
 	Provisional int64 `cbor:"5,keyasint,omitempty"`
 }
 
 // Position returns the start offset in the form of a committed one.
 func (p *ShareProgress) Position(inside.Key) *GroupOffset {
 	return &GroupOffset{Range: p.Range, Offset: p.Start, Share: true}
+}
+
+// SubscribedTopics iterates over the names to which the members of a share group subscribe, in any order and with
+// repeats.
+func SubscribedTopics(_ inside.Key, s *State, group string) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		var lists [][]byte
+		if g, ok := s.Group(group); ok {
+			lists = slices.AppendSeq(lists, maps.Values(g.Parts))
+		}
+		for m := range s.storedMembers(group) {
+			lists = append(lists, m.Subscription)
+		}
+		for _, list := range lists {
+			for name := range share.Topics(list) {
+				if !yield(name) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // runCost is the memory of one run in bytes.

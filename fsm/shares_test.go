@@ -104,6 +104,79 @@ func TestUpdateShares_TheFirstStartCoversAllRangesOfItsTopic(t *testing.T) {
 	}
 }
 
+// newQueueWorld is shareWorld with the share group "new", which has no progress.
+func newQueueWorld(t *testing.T) *world {
+	w := shareWorld(t)
+	w.grantSlot("new", "n1")
+	w.ok(w.updateOf(GroupItem{Group: "new", Header: &GroupHeader{Kind: GroupShare}}))
+	return w
+}
+
+func (w *world) beginOf(group string, offsets ...vtop.Offset) *BeginShares {
+	return &BeginShares{Group: group, Topics: []TopicStart{{r0.Topic, offsets}}, Seen: w.s.Index()}
+}
+
+func TestBeginShares_NoLaterCommandMovesAStart(t *testing.T) {
+	w := newQueueWorld(t)
+	w.ok(w.beginOf("new", 120))
+	w.ok(w.beginOf("new", 130, 5))
+	w.ok(&UpdateShares{[]ShareUpdate{{Group: "new", Range: r0, Epoch: w.rng(r0).Lease.Epoch, Start: 140}}})
+	w.wantProgress("new", r0, share.Progress{Start: 120})
+	w.wantProgress("new", rangeID(1, 1), share.Progress{})
+
+	w.ok(w.beginOf("q", 120))
+	w.wantProgress("q", r0, someProgress)
+	w.refused(w.beginOf("absent", 120), CodeUnknownGroup)
+}
+
+func TestBeginShares_DoesNotTrustTheOffsetOfAnEarlierLease(t *testing.T) {
+	w := newQueueWorld(t)
+	late := w.beginOf("new", 120)
+	w.lead("n2", 100)
+	w.ok(late)
+	w.wantProgress("new", r0, share.Progress{Start: 100})
+}
+
+func TestBeginShares_NeedsItsLevelAndMemory(t *testing.T) {
+	w := newQueueWorld(t)
+	w.s.cluster.Level = Level(feature.FixedStarts.Level() - 1)
+	w.refused(w.beginOf("new"), CodeLevel)
+	w.s.cluster.Level, w.s.shares.bytes = LevelMax, MaxGroupState
+	if _, outs := w.s.Apply(w.s.Index()+1, w.beginOf("new")); outs[0].Refusal == nil || outs[0].Refusal.Code != CodeLimit {
+		t.Errorf("got %+v at the memory limit, want CodeLimit", outs[0])
+	}
+}
+
+func TestCreateTopic_StartsItsSubscribersAtZero(t *testing.T) {
+	subscription := []byte("\x0a\x05other\x0a\x04jobs")
+	for name, tc := range map[string]struct {
+		kind         GroupKind
+		level        Level
+		topic        string
+		inPart, want bool
+	}{
+		"a subscriber":         {GroupShare, LevelMax, "jobs", false, true},
+		"with a shared list":   {GroupShare, LevelMax, "jobs", true, true},
+		"another name":         {GroupShare, LevelMax, "job", false, false},
+		"a consumer group":     {GroupConsumer, LevelMax, "jobs", false, false},
+		"at the earlier level": {GroupShare, Level(feature.FixedStarts.Level() - 1), "jobs", false, false},
+	} {
+		w := newWorld(t)
+		w.s.cluster.Level = tc.level
+		w.grantSlot("q", "n1")
+		item := GroupItem{Group: "q", Header: &GroupHeader{Kind: tc.kind},
+			PutMembers: []GroupMember{{ID: "m", Subscription: subscription}}}
+		if tc.inPart {
+			w.s.ShareParts(&item, func(all []byte) [][]byte { return [][]byte{all} })
+		}
+		w.ok(w.updateOf(item))
+		w.ok(&CreateTopic{ID: uuid(9), Name: tc.topic, Ranges: [][]vtop.NodeName{{"n1"}, {"n2"}}})
+		if _, got := w.s.shares.Get("q", rangeID(9, 1)); got != tc.want {
+			t.Errorf("%s: the group has begun: %t, want %t", name, got, tc.want)
+		}
+	}
+}
+
 func TestShares_SurviveTheSweepAndAnUndelete(t *testing.T) {
 	w := shareWorld(t)
 	undelete := w.hide()

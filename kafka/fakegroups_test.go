@@ -33,9 +33,19 @@ func (n *fakeNode) startGroups(log hclog.Logger) {
 	}
 	n.c.t.Cleanup(n.groups.Close)
 	n.shares = leader.Start(leader.Config{Self: n.name, State: n.c.machine.State, Propose: n.propose, Ranges: n,
-		Append: n.appendLetters, Now: time.Now, Log: log,
+		Append: n.appendLetters, Now: time.Now, Log: log, FindStarts: n.findStarts,
 		Assigned: func(m *fsm.GroupMember) []vtop.Range { return group.AssignedRanges(inside.Key{}, m) }})
 	n.c.t.Cleanup(n.shares.Close)
+}
+
+func (n *fakeNode) findStarts(ctx context.Context, node vtop.NodeName, ranges []vtop.Range,
+	rule leader.StartRule) ([]vtop.Offset, error) {
+	for _, other := range n.c.nodes {
+		if other.name == node && n.Alive(node) {
+			return rule.Find(ctx, other, ranges), nil
+		}
+	}
+	return nil, vtop.ErrTimeout
 }
 
 // appendLetters appends on the node that leads the range.

@@ -2,7 +2,9 @@ package kafka
 
 import (
 	"math"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -16,6 +18,33 @@ func only(first, end int) func(*kmsg.ShareFetchRequest) {
 
 func waits(millis int32) func(*kmsg.ShareFetchRequest) {
 	return func(req *kmsg.ShareFetchRequest) { req.MinBytes, req.MaxWaitMillis = 1, millis }
+}
+
+// poll repeats a fetch until it has a result. A node answers early while the member has suspects.
+func (w *worker) poll(edits ...func(*kmsg.ShareFetchRequest)) (got string) {
+	w.c.t.Helper()
+	eventually(w.c.t, "records", func() bool {
+		got = w.fetch(append(edits, waits(math.MaxInt32))...)
+		return got != ""
+	})
+	return got
+}
+
+// pollFor is poll for a limited time.
+func (w *worker) pollFor(limit time.Duration, edits ...func(*kmsg.ShareFetchRequest)) (got string) {
+	for end := time.Now().Add(limit); got == "" && time.Now().Before(end); {
+		got = w.fetch(append(edits, waits(100))...)
+	}
+	return got
+}
+
+// judge gives consecutive offsets of range 0 a verdict each.
+func (w *worker) judge(first int64, verdicts ...int8) {
+	w.c.t.Helper()
+	req := w.ackRequest(first, first+int64(len(verdicts))-1, 0)
+	req.Topics[0].Partitions[0].AcknowledgementBatches[0].AcknowledgeTypes = verdicts
+	req.IsRenewAck = slices.Contains(verdicts, share.Renew)
+	w.c.want(ackError(w.ask(w.c.t, req)), "")
 }
 
 func (c *queueCluster) workerOfN2(id string) *worker {
@@ -44,15 +73,15 @@ func TestShareFetch_AMemberHasOneLastDeliveryAtATime(t *testing.T) {
 	c.want(here.fetch(only(0, 2))+" "+there.fetch(only(2, 3)), "0:0-0#1 1:0-0#1 2:0-0#1")
 	c.crash(here, there)
 	here, there = c.worker("a"), c.workerOfN2("a")
-	c.want(here.fetch(only(0, 1), waits(20_000)), "0:0-0#2")
-	c.want(there.fetch(only(2, 3), waits(1000)), "")
+	c.want(here.poll(only(0, 1)), "0:0-0#2")
+	c.want(there.pollFor(time.Second, only(2, 3)), "")
 	c.want(here.fetch(only(0, 2), waits(math.MaxInt32)), "") // it must not keep the acknowledgement waiting
 	c.want(here.ack(0, 0, share.Accept), "")
-	c.want(here.fetch(only(0, 2), waits(20_000)), "1:0-0#2")
-	c.want(there.fetch(only(2, 3), waits(300)), "")
+	c.want(here.poll(only(0, 2)), "1:0-0#2")
+	c.want(there.pollFor(300*time.Millisecond, only(2, 3)), "")
 
 	c.configure("share.record.lock.duration.ms", "1000") // the other node has stopped making progress
-	c.want(there.fetch(only(2, 3), waits(20_000)), "2:0-0#2")
+	c.want(there.poll(only(2, 3)), "2:0-0#2")
 }
 
 // Each new record might crash the member.
@@ -74,19 +103,85 @@ func TestShareFetch_ALastDeliveryIsAloneInItsSession(t *testing.T) {
 	c.want(w.fetch(), "0:4-4#1")
 }
 
-func TestShareFetch_AMemberThatKeepsARecordWaitsOnlyALockTime(t *testing.T) {
+func TestShareFetch_ALastDeliveryDoesNotWaitForARenewedLock(t *testing.T) {
 	c := newQueueCluster(t, 1, nil)
 	c.configure("share.delivery.count.limit", "2")
 	c.write(0, 2, 1, nil)
 	w := c.worker("a")
 	c.want(w.fetch(), "0:0-1#1")
-	c.want(w.ack(0, 0, share.Release), "")
+	w.judge(0, share.Release)
 	c.want(w.fetch(), "")
-	c.configure("share.record.lock.duration.ms", "1000") // offset 1 keeps its lock, as with renewals
-	eventually(t, "the last delivery", func() bool { return w.fetch(waits(100)) == "0:0-0#2" })
-	c.want(w.ack(1, 1, share.Accept), "")
+	w.judge(1, share.Renew)
+	c.want(w.fetch(), "0:0-0#2")
+	c.write(0, 1, 1, nil)
+	c.want(w.fetch(), "")
+	c.configure("share.record.lock.duration.ms", "1000") // offset 0 keeps its lock, as with renewals
+	c.want(w.poll(), "0:2-2#1")
 }
 
+func TestShareFetch_NewRecordsTakeTurnsWithLastDeliveries(t *testing.T) {
+	c := newQueueCluster(t, 1, nil)
+	c.configure("share.delivery.count.limit", "2")
+	c.write(0, 3, 1, nil)
+	w := c.worker("a")
+	c.want(w.fetch(), "0:0-2#1")
+	c.want(w.ack(0, 2, share.Release), "")
+	c.write(0, 2, 1, nil)
+	c.want(w.fetch(), "0:0-0#2")
+	w.judge(0, share.Release)
+	c.want(w.fetch(), "0:3-4#1")
+	c.want(w.ack(3, 4, share.Accept), "")
+	c.want(w.fetch(), "0:1-1#2")
+	w.judge(1, share.Release)
+	c.want(w.fetch(), "0:2-2#2")
+}
+
+// librdkafka asks one node at a time.
+func TestShareFetch_DoesNotWaitWhileAnotherNodeHasSuspects(t *testing.T) {
+	c := newQueueCluster(t, 2, nil)
+	c.configure("share.delivery.count.limit", "2")
+	c.grant(c.ranges[1], "n2", true)
+	c.write(0, 1, 1, nil)
+	here := c.worker("first")
+	c.want(here.fetch(only(0, 1)), "0:0-0#1")
+	here.judge(0, share.Release)
+	c.want(c.workerOfN2("first").fetch(only(1, 2), waits(math.MaxInt32)), "")
+}
+
+// newPickyQueue has a worker that has released the offsets 1 and 3, and accepted their neighbours.
+func newPickyQueue(t *testing.T) (*queueCluster, *worker) {
+	c := newQueueCluster(t, 1, nil)
+	c.configure("share.delivery.count.limit", "2")
+	c.write(0, 5, 1, nil)
+	w := c.worker("a")
+	c.want(w.fetch(), "0:0-4#1")
+	w.judge(0, share.Accept, share.Release, share.Accept, share.Release, share.Accept)
+	c.write(0, 1, 1, nil)
+	return c, w
+}
+
+func TestShareFetch_RecordsThatWereSingledOutComeWithNewOnes(t *testing.T) {
+	c, w := newPickyQueue(t)
+	c.want(w.fetch(), "0:1-1#2 0:3-3#2 0:5-5#1")
+	w.judge(1, share.Release)
+	w.judge(3, share.Release)
+	c.want(w.fetch(), "")
+	c.want(c.progress(), "{5 []}")
+}
+
+func TestShareFetch_ACrashGivesUpNoRecordThatWasSingledOut(t *testing.T) {
+	for name, holds := range map[string]bool{"during its last delivery": true, "before it": false} {
+		t.Run(name, func(t *testing.T) {
+			c, w := newPickyQueue(t)
+			if holds {
+				c.want(w.fetch(), "0:1-1#2 0:3-3#2 0:5-5#1")
+			}
+			c.crash(w)
+			w = c.worker("b")
+			c.want(w.poll(), "0:1-1#2")
+		})
+	}
+}
 func TestShareFetch_OtherNodesWaitForTheLastDeliveriesThatAMemberInherits(t *testing.T) {
 	c := newQueueCluster(t, 2, nil)
 	c.configure("share.delivery.count.limit", "2")
@@ -98,8 +193,8 @@ func TestShareFetch_OtherNodesWaitForTheLastDeliveriesThatAMemberInherits(t *tes
 	c.write(1, 1, 1, nil)
 	here, there := c.worker("first"), c.workerOfN2("first")
 	c.want(there.fetch(only(1, 2)), "")
-	c.want(here.fetch(only(0, 1), waits(20_000)), "0:0-0#2")
-	c.want(there.fetch(only(1, 2), waits(300)), "")
+	c.want(here.poll(only(0, 1)), "0:0-0#2")
+	c.want(there.pollFor(300*time.Millisecond, only(1, 2)), "")
 	c.want(here.ack(0, 0, share.Accept), "")
-	c.want(there.fetch(only(1, 2), waits(20_000)), "1:0-0#1")
+	c.want(there.poll(only(1, 2)), "1:0-0#1")
 }

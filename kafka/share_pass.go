@@ -66,7 +66,7 @@ func (w *shareFetch) pass() error {
 	}
 	w.records, w.tier = w.server.pool.get(min(c.fetchSize, maxShareBytes)), tierFetch{}
 	pass, inUse := w.request.NewPass(limits, w.records.b, w.read), 0
-	for _, r := range ranges {
+	for r := range pass.Visit(ranges) {
 		if err := w.failed[r]; err != nil {
 			w.fail(r, err)
 			continue
@@ -109,7 +109,7 @@ func (w *shareFetch) begin(ranges []vtop.Range) {
 	fresh := slices.DeleteFunc(slices.Clone(ranges), func(r vtop.Range) bool {
 		return leader.Begun(state, w.group, r) || w.failed[r] != nil
 	})
-	if len(fresh) == 0 {
+	if newTopic := w.request.FollowAssignment(state); !newTopic && len(fresh) == 0 {
 		return
 	}
 	w.catchUp()

@@ -411,30 +411,6 @@ func TestShareFetch_RangesTakeTurnsBetweenAcknowledgements(t *testing.T) {
 	c.want(w.fetch(), "1:0-499#1")
 }
 
-func TestShareFetch_ARangeThatComesLateDoesNotSkipItsBacklog(t *testing.T) {
-	for name, tc := range map[string]struct {
-		late time.Duration
-		want string
-	}{"with the others": {0, "1:5-5#1"}, "later": {time.Hour, "1:3-5#1"}} {
-		t.Run(name, func(t *testing.T) {
-			c := newQueueCluster(t, 2, nil)
-			c.configure("share.auto.offset.reset", "latest")
-			c.write(1, 3, 1, nil)
-			first, _ := c.nodes[0].State().Range(c.ranges[0])
-			other, _ := c.nodes[0].State().Range(c.ranges[1])
-			c.mustApply(&fsm.ReportFloors{Items: []fsm.FloorReport{{Range: other.ID, Epoch: other.Lease.Epoch,
-				Config: other.ConfigVersion, Floor: 3, QuorumPosition: 3, LogEnd: 3}}})
-			c.mustApply(&fsm.UpdateShares{Items: []fsm.ShareUpdate{{Group: "q", Range: first.ID, Epoch: first.Lease.Epoch,
-				Latest: true, At: time.Now().Add(-tc.late).UnixMilli()}}})
-			c.write(1, 2, 1, nil)
-			w := c.worker("a")
-			w.fetch(func(req *kmsg.ShareFetchRequest) { req.MaxRecords = 0 })
-			c.write(1, 1, 1, nil)
-			c.want(w.fetch(), tc.want)
-		})
-	}
-}
-
 // franz-go gives up a request after 5.5 s, and with it the session and its acknowledgements.
 func TestShareFetch_AQuotaDoesNotHoldUpAcknowledgements(t *testing.T) {
 	c := newQueueCluster(t, 1, func(cfg *Config) { cfg.FetchQuota = 1000 })

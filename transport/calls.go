@@ -32,6 +32,8 @@ var (
 	// AppendLetters writes its batch again if it is repeated.
 	AppendLetters = newCall[peerpb.AppendLettersRequest, peerpb.AppendLettersResponse](
 		Method{path: peerService + "AppendLetters", name: "append dead letters", access: AccessMember, bulk: true}, nil)
+	FindStarts = newCall[peerpb.FindStartsRequest, peerpb.FindStartsResponse](
+		Method{path: peerService + "FindStarts", name: "find starts", access: AccessMember}, nil)
 
 	// Fence returns only after every promise in the response is durable (I6). If single ranges are refused, the results
 	// say so. An error means that nothing was promised, or that this is unknown.

@@ -33,7 +33,8 @@
 // reports each delivered value as a record, and each failure as a warning.
 //
 // share runs a member of a share group until stop. It accepts the records of each poll, and waits for the answer. If a
-// poll has the value crash_at, the program ends 200 ms later without a word, so its client has fetched in advance.
+// poll has the value crash_at, the program ends 200 ms later without a word, so its client has fetched in advance. It
+// works poll_ms on each poll that has records, and releases those whose ids are in the list releases.
 //
 // With "reset_to_end":true, a consumer that has lost its position continues at the end, as most libraries do by
 // default. consume still begins at the start, and ignores the field if its library cannot separate the two.

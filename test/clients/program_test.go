@@ -38,6 +38,8 @@ type command struct {
 	ResetToEnd bool   `json:"reset_to_end,omitempty"`
 	Committed  bool   `json:"committed,omitempty"`
 	CrashAt    string `json:"crash_at,omitempty"`
+	Releases   []int  `json:"releases,omitempty"`
+	PollMillis int    `json:"poll_ms,omitempty"`
 
 	TransactionalID string   `json:"transactional_id,omitempty"`
 	Endings         []string `json:"endings,omitempty"`

@@ -41,7 +41,7 @@ func TestQueue_EveryShareConsumer(t *testing.T) {
 	eachShareClient(t, cluster, workThroughFaults)
 }
 
-func eachShareClient(t *testing.T, cluster vtop, run func(*cell) error) {
+func eachShareClient(t *testing.T, cluster target, run func(*cell) error) {
 	for i, c := range shareClients() {
 		t.Run(c.name, func(t *testing.T) {
 			if err := c.prepared(); err != nil && os.Getenv("VTOP_CLIENTS_STRICT") != "" {

@@ -29,7 +29,7 @@ type beginShares struct {
 }
 
 func (a beginShares) run(s *side) answer {
-	s.shares, s.returning, s.lastDue = a, deliveries{}, deliveries{}
+	s.shares, s.returning, s.suspects = a, deliveries{}, deliveries{}
 	s.setGroup(setting{"share.auto.offset.reset", a.Reset}, setting{lockTime, longLock},
 		setting{"share.isolation.level", map[bool]string{true: "read_committed", false: "read_uncommitted"}[a.Committed]},
 		setting{"share.delivery.count.limit", fmt.Sprint(a.Deliveries)}, setting{"share.session.timeout.ms", longLock},
@@ -112,7 +112,7 @@ type take struct {
 
 func (a take) run(s *side) answer {
 	w := s.worker(a.Worker)
-	if a.Limit == 0 || s.hasLastDue(a.Range) { // vtop makes last deliveries first, and Kafka in the order of offsets
+	if a.Limit == 0 || s.hasDue(a.Range, (s.shares.Deliveries+1)/2) { // only Kafka keeps suspects in the order of offsets
 		return w.takeAll()
 	}
 	return w.collect(func(got map[place]string) int16 { return w.take(a.Range, a.Limit, got) })

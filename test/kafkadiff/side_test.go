@@ -50,8 +50,8 @@ type side struct {
 	workerCount int
 	// returning has the records that a worker has abandoned, until one gets them again.
 	returning deliveries
-	// lastDue has the records that have only their last delivery left, until a worker gets them.
-	lastDue deliveries
+	// suspects has the records that have failed in half of their deliveries, until a worker gets them.
+	suspects deliveries
 	// expected is the number of records that vtop has delivered in this step. It is 0 on the side of vtop.
 	expected int
 

@@ -132,7 +132,7 @@ func (w *worker) receive(p kmsg.ShareFetchResponseTopicPartition, got map[place]
 				continue
 			}
 			delete(w.side.returning, at)
-			delete(w.side.lastDue, at)
+			delete(w.side.suspects, at)
 			if int(span.DeliveryCount) < w.side.shares.Deliveries {
 				w.held[at] = span.DeliveryCount
 			} else {
@@ -160,7 +160,8 @@ func (w *worker) take(index int32, limit int, got map[place]string) (code int16)
 	for empty := 0; empty < 2 && code == 0 && (limit == 0 || len(got) < limit); {
 		var locked int
 		locked, code = w.fetch(index, max(limit-len(got), 0), got)
-		if locked == 0 && code == 0 && w.side.server.name == "vtop" && len(w.held) > 0 && w.side.hasLastDue(index) {
+		if locked == 0 && code == 0 && w.side.server.name == "vtop" && len(w.held) > 0 &&
+			w.side.hasDue(index, w.side.shares.Deliveries-1) {
 			locked, code = w.side.takeLast(index, got)
 		}
 		if locked == 0 {
@@ -173,14 +174,16 @@ func (w *worker) take(index int32, limit int, got map[place]string) (code int16)
 // noteFailed says that the deliveries of some held records have failed.
 func (w *worker) noteFailed(places ...place) {
 	for _, at := range places {
-		if int(w.held[at]) == w.side.shares.Deliveries-1 {
-			w.side.lastDue[at] = w.held[at]
+		if 2*int(w.held[at]) >= w.side.shares.Deliveries {
+			w.side.suspects[at] = w.held[at]
 		}
 	}
 }
 
-func (s *side) hasLastDue(index int32) bool {
-	return slices.ContainsFunc(s.lastDue.places(), func(at place) bool { return at.index == index })
+// hasDue reports whether a suspect of a range waits for a delivery after at least so many failures.
+func (s *side) hasDue(index int32, failures int) bool {
+	return slices.ContainsFunc(s.suspects.places(),
+		func(at place) bool { return at.index == index && int(s.suspects[at]) >= failures })
 }
 
 // takeLast is fetch by a new worker, because vtop gives no last delivery to one that holds other records.

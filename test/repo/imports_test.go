@@ -99,6 +99,7 @@ var layers = []struct {
 	{"internal/service/share/letter", []string{"", "batch", "fsm", "internal/base/share", "topicconfig"},
 		"leaders write dead letters, and the console reads them"},
 	{"internal/service/share/leader", []string{"", "batch", "fsm", "internal/base/aborted", "internal/base/share",
+		"internal/service/imports",
 		"internal/service/share/letter", "wait", "internal/base/admit"}, "the node runs it, and the Kafka API calls it"},
 	{"auth", []string{"acl", "credential", "fsm", "wait"}, "logins need the users, but not the Kafka protocol"},
 	{"internal/service/objstore", []string{"storage/vfs", "wait"},

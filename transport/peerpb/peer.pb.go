@@ -2125,6 +2125,113 @@ func (*AppendLettersResponse) Descriptor() ([]byte, []int) {
 	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{27}
 }
 
+type FindStartsRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Ranges []*Range               `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	// committed stops at the first open transaction.
+	Committed bool `protobuf:"varint,2,opt,name=committed,proto3" json:"committed,omitempty"`
+	// since is the timestamp of the first record to deliver, or -1 for the end.
+	Since         int64 `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindStartsRequest) Reset() {
+	*x = FindStartsRequest{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindStartsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindStartsRequest) ProtoMessage() {}
+
+func (x *FindStartsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindStartsRequest.ProtoReflect.Descriptor instead.
+func (*FindStartsRequest) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *FindStartsRequest) GetRanges() []*Range {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+func (x *FindStartsRequest) GetCommitted() bool {
+	if x != nil {
+		return x.Committed
+	}
+	return false
+}
+
+func (x *FindStartsRequest) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+type FindStartsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// offsets has the start in each range, or -1 if the node cannot tell.
+	Offsets       []int64 `protobuf:"varint,1,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindStartsResponse) Reset() {
+	*x = FindStartsResponse{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindStartsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindStartsResponse) ProtoMessage() {}
+
+func (x *FindStartsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindStartsResponse.ProtoReflect.Descriptor instead.
+func (*FindStartsResponse) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *FindStartsResponse) GetOffsets() []int64 {
+	if x != nil {
+		return x.Offsets
+	}
+	return nil
+}
+
 type FenceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// grant_index is the Raft index that a voter applies before it answers.
@@ -2136,7 +2243,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2148,7 +2255,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2161,7 +2268,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{28}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *FenceRequest) GetGrantIndex() uint64 {
@@ -2189,7 +2296,7 @@ type FenceItem struct {
 
 func (x *FenceItem) Reset() {
 	*x = FenceItem{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2201,7 +2308,7 @@ func (x *FenceItem) String() string {
 func (*FenceItem) ProtoMessage() {}
 
 func (x *FenceItem) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2214,7 +2321,7 @@ func (x *FenceItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceItem.ProtoReflect.Descriptor instead.
 func (*FenceItem) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{29}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *FenceItem) GetRange() *Range {
@@ -2248,7 +2355,7 @@ type FenceResponse struct {
 
 func (x *FenceResponse) Reset() {
 	*x = FenceResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2260,7 +2367,7 @@ func (x *FenceResponse) String() string {
 func (*FenceResponse) ProtoMessage() {}
 
 func (x *FenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2273,7 +2380,7 @@ func (x *FenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceResponse.ProtoReflect.Descriptor instead.
 func (*FenceResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{30}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FenceResponse) GetResults() []*FenceResult {
@@ -2302,7 +2409,7 @@ type FenceResult struct {
 
 func (x *FenceResult) Reset() {
 	*x = FenceResult{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2314,7 +2421,7 @@ func (x *FenceResult) String() string {
 func (*FenceResult) ProtoMessage() {}
 
 func (x *FenceResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2327,7 +2434,7 @@ func (x *FenceResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceResult.ProtoReflect.Descriptor instead.
 func (*FenceResult) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{31}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *FenceResult) GetCode() Code {
@@ -2395,7 +2502,7 @@ type LogEndsRequest struct {
 
 func (x *LogEndsRequest) Reset() {
 	*x = LogEndsRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2407,7 +2514,7 @@ func (x *LogEndsRequest) String() string {
 func (*LogEndsRequest) ProtoMessage() {}
 
 func (x *LogEndsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2420,7 +2527,7 @@ func (x *LogEndsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsRequest.ProtoReflect.Descriptor instead.
 func (*LogEndsRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{32}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LogEndsRequest) GetItems() []*LogEndsItem {
@@ -2441,7 +2548,7 @@ type LogEndsItem struct {
 
 func (x *LogEndsItem) Reset() {
 	*x = LogEndsItem{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2453,7 +2560,7 @@ func (x *LogEndsItem) String() string {
 func (*LogEndsItem) ProtoMessage() {}
 
 func (x *LogEndsItem) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2466,7 +2573,7 @@ func (x *LogEndsItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsItem.ProtoReflect.Descriptor instead.
 func (*LogEndsItem) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{33}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LogEndsItem) GetRange() *Range {
@@ -2492,7 +2599,7 @@ type LogEndsResponse struct {
 
 func (x *LogEndsResponse) Reset() {
 	*x = LogEndsResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2504,7 +2611,7 @@ func (x *LogEndsResponse) String() string {
 func (*LogEndsResponse) ProtoMessage() {}
 
 func (x *LogEndsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2517,7 +2624,7 @@ func (x *LogEndsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsResponse.ProtoReflect.Descriptor instead.
 func (*LogEndsResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{34}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LogEndsResponse) GetResults() []*LogEndsResult {
@@ -2546,7 +2653,7 @@ type LogEndsResult struct {
 
 func (x *LogEndsResult) Reset() {
 	*x = LogEndsResult{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2558,7 +2665,7 @@ func (x *LogEndsResult) String() string {
 func (*LogEndsResult) ProtoMessage() {}
 
 func (x *LogEndsResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2571,7 +2678,7 @@ func (x *LogEndsResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsResult.ProtoReflect.Descriptor instead.
 func (*LogEndsResult) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{35}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LogEndsResult) GetCode() Code {
@@ -2657,7 +2764,7 @@ type PrepareCompactionRequest struct {
 
 func (x *PrepareCompactionRequest) Reset() {
 	*x = PrepareCompactionRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +2776,7 @@ func (x *PrepareCompactionRequest) String() string {
 func (*PrepareCompactionRequest) ProtoMessage() {}
 
 func (x *PrepareCompactionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +2789,7 @@ func (x *PrepareCompactionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareCompactionRequest.ProtoReflect.Descriptor instead.
 func (*PrepareCompactionRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{36}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PrepareCompactionRequest) GetCommand() []byte {
@@ -2716,7 +2823,7 @@ type PrepareCompactionResponse struct {
 
 func (x *PrepareCompactionResponse) Reset() {
 	*x = PrepareCompactionResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2728,7 +2835,7 @@ func (x *PrepareCompactionResponse) String() string {
 func (*PrepareCompactionResponse) ProtoMessage() {}
 
 func (x *PrepareCompactionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2741,7 +2848,7 @@ func (x *PrepareCompactionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareCompactionResponse.ProtoReflect.Descriptor instead.
 func (*PrepareCompactionResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{37}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *PrepareCompactionResponse) GetReady() bool {
@@ -2760,7 +2867,7 @@ type WatermarksRequest struct {
 
 func (x *WatermarksRequest) Reset() {
 	*x = WatermarksRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2772,7 +2879,7 @@ func (x *WatermarksRequest) String() string {
 func (*WatermarksRequest) ProtoMessage() {}
 
 func (x *WatermarksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2785,7 +2892,7 @@ func (x *WatermarksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksRequest.ProtoReflect.Descriptor instead.
 func (*WatermarksRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{38}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WatermarksRequest) GetItems() []*WatermarksItem {
@@ -2809,7 +2916,7 @@ type WatermarksItem struct {
 
 func (x *WatermarksItem) Reset() {
 	*x = WatermarksItem{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2821,7 +2928,7 @@ func (x *WatermarksItem) String() string {
 func (*WatermarksItem) ProtoMessage() {}
 
 func (x *WatermarksItem) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2834,7 +2941,7 @@ func (x *WatermarksItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksItem.ProtoReflect.Descriptor instead.
 func (*WatermarksItem) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{39}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WatermarksItem) GetRange() *Range {
@@ -2874,7 +2981,7 @@ type WatermarksResponse struct {
 
 func (x *WatermarksResponse) Reset() {
 	*x = WatermarksResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[40]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2886,7 +2993,7 @@ func (x *WatermarksResponse) String() string {
 func (*WatermarksResponse) ProtoMessage() {}
 
 func (x *WatermarksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[40]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2899,7 +3006,7 @@ func (x *WatermarksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksResponse.ProtoReflect.Descriptor instead.
 func (*WatermarksResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{40}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *WatermarksResponse) GetResults() []*WatermarksResult {
@@ -2923,7 +3030,7 @@ type WatermarksResult struct {
 
 func (x *WatermarksResult) Reset() {
 	*x = WatermarksResult{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[41]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2935,7 +3042,7 @@ func (x *WatermarksResult) String() string {
 func (*WatermarksResult) ProtoMessage() {}
 
 func (x *WatermarksResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[41]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2948,7 +3055,7 @@ func (x *WatermarksResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksResult.ProtoReflect.Descriptor instead.
 func (*WatermarksResult) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{41}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *WatermarksResult) GetPermitted() bool {
@@ -2995,7 +3102,7 @@ type ReadLogRequest struct {
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[42]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3007,7 +3114,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[42]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3020,7 +3127,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{42}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ReadLogRequest) GetRange() *Range {
@@ -3079,7 +3186,7 @@ type ReadLogResponse struct {
 
 func (x *ReadLogResponse) Reset() {
 	*x = ReadLogResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[43]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3091,7 +3198,7 @@ func (x *ReadLogResponse) String() string {
 func (*ReadLogResponse) ProtoMessage() {}
 
 func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[43]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3104,7 +3211,7 @@ func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{43}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ReadLogResponse) GetSegmentBase() int64 {
@@ -3147,7 +3254,7 @@ type TransferLeaseRequest struct {
 
 func (x *TransferLeaseRequest) Reset() {
 	*x = TransferLeaseRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[44]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3159,7 +3266,7 @@ func (x *TransferLeaseRequest) String() string {
 func (*TransferLeaseRequest) ProtoMessage() {}
 
 func (x *TransferLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[44]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3172,7 +3279,7 @@ func (x *TransferLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaseRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{44}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *TransferLeaseRequest) GetRange() *Range {
@@ -3206,7 +3313,7 @@ type TransferLeaseResponse struct {
 
 func (x *TransferLeaseResponse) Reset() {
 	*x = TransferLeaseResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[45]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3218,7 +3325,7 @@ func (x *TransferLeaseResponse) String() string {
 func (*TransferLeaseResponse) ProtoMessage() {}
 
 func (x *TransferLeaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[45]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3231,7 +3338,7 @@ func (x *TransferLeaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaseResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaseResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{45}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *TransferLeaseResponse) GetHolder() string {
@@ -3258,7 +3365,7 @@ type BackUpRequest struct {
 
 func (x *BackUpRequest) Reset() {
 	*x = BackUpRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[46]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3270,7 +3377,7 @@ func (x *BackUpRequest) String() string {
 func (*BackUpRequest) ProtoMessage() {}
 
 func (x *BackUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[46]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3283,7 +3390,7 @@ func (x *BackUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackUpRequest.ProtoReflect.Descriptor instead.
 func (*BackUpRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{46}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *BackUpRequest) GetOrder() []byte {
@@ -3302,7 +3409,7 @@ type BackUpResponse struct {
 
 func (x *BackUpResponse) Reset() {
 	*x = BackUpResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[47]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3314,7 +3421,7 @@ func (x *BackUpResponse) String() string {
 func (*BackUpResponse) ProtoMessage() {}
 
 func (x *BackUpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[47]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3327,7 +3434,7 @@ func (x *BackUpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackUpResponse.ProtoReflect.Descriptor instead.
 func (*BackUpResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{47}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *BackUpResponse) GetResult() []byte {
@@ -3352,7 +3459,7 @@ type CheckStoreRequest struct {
 
 func (x *CheckStoreRequest) Reset() {
 	*x = CheckStoreRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[48]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3364,7 +3471,7 @@ func (x *CheckStoreRequest) String() string {
 func (*CheckStoreRequest) ProtoMessage() {}
 
 func (x *CheckStoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[48]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3377,7 +3484,7 @@ func (x *CheckStoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckStoreRequest.ProtoReflect.Descriptor instead.
 func (*CheckStoreRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{48}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CheckStoreRequest) GetSharedKey() string {
@@ -3418,7 +3525,7 @@ type CheckStoreResponse struct {
 
 func (x *CheckStoreResponse) Reset() {
 	*x = CheckStoreResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[49]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3430,7 +3537,7 @@ func (x *CheckStoreResponse) String() string {
 func (*CheckStoreResponse) ProtoMessage() {}
 
 func (x *CheckStoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[49]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3443,7 +3550,7 @@ func (x *CheckStoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckStoreResponse.ProtoReflect.Descriptor instead.
 func (*CheckStoreResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{49}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CheckStoreResponse) GetFailure() string {
@@ -3463,7 +3570,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[50]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3475,7 +3582,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[50]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3488,7 +3595,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{50}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RestoreRequest) GetOrder() []byte {
@@ -3512,7 +3619,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[51]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3524,7 +3631,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[51]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3537,7 +3644,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{51}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RestoreResponse) GetFailure() string {
@@ -3570,7 +3677,7 @@ type PauseWritesRequest struct {
 
 func (x *PauseWritesRequest) Reset() {
 	*x = PauseWritesRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[52]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3582,7 +3689,7 @@ func (x *PauseWritesRequest) String() string {
 func (*PauseWritesRequest) ProtoMessage() {}
 
 func (x *PauseWritesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[52]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3595,7 +3702,7 @@ func (x *PauseWritesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseWritesRequest.ProtoReflect.Descriptor instead.
 func (*PauseWritesRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{52}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *PauseWritesRequest) GetItems() []*PauseWritesItem {
@@ -3616,7 +3723,7 @@ type PauseWritesItem struct {
 
 func (x *PauseWritesItem) Reset() {
 	*x = PauseWritesItem{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[53]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3628,7 +3735,7 @@ func (x *PauseWritesItem) String() string {
 func (*PauseWritesItem) ProtoMessage() {}
 
 func (x *PauseWritesItem) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[53]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3641,7 +3748,7 @@ func (x *PauseWritesItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseWritesItem.ProtoReflect.Descriptor instead.
 func (*PauseWritesItem) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{53}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PauseWritesItem) GetRange() *Range {
@@ -3666,7 +3773,7 @@ type PauseWritesResponse struct {
 
 func (x *PauseWritesResponse) Reset() {
 	*x = PauseWritesResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[54]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3678,7 +3785,7 @@ func (x *PauseWritesResponse) String() string {
 func (*PauseWritesResponse) ProtoMessage() {}
 
 func (x *PauseWritesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[54]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3691,7 +3798,7 @@ func (x *PauseWritesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseWritesResponse.ProtoReflect.Descriptor instead.
 func (*PauseWritesResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{54}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{56}
 }
 
 type AnnounceGrantsRequest struct {
@@ -3705,7 +3812,7 @@ type AnnounceGrantsRequest struct {
 
 func (x *AnnounceGrantsRequest) Reset() {
 	*x = AnnounceGrantsRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[55]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3717,7 +3824,7 @@ func (x *AnnounceGrantsRequest) String() string {
 func (*AnnounceGrantsRequest) ProtoMessage() {}
 
 func (x *AnnounceGrantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[55]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3730,7 +3837,7 @@ func (x *AnnounceGrantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceGrantsRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceGrantsRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{55}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *AnnounceGrantsRequest) GetIndex() uint64 {
@@ -3761,7 +3868,7 @@ type AnnouncedGrant struct {
 
 func (x *AnnouncedGrant) Reset() {
 	*x = AnnouncedGrant{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[56]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3773,7 +3880,7 @@ func (x *AnnouncedGrant) String() string {
 func (*AnnouncedGrant) ProtoMessage() {}
 
 func (x *AnnouncedGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[56]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3786,7 +3893,7 @@ func (x *AnnouncedGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnouncedGrant.ProtoReflect.Descriptor instead.
 func (*AnnouncedGrant) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{56}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *AnnouncedGrant) GetRange() *Range {
@@ -3832,7 +3939,7 @@ type AnnounceGrantsResponse struct {
 
 func (x *AnnounceGrantsResponse) Reset() {
 	*x = AnnounceGrantsResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[57]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3844,7 +3951,7 @@ func (x *AnnounceGrantsResponse) String() string {
 func (*AnnounceGrantsResponse) ProtoMessage() {}
 
 func (x *AnnounceGrantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[57]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3857,7 +3964,7 @@ func (x *AnnounceGrantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceGrantsResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceGrantsResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{57}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{59}
 }
 
 var File_transport_peerpb_peer_proto protoreflect.FileDescriptor
@@ -4019,7 +4126,13 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x14AppendLettersRequest\x12)\n" +
 	"\x05range\x18\x01 \x01(\v2\x13.vtop.peer.v1.RangeR\x05range\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\fR\x05batch\"\x17\n" +
-	"\x15AppendLettersResponse\"^\n" +
+	"\x15AppendLettersResponse\"t\n" +
+	"\x11FindStartsRequest\x12+\n" +
+	"\x06ranges\x18\x01 \x03(\v2\x13.vtop.peer.v1.RangeR\x06ranges\x12\x1c\n" +
+	"\tcommitted\x18\x02 \x01(\bR\tcommitted\x12\x14\n" +
+	"\x05since\x18\x03 \x01(\x03R\x05since\".\n" +
+	"\x12FindStartsResponse\x12\x18\n" +
+	"\aoffsets\x18\x01 \x03(\x03R\aoffsets\"^\n" +
 	"\fFenceRequest\x12\x1f\n" +
 	"\vgrant_index\x18\x01 \x01(\x04R\n" +
 	"grantIndex\x12-\n" +
@@ -4183,7 +4296,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x15JOIN_OUTCOME_ACCEPTED\x10\x01\x12\x1b\n" +
 	"\x17JOIN_OUTCOME_NAME_TAKEN\x10\x02\x12\x18\n" +
 	"\x14JOIN_OUTCOME_PENDING\x10\x03\x12\x1e\n" +
-	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\xe6\v\n" +
+	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\xb7\f\n" +
 	"\vPeerService\x12I\n" +
 	"\bIdentify\x12\x1d.vtop.peer.v1.IdentifyRequest\x1a\x1e.vtop.peer.v1.IdentifyResponse\x12C\n" +
 	"\x06Pledge\x12\x1b.vtop.peer.v1.PledgeRequest\x1a\x1c.vtop.peer.v1.PledgeResponse\x12=\n" +
@@ -4201,7 +4314,9 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x0eAnnounceGrants\x12#.vtop.peer.v1.AnnounceGrantsRequest\x1a$.vtop.peer.v1.AnnounceGrantsResponse\x12R\n" +
 	"\vWaitApplied\x12 .vtop.peer.v1.WaitAppliedRequest\x1a!.vtop.peer.v1.WaitAppliedResponse\x12R\n" +
 	"\vAppendAudit\x12 .vtop.peer.v1.AppendAuditRequest\x1a!.vtop.peer.v1.AppendAuditResponse\x12X\n" +
-	"\rAppendLetters\x12\".vtop.peer.v1.AppendLettersRequest\x1a#.vtop.peer.v1.AppendLettersResponse\x12C\n" +
+	"\rAppendLetters\x12\".vtop.peer.v1.AppendLettersRequest\x1a#.vtop.peer.v1.AppendLettersResponse\x12O\n" +
+	"\n" +
+	"FindStarts\x12\x1f.vtop.peer.v1.FindStartsRequest\x1a .vtop.peer.v1.FindStartsResponse\x12C\n" +
 	"\x06BackUp\x12\x1b.vtop.peer.v1.BackUpRequest\x1a\x1c.vtop.peer.v1.BackUpResponse\x12O\n" +
 	"\n" +
 	"CheckStore\x12\x1f.vtop.peer.v1.CheckStoreRequest\x1a .vtop.peer.v1.CheckStoreResponse\x12F\n" +
@@ -4220,7 +4335,7 @@ func file_transport_peerpb_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_transport_peerpb_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_transport_peerpb_peer_proto_goTypes = []any{
 	(Code)(0),                         // 0: vtop.peer.v1.Code
 	(JoinOutcome)(0),                  // 1: vtop.peer.v1.JoinOutcome
@@ -4252,36 +4367,38 @@ var file_transport_peerpb_peer_proto_goTypes = []any{
 	(*AppendAuditResponse)(nil),       // 27: vtop.peer.v1.AppendAuditResponse
 	(*AppendLettersRequest)(nil),      // 28: vtop.peer.v1.AppendLettersRequest
 	(*AppendLettersResponse)(nil),     // 29: vtop.peer.v1.AppendLettersResponse
-	(*FenceRequest)(nil),              // 30: vtop.peer.v1.FenceRequest
-	(*FenceItem)(nil),                 // 31: vtop.peer.v1.FenceItem
-	(*FenceResponse)(nil),             // 32: vtop.peer.v1.FenceResponse
-	(*FenceResult)(nil),               // 33: vtop.peer.v1.FenceResult
-	(*LogEndsRequest)(nil),            // 34: vtop.peer.v1.LogEndsRequest
-	(*LogEndsItem)(nil),               // 35: vtop.peer.v1.LogEndsItem
-	(*LogEndsResponse)(nil),           // 36: vtop.peer.v1.LogEndsResponse
-	(*LogEndsResult)(nil),             // 37: vtop.peer.v1.LogEndsResult
-	(*PrepareCompactionRequest)(nil),  // 38: vtop.peer.v1.PrepareCompactionRequest
-	(*PrepareCompactionResponse)(nil), // 39: vtop.peer.v1.PrepareCompactionResponse
-	(*WatermarksRequest)(nil),         // 40: vtop.peer.v1.WatermarksRequest
-	(*WatermarksItem)(nil),            // 41: vtop.peer.v1.WatermarksItem
-	(*WatermarksResponse)(nil),        // 42: vtop.peer.v1.WatermarksResponse
-	(*WatermarksResult)(nil),          // 43: vtop.peer.v1.WatermarksResult
-	(*ReadLogRequest)(nil),            // 44: vtop.peer.v1.ReadLogRequest
-	(*ReadLogResponse)(nil),           // 45: vtop.peer.v1.ReadLogResponse
-	(*TransferLeaseRequest)(nil),      // 46: vtop.peer.v1.TransferLeaseRequest
-	(*TransferLeaseResponse)(nil),     // 47: vtop.peer.v1.TransferLeaseResponse
-	(*BackUpRequest)(nil),             // 48: vtop.peer.v1.BackUpRequest
-	(*BackUpResponse)(nil),            // 49: vtop.peer.v1.BackUpResponse
-	(*CheckStoreRequest)(nil),         // 50: vtop.peer.v1.CheckStoreRequest
-	(*CheckStoreResponse)(nil),        // 51: vtop.peer.v1.CheckStoreResponse
-	(*RestoreRequest)(nil),            // 52: vtop.peer.v1.RestoreRequest
-	(*RestoreResponse)(nil),           // 53: vtop.peer.v1.RestoreResponse
-	(*PauseWritesRequest)(nil),        // 54: vtop.peer.v1.PauseWritesRequest
-	(*PauseWritesItem)(nil),           // 55: vtop.peer.v1.PauseWritesItem
-	(*PauseWritesResponse)(nil),       // 56: vtop.peer.v1.PauseWritesResponse
-	(*AnnounceGrantsRequest)(nil),     // 57: vtop.peer.v1.AnnounceGrantsRequest
-	(*AnnouncedGrant)(nil),            // 58: vtop.peer.v1.AnnouncedGrant
-	(*AnnounceGrantsResponse)(nil),    // 59: vtop.peer.v1.AnnounceGrantsResponse
+	(*FindStartsRequest)(nil),         // 30: vtop.peer.v1.FindStartsRequest
+	(*FindStartsResponse)(nil),        // 31: vtop.peer.v1.FindStartsResponse
+	(*FenceRequest)(nil),              // 32: vtop.peer.v1.FenceRequest
+	(*FenceItem)(nil),                 // 33: vtop.peer.v1.FenceItem
+	(*FenceResponse)(nil),             // 34: vtop.peer.v1.FenceResponse
+	(*FenceResult)(nil),               // 35: vtop.peer.v1.FenceResult
+	(*LogEndsRequest)(nil),            // 36: vtop.peer.v1.LogEndsRequest
+	(*LogEndsItem)(nil),               // 37: vtop.peer.v1.LogEndsItem
+	(*LogEndsResponse)(nil),           // 38: vtop.peer.v1.LogEndsResponse
+	(*LogEndsResult)(nil),             // 39: vtop.peer.v1.LogEndsResult
+	(*PrepareCompactionRequest)(nil),  // 40: vtop.peer.v1.PrepareCompactionRequest
+	(*PrepareCompactionResponse)(nil), // 41: vtop.peer.v1.PrepareCompactionResponse
+	(*WatermarksRequest)(nil),         // 42: vtop.peer.v1.WatermarksRequest
+	(*WatermarksItem)(nil),            // 43: vtop.peer.v1.WatermarksItem
+	(*WatermarksResponse)(nil),        // 44: vtop.peer.v1.WatermarksResponse
+	(*WatermarksResult)(nil),          // 45: vtop.peer.v1.WatermarksResult
+	(*ReadLogRequest)(nil),            // 46: vtop.peer.v1.ReadLogRequest
+	(*ReadLogResponse)(nil),           // 47: vtop.peer.v1.ReadLogResponse
+	(*TransferLeaseRequest)(nil),      // 48: vtop.peer.v1.TransferLeaseRequest
+	(*TransferLeaseResponse)(nil),     // 49: vtop.peer.v1.TransferLeaseResponse
+	(*BackUpRequest)(nil),             // 50: vtop.peer.v1.BackUpRequest
+	(*BackUpResponse)(nil),            // 51: vtop.peer.v1.BackUpResponse
+	(*CheckStoreRequest)(nil),         // 52: vtop.peer.v1.CheckStoreRequest
+	(*CheckStoreResponse)(nil),        // 53: vtop.peer.v1.CheckStoreResponse
+	(*RestoreRequest)(nil),            // 54: vtop.peer.v1.RestoreRequest
+	(*RestoreResponse)(nil),           // 55: vtop.peer.v1.RestoreResponse
+	(*PauseWritesRequest)(nil),        // 56: vtop.peer.v1.PauseWritesRequest
+	(*PauseWritesItem)(nil),           // 57: vtop.peer.v1.PauseWritesItem
+	(*PauseWritesResponse)(nil),       // 58: vtop.peer.v1.PauseWritesResponse
+	(*AnnounceGrantsRequest)(nil),     // 59: vtop.peer.v1.AnnounceGrantsRequest
+	(*AnnouncedGrant)(nil),            // 60: vtop.peer.v1.AnnouncedGrant
+	(*AnnounceGrantsResponse)(nil),    // 61: vtop.peer.v1.AnnounceGrantsResponse
 }
 var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	0,  // 0: vtop.peer.v1.ErrorDetail.code:type_name -> vtop.peer.v1.Code
@@ -4306,67 +4423,70 @@ var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	4,  // 19: vtop.peer.v1.JoinResponse.leader:type_name -> vtop.peer.v1.LeaderHint
 	4,  // 20: vtop.peer.v1.ReadIndexResponse.leader:type_name -> vtop.peer.v1.LeaderHint
 	5,  // 21: vtop.peer.v1.AppendLettersRequest.range:type_name -> vtop.peer.v1.Range
-	31, // 22: vtop.peer.v1.FenceRequest.items:type_name -> vtop.peer.v1.FenceItem
-	5,  // 23: vtop.peer.v1.FenceItem.range:type_name -> vtop.peer.v1.Range
-	33, // 24: vtop.peer.v1.FenceResponse.results:type_name -> vtop.peer.v1.FenceResult
-	0,  // 25: vtop.peer.v1.FenceResult.code:type_name -> vtop.peer.v1.Code
-	6,  // 26: vtop.peer.v1.FenceResult.runs:type_name -> vtop.peer.v1.EpochRun
-	35, // 27: vtop.peer.v1.LogEndsRequest.items:type_name -> vtop.peer.v1.LogEndsItem
-	5,  // 28: vtop.peer.v1.LogEndsItem.range:type_name -> vtop.peer.v1.Range
-	37, // 29: vtop.peer.v1.LogEndsResponse.results:type_name -> vtop.peer.v1.LogEndsResult
-	0,  // 30: vtop.peer.v1.LogEndsResult.code:type_name -> vtop.peer.v1.Code
-	41, // 31: vtop.peer.v1.WatermarksRequest.items:type_name -> vtop.peer.v1.WatermarksItem
-	5,  // 32: vtop.peer.v1.WatermarksItem.range:type_name -> vtop.peer.v1.Range
-	43, // 33: vtop.peer.v1.WatermarksResponse.results:type_name -> vtop.peer.v1.WatermarksResult
-	5,  // 34: vtop.peer.v1.ReadLogRequest.range:type_name -> vtop.peer.v1.Range
-	5,  // 35: vtop.peer.v1.TransferLeaseRequest.range:type_name -> vtop.peer.v1.Range
-	55, // 36: vtop.peer.v1.PauseWritesRequest.items:type_name -> vtop.peer.v1.PauseWritesItem
-	5,  // 37: vtop.peer.v1.PauseWritesItem.range:type_name -> vtop.peer.v1.Range
-	58, // 38: vtop.peer.v1.AnnounceGrantsRequest.grants:type_name -> vtop.peer.v1.AnnouncedGrant
-	5,  // 39: vtop.peer.v1.AnnouncedGrant.range:type_name -> vtop.peer.v1.Range
-	11, // 40: vtop.peer.v1.PeerService.Identify:input_type -> vtop.peer.v1.IdentifyRequest
-	16, // 41: vtop.peer.v1.PeerService.Pledge:input_type -> vtop.peer.v1.PledgeRequest
-	18, // 42: vtop.peer.v1.PeerService.Join:input_type -> vtop.peer.v1.JoinRequest
-	20, // 43: vtop.peer.v1.PeerService.Propose:input_type -> vtop.peer.v1.ProposeRequest
-	22, // 44: vtop.peer.v1.PeerService.ReadIndex:input_type -> vtop.peer.v1.ReadIndexRequest
-	30, // 45: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
-	34, // 46: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
-	40, // 47: vtop.peer.v1.PeerService.Watermarks:input_type -> vtop.peer.v1.WatermarksRequest
-	44, // 48: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
-	38, // 49: vtop.peer.v1.PeerService.PrepareCompaction:input_type -> vtop.peer.v1.PrepareCompactionRequest
-	46, // 50: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
-	54, // 51: vtop.peer.v1.PeerService.PauseWrites:input_type -> vtop.peer.v1.PauseWritesRequest
-	57, // 52: vtop.peer.v1.PeerService.AnnounceGrants:input_type -> vtop.peer.v1.AnnounceGrantsRequest
-	24, // 53: vtop.peer.v1.PeerService.WaitApplied:input_type -> vtop.peer.v1.WaitAppliedRequest
-	26, // 54: vtop.peer.v1.PeerService.AppendAudit:input_type -> vtop.peer.v1.AppendAuditRequest
-	28, // 55: vtop.peer.v1.PeerService.AppendLetters:input_type -> vtop.peer.v1.AppendLettersRequest
-	48, // 56: vtop.peer.v1.PeerService.BackUp:input_type -> vtop.peer.v1.BackUpRequest
-	50, // 57: vtop.peer.v1.PeerService.CheckStore:input_type -> vtop.peer.v1.CheckStoreRequest
-	52, // 58: vtop.peer.v1.PeerService.Restore:input_type -> vtop.peer.v1.RestoreRequest
-	12, // 59: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
-	17, // 60: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
-	19, // 61: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
-	21, // 62: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
-	23, // 63: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
-	32, // 64: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
-	36, // 65: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
-	42, // 66: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
-	45, // 67: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
-	39, // 68: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
-	47, // 69: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
-	56, // 70: vtop.peer.v1.PeerService.PauseWrites:output_type -> vtop.peer.v1.PauseWritesResponse
-	59, // 71: vtop.peer.v1.PeerService.AnnounceGrants:output_type -> vtop.peer.v1.AnnounceGrantsResponse
-	25, // 72: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
-	27, // 73: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
-	29, // 74: vtop.peer.v1.PeerService.AppendLetters:output_type -> vtop.peer.v1.AppendLettersResponse
-	49, // 75: vtop.peer.v1.PeerService.BackUp:output_type -> vtop.peer.v1.BackUpResponse
-	51, // 76: vtop.peer.v1.PeerService.CheckStore:output_type -> vtop.peer.v1.CheckStoreResponse
-	53, // 77: vtop.peer.v1.PeerService.Restore:output_type -> vtop.peer.v1.RestoreResponse
-	59, // [59:78] is the sub-list for method output_type
-	40, // [40:59] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	5,  // 22: vtop.peer.v1.FindStartsRequest.ranges:type_name -> vtop.peer.v1.Range
+	33, // 23: vtop.peer.v1.FenceRequest.items:type_name -> vtop.peer.v1.FenceItem
+	5,  // 24: vtop.peer.v1.FenceItem.range:type_name -> vtop.peer.v1.Range
+	35, // 25: vtop.peer.v1.FenceResponse.results:type_name -> vtop.peer.v1.FenceResult
+	0,  // 26: vtop.peer.v1.FenceResult.code:type_name -> vtop.peer.v1.Code
+	6,  // 27: vtop.peer.v1.FenceResult.runs:type_name -> vtop.peer.v1.EpochRun
+	37, // 28: vtop.peer.v1.LogEndsRequest.items:type_name -> vtop.peer.v1.LogEndsItem
+	5,  // 29: vtop.peer.v1.LogEndsItem.range:type_name -> vtop.peer.v1.Range
+	39, // 30: vtop.peer.v1.LogEndsResponse.results:type_name -> vtop.peer.v1.LogEndsResult
+	0,  // 31: vtop.peer.v1.LogEndsResult.code:type_name -> vtop.peer.v1.Code
+	43, // 32: vtop.peer.v1.WatermarksRequest.items:type_name -> vtop.peer.v1.WatermarksItem
+	5,  // 33: vtop.peer.v1.WatermarksItem.range:type_name -> vtop.peer.v1.Range
+	45, // 34: vtop.peer.v1.WatermarksResponse.results:type_name -> vtop.peer.v1.WatermarksResult
+	5,  // 35: vtop.peer.v1.ReadLogRequest.range:type_name -> vtop.peer.v1.Range
+	5,  // 36: vtop.peer.v1.TransferLeaseRequest.range:type_name -> vtop.peer.v1.Range
+	57, // 37: vtop.peer.v1.PauseWritesRequest.items:type_name -> vtop.peer.v1.PauseWritesItem
+	5,  // 38: vtop.peer.v1.PauseWritesItem.range:type_name -> vtop.peer.v1.Range
+	60, // 39: vtop.peer.v1.AnnounceGrantsRequest.grants:type_name -> vtop.peer.v1.AnnouncedGrant
+	5,  // 40: vtop.peer.v1.AnnouncedGrant.range:type_name -> vtop.peer.v1.Range
+	11, // 41: vtop.peer.v1.PeerService.Identify:input_type -> vtop.peer.v1.IdentifyRequest
+	16, // 42: vtop.peer.v1.PeerService.Pledge:input_type -> vtop.peer.v1.PledgeRequest
+	18, // 43: vtop.peer.v1.PeerService.Join:input_type -> vtop.peer.v1.JoinRequest
+	20, // 44: vtop.peer.v1.PeerService.Propose:input_type -> vtop.peer.v1.ProposeRequest
+	22, // 45: vtop.peer.v1.PeerService.ReadIndex:input_type -> vtop.peer.v1.ReadIndexRequest
+	32, // 46: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
+	36, // 47: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
+	42, // 48: vtop.peer.v1.PeerService.Watermarks:input_type -> vtop.peer.v1.WatermarksRequest
+	46, // 49: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
+	40, // 50: vtop.peer.v1.PeerService.PrepareCompaction:input_type -> vtop.peer.v1.PrepareCompactionRequest
+	48, // 51: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
+	56, // 52: vtop.peer.v1.PeerService.PauseWrites:input_type -> vtop.peer.v1.PauseWritesRequest
+	59, // 53: vtop.peer.v1.PeerService.AnnounceGrants:input_type -> vtop.peer.v1.AnnounceGrantsRequest
+	24, // 54: vtop.peer.v1.PeerService.WaitApplied:input_type -> vtop.peer.v1.WaitAppliedRequest
+	26, // 55: vtop.peer.v1.PeerService.AppendAudit:input_type -> vtop.peer.v1.AppendAuditRequest
+	28, // 56: vtop.peer.v1.PeerService.AppendLetters:input_type -> vtop.peer.v1.AppendLettersRequest
+	30, // 57: vtop.peer.v1.PeerService.FindStarts:input_type -> vtop.peer.v1.FindStartsRequest
+	50, // 58: vtop.peer.v1.PeerService.BackUp:input_type -> vtop.peer.v1.BackUpRequest
+	52, // 59: vtop.peer.v1.PeerService.CheckStore:input_type -> vtop.peer.v1.CheckStoreRequest
+	54, // 60: vtop.peer.v1.PeerService.Restore:input_type -> vtop.peer.v1.RestoreRequest
+	12, // 61: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
+	17, // 62: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
+	19, // 63: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
+	21, // 64: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
+	23, // 65: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
+	34, // 66: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
+	38, // 67: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
+	44, // 68: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
+	47, // 69: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
+	41, // 70: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
+	49, // 71: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
+	58, // 72: vtop.peer.v1.PeerService.PauseWrites:output_type -> vtop.peer.v1.PauseWritesResponse
+	61, // 73: vtop.peer.v1.PeerService.AnnounceGrants:output_type -> vtop.peer.v1.AnnounceGrantsResponse
+	25, // 74: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
+	27, // 75: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
+	29, // 76: vtop.peer.v1.PeerService.AppendLetters:output_type -> vtop.peer.v1.AppendLettersResponse
+	31, // 77: vtop.peer.v1.PeerService.FindStarts:output_type -> vtop.peer.v1.FindStartsResponse
+	51, // 78: vtop.peer.v1.PeerService.BackUp:output_type -> vtop.peer.v1.BackUpResponse
+	53, // 79: vtop.peer.v1.PeerService.CheckStore:output_type -> vtop.peer.v1.CheckStoreResponse
+	55, // 80: vtop.peer.v1.PeerService.Restore:output_type -> vtop.peer.v1.RestoreResponse
+	61, // [61:81] is the sub-list for method output_type
+	41, // [41:61] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_transport_peerpb_peer_proto_init() }
@@ -4380,7 +4500,7 @@ func file_transport_peerpb_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transport_peerpb_peer_proto_rawDesc), len(file_transport_peerpb_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   58,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

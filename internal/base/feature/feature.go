@@ -105,6 +105,8 @@ const (
 	JoinedSlices
 	// UnreadInRecoveries is the rule that a recovery notes the lost records that groups have not read.
 	UnreadInRecoveries
+	// FixedStarts are the command BeginShares, the call FindStarts, and the rule that a new topic starts its subscribers.
+	FixedStarts
 )
 
 // The levels of this build.
@@ -179,6 +181,7 @@ var table = [...]struct {
 	JoinedSlices:     {16, "joined-slices", "a restore makes one segment of a range's small slices"},
 
 	UnreadInRecoveries: {16, "unread-in-recoveries", "records that a recovery gives up count as never read"},
+	FixedStarts:        {16, "fixed-starts", "a share group begins in all its topics together, and at 0 in a new one"},
 }
 
 // All returns the features, ordered by level.

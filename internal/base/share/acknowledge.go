@@ -61,25 +61,44 @@ func (q *Queue) Acknowledge(h Holder, acks []Ack, now time.Time, settings Settin
 		return err
 	}
 	defer q.tidy()
-	for _, a := range acks {
-		for first := max(a.First, q.start); first <= a.Last; {
-			verdict, end := a.runAt(first)
-			q.edit(Offsets{first, end}, func(s *span) {
-				switch {
-				case verdict == Reject && settings.LetterTopic != "":
-					s.state = state{deliveries: s.deliveries, letter: Rejected, change: q.nextChange()}
-				case verdict == Accept, verdict == Reject:
-					s.state = state{done: true, change: q.nextChange()}
-				case verdict == Renew:
-					s.expires = now.Add(settings.LockTime)
-				default:
-					q.fail(s, settings)
-				}
-			})
-			first = end
-		}
+	runs := verdictRuns(acks, q.start)
+	for i, run := range runs {
+		alone := run.Len() == 1 && i+1 < len(runs) && runs[i+1].finishes() && (i == 0 || runs[i-1].finishes())
+		q.edit(run.Offsets, func(s *span) {
+			switch {
+			case run.verdict == Reject && settings.LetterTopic != "":
+				s.state = state{deliveries: s.deliveries, letter: Rejected, change: q.nextChange()}
+			case run.finishes():
+				s.state = state{done: true, change: q.nextChange()}
+			case run.verdict == Renew:
+				s.expires, s.renewed = now.Add(settings.LockTime), true
+			case run.verdict == Release && (alone || s.failure == singledOut):
+				q.fail(s, singledOut, settings)
+			default:
+				q.fail(s, unexplained, settings)
+			}
+		})
 	}
 	return nil
+}
+
+// verdictRun is the verdict on consecutive offsets.
+type verdictRun struct {
+	Offsets
+	verdict int8
+}
+
+func (r verdictRun) finishes() bool { return r.verdict == Accept || r.verdict == Reject }
+
+// verdictRuns returns the verdicts on the offsets from start on, in order.
+func verdictRuns(acks []Ack, start vtop.Offset) (runs []verdictRun) {
+	for _, a := range acks {
+		for first := max(a.First, start); first <= a.Last; {
+			verdict, end := a.runAt(first)
+			runs, first = append(runs, verdictRun{Offsets{first, end}, verdict}), end
+		}
+	}
+	return runs
 }
 
 // runAt returns the verdict on an offset, and where the next other one begins.

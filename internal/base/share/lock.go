@@ -17,24 +17,8 @@ type Demand struct {
 	Strict  bool
 	// NoNew leaves the records alone that were never delivered, because their progress would need more memory.
 	NoNew bool
-	// Kinds passes over the other records.
-	Kinds Kinds
-	taken bool
-}
-
-// Kinds selects records by whether they have only their last delivery left.
-type Kinds uint8
-
-// The selections.
-const (
-	AllKinds Kinds = iota
-	NotLast
-	OnlyLast
-	NoKind
-)
-
-func (k Kinds) has(last bool) bool {
-	return k == AllKinds || k == NotLast && !last || k == OnlyLast && last
+	// Kinds passes over the other records. Taken is the kind of those that were locked, or 0.
+	Kinds, Taken Kinds
 }
 
 // Batch is what a read has proved about consecutive offsets: those outside Records have nothing for a member.
@@ -60,7 +44,7 @@ func (q *Queue) Next(d *Demand, from vtop.Offset) (_ vtop.Offset, ok bool) {
 // firstAvailable returns the available span with the lowest offsets at or above from. That of the new offsets is empty.
 func (q *Queue) firstAvailable(d *Demand, from vtop.Offset) span {
 	for _, s := range q.spans[q.find(from):] {
-		if s.available() && d.Kinds.has(s.isLast(d.Settings)) {
+		if s.available() && d.Kinds&s.kind(d.Settings) != 0 {
 			s.First = max(s.First, from)
 			return s
 		}
@@ -68,33 +52,13 @@ func (q *Queue) firstAvailable(d *Demand, from vtop.Offset) span {
 	return span{Offsets: Offsets{q.end(), q.end()}}
 }
 
-// isLast reports whether a record is in its last delivery, or has only that one left.
-func (s *state) isLast(settings Settings) bool {
-	if s.holder != 0 {
-		return s.deliveries >= settings.Deliveries
-	}
-	return s.available() && s.deliveries >= settings.Deliveries-1
-}
-
-// isSuspect reports whether a record has failed so often that it may be one that crashes its consumer.
-func (d *Demand) isSuspect(s span) bool { return 2*s.deliveries >= d.Settings.Deliveries }
-
 // room returns how many records the demand may take from the beginning of an available span.
-//
-// Suspects get a response of their own, with half of them each time, and their last delivery has one record. So one
-// bad record does not use up the deliveries of its neighbours.
 func (q *Queue) room(d *Demand, s span) (n int64) {
 	switch {
-	case s.Len() == 0 && (d.NoNew || !d.Kinds.has(false)), d.isSuspect(s) && d.taken:
-		return 0
-	case s.Len() == 0:
+	case s.Len() > 0:
+		n = s.portion(d.Settings)
+	case !d.NoNew && d.Kinds&Ordinary != 0:
 		n = d.Settings.Locks - q.open
-	case s.isLast(d.Settings):
-		n = 1
-	case d.isSuspect(s):
-		n = max(s.Len()/2, 1)
-	default:
-		n = s.Len()
 	}
 	if d.Strict {
 		n = min(n, d.Records)
@@ -121,7 +85,7 @@ func (q *Queue) Lock(d *Demand, b Batch, locks []Lock) (_ []Lock, more bool) {
 				return locks, false
 			}
 			s.End = s.First + vtop.Offset(n)
-			if locks = q.take(d, s, locks); d.isSuspect(s) {
+			if locks = q.take(d, s, locks); d.Taken != Ordinary {
 				d.Records = 0
 				return locks, false
 			}
@@ -133,10 +97,12 @@ func (q *Queue) Lock(d *Demand, b Batch, locks []Lock) (_ []Lock, more bool) {
 }
 
 func (q *Queue) take(d *Demand, s span, locks []Lock) []Lock {
-	locked := state{deliveries: s.deliveries + 1, holder: d.Holder, expires: d.Now.Add(d.Settings.LockTime)}
+	locked := state{deliveries: s.deliveries + 1, failure: s.failure, holder: d.Holder,
+		expires: d.Now.Add(d.Settings.LockTime)}
 	q.grow(s.End)
 	q.edit(s.Offsets, func(s *span) { s.state = locked })
-	d.Records, d.taken = d.Records-s.Len(), true
+	d.Records, d.Taken = d.Records-s.Len(), s.kind(d.Settings)
+	d.Kinds = d.Taken
 	if last := len(locks) - 1; last >= 0 && locks[last].End == s.First && locks[last].Deliveries == locked.deliveries {
 		locks[last].End = s.End
 		return locks
@@ -161,16 +127,6 @@ func (q *Queue) Holds(h Holder) bool {
 
 // Blocks reports whether the window is full, and the holder of a demand has a part of it.
 func (q *Queue) Blocks(d *Demand) bool { return q.open >= d.Settings.Locks && q.Holds(d.Holder) }
-
-// HoldsLast reports whether a holder has a record in its last delivery.
-func (q *Queue) HoldsLast(h Holder, settings Settings) bool {
-	return slices.ContainsFunc(q.spans, func(s span) bool { return s.holder == h && s.isLast(settings) })
-}
-
-// OffersLast reports whether a record is available for its last delivery.
-func (q *Queue) OffersLast(settings Settings) bool {
-	return slices.ContainsFunc(q.spans, func(s span) bool { return s.holder == 0 && s.isLast(settings) })
-}
 
 // Sent says that the holder's response was written completely. Only then does a delivery count, and its time begin.
 func (q *Queue) Sent(h Holder, expires time.Time) {
@@ -197,6 +153,7 @@ func (q *Queue) Release(h Holder, counts bool, settings Settings) {
 			q.unlock(s, counts, settings)
 		}
 	})
+	q.Doubt()
 }
 
 // Expire ends the locks whose time is over. It returns when the next one ends, or the zero time if none is left.
@@ -213,22 +170,28 @@ func (q *Queue) Expire(now time.Time, settings Settings) (next time.Time) {
 	return next
 }
 
+// unlock ends a lock that got no verdict. A record that was singled out is not alone in its last delivery, so another
+// one may be the cause. It gets that delivery again, alone.
 func (q *Queue) unlock(s *span, counts bool, settings Settings) {
-	if counts && s.sent {
-		q.fail(s, settings)
-	} else {
+	switch {
+	case !counts || !s.sent:
 		undo(s)
+	case s.failure == singledOut && s.deliveries >= settings.Deliveries:
+		s.failure = unanswered
+		undo(s)
+	default:
+		q.fail(s, unanswered, settings)
 	}
 }
 
 // undo ends a lock as if it had never existed.
-func undo(s *span) { s.state = state{deliveries: s.deliveries - 1} }
+func undo(s *span) { s.state = state{deliveries: s.deliveries - 1, failure: s.failure} }
 
 // fail ends a lock, and counts its delivery.
-func (q *Queue) fail(s *span, settings Settings) {
+func (q *Queue) fail(s *span, how failure, settings Settings) {
 	switch {
 	case s.deliveries < settings.Deliveries:
-		s.state = state{deliveries: s.deliveries, change: q.nextChange()}
+		s.state = state{deliveries: s.deliveries, failure: how, change: q.nextChange()}
 	case settings.LetterTopic != "":
 		s.state = state{deliveries: s.deliveries, letter: AtLimit, change: q.nextChange()}
 	default:

@@ -136,16 +136,6 @@ func (p Progress) Letters() (count int64) {
 	return count
 }
 
-// Last counts the records that have only their last delivery left, or are in it.
-func (p Progress) Last(settings Settings) (count int64) {
-	for _, r := range p.Runs {
-		if r.Letter == 0 && r.Deliveries >= settings.Deliveries-1 {
-			count += int64(r.End - r.First)
-		}
-	}
-	return count
-}
-
 // Unread counts the records that the group loses if those below end are deleted. emptyFrom returns how many offsets
 // have no record, from its argument to before end. It is asked only above End, because the leader has finished the
 // empty offsets below that.

@@ -45,12 +45,13 @@ type state struct {
 	done, empty bool
 	// deliveries includes the one of the present lock.
 	deliveries int16
+	failure    failure
 	// letter is set while the record waits for its dead letter.
 	letter Cause
 	// holder has a lock until expires. sent says that the response with the record was written completely.
-	holder  Holder
-	expires time.Time
-	sent    bool
+	holder        Holder
+	expires       time.Time
+	sent, renewed bool
 	// change is the number of the unsaved change that led to this state, or 0.
 	change uint64
 }

@@ -23,6 +23,8 @@ type entry struct {
 	holder            Holder
 	sent              bool
 	expires           time.Time
+	// singled says that a member has released it between two finished records.
+	singled bool
 	// storedFinished and storedFailures are what a failover must keep.
 	storedFinished bool
 	storedFailures int16
@@ -74,7 +76,7 @@ func (m *model) write(t *rapid.T) {
 
 func (m *model) fetch(t *rapid.T) {
 	h := anyHolder(t)
-	kinds := []Kinds{AllKinds, AllKinds, OnlyLast, NotLast, NoKind}
+	kinds := []Kinds{allKinds, allKinds, Last, Ordinary | Suspect, Ordinary, 0}
 	if m.queue.HoldsLast(h, m.settings) {
 		kinds = kinds[3:]
 	}
@@ -93,7 +95,7 @@ func (m *model) fetch(t *rapid.T) {
 // lock reads the log as a leader does, and returns the number of locked records.
 func (m *model) lock(t *rapid.T, d *Demand) (count int64) {
 	var locks []Lock
-	limit := d.Records
+	limit, kinds := d.Records, d.Kinds
 	for at, more := m.queue.Next(d, 0); more && int(at) < len(m.entries); {
 		b := m.batches[slices.IndexFunc(m.batches, func(b Batch) bool { return b.End > at })]
 		if locks, more = m.queue.Lock(d, b, locks); more {
@@ -107,17 +109,34 @@ func (m *model) lock(t *rapid.T, d *Demand) (count int64) {
 			if !e.record || e.finished || e.unsaved || e.holder != 0 || e.letter != 0 || l.Deliveries != e.failures+1 {
 				t.Fatalf("offset %d is locked for delivery %d, but is %+v", o, l.Deliveries, *e)
 			}
-			if !d.Kinds.has(l.Deliveries >= m.settings.Deliveries) {
-				t.Fatalf("offset %d is locked for delivery %d, with the kinds %d", o, l.Deliveries, d.Kinds)
+			if m.kind(e)&kinds == 0 || m.kind(e) != d.Taken {
+				t.Fatalf("offset %d is %+v, but the kinds are %d, and %d is taken", o, *e, kinds, d.Taken)
 			}
 			e.holder, e.sent, e.expires = d.Holder, false, m.now.Add(m.settings.LockTime)
-			count, last = count+1, last || l.Deliveries >= m.settings.Deliveries
+			count, last = count+1, last || m.kind(e) == Last
 		}
 	}
 	if d.Strict && count > limit || last && count > 1 {
 		t.Fatalf("%d records are locked, with the limit %d; a last delivery is among them: %t", count, limit, last)
 	}
 	return count
+}
+
+func (m *model) kind(e *entry) Kinds {
+	switch {
+	case e.singled || 2*e.failures < m.settings.Deliveries:
+		return Ordinary
+	case e.failures+1 < m.settings.Deliveries:
+		return Suspect
+	}
+	return Last
+}
+
+// abandon ends a lock without a verdict. That gives up only a record that was alone.
+func (m *model) abandon(e *entry, counts bool) {
+	spared := e.singled && e.failures+1 >= m.settings.Deliveries
+	m.end(e, counts && !spared)
+	e.singled = e.singled && !counts
 }
 
 func (m *model) eachHeld(h Holder, fn func(*entry)) {
@@ -204,6 +223,10 @@ func (m *model) give(t *rapid.T, h Holder, first vtop.Offset, count int) {
 		case Renew:
 			e.expires = m.now.Add(m.settings.LockTime)
 		default:
+			verdict := func(at vtop.Offset) int8 { return a.Verdicts[int(at-a.First)%n] }
+			finished := func(at vtop.Offset) bool { return verdict(at) == Accept || verdict(at) == Reject }
+			alone := o < a.Last && finished(o+1) && (o == max(a.First, start) || finished(o-1))
+			e.singled = verdict(o) == Release && (e.singled || alone)
 			m.end(e, true)
 		}
 	}
@@ -213,7 +236,10 @@ func (m *model) endLocks(t *rapid.T) {
 	switch h, counts := anyHolder(t), rapid.Bool().Draw(t, "counts"); rapid.IntRange(0, 2).Draw(t, "how") {
 	case 0:
 		m.queue.Release(h, counts, m.settings)
-		m.eachHeld(h, func(e *entry) { m.end(e, counts && e.sent) })
+		m.eachHeld(h, func(e *entry) { m.abandon(e, counts && e.sent) })
+		for i := range m.entries {
+			m.entries[i].singled = m.entries[i].singled && m.entries[i].holder != 0
+		}
 	case 1:
 		m.queue.Recall(h)
 		m.eachHeld(h, func(e *entry) {
@@ -226,7 +252,7 @@ func (m *model) endLocks(t *rapid.T) {
 		m.queue.Expire(m.now, m.settings)
 		m.eachHeld(0, func(e *entry) {
 			if !e.expires.After(m.now) {
-				m.end(e, e.sent)
+				m.abandon(e, e.sent)
 			}
 		})
 	}
@@ -250,6 +276,7 @@ func (m *model) failOver(*rapid.T) {
 	m.queue = NewQueue(m.stored)
 	for i := range m.entries {
 		e := &m.entries[i]
+		e.singled = false
 		e.holder, e.unsaved, e.finished, e.failures, e.letter = 0, false, e.storedFinished, e.storedFailures, e.storedLetter
 	}
 }
@@ -278,7 +305,7 @@ func (m *model) check(t *rapid.T) {
 		if e.holder != 0 || e.failures > 0 && !e.finished {
 			open++
 		}
-		if e.holder != 0 && e.failures+1 >= m.settings.Deliveries {
+		if e.holder != 0 && m.kind(&e) == Last {
 			if holdsLast[e.holder] {
 				t.Fatalf("offset %d is the second last delivery of holder %d", i, e.holder)
 			}
@@ -294,7 +321,7 @@ func (m *model) check(t *rapid.T) {
 func (m *model) drain(t *rapid.T) {
 	m.failOver(t)
 	for range len(m.entries) + 1 {
-		m.lock(t, &Demand{Holder: 1, Settings: m.settings, Now: m.now, Records: 5})
+		m.lock(t, &Demand{Holder: 1, Settings: m.settings, Now: m.now, Records: 5, Kinds: allKinds})
 		for i := range m.entries {
 			if e, o := &m.entries[i], vtop.Offset(i); e.holder != 0 {
 				if err := m.queue.Acknowledge(1, []Ack{{o, o, []int8{Accept}}}, m.now, m.settings); err != nil {
@@ -313,7 +340,11 @@ func (m *model) drain(t *rapid.T) {
 
 func dense(first, end vtop.Offset) Batch { return Batch{Offsets{first, end}, []Offsets{{first, end}}} }
 
-func demandOf(h Holder) *Demand { return &Demand{Holder: h, Settings: Parse(nil), Records: 500} }
+const allKinds = Ordinary | Suspect | Last
+
+func demandOf(h Holder) *Demand {
+	return &Demand{Holder: h, Settings: Parse(nil), Records: 500, Kinds: allKinds}
+}
 
 func TestLock_AStretchedBatchLocksOnlyItsRecords(t *testing.T) {
 	q := NewQueue(Progress{})
@@ -330,6 +361,7 @@ func TestLock_OneBadRecordDoesNotUseUpItsNeighbours(t *testing.T) {
 	const bad = 137
 	q, stored, settings := NewQueue(Progress{}), Progress{}, Parse(nil)
 	var givenUp []Offsets
+	var mostLast int64
 	for range 1000 {
 		locks, _ := q.Lock(demandOf(1), dense(0, 500), nil)
 		q.Sent(1, time.Time{})
@@ -344,6 +376,11 @@ func TestLock_OneBadRecordDoesNotUseUpItsNeighbours(t *testing.T) {
 		runs, change := q.Unsaved()
 		stored, givenUp = stored.With(runs), append(givenUp, q.GivenUp()...)
 		q.Saved(change)
+		_, last := stored.Suspects(settings)
+		mostLast = max(mostLast, last)
+	}
+	if mostLast != 1 {
+		t.Errorf("%d records were left with only their last delivery, want 1", mostLast)
 	}
 	if want := []Offsets{{bad, bad + 1}}; !slices.Equal(givenUp, want) || stored.Start != 500 {
 		t.Errorf("gave up %v and reached %d, want %v and 500", givenUp, stored.Start, want)

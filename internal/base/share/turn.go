@@ -13,66 +13,66 @@ const settleTime = 500 * time.Millisecond
 // Turn makes the nodes from which one member reads take turns at last deliveries, without a message between them. Each
 // has a Turn for the member, and shows it the stored progress:
 //
-//   - Last deliveries are made in the order of the ranges.
-//   - A member that gets a range with records for their last delivery probably replaces one that crashed. The other nodes
-//     give it nothing else until those are finished. Records that it has released itself don't have that effect.
-//   - Both waits end if such records get no fewer for a lock time, because their range may be unreadable.
+//   - The turn belongs to the leader of the first range that has records for their last delivery.
+//   - A member that gets a range with such records probably replaces one that crashed. It gets nothing else until they
+//     are finished.
+//   - Both rules end if that first range stands still for a lock time, because it may be unreadable.
 //
 // The zero value is ready for the first Look.
 type Turn struct {
-	ranges []RangeLast
-	// began is when any range got such records. least is their lowest number since, and fell when they reached it.
-	began, fell time.Time
-	least       int64
+	// Mine allows last deliveries on this node, and Pauses forbids all others.
+	Mine, Pauses bool
+	// Poll limits the wait of a fetch, unless it is 0. No signal comes when the turn passes on, and librdkafka fetches
+	// from one node at a time, so each idle node would delay each response with a suspect.
+	Poll time.Duration
 
-	open, pauses bool
-	// next is the first range elsewhere that has such records, if waits is set.
-	next  vtop.Range
-	waits bool
+	ranges []MemberRange
+	// first is the first range with last deliveries. began is since when there is such a range, and stood since when it
+	// is the same. moved is when the suspects of any range last changed.
+	first               MemberRange
+	began, stood, moved time.Time
 }
 
-// RangeLast describes one range of a member.
-type RangeLast struct {
+// MemberRange describes one range of a member.
+type MemberRange struct {
 	Range vtop.Range
-	// Last is the result of Progress.Last, and Here says that this node leads the range.
-	Last int64
-	Here bool
-	// inherited says that the range has had such records ever since the member got it.
+	// Suspects and Last are the results of Progress.Suspects, and Here says that this node leads the range.
+	Suspects, Last int64
+	Here           bool
+	// inherited says that the range has had last deliveries ever since the member got it.
 	inherited bool
 }
 
 // Look decides again. ranges has all of the member's in order, and then belongs to the Turn.
-func (t *Turn) Look(ranges []RangeLast, now time.Time, settings Settings) {
-	var total int64
-	spread := false
-	t.pauses, t.waits = false, false
+func (t *Turn) Look(ranges []MemberRange, now time.Time, settings Settings) {
+	var first MemberRange
+	var spread, suspects, inherited bool
 	for i := range ranges {
 		r := &ranges[i]
-		if total, spread = total+r.Last, spread || !r.Here; r.Last == 0 {
+		if spread, suspects = spread || !r.Here, suspects || r.Suspects > 0; r.Last == 0 {
 			continue
 		}
-		at, had := slices.BinarySearchFunc(t.ranges, r.Range,
-			func(a RangeLast, b vtop.Range) int { return a.Range.Compare(b) })
-		r.inherited = !had || t.ranges[at].inherited
-		t.pauses = t.pauses || r.inherited && !r.Here
-		if !t.waits && !r.Here {
-			t.next, t.waits = r.Range, true
+		if first.Last == 0 {
+			first = MemberRange{Range: r.Range, Last: r.Last, Here: r.Here}
 		}
+		at, had := slices.BinarySearchFunc(t.ranges, r.Range,
+			func(a MemberRange, b vtop.Range) int { return a.Range.Compare(b) })
+		r.inherited = !had || t.ranges[at].inherited
+		inherited = inherited || r.inherited
 	}
-	if t.ranges = ranges; t.least == 0 {
+	if t.first.Last == 0 {
 		t.began = now
 	}
-	if t.least == 0 || total < t.least {
-		t.least, t.fell = total, now
+	if first != t.first {
+		t.stood = now
 	}
-	if now.Sub(t.fell) > settings.LockTime {
-		t.pauses, t.waits = false, false
+	if !slices.Equal(ranges, t.ranges) {
+		t.moved = now
 	}
-	t.open = !spread || total > 0 && now.Sub(t.began) >= settleTime
+	t.ranges, t.first, t.Poll = ranges, first, 0
+	stuck := now.Sub(t.stood) > settings.LockTime
+	t.Mine = !spread || first.Last > 0 && (stuck || first.Here && now.Sub(t.began) >= settleTime)
+	if t.Pauses = spread && inherited && !stuck; spread && suspects {
+		t.Poll = max(now.Sub(t.moved)/8, 5*time.Millisecond)
+	}
 }
-
-// Allows reports whether this node may make a last delivery from a range.
-func (t *Turn) Allows(r vtop.Range) bool { return t.open && (!t.waits || r.Compare(t.next) < 0) }
-
-// Pauses reports whether this node must deliver no other records.
-func (t *Turn) Pauses() bool { return t.pauses }

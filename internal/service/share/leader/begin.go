@@ -1,91 +1,179 @@
 package leader
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/internal/base/share"
+	"github.com/vtop-log/vtop/internal/service/imports"
 )
 
-// Begin stores where the group begins in ranges in which it has not begun. The fetch waits for that, so a member
-// that has had one response misses no later record. The result has the ranges that failed.
-func (r *Request) Begin(ctx context.Context, ranges []vtop.Range) map[vtop.Range]error {
-	const perCommand = 1000
-	failed := map[vtop.Range]error{}
-	var items []fsm.ShareUpdate
-	for _, id := range ranges {
-		if item, err := r.firstStart(id); err != nil {
-			failed[id] = err
-		} else {
-			items = append(items, item)
-		}
-	}
-	for some := range slices.Chunk(items, perCommand) {
-		results, err := r.service.propose(ctx, some)
-		for i, item := range some {
-			if err != nil {
-				failed[item.Range] = err
-			} else if refusal := results[i].Refusal; refusal != nil && refusal.Code == fsm.CodeLimit {
-				failed[item.Range] = refusal
-			} else if refusal != nil {
-				failed[item.Range] = fmt.Errorf("%w: %s", vtop.ErrNotLeader, refusal.Message)
-			}
-		}
-	}
-	return failed
-}
+// Where a new group begins. One entry stores its start in all ranges of all topics to which it subscribes, before any
+// node delivers a record. A range that began only with its own first fetch would skip what was written meanwhile.
 
-// startWindow is how long after a group's first start on a topic another range still begins at its present end. A
-// later one keeps its provisional start, which can be a second too early.
-const startWindow = 10 * time.Second
+// askTime limits the wait for the leaders of the other ranges.
+const askTime = 2 * time.Second
 
-// firstStart follows the group's share.auto.offset.reset.
-func (r *Request) firstStart(id vtop.Range) (item fsm.ShareUpdate, err error) {
-	st, settings, began := r.service.cfg.State(), r.Settings, time.Now()
-	item = fsm.ShareUpdate{Group: r.session.group, Range: id, Latest: !settings.Earliest && settings.Back < 0,
-		At: began.UnixMilli()}
-	if item.Epoch, err = r.service.leaseOf(st, id); err != nil {
-		return item, err
-	}
-	if p, ok := st.Shares(inside.Key{}).Get(item.Group, id); ok {
-		if began = time.UnixMilli(p.Provisional); settings.Back < 0 && time.Since(began).Abs() > startWindow {
-			item.Start = p.Start
-			return item, nil
-		}
-	}
-	item.Start, err = startIn(r.service.cfg.Ranges, id, item.Epoch, settings, began)
-	return item, err
-}
-
-// startIn searches the log. began is the time from which by_duration counts back.
-func startIn(ranges Ranges, id vtop.Range, epoch vtop.Epoch, s share.Settings, began time.Time) (vtop.Offset, error) {
-	if s.Earliest {
-		start, err := ranges.StartOffset(id, epoch)
-		return start.Offset, err
-	}
-	end, err := ranges.EndOffset(id, epoch) // first, so that the search by time cannot miss a record below it
-	if err == nil && s.Committed {
-		var marks vtop.FetchResult
-		marks, err = ranges.Fetch(id, vtop.FetchSpec{Offset: end.Offset, ClientEpoch: epoch, LastFetchedEpoch: -1}, nil)
-		end.Offset = min(end.Offset, marks.LastStable())
-	}
-	if err != nil || s.Back < 0 {
-		return end.Offset, err
-	}
-	at, found, err := ranges.OffsetForTime(id, epoch, max(began.Add(-s.Back).UnixMilli(), 0))
-	if !found {
-		return end.Offset, err
-	}
-	return min(end.Offset, at.Offset), nil
-}
-
-// Begun reports whether a group has its own first start in a range.
+// Begun reports whether a group has its first start in a range.
 func Begun(st *fsm.State, group string, id vtop.Range) bool {
 	p, ok := st.Shares(inside.Key{}).Get(group, id)
 	return ok && p.Provisional == 0
+}
+
+// FollowAssignment brings the session up to date with the member's stored assignment. Call it before each pass. It
+// reports whether that has changed, and has a range on any node in which the group has no progress.
+func (r *Request) FollowAssignment(st *fsm.State) (newTopic bool) {
+	se := r.session
+	se.mu.Lock()
+	defer se.mu.Unlock()
+	m, ok := st.Member(se.group, se.member)
+	if !ok || bytes.Equal(m.Assignment, se.assignment) {
+		return false
+	}
+	se.assigned, se.assignment = r.service.cfg.Assigned(m), m.Assignment
+	return lacksProgress(st, se.group, se.assigned)
+}
+
+func lacksProgress(st *fsm.State, group string, ranges []vtop.Range) bool {
+	return slices.ContainsFunc(ranges, func(id vtop.Range) bool {
+		_, has := st.Shares(inside.Key{}).Get(group, id)
+		return !has
+	})
+}
+
+// Begin stores where the group begins, in the given ranges and in the rest of its topics. The fetch waits for that, so
+// a member that has had one response misses no later record. The result has those of the ranges that failed.
+func (r *Request) Begin(ctx context.Context, ranges []vtop.Range) map[vtop.Range]error {
+	s, group := r.service, r.session.group
+	if !feature.Enabled(feature.FixedStarts, s.cfg.State().Cluster().Level) {
+		return r.beginEach(ctx, ranges)
+	}
+	err, failed := r.beginAll(ctx, ranges), map[vtop.Range]error{}
+	var provisional []vtop.Range
+	for _, id := range ranges {
+		if p, has := s.cfg.State().Shares(inside.Key{}).Get(group, id); has && p.Provisional != 0 {
+			provisional = append(provisional, id)
+		} else if !has && err != nil {
+			failed[id] = err
+		}
+	}
+	maps.Copy(failed, r.beginEach(ctx, provisional))
+	return failed
+}
+
+// beginAll proposes BeginShares. Members that begin together share one attempt, which may lack the topics of some.
+func (r *Request) beginAll(ctx context.Context, ranges []vtop.Range) error {
+	s, group := r.service, r.session.group
+	for {
+		own := false
+		_, err, _ := s.beginning.Do(group, func() (any, error) {
+			own = true
+			return nil, r.beginTopics(ctx, ranges)
+		})
+		if err != nil || own || !lacksProgress(s.cfg.State(), group, ranges) {
+			return err
+		}
+	}
+}
+
+func (r *Request) beginTopics(ctx context.Context, ranges []vtop.Range) error {
+	s, st := r.service, r.service.cfg.State()
+	cmd := &fsm.BeginShares{Group: r.session.group, Seen: st.Index()}
+	topics := newTopics(st, cmd.Group, ranges)
+	if len(topics) == 0 {
+		return nil
+	}
+	var found map[vtop.Range]vtop.Offset
+	rule := ruleOf(r.Settings, time.Now())
+	if !r.Settings.Earliest {
+		found = s.askLeaders(ctx, st, topics, rule)
+	}
+	for _, id := range topics {
+		t := fsm.TopicStart{Topic: id}
+		for rg := range st.RangesOfTopic(id) {
+			start, ok := found[rg.ID]
+			switch {
+			case r.Settings.Earliest:
+				continue
+			case !ok && !rule.allowsFloor(st, rg):
+				return fmt.Errorf("%w: group %q cannot begin until the leader of %s says where", vtop.ErrNotReady, cmd.Group,
+					st.RangeName(rg.ID))
+			case !ok:
+				start = rg.Floor
+			}
+			t.Offsets = append(t.Offsets, start)
+		}
+		cmd.Topics = append(cmd.Topics, t)
+	}
+	_, err := s.propose(ctx, cmd)
+	return beginError(err)
+}
+
+// newTopics returns the topics of some ranges and of the group's members, if the group lacks progress in any of their
+// ranges. It leaves out copies whose progress is still to come from the source of an import.
+func newTopics(st *fsm.State, group string, ranges []vtop.Range) []vtop.TopicID {
+	all := map[vtop.TopicID]bool{}
+	for _, id := range ranges {
+		all[id.Topic] = true
+	}
+	for name := range fsm.SubscribedTopics(inside.Key{}, st, group) {
+		if t, ok := st.ReadableTopicByName(string(name)); ok {
+			all[t.ID] = true
+		}
+	}
+	var topics []vtop.TopicID
+	for id := range all {
+		for rg := range st.RangesOfTopic(id) {
+			if _, has := st.Shares(inside.Key{}).Get(group, rg.ID); !has {
+				if imports.CheckMoved(st, group, id) == nil {
+					topics = append(topics, id)
+				}
+				break
+			}
+		}
+	}
+	return topics
+}
+
+// askLeaders returns the starts in the ranges of some topics. It leaves out those whose leader does not answer.
+func (s *Service) askLeaders(ctx context.Context, st *fsm.State, topics []vtop.TopicID,
+	rule StartRule) map[vtop.Range]vtop.Offset {
+	led := map[vtop.NodeName][]vtop.Range{}
+	for _, id := range topics {
+		for rg := range st.RangesOfTopic(id) {
+			if rg.Started {
+				led[rg.Lease.Holder] = append(led[rg.Lease.Holder], rg.ID)
+			}
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	found := map[vtop.Range]vtop.Offset{}
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for node, ranges := range led {
+		asking.Go(func() {
+			starts, err := s.cfg.FindStarts(ctx, node, ranges, rule)
+			if err != nil {
+				s.cfg.Log.Debug("failed to ask where a share group begins", "node", node, "error", err)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for i, start := range starts[:min(len(starts), len(ranges))] {
+				if start >= 0 {
+					found[ranges[i]] = start
+				}
+			}
+		})
+	}
+	asking.Wait()
+	return found
 }

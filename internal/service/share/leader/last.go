@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"bytes"
 	"slices"
 	"time"
 
@@ -15,96 +14,97 @@ import (
 // last delivery together, and a member must hold nothing else during one: any other record may crash it again. A
 // session sees to that on its node, and its share.Turn among the nodes.
 
-// turnEvery is the time between two looks at the stored progress, and between the passes of a fetch that has to wait.
-const turnEvery = 100 * time.Millisecond
+// lookEvery is the time between two looks at the stored progress, while that has no suspects.
+const lookEvery = 100 * time.Millisecond
 
-// lastDelivery is the state of those rules in one session. session.mu guards it.
-type lastDelivery struct {
+// suspects is the state of those rules in one session. session.mu guards it.
+type suspects struct {
 	turn   share.Turn
 	looked time.Time
-	// assigned is the decoded form of assignment.
-	assigned   []vtop.Range
-	assignment []byte
-
-	// queue has the last delivery that the member gets next, or holds if held is set. since is when that began.
-	queue *queue
-	held  bool
-	since time.Time
+	// yields says that the last response had suspects. Other records then go first, so that suspects don't block them.
+	yields bool
+	// held is the queue whose last delivery the member holds, and heldAt when it got that.
+	held   *queue
+	heldAt time.Time
 }
 
-// reviewLast brings the session's lastDelivery up to date before a pass.
-func (r *Request) reviewLast(st *fsm.State, now time.Time) {
+// plan returns the kinds of records that the member may get now from some ranges, in the order in which to try them.
+func (r *Request) plan(st *fsm.State, ranges []vtop.Range, now time.Time) []share.Kinds {
 	se := r.session
 	se.mu.Lock()
 	defer se.mu.Unlock()
-	l := &se.last
-	if now.Sub(l.looked) >= turnEvery {
-		l.looked = now
-		l.turn.Look(r.service.lastIn(st, se.group, r.assignedLocked(st), r.Settings), now, r.Settings)
+	s, queues := &se.suspects, r.service.queuesOf(se.group, ranges)
+	offered := slices.ContainsFunc(queues, func(q *queue) bool {
+		return q.sees(func(rules *share.Queue) bool { return rules.OffersLast(r.Settings) })
+	})
+	if offered || s.turn.Poll > 0 || now.Sub(s.looked) >= lookEvery {
+		s.looked = now
+		s.turn.Look(r.memberRangesLocked(st), now, r.Settings)
 	}
-	switch q := l.queue; {
-	case q == nil:
-	case l.held && q.sees(func(rules *share.Queue) bool { return rules.HoldsLast(se.holder, r.Settings) }):
-	case !l.held && l.turn.Allows(q.r) && slices.Contains(r.Ranges, q.r) && q.offersLast(r.Settings):
-	default:
-		l.queue, l.held = nil, false
+	if s.held != nil && !s.held.sees(func(rules *share.Queue) bool { return rules.HoldsLast(se.holder, r.Settings) }) {
+		s.held = nil
+	}
+	var plan []share.Kinds
+	switch {
+	case s.held != nil && now.Sub(s.heldAt) <= r.Settings.LockTime: // a member that renews may keep it for hours
+		r.blocks = true
+		return nil
+	case s.turn.Pauses:
+		for _, q := range queues {
+			_ = q.use(func(rules *share.Queue) error { rules.Doubt(); return nil }) // a dropped queue has no records
+		}
+	case s.yields:
+		plan = append(plan, share.Ordinary)
+	}
+	switch due := offered && s.turn.Mine && s.held == nil; {
+	case due && se.holdsLocked((*share.Queue).HoldsUnrenewed):
+		r.blocks = true
+	case due:
+		plan = append(plan, share.Last)
+	case !s.turn.Pauses:
+		plan = append(plan, share.Ordinary|share.Suspect)
+	}
+	return plan
+}
+
+// note records that the member gets records of a kind from a queue.
+func (s *suspects) note(q *queue, kind share.Kinds, now time.Time) {
+	if s.yields = kind != share.Ordinary; kind == share.Last {
+		s.held, s.heldAt = q, now
 	}
 }
 
-// assignedLocked returns the member's ranges in order. Until this node has applied its first assignment, it returns all
-// that the group has begun.
-func (r *Request) assignedLocked(st *fsm.State) (all []vtop.Range) {
-	l := &r.session.last
-	if m, ok := st.Member(r.session.group, r.session.member); ok && !bytes.Equal(m.Assignment, l.assignment) {
-		l.assigned, l.assignment = r.service.cfg.Assigned(m), m.Assignment
-	}
-	if len(l.assigned) > 0 {
-		return l.assigned
-	}
-	for p := range st.Shares(inside.Key{}).Of(r.session.group) {
-		all = append(all, p.Range)
-	}
-	return all
-}
-
-// lastIn describes those of a member's ranges that clients can see.
-func (s *Service) lastIn(st *fsm.State, group string, ranges []vtop.Range, settings share.Settings) []share.RangeLast {
-	out := make([]share.RangeLast, 0, len(ranges))
+// queuesOf leaves out the ranges that have no queue here.
+func (s *Service) queuesOf(group string, ranges []vtop.Range) []*queue {
+	queues := make([]*queue, 0, len(ranges))
 	for _, id := range ranges {
-		r, exists := st.Range(id)
+		if q, _, err := s.queueOf(queueKey{group, id}); err == nil {
+			queues = append(queues, q)
+		}
+	}
+	return queues
+}
+
+// memberRangesLocked describes those of the member's ranges that clients can see, in order. Until this node has applied
+// its first assignment, it takes all that the group has begun.
+func (r *Request) memberRangesLocked(st *fsm.State) []share.MemberRange {
+	group, ranges := r.session.group, r.session.assigned
+	if len(ranges) == 0 {
+		for p := range st.Shares(inside.Key{}).Of(group) {
+			ranges = append(ranges, p.Range)
+		}
+	}
+	out := make([]share.MemberRange, 0, len(ranges))
+	for _, id := range ranges {
+		rg, exists := st.Range(id)
 		if _, visible := st.ReadableTopic(id.Topic); !exists || !visible {
 			continue
 		}
-		seen := share.RangeLast{Range: id, Here: r.Lease.Holder == s.cfg.Self}
+		seen := share.MemberRange{Range: id, Here: rg.Lease.Holder == r.service.cfg.Self}
 		if p, begun := st.Shares(inside.Key{}).Get(group, id); begun {
-			seen.Last = p.Last(settings)
+			seen.Suspects, seen.Last = p.Suspects(r.Settings)
 		}
 		out = append(out, seen)
 	}
 	return out
-}
-
-// kindsLocked returns the records that the member may get from a queue now. unsettled says that this can change without
-// any event in the queue.
-func (r *Request) kindsLocked(q *queue, now time.Time) (kinds share.Kinds, unsettled bool) {
-	l, offers := &r.session.last, q.offersLast(r.Settings)
-	if l.queue == nil && offers && l.turn.Allows(q.r) {
-		l.queue, l.since = q, now
-	}
-	overdue := now.Sub(l.since) > r.Settings.LockTime // a member that renews its locks may keep them for hours
-	switch {
-	case l.queue == nil && l.turn.Pauses():
-		return share.NoKind, true
-	case l.queue == nil, overdue && (l.held || l.queue != q):
-		return share.NotLast, offers
-	case overdue:
-		return share.AllKinds, true
-	case l.queue != q || r.session.holdsLocked():
-		return share.NoKind, true
-	}
-	return share.OnlyLast, true
-}
-
-func (q *queue) offersLast(settings share.Settings) bool {
-	return q.sees(func(rules *share.Queue) bool { return rules.OffersLast(settings) })
 }

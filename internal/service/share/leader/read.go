@@ -3,6 +3,7 @@ package leader
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -41,11 +42,28 @@ type Limits struct {
 // NewPass returns a Pass that appends to dst, which must be empty. Call Sent or Recall after the last Read.
 func (r *Request) NewPass(limits Limits, dst []byte,
 	read func(vtop.Range, vtop.FetchSpec, []byte) (vtop.FetchResult, error)) *Pass {
-	st, now := r.service.cfg.State(), time.Now()
-	r.reviewLast(st, now)
 	return &Pass{request: r, Batches: dst, room: limits.Bytes, read: read, demand: share.Demand{
-		Holder: r.session.holder, Settings: r.Settings, Now: now, Records: int64(limits.Records),
-		Strict: limits.Strict, NoNew: st.GroupBytes() >= fsm.MaxGroupState}}
+		Holder: r.session.holder, Settings: r.Settings, Now: time.Now(), Records: int64(limits.Records),
+		Strict: limits.Strict, NoNew: r.service.cfg.State().GroupBytes() >= fsm.MaxGroupState}}
+}
+
+// Visit iterates over the ranges to Read. It goes through them for each kind of records that the member may get, until
+// one has records. If it may get none, it goes through them once, for their errors.
+func (p *Pass) Visit(ranges []vtop.Range) iter.Seq[vtop.Range] {
+	return func(yield func(vtop.Range) bool) {
+		plan := p.request.plan(p.request.service.cfg.State(), ranges, p.demand.Now)
+		if len(plan) == 0 {
+			plan = []share.Kinds{0}
+		}
+		for i := 0; i < len(plan) && p.demand.Taken == 0; i++ {
+			p.demand.Kinds = plan[i]
+			for _, id := range ranges {
+				if !yield(id) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // Read appends batches of a range, and locks their available records. It reads first, so it locks nothing that the
@@ -67,7 +85,6 @@ func (p *Pass) Read(id vtop.Range) ([]share.Lock, error) {
 	q.reading.Lock()
 	defer q.reading.Unlock()
 	read := &rangeRead{Pass: p, queue: q}
-	p.demand.Kinds, read.unsettled = r.kindsLocked(q, p.demand.Now)
 	err = read.run(start)
 	if len(read.locks) == 0 {
 		return nil, err
@@ -75,9 +92,7 @@ func (p *Pass) Read(id vtop.Range) ([]share.Lock, error) {
 	if r.unsent = append(r.unsent, q); len(r.unsent) == 1 {
 		se.first, se.servedAt = id, time.Now()
 	}
-	if read.locks[len(read.locks)-1].Deliveries >= r.Settings.Deliveries {
-		se.last.held, se.last.since = true, p.demand.Now
-	}
+	se.suspects.note(q, p.demand.Taken, p.demand.Now)
 	return read.locks, nil
 }
 
@@ -85,8 +100,6 @@ func (p *Pass) Read(id vtop.Range) ([]share.Lock, error) {
 type rangeRead struct {
 	*Pass
 	queue *queue
-	// unsettled asks for another pass soon.
-	unsettled bool
 	// next is the offset after the last batch that was examined.
 	next   vtop.Offset
 	locks  []share.Lock
@@ -99,11 +112,8 @@ func (r *rangeRead) run(start vtop.Offset) error {
 		if err := r.queue.use(func(rules *share.Queue) error {
 			rules.Trim(start)
 			r.queue.fetches[r.demand.Holder] = r.request.Wake
-			if r.unsettled {
-				r.queue.wakeByLocked(time.Now().Add(turnEvery))
-			}
 			r.next, more = rules.Next(&r.demand, r.next)
-			if r.demand.Kinds == share.NoKind || !more && rules.Blocks(&r.demand) {
+			if !more && rules.Blocks(&r.demand) {
 				r.request.blocks = true
 			}
 			return nil
@@ -205,15 +215,21 @@ func (r *rangeRead) contentOf(b batch.Batch, isAborted bool) (share.Batch, error
 }
 
 // Deadline shortens the wait of a fetch if records wait for its member's acknowledgement, because clients send that
-// only after the response. The wait grows with the time that the member takes.
+// only after the response. The wait grows with the time that the member takes. The member's suspects on other nodes
+// shorten it too.
 func (r *Request) Deadline(asked time.Time) time.Time {
 	const shortest = 2 * time.Millisecond
 	r.session.mu.Lock()
 	defer r.session.mu.Unlock()
-	if soon := time.Now().Add(max(time.Since(r.session.servedAt), shortest)); r.blocks && soon.Before(asked) {
-		return soon
+	now := time.Now()
+	wait := asked.Sub(now)
+	if r.blocks {
+		wait = min(wait, max(now.Sub(r.session.servedAt), shortest))
 	}
-	return asked
+	if poll := r.session.suspects.turn.Poll; poll > 0 {
+		wait = min(wait, poll)
+	}
+	return now.Add(wait)
 }
 
 // Sent says that the response with the locked records was written completely.

@@ -145,7 +145,7 @@ func (s *Service) save() error {
 	if len(items) == 0 {
 		return nil
 	}
-	results, err := s.propose(s.ctx, items)
+	results, err := s.propose(s.ctx, &fsm.UpdateShares{Items: items})
 	for i, q := range queues {
 		switch {
 		case err != nil:

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
@@ -37,6 +38,8 @@ type Config struct {
 	Ranges Ranges
 	// Assigned decodes the ranges of a member, in order.
 	Assigned func(*fsm.GroupMember) []vtop.Range
+	// FindStarts calls StartRule.Find on a node, which may be this one.
+	FindStarts func(context.Context, vtop.NodeName, []vtop.Range, StartRule) ([]vtop.Offset, error)
 	// Append returns after a majority has the batch on disk, whichever node leads the range. Now is the cluster's time.
 	Append func(context.Context, vtop.Range, batch.Batch) error
 	Now    func() time.Time
@@ -46,7 +49,6 @@ type Config struct {
 // Ranges has the methods of replica.Engine that read a log.
 type Ranges interface {
 	Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error)
-	StartOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error)
 	EndOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error)
 	OffsetForTime(r vtop.Range, clientEpoch vtop.Epoch, ts int64) (at vtop.TimeOffset, found bool, err error)
 }
@@ -73,6 +75,8 @@ type Service struct {
 	posts  *semaphore.Weighted
 
 	givenUp, letters atomic.Uint64
+	// beginning has the groups whose first start is being stored.
+	beginning singleflight.Group
 
 	mu     sync.Mutex
 	queues map[queueKey]*queue
@@ -131,10 +135,10 @@ func (s *Service) Letters() uint64 { return s.letters.Load() }
 const proposeTime = 5 * time.Second
 
 // propose returns one result for each item. An error means that the outcome is unknown, or concerns all items.
-func (s *Service) propose(ctx context.Context, items []fsm.ShareUpdate) ([]fsm.Item, error) {
+func (s *Service) propose(ctx context.Context, cmd fsm.Command) ([]fsm.Item, error) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTime)
 	defer cancel()
-	out, err := s.cfg.Propose(ctx, &fsm.UpdateShares{Items: items})
+	out, err := s.cfg.Propose(ctx, cmd)
 	if err == nil {
 		err = out.Err()
 	}

@@ -50,7 +50,10 @@ type session struct {
 	queues map[vtop.Range]*queue
 	// servedAt is when the member last got records.
 	servedAt time.Time
-	last     lastDelivery
+	suspects suspects
+	// assigned has the member's ranges on all nodes, in order. It is the decoded form of assignment.
+	assigned   []vtop.Range
+	assignment []byte
 }
 
 // Connection has the sessions that end with one connection of a client. The zero value is ready to use.
@@ -80,7 +83,7 @@ type Request struct {
 	Wake chan struct{}
 	// unsent has the queues in which Read has locked records.
 	unsent []*queue
-	// blocks says that Read has found other records waiting for an acknowledgement of this member.
+	// blocks says that a pass has found other records waiting for an acknowledgement of this member.
 	blocks bool
 }
 
@@ -203,12 +206,12 @@ func (s *Service) Holds(conn *Connection) bool {
 func (se *session) holds() bool {
 	se.mu.Lock()
 	defer se.mu.Unlock()
-	return se.holdsLocked()
+	return se.holdsLocked((*share.Queue).Holds)
 }
 
-func (se *session) holdsLocked() bool {
+func (se *session) holdsLocked(holds func(*share.Queue, share.Holder) bool) bool {
 	for _, q := range se.queues {
-		if q.sees(func(rules *share.Queue) bool { return rules.Holds(se.holder) }) {
+		if q.sees(func(rules *share.Queue) bool { return holds(rules, se.holder) }) {
 			return true
 		}
 	}
@@ -234,5 +237,5 @@ func (s *Service) release(se *session, counts bool) {
 			return nil
 		})
 	}
-	se.ended, se.queues, se.last = true, nil, lastDelivery{}
+	se.ended, se.queues, se.suspects = true, nil, suspects{}
 }

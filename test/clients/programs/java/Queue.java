@@ -7,9 +7,13 @@ import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
+import java.util.Set;
+import java.util.function.Predicate;
+import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
@@ -52,7 +56,12 @@ public final class Queue {
 
   private static void share(String seeds, JsonNode command) throws InterruptedException {
     int id = command.get("id").asInt();
-    Map<String, Object> config = Map.of("bootstrap.servers", seeds, "group.id", command.get("group").asText());
+    Set<Integer> releases = new HashSet<>();
+    command.path("releases").forEach(n -> releases.add(n.asInt()));
+    Predicate<ConsumerRecord<byte[], byte[]>> accepts =
+        r -> !releases.contains(Integer.parseInt(new String(r.value(), StandardCharsets.UTF_8).split("-")[0]));
+    Map<String, Object> config = Map.of("bootstrap.servers", seeds, "group.id", command.get("group").asText(),
+        "share.acknowledgement.mode", releases.isEmpty() ? "implicit" : "explicit");
     try (var consumer = new KafkaShareConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
       consumer.subscribe(List.of(command.get("topic").asText()));
       while (!stopped) {
@@ -66,23 +75,28 @@ public final class Queue {
             Runtime.getRuntime().halt(1);
           }
         }
-        report(id, "records", got, null);
+        report(id, "records", got, r -> true);
+        Thread.sleep(command.path("poll_ms").asInt());
+        if (!releases.isEmpty()) {
+          got.forEach(r -> consumer.acknowledge(r, accepts.test(r) ? AcknowledgeType.ACCEPT : AcknowledgeType.RELEASE));
+        }
         Map<Integer, Boolean> stored = new HashMap<>();
         consumer.commitSync().forEach((range, error) -> {
           stored.put(range.partition(), error.isEmpty());
           error.ifPresent(e -> System.out.println(event(id).put("warn", "acknowledge: " + e)));
         });
-        report(id, "accepted", got, stored);
+        report(id, "accepted", got, accepts.and(r -> stored.getOrDefault(r.partition(), false)));
       }
     }
   }
 
-  /** Prints the records, or only those of some ranges. */
-  private static void report(int id, String field, ConsumerRecords<byte[], byte[]> got, Map<Integer, Boolean> ranges) {
+  /** Prints the chosen records. */
+  private static void report(int id, String field, ConsumerRecords<byte[], byte[]> got,
+      Predicate<ConsumerRecord<byte[], byte[]>> chosen) {
     ObjectNode event = event(id);
     ArrayNode records = event.putArray(field);
     for (ConsumerRecord<byte[], byte[]> r : got) {
-      if (ranges == null || ranges.getOrDefault(r.partition(), false)) {
+      if (chosen.test(r)) {
         records.addArray().add(r.partition()).add(r.offset()).add(new String(r.value(), StandardCharsets.UTF_8));
       }
     }

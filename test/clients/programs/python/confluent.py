@@ -117,22 +117,32 @@ class Client:
         consumer.close()
 
     def share(self, command, stop, out):
-        consumer = confluent_kafka.ShareConsumer({**self.common, "group.id": command["group"], "error_cb": out.warn})
+        releases = set(command.get("releases", []))
+        mode = {"share.acknowledgement.mode": "explicit"} if releases else {}
+        consumer = confluent_kafka.ShareConsumer(
+            {**self.common, **mode, "group.id": command["group"], "error_cb": out.warn})
         consumer.subscribe([command["topic"]])
         while not stop.asked():
-            got = []
+            got, accepted = [], []
             for m in consumer.poll(0.1):
                 if m.error():
                     out.warn(m.error())
-                else:
-                    got.append((m.partition(), m.offset(), m.value()))
+                    continue
+                got.append((m.partition(), m.offset(), m.value()))
+                if int(m.value().split(b"-")[0]) in releases:
+                    consumer.acknowledge(m, confluent_kafka.AcknowledgeType.RELEASE)
+                    continue
+                accepted.append(got[-1])
+                if releases:
+                    consumer.acknowledge(m, confluent_kafka.AcknowledgeType.ACCEPT)
             if any(value.decode() == command.get("crash_at") for _, _, value in got):
                 time.sleep(0.2)
                 os._exit(1)
             if got:
                 out.records(got)
+                time.sleep(command.get("poll_ms", 0) / 1000)
                 stored = {at.partition for at, error in consumer.commit_sync().items() if error is None}
-                out.accepted([r for r in got if r[0] in stored])
+                out.accepted([r for r in accepted if r[0] in stored])
         consumer.close()
 
     @staticmethod

@@ -6,6 +6,8 @@ import (
 	"context"
 	"os"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -45,12 +47,18 @@ func (c client) Share(ctx context.Context, cmd program.Command, out *program.Out
 			os.Exit(1)
 		}
 		out.Records(got...)
+		time.Sleep(time.Duration(cmd.PollMillis) * time.Millisecond)
+		fetches.EachRecord(func(r *kgo.Record) {
+			if releases(cmd, string(r.Value)) {
+				r.Ack(kgo.AckRelease)
+			}
+		})
 		if cl.MarkAcks(kgo.AckAccept); cl.FlushAcks(ctx) != nil {
 			return nil
 		}
 		mu.Lock()
 		for _, r := range got {
-			if stored[r[0].(int32)] {
+			if stored[r[0].(int32)] && !releases(cmd, r[2].(string)) {
 				accepted = append(accepted, r)
 			}
 		}
@@ -58,4 +66,10 @@ func (c client) Share(ctx context.Context, cmd program.Command, out *program.Out
 		mu.Unlock()
 		out.Accepted(accepted...)
 	}
+}
+
+func releases(cmd program.Command, value string) bool {
+	digits, _, _ := strings.Cut(value, "-")
+	id, err := strconv.Atoi(digits)
+	return err == nil && slices.Contains(cmd.Releases, id)
 }

@@ -34,6 +34,8 @@ type Command struct {
 	ResetToEnd bool   `json:"reset_to_end"`
 	Committed  bool   `json:"committed"`
 	CrashAt    string `json:"crash_at"`
+	Releases   []int  `json:"releases"`
+	PollMillis int    `json:"poll_ms"`
 
 	TransactionalID string   `json:"transactional_id"`
 	Endings         []string `json:"endings"`
