@@ -16,11 +16,12 @@ import (
 //   - A member gets its ranges with its first response (KIP-932). Several members may have the same range.
 //   - As for ConsumerGroupHeartbeat, a member of a deleted group gets UNKNOWN_MEMBER_ID and rejoins.
 //   - The id of a consumer group that has members or offsets gets GROUP_ID_NOT_FOUND.
+//   - At a limit of the group or the cluster, a member gets COORDINATOR_LOAD_IN_PROGRESS, and retries.
 
 func runShareGroupHeartbeat(c *call, req *kmsg.ShareGroupHeartbeatRequest, resp *kmsg.ShareGroupHeartbeatResponse) {
 	a, err := c.shareHeartbeat(req)
 	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = c.groupCode(err), text(err)
+		resp.ErrorCode, resp.ErrorMessage = c.shareAnswer(inHeartbeat, req.GroupID, err)
 		return
 	}
 	resp.MemberID, resp.MemberEpoch, resp.HeartbeatIntervalMillis = &a.MemberID, a.Epoch, int32(a.Interval.Milliseconds())

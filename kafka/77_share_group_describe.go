@@ -17,7 +17,8 @@ func runShareGroupDescribe(c *call, req *kmsg.ShareGroupDescribeRequest, resp *k
 	for _, id := range distinct(req.GroupIDs) {
 		st := c.node.State()
 		d, err := c.describeShareGroup(st, id)
-		rg := kmsg.ShareGroupDescribeResponseGroup{GroupID: id, ErrorCode: c.groupCode(err), ErrorMessage: text(err),
+		code, message := c.shareAnswer(inAdminGroup, id, err)
+		rg := kmsg.ShareGroupDescribeResponseGroup{GroupID: id, ErrorCode: code, ErrorMessage: message,
 			GroupState: d.State, GroupEpoch: d.Epoch, AssignmentEpoch: d.AssignmentEpoch, Assignor: d.Assignor,
 			AuthorizedOperations: c.frame.operations(req.IncludeAuthorizedOperations && err == nil, acl.Group, id)}
 		for _, m := range d.Members {

@@ -24,6 +24,7 @@ import (
 //   - A delivery counts once the response was written completely. If other clients need its memory before, the
 //     connection is closed.
 //   - The response has the ranges of the request, and those with records or an error.
+//   - A range in which the group cannot begin, because of the memory for groups, has no records and no error.
 
 // shareFetch is the state of one ShareFetch request in progress.
 type shareFetch struct {
@@ -72,7 +73,8 @@ func (c *conn) answerShareFetch(f *frame) error {
 	defer w.free()
 	step := w.step()
 	if err := w.enter(step); err != nil {
-		if w.resp.ErrorCode, w.resp.ErrorMessage = w.answer(w.refuseRanges(err, len(step.Add) > 0)); w.resp.ErrorCode == 0 {
+		w.resp.ErrorCode, w.resp.ErrorMessage = w.shareAnswer(inSession, w.group, w.refuseRanges(err, len(step.Add) > 0))
+		if w.resp.ErrorCode == 0 {
 			for _, r := range step.Add {
 				w.parts[r] = sharePart{err: err}
 			}
@@ -180,7 +182,7 @@ func (w *shareFetch) partition(r vtop.Range, part sharePart) kmsg.ShareFetchResp
 	if at, ok := w.ackAt[r]; ok {
 		p.AcknowledgeErrorCode, p.AcknowledgeErrorMessage = w.ackAnswer(w.acks[at].Err)
 	}
-	p.ErrorCode, p.ErrorMessage = w.answer(part.err)
+	p.ErrorCode, p.ErrorMessage = w.shareAnswer(inFetchedRange, w.group, part.err)
 	hint := w.hint(r, p.ErrorCode, p.AcknowledgeErrorCode)
 	if p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = hint.leader, hint.epoch; part.bytes > 0 {
 		p.Records = w.records.b[part.at:][:part.bytes]

@@ -31,7 +31,8 @@ func runShareAcknowledge(call *call, req *kmsg.ShareAcknowledgeRequest, resp *km
 			leader.Step{Group: c.group, Member: *req.MemberID, Epoch: req.ShareSessionEpoch})
 	}
 	if err != nil {
-		if resp.ErrorCode, resp.ErrorMessage = c.answer(c.refuseRanges(err, len(c.acks) > 0)); resp.ErrorCode != 0 {
+		resp.ErrorCode, resp.ErrorMessage = c.shareAnswer(inSession, c.group, c.refuseRanges(err, len(c.acks) > 0))
+		if resp.ErrorCode != 0 {
 			return
 		}
 	} else if c.acknowledge(req.IsRenewAck); req.ShareSessionEpoch == leader.Closes {

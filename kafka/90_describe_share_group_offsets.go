@@ -1,6 +1,8 @@
 package kafka
 
 import (
+	"cmp"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
@@ -22,14 +24,19 @@ func runDescribeShareGroupOffsets(c *call, req *kmsg.DescribeShareGroupOffsetsRe
 	for _, g := range req.Groups {
 		rg := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: g.GroupID}
 		state, err := read(&kmsg.OffsetFetchRequestGroup{Group: g.GroupID, MemberEpoch: -1})
-		switch rg.ErrorCode, rg.ErrorMessage = c.groupCode(err), text(err); {
+		parts := &adminParts{call: c}
+		switch {
 		case err != nil:
 		case g.Topics == nil:
 			rg.Topics = c.allShareStarts(state, g.GroupID)
 		default:
 			for _, t := range g.Topics {
-				rg.Topics = append(rg.Topics, c.shareStarts(state, g.GroupID, t))
+				rg.Topics = append(rg.Topics, parts.shareStarts(state, g.GroupID, t))
 			}
+		}
+		err = cmp.Or(err, parts.failure)
+		if rg.ErrorCode, rg.ErrorMessage = c.shareAnswer(inAdminGroup, g.GroupID, err); err != nil {
+			rg.Topics = nil
 		}
 		resp.Groups = append(resp.Groups, rg)
 	}
@@ -55,15 +62,15 @@ func (c *call) allShareStarts(state *fsm.State, group string) (out []topicStarts
 	return out
 }
 
-func (c *call) shareStarts(state *fsm.State, group string,
+func (a *adminParts) shareStarts(state *fsm.State, group string,
 	t kmsg.DescribeShareGroupOffsetsRequestGroupTopic) topicStarts {
-	out, refused := topicStarts{Topic: t.Topic}, c.authorizeTopic(t.Topic)
+	out, refused := topicStarts{Topic: t.Topic}, a.authorizeTopic(t.Topic)
 	if topic, ok := state.ReadableTopicByName(t.Topic); ok && refused == nil {
 		out.TopicID = topic.ID
 	}
 	for _, index := range t.Partitions {
 		rp := shareStart(state, group, vtop.Range{Topic: out.TopicID, Index: index})
-		rp.ErrorCode, rp.ErrorMessage = c.groupCode(refused), text(refused)
+		rp.ErrorCode, rp.ErrorMessage = a.answer(refused)
 		out.Partitions = append(out.Partitions, rp)
 	}
 	return out

@@ -30,18 +30,21 @@ func runAlterShareGroupOffsets(c *call, req *kmsg.AlterShareGroupOffsetsRequest,
 	groups, err := c.coordinatorFor(req.GroupID)
 	if err == nil {
 		var starts []fsm.ShareStart
-		starts, resp.Topics = c.checkShareStarts(req.Topics)
-		err = groups.ResetShares(c, inside.Key{}, req.GroupID, starts, true)
+		parts := &adminParts{call: c}
+		starts, resp.Topics = c.checkShareStarts(parts, req.Topics)
+		if err = parts.failure; err == nil {
+			err = groups.ResetShares(c, inside.Key{}, req.GroupID, starts, true)
+		}
 		c.frame.changed(acl.Group, req.GroupID, fmt.Sprint("set the start offsets ", starts), err)
 	}
-	if resp.ErrorCode, resp.ErrorMessage = c.groupCode(err), text(err); err != nil {
+	if resp.ErrorCode, resp.ErrorMessage = c.shareAnswer(inAdminGroup, req.GroupID, err); err != nil {
 		resp.Topics = nil
 	}
 }
 
 // checkShareStarts returns the valid starts, and an answer for each partition. If one is listed twice, the last counts.
-func (c *call) checkShareStarts(topics []kmsg.AlterShareGroupOffsetsRequestTopic) (starts []fsm.ShareStart,
-	answers []kmsg.AlterShareGroupOffsetsResponseTopic) {
+func (c *call) checkShareStarts(parts *adminParts, topics []kmsg.AlterShareGroupOffsetsRequestTopic) (
+	starts []fsm.ShareStart, answers []kmsg.AlterShareGroupOffsetsResponseTopic) {
 	state, unready := c.server.metadata()
 	until := time.Now().Add(floorWait)
 	for _, t := range topics {
@@ -55,8 +58,9 @@ func (c *call) checkShareStarts(topics []kmsg.AlterShareGroupOffsetsRequestTopic
 			if err == nil {
 				starts = append(starts, start)
 			}
+			code, message := parts.answer(err)
 			rt.Partitions = append(rt.Partitions, kmsg.AlterShareGroupOffsetsResponseTopicPartition{Partition: p.Partition,
-				ErrorCode: c.groupCode(err), ErrorMessage: text(err)})
+				ErrorCode: code, ErrorMessage: message})
 		}
 		answers = append(answers, rt)
 	}

@@ -26,19 +26,21 @@ func runDeleteShareGroupOffsets(c *call, req *kmsg.DeleteShareGroupOffsetsReques
 			names = append(names, t.Topic)
 		}
 		var starts []fsm.ShareStart
+		parts := &adminParts{call: c}
 		for _, name := range distinct(names) {
 			some, refused := c.noShareStarts(req.GroupID, name)
-			rt := kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: name, ErrorCode: c.groupCode(refused),
-				ErrorMessage: text(refused)}
-			if refused == nil {
+			rt := kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: name}
+			if rt.ErrorCode, rt.ErrorMessage = parts.answer(refused); refused == nil {
 				rt.TopicID = some[0].Range.Topic
 			}
 			starts, resp.Topics = append(starts, some...), append(resp.Topics, rt)
 		}
-		err = groups.ResetShares(c, inside.Key{}, req.GroupID, starts, false)
+		if err = parts.failure; err == nil {
+			err = groups.ResetShares(c, inside.Key{}, req.GroupID, starts, false)
+		}
 		c.frame.changed(acl.Group, req.GroupID, fmt.Sprintf("delete the start offsets of %q", names), err)
 	}
-	if resp.ErrorCode, resp.ErrorMessage = c.groupCode(err), text(err); err != nil {
+	if resp.ErrorCode, resp.ErrorMessage = c.shareAnswer(inAdminGroup, req.GroupID, err); err != nil {
 		resp.Topics = nil
 	}
 }

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -118,9 +119,12 @@ func (w *shareFetch) begin(ranges []vtop.Range) {
 	}
 }
 
-// fail notes the error of a range. A range that is about to have this node as its leader only waits.
+// fail notes the error of a range. A range that is about to have this node as its leader only waits. So does one
+// whose error has no code: with a retried one, clients would back off from the node's other ranges too.
 func (w *shareFetch) fail(r vtop.Range, err error) {
-	switch {
+	switch _, fits := inFetchedRange.code(w.server, err); {
+	case !fits:
+		w.noteWaiting(w.group, fmt.Errorf("%s: %w", w.node.State().RangeName(r), err))
 	case errors.Is(err, vtop.ErrNotReady) && time.Since(w.frame.at) < w.server.cfg.LeaderWait,
 		errors.Is(err, vtop.ErrNotLeader) && w.catchUp() && w.server.leaderComing(r):
 		delete(w.failed, r)

@@ -174,38 +174,12 @@ func (c *shareCall) catchUp() bool {
 	return true
 }
 
-// shareTable maps the errors of share groups to Kafka's codes. The first matching row wins; codeTable has the rest.
-var shareTable = [...]struct {
-	err  error
-	code *kerr.Error
-}{
-	{share.ErrInvalid, kerr.InvalidRequest},
-	{share.ErrNotLocked, kerr.InvalidRecordState},
-	{leader.ErrNoSession, kerr.ShareSessionNotFound},
-	{leader.ErrSessionEpoch, kerr.InvalidShareSessionEpoch},
-	{leader.ErrSessionLimit, kerr.ShareSessionLimitReached},
-	{leader.ErrNotBegun, kerr.UnknownTopicOrPartition},
-}
-
-// answer returns the code and the message for a part of the response, and counts the error. err may be nil.
-func (c *shareCall) answer(err error) (code int16, message *string) {
-	if err == nil {
-		return 0, nil
-	}
-	for _, row := range shareTable {
-		if errors.Is(err, row.err) {
-			return c.readCode(refuse(row.code, "")), text(err)
-		}
-	}
-	return c.readCode(err), text(err)
-}
-
-// ackAnswer is answer for acknowledgements, whose outcome may be unknown.
+// ackAnswer is shareAnswer for acknowledgements, whose outcome may be unknown.
 func (c *shareCall) ackAnswer(err error) (code int16, message *string) {
 	if c.frame.succeeded = c.frame.succeeded || err == nil; errors.Is(err, vtop.ErrTimeout) {
 		err = refuse(kerr.RequestTimedOut, err.Error())
 	}
-	return c.answer(err)
+	return c.shareAnswer(inAcknowledgedRange, c.group, err)
 }
 
 // hint returns the leader to send with the error codes of a range, or -1 for both fields (KIP-951).

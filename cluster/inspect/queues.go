@@ -83,6 +83,11 @@ func refusalProblems(n *cluster.Node, state *fsm.State) (out []adminapi.Problem)
 		case refused.NotConsumerGroup:
 			p.Message = "it is a share group, and has refused other consumers in the last minute: " + clients
 			p.Hint = "give them another group id, or make them share consumers"
+		case refused.Waits:
+			p.Kind = kind.MembersWait
+			p.Message = "share consumers had to wait in the last minute (" + clients + "): " + plain.Line(g.Reason)
+			p.Hint = "they retry without a message until that ends. At a limit for groups, delete unused ones or stop " +
+				"some members; vtopctl group list shows them"
 		}
 		out = append(out, p)
 	}

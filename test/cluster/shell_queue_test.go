@@ -9,7 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/test/harness"
 )
@@ -21,7 +23,8 @@ func TestShell_Queue(t *testing.T) {
 		name string
 		run  func(shell)
 	}{{"accept", shell.queueAccepts}, {"release and reject", shell.queueVerdicts}, {"pipes", shell.queuePipes},
-		{"flags", shell.queueFlags}, {"wrong type", shell.queueWrongType}, {"failover", shell.queueFailover}} {
+		{"flags", shell.queueFlags}, {"wrong type", shell.queueWrongType}, {"full", shell.queueFull},
+		{"failover", shell.queueFailover}} {
 		d.run(job.name, func(d daily) { job.run(shell{d, d.t.TempDir()}) })
 	}
 }
@@ -56,9 +59,11 @@ func (s shell) queueVerdicts() {
 }
 
 func (s shell) queuePipes() {
-	member := s.queue("piped", 1, "40", "--config share.record.lock.duration.ms=2000")
+	member := s.queue("piped", 1, "40",
+		"--config share.record.lock.duration.ms=2000 --config share.delivery.count.limit=20")
 	s.expect(0, member+`| head -3`, `\A1\n2\n3\n\z`, "")
 	s.expect(0, member+`--follow | { read -r job; echo $job; sleep 0.5; }`, `\A4\n\z`, `released 1 record`)
+	s.expect(0, `timeout --preserve-status -s INT 1 `+member+`--follow | sleep 3`, `\A\z`, `released 1 record`)
 	s.expect(1, member+`>/dev/full`, "", `(?s)released 1 record.*no space`)
 	s.expect(1, member+`-n 1 | { sleep 3; cat; }`, `\A5\n\z`, `(?s)share.record.lock.duration.ms.*not acknowledged`)
 	s.expect(0, member+`| sort -n | cmp - <(seq 5 40)`, "", "")
@@ -82,7 +87,7 @@ func (s shell) queueWrongType() {
 	s.expect(0, `vtopctl group alter mixed --config share.delivery.count.limit=9 2>&1`, `is a consumer group`, "")
 	s.expect(1, member, `\A\z`, `is a consumer group`)
 	worker := s.client(kgo.ShareGroup("mixed"), kgo.ConsumeTopics("mixed"), kgo.ClientID("worker\x1b[2J"))
-	s.conflict(`share consumers.*"worker\\x1b.*vtopctl group delete mixed`)
+	s.problem(`group_type_conflict.*share consumers.*"worker\\x1b.*vtopctl group delete mixed`)
 	worker.Close()
 
 	// Without offsets the id is free, and a reset must leave it to the queue.
@@ -94,9 +99,26 @@ func (s shell) queueWrongType() {
 	for id, protocol := range map[string]kgo.Opt{"old": kgo.Balancers(kgo.RangeBalancer()),
 		"new": kgo.ServerSideBalancer()} {
 		consumer := s.client(kgo.ConsumerGroup("mixed"), kgo.ConsumeTopics("mixed"), kgo.ClientID(id), protocol)
-		s.conflict(`is a share group.*"` + id + `"`)
+		s.problem(`group_type_conflict.*is a share group.*"` + id + `"`)
 		consumer.Close()
 	}
+}
+
+// The subscriptions of the members fill their group.
+func (s shell) queueFull() {
+	client := s.client(kgo.RequestRetries(0), kgo.ClientID("crowd"))
+	for i, code := 0, int16(0); code == 0; i++ {
+		req := &kmsg.ShareGroupHeartbeatRequest{GroupID: "full", MemberID: fmt.Sprint(i)}
+		for topic := range 500 {
+			req.SubscribedTopicNames = append(req.SubscribedTopicNames, fmt.Sprintf("%d-%0200d", i, topic))
+		}
+		resp, err := req.RequestWith(s.context(), client)
+		s.ok(err)
+		if code = resp.ErrorCode; code != 0 && code != kerr.CoordinatorLoadInProgress.Code {
+			s.t.Fatalf("member %d got %v", i, kerr.ErrorForCode(code))
+		}
+	}
+	s.problem(`share_consumers_wait: group full .*"crowd".*group is full`)
 }
 
 // An acknowledgement may fail with its leader, but every record is printed.
@@ -112,12 +134,12 @@ func (s shell) queueFailover() {
 	s.ok(cmd.Wait())
 }
 
-// conflict waits until the status reports members that are refused for the type of their group.
-func (s shell) conflict(pattern string) {
+// problem waits until the status matches a pattern, wherever it breaks its lines.
+func (s shell) problem(pattern string) {
 	s.t.Helper()
 	harness.Eventually(s.t, 30*time.Second, "the refused members in the status", func() error {
 		out, _ := s.script(`vtopctl status --all`).Output() // the text decides
-		if !regexp.MustCompile(`group_type_conflict.*` + pattern).MatchString(strings.Join(strings.Fields(string(out)), " ")) {
+		if !regexp.MustCompile(pattern).MatchString(strings.Join(strings.Fields(string(out)), " ")) {
 			return fmt.Errorf("want %s in:\n%s", pattern, out)
 		}
 		return nil

@@ -17,6 +17,8 @@ var intendedForShares = []intended{
 		kafka: "a member can hold it with others, any of which may crash it", vtop: "a member gets it alone"},
 	{when: "A share group names a topic for dead letters that does not exist or does not accept them",
 		kafka: "accepts the setting", vtop: "INVALID_CONFIG, with the remedy"},
+	{when: "A share group is full",
+		kafka: "GROUP_MAX_SIZE_REACHED, which ends a Java member", vtop: "COORDINATOR_LOAD_IN_PROGRESS, which it retries"},
 	{when: "AlterShareGroupOffsets has an offset above the end of the partition, or below -1",
 		kafka: "stores it", vtop: "OFFSET_OUT_OF_RANGE or INVALID_REQUEST"},
 	{when: "A new share group first fetches some partitions much later than others",

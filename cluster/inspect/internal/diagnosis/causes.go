@@ -105,6 +105,8 @@ func (d Diagnosis) groupProblems(problems []adminapi.Problem) (groups [][]admina
 			key[1] = problem.Hint
 		case kind.GroupType: // each group needs its own action
 			key[1] = problem.Subject + problem.Hint
+		case kind.MembersWait: // a limit of the cluster stops many groups on all nodes
+			key[1] = ""
 		case kind.Backlog: // a client loads all nodes in the same way
 			key[1] = problem.Hint
 		case kind.CertEnding: // certificates that were issued together expire together

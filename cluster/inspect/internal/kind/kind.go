@@ -65,6 +65,7 @@ const (
 	CompactionStuck = "compaction_stuck"
 	LettersStuck    = "dead_letters_stuck"
 	GroupType       = "group_type_conflict"
+	MembersWait     = "share_consumers_wait"
 	TieringStuck    = "tiering_stuck"
 	TierUnreadable  = "tier_unreadable"
 	ImportStuck     = "import_stuck"

@@ -62,15 +62,15 @@ type Table struct {
 	entries map[key]*entry
 }
 
-// Note records a refusal. A full table ignores further groups.
-func (t *Table) Note(group string, cause Cause, client Client, reason error) {
+// Note records a refusal. It reports whether that is the first of a series. A full table ignores further groups.
+func (t *Table) Note(group string, cause Cause, client Client, reason error) (first bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	k, now := key{strings.Clone(group), cause}, time.Now()
 	e := t.entries[k]
-	if e == nil {
+	if first = e == nil || now.Sub(e.at) > Memory; first {
 		if t.expireLocked(); len(t.entries) >= maxGroups {
-			return
+			return false
 		} else if t.entries == nil {
 			t.entries = map[key]*entry{}
 		}
@@ -82,6 +82,7 @@ func (t *Table) Note(group string, cause Cause, client Client, reason error) {
 		delete(e.clients, slices.MinFunc(slices.Collect(maps.Keys(e.clients)),
 			func(a, b Client) int { return e.clients[a].Compare(e.clients[b]) }))
 	}
+	return first
 }
 
 func cut(text string) string { return strings.Clone(text[:min(len(text), maxText)]) }
