@@ -66,10 +66,11 @@ func (d delivery) finishes() bool { return d.ack == kgo.AckAccept || d.ack == kg
 // queueHistory is all that the judge knows. It comes from clients, and never from the counters of vtop.
 type queueHistory struct {
 	written map[position]content
-	// compacted are the records that a consumer no longer finds in the log. They need not arrive.
-	compacted  map[position]bool
-	deliveries []delivery
-	letters    []letter
+	// compacted are the records that a consumer no longer finds in the log, and early those that were sent before the
+	// first delivery of a group that begins at the end. They need not arrive.
+	compacted, early map[position]bool
+	deliveries       []delivery
+	letters          []letter
 	// afterPoint are the records that an application got, but a restore has lost. The point can have their letters.
 	afterPoint map[position]bool
 }
@@ -131,7 +132,7 @@ func (h queueHistory) unfinished(topics []string) error {
 	}
 	var missing findings
 	for p := range h.written {
-		if !done[p] && !h.compacted[p] && slices.Contains(topics, p.topic) {
+		if !done[p] && !h.compacted[p] && (!h.early[p] || deliveries[p] > 0) && slices.Contains(topics, p.topic) {
 			missing.add("%s after %d deliveries", p, deliveries[p])
 		}
 	}
@@ -233,6 +234,12 @@ func TestQueueJudge_FindsPlantedBreaches(t *testing.T) {
 		{"a missing record", "offset 0 of exact/0 after 0", func(h *queueHistory) { h.deliveries = h.deliveries[1:] }},
 		{"a compacted record", "", func(h *queueHistory) {
 			h.compacted[h.deliveries[0].position], h.deliveries = true, h.deliveries[1:]
+		}},
+		{"an early record", "", func(h *queueHistory) {
+			h.early, h.deliveries = map[position]bool{h.deliveries[0].position: true}, h.deliveries[1:]
+		}},
+		{"an early record stays in hand", "unfinished", func(h *queueHistory) {
+			h.early, h.deliveries[0].ack = map[position]bool{h.deliveries[0].position: true}, 0
 		}},
 		{"a release is final", "unfinished", func(h *queueHistory) { h.deliveries[1].ack = kgo.AckRelease }},
 		{"a record stays in hand", "unfinished", func(h *queueHistory) { h.deliveries[1].ack = 0 }},

@@ -94,7 +94,7 @@ func (h queueHistory) wrongLetters() error {
 func (h queueHistory) missingLetters(topics []string) error {
 	need := map[position]bool{}
 	for p := range h.written {
-		need[p] = (p.rejected() || p.poisonous()) && !h.compacted[p]
+		need[p] = (p.rejected() || p.poisonous()) && !h.compacted[p] && !h.early[p]
 	}
 	for _, d := range h.deliveries {
 		need[d.position] = need[d.position] || d.ack == kgo.AckReject && !d.answered.IsZero()

@@ -19,10 +19,21 @@ import (
 	"github.com/vtop-log/vtop/test/internal/queue"
 )
 
-const (
-	lockTime = 4 * time.Second
-	// flushLimit is how long a member waits for the answer to its acknowledgements, before it is replaced.
-	flushLimit = 30 * time.Second
+// flushLimit is how long a member waits for the answer to its acknowledgements, before it is replaced.
+const flushLimit = 30 * time.Second
+
+// pace says how members work.
+type pace struct {
+	// lockTime is the group's setting. A member that ends lives from life to six times that.
+	lockTime, life time.Duration
+	// job is the time for a member's first poll, and for every twentieth after it.
+	job time.Duration
+}
+
+// With default settings, a record has only five deliveries, and a crashed member stays for 45 s. So fewer members end.
+var (
+	quickJobs = pace{lockTime: 4 * time.Second, life: 2 * time.Second}
+	slowJobs  = pace{lockTime: 30 * time.Second, life: 6 * time.Second, job: 3 * time.Second}
 )
 
 // ending is the way in which a member ends, with records in hand.
@@ -39,6 +50,7 @@ const (
 type applications struct {
 	w     *world
 	seeds []string
+	pace  pace
 
 	mu         sync.Mutex
 	rng        *rand.Rand
@@ -81,7 +93,7 @@ func (a *applications) newMember(ends bool) *member {
 		asked: map[*kgo.Record]time.Time{}, answers: map[position]answer{}}
 	if ends {
 		m.ending = []ending{closes, isCut, closes, isCut, stalls}[a.members%5]
-		m.endsAt = time.Now().Add(2*time.Second + time.Duration(a.rng.Int64N(int64(10*time.Second))))
+		m.endsAt = time.Now().Add(a.pace.life + time.Duration(a.rng.Int64N(int64(5*a.pace.life))))
 	}
 	return m
 }
@@ -125,10 +137,10 @@ func (m *member) run(ctx context.Context, topics []string) error {
 		return err
 	}
 	defer func() {
-		defer time.AfterFunc(lockTime, kill).Stop() // its coordinator may be down
+		defer time.AfterFunc(quickJobs.lockTime, kill).Stop() // its coordinator may be down
 		client.Close()
 	}()
-	for ctx.Err() == nil {
+	for polls := 0; ctx.Err() == nil; {
 		records := client.PollFetches(ctx).Records()
 		if len(records) == 0 {
 			continue
@@ -136,6 +148,9 @@ func (m *member) run(ctx context.Context, topics []string) error {
 		first, err := m.note(records)
 		if err != nil {
 			return err
+		}
+		if polls++; polls%20 == 1 {
+			pause(ctx, m.apps.pace.job)
 		}
 		if m.ending == "" || time.Now().Before(m.endsAt) {
 			if !m.acknowledge(client, records, first) {
@@ -148,7 +163,7 @@ func (m *member) run(ctx context.Context, topics []string) error {
 			m.cutOff()
 			kill()
 		case stalls:
-			pause(ctx, lockTime+time.Second)
+			pause(ctx, m.apps.pace.lockTime+time.Second)
 			m.acknowledge(client, records, first)
 		}
 		m.apps.mu.Lock()

@@ -54,44 +54,26 @@ type queueRun struct {
 	apps *applications
 	// inherited is what a restore has left of the history of the old cluster.
 	inherited queueHistory
-	faults    int
+	// began is the time of the first delivery, for a group that need not get the records from before.
+	began  time.Time
+	faults int
 	// fromStore counts the records that were only in the store when their members started.
 	fromStore int64
 }
 
-// TestQueues injects faults while a share group works, and then restores the cluster. VTOP_CHAOS_SEED is as for
-// TestChaos, and VTOP_CHAOS_QUEUE_FAULTS replaces the list of faults.
+// TestQueues injects faults while a share group works, and then restores the cluster.
 func TestQueues(t *testing.T) {
-	if os.Getenv("VTOP_CHAOS_MIXED") != "" {
-		t.Skip("the releases have no share groups")
-	}
-	if os.Getenv("VTOP_CHAOS_FAULTS") != "" {
-		t.Skip("VTOP_CHAOS_FAULTS selects faults of TestChaos")
-	}
-	seed, names := number(t, "VTOP_CHAOS_SEED", defaultSeed), cmp.Or(os.Getenv("VTOP_CHAOS_QUEUE_FAULTS"), queueFaults)
-	faults := only(append(catalogue(), fault{name: "store-down", run: storeDown}), names, seed)
-	if len(faults) != len(strings.Split(names, ",")) {
-		t.Fatalf("only %d of the faults %s exist", len(faults), names)
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("run it again: make chaos-queues SEED=%d FAULTS=%s", seed, names)
-		}
-	})
+	seed, rounds := planQueueRun(t, queueFaults)
 	q := newQueueRun(newWorld(t, seed, newReport(), queueFlags...), seed)
-	q.setUp()
-	var background sync.WaitGroup
-	defer background.Wait()
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	background.Go(func() { q.store.run(ctx) })
-	supervised, unsupervise := context.WithCancel(ctx)
+	q.setUp("share.auto.offset.reset=earliest", "share.session.timeout.ms=6000", "share.heartbeat.interval.ms=1000",
+		fmt.Sprint("share.record.lock.duration.ms=", quickJobs.lockTime.Milliseconds()),
+		fmt.Sprint("share.delivery.count.limit=", deliveryLimit))
+	defer inBackground(q.store.run)()
+	unsupervise := inBackground(q.supervise)
 	defer unsupervise()
-	background.Go(func() { q.supervise(supervised) })
 
 	q.startProducers(0)
 	stopMembers := q.apps.start(exact)
-	rounds := plan(seed, faults)
 	for _, r := range rounds {
 		q.round(r, (len(rounds)-r.number)%2 == 0)
 	}
@@ -102,10 +84,70 @@ func TestQueues(t *testing.T) {
 	q.restore(point, seed)
 }
 
+// TestQueues_WithDefaults has a group whose only settings are those for dead letters, and jobs that take seconds. It
+// begins while the producers write.
+func TestQueues_WithDefaults(t *testing.T) {
+	seed, rounds := planQueueRun(t, "kill-holder,kill-all,pause-holder,cut-raft-leader")
+	q := newQueueRun(newWorld(t, seed, newReport()), seed)
+	q.apps.pace = slowJobs
+	q.setUp()
+	defer inBackground(q.store.run)()
+	defer inBackground(q.supervise)()
+
+	q.startProducers(0)
+	q.must("before the group", q.load.more(100, waitLimit))
+	stopMembers := q.apps.start(exact)
+	q.must("the first delivery", harness.Within(waitLimit, func() error {
+		if deliveries := q.apps.snapshot(); len(deliveries) > 0 {
+			q.began = deliveries[0].got
+			return nil
+		}
+		return errors.New("no member has a record")
+	}))
+	for _, r := range rounds {
+		q.round(r, false)
+	}
+	if n := count(q.apps.snapshot()); n.accepted < n.all/2 || n.released == 0 || n.inHand == 0 {
+		t.Fatalf("too little was tested: %s", n)
+	}
+	q.load.stop()
+	stopMembers()
+	q.must("the run", q.awaitWell())
+}
+
+// planQueueRun follows VTOP_CHAOS_SEED as TestChaos does. VTOP_CHAOS_QUEUE_FAULTS replaces the list of faults.
+func planQueueRun(t *testing.T, usual string) (seed uint64, _ []round) {
+	if os.Getenv("VTOP_CHAOS_MIXED") != "" {
+		t.Skip("the releases have no share groups")
+	}
+	if os.Getenv("VTOP_CHAOS_FAULTS") != "" {
+		t.Skip("VTOP_CHAOS_FAULTS selects faults of TestChaos")
+	}
+	seed, names := number(t, "VTOP_CHAOS_SEED", defaultSeed), cmp.Or(os.Getenv("VTOP_CHAOS_QUEUE_FAULTS"), usual)
+	faults := only(append(catalogue(), fault{name: "store-down", run: storeDown}), names, seed)
+	if len(faults) != len(strings.Split(names, ",")) {
+		t.Fatalf("only %d of the faults %s exist", len(faults), names)
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("run it again: make chaos-queues SEED=%d FAULTS=%s", seed, names)
+		}
+	})
+	return seed, plan(seed, faults)
+}
+
+// inBackground runs a function until stop is called, which waits for it.
+func inBackground(run func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { run(ctx) })
+	return func() { cancel(); running.Wait() }
+}
+
 func newQueueRun(w *world, seed uint64) *queueRun {
 	w.group = queue.Group
 	return &queueRun{world: w, apps: &applications{w: w, seeds: w.c.Bootstrap(), rng: rand.New(rand.NewPCG(seed, 3)),
-		endings: map[ending]int{}}}
+		pace: quickJobs, endings: map[ending]int{}}}
 }
 
 func (q *queueRun) must(what string, errs ...error) {
@@ -115,7 +157,7 @@ func (q *queueRun) must(what string, errs ...error) {
 	}
 }
 
-func (q *queueRun) setUp() {
+func (q *queueRun) setUp(settings ...string) {
 	q.createTopic(exact, exactRanges, map[string]*string{"segment.bytes": new("1048576")})
 	q.createTopic(keyed, 1, map[string]*string{"segment.ms": new("2000"), "cleanup.policy": new("compact"),
 		"min.cleanable.dirty.ratio": new("0")})
@@ -125,10 +167,8 @@ func (q *queueRun) setUp() {
 	client, err := kgo.NewClient(harness.ClientOptions(q.c.Bootstrap())...)
 	q.must("connect", err)
 	defer client.Close()
-	queue.Configure(q.t, client, "share.auto.offset.reset=earliest", "share.session.timeout.ms=6000",
-		"share.heartbeat.interval.ms=1000", fmt.Sprint("share.record.lock.duration.ms=", lockTime.Milliseconds()),
-		fmt.Sprint("share.delivery.count.limit=", deliveryLimit), "errors.deadletterqueue.topic.name="+deadLetters,
-		"errors.deadletterqueue.copy.record.enable=true")
+	queue.Configure(q.t, client, append(settings, "errors.deadletterqueue.topic.name="+deadLetters,
+		"errors.deadletterqueue.copy.record.enable=true")...)
 }
 
 // startProducers writes batches of several records to every topic, with ids above base.
@@ -232,7 +272,7 @@ func (q *queueRun) judge(topics []string) (h queueHistory, err error) {
 
 // history returns what the producers and the applications have seen. The producers must be paused.
 func (q *queueRun) history() queueHistory {
-	h := queueHistory{written: map[position]content{}}
+	h := queueHistory{written: map[position]content{}, early: map[position]bool{}}
 	h.deliveries = slices.Concat(q.inherited.deliveries, q.apps.snapshot())
 	maps.Copy(h.written, q.inherited.written)
 	for _, topic := range queueTopics {
@@ -243,7 +283,8 @@ func (q *queueRun) history() queueHistory {
 					c.id = 0
 				}
 			}
-			h.written[position{topic, a.Range, a.Offset}] = c
+			p := position{topic, a.Range, a.Offset}
+			h.written[p], h.early[p] = c, a.Sent.Before(q.began)
 		}
 	}
 	return h
