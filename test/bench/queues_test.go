@@ -78,6 +78,7 @@ const (
 	oneWritten    = "a write to one range"
 	allWritten    = "a write to each range"
 	firstAccepted = "an acceptance in any range"
+	allSent       = "an acceptance is sent for each range"
 	allAccepted   = "an acceptance in each range"
 )
 
@@ -115,8 +116,9 @@ func (f *queueFailover) kill(key failoverKey) {
 	note(allWritten, time.Now())
 	if key.queue {
 		times := f.group.AwaitRanges(led)
-		note(firstAccepted, times[0])
-		note(allAccepted, times[len(times)-1])
+		note(firstAccepted, times[0].Answered)
+		note(allSent, slices.MaxFunc(times, func(a, b workers.Acceptance) int { return a.Sent.Compare(b.Sent) }).Sent)
+		note(allAccepted, times[len(times)-1].Answered)
 	}
 	f.probe.WaitMore(50, time.Minute)
 	_, after := f.c.Holder("ledger", 0)
@@ -167,7 +169,7 @@ func (f *queueFailover) print() {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "  RAFT LEADER\tUNTIL\tWITH THE GROUP\tWITHOUT\tRATIO OF THE MEDIANS")
 	for _, onLeader := range []bool{false, true} {
-		for _, figure := range []string{oneWritten, allWritten, firstAccepted, allAccepted} {
+		for _, figure := range []string{oneWritten, allWritten, firstAccepted, allSent, allAccepted} {
 			with := f.seconds[failoverKey{figure, onLeader, true}]
 			without := f.seconds[failoverKey{figure, onLeader, false}]
 			ratio := "-"

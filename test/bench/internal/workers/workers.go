@@ -28,11 +28,14 @@ type Group struct {
 
 	accepted, refused atomic.Int64
 	mu                sync.Mutex
-	// first has the time of each range's first acceptance since the last call of Watch.
-	first map[int32]time.Time
+	// first has each range's first acceptance since the last call of Watch.
+	first map[int32]Acceptance
 	// since is the time of that call.
 	since time.Time
 }
+
+// Acceptance says when a member sent an acceptance, and when it had the answer.
+type Acceptance struct{ Sent, Answered time.Time }
 
 type member struct {
 	stop context.CancelFunc
@@ -47,7 +50,7 @@ type Work func(context.Context, kgo.Fetches)
 // New returns a group without members that begins at the start of the topic. Further settings are given as NAME=VALUE.
 func New(t testing.TB, seeds []string, topic string, settings ...string) *Group {
 	t.Helper()
-	g := &Group{t: t, seeds: seeds, name: topic + "-workers", topic: topic, first: map[int32]time.Time{}}
+	g := &Group{t: t, seeds: seeds, name: topic + "-workers", topic: topic, first: map[int32]Acceptance{}}
 	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig,
 		ResourceName: g.name}
 	for _, s := range append(settings, "share.auto.offset.reset=earliest") {
@@ -135,8 +138,9 @@ func (g *Group) Watch() {
 	clear(g.first)
 }
 
-// AwaitRanges waits until each of the ranges has confirmed an acceptance, and returns the sorted times of their first.
-func (g *Group) AwaitRanges(ranges []int32) (times []time.Time) {
+// AwaitRanges waits until each of the ranges has confirmed an acceptance, and returns their first ones, in the order
+// of the answers.
+func (g *Group) AwaitRanges(ranges []int32) (times []Acceptance) {
 	g.t.Helper()
 	harness.Eventually(g.t, time.Minute, "an acceptance in each range", func() error {
 		g.mu.Lock()
@@ -151,7 +155,7 @@ func (g *Group) AwaitRanges(ranges []int32) (times []time.Time) {
 		}
 		return nil
 	})
-	slices.SortFunc(times, time.Time.Compare)
+	slices.SortFunc(times, func(a, b Acceptance) int { return a.Answered.Compare(b.Answered) })
 	return times
 }
 
@@ -169,6 +173,6 @@ func (g *Group) answered(req request, index int32, code int16) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if _, ok := g.first[index]; !ok && req.sent.After(g.since) {
-		g.first[index] = time.Now()
+		g.first[index] = Acceptance{req.sent, time.Now()}
 	}
 }
