@@ -182,7 +182,7 @@ func (f *consumeFlags) read(cmd *cobra.Command, cluster records.Cluster, printer
 	observer.Warn = func(text string) { warnf(cmd, "%s", text) }
 	var sink records.Sink = printer
 	if out := statOf(os.Stdout); f.queue && out != nil && out.Mode()&os.ModeNamedPipe != 0 {
-		sink = &pipeSink{Sink: printer, ctx: cmd.Context(), pipe: os.Stdout}
+		sink, printer.headless = &pipeSink{Sink: printer, ctx: cmd.Context(), pipe: os.Stdout}, true
 	}
 	var done records.Progress
 	ended := make(chan error, 1)

@@ -23,8 +23,10 @@ type recordPrinter struct {
 	format    string
 	delimiter []byte
 	terminal  bool
-	view      *recordview.View
-	meter     *meter
+	// headless leaves out the first line of a table, so that each line is a record.
+	headless bool
+	view     *recordview.View
+	meter    *meter
 	// undecoded counts the records that were printed with the reason why they can't be decoded.
 	undecoded int64
 	line      []byte
@@ -95,7 +97,7 @@ func (p *recordPrinter) appendRow(dst []byte, r *records.Record, decodedKey, val
 		dst = fmt.Appendf(dst, "%-*s  %-*s  %-*s  %-*s  %s", p.rangeWidth, name, p.offsetWidth, offset, len(recordTime), at,
 			p.keyWidth, key, value)
 	}
-	if first {
+	if first && !p.headless {
 		add("RANGE", "OFFSET", "TIME", "KEY", "VALUE  [HEADERS]\n")
 	}
 	at := "-"

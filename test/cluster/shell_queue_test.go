@@ -24,7 +24,7 @@ func TestShell_Queue(t *testing.T) {
 		run  func(shell)
 	}{{"accept", shell.queueAccepts}, {"release and reject", shell.queueVerdicts}, {"pipes", shell.queuePipes},
 		{"flags", shell.queueFlags}, {"wrong type", shell.queueWrongType}, {"full", shell.queueFull},
-		{"failover", shell.queueFailover}} {
+		{"old jobs", shell.queueOldJobs}, {"failover", shell.queueFailover}} {
 		d.run(job.name, func(d daily) { job.run(shell{d, d.t.TempDir()}) })
 	}
 }
@@ -66,7 +66,17 @@ func (s shell) queuePipes() {
 	s.expect(0, `timeout --preserve-status -s INT 1 `+member+`--follow | sleep 3`, `\A\z`, `released 1 record`)
 	s.expect(1, member+`>/dev/full`, "", `(?s)released 1 record.*no space`)
 	s.expect(1, member+`-n 1 | { sleep 3; cat; }`, `\A5\n\z`, `(?s)share.record.lock.duration.ms.*not acknowledged`)
-	s.expect(0, member+`| sort -n | cmp - <(seq 5 40)`, "", "")
+	s.expect(0, member+`-o table | head -1`, `\Apiped/0 .* 5\n\z`, "")
+	s.expect(0, member+`| sort -n | cmp - <(seq 6 40)`, "", "")
+}
+
+// A new job passes those that have failed, so it does not show that the backlog is done.
+func (s shell) queueOldJobs() {
+	member := s.queue("aged", 1, "120", "--config share.partition.max.record.locks=100")
+	s.expect(0, member+`--ack release | wc -l`, `\A100\n\z`, `does not deliver now \(20\)`)
+	member = s.queue("passed", 1, "30", "")
+	s.do(`for i in 1 2 3; do ` + member + `--ack release; done >/dev/null 2>&1`)
+	s.prints(member+`| { read -r job; echo 31 | vtopctl topic produce passed >/dev/null; cat; } | wc -l`, "30\n")
 }
 
 func (s shell) queueFlags() {

@@ -80,8 +80,10 @@ func (c Cluster) groupSettings(ctx context.Context, id string) map[string]string
 	return set
 }
 
-// queueProgress reports whether a share group has begun in any of some ranges, and counts its unfinished offsets there.
-func (s *scan) queueProgress(ctx context.Context, id string, ranges []int32) (begun bool, lag int64, _ error) {
+// queueProgress returns the start of a share group in those of some ranges in which it has begun, and counts its
+// unfinished offsets there.
+func (s *scan) queueProgress(ctx context.Context, id string, ranges []int32) (starts map[int32]int64, lag int64,
+	_ error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTime)
 	defer cancel()
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
@@ -89,17 +91,20 @@ func (s *scan) queueProgress(ctx context.Context, id string, ranges []int32) (be
 		Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: s.topic, Partitions: ranges}}}}
 	resp, err := req.RequestWith(ctx, s)
 	if err != nil {
-		return false, 0, err
+		return nil, 0, err
 	}
+	starts = map[int32]int64{}
 	for _, g := range resp.Groups {
 		err = kerr.ErrorForCode(g.ErrorCode)
 		for _, t := range g.Topics {
 			for _, p := range t.Partitions {
-				begun, lag = begun || p.StartOffset >= 0, lag+max(p.Lag, 0)
+				if lag += max(p.Lag, 0); p.StartOffset >= 0 {
+					starts[p.Partition] = p.StartOffset
+				}
 			}
 		}
 	}
-	return begun, lag, err
+	return starts, lag, err
 }
 
 // beginsAtEnd reports whether the worker's first fetch is known to make its group skip the records of the topic.
@@ -107,7 +112,8 @@ func (w *worker) beginsAtEnd(ctx context.Context, cluster Cluster) bool {
 	if slices.Max(append(slices.Collect(maps.Values(w.ends)), 0)) == 0 {
 		return false
 	}
-	if begun, _, err := w.queueProgress(ctx, w.query.Group, slices.Collect(maps.Keys(w.ends))); begun || err != nil {
+	starts, _, err := w.queueProgress(ctx, w.query.Group, slices.Collect(maps.Keys(w.ends)))
+	if len(starts) > 0 || err != nil {
 		return false
 	}
 	set := cluster.groupSettings(ctx, w.query.Group)

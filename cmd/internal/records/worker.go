@@ -43,9 +43,11 @@ type worker struct {
 	*consumer
 	seat  *seat
 	nodes map[int32]*shareSession
-	// ends has the end of each range when the read began, and caughtUp the ranges that have delivered a later record.
-	ends     map[int32]int64
-	caughtUp map[int32]bool
+	// ends has the end of each range when the read began, and passed the ranges that have delivered a later record. The
+	// worker is done with those in caughtUp. earlierAt is when it last got a record from below an end.
+	ends             map[int32]int64
+	passed, caughtUp map[int32]bool
+	earlierAt        time.Time
 	// streak counts the records that the sink has taken since it was last slow.
 	streak int64
 	// quietSince is the time of the last record or failure. failingSince is zero unless the last round has failed.
@@ -56,7 +58,7 @@ type worker struct {
 }
 
 func (c *consumer) readQueue(ctx context.Context, cluster Cluster) (err error) {
-	w := &worker{consumer: c, nodes: map[int32]*shareSession{}, caughtUp: map[int32]bool{}}
+	w := &worker{consumer: c, nodes: map[int32]*shareSession{}, passed: map[int32]bool{}, caughtUp: map[int32]bool{}}
 	if w.ends, err = c.offsetsAt(ctx, c.newRanges(), atEnd); err != nil {
 		return err
 	}
@@ -81,7 +83,7 @@ func (c *consumer) readQueue(ctx context.Context, cluster Cluster) (err error) {
 }
 
 func (w *worker) work(ctx context.Context) error {
-	w.quietSince = time.Now()
+	w.quietSince, w.earlierAt = time.Now(), time.Now()
 	for {
 		assigned, err := w.seat.ranges()
 		if err = cmp.Or(ctx.Err(), err, w.refresh(ctx, layoutEvery)); err != nil {
@@ -94,9 +96,32 @@ func (w *worker) work(ctx context.Context) error {
 		if err := w.round(ctx, wanted); err != nil {
 			return err
 		}
-		if !w.query.Follow && w.drained(ctx, assigned) {
+		if w.catchUp(ctx); !w.query.Follow && w.drained(ctx, assigned) {
 			return nil
 		}
+	}
+}
+
+// catchUp ends the read of the ranges that have nothing left from before it began. A later record alone does not prove
+// that, because it passes those that have failed before.
+func (w *worker) catchUp(ctx context.Context) {
+	if len(w.passed) == 0 {
+		return
+	}
+	ranges, patience := slices.Sorted(maps.Keys(w.passed)), stuckAfter
+	if w.query.Ack == Release { // the worker's own records keep the start back
+		patience = drainedAfter
+	}
+	starts, _, _ := w.queueProgress(ctx, w.query.Group, ranges) // after an error, the time is all that it knows
+	for _, index := range ranges {
+		if starts[index] < w.ends[index] && time.Since(w.earlierAt) < patience {
+			continue
+		} else if starts[index] < w.ends[index] && w.query.Ack != Release {
+			w.note(fmt.Sprintf("group %q has unfinished records in %s/%d that it does not deliver now; vtopctl group "+
+				"describe shows why", w.query.Group, w.topic, index))
+		}
+		w.caughtUp[index] = true
+		delete(w.passed, index)
 	}
 }
 
@@ -186,8 +211,10 @@ func (w *worker) deliver(ctx context.Context, node *shareSession) error {
 			return 0, err
 		}
 		w.read, w.matched, w.streak = w.read+1, w.matched+1, w.streak+1
-		if !w.query.Follow && r.Offset >= w.ends[r.Partition] {
-			w.caughtUp[r.Partition] = true
+		if r.Offset < w.ends[r.Partition] {
+			w.earlierAt = time.Now()
+		} else if !w.query.Follow {
+			w.passed[r.Partition] = true
 		}
 		return w.query.Ack, nil
 	})
@@ -243,11 +270,11 @@ func (w *worker) drained(ctx context.Context, assigned []int32) bool {
 	if quiet < drainedAfter {
 		return false
 	}
-	var lag int64
-	if w.query.Ack != Release {
-		_, lag, _ = w.queueProgress(ctx, w.query.Group, assigned) // after an error, the quiet time is all that it knows
+	_, lag, _ := w.queueProgress(ctx, w.query.Group, assigned) // after an error, the quiet time is all that it knows
+	if w.query.Ack == Release {
+		lag -= w.matched // it still holds those
 	}
-	if lag > 0 && quiet < stuckAfter {
+	if lag > 0 && quiet < stuckAfter && w.query.Ack != Release {
 		return false
 	} else if lag > 0 {
 		w.note(fmt.Sprintf("group %q has unfinished records that it does not deliver now (%d); vtopctl group describe "+
