@@ -14,6 +14,7 @@ import (
 // ShareGroupHeartbeat: v1
 //
 //   - A member gets its ranges with its first response (KIP-932). Several members may have the same range.
+//   - A group that has begun in any topic begins in an added one before the response.
 //   - As for ConsumerGroupHeartbeat, a member of a deleted group gets UNKNOWN_MEMBER_ID and rejoins.
 //   - The id of a consumer group that has members or offsets gets GROUP_ID_NOT_FOUND.
 //   - At a limit of the group or the cluster, a member gets COORDINATOR_LOAD_IN_PROGRESS, and retries.
@@ -23,6 +24,9 @@ func runShareGroupHeartbeat(c *call, req *kmsg.ShareGroupHeartbeatRequest, resp 
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.shareAnswer(inHeartbeat, req.GroupID, err)
 		return
+	}
+	if len(req.SubscribedTopicNames) > 0 {
+		c.server.shares.BeginSubscribed(c, req.GroupID)
 	}
 	resp.MemberID, resp.MemberEpoch, resp.HeartbeatIntervalMillis = &a.MemberID, a.Epoch, int32(a.Interval.Milliseconds())
 	if a.Assigned != nil {

@@ -119,7 +119,7 @@ func (c *queueCluster) wantWaiting(n *fakeNode) {
 func TestShareFetch_ARangeWaitsAtTheMemoryLimit(t *testing.T) {
 	c := newQueueCluster(t, 1, nil)
 	c.write(0, 2, 1, nil)
-	w, end := c.worker("first"), refuseAtLimit[*fsm.UpdateShares](c)
+	w, end := c.worker("first"), refuseAtLimit[*fsm.BeginShares](c)
 	c.want(w.fetch(), "")
 	c.wantWaiting(c.nodes[0])
 	end()

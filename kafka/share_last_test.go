@@ -8,8 +8,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
+	"github.com/vtop-log/vtop/internal/service/share/leader"
 )
 
 func only(first, end int) func(*kmsg.ShareFetchRequest) {
@@ -160,9 +162,11 @@ func newPickyQueue(t *testing.T) (*queueCluster, *worker) {
 	return c, w
 }
 
-func TestShareFetch_RecordsThatWereSingledOutComeWithNewOnes(t *testing.T) {
+// A member may release a whole poll because of a new record.
+func TestShareFetch_RecordsThatWereSingledOutComeTogetherButWithoutOthers(t *testing.T) {
 	c, w := newPickyQueue(t)
-	c.want(w.fetch(), "0:1-1#2 0:3-3#2 0:5-5#1")
+	c.want(w.fetch(), "0:1-1#2 0:3-3#2")
+	c.want(w.fetch(), "0:5-5#1")
 	w.judge(1, share.Release)
 	w.judge(3, share.Release)
 	c.want(w.fetch(), "")
@@ -170,18 +174,51 @@ func TestShareFetch_RecordsThatWereSingledOutComeWithNewOnes(t *testing.T) {
 }
 
 func TestShareFetch_ACrashGivesUpNoRecordThatWasSingledOut(t *testing.T) {
-	for name, holds := range map[string]bool{"during its last delivery": true, "before it": false} {
+	for name, before := range map[string]func(*worker){
+		"before its last delivery": func(*worker) {},
+		"during it":                func(w *worker) { w.c.want(w.fetch(), "0:1-1#2 0:3-3#2") },
+		"after which the client releases it and closes": func(w *worker) {
+			w.c.want(w.fetch(), "0:1-1#2 0:3-3#2")
+			req := w.ackRequest(1, 1, share.Release)
+			req.ShareSessionEpoch = leader.Closes
+			w.c.want(ackError(w.ask(w.c.t, req)), "")
+		},
+	} {
 		t.Run(name, func(t *testing.T) {
 			c, w := newPickyQueue(t)
-			if holds {
-				c.want(w.fetch(), "0:1-1#2 0:3-3#2 0:5-5#1")
-			}
+			before(w)
 			c.crash(w)
-			w = c.worker("b")
-			c.want(w.poll(), "0:1-1#2")
+			c.want(c.worker("b").poll(), "0:1-1#2")
 		})
 	}
 }
+
+func TestShareFetch_AnUnreadableLastDeliveryStopsNoOtherRange(t *testing.T) {
+	c := newQueueCluster(t, 2, nil)
+	c.configure("share.delivery.count.limit", "2")
+	c.write(0, 1, 1, nil)
+	w := c.worker("a")
+	c.want(w.fetch(), "0:0-0#1")
+	w.judge(0, share.Release)
+	c.set(func(*fakeCluster) { c.log(c.ranges[0]).high = 0 })
+	c.write(1, 1, 1, nil)
+	c.want(w.fetch(), "1:0-0#1")
+}
+
+// With the default limit, crashes leave only a few last deliveries.
+func TestShareFetch_ManyInheritedLastDeliveriesDoNotHoldBackNewRecords(t *testing.T) {
+	c := newQueueCluster(t, 2, nil)
+	c.grant(c.ranges[1], "n2", true)
+	c.write(0, 100, 1, nil)
+	c.want(c.worker("a").fetch(only(0, 1)), "0:0-99#1")
+	r, _ := c.nodes[0].State().Range(c.ranges[0])
+	p, _ := c.nodes[0].State().Shares(inside.Key{}).Get("q", r.ID)
+	c.mustApply(&fsm.UpdateShares{Items: []fsm.ShareUpdate{{Group: "q", Range: r.ID, Epoch: r.Lease.Epoch,
+		ShareEpoch: p.Epoch, Runs: []share.Run{{First: 0, End: 100, Deliveries: 4}}}}})
+	c.write(1, 1, 1, nil)
+	c.want(c.workerOfN2("first").fetch(only(1, 2)), "1:0-0#1")
+}
+
 func TestShareFetch_OtherNodesWaitForTheLastDeliveriesThatAMemberInherits(t *testing.T) {
 	c := newQueueCluster(t, 2, nil)
 	c.configure("share.delivery.count.limit", "2")

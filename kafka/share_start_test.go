@@ -67,7 +67,9 @@ func TestShareFetch_BeginsEveryTopicOfTheGroup(t *testing.T) {
 			join := shareHeartbeat(member)
 			join.SubscribedTopicNames = []string{"jobs", "mail"}
 			c.want(codeText(dial(t, c.coordinator("q")).ask(t, join).(*kmsg.ShareGroupHeartbeatResponse).ErrorCode), "")
-			c.want(w.fetch(only(0, 1)), "")
+			if member != w.id { // a running member may not fetch again for a long time
+				c.want(w.fetch(only(0, 1)), "")
+			}
 			c.ranges = mail
 			c.write(0, 2, 1, nil)
 			c.want(c.workerOfN2(member).fetch(), "0:0-1#1")

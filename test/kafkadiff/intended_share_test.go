@@ -24,6 +24,8 @@ var intendedForShares = []intended{
 		kafka: "stores it", vtop: "OFFSET_OUT_OF_RANGE or INVALID_REQUEST"},
 	{when: "A new share group first fetches some partitions much later than others",
 		kafka: "each begins at its end of that time", vtop: "they begin where they were at the group's first fetch"},
+	{when: "A share group that has begun subscribes to another topic",
+		kafka: "begins there at its first fetch", vtop: "begins there at that heartbeat"},
 	{when: "A topic is created while a share group subscribes to its name",
 		kafka: "the group begins where `share.auto.offset.reset` says, at its first fetch", vtop: "it begins at 0"},
 	{when: "The last session of a new share group ends before anything is acknowledged",

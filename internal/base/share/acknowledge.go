@@ -25,6 +25,8 @@ const (
 	Release
 	Reject
 	Renew
+	// abandon is no verdict. Only Closing returns it.
+	abandon
 )
 
 // Ack acknowledges the offsets from First to Last. It has one verdict for all of them, or one for each.
@@ -54,6 +56,22 @@ func CheckAcks(acks []Ack, renews bool) error {
 	return nil
 }
 
+// Closing returns the meaning of checked acknowledgements that come with the end of their session. A client that closes
+// after an exception releases all that it holds, so such a release counts as a crash does.
+func Closing(acks []Ack) []Ack {
+	acks = slices.Clone(acks)
+	for i := range acks {
+		verdicts := slices.Clone(acks[i].Verdicts)
+		for j, v := range verdicts {
+			if v == Release {
+				verdicts[j] = abandon
+			}
+		}
+		acks[i].Verdicts = verdicts
+	}
+	return acks
+}
+
 // Acknowledge applies acknowledgements that have passed CheckAcks: all of them, or after an error none. It ignores the
 // offsets below the start, as Kafka does.
 func (q *Queue) Acknowledge(h Holder, acks []Ack, now time.Time, settings Settings) error {
@@ -72,6 +90,9 @@ func (q *Queue) Acknowledge(h Holder, acks []Ack, now time.Time, settings Settin
 				s.state = state{done: true, change: q.nextChange()}
 			case run.verdict == Renew:
 				s.expires, s.renewed = now.Add(settings.LockTime), true
+			case run.verdict == abandon:
+				s.sent = true // the member has it, even if the leader has not yet noted that
+				q.unlock(s, true, settings)
 			case run.verdict == Release && (alone || s.failure == singledOut):
 				q.fail(s, singledOut, settings)
 			default:

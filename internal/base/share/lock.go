@@ -85,7 +85,7 @@ func (q *Queue) Lock(d *Demand, b Batch, locks []Lock) (_ []Lock, more bool) {
 				return locks, false
 			}
 			s.End = s.First + vtop.Offset(n)
-			if locks = q.take(d, s, locks); d.Taken != Ordinary {
+			if locks = q.take(d, s, locks); d.Taken == Suspect || d.Taken == Last {
 				d.Records = 0
 				return locks, false
 			}

@@ -76,7 +76,7 @@ func (m *model) write(t *rapid.T) {
 
 func (m *model) fetch(t *rapid.T) {
 	h := anyHolder(t)
-	kinds := []Kinds{allKinds, allKinds, Last, Ordinary | Suspect, Ordinary, 0}
+	kinds := []Kinds{allKinds, allKinds, Last, allKinds &^ Last, Ordinary, 0}
 	if m.queue.HoldsLast(h, m.settings) {
 		kinds = kinds[3:]
 	}
@@ -124,8 +124,10 @@ func (m *model) lock(t *rapid.T, d *Demand) (count int64) {
 
 func (m *model) kind(e *entry) Kinds {
 	switch {
-	case e.singled || 2*e.failures < m.settings.Deliveries:
+	case 2*e.failures < m.settings.Deliveries:
 		return Ordinary
+	case e.singled:
+		return Failing
 	case e.failures+1 < m.settings.Deliveries:
 		return Suspect
 	}
@@ -340,7 +342,7 @@ func (m *model) drain(t *rapid.T) {
 
 func dense(first, end vtop.Offset) Batch { return Batch{Offsets{first, end}, []Offsets{{first, end}}} }
 
-const allKinds = Ordinary | Suspect | Last
+const allKinds = Ordinary | Suspect | Last | Failing
 
 func demandOf(h Holder) *Demand {
 	return &Demand{Holder: h, Settings: Parse(nil), Records: 500, Kinds: allKinds}

@@ -10,12 +10,15 @@ type Kinds uint8
 
 // The kinds. A response has only one.
 const (
-	// Ordinary records are new, have failed only a few times, or were singled out.
+	// Ordinary records are new, or have failed only a few times.
 	Ordinary Kinds = 1 << iota
 	// Suspect records have failed in half of their deliveries.
 	Suspect
 	// Last records are suspects that have only their last delivery left.
 	Last
+	// Failing records would be suspects, but were singled out. They come together, and without others: a member may
+	// release all records of a poll because of one.
+	Failing
 )
 
 // kindAfter returns the kind of a record that was not singled out.
@@ -44,13 +47,15 @@ const (
 
 // kind is the same before and during a delivery.
 func (s *state) kind(settings Settings) Kinds {
-	switch {
-	case s.failure == singledOut:
-		return Ordinary
-	case s.holder != 0:
-		return kindAfter(s.deliveries-1, settings)
+	failures := s.deliveries
+	if s.holder != 0 {
+		failures--
 	}
-	return kindAfter(s.deliveries, settings)
+	kind := kindAfter(failures, settings)
+	if kind != Ordinary && s.failure == singledOut {
+		return Failing
+	}
+	return kind
 }
 
 // portion returns how many records of an available span one response may have.
@@ -59,7 +64,7 @@ func (s *state) kind(settings Settings) Kinds {
 // which a new member gets nothing else.
 func (s *span) portion(settings Settings) int64 {
 	switch kind := s.kind(settings); {
-	case kind == Ordinary:
+	case kind == Ordinary, kind == Failing:
 		return s.Len()
 	case kind == Last, s.failure == unanswered && kindAfter(s.deliveries+1, settings) == Last:
 		return 1
@@ -82,8 +87,7 @@ func (q *Queue) HoldsUnrenewed(h Holder) bool {
 	return slices.ContainsFunc(q.spans, func(s span) bool { return s.holder == h && !s.renewed })
 }
 
-// Doubt forgets which of the records without a lock were singled out. A client that closes after an exception releases
-// what it holds, so the end of a session may hide a crash.
+// Doubt forgets which of the records without a lock were singled out, because their member may have crashed.
 func (q *Queue) Doubt() {
 	q.editAll(func(s *span) {
 		if s.holder == 0 && s.failure == singledOut {

@@ -42,8 +42,24 @@ func TestTurn_Look(t *testing.T) {
 	} {
 		var turn Turn
 		for _, l := range looks {
-			if lookAt(&turn, l.second, l.last); turn.Mine != l.mine || turn.Pauses != l.pauses {
-				t.Errorf("%s: got mine %t and pauses %t, want %+v", name, turn.Mine, turn.Pauses, l)
+			if lookAt(&turn, l.second, l.last); turn.Mine != l.mine || (turn.Pauses != 0) != l.pauses {
+				t.Errorf("%s: got mine %t and pauses %b, want %+v", name, turn.Mine, turn.Pauses, l)
+			}
+		}
+	}
+}
+
+func TestTurn_NewRecordsWaitOnlyForWhatACrashCanLeave(t *testing.T) {
+	for _, tc := range []struct {
+		limit int16
+		last  int64
+		waits bool
+	}{{5, fewLast, true}, {5, fewLast + 1, false}, {4, 100, false}, {3, 100, true}, {2, 100, true}} {
+		var turn Turn
+		for last := tc.last; last > 0; last-- {
+			turn.Look([]MemberRange{{Suspects: last, Last: last}}, time.Unix(0, 0), Settings{Deliveries: tc.limit})
+			if turn.Pauses&Suspect == 0 || (turn.Pauses&Ordinary != 0) != tc.waits {
+				t.Fatalf("%+v: with %d left, the kinds %b wait", tc, last, turn.Pauses)
 			}
 		}
 	}
@@ -66,7 +82,7 @@ func TestTurn_FetchesWaitLessWhileSuspectsMove(t *testing.T) {
 func TestTurn_AMemberOfOneNodeDoesNotWait(t *testing.T) {
 	var turn Turn
 	turn.Look([]MemberRange{{Suspects: 1, Last: 1, Here: true}}, time.Unix(0, 0), Settings{LockTime: time.Second})
-	if !turn.Mine || turn.Pauses || turn.Poll != 0 {
+	if !turn.Mine || turn.Pauses != 0 || turn.Poll != 0 {
 		t.Errorf("got %+v, want a last delivery immediately", turn)
 	}
 }

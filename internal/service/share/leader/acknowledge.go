@@ -58,12 +58,15 @@ func (r *Request) apply(a *Acks) (saving, error) {
 	if err != nil {
 		return saving{}, err
 	}
-	w := saving{queue: q}
+	w, list := saving{queue: q}, a.List
+	if r.closes {
+		list = share.Closing(list)
+	}
 	err = q.use(func(rules *share.Queue) error {
 		rules.Trim(start)
 		before, _ := rules.Changes()
 		now := time.Now()
-		err := rules.Acknowledge(r.session.holder, a.List, now, r.Settings)
+		err := rules.Acknowledge(r.session.holder, list, now, r.Settings)
 		if after, _ := rules.Changes(); after > before {
 			w.change = after
 		}

@@ -56,7 +56,7 @@ func (r *Request) Begin(ctx context.Context, ranges []vtop.Range) map[vtop.Range
 	if !feature.Enabled(feature.FixedStarts, s.cfg.State().Cluster().Level) {
 		return r.beginEach(ctx, ranges)
 	}
-	err, failed := r.beginAll(ctx, ranges), map[vtop.Range]error{}
+	err, failed := s.beginAll(ctx, group, ranges), map[vtop.Range]error{}
 	var provisional []vtop.Range
 	for _, id := range ranges {
 		if p, has := s.cfg.State().Shares(inside.Key{}).Get(group, id); has && p.Provisional != 0 {
@@ -69,14 +69,25 @@ func (r *Request) Begin(ctx context.Context, ranges []vtop.Range) map[vtop.Range
 	return failed
 }
 
+// BeginSubscribed starts a group that has begun before in the topics that its members have added since. Their next fetch
+// may come only after a long job. That fetch also makes up for a failure here.
+func (s *Service) BeginSubscribed(ctx context.Context, group string) {
+	st := s.cfg.State()
+	if !feature.Enabled(feature.FixedStarts, st.Cluster().Level) || !st.Shares(inside.Key{}).Has(group) {
+		return
+	}
+	if err := s.beginTopics(ctx, group, nil); err != nil {
+		s.cfg.Log.Debug("failed to begin a share group in its new topics", "group", group, "error", err)
+	}
+}
+
 // beginAll proposes BeginShares. Members that begin together share one attempt, which may lack the topics of some.
-func (r *Request) beginAll(ctx context.Context, ranges []vtop.Range) error {
-	s, group := r.service, r.session.group
+func (s *Service) beginAll(ctx context.Context, group string, ranges []vtop.Range) error {
 	for {
 		own := false
 		_, err, _ := s.beginning.Do(group, func() (any, error) {
 			own = true
-			return nil, r.beginTopics(ctx, ranges)
+			return nil, s.beginTopics(ctx, group, ranges)
 		})
 		if err != nil || own || !lacksProgress(s.cfg.State(), group, ranges) {
 			return err
@@ -84,16 +95,16 @@ func (r *Request) beginAll(ctx context.Context, ranges []vtop.Range) error {
 	}
 }
 
-func (r *Request) beginTopics(ctx context.Context, ranges []vtop.Range) error {
-	s, st := r.service, r.service.cfg.State()
-	cmd := &fsm.BeginShares{Group: r.session.group, Seen: st.Index()}
+func (s *Service) beginTopics(ctx context.Context, group string, ranges []vtop.Range) error {
+	st := s.cfg.State()
+	cmd, settings := &fsm.BeginShares{Group: group, Seen: st.Index()}, settingsOf(st, group)
 	topics := newTopics(st, cmd.Group, ranges)
 	if len(topics) == 0 {
 		return nil
 	}
 	var found map[vtop.Range]vtop.Offset
-	rule := ruleOf(r.Settings, time.Now())
-	if !r.Settings.Earliest {
+	rule := ruleOf(settings, time.Now())
+	if !settings.Earliest {
 		found = s.askLeaders(ctx, st, topics, rule)
 	}
 	for _, id := range topics {
@@ -101,7 +112,7 @@ func (r *Request) beginTopics(ctx context.Context, ranges []vtop.Range) error {
 		for rg := range st.RangesOfTopic(id) {
 			start, ok := found[rg.ID]
 			switch {
-			case r.Settings.Earliest:
+			case settings.Earliest:
 				continue
 			case !ok && !rule.allowsFloor(st, rg):
 				return fmt.Errorf("%w: group %q cannot begin until the leader of %s says where", vtop.ErrNotReady, cmd.Group,

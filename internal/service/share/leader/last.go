@@ -44,27 +44,28 @@ func (r *Request) plan(st *fsm.State, ranges []vtop.Range, now time.Time) []shar
 	if s.held != nil && !s.held.sees(func(rules *share.Queue) bool { return rules.HoldsLast(se.holder, r.Settings) }) {
 		s.held = nil
 	}
-	var plan []share.Kinds
-	switch {
-	case s.held != nil && now.Sub(s.heldAt) <= r.Settings.LockTime: // a member that renews may keep it for hours
+	if s.held != nil && now.Sub(s.heldAt) <= r.Settings.LockTime { // a member that renews may keep it for hours
 		r.blocks = true
 		return nil
-	case s.turn.Pauses:
+	}
+	if s.turn.Pauses != 0 {
 		for _, q := range queues {
 			_ = q.use(func(rules *share.Queue) error { rules.Doubt(); return nil }) // a dropped queue has no records
 		}
-	case s.yields:
-		plan = append(plan, share.Ordinary)
 	}
-	switch due := offered && s.turn.Mine && s.held == nil; {
-	case due && se.holdsLocked((*share.Queue).HoldsUnrenewed):
-		r.blocks = true
-	case due:
+	var plan []share.Kinds
+	others := (share.Ordinary | share.Suspect | share.Failing) &^ s.turn.Pauses
+	if s.yields {
+		plan = append(plan, others&share.Ordinary)
+	}
+	if offered && s.turn.Mine && s.held == nil {
+		if se.holdsLocked((*share.Queue).HoldsUnrenewed) {
+			r.blocks = true
+			return plan
+		}
 		plan = append(plan, share.Last)
-	case !s.turn.Pauses:
-		plan = append(plan, share.Ordinary|share.Suspect)
 	}
-	return plan
+	return append(plan, others) // also after a last delivery that cannot be read
 }
 
 // note records that the member gets records of a kind from a queue.

@@ -85,6 +85,8 @@ type Request struct {
 	unsent []*queue
 	// blocks says that a pass has found other records waiting for an acknowledgement of this member.
 	blocks bool
+	// closes says that the request ends its session.
+	closes bool
 }
 
 // Enter checks the epoch of a request, and updates its session.
@@ -124,7 +126,7 @@ func (s *Service) advance(conn *Connection, step Step) (*Request, error) {
 		s.lastHolder++
 		se = &session{sessionKey: key, holder: s.lastHolder, queues: map[vtop.Range]*queue{}}
 	case step.Epoch == Closes:
-		return &Request{service: s, session: se}, nil
+		return &Request{service: s, session: se, closes: true}, nil
 	case !opens && step.Epoch != se.epoch:
 		return nil, fmt.Errorf("%w: got %d, want %d", ErrSessionEpoch, step.Epoch, se.epoch)
 	}
