@@ -65,6 +65,15 @@ func (a *applications) snapshot() []delivery {
 	return slices.Clone(a.deliveries)
 }
 
+func (a *applications) endedInEveryWay() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.endings[closes] == 0 || a.endings[isCut] == 0 || a.endings[stalls] == 0 {
+		return fmt.Errorf("members have only ended in these ways: %v", a.endings)
+	}
+	return nil
+}
+
 // start keeps three members on some topics until stop is called. One of them stays, and the others keep ending.
 func (a *applications) start(topics ...string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())

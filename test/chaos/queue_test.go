@@ -107,6 +107,8 @@ func TestQueues_WithDefaults(t *testing.T) {
 	for _, r := range rounds {
 		q.round(r, false)
 	}
+	q.must("the members", harness.Within(waitLimit, q.apps.endedInEveryWay))
+	q.round(rounds[0], false) // their records must return through a fault
 	if n := count(q.apps.snapshot()); n.accepted < n.all/2 || n.released == 0 || n.inHand == 0 {
 		t.Fatalf("too little was tested: %s", n)
 	}
