@@ -77,6 +77,15 @@ func (s shell) queueOldJobs() {
 	member = s.queue("passed", 1, "30", "")
 	s.do(`for i in 1 2 3; do ` + member + `--ack release; done >/dev/null 2>&1`)
 	s.prints(member+`| { read -r job; echo 31 | vtopctl topic produce passed >/dev/null; cat; } | wc -l`, "30\n")
+
+	// A member that holds a record gets no last delivery. New jobs in one range are no unfinished backlog.
+	member = s.queue("last", 1, "3", "--config share.delivery.count.limit=2")
+	s.do(member + `--ack release >/dev/null 2>&1`)
+	s.expect(0, member+`--ack release | { read -r job; echo 4 | vtopctl topic produce last >/dev/null; cat; }`, "",
+		`does not deliver now`)
+	member = s.queue("busy", 3, "30", "")
+	s.expect(0, `while :; do echo k=v; sleep 0.02; done | vtopctl topic produce -K = busy >/dev/null 2>&1 &
+		`+member+`>/dev/null; kill $!`, "", `\A\z`)
 }
 
 func (s shell) queueFlags() {

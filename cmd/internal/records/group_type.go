@@ -80,10 +80,11 @@ func (c Cluster) groupSettings(ctx context.Context, id string) map[string]string
 	return set
 }
 
-// queueProgress returns the start of a share group in those of some ranges in which it has begun, and counts its
-// unfinished offsets there.
-func (s *scan) queueProgress(ctx context.Context, id string, ranges []int32) (starts map[int32]int64, lag int64,
-	_ error) {
+// rangeProgress says where a share group is in a range, and how many offsets it has not finished.
+type rangeProgress struct{ start, lag int64 }
+
+// queueProgress leaves out the ranges in which the group has not begun.
+func (s *scan) queueProgress(ctx context.Context, id string, ranges []int32) (map[int32]rangeProgress, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTime)
 	defer cancel()
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
@@ -91,29 +92,25 @@ func (s *scan) queueProgress(ctx context.Context, id string, ranges []int32) (st
 		Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: s.topic, Partitions: ranges}}}}
 	resp, err := req.RequestWith(ctx, s)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
-	starts = map[int32]int64{}
+	progress := map[int32]rangeProgress{}
 	for _, g := range resp.Groups {
 		err = kerr.ErrorForCode(g.ErrorCode)
 		for _, t := range g.Topics {
 			for _, p := range t.Partitions {
-				if lag += max(p.Lag, 0); p.StartOffset >= 0 {
-					starts[p.Partition] = p.StartOffset
+				if p.StartOffset >= 0 {
+					progress[p.Partition] = rangeProgress{p.StartOffset, max(p.Lag, 0)}
 				}
 			}
 		}
 	}
-	return starts, lag, err
+	return progress, err
 }
 
-// beginsAtEnd reports whether the worker's first fetch is known to make its group skip the records of the topic.
+// beginsAtEnd reports whether the first fetch of a new group is known to skip the records of the topic.
 func (w *worker) beginsAtEnd(ctx context.Context, cluster Cluster) bool {
 	if slices.Max(append(slices.Collect(maps.Values(w.ends)), 0)) == 0 {
-		return false
-	}
-	starts, _, err := w.queueProgress(ctx, w.query.Group, slices.Collect(maps.Keys(w.ends)))
-	if len(starts) > 0 || err != nil {
 		return false
 	}
 	set := cluster.groupSettings(ctx, w.query.Group)

@@ -26,13 +26,8 @@ const (
 	Reject  = Verdict(share.Reject)
 )
 
-const (
-	// maxJobs limits the records of one response.
-	maxJobs = 500
-	// A worker that does not follow ends when it has had no record for drainedAfter, or for stuckAfter if the group has
-	// unfinished ones. An empty response alone proves nothing.
-	drainedAfter, stuckAfter = time.Second, 5 * time.Second
-)
+// maxJobs limits the records of one response.
+const maxJobs = 500
 
 // worker reads as a member of a share group. Every record that it fetches uses up one of its deliveries. So it does not
 // use the share consumer of the Kafka library, which fetches in advance and from all nodes. It asks one leader at a
@@ -43,11 +38,14 @@ type worker struct {
 	*consumer
 	seat  *seat
 	nodes map[int32]*shareSession
-	// ends has the end of each range when the read began, and passed the ranges that have delivered a later record. The
-	// worker is done with those in caughtUp. earlierAt is when it last got a record from below an end.
-	ends             map[int32]int64
-	passed, caughtUp map[int32]bool
-	earlierAt        time.Time
+	// ends has the end of each range when the read began, and backlog where the group was then.
+	ends    map[int32]int64
+	backlog map[int32]rangeProgress
+	// older and newer count the written records of each range: those below its end, and the others. olderAt is the time of
+	// the last older one. The worker is done with the ranges in caughtUp.
+	older, newer map[int32]int64
+	olderAt      time.Time
+	caughtUp     map[int32]bool
 	// streak counts the records that the sink has taken since it was last slow.
 	streak int64
 	// quietSince is the time of the last record or failure. failingSince is zero unless the last round has failed.
@@ -58,11 +56,13 @@ type worker struct {
 }
 
 func (c *consumer) readQueue(ctx context.Context, cluster Cluster) (err error) {
-	w := &worker{consumer: c, nodes: map[int32]*shareSession{}, passed: map[int32]bool{}, caughtUp: map[int32]bool{}}
+	w := &worker{consumer: c, nodes: map[int32]*shareSession{}, older: map[int32]int64{}, newer: map[int32]int64{},
+		caughtUp: map[int32]bool{}}
 	if w.ends, err = c.offsetsAt(ctx, c.newRanges(), atEnd); err != nil {
 		return err
 	}
-	begins := w.beginsAtEnd(ctx, cluster)
+	w.backlog, err = c.queueProgress(ctx, c.query.Group, slices.Collect(maps.Keys(w.ends))) // only notes need it
+	begins := err == nil && len(w.backlog) == 0 && w.beginsAtEnd(ctx, cluster)
 	if w.seat, err = c.takeSeat(ctx, c.query.Group, c.layout.id); err != nil {
 		return err
 	}
@@ -83,45 +83,25 @@ func (c *consumer) readQueue(ctx context.Context, cluster Cluster) (err error) {
 }
 
 func (w *worker) work(ctx context.Context) error {
-	w.quietSince, w.earlierAt = time.Now(), time.Now()
+	w.quietSince, w.olderAt = time.Now(), time.Now()
 	for {
 		assigned, err := w.seat.ranges()
 		if err = cmp.Or(ctx.Err(), err, w.refresh(ctx, layoutEvery)); err != nil {
 			return cmp.Or(ctx.Err(), err)
 		}
-		wanted := slices.DeleteFunc(slices.Clone(assigned), func(index int32) bool { return w.caughtUp[index] })
+		wanted := w.unfinished(assigned)
 		if len(wanted) == 0 && len(assigned) > 0 {
 			return nil
 		}
 		if err := w.round(ctx, wanted); err != nil {
 			return err
 		}
-		if w.catchUp(ctx); !w.query.Follow && w.drained(ctx, assigned) {
+		if w.query.Follow {
+			continue
+		}
+		if w.catchUp(ctx, assigned); w.drained(ctx, assigned) {
 			return nil
 		}
-	}
-}
-
-// catchUp ends the read of the ranges that have nothing left from before it began. A later record alone does not prove
-// that, because it passes those that have failed before.
-func (w *worker) catchUp(ctx context.Context) {
-	if len(w.passed) == 0 {
-		return
-	}
-	ranges, patience := slices.Sorted(maps.Keys(w.passed)), stuckAfter
-	if w.query.Ack == Release { // the worker's own records keep the start back
-		patience = drainedAfter
-	}
-	starts, _, _ := w.queueProgress(ctx, w.query.Group, ranges) // after an error, the time is all that it knows
-	for _, index := range ranges {
-		if starts[index] < w.ends[index] && time.Since(w.earlierAt) < patience {
-			continue
-		} else if starts[index] < w.ends[index] && w.query.Ack != Release {
-			w.note(fmt.Sprintf("group %q has unfinished records in %s/%d that it does not deliver now; vtopctl group "+
-				"describe shows why", w.query.Group, w.topic, index))
-		}
-		w.caughtUp[index] = true
-		delete(w.passed, index)
 	}
 }
 
@@ -212,9 +192,10 @@ func (w *worker) deliver(ctx context.Context, node *shareSession) error {
 		}
 		w.read, w.matched, w.streak = w.read+1, w.matched+1, w.streak+1
 		if r.Offset < w.ends[r.Partition] {
-			w.earlierAt = time.Now()
-		} else if !w.query.Follow {
-			w.passed[r.Partition] = true
+			w.older[r.Partition]++
+			w.olderAt = time.Now()
+		} else {
+			w.newer[r.Partition]++
 		}
 		return w.query.Ack, nil
 	})
@@ -262,29 +243,6 @@ func (w *worker) acknowledge(ctx context.Context, node *shareSession) (fatal err
 		w.note(err.Error())
 	}
 	return fatal
-}
-
-// drained reports whether the member's ranges have nothing more for it, and says what the group has left.
-func (w *worker) drained(ctx context.Context, assigned []int32) bool {
-	quiet := time.Since(w.quietSince)
-	if quiet < drainedAfter {
-		return false
-	}
-	_, lag, _ := w.queueProgress(ctx, w.query.Group, assigned) // after an error, the quiet time is all that it knows
-	if w.query.Ack == Release {
-		lag -= w.matched // it still holds those
-	}
-	if lag > 0 && quiet < stuckAfter && w.query.Ack != Release {
-		return false
-	} else if lag > 0 {
-		w.note(fmt.Sprintf("group %q has unfinished records that it does not deliver now (%d); vtopctl group describe "+
-			"shows why", w.query.Group, lag))
-	}
-	if others := len(w.layout.leaders) - len(assigned); others > 0 {
-		w.note(fmt.Sprintf("group %q has assigned %d of the %d ranges of %s only to other members", w.query.Group, others,
-			len(w.layout.leaders), w.topic))
-	}
-	return true
 }
 
 // finish releases what the worker holds, and leaves the group.
