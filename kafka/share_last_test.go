@@ -193,6 +193,22 @@ func TestShareFetch_ACrashGivesUpNoRecordThatWasSingledOut(t *testing.T) {
 	}
 }
 
+// The member may have crashed on a record from another node.
+func TestShareFetch_OnlyItsSecondCrashGivesUpARecord(t *testing.T) {
+	c := newQueueCluster(t, 1, nil)
+	c.configure("share.delivery.count.limit", "2")
+	c.write(0, 1, 1, nil)
+	w := c.worker("a")
+	c.want(w.fetch(), "0:0-0#1")
+	w.judge(0, share.Release)
+	c.want(w.fetch(), "0:0-0#2")
+	c.crash(w)
+	w = c.worker("b")
+	c.want(w.pollFor(10*time.Second), "0:0-0#2")
+	w.Close()
+	c.awaitProgress("{1 []}")
+}
+
 func TestShareFetch_AnUnreadableLastDeliveryStopsNoOtherRange(t *testing.T) {
 	c := newQueueCluster(t, 2, nil)
 	c.configure("share.delivery.count.limit", "2")
@@ -211,12 +227,37 @@ func TestShareFetch_ManyInheritedLastDeliveriesDoNotHoldBackNewRecords(t *testin
 	c.grant(c.ranges[1], "n2", true)
 	c.write(0, 100, 1, nil)
 	c.want(c.worker("a").fetch(only(0, 1)), "0:0-99#1")
+	c.write(1, 1, 1, nil)
+	crashing := c.workerOfN2("a")
+	c.want(crashing.fetch(only(1, 2)), "1:0-0#1")
+	crashing.Close()
+	eventually(t, "the crash is stored", func() bool {
+		p, _ := c.nodes[0].State().Shares(inside.Key{}).Get("q", c.ranges[1])
+		return len(p.Runs) > 0
+	})
 	r, _ := c.nodes[0].State().Range(c.ranges[0])
 	p, _ := c.nodes[0].State().Shares(inside.Key{}).Get("q", r.ID)
 	c.mustApply(&fsm.UpdateShares{Items: []fsm.ShareUpdate{{Group: "q", Range: r.ID, Epoch: r.Lease.Epoch,
 		ShareEpoch: p.Epoch, Runs: []share.Run{{First: 0, End: 100, Deliveries: 4}}}}})
 	c.write(1, 1, 1, nil)
-	c.want(c.workerOfN2("first").fetch(only(1, 2)), "1:0-0#1")
+	c.want(c.workerOfN2("first").fetch(only(1, 2)), "1:1-1#1") // offset 0 may crash the member again
+}
+
+// A member that singles out one record judges the others singly too.
+func TestShareFetch_AFewNeighboursCanBeSingledOut(t *testing.T) {
+	const accept, release = share.Accept, share.Release
+	for want, verdicts := range map[string][]int8{
+		"0:0-1#2 0:3-3#2": {release, release, accept, release, accept},
+		"0:0-0#2":         {release, release, accept, accept, accept},
+	} {
+		c := newQueueCluster(t, 1, nil)
+		c.configure("share.delivery.count.limit", "2")
+		c.write(0, 5, 1, nil)
+		w := c.worker("a")
+		c.want(w.fetch(), "0:0-4#1")
+		w.judge(0, verdicts...)
+		c.want(w.fetch(), want)
+	}
 }
 
 func TestShareFetch_OtherNodesWaitForTheLastDeliveriesThatAMemberInherits(t *testing.T) {
@@ -228,6 +269,14 @@ func TestShareFetch_OtherNodesWaitForTheLastDeliveriesThatAMemberInherits(t *tes
 	c.want(crashing.fetch(only(0, 1)), "0:0-0#1")
 	c.crash(crashing)
 	c.write(1, 1, 1, nil)
+
+	// A node may get a member's fetch before it has applied the assignment that caused it.
+	c.topic("mail", 1)
+	join := shareHeartbeat("early")
+	join.SubscribedTopicNames = []string{"mail"}
+	c.want(codeText(dial(t, c.coordinator("q")).ask(t, join).(*kmsg.ShareGroupHeartbeatResponse).ErrorCode), "")
+	c.want(c.workerOfN2("early").fetch(only(1, 2)), "")
+
 	here, there := c.worker("first"), c.workerOfN2("first")
 	c.want(there.fetch(only(1, 2)), "")
 	c.want(here.poll(only(0, 1)), "0:0-0#2")

@@ -16,6 +16,8 @@ var intendedForShares = []intended{
 	{when: "A record of a share group has only its last delivery left",
 		kafka: "a member can hold it with others, any of which may crash it",
 		vtop:  "a member gets it alone, unless one has released it and finished its neighbours"},
+	{when: "A record's last delivery ends without an acknowledgement, unlike the one before",
+		kafka: "gives it up", vtop: "repeats that delivery once"},
 	{when: "A share group names a topic for dead letters that does not exist or does not accept them",
 		kafka: "accepts the setting", vtop: "INVALID_CONFIG, with the remedy"},
 	{when: "A share group is full",

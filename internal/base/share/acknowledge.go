@@ -80,8 +80,8 @@ func (q *Queue) Acknowledge(h Holder, acks []Ack, now time.Time, settings Settin
 	}
 	defer q.tidy()
 	runs := verdictRuns(acks, q.start)
-	for i, run := range runs {
-		alone := run.Len() == 1 && i+1 < len(runs) && runs[i+1].finishes() && (i == 0 || runs[i-1].finishes())
+	singleOut(runs)
+	for _, run := range runs {
 		q.edit(run.Offsets, func(s *span) {
 			switch {
 			case run.verdict == Reject && settings.LetterTopic != "":
@@ -93,7 +93,7 @@ func (q *Queue) Acknowledge(h Holder, acks []Ack, now time.Time, settings Settin
 			case run.verdict == abandon:
 				s.sent = true // the member has it, even if the leader has not yet noted that
 				q.unlock(s, true, settings)
-			case run.verdict == Release && (alone || s.failure == singledOut):
+			case run.verdict == Release && (run.singled || s.failure == singledOut):
 				q.fail(s, singledOut, settings)
 			default:
 				q.fail(s, unexplained, settings)
@@ -107,6 +107,24 @@ func (q *Queue) Acknowledge(h Holder, acks []Ack, now time.Time, settings Settin
 type verdictRun struct {
 	Offsets
 	verdict int8
+	// singled says that each of the records has failed by itself.
+	singled bool
+}
+
+// singleOut marks the short releases between finished records, if one of them has a single record. Otherwise the member
+// may release a whole poll, or a part of it, because of one record.
+func singleOut(runs []verdictRun) {
+	const short = 8
+	between := func(i int) bool {
+		return runs[i].verdict == Release && i+1 < len(runs) && runs[i+1].finishes() && (i == 0 || runs[i-1].finishes())
+	}
+	judgesEach := false
+	for i := range runs {
+		judgesEach = judgesEach || between(i) && runs[i].Len() == 1
+	}
+	for i := range runs {
+		runs[i].singled = judgesEach && between(i) && runs[i].Len() <= short
+	}
 }
 
 func (r verdictRun) finishes() bool { return r.verdict == Accept || r.verdict == Reject }
@@ -116,7 +134,7 @@ func verdictRuns(acks []Ack, start vtop.Offset) (runs []verdictRun) {
 	for _, a := range acks {
 		for first := max(a.First, start); first <= a.Last; {
 			verdict, end := a.runAt(first)
-			runs, first = append(runs, verdictRun{Offsets{first, end}, verdict}), end
+			runs, first = append(runs, verdictRun{Offsets: Offsets{first, end}, verdict: verdict}), end
 		}
 	}
 	return runs

@@ -44,7 +44,7 @@ func (q *Queue) Next(d *Demand, from vtop.Offset) (_ vtop.Offset, ok bool) {
 // firstAvailable returns the available span with the lowest offsets at or above from. That of the new offsets is empty.
 func (q *Queue) firstAvailable(d *Demand, from vtop.Offset) span {
 	for _, s := range q.spans[q.find(from):] {
-		if s.available() && d.Kinds&s.kind(d.Settings) != 0 {
+		if s.available() && d.Kinds&s.kind(d.Settings)&^New != 0 {
 			s.First = max(s.First, from)
 			return s
 		}
@@ -57,7 +57,7 @@ func (q *Queue) room(d *Demand, s span) (n int64) {
 	switch {
 	case s.Len() > 0:
 		n = s.portion(d.Settings)
-	case !d.NoNew && d.Kinds&Ordinary != 0:
+	case !d.NoNew && d.Kinds&New != 0:
 		n = d.Settings.Locks - q.open
 	}
 	if d.Strict {
@@ -102,7 +102,7 @@ func (q *Queue) take(d *Demand, s span, locks []Lock) []Lock {
 	q.grow(s.End)
 	q.edit(s.Offsets, func(s *span) { s.state = locked })
 	d.Records, d.Taken = d.Records-s.Len(), s.kind(d.Settings)
-	d.Kinds = d.Taken
+	d.Kinds &= d.Taken
 	if last := len(locks) - 1; last >= 0 && locks[last].End == s.First && locks[last].Deliveries == locked.deliveries {
 		locks[last].End = s.End
 		return locks
@@ -170,13 +170,13 @@ func (q *Queue) Expire(now time.Time, settings Settings) (next time.Time) {
 	return next
 }
 
-// unlock ends a lock that got no verdict. A record that was singled out is not alone in its last delivery, so another
-// one may be the cause. It gets that delivery again, alone.
+// unlock ends a lock that got no verdict. If that is new for a record in its last delivery, another one is the likely
+// cause: clients fetch from all nodes in advance. It gets that delivery again, alone.
 func (q *Queue) unlock(s *span, counts bool, settings Settings) {
 	switch {
 	case !counts || !s.sent:
 		undo(s)
-	case s.failure == singledOut && s.deliveries >= settings.Deliveries:
+	case s.failure != unanswered && s.deliveries >= settings.Deliveries:
 		s.failure = unanswered
 		undo(s)
 	default:

@@ -5,6 +5,7 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -23,8 +24,8 @@ type entry struct {
 	holder            Holder
 	sent              bool
 	expires           time.Time
-	// singled says that a member has released it between two finished records.
-	singled bool
+	// singled says that a member has released it between finished records, and crashed that it had no last verdict.
+	singled, crashed bool
 	// storedFinished and storedFailures are what a failover must keep.
 	storedFinished bool
 	storedFailures int16
@@ -134,11 +135,11 @@ func (m *model) kind(e *entry) Kinds {
 	return Last
 }
 
-// abandon ends a lock without a verdict. That gives up only a record that was alone.
+// abandon ends a lock without a verdict. That gives up only a record whose delivery before has ended so too.
 func (m *model) abandon(e *entry, counts bool) {
-	spared := e.singled && e.failures+1 >= m.settings.Deliveries
+	spared := !e.crashed && e.failures+1 >= m.settings.Deliveries
 	m.end(e, counts && !spared)
-	e.singled = e.singled && !counts
+	e.singled, e.crashed = e.singled && !counts, e.crashed || counts
 }
 
 func (m *model) eachHeld(h Holder, fn func(*entry)) {
@@ -225,13 +226,22 @@ func (m *model) give(t *rapid.T, h Holder, first vtop.Offset, count int) {
 		case Renew:
 			e.expires = m.now.Add(m.settings.LockTime)
 		default:
-			verdict := func(at vtop.Offset) int8 { return a.Verdicts[int(at-a.First)%n] }
-			finished := func(at vtop.Offset) bool { return verdict(at) == Accept || verdict(at) == Reject }
-			alone := o < a.Last && finished(o+1) && (o == max(a.First, start) || finished(o-1))
-			e.singled = verdict(o) == Release && (e.singled || alone)
+			e.singled = a.Verdicts[int(o-a.First)%n] == Release && (e.singled || singles(a, max(a.First, start), o))
+			e.crashed = false
 			m.end(e, true)
 		}
 	}
+}
+
+// singles reports whether the verdicts from an offset on single out the record at another.
+func singles(a Ack, from, at vtop.Offset) bool {
+	text := "F" // F finishes a record, and r releases it
+	for o := from; o <= a.Last; o++ {
+		text += string("-FrF-"[a.Verdicts[int(o-a.First)%len(a.Verdicts)]])
+	}
+	before, after := strings.TrimRight(text[:at-from+1], "r"), strings.TrimLeft(text[at-from+1:], "r")
+	return strings.Contains(text, "FrF") && strings.HasSuffix(before, "F") && strings.HasPrefix(after, "F") &&
+		len(text)-len(before)-len(after) <= 8
 }
 
 func (m *model) endLocks(t *rapid.T) {
@@ -278,7 +288,7 @@ func (m *model) failOver(*rapid.T) {
 	m.queue = NewQueue(m.stored)
 	for i := range m.entries {
 		e := &m.entries[i]
-		e.singled = false
+		e.singled, e.crashed = false, false
 		e.holder, e.unsaved, e.finished, e.failures, e.letter = 0, false, e.storedFinished, e.storedFailures, e.storedLetter
 	}
 }

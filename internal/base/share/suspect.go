@@ -8,10 +8,11 @@ import "slices"
 // Kinds is a set of the kinds of records.
 type Kinds uint8
 
-// The kinds. A response has only one.
+// The kinds. A response has only one, or only Ordinary records.
 const (
-	// Ordinary records are new, or have failed only a few times.
-	Ordinary Kinds = 1 << iota
+	// New records were never delivered, and Retried ones have failed only a few times.
+	New Kinds = 1 << iota
+	Retried
 	// Suspect records have failed in half of their deliveries.
 	Suspect
 	// Last records are suspects that have only their last delivery left.
@@ -19,6 +20,9 @@ const (
 	// Failing records would be suspects, but were singled out. They come together, and without others: a member may
 	// release all records of a poll because of one.
 	Failing
+
+	// Ordinary records need no care.
+	Ordinary = New | Retried
 )
 
 // kindAfter returns the kind of a record that was not singled out.
@@ -40,8 +44,8 @@ const (
 	unexplained failure = iota
 	// unanswered says that its last lock ended without a verdict, as after a crash.
 	unanswered
-	// singledOut says that a member has released it, and finished its neighbours. So it fails by itself, and crashes
-	// nobody.
+	// singledOut says that a member has released it, and finished the records around it. So it fails by itself, and
+	// crashes nobody.
 	singledOut
 )
 
@@ -109,4 +113,10 @@ func (p Progress) Suspects(settings Settings) (all, last int64) {
 		}
 	}
 	return all, last
+}
+
+// Last is the second result of Suspects. It stays because release 0.5 offers it through fsm.ShareProgress.
+func (p Progress) Last(settings Settings) int64 {
+	_, last := p.Suspects(settings)
+	return last
 }

@@ -19,7 +19,7 @@ const (
 //
 //   - The turn belongs to the leader of the first range that has records for their last delivery.
 //   - A member that gets a range with such records probably replaces one that crashed. It gets nothing else until they
-//     are finished. If they are too many for a crash, it only gets no other suspects.
+//     are finished. If they are too many for a crash, it gets new records too.
 //   - Both rules end if that first range stands still for a lock time, because it may be unreadable.
 //
 // The zero value is ready for the first Look.
@@ -83,8 +83,8 @@ func (t *Turn) Look(ranges []MemberRange, now time.Time, settings Settings) {
 	stuck := now.Sub(t.stood) > settings.LockTime
 	t.Mine = !spread || first.Last > 0 && (stuck || first.Here && now.Sub(t.began) >= settleTime)
 	if spread && inherited > 0 && !stuck {
-		if t.Pauses = Suspect | Failing; !t.many {
-			t.Pauses |= Ordinary
+		if t.Pauses = Retried | Suspect | Failing; !t.many {
+			t.Pauses |= New
 		}
 	}
 	if spread && suspects {

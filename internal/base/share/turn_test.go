@@ -58,7 +58,7 @@ func TestTurn_NewRecordsWaitOnlyForWhatACrashCanLeave(t *testing.T) {
 		var turn Turn
 		for last := tc.last; last > 0; last-- {
 			turn.Look([]MemberRange{{Suspects: last, Last: last}}, time.Unix(0, 0), Settings{Deliveries: tc.limit})
-			if turn.Pauses&Suspect == 0 || (turn.Pauses&Ordinary != 0) != tc.waits {
+			if turn.Pauses&Retried == 0 || (turn.Pauses&New != 0) != tc.waits {
 				t.Fatalf("%+v: with %d left, the kinds %b wait", tc, last, turn.Pauses)
 			}
 		}

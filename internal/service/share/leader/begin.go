@@ -39,6 +39,7 @@ func (r *Request) FollowAssignment(st *fsm.State) (newTopic bool) {
 		return false
 	}
 	se.assigned, se.assignment = r.service.cfg.Assigned(m), m.Assignment
+	se.suspects.looked = time.Time{} // the new ranges may have suspects
 	return lacksProgress(st, se.group, se.assigned)
 }
 
@@ -69,8 +70,8 @@ func (r *Request) Begin(ctx context.Context, ranges []vtop.Range) map[vtop.Range
 	return failed
 }
 
-// BeginSubscribed starts a group that has begun before in the topics that its members have added since. Their next fetch
-// may come only after a long job. That fetch also makes up for a failure here.
+// BeginSubscribed starts a group that has begun before in the topics that its members have added since. Their next
+// fetch may come only after a long job. That fetch also makes up for a failure here.
 func (s *Service) BeginSubscribed(ctx context.Context, group string) {
 	st := s.cfg.State()
 	if !feature.Enabled(feature.FixedStarts, st.Cluster().Level) || !st.Shares(inside.Key{}).Has(group) {

@@ -37,7 +37,7 @@ func (r *Request) plan(st *fsm.State, ranges []vtop.Range, now time.Time) []shar
 	offered := slices.ContainsFunc(queues, func(q *queue) bool {
 		return q.sees(func(rules *share.Queue) bool { return rules.OffersLast(r.Settings) })
 	})
-	if offered || s.turn.Poll > 0 || now.Sub(s.looked) >= lookEvery {
+	if offered || s.turn.Poll > 0 || slices.ContainsFunc(ranges, se.lacksLocked) || now.Sub(s.looked) >= lookEvery {
 		s.looked = now
 		s.turn.Look(r.memberRangesLocked(st), now, r.Settings)
 	}
@@ -86,11 +86,18 @@ func (s *Service) queuesOf(group string, ranges []vtop.Range) []*queue {
 	return queues
 }
 
-// memberRangesLocked describes those of the member's ranges that clients can see, in order. Until this node has applied
-// its first assignment, it takes all that the group has begun.
+// lacksLocked reports whether a range is missing in the member's assignment, as this node knows it.
+func (se *session) lacksLocked(id vtop.Range) bool {
+	_, has := slices.BinarySearchFunc(se.assigned, id, vtop.Range.Compare)
+	return !has
+}
+
+// memberRangesLocked describes those of the member's ranges that clients can see, in order. A member may fetch before
+// this node has applied its assignment. Until then, it takes all ranges that the group has begun.
 func (r *Request) memberRangesLocked(st *fsm.State) []share.MemberRange {
 	group, ranges := r.session.group, r.session.assigned
-	if len(ranges) == 0 {
+	if slices.ContainsFunc(r.Ranges, r.session.lacksLocked) {
+		ranges = nil
 		for p := range st.Shares(inside.Key{}).Of(group) {
 			ranges = append(ranges, p.Range)
 		}

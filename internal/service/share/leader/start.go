@@ -45,7 +45,7 @@ func (rule StartRule) allowsFloor(st *fsm.State, r *fsm.Range) bool {
 	return rule.Since < 0
 }
 
-// Find returns the start in each range, or fsm.NoOffset if this node's logs cannot tell before ctx ends.
+// Find returns the start in each range, or fsm.NoOffset if this node's logs cannot find it before ctx ends.
 func (rule StartRule) Find(ctx context.Context, logs Ranges, ranges []vtop.Range) []vtop.Offset {
 	starts := slices.Repeat([]vtop.Offset{fsm.NoOffset}, len(ranges))
 	for i := 0; i < len(ranges) && ctx.Err() == nil; i++ {
