@@ -64,6 +64,9 @@ func TestDeadLetters_FollowRejectionsAndTheLimit(t *testing.T) {
 	c.want(w.fetch(), "0:0-0#2")
 	c.awaitProgress("{0 [{0 1 false 1 0} {1 4 true 0 0}]}")
 	w.Close()
+	w = c.worker("b")
+	c.want(w.poll(), "0:0-0#2") // its first crash does not give it up
+	w.Close()
 	c.awaitProgress("{4 []}")
 	c.want(c.letters(box), "1#1:600, 2#1:600, 3#1:0 the record has 2000 bytes, and a letter at most 1000, 0#2:600")
 	if s := c.nodes[0].shares; s.Letters() != 4 || s.GivenUp() != 0 {
