@@ -120,7 +120,8 @@ func (r *restoring) addRange(in RestoredRange) *Refusal {
 		last.Epoch += skippedEpochs
 	}
 	rg := &Range{ID: in.ID, ConfigVersion: 1, QuorumPosition: NoOffset, LastEpoch: max(last.Epoch, r.s.firstEpoch),
-		LogStart: in.LogStart, CatalogueEnd: in.LogStart, RestoredIndex: r.index, Tier: in.Tier, Copy: in.Copy}
+		LogStart: in.LogStart, CatalogueEnd: in.LogStart, RestoredIndex: r.index, Tier: in.Tier, Copy: in.Copy,
+		CutOver: in.CutOver}
 	rg.Epochs, rg.RestoredEpoch, rg.Compaction.Progress = in.Epochs.Trim(rg.Start()), rg.LastEpoch, in.Progress
 	marks := slices.Clone(in.Progress.Marks)
 	for i := range marks {

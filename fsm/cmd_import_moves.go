@@ -189,10 +189,14 @@ func (c *FinishImport) check(s *shape) {
 	for _, t := range c.Topics {
 		s.must(addNew(seen, t.ID), "topic %s is listed twice", t.ID)
 		for _, r := range t.Ranges {
-			s.must(r.Copied >= 0 && r.Copied <= r.Next && r.Next-r.Copied <= limits.CutOverGap,
-				"invalid gap from offset %d to %d", r.Copied, r.Next)
+			s.cutOver(r)
 		}
 	}
+}
+
+func (s *shape) cutOver(r RangeCutOver) {
+	s.must(r.Copied >= 0 && r.Copied <= r.Next && r.Next-r.Copied <= limits.CutOverGap,
+		"invalid gap from offset %d to %d", r.Copied, r.Next)
 }
 
 func (c *FinishImport) checkValues(level Level) error {

@@ -173,6 +173,7 @@ func (c *LoadRestore) check(s *shape) {
 func (s *shape) restoredRange(r RestoredRange) {
 	s.offset("log start", r.LogStart)
 	s.text("reason", r.Copy.Stopped)
+	s.cutOver(r.CutOver)
 	s.atMost("marks", len(r.Progress.Marks), MaxCompactionMarks)
 	previous := vtop.EpochStart{Start: -1}
 	for _, e := range r.Epochs {

@@ -137,7 +137,7 @@ func everyPart() RestorePart {
 	return RestorePart{
 		Topics: []RestoredTopic{{uuid(3), map[string]string{"a": "1"}, nil}},
 		Ranges: []RestoredRange{{r, 2, vtop.EpochTable{{Epoch: 3, Start: 1}},
-			CompactionProgress{9, 2, []CompactionMark{{9, 10}}}, Tier{}, RangeCopy{}}},
+			CompactionProgress{9, 2, []CompactionMark{{9, 10}}}, Tier{}, RangeCopy{}, RangeCutOver{}}},
 		Segments: []Segment{{r, 1, 9, 70, [32]byte{3}, 2, 3, 4}}, Markers: []DueMarker{{r, 1, 2, 3, true, 4}},
 		Offsets:  []RestoredOffset{{"g", GroupOffset{r, 5, 3, "m", 6, false}}},
 		Defaults: map[string]string{"b": "2"}, ACLs: []acl.Entry{mayRead("a")}, ACLMode: acl.Enforce,
@@ -248,6 +248,8 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 			c := *typed
 			c.Part.Offsets, c.Part.Shares = []RestoredOffset{{"g", moved[0].Offsets[0]}}, slices.Clone(c.Part.Shares)
 			c.Part.Shares[0].Runs = []share.Run{{First: 1, End: 2, Done: true, Deliveries: 3, Letter: share.AtLimit}}
+			c.Part.Ranges = slices.Clone(c.Part.Ranges)
+			c.Part.Ranges[0].CutOver = RangeCutOver{1, 2}
 			noZero(t, "LoadRestore", reflect.ValueOf(c))
 		case *ShowOffsetsTopic: // it has no field
 		default:

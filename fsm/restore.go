@@ -159,6 +159,7 @@ type RestoredRange struct {
 	Progress CompactionProgress `cbor:"4,keyasint,omitempty"`
 	Tier     Tier               `cbor:"5,keyasint,omitempty,omitzero" since:"tiering"`
 	Copy     RangeCopy          `cbor:"6,keyasint,omitempty,omitzero" since:"imports"`
+	CutOver  RangeCutOver       `cbor:"7,keyasint,omitempty,omitzero" since:"cut-over-points"`
 }
 
 // RestoredOffset is an offset of a group.

@@ -73,6 +73,10 @@ func TestStored_EveryVersionIsRestored(t *testing.T) {
 		if name >= "store-7" {
 			wantDueLetter(c, "refused")
 		}
+		if name >= "store-8" {
+			produce(c, "opened", "new")
+			wantRecords(c, "opened", "0:copied 1073741825:new")
+		}
 		destroy(c)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/archive"
 )
@@ -43,6 +44,9 @@ func topicOf(st *fsm.State, t *fsm.Topic) archive.Topic {
 	for rg := range st.RangesOfTopic(t.ID) {
 		out.Factor, out.Ranges[rg.ID.Index].Copy = max(out.Factor, rg.Factor), rg.Copy
 		out.Ranges[rg.ID.Index].Due = slices.Collect(st.DueMarkers(rg.ID))
+		if feature.Enabled(feature.CutOverPoints, st.Cluster().Level) {
+			out.Ranges[rg.ID.Index].CutOver = rg.CutOver
+		}
 		for group, o := range st.OffsetsOn(rg.ID) {
 			add(group, o)
 		}

@@ -79,12 +79,13 @@ func (b *rangeBackup) run(ctx context.Context) error {
 
 // giveUp makes the range stale. The attempt continues with the others, so it returns nil.
 func (b *rangeBackup) giveUp(cause error) error {
+	cutOver := b.out.CutOver
 	*b.out = b.stock.lastCopy(b.rg.ID)
 	if sealed := b.sealedCopy(); sealed.End() > sealedEnd(b.out) {
 		sealed.Offsets = b.out.Offsets
 		*b.out = sealed
 	}
-	b.out.Stale, b.out.Shares = textOf(cause), b.staleShares(b.out.Shares)
+	b.out.Stale, b.out.Shares, b.out.CutOver = textOf(cause), b.staleShares(b.out.Shares), cutOver
 	return nil
 }
 

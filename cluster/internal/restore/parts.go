@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
@@ -70,12 +71,24 @@ func configBytes(config map[string]string) (bytes int) {
 	return bytes
 }
 
+// cutOverOf is for a stale range too, which can end below its cut-over. The first leader fills the log up to the end of
+// a gap. Without one, new records follow the last restored one.
+func cutOverOf(r *archive.Range) fsm.RangeCutOver {
+	cut := r.CutOver
+	if cut.Next == cut.Copied {
+		return fsm.RangeCutOver{Copied: min(cut.Copied, r.End()), Next: min(cut.Next, r.End())}
+	}
+	cut.Copied = max(min(cut.Copied, r.End()), cut.Next-limits.CutOverGap)
+	return cut
+}
+
 func (p *parts) addRange(id vtop.Range, r *archive.Range) {
 	part := p.next(24*(len(r.Epochs)+len(r.Progress.Marks)) + len(r.Copy.Stopped))
 	tier := r.TierSums()
 	tier.Borrowed = tier.Bytes
 	part.Ranges = append(part.Ranges,
-		fsm.RestoredRange{ID: id, LogStart: r.LogStart, Epochs: r.Epochs, Progress: r.Progress, Tier: tier, Copy: r.Copy})
+		fsm.RestoredRange{ID: id, LogStart: r.LogStart, Epochs: r.Epochs, Progress: r.Progress, Tier: tier, Copy: r.Copy,
+			CutOver: cutOverOf(r)})
 	for _, o := range r.Objects { // a slice becomes an ordinary segment
 		part = p.next(0)
 		part.Segments = append(part.Segments, fsm.Segment{Range: id, Base: o.Base, End: o.End, Bytes: o.Bytes, Root: o.Root,

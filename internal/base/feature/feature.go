@@ -107,6 +107,8 @@ const (
 	UnreadInRecoveries
 	// FixedStarts are the command BeginShares, the call FindStarts, and the rule that a new topic starts its subscribers.
 	FixedStarts
+	// CutOverPoints are the bounds of a cut-over in a restored range, and version 8 of a point.
+	CutOverPoints
 )
 
 // The levels of this build.
@@ -182,6 +184,7 @@ var table = [...]struct {
 
 	UnreadInRecoveries: {16, "unread-in-recoveries", "records that a recovery gives up count as never read"},
 	FixedStarts:        {16, "fixed-starts", "a share group begins in all its topics together, and at 0 in a new one"},
+	CutOverPoints:      {16, "cut-over-points", "a backup keeps the offsets at which an import had its cut-over"},
 }
 
 // All returns the features, ordered by level.

@@ -30,8 +30,9 @@ const (
 	packedVersion = 5
 	shareVersion  = 6
 	// letterVersion has records that wait for their dead letter.
-	letterVersion = 7
-	lastVersion   = letterVersion
+	letterVersion  = 7
+	cutOverVersion = 8
+	lastVersion    = cutOverVersion
 )
 
 func appendFrame(b []byte, magic string, version uint32, body []byte) []byte {

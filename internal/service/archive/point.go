@@ -72,6 +72,8 @@ type Range struct {
 	Copy fsm.RangeCopy `cbor:"10,keyasint,omitempty,omitzero"`
 	// Shares may reach above End. The first epoch after a restore cuts them.
 	Shares []Share `cbor:"11,keyasint,omitempty"`
+	// CutOver is set for a range that was imported. It may reach above End.
+	CutOver fsm.RangeCutOver `cbor:"12,keyasint,omitempty,omitzero"`
 }
 
 // Share is the progress of one share group in a range.
@@ -199,6 +201,16 @@ func (p *Point) shareVersion() (version uint32) {
 		}
 	}
 	return version
+}
+
+// hasCutOvers reports whether a range was imported and opened.
+func (p *Point) hasCutOvers() bool {
+	for _, r := range p.Ranges() {
+		if r.CutOver != (fsm.RangeCutOver{}) {
+			return true
+		}
+	}
+	return false
 }
 
 // Complete reports whether no range of the topic is stale.

@@ -45,6 +45,9 @@ func (p *Point) Encode() ([]byte, error) {
 	if p.hasPacks() {
 		version = packedVersion
 	}
+	if p.hasCutOvers() {
+		version = cutOverVersion
+	}
 	if version = max(version, p.shareVersion()); version >= packedVersion {
 		body = compress(body)
 	}
