@@ -29,7 +29,10 @@ type Producer struct {
 }
 
 // Build creates a batch that passes Check if it has at least one record. It panics if the codec does not exist.
-func Build(spec Spec) Batch {
+func Build(spec Spec) Batch { return build(spec, func(i int) int64 { return int64(i) }) }
+
+// build is Build for records whose distances from Base may have gaps.
+func build(spec Spec, offsetDelta func(i int) int64) Batch {
 	const usualFields = 16
 	size := HeaderSize
 	for i := range spec.Records {
@@ -43,7 +46,7 @@ func Build(spec Spec) Batch {
 			baseTime, maxTime = r.Timestamp, r.Timestamp
 		}
 		maxTime = max(maxTime, r.Timestamp)
-		fields = appendFields(fields[:0], r, r.Timestamp-baseTime, int64(i))
+		fields = appendFields(fields[:0], r, r.Timestamp-baseTime, offsetDelta(i))
 		b = appendBytes(b, fields)
 	}
 	producer := Producer{ID: NoProducer, Epoch: -1, Sequence: -1}
@@ -53,7 +56,7 @@ func Build(spec Spec) Batch {
 	b.Stamp(spec.Base, spec.Epoch)
 	b[offMagic] = Magic
 	binary.BigEndian.PutUint16(b[offAttributes:], uint16(spec.Codec))
-	binary.BigEndian.PutUint32(b[offLastDelta:], uint32(len(spec.Records)-1))
+	binary.BigEndian.PutUint32(b[offLastDelta:], uint32(offsetDelta(len(spec.Records)-1)))
 	binary.BigEndian.PutUint64(b[offBaseTimestamp:], uint64(baseTime))
 	binary.BigEndian.PutUint64(b[offMaxTimestamp:], uint64(maxTime))
 	binary.BigEndian.PutUint64(b[offProducerID:], uint64(producer.ID))
