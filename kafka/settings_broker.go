@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -77,6 +78,17 @@ func (c *call) brokerConfigs(n *fsm.Node) (out []described) {
 		}
 	}
 	slices.SortFunc(out, func(a, b described) int { return cmp.Compare(a.Name, b.Name) })
+	return out
+}
+
+// BrokerSettings returns the values that DescribeConfigs has for this node. It is empty until the node is registered.
+func (s *Server) BrokerSettings(inside.Key) map[string]string {
+	out := map[string]string{}
+	if n, ok := s.node.State().Node(s.node.Self()); ok {
+		for _, entry := range (&call{server: s, node: s.node}).brokerConfigs(n) {
+			out[entry.Name] = *entry.Value
+		}
+	}
 	return out
 }
 

@@ -34,6 +34,8 @@ type retained struct {
 	sealedAt func(storage.SegmentInfo) time.Time
 	// growth is in offsets per second.
 	growth float64
+	// copied is the end of the imported records while retention spares an imports.Backlog, and otherwise 0.
+	copied vtop.Offset
 }
 
 // expiry says when retention deletes a record.
@@ -46,6 +48,23 @@ type expiry struct {
 
 // expiryOf follows the rules of replica.Engine.retain. It returns false if the record is not expected to be deleted.
 func (l *retained) expiryOf(offset vtop.Offset, now time.Time) (out expiry, expires bool) {
+	if l.copied == 0 || len(l.segments) == 0 {
+		return l.expiryAfter(offset, 0, now)
+	}
+	room, last := l.config.SegmentBytes, offset
+	for _, s := range l.segments {
+		if s.End > l.copied && room >= 0 {
+			room -= s.Bytes
+		} else if s.End > l.copied {
+			break
+		}
+		last = max(last, s.End-1)
+	}
+	return l.expiryAfter(last, max(room, 0), now)
+}
+
+// expiryAfter is expiryOf for a record that waits until some more bytes are written.
+func (l *retained) expiryAfter(offset vtop.Offset, more int64, now time.Time) (out expiry, expires bool) {
 	at, bytes, after := -1, int64(0), int64(0)
 	for i, s := range l.segments {
 		if bytes += s.Bytes; at >= 0 {
@@ -76,6 +95,9 @@ func (l *retained) expiryOf(offset vtop.Offset, now time.Time) (out expiry, expi
 		if out.halfGone = out.halfGone || after > limit/2; bySize < seconds {
 			seconds, out.setting = bySize, "retention.bytes"
 		}
+	}
+	if more > 0 {
+		seconds, out.halfGone = max(seconds, 0)+float64(more)/max(perSecond, 0), false
 	}
 	if seconds > forecastHorizon.Seconds() {
 		return out, false

@@ -41,9 +41,30 @@ func TestRetained_ExpiryFollowsTheRulesOfRetention(t *testing.T) {
 		"a range that does not grow": {-1, 4 * mb, 0, 0, expiry{}},
 	} {
 		log := retained{topicconfig.Config{RetentionTime: c.time, RetentionBytes: c.bytes, SegmentBytes: 2 * mb}, segments,
-			func(s storage.SegmentInfo) time.Time { return now.Add(sealedAt[s.Base]) }, c.growth}
+			func(s storage.SegmentInfo) time.Time { return now.Add(sealedAt[s.Base]) }, c.growth, 0}
 		if got, ok := log.expiryOf(c.offset, now); ok != (c.want != expiry{}) || ok && got != c.want {
 			t.Errorf("%s: %+v, %t, want %+v", name, got, ok, c.want)
+		}
+	}
+}
+
+// Both sealed segments are beyond retention.bytes, and the first is from an import.
+func TestRetained_ABacklogWaitsForASegmentOfLaterRecords(t *testing.T) {
+	const mb = 1_000_000
+	now := time.Unix(1e9, 0)
+	log := retained{config: topicconfig.Config{RetentionTime: -1, RetentionBytes: mb}, copied: 2000,
+		sealedAt: func(storage.SegmentInfo) time.Time { return now },
+		segments: []storage.SegmentInfo{{End: 2000, Bytes: 2 * mb}, {Base: 2000, End: 4000, Bytes: 2 * mb},
+			{Base: 4000, End: 5000, Bytes: mb}}}
+	for _, c := range []struct {
+		segment int64
+		growth  float64
+		expires bool
+		left    time.Duration
+	}{{mb, 0, true, 0}, {10 * mb, 0, false, 0}, {10 * mb, 1, true, 8000 * time.Second}} {
+		log.config.SegmentBytes, log.growth = c.segment, c.growth
+		if got, ok := log.expiryOf(100, now); ok != c.expires || got.left != c.left {
+			t.Errorf("%+v: got %+v, %t", c, got, ok)
 		}
 	}
 }

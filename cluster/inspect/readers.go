@@ -155,6 +155,9 @@ func (w *watchedRange) forecasts(n *cluster.Node, state *fsm.State, r *fsm.Range
 func retainedOf(n *cluster.Node, state *fsm.State, t *fsm.Topic, r *fsm.Range, now time.Time) *retained {
 	log := new(retained)
 	log.config, _ = imports.Deletion(t)
+	if r.Start() < r.CutOver.Copied {
+		log.copied = r.CutOver.Copied
+	}
 	log.segments, _ = n.Segments(r.ID) // a replica that was just deleted has none
 	log.segments = withTiered(state, r, log.segments)
 	log.sealedAt = func(s storage.SegmentInfo) time.Time {

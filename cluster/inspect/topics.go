@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/service/defaults"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -24,6 +25,9 @@ func listTopics(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi
 	return out, nil
 }
 
+// drillPrefix begins the names of the topics that drills create.
+const drillPrefix = "vtop-drill-"
+
 func (a *Admin) createTopic(ctx context.Context, n *cluster.Node,
 	req adminapi.CreateTopicRequest) (*adminapi.TopicDetail, error) {
 	if req.Ranges < 0 || req.Ranges > fsm.MaxRangesPerTopic || req.Replicas < 0 || req.Replicas > fsm.MaxReplicas {
@@ -33,6 +37,12 @@ func (a *Admin) createTopic(ctx context.Context, n *cluster.Node,
 	level := uint32(n.State().Cluster().Level)
 	if err := topicconfig.ValidateAt(level, req.Config, n.ReplicasFor(req.Replicas)); err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
+	}
+	// A standby selects all names. That of a drill has the time, so no source needs it.
+	if _, exists := n.State().TopicByName(req.Name); !exists && !strings.HasPrefix(req.Name, drillPrefix) {
+		if err := imports.CheckUnreserved(n.State(), req.Name); err != nil {
+			return nil, adminapi.Errorf(adminapi.CodeConflict, "%v", err)
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()

@@ -40,6 +40,12 @@ func (l *importedLog) Append(b batch.Batch) (err error) {
 	return err
 }
 
+func (l *importedLog) Read(from vtop.Offset, bytes int) ([]byte, error) {
+	got, err := l.engine.Fetch(l.ld.r, vtop.FetchSpec{Offset: from, MaxBytes: bytes, AtLeastOne: true,
+		ClientEpoch: l.ld.epoch, LastFetchedEpoch: -1, Wait: true}, nil)
+	return got.Dst, err
+}
+
 func (l *importedLog) DeleteBefore(ctx context.Context, offset vtop.Offset) error {
 	if err := l.allowed(); err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/internal/service/retention"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -23,8 +24,8 @@ import (
 // limitWatch describes. Nothing expires by time while the clock is not trusted.
 //
 // Segments that a running repair has yet to copy are kept; the metadata checks that again, because a repair may begin
-// at any moment. So are segments from the oldest open transaction on. With dropTier, all tiered segments are deleted.
-// The result says when to call retain again.
+// at any moment. So are segments from the oldest open transaction on and, unless a disk is full, an imports.Backlog.
+// With dropTier, all tiered segments are deleted. The result says when to call retain again.
 func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership, cfg topicconfig.Config,
 	dropTier bool, hold hold) (next alarm) {
 	limits := retention.Total(cfg, ld.slot.limit.oversize(cfg, e.lacksSpace(rg)))
@@ -38,6 +39,7 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 		start, left, next.busy = rg.LogStart, left-rg.Tier.Bytes, true
 	}
 	limit := min(rg.Floor, max(hold.until, rg.LogStart), ld.log.Stable())
+	backlog := imports.BacklogOf(st, rg, start, cfg.SegmentBytes)
 	for seg := range sealedAbove(st, rg, start) {
 		old := doubt == nil && limits.TooOld(clock.Now.Sub(time.UnixMilli(seg.SealedAt)))
 		many := limits.TooMuch(seg.Bytes, left)
@@ -49,6 +51,10 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 			break
 		}
 		start, left = seg.End, left-seg.Bytes
+		backlog.Expire(seg.End, seg.Bytes)
+	}
+	if spared := backlog.Limit(start); spared < start && e.fullDisk(rg) == "" {
+		start = spared
 	}
 	if start > rg.Start() {
 		move := e.deletion(ctx, ld, start)

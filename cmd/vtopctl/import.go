@@ -27,10 +27,11 @@ settings follow within 30 seconds, and what the source deletes of a range is del
 import move-group, and producers for import finish. Nothing is written to the source.
 
 For TLS or a password, put a file such as old.toml into --import-logins on every node, and pass --login old:
-  tls = true               # or tls-ca = "ca.pem"; tls-cert and tls-key add a client certificate
-  user = "vtop-import"     # it needs Read and DescribeConfigs on the topics, and Describe on the cluster and groups
+  tls = true                # or tls-ca = "ca.pem"; tls-cert and tls-key add a client certificate
+  tls-host-check = "strict" # or "common-name" for a certificate with its name only in the CN, or "off"
+  user = "vtop-import"      # it needs Read and DescribeConfigs on the topics, and Describe on the cluster and groups
   password = "..."
-  sasl-mechanism = "PLAIN" # or SCRAM-SHA-256 or SCRAM-SHA-512
+  sasl-mechanism = "PLAIN"  # or SCRAM-SHA-256 or SCRAM-SHA-512
 
 With the name of a running import, it changes the settings that you give, and keeps the others. Copies that a
 cancellation or a restore has left continue where they end.

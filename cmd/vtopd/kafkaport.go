@@ -24,6 +24,7 @@ func (d *daemon) serveKafka(ctx context.Context) error {
 	d.operators.WatchTraffic(server.Traffic())
 	d.operators.WatchConnections(server.Connections, d.cfg.kafka.MaxConnections, d.limitOrigin)
 	d.operators.WatchMemory(server.MemoryWaits)
+	d.node.Importer(inside.Key{}).WatchSettings(func() map[string]string { return server.BrokerSettings(inside.Key{}) })
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	refused, admitted := d.node.Meta().Admission()

@@ -46,9 +46,10 @@ type cursor struct {
 	// tombstones is the source's delete.retention.ms, or unlimited if it does not compact.
 	tombstones int64
 
-	routed bool
-	leader source.Partition
-	retry  wait.Retry
+	// routed is set with leader, and compared once checkHistory has passed there.
+	routed, compared bool
+	leader           source.Partition
+	retry            wait.Retry
 	// served is when the range last got records. stuck is set while they wait long for a majority.
 	served time.Time
 	stuck  bool
@@ -63,6 +64,7 @@ type cursor struct {
 	// fresh and freshFor have the meanings of RangeCopy.FreshAt, FreshEnd and FreshFor.
 	fresh    moment
 	freshFor int64
+	first    firstCopy
 
 	// err has kept the range from being copied since errSince.
 	err      error
@@ -78,7 +80,21 @@ func newCursor(rg *fsm.Range, topic string, log Log) *cursor {
 	if rg.Copy.FreshAt != 0 && log.End() >= rg.Copy.FreshEnd { // a recovery or a restore can have shortened the log
 		c.fresh = moment{rg.Copy.FreshEnd, time.UnixMilli(rg.Copy.FreshAt)}
 	}
+	c.first.complete = c.hasValuesBelow(rg.Copy.FreshEnd)
+	c.first.doubted = !c.first.complete && c.hasValuesBelow(log.End()) // it is not known what the source was
 	return c
+}
+
+// hasValuesBelow reports whether the log can have a record below an offset. The cursor is locked, or not shared yet.
+func (c *cursor) hasValuesBelow(offset vtop.Offset) bool {
+	return offset > max(c.log.Start(), c.stored.SkippedTo)
+}
+
+// partition returns where the range was last found at the source.
+func (c *cursor) partition() source.Partition {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.leader
 }
 
 // applied takes note of the metadata.
@@ -124,7 +140,7 @@ func (c *cursor) routeTo(t source.Topic, err error) (broker int32, ok bool) {
 		c.failLocked(err)
 		return 0, false
 	}
-	c.routed, c.leader = true, p
+	c.routed, c.compared, c.leader = true, false, p
 	return p.Leader.Broker, true
 }
 
@@ -153,7 +169,7 @@ func (c *cursor) next(broker int32) *step {
 	if c.stuck = c.stuck && c.log.Committed() < end; c.stuck {
 		return nil
 	}
-	return &step{cursor: c, served: c.served, before: c.stored, after: c.stored,
+	return &step{cursor: c, served: c.served, compared: c.compared, before: c.stored, after: c.stored,
 		at: source.Position{Partition: c.leader, Offset: end, LastEpoch: c.stored.NextEpoch - 1}}
 }
 
@@ -179,8 +195,12 @@ func (c *cursor) admit(s *step, sent, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.noteCommittedLocked()
-	if s.at.Offset <= max(c.log.Start(), c.stored.SkippedTo) { // the log has no value yet
+	if !c.hasValuesBelow(s.at.Offset) {
 		c.fresh, c.freshFor = moment{s.at.Offset, sent}, c.tombstones
+		c.first = firstCopy{restarts: c.first.restarts + 1}
+	} else if c.first.stale != "" {
+		s.stop(c.first.stale)
+		return
 	} else if s.run.Compacted && now.Sub(c.fresh.at).Milliseconds() > c.freshFor {
 		s.stop(fmt.Sprintf("the copy was behind for longer than the source's delete.retention.ms=%d, so it may have "+
 			"missed tombstones above offset %d. If a new copy takes longer, raise that setting there first", c.freshFor,
@@ -188,8 +208,13 @@ func (c *cursor) admit(s *step, sent, now time.Time) {
 		return
 	}
 	s.after.NextEpoch, s.after.FreshFor = max(s.after.NextEpoch, s.run.Epoch+1), c.freshFor
-	due := c.fresh.at.UnixMilli()-s.before.FreshAt > max(c.freshFor/4, storeFreshness.Milliseconds())
-	if !c.fresh.at.IsZero() && (due || s.after != s.before) {
+	if !c.first.complete && s.run.End > s.at.Offset && (s.oldSource || s.run.Converted) {
+		c.first.doubted = true
+	}
+	// The next leader takes a FreshEnd with values below it for the proof that the first copy is sound.
+	due := c.fresh.at.UnixMilli()-s.before.FreshAt > max(c.freshFor/4, storeFreshness.Milliseconds()) ||
+		c.freshFor != unlimited && c.hasValuesBelow(c.fresh.end) && !c.hasValuesBelow(s.before.FreshEnd)
+	if !c.fresh.at.IsZero() && (due || s.after != s.before) && !(c.first.complete && c.first.doubted) {
 		s.after.FreshEnd, s.after.FreshAt = c.fresh.end, c.fresh.at.UnixMilli()
 	}
 }
@@ -198,7 +223,7 @@ func (c *cursor) admit(s *step, sent, now time.Time) {
 func (c *cursor) answered(s *step, p *kmsg.FetchResponseTopicPartition, sent time.Time, crowded bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.err, c.retry = nil, wait.Retry{}
+	c.err, c.retry, c.compared = nil, wait.Retry{}, s.compared
 	if s.run.End > s.at.Offset {
 		c.served, c.moved = sent, sent
 	}
@@ -217,7 +242,13 @@ func (c *cursor) answered(s *step, p *kmsg.FetchResponseTopicPartition, sent tim
 
 func (c *cursor) noteCommittedLocked() {
 	if !c.goal.at.IsZero() && c.log.Committed() >= c.goal.end && c.log.Start() >= c.unread(c.goalStart) {
-		c.reached, c.fresh, c.freshFor, c.goal = c.goal, c.goal, c.tombstones, moment{}
+		if !c.first.complete && c.freshFor == unlimited { // the source has not compacted
+			c.first.doubted = false
+		}
+		if c.first.complete = true; !c.first.doubted {
+			c.reached = c.goal
+		}
+		c.fresh, c.freshFor, c.goal = c.goal, c.tombstones, moment{}
 	}
 }
 
@@ -245,6 +276,8 @@ type step struct {
 	cursor *cursor
 	served time.Time
 	at     source.Position
+	// oldSource says that the source may be older than Kafka 3.1. compared is that of the cursor, after the step.
+	oldSource, compared bool
 	// run is appended once the metadata has changed from before to after.
 	run           imports.Run
 	before, after fsm.RangeCopy
@@ -274,6 +307,6 @@ func (s *step) skipTo(start vtop.Offset) {
 }
 
 func unstorable(at vtop.Offset, err error) error {
-	return source.Refuse("the copy continues once the source has repaired or deleted that batch. vtop cannot store the "+
-		"message formats from before Kafka 0.11", fmt.Sprintf("cannot copy the batch at offset %d: %v", at, err))
+	return source.Refuse("the copy continues once the source has repaired or deleted that batch",
+		fmt.Sprintf("cannot copy the batch at offset %d: %v", at, err))
 }

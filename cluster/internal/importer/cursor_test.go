@@ -31,6 +31,8 @@ func (l *memoryLog) Append(b batch.Batch) error {
 	return nil
 }
 
+func (l *memoryLog) Read(vtop.Offset, int) ([]byte, error) { return nil, vtop.ErrStorage }
+
 func (l *memoryLog) DeleteBefore(_ context.Context, offset vtop.Offset) error {
 	l.start = offset
 	return nil
@@ -130,6 +132,7 @@ func TestFetcher_AppendsNothingOfAnEpochThatIsNotStored(t *testing.T) {
 	round := func() error {
 		s, p := c.next(1), kmsg.NewFetchResponseTopicPartition()
 		p.HighWatermark, p.RecordBatches = 9, batch.Build(batch.Spec{Base: log.end, Epoch: 7, Records: []batch.Record{{}}})
+		s.compared = true
 		f.decide(t.Context(), s, &p, noon)
 		f.store(t.Context(), []*step{s})
 		return cmp.Or(f.append(noRoom, s), s.err)

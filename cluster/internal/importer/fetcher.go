@@ -100,7 +100,8 @@ func (f *fetcher) round(ctx context.Context, steps []*step) int {
 		return 0
 	}
 	for i, s := range steps {
-		if got.Parts[i] != nil {
+		if s.oldSource = !got.HasIDs; got.Parts[i] != nil {
+			s.compared = s.compared || got.ChecksEpochs && !s.at.ID.IsZero()
 			f.decide(ctx, s, got.Parts[i], sent)
 		}
 	}
@@ -130,6 +131,12 @@ func (f *fetcher) decide(ctx context.Context, s *step, p *kmsg.FetchResponseTopi
 	case p.DivergingEpoch.EndOffset >= 0:
 		s.stopAtLoss(vtop.Offset(p.DivergingEpoch.EndOffset))
 	default:
+		if !s.compared {
+			if s.err = f.checkHistory(ctx, s); s.err != nil || s.after.Stopped != "" {
+				return
+			}
+			s.compared = true
+		}
 		if s.run, s.err = imports.Convert(ctx, s.at.Offset, p); s.err != nil {
 			s.err = unstorable(s.run.End, s.err)
 		}

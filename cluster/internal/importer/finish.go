@@ -53,6 +53,7 @@ func (s *Service) Finish(ctx context.Context, req adminapi.FinishRequest,
 		check.Refuse(failed.subject, failed.err)
 	}
 	cmd, out := check.Finish(req, reported, time.Now())
+	out.Notes = append(out.Notes, f.notes...)
 	if err := s.decide(ctx, cmd, out, req.DryRun); err != nil || !out.Done {
 		return out, err
 	}
@@ -70,6 +71,7 @@ type finish struct {
 	imported  *fsm.Import
 	selection imports.Selection
 	failures  []failure
+	notes     []adminapi.Reason
 }
 
 func (f *finish) parse(st *fsm.State) (err error) {
@@ -106,7 +108,7 @@ func (f *finish) isDone(st *fsm.State) bool {
 	return len(f.topics(st)) == 0 && len(move.Opened) > 0 && (f.req.Topics != "" || move.FinishedAt != 0)
 }
 
-// checkTopics finds what a view does not show: changed settings, and topics that the login may not see.
+// checkTopics finds what a view does not show: changed or different settings, and topics that the login may not see.
 func (f *finish) checkTopics(ctx context.Context, client *source.Client, meta source.Metadata) {
 	st := f.cfg.Machine.State()
 	found, err := matchTopics(ctx, client, meta, st, f.imported)
@@ -121,6 +123,8 @@ func (f *finish) checkTopics(ctx context.Context, client *source.Client, meta so
 			f.failures = append(f.failures, failure{m.Name, m.err})
 		}
 	}
+	f.notes = f.differences(ctx, client, meta,
+		slices.DeleteFunc(found, func(m match) bool { return m.err != nil || !f.selection.Has(m.Name) }))
 	sizes, _ := client.Sizes(ctx) // some services don't offer the request
 	selected := cutover.Uncopied(st, f.imported, f.req.Topics, maps.Keys(sizes))
 	f.failures = append(f.failures, hiddenTopics(meta, selected)...)

@@ -77,7 +77,8 @@ func (j *job) start(ctx context.Context) {
 		j.stop = parallel.Background(ctx, j.logProblems)
 		return
 	}
-	stop := parallel.Background(ctx, j.followLeases, j.route, j.trim, j.search.run, j.watch.run, j.logProblems)
+	stop := parallel.Background(ctx, j.followLeases, j.route, j.trim, j.recheck, j.search.run, j.watch.run,
+		j.logProblems)
 	j.stop = func() {
 		stop()
 		j.client.Close()

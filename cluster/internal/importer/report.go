@@ -71,6 +71,8 @@ func (c *cursor) report(now time.Time) (adminapi.ImportedRange, error) {
 	return out, err
 }
 
+var errRechecking = source.Refuse("", "the first copy is being checked for tombstones that have vanished at the source")
+
 func stopped(c fsm.RangeCopy) error {
 	return source.Refuse("the range cannot continue: "+source.CopyAgain, c.Stopped)
 }
@@ -81,6 +83,10 @@ func (c *cursor) obstacleLocked(now time.Time) (lasting bool, _ error) {
 		return true, stopped(c.stored)
 	case c.err != nil:
 		return now.Sub(c.errSince) >= errorGrace, c.err
+	case c.first.err != nil && c.first.doubted:
+		return now.Sub(c.first.errSince) >= errorGrace, c.first.err
+	case c.first.doubted && (c.first.complete || c.freshFor != unlimited && c.log.Committed() >= c.sourceStable):
+		return false, errRechecking
 	case still < errorGrace:
 		return false, nil
 	case c.sourceStable < c.sourceEnd && c.log.End() >= c.sourceStable:

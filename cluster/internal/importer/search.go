@@ -116,7 +116,7 @@ func matchTopics(ctx context.Context, client *source.Client, meta source.Metadat
 		selected := selection.Has(name) && st.Moves(inside.Key{}).Of(i.Name).Opened[name].ID.IsZero()
 		return meta.Topics[name].Internal || !selected && (!exists || here.ImportName(inside.Key{}) != i.Name)
 	})
-	described, err := client.Settings(ctx, names, imports.Copied)
+	described, err := client.Settings(ctx, names, imports.Described)
 	if err != nil {
 		return nil, err
 	}

@@ -3,10 +3,11 @@
 //
 // Any node starts an import (start.go). The Raft leader creates its topics, and follows their ranges and settings
 // (search.go). Each node routes the ranges that it leads to the source's brokers (job.go), fetches from each broker
-// (fetcher.go), and decides what each answer means for its range (cursor.go).
+// (fetcher.go), and decides what each answer means for its range (cursor.go). An old source needs two more checks,
+// for tombstones that have vanished (recheck.go) and for a log that was replaced (history.go).
 //
-// The Raft leader also follows the source's groups (watch.go). Any node plans a move (survey.go), copies ACLs and
-// quotas (rules.go), moves groups (move.go), and makes the cut-over (finish.go).
+// The Raft leader also follows the source's groups (watch.go). Any node plans a move (survey.go, sample.go and
+// differences.go), copies ACLs and quotas (rules.go), moves groups (move.go), and makes the cut-over (finish.go).
 package importer
 
 import (
@@ -36,6 +37,8 @@ type Log interface {
 	End() vtop.Offset
 	// Append adds a batch that begins at End, and does not wait. It fails with vtop.ErrOverloaded while buffers are full.
 	Append(batch.Batch) error
+	// Read returns committed batches from the one with an offset on: as many as fit, but at least one if it can.
+	Read(from vtop.Offset, bytes int) ([]byte, error)
 	// DeleteBefore raises Start to an offset that is committed.
 	DeleteBefore(context.Context, vtop.Offset) error
 }
@@ -73,7 +76,9 @@ type Service struct {
 	// budget is shared by the imports without a rate of their own.
 	budget *budget.Budget
 	copied atomic.Uint64
-	stop   func()
+	// settings is nil until the node has a Kafka server.
+	settings atomic.Pointer[func() map[string]string]
+	stop     func()
 
 	mu   sync.Mutex
 	jobs map[string]*job

@@ -46,6 +46,7 @@ func (s *Service) Survey(ctx context.Context, req adminapi.ImportSettings) (*adm
 	}
 	v.rules(ctx, "ACL", "copy-acls", ACLs)
 	v.rules(ctx, "quota", "copy-quotas", Quotas)
+	v.result.Notes = append(v.result.Notes, s.differences(ctx, client, meta, v.found)...)
 	v.rest(ctx)
 	v.result.Obstacles = append([]adminapi.Reason{}, reasonsOf(v.failures)...)
 	return v.result, nil
@@ -116,7 +117,9 @@ func (v *survey) clients(ctx context.Context) error {
 		v.remark(phrase.UpTo(10, open), "a transaction has been open for five seconds or more, and holds the copy back",
 			"if it stays, find and abort it with kafka-transactions find-hanging")
 	}
+	v.readSamples(ctx, now)
 	v.refuse("the list of groups", now.Unlisted)
+	var unjoined []string
 	for _, id := range slices.Sorted(maps.Keys(now.Groups)) {
 		g := now.Groups[id]
 		if g.Streams {
@@ -127,8 +130,12 @@ func (v *survey) clients(ctx context.Context) error {
 			v.refuse("group "+id, cutover.CheckPortable(v.st, now, id, v.selection.Has))
 			v.result.Groups = append(v.result.Groups, adminapi.PlannedGroup{Group: id, Topics: topics,
 				Clients: append([]string{}, g.Clients...)})
+			if cutover.IsUnseen(g) {
+				unjoined = append(unjoined, id)
+			}
 		}
 	}
+	v.result.Notes = append(v.result.Notes, cutover.NoteUnseen(unjoined)...)
 	return nil
 }
 
@@ -145,10 +152,10 @@ func (v *survey) rules(ctx context.Context, noun, command string, read Rules) {
 
 // rest names what no command carries over.
 func (v *survey) rest(ctx context.Context) {
-	users, err := v.client.Admin().DescribeUserSCRAMs(ctx)
-	for _, u := range users.Sorted() {
-		if _, exists := v.st.Access().User(u.User); !exists {
-			v.result.Users = append(v.result.Users, u.User)
+	users, err := v.client.Users(ctx)
+	for _, name := range users {
+		if _, exists := v.st.Access().User(name); !exists {
+			v.result.Users = append(v.result.Users, name)
 		}
 	}
 	if err != nil {

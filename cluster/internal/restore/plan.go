@@ -16,6 +16,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/registrytopic"
 	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/internal/service/objstore"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -213,6 +214,11 @@ func (p *planner) begin(ctx context.Context) (*adminapi.RestorePlan, error) {
 	}
 	if _, trial := p.st.Apply(p.st.Index()+1, cmd); trial[0].Refusal != nil {
 		return nil, p.explain(trial[0].Refusal)
+	}
+	for i, t := range p.topics {
+		if err := imports.CheckRestorable(p.st, p.out.Topics[i].Name, t.Source); err != nil {
+			return nil, refusal{err}
+		}
 	}
 	if _, err := fsm.Encode(cmd); err != nil {
 		return nil, refusef("the point has too many ranges for one restore, so restore some topics at a time: %w", err)

@@ -14,6 +14,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -85,6 +86,9 @@ func (p *planner) unhide(ctx context.Context, t *fsm.Topic, name string) error {
 	cmd := &fsm.UndeleteTopic{ID: t.ID, Deletion: t.Deletion.Index, Name: name, At: p.Clock.Now().UnixMilli()}
 	if _, trial := p.st.Apply(p.st.Index()+1, cmd); trial[0].Refusal != nil {
 		return p.explain(trial[0].Refusal)
+	}
+	if err := imports.CheckRestorable(p.st, name, t.Source); err != nil {
+		return refusal{err}
 	}
 	described, groups := adminapi.RestoredTopic{Name: name, From: t.Name, Ranges: int(t.Ranges)}, map[string]bool{}
 	for _, o := range p.st.HiddenOffsets(t.ID) {

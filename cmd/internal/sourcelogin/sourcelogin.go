@@ -39,7 +39,7 @@ func In(dir string) source.Logins {
 }
 
 // file has the settings of a login.
-type file struct{ tls, ca, cert, key, user, password, mechanism string }
+type file struct{ tls, ca, cert, key, hostCheck, user, password, mechanism string }
 
 // Read reads a login. An error never has the password.
 func Read(path string) (login source.Login, _ error) {
@@ -68,6 +68,9 @@ func Read(path string) (login source.Login, _ error) {
 	if login.TLS, err = f.tlsConfig(); err == nil {
 		login.SASL, err = f.mechanisms(login.TLS != nil)
 	}
+	if err == nil {
+		login.HostCheck, err = f.checkOfHosts(login.TLS != nil)
+	}
 	if err != nil {
 		return login, fmt.Errorf("%s: %w", path, err)
 	}
@@ -76,7 +79,7 @@ func Read(path string) (login source.Login, _ error) {
 
 func parse(path string, text []byte) (f file, _ error) {
 	fields := map[string]*string{"tls": &f.tls, "tls-ca": &f.ca, "tls-cert": &f.cert, "tls-key": &f.key, "user": &f.user,
-		"password": &f.password, "sasl-mechanism": &f.mechanism}
+		"tls-host-check": &f.hostCheck, "password": &f.password, "sasl-mechanism": &f.mechanism}
 	known := strings.Join(slices.Sorted(maps.Keys(fields)), ", ")
 	if strings.Contains(string(text), "security.protocol=") {
 		return f, fmt.Errorf("%s has Kafka's properties: want TOML with the settings %s", path, known)
@@ -127,6 +130,23 @@ func (f file) tlsConfig() (*tls.Config, error) {
 		cfg.Certificates = []tls.Certificate{pair}
 	}
 	return cfg, nil
+}
+
+func (f file) checkOfHosts(hasTLS bool) (source.HostCheck, error) {
+	if f.hostCheck == "" {
+		return "", nil
+	}
+	chosen, err := input.Choice(f.hostCheck, string(source.Strict), string(source.CommonName), string(source.AnyHost))
+	switch check := source.HostCheck(chosen); {
+	case err != nil:
+		return "", fmt.Errorf("tls-host-check: %w", err)
+	case !hasTLS:
+		return "", errors.New("tls-host-check needs TLS: set tls-ca, or tls = true")
+	case check == source.AnyHost && f.ca == "":
+		return "", errors.New(`tls-host-check = "off" needs tls-ca, or anyone's public certificate would be accepted`)
+	default:
+		return check, nil
+	}
 }
 
 func (f file) mechanisms(hasTLS bool) (_ []sasl.Mechanism, err error) {

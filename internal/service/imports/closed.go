@@ -33,6 +33,15 @@ func CheckUnreserved(st *fsm.State, name string) error {
 	return nil
 }
 
+// CheckRestorable is CheckUnreserved for a topic that comes back. from is its source, or nil. An import continues its
+// own copy.
+func CheckRestorable(st *fsm.State, name string, from *fsm.TopicSource) error {
+	if i := reservedBy(st, name); i != nil && from != nil && from.Cluster == i.Cluster && from.Name == name {
+		return nil
+	}
+	return CheckUnreserved(st, name)
+}
+
 func reservedBy(st *fsm.State, name string) *fsm.Import {
 	for i := range st.Imports(inside.Key{}) {
 		move := st.Moves(inside.Key{}).Of(i.Name)

@@ -27,6 +27,8 @@ type Run struct {
 	Epoch int32
 	// Compacted says that the source had removed records between these offsets.
 	Compacted bool
+	// Converted says that some of them had a format from before Kafka 0.11.
+	Converted bool
 
 	// covered is the end of Batches.
 	covered vtop.Offset
@@ -50,18 +52,16 @@ func Gap(from, end vtop.Offset) (Run, error) {
 func Convert(ctx context.Context, position vtop.Offset, p *kmsg.FetchResponseTopicPartition) (r Run, err error) {
 	r = Run{End: position, Epoch: -1, covered: position}
 	filter := aborted.NewFilter(p.AbortedTransactions)
-	for b, bad := range batch.All(p.RecordBatches) {
+	for rest := p.RecordBatches; len(rest) > 0 && err == nil; {
+		b, after, converted, bad := batch.ParseAnyFormat(inside.Key{}, rest)
 		if errors.Is(bad, batch.ErrTruncated) { // a response may end inside a batch
 			break
 		}
-		if err = bad; err == nil {
+		if rest, err = after, bad; err == nil {
 			err = checkFrame(b, r.End, vtop.Offset(p.HighWatermark))
 		}
-		if err == nil {
+		if r.Converted = r.Converted || converted; err == nil {
 			err = r.add(ctx, b, filter.Covers(b))
-		}
-		if err != nil {
-			break
 		}
 	}
 	r.cover(r.End)

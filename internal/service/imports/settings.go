@@ -1,7 +1,10 @@
 package imports
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 	"strconv"
 
@@ -22,10 +25,20 @@ var Copied = slices.Concat(pinned, []string{
 	topicconfig.MessageTimestampType, topicconfig.TimestampBeforeMaxMs, topicconfig.TimestampAfterMaxMs,
 })
 
+// timestampDifference is the one limit on timestamps that Kafka had before 3.6.
+const timestampDifference = "message.timestamp.difference.max.ms"
+
+// Described names the settings that SourceSettings needs.
+var Described = append(slices.Clip(Copied), timestampDifference)
+
+// never is the value of a limit that does not apply.
+var never = strconv.FormatInt(math.MaxInt64, 10)
+
 // SourceSettings returns the copied settings that differ from the built-in defaults, given all values in effect at the
 // source.
 func SourceSettings(effective map[string]string) (map[string]string, error) {
 	out := map[string]string{}
+	effective = withTimestampLimits(effective, "")
 	for _, name := range Copied {
 		key, _ := topicconfig.Lookup(name)
 		value, known := effective[name]
@@ -34,7 +47,7 @@ func SourceSettings(effective map[string]string) (map[string]string, error) {
 		} else if !known {
 			continue
 		}
-		value = withinLimits(name, key.Normalize(value))
+		value = translate(key, key.Normalize(value))
 		if err := key.Check(value); err != nil {
 			return nil, err
 		}
@@ -45,11 +58,54 @@ func SourceSettings(effective map[string]string) (map[string]string, error) {
 	return out, nil
 }
 
-// withinLimits raises the small segments that Kafka allowed before 4.0.
-func withinLimits(name, value string) string {
+// withTimestampLimits returns a copy of settings that has both limits on timestamps. As in Kafka 3.6 to 3.9, the old
+// setting applies where the new one sets no limit. A source that reports neither has none.
+func withTimestampLimits(settings map[string]string, prefix string) map[string]string {
+	out := maps.Collect(maps.All(settings))
+	for _, name := range []string{topicconfig.TimestampBeforeMaxMs, topicconfig.TimestampAfterMaxMs} {
+		if value := settings[prefix+name]; value == "" || value == never {
+			out[prefix+name] = cmp.Or(settings[prefix+timestampDifference], never)
+		}
+	}
+	return out
+}
+
+// translate returns what comes closest to a value that vtop does not allow, but Kafka before 4.0 or another broker
+// does. A negative number turns a rule off. Unknown values stay as they are.
+func translate(key topicconfig.Key, value string) string {
 	const smallestSegment = 1 << 20
-	if n, err := strconv.Atoi(value); name == topicconfig.SegmentBytes && err == nil && n < smallestSegment {
+	switch {
+	case key.Check(value) == nil:
+		return value
+	case value == "none" && key.Name == topicconfig.CleanupPolicy:
+		return ""
+	case value == "none" && key.Name == topicconfig.CompressionType:
+		return "uncompressed"
+	}
+	n, err := strconv.ParseFloat(value, 64)
+	if err != nil {
+		return value
+	}
+	switch off := n < 0 || n > math.MaxInt32; key.Name {
+	case topicconfig.RetentionMs, topicconfig.RetentionBytes:
+		if off {
+			return "-1"
+		}
+	case topicconfig.SegmentBytes, topicconfig.MaxMessageBytes:
+		if off {
+			return strconv.Itoa(math.MaxInt32)
+		}
 		return strconv.Itoa(smallestSegment)
+	case topicconfig.DeleteRetentionMs, topicconfig.MaxCompactionLagMs, topicconfig.SegmentMs,
+		topicconfig.TimestampBeforeMaxMs, topicconfig.TimestampAfterMaxMs:
+		if off {
+			return never
+		}
+		return "1"
+	case topicconfig.MinCompactionLagMs, topicconfig.MinCleanableDirtyRatio, topicconfig.SegmentJitterMs:
+		if n < 0 {
+			return key.Default
+		}
 	}
 	return value
 }

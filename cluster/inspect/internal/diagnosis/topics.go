@@ -14,6 +14,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/defaults"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/internal/service/share/letter"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -26,6 +27,7 @@ func DescribeTopic(state *fsm.State, t *fsm.Topic) adminapi.Topic {
 	if t.Source != nil {
 		out.SourceCluster, out.Import = t.Source.Cluster, t.ImportName(inside.Key{})
 	}
+	out.BacklogOf = imports.BacklogGroups(state, t.ID)
 	if r, ok := state.Range(vtop.Range{Topic: t.ID}); ok {
 		out.Replicas, out.ReplicationFactor = len(r.Voters()), int(r.Factor)
 	}

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -106,6 +108,19 @@ func (s *side) records(ctx context.Context, index int32, from, end int64) iter.S
 
 var decompressor = kgo.DefaultDecompressor()
 
+// inFormat2 converts the formats from before Kafka 0.11 as an import does. The library reads the wrong timestamps from
+// their compressed messages, and fails at lz4 in format 0.
+func inFormat2(data []byte) (out []byte) {
+	for len(data) > 0 {
+		b, rest, _, err := batch.ParseAnyFormat(inside.Key{}, data)
+		if err != nil { // the library reports it, unless the response only ends there
+			return append(out, data...)
+		}
+		out, data = append(out, b...), rest
+	}
+	return out
+}
+
 // fetch decodes with the consumer of the Kafka library, which shares no code with an import.
 func (s *side) fetch(ctx context.Context, p source.Partition, from int64) (_ []*kgo.Record, next int64, _ error) {
 	at := []source.Position{{Partition: p, Offset: vtop.Offset(from), LastEpoch: -1}}
@@ -118,6 +133,7 @@ func (s *side) fetch(ctx context.Context, p source.Partition, from int64) (_ []*
 		} else if got.Parts[0] == nil {
 			continue
 		}
+		got.Parts[0].RecordBatches = inFormat2(got.Parts[0].RecordBatches)
 		part, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from, Topic: p.Topic,
 			Partition: p.Index, IsolationLevel: kgo.ReadCommitted()}, got.Parts[0], decompressor, nil)
 		if errors.Is(part.Err, kerr.OffsetOutOfRange) {

@@ -88,8 +88,9 @@ func (c *Check) Obstacles() []adminapi.Reason { return c.obstacles.list() }
 func (c *Check) answered() bool { return !c.now.At.IsZero() }
 
 func (c *Check) result(groups []adminapi.MovedGroup) *adminapi.ImportMove {
-	return &adminapi.ImportMove{Import: c.imported.Name, Obstacles: c.Obstacles(), Notes: c.notes.list(),
-		Groups: append([]adminapi.MovedGroup{}, groups...), Topics: []adminapi.OpenedTopic{}}
+	return &adminapi.ImportMove{Import: c.imported.Name, Obstacles: c.Obstacles(),
+		Notes: append(c.notes.list(), c.noteUnseen(groups)...), Groups: append([]adminapi.MovedGroup{}, groups...),
+		Topics: []adminapi.OpenedTopic{}}
 }
 
 // reasons joins the subjects that have the same message and hint.

@@ -3,6 +3,7 @@ package cutover
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"iter"
 	"maps"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/service/imports"
@@ -37,6 +39,11 @@ func (c *Check) Finish(req adminapi.FinishRequest, progress []adminapi.ImportedT
 	c.checkNewTopics(req.Topics)
 	for _, f := range c.move.Report.Behind {
 		c.notes.add(f.Subject, f.Message, f.Hint)
+	}
+	if level := feature.CutOverPoints.Level(); req.Force && c.state.Backups().Last.ID != 0 &&
+		!feature.Enabled(feature.CutOverPoints, c.state.Cluster().Level) {
+		c.notes.add("backups", fmt.Sprintf("below feature level %d they lack the bounds of the gap, so a restored group "+
+			"can skip records", level), "run vtopctl upgrade finalize, and then vtopctl backup now")
 	}
 	topics := []adminapi.OpenedTopic{}
 	for _, name := range slices.Sorted(maps.Keys(c.topics)) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
@@ -63,6 +64,41 @@ func (c *Check) noteGroup(id string) {
 	if _, moved := c.move.Groups[id]; !moved && g.Exists && g.Err == nil && !g.Share && len(g.Reads()) == 0 {
 		c.notes.add("group "+id, "it has never committed an offset, so it may read any of the ranges", startsAtReset)
 	}
+}
+
+// IsUnseen reports whether the source cannot show that a group's consumers have stopped. They are no members, and a
+// commit of the same offset leaves no trace.
+func IsUnseen(g *source.Group) bool { return g.Unjoined && !g.Active && !g.Share && !g.Streams }
+
+const stopThem = "a consumer that stays gets no more records and no error, so make sure that it is stopped. At the source, " +
+	"an ACL that denies Read makes it fail"
+
+// NoteUnseen returns a note that names all such groups, if there are any.
+func NoteUnseen(ids []string) []adminapi.Reason {
+	return noteAll(ids, "it commits without joining, as with assign(), so the source cannot show whether it has stopped")
+}
+
+func noteAll(ids []string, message string) []adminapi.Reason {
+	if len(ids) == 0 {
+		return nil
+	}
+	return []adminapi.Reason{{Subject: "group " + strings.Join(ids, ", group "), Message: message, Hint: stopThem}}
+}
+
+// noteUnseen is for the groups that leave the source now.
+func (c *Check) noteUnseen(groups []adminapi.MovedGroup) []adminapi.Reason {
+	var unjoined, left []string
+	for _, moving := range groups {
+		switch g := c.now.Groups[moving.Group]; {
+		case g == nil || !g.Exists || g.Active || g.Share || c.move.Groups[moving.Group] != 0:
+		case IsUnseen(g):
+			unjoined = append(unjoined, moving.Group)
+		default:
+			left = append(left, moving.Group)
+		}
+	}
+	return append(NoteUnseen(unjoined), noteAll(left, "its members have left. The source would not show a consumer "+
+		"that uses the same group id with assign()")...)
 }
 
 func (c *Check) noteOtherTopics(id string) {

@@ -28,8 +28,9 @@ const (
 
 // Login says how to connect. The zero value means plaintext without a user.
 type Login struct {
-	TLS  *tls.Config
-	SASL []sasl.Mechanism
+	TLS       *tls.Config
+	HostCheck HostCheck
+	SASL      []sasl.Mechanism
 	// Digest changes with the files that the login was read from.
 	Digest [32]byte
 }
@@ -41,7 +42,7 @@ type Logins func(name string) (Login, error)
 func (l Login) Options() []kgo.Opt {
 	options := []kgo.Opt{kgo.ClientID(imports.ClientID), kgo.SASL(l.SASL...)}
 	if l.TLS != nil {
-		options = append(options, kgo.DialTLSConfig(l.TLS))
+		options = append(options, kgo.Dialer(l.dialTLS))
 	}
 	return options
 }

@@ -2,9 +2,11 @@ package source
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"io"
 	"net"
+	"strings"
 	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -33,7 +35,8 @@ func Explain(err error) *adminapi.Error {
 		return Refuse("at the source, allow the login's user Describe on the group. If it reads none of the topics, add "+
 			"--ignore-group to finish", "the source's ACLs hide the offsets")
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return Refuse("at the source, allow the login's user Describe on the cluster, and DescribeConfigs for its quotas",
+		return Refuse("at the source, allow the login's user Describe on the cluster, and DescribeConfigs for its "+
+			"quotas and settings",
 			"the source's ACLs deny access to the cluster")
 	case errors.Is(err, kerr.SecurityDisabled):
 		return Refuse("", "the source does not use ACLs")
@@ -49,8 +52,14 @@ func Explain(err error) *adminapi.Error {
 	case errors.Is(err, kerr.IllegalSaslState):
 		return Refuse("remove user and password from the login file, or use another port",
 			"the source's port has no logins with a password: "+text)
+	case isTooOld(err):
+		return Refuse("an import needs the requests of Kafka 0.11 or later", "the source's version lacks a request: "+text)
+	case errors.As(err, new(x509.HostnameError)):
+		return Refuse("use a host name of the certificate. If it has the name only in its CN, set tls-host-check = "+
+			`"common-name" in the login file, or "off" if it has none. Its chain is still verified`,
+			"the source's certificate is not for this host: "+text)
 	case errors.As(err, new(*tls.CertificateVerificationError)):
-		return Refuse("set tls-ca in the login file to the source's CA, and use a host name of its certificate",
+		return Refuse("set tls-ca in the login file to the source's CA",
 			"the source's certificate is not trusted: "+text)
 	case errors.As(err, &network) && network.Op == "remote error": // a TLS alert
 		return Refuse("check tls-cert and tls-key in the login file", "the source refuses the TLS handshake: "+text)
@@ -64,6 +73,11 @@ func Explain(err error) *adminapi.Error {
 		return Refuse("check that the source runs, that --from has its Kafka ports, that its advertised addresses can be "+
 			"reached, and whether it needs TLS (--login)", "the source cannot be reached: "+text)
 	}
+}
+
+// isTooOld reports whether the broker does not have a request. The library does not export its error for that.
+func isTooOld(err error) bool {
+	return err != nil && (errors.Is(err, kerr.UnsupportedVersion) || strings.Contains(err.Error(), "broker is too old"))
 }
 
 // CopyAgain is the next step for a copy that cannot continue.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -49,11 +50,24 @@ type Fetched struct {
 	Bytes int
 	// ChecksEpochs is false for a broker that ignores Position.LastEpoch.
 	ChecksEpochs bool
+	// HasIDs is false if the fetch has named the topics, because they have no ids or the broker is older than Kafka 3.1.
+	HasIDs bool
 }
+
+// namedFetch is a fetch in a version that names its topics.
+type namedFetch struct{ *kmsg.FetchRequest }
+
+func (namedFetch) MaxVersion() int16 { return idVersion - 1 }
 
 // Fetch reads with read_committed. A broker fills its response in the order of the positions.
 func (c *Client) Fetch(ctx context.Context, broker int32, positions []Position, limits Limits) (Fetched, error) {
-	resp, err := fetchRequest(positions, limits).RequestWith(ctx, c.kafka.Broker(int(broker)))
+	plain := fetchRequest(positions, limits)
+	var req kmsg.Request = plain
+	if slices.ContainsFunc(positions, func(at Position) bool { return at.ID.IsZero() }) {
+		req = namedFetch{plain}
+	}
+	answer, err := c.kafka.Broker(int(broker)).Request(ctx, req)
+	resp, _ := answer.(*kmsg.FetchResponse)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
@@ -61,7 +75,7 @@ func (c *Client) Fetch(ctx context.Context, broker int32, positions []Position, 
 		return Fetched{}, fmt.Errorf("fetch from broker %d: %w", broker, err)
 	}
 	found := make(map[Partition]*kmsg.FetchResponseTopicPartition, len(positions))
-	out := Fetched{ChecksEpochs: resp.Version >= epochVersion}
+	out := Fetched{ChecksEpochs: resp.Version >= epochVersion, HasIDs: resp.Version >= idVersion}
 	for _, t := range resp.Topics {
 		for i, p := range t.Partitions {
 			found[Partition{Topic: t.Topic, ID: t.TopicID, Index: p.Partition}] = &t.Partitions[i]
@@ -70,7 +84,7 @@ func (c *Client) Fetch(ctx context.Context, broker int32, positions []Position, 
 	}
 	for _, at := range positions {
 		key := Partition{Topic: at.Topic, Index: at.Index}
-		if resp.Version >= idVersion {
+		if out.HasIDs {
 			key = Partition{ID: at.ID, Index: at.Index}
 		}
 		out.Parts = append(out.Parts, found[key])

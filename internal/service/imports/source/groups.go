@@ -26,6 +26,8 @@ type Group struct {
 	Share bool
 	// Streams is set for a streams group (KIP-1071), whose members are not described.
 	Streams bool
+	// Unjoined is set if no member has ever joined the group. Its consumers choose their partitions with assign().
+	Unjoined bool
 	// Clients describes the members, and Topics has their subscriptions, as far as the source reveals them.
 	Clients, Topics []string
 	// Offsets is complete unless Err is set.
@@ -62,7 +64,7 @@ func (c *Client) readGroups(ctx context.Context, q Query, into *View) {
 	for id, l := range listed {
 		if q.AllGroups || groups[id] != nil {
 			groups[id] = &Group{Exists: true, Active: l.State != "Empty", Share: strings.EqualFold(l.GroupType, "share"),
-				Streams: strings.EqualFold(l.GroupType, "streams")}
+				Streams: strings.EqualFold(l.GroupType, "streams"), Unjoined: l.ProtocolType == ""}
 		}
 	}
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(groups)), groupsAtOnce) {
@@ -84,18 +86,26 @@ func (c *Client) checkDescribe(ctx context.Context) error {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeClusterAuthorizedOperations = true
 	resp, err := req.RequestWith(ctx, c.kafka)
-	if err != nil { // Kafka has that request since 2.8, and before had the answer in Metadata
+	if isTooOld(err) { // Kafka has that request since 2.8, and since 2.3 had the answer in Metadata
 		old, oldErr := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{},
 			IncludeClusterAuthorizedOperations: true}).RequestWith(ctx, c.kafka)
-		if oldErr != nil || old.AuthorizedOperations < 0 {
-			return fmt.Errorf("ask for the permissions of the login: %w", err)
+		if err = oldErr; err == nil {
+			resp = &kmsg.DescribeClusterResponse{ClusterAuthorizedOperations: old.AuthorizedOperations}
 		}
-		resp = &kmsg.DescribeClusterResponse{ClusterAuthorizedOperations: old.AuthorizedOperations}
 	}
-	if resp.ErrorCode == 0 && resp.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationDescribe) == 0 {
+	switch {
+	case err != nil:
+		return fmt.Errorf("ask for the permissions of the login: %w", err)
+	case resp.ErrorCode != 0:
+		return kerr.ErrorForCode(resp.ErrorCode)
+	case resp.ClusterAuthorizedOperations < 0: // the source does not say. The list of ACLs needs the same permission
+		if _, err := c.ACLs(ctx); !errors.Is(err, kerr.SecurityDisabled) {
+			return err
+		}
+	case resp.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationDescribe) == 0:
 		return kerr.ClusterAuthorizationFailed
 	}
-	return kerr.ErrorForCode(resp.ErrorCode)
+	return nil
 }
 
 func (g *Group) addClient(id, host string) {

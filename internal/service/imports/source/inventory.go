@@ -1,8 +1,11 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -53,5 +56,44 @@ func (c *Client) ACLs(ctx context.Context) (entries []acl.Entry, _ error) {
 
 // Quotas returns all client quotas.
 func (c *Client) Quotas(ctx context.Context) (kadm.DescribedClientQuotas, error) {
-	return c.Admin().DescribeClientQuotas(ctx, false, nil)
+	quotas, err := c.Admin().DescribeClientQuotas(ctx, false, nil)
+	if isTooOld(err) {
+		err = Refuse("list them with kafka-configs --describe --entity-type users, and again with clients. Then use "+
+			"vtopctl quota set", "the source's version cannot list its quotas; Kafka can since 2.6")
+	}
+	return quotas, err
+}
+
+// Users returns the sorted names of the users that have SCRAM passwords.
+func (c *Client) Users(ctx context.Context) (names []string, _ error) {
+	users, err := c.Admin().DescribeUserSCRAMs(ctx)
+	if isTooOld(err) {
+		err = Refuse("if it has SCRAM passwords, list them with kafka-configs --describe --entity-type users. Then use "+
+			"vtopctl user create", "the source's version cannot list its users; Kafka can since 2.7")
+	}
+	return slices.Sorted(maps.Keys(users)), err
+}
+
+// BrokerSettings returns the settings of one broker that have a value.
+func (c *Client) BrokerSettings(ctx context.Context, broker int32) (map[string]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	defer cancel()
+	described, err := c.Admin().DescribeBrokerConfigs(ctx, broker)
+	out := map[string]string{}
+	for _, r := range described {
+		err = cmp.Or(err, r.Err)
+		for _, setting := range r.Configs {
+			out[setting.Key] = setting.MaybeValue()
+		}
+	}
+	return out, err
+}
+
+// ServesOldClients reports whether the source answers the fetches of clients from before Kafka 0.11.
+func (c *Client) ServesOldClients(ctx context.Context) bool {
+	const firstWithFormat2 = 4
+	resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, c.kafka)
+	return err == nil && slices.ContainsFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
+		return k.ApiKey == kmsg.Fetch.Int16() && k.MinVersion < firstWithFormat2
+	})
 }

@@ -1,0 +1,54 @@
+package importer
+
+import (
+	"context"
+
+	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/service/imports"
+	"github.com/vtop-log/vtop/internal/service/imports/source"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// WatchSettings lets a move compare this node's settings with the source's. They have the names of a Kafka broker's.
+func (s *Service) WatchSettings(settings func() map[string]string) { s.settings.Store(&settings) }
+
+// differences returns notes on what applications may notice after the move of some topics.
+func (s *Service) differences(ctx context.Context, client *source.Client, meta source.Metadata,
+	topics []match) (notes []adminapi.Reason) {
+	notes = topicDifferences(topics)
+	there, err := client.BrokerSettings(ctx, meta.Brokers[0])
+	if here := s.settings.Load(); err != nil {
+		e := source.Explain(err)
+		notes = append(notes, adminapi.Reason{Subject: "brokers", Message: "their limits cannot be compared with this " +
+			"cluster's, because " + e.Message, Hint: e.Hint})
+	} else if here != nil {
+		for _, d := range imports.BrokerDifferences(there, (*here)()) {
+			notes = append(notes, adminapi.Reason{Subject: "brokers", Message: d.Message, Hint: d.Hint})
+		}
+	}
+	if client.ServesOldClients(ctx) {
+		notes = append(notes, adminapi.Reason{Subject: "clients", Message: "the source also serves clients from before " +
+			"Kafka 2.1. vtop has the versions of Kafka 4, which may refuse them", Hint: "upgrade such clients first"})
+	}
+	return notes
+}
+
+func topicDifferences(topics []match) (notes []adminapi.Reason) {
+	var order []imports.Difference
+	names := map[imports.Difference][]string{}
+	for _, m := range topics {
+		here := m.settings
+		if m.here != nil {
+			here = m.here.Settings()
+		}
+		for _, d := range imports.TopicDifferences(m.settings, here) {
+			if names[d] = append(names[d], m.Name); len(names[d]) == 1 {
+				order = append(order, d)
+			}
+		}
+	}
+	for _, d := range order {
+		notes = append(notes, adminapi.Reason{Subject: phrase.UpTo(10, names[d]), Message: d.Message, Hint: d.Hint})
+	}
+	return notes
+}
