@@ -174,12 +174,16 @@ func (k *kafkaSide) awaitCompaction() {
 // readers print a line for each record of a finished workload, in the same form.
 var readers = map[string]func(*kafkaSide) []string{
 	"franz-go": (*kafkaSide).read,
-	"Java": func(k *kafkaSide) []string {
-		return k.readWith(external.JavaProgram(inside.Key{}, "test/imports/programs/Dump.java"))
-	},
+	"Java":     func(k *kafkaSide) []string { return k.readWithJava(topics...) },
 	"librdkafka": func(k *kafkaSide) []string {
-		return k.readWith(external.PythonProgram(inside.Key{}, "test/imports/programs/dump.py"))
+		cmd, err := external.PythonProgram(inside.Key{}, "test/imports/programs/dump.py")
+		return k.readWith(cmd, err, topics)
 	},
+}
+
+func (k *kafkaSide) readWithJava(topics ...string) []string {
+	cmd, err := external.JavaProgram(inside.Key{}, "test/imports/programs/Dump.java")
+	return k.readWith(cmd, err, topics)
 }
 
 func (k *kafkaSide) read() (lines []string) {
@@ -201,7 +205,7 @@ func (k *kafkaSide) read() (lines []string) {
 	return lines
 }
 
-func (k *kafkaSide) readWith(cmd *exec.Cmd, err error) []string {
+func (k *kafkaSide) readWith(cmd *exec.Cmd, err error, topics []string) []string {
 	if errors.Is(err, external.ErrNotInstalled) {
 		k.t.Skipf("did not run: %v", err)
 	}

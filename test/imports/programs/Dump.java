@@ -24,8 +24,9 @@ public class Dump {
             var ends = consumer.endOffsets(partitions);
             while (partitions.stream().anyMatch(p -> consumer.position(p) < ends.get(p))) {
                 for (var r : consumer.poll(Duration.ofMillis(200))) {
+                    var header = r.headers().lastHeader("n");
                     out.printf("%s/%d %012d %s %s %d %d %s%n", r.topic(), r.partition(), r.offset(), r.key(), r.value(),
-                            r.timestampType().id, r.timestamp(), new String(r.headers().lastHeader("n").value(), UTF_8));
+                            r.timestampType().id, r.timestamp(), header == null ? "-" : new String(header.value(), UTF_8));
                 }
             }
         }
