@@ -72,6 +72,7 @@ func TestBacklog_OutlastsRetention(t *testing.T) {
 	}
 	c.awaitStartAbove("unread", 1000)
 	time.Sleep(5 * time.Second) // in which retention would delete the backlog
+	c.ctl("topic describe by-size", 0, "retention spares the imported records that these groups have not read: billing")
 	c.ctl("backup now", 0)
 	c.ctl("restore --topic by-size --as restored --groups", 0)
 	time.Sleep(3 * time.Second)

@@ -59,6 +59,7 @@ func TestClosed_OnlyTheImportChangesACopy(t *testing.T) {
 			t.Errorf("got %v, want POLICY_VIOLATION", err)
 		}
 	}
+	c.ctl("topic create orders-2", 3, "matches the topics of import old", "--exclude orders-2")
 	c.ctl("topic trim orders/0 --before 1 --yes", 3, "at the source")
 	c.ctl("topic alter orders --yes --config retention.ms=1 --config cleanup.policy=compact,delete", 0, "is imported")
 	c.ctl("seal orders/0", 0)
@@ -77,6 +78,22 @@ func TestClosed_OnlyTheImportChangesACopy(t *testing.T) {
 	}
 	c.ctl("import verify old", 0, "compared 5 records")
 	c.ctl("import verify old --bootstrap "+from.address(), 2, "belong to cluster")
+}
+
+// A restore and an undelete must not take a name that the import needs either. A standby can still run drills.
+func TestClosed_NoCommandTakesAReservedName(t *testing.T) {
+	from, c := startTarget(t, 1), startTarget(t, 1, "--store", t.TempDir())
+	from.create("orders", 1)
+	c.create("own", 1)
+	c.ctl("backup now", 0)
+	c.ctl("topic delete own", 0)
+	c.ctl("import start old --wait --topics .* --from "+from.address(), 0)
+	const reserved = "matches the topics of import old"
+	c.ctl("restore --topic own --as other", 3, reserved)
+	c.ctlSoon("topic undelete own", 3, reserved)
+	c.ctl("topic create vtop-drill-own", 0)
+	c.ctl("import start old --exclude own", 0)
+	c.ctlSoon("topic undelete own", 0)
 }
 
 // abortTransactionOn makes a marker due on a range. It would take the offset of the source's next record.

@@ -3,8 +3,16 @@
 package imports
 
 import (
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
 	"errors"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/vtop-log/vtop/test/internal/oldkafka"
+	"github.com/vtop-log/vtop/transport/transporttest"
 )
 
 func startOld(t *testing.T, v oldkafka.Version, settings ...string) (*oldkafka.Broker, *kafkaSide) {
@@ -99,6 +108,38 @@ func TestOldKafka_HiddenGroups(t *testing.T) {
 	c.ctl("import finish old --dry-run", 0)
 	src.allow("ANONYMOUS", kadm.NewACLs().Clusters().Operations(kadm.OpClusterAction))
 	c.ctlSoon("import finish old --dry-run", 3, "the list of groups", "Describe on the cluster")
+}
+
+func TestOldKafka_ACertificateWithOnlyACommonName(t *testing.T) {
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	must(t, err)
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: "localhost"}, NotBefore: time.Now().Add(-time.Hour),
+		NotAfter: time.Now().Add(time.Hour)}
+	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	must(t, err)
+	private, err := x509.MarshalPKCS8PrivateKey(key)
+	must(t, err)
+	property := func(kind string, der []byte) string {
+		return strings.ReplaceAll(string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})), "\n", `\n`)
+	}
+	address := strings.Replace(transporttest.FreeAddr(t), "127.0.0.1", "localhost", 1)
+	_, src := startOld(t, oldkafka.V28, "listeners=PLAINTEXT://ADDRESS,SSL://"+address, "ssl.keystore.type=PEM",
+		"ssl.keystore.key="+property("PRIVATE KEY", private),
+		"ssl.keystore.certificate.chain="+property("CERTIFICATE", cert))
+	src.create("orders", 1)
+	src.write("orders", "a")
+
+	c, start := startTarget(t, 1), "import start old --wait --login old --topics orders --from "+address
+	must(t, os.WriteFile(filepath.Join(c.logins, "ca.pem"),
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), 0o600))
+	const trust, allow = `tls-ca = "ca.pem"`, `tls-host-check = "common-name"`
+	c.saveLogin("old", trust)
+	c.ctl(start, 3, allow)
+	c.saveLogin("old", "tls = true", allow)
+	c.ctl(start, 3, "is not trusted", "set tls-ca")
+	file := c.saveLogin("old", trust, allow)
+	c.ctl(start, 0)
+	c.ctl("import verify old --login-file "+file, 0, "compared 1 record")
 }
 
 // Kafka 2.2 has no topic ids, and a fetch cannot say which records it follows.

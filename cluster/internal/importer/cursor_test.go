@@ -84,9 +84,41 @@ func TestCursor_ALaterSettingBringsNoTombstoneBack(t *testing.T) {
 	}
 }
 
+// The next leader cannot know what the source was, so the metadata must not call a doubted copy complete.
+func TestCursor_TheFirstCopyFromAnOldSourceWaitsForItsCheck(t *testing.T) {
+	for _, old := range []bool{false, true} {
+		log := &memoryLog{}
+		c := routed(log, fsm.RangeCopy{})
+		round := func() {
+			s := c.next(1)
+			s.run.End, s.oldSource = 10, old
+			c.admit(s, noon, noon)
+			s.after.Version++
+			c.noteStored(s.after)
+			log.end, log.committed = 10, 10
+			c.answered(s, &kmsg.FetchResponseTopicPartition{LastStableOffset: 10, HighWatermark: 10}, noon, false)
+		}
+		expect := func(when string, doubted bool) {
+			for who, c := range map[string]*cursor{"this leader": c, "the next": routed(log, c.stored)} {
+				if got, _ := c.report(noon); (got.Error != "") != doubted || doubted && got.AgeMS != adminapi.Unknown {
+					t.Errorf("old: %t, %s: %s reports %+v", old, when, who, got)
+				}
+			}
+		}
+		round()
+		round()
+		if expect("after the copy", old); c.needsRecheck() != old {
+			t.Errorf("old: %t, but the check is due: %t", old, !old)
+		}
+		c.rechecked(c.first.restarts, -1, nil)
+		round()
+		expect("after the check", false)
+	}
+}
+
 func TestCursor_ReportsOnlyWhatIsCommitted(t *testing.T) {
 	log := &memoryLog{end: 10}
-	c := routed(log, fsm.RangeCopy{})
+	c := routed(log, fsm.RangeCopy{FreshEnd: 10})
 	expect := func(after time.Duration, lag, age int64, problem string) {
 		t.Helper()
 		if got, err := c.report(noon.Add(after)); got.Lag != lag || got.AgeMS != age ||

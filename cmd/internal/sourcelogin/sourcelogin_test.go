@@ -24,6 +24,10 @@ func TestIn_FilesAsPeopleSaveThem(t *testing.T) {
 		`password = "s3cret"`:                                            "both user and password",
 		user + `sasl-mechanism = "GSSAPI"`:                               "sasl-mechanism:",
 		"tls = false\ntls-ca = 'ca.pem'":                                 "tls is false",
+		"tls = true\nTLS_Host_Check = 'Common-Name'":                     "tls common-name.",
+		"tls = true\ntls-host-check = 'off'":                             "needs tls-ca",
+		"tls = true\ntls-host-check = 'cn'":                              "common-name",
+		"tls-host-check = 'common-name'":                                 "needs TLS",
 		"tls-cert = 'a.pem'":                                             "go together",
 		"tls-ca = 'ca.pem'":                                              "/ca.pem",
 	} {
@@ -46,6 +50,7 @@ func describe(t *testing.T, text string, mode os.FileMode) string {
 		return err.Error()
 	}
 	out := map[bool]string{true: "tls", false: "plaintext"}[login.TLS != nil]
+	out = strings.TrimSpace(out + " " + string(login.HostCheck))
 	for _, m := range login.SASL {
 		out += " " + m.Name()
 	}

@@ -102,9 +102,9 @@ func TestConvert_OnlyAGoodBatchProvesAGap(t *testing.T) {
 	one := func(base vtop.Offset, epoch vtop.Epoch) batch.Batch {
 		return batch.Build(batch.Spec{Base: base, Epoch: epoch, Records: []batch.Record{{Value: []byte("v")}}})
 	}
-	damaged, old := one(9, 4), one(9, 4)
+	damaged, newer := one(9, 4), one(9, 4)
 	damaged[len(damaged)-2]++
-	old[16] = 1 // the magic
+	newer[16] = 3 // the magic
 	for name, c := range map[string]struct {
 		second batch.Batch
 		want   Run
@@ -117,7 +117,7 @@ func TestConvert_OnlyAGoodBatchProvesAGap(t *testing.T) {
 		"a cut batch":        {one(9, 4)[:batch.HeaderSize], Run{End: 6, Epoch: 3}, nil},
 		"a damaged batch":    {damaged, Run{End: 6, Epoch: 3}, vtop.ErrCorruptBatch},
 		"a damaged offset":   {one(1<<41, 4), Run{End: 6, Epoch: 3}, vtop.ErrCorruptBatch},
-		"an old format":      {old, Run{End: 6, Epoch: 3}, vtop.ErrUnsupportedBatch},
+		"an unknown format":  {newer, Run{End: 6, Epoch: 3}, vtop.ErrUnsupportedBatch},
 	} {
 		got, err := Convert(t.Context(), 5, &kmsg.FetchResponseTopicPartition{HighWatermark: 1 << 40,
 			LastStableOffset: 1 << 40, RecordBatches: slices.Concat(one(5, 3), c.second)})

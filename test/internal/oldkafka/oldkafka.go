@@ -28,7 +28,7 @@ type Version struct{ Kafka, Scala, ZooKeeper string }
 
 // The versions that imports are tested with.
 var (
-	V22 = Version{"2.2.2", "2.12", "3.4.14"} // its own ZooKeeper, 3.4.13, cannot connect on Java 14 and later
+	V22 = Version{"2.2.2", "2.12", "3.5.9"} // the client of its own ZooKeeper 3.4 cannot connect on Java 14 and later
 	V28 = Version{"2.8.2", "2.13", "3.5.9"}
 	V36 = Version{"3.6.2", "2.13", "3.8.4"}
 )
@@ -105,8 +105,7 @@ func (b *Broker) PartitionDir(topic string, index int32) string {
 
 // Java returns the command for a class of this version of Kafka, such as one of its tools.
 func (b *Broker) Java(class string, args ...string) *exec.Cmd {
-	// With SASL, the client of ZooKeeper 3.4 cannot resolve an address on Java 14 and later.
-	flags := []string{"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-Dzookeeper.sasl.client=false",
+	flags := []string{"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
 		"-Dorg.slf4j.simpleLogger.log.kafka.log.LogCleaner=info", class}
 	return external.Java(filepath.Join(b.jars, "*"), slices.Concat(flags, args)...)
 }

@@ -266,6 +266,25 @@ func TestBehind_OutlastsTheSource(t *testing.T) {
 	look(1)
 }
 
+func TestFinish_NamesEachGroupThatItCannotSee(t *testing.T) {
+	s := newScene(t)
+	for i := range 30 {
+		g := &source.Group{Exists: true, Unjoined: true, Offsets: s.now.Groups["g"].Offsets}
+		s.before.Groups[fmt.Sprint("a", i)], s.now.Groups[fmt.Sprint("a", i)] = g, g
+	}
+	s.now.Groups["elsewhere"] = &source.Group{Exists: true, Unjoined: true,
+		Offsets: map[source.Range]source.Committed{{Topic: "other"}: {}}}
+	_, out := s.check().Finish(adminapi.FinishRequest{}, nil, noon)
+	s.want(out.Obstacles, "")
+	s.want(out.Notes, "group a8, group a9 it commits without joining")
+	s.want(out.Notes, "{group g its members have left")
+	s.move()
+	_, out = s.check().Finish(adminapi.FinishRequest{}, nil, noon)
+	if text := fmt.Sprint(out.Notes); strings.Contains(text, "group g ") || strings.Contains(text, "elsewhere") {
+		t.Errorf("the notes name a group that does not move now: %s", text)
+	}
+}
+
 func TestFinish_NotesWhatMaySurprise(t *testing.T) {
 	s := newScene(t)
 	s.now.Groups["new"], s.now.Groups["g"].Streams = &source.Group{Exists: true}, true
