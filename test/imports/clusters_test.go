@@ -35,10 +35,12 @@ type kafkaSide struct {
 	seeds []string
 	login []kgo.Opt
 	admin *kadm.Client
+	// replicas is that of new topics. Kafka has a default for it only since 2.4.
+	replicas int16
 }
 
 func connect(t testing.TB, seeds []string, login ...kgo.Opt) *kafkaSide {
-	k := &kafkaSide{t: t, seeds: seeds, login: login}
+	k := &kafkaSide{t: t, seeds: seeds, login: login, replicas: -1}
 	k.admin = kadm.NewClient(k.client(kgo.MetadataMinAge(10 * time.Millisecond)))
 	return k
 }
@@ -61,7 +63,7 @@ func (k *kafkaSide) create(topic string, count int32, settings ...string) {
 		name, value, _ := strings.Cut(s, "=")
 		config[name] = &value
 	}
-	_, err := k.admin.CreateTopic(k.t.Context(), count, -1, config, topic)
+	_, err := k.admin.CreateTopic(k.t.Context(), count, k.replicas, config, topic)
 	must(k.t, err)
 	k.offsets(k.admin.ListEndOffsets, topic)
 }

@@ -25,7 +25,9 @@ import (
 
 func startOld(t *testing.T, v oldkafka.Version, settings ...string) (*oldkafka.Broker, *kafkaSide) {
 	broker := oldkafka.Start(t, v, settings...)
-	return broker, connect(t, []string{broker.Address})
+	src := connect(t, []string{broker.Address})
+	src.replicas = 1
+	return broker, src
 }
 
 // writeAt appends a record whose timestamp is some time from now.

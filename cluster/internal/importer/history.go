@@ -3,6 +3,7 @@ package importer
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/vtop-log/vtop"
@@ -24,7 +25,7 @@ func (f *fetcher) checkHistory(ctx context.Context, s *step) error {
 		return err
 	}
 	run, _, err := readAt(ctx, f.client, s.at.Partition, last.Offset, 1)
-	if err != nil {
+	if err != nil && !errors.Is(err, errNoRecords) {
 		return err
 	}
 	same := run.Compacted || len(run.Batches) == 0 // compaction or retention can have removed it

@@ -135,11 +135,11 @@ func readAt(ctx context.Context, client *source.Client, p source.Partition, from
 	if err != nil {
 		return imports.Run{}, 0, err
 	}
-	run := imports.Run{End: from}
-	if part := got.Parts[0]; part != nil && part.ErrorCode == 0 {
+	run, part := imports.Run{End: from}, got.Parts[0]
+	if part == nil {
+		return run, 0, kerr.ThrottlingQuotaExceeded
+	} else if err = kerr.ErrorForCode(part.ErrorCode); err == nil {
 		run, err = imports.Convert(ctx, from, part)
-	} else if part != nil {
-		err = kerr.ErrorForCode(part.ErrorCode)
 	}
 	if errors.Is(err, kerr.OffsetOutOfRange) {
 		if start, startErr := client.Offset(ctx, p, source.Start); startErr == nil && start > from {
