@@ -65,7 +65,8 @@ func parseMessage(b []byte) (m message, rest []byte, _ error) {
 	}
 	fields := b[offMagic:size]
 	if has, want := crc32.ChecksumIEEE(fields), binary.BigEndian.Uint32(b[LengthEnd:]); has != want {
-		return m, b, fmt.Errorf("%w: the CRC32 of a message is %08x, but its header has %08x", vtop.ErrCorruptBatch, has, want)
+		return m, b, fmt.Errorf("%w: the CRC32 of a message is %08x, but its header has %08x", vtop.ErrCorruptBatch, has,
+			want)
 	}
 	m = message{Record: Record{Offset: Batch(b).BaseOffset(), Timestamp: noTimestamp}, magic: fields[0]}
 	if !m.decode(fields[1:]) {

@@ -69,8 +69,8 @@ func (c *cursor) rechecked(restarts int, stale vtop.Offset, err error) {
 	}
 	if c.first.doubted = stale >= 0; stale >= 0 {
 		c.first.stale = fmt.Sprintf("the source has removed the value at offset %d and its key's tombstone during the "+
-			"first copy, so a deleted key would stay. Before Kafka 3.1, old tombstones can vanish at once. If this "+
-			"repeats, raise delete.retention.ms there first", stale)
+			"first copy, so a deleted key would stay. Before Kafka 3.1, old tombstones can vanish immediately. If "+
+			"this repeats, raise delete.retention.ms there first", stale)
 	}
 }
 

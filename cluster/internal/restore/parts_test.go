@@ -48,3 +48,12 @@ func TestParts_OfALargePointFitTheirCommands(t *testing.T) {
 		t.Errorf("floor %d and %d offsets: %v", rg.Floor, st.OffsetCount(), st.Check())
 	}
 }
+
+// The range is stale: it ends at offset 4, and its cut-over was at 10.
+func TestCutOverOf_BeginsWhereTheRestoredRecordsEnd(t *testing.T) {
+	for next, want := range map[vtop.Offset]fsm.RangeCutOver{10: {Copied: 4, Next: 4}, 99: {Copied: 4, Next: 99}} {
+		if got := cutOverOf(&archive.Range{LogStart: 4, CutOver: fsm.RangeCutOver{Copied: 10, Next: next}}); got != want {
+			t.Errorf("with a gap up to %d: got %+v, want %+v", next, got, want)
+		}
+	}
+}

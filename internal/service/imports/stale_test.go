@@ -74,7 +74,8 @@ func TestStaleSearch_FindsExactlyTheCopiesWithADeletedKey(t *testing.T) {
 			}}
 		found, err := search.Find(t.Context(), 0, 50)
 		want := fmt.Sprint(here.values()) != fmt.Sprint(there.values())
-		if outcomes[want]++; err != nil || want != (found >= 0) || want && here.values()[string(here[found].Key)] != int(found) {
+		outcomes[want]++
+		if err != nil || want != (found >= 0) || want && here.values()[string(here[found].Key)] != int(found) {
 			t.Fatalf("seed %d: got %d and %v, but the copy has %v, and the source %v", seed, found, err, here.values(),
 				there.values())
 		}

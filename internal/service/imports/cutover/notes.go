@@ -70,8 +70,8 @@ func (c *Check) noteGroup(id string) {
 // commit of the same offset leaves no trace.
 func IsUnseen(g *source.Group) bool { return g.Unjoined && !g.Active && !g.Share && !g.Streams }
 
-const stopThem = "a consumer that stays gets no more records and no error, so make sure that it is stopped. At the source, " +
-	"an ACL that denies Read makes it fail"
+const stopThem = "a consumer that stays gets no more records and no error, so make sure that it is stopped. " +
+	"At the source, an ACL that denies Read makes it fail"
 
 // NoteUnseen returns a note that names all such groups, if there are any.
 func NoteUnseen(ids []string) []adminapi.Reason {

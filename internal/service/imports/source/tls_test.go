@@ -70,7 +70,8 @@ func TestLogin_HostCheckNeverSkipsTheChain(t *testing.T) {
 			return ""
 		}
 		for i, check := range []HostCheck{AnyHost, CommonName, Strict} {
-			if got := hint(roots, check); (got == "") != (i < c.accepted) || got != "" && !strings.Contains(got, "tls-host-check") {
+			got := hint(roots, check)
+			if (got == "") != (i < c.accepted) || got != "" && !strings.Contains(got, "tls-host-check") {
 				t.Errorf("%s, %s: got %q", name, check, got)
 			}
 			if got := hint(strangers, check); got == "" || i < c.accepted && !strings.Contains(got, "tls-ca") {
