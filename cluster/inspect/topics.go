@@ -3,6 +3,7 @@ package inspect
 import (
 	"context"
 	"errors"
+	"regexp"
 	"strings"
 
 	"github.com/vtop-log/vtop/cluster"
@@ -25,8 +26,8 @@ func listTopics(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi
 	return out, nil
 }
 
-// drillPrefix begins the names of the topics that drills create.
-const drillPrefix = "vtop-drill-"
+// drillTopic matches the names of the topics that drills create.
+var drillTopic = regexp.MustCompile(`^vtop-drill-[a-z-]+-\d{8}-\d{6}\.\d{3}$`)
 
 func (a *Admin) createTopic(ctx context.Context, n *cluster.Node,
 	req adminapi.CreateTopicRequest) (*adminapi.TopicDetail, error) {
@@ -39,7 +40,7 @@ func (a *Admin) createTopic(ctx context.Context, n *cluster.Node,
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
 	}
 	// A standby selects all names. That of a drill has the time, so no source needs it.
-	if _, exists := n.State().TopicByName(req.Name); !exists && !strings.HasPrefix(req.Name, drillPrefix) {
+	if _, exists := n.State().TopicByName(req.Name); !exists && !drillTopic.MatchString(req.Name) {
 		if err := imports.CheckUnreserved(n.State(), req.Name); err != nil {
 			return nil, adminapi.Errorf(adminapi.CodeConflict, "%v", err)
 		}

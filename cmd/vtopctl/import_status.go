@@ -191,7 +191,7 @@ func importProgress(i *adminapi.Import, sum adminapi.ImportedRange) string {
 	switch {
 	case !i.Searched:
 		return "searching the source for topics; so far: " + fmt.Sprint(len(i.Topics))
-	case sum.Lag == adminapi.Unknown:
+	case sum.Lag == adminapi.Unknown, sum.Lag == 0 && sum.Error != "":
 		return "waiting for " + plain.Line(cmp.Or(sum.Error, "the source"))
 	}
 	behind := slices.DeleteFunc(slices.Clone(i.Topics),

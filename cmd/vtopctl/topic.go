@@ -11,7 +11,6 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/base/input"
-	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -109,10 +108,6 @@ func (o *options) printSettings(cmd *cobra.Command, settings []adminapi.Setting)
 	})
 }
 
-func backlogText(groups []string) string {
-	return "retention spares the imported records that these groups have not read: " + plain.Line(phrase.SomeOf(groups))
-}
-
 func drawTopic(w io.Writer, t *adminapi.TopicDetail) {
 	fmt.Fprintf(w, "topic %s, id %s, %d ranges, replication factor %d\nconfig %s\n", t.Name, t.ID, t.Ranges,
 		t.ReplicationFactor, orDash(configText(t.Config)))
@@ -121,7 +116,7 @@ func drawTopic(w io.Writer, t *adminapi.TopicDetail) {
 			cellText(t.SourceCluster))
 	}
 	if len(t.BacklogOf) > 0 {
-		fmt.Fprintln(w, backlogText(t.BacklogOf))
+		fmt.Fprintln(w, plain.Line(display.Backlog(t.BacklogOf)))
 	}
 	inherited := map[string]string{}
 	for _, s := range t.Settings {

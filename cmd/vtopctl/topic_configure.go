@@ -69,9 +69,6 @@ func (f *configureFlags) run(o *options, cmd *cobra.Command, topic adminapi.Topi
 	if t.SourceCluster != "" {
 		warnf(cmd, "topic %s is imported: whatever its settings, it deletes only the records that its source does", t.Name)
 	}
-	if len(t.BacklogOf) > 0 {
-		warnf(cmd, "%s; vtopctl topic trim deletes them", backlogText(t.BacklogOf))
-	}
 	return o.print(cmd, t, func(w io.Writer) {
 		fmt.Fprintf(w, "topic %s: %s\n", t.Name, cmp.Or(configText(t.Config), "all settings have their defaults"))
 	})

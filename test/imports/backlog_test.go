@@ -61,18 +61,21 @@ func TestBacklog_OutlastsRetention(t *testing.T) {
 	}
 	src.create("unread", 1, "retention.bytes=2000000")
 	src.writeLarge("unread", 2000)
+	must(t, src.writeAt("by-time", 2*time.Hour)) // Kafka keeps the segment, as it does while producers write
 	from := " --topics .* --from " + src.address()
-	c.ctl("import plan"+from, 0, "by-size, by-time, forced and unread: the source keeps up to a segment more")
+	c.ctl("import plan"+from, 0, "by-size, by-time, forced and unread: the source keeps up to a segment more",
+		"Other readers", "by-time: records have timestamps in the future")
 	c.ctl("import start old --wait"+from, 0)
 	c.ctlSoon("segment list by-time/0", 0, "sealed")
 	c.ctl("import finish old --topics forced --force --yes", 0)
-	c.ctl("import finish old", 0, "unread", "the source keeps up to a segment more")
+	c.ctl("import finish old", 0, "unread: the source keeps up to a segment more", "by-time: records have")
 	for topic := range limits {
 		c.writeLarge(topic, 600)
 	}
 	c.awaitStartAbove("unread", 1000)
 	time.Sleep(5 * time.Second) // in which retention would delete the backlog
-	c.ctl("topic describe by-size", 0, "retention spares the imported records that these groups have not read: billing")
+	c.ctl("topic describe by-size", 0, "retention spares what these groups have not read: billing")
+	c.ctl("topic alter by-size --config retention.bytes=1 --dry-run", 0, "that may take a while")
 	c.ctl("backup now", 0)
 	c.ctl("restore --topic by-size --as restored --groups", 0)
 	time.Sleep(3 * time.Second)

@@ -82,7 +82,7 @@ func TestClosed_OnlyTheImportChangesACopy(t *testing.T) {
 
 // A restore and an undelete must not take a name that the import needs either. A standby can still run drills.
 func TestClosed_NoCommandTakesAReservedName(t *testing.T) {
-	from, c := startTarget(t, 1), startTarget(t, 1, "--store", t.TempDir())
+	from, c := startTarget(t, 1), startTarget(t, 3, "--store", t.TempDir())
 	from.create("orders", 1)
 	c.create("own", 1)
 	c.ctl("backup now", 0)
@@ -91,7 +91,8 @@ func TestClosed_NoCommandTakesAReservedName(t *testing.T) {
 	const reserved = "matches the topics of import old"
 	c.ctl("restore --topic own --as other", 3, reserved)
 	c.ctlSoon("topic undelete own", 3, reserved)
-	c.ctl("topic create vtop-drill-own", 0)
+	c.ctl("topic create vtop-drill-own", 3, reserved)
+	c.ctl("drill leader-transfer --duration 1s --interval 100ms", 0)
 	c.ctl("import start old --exclude own", 0)
 	c.ctlSoon("topic undelete own", 0)
 }

@@ -102,6 +102,21 @@ func TestOldKafka_MessageFormats(t *testing.T) {
 	startTarget(t, 1).ctl("import plan"+from, 1, "plain/0: cannot copy the batch at offset 0", "CRC")
 }
 
+// Kafka then forgets the leader epochs of the records that it has.
+func TestOldKafka_ATopicGoesBackToAnOldFormat(t *testing.T) {
+	_, src := startOld(t, oldkafka.V28)
+	c := startTarget(t, 1)
+	src.create("orders", 1)
+	src.put("orders", kgo.NoCompression(), "a=1")
+	c.ctl("import start old --wait --topics orders --from "+src.address(), 0)
+	src.set("orders", "message.format.version=0.10.2")
+	for end := range int64(2) {
+		src.put("orders", kgo.NoCompression(), "b=2")
+		c.awaitOffsets(c.ends, "orders", end+2)
+	}
+	c.ctl("import status --wait", 0)
+}
+
 // Before Kafka 3.1, a tombstone's time runs from its write. So two compactions in a row remove a value and its old
 // tombstone, between the copies of the two.
 func TestOldKafka_ATombstoneVanishesDuringTheFirstCopy(t *testing.T) {

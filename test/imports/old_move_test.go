@@ -18,6 +18,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop/test/internal/oldkafka"
 	"github.com/vtop-log/vtop/transport/transporttest"
@@ -142,6 +143,22 @@ func TestOldKafka_ACertificateWithOnlyACommonName(t *testing.T) {
 	file := c.saveLogin("old", trust, allow)
 	c.ctl(start, 0)
 	c.ctl("import verify old --login-file "+file, 0, "compared 1 record")
+}
+
+// The comparison of the last record must get its share of a quota that the copy uses up.
+func TestOldKafka_ContinuesUnderAQuota(t *testing.T) {
+	_, src := startOld(t, oldkafka.V22, "quota.consumer.default=250000")
+	c, large := startTarget(t, 1), "k="+strings.Repeat("x", 900_000)
+	src.create("orders", 1)
+	src.put("orders", kgo.NoCompression(), large)
+	c.ctl("import start old --wait --topics orders --from "+src.address(), 0)
+	c.Nodes[0].Kill()
+	for range 3 {
+		src.put("orders", kgo.NoCompression(), large)
+	}
+	c.Nodes[0].Start()
+	c.WaitReady()
+	c.awaitOffsets(c.ends, "orders", 4)
 }
 
 // Kafka 2.2 has no topic ids, and a fetch cannot say which records it follows.

@@ -200,7 +200,7 @@ type Topic struct {
 	// SourceCluster is set for an imported topic, which is closed to producers. Import is set while one copies it.
 	SourceCluster string `json:"source_cluster,omitempty"`
 	Import        string `json:"import,omitempty"`
-	// BacklogOf lists the slowest groups that have not read the records from an import. Retention waits for them.
+	// BacklogOf lists the slowest groups of a topic that was imported, as long as retention waits for them.
 	BacklogOf []string `json:"backlog_of,omitempty"`
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/internal/service/imports/source"
+	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -16,6 +17,11 @@ func (s *Service) WatchSettings(settings func() map[string]string) { s.settings.
 func (s *Service) differences(ctx context.Context, client *source.Client, meta source.Metadata,
 	topics []match) (notes []adminapi.Reason) {
 	notes = topicDifferences(topics)
+	if ahead := client.TopicsAhead(ctx, meta, agingTopics(topics)); len(ahead) > 0 {
+		notes = append(notes, adminapi.Reason{Subject: phrase.UpTo(10, ahead), Message: "records have timestamps in the " +
+			"future. Kafka counts retention.ms from those, but vtop from the write, so it deletes them sooner",
+			Hint: "to keep them as long, raise retention.ms here first with vtopctl topic alter"})
+	}
 	there, err := client.BrokerSettings(ctx, meta.Brokers[0])
 	if here := s.settings.Load(); err != nil {
 		e := source.Explain(err)
@@ -31,6 +37,16 @@ func (s *Service) differences(ctx context.Context, client *source.Client, meta s
 			"Kafka 2.1. vtop has the versions of Kafka 4, which may refuse them", Hint: "upgrade such clients first"})
 	}
 	return notes
+}
+
+// agingTopics returns the names of those that delete records by their age.
+func agingTopics(topics []match) (names []string) {
+	for _, m := range topics {
+		if topicconfig.Parse(m.settings).RetentionTime >= 0 {
+			names = append(names, m.Name)
+		}
+	}
+	return names
 }
 
 func topicDifferences(topics []match) (notes []adminapi.Reason) {

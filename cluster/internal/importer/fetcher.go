@@ -101,7 +101,7 @@ func (f *fetcher) round(ctx context.Context, steps []*step) int {
 	}
 	for i, s := range steps {
 		if s.oldSource = !got.HasIDs; got.Parts[i] != nil {
-			s.compared = s.compared || got.ChecksEpochs && !s.at.ID.IsZero()
+			s.compared = s.compared || got.ChecksEpochs && !s.at.ID.IsZero() && s.at.LastEpoch >= 0
 			f.decide(ctx, s, got.Parts[i], sent)
 		}
 	}
@@ -156,6 +156,11 @@ func (f *fetcher) outOfRange(ctx context.Context, s *step) {
 	end, endErr := f.client.Offset(ctx, s.at.Partition, source.End)
 	if s.err = cmp.Or(err, endErr, s.err); endErr == nil && end < s.at.Offset {
 		s.stopAtLoss(end)
+	} else if err == nil && endErr == nil && s.at.LastEpoch >= 0 {
+		// The source does not know the epoch. Kafka forgets all of them when a topic goes back to an old message format.
+		if s.err = f.checkHistory(ctx, s); s.err == nil {
+			s.after.NextEpoch, s.compared = 0, true
+		}
 	}
 }
 

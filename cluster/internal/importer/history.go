@@ -15,7 +15,7 @@ import (
 const emptyBatches = 1000
 
 // checkHistory compares the copy's last record with the source's at that offset, and stops the step if they differ.
-// Before Kafka 2.8, nothing else reveals a topic that was created again, or an unclean leader election.
+// Without topic ids or epochs, nothing else reveals a topic that was created again, or an unclean leader election.
 func (f *fetcher) checkHistory(ctx context.Context, s *step) error {
 	if s.cursor.log.Committed() < s.at.Offset {
 		return failedHere("compare the last records with the source", errNoMajority)

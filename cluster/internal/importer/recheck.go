@@ -86,7 +86,11 @@ const (
 	rereadBytes              = 1 << 20
 )
 
-var errNoRecords = errors.New("it returns no records")
+var (
+	errNoRecords = source.Refuse("check the brokers of both clusters", "a second read of the range returns no records")
+	errThrottled = source.Refuse("raise the source's quota for the client "+imports.ClientID,
+		"the source's quota holds back a second read of the range")
+)
 
 // patiently repeats a read while this node copies the range.
 func (r rangeReader) patiently(ctx context.Context, read func() (imports.Run, error)) (imports.Run, error) {
@@ -121,14 +125,25 @@ func (r rangeReader) catchUp(ctx context.Context) (start, end vtop.Offset, err e
 	end, err = r.client.Offset(ctx, r.cursor.partition(), source.LastStable)
 	for err == nil && r.cursor.log.Committed() < end {
 		if err = wait.Sleep(ctx, routeEvery); !r.isCurrent() || !r.cursor.needsRecheck() {
-			err = errors.New("the copy does not advance")
+			err = source.Refuse("see the range's other errors", "the copy does not advance")
 		}
 	}
 	return start, end, err
 }
 
-// readAt is an imports.Reader for a source. It also returns the bytes of the response.
+// readAt is an imports.Reader for a source. It also returns the bytes of the response. It waits for a quota, which the
+// fetches of the copy would otherwise always use up.
 func readAt(ctx context.Context, client *source.Client, p source.Partition, from vtop.Offset,
+	bytes int32) (imports.Run, int, error) {
+	for began := time.Now(); ; {
+		run, got, err := readOnce(ctx, client, p, from, bytes)
+		if !errors.Is(err, errThrottled) || time.Since(began) > silenceGrace || wait.Sleep(ctx, firstPause) != nil {
+			return run, got, err
+		}
+	}
+}
+
+func readOnce(ctx context.Context, client *source.Client, p source.Partition, from vtop.Offset,
 	bytes int32) (imports.Run, int, error) {
 	got, err := client.Fetch(ctx, p.Leader.Broker, []source.Position{{Partition: p, Offset: from, LastEpoch: -1}},
 		source.Limits{Bytes: bytes, PartitionBytes: bytes, Wait: fetchWait})
@@ -137,7 +152,7 @@ func readAt(ctx context.Context, client *source.Client, p source.Partition, from
 	}
 	run, part := imports.Run{End: from}, got.Parts[0]
 	if part == nil {
-		return run, 0, kerr.ThrottlingQuotaExceeded
+		return run, 0, errThrottled
 	} else if err = kerr.ErrorForCode(part.ErrorCode); err == nil {
 		run, err = imports.Convert(ctx, from, part)
 	}
@@ -147,7 +162,7 @@ func readAt(ctx context.Context, client *source.Client, p source.Partition, from
 		}
 	}
 	if err == nil && run.End == from {
-		err = fmt.Errorf("read the source at offset %d: %w", from, errNoRecords)
+		err = errNoRecords
 	}
 	return run, got.Bytes, err
 }

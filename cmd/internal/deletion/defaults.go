@@ -25,7 +25,7 @@ func PredictDefaults(ctx context.Context, node *adminapi.Client, req adminapi.De
 		if t.Name != audit.Topic { // it has no defaults
 			after.Defaults = defaults.Changed(t.Defaults, req.Set, req.Delete)
 		}
-		previews[i] = &Preview{Topic: t.Name}
+		previews[i] = &Preview{Topic: t.Name, BacklogOf: t.BacklogOf}
 		previews[i].predict(ctx, node, changeOf(t, after), full)
 	}
 	return slices.DeleteFunc(previews, func(p *Preview) bool { return !p.Deletes() && !p.FreesTooLittle() }), err

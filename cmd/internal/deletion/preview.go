@@ -26,6 +26,8 @@ type Preview struct {
 	Gaps      bool `json:"gaps,omitempty"`
 	// Unread has the number of affected offsets that each group has not read.
 	Unread map[string]int64 `json:"unread_by_group,omitempty"`
+	// BacklogOf is that of adminapi.Topic. Expired records stay until these groups have read them.
+	BacklogOf []string `json:"backlog_of,omitempty"`
 	// LossUnknown and UnreadUnknown say why Loss and Unread are incomplete, if they are.
 	LossUnknown   string `json:"loss_unknown,omitempty"`
 	UnreadUnknown string `json:"unread_unknown,omitempty"`
@@ -63,7 +65,7 @@ func Predict(ctx context.Context, node *adminapi.Client, req adminapi.ConfigureT
 		}
 		return p
 	}
-	p.Refusal = validate(topics[at], req)
+	p.Refusal, p.BacklogOf = validate(topics[at], req), topics[at].BacklogOf
 	p.predict(ctx, node, newChange(topics[at], req), fullNodes(ctx, node))
 	return p
 }

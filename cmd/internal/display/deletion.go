@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/deletion"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -32,6 +33,9 @@ func Deletion(p *deletion.Preview) (lines []string) {
 	for _, id := range slices.Sorted(maps.Keys(p.Unread)) {
 		line("%s", Unread(id, p.Unread[id], bound || p.Compactable.Records > 0))
 	}
+	if len(p.BacklogOf) > 0 && p.Expired.Records > 0 {
+		line("that may take a while: %s. vtopctl topic trim does not wait", Backlog(p.BacklogOf))
+	}
 	if p.UnreadUnknown != "" {
 		line("can't find all groups that have not read them: %s", p.UnreadUnknown)
 	}
@@ -42,6 +46,11 @@ func Deletion(p *deletion.Preview) (lines []string) {
 		line("this change deletes no records now")
 	}
 	return append(lines, freedSpace(p.Topic, p.FullDisks)...)
+}
+
+// Backlog describes adminapi.Topic.BacklogOf.
+func Backlog(groups []string) string {
+	return "since the topic's import, retention spares what these groups have not read: " + phrase.SomeOf(groups)
 }
 
 // freedSpace says what a change does for full disks, and what helps if that is too little.

@@ -31,10 +31,11 @@ func BacklogOf(st *fsm.State, rg *fsm.Range, start vtop.Offset, segmentBytes int
 	return b
 }
 
-// BacklogGroups returns the slowest group of each range of a topic that has not read all its copied records, sorted.
+// BacklogGroups returns the groups for which retention would spare records of a topic, sorted. It has only the slowest
+// of each range.
 func BacklogGroups(st *fsm.State, topic vtop.TopicID) (groups []string) {
 	for rg := range st.RangesOfTopic(topic) {
-		if b := BacklogOf(st, rg, rg.Start(), 0); b.group != "" && b.offset < b.copied {
+		if b := BacklogOf(st, rg, rg.Start(), 0); b.group != "" && b.offset < rg.Floor {
 			groups = append(groups, b.group)
 		}
 	}

@@ -17,9 +17,15 @@ func TopicDifferences(there, here map[string]string) (out []Difference) {
 	from, to := topicconfig.Parse(there), topicconfig.Parse(here)
 	if from.RetentionBytes >= 0 && to.RetentionBytes >= 0 && to.RetentionBytes < from.SegmentBytes ||
 		from.RetentionTime >= 0 && to.RetentionTime >= 0 && to.RetentionTime < from.SegmentAge {
-		out = append(out, Difference{"the source keeps up to a segment more than its retention asks for. After the " +
-			"cut-over, that stays only until the groups have read it", "if a consumer stores its own offsets, or needs to " +
-			"read those records again, raise the retention here first with vtopctl topic alter"})
+		out = append(out, Difference{"the source keeps up to a segment more than its retention asks for. Here that " +
+			"stays only for the backlog that a group has committed offsets in. Other readers, and groups that fall behind " +
+			"later, lose records sooner", "to keep as much, raise the retention here first with vtopctl topic alter, by " +
+			"the size or the age of a segment"})
+	}
+	if to.Compact && (to.RollBytes() < from.SegmentBytes || to.RollAge() < from.SegmentAge) {
+		out = append(out, Difference{"segments close at the limits of retention here, so compaction removes replaced " +
+			"values sooner, also those that a group has not read", "if a consumer needs every value, set " +
+			"min.compaction.lag.ms at the source before the import starts"})
 	}
 	if limit(valueIn(there, topicconfig.MaxMessageBytes)) > topicconfig.MaxBatchBytes {
 		out = append(out, Difference{"max.message.bytes is above 64 MiB, which is the most that vtop accepts",

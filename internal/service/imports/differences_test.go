@@ -47,6 +47,7 @@ func TestTopicDifferences_EndWhenRetentionIsRaised(t *testing.T) {
 		{"retention.bytes=2000000", "retention.bytes=-1", ""},
 		{"retention.ms=3600000", "retention.ms=3600000", "a segment more"},
 		{"retention.ms=3600000 cleanup.policy=compact", "retention.ms=3600000 cleanup.policy=compact", ""},
+		{"retention.ms=-1", "retention.ms=3600000 cleanup.policy=compact,delete", "compaction removes"},
 		{"max.message.bytes=100000000", "", "64 MiB"},
 	} {
 		wantDifference(t, c[0], TopicDifferences(settingsOf(c[0]), settingsOf(c[1])), c[2])

@@ -70,13 +70,7 @@ func (s StaleSearch) compare(ctx context.Context, from, end vtop.Offset, found s
 
 // confirm returns the lowest suspect that no record of the copy from an offset on replaces, or -1.
 func (s StaleSearch) confirm(ctx context.Context, from vtop.Offset, found suspects) (vtop.Offset, error) {
-	if len(found) == 0 {
-		return -1, nil
-	}
-	start, end, err := s.CatchUp(ctx)
-	for err == nil && from < end && len(found) > 0 {
-		from, err = s.scan(ctx, from, end, found, func(r batch.Record) { delete(found, hashOf(r.Key)) })
-	}
+	start, err := s.dropReplaced(ctx, from, found)
 	for _, offset := range slices.Sorted(maps.Values(found)) {
 		if err != nil {
 			break
@@ -90,6 +84,25 @@ func (s StaleSearch) confirm(ctx context.Context, from vtop.Offset, found suspec
 		}
 	}
 	return -1, err
+}
+
+// dropReplaced removes the suspects whose keys have later records, and returns the source's log start. Such a record can
+// itself be replaced before its copy. So this follows the source until it has passed offsets that nothing has compacted.
+func (s StaleSearch) dropReplaced(ctx context.Context, from vtop.Offset, found suspects) (start vtop.Offset, err error) {
+	for first, compacted := true, true; compacted && len(found) > 0 && err == nil; first = false {
+		var end vtop.Offset
+		start, end, err = s.CatchUp(ctx)
+		for at := from; err == nil && at < end && len(found) > 0; {
+			at, err = s.scan(ctx, at, end, found, func(r batch.Record) { delete(found, hashOf(r.Key)) })
+		}
+		for compacted = first; err == nil && !compacted && from < end && len(found) > 0; {
+			var run Run
+			run, err = s.Source(ctx, from)
+			from, compacted = run.End, run.Compacted
+		}
+		from = end
+	}
+	return start, err
 }
 
 // scan visits the copy's records with keys in [from, end). It returns where it has stopped, which is earlier if found

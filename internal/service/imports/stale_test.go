@@ -85,6 +85,17 @@ func TestStaleSearch_FindsExactlyTheCopiesWithADeletedKey(t *testing.T) {
 	}
 }
 
+// Each time the copy has caught up, the key's next value was replaced by one that it has not reached.
+func TestStaleSearch_FollowsAKeyThatKeepsChanging(t *testing.T) {
+	value := &batch.Record{Key: []byte("k"), Value: []byte("v")}
+	there, here, end := sparseLog{nil, nil, nil, nil, value}, sparseLog{value, nil, nil, nil, value}, vtop.Offset(1)
+	search := StaleSearch{Source: there.read, Copy: here.read, MaxKeys: 9,
+		CatchUp: func(context.Context) (vtop.Offset, vtop.Offset, error) { end++; return 0, end, nil }}
+	if got, err := search.Find(t.Context(), 0, 1); got != -1 || err != nil {
+		t.Errorf("got %d and %v, want no stale value", got, err)
+	}
+}
+
 func TestStaleSearch_IgnoresWhatRetentionHasDeleted(t *testing.T) {
 	value := &batch.Record{Key: []byte("k"), Value: []byte("v")}
 	there, here := sparseLog{nil, nil}, sparseLog{value, nil}

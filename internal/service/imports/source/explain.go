@@ -58,11 +58,18 @@ func Explain(err error) *adminapi.Error {
 		return Refuse("use a host name of the certificate. If it has the name only in its CN, set tls-host-check = "+
 			`"common-name" in the login file, or "off" if it has none. Its chain is still verified`,
 			"the source's certificate is not for this host: "+text)
+	case strings.Contains(text, "insecure algorithm"): // the library wraps no error for it
+		return Refuse("issue the certificates again with SHA-256, or add each broker's own certificate to the file tls-ca",
+			"the source's certificate has a signature that proves nothing, such as SHA-1: "+text)
+	case strings.Contains(text, "failed to parse certificate"):
+		return Refuse("issue the certificate again, or give the import another listener of the source",
+			"the source's certificate is invalid, although older libraries accept it: "+text)
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return Refuse("set tls-ca in the login file to the source's CA",
 			"the source's certificate is not trusted: "+text)
-	case errors.As(err, &network) && network.Op == "remote error": // a TLS alert
-		return Refuse("check tls-cert and tls-key in the login file", "the source refuses the TLS handshake: "+text)
+	case errors.As(err, &network) && network.Op == "remote error", strings.Contains(text, "tls: server selected"):
+		return Refuse("check tls-cert and tls-key in the login file, and that the source offers TLS 1.2 or later with ECDHE",
+			"the source refuses the TLS handshake: "+text)
 	case errors.As(err, new(*kerr.Error)):
 		return Refuse("check the source's brokers and partitions", "the source answers "+text)
 	case errors.As(err, new(*kgo.ErrFirstReadEOF)), errors.As(err, new(tls.RecordHeaderError)), errors.Is(err, io.EOF),

@@ -118,7 +118,11 @@ const (
 	Start Bound = iota
 	LastStable
 	End
+	// ahead is the first record whose timestamp is more than clockSkew in the future.
+	ahead
 )
+
+const clockSkew = 5 * time.Minute
 
 var errOmitted = errors.New("the response lacks the partition")
 
@@ -158,10 +162,13 @@ func (c *Client) offsets(ctx context.Context, of []Partition, bound Bound) map[R
 func offsetsRequest(of []Partition, bound Bound) *kmsg.ListOffsetsRequest {
 	const latest, earliest = -1, -2
 	req, p := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
-	if p.Timestamp = latest; bound == Start {
+	switch p.Timestamp = latest; bound {
+	case Start:
 		p.Timestamp = earliest
-	} else if bound == LastStable {
+	case LastStable:
 		req.IsolationLevel = readCommitted
+	case ahead:
+		p.Timestamp = time.Now().Add(clockSkew).UnixMilli()
 	}
 	for i, at := range of {
 		if i == 0 || at.Topic != of[i-1].Topic {

@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"errors"
 	"net"
 	"strings"
 	"testing"
@@ -42,6 +43,19 @@ func serve(t *testing.T, template x509.Certificate) (string, *x509.CertPool) {
 	_, port, err := net.SplitHostPort(listener.Addr().String())
 	must(err)
 	return port, roots
+}
+
+func TestExplain_NamesWhatIsWrongWithAnOldCertificate(t *testing.T) {
+	for text, want := range map[string]string{
+		`x509: certificate signed by unknown authority (possibly because of "x509: cannot verify signature: insecure ` +
+			`algorithm SHA1-RSA" while trying to verify candidate authority certificate "ca")`: "SHA-256",
+		"tls: failed to parse certificate from server: x509: negative serial number": "issue the certificate again",
+		"tls: server selected unsupported protocol version 301":                      "TLS 1.2",
+	} {
+		if got := Explain(errors.New(text)).Hint; !strings.Contains(got, want) {
+			t.Errorf("%s: got %q", text, got)
+		}
+	}
 }
 
 func TestLogin_HostCheckNeverSkipsTheChain(t *testing.T) {

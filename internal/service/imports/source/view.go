@@ -105,20 +105,40 @@ func (m Metadata) checkCoordinators() error {
 	return nil
 }
 
-// ends sends three requests to each broker.
-func (c *Client) ends(ctx context.Context, meta Metadata, topics []string) map[Range]Ends {
+// TopicsAhead returns those of the topics that are seen to have timestamps in the future, sorted.
+func (c *Client) TopicsAhead(ctx context.Context, meta Metadata, topics []string) (names []string) {
+	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	defer cancel()
+	for _, partitions := range meta.byLeader(topics) {
+		for r, found := range c.offsets(ctx, partitions, ahead) {
+			if found.err == nil {
+				names = append(names, r.Topic)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// byLeader returns the partitions that each broker leads.
+func (m Metadata) byLeader(topics []string) map[int32][]Partition {
 	led := map[int32][]Partition{}
 	for _, name := range topics {
-		for i := range meta.Topics[name].Leaders {
-			if p, err := meta.Topics[name].Partition(int32(i)); err == nil {
+		for i := range m.Topics[name].Leaders {
+			if p, err := m.Topics[name].Partition(int32(i)); err == nil {
 				led[p.Leader.Broker] = append(led[p.Leader.Broker], p)
 			}
 		}
 	}
+	return led
+}
+
+// ends sends three requests to each broker.
+func (c *Client) ends(ctx context.Context, meta Metadata, topics []string) map[Range]Ends {
 	var mu sync.Mutex
 	var brokers sync.WaitGroup
 	out := map[Range]Ends{}
-	for _, partitions := range led {
+	for _, partitions := range meta.byLeader(topics) {
 		brokers.Go(func() {
 			start := c.offsets(ctx, partitions, Start)
 			stable, end := c.offsets(ctx, partitions, LastStable), c.offsets(ctx, partitions, End)
