@@ -53,8 +53,11 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 		start, left = seg.End, left-seg.Bytes
 		backlog.Expire(seg.End, seg.Bytes)
 	}
-	if spared := backlog.Limit(start); spared < start && e.fullDisk(rg) == "" {
-		start = spared
+	if start > rg.Start() && e.fullDisk(rg) == "" {
+		start = backlog.Limit(start, func(from vtop.Offset) vtop.Offset {
+			next, _ := e.NextRecord(ctx, ld.r, from)
+			return next
+		})
 	}
 	if start > rg.Start() {
 		move := e.deletion(ctx, ld, start)

@@ -78,12 +78,26 @@ func TestBacklog_OutlastsRetention(t *testing.T) {
 	c.ctl("topic alter by-size --config retention.bytes=1 --dry-run", 0, "that may take a while")
 	c.ctl("backup now", 0)
 	c.ctl("restore --topic by-size --as restored --groups", 0)
+	c.ctl("topic delete by-size", 0)
 	time.Sleep(3 * time.Second)
+	c.ctlSoon("topic undelete by-size", 0)
 	for _, topic := range []string{"by-size", "by-time", "forced", "restored"} {
 		c.mustReadFrom("billing", topic, 100)
 		c.commit(topic, c.ends(topic)[0], "billing")
 		c.awaitStartAbove(topic, 1999)
 	}
+}
+
+// The group has read every record, but its offset is before the gap.
+func TestBacklog_AGapIsNone(t *testing.T) {
+	primary, c := startTarget(t, 1), startTarget(t, 1)
+	primary.create("orders", 1)
+	primary.write("orders", "a", "b")
+	primary.commit("orders", 2, "billing")
+	c.ctl("import start primary --wait --topics orders --from "+primary.address(), 0)
+	c.ctl("import finish primary --force --yes", 0)
+	c.ctl("topic alter orders --yes --config retention.ms=1 --config segment.ms=100", 0)
+	c.awaitStartAbove("orders", 1)
 }
 
 // The group has committed the end of the copy, and no client commits an offset for the gap that follows.

@@ -3,6 +3,7 @@
 package imports
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"os"
@@ -102,6 +103,27 @@ func TestOldKafka_MessageFormats(t *testing.T) {
 	startTarget(t, 1).ctl("import plan"+from, 1, "plain/0: cannot copy the batch at offset 0", "CRC")
 }
 
+// The only broker comes back from a power cut with the same leader epoch, and gives an offset to another record.
+func TestOldKafka_ALossWithinOneEpochStopsTheCopy(t *testing.T) {
+	broker, src := startOld(t, oldkafka.V36)
+	c := startTarget(t, 1)
+	src.create("orders", 1)
+	src.put("orders", kgo.NoCompression(), "a=1")
+	src.put("orders", kgo.NoCompression(), "b=2")
+	c.ctl("import start old --wait --topics orders --from "+src.address(), 0)
+	c.Nodes[0].Kill()
+	broker.Stop()
+	segment := filepath.Join(broker.PartitionDir("orders", 0), fmt.Sprintf("%020d", 0))
+	info, err := os.Stat(segment + ".log")
+	must(t, err)
+	must(t, cmp.Or(os.Truncate(segment+".log", info.Size()/2), os.Remove(segment+".index")))
+	broker.Start()
+	src.put("orders", kgo.NoCompression(), "x=1", "y=2")
+	c.Nodes[0].Start()
+	c.WaitReady()
+	c.ctlSoon("import status", 1, "orders/0: the source has another record at offset 1")
+}
+
 // Kafka then forgets the leader epochs of the records that it has.
 func TestOldKafka_ATopicGoesBackToAnOldFormat(t *testing.T) {
 	_, src := startOld(t, oldkafka.V28)
@@ -127,9 +149,13 @@ func TestOldKafka_ATombstoneVanishesDuringTheFirstCopy(t *testing.T) {
 			src.put(topic, kgo.NoCompression(), rand.Text()+"="+strings.Repeat("x", 200_000))
 		}
 	}
-	for topic, change := range map[string]string{"deletes": "k", "replaces": "k=new"} {
+	open := src.client(kgo.TransactionalID("open"), kgo.TransactionTimeout(10*time.Minute))
+	for topic, change := range map[string]string{"deletes": "k", "held": "k", "replaces": "k=new"} {
 		src.create(topic, 1, append(slices.Clone(settings), "min.cleanable.dirty.ratio=1")...)
 		src.put(topic, kgo.NoCompression(), "k=old")
+		if topic == "held" { // at first, the copy seems complete after one record
+			must(t, cmp.Or(open.BeginTransaction(), open.ProduceSync(t.Context(), record(topic, 0, "t", "t")).FirstErr()))
+		}
 		fill(topic, 20)
 		src.put(topic, kgo.NoCompression(), change)
 		fill(topic, 3)
@@ -142,19 +168,24 @@ func TestOldKafka_ATombstoneVanishesDuringTheFirstCopy(t *testing.T) {
 	}
 	c := startTarget(t, 1)
 	c.ctl("import start old --max-rate 100KB/s --topics .* --from "+src.address(), 0)
-	for _, topic := range []string{"deletes", "replaces"} {
-		c.ctlSoon("topic consume "+topic+" -n 1", 0, "old")
+	for _, topic := range []string{"deletes", "replaces", "held"} {
+		if c.ctlSoon("topic consume "+topic+" -n 1", 0, "old"); topic == "held" {
+			c.ctlSoon("import status", 0, "not copied until open transactions end")
+			time.Sleep(5 * time.Second) // for a check that comes too early
+			must(t, open.EndTransaction(t.Context(), kgo.TryAbort))
+		}
 		src.set(topic, append(slices.Clone(settings), "min.cleanable.dirty.ratio=0.001")...)
 		awaitCleanings(t, broker, topic, 1)
 		fill(topic, 3)
 		awaitCleanings(t, broker, topic, 2)
 	}
-	c.ctl("import start old --max-rate 100MB/s --wait", 1, "deletes/0", "the source has removed the value at offset 0")
-	c.ctl("import finish old --retry-for 10s", 3, "deletes: the source has removed")
+	c.ctl("import start old --max-rate 100MB/s --wait", 1, "the source has removed the value at offset 0")
+	c.ctl("import finish old --retry-for 10s", 3, "deletes and held: the source has removed")
 	c.ctl("import verify old --topics replaces", 0)
 	c.ctl("import finish old --topics replaces --dry-run --retry-for 1m", 0)
 
 	c.ctl("topic delete deletes", 0)
+	c.ctl("topic delete held", 0)
 	c.ctlSoon("import status --wait", 0, "deletes 1 0")
-	c.ctl("import verify old", 0, "2 of 2 ranges")
+	c.ctl("import verify old", 0, "3 of 3 ranges")
 }

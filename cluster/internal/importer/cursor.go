@@ -30,6 +30,19 @@ type moment struct {
 	at  time.Time
 }
 
+// goal is a moment that the copy has yet to reach. Its log must then begin at start. The zero value is none.
+type goal struct {
+	moment
+	start vtop.Offset
+}
+
+// renew sets a goal, or gives a later time to the same one.
+func (g *goal) renew(m moment, sourceStart vtop.Offset) {
+	if g.at.IsZero() || g.end == m.end {
+		*g = goal{m, min(sourceStart, m.end)}
+	}
+}
+
 // cursor copies one range during one epoch. Its position is the end of its log. While it is routed, only the fetcher of
 // that broker appends or fails it.
 type cursor struct {
@@ -58,9 +71,9 @@ type cursor struct {
 	sourceStart, sourceStable, sourceEnd vtop.Offset
 	// moved is when the copy last advanced, or had nothing to wait for.
 	moved time.Time
-	// reached is the last moment whose end is committed here, and goal the next one. The log must then start at goalStart.
-	reached, goal moment
-	goalStart     vtop.Offset
+	// reached is the last moment whose end is committed here. goal becomes the next one, and freshGoal the next fresh.
+	reached         moment
+	goal, freshGoal goal
 	// fresh and freshFor have the meanings of RangeCopy.FreshAt, FreshEnd and FreshFor.
 	fresh    moment
 	freshFor int64
@@ -235,20 +248,30 @@ func (c *cursor) answered(s *step, p *kmsg.FetchResponseTopicPartition, sent tim
 	if s.at.Offset >= c.sourceEnd || crowded && s.at.Offset < c.sourceStable {
 		c.moved = sent
 	}
-	if c.noteCommittedLocked(); c.goal.at.IsZero() || c.goal.end == c.sourceStable {
-		c.goal, c.goalStart = moment{c.sourceStable, sent}, min(c.sourceStart, c.sourceStable)
+	c.noteCommittedLocked()
+	c.goal.renew(moment{c.sourceStable, sent}, c.sourceStart)
+	if s.oldSource || c.first.doubted { // the time of the tombstones behind an open transaction is running already
+		c.freshGoal.renew(moment{c.sourceEnd, sent}, min(c.sourceStart, c.sourceStable))
+	} else {
+		c.freshGoal.renew(moment{c.sourceStable, sent}, c.sourceStart)
 	}
 }
 
 func (c *cursor) noteCommittedLocked() {
-	if !c.goal.at.IsZero() && c.log.Committed() >= c.goal.end && c.log.Start() >= c.unread(c.goalStart) {
+	met := func(g goal) bool {
+		return !g.at.IsZero() && c.log.Committed() >= g.end && c.log.Start() >= c.unread(g.start)
+	}
+	if met(c.freshGoal) {
 		if !c.first.complete && c.freshFor == unlimited { // the source has not compacted
 			c.first.doubted = false
 		}
-		if c.first.complete = true; !c.first.doubted {
-			c.reached = c.goal
+		c.first.complete, c.fresh, c.freshFor, c.freshGoal = true, c.freshGoal.moment, c.tombstones, goal{}
+	}
+	if met(c.goal) {
+		if !c.awaitsRecheckLocked() {
+			c.reached = c.goal.moment
 		}
-		c.fresh, c.freshFor, c.goal = c.goal, c.tombstones, moment{}
+		c.goal = goal{}
 	}
 }
 

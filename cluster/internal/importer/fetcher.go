@@ -13,6 +13,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/wait"
@@ -99,10 +100,16 @@ func (f *fetcher) round(ctx context.Context, steps []*step) int {
 		}
 		return 0
 	}
-	for i, s := range steps {
-		if s.oldSource = !got.HasIDs; got.Parts[i] != nil {
-			s.compared = s.compared || got.ChecksEpochs && !s.at.ID.IsZero() && s.at.LastEpoch >= 0
-			f.decide(ctx, s, got.Parts[i], sent)
+	decide := func(i int) {
+		if steps[i].oldSource = !got.HasIDs; got.Parts[i] != nil {
+			f.decide(ctx, steps[i], got.Parts[i], sent)
+		}
+	}
+	if slices.ContainsFunc(steps, func(s *step) bool { return !s.compared }) {
+		parallel.For(len(steps), comparisonsAtOnce, decide)
+	} else {
+		for i := range steps {
+			decide(i)
 		}
 	}
 	f.store(ctx, steps)

@@ -11,11 +11,16 @@ import (
 	"github.com/vtop-log/vtop/internal/service/imports"
 )
 
-// emptyBatches is how many batches without records the search for a log's last record passes.
-const emptyBatches = 1000
+const (
+	// emptyBatches is how many batches without records the search for a log's last record passes.
+	emptyBatches = 1000
+	// comparisonsAtOnce hides the round trips to a distant source.
+	comparisonsAtOnce = 8
+)
 
 // checkHistory compares the copy's last record with the source's at that offset, and stops the step if they differ.
-// Without topic ids or epochs, nothing else reveals a topic that was created again, or an unclean leader election.
+// Nothing else reveals a topic without an id that was created again. Nor does an epoch reveal every loss: old sources
+// ignore it, and a broker on ZooKeeper can keep its epoch through a power cut.
 func (f *fetcher) checkHistory(ctx context.Context, s *step) error {
 	if s.cursor.log.Committed() < s.at.Offset {
 		return failedHere("compare the last records with the source", errNoMajority)
@@ -25,7 +30,9 @@ func (f *fetcher) checkHistory(ctx context.Context, s *step) error {
 		return err
 	}
 	run, _, err := readAt(ctx, f.client, s.at.Partition, last.Offset, 1)
-	if err != nil && !errors.Is(err, errNoRecords) {
+	if errors.Is(err, errNoRecords) || errors.Is(err, vtop.ErrCorruptBatch) { // it proves nothing, and is copied already
+		return nil
+	} else if err != nil {
 		return err
 	}
 	same := run.Compacted || len(run.Batches) == 0 // compaction or retention can have removed it

@@ -34,11 +34,17 @@ type firstCopy struct {
 	errSince time.Time
 }
 
-// recheck searches the doubted copies for stale values, one range at a time.
+// recheck searches the doubted copies for stale values, one range at a time. It has connections of its own, because on
+// those of the job each read would wait behind a fetch that waits for new records.
 func (j *job) recheck(ctx context.Context) {
+	client, err := source.New(j.Brokers, j.login.Options())
+	if err != nil { // the job has got its client from the same arguments
+		return
+	}
+	defer client.Close()
 	for range wait.Ticks(ctx, routeEvery) {
 		for _, c := range j.where((*cursor).needsRecheck) {
-			r, first := rangeReader{j, c}, c.firstCopy()
+			r, first := rangeReader{j, client, c}, c.firstCopy()
 			search := imports.StaleSearch{Source: r.readSource, Copy: r.readCopy, CatchUp: r.catchUp, MaxKeys: staleKeys}
 			stale, err := search.Find(ctx, c.log.Start(), c.log.Committed())
 			c.rechecked(first.restarts, stale, err)
@@ -56,6 +62,11 @@ func (c *cursor) needsRecheck() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.first.complete && c.first.doubted && c.first.stale == "" && c.stored.Stopped == "" && c.routed
+}
+
+// awaitsRecheckLocked reports whether only the search keeps the copy from counting as complete.
+func (c *cursor) awaitsRecheckLocked() bool {
+	return c.first.doubted && (c.first.complete || c.freshFor != unlimited && c.log.Committed() >= c.sourceEnd)
 }
 
 func (c *cursor) rechecked(restarts int, stale vtop.Offset, err error) {
@@ -77,6 +88,7 @@ func (c *cursor) rechecked(restarts int, stale vtop.Offset, err error) {
 // rangeReader reads a range again, in both clusters.
 type rangeReader struct {
 	*job
+	client *source.Client
 	cursor *cursor
 }
 

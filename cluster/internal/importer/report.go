@@ -85,7 +85,7 @@ func (c *cursor) obstacleLocked(now time.Time) (lasting bool, _ error) {
 		return now.Sub(c.errSince) >= errorGrace, c.err
 	case c.first.err != nil && c.first.doubted:
 		return now.Sub(c.first.errSince) >= errorGrace, c.first.err
-	case c.first.doubted && (c.first.complete || c.freshFor != unlimited && c.log.Committed() >= c.sourceStable):
+	case c.awaitsRecheckLocked():
 		return false, errRechecking
 	case still < errorGrace:
 		return false, nil

@@ -3,8 +3,8 @@
 //
 // Any node starts an import (start.go). The Raft leader creates its topics, and follows their ranges and settings
 // (search.go). Each node routes the ranges that it leads to the source's brokers (job.go), fetches from each broker
-// (fetcher.go), and decides what each answer means for its range (cursor.go). An old source needs two more checks,
-// for tombstones that have vanished (recheck.go) and for a log that was replaced (history.go).
+// (fetcher.go), and decides what each answer means for its range (cursor.go). Two more checks look for
+// tombstones that have vanished (recheck.go), and for a log that was replaced (history.go).
 //
 // The Raft leader also follows the source's groups (watch.go). Any node plans a move (survey.go, sample.go and
 // differences.go), copies ACLs and quotas (rules.go), moves groups (move.go), and makes the cut-over (finish.go).

@@ -25,8 +25,14 @@ type Backlog struct {
 // BacklogOf returns the backlog of a range, given the offset from which retention looks at its segments.
 func BacklogOf(st *fsm.State, rg *fsm.Range, start vtop.Offset, segmentBytes int64) Backlog {
 	b := Backlog{copied: rg.CutOver.Copied, spared: start, room: segmentBytes}
-	if start < b.copied {
-		b.group, b.offset = Slowest(st, rg.ID)
+	if start >= b.copied {
+		return b
+	}
+	b.group, b.offset = Slowest(st, rg.ID)
+	for _, o := range st.HiddenOffsets(rg.ID.Topic) { // an undelete brings them back
+		if o.Range == rg.ID && o.Offset >= 0 && o.Offset < b.offset {
+			b.group, b.offset = o.Group, o.Offset
+		}
 	}
 	return b
 }
@@ -53,9 +59,9 @@ func (b *Backlog) Expire(end vtop.Offset, bytes int64) {
 	}
 }
 
-// Limit lowers the log start that retention asks for.
-func (b *Backlog) Limit(start vtop.Offset) vtop.Offset {
-	if b.group == "" || b.offset >= start || b.room < 0 {
+// Limit lowers the log start that retention asks for. nextRecord passes the offsets that have nothing for a consumer.
+func (b *Backlog) Limit(start vtop.Offset, nextRecord func(from vtop.Offset) vtop.Offset) vtop.Offset {
+	if b.group == "" || b.offset >= start || b.room < 0 || nextRecord(b.offset) >= start {
 		return start
 	}
 	return b.spared

@@ -86,9 +86,11 @@ func (s StaleSearch) confirm(ctx context.Context, from vtop.Offset, found suspec
 	return -1, err
 }
 
-// dropReplaced removes the suspects whose keys have later records, and returns the source's log start. Such a record can
-// itself be replaced before its copy. So this follows the source until it has passed offsets that nothing has compacted.
-func (s StaleSearch) dropReplaced(ctx context.Context, from vtop.Offset, found suspects) (start vtop.Offset, err error) {
+// dropReplaced removes the suspects whose keys have later records, and returns the source's log start. Such a record
+// can itself be replaced before its copy. So this follows the source until it has passed offsets that nothing has
+// compacted.
+func (s StaleSearch) dropReplaced(ctx context.Context, from vtop.Offset,
+	found suspects) (start vtop.Offset, err error) {
 	for first, compacted := true, true; compacted && len(found) > 0 && err == nil; first = false {
 		var end vtop.Offset
 		start, end, err = s.CatchUp(ctx)

@@ -153,7 +153,7 @@ func (c *Check) checkRange(topic string, rg *fsm.Range, reported adminapi.Import
 			"a transaction is open at the source")
 	case reported.Error != "":
 		return source.Refuse(seeStatus, reported.Error)
-	case rg.Floor != now.End:
+	case rg.Floor != now.End, reported.SourceEnd >= 0 && reported.End < int64(now.End): // the report must be of the end
 		return source.Refuse(seeStatus, "the copy does not end where the source ends")
 	}
 	return nil
