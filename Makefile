@@ -152,7 +152,7 @@ smoke-test: build ## test the README's first steps, a killed leader, a transacti
 # test/cluster is split by the names of its tests. cluster-features has all that the other two suites don't.
 CLUSTER_SUITES = cluster-disks cluster-failover cluster-features
 DISK_TESTS     = Disk|Damage|PowerCut|WriteBack|Wipe|Forgot|SetAside|LastCopy
-FAILOVER_TESTS = Bootstrap|Delivery|Failover|Network|Pause|Stability|Drill|RemovedNode|Versions|StateHash
+FAILOVER_TESTS = Bootstrap|Delivery|Failover|Network|Pause|Silent|Stability|Drill|RemovedNode|Versions|StateHash
 
 cluster-test: ## test real processes, clients and disks: the next three suites
 	@./tools/steps.sh $(CLUSTER_SUITES)

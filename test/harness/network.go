@@ -241,6 +241,23 @@ func (n *Network) Rejoin(i int) {
 	}
 }
 
+// Silence drops all packets from and to node i, as if its machine had lost power. That includes those of the test
+// process and its clients. No sender gets a reset or an ICMP error, and permanent entries keep ARP from failing.
+func (n *Network) Silence(i int) {
+	n.t.Helper()
+	n.must("-n", n.Namespace(i), "neigh", "replace", n.TestHost(), "lladdr", blackHole, "dev", "eth0", "nud", "permanent")
+	n.must("neigh", "replace", n.Host(i), "lladdr", blackHole, "dev", n.bridge(), "nud", "permanent")
+	n.Isolate(i)
+}
+
+// Unsilence undoes Silence.
+func (n *Network) Unsilence(i int) {
+	n.t.Helper()
+	n.Rejoin(i)
+	n.must("neigh", "del", n.Host(i), "dev", n.bridge())
+	n.must("-n", n.Namespace(i), "neigh", "del", n.TestHost(), "dev", "eth0")
+}
+
 func (n *Network) ip(args ...string) ([]byte, error) {
 	return exec.Command("ip", args...).CombinedOutput()
 }

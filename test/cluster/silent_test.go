@@ -1,0 +1,251 @@
+//go:build cluster
+
+package cluster
+
+// TestSilent_ByHand runs one combination, which these variables select. All begin with VTOP_SILENT_, and lists are
+// separated by commas.
+//
+//	FAULT        drop (all packets) or freeze (SIGSTOP); the test runs only if this is set
+//	CLIENTS      java, librdkafka, franz-go; default: all
+//	VARIANTS     each runs on each client, with a topic of its own; "+" combines them, as in old+transactions:
+//	               default         the library's defaults
+//	               old             its release of 2024
+//	               commit          a blocking commit once a second
+//	               kip848          the new group protocol
+//	               transactions    a commit every 100 ms, and read_committed
+//	               queue           a share consumer
+//	               idempotent      enable.idempotence=true
+//	               plain           enable.idempotence=false
+//	               healthy         only ranges that the victim does not lead
+//	               tls             TLS and SCRAM; applies to all applications of the run
+//	COPIES       applications for each client and variant; default 1
+//	RATE         records a second of each application; default 200
+//	RANGES       of each topic; default 12
+//	NODES        default 3
+//	VICTIM       other (default; not the Raft leader), raft-leader, a node such as n2, or coordinator (other, with
+//	             COORDINATOR=victim)
+//	COORDINATOR  of all groups and transactions: victim or other; default: as their names fall
+//	RETURN       seconds after which the node returns; default: when the records of the first 8 s have their results
+//	LIMIT        seconds after which it returns without those results, which fails the test; default 120
+//	RELEASE      nodes that run the latest release: names, all, victim or survivors; the last two make n3 the victim
+//	FLAGS        more flags for the nodes of this build, separated by spaces
+//
+// VTOP_CLIENT_LOGS=DIR saves the debug logs of the libraries and the logs of the nodes.
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/apps"
+	"github.com/vtop-log/vtop/test/internal/release"
+)
+
+// silentCase has the values of the variables above. Zero means the default.
+type silentCase struct {
+	name, fault, clients, variants      string
+	victim, coordinator, release, flags string
+	copies, rate, ranges, nodes         int
+	returns, limit                      time.Duration
+}
+
+// One node becomes silent under applications on three libraries. They get no error, and lose no record. Only producers
+// without idempotence repeat records, and only on that node's ranges. The times are logged.
+func TestSilent_Applications(t *testing.T) {
+	for i, tc := range []silentCase{
+		{name: "dropped packets", fault: "drop"},
+		{name: "frozen process", fault: "freeze"},
+		{name: "Raft leader", fault: "drop", victim: "raft-leader"},
+		{name: "coordinator", fault: "drop", victim: "coordinator", variants: "default,kip848"},
+		{name: "releases of 2024", fault: "drop", variants: "old"},
+		{name: "TLS and SCRAM", fault: "drop", variants: "tls"},
+		{name: "transactions and queues", fault: "drop", coordinator: "other", variants: "transactions,queue"},
+		{name: "unconcerned clients", fault: "drop", coordinator: "other", variants: "healthy"},
+		{name: "return at the verdict", fault: "freeze", returns: 3200 * time.Millisecond},
+		{name: "next to the latest release", fault: "drop", victim: "n3", release: "n1"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			if testing.Short() && i > 0 {
+				t.Skip("did not run: -short runs only the first case")
+			}
+			tc.run(t)
+		})
+	}
+}
+
+func TestSilent_ByHand(t *testing.T) {
+	text := func(name string) string { return os.Getenv("VTOP_SILENT_" + name) }
+	number := func(name string) float64 {
+		n, err := strconv.ParseFloat(cmp.Or(text(name), "0"), 64)
+		if err != nil {
+			t.Fatalf("VTOP_SILENT_%s is %q, want a number", name, text(name))
+		}
+		return n
+	}
+	seconds := func(name string) time.Duration { return time.Duration(number(name) * float64(time.Second)) }
+	if text("FAULT") == "" {
+		t.Skip("did not run: set VTOP_SILENT_FAULT to drop or freeze")
+	}
+	silentCase{
+		fault: text("FAULT"), clients: text("CLIENTS"), variants: text("VARIANTS"), victim: text("VICTIM"),
+		coordinator: text("COORDINATOR"), release: text("RELEASE"), flags: text("FLAGS"),
+		copies: int(number("COPIES")), rate: int(number("RATE")), ranges: int(number("RANGES")),
+		nodes: int(number("NODES")), returns: seconds("RETURN"), limit: seconds("LIMIT"),
+	}.run(t)
+}
+
+func (tc silentCase) run(t *testing.T) []apps.Outcome {
+	if tc.victim == "coordinator" {
+		tc.victim, tc.coordinator = "other", "victim"
+	}
+	if tc.release == "victim" || tc.release == "survivors" {
+		tc.victim = "n3"
+	}
+	net := harness.NewNetwork(t, cmp.Or(tc.nodes, 3))
+	c, servers := tc.startCluster(t, net)
+	victim := tc.chooseVictim(c)
+	begin, end := victim.Pause, victim.Resume
+	if tc.fault == "drop" {
+		begin, end = func() { net.Silence(victim.Index) }, func() { net.Unsilence(victim.Index) }
+	} else if tc.fault != "freeze" {
+		t.Fatalf("the fault is %q, want drop or freeze", tc.fault)
+	}
+	running := apps.StartAll(t, servers, tc.applications(t, c, servers, victim)...)
+	outcomes := apps.Silence{
+		Server: victim.Kafka, Length: tc.returns, Limit: cmp.Or(tc.limit, 2*time.Minute),
+		Begin: func() {
+			leads := c.RaftLeader() == victim
+			begin()
+			t.Logf("%s %s: %s (%s), Raft leader: %t", time.Now().Format(apps.LogTime), tc.fault, victim.Name,
+				victim.Kafka, leads)
+		},
+		End: func() {
+			end()
+			t.Logf("%s %s returns", time.Now().Format(apps.LogTime), victim.Name)
+		},
+	}.Run(t, running)
+	for _, o := range outcomes {
+		t.Logf("%-24s %s", o.Topic, o)
+	}
+	for _, o := range outcomes {
+		if len(o.Warnings) > 0 {
+			t.Logf("%s: first %.250s", o.Topic, o.Warnings[0])
+		}
+		if err := o.Check(); err != nil {
+			t.Errorf("%s: %v", o.Topic, err)
+		}
+		if o.Waited && tc.returns == 0 {
+			t.Errorf("%s: some records had no result until %s returned", o.Topic, victim.Name)
+		}
+	}
+	return outcomes
+}
+
+func (tc silentCase) startCluster(t *testing.T, net *harness.Network) (*harness.Cluster, apps.Servers) {
+	secure := strings.Contains(tc.variants, "tls")
+	c := harness.New(t, harness.Options{Nodes: cmp.Or(tc.nodes, 3), Host: net.Host, Wrap: net.Wrap, TLS: secure})
+	for _, n := range c.Nodes {
+		n.Extra = []string{"--allow-plaintext"}
+		if base := filepath.Join(c.CertDir(), n.Name); secure {
+			n.Extra = []string{"--kafka-tls-cert", base + ".crt", "--kafka-tls-key", base + ".key",
+				"--kafka-sasl-mechanisms", "SCRAM-SHA-512"}
+		}
+		role := "survivors"
+		if n.Name == tc.victim {
+			role = "victim"
+		}
+		if tc.release == "all" || tc.release == role || slices.Contains(strings.Split(tc.release, ","), n.Name) {
+			n.Bin = release.Latest().Binaries(t)
+		} else {
+			n.Extra = append(n.Extra, strings.Fields(tc.flags)...)
+		}
+		if dir := os.Getenv(apps.LogVariable); dir != "" {
+			t.Cleanup(func() { writeOrFail(t, filepath.Join(dir, n.Name+".log"), n.Log()) })
+		}
+	}
+	for _, n := range c.Nodes {
+		n.Start()
+	}
+	c.WaitReady()
+	c.MustCtl("balance", "pause", "--why", "the victim keeps its ranges")
+	servers := apps.Servers{Seeds: c.Bootstrap()}
+	if secure {
+		servers.CA, servers.User, servers.Password = filepath.Join(c.CertDir(), "ca.crt"), "app", "password-of-the-test"
+		file := filepath.Join(t.TempDir(), "password")
+		writeOrFail(t, file, servers.Password)
+		c.MustCtl("user", "create", servers.User, "--password-file", file)
+	}
+	return c, servers
+}
+
+func writeOrFail(t *testing.T, path, text string) {
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Error(err)
+	}
+}
+
+func (tc silentCase) chooseVictim(c *harness.Cluster) *harness.Node {
+	switch tc.victim {
+	case "", "other":
+		return c.Nodes[(c.RaftLeader().Index+1)%len(c.Nodes)]
+	case "raft-leader":
+		return c.RaftLeader()
+	}
+	return c.Node(tc.victim)
+}
+
+// applications creates a topic for each client, variant and copy, and returns the options of their applications.
+func (tc silentCase) applications(t *testing.T, c *harness.Cluster, to apps.Servers,
+	victim *harness.Node) (all []apps.Options) {
+	if !slices.Contains([]string{"", "victim", "other"}, tc.coordinator) {
+		t.Fatalf("the coordinator is %q, want victim or other", tc.coordinator)
+	}
+	for variant := range strings.SplitSeq(cmp.Or(tc.variants, "default"), ",") {
+		for client := range strings.SplitSeq(cmp.Or(tc.clients, "java,librdkafka,franz-go"), ",") {
+			for i := range cmp.Or(tc.copies, 1) {
+				o, healthy := silentVariant(t, variant)
+				o.Client, o.Rate = apps.Client(client), cmp.Or(tc.rate, 200)
+				o.Topic = fmt.Sprintf("%s.%s.%d", client, strings.ReplaceAll(variant, "+", "-"), i+1)
+				c.Eventually(time.Minute, "topic "+o.Topic, func() error {
+					_, stderr, code := c.Nodes[0].Ctl("topic", "create", o.Topic, "--replicas", "3", "--ranges",
+						fmt.Sprint(cmp.Or(tc.ranges, 12)))
+					if code != 0 {
+						return fmt.Errorf("exit %d: %s", code, stderr) // a new cluster may not see all nodes as alive yet
+					}
+					return nil
+				})
+				if _, others := to.RangesOf(t, o.Topic, victim.Kafka); healthy {
+					o.Ranges = others
+				}
+				if tc.coordinator != "" {
+					o = to.CoordinatedBy(t, o, victim.Kafka, tc.coordinator == "victim")
+				}
+				all = append(all, o)
+			}
+		}
+	}
+	return all
+}
+
+func silentVariant(t *testing.T, variant string) (o apps.Options, healthy bool) {
+	switches := map[string]*bool{"default": new(bool), "tls": new(bool), "old": &o.Old, "commit": &o.BlockingCommit,
+		"kip848": &o.NewProtocol, "transactions": &o.Transactions, "queue": &o.Queue, "healthy": &healthy}
+	for part := range strings.SplitSeq(variant, "+") {
+		switch {
+		case switches[part] != nil:
+			*switches[part] = true
+		case part == "idempotent" || part == "plain":
+			o.Idempotence = new(part == "idempotent")
+		default:
+			t.Fatalf("unknown variant %q; the top of silent_test.go lists them", part)
+		}
+	}
+	return o, healthy
+}
