@@ -100,6 +100,12 @@ func (c *Core) FallingSilent(_ inside.Key, name vtop.NodeName) bool {
 	return name != c.cfg.Name && v.Alive && v.Incarnation != 0 && v.SilentFor > doubtAfter
 }
 
+// DeclaredSilent reports whether a node is considered dead because it sends no heartbeats. Its clients may then still
+// be waiting for it. Only Raft voters know that.
+func (c *Core) DeclaredSilent(key inside.Key, name vtop.NodeName) bool {
+	return name != c.cfg.Name && c.Verdict(name).Silent(key) && !c.Alive(name)
+}
+
 // Ping makes one empty call to a node, and returns nil if that node is serving.
 func (c *Core) Ping(ctx context.Context, name vtop.NodeName) error {
 	_, err := c.askLogEnds(ctx, name, &peerpb.LogEndsRequest{})

@@ -44,6 +44,7 @@ import (
 //   - A batch with the sequence number of a stored one, but other records, is no duplicate. It gets NOT_ENOUGH_REPLICAS
 //     for two seconds, and is then stored (produce_repeat.go).
 //   - From v10, a client that asks the wrong node receives the current leader (KIP-951). v13 uses topic ids.
+//   - After another node has fallen silent, one batch of a connection may get such a hint, or be refused (detours.go).
 //   - With message.timestamp.type=LogAppendTime, the batch gets the time from Node.Now and a new CRC before
 //     admission. The response to a duplicate has the current time, while the stored records keep their original time.
 //   - A node that has not caught up with the metadata leads no range and cannot know whether a topic exists. It
@@ -80,6 +81,7 @@ type producePart struct {
 	records, bytes int
 	// appended is the LogAppendTime of the records, or -1 if they keep the producer's timestamps.
 	appended int64
+	route    route // see takesDetour
 	result   vtop.AppendResult
 	// state is one of the constants below. result is written before state changes from partWaiting.
 	state atomic.Uint32
@@ -121,7 +123,7 @@ func (p *produceCall) add(topic topicRef, index int32) *producePart {
 	part := p.parts[p.used]
 	p.used++
 	p.pending.Add(1)
-	part.topic, part.index, part.r, part.appended = topic, index, vtop.Range{}, -1
+	part.topic, part.index, part.r, part.appended, part.route = topic, index, vtop.Range{}, -1, route{}
 	part.attempt, part.oldest, part.result = resend.Attempt{}, false, vtop.AppendResult{}
 	part.state.Store(partWaiting)
 	return part
@@ -284,6 +286,10 @@ func (a *admission) part(part *producePart, r vtop.Range, records []byte, config
 		part.fail(a.overQuota)
 		return
 	}
+	if a.takesDetour(part) {
+		part.fail(errDetour)
+		return
+	}
 	node, rules := a.conn.server.node, topicconfig.ParseProduce(config)
 	now := node.Now().UnixMilli()
 	b, err := prepareBatch(a.conn.ctx, records, a.frame.version, rules, now, a.conn.expanding)
@@ -391,6 +397,7 @@ func (c *conn) answerProduce(f *frame, out *buffer) error {
 		}
 		if f.version >= 10 {
 			c.hintLeader(resp, &rp, part.r)
+			part.route.addToProduce(resp, &rp)
 		}
 		if rp.ErrorCode != 0 && failed == nil {
 			failed = fmt.Errorf("produce to %s/%d with acks=0 refused with code %d", part.topic, part.index, rp.ErrorCode)

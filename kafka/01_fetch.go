@@ -26,6 +26,7 @@ import (
 //   - With fewer than MinBytes available, the request waits up to MaxWait for new records (Node.Watch). An error or a
 //     diverging epoch is returned immediately. So is a response that has left available records behind.
 //   - For a second after this node has taken over a lease, requests wait only briefly (moves.go).
+//   - After another node has fallen silent, one range of a connection may get a leader hint or an error (detours.go).
 //   - A batch without a record for the client does not count for MinBytes. kafka-go does not move past it, and would
 //     otherwise fetch it again without a pause.
 //   - A range that is listed more than once has records only the first time.
@@ -64,6 +65,7 @@ type fetch struct {
 	near   rackFetch
 	tier   tierFetch
 	turn   turn
+	detour fetchDetour
 	entry  int   // the position in the request of the range that the pass reads
 	small  bool  // the pass has no memory reserved: see attemptSmall
 	memory claim // for the response
@@ -113,6 +115,9 @@ func (c *conn) answerFetch(f *frame) error {
 		return err
 	}
 	w.saveTurn()
+	if w.detour.carried {
+		c.detour.Take(w.detour.step)
+	}
 	c.chargeFetch(f, out)
 	w.tier.charge(c)
 	c.countFetched(w.reads)
@@ -153,6 +158,7 @@ func (w *fetch) wait() (out *buffer, err error) {
 	var watch watcher
 	defer watch.stop()
 	for {
+		watch.detour = s.detours.Next()
 		if out, err = w.attempt(); err != nil {
 			return nil, err
 		}
@@ -257,6 +263,7 @@ func (w *fetch) pass(out *buffer) {
 	w.ranges, w.leaders, w.doubtful, w.reads = w.ranges[:0], w.leaders[:0], w.doubtful[:0], w.reads[:0]
 	w.near.followed, w.behind, w.gapBytes = w.near.followed[:0], false, 0
 	w.entry, w.turn, w.tier = 0, turn{first: w.turn.first, spare: w.turn.spare}, tierFetch{}
+	w.detour = fetchDetour{step: w.conn.detour.Due(kmsg.Fetch, w.frame.version)}
 	clear(w.read)
 	e.begin(w.frame.corr, 0, len(w.req.Topics))
 	for i := range w.req.Topics {
@@ -305,13 +312,18 @@ func (w *fetch) absent(e *fetchEncoder, v *view, ref topicRef, index int32) {
 func (w *fetch) part(e *fetchEncoder, v *view, r vtop.Range, t *kmsg.FetchRequestTopic,
 	p *kmsg.FetchRequestTopicPartition) {
 	w.ranges = append(w.ranges, r)
+	hint, refused := w.detourOf(v, r, p)
+	if refused {
+		w.refuseForDetour(e, hint)
+		return
+	}
 	room, atLeastOne := w.room(r)
 	spec := vtop.FetchSpec{
 		Offset:           vtop.Offset(p.FetchOffset),
 		MaxBytes:         max(min(int(p.PartitionMaxBytes), room), 0),
 		AtLeastOne:       atLeastOne,
-		ClientEpoch:      vtop.Epoch(p.CurrentLeaderEpoch), // -1 before v9
-		LastFetchedEpoch: vtop.Epoch(p.LastFetchedEpoch),   // -1 before v12
+		ClientEpoch:      w.conn.trueEpoch(r, p.CurrentLeaderEpoch), // -1 before v9
+		LastFetchedEpoch: vtop.Epoch(p.LastFetchedEpoch),         // -1 before v12
 		Committed:        e.committed,
 	}
 	tiered := w.tier.admit(w.conn, v, r, &spec)
@@ -356,7 +368,7 @@ func (w *fetch) part(e *fetchEncoder, v *view, r vtop.Range, t *kmsg.FetchReques
 		result.HighWatermark = -1 // this leader is new, and the client may have seen a higher value (I7)
 	}
 	e.abort(result.Aborted)
-	e.close(0, result.HighWatermark, result.LogStart, fetchTail{diverging: result.Diverging})
+	e.close(0, result.HighWatermark, result.LogStart, fetchTail{diverging: result.Diverging, leader: hint})
 	e.lastStable(result.LastStable())
 	if n > 0 {
 		w.reads = append(w.reads, rangeRead{r: r, from: spec.Offset, at: e.records, bytes: n})
@@ -486,8 +498,8 @@ func (w *fetch) empty(code int16) *buffer {
 type watcher struct {
 	wake chan struct{}
 	end  func()
-	// hurry, if set, also ends a wait.
-	hurry <-chan struct{}
+	// hurry and detour, if set, also end a wait.
+	hurry, detour <-chan struct{}
 }
 
 // begin starts the watch if necessary, and reports whether it was already running.
@@ -516,6 +528,7 @@ func (w *watcher) wait(c *conn, until time.Time, gather bool) error {
 	select {
 	case <-w.wake:
 	case <-w.hurry:
+	case <-w.detour:
 	case <-c.timer.C:
 		return nil
 	case <-c.server.draining:

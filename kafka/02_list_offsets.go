@@ -147,7 +147,7 @@ type timeSearch struct {
 
 // visibleTime is like Node.OffsetForTime, but finds no record at or above visibleOffset. It may run concurrently.
 func (c *call) visibleTime(r vtop.Range, p *kmsg.ListOffsetsRequestTopicPartition, committed bool) *timeSearch {
-	epoch := vtop.Epoch(p.CurrentLeaderEpoch)
+	epoch := c.frame.conn.trueEpoch(r, p.CurrentLeaderEpoch)
 	at, found, err := c.node.OffsetForTime(r, epoch, p.Timestamp)
 	if !found || !committed || err != nil {
 		return &timeSearch{at, found, err}
@@ -159,7 +159,7 @@ func (c *call) visibleTime(r vtop.Range, p *kmsg.ListOffsetsRequestTopicPartitio
 // listOffset answers one entry. search is nil unless searchTiers has done that part.
 func (c *call) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Range,
 	p *kmsg.ListOffsetsRequestTopicPartition, committed bool, confirmed error, search *timeSearch) {
-	epoch, version := vtop.Epoch(p.CurrentLeaderEpoch), c.frame.version // the epoch is -1 before v4
+	epoch, version := c.frame.conn.trueEpoch(r, p.CurrentLeaderEpoch), c.frame.version // the epoch is -1 before v4
 	var at vtop.EpochOffset
 	var err error
 	switch p.Timestamp {

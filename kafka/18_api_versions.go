@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	levels "github.com/vtop-log/vtop/internal/base/feature"
 )
@@ -20,9 +21,13 @@ import (
 //     theirs, share.version announces share groups. Unsupported features, such as streams.version, are omitted. No
 //     minimum is 0, because clients below v4 cannot read that.
 //   - In v5 the client may say which cluster and broker it expects (KIP-1242). If it has reached another one, it gets
-//     REBOOTSTRAP_REQUIRED. If it names only one of the two, it gets INVALID_REQUEST.
+//     REBOOTSTRAP_REQUIRED, unless this node stands in for a silent one (detours.go). If it names only one of the two,
+//     it gets INVALID_REQUEST.
 
 func runApiVersions(c *call, req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
+	if req.Version >= 3 {
+		c.frame.conn.traffic.SetSoftware(req.ClientSoftwareName, req.ClientSoftwareVersion)
+	}
 	if req.Version >= 5 {
 		if resp.ErrorCode, _ = c.adminAnswer(c.checkRoute(req.ClusterID, req.NodeID)); resp.ErrorCode != 0 {
 			return
@@ -31,7 +36,6 @@ func runApiVersions(c *call, req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersion
 	fillApiVersions(resp, c.server.apis)
 	if req.Version >= 3 {
 		c.fillFeatures(resp)
-		c.frame.conn.traffic.SetSoftware(req.ClientSoftwareName, req.ClientSoftwareVersion)
 	}
 }
 
@@ -43,7 +47,8 @@ func (c *call) checkRoute(clusterID *string, brokerID int32) error {
 	case (clusterID == nil) != (brokerID == -1):
 		return refuse(kerr.InvalidRequest, "set both the cluster id and the node id, or neither")
 	case clusterID == nil || !registered:
-	case *clusterID != state.Cluster().ID.String() || brokerID != int32(self.Broker):
+	case *clusterID != state.Cluster().ID.String(),
+		brokerID != int32(self.Broker) && !c.frame.conn.detour.StandsIn(vtop.BrokerID(brokerID)):
 		return refuse(kerr.RebootstrapRequired, "the client has expected another cluster or node at this address")
 	}
 	return nil

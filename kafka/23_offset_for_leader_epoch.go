@@ -40,10 +40,11 @@ func runOffsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, res
 			rp.Partition, rp.LeaderEpoch, rp.EndOffset = p.Partition, -1, -1
 			var end vtop.EpochOffset
 			r, err := c.findRange(state, unready, t.Topic, p.Partition)
+			current := c.frame.conn.trueEpoch(r, p.CurrentLeaderEpoch)
 			if err == nil {
-				end, err = c.node.EpochEnd(r, vtop.Epoch(p.CurrentLeaderEpoch), vtop.Epoch(p.LeaderEpoch))
+				end, err = c.node.EpochEnd(r, current, vtop.Epoch(p.LeaderEpoch))
 			}
-			if confirmed[r] && readNewerEpoch(c.node, r, vtop.Epoch(p.CurrentLeaderEpoch), err) {
+			if confirmed[r] && readNewerEpoch(c.node, r, current, err) {
 				end, err = vtop.EpochOffset{Epoch: -1, Offset: -1}, nil
 			}
 			if err != nil {

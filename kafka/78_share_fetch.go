@@ -24,6 +24,7 @@ import (
 //   - A delivery counts once the response was written completely. If other clients need its memory before, the
 //     connection is closed.
 //   - The response has the ranges of the request, and those with records or an error.
+//   - After another node has fallen silent, one request of a connection may get only an error (detours.go).
 //   - A range in which the group cannot begin, because of the memory for groups, has no records and no error.
 
 // shareFetch is the state of one ShareFetch request in progress.
@@ -47,6 +48,7 @@ type sharePart struct {
 	locks     []share.Lock
 	at, bytes int
 	err       error
+	hint      *leaderHint // see takesDetour
 }
 
 // answerShareFetch runs a ShareFetch request and writes its response.
@@ -184,6 +186,9 @@ func (w *shareFetch) partition(r vtop.Range, part sharePart) kmsg.ShareFetchResp
 	}
 	p.ErrorCode, p.ErrorMessage = w.shareAnswer(inFetchedRange, w.group, part.err)
 	hint := w.hint(r, p.ErrorCode, p.AcknowledgeErrorCode)
+	if part.hint != nil {
+		hint = *part.hint
+	}
 	if p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = hint.leader, hint.epoch; part.bytes > 0 {
 		p.Records = w.records.b[part.at:][:part.bytes]
 		w.frame.note(false)

@@ -24,6 +24,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/internal/base/traffic"
 	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/kafka/internal/detour"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -44,6 +45,7 @@ type conn struct {
 	evict, interrupt func()
 	// traffic is the entry in the list of clients.
 	traffic *traffic.Conn
+	detour  *detour.Conn
 
 	// client is the sender of all requests, and super is true if it needs no ACLs. The reader sets them with
 	// setPrincipal before it accepts a request that needs them, and never changes them afterwards.
@@ -120,6 +122,7 @@ func newConn(s *Server, p *port, nc net.Conn, ip string) *conn {
 	c.client.Host, _ = netip.ParseAddr(ip) // without an address, only the ACLs for all hosts apply
 	c.setPrincipal(acl.Anonymous)
 	c.traffic = s.traffic.Open(ip, c.opened)
+	c.detour = s.detours.Open(c.traffic, c.opened)
 	return c
 }
 

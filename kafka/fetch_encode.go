@@ -46,6 +46,9 @@ func (e *fetchEncoder) begin(corr int32, code int16, topics int) {
 	e.arrayLen(topics)
 }
 
+// refuseSession replaces the error code of begin. It requires v12.
+func (e *fetchEncoder) refuseSession(code int16) { binary.BigEndian.PutUint16(e.b[13:], uint16(code)) }
+
 func (e *fetchEncoder) topic(t topicRef, partitions int) {
 	if t.byID {
 		e.b = append(e.b, t.id[:]...)

@@ -19,6 +19,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/resend"
 	"github.com/vtop-log/vtop/internal/base/traffic"
 	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/kafka/internal/detour"
 	"github.com/vtop-log/vtop/loglimit"
 )
 
@@ -56,6 +57,7 @@ type Server struct {
 	pings     pingTable
 	turns     turnTable
 	traffic   traffic.Table
+	detours   detour.Watch
 	declared  declarationTable
 	quotas    clientQuotas
 	logins    serverLogins

@@ -32,6 +32,9 @@ func (w *shareFetch) wait() error {
 	watch := watcher{wake: w.request.Wake, end: w.node.Watch(w.request.Ranges, w.request.Wake)}
 	defer watch.stop()
 	for {
+		if watch.detour = w.server.detours.Next(); w.takesDetour() {
+			return nil
+		}
 		if err := w.pass(); err != nil {
 			return err
 		}

@@ -60,7 +60,12 @@ type Verdict struct {
 	Health Health
 	// SilentFor is the time since the last beat, or since the tracker was first asked about the node.
 	SilentFor time.Duration
+	// silent: the node is dead only because of that time.
+	silent bool
 }
+
+// Silent reports whether the node has stopped sending beats, but nothing shows that its process has ended.
+func (v Verdict) Silent(inside.Key) bool { return v.silent }
 
 // Stopping reports whether the node has announced its stop in a beat of the last second.
 func (v Verdict) Stopping(inside.Key) bool { return v.Health.Leaving && v.SilentFor < time.Second }
@@ -192,7 +197,7 @@ func (t *Tracker) Verdict(node vtop.NodeName) Verdict {
 	case r.refused:
 		v.Reason = "the process is gone: connection lost, and a new one was refused or closed"
 	case silent > t.limits.Silence:
-		v.Reason = fmt.Sprintf("silent for %s", silent.Round(time.Millisecond))
+		v.Reason, v.silent = fmt.Sprintf("silent for %s", silent.Round(time.Millisecond)), true
 	case r.health.DiskStalled > t.limits.DiskStall:
 		v.Reason = fmt.Sprintf("disk stalled for %s", r.health.DiskStalled.Round(time.Millisecond))
 	case r.health.DiskFailing:

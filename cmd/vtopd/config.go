@@ -51,6 +51,7 @@ type config struct {
 	metricsMaxGroupSeries   int
 	allowDrills, supervised bool
 	requireRack             bool
+	redirectClients         bool
 
 	// pinIdle is the former form of RepairHold: see compat.go.
 	pinIdle time.Duration
@@ -99,6 +100,7 @@ func defaults() config {
 		logLevel:              "info",
 		logFormat:             "text",
 		metricsMaxGroupSeries: 10_000,
+		redirectClients:       true,
 	}
 }
 

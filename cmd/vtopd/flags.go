@@ -136,6 +136,8 @@ func bindClientFlags(f *pflag.FlagSet, c *config) {
 		"bytes per second that a client id may fetch from this node, unless a cluster quota applies (0: no limit)")
 	f.BoolVar(&c.kafka.AutoCreate, "auto-create-topics", c.kafka.AutoCreate,
 		"create a topic when a client first asks for it")
+	f.BoolVar(&c.redirectClients, "redirect-clients", c.redirectClients,
+		"when a node falls silent, send the clients that wait for it to the new leaders")
 	f.Int32Var(&c.kafka.DefaultRanges, "default-ranges", c.kafka.DefaultRanges,
 		"default number of ranges (Kafka partitions) of a new topic")
 	f.Int16Var(&c.kafka.DefaultReplicas, "default-replicas", c.kafka.DefaultReplicas,

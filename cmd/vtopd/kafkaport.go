@@ -27,6 +27,9 @@ func (d *daemon) serveKafka(ctx context.Context) error {
 	d.node.Importer(inside.Key{}).WatchSettings(func() map[string]string { return server.BrokerSettings(inside.Key{}) })
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+	if d.cfg.redirectClients {
+		go server.RedirectAroundSilence(ctx, inside.Key{}, d.node)
+	}
 	refused, admitted := d.node.Meta().Admission()
 	announced, failed := make(chan error, 1), make(chan error, len(d.listeners))
 	for err == nil {

@@ -121,11 +121,19 @@ func (c *Conn) IsRdkafka() bool {
 		strings.Contains(c.who.Version, "rdkafka")
 }
 
-// IsFranz reports whether the client is franz-go, under its default name.
+// IsFranz reports whether the client is franz-go, under its default name. Its releases of 2024 name their software only
+// on the first connection to a node, so the default client id counts too.
 func (c *Conn) IsFranz() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.who.Software == "kgo"
+	return c.who.Software == "kgo" || c.who.Software == "" && c.who.ClientID == "kgo"
+}
+
+// IsJava reports whether the client is Apache Kafka's own.
+func (c *Conn) IsJava() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.who.Software == "apache-kafka-java"
 }
 
 // IsTransactional reports whether the client has used a transactional id.

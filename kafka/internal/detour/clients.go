@@ -1,0 +1,88 @@
+// Package detour leads the clients of a silent node to the nodes that have taken over its ranges.
+//
+// A machine that loses its power or its network closes no connection, and no client looks for new leaders while a
+// request is merely unanswered. But most clients also talk to a survivor. Once the leases have moved, that one uses a
+// single response on each of its older connections to end the client's wait. Which response does that depends on the
+// library: see table.
+//
+// A detour changes nothing in the cluster, and each survivor decides alone. It never delays or advances an
+// acknowledgement: a batch is either refused before it is stored, or treated as ever. After a wrong verdict, the
+// clients reconnect once.
+package detour
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/internal/base/traffic"
+)
+
+// Measure is what a response does to one range that this node leads. The zero value does nothing.
+type Measure struct {
+	// Refuse: the range gets NOT_LEADER_OR_FOLLOWER.
+	Refuse bool
+	// StandIn: the range gets a leader hint (KIP-951), and the hint's list of brokers gives the silent ones the address
+	// of this node. The client then drops its connections to them, and no request of it can go there again. Its next
+	// Metadata response corrects the list.
+	StandIn bool
+	// LendEpoch: the hint has an epoch one above the true one, because the client would ignore it otherwise. A true new
+	// epoch would also reach all other consumers of the range, whose search for the leader might end at the silent node.
+	LendEpoch bool
+}
+
+// library is a row of the table.
+type library struct {
+	is                         func(*traffic.Conn) bool
+	produce, fetch, shareFetch Measure
+}
+
+// table says what is done for which client. Every other client waits for its own timeouts.
+var table = []library{
+	// Java asks for metadata after any such error, and prefers a node without an unanswered request.
+	//
+	// Its producer is left alone. New metadata does not free the batches that it has sent, and each of them then blocks
+	// all ranges of its new leader (RecordAccumulator.java). Only REBOOTSTRAP_REQUIRED frees them, but the client then
+	// forgets all brokers except its bootstrap.servers. If these name only the silent node, it can write nothing until
+	// that returns, and a node cannot tell.
+	{is: (*traffic.Conn).IsJava, fetch: Measure{Refuse: true}, shareFetch: Measure{Refuse: true}},
+
+	// librdkafka takes addresses from any hint, even without an error. When an address changes, it repeats the requests
+	// that were sent there, and asks for metadata (rdkafka_broker.c).
+	{is: (*traffic.Conn).IsRdkafka, produce: Measure{StandIn: true}, fetch: Measure{StandIn: true}},
+
+	// franz-go asks a random broker for metadata, so an error alone would often make it wait for the silent one. It takes
+	// addresses only from a hint with an error and a higher epoch (topics_and_partitions.go). It returns to the true
+	// epoch after six Metadata responses (metadata.go).
+	{is: (*traffic.Conn).IsFranz, produce: franzMove, fetch: franzMove, shareFetch: franzMove},
+}
+
+var franzMove = Measure{Refuse: true, StandIn: true, LendEpoch: true}
+
+// The first versions with leader hints. ShareFetch has always had them.
+const produceHints, fetchHints = 10, 16
+
+func libraryOf(client *traffic.Conn) library {
+	for _, l := range table {
+		if l.is(client) {
+			return l
+		}
+	}
+	return library{}
+}
+
+// measureFor returns the measure for a request of a client.
+func measureFor(client *traffic.Conn, key kmsg.Key, version int16) Measure {
+	var m Measure
+	hints := true
+	switch l := libraryOf(client); key {
+	case kmsg.Produce:
+		m, hints = l.produce, version >= produceHints
+	case kmsg.Fetch:
+		m, hints = l.fetch, version >= fetchHints
+	case kmsg.ShareFetch:
+		m = l.shareFetch
+	}
+	if m.StandIn && !hints {
+		return Measure{}
+	}
+	return m
+}

@@ -1,0 +1,77 @@
+package detour
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/traffic"
+)
+
+// Detour is the way around the nodes that are silent at one time. It is immutable.
+type Detour struct {
+	// Silent has their broker ids.
+	Silent []vtop.BrokerID
+	began  time.Time
+	// writers has the producers that the replicas on this node know in the ranges that have moved.
+	writers map[int64]struct{}
+}
+
+// Concerns reports whether an idempotent producer has written to a range that has moved. No other batch may be refused:
+// without idempotence it could be overtaken, and an unconcerned producer has nothing to gain.
+func (d *Detour) Concerns(producer int64) bool {
+	_, wrote := d.writers[producer]
+	return wrote
+}
+
+// Conn is the state of one connection. It is safe for concurrent use.
+type Conn struct {
+	watch  *Watch
+	client *traffic.Conn
+	opened time.Time
+	// taken is the start of the last detour that the connection has had, counted from opened.
+	taken atomic.Int64
+}
+
+// Open returns the state of a new connection.
+func (w *Watch) Open(client *traffic.Conn, now time.Time) *Conn {
+	return &Conn{watch: w, client: client, opened: now}
+}
+
+// Step is a measure that is due on a connection. The zero value means that none is.
+type Step struct {
+	*Detour
+	Measure
+}
+
+// Due returns the step for a request. A connection that is younger than the detour gets none, because the step itself
+// makes clients reconnect. Without a detour, Due costs one atomic load.
+func (c *Conn) Due(key kmsg.Key, version int16) Step {
+	d := c.watch.current.Load()
+	if d == nil || int64(d.began.Sub(c.opened)) <= c.taken.Load() {
+		return Step{}
+	}
+	if m := measureFor(c.client, key, version); m != (Measure{}) {
+		return Step{d, m}
+	}
+	return Step{}
+}
+
+// Take notes that the connection needs no further step of this detour.
+func (c *Conn) Take(s Step) { c.taken.Store(int64(s.began.Sub(c.opened))) }
+
+// StandsIn reports whether the client may have been given this node's address for another broker.
+func (c *Conn) StandsIn(broker vtop.BrokerID) bool {
+	d := c.watch.recent.Load()
+	return d != nil && slices.Contains(d.Silent, broker) && libraryOf(c.client).fetch.StandIn
+}
+
+// MayBorrow reports whether the client may have been lent an epoch. If it names the one above this leader's, its
+// request then counts as one for the true epoch. That is as safe as a request without an epoch: the lease alone decides
+// whether a node may answer (I7).
+func (c *Conn) MayBorrow() bool {
+	return c.watch.recent.Load() != nil && libraryOf(c.client).fetch.LendEpoch
+}
