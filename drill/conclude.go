@@ -20,6 +20,7 @@ func (r *runner) conclude(ctx context.Context) {
 	r.enter("stopping the load")
 	r.event("stopping the load and reading all records back")
 	r.stopLoad(ctx)
+	r.stopDefaultClient(ctx)
 	var breaches []audit.Breach
 	unknown := map[string]string{}
 	seen := map[string]coverage{}
@@ -40,6 +41,9 @@ func (r *runner) conclude(ctx context.Context) {
 		breaches = append(breaches, audit.CheckLedger(r.topic, acks, read, starts)...)
 		breaches = append(breaches, r.observer.CheckFrom(read, starts)...)
 		breaches = append(breaches, audit.CheckTransactions(r.ledger.Transactions(), read, !maps.Equal(starts, r.began))...)
+		if r.app != nil {
+			breaches = append(breaches, r.app.Lost(starts)...)
+		}
 	}
 	r.history(ctx, unknown)
 	spans, held, epochs := r.leases.Outcome()
@@ -49,7 +53,7 @@ func (r *runner) conclude(ctx context.Context) {
 
 	load, given := &r.report.Load, r.ledger.GivenUp()
 	load.Sent, load.HeldBack = r.ledger.Sent()
-	load.Acked, load.Read, load.GivenUp = int64(r.ledger.Count()), observed, len(given)
+	load.Acked, load.Read, load.GivenUp = int64(r.ledger.Count()), observed-r.readOfDefaultClient(), len(given)
 	if len(given) > 0 {
 		r.note("the producer gave up on %d records; first error: %v", len(given), given[0].Err)
 	}
@@ -135,6 +139,9 @@ func (r *runner) readBack(ctx context.Context) (read []audit.Read, starts map[in
 	err = audit.ReadTo(ctx, client, left, func(rec *kgo.Record) {
 		if !rec.Attrs.IsControl() {
 			read = append(read, r.readOf(rec))
+		}
+		if r.app != nil {
+			r.app.ReadBack(rec)
 		}
 	})
 	if err == nil {

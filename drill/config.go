@@ -83,6 +83,7 @@ type Config struct {
 	// Transactions writes the records in transactions, aborts some, and reads only committed records.
 	Transactions bool
 	// Bootstrap lists Kafka addresses (those that the nodes advertise). Client adds client options, such as TLS.
+	// They also apply to the default client, whose figures are therefore wrong if they change a timeout.
 	Bootstrap []string
 	Client    []kgo.Opt
 	// Progress may be nil.

@@ -27,6 +27,8 @@ type target struct {
 	until time.Time
 	// missed is when the node was first seen running without its wiped replica.
 	missed time.Time
+	// leases are those of the topic before the fault.
+	leases []adminapi.Lease
 }
 
 // clusterView is the state of the cluster before a fault.
@@ -47,6 +49,8 @@ type kind struct {
 	noun, verb string
 	// takesNode is set if the fault takes a node down. The node must allow drills and must be safe to stop.
 	takesNode bool
+	// silent is set if the node stops answering and closes no connection. The drill then also runs the default client.
+	silent bool
 	// length is the default length of a fault during which the node keeps running, and 0 for other faults. It is about
 	// twice the time that the cluster and its clients need to get around the node.
 	length time.Duration
@@ -69,7 +73,7 @@ var kinds = []kind{
 	{name: "leader-pause", noun: "leader", verb: "paused",
 		about:     "pause the node that leads a range (SIGSTOP)",
 		takesNode: true, choose: chooseLeader("pause of %s, which leads %s/%d"), inject: onNode(adminapi.DrillPause),
-		over: awake},
+		over: awake, silent: true},
 	{name: "node-restart", noun: "node", verb: "restarted",
 		about:     "restart one node after the other (SIGTERM)",
 		takesNode: true, choose: chooseNode, inject: onNode(adminapi.DrillRestart), over: returned},
@@ -86,7 +90,7 @@ var kinds = []kind{
 	{name: adminapi.DrillCutOff, noun: "node", verb: "cut off",
 		about:     "silence the traffic between a node and its peers, while clients still reach it",
 		takesNode: true, length: 15 * time.Second, choose: chooseEitherLeader("cut-off of %s"),
-		inject: onNode(adminapi.DrillCutOff), over: ended},
+		inject: onNode(adminapi.DrillCutOff), over: ended, silent: true},
 }
 
 // Kinds returns the names of all drills.

@@ -56,6 +56,9 @@ func (r *runner) round(timed, ctx context.Context, n int) (injected int, healed 
 		}
 	}
 	faults := r.report.Faults[first:]
+	if r.app != nil {
+		r.silences = append(r.silences, silencesOf(r.report.Started, hit, faults)...)
+	}
 	if r.cfg.Kind == adminapi.DrillSlowDisk {
 		r.enter("waiting until the status names the slow disk")
 		var wg sync.WaitGroup
@@ -110,6 +113,7 @@ func (r *runner) choose(ctx context.Context, n int) ([]target, error) {
 			} else if err != nil {
 				break
 			}
+			t.leases = w.leases
 			targets = append(targets, t)
 		}
 		if !r.kind.takesNode {

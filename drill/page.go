@@ -18,7 +18,7 @@ var pageText string
 
 var pageTemplate = template.Must(template.New("page").
 	Funcs(template.FuncMap{"span": span, "rounded": rounded, "float": float, "plural": plural,
-		"thousands": humanize.Comma, "named": named}).
+		"thousands": humanize.Comma, "named": named, "waitsTable": waitsTableOf}).
 	Parse(pageText))
 
 const (

@@ -67,6 +67,7 @@ func TestPage_IsReadableInABrowser(t *testing.T) {
 	for i := range 120 {
 		crowded.Faults = append(crowded.Faults, Fault{N: i + 3, What: crowded.Topic, AtMS: 9100 + int64(i)*30_000})
 	}
+	crowded.DefaultClient = sampleDefaultClient()
 	frames := "<!doctype html><script>" + layoutScript + "</script>"
 	for _, r := range []*Report{sample(), crowded} {
 		for _, width := range []int{420, 1200} {

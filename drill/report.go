@@ -34,6 +34,8 @@ type Report struct {
 	Checks      []Check      `json:"checks"`
 	Seconds     []Second     `json:"seconds"`
 	Leases      []audit.Span `json:"leases"`
+	// DefaultClient is set by the drills with a silent node: leader-pause and cut-off.
+	DefaultClient *DefaultClient `json:"default_client,omitempty"`
 	// Notes are remarks for the reader, such as skipped faults and excluded nodes.
 	Notes []string `json:"notes"`
 	// Failures are the reasons why the drill failed, other than failed checks.
@@ -233,6 +235,9 @@ func (r *Report) Draw(w io.Writer) {
 		}
 	}
 	fmt.Fprintln(w)
+	if r.DefaultClient != nil {
+		waitsTableOf(r.DefaultClient).draw(w)
+	}
 	rows = rows[:0]
 	for _, c := range r.Checks {
 		state := "passed"

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop/drill/audit"
+	"github.com/vtop-log/vtop/drill/internal/app"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -41,6 +42,9 @@ type runner struct {
 	observer *audit.Observer
 	leases   *audit.Leases
 	phase    atomic.Value
+	// app is the default client, or nil. silences are the faults that it has run through.
+	app      *app.App
+	silences []silence
 	// injected counts faults.
 	injected atomic.Int32
 	// refused lists the nodes that will not inject this kind of fault. refusal is the answer of the last one.
@@ -179,6 +183,7 @@ func (r *runner) load(ctx context.Context) error {
 		writes.Close()
 		return err
 	}
+	r.startDefaultClient(ctx) // before the clock starts, so that it takes no time from the faults
 	r.report.Started = time.Now()
 	r.leases = audit.NewLeases(r.report.Started)
 	r.observer = audit.StartObserver(reads, audit.ObserverConfig{Topic: r.topic})
@@ -200,6 +205,9 @@ func (r *runner) load(ctx context.Context) error {
 // abandonLoad stops the clients of a drill that will have no report.
 func (r *runner) abandonLoad(ctx context.Context) {
 	r.observer.Stop()
+	if r.app != nil {
+		r.app.Close()
+	}
 	now, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	_ = r.ledger.Stop(now) // the caller returns the cause

@@ -39,6 +39,9 @@ The drill injects a fault only when all replicas of the topic vote and follow th
 node safe-to-stop agrees. It injects one fault at a time, unless you set --parallel. After Ctrl-C it injects no more
 faults, waits for the cluster to recover, and prints the report.
 
+leader-pause and cut-off also report how long a client with default settings waited. It fails the drill only if one of
+its acknowledged records is lost.
+
 All drills except leader-transfer and repair require vtopd --allow-drills, which vtopd dev sets.
 
 Exit codes: 0 faults were injected and all checks passed, 1 a check failed (the topic is kept) or the cluster did not
