@@ -118,6 +118,7 @@ func TestDrill_EachKindPasses(t *testing.T) {
 				t.Errorf("the report lacks something: load %+v, down %+v, %d seconds, %d spans", report.Load, report.Down,
 					len(report.Seconds), len(report.Leases))
 			}
+			checkDefaultClient(t, report)
 			html, err := os.ReadFile(page)
 			if err != nil || !bytes.Contains(html, []byte("<svg")) || bytes.Contains(html, []byte("<script")) {
 				t.Errorf("the page: %v, %d bytes", err, len(html))
@@ -125,6 +126,30 @@ func TestDrill_EachKindPasses(t *testing.T) {
 			inChromium(t, page)
 			nothingLeft(t, c)
 		})
+	}
+}
+
+// checkDefaultClient checks that the drills with a silent node, and no others, have measured the default client.
+func checkDefaultClient(t *testing.T, r *drill.Report) {
+	t.Helper()
+	c := r.DefaultClient
+	if want := r.Drill == "leader-pause" || r.Drill == "cut-off"; want != (c != nil) {
+		t.Fatalf("%s has the default client %+v", r.Drill, c)
+	} else if !want {
+		return
+	}
+	if c.Acked == 0 || c.Delivered < c.Acked || len(c.Faults) != len(r.Faults) || r.Load.Read != r.Load.Acked {
+		t.Errorf("default client %+v, load %+v, %d faults", c, r.Load, len(r.Faults))
+	}
+	for _, f := range c.Faults {
+		if f.OnNode.Ranges+f.Others.Ranges != r.Ranges || r.Drill == "leader-pause" && f.OnNode.Ranges == 0 {
+			t.Errorf("got %+v, want all %d ranges, and one or more on a paused node", f, r.Ranges)
+		}
+		for _, w := range []drill.Waits{f.OnNode, f.Others} {
+			if w.Ranges > 0 && w.SlowestAckMS < 0 {
+				t.Errorf("fault %d was not measured: %+v", f.N, w)
+			}
+		}
 	}
 }
 
@@ -274,6 +299,7 @@ func TestDrill_InterruptHeals(t *testing.T) {
 	_ = cmd.Wait() // the exit code is checked below
 	t.Log("\n" + output.String() + errOut.String())
 	if code := cmd.ProcessState.ExitCode(); code != 130 || faults.Load() != 1 ||
+		!strings.Contains(output.String(), "SLOWEST-DELIVERY") ||
 		!strings.Contains(output.String(), "interrupted after 1 fault, nothing lost") {
 		t.Errorf("exit %d after %d faults", code, faults.Load())
 	}
