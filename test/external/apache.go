@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
@@ -29,6 +31,9 @@ type Apache struct {
 	login []kgo.Opt
 	// jvm has flags that replace those of Java.
 	jvm []string
+	// network, if set, has a namespace for each node, from the index first.
+	network *harness.Network
+	first   int
 }
 
 type apacheNode struct {
@@ -51,6 +56,12 @@ func StartApacheForSpeed(t testing.TB, nodes int, settings ...string) *Apache {
 	jvm := []string{"-Xms1G", "-Xmx1G", "-XX:TieredStopAtLevel=4", "-XX:-UseSerialGC", "-XX:+UseG1GC",
 		"-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35", "-XX:MaxInlineLevel=15"}
 	return (&Apache{t: t, jvm: jvm}).launch(nodes, settings...)
+}
+
+// StartApacheIn is StartApache with each node in a namespace of a network, from the index first.
+func StartApacheIn(_ inside.Key, t testing.TB, network *harness.Network, first, nodes int) *Apache {
+	t.Helper()
+	return (&Apache{t: t, network: network, first: first}).launch(nodes)
 }
 
 // StartApacheWithACLs starts one node with Kafka's StandardAuthorizer. The users log in with SASL/PLAIN, without TLS,
@@ -90,8 +101,7 @@ func (a *Apache) launch(nodes int, settings ...string) *Apache {
 	}
 	a.jars = jars
 	for i := range nodes {
-		a.nodes = append(a.nodes, &apacheNode{id: i + 1, dir: t.TempDir(), kafka: transporttest.FreeAddr(t),
-			control: transporttest.FreeAddr(t)})
+		a.nodes = append(a.nodes, &apacheNode{id: i + 1, dir: t.TempDir(), kafka: a.freeAddr(i), control: a.freeAddr(i)})
 	}
 	for _, n := range a.nodes {
 		if err := errors.Join(a.format(n, settings), a.start(n)); err != nil {
@@ -102,6 +112,13 @@ func (a *Apache) launch(nodes int, settings ...string) *Apache {
 		t.Fatal(err)
 	}
 	return a
+}
+
+func (a *Apache) freeAddr(node int) string {
+	if a.network == nil {
+		return transporttest.FreeAddr(a.t)
+	}
+	return net.JoinHostPort(a.network.Host(a.first+node), transporttest.FreePort(a.t))
 }
 
 // Seeds returns the Kafka addresses of all nodes.
@@ -191,7 +208,12 @@ func (a *Apache) format(n *apacheNode, settings []string) error {
 }
 
 func (a *Apache) start(n *apacheNode) (err error) {
-	n.process, err = Start(a.t, a.java("kafka.Kafka", n.config()), filepath.Join(n.dir, "kafka.log"))
+	cmd := a.java("kafka.Kafka", n.config())
+	if a.network != nil {
+		argv := append(a.network.Wrap(&harness.Node{Index: a.first + n.id - 1}), cmd.Args...)
+		cmd = exec.Command(argv[0], argv[1:]...)
+	}
+	n.process, err = Start(a.t, cmd, filepath.Join(n.dir, "kafka.log"))
 	return err
 }
 

@@ -87,7 +87,7 @@ func (s Servers) nameFor(t testing.TB, find finder, prefix, server string, coord
 }
 
 // CoordinatedBy returns the options with a group and a transactional id that the server at an address coordinates, or
-// with ones that it does not.
+// with ones that it does not. vtop may still move them for balance, unless the group has members.
 func (s Servers) CoordinatedBy(t testing.TB, o Options, server string, coordinates bool) Options {
 	t.Helper()
 	o.Group = s.nameFor(t, findGroup, o.Topic, server, coordinates)

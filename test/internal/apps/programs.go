@@ -15,6 +15,13 @@ import (
 // The directories of the programs, and of the files that pin their libraries.
 const programs, pins = "test/internal/apps/programs", "test/clients/programs"
 
+// Install downloads and builds what the application needs. Its error is external.ErrNotInstalled if this machine lacks
+// a runtime.
+func (o Options) Install() error {
+	_, err := o.command(false)
+	return err
+}
+
 // command returns the program without its arguments. It downloads and builds what is missing.
 func (o Options) command(debug bool) (*exec.Cmd, error) {
 	module, err := exec.Command("go", "env", "GOMOD").Output()

@@ -54,12 +54,11 @@ type Outcome struct {
 // Run lets the applications settle, injects the fault and undoes it. It then stops them, and checks their topics.
 func (s Silence) Run(t testing.TB, running []*App) []Outcome {
 	t.Helper()
-	settled := time.Now().Add(settle)
+	time.Sleep(settle)
 	outcomes := make([]Outcome, len(running))
 	for i, a := range running {
 		outcomes[i] = a.dependsOn(s.Server)
 	}
-	time.Sleep(time.Until(settled))
 	s.Begin()
 	began := time.Now()
 	from, to := began.Add(-inFlight), began.Add(window)

@@ -10,7 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/external"
+	"github.com/vtop-log/vtop/test/harness"
 )
 
 // flushSetting at 1 makes every replica of a topic sync each batch before it counts as replicated.
@@ -40,6 +42,10 @@ func StartApache(t testing.TB) (plain, syncing *System) {
 		if err := apache.Restart(int32(server + 1)); err != nil {
 			t.Fatal(err)
 		}
+	}
+	plain.startIn = func(network *harness.Network, first int) ([]string, []int) {
+		apart := external.StartApacheIn(inside.Key{}, t, network, first, nodes)
+		return apart.Seeds(), apart.PIDs()
 	}
 	return plain, syncing
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vtop-log/vtop/test/bench/internal/measure"
+	"github.com/vtop-log/vtop/test/harness"
 )
 
 const (
@@ -32,6 +33,8 @@ type machine struct {
 	// peakDisk is the most that their files have occupied, and restless counts the waits that reached quietLimit.
 	peakDisk uint64
 	restless int
+	// network has the namespaces of the row silent.
+	network *harness.Network
 }
 
 // pidsExcept returns the processes of all systems, each once.

@@ -40,7 +40,7 @@ func roll(e *entrant, client apps.Client) {
 		e.system.restart(server)
 		time.Sleep(e.length)
 	}
-	electPreferred(e)
+	electPreferred(e, e.system.transactional)
 	time.Sleep(e.length)
 	e.column.steal = append(e.column.steal, steal())
 	e.column.resting = append(e.column.resting, 100*share(measure.CPU(e, others)-resting, time.Since(began)))
@@ -48,8 +48,8 @@ func roll(e *entrant, client apps.Client) {
 }
 
 // electPreferred returns the leaders to their preferred servers. Kafka would do so only after five minutes.
-func electPreferred(e *entrant) {
-	client := newClient(e, e.system.transactional)
+func electPreferred(e *entrant, seeds []string) {
+	client := newClient(e, seeds)
 	defer client.Close()
 	harness.Eventually(e, time.Minute, "the preferred leaders", func() error {
 		topics, err := kadm.NewClient(client).ElectLeaders(e.Context(), kadm.ElectPreferredReplica, nil)

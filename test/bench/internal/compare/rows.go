@@ -29,7 +29,12 @@ const (
 	needsTransactions
 	needsRestarts
 	needsVtop
+	needsNamespaces
 )
+
+// warms reports whether a row has a first turn that does not count, and profiles. A restart would undo the warming,
+// and the times after a fault are those of timeouts.
+func (r Row) warms() bool { return r.needs != needsRestarts && r.needs != needsNamespaces }
 
 func (s *System) meets(n need) bool {
 	switch n {
@@ -39,13 +44,15 @@ func (s *System) meets(n need) bool {
 		return s.restart != nil
 	case needsVtop:
 		return s.cluster != nil
+	case needsNamespaces:
+		return s.startIn != nil
 	}
 	return true
 }
 
 // Rows lists all rows in the order in which they run. Small writes come first, because a disk can stall long after
 // bulk writes. Transactions come late, because Kafka's replicas then also follow its internal topics. A restart
-// comes after those, because it leaves Java cold.
+// comes after those, because it leaves Java cold. The row silent is last, because its own servers run until the end.
 var Rows = []Row{
 	{"sync", "one synchronous producer, 1 KiB", time.Second, 2, needsProducers, synchronous},
 	{"steady-500", "500 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(500)},
@@ -75,6 +82,7 @@ var Rows = []Row{
 	{"roll", "a rolling restart under default clients", 3 * time.Second, 20, needsRestarts, rolling(apps.Clients)},
 	{"floors", "one record for each of 10,000 ranges", 0, 8, needsVtop, floors(10_000)},
 	{"start", "an empty cluster, until its first acknowledgement", 0, 4, needsVtop, starting},
+	{"silent", "a silent server under default clients", 0, 20, needsNamespaces, silencing(apps.Clients)},
 }
 
 // KafkaRows returns the rows for another system with Kafka's protocol.

@@ -26,6 +26,8 @@ func TestRows_MeasureEveryFigure(t *testing.T) {
 			row.prepare = rolling([]apps.Client{apps.Franz})
 		case "floors":
 			row.prepare = floors(30)
+		case "silent":
+			continue // it needs root, and has its own test
 		}
 		result := Plan{Rounds: 1}.runRow(t, row, 0, systems)
 		if text := result.String(); !regexp.MustCompile("MB/s|p99|acknowledgement|log/range").MatchString(text) {
@@ -38,6 +40,23 @@ func TestRows_MeasureEveryFigure(t *testing.T) {
 					t.Errorf("%s: %s of %s is %v, want one positive number", row.Name, figure, c.system, values)
 				}
 			}
+		}
+	}
+}
+
+func TestRows_Silent(t *testing.T) {
+	if testing.Short() {
+		t.Skip("did not run: -short leaves out its two faults")
+	}
+	row := Rows[len(Rows)-1]
+	row.prepare = silencing([]apps.Client{apps.Franz})
+	values := Plan{Rounds: 1}.runRow(t, row, 0, []*System{StartVtop(t, "vtop", "")}).columns[0].values
+	for _, fault := range []string{"drop", "freeze"} {
+		of := func(figure string) float64 { return values[fault+", franz-go: "+figure][0] }
+		// No lease moves within a second, so a shorter time means that the fault has missed the server's ranges.
+		if of("acknowledgement, silent ranges, s") < 1 || of("delivery, silent ranges, s") < 1 ||
+			of("acknowledgement, others, s") <= 0 || of("delivery, others, s") <= 0 {
+			t.Errorf("%s: got %v, want a second or more on the silent ranges, and a time on the others", fault, values)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func (p Plan) Run(b *testing.B, deadline time.Time, systems ...*System) {
 	}
 	for _, r := range p.Rows {
 		for _, s := range systems {
-			if s.warm != nil && r.needs != needsRestarts {
+			if s.warm != nil && r.warms() {
 				s.warm(r)
 			}
 		}
@@ -50,10 +50,10 @@ func (p Plan) runRow(t testing.TB, r Row, allowed time.Duration, systems []*Syst
 		e := &entrant{TB: t, machine: m, system: s, length: r.length}
 		defer e.leave()
 		e.guarded(func() { e.turn = r.prepare(e) })
-		if r.needs != needsRestarts { // a restart undoes the warming
+		if r.warms() {
 			e.guarded(e.turn)
 		}
-		if p.ProfileDir != "" && s == systems[0] && r.needs != needsVtop && r.needs != needsRestarts {
+		if p.ProfileDir != "" && s == systems[0] && r.needs != needsVtop && r.warms() {
 			fmt.Fprint(os.Stderr, ", profiling")
 			e.recordTurns(filepath.Join(p.ProfileDir, r.Name))
 		}

@@ -30,6 +30,9 @@ type System struct {
 	beforeTransactions func()
 	// restart, if set, stops a server with SIGTERM, starts it again, and waits until the next one may stop.
 	restart func(server int)
+	// startIn, if set, starts further servers of this kind in the namespaces of a network, from the index first. It
+	// returns their Kafka addresses and their processes.
+	startIn func(network *harness.Network, first int) (seeds []string, pids []int)
 	// cluster is set for a build of vtop.
 	cluster *harness.Cluster
 }

@@ -45,15 +45,24 @@ func startVtop(t testing.TB, name, bin string, wrap func(*harness.Node) []string
 	for _, n := range c.Nodes {
 		dirs = append(dirs, n.Dir)
 	}
-	pids := func() (all []int) {
-		for _, n := range c.Nodes {
-			all = append(all, n.PID())
-		}
-		return all
-	}
 	return &System{
-		Name: name, PIDs: pids, Dirs: dirs, transactional: c.Bootstrap(), cluster: c,
+		Name: name, PIDs: func() []int { return pidsOf(c) }, Dirs: dirs, transactional: c.Bootstrap(), cluster: c,
 		restart: func(server int) { apps.Restart(t, c, c.Nodes[server]) },
 		Create:  func(spec TopicSpec) Topic { return createKafkaTopic(t, c.Bootstrap(), spec, map[string]*string{}) },
+		startIn: func(network *harness.Network, first int) ([]string, []int) {
+			apart := harness.Start(t, harness.Options{
+				Nodes: nodes, Bin: bin, Balance: true, Flags: append([]string{"--allow-plaintext"}, flags...),
+				Host: func(i int) string { return network.Host(first + i) },
+				Wrap: func(n *harness.Node) []string { return network.Wrap(&harness.Node{Index: first + n.Index}) },
+			})
+			return apart.Bootstrap(), pidsOf(apart)
+		},
 	}
+}
+
+func pidsOf(c *harness.Cluster) (pids []int) {
+	for _, n := range c.Nodes {
+		pids = append(pids, n.PID())
+	}
+	return pids
 }
