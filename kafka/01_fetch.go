@@ -323,7 +323,7 @@ func (w *fetch) part(e *fetchEncoder, v *view, r vtop.Range, t *kmsg.FetchReques
 		MaxBytes:         max(min(int(p.PartitionMaxBytes), room), 0),
 		AtLeastOne:       atLeastOne,
 		ClientEpoch:      w.conn.trueEpoch(r, p.CurrentLeaderEpoch), // -1 before v9
-		LastFetchedEpoch: vtop.Epoch(p.LastFetchedEpoch),         // -1 before v12
+		LastFetchedEpoch: vtop.Epoch(p.LastFetchedEpoch),            // -1 before v12
 		Committed:        e.committed,
 	}
 	tiered := w.tier.admit(w.conn, v, r, &spec)

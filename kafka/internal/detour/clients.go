@@ -43,19 +43,24 @@ var table = []library{
 	// all ranges of its new leader (RecordAccumulator.java). Only REBOOTSTRAP_REQUIRED frees them, but the client then
 	// forgets all brokers except its bootstrap.servers. If these name only the silent node, it can write nothing until
 	// that returns, and a node cannot tell.
-	{is: (*traffic.Conn).IsJava, fetch: Measure{Refuse: true}, shareFetch: Measure{Refuse: true}},
+	{is: (*traffic.Conn).IsJava, fetch: refusal, shareFetch: refusal},
 
 	// librdkafka takes addresses from any hint, even without an error. When an address changes, it repeats the requests
-	// that were sent there, and asks for metadata (rdkafka_broker.c).
-	{is: (*traffic.Conn).IsRdkafka, produce: Measure{StandIn: true}, fetch: Measure{StandIn: true}},
+	// that were sent there, and asks for metadata (rdkafka_broker.c). Its share consumer reads no hint of a fetch, but
+	// asks the node that it has used last after an error.
+	{is: (*traffic.Conn).IsRdkafka, produce: standIn, fetch: standIn, shareFetch: refusal},
 
 	// franz-go asks a random broker for metadata, so an error alone would often make it wait for the silent one. It takes
 	// addresses only from a hint with an error and a higher epoch (topics_and_partitions.go). It returns to the true
 	// epoch after six Metadata responses (metadata.go).
-	{is: (*traffic.Conn).IsFranz, produce: franzMove, fetch: franzMove, shareFetch: franzMove},
+	{is: (*traffic.Conn).IsFranz, produce: move, fetch: move, shareFetch: move},
 }
 
-var franzMove = Measure{Refuse: true, StandIn: true, LendEpoch: true}
+var (
+	refusal = Measure{Refuse: true}
+	standIn = Measure{StandIn: true}
+	move    = Measure{Refuse: true, StandIn: true, LendEpoch: true}
+)
 
 // The first versions with leader hints. ShareFetch has always had them.
 const produceHints, fetchHints = 10, 16
