@@ -101,7 +101,7 @@ func TestSilent_ByHand(t *testing.T) {
 	}.run(t)
 }
 
-func (tc silentCase) run(t *testing.T) []apps.Outcome {
+func (tc silentCase) run(t *testing.T) {
 	if tc.victim == "coordinator" {
 		tc.victim, tc.coordinator = "other", "victim"
 	}
@@ -141,11 +141,13 @@ func (tc silentCase) run(t *testing.T) []apps.Outcome {
 		if err := o.Check(); err != nil {
 			t.Errorf("%s: %v", o.Topic, err)
 		}
+		if len(o.SilentRanges) == 0 && tc.ranges == 0 {
+			t.Errorf("%s: %s led none of its ranges, so the fault has shown nothing", o.Topic, victim.Name)
+		}
 		if o.Waited && tc.returns == 0 {
 			t.Errorf("%s: some records had no result until %s returned", o.Topic, victim.Name)
 		}
 	}
-	return outcomes
 }
 
 func (tc silentCase) startCluster(t *testing.T, net *harness.Network) (*harness.Cluster, apps.Servers) {
@@ -157,11 +159,7 @@ func (tc silentCase) startCluster(t *testing.T, net *harness.Network) (*harness.
 			n.Extra = []string{"--kafka-tls-cert", base + ".crt", "--kafka-tls-key", base + ".key",
 				"--kafka-sasl-mechanisms", "SCRAM-SHA-512"}
 		}
-		role := "survivors"
-		if n.Name == tc.victim {
-			role = "victim"
-		}
-		if tc.release == "all" || tc.release == role || slices.Contains(strings.Split(tc.release, ","), n.Name) {
+		if tc.release != "" { // nodes of two versions do not bootstrap together
 			n.Bin = release.Latest().Binaries(t)
 		} else {
 			n.Extra = append(n.Extra, strings.Fields(tc.flags)...)
@@ -174,6 +172,9 @@ func (tc silentCase) startCluster(t *testing.T, net *harness.Network) (*harness.
 		n.Start()
 	}
 	c.WaitReady()
+	if tc.release != "" {
+		tc.upgradeOthers(t, c)
+	}
 	c.MustCtl("balance", "pause", "--why", "the victim keeps its ranges")
 	servers := apps.Servers{Seeds: c.Bootstrap()}
 	if secure {
@@ -183,6 +184,20 @@ func (tc silentCase) startCluster(t *testing.T, net *harness.Network) (*harness.
 		c.MustCtl("user", "create", servers.User, "--password-file", file)
 	}
 	return c, servers
+}
+
+// upgradeOthers restarts the nodes that shall not run the release with this build.
+func (tc silentCase) upgradeOthers(t *testing.T, c *harness.Cluster) {
+	for _, n := range c.Nodes {
+		role := "survivors"
+		if n.Name == tc.victim {
+			role = "victim"
+		}
+		if tc.release != "all" && tc.release != role && !slices.Contains(strings.Split(tc.release, ","), n.Name) {
+			n.Bin, n.Extra = "", append(n.Extra, strings.Fields(tc.flags)...)
+			apps.Restart(t, c, n)
+		}
+	}
 }
 
 func writeOrFail(t *testing.T, path, text string) {
