@@ -42,6 +42,7 @@ func catalogue() []fault {
 	}
 	out = append(out, diskFaults()...)
 	out = append(out, silentFaults()...)
+	out = append(out, machineFaults()...)
 	return append(out, networkFaults()...)
 }
 
@@ -400,9 +401,13 @@ func recreateTopic(b *injection) error {
 }
 
 func (b *injection) createTopic(ctx context.Context, name string) error {
+	return b.createTopicOf(ctx, name, 1)
+}
+
+func (b *injection) createTopicOf(ctx context.Context, name string, ranges int32) error {
 	failed := false
 	err := harness.Within(waitLimit, func() error {
-		resp, err := b.w.adm.CreateTopic(ctx, 1, 3, nil, name)
+		resp, err := b.w.adm.CreateTopic(ctx, ranges, 3, nil, name)
 		if failed && errors.Is(resp.Err, kerr.TopicAlreadyExists) {
 			return nil // an earlier attempt with an unknown outcome created it
 		}

@@ -18,6 +18,7 @@ import (
 type report struct {
 	silences   map[string]*silences
 	healthy    map[string]time.Duration // the longest pause of a healthy range
+	slowest    map[string]time.Duration // the slowest record of an application, by fault and client
 	skipped    map[string]string
 	deliveries map[reporters.Client]reporters.Counts
 	rounds     int
@@ -33,6 +34,7 @@ type silences struct {
 func newReport() *report {
 	return &report{silences: map[string]*silences{}, skipped: map[string]string{},
 		healthy:    map[string]time.Duration{},
+		slowest:    map[string]time.Duration{},
 		deliveries: map[reporters.Client]reporters.Counts{}}
 }
 
@@ -65,6 +67,9 @@ func (r *report) String() string {
 	_ = tab.Flush()
 	for _, name := range slices.Sorted(maps.Keys(r.healthy)) {
 		fmt.Fprintf(&out, "%s: healthy ranges took no writes for at most %s\n", name, short(r.healthy[name]))
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.slowest)) {
+		fmt.Fprintf(&out, "%s: the slowest record took %s\n", name, short(r.slowest[name]))
 	}
 	for _, client := range slices.Sorted(maps.Keys(r.deliveries)) {
 		fmt.Fprintf(&out, "%s: %s\n", client, r.deliveries[client])
