@@ -397,7 +397,7 @@ func (c *conn) answerProduce(f *frame, out *buffer) error {
 		}
 		if f.version >= 10 {
 			c.hintLeader(resp, &rp, part.r)
-			part.route.addToProduce(resp, &rp)
+			c.detourHint(resp, &rp, part)
 		}
 		if rp.ErrorCode != 0 && failed == nil {
 			failed = fmt.Errorf("produce to %s/%d with acks=0 refused with code %d", part.topic, part.index, rp.ErrorCode)

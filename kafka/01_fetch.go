@@ -115,7 +115,7 @@ func (c *conn) answerFetch(f *frame) error {
 		return err
 	}
 	w.saveTurn()
-	if w.detour.carried {
+	if c.reminded = w.detour.reminded; w.detour.carried {
 		c.detour.Take(w.detour.step)
 	}
 	c.chargeFetch(f, out)
@@ -161,6 +161,10 @@ func (w *fetch) wait() (out *buffer, err error) {
 		watch.detour = s.detours.Next()
 		if out, err = w.attempt(); err != nil {
 			return nil, err
+		}
+		if reminder := w.reminder(); reminder != nil {
+			w.free(out)
+			return reminder, nil
 		}
 		var until time.Time
 		until, watch.hurry = w.deadline()
@@ -322,8 +326,8 @@ func (w *fetch) part(e *fetchEncoder, v *view, r vtop.Range, t *kmsg.FetchReques
 		Offset:           vtop.Offset(p.FetchOffset),
 		MaxBytes:         max(min(int(p.PartitionMaxBytes), room), 0),
 		AtLeastOne:       atLeastOne,
-		ClientEpoch:      w.conn.trueEpoch(r, p.CurrentLeaderEpoch), // -1 before v9
-		LastFetchedEpoch: vtop.Epoch(p.LastFetchedEpoch),            // -1 before v12
+		ClientEpoch:      w.clientEpoch(r, p.CurrentLeaderEpoch), // -1 before v9
+		LastFetchedEpoch: vtop.Epoch(p.LastFetchedEpoch),         // -1 before v12
 		Committed:        e.committed,
 	}
 	tiered := w.tier.admit(w.conn, v, r, &spec)

@@ -100,7 +100,8 @@ type conn struct {
 	fetchCap     int       // maximum record bytes per response; shrinks for a slow reader
 	reading      standing  // how fast the client has read its last Fetch response
 	backOff      backOff
-	failures     int // consecutive responses that had only errors
+	reminded     bool // the last Fetch response was a reminder
+	failures     int  // consecutive responses that had only errors
 }
 
 // The sizes of the buffers that an idle connection keeps.

@@ -83,9 +83,17 @@ func (a *admission) takesDetour(part *producePart) bool {
 	return ok && step.Refuse
 }
 
-// addToProduce puts the route into a response, unless the range has a hint of its own by now.
-func (r route) addToProduce(resp *kmsg.ProduceResponse, rp *kmsg.ProduceResponseTopicPartition) {
-	if r.hint == nil || rp.CurrentLeader.LeaderID >= 0 {
+// detourHint puts the route of a part into its answer, unless that has a hint by now. If the client has ignored such a
+// hint, it still has a lent epoch, and needs a higher one.
+func (c *conn) detourHint(resp *kmsg.ProduceResponse, rp *kmsg.ProduceResponseTopicPartition, part *producePart) {
+	r := part.route
+	if rp.CurrentLeader.LeaderID >= 0 {
+		if c.detour.MayBorrow() && c.refusals.hintedAgain(part.attempt.Producer, part.attempt.Sequence) {
+			rp.CurrentLeader.LeaderEpoch++
+		}
+		return
+	}
+	if r.hint == nil {
 		return
 	}
 	rp.CurrentLeader.LeaderID, rp.CurrentLeader.LeaderEpoch = r.hint.leader, r.hint.epoch
@@ -96,10 +104,31 @@ func (r route) addToProduce(resp *kmsg.ProduceResponse, rp *kmsg.ProduceResponse
 	}
 }
 
-// fetchDetour is the step that is due in a pass, and whether a range carries it.
+// fetchDetour is the step that is due in a pass.
 type fetchDetour struct {
-	step    detour.Step
-	carried bool
+	step detour.Step
+	// carried is set once a range has the step, and lent once one is read with a lent epoch.
+	carried, lent bool
+	// reminded is set if the response is a reminder instead.
+	reminded bool
+}
+
+// clientEpoch is trueEpoch for a Fetch.
+func (w *fetch) clientEpoch(r vtop.Range, named int32) vtop.Epoch {
+	epoch := w.conn.trueEpoch(r, named)
+	w.detour.lent = w.detour.lent || epoch != vtop.Epoch(named)
+	return epoch
+}
+
+// reminder returns the response that makes franz-go ask for metadata at once, without a backoff. Every second fetch
+// with a lent epoch gets it, so that the client soon returns to the true epoch, and reads on meanwhile.
+func (w *fetch) reminder() *buffer {
+	c := w.conn
+	if !w.detour.lent || w.detour.carried || c.reminded {
+		return nil
+	}
+	w.detour.reminded, w.reads = true, w.reads[:0]
+	return w.empty(kerr.FetchSessionTopicIDError.Code)
 }
 
 // detourOf returns the hint for a range if it carries the step of this pass, and whether the range is refused.

@@ -302,6 +302,7 @@ func TestDetour_HonoursWhatItHasLent(t *testing.T) {
 			Partitions: []kmsg.ListOffsetsRequestTopicPartition{{CurrentLeaderEpoch: epoch, Timestamp: -1}}}}}
 		route := &kmsg.ApiVersionsRequest{Version: 5, ClientSoftwareName: software, ClientSoftwareVersion: "1",
 			ClusterID: new(c.nodes[0].State().Cluster().ID.String()), NodeID: 1 + lent}
+		conn.ask(t, c.fetchOf(16, lent, 0)) // may get a reminder
 		return fmt.Sprint(fetched(conn.ask(t, c.fetchOf(16, lent, 0))).ErrorCode,
 			conn.ask(t, ends).(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0].ErrorCode,
 			conn.ask(t, list).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].ErrorCode,
@@ -320,6 +321,34 @@ func TestDetour_HonoursWhatItHasLent(t *testing.T) {
 	c.want("after the node's return", answers(franz, 1), served)
 	c.observe(2 * time.Minute)
 	c.want("much later", answers(franz, 1), refused)
+}
+
+func TestDetour_RemindsAConsumerOfTheTrueEpoch(t *testing.T) {
+	c := newDetourCluster(t)
+	c.silence()
+	conn, lent := c.connect(franz), c.fetchOf(16, 1, 0)
+	lent.MaxWaitMillis = int32(2 * hangTimeout.Milliseconds())
+	reminder := kerr.FetchSessionTopicIDError.Code
+	for i, want := range []int16{reminder, 0, reminder, 0} {
+		if resp := conn.ask(t, lent).(*kmsg.FetchResponse); resp.ErrorCode != want || (want == 0) != (len(resp.Topics) == 1) {
+			t.Errorf("fetch %d got %+v, want the code %d", i, resp, want)
+		}
+	}
+	c.want("with the true epoch", c.fetch(conn), "")
+}
+
+// A range moves while a producer still has its lent epoch, so the true hint is not new to it.
+func TestDetour_OutbidsALentEpoch(t *testing.T) {
+	for software, second := range map[string]string{franz: "+1", java: "+0"} {
+		c := newDetourCluster(t)
+		c.silence()
+		c.grant(c.ranges[0], "n3", true)
+		conn := c.connect(software)
+		sequence := func(n int32) string { return c.produce(conn, 12, &batch.Producer{ID: writer, Sequence: n}) }
+		c.want("the first batch", sequence(0), notLeader+" to 3+0 3@n3")
+		c.want("the one behind it", sequence(1), notLeader+" to 3+0 3@n3")
+		c.want("the first one again", sequence(0), notLeader+" to 3"+second+" 3@n3")
+	}
 }
 
 func TestDetour_BeginsWhenTheWorkHasMoved(t *testing.T) {

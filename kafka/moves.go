@@ -94,6 +94,9 @@ func (w *fetch) deadline() (_ time.Time, changed <-chan struct{}) {
 			longest = min(longest, arrivalWait)
 		}
 	}
+	if w.detour.lent { // the next fetch gets a reminder
+		longest = min(longest, arrivalWait)
+	}
 	return w.frame.at.Add(longest), changed
 }
 

@@ -20,6 +20,8 @@ type refused struct {
 	first int32
 	code  int16
 	at    time.Time
+	// hinted is set by hintedAgain.
+	hinted bool
 }
 
 const (
@@ -45,8 +47,21 @@ func (r *refusals) code(key resend.Producer, first int32, code int16, now time.T
 	if r.seen == nil || len(r.seen) >= maxRefusals {
 		r.seen = map[resend.Producer]refused{}
 	}
-	r.seen[key] = refused{first, code, now}
+	r.seen[key] = refused{first, code, now, before.hinted && before.first == first}
 	return code
+}
+
+// hintedAgain notes that the batch for which code was last called gets a leader hint. It reports whether that batch has
+// had one before.
+func (r *refusals) hintedAgain(key resend.Producer, first int32) bool {
+	entry, ok := r.seen[key]
+	if !ok || entry.first != first {
+		return false
+	}
+	again := entry.hinted
+	entry.hinted = true
+	r.seen[key] = entry
+	return again
 }
 
 // clear removes a producer's entry after one of its batches was accepted, and reports whether it had one.

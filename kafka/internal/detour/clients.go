@@ -52,7 +52,8 @@ var table = []library{
 
 	// franz-go asks a random broker for metadata, so an error alone would often make it wait for the silent one. It takes
 	// addresses only from a hint with an error and a higher epoch (topics_and_partitions.go). It returns to the true
-	// epoch after six Metadata responses (metadata.go).
+	// epoch after six Metadata responses (metadata.go). A consumer can be made to ask for these at once. A producer asks
+	// every five seconds, and meanwhile ignores the true hint if the range moves.
 	{is: (*traffic.Conn).IsFranz, produce: move, fetch: move, shareFetch: move},
 }
 
