@@ -16,6 +16,7 @@ package cluster
 //	               queue           a share consumer
 //	               idempotent      enable.idempotence=true
 //	               plain           enable.idempotence=false
+//	               writer, reader  the producer or the consumer has the timeouts of docs/kafka.md
 //	               healthy         only ranges that the victim does not lead
 //	               tls             TLS and SCRAM; applies to all applications of the run
 //	COPIES       applications for each client and variant; default 1
@@ -251,7 +252,8 @@ func (tc silentCase) applications(t *testing.T, c *harness.Cluster, to apps.Serv
 
 func silentVariant(t *testing.T, variant string) (o apps.Options, healthy bool) {
 	switches := map[string]*bool{"default": new(bool), "tls": new(bool), "old": &o.Old, "commit": &o.BlockingCommit,
-		"kip848": &o.NewProtocol, "transactions": &o.Transactions, "queue": &o.Queue, "healthy": &healthy}
+		"kip848": &o.NewProtocol, "transactions": &o.Transactions, "queue": &o.Queue, "healthy": &healthy,
+		"writer": &o.ImpatientWriter, "reader": &o.ImpatientReader}
 	for part := range strings.SplitSeq(variant, "+") {
 		switch {
 		case switches[part] != nil:

@@ -47,6 +47,8 @@ type Options struct {
 	// Transactions makes the producer commit every 100 ms, and the consumer read only committed records. A record then
 	// counts as acknowledged when its transaction has committed.
 	Transactions bool
+	// ImpatientWriter and ImpatientReader give the producer and the consumer the timeouts that docs/kafka.md recommends.
+	ImpatientWriter, ImpatientReader bool
 	// Idempotence replaces the library's default, unless it is nil.
 	Idempotence *bool
 }
@@ -88,6 +90,7 @@ func (o Options) arguments(to Servers, debug bool) (args []string) {
 		"topic": o.Topic, "group": cmp.Or(o.Group, o.Topic), "rate": cmp.Or(o.Rate, 1000),
 		"ranges": strings.Trim(fmt.Sprint(o.Ranges), "[]"), "transaction": transaction, "idempotence": idempotence,
 		"blocking-commit": o.BlockingCommit, "new-protocol": o.NewProtocol, "queue": o.Queue,
+		"impatient-writer": o.ImpatientWriter, "impatient-reader": o.ImpatientReader,
 	} {
 		args = append(args, fmt.Sprintf("%s=%v", name, value))
 	}

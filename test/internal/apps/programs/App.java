@@ -62,8 +62,11 @@ public class App {
         events.println(kind + " " + start + " " + now() + " " + range + " " + error);
     }
 
-    static Map<String, Object> config() {
+    static Map<String, Object> config(String role) {
         var config = new HashMap<String, Object>(Map.of("bootstrap.servers", settings.get("servers")));
+        if (on("impatient-" + role)) {
+            config.putAll(Map.of("request.timeout.ms", 5000, "socket.connection.setup.timeout.ms", 2000));
+        }
         if (has("user")) {
             config.putAll(Map.of("security.protocol", "SASL_SSL", "sasl.mechanism", "SCRAM-SHA-512",
                 "ssl.truststore.type", "PEM", "ssl.truststore.location", settings.get("ca"), "sasl.jaas.config",
@@ -84,7 +87,7 @@ public class App {
         int sent;
 
         void run() {
-            var config = config();
+            var config = config("writer");
             if (has("idempotence")) {
                 config.put("enable.idempotence", settings.get("idempotence"));
             }
@@ -143,7 +146,7 @@ public class App {
     }
 
     static KafkaConsumer<String, String> consumer() {
-        var config = config();
+        var config = config("reader");
         config.put("group.id", settings.get("group"));
         if (on("new-protocol")) {
             config.put("group.protocol", "consumer");
@@ -186,7 +189,7 @@ public class App {
     /** The share consumer has its own class, which the older release never loads. */
     static class Worker {
         static void run() {
-            var config = config();
+            var config = config("reader");
             config.put("group.id", settings.get("group"));
             var consumer = new KafkaShareConsumer<>(config, new StringDeserializer(), new StringDeserializer());
             consumer.setAcknowledgementCommitCallback((offsets, error) -> {

@@ -37,8 +37,10 @@ def note_event(error: KafkaError) -> None:
     note("error" if error.fatal() else "warning", now(), error=error)
 
 
-def config() -> dict[str, Any]:
+def config(role: str) -> dict[str, Any]:
     common: dict[str, Any] = {"bootstrap.servers": settings["servers"], "error_cb": note_event}
+    if on(f"impatient-{role}"):
+        common |= {"socket.timeout.ms": 5000, "socket.connection.setup.timeout.ms": 2000}
     if on("debug"):
         common["debug"] = "broker,topic,metadata,cgrp,fetch,msg,protocol,eos"
     if settings["user"]:
@@ -51,7 +53,7 @@ def config() -> dict[str, Any]:
 class Writer:
     def __init__(self) -> None:
         chosen = {"enable.idempotence": settings["idempotence"], "transactional.id": settings["transaction"]}
-        self.producer = Producer(config() | {name: value for name, value in chosen.items() if value})
+        self.producer = Producer(config("writer") | {name: value for name, value in chosen.items() if value})
         if settings["transaction"]:
             self.producer.init_transactions()
         self.due, self.last, self.sent = time.monotonic(), 0, 0
@@ -115,7 +117,7 @@ def note_commit(error: KafkaError | None, committed: list[TopicPartition]) -> No
 
 def consume() -> None:
     chosen = {"group.protocol": "consumer"} if on("new-protocol") else {}  # read_committed is the default
-    consumer = Consumer(config() | chosen | {"group.id": settings["group"], "on_commit": note_commit})
+    consumer = Consumer(config("reader") | chosen | {"group.id": settings["group"], "on_commit": note_commit})
     if ranges:
         consumer.assign([TopicPartition(topic, index) for index in ranges])
     else:
@@ -143,7 +145,7 @@ def note_acknowledgement(_: object, error: KafkaException | None) -> None:
 
 
 def work() -> None:
-    consumer = confluent_kafka.ShareConsumer(config() | {"group.id": settings["group"]})
+    consumer = confluent_kafka.ShareConsumer(config("reader") | {"group.id": settings["group"]})
     consumer.set_acknowledgement_commit_callback(note_acknowledgement)
     consumer.subscribe([topic])
     while True:

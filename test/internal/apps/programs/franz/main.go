@@ -64,10 +64,14 @@ func noteResult(success, failure string, start int64, index int32, err error) {
 	note(success, start, index, err)
 }
 
-func connect(name string, options ...kgo.Opt) *kgo.Client {
+func connect(role string, options ...kgo.Opt) *kgo.Client {
 	if on("debug") {
-		prefix := func() string { return time.Now().Format("15:04:05.000 ") + name + " " }
+		prefix := func() string { return time.Now().Format("15:04:05.000 ") + role + " " }
 		options = append(options, kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelDebug, prefix)))
+	}
+	if on("impatient-" + role) {
+		options = append(options, kgo.RequestTimeoutOverhead(2*time.Second), kgo.ProduceRequestTimeout(3*time.Second),
+			kgo.FetchMaxWait(3*time.Second), kgo.DialTimeout(2*time.Second))
 	}
 	if settings["user"] != "" {
 		config := &tls.Config{RootCAs: x509.NewCertPool()}
@@ -89,7 +93,7 @@ func produce() {
 	if id := settings["transaction"]; id != "" {
 		options = append(options, kgo.TransactionalID(id))
 	}
-	p := producer{client: connect("producer", options...), due: time.Now(),
+	p := producer{client: connect("writer", options...), due: time.Now(),
 		interval: time.Second / time.Duration(must(strconv.Atoi(settings["rate"])))}
 	for {
 		if settings["transaction"] != "" {
@@ -195,7 +199,7 @@ func noteAutomaticCommit(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.
 }
 
 func consume() {
-	client := connect("consumer", consumerOptions()...)
+	client := connect("reader", consumerOptions()...)
 	for committed := now(); ; {
 		fetches := client.PollFetches(ctx)
 		fetches.EachError(func(_ string, index int32, err error) { note("error", now(), index, err) })
