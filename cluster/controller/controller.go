@@ -249,9 +249,11 @@ func (c *Controller) place(ctx context.Context) {
 		case <-c.wake:
 		}
 		if c.cfg.Quorum.IsLeader() {
+			c.cfg.Tracker.ExcuseDeafness(inside.Key{})
 			c.round(ctx)
 			c.retarget(ctx)
 		} else {
+			c.cfg.Tracker.NoteDeafness(inside.Key{}, c.cfg.Self)
 			c.forget()
 		}
 	}

@@ -59,3 +59,53 @@ func TestController_OwnPauseMakesNoPromotionLate(t *testing.T) {
 		}
 	})
 }
+
+// A node that was cut off can win an election before the beats of the others arrive again.
+func TestController_OwnCutMarksNoNodeDead(t *testing.T) {
+	for _, cut := range []time.Duration{2800 * time.Millisecond, time.Minute} {
+		run(t, func(w *world) {
+			w.pass(2 * time.Second)
+			w.started(0)
+			before := w.rangeOf().Lease
+			w.set(func() { w.deposed, w.silent["n2"], w.silent["n3"] = true, true, true })
+			w.pass(cut)
+			w.set(func() { w.deposed, w.silent["n3"] = false, false })
+			w.pass(2 * time.Second)
+			if got := w.rangeOf().Lease; got != before {
+				t.Errorf("after a cut of %s, the lease went from %+v to %+v", cut, before, got)
+			}
+			w.pass(2 * time.Second)
+			if got := w.rangeOf().Lease; got.Holder == before.Holder {
+				t.Errorf("after a cut of %s, a node that stays silent holds %+v", cut, got)
+			}
+		})
+	}
+}
+
+func TestController_OwnCutExcusesNoEarlierSilence(t *testing.T) {
+	run(t, func(w *world) {
+		w.set(func() { w.silent["n2"] = true })
+		w.pass(time.Minute)
+		w.set(func() { w.deposed, w.silent["n3"] = true, true })
+		w.pass(2 * time.Second)
+		w.set(func() { w.deposed = false })
+		w.pass(2 * time.Second)
+		if n2, n3 := w.tracker.Verdict("n2"), w.tracker.Verdict("n3"); n2.SilentFor < time.Minute || !n3.Alive {
+			t.Errorf("got %+v for n2 and %+v for n3, want only n3 to be excused", n2, n3)
+		}
+	})
+}
+
+func TestController_NewLeaderKeepsItsVerdictOnOneSilentNode(t *testing.T) {
+	run(t, func(w *world) {
+		w.pass(2 * time.Second)
+		w.started(0)
+		w.set(func() { w.deposed, w.silent["n2"] = true, true })
+		w.pass(2800 * time.Millisecond)
+		w.set(func() { w.deposed = false })
+		w.pass(time.Second)
+		if got := w.rangeOf().Lease; got.Holder == "n2" {
+			t.Errorf("a node that has been silent for 3.8 s holds %+v", got)
+		}
+	})
+}

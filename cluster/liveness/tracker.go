@@ -95,6 +95,7 @@ type Tracker struct {
 	// slept is the sum of pauses that the records already take into account.
 	slept time.Duration
 	marks []mark // the last mark that is at least Limits.Behind old, and all later ones
+	deaf  deafness
 }
 
 // NewTracker creates a tracker. The clock must be monotonic, and must advance while the machine is suspended.
