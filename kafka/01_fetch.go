@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -366,6 +367,7 @@ func (w *fetch) part(e *fetchEncoder, v *view, r vtop.Range, t *kmsg.FetchReques
 	w.final = w.final || result.Diverging != nil || referred != nil
 	if referred != nil {
 		e.refer(int32(referred.Broker))
+		hint = cmp.Or(hint, w.referralHint(v, r, referred))
 	}
 	w.frame.note(false)
 	if spec.Offset > result.HighWatermark && result.Diverging == nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	levels "github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // ApiVersions: v0-5
@@ -15,6 +16,7 @@ import (
 //     version and retry with one from the list, so the list must include key 18 itself.
 //   - The response header never has tags, not even in v3.
 //   - The client software name of v3 is not validated.
+//   - The answer waits for up to a second after the client was redirected around a silent node (detours.go).
 //   - From v3 the response lists features (KIP-584). metadata.version names the Kafka release whose API versions are
 //     served. group.version announces the new group protocol. vtop.level is the cluster's own feature level.
 //     From the level of transactions, transaction.version announces their second generation (KIP-890), and from
@@ -27,6 +29,9 @@ import (
 func runApiVersions(c *call, req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
 	if req.Version >= 3 {
 		c.frame.conn.traffic.SetSoftware(req.ClientSoftwareName, req.ClientSoftwareVersion)
+	}
+	if stall := c.frame.conn.detour.Stalled(); stall > 0 {
+		_ = wait.Sleep(c, stall) // fails only if the connection has closed
 	}
 	if req.Version >= 5 {
 		if resp.ErrorCode, _ = c.adminAnswer(c.checkRoute(req.ClusterID, req.NodeID)); resp.ErrorCode != 0 {

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/kafka/internal/detour"
 )
@@ -124,7 +125,7 @@ func (w *fetch) clientEpoch(r vtop.Range, named int32) vtop.Epoch {
 // with a lent epoch gets it, so that the client soon returns to the true epoch, and reads on meanwhile.
 func (w *fetch) reminder() *buffer {
 	c := w.conn
-	if !w.detour.lent || w.detour.carried || c.reminded {
+	if !w.detour.lent || w.detour.carried || c.reminded || w.frame.version < 16 {
 		return nil
 	}
 	w.detour.reminded, w.reads = true, w.reads[:0]
@@ -145,6 +146,22 @@ func (w *fetch) detourOf(v *view, r vtop.Range, p *kmsg.FetchRequestTopicPartiti
 		w.leaders = route.brokers
 	}
 	return route.hint, d.step.Refuse
+}
+
+// referralHint returns a hint with the true addresses, if the client may have a stand-in for the replica to which it is
+// referred. A referral has no address, so the client would otherwise come back here.
+func (w *fetch) referralHint(v *view, r vtop.Range, to *fsm.Node) *leaderHint {
+	hint, known := v.hint(r, 0)
+	if !known || w.frame.version < 16 || !w.conn.detour.StandsIn(to.Broker) {
+		return nil
+	}
+	for _, id := range [...]int32{hint.leader, int32(to.Broker)} {
+		b, alive := v.broker(id)
+		if alive && !slices.ContainsFunc(w.leaders, func(listed broker) bool { return listed.id == id }) {
+			w.leaders = append(w.leaders, b)
+		}
+	}
+	return &hint
 }
 
 // refuseForDetour ends the range that carries the step. If all its ranges fail, franz-go asks for metadata before it

@@ -315,6 +315,7 @@ func TestDetour_HonoursWhatItHasLent(t *testing.T) {
 	c.want("franz-go", answers(franz, 1), served)
 	c.want("another epoch and broker", answers(franz, 2), refused)
 	c.want("Java", answers(java, 1), refused)
+	c.want("a connection without a name", answers("", 1), fmt.Sprint(0, 0, 0, kerr.RebootstrapRequired.Code))
 	c.setDown("n2", false)
 	c.observe(0)
 	c.observe(5 * time.Minute)
@@ -348,6 +349,34 @@ func TestDetour_OutbidsALentEpoch(t *testing.T) {
 		c.want("the first batch", sequence(0), notLeader+" to 3+0 3@n3")
 		c.want("the one behind it", sequence(1), notLeader+" to 3+0 3@n3")
 		c.want("the first one again", sequence(0), notLeader+" to 3"+second+" 3@n3")
+	}
+}
+
+// librdkafka keeps a stand-in until it asks for metadata, which it may not do for minutes.
+func TestDetour_AReferralCorrectsTheStandIn(t *testing.T) {
+	c := newDetourCluster(t)
+	c.produce(dial(t, c.nodes[0]), 9, nil)
+	c.silence()
+	c.setDown("n2", false)
+	c.observe(0)
+	for software, want := range map[string]string{rdkafka: "to 1+0 1@n1 2@n2", java: ""} {
+		req := c.fetchOf(16, 0, 0)
+		req.Rack = "rack-n2"
+		resp := c.connect(software).ask(t, req)
+		if c.want(software, c.fetchAnswer(resp), want); fetched(resp).PreferredReadReplica != 2 {
+			t.Errorf("%s got %+v, want a referral to n2", software, fetched(resp))
+		}
+	}
+}
+
+func TestDetour_StallsTheConnectionToTheStandIn(t *testing.T) {
+	c := newDetourCluster(t)
+	conn := c.connect(rdkafka)
+	c.silence()
+	began := time.Now()
+	c.want("the step", c.produce(conn, 10, nil), standsIn)
+	if c.connect(rdkafka); time.Since(began) < time.Second {
+		t.Errorf("a new connection was answered %s after the step, want a second or more", time.Since(began))
 	}
 }
 

@@ -103,6 +103,13 @@ func (c *Conn) SetSoftware(name, version string) {
 	c.who.Software, c.who.Version = strings.Clone(clip(name)), strings.Clone(clip(version))
 }
 
+// Identity returns what the connection has said about itself so far.
+func (c *Conn) Identity() Identity {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.who
+}
+
 // SetTransactionalID records the id of a transactional producer. It allocates only if the id has changed.
 func (c *Conn) SetTransactionalID(id string) {
 	c.mu.Lock()
@@ -121,7 +128,7 @@ func (c *Conn) IsRdkafka() bool {
 		strings.Contains(c.who.Version, "rdkafka")
 }
 
-// IsFranz reports whether the client is franz-go, under its default name. Its releases of 2024 name their software only
+// IsFranz reports whether the client is franz-go, under its default name. Before 1.21, it names its software only
 // on the first connection to a node, so the default client id counts too.
 func (c *Conn) IsFranz() bool {
 	c.mu.Lock()

@@ -27,6 +27,9 @@ type Measure struct {
 	// LendEpoch: the hint has an epoch one above the true one, because the client would ignore it otherwise. A true new
 	// epoch would also reach all other consumers of the range, whose search for the leader might end at the silent node.
 	LendEpoch bool
+	// Stall: for a moment, new connections of the client get no answer, because one of them is that to the stand-in. The
+	// client would send its batches there, drop it with the next metadata, and then send them once more.
+	Stall bool
 }
 
 // library is a row of the table.
@@ -48,7 +51,8 @@ var table = []library{
 	// librdkafka takes addresses from any hint, even without an error. When an address changes, it repeats the requests
 	// that were sent there, and asks for metadata (rdkafka_broker.c). Its share consumer reads no hint of a fetch, but
 	// asks the node that it has used last after an error.
-	{is: (*traffic.Conn).IsRdkafka, produce: standIn, fetch: standIn, shareFetch: refusal},
+	{is: (*traffic.Conn).IsRdkafka, produce: Measure{StandIn: true, Stall: true}, fetch: Measure{StandIn: true},
+		shareFetch: refusal},
 
 	// franz-go asks a random broker for metadata, so an error alone would often make it wait for the silent one. It takes
 	// addresses only from a hint with an error and a higher epoch (topics_and_partitions.go). It returns to the true
@@ -59,7 +63,6 @@ var table = []library{
 
 var (
 	refusal = Measure{Refuse: true}
-	standIn = Measure{StandIn: true}
 	move    = Measure{Refuse: true, StandIn: true, LendEpoch: true}
 )
 

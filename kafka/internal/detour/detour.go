@@ -2,6 +2,7 @@ package detour
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -11,14 +12,21 @@ import (
 	"github.com/vtop-log/vtop/internal/base/traffic"
 )
 
-// Detour is the way around the nodes that are silent at one time. It is immutable.
+// Detour is the way around the nodes that are silent at one time. It is safe for concurrent use.
 type Detour struct {
 	// Silent has their broker ids.
 	Silent []vtop.BrokerID
 	began  time.Time
 	// writers has the producers that the replicas on this node know in the ranges that have moved.
 	writers map[int64]struct{}
+
+	mu sync.Mutex
+	// stalls has the end of each client's stall. Each older connection adds at most one.
+	stalls map[traffic.Identity]time.Time
 }
+
+// stallTime is long enough for a client to get metadata from a busy node.
+const stallTime = time.Second
 
 // Concerns reports whether an idempotent producer has written to a range that has moved. No other batch may be refused:
 // without idempotence it could be overtaken, and an unconcerned producer has nothing to gain.
@@ -61,7 +69,32 @@ func (c *Conn) Due(key kmsg.Key, version int16) Step {
 }
 
 // Take notes that the connection needs no further step of this detour.
-func (c *Conn) Take(s Step) { c.taken.Store(int64(s.began.Sub(c.opened))) }
+func (c *Conn) Take(s Step) {
+	c.taken.Store(int64(s.began.Sub(c.opened)))
+	if s.Stall {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.stalls[c.sender()] = time.Now().Add(stallTime)
+	}
+}
+
+// sender is what the connections of one client have in common before they log in.
+func (c *Conn) sender() traffic.Identity {
+	who := c.client.Identity()
+	who.Principal = ""
+	return who
+}
+
+// Stalled returns how long the answer to the connection's ApiVersions must wait.
+func (c *Conn) Stalled() time.Duration {
+	d := c.watch.current.Load()
+	if d == nil {
+		return 0
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return max(time.Until(d.stalls[c.sender()]), 0)
+}
 
 // StandsIn reports whether the client may have been given this node's address for another broker.
 func (c *Conn) StandsIn(broker vtop.BrokerID) bool {
@@ -71,7 +104,8 @@ func (c *Conn) StandsIn(broker vtop.BrokerID) bool {
 
 // MayBorrow reports whether the client may have been lent an epoch. If it names the one above this leader's, its
 // request then counts as one for the true epoch. That is as safe as a request without an epoch: the lease alone decides
-// whether a node may answer (I7).
+// whether a node may answer (I7). A connection without a name counts, because franz-go before 1.21 names itself only on
+// its first one to a node.
 func (c *Conn) MayBorrow() bool {
-	return c.watch.recent.Load() != nil && libraryOf(c.client).fetch.LendEpoch
+	return c.watch.recent.Load() != nil && (libraryOf(c.client).fetch.LendEpoch || c.client.Identity().Software == "")
 }

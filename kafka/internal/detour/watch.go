@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/traffic"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -143,7 +144,7 @@ func (s *silence) follow(state *fsm.State, name vtop.NodeName, now time.Time) bo
 
 // begin replaces the current detour with one around all nodes whose work has moved.
 func (w *Watch) begin(node Node, now time.Time) {
-	d := &Detour{began: now, writers: map[int64]struct{}{}}
+	d := &Detour{began: now, writers: map[int64]struct{}{}, stalls: map[traffic.Identity]time.Time{}}
 	for _, s := range w.silences {
 		if s.moved {
 			d.Silent = append(d.Silent, s.broker)
