@@ -29,8 +29,11 @@ type route struct {
 }
 
 // route returns what a step adds to the answer for a range. It returns false if the range cannot carry the step, or if
-// the silent nodes are back. The list has all brokers, because franz-go of 2024 forgets the others.
-func (v *view) route(step detour.Step, r vtop.Range) (route, bool) {
+// the silent nodes are back.
+//
+// The list has all brokers, because franz-go of 2024 forgets the others. The stand-ins come first: librdkafka 2.6 takes
+// an id that it does not know for a new id of this node, and the true entry undoes that.
+func (c *conn) route(v *view, step detour.Step, r vtop.Range) (route, bool) {
 	rg, ok := v.state.Range(r)
 	if !ok || rg.Lease.Holder != v.node.Self() || !rg.Started {
 		return route{}, false
@@ -41,7 +44,7 @@ func (v *view) route(step detour.Step, r vtop.Range) (route, bool) {
 		return route{}, false
 	}
 	var standIns []broker
-	for _, silent := range step.Silent {
+	for _, silent := range c.detour.Silent(step) {
 		if _, back := v.broker(int32(silent)); !back {
 			standIns = append(standIns, broker{int32(silent), self.host, self.port, self.rack})
 		}
@@ -53,7 +56,7 @@ func (v *view) route(step detour.Step, r vtop.Range) (route, bool) {
 	if step.LendEpoch {
 		hint.epoch++
 	}
-	return route{hint, append(v.brokers(), standIns...)}, true
+	return route{hint, append(standIns, v.brokers()...)}, true
 }
 
 // trueEpoch returns the epoch that a client names as the leader's, or the true one if that was lent.
@@ -76,7 +79,7 @@ func (a *admission) takesDetour(part *producePart) bool {
 	if step.Detour == nil || step.Refuse && !(part.idempotent() && step.Concerns(part.attempt.Producer.ID)) {
 		return false
 	}
-	route, ok := c.view().route(step, part.r)
+	route, ok := c.route(c.view(), step, part.r)
 	if ok {
 		c.detour.Take(step)
 		part.route = route
@@ -138,7 +141,7 @@ func (w *fetch) detourOf(v *view, r vtop.Range, p *kmsg.FetchRequestTopicPartiti
 	if d.step.Detour == nil || d.carried {
 		return nil, false
 	}
-	route, ok := v.route(d.step, r)
+	route, ok := w.conn.route(v, d.step, r)
 	if !ok || d.step.LendEpoch && route.hint.epoch != p.CurrentLeaderEpoch+1 {
 		return nil, false
 	}
@@ -182,7 +185,7 @@ func (w *shareFetch) takesDetour() bool {
 	}
 	v := c.view()
 	return slices.ContainsFunc(w.request.Ranges, func(r vtop.Range) bool {
-		route, ok := v.route(step, r)
+		route, ok := c.route(v, step, r)
 		if !ok || w.find(r) != nil {
 			return false
 		}

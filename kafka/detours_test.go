@@ -158,8 +158,8 @@ func (c *detourCluster) stored() (n int) {
 }
 
 const (
-	standsIn = "to 1+0 1@n1 3@n3 2@n1"
-	moves    = notLeader + " to 1+1 1@n1 3@n3 2@n1"
+	standsIn = "to 1+0 2@n1 1@n1 3@n3"
+	moves    = notLeader + " to 1+1 2@n1 1@n1 3@n3"
 )
 
 func TestDetour_Produce(t *testing.T) {
@@ -261,7 +261,7 @@ func TestDetour_ShowsNothingOfAForbiddenTopic(t *testing.T) {
 
 func TestDetour_ShareFetch(t *testing.T) {
 	for software, want := range map[string]string{java: notLeader, rdkafka: notLeader, "other": "",
-		franz: notLeader + " to 1+1 1@n1 2@n1"} {
+		franz: notLeader + " to 1+1 2@n1 1@n1"} {
 		q := newQueueCluster(t, 1, nil)
 		c := &detourCluster{fakeCluster: q.fakeCluster, t: t, ranges: q.ranges}
 		w := &worker{rawConn: c.connect(software), c: q, id: "first"}
@@ -445,10 +445,12 @@ func TestDetour_LeadsAroundTwoNodes(t *testing.T) {
 	conn := c.connect(rdkafka)
 	c.silence()
 	c.want("the first silence", c.fetch(conn), standsIn)
+	later := c.connect(rdkafka)
 	c.observe(time.Second)
 	c.observe(time.Second)
 	c.setDown("n3", true)
 	c.grant(c.ranges[2], "n1", true)
 	c.observe(0)
-	c.want("the second one", c.fetch(conn), "to 1+0 1@n1 2@n1 3@n1")
+	c.want("the second one", c.fetch(conn), "to 1+0 2@n1 3@n1 1@n1")
+	c.want("a connection from between them", c.fetch(later), "to 1+0 3@n1 1@n1")
 }

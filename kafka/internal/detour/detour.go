@@ -1,6 +1,7 @@
 package detour
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,9 +15,9 @@ import (
 
 // Detour is the way around the nodes that are silent at one time. It is safe for concurrent use.
 type Detour struct {
-	// Silent has their broker ids.
-	Silent []vtop.BrokerID
-	began  time.Time
+	// moved has their broker ids, and when the work of each had moved. began is the latest of these times.
+	moved map[vtop.BrokerID]time.Time
+	began time.Time
 	// writers has the producers that the replicas on this node know in the ranges that have moved.
 	writers map[int64]struct{}
 
@@ -68,6 +69,17 @@ func (c *Conn) Due(key kmsg.Key, version int16) Step {
 	return Step{}
 }
 
+// Silent returns the brokers that a step is about. It omits those that were gone before the connection, which the client
+// may not know.
+func (c *Conn) Silent(s Step) (brokers []vtop.BrokerID) {
+	for _, broker := range slices.Sorted(maps.Keys(s.moved)) {
+		if c.opened.Before(s.moved[broker]) {
+			brokers = append(brokers, broker)
+		}
+	}
+	return brokers
+}
+
 // Take notes that the connection needs no further step of this detour.
 func (c *Conn) Take(s Step) {
 	c.taken.Store(int64(s.began.Sub(c.opened)))
@@ -99,7 +111,7 @@ func (c *Conn) Stalled() time.Duration {
 // StandsIn reports whether the client may have been given this node's address for another broker.
 func (c *Conn) StandsIn(broker vtop.BrokerID) bool {
 	d := c.watch.recent.Load()
-	return d != nil && slices.Contains(d.Silent, broker) && libraryOf(c.client).fetch.StandIn
+	return d != nil && !d.moved[broker].IsZero() && libraryOf(c.client).fetch.StandIn
 }
 
 // MayBorrow reports whether the client may have been lent an epoch. If it names the one above this leader's, its

@@ -2,7 +2,6 @@ package detour
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -63,7 +62,8 @@ type silence struct {
 	// held and left count its leases and coordinator slots, before the verdict and now. changed is when left last fell.
 	held, left int
 	changed    time.Time
-	moved      bool
+	// moved is zero until its work has moved.
+	moved time.Time
 }
 
 // Next returns a channel that is closed when the next detour begins.
@@ -102,7 +102,7 @@ func (w *Watch) Observe(node Node, now time.Time) (moved []vtop.NodeName) {
 		if w.silences[n.Name] == nil && node.DeclaredSilent(inside.Key{}, n.Name) {
 			w.silences[n.Name] = newSilence(w.older, n, now)
 		}
-		if s := w.silences[n.Name]; s != nil && !s.moved && s.follow(state, n.Name, now) {
+		if s := w.silences[n.Name]; s != nil && s.moved.IsZero() && s.follow(state, n.Name, now) {
 			moved = append(moved, n.Name)
 		}
 	}
@@ -138,20 +138,22 @@ func (s *silence) follow(state *fsm.State, name vtop.NodeName, now time.Time) bo
 	if left := duties(state, name); left != s.left {
 		s.left, s.changed = left, now
 	}
-	s.moved = s.left < s.held && (s.left == 0 || now.Sub(s.changed) >= settled)
-	return s.moved
+	if s.left < s.held && (s.left == 0 || now.Sub(s.changed) >= settled) {
+		s.moved = now
+	}
+	return !s.moved.IsZero()
 }
 
 // begin replaces the current detour with one around all nodes whose work has moved.
 func (w *Watch) begin(node Node, now time.Time) {
-	d := &Detour{began: now, writers: map[int64]struct{}{}, stalls: map[traffic.Identity]time.Time{}}
+	d := &Detour{began: now, moved: map[vtop.BrokerID]time.Time{}, writers: map[int64]struct{}{},
+		stalls: map[traffic.Identity]time.Time{}}
 	for _, s := range w.silences {
-		if s.moved {
-			d.Silent = append(d.Silent, s.broker)
+		if !s.moved.IsZero() {
+			d.moved[s.broker] = s.moved
 			d.addWriters(node, s.ranges)
 		}
 	}
-	slices.Sort(d.Silent)
 	w.recent.Store(d)
 	w.current.Store(d)
 	w.mu.Lock()
@@ -175,7 +177,7 @@ func (d *Detour) addWriters(node Node, ranges []vtop.Range) {
 func (w *Watch) expire(now time.Time) {
 	d, needed := w.current.Load(), false
 	for _, s := range w.silences {
-		needed = needed || s.moved
+		needed = needed || !s.moved.IsZero()
 	}
 	switch {
 	case d != nil && (!needed || now.Sub(d.began) >= lifetime):
