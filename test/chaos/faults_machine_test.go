@@ -15,9 +15,9 @@ import (
 
 const (
 	appRanges, appRate = 12, 100
-	// recordGoal is the time of the slowest record while a machine is silent. A Java producer that picks the silent
-	// address again waits for its connection attempt, or for its request timeout if the machine accepts connections.
-	recordGoal, javaDropGoal, javaFreezeGoal = 6 * time.Second, 17 * time.Second, 30 * time.Second
+	// recordGoal is the time of the slowest record while a machine is silent. Java's default producer is not redirected,
+	// and waits for its request timeout.
+	recordGoal, javaTimeout = 6 * time.Second, 30 * time.Second
 	// goalMargin allows for a busy machine. The clients' own timeouts take 15 to 62 s.
 	goalMargin = 6 * time.Second
 )
@@ -67,11 +67,11 @@ func (f machineFault) run(b *injection) error {
 	margin := goalMargin + harness.Stalled() - stalled
 	errs, affected := []error{b.ready(n)}, false
 	for _, o := range outcomes {
-		b.w.t.Logf("%s: %-10s %s", b.name, o.Client, o)
-		name := fmt.Sprint(b.name, ", ", o.Client)
+		b.w.t.Logf("%s: %-12s %s", b.name, o.Name(), o)
+		name := fmt.Sprint(b.name, ", ", o.Name())
 		b.w.report.slowest[name] = max(b.w.report.slowest[name], o.Longest())
-		if err := errors.Join(o.Check(), f.checkSpeed(b, o, margin)); err != nil {
-			errs = append(errs, fmt.Errorf("the application on %s: %w", o.Client, err))
+		if err := errors.Join(o.Check(), checkSpeed(b, o, margin)); err != nil {
+			errs = append(errs, fmt.Errorf("the application on %s: %w", o.Name(), err))
 		}
 		errs, affected = append(errs, b.deleteTopic(ctx, o.Topic)), affected || len(o.SilentRanges) > 0
 	}
@@ -84,11 +84,11 @@ func (f machineFault) run(b *injection) error {
 // startApps starts an application for each client library that the machine can run, each with a new topic.
 func (b *injection) startApps(ctx context.Context) ([]*apps.App, error) {
 	var options []apps.Options
-	for _, client := range apps.Clients {
-		o := apps.Options{Client: client, Topic: fmt.Sprint(b.name, ".", client), Rate: appRate}
+	for _, o := range apps.Witnesses(apps.Clients) {
+		o.Topic, o.Rate = b.name+"."+o.Name(), appRate
 		err := o.Install()
 		if errors.Is(err, external.ErrNotInstalled) {
-			b.w.report.skipped["applications on "+string(client)] = err.Error()
+			b.w.report.skipped["applications on "+string(o.Client)] = err.Error()
 			continue
 		}
 		if err = errors.Join(err, b.createTopicOf(ctx, o.Topic, appRanges)); err != nil {
@@ -99,23 +99,19 @@ func (b *injection) startApps(ctx context.Context) ([]*apps.App, error) {
 	return apps.StartAll(b.w.t, apps.Servers{Seeds: b.w.c.Bootstrap()}, options...), nil
 }
 
-// checkSpeed covers all records until shortly after the node's return. A Java consumer has no allowance of its own: it
-// may only wait for its producer.
-func (f machineFault) checkSpeed(b *injection, o apps.Outcome, margin time.Duration) error {
-	goal := apps.Slowest{Acknowledgement: recordGoal, Delivery: recordGoal}
-	if o.Client == apps.Java {
-		goal = apps.Slowest{Acknowledgement: javaDropGoal, Delivery: max(recordGoal, o.Acknowledgement)}
-		if f.freeze {
-			goal.Acknowledgement = javaFreezeGoal
-		}
+// checkSpeed covers all records until shortly after the node's return.
+func checkSpeed(b *injection, o apps.Outcome, margin time.Duration) error {
+	limit := recordGoal + margin
+	if o.Client == apps.Java && !o.ImpatientWriter {
+		limit = javaTimeout + margin
 	}
 	switch {
-	case o.Acknowledgement <= goal.Acknowledgement+margin && o.Delivery <= goal.Delivery+margin:
+	case o.Longest() <= limit:
 	case b.w.release != "":
-		b.w.t.Logf("%s: the limit for %s is not checked: the release may lack the remedy", b.name, o.Client)
+		b.w.t.Logf("%s: the limit for %s is not checked: the release may lack the remedy", b.name, o.Name())
 	default:
-		return fmt.Errorf("the slowest acknowledgement took %s and the slowest delivery %s, want at most %s and %s",
-			short(o.Acknowledgement), short(o.Delivery), short(goal.Acknowledgement+margin), short(goal.Delivery+margin))
+		return fmt.Errorf("the slowest acknowledgement took %s and the slowest delivery %s, want at most %s",
+			short(o.Acknowledgement), short(o.Delivery), short(limit))
 	}
 	return nil
 }

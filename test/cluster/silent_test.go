@@ -6,7 +6,7 @@ package cluster
 // separated by commas.
 //
 //	FAULT        drop (all packets) or freeze (SIGSTOP); the test runs only if this is set
-//	CLIENTS      java, librdkafka, franz-go; default: all
+//	CLIENTS      java, librdkafka, franz-go; default: all. A variant may follow, as in java+writer
 //	VARIANTS     each runs on each client, with a topic of its own; "+" combines them, as in old+transactions:
 //	               default         the library's defaults
 //	               old             its release of 2024
@@ -57,20 +57,32 @@ type silentCase struct {
 	returns, limit                      time.Duration
 }
 
+// redirected has the clients that the survivors send on. With Java that is only the consumer.
+const redirected = "librdkafka,franz-go,java+writer"
+
+// beforeTimeouts is less than the shortest default timeout that would end a client's wait, which is franz-go's 15 s.
+const beforeTimeouts = 14 * time.Second
+
 // One node becomes silent under applications on three libraries. They get no error, and lose no record. Only producers
-// without idempotence repeat records, and only on that node's ranges. The times are logged.
+// without idempotence repeat records, and only on that node's ranges. With a limit, the records must get through before
+// the clients' own timeouts could be the reason. The times are logged.
 func TestSilent_Applications(t *testing.T) {
 	for i, tc := range []silentCase{
-		{name: "dropped packets", fault: "drop"},
-		{name: "frozen process", fault: "freeze"},
-		{name: "Raft leader", fault: "drop", victim: "raft-leader"},
-		{name: "coordinator", fault: "drop", victim: "coordinator", variants: "default,kip848"},
-		{name: "releases of 2024", fault: "drop", variants: "old"},
-		{name: "TLS and SCRAM", fault: "drop", variants: "tls"},
-		{name: "transactions and queues", fault: "drop", coordinator: "other", variants: "transactions,queue"},
-		{name: "unconcerned clients", fault: "drop", coordinator: "other", variants: "healthy"},
+		{name: "dropped packets", fault: "drop", clients: redirected, limit: beforeTimeouts},
+		{name: "frozen Raft leader", fault: "freeze", victim: "raft-leader", clients: redirected, limit: beforeTimeouts},
+		{name: "coordinator", fault: "drop", victim: "coordinator", variants: "kip848", clients: redirected,
+			limit: beforeTimeouts},
+		// The other share consumers sometimes stop all fetches while one request waits for the silent node.
+		{name: "queues", fault: "drop", variants: "queue", clients: "franz-go", limit: beforeTimeouts},
+		{name: "releases of 2024", fault: "drop", variants: "old", clients: redirected, limit: beforeTimeouts},
+		{name: "TLS and SCRAM", fault: "drop", variants: "tls", clients: redirected, limit: beforeTimeouts},
+		{name: "next to the latest release", fault: "drop", victim: "n3", release: "n1", clients: redirected,
+			limit: beforeTimeouts},
+		{name: "unconcerned clients", fault: "drop", coordinator: "other", variants: "healthy", limit: beforeTimeouts},
 		{name: "return at the verdict", fault: "freeze", returns: 3200 * time.Millisecond},
-		{name: "next to the latest release", fault: "drop", victim: "n3", release: "n1"},
+		{name: "clients that wait for their timeouts", fault: "drop", variants: "plain,transactions,queue", rate: 50},
+		{name: "recommended timeouts", fault: "drop", victim: "coordinator", variants: "writer+reader+transactions+commit",
+			limit: 2 * beforeTimeouts},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if testing.Short() && i > 0 {
@@ -226,9 +238,10 @@ func (tc silentCase) applications(t *testing.T, c *harness.Cluster, to apps.Serv
 	for variant := range strings.SplitSeq(cmp.Or(tc.variants, "default"), ",") {
 		for client := range strings.SplitSeq(cmp.Or(tc.clients, "java,librdkafka,franz-go"), ",") {
 			for i := range cmp.Or(tc.copies, 1) {
-				o, healthy := silentVariant(t, variant)
-				o.Client, o.Rate = apps.Client(client), cmp.Or(tc.rate, 200)
-				o.Topic = fmt.Sprintf("%s.%s.%d", client, strings.ReplaceAll(variant, "+", "-"), i+1)
+				library, its, _ := strings.Cut(client+"+"+variant, "+")
+				o, healthy := silentVariant(t, its)
+				o.Client, o.Rate = apps.Client(library), cmp.Or(tc.rate, 200)
+				o.Topic = fmt.Sprintf("%s.%s.%d", library, strings.ReplaceAll(its, "+", "-"), i+1)
 				c.Eventually(time.Minute, "topic "+o.Topic, func() error {
 					_, stderr, code := c.Nodes[0].Ctl("topic", "create", o.Topic, "--replicas", "3", "--ranges",
 						fmt.Sprint(cmp.Or(tc.ranges, 12)))

@@ -23,6 +23,25 @@ const (
 	afterReturn = 2 * time.Second
 )
 
+// Witnesses returns an application with default settings for each client. Java gets a second one whose producer has short
+// timeouts, because its default producer waits for so long that it hides what its consumer does.
+func Witnesses(clients []Client) (all []Options) {
+	for _, client := range clients {
+		if all = append(all, Options{Client: client}); client == Java {
+			all = append(all, Options{Client: client, ImpatientWriter: true})
+		}
+	}
+	return all
+}
+
+// Name tells the Witnesses apart.
+func (o Options) Name() string {
+	if o.ImpatientWriter {
+		return string(o.Client) + "-timeout"
+	}
+	return string(o.Client)
+}
+
 // Silence is a fault that makes one server silent under running applications. The server may be vtop or Apache Kafka.
 type Silence struct {
 	// Server is the Kafka address of the victim.

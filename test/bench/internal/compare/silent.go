@@ -55,11 +55,11 @@ func (s *silentServers) signal(sig syscall.Signal) {
 }
 
 func (s *silentServers) inject(fault string, begin, end func()) {
-	var options []apps.Options
-	for _, client := range s.clients {
+	options := apps.Witnesses(s.clients)
+	for i := range options {
 		topic := createKafkaTopic(s, s.servers.Seeds, TopicSpec{Ranges: silentRanges}, map[string]*string{})
 		defer topic.Remove()
-		options = append(options, apps.Options{Client: client, Topic: topic.name, Rate: silentRate})
+		options[i].Topic, options[i].Rate = topic.name, silentRate
 	}
 	s.awaitVictimLeads(options)
 	s.settle()
@@ -89,7 +89,7 @@ func (s *silentServers) awaitVictimLeads(options []apps.Options) {
 }
 
 func (s *silentServers) noteOutcome(fault string, o apps.Outcome) {
-	phase := cost{phase: fmt.Sprint(fault, ", ", o.Client)}
+	phase := cost{phase: fmt.Sprint(fault, ", ", o.Name())}
 	s.note(phase, "acknowledgement, silent ranges, s", o.Silent.Acknowledgement.Seconds())
 	s.note(phase, "acknowledgement, others, s", o.Others.Acknowledgement.Seconds())
 	s.note(phase, "delivery, silent ranges, s", o.Silent.Delivery.Seconds())
