@@ -371,12 +371,21 @@ func TestDetour_AReferralCorrectsTheStandIn(t *testing.T) {
 
 func TestDetour_StallsTheConnectionToTheStandIn(t *testing.T) {
 	c := newDetourCluster(t)
-	conn := c.connect(rdkafka)
+	conn, neighbour := c.connect(rdkafka), c.connect(rdkafka)
 	c.silence()
 	began := time.Now()
 	c.want("the step", c.produce(conn, 10, nil), standsIn)
 	if c.connect(rdkafka); time.Since(began) < time.Second {
 		t.Errorf("a new connection was answered %s after the step, want a second or more", time.Since(began))
+	}
+	c.want("a later step", c.produce(neighbour, 10, nil), standsIn)
+	server := c.nodes[0].server
+	server.mu.Lock()
+	defer server.mu.Unlock()
+	for open := range server.conns {
+		if left := open.detour.Stalled(); left > 0 {
+			t.Errorf("the later step has stalled the host for another %s", left)
+		}
 	}
 }
 

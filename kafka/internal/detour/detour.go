@@ -83,10 +83,13 @@ func (c *Conn) Silent(s Step) (brokers []vtop.BrokerID) {
 // Take notes that the connection needs no further step of this detour.
 func (c *Conn) Take(s Step) {
 	c.taken.Store(int64(s.began.Sub(c.opened)))
-	if s.Stall {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.stalls[c.sender()] = time.Now().Add(stallTime)
+	if !s.Stall {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if who := c.sender(); s.stalls[who].IsZero() { // only once, because the clients of a host look alike
+		s.stalls[who] = time.Now().Add(stallTime)
 	}
 }
 
