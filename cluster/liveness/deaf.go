@@ -35,14 +35,14 @@ func (t *Tracker) NoteDeafness(_ inside.Key, self vtop.NodeName) {
 	}
 }
 
-// ExcuseDeafness restarts the silence limit of the nodes that were heard until a recent deafness began. Call it before
-// the Raft leader acts on verdicts.
+// ExcuseDeafness restarts the silence limit of the nodes that were last heard when a recent deafness began. Call it
+// before the Raft leader acts on verdicts.
 func (t *Tracker) ExcuseDeafness(inside.Key) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if now := t.nowLocked(); now < t.deaf.excusedUntil {
 		for _, r := range t.nodes {
-			if r.last > t.deaf.since-t.limits.Silence/2 {
+			if r.last > t.deaf.since-t.limits.Silence/2 && r.last <= t.deaf.since {
 				r.last = now
 			}
 		}
