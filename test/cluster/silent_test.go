@@ -93,6 +93,13 @@ func TestSilent_Applications(t *testing.T) {
 	}
 }
 
+func TestSilent_SettingTurnsTheRedirectOff(t *testing.T) {
+	off := silentCase{fault: "freeze", clients: "franz-go", flags: "--redirect-clients=false", returns: 9 * time.Second}
+	if o := off.run(t)[0]; !o.Waited {
+		t.Errorf("all records got through while the node was silent: %s", o)
+	}
+}
+
 func TestSilent_ByHand(t *testing.T) {
 	text := func(name string) string { return os.Getenv("VTOP_SILENT_" + name) }
 	number := func(name string) float64 {
@@ -114,7 +121,7 @@ func TestSilent_ByHand(t *testing.T) {
 	}.run(t)
 }
 
-func (tc silentCase) run(t *testing.T) {
+func (tc silentCase) run(t *testing.T) []apps.Outcome {
 	if tc.victim == "coordinator" {
 		tc.victim, tc.coordinator = "other", "victim"
 	}
@@ -161,6 +168,7 @@ func (tc silentCase) run(t *testing.T) {
 			t.Errorf("%s: some records had no result until %s returned", o.Topic, victim.Name)
 		}
 	}
+	return outcomes
 }
 
 func (tc silentCase) startCluster(t *testing.T, net *harness.Network) (*harness.Cluster, apps.Servers) {
