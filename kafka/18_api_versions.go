@@ -23,8 +23,8 @@ import (
 //     theirs, share.version announces share groups. Unsupported features, such as streams.version, are omitted. No
 //     minimum is 0, because clients below v4 cannot read that.
 //   - In v5 the client may say which cluster and broker it expects (KIP-1242). If it has reached another one, it gets
-//     REBOOTSTRAP_REQUIRED, unless this node stands in for a silent one (detours.go). If it names only one of the two,
-//     it gets INVALID_REQUEST.
+//     REBOOTSTRAP_REQUIRED, unless it has this node as the stand-in for a silent one (detours.go). If it names only one
+//     of the two, it gets INVALID_REQUEST.
 
 func runApiVersions(c *call, req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
 	if req.Version >= 3 {

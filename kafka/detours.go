@@ -124,8 +124,8 @@ func (w *fetch) clientEpoch(r vtop.Range, named int32) vtop.Epoch {
 	return epoch
 }
 
-// reminder returns the response that makes franz-go ask for metadata at once, without a backoff. Every second fetch
-// with a lent epoch gets it, so that the client soon returns to the true epoch, and reads on meanwhile.
+// reminder returns the response that makes franz-go ask for metadata immediately, without a backoff. Every second
+// fetch with a lent epoch gets it, so that the client soon returns to the true epoch, and reads on meanwhile.
 func (w *fetch) reminder() *buffer {
 	c := w.conn
 	if !w.detour.lent || w.detour.carried || c.reminded || w.frame.version < 16 {

@@ -45,7 +45,7 @@ var table = []library{
 	// Its producer is left alone. New metadata does not free the batches that it has sent, and each of them then blocks
 	// all ranges of its new leader (RecordAccumulator.java). Only REBOOTSTRAP_REQUIRED frees them, but the client then
 	// forgets all brokers except its bootstrap.servers. If these name only the silent node, it can write nothing until
-	// that returns, and a node cannot tell.
+	// that returns, and a node does not know that list.
 	{is: (*traffic.Conn).IsJava, fetch: refusal, shareFetch: refusal},
 
 	// librdkafka takes addresses from any hint, even without an error. When an address changes, it repeats the requests
@@ -56,8 +56,8 @@ var table = []library{
 
 	// franz-go asks a random broker for metadata, so an error alone would often make it wait for the silent one. It takes
 	// addresses only from a hint with an error and a higher epoch (topics_and_partitions.go). It returns to the true
-	// epoch after six Metadata responses (metadata.go). A consumer can be made to ask for these at once. A producer asks
-	// every five seconds, and meanwhile ignores the true hint if the range moves.
+	// epoch after six Metadata responses (metadata.go). A consumer can be made to ask for these immediately. A producer
+	// asks every five seconds, and meanwhile ignores the true hint if the range moves.
 	{is: (*traffic.Conn).IsFranz, produce: move, fetch: move, shareFetch: move},
 }
 

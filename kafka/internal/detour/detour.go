@@ -69,8 +69,8 @@ func (c *Conn) Due(key kmsg.Key, version int16) Step {
 	return Step{}
 }
 
-// Silent returns the brokers that a step is about. It omits those that were gone before the connection, which the client
-// may not know.
+// Silent returns the brokers that a step is about. It omits those that were gone before the connection, which the
+// client may not know.
 func (c *Conn) Silent(s Step) (brokers []vtop.BrokerID) {
 	for _, broker := range slices.Sorted(maps.Keys(s.moved)) {
 		if c.opened.Before(s.moved[broker]) {

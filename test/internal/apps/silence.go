@@ -23,8 +23,8 @@ const (
 	afterReturn = 2 * time.Second
 )
 
-// Witnesses returns an application with default settings for each client. Java gets a second one whose producer has short
-// timeouts, because its default producer waits for so long that it hides what its consumer does.
+// Witnesses returns an application with default settings for each client. Java gets a second one whose producer has
+// short timeouts, because its default producer waits for so long that it hides what its consumer does.
 func Witnesses(clients []Client) (all []Options) {
 	for _, client := range clients {
 		if all = append(all, Options{Client: client}); client == Java {
@@ -34,7 +34,7 @@ func Witnesses(clients []Client) (all []Options) {
 	return all
 }
 
-// Name tells the Witnesses apart.
+// Name is different for each of the Witnesses.
 func (o Options) Name() string {
 	if o.ImpatientWriter {
 		return string(o.Client) + "-timeout"
