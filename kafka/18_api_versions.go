@@ -29,9 +29,9 @@ import (
 func runApiVersions(c *call, req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
 	if req.Version >= 3 {
 		c.frame.conn.traffic.SetSoftware(req.ClientSoftwareName, req.ClientSoftwareVersion)
-	}
-	if stall := c.frame.conn.detour.Stalled(); stall > 0 {
-		_ = wait.Sleep(c, stall) // fails only if the connection has closed
+		if stall := c.frame.conn.detour.Stalled(); stall > 0 {
+			_ = wait.Sleep(c, stall) // fails only if the connection has closed
+		}
 	}
 	if req.Version >= 5 {
 		if resp.ErrorCode, _ = c.adminAnswer(c.checkRoute(req.ClusterID, req.NodeID)); resp.ErrorCode != 0 {
