@@ -25,7 +25,7 @@ func TestOverload_RefusedCommitChangesNothing(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", ranges)
 	c.set(func(c *fakeCluster) { c.proposals = func(fsm.Command) error { return vtop.ErrNotReady } })
-	node, work := c.nodes[0], c.nodes[0].server.work
+	node := c.nodes[0]
 	large := func(group string) *kmsg.OffsetCommitRequest {
 		req := commitRequest(group, "", -1, "t", 0)
 		req.Topics[0].Partitions = make([]kmsg.OffsetCommitRequestTopicPartition, ranges)
@@ -35,12 +35,14 @@ func TestOverload_RefusedCommitChangesNothing(t *testing.T) {
 		}
 		return req
 	}
-	for i := range int64(3) {
-		before := work.used.Load()
+	// The proposer is busy with the first commit before the others are sent. Otherwise it could take them, too.
+	for i := range 3 {
 		dial(t, node).send(t, large(fmt.Sprint("admitted-", i)))
-		eventually(t, "the commit", func() bool { return work.used.Load() > before })
+		eventually(t, "the commit to pass the gate", func() bool {
+			stats := node.groups.Stats()
+			return stats.Entries > 0 && stats.Waiting == i
+		})
 	}
-	eventually(t, "three changes", func() bool { return node.groups.Stats().Waiting >= 2 })
 	conn := dial(t, node)
 	for _, p := range conn.ask(t, large("refused")).(*kmsg.OffsetCommitResponse).Topics[0].Partitions {
 		wantCode(t, "the fourth commit", p.ErrorCode, kerr.CoordinatorLoadInProgress)
