@@ -51,6 +51,14 @@ func lastStarted(rg *fsm.Range) vtop.Epoch {
 	return last.Epoch
 }
 
+// lastRecovery returns the Raft index of the range's last recovery, or 0.
+func lastRecovery(rg *fsm.Range) uint64 {
+	if len(rg.LostOffsets) == 0 {
+		return 0
+	}
+	return rg.LostOffsets[len(rg.LostOffsets)-1].Index
+}
+
 // awaitedRecovery returns the recovery that has kept a replica, unless an epoch has started since.
 func awaitedRecovery(rg *fsm.Range, id vtop.ReplicaID) (loss fsm.LostOffsets, ok bool) {
 	if len(rg.LostOffsets) == 0 {

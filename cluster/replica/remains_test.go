@@ -107,6 +107,27 @@ func TestRecover_ALaterLossNeedsAnotherRecovery(t *testing.T) {
 	}
 }
 
+// The reporter may look at the state only after both the loss and its recovery have been applied.
+func TestRecover_EndsTheReportOfItsLoss(t *testing.T) {
+	c := newCluster(t, 1, 1, withCrashFS())
+	r, a := c.r(0), c.nodes["a"]
+	c.lead("a", r)
+	a.mustProduce(r, "kept")
+	a.mustProduce(r, "torn")
+	late := newReporter(a.engine.env)
+	late.lost("a", fsm.LostReplica{Range: r, ReplicaID: a.store.Get(r).ReplicaID()}, "its file is too short")
+	a.tear(r, 1)
+	c.mustPropose(a.recoveryFrom(r))
+	c.lead("a", r)
+
+	if late.once() {
+		t.Error("the report is still pending")
+	}
+	if why, lost := lostOn(c.rangeOf(r), "a"); lost {
+		t.Errorf("the recovered replica is lost again: %s", why)
+	}
+}
+
 func TestRecover_RefusesAPrefixThatHasShrunk(t *testing.T) {
 	c, r, a := tornCluster(t)
 	cmd := a.recoveryFrom(r)

@@ -25,6 +25,9 @@ type reporter struct {
 type loss struct {
 	replica fsm.LostReplica
 	reason  lossReason
+	// recovery is the range's lastRecovery when the loss was found. A later recovery has accepted the loss and cleared
+	// the mark, which must not look like a report that is still due. The replica's node reports what is still wrong.
+	recovery uint64
 }
 
 // lossReason groups the lost replicas that can be reported in one command.
@@ -47,8 +50,12 @@ func (rp *reporter) release(r fsm.Release) {
 
 // lost reports that a replica on the given node may have lost records.
 func (rp *reporter) lost(node vtop.NodeName, r fsm.LostReplica, why string) {
+	rg, ok := rp.machine.State().Range(r.Range)
+	if !ok {
+		return
+	}
 	rp.mu.Lock()
-	rp.losses[r.ReplicaID] = loss{r, lossReason{node, fsm.Clip(why)}}
+	rp.losses[r.ReplicaID] = loss{r, lossReason{node, fsm.Clip(why)}, lastRecovery(rg)}
 	rp.mu.Unlock()
 	rp.wake.Send()
 }
@@ -113,7 +120,7 @@ func (rp *reporter) prune() {
 		}
 	}
 	for id, l := range rp.losses {
-		if rg, ok := st.Range(l.replica.Range); ok {
+		if rg, ok := st.Range(l.replica.Range); ok && lastRecovery(rg) <= l.recovery {
 			if rep, ok := rg.Replica(id); ok && rep.Lost == "" {
 				continue
 			}
