@@ -7,7 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -155,7 +158,8 @@ func (ad *admission) refuseCopy(original string) error {
 			"start it with an empty data directory and another --node-id",
 			"original_at", original, "this_node_at", ad.cfg.Addresses.Peer, "if_the_original_is_lost",
 			"remove "+ad.markPath(copiedFile)+" and start again")
-		ad.addrs.identifyAll(ad.ctx) // so that the other nodes continue to report this one
+		// The nodes report this one while it calls them. With a damaged raft.db, it may not know the original otherwise.
+		ad.addrs.identifyAll(ad.ctx, raft.Server{Address: raftdb.ServerAddress("", original)})
 		return false, nil
 	})
 }

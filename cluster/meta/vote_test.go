@@ -3,11 +3,13 @@ package meta
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -154,6 +156,28 @@ func TestVote_CopyOfARunningNode(t *testing.T) {
 	b.start()
 	w.joined("b")
 	w.wantVoters("a b c")
+}
+
+// A copy of a running disk may have a torn raft.db. If the original is no founder and not in --join, the copy then
+// knows its address only from the refusal.
+func TestVote_OriginalReportsADamagedCopy(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 3, "a", "b", "c", "d")
+	w.startVoters("a", "b", "c")
+	w.startAll("d")
+	w.joined("d")
+	d := w.box("d")
+	twin := &box{w: w, name: "d", peer: transporttest.FreeAddr(t), gossip: transporttest.FreeAddr(t), disk: d.copyDisk()}
+	if err := os.WriteFile(filepath.Join(twin.disk.dir, "raft", raftdb.FileName), []byte("torn"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	twin.start()
+	defer twin.kill()
+	w.until("the copy is refused", func() bool { return contains(twin.meta.Status(), d.peer) })
+	w.until("the original reports the copy", func() bool {
+		c := d.meta.Copies()
+		return len(c) == 1 && c[0].Original == d.peer && c[0].Copy == twin.peer
+	})
 }
 
 // The original did not answer when its copy started, so the copy runs Raft. As soon as the Raft leader finds
