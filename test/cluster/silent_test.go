@@ -63,9 +63,9 @@ const redirected = "librdkafka,franz-go,java+writer"
 // beforeTimeouts is less than the shortest default timeout that would end a client's wait, which is franz-go's 15 s.
 const beforeTimeouts = 14 * time.Second
 
-// One node becomes silent under applications on three libraries. They get no error, and lose no record. Only producers
-// without idempotence repeat records, and only on that node's ranges. With a limit, the records must get through before
-// the clients' own timeouts could be the reason. The times are logged.
+// One node becomes silent under applications on three libraries. They lose no record, and get no error but that of
+// withoutExpiry. Only producers without idempotence repeat records, and only on that node's ranges. With a limit, the
+// records must get through before the clients' own timeouts could be the reason. The times are logged.
 func TestSilent_Applications(t *testing.T) {
 	for i, tc := range []silentCase{
 		{name: "dropped packets", fault: "drop", clients: redirected, limit: beforeTimeouts},
@@ -158,7 +158,7 @@ func (tc silentCase) run(t *testing.T) []apps.Outcome {
 		if len(o.Warnings) > 0 {
 			t.Logf("%s: first %.250s", o.Topic, o.Warnings[0])
 		}
-		if err := o.Check(); err != nil {
+		if err := withoutExpiry(o).Check(); err != nil {
 			t.Errorf("%s: %v", o.Topic, err)
 		}
 		if len(o.SilentRanges) == 0 && tc.ranges == 0 {
@@ -169,6 +169,22 @@ func (tc silentCase) run(t *testing.T) []apps.Outcome {
 		}
 	}
 	return outcomes
+}
+
+// withoutExpiry removes the errors of a librdkafka transaction that has expired. A commit waits for the silent node and
+// talks to no survivor. By default that request ends only 100 ms before its records expire (rdkafka_conf.c), so the
+// transaction usually fails, also on 0.5. With the timeouts of docs/kafka.md, no error is accepted.
+func withoutExpiry(o apps.Outcome) apps.Outcome {
+	if o.Client == apps.Librdkafka && o.Transactions && !o.ImpatientWriter {
+		o.Errors = slices.DeleteFunc(slices.Clone(o.Errors), func(line string) bool {
+			var kind string
+			var start, end int64 // in microseconds
+			_, err := fmt.Sscan(line, &kind, &start, &end)
+			return err == nil && time.Duration(end-start)*time.Microsecond > 59*time.Second &&
+				(strings.Contains(line, "message(s) timed out") || strings.Contains(line, "message(s) failed delivery"))
+		})
+	}
+	return o
 }
 
 func (tc silentCase) startCluster(t *testing.T, net *harness.Network) (*harness.Cluster, apps.Servers) {
