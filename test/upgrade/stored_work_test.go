@@ -138,6 +138,7 @@ func (c *storedCluster) waitForImport(end int64) {
 // backUpInPacks takes a point in which the ranges of the topic "packed" are in packs, and returns their objects.
 func (c *storedCluster) backUpInPacks(store string) []archive.Object {
 	const ranges = 3
+	c.MustCtl("backup", "now") // or the node's first point could come between the writes, and pack only some ranges
 	c.createTopic("packed", ranges, 1)
 	for index := range int32(ranges) {
 		c.produce("packed", index, 20, 100, kgo.NoCompression())
