@@ -7,14 +7,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/quiet"
 	"github.com/vtop-log/vtop/internal/service/imports"
+	"github.com/vtop-log/vtop/kafka/internal/fetchset"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -36,11 +37,9 @@ import (
 //     returned as the diverging epoch (KIP-320). An import also gets that for records that were given up.
 //   - v13 uses topic ids. From v16, a client that asks the wrong node or uses an old epoch receives the current
 //     leader (KIP-951). The fields added in v15 and v18 are for replicas and are ignored.
-//   - Fetch sessions (KIP-227) are not supported. The response has session id 0, so clients send all their ranges
-//     every time. A request that continues a session gets FETCH_SESSION_ID_NOT_FOUND; a request that opens or closes
-//     one is an ordinary fetch. Sessions would need state for each client and save little, because most of the time
-//     goes into checking each range. With 1000 idle ranges they would save 70 KB and a third of 0.4 ms; with 10,
-//     three microseconds (BenchmarkFetch_QuietRanges).
+//   - A range without news for the client is not read again (fetch_set.go). From v7, a client may open a fetch session
+//     (KIP-227), which leaves such ranges out of requests and responses. A session ends with its connection. Its
+//     responses list first the ranges that have waited longest for their turn.
 //   - As for Produce, the node catches up with the metadata before it rejects a range that it does not lead or know.
 //   - If this node is being promoted for a range and has nothing else to return, the request waits up to
 //     Config.LeaderWait.
@@ -67,6 +66,13 @@ type fetch struct {
 	tier   tierFetch
 	turn   turn
 	detour fetchDetour
+	// set is nil if every range is read. Otherwise entries has the ranges of the response, and asleep counts those that
+	// are not read. In an incremental fetch, req lists the others.
+	set         *fetchset.Set
+	entries     []*fetchset.Entry
+	asleep      int
+	incremental bool
+
 	entry  int   // the position in the request of the range that the pass reads
 	small  bool  // the pass has no memory reserved: see attemptSmall
 	memory claim // for the response
@@ -107,15 +113,20 @@ func (c *conn) answerFetch(f *frame) error {
 	defer w.memory.release()
 	w.near.rack = w.req.Rack
 	defer w.keepRanges()
+	if refusal := w.enter(); refusal != nil {
+		return w.answerEmpty(refusal.Code, 0)
+	}
 	if owed := c.fetchDebt(f); owed > 0 {
-		return w.throttled(owed)
+		return w.answerEmpty(0, owed)
 	}
 	w.takeTurn()
 	out, err := w.wait()
 	if err != nil {
 		return err
 	}
-	w.saveTurn()
+	if w.saveTurn(); w.set != nil && !w.detour.reminded {
+		w.set.Sent()
+	}
 	if c.reminded = w.detour.reminded; w.detour.carried {
 		c.detour.Take(w.detour.step)
 	}
@@ -153,13 +164,21 @@ func (c *conn) paceFetch(took time.Duration) {
 func (w *fetch) wait() (out *buffer, err error) {
 	c, s := w.conn, w.conn.server
 	leadBy := w.frame.at.Add(s.cfg.LeaderWait)
-	if w.req.SessionEpoch > 0 {
-		return w.sessionRefused(), nil
-	}
 	var watch watcher
+	if w.set != nil {
+		watch.wake = w.set.Wake()
+	}
 	defer watch.stop()
 	for {
 		watch.detour = s.detours.Next()
+		covered := w.settle()
+		var until time.Time
+		if until, watch.hurry = w.deadline(); w.allAsleep() && time.Now().Before(until) && !s.isDraining() {
+			if err := watch.wait(c, w.nextCheck(until), false); err != nil {
+				return nil, err
+			}
+			continue
+		}
 		if out, err = w.attempt(); err != nil {
 			return nil, err
 		}
@@ -167,7 +186,6 @@ func (w *fetch) wait() (out *buffer, err error) {
 			w.free(out)
 			return reminder, nil
 		}
-		var until time.Time
 		until, watch.hurry = w.deadline()
 		if w.leadBy || w.promoting && leadBy.After(until) {
 			until = leadBy
@@ -182,14 +200,11 @@ func (w *fetch) wait() (out *buffer, err error) {
 			w.verify()
 			continue
 		}
-		if !watch.begin(s.node, w.ranges) {
+		if !covered && !watch.begin(s.node, w.ranges) {
 			continue // a range may have changed before the watch started
 		}
-		if s.node.State().Access().Mode() == acl.Enforce && time.Until(until) > recheckACLs {
-			until = time.Now().Add(recheckACLs)
-		}
-		until = w.tier.beforeWait(c, w.near.beforeWait(c, until))
-		if err := w.tier.watcher(&watch, len(w.ranges)).wait(c, until, w.bytes > 0); err != nil {
+		until = w.tier.beforeWait(c, w.near.beforeWait(c, w.nextCheck(until)))
+		if err := w.tier.watcher(&watch, len(w.ranges)+w.asleep).wait(c, until, w.bytes > 0); err != nil {
 			return nil, err
 		}
 	}
@@ -198,10 +213,19 @@ func (w *fetch) wait() (out *buffer, err error) {
 // recheckACLs is the longest time between two passes while ACLs are enforced.
 const recheckACLs = time.Second
 
+// nextCheck returns until, or the earlier time at which the ACLs must be checked again.
+func (w *fetch) nextCheck(until time.Time) time.Time {
+	if w.conn.server.node.State().Access().Mode() == acl.Enforce && time.Until(until) > recheckACLs {
+		return time.Now().Add(recheckACLs)
+	}
+	return until
+}
+
 // enough reports whether the result of the last pass can be returned before the deadline.
 func (w *fetch) enough() bool {
 	want, have := min(int(w.req.MinBytes), w.limit()), w.bytes-w.gapBytes
-	return w.final || w.behind && w.bytes > 0 || have >= want && (have > 0 || !w.promoting) || len(w.ranges) == 0
+	return w.final || w.behind && w.bytes > 0 || have >= want && (have > 0 || !w.promoting) ||
+		len(w.ranges)+w.asleep == 0
 }
 
 // limit returns the maximum record bytes of this response.
@@ -246,12 +270,15 @@ func (w *fetch) attemptSmall() *buffer {
 	return out
 }
 
-// largestBatch returns the highest max.message.bytes of the requested topics. The first batch of a response can be
-// that large, whatever the limits of the request.
+// largestBatch returns the highest max.message.bytes of the topics that a pass reads. The first batch of a response can
+// be that large, whatever the limits of the request.
 func (w *fetch) largestBatch() (size int) {
-	state := w.conn.server.node.State()
+	state, entry := w.conn.server.node.State(), 0
 	for i := range w.req.Topics {
 		t := &w.req.Topics[i]
+		if entry += len(t.Partitions); !w.readsAny(entry-len(t.Partitions), entry) {
+			continue
+		}
 		if topic, _ := (topicRef{t.Topic, t.TopicID, w.frame.version >= 13}).in(state); topic != nil {
 			size = max(size, topicconfig.ParseProduce(topic.Settings()).MaxBatch)
 		}
@@ -259,7 +286,7 @@ func (w *fetch) largestBatch() (size int) {
 	return size
 }
 
-// pass reads every range once and encodes the results into out.
+// pass reads every range that is awake, and encodes the results into out.
 func (w *fetch) pass(out *buffer) {
 	state, unready := w.conn.server.metadata()
 	v := w.conn.viewAt(state)
@@ -270,32 +297,47 @@ func (w *fetch) pass(out *buffer) {
 	w.entry, w.turn, w.tier = 0, turn{first: w.turn.first, spare: w.turn.spare}, tierFetch{}
 	w.detour = fetchDetour{step: w.conn.detour.Due(kmsg.Fetch, w.frame.version)}
 	clear(w.read)
+	if w.asleep > 0 {
+		w.frame.note(false)
+	}
+	e.session = w.sessionID()
 	e.begin(w.frame.corr, 0, len(w.req.Topics))
 	for i := range w.req.Topics {
-		t := &w.req.Topics[i]
-		ref := topicRef{t.Topic, t.TopicID, w.frame.version >= 13}
-		topic, _ := ref.in(v.state)
-		refused := unready
-		if refused == nil {
-			refused = w.conn.readable.authorize(w.frame, state, ref, topic)
-		}
-		e.topic(ref, len(t.Partitions))
-		for j := range t.Partitions {
-			p := &t.Partitions[j]
-			switch e.open(p.Partition); {
-			case refused != nil:
-				w.fail(&e, v, vtop.Range{}, refused)
-			case !hasRange(topic, p.Partition):
-				w.absent(&e, v, ref, p.Partition)
-			default:
-				w.part(&e, v, vtop.Range{Topic: topic.ID, Index: p.Partition}, t, p)
-			}
-			w.entry++
-		}
-		e.endTopic()
+		w.passTopic(&e, v, &w.req.Topics[i], unready)
 	}
 	e.end(w.leaders)
 	out.b = e.b
+}
+
+// passTopic is the part of a pass for one topic of the request.
+func (w *fetch) passTopic(e *fetchEncoder, v *view, t *kmsg.FetchRequestTopic, refused error) {
+	ref := topicRef{t.Topic, t.TopicID, w.frame.version >= 13}
+	var topic *fsm.Topic
+	if w.readsAny(w.entry, w.entry+len(t.Partitions)) {
+		if topic, _ = ref.in(v.state); refused == nil {
+			refused = w.conn.readable.authorize(w.frame, v.state, ref, topic)
+		}
+	}
+	e.topic(ref, len(t.Partitions))
+	for j := range t.Partitions {
+		p := &t.Partitions[j]
+		if marks, asleep := w.sleeping(w.entry); asleep {
+			e.quiet(p.Partition, marks)
+			w.entry++
+			continue
+		}
+		w.saw(quiet.Unknown, false)
+		switch e.open(p.Partition); {
+		case refused != nil:
+			w.fail(e, v, vtop.Range{}, refused)
+		case !hasRange(topic, p.Partition):
+			w.absent(e, v, ref, p.Partition)
+		default:
+			w.part(e, v, vtop.Range{Topic: topic.ID, Index: p.Partition}, t, p)
+		}
+		w.entry++
+	}
+	e.endTopic()
 }
 
 // absent encodes the error for a range that is not in the metadata.
@@ -372,6 +414,9 @@ func (w *fetch) part(e *fetchEncoder, v *view, r vtop.Range, t *kmsg.FetchReques
 	w.frame.note(false)
 	if spec.Offset > result.HighWatermark && result.Diverging == nil {
 		result.HighWatermark = -1 // this leader is new, and the client may have seen a higher value (I7)
+	}
+	if referred == nil {
+		w.saw(quiet.Of(result), n > 0)
 	}
 	e.abort(result.Aborted)
 	e.close(0, result.HighWatermark, result.LogStart, fetchTail{diverging: result.Diverging, leader: hint})
@@ -479,12 +524,10 @@ func (w *fetch) hint(v *view, r vtop.Range, code int16) *leaderHint {
 	return &hint
 }
 
-func (w *fetch) sessionRefused() *buffer { return w.empty(kerr.FetchSessionIDNotFound.Code) }
-
-// throttled responds to a client that is over its quota. The response has no ranges, which clients accept because it
-// has a throttle time.
-func (w *fetch) throttled(owed time.Duration) error {
-	out := w.empty(0)
+// answerEmpty responds to a client whose session is refused, or that is over its quota. The response has no ranges,
+// which clients accept because it has an error or a throttle time.
+func (w *fetch) answerEmpty(code int16, owed time.Duration) error {
+	out := w.empty(code)
 	defer w.conn.server.pool.put(out)
 	patchThrottle(w.frame, out.b, owed)
 	return w.conn.flush(out)
@@ -494,6 +537,9 @@ func (w *fetch) throttled(owed time.Duration) error {
 func (w *fetch) empty(code int16) *buffer {
 	out := w.conn.server.pool.get(1 << minClass)
 	e := fetchEncoder{encoder: encoder{b: out.b, version: w.frame.version}}
+	if code == 0 {
+		e.session = w.sessionID()
+	}
 	e.begin(w.frame.corr, code, 0)
 	e.end(nil)
 	out.b = e.b
@@ -513,7 +559,9 @@ func (w *watcher) begin(node Node, ranges []vtop.Range) bool {
 	if w.end != nil {
 		return true
 	}
-	w.wake = make(chan struct{}, 1)
+	if w.wake == nil {
+		w.wake = make(chan struct{}, 1)
+	}
 	w.end = node.Watch(ranges, w.wake)
 	return false
 }

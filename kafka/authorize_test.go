@@ -168,7 +168,7 @@ func TestPermissions_RevokedOnAnOpenConnection(t *testing.T) {
 		poll.MinBytes, poll.MaxWaitMillis = 1, 1<<30
 		consumer.send(t, poll)
 		eventually(t, "the fetch waits", func() (waits bool) {
-			c.set(func(c *fakeCluster) { waits = len(c.watches) > 0 })
+			c.set(func(c *fakeCluster) { waits = len(c.listeners) > 0 })
 			return waits
 		})
 		if c.enforce(write); recordArrives {

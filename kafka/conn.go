@@ -25,6 +25,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/traffic"
 	"github.com/vtop-log/vtop/internal/service/share/leader"
 	"github.com/vtop-log/vtop/kafka/internal/detour"
+	"github.com/vtop-log/vtop/kafka/internal/fetchset"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -95,6 +96,8 @@ type conn struct {
 	fetchSize    int          // size of the last Fetch response, used to size the next buffer
 	fetchRanges  []vtop.Range // memory for the ranges of the next fetch
 	fetchReads   []rangeRead
+	fetchSet     *fetchset.Set // nil before the first fetch
+	fetchTerms   fetchTerms
 	fetchTurns   []uint64  // keys of the positions whose turn is next, oldest first
 	tierPauseEnd time.Time // see tierFetch
 	fetchCap     int       // maximum record bytes per response; shrinks for a slow reader
@@ -160,6 +163,9 @@ func (c *conn) serve() {
 	c.wake.Send()
 	<-written
 	c.deadline.Stop()
+	if c.fetchSet != nil {
+		c.fetchSet.Clear()
+	}
 	for f := c.queue.pop(); f != nil; f = c.queue.pop() { // requests that the writer did not process
 		c.finish(f)
 	}

@@ -243,7 +243,7 @@ func TestDetour_EndsAWaitingFetch(t *testing.T) {
 	conn, req := c.connect(franz), c.fetchOf(16, 0, 0, 1)
 	req.MaxWaitMillis = int32(2 * hangTimeout.Milliseconds())
 	conn.send(t, req)
-	eventually(t, "the fetch waits", func() bool { return c.fetches.Load() >= 4 })
+	eventually(t, "the fetch waits", func() bool { return c.fetches.Load() >= 2 })
 	c.silence()
 	_, resp := conn.receive(t, req)
 	c.want("the fetch", c.fetchAnswer(resp), moves)

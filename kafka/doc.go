@@ -13,5 +13,5 @@
 // batches.
 //
 // The only client state that outlives a connection is quota usage. The Node makes all decisions about leases,
-// replicas, groups and transactions. Fetch sessions are not supported.
+// replicas, groups and transactions.
 package kafka

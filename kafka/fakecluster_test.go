@@ -19,6 +19,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/quiet"
 	"github.com/vtop-log/vtop/internal/service/share/leader"
 )
 
@@ -28,13 +29,14 @@ type fakeCluster struct {
 	t     testing.TB
 	nodes []*fakeNode
 
-	mu      sync.Mutex
-	state   *fsm.State   // the current state of machine
-	machine *fsm.Machine // shared by all nodes
-	index   uint64
-	logs    map[vtop.Range]*fakeLog
-	watches map[*fakeWatch]struct{}
-	pid     int64
+	mu        sync.Mutex
+	state     *fsm.State   // the current state of machine
+	machine   *fsm.Machine // shared by all nodes
+	index     uint64
+	logs      map[vtop.Range]*fakeLog
+	watches   map[*fakeWatch]struct{}
+	listeners map[vtop.Range]map[quiet.Listener]bool
+	pid       int64
 	// proposals, if set, is called for each proposal of a coordinator and can reject it.
 	proposals func(fsm.Command) error
 	holding   bool
@@ -176,6 +178,9 @@ func (c *fakeCluster) outcomeLocked(cmd fsm.Command) fsm.Outcome {
 }
 
 func (c *fakeCluster) wakeLocked(r vtop.Range) {
+	for l := range c.listeners[r] {
+		l.Changed()
+	}
 	for w := range c.watches {
 		if slices.Contains(w.ranges, r) {
 			select {

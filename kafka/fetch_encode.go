@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/quiet"
 )
 
 // fetchEncoder builds a Fetch response (v4 to v18) in one buffer. Record batches are read from the log directly into
@@ -24,6 +25,7 @@ type fetchEncoder struct {
 	encoder
 	// committed is set for read_committed. The client then expects an empty list of aborted transactions, not null.
 	committed bool
+	session   int32
 
 	head    int // where the open partition begins
 	aborted int // where its list of aborted transactions begins
@@ -41,7 +43,7 @@ func (e *fetchEncoder) begin(corr int32, code int16, topics int) {
 	e.int32(0) // throttle
 	if e.version >= 7 {
 		e.int16(code)
-		e.int32(0) // session
+		e.int32(e.session)
 	}
 	e.arrayLen(topics)
 }
@@ -86,6 +88,13 @@ func (e *fetchEncoder) open(index int32) {
 		e.int32(0)
 	}
 	e.records = len(e.b)
+}
+
+// quiet encodes a whole partition without records.
+func (e *fetchEncoder) quiet(index int32, marks quiet.Marks) {
+	e.open(index)
+	e.close(0, marks.High, marks.Start, fetchTail{})
+	e.lastStable(marks.Stable)
 }
 
 // refer sets the preferred read replica of the open partition. It requires v11.

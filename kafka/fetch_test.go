@@ -94,8 +94,10 @@ func TestFetch_Limits(t *testing.T) {
 	}
 }
 
+// A Node of another module has only Watch. fetch_set_test.go has the tests for a node that offers more.
 func TestFetch_ParksWithoutPolling(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
+	c.nodes[0].server.quiet = nil
 	c.topic("t", 2)
 	conn := dial(t, c.nodes[0])
 	req := fetchRequest(12, "t", 0, 0)
@@ -147,7 +149,7 @@ func TestFetch_DisconnectEndsTheWait(t *testing.T) {
 	eventually(t, "the watch is gone", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		return len(c.watches) == 0
+		return len(c.watches)+len(c.listeners) == 0
 	})
 }
 
@@ -212,19 +214,9 @@ func TestFetch_Refusals(t *testing.T) {
 			}
 		})
 	}
-	// Case: requests that continue, open or close a fetch session, or use none.
-	req := fetchRequest(12, "t", 0, 0)
-	for _, session := range [][2]int32{{5, 1}, {0, 7}, {0, 0}, {5, -1}, {5, 0}, {0, -1}} {
-		req.SessionID, req.SessionEpoch = session[0], session[1]
-		want := map[bool]int16{true: kerr.FetchSessionIDNotFound.Code}[session[1] > 0]
-		resp := dial(t, c.nodes[0]).ask(t, req).(*kmsg.FetchResponse)
-		if resp.ErrorCode != want || resp.SessionID != 0 || (want == 0) != (len(resp.Topics) == 1) {
-			t.Errorf("session %v: code %d, session %d, %d topics", session, resp.ErrorCode, resp.SessionID, len(resp.Topics))
-		}
-	}
 	// Case: the client's last fetched epoch diverges (J5). That takes precedence over OFFSET_OUT_OF_RANGE.
 	c.grant(r, "n1", true)
-	req = fetchRequest(12, "t", 0, 9)
+	req := fetchRequest(12, "t", 0, 9)
 	req.MaxWaitMillis = 200_000
 	req.Topics[0].Partitions[0].LastFetchedEpoch = epoch
 	p := fetched(dial(t, c.nodes[0]).ask(t, req))
@@ -406,6 +398,7 @@ func differ(a, b []byte) int {
 // Complete batches rarely add up to exactly fetch.min.bytes. With a backlog, waiting would not add any.
 func TestFetch_MinBytesDoesNotWaitWhileMoreIsAvailable(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
+	c.nodes[0].server.quiet = nil // so that only a wait starts a watch
 	c.topic("t", 1)
 	c.fill(t, "t", 0, 5, 300<<10)
 	req := fetchRequest(12, "t", 0, 0)

@@ -16,7 +16,7 @@ import (
 // ranges take turns: the next fetch starts to read at the range at which the limit has cut this one.
 //
 // A response lists the ranges in request order in any case. If the client's own limit applies, they are read in that
-// order too, as in Kafka.
+// order too, as in Kafka. A fetch session needs no turns, because the node chooses its order.
 
 // turn is the order in which one fetch spends its limit. Its entries are the ranges of the request, counted from 0.
 type turn struct {
@@ -42,7 +42,7 @@ func (w *fetch) limitedByNode() bool { return w.limit() < int(w.req.MaxBytes) }
 
 // takeTurn finds the entry at which an earlier response to this client was cut.
 func (w *fetch) takeTurn() {
-	if w.conn.fetchSize > 0 && len(w.conn.fetchTurns) == 0 {
+	if w.incremental || w.conn.fetchSize > 0 && len(w.conn.fetchTurns) == 0 {
 		return
 	}
 	entry, found := 0, false
@@ -62,7 +62,7 @@ func (w *fetch) takeTurn() {
 // saveTurn remembers where the node's limit has cut the response.
 func (w *fetch) saveTurn() {
 	for _, at := range [...]position{w.turn.shortened, w.turn.unserved} {
-		if at.topic != nil && w.limitedByNode() {
+		if at.topic != nil && w.limitedByNode() && !w.incremental {
 			w.conn.putTurnKey(turnKey(w.topicKey(at.topic), at.index, at.offset))
 		}
 	}

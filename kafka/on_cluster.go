@@ -11,7 +11,7 @@ import (
 
 // OnCluster adapts a cluster node to the Node interface.
 func OnCluster(n *cluster.Node) Node {
-	return onCluster{n, n.Engine(), n.Engine().FollowerReads, n.Engine(), n.Engine()}
+	return onCluster{n, n.Engine(), n.Engine().FollowerReads, n.Engine(), n.Engine(), n.Engine()}
 }
 
 // onCluster implements Data and Followers with the node's replica engine, and the rest with the node itself.
@@ -21,6 +21,7 @@ type onCluster struct {
 	Followers
 	transactionalData
 	orderedData
+	quietRanges
 }
 
 // AddRanges passes the node's gate first.

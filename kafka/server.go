@@ -16,10 +16,12 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/quiet"
 	"github.com/vtop-log/vtop/internal/base/resend"
 	"github.com/vtop-log/vtop/internal/base/traffic"
 	"github.com/vtop-log/vtop/internal/service/share/leader"
 	"github.com/vtop-log/vtop/kafka/internal/detour"
+	"github.com/vtop-log/vtop/kafka/internal/fetchset"
 	"github.com/vtop-log/vtop/loglimit"
 )
 
@@ -32,13 +34,14 @@ type Server struct {
 	// Set once.
 	cfg  Config
 	node Node
-	// levels, transactions, transactionalData, tiers, orderedData, moves, news and shares are nil if the Node is none.
+	// The fields from levels to shares are nil if the Node does not offer them.
 	levels            levelRaiser
 	transactions      transactionNode
 	transactionalData transactionalData
 	tiers             tiers
 	orderedData       orderedData
 	moves             leaseMoves
+	quiet             quiet.Node
 	news              topicNews
 	shares            *leader.Service
 	log               hclog.Logger
@@ -56,6 +59,7 @@ type Server struct {
 	encoded   rangeCache
 	pings     pingTable
 	turns     turnTable
+	setRoom   fetchset.Room
 	traffic   traffic.Table
 	detours   detour.Watch
 	declared  declarationTable
@@ -105,6 +109,9 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 	s.orderedData, _ = node.(orderedData)
 	s.moves, _ = node.(leaseMoves)
 	s.news, _ = node.(topicNews)
+	if n, ok := node.(quietRanges); ok {
+		s.quiet, s.setRoom.Size = n.QuietRanges(inside.Key{}), setRoom
+	}
 	if n, ok := node.(shareNode); ok {
 		s.shares = n.Shares(inside.Key{})
 	}

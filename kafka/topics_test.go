@@ -91,7 +91,7 @@ func TestTopicIDs_DeletedWhileAFetchWaits(t *testing.T) {
 	req := fetchByID(17, r.Topic, 0, 0)
 	req.MaxWaitMillis = 60_000
 	conn.send(t, req)
-	eventually(t, "parked", func() bool { return c.watched.Load() == 1 && c.fetches.Load() == 2 })
+	eventually(t, "parked", func() bool { return c.watched.Load() == 1 && c.fetches.Load() == 1 })
 	c.recreate("t")
 	c.set(func(c *fakeCluster) { c.wakeLocked(r) })
 	if _, resp := conn.receive(t, req); fetched(resp).ErrorCode != kerr.UnknownTopicID.Code {

@@ -77,13 +77,9 @@ func (e *Engine) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fetc
 	if err := checkRead(r, spec.LastFetchedEpoch, ld.epoch); err != nil {
 		return res, err
 	}
-	hw, start := ld.highWatermark(), ld.visibleStart()
-	stable := ld.log.Stable()
-	res.LogStart = start
-	if hw >= ld.start {
-		res.HighWatermark = hw // below the epoch's start, hw may be lower than an earlier leader reported (I7)
-		res.Unstable = hw - lastStable(hw, stable, start)
-	}
+	res, hw, stable := ld.watermarks()
+	res.Dst = dst
+	start := res.LogStart
 	outside := func(end vtop.Offset) error {
 		return fmt.Errorf("%w: offset %d is outside %d to %d of range %s", vtop.ErrOffsetOutOfRange, spec.Offset, start,
 			end, r)
@@ -105,6 +101,18 @@ func (e *Engine) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fetc
 	}
 	res.Dst, res.Aborted, err = e.readRange(ld.log, spec, hw, stable, dst)
 	return res, err
+}
+
+// watermarks returns the result of a fetch without records, and the high watermark and Log.Stable behind it.
+func (l *leadership) watermarks() (res vtop.FetchResult, hw, stable vtop.Offset) {
+	hw = l.highWatermark()
+	res = vtop.FetchResult{HighWatermark: -1, LogStart: l.visibleStart()}
+	stable = l.log.Stable()
+	if hw >= l.start {
+		res.HighWatermark = hw // below the epoch's start, hw may be lower than an earlier leader reported (I7)
+		res.Unstable = hw - lastStable(hw, stable, res.LogStart)
+	}
+	return res, hw, stable
 }
 
 // readVisible appends the batches that the consumer may see to dst. stable is Log.Stable from after hw was loaded.

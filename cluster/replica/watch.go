@@ -1,48 +1,65 @@
 package replica
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/quiet"
 )
 
-// watches wakes the callers that wait for a range to change: fetches that found no records, and WaitLeading.
+// watches tells those who wait for a range that it has changed: the connections of consumers, and WaitLeading.
 type watches struct {
 	any atomic.Int64 // number of watches; lets the write path skip the lock
 	mu  sync.Mutex
-	of  map[vtop.Range]map[chan<- struct{}]int
+	of  map[vtop.Range]map[quiet.Listener]int
 }
 
 func newWatches() *watches {
-	return &watches{of: make(map[vtop.Range]map[chan<- struct{}]int)}
+	return &watches{of: make(map[vtop.Range]map[quiet.Listener]int)}
+}
+
+// signal is a listener that sends on a buffered channel.
+type signal chan<- struct{}
+
+// Changed implements quiet.Listener.
+func (s signal) Changed() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
 }
 
 // add signals wake, without blocking, whenever one of the ranges changes. stop ends the watch and may be called twice.
 func (w *watches) add(ranges []vtop.Range, wake chan<- struct{}) (stop func()) {
-	ranges = append([]vtop.Range(nil), ranges...)
-	w.mu.Lock()
-	for _, r := range ranges {
-		if w.of[r] == nil {
-			w.of[r] = make(map[chan<- struct{}]int, 1)
-		}
-		w.of[r][wake]++
-	}
-	w.any.Add(int64(len(ranges)))
-	w.mu.Unlock()
-	var once sync.Once
-	return func() { once.Do(func() { w.remove(ranges, wake) }) }
+	ranges = slices.Clone(ranges)
+	w.listen(signal(wake), ranges...)
+	return sync.OnceFunc(func() { w.remove(signal(wake), ranges...) })
 }
 
-func (w *watches) remove(ranges []vtop.Range, wake chan<- struct{}) {
+func (w *watches) listen(l quiet.Listener, ranges ...vtop.Range) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, r := range ranges {
-		chans := w.of[r]
-		if chans[wake]--; chans[wake] <= 0 {
-			delete(chans, wake)
+		if w.of[r] == nil {
+			w.of[r] = make(map[quiet.Listener]int, 1)
 		}
-		if len(chans) == 0 {
+		w.of[r][l]++
+	}
+	w.any.Add(int64(len(ranges)))
+}
+
+func (w *watches) remove(l quiet.Listener, ranges ...vtop.Range) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, r := range ranges {
+		listeners := w.of[r]
+		if listeners[l]--; listeners[l] <= 0 {
+			delete(listeners, l)
+		}
+		if len(listeners) == 0 {
 			delete(w.of, r)
 		}
 	}
@@ -56,10 +73,42 @@ func (w *watches) moved(r vtop.Range) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for wake := range w.of[r] {
-		select {
-		case wake <- struct{}{}:
-		default:
-		}
+	for l := range w.of[r] {
+		l.Changed()
 	}
+}
+
+// QuietRanges returns what the Kafka API needs to leave the ranges without new records alone.
+func (e *Engine) QuietRanges(inside.Key) quiet.Node { return quietRanges{e} }
+
+type quietRanges struct{ e *Engine }
+
+// Listen implements quiet.Node.
+func (q quietRanges) Listen(r vtop.Range, l quiet.Listener) { q.e.watches.listen(l, r) }
+
+// StopListening implements quiet.Node.
+func (q quietRanges) StopListening(r vtop.Range, l quiet.Listener) { q.e.watches.remove(l, r) }
+
+// AtEnd implements quiet.Node.
+func (q quietRanges) AtEnd(r vtop.Range, spec vtop.FetchSpec) (quiet.Leader, bool) {
+	s := q.e.slots.get(r, false)
+	if s == nil {
+		return nil, false
+	}
+	ld := s.leading.Load()
+	if ld == nil {
+		return nil, false
+	}
+	spec.MaxBytes, spec.AtLeastOne = 0, false // only the checks
+	result, err := q.e.Fetch(r, spec, nil)
+	return ld, err == nil && quiet.Of(result).Reached(spec) && spec.Offset <= result.HighWatermark
+}
+
+// Marks implements quiet.Leader.
+func (l *leadership) Marks() quiet.Marks {
+	if l.slot.leading.Load() != l {
+		return quiet.Unknown
+	}
+	result, _, _ := l.watermarks()
+	return quiet.Of(result)
 }

@@ -124,6 +124,8 @@ func (s *side) value(name string, v reflect.Value, index int32) string {
 		return timeName(v.Int())
 	case name == "ProducerID":
 		return s.producerName(v.Int())
+	case name == "SessionID" && !v.IsZero():
+		return "a session's id"
 	case name == "Port" && strings.HasSuffix(s.server.addr, fmt.Sprint(":", v.Int())):
 		return "the server's port"
 	case name == "TopicID" && v.Interface() == s.topicID && !v.IsZero():

@@ -158,11 +158,8 @@ var intendedDifferences = append([]intended{
 		vtop:  "aborts the complete transaction, and refuses a commit marker"},
 
 	// Fetch, ListOffsets and OffsetForLeaderEpoch
-	{when: "A fetch asks for a session", kafka: "opens one", vtop: "returns [session id 0](#requests)",
-		matches: func(d *difference) bool {
-			f, _ := d.step.action.(fetch)
-			return f.Session && d.path == "SessionID" && d.vtop == "0"
-		}},
+	{when: "A fetch continues the session of another connection", kafka: "serves it",
+		vtop: "FETCH_SESSION_ID_NOT_FOUND, so the client [opens a new one](#requests)"},
 	{when: "A range's next batch exceeds the response's size limit",
 		kafka:   "returns a part of it",
 		vtop:    "uses the room for the next range",

@@ -1,0 +1,48 @@
+// Package quiet is what the replica engine offers to a fetch, so that ranges without new records need not be read.
+package quiet
+
+import "github.com/vtop-log/vtop"
+
+// Marks is all that a fetch without records tells its client about a range.
+type Marks struct{ High, Stable, Start vtop.Offset }
+
+// Unknown stands for an answer that has no marks, such as an error.
+var Unknown = Marks{High: -1, Stable: -1, Start: -1}
+
+// Leader is one leadership of one range.
+type Leader interface {
+	// Marks is much cheaper than a fetch. It returns Unknown once the leadership has ended, but does not look at the
+	// node's lease deadline.
+	Marks() Marks
+}
+
+// Listener learns that the marks or the lease of a range may have changed.
+type Listener interface {
+	// Changed must not block or call the node.
+	Changed()
+}
+
+// Node is the engine's side.
+type Node interface {
+	// AtEnd returns the leadership of a range if a fetch would find nothing: no error, divergence or record.
+	AtEnd(r vtop.Range, spec vtop.FetchSpec) (Leader, bool)
+	// Listen reports every later change of a range until StopListening. The range need not have a local replica.
+	Listen(r vtop.Range, l Listener)
+	StopListening(r vtop.Range, l Listener)
+}
+
+// Reached reports whether a fetch is at or above the last offset that it may see.
+func (m Marks) Reached(spec vtop.FetchSpec) bool {
+	if spec.Committed {
+		return m.Stable >= 0 && spec.Offset >= m.Stable
+	}
+	return m.High >= 0 && spec.Offset >= m.High
+}
+
+// Of returns the marks of a fetch that has succeeded.
+func Of(result vtop.FetchResult) Marks {
+	if result.Diverging != nil || result.HighWatermark < 0 {
+		return Unknown
+	}
+	return Marks{High: result.HighWatermark, Stable: result.LastStable(), Start: result.LogStart}
+}

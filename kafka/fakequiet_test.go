@@ -1,0 +1,57 @@
+package kafka
+
+import (
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/quiet"
+)
+
+func (n *fakeNode) QuietRanges(inside.Key) quiet.Node { return n }
+
+func (n *fakeNode) Listen(r vtop.Range, l quiet.Listener) {
+	n.c.watched.Add(1)
+	n.c.set(func(c *fakeCluster) {
+		if c.listeners == nil {
+			c.listeners = map[vtop.Range]map[quiet.Listener]bool{}
+		}
+		if c.listeners[r] == nil {
+			c.listeners[r] = map[quiet.Listener]bool{}
+		}
+		c.listeners[r][l] = true
+	})
+}
+
+func (n *fakeNode) StopListening(r vtop.Range, l quiet.Listener) {
+	n.c.set(func(c *fakeCluster) {
+		if delete(c.listeners[r], l); len(c.listeners[r]) == 0 {
+			delete(c.listeners, r)
+		}
+	})
+}
+
+func (n *fakeNode) AtEnd(r vtop.Range, spec vtop.FetchSpec) (quiet.Leader, bool) {
+	result, err := n.Fetch(r, spec, nil)
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	led, lost := n.leadLocked(r, spec.ClientEpoch)
+	if err != nil || lost != nil {
+		return nil, false
+	}
+	return fakeLeader{n, r, led.Lease.Epoch}, quiet.Of(result).Reached(spec) && spec.Offset <= result.HighWatermark
+}
+
+type fakeLeader struct {
+	n     *fakeNode
+	r     vtop.Range
+	epoch vtop.Epoch
+}
+
+func (f fakeLeader) Marks() quiet.Marks {
+	f.n.c.mu.Lock()
+	defer f.n.c.mu.Unlock()
+	if _, err := f.n.leadLocked(f.r, f.epoch); err != nil {
+		return quiet.Unknown
+	}
+	l := f.n.c.log(f.r)
+	return quiet.Marks{High: l.high, Stable: l.high, Start: l.start}
+}
