@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Node is one vtopd, running or not.
@@ -248,22 +250,29 @@ func (n *Node) WaitEnd(limit time.Duration) int {
 
 // Get reads JSON from the admin port into v.
 func (n *Node) Get(path string, v any) error {
-	resp, err := n.client().Get(n.url(path))
-	if err != nil {
+	body, err := n.read(n.client(), path)
+	if err != nil || v == nil {
 		return err
+	}
+	return json.Unmarshal(body, v)
+}
+
+// Download reads a page from the admin port without a time limit, such as a profile.
+func (n *Node) Download(_ inside.Key, path string) ([]byte, error) {
+	return n.read(&http.Client{Transport: n.client().Transport}, path)
+}
+
+func (n *Node) read(client *http.Client, path string) ([]byte, error) {
+	resp, err := client.Get(n.url(path))
+	if err != nil {
+		return nil, err
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return err
+	if err == nil && resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s%s: %s: %s", n.Admin, path, resp.Status, bytes.TrimSpace(body))
 	}
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s%s: %s: %s", n.Admin, path, resp.Status, bytes.TrimSpace(body))
-	}
-	if v == nil {
-		return nil
-	}
-	return json.Unmarshal(body, v)
+	return body, err
 }
 
 func (n *Node) client() *http.Client { return n.cluster.http }

@@ -28,12 +28,13 @@ func BenchmarkQuick(b *testing.B) {
 		plan.Rows = []Row{row}
 		b.Run(row.Name, func(b *testing.B) {
 			deadline := time.Now().Add(QuickLimit)
-			if delay := plan.SyncDelay; delay > 0 {
-				plan.Run(b, deadline, startSlowVtop(b, "vtop", "", delay), startSlowVtop(b, name, bin, delay))
-				return
+			// The other build starts first, so that a wrong BASELINE prints only its own logs.
+			other := build{name, bin, plan.SyncDelay}.start(b, row.setup())
+			systems := []*System{build{"vtop", "", plan.SyncDelay}.start(b, row.setup()), other}
+			if plan.SyncDelay == 0 && row.setup() == plainSetup {
+				systems = append(systems, StartRelay(b))
 			}
-			other := StartVtop(b, name, bin) // first, so that a wrong BASELINE prints only its own logs
-			plan.Run(b, deadline, StartVtop(b, "vtop", ""), other, StartRelay(b))
+			plan.Run(b, deadline, systems...)
 		})
 	}
 }

@@ -3,6 +3,7 @@ package compare
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -36,9 +37,11 @@ func newClient(t testing.TB, seeds []string, options ...kgo.Opt) *kgo.Client {
 }
 
 // CreateTopic creates a topic and writes an empty record to each range, so that all leaders are ready.
-func CreateTopic(t testing.TB, seeds []string, topic string, ranges int32, settings map[string]*string) {
+func CreateTopic(t testing.TB, seeds []string, topic string, ranges int32, settings map[string]*string,
+	login ...kgo.Opt,
+) {
 	t.Helper()
-	client := newClient(t, seeds, append(harness.ClientOptions(seeds), kgo.DefaultProduceTopic(topic),
+	client := newClient(t, seeds, append(slices.Concat(harness.ClientOptions(seeds), login), kgo.DefaultProduceTopic(topic),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))...)
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -57,14 +60,14 @@ func CreateTopic(t testing.TB, seeds []string, topic string, ranges int32, setti
 }
 
 // createKafkaTopic is System.Create for servers with Kafka's admin API. It adds to settings.
-func createKafkaTopic(t testing.TB, seeds []string, spec TopicSpec, settings map[string]*string) Topic {
+func createKafkaTopic(t testing.TB, seeds []string, spec TopicSpec, settings map[string]*string, login ...kgo.Opt) Topic {
 	if spec.SegmentBytes > 0 {
 		settings["segment.bytes"] = new(strconv.Itoa(spec.SegmentBytes))
 	}
-	name := fmt.Sprint("bench-", time.Now().UnixNano())
-	CreateTopic(t, seeds, name, spec.Ranges, settings)
+	name := fmt.Sprint(benchPrefix, time.Now().UnixNano())
+	CreateTopic(t, seeds, name, spec.Ranges, settings, login...)
 	return kafkaTopic(t, seeds, name, func() {
-		client := newClient(t, seeds)
+		client := newClient(t, seeds, login...)
 		defer client.Close()
 		if _, err := kadm.NewClient(client).DeleteTopic(t.Context(), name); err != nil {
 			t.Errorf("delete topic %s: %v", name, err)
@@ -111,12 +114,17 @@ func newKafkaProducer(t testing.TB, seeds []string, topic string, pace Pace) *ka
 	case Immediate:
 		options = append(options, kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	}
+	return &kafkaProducer{client: newClient(t, seeds, options...), pace: pace, check: reportFirst(t, topic)}
+}
+
+// reportFirst returns a promise that fails the benchmark with the first error.
+func reportFirst(t testing.TB, topic string) func(*kgo.Record, error) {
 	var first sync.Once
-	return &kafkaProducer{client: newClient(t, seeds, options...), pace: pace, check: func(_ *kgo.Record, err error) {
+	return func(_ *kgo.Record, err error) {
 		if err != nil {
 			first.Do(func() { t.Errorf("produce to %s: %v", topic, err) })
 		}
-	}}
+	}
 }
 
 func (p *kafkaProducer) Send(value []byte, done func()) {

@@ -30,14 +30,33 @@ const (
 	needsRestarts
 	needsVtop
 	needsNamespaces
+	needsLogins
 )
 
 // warms reports whether a row has a first turn that does not count, and profiles. A restart would undo the warming,
 // and the times after a fault are those of timeouts.
 func (r Row) warms() bool { return r.needs != needsRestarts && r.needs != needsNamespaces }
 
+// setup is a way to run the servers of a system. Rows with different setups share no servers.
+type setup int
+
+const (
+	plainSetup setup = iota
+	// secureSetup has TLS on every port, logins and ACLs.
+	secureSetup
+)
+
+func (r Row) setup() setup {
+	if r.needs == needsLogins {
+		return secureSetup
+	}
+	return plainSetup
+}
+
 func (s *System) meets(n need) bool {
 	switch n {
+	case needsLogins:
+		return s.access != nil
 	case needsCluster, needsTransactions:
 		return len(s.transactional) > 0
 	case needsRestarts:
@@ -54,6 +73,8 @@ func (s *System) meets(n need) bool {
 // bulk writes. Transactions come late, because Kafka's replicas then also follow its internal topics. A restart
 // comes after those, because it leaves Java cold. The row silent is last, because its own servers run until the end.
 var Rows = []Row{
+	{"production", "keyed JSON for three groups, with TLS, logins and ACLs", 5 * time.Second, 20, needsLogins,
+		production},
 	{"sync", "one synchronous producer, 1 KiB", time.Second, 2, needsProducers, synchronous},
 	{"steady-500", "500 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(500)},
 	{"steady-2000", "2,000 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(2000)},
@@ -87,7 +108,7 @@ var Rows = []Row{
 
 // KafkaRows returns the rows for another system with Kafka's protocol.
 func KafkaRows() []Row {
-	return slices.DeleteFunc(slices.Clone(Rows), func(r Row) bool { return r.needs == needsVtop })
+	return slices.DeleteFunc(slices.Clone(Rows), func(r Row) bool { return r.needs == needsVtop || r.needs == needsLogins })
 }
 
 // ProducerRows returns the rows for a system that does not speak Kafka's protocol.

@@ -14,7 +14,7 @@ import (
 
 // Every row works against real processes, in very short turns. No figure is compared with a limit.
 func TestRows_MeasureEveryFigure(t *testing.T) {
-	systems := []*System{StartVtop(t, "vtop", ""), StartRelay(t)}
+	plain := []*System{StartVtop(t, "vtop", ""), StartRelay(t)}
 	for _, row := range Rows {
 		row.length = 100 * time.Millisecond
 		switch row.Name {
@@ -29,16 +29,25 @@ func TestRows_MeasureEveryFigure(t *testing.T) {
 		case "silent":
 			continue // it needs root, and has its own test
 		}
-		result := Plan{Rounds: 1}.runRow(t, row, 0, systems)
-		if text := result.String(); !regexp.MustCompile("MB/s|p99|acknowledgement|log/range").MatchString(text) {
-			t.Errorf("%s has neither bytes nor times:\n%s", row.Name, text)
-		}
-		for _, c := range result.columns {
-			for figure, values := range c.values {
-				optional := regexp.MustCompile("flushes|device|errors|rebalances|repeated").MatchString(figure)
-				if len(values) != 1 || !optional && !(values[0] > 0) || math.IsInf(values[0], 0) {
-					t.Errorf("%s: %s of %s is %v, want one positive number", row.Name, figure, c.system, values)
-				}
+		t.Run(row.Name, func(t *testing.T) {
+			systems := plain
+			if row.setup() != plainSetup {
+				systems = []*System{build{name: "vtop"}.start(t, row.setup())}
+			}
+			checkFigures(t, row, Plan{Rounds: 1}.runRow(t, row, 0, systems))
+		})
+	}
+}
+
+func checkFigures(t *testing.T, row Row, result table) {
+	if text := result.String(); !regexp.MustCompile("MB/s|p99|acknowledgement|log/range").MatchString(text) {
+		t.Errorf("%s has neither bytes nor times:\n%s", row.Name, text)
+	}
+	for _, c := range result.columns {
+		for figure, values := range c.values {
+			optional := regexp.MustCompile("flushes|device|errors|rebalances|repeated").MatchString(figure)
+			if len(values) != 1 || !optional && !(values[0] > 0) || math.IsInf(values[0], 0) {
+				t.Errorf("%s: %s of %s is %v, want one positive number", row.Name, figure, c.system, values)
 			}
 		}
 	}
@@ -63,7 +72,8 @@ func TestRows_Silent(t *testing.T) {
 
 func TestRows_WriteProfiles(t *testing.T) {
 	plan := Plan{Rounds: 1, ProfileDir: t.TempDir()}
-	plan.runRow(t, Rows[0], 0, []*System{StartVtop(t, "vtop", "")})
+	rows, _ := selectRows(Rows, "sync")
+	plan.runRow(t, rows[0], 0, []*System{StartVtop(t, "vtop", "")})
 	for pattern, want := range map[string]int{"sync-?-n?.prof": 6, "sync-?-n?.trace": 3} {
 		if files, _ := filepath.Glob(filepath.Join(plan.ProfileDir, pattern)); len(files) != want {
 			t.Errorf("%s matches %q, want %d files", pattern, files, want)

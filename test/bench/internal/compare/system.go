@@ -24,6 +24,8 @@ type System struct {
 
 	// transactional has the addresses for transactional producers. It is empty if the system has no transactions.
 	transactional []string
+	// access is set instead if the servers have TLS, logins and ACLs. Their topics have only a name and Remove.
+	access *access
 	// warm, if set, runs before each row.
 	warm func(Row)
 	// beforeTransactions, if set, runs before each turn with transactions.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -13,51 +14,102 @@ import (
 )
 
 // StartVtop starts three nodes. bin is the directory of the programs, or empty for this build, which gets VTOPD_FLAGS.
-func StartVtop(t testing.TB, name, bin string) *System { return startVtop(t, name, bin, nil) }
+func StartVtop(t testing.TB, name, bin string) *System {
+	return build{name: name, bin: bin}.start(t, plainSetup)
+}
 
-// startSlowVtop is like StartVtop, but each sync of a node returns later by a delay.
-func startSlowVtop(t testing.TB, name, bin string, delay time.Duration) *System {
+// build is a version of vtop.
+type build struct {
+	name, bin string
+	// syncDelay makes each sync of a node return later.
+	syncDelay time.Duration
+}
+
+func (b build) start(t testing.TB, how setup) (system *System) {
+	defer func() {
+		if system == nil && !t.Skipped() {
+			t.Errorf("the system %q did not start", b.name)
+		}
+	}()
+	options := harness.Options{Nodes: nodes, Bin: b.bin, Balance: true}
+	if b.bin == "" {
+		if options.Flags = strings.Fields(os.Getenv("VTOP_BENCH_FLAGS")); len(options.Flags) > 0 {
+			fmt.Printf("%s runs with %s\n", b.name, strings.Join(options.Flags, " "))
+		}
+	}
+	if b.syncDelay > 0 {
+		options.Wrap = delaySyncs(t, b.syncDelay)
+	}
+	if how == plainSetup {
+		return b.startPlain(t, options)
+	}
+	return b.startSecure(t, options)
+}
+
+func delaySyncs(t testing.TB, delay time.Duration) (wrap func(*harness.Node) []string) {
 	if _, err := exec.LookPath("strace"); err != nil {
 		t.Fatalf("SYNC_DELAY needs strace: %v", err)
 	}
 	// With -D, the node keeps the process id. With the filter, its other system calls don't stop.
-	return startVtop(t, name, bin, func(*harness.Node) []string {
+	return func(*harness.Node) []string {
 		return []string{"strace", "-D", "-f", "--seccomp-bpf", "-qq", "-o", os.DevNull, "-e", "trace=fdatasync,fsync",
 			"-e", fmt.Sprintf("inject=fdatasync,fsync:delay_exit=%dus", delay.Microseconds())}
-	})
+	}
 }
 
-func startVtop(t testing.TB, name, bin string, wrap func(*harness.Node) []string) *System {
-	var c *harness.Cluster
-	defer func() {
-		if c == nil {
-			t.Errorf("the system %q did not start", name)
-		}
-	}()
-	var flags []string
-	if bin == "" {
-		if flags = strings.Fields(os.Getenv("VTOP_BENCH_FLAGS")); len(flags) > 0 {
-			fmt.Printf("%s runs with %s\n", name, strings.Join(flags, " "))
-		}
-	}
-	c = harness.Start(t, harness.Options{Nodes: nodes, Bin: bin, Balance: true, Wrap: wrap, Flags: flags})
-	var dirs []string
-	for _, n := range c.Nodes {
-		dirs = append(dirs, n.Dir)
-	}
+func (b build) startPlain(t testing.TB, options harness.Options) *System {
+	c := harness.Start(t, options)
 	return &System{
-		Name: name, PIDs: func() []int { return pidsOf(c) }, Dirs: dirs, transactional: c.Bootstrap(), cluster: c,
+		Name: b.name, PIDs: func() []int { return pidsOf(c) }, Dirs: dirsOf(c), transactional: c.Bootstrap(), cluster: c,
 		restart: func(server int) { apps.Restart(t, c, c.Nodes[server]) },
 		Create:  func(spec TopicSpec) Topic { return createKafkaTopic(t, c.Bootstrap(), spec, map[string]*string{}) },
 		startIn: func(network *harness.Network, first int) ([]string, []int) {
 			apart := harness.Start(t, harness.Options{
-				Nodes: nodes, Bin: bin, Balance: true, Flags: append([]string{"--allow-plaintext"}, flags...),
+				Nodes: nodes, Bin: b.bin, Balance: true, Flags: append([]string{"--allow-plaintext"}, options.Flags...),
 				Host: func(i int) string { return network.Host(first + i) },
 				Wrap: func(n *harness.Node) []string { return network.Wrap(&harness.Node{Index: first + n.Index}) },
 			})
 			return apart.Bootstrap(), pidsOf(apart)
 		},
 	}
+}
+
+// startSecure follows docs/install.md to its end, and adds the users of the applications.
+func (b build) startSecure(t testing.TB, options harness.Options) *System {
+	options.TLS = true
+	c := harness.New(t, options)
+	for _, n := range c.Nodes {
+		base := filepath.Join(c.CertDir(), n.Name)
+		n.Extra = []string{"--kafka-tls-cert", base + ".crt", "--kafka-tls-key", base + ".key",
+			"--kafka-sasl-mechanisms", "SCRAM-SHA-512"}
+		n.Start()
+	}
+	c.WaitReady()
+	file := filepath.Join(c.CertDir(), "password.txt")
+	if err := os.WriteFile(file, []byte(password), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c.MustCtl("user", "create", adminUser, "--admin", "--password-file", file)
+	c.MustCtl("user", "create", writerUser, "--password-file", file)
+	c.MustCtl("user", "create", readerUser, "--password-file", file)
+	add := []string{"acl", "add", "--resource-pattern-type", "prefixed", "--topic", benchPrefix, "--allow-principal"}
+	c.MustCtl(append(add, "User:"+writerUser, "--producer")...)
+	c.MustCtl(append(add, "User:"+readerUser, "--consumer", "--group", benchPrefix)...)
+	c.MustCtl("acl", "enforce", "--yes")
+	access := newAccess(t, c.Bootstrap(), filepath.Join(c.CertDir(), "ca.crt"))
+	return &System{
+		Name: b.name, PIDs: func() []int { return pidsOf(c) }, Dirs: dirsOf(c), access: access, cluster: c,
+		Create: func(spec TopicSpec) Topic {
+			return createKafkaTopic(t, access.seeds, spec, map[string]*string{}, access.login(adminUser)...)
+		},
+	}
+}
+
+func dirsOf(c *harness.Cluster) (dirs []string) {
+	for _, n := range c.Nodes {
+		dirs = append(dirs, n.Dir)
+	}
+	return dirs
 }
 
 func pidsOf(c *harness.Cluster) (pids []int) {

@@ -2,13 +2,12 @@ package measure
 
 import (
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"sync"
 	"testing"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -26,8 +25,8 @@ func (r Recording) Start(t testing.TB, c *harness.Cluster, prefix string, second
 	var all sync.WaitGroup
 	for _, n := range c.Nodes {
 		all.Go(func() {
-			url := fmt.Sprintf("http://%s/debug/pprof/%s?seconds=%d", n.Admin, r.page, seconds)
-			if err := download(url, prefix+"-"+n.Name+r.suffix); err != nil {
+			page := fmt.Sprintf("/debug/pprof/%s?seconds=%d", r.page, seconds)
+			if err := download(n, page, prefix+"-"+n.Name+r.suffix); err != nil {
 				t.Errorf("save a %s of %s: %v", r.page, n.Name, err)
 			}
 		})
@@ -35,18 +34,10 @@ func (r Recording) Start(t testing.TB, c *harness.Cluster, prefix string, second
 	return all.Wait
 }
 
-func download(url, path string) error {
-	resp, err := http.Get(url)
+func download(n *harness.Node, page, path string) error {
+	body, err := n.Download(inside.Key{}, page)
 	if err != nil {
 		return err
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return err
-	}
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", resp.Status, body)
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
 		return err
