@@ -17,8 +17,6 @@ const (
 	productionGroups = 3
 	// lowRate and highRate are the records a second of the two steady phases.
 	lowRate, highRate = 500, 5000
-	// deliveryLimit is the time after the last acknowledgement at which a record counts as missed.
-	deliveryLimit = time.Minute
 )
 
 // shop is the applications of one turn of the row production.

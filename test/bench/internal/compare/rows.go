@@ -31,6 +31,7 @@ const (
 	needsVtop
 	needsNamespaces
 	needsLogins
+	needsFurtherServers
 )
 
 // warms reports whether a row has a first turn that does not count, and profiles. A restart would undo the warming,
@@ -61,7 +62,7 @@ func (s *System) meets(n need) bool {
 		return len(s.transactional) > 0
 	case needsRestarts:
 		return s.restart != nil
-	case needsVtop:
+	case needsVtop, needsFurtherServers:
 		return s.cluster != nil
 	case needsNamespaces:
 		return s.startIn != nil
@@ -78,6 +79,8 @@ var Rows = []Row{
 	{"sync", "one synchronous producer, 1 KiB", time.Second, 2, needsProducers, synchronous},
 	{"steady-500", "500 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(500)},
 	{"steady-2000", "2,000 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(2000)},
+	{"idle-ranges", "50 records a second for ten consumers of 100 to 10,000 ranges", 2 * time.Second, 30,
+		needsFurtherServers, idling(100, 1000, 10_000)},
 	{"keyed-steady", "10 MB/s with random keys to 100 ranges", 5 * time.Second, 6, needsCluster,
 		keyedSteady(keyedRanges, false)},
 	{"keyed-steady-read", "keyed-steady with a consumer", 5 * time.Second, 6, needsCluster,
@@ -108,7 +111,9 @@ var Rows = []Row{
 
 // KafkaRows returns the rows for another system with Kafka's protocol.
 func KafkaRows() []Row {
-	return slices.DeleteFunc(slices.Clone(Rows), func(r Row) bool { return r.needs == needsVtop || r.needs == needsLogins })
+	return slices.DeleteFunc(slices.Clone(Rows), func(r Row) bool {
+		return r.needs == needsVtop || r.needs == needsFurtherServers || r.needs == needsLogins
+	})
 }
 
 // ProducerRows returns the rows for a system that does not speak Kafka's protocol.

@@ -22,6 +22,8 @@ func TestRows_MeasureEveryFigure(t *testing.T) {
 			row.prepare = consumingWide(8 << 20)
 		case "keyed-wide":
 			row.prepare = keyedSteady(30, false)
+		case "idle-ranges":
+			row.prepare = idling(3, 30)
 		case "roll":
 			row.prepare = rolling([]apps.Client{apps.Franz})
 		case "floors":
@@ -45,7 +47,7 @@ func checkFigures(t *testing.T, row Row, result table) {
 	}
 	for _, c := range result.columns {
 		for figure, values := range c.values {
-			optional := regexp.MustCompile("flushes|device|errors|rebalances|repeated").MatchString(figure)
+			optional := regexp.MustCompile("flushes|device|errors|rebalances|repeated|less the writes").MatchString(figure)
 			if len(values) != 1 || !optional && !(values[0] > 0) || math.IsInf(values[0], 0) {
 				t.Errorf("%s: %s of %s is %v, want one positive number", row.Name, figure, c.system, values)
 			}

@@ -6,6 +6,7 @@ package compare
 
 import (
 	"context"
+	"testing"
 
 	"github.com/vtop-log/vtop/test/harness"
 )
@@ -35,8 +36,9 @@ type System struct {
 	// startIn, if set, starts further servers of this kind in the namespaces of a network, from the index first. It
 	// returns their Kafka addresses and their processes.
 	startIn func(network *harness.Network, first int) (seeds []string, pids []int)
-	// cluster is set for a build of vtop.
+	// cluster is set for a build of vtop, and another starts further servers of that build.
 	cluster *harness.Cluster
+	another func(testing.TB) *System
 }
 
 // TopicSpec describes a topic.

@@ -61,6 +61,7 @@ func (b build) startPlain(t testing.TB, options harness.Options) *System {
 	c := harness.Start(t, options)
 	return &System{
 		Name: b.name, PIDs: func() []int { return pidsOf(c) }, Dirs: dirsOf(c), transactional: c.Bootstrap(), cluster: c,
+		another: func(t testing.TB) *System { return b.startPlain(t, options) },
 		restart: func(server int) { apps.Restart(t, c, c.Nodes[server]) },
 		Create:  func(spec TopicSpec) Topic { return createKafkaTopic(t, c.Bootstrap(), spec, map[string]*string{}) },
 		startIn: func(network *harness.Network, first int) ([]string, []int) {
