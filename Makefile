@@ -241,10 +241,10 @@ bench-backups: ## count the requests and bytes of a week of backups, in virtual 
 	VTOP_WEEK_DAYS=$(or $(DAYS),8) $(GO) test -count=1 -timeout 2h -v -run '^TestWeek$$' ./test/opsim
 
 bench-quick: ## compare with the latest release and a bare relay: ROW=sync, BASELINE, PROFILE (docs/internals/benchmarks.md)
-	@./tools/compare.sh quick
+	@VTOP_BENCH_LENGTH="$(LENGTH)" ./tools/compare.sh quick
 
 bench-peers: ## compare with another system: PEER=kafka (needs Java and Maven) or PEER=nats
-	@./tools/compare.sh peers
+	@VTOP_BENCH_LENGTH="$(LENGTH)" VTOP_BENCH_WARM="$(WARM)" ./tools/compare.sh peers
 
 bench-queues: build ## measure share groups: PARTS=rate,failover,memory (rate needs Java and Maven)
 	@GO=$(GO) ./test/bench/queues.sh

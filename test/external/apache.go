@@ -34,7 +34,16 @@ type Apache struct {
 	// network, if set, has a namespace for each node, from the index first.
 	network *harness.Network
 	first   int
+	// dirs, if set, has the directory of each node.
+	dirs []string
+	// formatArgs are further arguments of the storage tool, and nodeSettings returns further lines for one node.
+	formatArgs   []string
+	nodeSettings func(*apacheNode) []string
 }
+
+// startScriptFlags are the flags of the JVM in kafka-server-start.sh.
+var startScriptFlags = []string{"-Xms1G", "-Xmx1G", "-XX:TieredStopAtLevel=4", "-XX:-UseSerialGC", "-XX:+UseG1GC",
+	"-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35", "-XX:MaxInlineLevel=15"}
 
 type apacheNode struct {
 	id                  int
@@ -53,9 +62,7 @@ func StartApache(t testing.TB, nodes int, settings ...string) *Apache {
 // slower to start, and faster once it is warm.
 func StartApacheForSpeed(t testing.TB, nodes int, settings ...string) *Apache {
 	t.Helper()
-	jvm := []string{"-Xms1G", "-Xmx1G", "-XX:TieredStopAtLevel=4", "-XX:-UseSerialGC", "-XX:+UseG1GC",
-		"-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35", "-XX:MaxInlineLevel=15"}
-	return (&Apache{t: t, jvm: jvm}).launch(nodes, settings...)
+	return (&Apache{t: t, jvm: startScriptFlags}).launch(nodes, settings...)
 }
 
 // StartApacheIn is StartApache with each node in a namespace of a network, from the index first.
@@ -101,7 +108,10 @@ func (a *Apache) launch(nodes int, settings ...string) *Apache {
 	}
 	a.jars = jars
 	for i := range nodes {
-		a.nodes = append(a.nodes, &apacheNode{id: i + 1, dir: t.TempDir(), kafka: a.freeAddr(i), control: a.freeAddr(i)})
+		if i == len(a.dirs) {
+			a.dirs = append(a.dirs, t.TempDir())
+		}
+		a.nodes = append(a.nodes, &apacheNode{id: i + 1, dir: a.dirs[i], kafka: a.freeAddr(i), control: a.freeAddr(i)})
 	}
 	for _, n := range a.nodes {
 		if err := errors.Join(a.format(n, settings), a.start(n)); err != nil {
@@ -196,11 +206,14 @@ func (a *Apache) format(n *apacheNode, settings []string) error {
 	for _, kind := range []string{"default", "offsets.topic", "transaction.state.log", "share.coordinator.state.topic"} {
 		lines = append(lines, fmt.Sprintf("%s.replication.factor=%d", kind, len(a.nodes)))
 	}
+	if a.nodeSettings != nil {
+		lines = append(lines, a.nodeSettings(n)...)
+	}
 	if err := os.WriteFile(n.config(), []byte(strings.Join(append(lines, settings...), "\n")+"\n"), 0o600); err != nil {
 		return err
 	}
-	out, err := a.java("kafka.tools.StorageTool", "format", "--cluster-id", "dnRvcC1jbGllbnRzLXRlc3Q", "--config",
-		n.config()).CombinedOutput()
+	out, err := a.java(append([]string{"kafka.tools.StorageTool", "format", "--cluster-id", "dnRvcC1jbGllbnRzLXRlc3Q",
+		"--config", n.config()}, a.formatArgs...)...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("format node %d: %w: %s", n.id, err, out)
 	}

@@ -3,7 +3,6 @@
 package compare
 
 import (
-	"cmp"
 	"os"
 	"testing"
 	"time"
@@ -39,23 +38,33 @@ func BenchmarkQuick(b *testing.B) {
 	}
 }
 
-// BenchmarkKafka is make bench-peers PEER=kafka.
+// BenchmarkKafka is make bench-peers PEER=kafka. The servers of a setup run only during its rows.
 func BenchmarkKafka(b *testing.B) {
-	plan, deadline := ReadPlan(b, KafkaRows(), 5), time.Now().Add(PeerLimit)
-	plain, syncing := StartApache(b)
-	plan.Run(b, deadline, StartVtop(b, "vtop", ""), plain, syncing)
+	all := ReadPlan(b, KafkaRows(), 5)
+	if plan := all.only(plainSetup); len(plan.Rows) > 0 {
+		b.Run("plain", func(b *testing.B) {
+			deadline := time.Now().Add(PeerLimit)
+			plain, syncing := StartApache(b)
+			plan.Run(b, deadline, StartVtop(b, "vtop", ""), plain, syncing)
+		})
+	}
+	for _, how := range []setup{secureSetup} {
+		if plan := all.only(how); len(plan.Rows) > 0 && !b.Failed() {
+			b.Run(plan.Rows[0].Name, func(b *testing.B) {
+				plain, syncing := startSecureApache(b, []string{b.TempDir(), b.TempDir(), b.TempDir()})
+				warmProduction(b, plain, syncing, plan.Warm)
+				ours := build{name: "vtop"}.start(b, how)
+				plan.Run(b, time.Now().Add(ProductionLimit), ours, plain, syncing)
+			})
+		}
+	}
 }
 
 // BenchmarkQueueRate is the part "rate" of make bench-queues. It has no time for Kafka with sync.
 func BenchmarkQueueRate(b *testing.B) {
 	plan := ReadPlan(b, QueueRows, 5)
-	text := cmp.Or(os.Getenv("VTOP_BENCH_WARM"), "9m")
-	warming, err := time.ParseDuration(text)
-	if err != nil || warming < 0 {
-		b.Fatalf("WARM is %q, want a time such as 5m", text)
-	}
 	plain, _ := StartApache(b)
-	warmQueues(b, plain, warming)
+	warmQueues(b, plain, plan.Warm)
 	plain.warm = nil // no row needs the mixed work
 	ours := StartVtop(b, "vtop", "")
 	plan.Run(b, time.Now().Add(QueueLimit), ours, plain)

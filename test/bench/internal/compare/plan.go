@@ -17,8 +17,9 @@ import (
 const (
 	QuickLimit = 160 * time.Second
 	PeerLimit  = 19 * time.Minute
-	// QueueLimit begins when Java is warm.
-	QueueLimit = 140 * time.Second
+	// ProductionLimit and QueueLimit begin when Java is warm.
+	ProductionLimit = 10 * time.Minute
+	QueueLimit      = 140 * time.Second
 )
 
 // Plan is what the user has asked for.
@@ -32,6 +33,8 @@ type Plan struct {
 	ProfileDir string
 	// SyncDelay is added to every sync of vtop's nodes.
 	SyncDelay time.Duration
+	// Warm is how long Java is warmed for the production rows, and for those of queues.
+	Warm time.Duration
 }
 
 // ReadPlan reads the variables that tools/compare.sh sets, checks the disk, and prints a legend.
@@ -47,10 +50,10 @@ func ReadPlan(t testing.TB, available []Row, rounds int) Plan {
 			t.Fatalf("ROUNDS is %q, want an integer from 1", text)
 		}
 	}
-	var delay time.Duration
-	if text := strings.TrimSpace(os.Getenv("VTOP_BENCH_SYNC_DELAY")); text != "" {
-		if delay, err = time.ParseDuration(text); err != nil || delay < 0 {
-			t.Fatalf("SYNC_DELAY is %q, want a time such as 1ms", text)
+	delay, warm := readTime(t, "SYNC_DELAY", 0, "1ms"), readTime(t, "WARM", 9*time.Minute, "5m")
+	for i, r := range rows {
+		if length := readTime(t, "LENGTH", 0, "30s"); length > 0 && r.setup() != plainSetup {
+			rows[i].length = length
 		}
 	}
 	if err := measure.CheckDisk(os.TempDir(), maxDiskBytes); err != nil {
@@ -58,7 +61,27 @@ func ReadPlan(t testing.TB, available []Row, rounds int) Plan {
 	}
 	fmt.Printf("The data is in %s. docs/internals/benchmarks.md explains the systems and the figures.\n"+
 		"With a ratio above 1, vtop is ahead in a rate, and behind in a time or a cost.\n", os.TempDir())
-	return Plan{Rows: rows, Rounds: rounds, Exact: text != "", ProfileDir: os.Getenv("VTOP_PROFILE"), SyncDelay: delay}
+	return Plan{Rows: rows, Rounds: rounds, Exact: text != "", ProfileDir: os.Getenv("VTOP_PROFILE"), SyncDelay: delay,
+		Warm: warm}
+}
+
+// readTime returns the time in a variable of make, or otherwise if the variable is empty.
+func readTime(t testing.TB, variable string, otherwise time.Duration, example string) time.Duration {
+	text := strings.TrimSpace(os.Getenv("VTOP_BENCH_" + variable))
+	if text == "" {
+		return otherwise
+	}
+	value, err := time.ParseDuration(text)
+	if err != nil || value < 0 {
+		t.Fatalf("%s is %q, want a time such as %s", variable, text, example)
+	}
+	return value
+}
+
+// only returns the plan for the rows with one setup.
+func (p Plan) only(how setup) Plan {
+	p.Rows = slices.DeleteFunc(slices.Clone(p.Rows), func(r Row) bool { return r.setup() != how })
+	return p
 }
 
 // selectRows returns the rows in a list of names, or all of them.

@@ -38,6 +38,9 @@ func production(e *entrant) func() {
 		e.system.access.checkEnforced(e, topic.name)
 		s := &shop{e: e, began: time.Now()}
 		defer s.open(topic.name)()
+		if e.system.beforeCommits != nil {
+			e.system.beforeCommits()
+		}
 		s.pace(highRate, e.length/10) // not measured: the clients connect and log in
 		s.steadyPhase(lowRate)
 		s.steadyPhase(highRate)

@@ -74,8 +74,6 @@ func (s *System) meets(n need) bool {
 // bulk writes. Transactions come late, because Kafka's replicas then also follow its internal topics. A restart
 // comes after those, because it leaves Java cold. The row silent is last, because its own servers run until the end.
 var Rows = []Row{
-	{"production", "keyed JSON for three groups, with TLS, logins and ACLs", 5 * time.Second, 20, needsLogins,
-		production},
 	{"sync", "one synchronous producer, 1 KiB", time.Second, 2, needsProducers, synchronous},
 	{"steady-500", "500 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(500)},
 	{"steady-2000", "2,000 records a second, with a consumer", 2 * time.Second, 3, needsKafkaTopics, steady(2000)},
@@ -104,6 +102,8 @@ var Rows = []Row{
 	{"txn-many", "50 transactional producers, second generation", 2 * time.Second, 4, needsTransactions,
 		transacting(secondGeneration, manyProducers)},
 	{"roll", "a rolling restart under default clients", 3 * time.Second, 20, needsRestarts, rolling(apps.Clients)},
+	{"production", "keyed JSON for three groups, with TLS, logins and ACLs", 5 * time.Second, 20, needsLogins,
+		production},
 	{"floors", "one record for each of 10,000 ranges", 0, 8, needsVtop, floors(10_000)},
 	{"start", "an empty cluster, until its first acknowledgement", 0, 4, needsVtop, starting},
 	{"silent", "a silent server under default clients", 0, 20, needsNamespaces, silencing(apps.Clients)},
@@ -112,7 +112,7 @@ var Rows = []Row{
 // KafkaRows returns the rows for another system with Kafka's protocol.
 func KafkaRows() []Row {
 	return slices.DeleteFunc(slices.Clone(Rows), func(r Row) bool {
-		return r.needs == needsVtop || r.needs == needsFurtherServers || r.needs == needsLogins
+		return r.needs == needsVtop || r.needs == needsFurtherServers
 	})
 }
 

@@ -31,6 +31,8 @@ type System struct {
 	warm func(Row)
 	// beforeTransactions, if set, runs before each turn with transactions.
 	beforeTransactions func()
+	// beforeCommits, if set, runs in each turn of the row production when the groups exist.
+	beforeCommits func()
 	// restart, if set, stops a server with SIGTERM, starts it again, and waits until the next one may stop.
 	restart func(server int)
 	// startIn, if set, starts further servers of this kind in the namespaces of a network, from the index first. It

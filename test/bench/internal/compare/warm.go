@@ -63,6 +63,14 @@ func warmQueues(t testing.TB, plain *System, total time.Duration) {
 	repeat(t, "share groups", total, exercises)
 }
 
+// warmProduction repeats the turns of the row production, mostly with longer phases.
+func warmProduction(t testing.TB, plain, syncing *System, total time.Duration) {
+	repeat(t, "the row's own work", total, []exercise{
+		{plain, production, 15 * time.Second},
+		{syncing, production, 5 * time.Second},
+	})
+}
+
 // repeat does the exercises in a circle until the time is over.
 func repeat(t testing.TB, what string, total time.Duration, exercises []exercise) {
 	fmt.Fprintf(os.Stderr, "\nwarming Java for %s with %s\n", total, what)
