@@ -29,21 +29,25 @@ func (n *fakeNode) StopListening(r vtop.Range, l quiet.Listener) {
 	})
 }
 
-func (n *fakeNode) AtEnd(r vtop.Range, spec vtop.FetchSpec) (quiet.Leader, bool) {
-	result, err := n.Fetch(r, spec, nil)
+func (n *fakeNode) Leader(r vtop.Range) quiet.Leader {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
-	led, lost := n.leadLocked(r, spec.ClientEpoch)
-	if err != nil || lost != nil {
-		return nil, false
+	led, err := n.leadLocked(r, vtop.AnyEpoch)
+	if err != nil {
+		return nil
 	}
-	return fakeLeader{n, r, led.Lease.Epoch}, quiet.Of(result).Reached(spec) && spec.Offset <= result.HighWatermark
+	return fakeLeader{n, r, led.Lease.Epoch}
 }
 
 type fakeLeader struct {
 	n     *fakeNode
 	r     vtop.Range
 	epoch vtop.Epoch
+}
+
+func (f fakeLeader) Accepts(spec vtop.FetchSpec) bool {
+	result, err := f.n.Fetch(f.r, spec, nil)
+	return err == nil && result.Diverging == nil
 }
 
 func (f fakeLeader) Marks() quiet.Marks {

@@ -63,12 +63,12 @@ func (w *fetch) settle() (covered bool) {
 		c.fetchTerms = terms
 		w.set.Distrust()
 	}
-	covered = w.set.Settle(time.Now(), func(t fetchset.Topic, index int32) (vtop.Range, bool) {
-		topic, _ := topicRef{t.Name, t.ID, w.frame.version >= 13}.in(state)
-		if !hasRange(topic, index) || topic == fsm.OffsetsTopic {
-			return vtop.Range{}, false
+	covered = w.set.Settle(time.Now(), func(t fetchset.Topic) (vtop.TopicID, int32) {
+		topic, known := topicRef{t.Name, t.ID, w.frame.version >= 13}.in(state)
+		if !known || topic == fsm.OffsetsTopic {
+			return vtop.TopicID{}, 0
 		}
-		return vtop.Range{Topic: topic.ID, Index: index}, true
+		return topic.ID, topic.Ranges
 	})
 	if w.entries, w.asleep = w.set.Entries(), w.set.Asleep(); w.incremental {
 		w.req.Topics = w.set.Changes()

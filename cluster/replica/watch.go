@@ -89,19 +89,22 @@ func (q quietRanges) Listen(r vtop.Range, l quiet.Listener) { q.e.watches.listen
 // StopListening implements quiet.Node.
 func (q quietRanges) StopListening(r vtop.Range, l quiet.Listener) { q.e.watches.remove(l, r) }
 
-// AtEnd implements quiet.Node.
-func (q quietRanges) AtEnd(r vtop.Range, spec vtop.FetchSpec) (quiet.Leader, bool) {
-	s := q.e.slots.get(r, false)
-	if s == nil {
-		return nil, false
+// Leader implements quiet.Node.
+func (q quietRanges) Leader(r vtop.Range) quiet.Leader {
+	if s := q.e.slots.get(r, false); s != nil {
+		if ld := s.leading.Load(); ld != nil {
+			return ld
+		}
 	}
-	ld := s.leading.Load()
-	if ld == nil {
-		return nil, false
+	return nil
+}
+
+// Accepts implements quiet.Leader.
+func (l *leadership) Accepts(spec vtop.FetchSpec) bool {
+	if checkEpoch(l.r, spec.ClientEpoch, l.epoch) != nil || checkRead(l.r, spec.LastFetchedEpoch, l.epoch) != nil {
+		return false
 	}
-	spec.MaxBytes, spec.AtLeastOne = 0, false // only the checks
-	result, err := q.e.Fetch(r, spec, nil)
-	return ld, err == nil && quiet.Of(result).Reached(spec) && spec.Offset <= result.HighWatermark
+	return spec.LastFetchedEpoch < 0 || l.slot.engine.diverging(l.r, spec, l.visibleStart(), l.log.End()) == nil
 }
 
 // Marks implements quiet.Leader.

@@ -9,11 +9,13 @@ type Marks struct{ High, Stable, Start vtop.Offset }
 // Unknown stands for an answer that has no marks, such as an error.
 var Unknown = Marks{High: -1, Stable: -1, Start: -1}
 
-// Leader is one leadership of one range.
+// Leader is one leadership of one range. Its methods are much cheaper than a fetch, but don't look at the node's lease
+// deadline.
 type Leader interface {
-	// Marks is much cheaper than a fetch. It returns Unknown once the leadership has ended, but does not look at the
-	// node's lease deadline.
+	// Marks returns Unknown once the leadership has ended.
 	Marks() Marks
+	// Accepts reports whether a fetch would meet neither a wrong epoch nor a divergence.
+	Accepts(vtop.FetchSpec) bool
 }
 
 // Listener learns that the marks or the lease of a range may have changed.
@@ -24,19 +26,19 @@ type Listener interface {
 
 // Node is the engine's side.
 type Node interface {
-	// AtEnd returns the leadership of a range if a fetch would find nothing: no error, divergence or record.
-	AtEnd(r vtop.Range, spec vtop.FetchSpec) (Leader, bool)
+	// Leader returns nil if this node does not lead the range.
+	Leader(vtop.Range) Leader
 	// Listen reports every later change of a range until StopListening. The range need not have a local replica.
 	Listen(r vtop.Range, l Listener)
 	StopListening(r vtop.Range, l Listener)
 }
 
-// Reached reports whether a fetch is at or above the last offset that it may see.
+// Reached reports whether a fetch is at the end of what it may see.
 func (m Marks) Reached(spec vtop.FetchSpec) bool {
-	if spec.Committed {
-		return m.Stable >= 0 && spec.Offset >= m.Stable
+	if m == Unknown {
+		return false
 	}
-	return m.High >= 0 && spec.Offset >= m.High
+	return spec.Offset == m.High || spec.Committed && m.Stable <= spec.Offset && spec.Offset < m.High
 }
 
 // Of returns the marks of a fetch that has succeeded.

@@ -102,7 +102,7 @@ func (s *Set) list(req *kmsg.FetchRequest) bool {
 			if e == nil || e.request == s.request {
 				return false
 			}
-			if e.leader != nil && e.leader.Marks() != e.told {
+			if e.asleep && e.leader.Marks() != e.told {
 				s.rouse(e)
 			}
 			known, e.request, s.listed = e.topic, s.request, append(s.listed, e)

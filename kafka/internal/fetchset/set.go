@@ -71,8 +71,9 @@ type Entry struct {
 	// told is what the client has been sent. seen is what the latest pass has read, and served whether it had records.
 	told, seen quiet.Marks
 	served     bool
-	// leader is nil while the range is awake.
+	// leader is that of the range when it last fell asleep, or nil.
 	leader quiet.Leader
+	asleep bool
 	// heard is the range that the node reports on, if listening is set.
 	heard     vtop.Range
 	listening bool
@@ -121,14 +122,14 @@ func (e *Entry) Changed() {
 }
 
 // Sleeps returns the marks of a range that need not be read.
-func (e *Entry) Sleeps() (quiet.Marks, bool) { return e.told, e.leader != nil }
+func (e *Entry) Sleeps() (quiet.Marks, bool) { return e.told, e.asleep }
 
 // Saw notes the result of a pass for a range that is awake. The marks are quiet.Unknown for an error or a referral.
 func (e *Entry) Saw(marks quiet.Marks, records bool) { e.seen, e.served = marks, records }
 
 func (s *Set) rouse(e *Entry) {
-	if e.leader != nil {
-		e.leader, s.awake = nil, append(s.awake, e)
+	if e.asleep {
+		e.asleep, s.awake = false, append(s.awake, e)
 	}
 }
 
@@ -148,8 +149,8 @@ func (s *Set) rouseAll() {
 	}
 }
 
-// Finder returns the range that a request means, or false if the node cannot report its changes.
-type Finder func(Topic, int32) (vtop.Range, bool)
+// Finder returns the id of a topic, and the number of its ranges whose changes the node can report.
+type Finder func(Topic) (id vtop.TopicID, ranges int32)
 
 // Settle wakes the ranges that have changed, and puts to sleep those that may. It reports whether Wake covers all.
 func (s *Set) Settle(now time.Time, find Finder) (covered bool) {
@@ -159,13 +160,19 @@ func (s *Set) Settle(now time.Time, find Finder) (covered bool) {
 		s.recheckAt = now.Add(Recheck)
 	}
 	covered = true
+	var found *topic
+	var id vtop.TopicID
+	var ranges int32
 	s.awake = slices.DeleteFunc(s.awake, func(e *Entry) bool {
-		r, found := find(e.topic.Topic, e.ask.index)
-		if !found {
+		if e.topic != found {
+			found = e.topic
+			id, ranges = find(found.Topic)
+		}
+		if e.ask.index < 0 || e.ask.index >= ranges {
 			covered = false
 			return false
 		}
-		s.listen(e, r)
+		s.listen(e, vtop.Range{Topic: id, Index: e.ask.index})
 		return s.lull(e)
 	})
 	return covered
@@ -194,7 +201,7 @@ func (s *Set) listen(e *Entry, r vtop.Range) {
 	}
 	if e.listening {
 		s.node.StopListening(e.heard, e)
-		e.told = quiet.Unknown
+		e.told, e.leader = quiet.Unknown, nil
 	}
 	e.heard, e.listening = r, true
 	s.node.Listen(r, e)
@@ -207,11 +214,13 @@ func (s *Set) lull(e *Entry) bool {
 	if !e.told.Reached(spec) {
 		return false
 	}
-	leader, atEnd := s.node.AtEnd(e.heard, spec)
-	if atEnd && leader.Marks() == e.told {
-		e.leader = leader
+	if e.leader == nil || e.leader.Marks() != e.told {
+		if e.leader = s.node.Leader(e.heard); e.leader == nil || e.leader.Marks() != e.told {
+			return false
+		}
 	}
-	return e.leader != nil
+	e.asleep = e.leader.Accepts(spec)
+	return e.asleep
 }
 
 // Sent notes that the results of the latest pass are on their way to the client. The ranges that had records go to the
