@@ -133,7 +133,7 @@ func (c *conn) answerFetch(f *frame) error {
 	c.chargeFetch(f, out)
 	w.tier.charge(c)
 	c.countFetched(w.reads)
-	c.fetchSize = max(len(out.b), w.tier.room)
+	c.fetchSize = max(len(out.b), w.tier.room, c.fetchSize/4*3)
 	began := time.Now()
 	err = w.send(out)
 	c.paceFetch(time.Since(began))
@@ -235,29 +235,40 @@ func (w *fetch) limit() int { return max(min(int(w.req.MaxBytes), w.conn.fetchCa
 // response only if it has read the last one quickly.
 func (w *fetch) attempt() (*buffer, error) {
 	c, s := w.conn, w.conn.server
-	if s.responses.contended() {
+	contended := s.responses.contended()
+	if contended || c.fetchSize == 0 {
 		if out := w.attemptSmall(); out != nil {
 			return out, nil
 		}
-		if c.reading != knownFast {
-			w.quota = min(w.quota, pieceBytes)
-		}
+	}
+	if contended && c.reading != knownFast {
+		w.quota = min(w.quota, pieceBytes)
 	}
 	reserved := max(w.limit(), min(w.largestBatch(), int(s.responses.size/4)))
 	if err := w.memory.acquire(c.ctx, int64(reserved), c.reading); err != nil {
 		return nil, err
 	}
-	out := s.pool.get(min(c.fetchSize, reserved))
+	out := s.pool.get(min(cmp.Or(c.fetchSize, w.asked()), reserved)) // one that grows is copied several times
 	w.passInTurn(out)
 	w.memory.resize(int64(min(cap(out.b), max(reserved, len(out.b)))))
 	return out, nil
 }
 
+// asked returns the record bytes that the request allows for all its ranges together.
+func (w *fetch) asked() (bytes int) {
+	for i := range w.req.Topics {
+		for _, p := range w.req.Topics[i].Partitions {
+			bytes += max(int(p.PartitionMaxBytes), 0)
+		}
+	}
+	return bytes
+}
+
 // smallFetch is the most record bytes that a fetch may read without waiting for the budget.
 const smallFetch = 32 << 10
 
-// attemptSmall lets a consumer that has almost caught up pass all waiting fetches. It returns nil if more than
-// smallFetch bytes are available.
+// attemptSmall lets a consumer that has almost caught up pass all waiting fetches, and spares a new connection a large
+// buffer. It returns nil if more than smallFetch bytes are available.
 func (w *fetch) attemptSmall() *buffer {
 	out := w.conn.server.pool.get(1 << minClass)
 	w.small = true

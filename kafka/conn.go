@@ -93,7 +93,7 @@ type conn struct {
 	refusals     refusals
 	readable     allowedTopics
 	timer        *time.Timer
-	fetchSize    int          // size of the last Fetch response, used to size the next buffer
+	fetchSize    int          // size of the recent Fetch responses, used to size the next buffer
 	fetchRanges  []vtop.Range // memory for the ranges of the next fetch
 	fetchReads   []rangeRead
 	fetchSet     *fetchset.Set // nil before the first fetch
