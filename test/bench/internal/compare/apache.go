@@ -65,9 +65,11 @@ func StartApache(t testing.TB) (plain, syncing *System) {
 	return plain, syncing
 }
 
-// startSecureApache is StartApache with TLS on every listener, SCRAM and ACLs. It has one node in each directory.
-func startSecureApache(t testing.TB, dirs []string) (plain, syncing *System) {
+// startSecureApache is StartApache with TLS on every listener, SCRAM and ACLs.
+func startSecureApache(t testing.TB, how setup) (plain, syncing *System) {
 	requireJava(t)
+	on := mountVolumes(t, how)
+	dirs := on.dirs(t)
 	certs := filepath.Join(t.TempDir(), "certs")
 	for _, args := range [][]string{{"init"}, {"issue", "broker", "--host", "127.0.0.1"}} {
 		cmd := exec.Command(harness.Binary(t, "vtopctl"), slices.Concat([]string{"cert"}, args, []string{"--dir", certs})...)
@@ -83,7 +85,7 @@ func startSecureApache(t testing.TB, dirs []string) (plain, syncing *System) {
 	access := newAccess(t, apache.Seeds(), filepath.Join(certs, "ca.crt"))
 	system := func(name, flushAfter string) *System {
 		return &System{
-			Name: name, PIDs: apache.PIDs, Dirs: dirs, access: access,
+			Name: name, PIDs: apache.PIDs, Dirs: dirs, access: access, volumes: on,
 			Create: func(spec TopicSpec) Topic {
 				return createKafkaTopic(t, access.seeds, spec, map[string]*string{flushSetting: &flushAfter},
 					access.login(adminUser)...)

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/test/bench/internal/relay"
+	"github.com/vtop-log/vtop/test/bench/internal/volume"
 	"github.com/vtop-log/vtop/test/internal/release"
 )
 
 func TestMain(m *testing.M) {
 	relay.Main()
+	volume.Main()
 	m.Run()
 }
 
@@ -48,10 +50,10 @@ func BenchmarkKafka(b *testing.B) {
 			plan.Run(b, deadline, StartVtop(b, "vtop", ""), plain, syncing)
 		})
 	}
-	for _, how := range []setup{secureSetup} {
+	for _, how := range []setup{secureSetup, cloudSetup} {
 		if plan := all.only(how); len(plan.Rows) > 0 && !b.Failed() {
 			b.Run(plan.Rows[0].Name, func(b *testing.B) {
-				plain, syncing := startSecureApache(b, []string{b.TempDir(), b.TempDir(), b.TempDir()})
+				plain, syncing := startSecureApache(b, how)
 				warmProduction(b, plain, syncing, plan.Warm)
 				ours := build{name: "vtop"}.start(b, how)
 				plan.Run(b, time.Now().Add(ProductionLimit), ours, plain, syncing)

@@ -1,7 +1,6 @@
 package compare
 
 import (
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -52,6 +51,8 @@ func (e *entrant) cpu() time.Duration { return measure.CPU(e, e.system.PIDs()) }
 type cost struct {
 	phase     string
 	took, cpu time.Duration
+	// modelling is the CPU time of the models of volumes.
+	modelling time.Duration
 	// disk is valid if hasDisk is set.
 	disk    measure.DiskWork
 	hasDisk bool
@@ -63,13 +64,15 @@ func (e *entrant) phase(name string, work func()) cost {
 		defer e.record(name)()
 	}
 	compiled, steal := measure.WatchCompilers(e.system.PIDs()), measure.WatchSteal(e)
-	diskBefore, hasDisk := measure.ReadDiskWork(os.TempDir())
+	diskBefore, hasDisk := e.system.volumes.diskWork()
+	modelling := measure.CPU(e, e.system.volumes.pids())
 	others := e.pidsExcept(e.system.PIDs())
 	resting, own, began := measure.CPU(e, others), e.cpu(), time.Now()
 	work()
 	c := cost{phase: name, took: time.Since(began), cpu: e.cpu() - own, hasDisk: hasDisk}
+	c.modelling = measure.CPU(e, e.system.volumes.pids()) - modelling
 	resting = measure.CPU(e, others) - resting
-	disk, _ := measure.ReadDiskWork(os.TempDir())
+	disk, _ := e.system.volumes.diskWork()
 	c.disk = disk.Since(diskBefore)
 	e.column.steal = append(e.column.steal, steal())
 	e.column.resting = append(e.column.resting, 100*share(resting, c.took))

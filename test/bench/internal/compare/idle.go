@@ -47,8 +47,10 @@ func idling(sizes ...int32) func(*entrant) func() {
 			topics = append(topics, e.newIdleTopic(e.furtherServers(), ranges))
 		}
 		e.atEnd(func() { e.remove(topics[0].topic) })
+		length := e.length
+		e.length /= 10 // the first turn does not count
 		return func() {
-			defer func(own *System) { e.system = own }(e.system)
+			defer func(own *System) { e.system, e.length = own, length }(e.system)
 			for _, topic := range topics {
 				e.system = topic.system // the phases measure and profile these servers
 				topic.measure()

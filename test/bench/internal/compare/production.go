@@ -31,8 +31,9 @@ type shop struct {
 
 // production writes orders to a new topic in each turn: at two fixed rates, and then as fast as possible.
 func production(e *entrant) func() {
-	e.longTurn = 4 * e.length
+	e.longTurn = 5*time.Minute + 4*e.length // Kafka with sync can fall far behind
 	return func() {
+		e.system.volumes.trim(e)
 		topic := e.system.Create(TopicSpec{Ranges: keyedRanges})
 		defer e.remove(topic)
 		e.system.access.checkEnforced(e, topic.name)
@@ -110,6 +111,9 @@ func (s *shop) pace(perSecond int, length time.Duration) (delivered []time.Durat
 		time.Sleep(i*interval - time.Since(began))
 		s.send(s.producers[i%keyedProducers])
 	}
+	for _, p := range s.producers {
+		p.Flush()
+	}
 	return s.awaitGroups()
 }
 
@@ -159,5 +163,8 @@ func (e *entrant) noteDevice(c cost) {
 		e.note(c, "device writes/s", float64(c.disk.Writes)/c.took.Seconds())
 		e.note(c, "device flushes/s", float64(c.disk.Flushes)/c.took.Seconds())
 		e.note(c, "device MB/s", float64(c.disk.WrittenBytes)/1e6/c.took.Seconds())
+	}
+	if e.system.volumes != nil {
+		e.note(c, "the volumes' models, % of a CPU", 100*c.modelling.Seconds()/c.took.Seconds())
 	}
 }

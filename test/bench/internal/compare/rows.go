@@ -31,6 +31,7 @@ const (
 	needsVtop
 	needsNamespaces
 	needsLogins
+	needsVolumes // and logins
 	needsFurtherServers
 )
 
@@ -45,11 +46,16 @@ const (
 	plainSetup setup = iota
 	// secureSetup has TLS on every port, logins and ACLs.
 	secureSetup
+	// cloudSetup is secureSetup with the data of each server on a modelled cloud volume.
+	cloudSetup
 )
 
 func (r Row) setup() setup {
-	if r.needs == needsLogins {
+	switch r.needs {
+	case needsLogins:
 		return secureSetup
+	case needsVolumes:
+		return cloudSetup
 	}
 	return plainSetup
 }
@@ -57,7 +63,9 @@ func (r Row) setup() setup {
 func (s *System) meets(n need) bool {
 	switch n {
 	case needsLogins:
-		return s.access != nil
+		return s.access != nil && s.volumes == nil
+	case needsVolumes:
+		return s.volumes != nil
 	case needsCluster, needsTransactions:
 		return len(s.transactional) > 0
 	case needsRestarts:
@@ -104,6 +112,7 @@ var Rows = []Row{
 	{"roll", "a rolling restart under default clients", 3 * time.Second, 20, needsRestarts, rolling(apps.Clients)},
 	{"production", "keyed JSON for three groups, with TLS, logins and ACLs", 5 * time.Second, 20, needsLogins,
 		production},
+	{"production-cloud", "production on modelled cloud volumes", 5 * time.Second, 20, needsVolumes, production},
 	{"floors", "one record for each of 10,000 ranges", 0, 8, needsVtop, floors(10_000)},
 	{"start", "an empty cluster, until its first acknowledgement", 0, 4, needsVtop, starting},
 	{"silent", "a silent server under default clients", 0, 20, needsNamespaces, silencing(apps.Clients)},

@@ -27,6 +27,8 @@ type System struct {
 	transactional []string
 	// access is set instead if the servers have TLS, logins and ACLs. Their topics have only a name and Remove.
 	access *access
+	// volumes is set if the servers have their data on modelled cloud volumes.
+	volumes volumes
 	// warm, if set, runs before each row.
 	warm func(Row)
 	// beforeTransactions, if set, runs before each turn with transactions.

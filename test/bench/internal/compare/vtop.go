@@ -43,7 +43,7 @@ func (b build) start(t testing.TB, how setup) (system *System) {
 	if how == plainSetup {
 		return b.startPlain(t, options)
 	}
-	return b.startSecure(t, options)
+	return b.startSecure(t, options, mountVolumes(t, how))
 }
 
 func delaySyncs(t testing.TB, delay time.Duration) (wrap func(*harness.Node) []string) {
@@ -76,8 +76,12 @@ func (b build) startPlain(t testing.TB, options harness.Options) *System {
 }
 
 // startSecure follows docs/install.md to its end, and adds the users of the applications.
-func (b build) startSecure(t testing.TB, options harness.Options) *System {
+func (b build) startSecure(t testing.TB, options harness.Options, on volumes) *System {
 	options.TLS = true
+	if on != nil {
+		dirs := on.dirs(t)
+		options.Dir = func(i int) string { return dirs[i] }
+	}
 	c := harness.New(t, options)
 	for _, n := range c.Nodes {
 		base := filepath.Join(c.CertDir(), n.Name)
@@ -99,7 +103,7 @@ func (b build) startSecure(t testing.TB, options harness.Options) *System {
 	c.MustCtl("acl", "enforce", "--yes")
 	access := newAccess(t, c.Bootstrap(), filepath.Join(c.CertDir(), "ca.crt"))
 	return &System{
-		Name: b.name, PIDs: func() []int { return pidsOf(c) }, Dirs: dirsOf(c), access: access, cluster: c,
+		Name: b.name, PIDs: func() []int { return pidsOf(c) }, Dirs: dirsOf(c), access: access, volumes: on, cluster: c,
 		Create: func(spec TopicSpec) Topic {
 			return createKafkaTopic(t, access.seeds, spec, map[string]*string{}, access.login(adminUser)...)
 		},

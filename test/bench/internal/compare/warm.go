@@ -79,9 +79,10 @@ func repeat(t testing.TB, what string, total time.Duration, exercises []exercise
 		e := &entrant{TB: t, machine: &machine{t: t, systems: []*System{x.system}}, system: x.system,
 			length: min(x.length, time.Until(end))}
 		e.longTurn = e.length
+		e.guarded(func() { e.turn = x.prepare(e) }) // may raise longTurn
 		e.guarded(func() {
 			defer e.leave()
-			x.prepare(e)()
+			e.turn()
 		})
 	}
 }

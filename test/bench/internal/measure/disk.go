@@ -28,6 +28,12 @@ func (w DiskWork) Since(earlier DiskWork) DiskWork {
 		w.Flushes - earlier.Flushes, w.Busy - earlier.Busy}
 }
 
+// Plus returns the work of two devices together.
+func (w DiskWork) Plus(other DiskWork) DiskWork {
+	return DiskWork{w.ReadBytes + other.ReadBytes, w.WrittenBytes + other.WrittenBytes, w.Writes + other.Writes,
+		w.Flushes + other.Flushes, w.Busy + other.Busy}
+}
+
 // ReadDiskWork returns the counters of the device with a directory. Some file systems, such as ZFS, name no device.
 func ReadDiskWork(dir string) (work DiskWork, known bool) {
 	var stat unix.Stat_t
