@@ -28,7 +28,8 @@ func StartApacheSecure(_ inside.Key, t testing.TB, dirs []string, certs, passwor
 	cert, errCert := os.ReadFile(filepath.Join(certs, "broker.crt"))
 	key, errKey := os.ReadFile(filepath.Join(certs, "broker.key"))
 	pair, errPair := tls.X509KeyPair(cert, key)
-	if err := errors.Join(errCA, errCert, errKey, errPair, os.WriteFile(keyStore, append(key, cert...), 0o600)); err != nil {
+	errStore := os.WriteFile(keyStore, append(key, cert...), 0o600)
+	if err := errors.Join(errCA, errCert, errKey, errPair, errStore); err != nil {
 		t.Fatal(err)
 	}
 	roots := x509.NewCertPool()

@@ -48,7 +48,7 @@ type (
 
 var native = binary.NativeEndian
 
-// device is a FUSE file system that consists of one file. It serves one request at a time, as the loop device sends them.
+// device is a FUSE file system with only one file. It serves one request at a time, as the loop device sends them.
 type device struct {
 	throttle
 	fuse int
@@ -69,7 +69,8 @@ func mountDevice(base string, limits Limits) (*device, error) {
 		return nil, fmt.Errorf("open /dev/fuse: %w", err)
 	}
 	options := fmt.Sprintf("fd=%d,rootmode=%o,user_id=0,group_id=0,max_read=%d", fuse, unix.S_IFREG, maxRequestBytes)
-	if err := unix.Mount("volume", filepath.Join(base, deviceName), "fuse", unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
+	err = unix.Mount("volume", filepath.Join(base, deviceName), "fuse", unix.MS_NOSUID|unix.MS_NODEV, options)
+	if err != nil {
 		return nil, fmt.Errorf("mount: %w", err)
 	}
 	return &device{throttle: throttle{Limits: limits}, fuse: fuse, image: image}, nil

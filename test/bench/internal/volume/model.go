@@ -23,8 +23,8 @@ type order struct {
 
 // Main runs the model and exits, if this process was started as one.
 //
-// The model closes its standard output when it is ready, or writes there why it cannot start. It removes the volume when
-// its standard input ends, so also if its parent is killed.
+// The model closes its standard output when it is ready, or writes there why it cannot start. It removes the volume
+// when its standard input ends, so also if its parent is killed.
 func Main() {
 	text := os.Getenv(orderVariable)
 	if text == "" {

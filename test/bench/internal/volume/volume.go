@@ -48,7 +48,8 @@ func New(t testing.TB, limits Limits) (*Volume, error) {
 		return nil, err
 	}
 	// With lazy initialization, the kernel would write the tables during a measurement.
-	if err := run("mkfs.ext4", "-q", "-F", "-b", "4096", "-E", "lazy_itable_init=0,lazy_journal_init=0", device); err != nil {
+	const eager = "lazy_itable_init=0,lazy_journal_init=0"
+	if err := run("mkfs.ext4", "-q", "-F", "-b", "4096", "-E", eager, device); err != nil {
 		return nil, err
 	}
 	return v, run("mount", "-t", "ext4", "-o", "loop,noatime", device, v.Dir)
