@@ -41,8 +41,8 @@ func CreateTopic(t testing.TB, seeds []string, topic string, ranges int32, setti
 	login ...kgo.Opt,
 ) {
 	t.Helper()
-	client := newClient(t, seeds, append(slices.Concat(harness.ClientOptions(seeds), login), kgo.DefaultProduceTopic(topic),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))...)
+	client := newClient(t, seeds, append(slices.Concat(harness.ClientOptions(seeds), login),
+		kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))...)
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -60,7 +60,9 @@ func CreateTopic(t testing.TB, seeds []string, topic string, ranges int32, setti
 }
 
 // createKafkaTopic is System.Create for servers with Kafka's admin API. It adds to settings.
-func createKafkaTopic(t testing.TB, seeds []string, spec TopicSpec, settings map[string]*string, login ...kgo.Opt) Topic {
+func createKafkaTopic(t testing.TB, seeds []string, spec TopicSpec, settings map[string]*string,
+	login ...kgo.Opt,
+) Topic {
 	if spec.SegmentBytes > 0 {
 		settings["segment.bytes"] = new(strconv.Itoa(spec.SegmentBytes))
 	}
