@@ -27,6 +27,8 @@ type Config struct {
 	JournalInterval time.Duration
 	// JournalSize is the size of the write journal's two files together. Optional.
 	JournalSize int64
+	// MaxJournalSize is the size up to which the two files together grow while many ranges are busy. Optional.
+	MaxJournalSize int64
 	// OpenFiles and FlushParallel limit the file descriptors of the store; see storage.Options. Optional.
 	OpenFiles, FlushParallel int
 

@@ -56,6 +56,9 @@ type Options struct {
 	JournalDir string
 	// JournalBytes is the size of each of the write journal's two files. Default 16 MiB.
 	JournalBytes int64
+	// MaxJournalBytes lets each file grow up to this size while many logs are busy, from the level of
+	// feature.GrowingJournal. Default: the files keep the size of JournalBytes.
+	MaxJournalBytes int64
 	// JournalInterval is the time between two syncs of the write journal while many logs are busy, and their producers
 	// don't slow down for it. Default: the journal never waits.
 	JournalInterval time.Duration
@@ -130,6 +133,9 @@ func (o Options) withDefaults() (Options, error) {
 	case o.JournalBytes < writejournal.MinFileBytes || o.JournalBytes > writejournal.MaxFileBytes:
 		return o, fmt.Errorf("storage options: JournalBytes is %d, want %d to %d", o.JournalBytes,
 			writejournal.MinFileBytes, writejournal.MaxFileBytes)
+	case o.MaxJournalBytes < 0 || o.MaxJournalBytes > writejournal.MaxFileBytes:
+		return o, fmt.Errorf("storage options: MaxJournalBytes is %d, want 0 to %d", o.MaxJournalBytes,
+			writejournal.MaxFileBytes)
 	case o.LogBufferBytes < 0 || o.StoreBufferBytes < 0 || o.OpenFiles < 0 || o.FlushParallel < 0 ||
 		o.IndexBytes < 0 || o.MaxProducers < 0 || o.StageFiles < 0:
 		return o, errors.New("storage options: limits must not be negative")

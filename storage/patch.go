@@ -23,19 +23,33 @@ func (p patch) end() int64 { return p.pos + int64(len(p.data)) }
 func patchesOf(blocks []writejournal.Block, tag uint64) map[vtop.Offset][]patch {
 	slices.SortFunc(blocks, func(a, b writejournal.Block) int { return cmp.Compare(a.Pos, b.Pos) })
 	out := map[vtop.Offset][]patch{}
-	for _, b := range blocks {
+	for i, b := range blocks {
 		if b.Tag != tag {
 			continue
 		}
 		patches := out[b.Segment]
 		if n := len(patches); n > 0 && patches[n-1].end() == b.Pos {
 			last := &patches[n-1]
+			if cap(last.data)-len(last.data) < len(b.Data) {
+				last.data = slices.Grow(last.data, adjacentBytes(blocks[i:]))
+			}
 			last.data, last.durable = append(last.data, b.Data...), max(last.durable, b.Durable)
 		} else {
 			out[b.Segment] = append(patches, patch{b.Pos, slices.Clip(b.Data), b.Durable})
 		}
 	}
 	return out
+}
+
+// adjacentBytes returns the size of the first block, and of the blocks that continue it without a gap.
+func adjacentBytes(blocks []writejournal.Block) (bytes int) {
+	for _, b := range blocks {
+		if b.Segment != blocks[0].Segment || b.Pos != blocks[0].Pos+int64(bytes) {
+			break
+		}
+		bytes += len(b.Data)
+	}
+	return bytes
 }
 
 // patchedFile reads a file as it will be after replay.

@@ -103,6 +103,7 @@ func (s *Store) RescueJournaled(inside.Key) {
 
 // recycleLoop recycles the write journal when it asks for a new file and at regular times, until Close.
 func (s *Store) recycleLoop() {
+	r := newRecycler(s)
 	for due, ticks := s.writes.Due(), recycleTicks; ; {
 		began := time.Now()
 		select {
@@ -112,8 +113,7 @@ func (s *Store) recycleLoop() {
 		case <-time.After(time.Duration(ticks) * s.opt.TickInterval):
 		}
 		due, ticks = s.writes.Due(), recycleTicks
-		spread := time.Since(began) / recycleShare
-		err := s.writes.Recycle(func() error { return s.syncTails(spread) })
+		err := r.recycle(time.Now(), time.Since(began)/recycleShare)
 		if err != nil && s.stopped.Err() == nil {
 			s.log.Warn("failed to recycle the write journal; small writes may be slower until a retry succeeds", "error", err)
 			due, ticks = nil, recycleRetryTicks
@@ -128,14 +128,7 @@ func (s *Store) syncTails(spread time.Duration) (failed error) {
 	s.mu.Lock()
 	logs := slices.Collect(maps.Values(s.logs))
 	s.mu.Unlock()
-	tails := map[*Log]uint64{}
-	for _, l := range logs {
-		l.mu.Lock()
-		if r := l.flusher.rounds; r.synced < r.begun {
-			tails[l] = r.begun
-		}
-		l.mu.Unlock()
-	}
+	tails := unsyncedRounds(logs)
 	size := max(recycleParallel, min(len(tails)/recycleGroups, recycleGroups))
 	pause := min(spread*time.Duration(size)/time.Duration(len(tails)+1), recyclePause)
 	for i, group := range slices.Collect(slices.Chunk(slices.Collect(maps.Keys(tails)), size)) {
@@ -155,6 +148,19 @@ func (s *Store) syncTails(spread time.Duration) (failed error) {
 		}
 	}
 	return errors.Join(failed, s.salvage.Flush())
+}
+
+// unsyncedRounds returns the logs that need the write journal, each with the number of rounds that it has begun.
+func unsyncedRounds(logs []*Log) map[*Log]uint64 {
+	rounds := map[*Log]uint64{}
+	for _, l := range logs {
+		l.mu.Lock()
+		if r := l.flusher.rounds; r.synced < r.begun {
+			rounds[l] = r.begun
+		}
+		l.mu.Unlock()
+	}
+	return rounds
 }
 
 // waitSynced waits until the log no longer needs the write journal for its first rounds.

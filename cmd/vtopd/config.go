@@ -84,7 +84,6 @@ func defaults() config {
 			HealAfter:       10 * time.Minute,
 			DiskStallLimit:  10 * time.Second,
 			JournalInterval: 5 * time.Millisecond,
-			JournalSize:     usualJournal,
 			ScrubRate:       8 << 20,
 			RepairHold:      2 * time.Minute,
 			OffsetRetention: 7 * 24 * time.Hour,
@@ -184,8 +183,8 @@ func (c *config) checkJournal(refuse refuser) {
 	if c.JournalDir != "" && !filepath.IsAbs(c.JournalDir) { // vtopd recover must find it from any working directory
 		refuse("--journal-dir %s: want an absolute path", c.JournalDir)
 	}
-	if c.JournalSize < usualJournal || c.JournalSize > 512<<20 {
-		refuse("--journal-size %s: want 32MiB to 512MiB", sizeText(c.JournalSize))
+	if c.JournalSize != 0 && c.JournalSize < usualJournal || c.JournalSize > 512<<20 {
+		refuse("--journal-size %s: want 32MiB to 512MiB, or 0 to follow the load", sizeText(c.JournalSize))
 	}
 	if c.JournalInterval < 0 || c.JournalInterval > 10*time.Millisecond {
 		refuse("--journal-interval %s: want 0s to 10ms", c.JournalInterval)

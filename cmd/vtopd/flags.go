@@ -23,7 +23,7 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 	f.Var(input.DurationFlag(&c.JournalInterval), "journal-interval",
 		"time between syncs of the write journal above 4,000 small writes a second; 0s never waits, but needs more IOPS")
 	f.Var(input.SizeFlag(&c.JournalSize), "journal-size",
-		"size of the write journal; a larger one saves IOPS with many busy ranges, and takes up to four times as much memory")
+		"size of the write journal, which takes up to four times as much memory (0: 32 to 192 MiB, by the busy ranges)")
 	f.Var(input.TextFlag(&c.Rack), "rack", "failure domain of this node; replicas are spread over racks")
 	f.BoolVar(&c.requireRack, "require-rack", c.requireRack, "refuse to start if --rack is empty")
 	f.Var(input.TextFlag(&c.kafkaAddr), "kafka-addr", "listen address for Kafka clients, or several with commas")

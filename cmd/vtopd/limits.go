@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	// usualJournal is the default of --journal-size, and its minimum.
+	// usualJournal is the minimum of --journal-size. Without that flag, the journal grows from there to grownJournal.
 	usualJournal = 32 << 20
+	grownJournal = 192 << 20
 	// journalMemory is the most memory for each byte of the journal: buffers and garbage collection can each double it.
 	journalMemory = 4
 )
@@ -36,6 +37,7 @@ func fitProcessLimits(c *config, log hclog.Logger) (origin string) {
 			"LimitNOFILE", "open_files_limit", limit, "kafka_connections", c.kafka.MaxConnections,
 			"segment_files", c.OpenFiles)
 	}
+	c.allowJournalGrowth(min(usableMemory(os.DirFS("/")), debug.SetMemoryLimit(-1)))
 	if limit, ok := cgroupMemory(os.DirFS("/")); ok {
 		c.fitMemory(limit)
 		if asked := c.JournalSize; c.fitJournal(limit) {
@@ -64,10 +66,20 @@ func (c *config) fitFiles(limit int) (lowered bool) {
 	return lowered
 }
 
-// fitJournal leaves a quarter of the memory limit to journaled records, and reports whether that lowers the size.
+// largestJournal leaves a quarter of a memory limit to journaled records.
+func largestJournal(limit int64) int64 { return max(limit/4/journalMemory, usualJournal) }
+
+// allowJournalGrowth lets the journal follow the load within a memory limit, unless the operator has set its size.
+func (c *config) allowJournalGrowth(limit int64) {
+	if c.JournalSize == 0 {
+		c.JournalSize, c.MaxJournalSize = usualJournal, min(grownJournal, largestJournal(limit))
+	}
+}
+
+// fitJournal fits the journal into the memory limit, and reports whether that lowers the size.
 func (c *config) fitJournal(limit int64) (lowered bool) {
 	asked := c.JournalSize
-	c.JournalSize = min(asked, max(limit/4/journalMemory, usualJournal))
+	c.JournalSize = min(asked, largestJournal(limit))
 	return c.JournalSize < asked
 }
 
@@ -82,6 +94,18 @@ func (c *config) fitMemory(limit int64) {
 	if k.ResponseBytes == usual.ResponseBytes {
 		k.ResponseBytes = max(min(k.ResponseBytes, limit/16), int64(k.FetchBytes))
 	}
+}
+
+// usableMemory returns the memory of the machine, or the limit of the cgroup if that is lower. If both are unknown, it
+// returns a limit that is never reached.
+func usableMemory(root fs.FS) int64 {
+	limit, _ := cgroupMemory(root)
+	text, _ := fs.ReadFile(root, "proc/meminfo") // only Linux has it
+	var kib int64
+	if _, err := fmt.Sscanf(string(text), "MemTotal: %d kB", &kib); err == nil && kib > 0 {
+		return min(limit>>10, kib) << 10
+	}
+	return limit
 }
 
 // memoryLimitFiles has the limits of each cgroup controller; version 2 has no name. Above memory.high, the kernel does

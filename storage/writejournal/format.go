@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/codec"
@@ -114,27 +115,42 @@ func parseFile(data []byte, s salt) (blocks []Block, err error) {
 	}
 }
 
-// state is the content of StateFile: the salts of the files that the next start must replay, their size, and
+// state is the content of StateFile: the salts of the files that the next start must replay, their sizes, and
 // Config.Dir.
 type state struct {
 	salts [2]salt
-	size  int64
+	sizes [2]int64
 	dir   string
 }
 
+// twoSizes is the version of StateFile that has a size for each file. It needs feature.GrowingJournal. Version 1 has
+// one size for both.
+const twoSizes = 2
+
 func (s state) encode() []byte {
-	size := binary.BigEndian.AppendUint64(nil, uint64(s.size))
-	return codec.Encode(magicState, bytes.Join([][]byte{s.salts[0][:], s.salts[1][:], size, []byte(s.dir)}, nil))
+	version := uint32(codec.Version)
+	payload := binary.BigEndian.AppendUint64(slices.Concat(s.salts[0][:], s.salts[1][:]), uint64(s.sizes[0]))
+	if s.sizes[0] != s.sizes[1] {
+		version, payload = twoSizes, binary.BigEndian.AppendUint64(payload, uint64(s.sizes[1]))
+	}
+	return codec.EncodeVersion(magicState, version, append(payload, s.dir...))
 }
 
 func decodeState(data []byte) (state, error) {
-	payload, err := codec.Decode(magicState, data)
+	payload, version, err := codec.DecodeVersion(magicState, twoSizes, data)
 	if err != nil {
 		return state{}, err
 	}
-	if len(payload) < 24 {
-		return state{}, fmt.Errorf("%w: the payload has %d bytes, want at least 24", vtop.ErrDamaged, len(payload))
+	fixed := 24
+	if version == twoSizes {
+		fixed += 8
 	}
-	size := int64(binary.BigEndian.Uint64(payload[16:]))
-	return state{[2]salt{salt(payload), salt(payload[8:])}, size, string(payload[24:])}, nil
+	if len(payload) < fixed {
+		return state{}, fmt.Errorf("%w: the payload has %d bytes, want at least %d", vtop.ErrDamaged, len(payload), fixed)
+	}
+	sizes := [2]int64{int64(binary.BigEndian.Uint64(payload[16:])), int64(binary.BigEndian.Uint64(payload[fixed-8:]))}
+	if version == twoSizes && sizes[0] == sizes[1] {
+		return state{}, fmt.Errorf("%w: version %d has the size %d twice", vtop.ErrDamaged, version, sizes[0])
+	}
+	return state{[2]salt{salt(payload), salt(payload[8:])}, sizes, string(payload[fixed:])}, nil
 }

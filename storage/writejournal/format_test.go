@@ -54,7 +54,8 @@ func TestParseFile_SkipsOnlyBadBlocks(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	f.Add(encodeBlocks(testSalt, testBlock(0), testBlock(1)))
-	f.Add(state{[2]salt{testSalt}, MinFileBytes, "/journal"}.encode())
+	f.Add(state{[2]salt{testSalt}, [2]int64{MinFileBytes, MinFileBytes}, "/journal"}.encode())
+	f.Add(state{[2]salt{testSalt, {1}}, [2]int64{MinFileBytes, MaxFileBytes}, "/journal"}.encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if st, err := decodeState(data); err == nil && !bytes.Equal(st.encode(), data) {
 			t.Errorf("state %v has another encoding", st)

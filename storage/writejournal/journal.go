@@ -45,7 +45,7 @@ type Config struct {
 	// Dir is empty if the files are in DataDir. Otherwise they are in a subdirectory of Dir that is named after Storage,
 	// so that a node never overwrites the journal of another node.
 	Dir string
-	// FileBytes is the size of each file.
+	// FileBytes is the size of each new file. Resize can enlarge it later.
 	FileBytes int64
 	// CheckSpace returns an error if DataDir has no room for a new file.
 	CheckSpace func(bytes int64) error
@@ -74,6 +74,8 @@ type Journal struct {
 	// salts includes every salt that StateFile may contain, even after a failed write of it. Recycle changes it
 	// under mu.
 	salts [2]salt
+	// sizes are those of the files that are open or have a salt. Only that of a released file changes, under mu.
+	sizes [2]int64
 	// files are opened on first use. The active one belongs to the holder of writeMu.
 	files [2]vfs.File
 
@@ -128,8 +130,8 @@ func (j *Journal) Load() ([]Block, error) {
 	if err != nil {
 		return nil, err
 	}
-	j.salts = st.salts
-	blocks, skipped, err := j.cfg.readBlocks(st.salts, st.size)
+	j.salts, j.sizes = st.salts, st.sizes
+	blocks, skipped, err := j.cfg.readBlocks(st.salts, st.sizes)
 	if err == nil {
 		j.removeEarlier()
 	}
@@ -156,7 +158,7 @@ func Read(fsys vfs.FS, dataDir string, id vtop.StorageID) ([]Block, error) {
 		return nil, err
 	}
 	cfg.Dir = st.dir
-	blocks, _, err := cfg.readBlocks(st.salts, st.size)
+	blocks, _, err := cfg.readBlocks(st.salts, st.sizes)
 	return blocks, err
 }
 
@@ -175,9 +177,9 @@ func (c *Config) readState() (st state, err error) {
 // Blocks reads the unreleased files. The result is in no particular order.
 func (j *Journal) Blocks() ([]Block, error) {
 	j.mu.Lock()
-	salts := j.salts
+	salts, sizes := j.salts, j.sizes
 	j.mu.Unlock()
-	blocks, skipped, err := j.cfg.readBlocks(salts, j.cfg.FileBytes)
+	blocks, skipped, err := j.cfg.readBlocks(salts, sizes)
 	return blocks, errors.Join(skipped, err)
 }
 
@@ -218,10 +220,10 @@ func (j *Journal) run(r *round) {
 	j.mu.Lock()
 	j.forming = nil
 	j.mu.Unlock()
-	r.written = j.active != none && j.files[j.active] != nil && j.pos+int64(len(r.blocks)) <= j.cfg.FileBytes
+	r.written = j.active != none && j.files[j.active] != nil && j.pos+int64(len(r.blocks)) <= j.sizes[j.active]
 	r.durable, j.used = r.written && j.write(r.blocks), true
 	// Ask for the next file early, so that writes still fit in this one while Recycle prepares it.
-	if !r.durable || j.pos > j.cfg.FileBytes/8*7 {
+	if !r.durable || j.isNearlyFull() {
 		j.due.Send()
 	}
 	j.writeMu.Unlock()
@@ -232,6 +234,9 @@ func (j *Journal) run(r *round) {
 		close(r.done)
 	}
 }
+
+// isNearlyFull requires writeMu.
+func (j *Journal) isNearlyFull() bool { return j.active != none && j.pos > j.sizes[j.active]/8*7 }
 
 // write appends encoded blocks to the active file and syncs it. The caller holds writeMu.
 func (j *Journal) write(blocks []byte) (durable bool) {

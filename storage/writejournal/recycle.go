@@ -79,7 +79,7 @@ func (j *Journal) isIntact(file int) (bool, error) {
 		return false, err
 	}
 	size, err := j.files[file].Size()
-	return size == j.cfg.FileBytes, err
+	return size == j.sizes[file], err
 }
 
 // InUse reports whether the next start would have to replay a file.
@@ -126,8 +126,8 @@ func (j *Journal) activate(file int) {
 	}
 }
 
-// prepare gives a released file a new salt. The salt is durable in the file before StateFile names it, and in
-// StateFile before any block has it.
+// prepare gives a released file a new salt. The salt and the size are durable in the file before StateFile names
+// them, and in StateFile before any block has the salt.
 func (j *Journal) prepare(file int) error {
 	var s salt
 	_, _ = rand.Read(s[:]) // it never fails
@@ -143,14 +143,19 @@ func (j *Journal) prepare(file int) error {
 		err = j.files[file].SyncData()
 	}
 	if err != nil {
-		j.closeFile(file)
-		_ = j.cfg.FS.Remove(j.cfg.path(file)) // frees its space if possible
+		j.discard(file)
 		return err
 	}
 	j.mu.Lock()
 	j.salts[file] = s
 	j.mu.Unlock()
 	return j.writeState(j.salts)
+}
+
+// discard abandons a released file after an error, and frees its space if possible.
+func (j *Journal) discard(file int) {
+	j.closeFile(file)
+	_ = j.cfg.FS.Remove(j.cfg.path(file))
 }
 
 // create creates a journal file, unless it is still open from its previous use. It fills the file with zeros, because a
@@ -174,29 +179,30 @@ func (j *Journal) create(file int) error {
 		return err
 	}
 	j.files[file] = f
-	if err := j.fill(f); err != nil {
+	j.setSize(file, j.cfg.FileBytes)
+	if err := j.fill(f, 0, j.cfg.FileBytes); err != nil {
 		return err
 	}
 	return fsys.SyncDir(j.Dir())
 }
 
-// fill writes the zeros of a new file.
-func (j *Journal) fill(f vfs.File) error {
+// fill writes zeros between two positions of a file.
+func (j *Journal) fill(f vfs.File, from, to int64) error {
 	// Larger writes would make Linux cache the file in larger units, and each sync has to process an entire unit.
 	page := make([]byte, pageSize)
-	var pos, end int64
+	pos, end := from, from
 	write := func(bytes int64) error {
 		for end += bytes; pos < end; pos += pageSize {
-			if _, err := f.WriteAt(page[:min(pageSize, j.cfg.FileBytes-pos)], pos); err != nil {
+			if _, err := f.WriteAt(page[:min(pageSize, to-pos)], pos); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	if j.cfg.WriteLarge == nil {
-		return write(j.cfg.FileBytes)
+		return write(to - from)
 	}
-	return j.cfg.WriteLarge(j.cfg.FileBytes, write, f.SyncData)
+	return j.cfg.WriteLarge(to-from, write, f.SyncData)
 }
 
 // release durably ends the use of all files except the active one.
@@ -218,7 +224,15 @@ func (j *Journal) release() error {
 	return nil
 }
 
+// writeState records two different sizes only if both files are in use.
 func (j *Journal) writeState(salts [2]salt) error {
-	st := state{salts, j.cfg.FileBytes, j.cfg.Dir}
+	st := state{salts, [2]int64{j.cfg.FileBytes, j.cfg.FileBytes}, j.cfg.Dir}
+	for i, s := range salts {
+		if s.inUse() {
+			if st.sizes[i] = j.sizes[i]; !salts[1-i].inUse() {
+				st.sizes[1-i] = j.sizes[i]
+			}
+		}
+	}
 	return vfs.WriteFileAtomic(j.cfg.FS, filepath.Join(j.cfg.DataDir, StateFile), st.encode())
 }

@@ -68,6 +68,11 @@ func fillRanges(b *testing.B, c *harness.Cluster, ranges, records, size int) {
 
 // timeStart starts the node, and waits until the end offsets of its ranges add up to the number of records.
 func timeStart(b *testing.B, c *harness.Cluster, records int) string {
+	return timeStartUntil(b, c, func(found, _ int) bool { return found == records })
+}
+
+// timeStartUntil starts the node, and waits until done accepts the sum of the end offsets and the number of answers.
+func timeStartUntil(b *testing.B, c *harness.Cluster, done func(found, answers int) bool) string {
 	began := time.Now()
 	c.Nodes[0].Start()
 	c.Nodes[0].WaitReady()
@@ -81,10 +86,14 @@ func timeStart(b *testing.B, c *harness.Cluster, records int) string {
 		ctx, cancel := context.WithTimeout(b.Context(), 10*time.Second)
 		defer cancel()
 		ends, err := kadm.NewClient(client).ListEndOffsets(ctx, "restart")
-		found := 0
-		ends.Each(func(end kadm.ListedOffset) { found += int(max(end.Offset, 0)) })
-		if found != records {
-			return fmt.Errorf("found %d of %d records: %v", found, records, err)
+		found, answers := 0, 0
+		ends.Each(func(end kadm.ListedOffset) {
+			if end.Err == nil && end.Offset >= 0 {
+				found, answers = found+int(end.Offset), answers+1
+			}
+		})
+		if !done(found, answers) {
+			return fmt.Errorf("found %d records in %d ranges: %v", found, answers, err)
 		}
 		return nil
 	})

@@ -109,6 +109,8 @@ const (
 	FixedStarts
 	// CutOverPoints are the bounds of a cut-over in a restored range, and version 8 of a point.
 	CutOverPoints
+	// GrowingJournal is version 2 of the write journal's state, with a size for each file.
+	GrowingJournal
 )
 
 // The levels of this build.
@@ -185,6 +187,7 @@ var table = [...]struct {
 	UnreadInRecoveries: {16, "unread-in-recoveries", "records that a recovery gives up count as never read"},
 	FixedStarts:        {16, "fixed-starts", "a share group begins in all its topics together, and at 0 in a new one"},
 	CutOverPoints:      {16, "cut-over-points", "a backup keeps the offsets at which an import had its cut-over"},
+	GrowingJournal:     {16, "growing-journal", "the write journal grows with the number of busy ranges"},
 }
 
 // All returns the features, ordered by level.
