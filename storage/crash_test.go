@@ -125,6 +125,10 @@ func TestCrashSweep_WriteJournal(t *testing.T) {
 			t.Parallel()
 			sweepWith(t, seed+100, checkKilled, journaling)
 		})
+		t.Run(fmt.Sprintf("resized, seed=%d", seed), func(t *testing.T) {
+			t.Parallel()
+			sweepWith(t, seed+200, checkKilled, journaling, resizing)
+		})
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
@@ -103,6 +104,10 @@ func (w *world) do() {
 		if w.flush(tw, l); w.rng.IntN(3) == 0 {
 			w.step = "recycle"
 			ok(w.t, w.s.recycle())
+			if opt := w.s.opt; opt.MaxJournalBytes > 0 { // see resizing
+				w.step = "resize"
+				ok(w.t, w.s.writes.Resize(bg, inside.Key{}, opt.JournalBytes+w.rng.Int64N(opt.MaxJournalBytes-opt.JournalBytes)))
+			}
 		}
 		return
 	}

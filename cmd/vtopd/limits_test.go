@@ -81,3 +81,31 @@ func TestFitJournal(t *testing.T) {
 		}
 	}
 }
+
+func TestAllowJournalGrowth(t *testing.T) {
+	for _, mib := range []struct{ asked, limit, size, most int64 }{
+		{0, 256, 32, 32}, {0, 1024, 32, 64}, {0, 1 << 20, 32, 192}, {32, 1 << 20, 32, 0}, {64, 1 << 20, 64, 0},
+	} {
+		c := defaults()
+		c.JournalSize += mib.asked << 20
+		if c.allowJournalGrowth(mib.limit << 20); c.JournalSize != mib.size<<20 || c.MaxJournalSize != mib.most<<20 {
+			t.Errorf("%+v: got %d to %d bytes", mib, c.JournalSize, c.MaxJournalSize)
+		}
+	}
+}
+
+func TestUsableMemory(t *testing.T) {
+	for _, c := range []struct {
+		meminfo, cgroup string
+		want            int64
+	}{
+		{"MemTotal:        2048 kB\nMemFree: 1 kB\n", "max", 2 << 20}, {"MemTotal: 2048 kB\n", "1048576", 1 << 20},
+		{"MemTotal: 2048 kB\n", "4194304", 2 << 20}, {"", "1048576", 1 << 20}, {"", "", 1 << 60},
+	} {
+		root := fstest.MapFS{"proc/meminfo": {Data: []byte(c.meminfo)}, "proc/self/cgroup": {Data: []byte("0::/\n")},
+			"sys/fs/cgroup/memory.max": {Data: []byte(c.cgroup)}}
+		if got := usableMemory(root); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}

@@ -35,6 +35,24 @@ func TestFormat_Golden(t *testing.T) {
 	}
 }
 
+// Files of one size keep version 1, which every release reads.
+func TestState_Golden(t *testing.T) {
+	const salts = "7465737473616c74" + "0100000000000000"
+	for want, sizes := range map[string][2]int64{
+		"00000001" + "0000001a" + salts + "0000000000003000" + "2f6a":                      {0x3000, 0x3000},
+		"00000002" + "00000022" + salts + "0000000000003000" + "0000000000005000" + "2f6a": {0x3000, 0x5000},
+	} {
+		st := state{[2]salt{testSalt, {1}}, sizes, "/j"}
+		data := st.encode()
+		if got := hex.EncodeToString(data[len(magicState) : len(data)-4]); got != want {
+			t.Errorf("the state is %s, want %s", got, want)
+		}
+		if got, err := decodeState(data); err != nil || got != st {
+			t.Errorf("got %v and error %v, want %v", got, err, st)
+		}
+	}
+}
+
 // A changed byte costs only its own block, and a block from an earlier use of the file is never returned.
 func TestParseFile_SkipsOnlyBadBlocks(t *testing.T) {
 	blocks := []Block{testBlock(0), testBlock(1), testBlock(2)}

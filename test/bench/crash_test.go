@@ -4,13 +4,13 @@ package bench
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -25,8 +25,8 @@ import (
 )
 
 // BenchmarkCostCrashUnderLoad writes 10 MB/s to one node, and kills it when its write journal has the most to replay.
-// It prints the peak memory, the size of the journal, and the time of the next start, for this build and the latest
-// release. The start is measured with the page cache that the node has left, or with none of its files in the cache.
+// It prints the costs of that load and the time of the next start, for the latest release and this build. The start is
+// measured with the page cache that the node has left, or with none of its files in the cache.
 func BenchmarkCostCrashUnderLoad(b *testing.B) {
 	for _, ranges := range []int{12, 1000} {
 		for _, cache := range []string{"warm", "cold"} {
@@ -45,7 +45,11 @@ func crashUnderLoad(b *testing.B, name, bin string, ranges int, cache string) {
 	store := filepath.Join(node.Dir, "store")
 	c.MustCtl("topic", "create", "restart", "--ranges", strconv.Itoa(ranges), "--replicas", "1")
 	stop := writeSteadily(b, c, ranges)
-	time.Sleep(25 * time.Second) // until the journal has its final size
+	time.Sleep(15 * time.Second) // until the journal has its final size
+	const measured = 15
+	before, _ := measure.ReadDiskWork(store)
+	time.Sleep(measured * time.Second)
+	after, _ := measure.ReadDiskWork(store)
 	awaitJournalFiles(b, store, 1)
 	awaitJournalFiles(b, store, 2) // one file is full, and its segments are not synced yet
 	peak := node.PeakRSS()
@@ -62,8 +66,8 @@ func crashUnderLoad(b *testing.B, name, bin string, ranges int, cache string) {
 		measure.Evict([]string{node.Dir}, 0)
 	}
 	took := timeStartUntil(b, c, func(found, answers int) bool { return found >= acknowledged && answers == ranges })
-	fmt.Printf("%d ranges, %s: peak memory %d MiB, journal %d MiB; %s start: %s, peak memory %d MiB\n", ranges, name,
-		peak>>20, journal>>20, cache, took, node.PeakRSS()>>20)
+	fmt.Printf("%d ranges, %s: %d disk writes/s, peak memory %d MiB, journal %d MiB; %s start: %s, peak memory %d MiB\n",
+		ranges, name, after.Since(before).Writes/measured, peak>>20, journal>>20, cache, took, node.PeakRSS()>>20)
 	node.Stop(time.Minute)
 }
 
@@ -110,7 +114,7 @@ func awaitJournalFiles(b *testing.B, store string, want int) {
 		}
 		used := 0
 		for salt := range slices.Chunk(data[:16], 8) {
-			if strings.Trim(string(salt), "\x00") != "" {
+			if binary.BigEndian.Uint64(salt) != 0 {
 				used++
 			}
 		}
