@@ -42,7 +42,7 @@ func (c *Config) readBlocks(salts [2]salt, sizes [2]int64) (all []Block, skipped
 	return append(blocks[0], blocks[1]...), cmp.Or(unread[0], unread[1]), failed
 }
 
-// readFile returns the intact blocks of one file, which must have the wanted size.
+// readFile returns the intact blocks of one file, which must have the expected size.
 func readFile(fsys vfs.FS, name string, s salt, want int64) (blocks []Block, skipped, err error) {
 	data, size, err := readUsed(fsys, name, s)
 	if err != nil {
