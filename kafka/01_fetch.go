@@ -39,7 +39,8 @@ import (
 //     leader (KIP-951). The fields added in v15 and v18 are for replicas and are ignored.
 //   - A range without news for the client is not read again (fetch_set.go). From v7, a client may open a fetch session
 //     (KIP-227), which leaves such ranges out of requests and responses. A session ends with its connection. Its
-//     responses list first the ranges that have waited longest for their turn.
+//     responses list first the ranges that have waited longest for their turn. They also have those that the request
+//     lists, and always at least one.
 //   - As for Produce, the node catches up with the metadata before it rejects a range that it does not lead or know.
 //   - If this node is being promoted for a range and has nothing else to return, the request waits up to
 //     Config.LeaderWait.
@@ -67,7 +68,7 @@ type fetch struct {
 	turn   turn
 	detour fetchDetour
 	// set is nil if every range is read. Otherwise entries has the ranges of the response, and asleep counts those that
-	// are not read. In an incremental fetch, req lists the others.
+	// are not read. In an incremental fetch, req lists only the entries.
 	set         *fetchset.Set
 	entries     []*fetchset.Entry
 	asleep      int

@@ -188,9 +188,10 @@ func TestFetchSet_ReadsNoIdleRange(t *testing.T) {
 			c.fill(t, "t", index, 1, 10)
 			_, resp := client.conn.receive(t, req)
 			listed := client.take(resp)
-			if want := map[bool]int{true: 1, false: ranges}[sessions]; len(listed) != want ||
+			// A session also lists the range whose offset the request has changed.
+			if sessions && len(listed) > 2 || !sessions && len(listed) != ranges ||
 				client.knows[place{"t", index}].records == "" {
-				t.Fatalf("sessions %v: the response has %d ranges, want %d and the new record", sessions, len(listed), want)
+				t.Fatalf("sessions %v: the response has %d ranges, and %+v", sessions, len(listed), client.knows[place{"t", index}])
 			}
 			client.advance()
 		}
@@ -228,7 +229,7 @@ func TestFetchSet_WakesForWhatConcernsAllRanges(t *testing.T) {
 			c := newFakeCluster(t, 1, func(cfg *Config) { cfg.LeaderWait = 1 })
 			c.topic("t", 2)
 			client := newSetClient(t, c, true).want("t", 2)
-			if client.poll(); len(client.poll()) > 0 {
+			if client.poll(); len(client.poll()) > 1 {
 				t.Fatal("the ranges don't sleep")
 			}
 			tc.change(c)
@@ -339,5 +340,42 @@ func TestFetchSet_ServesClientsWithoutRoom(t *testing.T) {
 	client.sessions = false // take demands that
 	if len(client.take(resp)) != 4 || client.knows[place{"t", 3}].records == "" || room.Used() != 0 {
 		t.Errorf("got %+v with %d of the room used, want all ranges and 0", client.knows, room.Used())
+	}
+}
+
+// Java 4.0 and 4.1 with group.protocol=consumer fetch again only after a response with a range, or after seconds.
+func TestFetchSession_EveryResponseHasARange(t *testing.T) {
+	c := newFakeCluster(t, 1, nil)
+	c.topic("t", 4)
+	client := newSetClient(t, c, true).want("t", 4)
+	client.wait = 1
+	client.poll()
+	for len(client.wants) > 0 {
+		client.poll()
+		listed := client.poll()
+		if len(listed) != 1 {
+			t.Fatalf("an idle session lists %v, want one range", listed)
+		}
+		delete(client.wants, listed[0])
+	}
+}
+
+// Java drops a range's part of a response after a seek, and would report a negative lag until the next record.
+func TestFetchSession_RepeatsTheMarksAfterASeek(t *testing.T) {
+	c := newFakeCluster(t, 1, nil)
+	c.topic("t", 3)
+	client := newSetClient(t, c, true).want("t", 3)
+	client.poll()
+	for index := range int32(3) {
+		c.fill(t, "t", index, 1, 10)
+	}
+	client.poll()
+	client.advance()
+	clear(client.knows)
+	client.poll()
+	for at := range client.wants {
+		if client.knows[at].high != 1 {
+			t.Errorf("got %+v for %v, want the high watermark 1", client.knows[at], at)
+		}
 	}
 }

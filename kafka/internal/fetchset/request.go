@@ -132,10 +132,33 @@ func (s *Set) Continue(req *kmsg.FetchRequest) *kerr.Error {
 				s.Clear()
 				return kerr.FetchSessionIDNotFound
 			}
+			s.owe(e)
 			known = e.topic
 		}
 	}
 	s.forget(req.ForgottenTopics)
+	if e := s.oneEntry(); e != nil {
+		s.owe(e)
+	}
+	return nil
+}
+
+// owe puts a range into the next response. The next Settle compares its marks with its leader's (I7).
+func (s *Set) owe(e *Entry) {
+	s.rouse(e)
+	e.owed = true
+}
+
+// oneEntry returns one entry, if possible one that is due. It returns nil if the set is empty.
+func (s *Set) oneEntry() *Entry {
+	if len(s.due) > 0 {
+		return s.due[0]
+	}
+	for _, t := range s.topics {
+		for _, e := range t.entries {
+			return e
+		}
+	}
 	return nil
 }
 
@@ -178,7 +201,7 @@ func (s *Set) put(t *topic, named *kmsg.FetchRequestTopic, p *kmsg.FetchRequestT
 		return nil
 	case e == nil:
 		e = &Entry{topic: t, ask: askOf(p), told: quiet.Unknown, seen: quiet.Unknown, request: s.request - 1}
-		t.entries[p.Partition], s.awake = e, append(s.awake, e)
+		t.entries[p.Partition], s.due = e, append(s.due, e)
 		s.ranges++
 	case e.ask != askOf(p):
 		e.ask = askOf(p)
@@ -203,7 +226,7 @@ func (s *Set) remove(e *Entry) {
 }
 
 func (s *Set) dropRemoved() {
-	s.awake = slices.DeleteFunc(s.awake, func(e *Entry) bool { return e.removed })
+	s.due = slices.DeleteFunc(s.due, func(e *Entry) bool { return e.removed })
 	s.rouseChanged() // so that it holds no removed entry
 	s.shrink()
 }
@@ -218,7 +241,7 @@ func (s *Set) shrink() {
 		t.entries, topics[key] = maps.Collect(maps.All(t.entries)), t
 	}
 	s.topics, s.removals = topics, 0
-	s.awake, s.listed = slices.Clone(s.awake), slices.Clone(s.listed)
+	s.due, s.listed = slices.Clone(s.due), slices.Clone(s.listed)
 	s.changes.topics, s.changes.ranges = nil, nil
 	s.mu.Lock()
 	s.rung = slices.Clone(s.rung)

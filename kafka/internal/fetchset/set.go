@@ -7,6 +7,10 @@
 // A fetch session (KIP-227) is the permission to leave the sleeping ranges out of requests and responses. It belongs to
 // its connection, so no cache of sessions has to evict any. Without a session, a request is compared with the previous
 // one, and the response repeats the marks of the sleeping ranges.
+//
+// A session's response repeats the marks of a sleeping range in two cases, which Java needs. The request has changed the
+// range, because a seek drops the previous response. Or the response would have no range, because the consumer protocol
+// of Java 4.0 and 4.1 then fetches again only after seconds.
 package fetchset
 
 import (
@@ -38,8 +42,10 @@ type Set struct {
 	topics map[Topic]*topic
 	// ranges counts the entries, and removals those that were removed since shrink.
 	ranges, removals int
-	// awake is in the order of an incremental response.
-	awake []*Entry
+	// due has the entries that are awake or owed, in the order of an incremental response.
+	due []*Entry
+	// awake counts the entries that the latest Settle has left awake.
+	awake int
 	// listed has the entries of a full request, in its order, and request counts those requests.
 	listed  []*Entry
 	request uint32
@@ -74,6 +80,8 @@ type Entry struct {
 	// leader is that of the range when it last fell asleep, or nil.
 	leader quiet.Leader
 	asleep bool
+	// owed is set if the next response has the range even while it sleeps.
+	owed bool
 	// heard is the range that the node reports on, if listening is set.
 	heard     vtop.Range
 	listening bool
@@ -100,11 +108,11 @@ func New(node quiet.Node, room *Room) *Set {
 // Wake gets a signal when a range may have changed since the last Settle.
 func (s *Set) Wake() chan struct{} { return s.wake }
 
-// Asleep returns the number of sleeping ranges.
-func (s *Set) Asleep() int { return s.ranges - len(s.awake) }
+// Asleep returns the number of ranges that the latest Settle has left asleep.
+func (s *Set) Asleep() int { return s.ranges - s.awake }
 
 // Awake returns the number of the other ranges.
-func (s *Set) Awake() int { return len(s.awake) }
+func (s *Set) Awake() int { return s.awake }
 
 // Changed implements quiet.Listener.
 func (e *Entry) Changed() {
@@ -127,16 +135,19 @@ func (e *Entry) Sleeps() (quiet.Marks, bool) { return e.told, e.asleep }
 // Saw notes the result of a pass for a range that is awake. The marks are quiet.Unknown for an error or a referral.
 func (e *Entry) Saw(marks quiet.Marks, records bool) { e.seen, e.served = marks, records }
 
+func (e *Entry) isDue() bool { return !e.asleep || e.owed }
+
 func (s *Set) rouse(e *Entry) {
-	if e.asleep {
-		e.asleep, s.awake = false, append(s.awake, e)
+	if !e.isDue() {
+		s.due = append(s.due, e)
 	}
+	e.asleep = false
 }
 
 // Distrust keeps every range awake until it has been in a response again.
 func (s *Set) Distrust() {
 	s.rouseAll()
-	for _, e := range s.awake {
+	for _, e := range s.due {
 		e.told = quiet.Unknown
 	}
 }
@@ -159,21 +170,25 @@ func (s *Set) Settle(now time.Time, find Finder) (covered bool) {
 		s.rouseAll()
 		s.recheckAt = now.Add(Recheck)
 	}
-	covered = true
+	covered, s.awake = true, 0
 	var found *topic
 	var id vtop.TopicID
 	var ranges int32
-	s.awake = slices.DeleteFunc(s.awake, func(e *Entry) bool {
+	s.due = slices.DeleteFunc(s.due, func(e *Entry) bool {
+		if e.asleep {
+			return false
+		}
 		if e.topic != found {
 			found = e.topic
 			id, ranges = find(found.Topic)
 		}
 		if e.ask.index < 0 || e.ask.index >= ranges {
 			covered = false
-			return false
+		} else if s.listen(e, vtop.Range{Topic: id, Index: e.ask.index}); s.lull(e) {
+			return !e.owed
 		}
-		s.listen(e, vtop.Range{Topic: id, Index: e.ask.index})
-		return s.lull(e)
+		s.awake++
+		return false
 	})
 	return covered
 }
@@ -226,21 +241,24 @@ func (s *Set) lull(e *Entry) bool {
 // Sent notes that the results of the latest pass are on their way to the client. The ranges that had records go to the
 // end of the order, so that a limit does not always cut the same ones.
 func (s *Set) Sent() {
-	for _, e := range s.awake {
-		e.told = e.seen
-	}
+	s.due = slices.DeleteFunc(s.due, func(e *Entry) bool {
+		if e.owed = false; !e.asleep {
+			e.told = e.seen
+		}
+		return e.asleep
+	})
 	if s.session.id == 0 {
 		return
 	}
-	waiting, served := s.awake[:0], s.listed[:0] // the request that listed describes is over
-	for _, e := range s.awake {
+	waiting, served := s.due[:0], s.listed[:0] // the request that listed describes is over
+	for _, e := range s.due {
 		if e.served {
 			served = append(served, e)
 		} else {
 			waiting = append(waiting, e)
 		}
 	}
-	s.awake = append(waiting, served...)
+	s.due = append(waiting, served...)
 	clear(served)
 	s.listed = served[:0]
 }
@@ -248,18 +266,18 @@ func (s *Set) Sent() {
 // Entries returns the entries of a response in its order: all for a full request, else those of Changes.
 func (s *Set) Entries() []*Entry {
 	if s.session.incremental {
-		return s.awake
+		return s.due
 	}
 	return s.listed
 }
 
-// Changes returns the ranges that are awake, in the form of a request. The result is valid until the next call.
+// Changes returns the ranges of an incremental response, in the form of a request. The result is valid until the next call.
 func (s *Set) Changes() []kmsg.FetchRequestTopic {
 	c := &s.changes
-	c.topics, c.ranges = c.topics[:0], slices.Grow(c.ranges[:0], len(s.awake))
+	c.topics, c.ranges = c.topics[:0], slices.Grow(c.ranges[:0], len(s.due))
 	first := 0
-	for i, e := range s.awake {
-		if i == 0 || e.topic != s.awake[i-1].topic {
+	for i, e := range s.due {
+		if i == 0 || e.topic != s.due[i-1].topic {
 			c.topics, first = append(c.topics, kmsg.FetchRequestTopic{Topic: e.topic.Name, TopicID: e.topic.ID}), i
 		}
 		c.ranges = append(c.ranges, kmsg.FetchRequestTopicPartition{Partition: e.ask.index, FetchOffset: e.ask.offset,
