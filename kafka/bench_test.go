@@ -109,40 +109,6 @@ func BenchmarkFetch(b *testing.B) {
 	}
 }
 
-// quietNode has records in the first range only.
-type quietNode struct{ *sinkNode }
-
-func (n *quietNode) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error) {
-	if r.Index != 0 {
-		return vtop.FetchResult{Dst: dst, HighWatermark: 10}, nil
-	}
-	return n.sinkNode.Fetch(r, spec, dst)
-}
-
-// BenchmarkFetch_QuietRanges fetches many ranges of which only one has records. It shows how much fetch sessions
-// could save.
-func BenchmarkFetch_QuietRanges(b *testing.B) {
-	for _, ranges := range []int{1, 10, 100, 1000} {
-		b.Run(fmt.Sprint(ranges), func(b *testing.B) {
-			s := sinkServer(b, int32(ranges), batch.Build(batch.Spec{Records: []batch.Record{{Value: make([]byte, 1000)}}}))
-			s.node = &quietNode{s.node.(*sinkNode)}
-			req := fetchByID(17, sinkTopic(s), 0, 0)
-			for i := 1; i < ranges; i++ {
-				p := req.Topics[0].Partitions[0]
-				p.Partition, p.FetchOffset = int32(i), 10
-				req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
-			}
-			frame := encodeRequest(req, 1)
-			w := &wire{nullConn: nullConn{&sameFrame{frame: frame, left: b.N}}}
-			b.ReportAllocs()
-			b.ResetTimer()
-			s.firstPortConn(w, "bench").serve()
-			b.ReportMetric(float64(len(frame)), "B-asked/op")
-			b.ReportMetric(float64(w.written)/float64(b.N), "B-answered/op")
-		})
-	}
-}
-
 // The allocations of a request must not depend on the number or size of its batches.
 func TestProduce_AllocatesNothingForEachBatch(t *testing.T) {
 	if raceEnabled {
