@@ -28,13 +28,22 @@ func (r *recycler) recycle(now time.Time, spread time.Duration) error {
 	}
 	use := journalsize.Use{Ranges: len(unsyncedRounds(s.allLogs()))}
 	use.Bytes, use.NearlyFull = s.writes.Filled(inside.Key{})
+	if r.room() <= 0 { // Recycle writes a small file, which fails on a full disk
+		r.resize(r.sizer.Least)
+	}
 	if err := s.writes.Recycle(syncTails); err != nil {
 		return err
 	}
-	if err := s.writes.Resize(s.stopped, inside.Key{}, r.sizer.Next(now, use, r.room())); err != nil {
+	r.resize(r.sizer.Next(now, use, r.room()))
+	return nil
+}
+
+// resize brings the released files closer to a size.
+func (r *recycler) resize(size int64) {
+	s := r.store
+	if err := s.writes.Resize(s.stopped, inside.Key{}, size); err != nil {
 		s.log.Warn("failed to resize the write journal; it continues with its smallest size", "error", err)
 	}
-	return nil
 }
 
 // room returns the free space above the reserve. The data disk always counts, because JournalDir may be on it.

@@ -126,6 +126,24 @@ func TestRecycler_ShrinksOnANearlyFullDisk(t *testing.T) {
 	j.checkAfterPowerCut()
 }
 
+// Another program has taken the last byte, so the journal can record a release only after it has returned some space.
+func TestRecycler_ShrinksOnAFullDisk(t *testing.T) {
+	j := newJournaled(t, 30, growing)
+	ok(t, j.s.SetLevel(feature.GrowingJournal.Level()))
+	r := newRecycler(j.s)
+	j.load(r)
+	j.wantSizes(mostJournal)
+	ok(t, j.write(0, 1, 100))
+	free, total, err := j.fs.Free(testDir)
+	ok(t, err)
+	j.fs.SetCapacity(int64(total - free))
+	ok(t, j.s.measureSpace())
+	ok(t, r.recycle(time.Now(), 0))
+	j.wantSizes(leastJournal)
+	j.fs.SetCapacity(int64(total))
+	j.checkAfterPowerCut()
+}
+
 // resizeSteps are the sizes of consecutive files. The first is that of journaling.
 var resizeSteps = []int64{24 << 10, 40 << 10, 50_000, 56 << 10, 32 << 10, 24 << 10, 24 << 10}
 
