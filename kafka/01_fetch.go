@@ -101,6 +101,7 @@ func (c *conn) answerFetch(f *frame) error {
 	if err != nil {
 		return err
 	}
+	elements += c.sessionRanges() // a response can have all of them
 	if err := f.work.acquire(c.ctx, int64(elements-freeRanges)*rangeCost, c.reading); err != nil {
 		return err
 	}

@@ -30,6 +30,14 @@ type fetchTerms struct {
 	rack   string
 }
 
+// sessionRanges returns the number of ranges in the connection's fetch session.
+func (c *conn) sessionRanges() int {
+	if c.fetchSet == nil || c.fetchSet.SessionID() == 0 {
+		return 0
+	}
+	return c.fetchSet.Len()
+}
+
 // enter applies the request to the connection's set. w.set stays nil if all ranges must be read.
 func (w *fetch) enter() *kerr.Error {
 	c, s := w.conn, w.conn.server
@@ -42,6 +50,10 @@ func (w *fetch) enter() *kerr.Error {
 	case w.incremental:
 		if refusal := c.fetchSet.Continue(w.req); refusal != nil {
 			return refusal
+		}
+		if c.fetchSet.Len() > maxElements { // more than a full request may have
+			c.fetchSet.Clear()
+			return kerr.FetchSessionIDNotFound
 		}
 	case c.fetchSet == nil || !c.fetchSet.Replace(w.req):
 		return nil

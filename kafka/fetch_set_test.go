@@ -379,3 +379,37 @@ func TestFetchSession_RepeatsTheMarksAfterASeek(t *testing.T) {
 		}
 	}
 }
+
+// Small requests must not build a session that costs more than a full request may.
+func TestFetchSession_HasTheLimitsOfAFullRequest(t *testing.T) {
+	const step = maxElements/2 + 1
+	c := newFakeCluster(t, 1, nil)
+	c.topic("t", 2*freeRanges)
+	server := c.nodes[0].server
+	client := newSetClient(t, c, true).want("t", 2*freeRanges)
+	client.poll()
+	client.poll()
+	eventually(t, "the budget is free", func() bool { return server.work.used.Load() == 0 })
+	client.wait = 200_000
+	req := client.request()
+	client.conn.send(t, req)
+	eventually(t, "the waiting fetch is charged", func() bool { return server.work.used.Load() >= freeRanges*rangeCost })
+	c.fill(t, "t", 0, 1, 10)
+	_, resp := client.conn.receive(t, req)
+	client.take(resp)
+
+	for i, want := range []int16{0, kerr.FetchSessionIDNotFound.Code} {
+		req := fetchRequest(12, fmt.Sprint("absent", i), 0, 0)
+		req.SessionID, req.SessionEpoch = client.id, client.epoch+int32(i)
+		req.Topics[0].Partitions = slices.Repeat(req.Topics[0].Partitions, step)
+		for index := range int32(step) {
+			req.Topics[0].Partitions[index].Partition = index
+		}
+		if got := client.conn.ask(t, req).(*kmsg.FetchResponse).ErrorCode; got != want {
+			t.Fatalf("after %d more ranges: got code %d, want %d", (i+1)*step, got, want)
+		}
+	}
+	if used := server.setRoom.Used(); used != 0 {
+		t.Errorf("the refused session keeps %d ranges", used)
+	}
+}

@@ -108,6 +108,9 @@ func New(node quiet.Node, room *Room) *Set {
 // Wake gets a signal when a range may have changed since the last Settle.
 func (s *Set) Wake() chan struct{} { return s.wake }
 
+// Len returns the number of ranges.
+func (s *Set) Len() int { return s.ranges }
+
 // Asleep returns the number of ranges that the latest Settle has left asleep.
 func (s *Set) Asleep() int { return s.ranges - s.awake }
 
