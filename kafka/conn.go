@@ -22,6 +22,7 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/auth"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/internal/base/socket"
 	"github.com/vtop-log/vtop/internal/base/traffic"
 	"github.com/vtop-log/vtop/internal/service/share/leader"
 	"github.com/vtop-log/vtop/kafka/internal/detour"
@@ -114,6 +115,7 @@ const (
 )
 
 func newConn(s *Server, p *port, nc net.Conn, ip string) *conn {
+	nc = socket.Direct(nc)
 	c := &conn{server: s, port: p, ip: ip, slots: make(chan struct{}, s.cfg.MaxInFlight), wake: wait.NewSignal(),
 		freed: wait.NewSignal(), fetchCap: s.cfg.FetchBytes, reading: unproven, socket: &outlet{Conn: nc}}
 	c.nc, c.in, c.opened = c.socket, nc, time.Now()

@@ -5,6 +5,7 @@ import (
 	"net"
 
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/socket"
 )
 
 var errCutOff = errors.New("this node is cut off from the cluster")
@@ -29,7 +30,7 @@ func (s *Server) SetCutOff(_ inside.Key, cutOff bool) {
 // discardOnClose makes Close send a TCP reset. After an orderly end before the first response, franz-go would assume
 // wrong TLS or SASL settings, and not retry.
 func discardOnClose(nc net.Conn) {
-	if tcp, ok := nc.(*net.TCPConn); ok {
+	if tcp, ok := socket.TCP(nc); ok {
 		_ = tcp.SetLinger(0) // after an error, the close is an ordinary one
 	}
 }

@@ -3,13 +3,13 @@ package kafka
 import (
 	"context"
 	"crypto/tls"
-	"net"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/socket"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -76,7 +76,7 @@ const delayedAck = 250 * time.Millisecond
 // franz-go does not read from an idle connection, and uses it again when the node is back. After a reset its write
 // fails, and it reconnects immediately. Otherwise only its read fails, and it backs off for up to a second.
 func (c *conn) resetOnClose() {
-	tcp, ok := c.socket.Conn.(*net.TCPConn)
+	tcp, ok := socket.TCP(c.socket.Conn)
 	if !ok || int64(time.Since(c.opened)) < c.next.leader.Load() {
 		return
 	}

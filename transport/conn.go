@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/socket"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
@@ -82,6 +83,7 @@ func newConnSet(maxConns, maxPending int) *connSet {
 // add adds a new connection as pending. If the set is closed or full, it closes raw and returns nil. If too many
 // connections are pending, it closes the oldest of them.
 func (s *connSet) add(raw net.Conn) *conn {
+	raw = socket.Direct(raw)
 	c := &conn{Conn: raw, raw: raw, set: s}
 	s.mu.Lock()
 	if s.closed || len(s.all) >= s.max {

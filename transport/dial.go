@@ -103,7 +103,7 @@ func (d *Dialer) dial(ctx context.Context, to Target, alpn string) (*conn, error
 	if d.opt.TLS == nil {
 		return c, nil
 	}
-	err = c.secure(ctx, tls.Client(raw, d.opt.TLS.ClientConfig(to.Name, alpn)))
+	err = c.secure(ctx, tls.Client(c.raw, d.opt.TLS.ClientConfig(to.Name, alpn)))
 	if err == nil {
 		return c, nil
 	}

@@ -50,6 +50,7 @@ var layers = []struct {
 	{"internal/base/parallel", nil, "all loops with a limited number of goroutines use one function"},
 	{"internal/base/phrase", nil, "nodes and vtopctl count and list things in the same words"},
 	{"internal/base/plain", nil, "all that prints a client's text uses one filter"},
+	{"internal/base/socket", nil, "the ports for clients and for peers make their system calls in the same way"},
 	{"internal/base/traffic", []string{""}, "the Kafka API counts what clients do, and the admin API reads it"},
 	{"internal/base/quiet", []string{""}, "the engine tells the Kafka API which ranges have news"},
 	{"internal/base/admit", []string{""}, "all ways from a client to the Raft group pass one gate"},
@@ -87,7 +88,8 @@ var layers = []struct {
 	{"transport/adminapi", []string{"", "loglimit", "transport/tlsid", "acl", "credential", "audit",
 		"internal/base/origin", "internal/base/admit"},
 		"the admin API carries ACLs and credentials, and reports its changes and refusals"},
-	{"transport/...", []string{"", "loglimit", "wait", "transport/..."}, "bytes between nodes, whatever they mean"},
+	{"transport/...", []string{"", "loglimit", "wait", "transport/...", "internal/base/socket"},
+		"bytes between nodes, whatever they mean"},
 
 	// internal/service is above them, and below the node and the programs.
 	{"internal/service/defaults", []string{"", "audit", "fsm", "topicconfig"},
@@ -132,7 +134,8 @@ var layers = []struct {
 	{"kafka/...", []string{"", "batch", "topicconfig", "fsm", "cluster/...", "kafka/...", "loglimit", "wait",
 		"transport/tlsid", "auth", "acl", "credential", "audit", "internal/base/traffic", "internal/base/resend",
 		"internal/service/defaults", "internal/base/repeat", "internal/service/imports", "internal/base/share",
-		"internal/service/share/...", "internal/service/idle", "internal/base/admit", "internal/base/quiet"},
+		"internal/service/share/...", "internal/service/idle", "internal/base/admit", "internal/base/quiet",
+		"internal/base/socket"},
 		"the Kafka API is built on the node; all ports reload their certificates in one way"},
 	{"drill/...", []string{"", "transport/adminapi", "drill/...", "wait"},
 		"a drill sees a cluster as its users do: the Kafka protocol and the admin port; vtopctl and the tests use it"},

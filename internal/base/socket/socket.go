@@ -1,0 +1,17 @@
+// Package socket reads and writes TCP connections without telling Go's scheduler about each system call.
+//
+// Go's sockets never block in the kernel, but the runtime treats their calls as if they might. It wakes its monitor
+// thread, which hands the processor to another thread if a call takes more than a few microseconds. A node with many
+// small requests spends about a tenth of its CPU time on that. Waiting and deadlines still belong to package net.
+package socket
+
+import "net"
+
+// TCP returns the connection that nc is, or that Direct has wrapped in it.
+func TCP(nc net.Conn) (*net.TCPConn, bool) {
+	if direct, ok := nc.(interface{ unwrap() *net.TCPConn }); ok {
+		return direct.unwrap(), true
+	}
+	tcp, ok := nc.(*net.TCPConn)
+	return tcp, ok
+}
