@@ -59,8 +59,10 @@ func singleFigures(row []string) [][]string {
 
 func TestDocs_ReadmeRepeatsTheFigures(t *testing.T) {
 	var measured [][]string
-	for _, row := range tablesOf(t, "docs/performance.md", "Next to Kafka")[0] {
-		measured = append(measured, singleFigures(row)...)
+	for _, section := range []string{"With TLS, logins and ACLs", "Next to Kafka"} {
+		for _, row := range tablesOf(t, "docs/performance.md", section)[0] {
+			measured = append(measured, singleFigures(row)...)
+		}
 	}
 	for _, row := range slices.Concat(tablesOf(t, "README.md", "Figures")...) {
 		if !slices.ContainsFunc(measured, func(m []string) bool { return slices.Equal(m, row) }) {
