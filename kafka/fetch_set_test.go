@@ -111,7 +111,7 @@ func (k *setClient) advance() {
 	}
 }
 
-// Whatever happens between its fetches, a client must know what a new connection would be told.
+// Whatever happens between its fetches, a client must know what a new connection would receive.
 func TestFetchSet_AgreesWithANewConnection(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

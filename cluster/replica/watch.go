@@ -10,7 +10,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/quiet"
 )
 
-// watches tells those who wait for a range that it has changed: the connections of consumers, and WaitLeading.
+// watches notifies those who wait for a range that it has changed: the connections of consumers, and WaitLeading.
 type watches struct {
 	any atomic.Int64 // number of watches; lets the write path skip the lock
 	mu  sync.Mutex

@@ -3,7 +3,7 @@ package quiet
 
 import "github.com/vtop-log/vtop"
 
-// Marks is all that a fetch without records tells its client about a range.
+// Marks is all that a fetch without records reports to its client about a range.
 type Marks struct{ High, Stable, Start vtop.Offset }
 
 // Unknown stands for an answer that has no marks, such as an error.

@@ -102,7 +102,7 @@ func (s *Set) list(req *kmsg.FetchRequest) bool {
 			if e == nil || e.request == s.request {
 				return false
 			}
-			if e.asleep && e.leader.Marks() != e.told {
+			if e.asleep && e.leader.Marks() != e.sent {
 				s.rouse(e)
 			}
 			known, e.request, s.listed = e.topic, s.request, append(s.listed, e)
@@ -200,7 +200,7 @@ func (s *Set) put(t *topic, named *kmsg.FetchRequestTopic, p *kmsg.FetchRequestT
 	case e == nil && !s.room.take():
 		return nil
 	case e == nil:
-		e = &Entry{topic: t, ask: askOf(p), told: quiet.Unknown, seen: quiet.Unknown, request: s.request - 1}
+		e = &Entry{topic: t, ask: askOf(p), sent: quiet.Unknown, seen: quiet.Unknown, request: s.request - 1}
 		t.entries[p.Partition], s.due = e, append(s.due, e)
 		s.ranges++
 	case e.ask != askOf(p):

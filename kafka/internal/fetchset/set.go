@@ -8,9 +8,9 @@
 // its connection, so no cache of sessions has to evict any. Without a session, a request is compared with the previous
 // one, and the response repeats the marks of the sleeping ranges.
 //
-// A session's response repeats the marks of a sleeping range in two cases, which Java needs. The request has changed the
-// range, because a seek drops the previous response. Or the response would have no range, because the consumer protocol
-// of Java 4.0 and 4.1 then fetches again only after seconds.
+// A session's response repeats the marks of a sleeping range in two cases, which Java needs. One is a range that the
+// request lists, because a seek drops the previous response. The other is a response that would have no range, because
+// Java 4.0 and 4.1 with group.protocol=consumer then fetch again only after seconds.
 package fetchset
 
 import (
@@ -74,8 +74,8 @@ type topic struct {
 type Entry struct {
 	topic *topic
 	ask   ask
-	// told is what the client has been sent. seen is what the latest pass has read, and served whether it had records.
-	told, seen quiet.Marks
+	// sent is what the client has been sent. seen is what the latest pass has read, and served whether it had records.
+	sent, seen quiet.Marks
 	served     bool
 	// leader is that of the range when it last fell asleep, or nil.
 	leader quiet.Leader
@@ -133,7 +133,7 @@ func (e *Entry) Changed() {
 }
 
 // Sleeps returns the marks of a range that need not be read.
-func (e *Entry) Sleeps() (quiet.Marks, bool) { return e.told, e.asleep }
+func (e *Entry) Sleeps() (quiet.Marks, bool) { return e.sent, e.asleep }
 
 // Saw notes the result of a pass for a range that is awake. The marks are quiet.Unknown for an error or a referral.
 func (e *Entry) Saw(marks quiet.Marks, records bool) { e.seen, e.served = marks, records }
@@ -151,7 +151,7 @@ func (s *Set) rouse(e *Entry) {
 func (s *Set) Distrust() {
 	s.rouseAll()
 	for _, e := range s.due {
-		e.told = quiet.Unknown
+		e.sent = quiet.Unknown
 	}
 }
 
@@ -219,21 +219,21 @@ func (s *Set) listen(e *Entry, r vtop.Range) {
 	}
 	if e.listening {
 		s.node.StopListening(e.heard, e)
-		e.told, e.leader = quiet.Unknown, nil
+		e.sent, e.leader = quiet.Unknown, nil
 	}
 	e.heard, e.listening = r, true
 	s.node.Listen(r, e)
 }
 
-// lull puts a range to sleep if a read would tell the client nothing new.
+// lull puts a range to sleep if a read would return nothing new to the client.
 func (s *Set) lull(e *Entry) bool {
 	spec := vtop.FetchSpec{Offset: vtop.Offset(e.ask.offset), ClientEpoch: vtop.Epoch(e.ask.epoch),
 		LastFetchedEpoch: vtop.Epoch(e.ask.lastEpoch), Committed: s.committed}
-	if !e.told.Reached(spec) {
+	if !e.sent.Reached(spec) {
 		return false
 	}
-	if e.leader == nil || e.leader.Marks() != e.told {
-		if e.leader = s.node.Leader(e.heard); e.leader == nil || e.leader.Marks() != e.told {
+	if e.leader == nil || e.leader.Marks() != e.sent {
+		if e.leader = s.node.Leader(e.heard); e.leader == nil || e.leader.Marks() != e.sent {
 			return false
 		}
 	}
@@ -246,7 +246,7 @@ func (s *Set) lull(e *Entry) bool {
 func (s *Set) Sent() {
 	s.due = slices.DeleteFunc(s.due, func(e *Entry) bool {
 		if e.owed = false; !e.asleep {
-			e.told = e.seen
+			e.sent = e.seen
 		}
 		return e.asleep
 	})
@@ -274,7 +274,7 @@ func (s *Set) Entries() []*Entry {
 	return s.listed
 }
 
-// Changes returns the ranges of an incremental response, in the form of a request. The result is valid until the next call.
+// Changes returns the ranges of an incremental response, in the form of a request. It is valid until the next call.
 func (s *Set) Changes() []kmsg.FetchRequestTopic {
 	c := &s.changes
 	c.topics, c.ranges = c.topics[:0], slices.Grow(c.ranges[:0], len(s.due))
