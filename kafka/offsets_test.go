@@ -152,7 +152,7 @@ func TestUnconfirmedLeader_DoesNotReportEndOffsetAtShutdown(t *testing.T) {
 	conn, req := dial(t, c.nodes[0]), fetchRequest(12, "t", 0, 3)
 	req.MaxWaitMillis = 200_000
 	conn.send(t, req)
-	eventually(t, "the fetch waits", func() bool { return c.fetches.Load() >= 2 })
+	eventually(t, "the fetch waits", func() bool { return c.watched.Load() == 1 && c.fetches.Load() >= 1 })
 	c.set(func(c *fakeCluster) {
 		l := c.log(r)
 		l.batches, l.end, l.high, c.unconfirmed = l.batches[:2], 2, 2, vtop.ErrNotLeader
