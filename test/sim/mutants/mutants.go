@@ -117,11 +117,11 @@ var All = []Mutant{
 		"known || seg.Base < rg.CatalogueEnd",
 	}}},
 	{"serve above the high watermark", 100, []Edit{{
-		"cluster/replica/read.go", "	hw, start := ld.highWatermark(), ld.visibleStart()\n",
-		"	hw, start := ld.log.End(), ld.visibleStart()\n",
+		"cluster/replica/read.go", "	hw = l.highWatermark()\n",
+		"	hw = l.log.End()\n",
 	}}},
 	{"report the end before the epoch's start is committed", 1500, []Edit{{
-		"cluster/replica/read.go", "	if hw >= ld.start {\n		res.HighWatermark = hw",
+		"cluster/replica/read.go", "	if hw >= l.start {\n		res.HighWatermark = hw",
 		"	if hw >= 0 {\n		res.HighWatermark = hw",
 	}}},
 	{"a span ends at the next epoch only", 300, []Edit{{
