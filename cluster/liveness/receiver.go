@@ -40,11 +40,15 @@ type Receiver struct {
 	looking map[vtop.NodeName]bool
 }
 
+// inbound is one stream. Each numbers its beats from 1, and those of one node can overlap after a network fault.
 type inbound struct {
 	stream      *transport.Stream
 	incarnation vtop.Incarnation
-	mu          sync.Mutex // one writer at a time
-	acked       uint64
+	// latest is the last beat, and pending the last that Pending has returned. Receiver.mu guards both.
+	latest, pending uint64
+
+	mu    sync.Mutex // one writer at a time
+	acked uint64
 }
 
 // NewReceiver creates a receiver. Register its Serve method as the stream handler.
@@ -97,11 +101,23 @@ func (r *Receiver) read(in *inbound, peer transport.Caller) error {
 			}
 		}
 		h := healthOf(beat, peer)
-		r.cfg.Tracker.Beat(peer.Name, beat.GetSeq(), h)
+		r.record(in, peer.Name, beat.GetSeq(), h)
 		if isNews(last, h) {
 			r.cfg.Evidence(peer.Name)
 		}
 		last = h
+	}
+}
+
+// record notes a beat. Its stream becomes the node's current one again if the stream that replaced it has ended.
+func (r *Receiver) record(in *inbound, node vtop.NodeName, seq uint64, h Health) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.cfg.Tracker.Beat(node, seq, h) {
+		return
+	}
+	if in.latest = seq; r.streams[node] == nil {
+		r.streams[node] = in
 	}
 }
 
@@ -167,20 +183,22 @@ func (r *Receiver) Pending() Pending {
 	p := Pending{}
 	for name, in := range r.streams {
 		seq, incarnation := r.cfg.Tracker.Seq(name)
-		if incarnation == in.incarnation && seq != 0 && r.cfg.Tracker.Verdict(name).Alive {
-			p[name] = seq
+		if incarnation == in.incarnation && seq != 0 && in.latest != 0 && r.cfg.Tracker.Verdict(name).Alive {
+			p[name], in.pending = in.latest, in.latest
 		}
 	}
 	return p
 }
 
-// Acknowledge answers the beats of p. This node must have verified that it leads the given term.
+// Acknowledge answers the beats of p, unless a new stream has replaced theirs. This node must have verified that it
+// leads the given term.
 func (r *Receiver) Acknowledge(p Pending, term uint64, self vtop.NodeName) {
 	for name, seq := range p {
 		r.mu.Lock()
 		in := r.streams[name]
+		replaced := in == nil || in.pending < seq
 		r.mu.Unlock()
-		if in == nil {
+		if replaced {
 			continue
 		}
 		if err := in.acknowledge(seq, term, self); err != nil {

@@ -176,8 +176,7 @@ func (t *Tracker) Lost(node vtop.NodeName, incarnation vtop.Incarnation, refused
 	return refused
 }
 
-// Seq returns the number and the incarnation of the node's last beat. Acknowledge it after leadership was
-// verified.
+// Seq returns the number and the incarnation of the node's last beat, on any of its streams.
 func (t *Tracker) Seq(node vtop.NodeName) (seq uint64, incarnation vtop.Incarnation) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
