@@ -168,7 +168,7 @@ func (w *fetch) referralHint(v *view, r vtop.Range, to *fsm.Node) *leaderHint {
 }
 
 // refuseForDetour ends the range that carries the step. If all its ranges fail, franz-go asks for metadata before it
-// has read the hint. It does not if the session is refused as well, of which it has none.
+// has read the hint. It does not if its fetch session is refused as well.
 func (w *fetch) refuseForDetour(e *fetchEncoder, hint *leaderHint) {
 	e.close(kerr.NotLeaderForPartition.Code, -1, -1, fetchTail{leader: hint})
 	if w.detour.step.LendEpoch && len(w.req.Topics) == 1 && len(w.req.Topics[0].Partitions) == 1 {
