@@ -38,12 +38,15 @@ type Receiver struct {
 	mu      sync.Mutex
 	streams map[vtop.NodeName]*inbound
 	looking map[vtop.NodeName]bool
+	// accepted counts the streams of all nodes.
+	accepted uint64
 }
 
 // inbound is one stream. Each numbers its beats from 1, and those of one node can overlap after a network fault.
 type inbound struct {
 	stream      *transport.Stream
 	incarnation vtop.Incarnation
+	order       uint64 // higher for a stream that was accepted later
 	// latest is the last beat, and pending the last that Pending has returned. Receiver.mu guards both.
 	latest, pending uint64
 
@@ -64,7 +67,8 @@ func (r *Receiver) Serve(ctx context.Context, s *transport.Stream) {
 	peer := s.Peer()
 	in := &inbound{stream: s, incarnation: peer.Incarnation}
 	r.mu.Lock()
-	r.streams[peer.Name] = in
+	r.accepted++
+	r.streams[peer.Name], in.order = in, r.accepted
 	r.mu.Unlock()
 	err := r.read(in, peer)
 	r.mu.Lock()
@@ -109,14 +113,16 @@ func (r *Receiver) read(in *inbound, peer transport.Caller) error {
 	}
 }
 
-// record notes a beat. Its stream becomes the node's current one again if the stream that replaced it has ended.
+// record notes a beat. Its stream becomes the node's current one, unless a later stream has delivered a beat and is
+// still open. A later stream without beats proves nothing: the node may have abandoned it before its hello arrived.
 func (r *Receiver) record(in *inbound, node vtop.NodeName, seq uint64, h Health) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.cfg.Tracker.Beat(node, seq, h) {
 		return
 	}
-	if in.latest = seq; r.streams[node] == nil {
+	in.latest = seq
+	if current := r.streams[node]; current == nil || current.latest == 0 || current.order < in.order {
 		r.streams[node] = in
 	}
 }

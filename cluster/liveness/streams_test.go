@@ -34,15 +34,24 @@ func newOverlap(t *testing.T) *overlap {
 	return o
 }
 
-// open returns a new stream that has delivered a beat.
-func (o *overlap) open(seq uint64) *transport.Stream {
+// dial returns a new stream that the voter serves.
+func (o *overlap) dial() *transport.Stream {
 	o.t.Helper()
+	before := o.openStreams()["f"]
 	to := transport.Target{Name: "v", Addr: o.voter.Addr().String()}
 	s, err := o.node.dialer.DialStream(o.t.Context(), to, transport.Heartbeat)
 	if err != nil {
 		o.t.Fatal(err)
 	}
 	o.t.Cleanup(func() { _ = s.Close() })
+	eventually(o.t, "the stream", func() bool { return o.openStreams()["f"] != before })
+	return s
+}
+
+// open returns a new stream that has delivered a beat.
+func (o *overlap) open(seq uint64) *transport.Stream {
+	o.t.Helper()
+	s := o.dial()
 	o.beat(s, seq)
 	return s
 }
@@ -105,5 +114,17 @@ func TestReceiver_KeepsTheStreamsOfANodeApart(t *testing.T) {
 		_ = abandoned.Close()
 		<-o.ended
 		o.wantNextAcknowledged(live, 6)
+	})
+	t.Run("an abandoned stream is accepted last, and its end does not arrive", func(t *testing.T) {
+		o := newOverlap(t)
+		live := o.open(5)
+		o.dial()
+		o.wantNextAcknowledged(live, 6)
+	})
+	t.Run("the old stream delivers before the new stream's first beat", func(t *testing.T) {
+		o := newOverlap(t)
+		old, fresh := o.open(60), o.dial()
+		o.beat(old, 61)
+		o.wantNextAcknowledged(fresh, 1)
 	})
 }
