@@ -20,7 +20,7 @@ type accessPage struct {
 	Refused list[adminapi.Refusal]
 }
 
-func (s *Server) access(r *http.Request) (p accessPage, err error) {
+func showAccess(s *source, r *http.Request) (p accessPage, err error) {
 	if p.Status, err = query(s, adminapi.ListRefusals, adminapi.None{}); err != nil {
 		return p, err
 	}
@@ -34,7 +34,7 @@ func (s *Server) access(r *http.Request) (p accessPage, err error) {
 	return p, err
 }
 
-func (s *Server) users(r *http.Request) (list[adminapi.User], error) {
+func showUsers(s *source, r *http.Request) (list[adminapi.User], error) {
 	users, err := query(s, adminapi.ListUsers, adminapi.None{})
 	return searched(r, users, pageSize, func(u adminapi.User) string { return u.Name }), err
 }
@@ -54,7 +54,7 @@ type decision struct {
 }
 
 // check decides all operations of a user on a resource, as vtopctl acl check does.
-func (s *Server) check(r *http.Request) (checkPage, error) {
+func showCheck(s *source, r *http.Request) (checkPage, error) {
 	p := checkPage{Form: r.URL.Query(), Types: []acl.ResourceType{acl.Topic, acl.Group, acl.TransactionalID, acl.Cluster}}
 	if !p.Form.Has("type") {
 		return p, nil
@@ -115,12 +115,12 @@ type auditPage struct {
 	Exists bool
 }
 
-func (s *Server) audit(r *http.Request) (p auditPage, _ error) {
+func (rp recordPages) audit(s *source, r *http.Request) (p auditPage, _ error) {
 	topics, err := query(s, adminapi.ListTopics, adminapi.None{})
 	p.Exists = slices.ContainsFunc(topics, func(t adminapi.Topic) bool { return t.Name == audit.Topic })
 	params := r.URL.Query()
 	params.Set("topic", audit.Topic)
 	params.Set("view", "audit")
-	p.searchPage = s.newSearchPage(params)
+	p.searchPage = rp.newSearchPage(s, params)
 	return p, err
 }

@@ -18,7 +18,7 @@ type backupsPage struct {
 	AgeMS int64
 }
 
-func (s *Server) backups(r *http.Request) (p backupsPage, err error) {
+func showBackups(s *source, r *http.Request) (p backupsPage, err error) {
 	if p.Backups, err = query(s, adminapi.GetBackups, adminapi.None{}); err != nil {
 		return p, err
 	}
@@ -30,15 +30,15 @@ func (s *Server) backups(r *http.Request) (p backupsPage, err error) {
 	return p, nil
 }
 
-func (s *Server) planBackup(context.Context, url.Values) (*plan, error) {
-	b, err := query(s, adminapi.GetBackups, adminapi.None{})
+func (pl *planner) planBackup(context.Context, url.Values) (*plan, error) {
+	b, err := query(pl.source, adminapi.GetBackups, adminapi.None{})
 	if err != nil {
 		return nil, err
 	} else if b.Off != "" {
 		return nil, invalid("no backups are taken: %s", b.Off)
 	}
-	p := &plan{Command: s.command("backup now", nil),
-		apply: calling(s, adminapi.RequestPoint, adminapi.None{}, "/backups")}
+	p := &plan{Command: pl.shell.command("backup now", nil),
+		apply: calling(pl.source, adminapi.RequestPoint, adminapi.None{}, "/backups")}
 	p.say("A backup with every record that is acknowledged by then is written to %s.", b.Store)
 	return p, nil
 }

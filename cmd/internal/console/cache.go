@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"sync"
@@ -71,10 +72,21 @@ func shared[T any](c *cache, key string, fetch func() (T, error)) (T, error) {
 	return a.value.(T), a.err
 }
 
+// source gives the pages and the plans what the cluster's admin ports say. It is safe for concurrent use.
+type source struct {
+	fleet    *fleet.Fleet
+	identity identity
+	cache    cache
+	writes   writes
+	// life ends when Serve stops. work counts the goroutines that outlive their request.
+	life context.Context
+	work sync.WaitGroup
+}
+
 // query makes a shared call. It does not end with one request, because others may wait for it.
-func query[Req, Resp any](s *Server, route adminapi.Route[Req, Resp], req Req) (Resp, error) {
+func query[Req, Resp any](s *source, route adminapi.Route[Req, Resp], req Req) (Resp, error) {
 	return shared(&s.cache, fmt.Sprintf("%s %#v", route.Path, req), func() (Resp, error) {
-		return fleet.Ask(s.life, s.cfg.Fleet, fleet.AskTime, route, req)
+		return fleet.Ask(s.life, s.fleet, fleet.AskTime, route, req)
 	})
 }
 
@@ -85,9 +97,9 @@ type status struct {
 }
 
 // outage returns the summary of the status if no node is ready, and else nothing. It is cheap while one is.
-func (s *Server) outage() string {
+func (s *source) outage() string {
 	_, err := shared(&s.cache, "ready", func() ([]byte, error) {
-		return fleet.Try(s.life, s.cfg.Fleet, freshFor, adminapi.ReadyPage.Get)
+		return fleet.Try(s.life, s.fleet, freshFor, adminapi.ReadyPage.Get)
 	})
 	if err == nil {
 		_ = s.askID() // the page names the cluster that has answered last
@@ -102,9 +114,9 @@ func (s *Server) outage() string {
 }
 
 // status prefers the view of a node that is ready, as vtopctl status does.
-func (s *Server) status() (status, error) {
+func (s *source) status() (status, error) {
 	return shared(&s.cache, "status", func() (status, error) {
-		nodes := s.cfg.Fleet
+		nodes := s.fleet
 		got, err := fleet.Ask(s.life, nodes, fleet.AskTime, adminapi.GetStatus, adminapi.None{})
 		if err != nil {
 			return status{}, err

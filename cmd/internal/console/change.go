@@ -25,7 +25,7 @@ const maxForm = 8 << 20
 type change struct {
 	Title, Section string
 	Fields         fields
-	plan           func(*Server, context.Context, url.Values) (*plan, error)
+	plan           func(*planner, context.Context, url.Values) (*plan, error)
 }
 
 // field is an input of a form. Parameters that are not fields come from the URL.
@@ -58,6 +58,14 @@ func (c change) inItsWords(problem *adminapi.Error) *adminapi.Error {
 		return nil
 	}
 	return &adminapi.Error{Message: c.Fields.inTheirWords(problem.Message), Hint: c.Fields.inTheirWords(problem.Hint)}
+}
+
+// planner makes the plans of all changes.
+type planner struct {
+	source *source
+	client *kafkaClient
+	drills *drills
+	shell  shell
 }
 
 // plan is the result of a dry run.
@@ -121,43 +129,53 @@ func (p changePage) Origin() string { return p.cluster().origin() }
 // ClusterName is shown next to the button that applies the change.
 func (p changePage) ClusterName() string { return p.cluster().Name }
 
-func (s *Server) change(w http.ResponseWriter, r *http.Request) {
+// changer leads a browser through the steps of a change.
+type changer struct {
+	source    *source
+	renderer  *renderer
+	planner   *planner
+	mayChange func() bool
+	// alone has an item while a change runs that needs much memory.
+	alone chan struct{}
+}
+
+func (ch *changer) change(w http.ResponseWriter, r *http.Request) {
 	c, ok := changes[r.PathValue("name")]
 	if !ok {
-		s.fail(w, "", adminapi.Errorf(adminapi.CodeNotFound, "page %s not found", r.URL.Path))
+		ch.renderer.fail(w, "", adminapi.Errorf(adminapi.CodeNotFound, "page %s not found", r.URL.Path))
 		return
 	}
-	if !s.mayChange() {
-		s.fail(w, c.Section, adminapi.Errorf(adminapi.CodeNotAllowed, "this console is read-only").
+	if !ch.mayChange() {
+		ch.renderer.fail(w, c.Section, adminapi.Errorf(adminapi.CodeNotAllowed, "this console is read-only").
 			WithHint("start it without --read-only, and with a certificate that has the role admin"))
 		return
 	}
-	p := changePage{change: c, Action: r.URL.RequestURI(), Form: r.URL.Query(), cluster: s.clusterName}
+	p := changePage{change: c, Action: r.URL.RequestURI(), Form: r.URL.Query(), cluster: ch.source.identity.clusterName}
 	p.Subject = cmp.Or(p.Form.Get("group"), p.Form.Get("node"),
 		strings.TrimSuffix(p.Form.Get("topic")+"/"+p.Form.Get("range"), "/"))
 	p.Back = pageBefore(r.PathValue("name"), c.Section, p.Form)
 	if r.Method == http.MethodPost || len(c.Fields) == 0 { // the plans without a form only read
 		r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 		confirmed, err := p.readForm(r)
-		if s.cache.forget(); err == nil {
-			err = s.askID()
+		if ch.source.cache.forget(); err == nil {
+			err = ch.source.askID()
 		}
 		if err == nil {
-			if err := s.checkOrigin(p.Form, confirmed); err != nil { // without the form, so that a second click does nothing
-				s.fail(w, c.Section, err)
+			if err := ch.source.identity.checkOrigin(p.Form, confirmed); err != nil {
+				ch.renderer.fail(w, c.Section, err) // without the form, so that a second click does nothing
 				return
 			}
 		}
 		var next string
 		if err == nil {
-			next, err = s.step(r, &p, confirmed)
+			next, err = ch.step(r, &p, confirmed)
 		}
 		if p.Problem, p.Offers = c.inItsWords(problemOf(err)), offersFor(err); err == nil && next != "" {
 			http.Redirect(w, r, next, http.StatusSeeOther)
 			return
 		}
 	}
-	s.render(w, http.StatusOK, c.Section, "change", p)
+	ch.renderer.render(w, http.StatusOK, c.Section, "change", p)
 }
 
 // pageBefore returns the page of the thing that the URL of a change names.
@@ -199,19 +217,19 @@ func (p *changePage) readForm(r *http.Request) (confirmed bool, err error) {
 }
 
 // step makes the plan. If the request confirms it, step applies it and returns the next page.
-func (s *Server) step(r *http.Request, p *changePage, confirmed bool) (next string, err error) {
+func (ch *changer) step(r *http.Request, p *changePage, confirmed bool) (next string, err error) {
 	if name := r.PathValue("name"); name == "resend" || name == "redeliver" { // see maxResend
 		select {
-		case s.alone <- struct{}{}:
-			defer func() { <-s.alone }()
+		case ch.alone <- struct{}{}:
+			defer func() { <-ch.alone }()
 		case <-r.Context().Done():
 			return "", r.Context().Err()
 		}
 	}
 	// A change continues if the browser leaves.
-	ctx, cancel := context.WithTimeout(s.life, fleet.AskLong)
+	ctx, cancel := context.WithTimeout(ch.source.life, fleet.AskLong)
 	defer cancel()
-	planned, err := p.plan(s, ctx, p.Form)
+	planned, err := p.plan(ch.planner, ctx, p.Form)
 	if err != nil {
 		return "", err
 	}
@@ -226,17 +244,17 @@ func (s *Server) step(r *http.Request, p *changePage, confirmed bool) (next stri
 	case typed != planned.Confirm:
 		return "", invalid("%q is not %s: nothing was changed", typed, planned.Confirm)
 	}
-	defer s.cache.forget()
+	defer ch.source.cache.forget()
 	return planned.apply(ctx)
 }
 
 // once makes a call that must not be repeated.
-func once[Req, Resp any](ctx context.Context, s *Server, route adminapi.Route[Req, Resp], req Req) (Resp, error) {
-	return route.Call(ctx, s.cfg.Fleet.Ready(ctx), req)
+func once[Req, Resp any](ctx context.Context, s *source, route adminapi.Route[Req, Resp], req Req) (Resp, error) {
+	return route.Call(ctx, s.fleet.Ready(ctx), req)
 }
 
 // calling returns the apply of a plan that makes one call.
-func calling[Req, Resp any](s *Server, route adminapi.Route[Req, Resp], req Req,
+func calling[Req, Resp any](s *source, route adminapi.Route[Req, Resp], req Req,
 	next string) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		_, err := once(ctx, s, route, req)
@@ -244,8 +262,11 @@ func calling[Req, Resp any](s *Server, route adminapi.Route[Req, Resp], req Req,
 	}
 }
 
+// shell writes the commands that pages show, with the flags of the Config.
+type shell struct{ adminFlags, kafkaFlags []string }
+
 // command returns a line for a shell or nothing. flags has names and values; a flag with an empty value is left out.
-func (s *Server) command(verb string, args []string, flags ...string) string {
+func (sh shell) command(verb string, args []string, flags ...string) string {
 	if strings.Contains(strings.Join(slices.Concat(args, flags), ""), "\x00") {
 		return "" // no argument of a program can have it
 	}
@@ -260,9 +281,9 @@ func (s *Server) command(verb string, args []string, flags ...string) string {
 			options = append(options, "--"+flag[0], display.ShellWord(flag[1]))
 		}
 	}
-	options = append(options, s.cfg.AdminFlags...)
+	options = append(options, sh.adminFlags...)
 	if verb == "drill" || verb == "topic consume" || strings.HasPrefix(verb, "topic produce") {
-		options = append(options, s.cfg.KafkaFlags...)
+		options = append(options, sh.kafkaFlags...)
 	}
 	words := slices.Concat(names, options)
 	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {

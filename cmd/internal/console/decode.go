@@ -29,11 +29,11 @@ func parseFilter(params url.Values) (*jq.Program, error) {
 
 // newView returns the view for the form of a search, or the link of a record. It must be closed. Outside of a search,
 // records stay readable while the registry is down.
-func (s *Server) newView(ctx context.Context, params url.Values, hint func(string)) *recordview.View {
+func (k *kafkaClient) newView(ctx context.Context, params url.Values, hint func(string)) *recordview.View {
 	filter, _ := parseFilter(params) // parseSearch reports the error
 	o := recordview.Options{Filter: filter, ShowsOutage: true, Hint: hint}
-	if s.cfg.NewDecoder != nil {
-		o.Decoder, o.Keys = s.cfg.NewDecoder(), params.Get("keys") != ""
+	if k.newDecoder != nil {
+		o.Decoder, o.Keys = k.newDecoder(), params.Get("keys") != ""
 	}
 	return recordview.New(ctx, o)
 }
@@ -60,8 +60,8 @@ func decodedOr(raw content, d recordview.Decoded, format func([]byte) content) c
 }
 
 // sayFraming warns of a record without the schema that the topic's newest records have.
-func (s *Server) sayFraming(ctx context.Context, p *plan, cluster records.Cluster, d draft) {
-	if s.cfg.NewDecoder == nil {
+func (k *kafkaClient) sayFraming(ctx context.Context, p *plan, cluster records.Cluster, d draft) {
+	if k.newDecoder == nil {
 		return
 	}
 	r := &records.Record{Key: d.key.Bytes, Value: d.value, Headers: d.headers}

@@ -71,38 +71,38 @@ func (s steadyWriter) Write(data []byte) (n int, _ error) {
 }
 
 // finish ends a download with the error of its read.
-func (s *Server) finish(d *download, err error) {
+func (re *renderer) finish(d *download, err error) {
 	if err == nil {
 		err = d.start().Flush()
 	}
 	if err != nil && d.out != nil {
 		panic(http.ErrAbortHandler) // so that the browser does not keep a part of the file as complete
 	} else if err != nil {
-		s.failDownload(d.w, err)
+		re.failDownload(d.w, err)
 	}
 }
 
 // downloadRecords writes all records that match a search, from its start or else from the oldest record.
-func (s *Server) downloadRecords(w http.ResponseWriter, r *http.Request) {
+func (rp recordPages) downloadRecords(w http.ResponseWriter, r *http.Request) {
 	q, err := parseSearch(r.URL.Query(), time.Now())
-	d := &download{w: w, view: s.newView(r.Context(), r.URL.Query(), nil)}
+	d := &download{w: w, view: rp.client.newView(r.Context(), r.URL.Query(), nil)}
 	defer d.view.Close()
 	d.name, d.view.ShowsUnchecked = q.Topic+".jsonl", true
 	d.view.Attach(&q.Filter)
 	q.First, q.Last, q.Limit, q.Follow, q.Page = 0, 0, 0, false, nil
-	if err = cmp.Or(err, s.checkDownload(r.URL.Query())); err == nil {
-		_, err = s.consume(r.Context(), q, d, records.Observer{})
+	if err = cmp.Or(err, rp.client.source.checkDownload(r.URL.Query())); err == nil {
+		_, err = rp.client.consume(r.Context(), q, d, records.Observer{})
 	}
-	s.finish(d, err)
+	rp.renderer.finish(d, err)
 }
 
 // downloadRecord writes one record as a JSON line, or only the bytes of its value.
-func (s *Server) downloadRecord(w http.ResponseWriter, r *http.Request) {
-	d := &download{w: w, view: s.newView(r.Context(), r.URL.Query(), nil)}
+func (rp recordPages) downloadRecord(w http.ResponseWriter, r *http.Request) {
+	d := &download{w: w, view: rp.client.newView(r.Context(), r.URL.Query(), nil)}
 	defer d.view.Close()
-	err := s.checkDownload(r.URL.Query())
+	err := rp.client.source.checkDownload(r.URL.Query())
 	if err == nil {
-		err = s.readRecord(r.Context(), r.URL.Query(), func(found *records.Record) error {
+		err = rp.client.readRecord(r.Context(), r.URL.Query(), func(found *records.Record) error {
 			name := fmt.Sprintf("%s-%d-%d", found.Topic, found.Partition, found.Offset)
 			if d.name = name + ".jsonl"; r.FormValue("part") != "value" {
 				return d.Write(found)
@@ -112,5 +112,5 @@ func (s *Server) downloadRecord(w http.ResponseWriter, r *http.Request) {
 			return err
 		})
 	}
-	s.finish(d, err)
+	rp.renderer.finish(d, err)
 }

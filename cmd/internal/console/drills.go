@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -28,6 +29,9 @@ const reportPolicy = "default-src 'none'; style-src 'unsafe-inline'; frame-ances
 
 // drills has the running drill of this console, or its last one. It implements drill.Progress.
 type drills struct {
+	// out receives the result of a drill that no page can show any more.
+	out io.Writer
+
 	mu   sync.Mutex
 	run  drillRun
 	stop context.CancelFunc
@@ -79,8 +83,7 @@ func (a drillAdmin) CreateTopic(ctx context.Context, req adminapi.CreateTopicReq
 	return a.Admin.CreateTopic(ctx, req)
 }
 
-func (s *Server) startDrill(cfg drill.Config) error {
-	d := &s.drills
+func (d *drills) start(s *source, cfg drill.Config) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.run.Running {
@@ -90,10 +93,10 @@ func (s *Server) startDrill(cfg drill.Config) error {
 	d.run, d.stop, cfg.Progress = drillRun{Kind: cfg.Kind, Running: true}, stop, d
 	s.work.Go(func() {
 		defer stop()
-		s.cfg.Fleet.Learn(ctx)
-		report, err := drill.Run(ctx, cfg, drillAdmin{s.cfg.Fleet.DrillAdmin(), d})
+		s.fleet.Learn(ctx)
+		report, err := drill.Run(ctx, cfg, drillAdmin{s.fleet.DrillAdmin(), d})
 		if s.life.Err() != nil { // no page can show the result any more
-			fmt.Fprintf(s.cfg.Out, "drill %s: %s\n", cfg.Kind, plain.Line(verdict(report, err)))
+			fmt.Fprintf(d.out, "drill %s: %s\n", cfg.Kind, plain.Line(verdict(report, err)))
 		}
 		d.update(func(r *drillRun) { r.Running, r.Report, r.Problem = false, report, problemOf(err) })
 	})
@@ -109,8 +112,8 @@ func verdict(report *drill.Report, err error) string {
 	return report.Verdict()
 }
 
-func (s *Server) planDrill(_ context.Context, form url.Values) (*plan, error) {
-	cfg := drill.Config{Kind: form.Get("kind"), Bootstrap: s.cfg.Kafka.Bootstrap, Client: s.cfg.Kafka.Options}
+func (pl *planner) planDrill(_ context.Context, form url.Values) (*plan, error) {
+	cfg := drill.Config{Kind: form.Get("kind"), Bootstrap: pl.client.login.Bootstrap, Client: pl.client.login.Options}
 	for name, into := range map[string]*time.Duration{"duration": &cfg.Duration, "interval": &cfg.Interval} {
 		if text := input.Clean(form.Get(name)); text != "" {
 			var err error
@@ -123,13 +126,14 @@ func (s *Server) planDrill(_ context.Context, form url.Values) (*plan, error) {
 		return nil, err
 	}
 	if drill.NeedsAllowDrills(cfg.Kind) {
-		nodes, err := query(s, adminapi.ListNodes, adminapi.None{})
+		nodes, err := query(pl.source, adminapi.ListNodes, adminapi.None{})
 		if !slices.ContainsFunc(nodes, func(n adminapi.Node) bool { return n.AllowsDrills }) {
 			return nil, cmp.Or(err, invalid("drill %s needs nodes that were started with --allow-drills", cfg.Kind))
 		}
 	}
-	p := &plan{Confirm: cfg.Kind, apply: func(context.Context) (string, error) { return "/drills", s.startDrill(cfg) },
-		Command: s.command("drill", []string{cfg.Kind}, "duration", cfg.Duration.String(), "interval", cfg.Interval.String())}
+	p := &plan{Confirm: cfg.Kind, Command: pl.shell.command("drill", []string{cfg.Kind},
+		"duration", cfg.Duration.String(), "interval", cfg.Interval.String())}
+	p.apply = func(context.Context) (string, error) { return "/drills", pl.drills.start(pl.source, cfg) }
 	p.say("Drill: %s.", drill.About(cfg.Kind))
 	p.say("It writes %d records a second to a temporary topic, and injects faults for %s, at least %s apart.",
 		cfg.PerSecond, cfg.Duration, cfg.Interval)
@@ -137,12 +141,12 @@ func (s *Server) planDrill(_ context.Context, form url.Values) (*plan, error) {
 	return p, nil
 }
 
-func (s *Server) planStopDrill(context.Context, url.Values) (*plan, error) {
-	if !s.drills.current().Running {
+func (pl *planner) planStopDrill(context.Context, url.Values) (*plan, error) {
+	if !pl.drills.current().Running {
 		return nil, invalid("no drill is running")
 	}
 	p := &plan{apply: func(context.Context) (string, error) {
-		s.drills.update(func(*drillRun) { s.drills.stop() })
+		pl.drills.update(func(*drillRun) { pl.drills.stop() })
 		return "/drills", nil
 	}}
 	p.say("The drill injects no more faults, waits for the cluster to recover, and runs its checks.")
@@ -157,8 +161,8 @@ type drillsPage struct {
 	Timeline timeline
 }
 
-func (s *Server) drill(*http.Request) (drillsPage, error) {
-	p := drillsPage{drillRun: s.drills.current()}
+func (d *drills) show(s *source, _ *http.Request) (drillsPage, error) {
+	p := drillsPage{drillRun: d.current()}
 	for _, kind := range drill.Kinds() {
 		p.Kinds = append(p.Kinds, [2]string{kind, drill.About(kind)})
 	}
@@ -181,7 +185,7 @@ func (s *Server) drill(*http.Request) (drillsPage, error) {
 func (s *Server) drillReport(w http.ResponseWriter, r *http.Request) {
 	report := s.drills.current().Report
 	if report == nil {
-		s.fail(w, "drills", adminapi.Errorf(adminapi.CodeNotFound, "this console has no report of a drill"))
+		s.renderer.fail(w, "drills", adminapi.Errorf(adminapi.CodeNotFound, "this console has no report of a drill"))
 		return
 	}
 	w.Header().Set("Content-Security-Policy", reportPolicy)

@@ -21,7 +21,7 @@ type groupsPage struct {
 }
 
 // groups lists the largest lag first.
-func (s *Server) groups(r *http.Request) (p groupsPage, _ error) {
+func showGroups(s *source, r *http.Request) (p groupsPage, _ error) {
 	groups, err := query(s, adminapi.ListGroups, adminapi.None{})
 	groups = byLag(groups)
 	p.list, p.Most = searched(r, groups, pageSize, groupText), 1
@@ -38,7 +38,7 @@ func byLag(groups []adminapi.Group) []adminapi.Group {
 }
 
 // groupsOf returns the groups of the topic that the parameters name.
-func (s *Server) groupsOf(params url.Values) ([]adminapi.Group, error) {
+func (s *source) groupsOf(params url.Values) ([]adminapi.Group, error) {
 	r, err := rangeOf(params)
 	if err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ type groupPage struct {
 	Letters string
 }
 
-func (s *Server) group(r *http.Request) (p groupPage, err error) {
+func showGroup(s *source, r *http.Request) (p groupPage, err error) {
 	if p.Name, err = required(r, "group"); err != nil {
 		return p, err
 	}

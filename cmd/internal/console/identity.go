@@ -17,6 +17,8 @@ import (
 type identity struct {
 	// console is random. It also distinguishes a cluster from a copy of its disks, which has the same id.
 	console string
+	// label and endpoint are those of the Config.
+	label, endpoint string
 
 	mu sync.Mutex
 	// first and last are the ids that the nodes have reported. They are empty until a node has.
@@ -37,13 +39,13 @@ type clusterName struct {
 	Former string
 }
 
-func (s *Server) clusterName() clusterName {
-	s.identity.mu.Lock()
-	defer s.identity.mu.Unlock()
-	endpoint, _, _ := strings.Cut(s.cfg.Endpoint, ",")
-	n := clusterName{Name: cmp.Or(s.cfg.Label, endpoint), ID: s.identity.last, Console: s.identity.console}
-	if n.ID != s.identity.first {
-		n.Name, n.Former = "another cluster", strings.TrimSpace(s.cfg.Label+" "+s.identity.first)
+func (i *identity) clusterName() clusterName {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	endpoint, _, _ := strings.Cut(i.endpoint, ",")
+	n := clusterName{Name: cmp.Or(i.label, endpoint), ID: i.last, Console: i.console}
+	if n.ID != i.first {
+		n.Name, n.Former = "another cluster", strings.TrimSpace(i.label+" "+i.first)
 	}
 	return n
 }
@@ -52,7 +54,7 @@ func (s *Server) clusterName() clusterName {
 func (n clusterName) origin() string { return n.Console + " " + n.ID }
 
 // askID finds out which cluster responds. Only the status and the backups have its id, and the latter cost less.
-func (s *Server) askID() error {
+func (s *source) askID() error {
 	b, err := query(s, adminapi.GetBackups, adminapi.None{})
 	if err == nil {
 		s.identity.see(b.ClusterID)
@@ -64,8 +66,8 @@ func (s *Server) askID() error {
 
 // checkOrigin refuses a form of another console or cluster. Only a dry run may be without one, or come from a time when
 // the id was not known.
-func (s *Server) checkOrigin(form url.Values, confirmed bool) error {
-	now, origin := s.clusterName(), form.Get("cluster")
+func (i *identity) checkOrigin(form url.Values, confirmed bool) error {
+	now, origin := i.clusterName(), form.Get("cluster")
 	switch {
 	case now.Former != "":
 		return adminapi.Errorf(adminapi.CodeNotAllowed, "this console was started for cluster %s, but now reaches "+
@@ -80,13 +82,13 @@ func (s *Server) checkOrigin(form url.Values, confirmed bool) error {
 }
 
 // checkDownload refuses a link from a page of another cluster, because a file does not name its own.
-func (s *Server) checkDownload(params url.Values) error {
+func (s *source) checkDownload(params url.Values) error {
 	want := params.Get("cluster")
 	if want == "" {
 		return nil
 	}
 	_ = s.askID() // without an answer, the Kafka ports are compared with the last id
-	if now := s.clusterName(); want != now.ID {
+	if now := s.identity.clusterName(); want != now.ID {
 		return adminapi.Errorf(adminapi.CodeNotAllowed, "this link is for cluster %s, but the console shows %s (%s)", want,
 			now.Name, now.ID).WithHint("load the page of the link again")
 	}

@@ -29,7 +29,7 @@ type importedTopic struct {
 	adminapi.ImportedRange
 }
 
-func (s *Server) imports(r *http.Request) (p importsPage, _ error) {
+func showImports(s *source, r *http.Request) (p importsPage, _ error) {
 	all, err := query(s, adminapi.ListImports, adminapi.ImportsRequest{})
 	if fleet.HasCode(err, adminapi.CodeNotFound) { // a release without imports
 		return p, nil

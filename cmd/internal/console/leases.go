@@ -26,7 +26,7 @@ type leasesPage struct {
 var windows = map[string]time.Duration{"5m": 5 * time.Minute, "1h": time.Hour, "24h": 24 * time.Hour}
 
 // leases asks only for the history of the ranges on the page.
-func (s *Server) leases(r *http.Request) (p leasesPage, _ error) {
+func showLeases(s *source, r *http.Request) (p leasesPage, _ error) {
 	p.Window, p.Unavailable = r.FormValue("window"), r.FormValue("unavailable") != ""
 	ranges, err := s.ranges(p.Unavailable)
 	if err != nil {
@@ -41,7 +41,7 @@ func (s *Server) leases(r *http.Request) (p leasesPage, _ error) {
 }
 
 // detailsOf leaves out the ranges that were just deleted.
-func (s *Server) detailsOf(ranges []adminapi.RangeRequest) ([]*adminapi.LeaseDetail, error) {
+func (s *source) detailsOf(ranges []adminapi.RangeRequest) ([]*adminapi.LeaseDetail, error) {
 	if len(ranges) == 0 {
 		return nil, nil
 	}
@@ -65,7 +65,7 @@ func (s *Server) detailsOf(ranges []adminapi.RangeRequest) ([]*adminapi.LeaseDet
 }
 
 // ranges lists all ranges, or those that take no writes.
-func (s *Server) ranges(unavailable bool) (out []adminapi.RangeRequest, _ error) {
+func (s *source) ranges(unavailable bool) (out []adminapi.RangeRequest, _ error) {
 	if unavailable {
 		outages, err := query(s, adminapi.ListOutages, adminapi.None{})
 		for _, o := range outages {
@@ -93,7 +93,7 @@ type rangePage struct {
 	NoSegments *adminapi.Error
 }
 
-func (s *Server) oneRange(r *http.Request) (p rangePage, _ error) {
+func showRange(s *source, r *http.Request) (p rangePage, _ error) {
 	req, err := oneRangeOf(r.URL.Query())
 	if err != nil {
 		return p, err
@@ -116,7 +116,7 @@ type repairsPage struct {
 	Balance *adminapi.BalanceStatus
 }
 
-func (s *Server) repairs(r *http.Request) (p repairsPage, _ error) {
+func showRepairs(s *source, r *http.Request) (p repairsPage, _ error) {
 	var group errgroup.Group
 	group.Go(func() (err error) {
 		p.Heal, err = query(s, adminapi.GetHeal, adminapi.None{})

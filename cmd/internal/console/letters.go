@@ -42,10 +42,10 @@ func otherTopic(l *letter.Letter, t *adminapi.TopicDetail) string {
 
 // planRedeliver appends the record that a dead letter names to its range again. If that record is gone, the letter's
 // copy takes its place.
-func (s *Server) planRedeliver(ctx context.Context, form url.Values) (*plan, error) {
+func (pl *planner) planRedeliver(ctx context.Context, form url.Values) (*plan, error) {
 	var dead *records.Record
-	if err := s.readRecord(ctx, form, func(r *records.Record) (err error) {
-		dead, err = s.cloneToResend(r, form)
+	if err := pl.client.readRecord(ctx, form, func(r *records.Record) (err error) {
+		dead, err = pl.shell.cloneToResend(r, form)
 		return err
 	}); err != nil {
 		return nil, err
@@ -57,11 +57,11 @@ func (s *Server) planRedeliver(ctx context.Context, form url.Values) (*plan, err
 	}
 	source := url.Values{"topic": {l.Topic}, "range": {strconv.Itoa(int(l.Range))},
 		"offset": {strconv.FormatInt(int64(l.Offset), 10)}, "uncommitted": {"on"}}
-	t, err := s.topicOf(source)
+	t, err := pl.source.topicOf(source)
 	if err != nil {
 		return nil, err
 	}
-	original, err := s.recordToResend(ctx, source)
+	original, err := pl.recordToResend(ctx, source)
 	if err != nil && !fleet.HasCode(err, adminapi.CodeNotFound) {
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func (s *Server) planRedeliver(ctx context.Context, form url.Values) (*plan, err
 	hasCopy := dead.Key != nil || dead.Value != nil
 	switch {
 	case err == nil && (!hasCopy || bytes.Equal(dead.Key, original.Key) && bytes.Equal(dead.Value, original.Value)):
-		p, err = s.planResendOf(ctx, original, source)
+		p, err = pl.planResendOf(ctx, original, source)
 		doubt := otherTopic(l, t)
 		if doubt == "" && original.Timestamp.After(dead.Timestamp) {
 			doubt = "That record is newer than the letter. If " + l.Topic + " was restored since, it is another one."
@@ -79,7 +79,7 @@ func (s *Server) planRedeliver(ctx context.Context, form url.Values) (*plan, err
 			p.Confirm = l.Topic
 		}
 	case hasCopy:
-		p, err = s.planCopy(ctx, dead, l, t)
+		p, err = pl.planCopy(ctx, dead, l, t)
 	default:
 		err = invalid("%s no longer has a record at offset %d, and the letter has no copy of it: look for it in a backup",
 			display.RangeName(l.Topic, l.Range), l.Offset)
@@ -91,23 +91,23 @@ func (s *Server) planRedeliver(ctx context.Context, form url.Values) (*plan, err
 }
 
 // planCopy appends the key and the value of a letter to the range of its record.
-func (s *Server) planCopy(ctx context.Context, dead *records.Record, l *letter.Letter,
+func (pl *planner) planCopy(ctx context.Context, dead *records.Record, l *letter.Letter,
 	t *adminapi.TopicDetail) (*plan, error) {
 	again := &records.Record{Topic: l.Topic, Partition: l.Range, Offset: dead.Offset, Key: dead.Key, Value: dead.Value,
 		Timestamp: dead.Timestamp}
-	p, err := s.planAppend(ctx, again, t)
+	p, err := pl.client.planAppend(ctx, again, t)
 	if err != nil {
 		return nil, err
 	}
 	name := display.RangeName(l.Topic, l.Range)
 	p.Basis = "copy"
-	p.Command = s.command("topic consume", []string{display.RangeName(dead.Topic, dead.Partition)}, "from",
+	p.Command = pl.shell.command("topic consume", []string{display.RangeName(dead.Topic, dead.Partition)}, "from",
 		strconv.FormatInt(dead.Offset, 10), "num", "1", "output", "json") + " | jq -c 'del(.headers)' | " +
-		s.command("topic produce", []string{name})
+		pl.shell.command("topic produce", []string{name})
 	p.say("%s no longer has the record at offset %d. The letter's copy of its key and value is appended instead, without "+
 		"the record's headers.", name, l.Offset)
 	if again.Key != nil && display.OrUnknown(t.Usage).Compacted {
-		err = s.sayReplaced(ctx, p, again)
+		err = pl.client.sayReplaced(ctx, p, again)
 	}
 	return p, err
 }

@@ -15,19 +15,19 @@ type overviewPage struct {
 	Charts []chart
 }
 
-func (s *Server) overview(*http.Request) (overviewPage, error) {
+func (l *load) overview(s *source, _ *http.Request) (overviewPage, error) {
 	now, err := s.status()
 	if err != nil {
 		return overviewPage{}, err
 	}
-	if s.load.begin(now.Status) { // the page does not wait for the metrics: its next refresh shows them
-		s.work.Go(func() { s.load.add(time.Now(), s.scrape(now.Nodes)) })
+	if l.begin(now.Status) { // the page does not wait for the metrics: its next refresh shows them
+		s.work.Go(func() { l.add(time.Now(), s.scrape(now.Nodes)) })
 	}
-	return overviewPage{now, s.load.charts()}, nil
+	return overviewPage{now, l.charts()}, nil
 }
 
 // scrape returns the counters of the nodes that are alive.
-func (s *Server) scrape(nodes []adminapi.Node) map[string]counters {
+func (s *source) scrape(nodes []adminapi.Node) map[string]counters {
 	ctx, cancel := context.WithTimeout(s.life, fleet.AskTime)
 	defer cancel()
 	var mu sync.Mutex
@@ -39,7 +39,7 @@ func (s *Server) scrape(nodes []adminapi.Node) map[string]counters {
 		}
 		wg.Go(func() {
 			var found counters
-			if text, err := adminapi.MetricsPage.Get(ctx, s.cfg.Fleet.Client(n.AdminAddr)); err == nil {
+			if text, err := adminapi.MetricsPage.Get(ctx, s.fleet.Client(n.AdminAddr)); err == nil {
 				found = parseCounters(string(text))
 			}
 			mu.Lock()

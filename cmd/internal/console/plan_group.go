@@ -12,21 +12,21 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-func (s *Server) planReset(ctx context.Context, form url.Values) (*plan, error) {
+func (pl *planner) planReset(ctx context.Context, form url.Values) (*plan, error) {
 	r, err := rangeOf(form)
 	req := adminapi.ResetRequest{Group: form.Get("group"), Topic: r.Topic, Range: r.Range}
 	to := withZone(form.Get("to"))
 	if err := cmp.Or(err, records.ParseReset(&req, to, time.Now())); err != nil {
 		return nil, err
 	}
-	if err := display.RefuseTimeAsOffset(ctx, s.cfg.Fleet, req, to); err != nil {
+	if err := display.RefuseTimeAsOffset(ctx, pl.source.fleet, req, to); err != nil {
 		return nil, err
 	}
 	p := &plan{Table: [][]string{{"Range (partition)", "Before", "After"}},
-		Command: s.command("group offsets reset", []string{req.Group, rangeArg(r)}, "to", input.Clean(to)),
-		apply:   calling(s, adminapi.ResetOffsets, req, link("/group", "group", req.Group))}
+		Command: pl.shell.command("group offsets reset", []string{req.Group, rangeArg(r)}, "to", input.Clean(to)),
+		apply:   calling(pl.source, adminapi.ResetOffsets, req, link("/group", "group", req.Group))}
 	req.DryRun = true
-	resets, err := once(ctx, s, adminapi.ResetOffsets, req)
+	resets, err := once(ctx, pl.source, adminapi.ResetOffsets, req)
 	if err != nil {
 		return nil, err
 	}
@@ -39,15 +39,15 @@ func (s *Server) planReset(ctx context.Context, form url.Values) (*plan, error) 
 		p.Table = append(p.Table, []string{display.RangeName(r.Topic, r.Range), before, count(r.After)})
 	}
 	p.say("Group %s reads %s again.", req.Group, display.Counted(again, "offset"))
-	if g, err := once(ctx, s, adminapi.GetGroup, adminapi.GroupRequest{ID: req.Group}); err == nil &&
+	if g, err := once(ctx, pl.source, adminapi.GetGroup, adminapi.GroupRequest{ID: req.Group}); err == nil &&
 		g.Kind == adminapi.KindShare {
 		p.say("As a share group, it also gets the later records again that it has finished.")
 	}
 	if req.To == adminapi.ToTime {
 		p.say("It continues with the first record at or after %s UTC.", instant(req.Time))
 	}
-	p.quote(display.Clamping(req, resets), display.Skipping(ctx, s.cfg.Fleet, req, resets),
-		display.DroppingLetters(req, resets), display.LeavingRanges(ctx, s.cfg.Fleet, req, resets))
+	p.quote(display.Clamping(req, resets), display.Skipping(ctx, pl.source.fleet, req, resets),
+		display.DroppingLetters(req, resets), display.LeavingRanges(ctx, pl.source.fleet, req, resets))
 	if req.To != adminapi.ToOffset {
 		p.say("The offsets are looked up again when you confirm. They can be higher by then, if records were written or " +
 			"deleted, or if the time is relative.")

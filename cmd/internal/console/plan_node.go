@@ -13,14 +13,14 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-func (s *Server) planDrain(_ context.Context, form url.Values) (*plan, error) {
+func (pl *planner) planDrain(_ context.Context, form url.Values) (*plan, error) {
 	node := adminapi.NodeRequest{Node: form.Get("node")}
-	d, err := query(s, adminapi.GetDrain, node) // this is also the answer to --dry-run
+	d, err := query(pl.source, adminapi.GetDrain, node) // this is also the answer to --dry-run
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{Table: [][]string{{"Can't move", "Reason"}}, Command: s.command("node drain", []string{d.Node}),
-		apply: calling(s, adminapi.DrainNode, adminapi.DrainRequest{NodeRequest: node}, "/")}
+	p := &plan{Table: [][]string{{"Can't move", "Reason"}}, Command: pl.shell.command("node drain", []string{d.Node}),
+		apply: calling(pl.source, adminapi.DrainNode, adminapi.DrainRequest{NodeRequest: node}, "/")}
 	p.say("%s and %s are due to move off %s. It takes no leases until you cancel the drain.",
 		display.Counted(int64(d.LeasesLeft), "lease"), display.Counted(int64(d.ReplicasLeft), "replica"), d.Node)
 	subjects := map[string][]string{}
@@ -37,28 +37,29 @@ func (s *Server) planDrain(_ context.Context, form url.Values) (*plan, error) {
 	return p, nil
 }
 
-func (s *Server) planUndrain(_ context.Context, form url.Values) (*plan, error) {
+func (pl *planner) planUndrain(_ context.Context, form url.Values) (*plan, error) {
 	node := adminapi.NodeRequest{Node: form.Get("node")}
-	if _, err := query(s, adminapi.GetDrain, node); err != nil {
+	if _, err := query(pl.source, adminapi.GetDrain, node); err != nil {
 		return nil, err
 	}
-	p := &plan{Command: s.command("node drain --cancel", []string{node.Node}),
-		apply: calling(s, adminapi.DrainNode, adminapi.DrainRequest{NodeRequest: node, Cancel: true}, "/")}
+	p := &plan{Command: pl.shell.command("node drain --cancel", []string{node.Node}),
+		apply: calling(pl.source, adminapi.DrainNode, adminapi.DrainRequest{NodeRequest: node, Cancel: true}, "/")}
 	p.say("%s becomes active again. Completed moves are not undone.", node.Node)
 	return p, nil
 }
 
-func (s *Server) planRepair(ctx context.Context, form url.Values) (*plan, error) {
+func (pl *planner) planRepair(ctx context.Context, form url.Values) (*plan, error) {
 	r, err := oneRangeOf(form)
 	if err != nil {
 		return nil, err
 	}
 	req := adminapi.RepairRequest{Topic: r.Topic, Range: r.Range, Destination: input.Clean(form.Get("node")),
 		Replaces: input.Clean(form.Get("replace"))}
-	p := &plan{Command: s.command("repair", []string{rangeArg(r)}, "node", req.Destination, "replace", req.Replaces),
-		apply: calling(s, adminapi.SubmitRepairs, req, "/repairs")}
+	p := &plan{Command: pl.shell.command("repair", []string{rangeArg(r)},
+		"node", req.Destination, "replace", req.Replaces),
+		apply: calling(pl.source, adminapi.SubmitRepairs, req, "/repairs")}
 	req.DryRun = true
-	jobs, err := once(ctx, s, adminapi.SubmitRepairs, req)
+	jobs, err := once(ctx, pl.source, adminapi.SubmitRepairs, req)
 	for _, j := range jobs {
 		if j.Outcome != adminapi.OutcomePlanned {
 			return nil, invalid("%s on %s: %s: %s", j.Range, j.Destination, cmp.Or(j.Outcome, j.Step),

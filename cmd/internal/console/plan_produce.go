@@ -38,26 +38,26 @@ var produceFields = fields{{Name: "key", Label: "Key", Hint: "empty for none", F
 }
 
 // checkWrite is the dry run of a record.
-func (s *Server) checkWrite(ctx context.Context, r *records.Record) error {
+func (k *kafkaClient) checkWrite(ctx context.Context, r *records.Record) error {
 	if r.Topic == audit.Topic {
 		return invalid("topic %s is read-only: only the nodes write the audit trail", r.Topic)
 	}
-	cluster, err := s.kafka()
+	cluster, err := k.kafka()
 	if err != nil {
 		return err
 	}
-	return s.explain(records.Check(ctx, cluster, r))
+	return k.explain(records.Check(ctx, cluster, r))
 }
 
 // written returns the page of the record that a plan has written.
-func (s *Server) written(done records.Produced, err error) (string, error) {
+func (k *kafkaClient) written(done records.Produced, err error) (string, error) {
 	if len(done.Ranges) > 0 { // an open transaction of another producer must not hide the record
 		w := done.Ranges[0]
 		return link("/record", "topic", done.Topic, "range", w.Range, "offset", w.First, "uncommitted", "on"), nil
 	} else if err != nil && done.Unconfirmed > 0 {
 		err = fmt.Errorf("%w; the record is possibly written: look for it before you try again", err)
 	}
-	return "", s.explain(cmp.Or(err, errors.New("no record was written")))
+	return "", k.explain(cmp.Or(err, errors.New("no record was written")))
 }
 
 // draft is the record of the form.
@@ -69,21 +69,21 @@ type draft struct {
 	headers []records.Header
 }
 
-func (s *Server) planProduce(ctx context.Context, form url.Values) (*plan, error) {
+func (pl *planner) planProduce(ctx context.Context, form url.Values) (*plan, error) {
 	p := &plan{}
 	d, err := p.readDraft(form)
 	if err == nil {
-		err = s.checkWrite(ctx, &records.Record{Topic: d.Topic, Partition: d.Range, Offset: -1, Key: d.key.Bytes,
+		err = pl.client.checkWrite(ctx, &records.Record{Topic: d.Topic, Partition: d.Range, Offset: -1, Key: d.key.Bytes,
 			Value: d.value, Headers: d.headers})
 	}
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.topicOf(form)
+	t, err := pl.source.topicOf(form)
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := s.kafka()
+	cluster, err := pl.client.kafka()
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func (s *Server) planProduce(ctx context.Context, form url.Values) (*plan, error
 		} else if errors.As(err, new(*records.Misplaced)) {
 			return nil, err
 		} else if err != nil {
-			return nil, s.explain(err)
+			return nil, pl.client.explain(err)
 		}
 		d.key.Bytes, to.Range = found.Key, found.Range
 		p.Basis = fmt.Sprintf("%d %x", found.Range, found.Key)
@@ -105,11 +105,11 @@ func (s *Server) planProduce(ctx context.Context, form url.Values) (*plan, error
 		}
 	}
 	p.sayDraft(d, found, compacted)
-	s.sayFraming(ctx, p, cluster, d)
-	p.Command = s.produceCommand(d)
+	pl.client.sayFraming(ctx, p, cluster, d)
+	p.Command = pl.shell.produceCommand(d)
 	p.apply = func(ctx context.Context) (string, error) {
 		in := records.Input{Format: records.Raw, Key: d.key.Bytes, Headers: d.headers, Tombstones: d.value == nil}
-		return s.written(records.Produce(ctx, cluster, to, in.Open(bytes.NewReader(d.value)), records.Observer{}))
+		return pl.client.written(records.Produce(ctx, cluster, to, in.Open(bytes.NewReader(d.value)), records.Observer{}))
 	}
 	return p, nil
 }
@@ -245,7 +245,7 @@ func showValue(p records.Place) string {
 	return c.Text
 }
 
-func (s *Server) produceCommand(d draft) string {
+func (sh shell) produceCommand(d draft) string {
 	verb, flags := "topic produce --tombstone --value=''", []string{}
 	if d.value != nil {
 		name, text := byteFlag("value", d.value)
@@ -270,9 +270,9 @@ func (s *Server) produceCommand(d draft) string {
 		}
 	}
 	if d.Range != records.AnyRange {
-		return s.command(verb, []string{display.RangeName(d.Topic, d.Range)}, flags...)
+		return sh.command(verb, []string{display.RangeName(d.Topic, d.Range)}, flags...)
 	}
-	return s.command(verb, []string{d.Topic}, append(flags, "partitioner", string(d.Partitioner))...)
+	return sh.command(verb, []string{d.Topic}, append(flags, "partitioner", string(d.Partitioner))...)
 }
 
 // byteFlag returns the variant of a flag, and the text with which it means these bytes and no others.

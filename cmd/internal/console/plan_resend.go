@@ -17,79 +17,80 @@ import (
 // maxResend limits a record that is sent again. That needs several copies of it, so such changes also take turns.
 const maxResend = topicconfig.MaxBatchBytes
 
-func (s *Server) planResend(ctx context.Context, form url.Values) (*plan, error) {
-	found, err := s.recordToResend(ctx, form)
+func (pl *planner) planResend(ctx context.Context, form url.Values) (*plan, error) {
+	found, err := pl.recordToResend(ctx, form)
 	if err != nil {
 		return nil, err
 	}
-	return s.planResendOf(ctx, found, form)
+	return pl.planResendOf(ctx, found, form)
 }
 
 // recordToResend returns a copy of the record that the parameters name.
-func (s *Server) recordToResend(ctx context.Context, params url.Values) (found *records.Record, _ error) {
-	err := s.readRecord(ctx, params, func(r *records.Record) (err error) {
-		found, err = s.cloneToResend(r, params)
+func (pl *planner) recordToResend(ctx context.Context, params url.Values) (found *records.Record, _ error) {
+	err := pl.client.readRecord(ctx, params, func(r *records.Record) (err error) {
+		found, err = pl.shell.cloneToResend(r, params)
 		return err
 	})
 	return found, err
 }
 
-func (s *Server) cloneToResend(r *records.Record, params url.Values) (*records.Record, error) {
+func (sh shell) cloneToResend(r *records.Record, params url.Values) (*records.Record, error) {
 	if size := records.SizeOf(r); size > maxResend {
 		return nil, invalid("the record has %s, and the console sends at most %s: run %s", display.Size(int64(size)),
-			display.Size(maxResend), s.resendCommand(r, params))
+			display.Size(maxResend), sh.resendCommand(r, params))
 	}
 	return records.Clone(r), nil
 }
 
 // planAppend returns a plan without words that appends a record to its range.
-func (s *Server) planAppend(ctx context.Context, r *records.Record, t *adminapi.TopicDetail) (*plan, error) {
+func (k *kafkaClient) planAppend(ctx context.Context, r *records.Record, t *adminapi.TopicDetail) (*plan, error) {
 	return &plan{Subject: t.ID, apply: func(ctx context.Context) (string, error) {
-		cluster, err := s.kafka()
+		cluster, err := k.kafka()
 		if err != nil {
 			return "", err
 		}
-		return s.written(records.Resend(ctx, cluster, r))
-	}}, s.checkWrite(ctx, r)
+		return k.written(records.Resend(ctx, cluster, r))
+	}}, k.checkWrite(ctx, r)
 }
 
 // planResendOf is planResend for the record that form names.
-func (s *Server) planResendOf(ctx context.Context, found *records.Record, form url.Values) (*plan, error) {
-	t, err := s.topicOf(form)
+func (pl *planner) planResendOf(ctx context.Context, found *records.Record, form url.Values) (*plan, error) {
+	t, err := pl.source.topicOf(form)
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.planAppend(ctx, found, t)
+	p, err := pl.client.planAppend(ctx, found, t)
 	if err != nil {
 		return nil, err
 	}
-	p.Command = s.resendCommand(found, form)
+	p.Command = pl.shell.resendCommand(found, form)
 	p.say("The record at offset %d is appended to %s again, with the same key, value and headers. It keeps its "+
 		"timestamp, unless the topic has message.timestamp.type=LogAppendTime.", found.Offset,
 		display.RangeName(found.Topic, found.Partition))
-	hidden, err := s.hidden(ctx, form, found.Attrs.IsTransactional())
+	hidden, err := pl.client.hidden(ctx, form, found.Attrs.IsTransactional())
 	if hidden {
 		p.say("%s They will get the copy.", hiddenText)
 		p.Confirm = found.Topic
 	}
 	if err == nil && found.Key != nil && display.OrUnknown(t.Usage).Compacted {
-		err = s.sayReplaced(ctx, p, found)
+		err = pl.client.sayReplaced(ctx, p, found)
 	}
 	return p, err
 }
 
-func (s *Server) resendCommand(r *records.Record, form url.Values) string {
+func (sh shell) resendCommand(r *records.Record, form url.Values) string {
 	name := []string{display.RangeName(r.Topic, r.Partition)}
 	flags := []string{"from", strconv.FormatInt(r.Offset, 10), "num", "1", "output", "json"}
 	if form.Get("uncommitted") != "" {
 		flags = append(flags, "isolation-level", "read_uncommitted")
 	}
-	return s.command("topic consume", name, flags...) + " | " + s.command("topic produce", name)
+	return sh.command("topic consume", name, flags...) + " | " + sh.command("topic produce", name)
 }
 
 // latest returns the latest record of a key in its range, or nil. With held, an open transaction has ended the search.
-func (s *Server) latest(ctx context.Context, of *records.Record, committed bool) (found *version, held bool, _ error) {
-	done, err := s.consume(ctx, records.Query{Topic: of.Topic, Range: of.Partition, Last: 1, Committed: committed,
+func (k *kafkaClient) latest(ctx context.Context, of *records.Record,
+	committed bool) (found *version, held bool, _ error) {
+	done, err := k.consume(ctx, records.Query{Topic: of.Topic, Range: of.Partition, Last: 1, Committed: committed,
 		Filter: records.Filter{Key: of.Key}}, visitor(func(r *records.Record) error {
 		found = &version{records.PlaceOf(r), (r.Value == nil) == (of.Value == nil) && bytes.Equal(r.Value, of.Value)}
 		return nil
@@ -104,11 +105,11 @@ type version struct {
 }
 
 // sayReplaced shows the present value of a key in a compacted topic, if sending a record again changes it.
-func (s *Server) sayReplaced(ctx context.Context, p *plan, again *records.Record) error {
-	present, held, err := s.latest(ctx, again, true)
+func (k *kafkaClient) sayReplaced(ctx context.Context, p *plan, again *records.Record) error {
+	present, held, err := k.latest(ctx, again, true)
 	if err == nil && held {
 		var newest *version
-		newest, _, err = s.latest(ctx, again, false)
+		newest, _, err = k.latest(ctx, again, false)
 		if newest != nil && (present == nil || newest.Offset > present.Offset) {
 			p.say("The key has a newer record, which is aborted, or which an open transaction holds back.")
 			present, newest.same = newest, false
@@ -127,12 +128,12 @@ func (s *Server) sayReplaced(ctx context.Context, p *plan, again *records.Record
 			{"afterwards", count(again.Offset), showValue(records.PlaceOf(again))}}
 		p.Confirm, p.Basis = again.Topic, fmt.Sprint(present.Offset)
 	}
-	return s.sayOtherRanges(ctx, p, again)
+	return k.sayOtherRanges(ctx, p, again)
 }
 
 // sayOtherRanges warns if the key has a value in another range too, which may be the newer one.
-func (s *Server) sayOtherRanges(ctx context.Context, p *plan, again *records.Record) error {
-	cluster, err := s.kafka()
+func (k *kafkaClient) sayOtherRanges(ctx context.Context, p *plan, again *records.Record) error {
+	cluster, err := k.kafka()
 	if err != nil {
 		return err
 	}
@@ -142,5 +143,5 @@ func (s *Server) sayOtherRanges(ctx context.Context, p *plan, again *records.Rec
 		p.say("That value may be newer, and a running consumer gets the copy after it.")
 		p.Confirm = again.Topic
 	}
-	return s.explain(err)
+	return k.explain(err)
 }

@@ -22,19 +22,19 @@ import (
 
 // The calls that change a topic have no dry run, so these plans use the limits and checks that the nodes use.
 
-func (s *Server) planCreate(_ context.Context, form url.Values) (*plan, error) {
+func (pl *planner) planCreate(_ context.Context, form url.Values) (*plan, error) {
 	r, err := rangeOf(form)
 	ranges, rangesErr := number("ranges", form.Get("ranges"), 0, fsm.MaxRangesPerTopic)
 	replicas, replicasErr := number("replicas", form.Get("replicas"), 0, fsm.MaxReplicas)
 	config, configErr := input.Settings(linesOf(form.Get("config")))
 	if err := cmp.Or(err, rangesErr, replicasErr, configErr); err != nil {
 		return nil, err
-	} else if err := s.validate(config, int(replicas)); err != nil {
+	} else if err := pl.source.validate(config, int(replicas)); err != nil {
 		return nil, err
 	}
 	if r.Topic == fsm.OffsetsTopic.Name {
 		return nil, invalid("%s is an internal topic: choose another name", r.Topic)
-	} else if _, err := s.topicOf(form); !fleet.HasCode(err, adminapi.CodeNotFound) {
+	} else if _, err := pl.source.topicOf(form); !fleet.HasCode(err, adminapi.CodeNotFound) {
 		return nil, cmp.Or(err, invalid("topic %s already exists", r.Topic))
 	}
 	req := adminapi.CreateTopicRequest{Name: r.Topic, Ranges: int(ranges), Replicas: int(replicas), Config: config}
@@ -43,31 +43,31 @@ func (s *Server) planCreate(_ context.Context, form url.Values) (*plan, error) {
 	for _, name := range slices.Sorted(maps.Keys(config)) {
 		table = append(table, []string{name, config[name]})
 	}
-	p := &plan{Table: table, Command: s.command("topic create", []string{r.Topic}, flags...),
-		apply: calling(s, adminapi.CreateTopic, req, link("/topic", "topic", r.Topic))}
+	p := &plan{Table: table, Command: pl.shell.command("topic create", []string{r.Topic}, flags...),
+		apply: calling(pl.source, adminapi.CreateTopic, req, link("/topic", "topic", r.Topic))}
 	p.say("Topic %s is created. Ranges: %s. Replicas: %s.", r.Topic, cmp.Or(countFlag(ranges), "the cluster's default"),
 		cmp.Or(countFlag(replicas), "the cluster's default"))
 	p.quote(deletion.Limits(config)...)
-	s.warnOfNodes(p, replicas)
+	pl.source.warnOfNodes(p, replicas)
 	return p, nil
 }
 
-func (s *Server) planConfigure(ctx context.Context, form url.Values) (*plan, error) {
-	t, err := s.topicOf(form)
+func (pl *planner) planConfigure(ctx context.Context, form url.Values) (*plan, error) {
+	t, err := pl.source.topicOf(form)
 	set, setErr := input.Settings(linesOf(form.Get("config")))
 	if err := cmp.Or(err, setErr); err != nil {
 		return nil, err
 	}
 	req := adminapi.ConfigureTopicRequest{TopicRequest: adminapi.TopicRequest{Topic: t.Name}, Set: set,
 		Delete: input.Words(form.Get("unset"))}
-	preview, after := deletion.Predict(ctx, s.cfg.Fleet.Ready(ctx), req), defaults.Changed(t.Config, set, req.Delete)
-	if err := cmp.Or(preview.Refusal, s.validate(set, 0)); err != nil {
+	preview, after := deletion.Predict(ctx, pl.source.fleet.Ready(ctx), req), defaults.Changed(t.Config, set, req.Delete)
+	if err := cmp.Or(preview.Refusal, pl.source.validate(set, 0)); err != nil {
 		return nil, err
 	}
 	p := &plan{Subject: t.ID, Table: compareSettings(t.Topic, after),
-		Command: s.command("topic alter", []string{t.Name},
+		Command: pl.shell.command("topic alter", []string{t.Name},
 			append(settingFlags(set), "delete-config", strings.Join(req.Delete, ","))...),
-		apply: calling(s, adminapi.ConfigureTopic, req, link("/settings", "topic", t.Name))}
+		apply: calling(pl.source, adminapi.ConfigureTopic, req, link("/settings", "topic", t.Name))}
 	if len(p.Table) == 1 {
 		return nil, invalid("nothing to change: topic %s already has these settings", t.Name)
 	}
@@ -78,8 +78,8 @@ func (s *Server) planConfigure(ctx context.Context, form url.Values) (*plan, err
 	return p, nil
 }
 
-func (s *Server) planRanges(_ context.Context, form url.Values) (*plan, error) {
-	t, err := s.topicOf(form)
+func (pl *planner) planRanges(_ context.Context, form url.Values) (*plan, error) {
+	t, err := pl.source.topicOf(form)
 	n, numberErr := number("ranges", form.Get("ranges"), 0, fsm.MaxRangesPerTopic)
 	if err := cmp.Or(err, numberErr); err != nil {
 		return nil, err
@@ -87,15 +87,16 @@ func (s *Server) planRanges(_ context.Context, form url.Values) (*plan, error) {
 		return nil, invalid("%d ranges: want more than the %d that %s has", n, t.Ranges, t.Name)
 	}
 	req := adminapi.AddRangesRequest{TopicRequest: adminapi.TopicRequest{Topic: t.Name}, Ranges: int(n)}
-	p := &plan{Subject: t.ID, Confirm: t.Name, Command: s.command("topic alter", []string{t.Name}, "ranges", countFlag(n)),
-		apply: calling(s, adminapi.AddRanges, req, link("/topic", "topic", t.Name))}
+	p := &plan{Subject: t.ID, Confirm: t.Name,
+		Command: pl.shell.command("topic alter", []string{t.Name}, "ranges", countFlag(n)),
+		apply:   calling(pl.source, adminapi.AddRanges, req, link("/topic", "topic", t.Name))}
 	p.say("Topic %s grows from %d to %d ranges. Ranges can't be removed again.", t.Name, t.Ranges, n)
 	p.say("New records of a key may go to another range, so consumers may see them before the older ones.")
 	return p, nil
 }
 
-func (s *Server) planReplicas(_ context.Context, form url.Values) (*plan, error) {
-	t, err := s.topicOf(form)
+func (pl *planner) planReplicas(_ context.Context, form url.Values) (*plan, error) {
+	t, err := pl.source.topicOf(form)
 	n, numberErr := number("replicas", form.Get("replicas"), 0, fsm.MaxReplicas)
 	if err := cmp.Or(err, numberErr); err != nil {
 		return nil, err
@@ -105,11 +106,11 @@ func (s *Server) planReplicas(_ context.Context, form url.Values) (*plan, error)
 		return nil, err
 	}
 	req := adminapi.AlterTopicRequest{TopicRequest: adminapi.TopicRequest{Topic: t.Name}, ReplicationFactor: int(n)}
-	p := &plan{Subject: t.ID, Command: s.command("topic alter", []string{t.Name}, "replicas", countFlag(n)),
-		apply: calling(s, adminapi.AlterTopic, req, link("/topic", "topic", t.Name))}
+	p := &plan{Subject: t.ID, Command: pl.shell.command("topic alter", []string{t.Name}, "replicas", countFlag(n)),
+		apply: calling(pl.source, adminapi.AlterTopic, req, link("/topic", "topic", t.Name))}
 	p.say("The replication factor of %s changes from %d to %d. One replica has %s.", t.Name, t.ReplicationFactor, n,
 		display.Size(display.OrUnknown(t.Usage).Bytes))
-	s.warnOfNodes(p, n)
+	pl.source.warnOfNodes(p, n)
 	if int(n) < t.ReplicationFactor {
 		p.say("Copies are deleted, so the topic survives fewer failures.")
 		p.Confirm = t.Name
@@ -117,8 +118,8 @@ func (s *Server) planReplicas(_ context.Context, form url.Values) (*plan, error)
 	return p, nil
 }
 
-func (s *Server) planDelete(ctx context.Context, form url.Values) (*plan, error) {
-	t, err := s.topicOf(form)
+func (pl *planner) planDelete(ctx context.Context, form url.Values) (*plan, error) {
+	t, err := pl.source.topicOf(form)
 	if err != nil {
 		return nil, err
 	}
@@ -127,9 +128,9 @@ func (s *Server) planDelete(ctx context.Context, form url.Values) (*plan, error)
 		return nil, adminapi.Errorf(adminapi.CodeConflict, "topic %s is protected from deletion", t.Name).
 			WithHint("change its setting %s to false first", key.Name)
 	}
-	p := &plan{Subject: t.ID, Confirm: t.Name, Command: s.command("topic delete", []string{t.Name}),
-		apply: calling(s, adminapi.DeleteTopic, adminapi.TopicRequest{Topic: t.Name}, "/topics")}
-	_, prospect := display.UndoProspect(ctx, s.cfg.Fleet, t.Name)
+	p := &plan{Subject: t.ID, Confirm: t.Name, Command: pl.shell.command("topic delete", []string{t.Name}),
+		apply: calling(pl.source, adminapi.DeleteTopic, adminapi.TopicRequest{Topic: t.Name}, "/topics")}
+	_, prospect := display.UndoProspect(ctx, pl.source.fleet, t.Name)
 	p.say("This deletes topic %s and all its records; %s.", t.Name, prospect)
 	p.quote(display.LosingLetterTopic(t))
 	u := display.OrUnknown(t.Usage)
@@ -142,16 +143,16 @@ func (s *Server) planDelete(ctx context.Context, form url.Values) (*plan, error)
 	return p, nil
 }
 
-func (s *Server) planUndelete(ctx context.Context, form url.Values) (*plan, error) {
+func (pl *planner) planUndelete(ctx context.Context, form url.Values) (*plan, error) {
 	r, err := rangeOf(form)
 	if err != nil {
 		return nil, err
 	}
 	req := adminapi.UndeleteRequest{Topic: r.Topic, As: input.Clean(form.Get("as")), ID: input.Clean(form.Get("id"))}
-	p := &plan{Command: s.command("topic undelete", []string{req.Topic}, "as", req.As, "id", req.ID),
-		apply: calling(s, adminapi.UndeleteTopic, req, link("/topics", "q", cmp.Or(req.As, req.Topic)))}
+	p := &plan{Command: pl.shell.command("topic undelete", []string{req.Topic}, "as", req.As, "id", req.ID),
+		apply: calling(pl.source, adminapi.UndeleteTopic, req, link("/topics", "q", cmp.Or(req.As, req.Topic)))}
 	req.DryRun = true
-	restore, err := once(ctx, s, adminapi.UndeleteTopic, req)
+	restore, err := once(ctx, pl.source, adminapi.UndeleteTopic, req)
 	if err != nil {
 		return nil, err
 	}
@@ -170,7 +171,7 @@ func (s *Server) planUndelete(ctx context.Context, form url.Values) (*plan, erro
 }
 
 // validate checks settings as the cluster will.
-func (s *Server) validate(config map[string]string, replicas int) error {
+func (s *source) validate(config map[string]string, replicas int) error {
 	now, err := s.status()
 	if err != nil {
 		return err
@@ -178,7 +179,7 @@ func (s *Server) validate(config map[string]string, replicas int) error {
 	return topicconfig.ValidateAt(uint32(now.FeatureLevel), config, replicas)
 }
 
-func (s *Server) warnOfNodes(p *plan, replicas int64) {
+func (s *source) warnOfNodes(p *plan, replicas int64) {
 	if now, err := s.status(); err == nil && replicas > int64(len(now.Nodes)) {
 		p.say("Warning: the cluster has only %s, so it will refuse this.", display.Counted(int64(len(now.Nodes)), "node"))
 	}

@@ -152,7 +152,7 @@ func (v visitor) Write(r *records.Record) error { return v(r) }
 func (visitor) Flush() error { return nil }
 
 // readRecord visits the record that the parameters topic, range and offset name.
-func (s *Server) readRecord(ctx context.Context, params url.Values, visit visitor) error {
+func (k *kafkaClient) readRecord(ctx context.Context, params url.Values, visit visitor) error {
 	r, err := oneRangeOf(params)
 	if err != nil {
 		return err
@@ -161,7 +161,7 @@ func (s *Server) readRecord(ctx context.Context, params url.Values, visit visito
 	if err != nil {
 		return err
 	}
-	done, err := s.consume(ctx, records.Query{Topic: r.Topic, Range: r.Range, From: records.AtOffset(offset),
+	done, err := k.consume(ctx, records.Query{Topic: r.Topic, Range: r.Range, From: records.AtOffset(offset),
 		Until: records.AtOffset(offset + 1), Committed: params.Get("uncommitted") == ""}, visit, records.Observer{})
 	if err == nil && done.Matched == 0 {
 		err = adminapi.Errorf(adminapi.CodeNotFound, "%s has no record at offset %d", display.RangeName(r.Topic, r.Range),
@@ -171,13 +171,13 @@ func (s *Server) readRecord(ctx context.Context, params url.Values, visit visito
 }
 
 // hidden reports whether the readers of committed records don't get the record that readRecord has found for params.
-func (s *Server) hidden(ctx context.Context, params url.Values, transactional bool) (bool, error) {
+func (k *kafkaClient) hidden(ctx context.Context, params url.Values, transactional bool) (bool, error) {
 	if !transactional || params.Get("uncommitted") == "" {
 		return false, nil
 	}
 	params = maps.Clone(params)
 	params.Del("uncommitted")
-	err := s.readRecord(ctx, params, func(*records.Record) error { return nil })
+	err := k.readRecord(ctx, params, func(*records.Record) error { return nil })
 	if fleet.HasCode(err, adminapi.CodeNotFound) {
 		return true, nil
 	}
@@ -201,11 +201,11 @@ type recordPage struct {
 	Letter *letter.Letter
 }
 
-func (s *Server) record(r *http.Request) (p recordPage, _ error) {
+func (rp recordPages) record(s *source, r *http.Request) (p recordPage, _ error) {
 	var hidden bool
-	view := s.newView(r.Context(), r.URL.Query(), func(text string) { p.Hint = inConsole.Replace(text) })
+	view := rp.client.newView(r.Context(), r.URL.Query(), func(text string) { p.Hint = inConsole.Replace(text) })
 	defer view.Close()
-	err := s.readRecord(r.Context(), r.URL.Query(), func(found *records.Record) (err error) {
+	err := rp.client.readRecord(r.Context(), r.URL.Query(), func(found *records.Record) (err error) {
 		if p.recordRow, err = decodedRow(view, found, r.FormValue("uncommitted") != "", false); err != nil {
 			return err
 		}
@@ -221,9 +221,9 @@ func (s *Server) record(r *http.Request) (p recordPage, _ error) {
 		return nil
 	})
 	if err == nil {
-		hidden, err = s.hidden(r.Context(), r.URL.Query(), p.InTransaction)
+		hidden, err = rp.client.hidden(r.Context(), r.URL.Query(), p.InTransaction)
 	}
-	if p.ClusterID = s.clusterName().ID; hidden {
+	if p.ClusterID = s.identity.clusterName().ID; hidden {
 		p.Warning = hiddenText
 	} else if p.Letter != nil {
 		if t, err := s.topicOf(url.Values{"topic": {p.Letter.Topic}}); err == nil { // its link shows an error

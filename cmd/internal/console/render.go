@@ -34,6 +34,12 @@ var (
 var sections = []string{"overview", "topics", "groups", "leases", "backups", "imports", "transactions", "access",
 	"drills"}
 
+// renderer writes pages. It asks source for what the layout says about the cluster.
+type renderer struct {
+	templates map[string]*template.Template
+	source    *source
+}
+
 // parseTemplates returns each page with the layout and the parts that pages share.
 func parseTemplates(mayChange bool) map[string]*template.Template {
 	common := template.Must(template.New("").Funcs(template.FuncMap{
@@ -64,22 +70,22 @@ func parseTemplates(mayChange bool) map[string]*template.Template {
 
 // execute renders a template. The template escapes markup, and package plain makes control characters visible, so that
 // no text can hide or reorder its neighbours.
-func (s *Server) execute(file, name string, data any) (string, error) {
+func (re *renderer) execute(file, name string, data any) (string, error) {
 	var out strings.Builder
-	err := s.templates[file].ExecuteTemplate(&out, name, data)
+	err := re.templates[file].ExecuteTemplate(&out, name, data)
 	return plain.Lines(out.String()), err
 }
 
-func (s *Server) render(w http.ResponseWriter, code int, section, name string, data any) {
+func (re *renderer) render(w http.ResponseWriter, code int, section, name string, data any) {
 	outage := ""
 	if name != "overview" && name != "failure" { // these show the complete status
-		outage = s.outage()
+		outage = re.source.outage()
 	}
-	text, err := s.execute(name, "layout", struct {
+	text, err := re.execute(name, "layout", struct {
 		Section, Outage string
 		Cluster         clusterName
 		Data            any
-	}{section, outage, s.clusterName(), data})
+	}{section, outage, re.source.identity.clusterName(), data})
 	if err != nil {
 		http.Error(w, "The page can't be rendered: "+err.Error(), http.StatusInternalServerError)
 		return
@@ -90,12 +96,12 @@ func (s *Server) render(w http.ResponseWriter, code int, section, name string, d
 }
 
 // page serves the template name with the data that read returns.
-func page[T any](s *Server, section, name string, read func(*http.Request) (T, error)) http.HandlerFunc {
+func page[T any](re *renderer, section, name string, read func(*source, *http.Request) (T, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if data, err := read(r); err != nil {
-			s.fail(w, section, err)
+		if data, err := read(re.source, r); err != nil {
+			re.fail(w, section, err)
 		} else {
-			s.render(w, http.StatusOK, section, name, data)
+			re.render(w, http.StatusOK, section, name, data)
 		}
 	}
 }
@@ -114,17 +120,17 @@ func problemOf(err error) *adminapi.Error {
 
 // fail shows why a page has no content. If the cluster is the cause, the console has done its work: the page shows the
 // status, and keeps trying.
-func (s *Server) fail(w http.ResponseWriter, section string, err error) {
-	s.failAs(w, http.StatusOK, section, err)
+func (re *renderer) fail(w http.ResponseWriter, section string, err error) {
+	re.failAs(w, http.StatusOK, section, err)
 }
 
 // failDownload never responds with 200, because a program would keep the page as the file.
-func (s *Server) failDownload(w http.ResponseWriter, err error) {
-	s.failAs(w, http.StatusServiceUnavailable, "topics", err)
+func (re *renderer) failDownload(w http.ResponseWriter, err error) {
+	re.failAs(w, http.StatusServiceUnavailable, "topics", err)
 }
 
 // failAs responds with code if the cluster is the cause.
-func (s *Server) failAs(w http.ResponseWriter, code int, section string, err error) {
+func (re *renderer) failAs(w http.ResponseWriter, code int, section string, err error) {
 	data := struct {
 		Title   string
 		Problem *adminapi.Error
@@ -140,9 +146,9 @@ func (s *Server) failAs(w http.ResponseWriter, code int, section string, err err
 		code, data.Title = http.StatusForbidden, "Not allowed"
 	default:
 		data.Title, data.Retry = "The cluster can't answer", code == http.StatusOK
-		data.Status, _ = s.status() // without it, the page has only the error
+		data.Status, _ = re.source.status() // without it, the page has only the error
 	}
-	s.render(w, code, section, "failure", data)
+	re.render(w, code, section, "failure", data)
 }
 
 func invalid(format string, args ...any) error {

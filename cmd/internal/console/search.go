@@ -132,18 +132,24 @@ type searchPage struct {
 	HasRegistry bool
 }
 
-func (s *Server) newSearchPage(params url.Values) searchPage {
+// recordPages serves the pages, the streams and the downloads that show records.
+type recordPages struct {
+	client   *kafkaClient
+	renderer *renderer
+}
+
+func (rp recordPages) newSearchPage(s *source, params url.Values) searchPage {
 	q, err := parseSearch(params, time.Now())
 	all := maps.Clone(params)
-	if all.Del("page"); s.clusterName().ID != "" {
-		all.Set("cluster", s.clusterName().ID)
+	if all.Del("page"); s.identity.clusterName().ID != "" {
+		all.Set("cluster", s.identity.clusterName().ID)
 	}
 	return searchPage{Form: params, Topic: params.Get("topic"), Problem: problemOf(err),
-		NewestFirst: q.Limit == 0 && q.First == 0, HasRegistry: s.cfg.NewDecoder != nil,
+		NewestFirst: q.Limit == 0 && q.First == 0, HasRegistry: rp.client.newDecoder != nil,
 		Stream: "/records/stream?" + params.Encode(), Download: "/records/download?" + all.Encode()}
 }
 
-func (s *Server) search(r *http.Request) (searchPage, error) {
+func (rp recordPages) search(s *source, r *http.Request) (searchPage, error) {
 	_, err := required(r, "topic")
-	return s.newSearchPage(r.URL.Query()), err
+	return rp.newSearchPage(s, r.URL.Query()), err
 }

@@ -24,7 +24,7 @@ func sent(t *testing.T, st *stream, p records.Progress) (m message) {
 
 func TestStream_ShowsMatchesBeforeTheSearchEnds(t *testing.T) {
 	st := &stream{view: recordview.New(t.Context(), recordview.Options{}),
-		server: &Server{templates: parseTemplates(false)}, template: "recordRow"}
+		renderer: &renderer{templates: parseTemplates(false)}, template: "recordRow"}
 	for range 2 * shownRecords {
 		st.candidate(&records.Record{Value: []byte("early")})
 	}
@@ -40,7 +40,7 @@ func TestStream_ShowsMatchesBeforeTheSearchEnds(t *testing.T) {
 
 func TestStream_LeavesOutOnlyWhatThePageWouldDrop(t *testing.T) {
 	st := &stream{view: recordview.New(t.Context(), recordview.Options{}),
-		server: &Server{templates: parseTemplates(false)}, template: "recordRow"}
+		renderer: &renderer{templates: parseTemplates(false)}, template: "recordRow"}
 	for range 503 {
 		_ = st.Write(&records.Record{})
 	}

@@ -13,14 +13,12 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"html/template"
 	"io"
 	"log"
 	"net"
 	"net/http"
 	"runtime"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
@@ -67,31 +65,21 @@ type Config struct {
 
 // Server is a console.
 type Server struct {
-	cfg       Config
-	listener  net.Listener
-	guard     *guard
-	templates map[string]*template.Template
-	identity  identity
-	cache     cache
-	load      load
-	writes    writes
-	drills    drills
-	// reads has an item for each read of records that is in progress.
-	reads chan struct{}
-	// alone has an item while a change runs that needs much memory.
-	alone chan struct{}
-
-	// life ends when Serve stops. work counts the goroutines that outlive their request.
-	life context.Context
-	work sync.WaitGroup
+	cfg      Config
+	listener net.Listener
+	guard    *guard
+	source   *source
+	renderer *renderer
+	drills   drills
 }
 
 // Listen opens the console's port. It does not contact the cluster, so the console also opens while that is down.
 func Listen(cfg Config) (*Server, error) {
-	s := &Server{cfg: cfg, reads: make(chan struct{}, maxReads), alone: make(chan struct{}, 1)}
-	s.identity.console, s.cfg.Kafka.Budget = rand.Text(), records.NewBudget()
+	cfg.Kafka.Budget = records.NewBudget()
+	s := &Server{cfg: cfg, drills: drills{out: cfg.Out}, source: &source{fleet: cfg.Fleet}}
+	s.source.identity = identity{console: rand.Text(), label: cfg.Label, endpoint: cfg.Endpoint}
 	s.guard = &guard{announce: cfg.Announce, shared: cfg.ReadOnly, token: rand.Text(), session: rand.Text()}
-	s.templates = parseTemplates(s.mayChange())
+	s.renderer = &renderer{parseTemplates(s.mayChange()), s.source}
 	var err error
 	if (cfg.TLS.Cert == "") != (cfg.TLS.Key == "") {
 		return nil, errors.New("--listen-tls-cert and --listen-tls-key go together")
@@ -146,16 +134,16 @@ func (c Config) listen() (net.Listener, error) {
 // Serve announces the link, and serves until ctx ends. It then stops a running drill, and waits for its checks.
 func (s *Server) Serve(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
-	defer s.work.Wait()
+	defer s.source.work.Wait()
 	defer cancel()
 	defer runtime.KeepAlive(make([]byte, headroomBytes))
-	s.life = ctx
+	s.source.life = ctx
 	server := &http.Server{Handler: s.guard.wrap(s.routes()), ReadHeaderTimeout: 5 * time.Second,
 		IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 256 << 10, ErrorLog: log.New(io.Discard, "", 0),
 		BaseContext: func(net.Listener) context.Context { return ctx }}
-	s.work.Go(func() {
+	s.source.work.Go(func() {
 		s.cfg.Fleet.Learn(ctx)
-		_ = s.askID() // each page asks again
+		_ = s.source.askID() // each page asks again
 	})
 	s.guard.announceFirst()
 	failed := make(chan error, 1)
@@ -179,36 +167,39 @@ func (s *Server) Serve(ctx context.Context) error {
 func (s *Server) mayChange() bool { return !s.cfg.ReadOnly && s.cfg.Fleet.MayChange() }
 
 func (s *Server) routes() http.Handler {
-	mux := http.NewServeMux()
-	mux.Handle("GET /{$}", page(s, "overview", "overview", s.overview))
-	mux.Handle("GET /topics", page(s, "topics", "topics", s.topics))
-	mux.Handle("GET /topic", page(s, "topics", "topic", s.topic))
-	mux.Handle("GET /settings", page(s, "topics", "settings", s.settings))
-	mux.Handle("GET /records", page(s, "topics", "records", s.search))
-	mux.Handle("GET /record", page(s, "topics", "record", s.record))
-	mux.Handle("GET /groups", page(s, "groups", "groups", s.groups))
-	mux.Handle("GET /group", page(s, "groups", "group", s.group))
-	mux.Handle("GET /leases", page(s, "leases", "leases", s.leases))
-	mux.Handle("GET /range", page(s, "leases", "range", s.oneRange))
-	mux.Handle("GET /repairs", page(s, "leases", "repairs", s.repairs))
-	mux.Handle("GET /backups", page(s, "backups", "backups", s.backups))
-	mux.Handle("GET /imports", page(s, "imports", "imports", s.imports))
-	mux.Handle("GET /transactions", page(s, "transactions", "transactions", s.transactions))
-	mux.Handle("GET /transaction", page(s, "transactions", "transaction", s.transaction))
-	mux.Handle("GET /access", page(s, "access", "access", s.access))
-	mux.Handle("GET /users", page(s, "access", "users", s.users))
-	mux.Handle("GET /check", page(s, "access", "check", s.check))
-	mux.Handle("GET /audit", page(s, "access", "audit", s.audit))
-	mux.Handle("GET /drills", page(s, "drills", "drills", s.drill))
+	client := &kafkaClient{s.source, s.cfg.Kafka, s.cfg.Explain, s.cfg.NewDecoder, make(chan struct{}, maxReads)}
+	plans := &planner{s.source, client, &s.drills, shell{s.cfg.AdminFlags, s.cfg.KafkaFlags}}
+	ch := &changer{s.source, s.renderer, plans, s.mayChange, make(chan struct{}, 1)}
+	re, rp, mux := s.renderer, recordPages{client, s.renderer}, http.NewServeMux()
+	mux.Handle("GET /{$}", page(re, "overview", "overview", new(load).overview))
+	mux.Handle("GET /topics", page(re, "topics", "topics", showTopics))
+	mux.Handle("GET /topic", page(re, "topics", "topic", showTopic))
+	mux.Handle("GET /settings", page(re, "topics", "settings", showSettings))
+	mux.Handle("GET /records", page(re, "topics", "records", rp.search))
+	mux.Handle("GET /record", page(re, "topics", "record", rp.record))
+	mux.Handle("GET /groups", page(re, "groups", "groups", showGroups))
+	mux.Handle("GET /group", page(re, "groups", "group", showGroup))
+	mux.Handle("GET /leases", page(re, "leases", "leases", showLeases))
+	mux.Handle("GET /range", page(re, "leases", "range", showRange))
+	mux.Handle("GET /repairs", page(re, "leases", "repairs", showRepairs))
+	mux.Handle("GET /backups", page(re, "backups", "backups", showBackups))
+	mux.Handle("GET /imports", page(re, "imports", "imports", showImports))
+	mux.Handle("GET /transactions", page(re, "transactions", "transactions", showTransactions))
+	mux.Handle("GET /transaction", page(re, "transactions", "transaction", showTransaction))
+	mux.Handle("GET /access", page(re, "access", "access", showAccess))
+	mux.Handle("GET /users", page(re, "access", "users", showUsers))
+	mux.Handle("GET /check", page(re, "access", "check", showCheck))
+	mux.Handle("GET /audit", page(re, "access", "audit", rp.audit))
+	mux.Handle("GET /drills", page(re, "drills", "drills", s.drills.show))
 	mux.HandleFunc("GET /drills/report", s.drillReport)
-	mux.HandleFunc("GET /records/stream", s.streamRecords)
-	mux.HandleFunc("GET /records/download", s.downloadRecords)
-	mux.HandleFunc("GET /record/download", s.downloadRecord)
-	mux.HandleFunc("GET /change/{name}", s.change)
-	mux.HandleFunc("POST /change/{name}", s.change)
+	mux.HandleFunc("GET /records/stream", rp.streamRecords)
+	mux.HandleFunc("GET /records/download", rp.downloadRecords)
+	mux.HandleFunc("GET /record/download", rp.downloadRecord)
+	mux.HandleFunc("GET /change/{name}", ch.change)
+	mux.HandleFunc("POST /change/{name}", ch.change)
 	mux.Handle("GET /static/{file}", http.FileServerFS(static))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		s.fail(w, "", adminapi.Errorf(adminapi.CodeNotFound, "page %s not found", r.URL.Path))
+		re.fail(w, "", adminapi.Errorf(adminapi.CodeNotFound, "page %s not found", r.URL.Path))
 	})
 	return mux
 }

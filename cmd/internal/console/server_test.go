@@ -58,7 +58,7 @@ func newWorld(t *testing.T, cfg Config) *world {
 			t.Error(err)
 		}
 	})
-	w.base, w.planned = s.guard.base, "planned=cluster%3D"+s.identity.console+"%2B%26"
+	w.base, w.planned = s.guard.base, "planned=cluster%3D"+s.source.identity.console+"%2B%26"
 	w.newBrowser()
 	return w
 }

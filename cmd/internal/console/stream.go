@@ -33,7 +33,7 @@ type message struct {
 type stream struct {
 	// mu protects all fields, because a records.Observer must be safe for concurrent use.
 	mu        sync.Mutex
-	server    *Server
+	renderer  *renderer
 	w         http.ResponseWriter
 	query     records.Query
 	view      *recordview.View
@@ -131,7 +131,7 @@ func (st *stream) progress(p records.Progress) {
 
 func (st *stream) send() {
 	for _, row := range st.rows {
-		text, err := st.server.execute("parts", st.template, row)
+		text, err := st.renderer.execute("parts", st.template, row)
 		st.next.Rows, st.err = append(st.next.Rows, text), cmp.Or(st.err, err)
 	}
 	if st.skipped > 0 {
@@ -148,21 +148,21 @@ func (st *stream) write(m message) {
 }
 
 // streamRecords runs a search until it is complete, or the browser closes the connection.
-func (s *Server) streamRecords(w http.ResponseWriter, r *http.Request) {
+func (rp recordPages) streamRecords(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
-	st, path := &stream{server: s, w: w, template: "recordRow"}, "/records"
+	st, path := &stream{renderer: rp.renderer, w: w, template: "recordRow"}, "/records"
 	if r.FormValue("view") == "audit" {
 		st.template, path = "auditRow", "/audit"
 	}
 	var done records.Progress
 	var page []int64
 	var err error
-	st.view = s.newView(r.Context(), r.URL.Query(), st.note)
+	st.view = rp.client.newView(r.Context(), r.URL.Query(), st.note)
 	defer st.view.Close()
 	if st.query, err = parseSearch(r.URL.Query(), time.Now()); err == nil {
 		st.view.Attach(&st.query.Filter)
-		done, err = s.consume(r.Context(), st.query, st, records.Observer{Progress: st.progress, Candidate: st.candidate,
-			Note: st.note, Page: func(offsets []int64) { page = offsets }})
+		done, err = rp.client.consume(r.Context(), st.query, st, records.Observer{Progress: st.progress,
+			Candidate: st.candidate, Note: st.note, Page: func(offsets []int64) { page = offsets }})
 	}
 	for _, text := range st.view.Caveats(done, st.undecoded) {
 		st.note(text)
@@ -175,7 +175,7 @@ func (s *Server) streamRecords(w http.ResponseWriter, r *http.Request) {
 	st.next.Done, st.next.Status = true, display.Counted(done.Matched, "record")
 	switch {
 	case err != nil:
-		st.next.Problem, _ = s.execute("parts", "problem", problemOf(err)) // it has only two texts
+		st.next.Problem, _ = rp.renderer.execute("parts", "problem", problemOf(err)) // it has only two texts
 		st.next.Status = strings.TrimSuffix("failed after "+st.next.Status, " after 0 records")
 	case done.Matched == 0:
 		st.next.Status = display.NothingFound(done)

@@ -29,7 +29,7 @@ type topicsPage struct {
 	Restore *adminapi.Restore
 }
 
-func (s *Server) topics(r *http.Request) (topicsPage, error) {
+func showTopics(s *source, r *http.Request) (topicsPage, error) {
 	topics, err := query(s, adminapi.ListTopicUsage, adminapi.None{})
 	if err != nil {
 		return topicsPage{}, err
@@ -59,7 +59,7 @@ func (s *Server) topics(r *http.Request) (topicsPage, error) {
 	return p, nil
 }
 
-func (s *Server) topicOf(params url.Values) (*adminapi.TopicDetail, error) {
+func (s *source) topicOf(params url.Values) (*adminapi.TopicDetail, error) {
 	r, err := rangeOf(params)
 	if err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ type topicPage struct {
 	NoGroups *adminapi.Error
 }
 
-func (s *Server) topic(r *http.Request) (p topicPage, err error) {
+func showTopic(s *source, r *http.Request) (p topicPage, err error) {
 	var groups []adminapi.Group
 	var groupsErr error
 	var asking sync.WaitGroup // both calls may wait for a node that is down
@@ -141,7 +141,7 @@ type settingsPage struct {
 }
 
 // settings lists the settings that the topic has set first, and those without an effect last.
-func (s *Server) settings(r *http.Request) (p settingsPage, _ error) {
+func showSettings(s *source, r *http.Request) (p settingsPage, _ error) {
 	t, err := s.topicOf(r.URL.Query())
 	if err != nil {
 		return p, err

@@ -10,7 +10,7 @@ import (
 )
 
 // transactions lists the open transactions, the oldest first.
-func (s *Server) transactions(r *http.Request) (list[adminapi.Transaction], error) {
+func showTransactions(s *source, r *http.Request) (list[adminapi.Transaction], error) {
 	open, err := query(s, adminapi.ListTransactions, adminapi.TransactionsRequest{})
 	open = slices.SortedStableFunc(slices.Values(open), func(a, b adminapi.Transaction) int {
 		return cmp.Compare(b.AgeMS, a.AgeMS)
@@ -28,7 +28,7 @@ type transactionPage struct {
 	Pending list[adminapi.PendingOffset]
 }
 
-func (s *Server) transaction(r *http.Request) (p transactionPage, _ error) {
+func showTransaction(s *source, r *http.Request) (p transactionPage, _ error) {
 	id, err := required(r, "id")
 	if err != nil {
 		return p, err

@@ -104,7 +104,7 @@ func TestPaged_ShowsEachItemOnce(t *testing.T) {
 }
 
 func TestCommand_QuotesNames(t *testing.T) {
-	s := &Server{cfg: Config{AdminFlags: []string{"--endpoint=n1"}, KafkaFlags: []string{"--kafka-user=eve"}}}
+	s := shell{adminFlags: []string{"--endpoint=n1"}, kafkaFlags: []string{"--kafka-user=eve"}}
 	if got := s.command("drill", []string{"repair"}); got != "vtopctl drill repair --endpoint=n1 --kafka-user=eve" {
 		t.Errorf("got %s, want the console's flags", got)
 	}
@@ -128,12 +128,12 @@ func FuzzInput(f *testing.F) {
 	for _, seed := range []string{"<script>\u202e", `{"detail":"<b>"}`, "topic=a&from=-1h&header==", latencySeries + " 1"} {
 		f.Add([]byte(seed))
 	}
-	s := &Server{templates: parseTemplates(true)}
+	s := &renderer{templates: parseTemplates(true)}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		full(data)
 		between(map[string]counters{"n": {}}, map[string]counters{"n": parseCounters(string(data))}, time.Time{}, time.Now())
 		params, _ := url.ParseQuery(string(data))
-		new(Server).newSearchPage(params)
+		recordPages{client: new(kafkaClient)}.newSearchPage(new(source), params)
 		for _, name := range []string{"recordRow", "auditRow"} {
 			text, err := s.execute("parts", name, rowOf(&records.Record{Key: data, Value: data}, false, true))
 			rest := regexp.MustCompile(`</?(tr|td|span|a)( class="[a-z ]+"| href="[^"<>]+")?>`).ReplaceAllString(text, "")

@@ -170,11 +170,11 @@ func (w *writes) of(l *adminapi.LeaseDetail) (out rangeWrites) {
 }
 
 // watchLeases is query for a route that returns leases. Each answer of the cluster is one reading of them.
-func watchLeases[Req, Resp any](s *Server, route adminapi.Route[Req, Resp], req Req,
+func watchLeases[Req, Resp any](s *source, route adminapi.Route[Req, Resp], req Req,
 	leases func(Resp) []*adminapi.LeaseDetail) (Resp, error) {
 	return shared(&s.cache, fmt.Sprintf("watch %s %#v", route.Path, req), func() (Resp, error) {
 		asked := time.Now()
-		resp, err := fleet.Ask(s.life, s.cfg.Fleet, fleet.AskTime, route, req)
+		resp, err := fleet.Ask(s.life, s.fleet, fleet.AskTime, route, req)
 		if answered := time.Now(); err == nil {
 			for _, l := range leases(resp) {
 				s.writes.add(l, asked, answered)
