@@ -12,10 +12,10 @@ import (
 )
 
 // Gate returns the gate through which this node's clients reach the Raft group.
-func (c *Core) Gate(inside.Key) *admit.Gate { return c.gate }
+func (c coreInside) Gate() *admit.Gate { return c.gate }
 
 // Admissions reports what waits at the node's gates.
-func (c *Core) Admissions(inside.Key) admit.Report {
+func (c coreInside) Admissions() admit.Report {
 	r, creations := c.gate.Report(), c.creations.Report()
 	admin := r.Counts[admit.Admin]
 	admin.Refused += creations.Counts[admit.Admin].Refused
@@ -38,7 +38,7 @@ const recentBeat = 500 * time.Millisecond
 // node whose disk is slow is left out, because clients must not wait for that disk.
 func (c *Core) slowestNode() (name vtop.NodeName, applied uint64) {
 	for node := range c.machine.State().Nodes() {
-		if node.Name == c.cfg.Name || node.State == fsm.NodeGone || c.DiskVerdict(inside.Key{}, node.Name).Slow {
+		if node.Name == c.cfg.Name || node.State == fsm.NodeGone || inside.Of(c).DiskVerdict(node.Name).Slow {
 			continue
 		}
 		v := c.tracker.Verdict(node.Name)

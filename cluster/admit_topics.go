@@ -41,7 +41,7 @@ func (c *Core) admitCreation(ctx context.Context, ranges int) (done func(), err 
 
 func (c *Core) releaseWhenCreated(ticket *admit.Ticket, latest time.Time) {
 	time.AfterFunc(creationCheck, func() {
-		if c.engine.DirectoriesDue(inside.Key{}) > fewDirectories && time.Now().Before(latest) {
+		if inside.Of(c.engine).DirectoriesDue() > fewDirectories && time.Now().Before(latest) {
 			c.releaseWhenCreated(ticket, latest)
 		} else {
 			ticket.Done()

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"github.com/vtop-log/vtop/cluster/internal/aside"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // startSweeper starts to delete what this node has set aside, once the other nodes have its records.
@@ -14,4 +13,4 @@ func (c *Core) startSweeper() {
 }
 
 // Sweeper returns the part that lists and deletes what this node has set aside.
-func (c *Core) Sweeper(inside.Key) *aside.Sweeper { return c.sweeper }
+func (c coreInside) Sweeper() *aside.Sweeper { return c.sweeper }

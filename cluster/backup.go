@@ -5,12 +5,11 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/cluster/internal/restore"
 	"github.com/vtop-log/vtop/cluster/internal/tiering"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
-// SetBackup gives the node an object store. It is for vtopd, as are the other methods that take an inside.Key.
-func (c *Config) SetBackup(_ inside.Key, settings archive.Settings) { c.backup = settings }
+// SetBackup gives the node an object store.
+func (c configInside) SetBackup(settings archive.Settings) { c.backup = settings }
 
 func (c *Core) startBackups() {
 	c.backups = backup.Start(backup.Config{
@@ -25,10 +24,10 @@ func (c *Core) startBackups() {
 }
 
 // Backups returns the node's part in backups.
-func (c *Core) Backups(inside.Key) *backup.Service { return c.backups }
+func (c coreInside) Backups() *backup.Service { return c.backups }
 
 // Restores returns the node's part in restores.
-func (c *Core) Restores(inside.Key) *restore.Service { return c.restores }
+func (c coreInside) Restores() *restore.Service { return c.restores }
 
 // Tiering returns the node's part in tiering.
-func (c *Core) Tiering(inside.Key) *tiering.Service { return &c.tiers }
+func (c coreInside) Tiering() *tiering.Service { return &c.tiers }

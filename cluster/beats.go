@@ -91,7 +91,7 @@ const doubtAfter, cutOffDelay = 3 * beatInterval, 1500 * time.Millisecond
 
 // FallingSilent reports whether a node has missed several heartbeats, but is not considered dead yet. Only Raft voters
 // know that. While this node's own heartbeats begin to go unanswered, it doubts all nodes.
-func (c *Core) FallingSilent(_ inside.Key, name vtop.NodeName) bool {
+func (c coreInside) FallingSilent(name vtop.NodeName) bool {
 	sinceAck := c.cfg.LeaseTime - c.TimeLeft()
 	if sinceAck > doubtAfter+beatInterval && sinceAck < min(c.cfg.NodeTimeout+cutOffDelay, c.cfg.LeaseTime) {
 		return true
@@ -102,8 +102,8 @@ func (c *Core) FallingSilent(_ inside.Key, name vtop.NodeName) bool {
 
 // DeclaredSilent reports whether a node is considered dead because it sends no heartbeats. Its clients may then still
 // be waiting for it. Only Raft voters know that.
-func (c *Core) DeclaredSilent(key inside.Key, name vtop.NodeName) bool {
-	return name != c.cfg.Name && c.Verdict(name).Silent(key) && !c.Alive(name)
+func (c coreInside) DeclaredSilent(name vtop.NodeName) bool {
+	return name != c.cfg.Name && inside.Of(c.Verdict(name)).Silent && !c.Alive(name)
 }
 
 // Ping makes one empty call to a node, and returns nil if that node is serving.

@@ -25,7 +25,7 @@ func (n *Node) watchCatchUp() {
 			}
 			return nil
 		},
-		HasRaftRole: func(ctx context.Context) bool { return n.meta.HasRaftRole(ctx, inside.Key{}) },
+		HasRaftRole: func(ctx context.Context) bool { return inside.Of(n.meta).HasRaftRole(ctx) },
 	})
 	if n.catchUp.Err() == nil {
 		n.log.Info("caught up: this node has its Raft role, and all its replicas vote")
@@ -33,4 +33,4 @@ func (n *Node) watchCatchUp() {
 }
 
 // WhyBehind returns nil once this start of the node has caught up, and until then what it waits for.
-func (n *Node) WhyBehind(inside.Key) error { return n.catchUp.Err() }
+func (n nodeInside) WhyBehind() error { return n.node.catchUp.Err() }

@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/internal/bootclock"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -133,3 +134,9 @@ func (c *Config) withDefaults() {
 		c.host.clock = bootclock.New().Now
 	}
 }
+
+// configInside has the settings that only vtop itself can make.
+type configInside struct{ *Config }
+
+// Inside is closed to other modules.
+func (c *Config) Inside(inside.Key) configInside { return configInside{c} }

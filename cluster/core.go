@@ -160,7 +160,7 @@ func (c *Core) start(env Env) (err error) {
 		return err
 	}
 	c.engine.Serve(c.mux)
-	c.handover = replica.NewHandover(inside.Key{}, c.engine)
+	c.handover = inside.Of(c.engine).NewHandover()
 	transport.PauseWrites.Handle(c.mux, c.handover.Handle)
 	transport.AnnounceGrants.Handle(c.mux, c.handover.HandleGrants)
 	transport.WaitApplied.Handle(c.mux, c.handleWaitApplied)
@@ -184,7 +184,7 @@ func (c *Core) startController() {
 		BalanceEvery:      cmp.Or(tuning.BalanceEvery, balanceEvery), HomeAfter: cmp.Or(tuning.HomeAfter, homeAfter),
 		HealAfter: c.cfg.HealAfter, RepairRate: c.cfg.RepairRate,
 		Clock: c.env.Clock, Expiry: c.clock.Expiry, Log: c.log.Named("controller"),
-	}.WithPause(inside.Key{}, c.handover.Pause).WithAnnounce(inside.Key{}, c.handover.Announce))
+	}.WithHandover(inside.Key{}, c.handover.Pause, c.handover.Announce))
 	c.mux.HandleStream(transport.Heartbeat, receiver.Serve)
 }
 
@@ -299,3 +299,9 @@ func (c *Core) Transactions() (*TransactionCoordinator, error) {
 
 // Controller returns the controller, which acts only on the Raft leader.
 func (c *Core) Controller() *controller.Controller { return c.control }
+
+// coreInside has the methods of a Core that only vtop itself calls.
+type coreInside struct{ *Core }
+
+// Inside is closed to other modules.
+func (c *Core) Inside(inside.Key) coreInside { return coreInside{c} }

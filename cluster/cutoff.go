@@ -14,10 +14,10 @@ import (
 )
 
 // WhyCutOff says why clients should use other nodes: see package cutoff. It is empty while they may use this one.
-func (n *Node) WhyCutOff(inside.Key) string { return n.cutOff.Reason() }
+func (n nodeInside) WhyCutOff() string { return n.cutOff.Reason() }
 
 // CutOffChanged receives a value after WhyCutOff has changed. It is for one receiver.
-func (n *Node) CutOffChanged(inside.Key) <-chan struct{} { return n.cutOffChanged }
+func (n nodeInside) CutOffChanged() <-chan struct{} { return n.node.cutOffChanged }
 
 // watchCutOff begins when the node has caught up. Before that, it leads nothing that a client could wait for.
 func (n *Node) watchCutOff() {
@@ -41,7 +41,7 @@ func (n *Node) sinceRaftMessage() time.Duration {
 	if _, full := n.meta.LogReserve(); full || n.diskLate() || n.removal.Load() != nil {
 		return 0
 	}
-	return n.meta.SinceLeaderContact(inside.Key{})
+	return inside.Of(n.meta).SinceLeaderContact()
 }
 
 func (n *Node) hasRaftLeader(ctx context.Context, voter transport.Target) (bool, error) {

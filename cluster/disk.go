@@ -21,7 +21,7 @@ func (n *Node) syncTime() time.Duration {
 	if probe > slowdisk.Long {
 		return probe // the Raft log gives only an estimate
 	}
-	return max(probe, n.meta.LogSyncTime(inside.Key{}))
+	return max(probe, inside.Of(n.meta).LogSyncTime())
 }
 
 // syncsPerLogWrite is the highest number of syncs in a write of the Raft log.
@@ -41,13 +41,13 @@ func (n *Node) diskHung() (stalled time.Duration, failing bool) {
 func (c *Core) diskLate() bool { return c.env.SyncTime() > slowdisk.Long }
 
 // DiskVerdict returns this node's view of the speed of a node's disk. Only a Raft voter gets the heartbeats for that.
-func (c *Core) DiskVerdict(key inside.Key, name vtop.NodeName) slowdisk.Verdict {
-	return c.control.DiskVerdict(key, name)
+func (c coreInside) DiskVerdict(name vtop.NodeName) slowdisk.Verdict {
+	return c.control.DiskVerdict(inside.Key{}, name)
 }
 
 // DiskAvoided reports whether a node is demoted, and its disk is still slow. Only Raft voters know that.
-func (c *Core) DiskAvoided(key inside.Key, name vtop.NodeName) bool {
-	v := c.DiskVerdict(key, name)
+func (c coreInside) DiskAvoided(name vtop.NodeName) bool {
+	v := c.DiskVerdict(name)
 	return v.Demoted && v.Slow
 }
 
@@ -61,9 +61,9 @@ func (n *Node) syncTimeOf(name vtop.NodeName) time.Duration {
 }
 
 func (n *Node) resignIfSlow() {
-	demoted := func() bool { return n.DiskVerdict(inside.Key{}, n.cfg.Name).Demoted }
-	n.meta.ResignIfSlow(n.ctx, inside.Key{}, demoted, func(name vtop.NodeName) bool {
-		return n.Verdict(name).HasRoom && !n.DiskVerdict(inside.Key{}, name).Avoided()
+	demoted := func() bool { return inside.Of(n).DiskVerdict(n.cfg.Name).Demoted }
+	inside.Of(n.meta).ResignIfSlow(n.ctx, demoted, func(name vtop.NodeName) bool {
+		return n.Verdict(name).HasRoom && !inside.Of(n).DiskVerdict(name).Avoided()
 	})
 }
 

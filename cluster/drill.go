@@ -8,7 +8,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/selffault"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // faults are those that a drill can inject into a running node.
@@ -24,7 +23,7 @@ const syncsPerStall = 5
 var errNoFaults = errors.New("the node was started without support for this fault")
 
 // AllowDrills lets SlowDisk and CutOff work. Without it, nothing stands between the node and its files and sockets.
-func (c *Config) AllowDrills(inside.Key) { c.host.faults = new(faults) }
+func (c configInside) AllowDrills() { c.host.faults = new(faults) }
 
 // withFaults routes the files and the dials of a node that allows drills through its faults.
 func (c *Config) withFaults() {
@@ -39,7 +38,7 @@ func (c *Config) withFaults() {
 }
 
 // SlowDisk returns a function that makes each sync of this node take longer by delay, for length.
-func (n *Node) SlowDisk(_ inside.Key, delay, length time.Duration) (start func(), err error) {
+func (n nodeInside) SlowDisk(delay, length time.Duration) (start func(), err error) {
 	f := n.cfg.host.faults
 	if f == nil {
 		return nil, errNoFaults
@@ -52,7 +51,7 @@ func (n *Node) SlowDisk(_ inside.Key, delay, length time.Duration) (start func()
 }
 
 // CutOff returns a function that silences the peer connections of this node, in both directions, for length.
-func (n *Node) CutOff(_ inside.Key, length time.Duration) (start func(), err error) {
+func (n nodeInside) CutOff(length time.Duration) (start func(), err error) {
 	f := n.cfg.host.faults
 	if f == nil {
 		return nil, errNoFaults

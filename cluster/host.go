@@ -4,7 +4,6 @@ import (
 	"net"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport"
 )
 
@@ -19,7 +18,7 @@ type host struct {
 
 // SetHost replaces the monotonic clock and the peer network, so that a test can run a Node in virtual time. The node
 // closes the listener.
-func (c *Config) SetHost(_ inside.Key, clock func() time.Duration, listener net.Listener, dialer transport.NetDialer) {
+func (c configInside) SetHost(clock func() time.Duration, listener net.Listener, dialer transport.NetDialer) {
 	c.host.clock, c.host.listener, c.host.dialer = clock, listener, dialer
 }
 

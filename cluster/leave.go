@@ -102,24 +102,24 @@ func (c *Core) releaseSlots(ctx context.Context) {
 }
 
 // Stopping reports whether a node has announced its stop, and still runs. Only Raft voters know that.
-func (c *Core) Stopping(_ inside.Key, name vtop.NodeName) bool {
-	return c.Verdict(name).Stopping(inside.Key{})
+func (c coreInside) Stopping(name vtop.NodeName) bool {
+	return inside.Of(c.Verdict(name)).Stopping
 }
 
 // LeaseElsewhere lets a node with a slow disk send clients to another node without catching up first. It returns a
 // lease that was announced but is not in the state yet or, while this node is demoted, that of a live holder.
-func (c *Core) LeaseElsewhere(key inside.Key, st *fsm.State, r vtop.Range) (vtop.Lease, bool) {
+func (c coreInside) LeaseElsewhere(st *fsm.State, r vtop.Range) (vtop.Lease, bool) {
 	if lease, announced := c.handover.Announced.Range(st, r); announced {
 		return lease, true
 	}
 	rg, ok := st.Range(r)
-	if !ok || rg.Lease.Holder == "" || rg.Lease.Holder == c.cfg.Name || !c.DiskVerdict(key, c.cfg.Name).Demoted {
+	if !ok || rg.Lease.Holder == "" || rg.Lease.Holder == c.cfg.Name || !c.DiskVerdict(c.cfg.Name).Demoted {
 		return vtop.Lease{}, false
 	}
 	return rg.Lease, c.Alive(rg.Lease.Holder)
 }
 
 // LeaseArrived reports whether this node has just taken over a lease. Otherwise next is closed when it does.
-func (c *Core) LeaseArrived(inside.Key) (recently bool, next <-chan struct{}) {
+func (c coreInside) LeaseArrived() (recently bool, next <-chan struct{}) {
 	return c.handover.Arrivals.Recent()
 }

@@ -96,7 +96,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	if err := n.startCore(); err != nil {
 		return nil, err
 	}
-	n.meta.UseSyncTimes(inside.Key{}, n.syncTimeOf)
+	inside.Of(n.meta).UseSyncTimes(n.syncTimeOf)
 	n.startImporter()
 	n.startShares()
 	n.wg.Go(n.recheckPeers)
@@ -178,9 +178,9 @@ func (n *Node) openMeta() (err error) {
 func (n *Node) startCore() error {
 	n.history = aside.History{OldCopy: func() bool { return n.meta.ReplicasLost() != "" },
 		WasCommitted: n.keeper.WasCommitted}
-	n.slowRound = func() time.Duration { return n.meta.SlowRound(inside.Key{}) }
+	n.slowRound = func() time.Duration { return inside.Of(n.meta).SlowRound() }
 	n.commit = func(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
-		return n.meta.Commit(ctx, inside.Key{}, cmd)
+		return inside.Of(n.meta).Commit(ctx, cmd)
 	}
 	if err := n.start(Env{
 		Self: n.who.Self, Clock: n.cfg.host.clock, Dialer: n.cfg.host.dialer,
@@ -329,10 +329,10 @@ func (n *Node) closeParts(ctx context.Context) error {
 func (n *Node) SetAside() []rollback.Kept { return n.keeper.List() }
 
 // ForeignNodes lists the nodes of other clusters that this node is in contact with.
-func (n *Node) ForeignNodes(inside.Key) []foreign.Node { return n.foreign.Recent() }
+func (n nodeInside) ForeignNodes() []foreign.Node { return n.node.foreign.Recent() }
 
 // BootstrapExpect is the value that would apply if this member lost its disk.
-func (n *Node) BootstrapExpect(inside.Key) int {
+func (n nodeInside) BootstrapExpect() int {
 	if n.cfg.BootstrapPermit != "" {
 		return 0
 	}
@@ -344,3 +344,12 @@ func (n *Node) Meta() *meta.Meta { return n.meta }
 
 // RaftLeader names the Raft leader; ok is false if none is known.
 func (n *Node) RaftLeader() (name vtop.NodeName, ok bool) { return n.meta.LeaderName() }
+
+// nodeInside has the methods of a Node that only vtop itself calls.
+type nodeInside struct {
+	coreInside
+	node *Node
+}
+
+// Inside is closed to other modules.
+func (n *Node) Inside(inside.Key) nodeInside { return nodeInside{coreInside{&n.Core}, n} }

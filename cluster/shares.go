@@ -17,7 +17,7 @@ import (
 )
 
 // Shares returns the node's part in share groups as the leader of ranges.
-func (n *Node) Shares(inside.Key) *leader.Service { return n.shares }
+func (n nodeInside) Shares() *leader.Service { return n.node.shares }
 
 func (n *Node) startShares() {
 	n.shares = leader.Start(leader.Config{Self: n.cfg.Name, State: n.machine.State, Propose: n.proposeInTurn,

@@ -22,15 +22,15 @@ const spreadWait, spreadRetry = time.Second, 250 * time.Millisecond
 
 // Spread waits up to spreadWait until the other nodes have applied all that this one has. It leaves out the nodes that
 // are down, those that clients avoid because of a slow disk, and those that still lack an earlier change.
-func (n *Node) Spread(ctx context.Context, key inside.Key) {
+func (n nodeInside) Spread(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, spreadWait)
 	defer cancel()
-	state := n.State()
+	state := n.machine.State()
 	var others sync.WaitGroup
 	for node := range state.Nodes() {
 		name := node.Name
-		_, late := n.late.Load(name)
-		if late || name == n.cfg.Name || node.State == fsm.NodeGone || !n.Alive(name) || n.DiskAvoided(key, name) {
+		_, late := n.node.late.Load(name)
+		if late || name == n.cfg.Name || node.State == fsm.NodeGone || !n.Alive(name) || n.DiskAvoided(name) {
 			continue
 		}
 		others.Go(func() {
@@ -39,8 +39,8 @@ func (n *Node) Spread(ctx context.Context, key inside.Key) {
 				return
 			}
 			n.log.Debug("a node has not confirmed a change of topics", "node", name, "error", err)
-			if _, known := n.late.LoadOrStore(name, struct{}{}); !known {
-				go n.awaitLate(name, state.Index())
+			if _, known := n.node.late.LoadOrStore(name, struct{}{}); !known {
+				go n.node.awaitLate(name, state.Index())
 			}
 		})
 	}
@@ -64,4 +64,4 @@ func (n *Node) awaitLate(name vtop.NodeName, index uint64) {
 }
 
 // Refresh applies the metadata that the Raft leader has committed, without a write. See meta.Meta.Refresh.
-func (n *Node) Refresh(ctx context.Context, key inside.Key) error { return n.meta.Refresh(ctx, key) }
+func (n nodeInside) Refresh(ctx context.Context) error { return inside.Of(n.node.meta).Refresh(ctx) }

@@ -181,7 +181,7 @@ func lowestProducerID(st *fsm.State) (id int64) {
 	if r := st.Restore(); r != nil {
 		id = r.NextProducerID
 	}
-	for i := range st.Imports(inside.Key{}) {
+	for i := range inside.Of(st).Imports() {
 		id = max(id, i.NextProducerID)
 	}
 	return id

@@ -34,7 +34,7 @@ func checkGroupCount(groups int, level Level) error {
 
 // runningMove returns the move of an import that is not paused.
 func runningMove(s *State, name string) (ImportMove, *Refusal) {
-	if i, ok := s.Import(inside.Key{}, name); !ok || i.Paused {
+	if i, ok := inside.Of(s).Import(name); !ok || i.Paused {
 		return ImportMove{}, refusef(CodeConflict, "import %q is not running", name)
 	}
 	return s.moves.Of(name), nil
@@ -204,7 +204,7 @@ func (c *FinishImport) checkValues(level Level) error {
 }
 
 func (c *FinishImport) apply(d *draft) Outcome {
-	if _, ok := d.s.Import(inside.Key{}, c.Import); !ok && c.Import != "" {
+	if _, ok := inside.Of(d.s).Import(c.Import); !ok && c.Import != "" {
 		return Outcome{Refusal: refusef(CodeConflict, "import %q was cancelled", c.Import)}
 	}
 	move, closed := d.s.moves.Of(c.Import), map[vtop.TopicID]*Topic{}

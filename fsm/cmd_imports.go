@@ -41,7 +41,7 @@ func (c *StartImport) check(s *shape) {
 }
 
 func (c *StartImport) apply(d *draft) Outcome {
-	switch old, exists := d.s.Import(inside.Key{}, c.Name); {
+	switch old, exists := inside.Of(d.s).Import(c.Name); {
 	case exists && old.Cluster != c.Cluster:
 		return Outcome{Refusal: refusef(CodeConflict, "import %s copies from cluster %s, but these addresses belong to "+
 			"cluster %s: correct them, or choose another name", c.Name, old.Cluster, c.Cluster)}
@@ -161,7 +161,7 @@ func (c *ImportTopic) apply(d *draft) Outcome {
 // target returns a new topic, or a copy of the existing one.
 func (c *ImportTopic) target(d *draft) (*Topic, *Refusal) {
 	want := c.Source
-	if i, ok := d.s.Import(inside.Key{}, want.Import); !ok || i.Paused || i.Cluster != want.Cluster {
+	if i, ok := inside.Of(d.s).Import(want.Import); !ok || i.Paused || i.Cluster != want.Cluster {
 		return nil, refusef(CodeConflict, "import %q of cluster %s is not running", want.Import, want.Cluster)
 	}
 	if m := d.s.moves.Of(want.Import); c.Expected == 0 && (m.FinishedAt != 0 || !m.Opened[want.Name].ID.IsZero()) {

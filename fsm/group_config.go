@@ -3,8 +3,6 @@ package fsm
 import (
 	"fmt"
 	"iter"
-
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // MaxGroupConfigs is the number of group ids that can have settings below feature level 16 (I13). From then on,
@@ -52,7 +50,7 @@ func (s *State) GroupConfig(group string) map[string]string {
 func (s *State) GroupConfigs() iter.Seq2[string, map[string]string] { return s.groupConfigs.Scan }
 
 // GroupConfigBytes is the memory of the settings of all group ids.
-func (s *State) GroupConfigBytes(inside.Key) int64 { return s.groupConfigBytes }
+func (s stateInside) GroupConfigBytes() int64 { return s.groupConfigBytes }
 
 func (s *State) groupConfigRecords() iter.Seq[*groupConfigRecord] {
 	return func(yield func(*groupConfigRecord) bool) {

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // groupTables is the part of a State for consumer groups.
@@ -124,7 +123,7 @@ func (s *State) GroupsOf(slot Slot) iter.Seq[*Group] {
 }
 
 // SlotHasMembers reports whether a group of a slot has members.
-func (s *State) SlotHasMembers(_ inside.Key, slot Slot) bool { return s.groups.slotMembers[slot] > 0 }
+func (s stateInside) SlotHasMembers(slot Slot) bool { return s.groups.slotMembers[slot] > 0 }
 
 // GroupCount is the number of groups.
 func (s *State) GroupCount() int { return s.groups.all.Len() }

@@ -102,7 +102,7 @@ var moveDomain = domain{
 }
 
 // Moves returns the moves of all imports.
-func (s *State) Moves(inside.Key) *moveTable { return &s.moves }
+func (s stateInside) Moves() *moveTable { return &s.moves }
 
 // Of returns the move of an import. It is empty if nothing has moved, or if the import does not exist.
 func (m *moveTable) Of(name string) ImportMove {
@@ -150,7 +150,7 @@ func (m *moveTable) StagedAt(group string, r vtop.Range) (*RestoredOffset, bool)
 
 // OwnsOffsets reports whether a group's offsets for a topic are those of this cluster, and not those of the source. An
 // offset that is committed here proves an earlier move, which a cancellation or a restore has forgotten.
-func OwnsOffsets(_ inside.Key, s *State, group string, t *Topic) (owns bool) {
+func (s stateInside) OwnsOffsets(group string, t *Topic) (owns bool) {
 	if t.Source == nil || s.moves.Of(t.ImportName(inside.Key{})).Covers(inside.Key{}, group, t) ||
 		s.shares.hasTopic(group, t.ID) {
 		return true
@@ -220,7 +220,7 @@ func loadStagedOffset(s *State, o *RestoredOffset) error {
 
 func checkMoves(s *State) error {
 	for m := range values(s.moves.byImport) {
-		if _, ok := s.Import(inside.Key{}, m.Import); !ok {
+		if _, ok := inside.Of(s).Import(m.Import); !ok {
 			return fmt.Errorf("import %q has a move, but does not exist", m.Import)
 		}
 	}

@@ -30,14 +30,14 @@ func (w *world) wantMove(owns bool, staged, committed vtop.Offset) {
 	w.t.Helper()
 	w.reload()
 	got := [2]vtop.Offset{NoOffset, NoOffset}
-	if o, ok := w.s.Moves(inside.Key{}).StagedAt("g", imported); ok {
+	if o, ok := inside.Of(w.s).Moves().StagedAt("g", imported); ok {
 		got[0] = o.Offset
 	}
 	if o, ok := w.s.Offset("g", imported); ok {
 		got[1] = o.Offset
 	}
 	topic, _ := w.s.Topic(imported.Topic)
-	if has := OwnsOffsets(inside.Key{}, w.s, "g", topic); has != owns || got != [2]vtop.Offset{staged, committed} {
+	if has := inside.Of(w.s).OwnsOffsets("g", topic); has != owns || got != [2]vtop.Offset{staged, committed} {
 		w.t.Errorf("got %t and %v, want %t and [%d %d]", has, got, owns, staged, committed)
 	}
 }
@@ -47,7 +47,7 @@ func TestMoveGroups_ChangesTheOwnerOnce(t *testing.T) {
 	w.ok(stageOffset(1))
 	w.wantMove(false, 1, NoOffset)
 	for group, want := range map[string]int{"f": 0, "g": 1, "h": 0} {
-		if got := slices.Collect(w.s.Moves(inside.Key{}).StagedTopics(group)); len(got) != want {
+		if got := slices.Collect(inside.Of(w.s).Moves().StagedTopics(group)); len(got) != want {
 			t.Errorf("group %s has staged offsets for %v", group, got)
 		}
 	}

@@ -82,10 +82,10 @@ var importDomain = domain{
 }
 
 // Imports iterates over the imports by name. They are shared: do not write to them.
-func (s *State) Imports(inside.Key) iter.Seq[*Import] { return values(s.imports) }
+func (s stateInside) Imports() iter.Seq[*Import] { return values(s.imports) }
 
 // Import finds an import by its name.
-func (s *State) Import(_ inside.Key, name string) (*Import, bool) { return s.imports.Get(name) }
+func (s stateInside) Import(name string) (*Import, bool) { return s.imports.Get(name) }
 
 // ImportName returns the name of the import that the topic belongs to, or "". A topic leaves its import while it is
 // hidden or has another name.
@@ -111,7 +111,7 @@ func checkImports(s *State) error {
 		if t.Source == nil || t.Source.Import == "" {
 			continue
 		}
-		if i, ok := s.Import(inside.Key{}, t.Source.Import); !ok || i.Cluster != t.Source.Cluster {
+		if i, ok := inside.Of(s).Import(t.Source.Import); !ok || i.Cluster != t.Source.Cluster {
 			return fmt.Errorf("topic %q belongs to import %q, which is missing or has another source", t.Name,
 				t.Source.Import)
 		}
@@ -129,7 +129,7 @@ func (s *TopicSource) detached() *TopicSource {
 }
 
 func pauseImports(d *draft) {
-	for _, i := range slices.Collect(d.s.Imports(inside.Key{})) {
+	for _, i := range slices.Collect(inside.Of(d.s).Imports()) {
 		i = new(*i)
 		i.Paused = true
 		d.s.imports.Set(i.Name, i)

@@ -64,7 +64,7 @@ func shareNewTopic(d *draft, id vtop.TopicID, name string, ranges int) *Refusal 
 		if g.Kind != GroupShare {
 			continue
 		}
-		for subscribed := range SubscribedTopics(inside.Key{}, d.s, g.ID) {
+		for subscribed := range inside.Of(d.s).SubscribedTopics(g.ID) {
 			if string(subscribed) == name {
 				groups = append(groups, g.ID)
 				break

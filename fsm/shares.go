@@ -32,7 +32,7 @@ func (p *ShareProgress) Position(inside.Key) *GroupOffset {
 
 // SubscribedTopics iterates over the names to which the members of a share group subscribe, in any order and with
 // repeats.
-func SubscribedTopics(_ inside.Key, s *State, group string) iter.Seq[[]byte] {
+func (s stateInside) SubscribedTopics(group string) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		var lists [][]byte
 		if g, ok := s.Group(group); ok {
@@ -92,7 +92,7 @@ var shareDomain = domain{
 }
 
 // Shares returns the progress of all share groups.
-func (s *State) Shares(inside.Key) *shareTable { return &s.shares }
+func (s stateInside) Shares() *shareTable { return &s.shares }
 
 // Get finds the progress of a group for a range.
 func (t *shareTable) Get(group string, r vtop.Range) (*ShareProgress, bool) {

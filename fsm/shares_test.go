@@ -29,7 +29,7 @@ func shareWorld(t *testing.T) *world {
 }
 
 func (w *world) sharesOf(runs ...share.Run) *UpdateShares {
-	p, _ := w.s.Shares(inside.Key{}).Get("q", r0)
+	p, _ := inside.Of(w.s).Shares().Get("q", r0)
 	return &UpdateShares{[]ShareUpdate{{Group: "q", Range: r0, Epoch: w.rng(r0).Lease.Epoch, ShareEpoch: p.Epoch,
 		Runs: runs}}}
 }
@@ -37,7 +37,7 @@ func (w *world) sharesOf(runs ...share.Run) *UpdateShares {
 func (w *world) wantProgress(group string, r vtop.Range, want share.Progress) {
 	w.t.Helper()
 	w.reload()
-	if got, ok := w.s.Shares(inside.Key{}).Get(group, r); !ok || !reflect.DeepEqual(got.Progress, want) {
+	if got, ok := inside.Of(w.s).Shares().Get(group, r); !ok || !reflect.DeepEqual(got.Progress, want) {
 		w.t.Errorf("the progress is %+v, want %+v", got, want)
 	}
 }
@@ -183,7 +183,7 @@ func TestShares_SurviveTheSweepAndAnUndelete(t *testing.T) {
 	w.refused(w.updateOf(GroupItem{Group: "q", Delete: true, Unused: true}), CodeConflict)
 	w.ok(undelete)
 	w.wantProgress("q", r0, someProgress)
-	if w.ok(&DeleteTopic{ID: r0.Topic}); w.s.Shares(inside.Key{}).Has("q") {
+	if w.ok(&DeleteTopic{ID: r0.Topic}); inside.Of(w.s).Shares().Has("q") {
 		t.Error("the progress has outlived its topic")
 	}
 	if w.ok(w.updateOf(GroupItem{Group: "q", Delete: true, Unused: true})); w.s.GroupBytes() != 0 {
@@ -272,7 +272,7 @@ func TestMoveGroups_HandsOverTheStartOfAShareGroup(t *testing.T) {
 	back.Back = true
 	w.ok(back)
 	topic, _ := w.s.Topic(imported.Topic)
-	if OwnsOffsets(inside.Key{}, w.s, "g", topic) || w.s.Shares(inside.Key{}).Has("g") {
+	if inside.Of(w.s).OwnsOffsets("g", topic) || inside.Of(w.s).Shares().Has("g") {
 		t.Error("the group has kept its progress after it was moved back")
 	}
 }
@@ -306,7 +306,7 @@ func TestUpdateGroups_ResetsShares(t *testing.T) {
 	w.wantProgress("q", r0, share.Progress{Start: 5})
 	w.ok(reset(NoShareStart))
 	w.reload()
-	if p, has := w.s.Shares(inside.Key{}).Get("q", r0); has {
+	if p, has := inside.Of(w.s).Shares().Get("q", r0); has {
 		t.Errorf("the progress is still %+v", p)
 	}
 }

@@ -28,7 +28,7 @@ func runDeleteGroups(c *call, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGr
 		}
 	}
 	if groups != nil {
-		for i, err := range groups.DeleteMany(c, inside.Key{}, allowed, idle.Deletion{}) {
+		for i, err := range inside.Of(groups).DeleteMany(c, allowed, idle.Deletion{}) {
 			errs[allowed[i]] = err
 			c.frame.changed(acl.Group, allowed[i], "", err)
 		}

@@ -51,7 +51,7 @@ func (c *call) shareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest) (none group.
 			return none, err
 		}
 	}
-	return groups.ShareHeartbeat(c, inside.Key{}, group.ConsumerHeartbeat{
+	return inside.Of(groups).ShareHeartbeat(c, group.ConsumerHeartbeat{
 		Group: req.GroupID, MemberID: req.MemberID, Epoch: req.MemberEpoch, Rack: req.RackID,
 		ClientID: validText(c.frame.client), ClientHost: c.clientHost(), Viewer: c.viewer(), Topics: req.SubscribedTopicNames,
 	})

@@ -40,7 +40,7 @@ func (c *call) describeShareGroup(st *fsm.State, id string) (none group.Consumer
 	if err != nil {
 		return none, err
 	}
-	d, err := groups.ShareDescribe(c, inside.Key{}, id)
+	d, err := inside.Of(groups).ShareDescribe(c, id)
 	if refused := c.authorizeAssignments(st, d); refused != nil {
 		return none, refused
 	}

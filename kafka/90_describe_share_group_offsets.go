@@ -48,7 +48,7 @@ type (
 )
 
 func (c *call) allShareStarts(state *fsm.State, group string) (out []topicStarts) {
-	for p := range state.Shares(inside.Key{}).Of(group) {
+	for p := range inside.Of(state).Shares().Of(group) {
 		t, ok := state.ReadableTopic(p.Range.Topic)
 		if !ok || !c.frame.sees(acl.Topic, t.Name) {
 			continue
@@ -78,7 +78,7 @@ func (a *adminParts) shareStarts(state *fsm.State, group string,
 
 func shareStart(state *fsm.State, group string, id vtop.Range) rangeStart {
 	rp := rangeStart{Partition: id.Index, StartOffset: -1, LeaderEpoch: -1, Lag: -1}
-	if p, ok := state.Shares(inside.Key{}).Get(group, id); ok {
+	if p, ok := inside.Of(state).Shares().Get(group, id); ok {
 		r, _ := state.Range(id)
 		end := max(r.Floor, p.End())
 		rp.StartOffset, rp.LeaderEpoch, rp.Lag = int64(p.Start), int32(r.LastEpoch), int64(end-p.Start)-p.Finished(end)

@@ -33,7 +33,7 @@ func runAlterShareGroupOffsets(c *call, req *kmsg.AlterShareGroupOffsetsRequest,
 		parts := &adminParts{call: c}
 		starts, resp.Topics = c.checkShareStarts(parts, req.Topics)
 		if err = parts.failure; err == nil {
-			err = groups.ResetShares(c, inside.Key{}, req.GroupID, starts, true)
+			err = inside.Of(groups).ResetShares(c, req.GroupID, starts, true)
 		}
 		c.frame.changed(acl.Group, req.GroupID, fmt.Sprint("set the start offsets ", starts), err)
 	}

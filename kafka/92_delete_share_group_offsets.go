@@ -36,7 +36,7 @@ func runDeleteShareGroupOffsets(c *call, req *kmsg.DeleteShareGroupOffsetsReques
 			starts, resp.Topics = append(starts, some...), append(resp.Topics, rt)
 		}
 		if err = parts.failure; err == nil {
-			err = groups.ResetShares(c, inside.Key{}, req.GroupID, starts, false)
+			err = inside.Of(groups).ResetShares(c, req.GroupID, starts, false)
 		}
 		c.frame.changed(acl.Group, req.GroupID, fmt.Sprintf("delete the start offsets of %q", names), err)
 	}
@@ -53,7 +53,7 @@ func (c *call) noShareStarts(group, topic string) (starts []fsm.ShareStart, _ er
 		return nil, err
 	}
 	for r := range state.RangesOfTopic(first.Topic) {
-		if _, has := state.Shares(inside.Key{}).Get(group, r.ID); has {
+		if _, has := inside.Of(state).Shares().Get(group, r.ID); has {
 			starts = append(starts, fsm.ShareStart{Range: r.ID, Offset: fsm.NoShareStart})
 		}
 	}

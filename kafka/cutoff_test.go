@@ -15,7 +15,7 @@ func TestServer_ResetsConnectionsWhileCutOff(t *testing.T) {
 	node := newFakeCluster(t, 1, nil).nodes[0]
 	old := dial(t, node)
 	old.ask(t, &kmsg.ApiVersionsRequest{})
-	node.server.SetCutOff(inside.Key{}, true)
+	inside.Of(node.server).SetCutOff(true)
 	if _, err := old.r.ReadByte(); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("an open connection: %v, want a reset", err)
 	}
@@ -28,6 +28,6 @@ func TestServer_ResetsConnectionsWhileCutOff(t *testing.T) {
 		t.Errorf("a new connection: %v, want a reset", err)
 	}
 	eventually(t, "no connection is left", func() bool { return node.server.Connections() == 0 })
-	node.server.SetCutOff(inside.Key{}, false)
+	inside.Of(node.server).SetCutOff(false)
 	dial(t, node).ask(t, &kmsg.ApiVersionsRequest{})
 }

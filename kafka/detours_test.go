@@ -13,7 +13,6 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 const (
@@ -26,7 +25,7 @@ const (
 // watchedNode declares the nodes silent that are down.
 type watchedNode struct{ *fakeNode }
 
-func (n watchedNode) DeclaredSilent(_ inside.Key, name vtop.NodeName) bool { return !n.Alive(name) }
+func (n watchedNode) DeclaredSilent(name vtop.NodeName) bool { return !n.Alive(name) }
 
 // detourCluster has the topic "t". n1 leads its ranges 0 and 1, and n2 range 2. Only n1 watches for silent nodes.
 type detourCluster struct {

@@ -25,7 +25,7 @@ func (c *call) checkMoved(groups *group.Coordinator, state *fsm.State, g *kmsg.O
 			continue
 		}
 		check := func(st *fsm.State) error { return imports.CheckMovedByName(st, id, name) }
-		if err := groups.Early(inside.Key{}).Check(state, id, check); err != nil {
+		if err := inside.Of(groups).Early().Check(state, id, check); err != nil {
 			return refuse(kerr.CoordinatorLoadInProgress, err.Error())
 		}
 	}
@@ -41,7 +41,7 @@ func (c *call) checkStreams(groups *group.Coordinator, req *kmsg.JoinGroupReques
 	_ = subscription.ReadFrom(req.Protocols[0].Metadata) // the coordinator accepts any bytes
 	id, inputs := req.Group, subscription.Topics
 	check := func(st *fsm.State) error { return imports.CheckStreams(st, id, inputs) }
-	if err := groups.Early(inside.Key{}).Check(c.node.State(), id, check); err != nil {
+	if err := inside.Of(groups).Early().Check(c.node.State(), id, check); err != nil {
 		return refuse(kerr.CoordinatorLoadInProgress, err.Error())
 	}
 	return nil

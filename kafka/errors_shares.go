@@ -139,7 +139,7 @@ func (c *call) noteWaiting(group string, err error) {
 		return
 	}
 	client := members.Client{ID: validText(c.frame.client), Host: c.frame.conn.ip}
-	if groups.Refusals(inside.Key{}).Note(group, members.Waits, client, err) {
+	if inside.Of(groups).Refusals().Note(group, members.Waits, client, err) {
 		c.server.log.Warn("share consumers wait", "group", group, "reason", err)
 	}
 }

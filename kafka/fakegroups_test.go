@@ -64,7 +64,7 @@ func (n *fakeNode) appendLetters(ctx context.Context, r vtop.Range, b batch.Batc
 	return vtop.ErrNotReady
 }
 
-func (n *fakeNode) Shares(inside.Key) *leader.Service { return n.shares }
+func (n *fakeNode) Shares() *leader.Service { return n.shares }
 
 func (n *fakeNode) propose(_ context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 	n.c.mu.Lock()

@@ -2,11 +2,10 @@ package kafka
 
 import (
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/quiet"
 )
 
-func (n *fakeNode) QuietRanges(inside.Key) quiet.Node { return n }
+func (n *fakeNode) QuietRanges() quiet.Node { return n }
 
 func (n *fakeNode) Listen(r vtop.Range, l quiet.Listener) {
 	n.c.watched.Add(1)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/quiet"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/kafka/internal/fetchset"
@@ -18,7 +17,7 @@ import (
 
 // quietRanges is the part of a Node that a set needs. Without it, there are no fetch sessions.
 type quietRanges interface {
-	QuietRanges(inside.Key) quiet.Node
+	QuietRanges() quiet.Node
 }
 
 // setRoom is the number of ranges and topics in all sets of a node. Each takes up to rangeCost bytes.

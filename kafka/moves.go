@@ -5,16 +5,15 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // leaseMoves is the part of a Node that knows of moving leases; cluster.Core documents it.
 type leaseMoves interface {
-	DiskAvoided(inside.Key, vtop.NodeName) bool
-	FallingSilent(inside.Key, vtop.NodeName) bool
-	LeaseArrived(inside.Key) (recently bool, next <-chan struct{})
-	LeaseElsewhere(inside.Key, *fsm.State, vtop.Range) (vtop.Lease, bool)
-	Stopping(inside.Key, vtop.NodeName) bool
+	DiskAvoided(vtop.NodeName) bool
+	FallingSilent(vtop.NodeName) bool
+	LeaseArrived() (recently bool, next <-chan struct{})
+	LeaseElsewhere(*fsm.State, vtop.Range) (vtop.Lease, bool)
+	Stopping(vtop.NodeName) bool
 }
 
 // elsewhere returns the lease of a range that another node holds, if this node's slow disk must not delay the answer.
@@ -23,12 +22,12 @@ func (v *view) elsewhere(r vtop.Range) (vtop.Lease, bool) {
 	if v.moves == nil {
 		return vtop.Lease{}, false
 	}
-	return v.moves.LeaseElsewhere(inside.Key{}, v.state, r)
+	return v.moves.LeaseElsewhere(v.state, r)
 }
 
 // avoids reports whether clients should not use a node if another one can serve them, because its disk is slow.
 func (v *view) avoids(name vtop.NodeName) bool {
-	return v.moves != nil && v.moves.DiskAvoided(inside.Key{}, name)
+	return v.moves != nil && v.moves.DiskAvoided(name)
 }
 
 // omits reports whether Metadata leaves out a live node, because its disk is slow and no client needs it. Clients ask
@@ -73,7 +72,7 @@ func (c *call) awaitsVerdict(resp *metadataResponse) bool {
 		return false
 	}
 	for leader := range resp.leaders() {
-		if c.server.moves.FallingSilent(inside.Key{}, leader.name) {
+		if c.server.moves.FallingSilent(leader.name) {
 			return true
 		}
 	}
@@ -90,7 +89,7 @@ func (w *fetch) deadline() (_ time.Time, changed <-chan struct{}) {
 	longest := min(time.Duration(w.req.MaxWaitMillis)*time.Millisecond, s.cfg.MaxTimeout)
 	if s.moves != nil {
 		var recently bool
-		if recently, changed = s.moves.LeaseArrived(inside.Key{}); recently {
+		if recently, changed = s.moves.LeaseArrived(); recently {
 			longest = min(longest, arrivalWait)
 		}
 	}
@@ -107,5 +106,5 @@ func (c *conn) keepsListed(name vtop.NodeName) bool {
 		return false
 	}
 	moves, consumes := c.server.moves, c.fetchSize > 0
-	return c.traffic.IsTransactional() || !consumes && moves != nil && moves.Stopping(inside.Key{}, name)
+	return c.traffic.IsTransactional() || !consumes && moves != nil && moves.Stopping(name)
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // slowNode is leaseMoves for a cluster in which the disk of one node is slow.
@@ -18,7 +17,7 @@ type slowNode struct {
 	name vtop.NodeName
 }
 
-func (n slowNode) DiskAvoided(_ inside.Key, name vtop.NodeName) bool { return name == n.name }
+func (n slowNode) DiskAvoided(name vtop.NodeName) bool { return name == n.name }
 
 func TestMetadata_OmitsASlowNodeWithoutWork(t *testing.T) {
 	// n1 leads a range, n2 coordinates all groups, and n4 is the controller.
@@ -63,7 +62,7 @@ type silentNode struct {
 	asks *atomic.Int32
 }
 
-func (n silentNode) FallingSilent(_ inside.Key, name vtop.NodeName) bool {
+func (n silentNode) FallingSilent(name vtop.NodeName) bool {
 	return name == "n1" && n.asks.Add(-1) >= 0
 }
 

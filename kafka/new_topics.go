@@ -9,13 +9,12 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // topicNews is the part of a Node that makes a change of topics visible on all nodes; cluster.Node documents it.
 type topicNews interface {
-	Spread(context.Context, inside.Key)
-	Refresh(context.Context, inside.Key) error
+	Spread(context.Context)
+	Refresh(context.Context) error
 }
 
 // spread delays the response to a request that has changed topics or settings, until the other nodes know the change.
@@ -24,7 +23,7 @@ func (c *call) spread() {
 	case kmsg.CreateTopics, kmsg.DeleteTopics, kmsg.CreatePartitions, kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs,
 		kmsg.Metadata:
 		if c.frame.madeChange && c.server.news != nil {
-			c.server.news.Spread(c, inside.Key{})
+			c.server.news.Spread(c)
 		}
 	}
 }
@@ -39,7 +38,7 @@ func (f *frame) refresh() bool {
 	ctx, cancel := context.WithTimeout(f.conn.ctx, s.cfg.LeaderWait)
 	defer cancel()
 	if s.news != nil {
-		f.refreshErr = s.news.Refresh(ctx, inside.Key{})
+		f.refreshErr = s.news.Refresh(ctx)
 	} else {
 		f.refreshErr = s.node.CatchUp(ctx)
 	}

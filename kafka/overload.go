@@ -59,7 +59,7 @@ func (s *commitSize) add(metadata *string) {
 // admitCommit waits for the turn of a commit, and fails if it does not get one. It leaves the other errors of the
 // coordinator to the commit itself, whose ranges may have errors of their own.
 func (c *call) admitCommit(groups *group.Coordinator, id string, size commitSize) (done func(), err error) {
-	done, err = groups.AdmitCommit(c, inside.Key{}, id, size.offsets, size.bytes, c.frame.api.key == kmsg.TxnOffsetCommit)
+	done, err = inside.Of(groups).AdmitCommit(c, id, size.offsets, size.bytes, c.frame.api.key == kmsg.TxnOffsetCommit)
 	if err != nil && !errors.Is(err, vtop.ErrOverloaded) && c.Err() == nil {
 		return func() {}, nil
 	}

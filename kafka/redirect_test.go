@@ -45,7 +45,7 @@ func TestRedirectClients_WaitsForActiveClientsOnly(t *testing.T) {
 					}
 				}()
 				s := &Server{node: node, conns: map[*conn]struct{}{c: {}}}
-				s.RedirectClients(context.Background(), inside.Key{})
+				inside.Of(s).RedirectClients(context.Background())
 				if took := time.Since(c.opened).Round(100 * time.Millisecond); took != tc.want {
 					t.Errorf("waited %s, want %s", took, tc.want)
 				}
@@ -77,17 +77,17 @@ func TestServer_CloseResetsIdleConnections(t *testing.T) {
 // stoppingNode is leaseMoves for a cluster in which that node stops.
 type stoppingNode vtop.NodeName
 
-func (stoppingNode) LeaseElsewhere(inside.Key, *fsm.State, vtop.Range) (vtop.Lease, bool) {
+func (stoppingNode) LeaseElsewhere(*fsm.State, vtop.Range) (vtop.Lease, bool) {
 	return vtop.Lease{}, false
 }
 
-func (stoppingNode) FallingSilent(inside.Key, vtop.NodeName) bool { return false }
+func (stoppingNode) FallingSilent(vtop.NodeName) bool { return false }
 
-func (stoppingNode) DiskAvoided(inside.Key, vtop.NodeName) bool { return false }
+func (stoppingNode) DiskAvoided(vtop.NodeName) bool { return false }
 
-func (stoppingNode) LeaseArrived(inside.Key) (bool, <-chan struct{}) { return false, nil }
+func (stoppingNode) LeaseArrived() (bool, <-chan struct{}) { return false, nil }
 
-func (n stoppingNode) Stopping(_ inside.Key, name vtop.NodeName) bool {
+func (n stoppingNode) Stopping(name vtop.NodeName) bool {
 	return name == vtop.NodeName(n)
 }
 

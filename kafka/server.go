@@ -15,6 +15,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/quiet"
 	"github.com/vtop-log/vtop/internal/base/resend"
@@ -107,13 +108,14 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 	s.transactionalData, _ = node.(transactionalData)
 	s.tiers, _ = node.(tiers)
 	s.orderedData, _ = node.(orderedData)
-	s.moves, _ = node.(leaseMoves)
-	s.news, _ = node.(topicNews)
+	hidden := hiddenPart(node, (*cluster.Node).Inside)
+	s.moves, _ = hidden.(leaseMoves)
+	s.news, _ = hidden.(topicNews)
 	if n, ok := node.(quietRanges); ok {
-		s.quiet, s.setRoom.Size = n.QuietRanges(inside.Key{}), setRoom
+		s.quiet, s.setRoom.Size = n.QuietRanges(), setRoom
 	}
-	if n, ok := node.(shareNode); ok {
-		s.shares = n.Shares(inside.Key{})
+	if n, ok := hidden.(shareNode); ok {
+		s.shares = n.Shares()
 	}
 	if s.audit == nil {
 		s.audit = audit.New(log)
@@ -277,3 +279,9 @@ func (s *Server) isDraining() bool {
 		return false
 	}
 }
+
+// serverInside has the methods of a Server that only vtop itself calls.
+type serverInside struct{ *Server }
+
+// Inside is closed to other modules.
+func (s *Server) Inside(inside.Key) serverInside { return serverInside{s} }

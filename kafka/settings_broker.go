@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -82,10 +81,10 @@ func (c *call) brokerConfigs(n *fsm.Node) (out []described) {
 }
 
 // BrokerSettings returns the values that DescribeConfigs has for this node. It is empty until the node is registered.
-func (s *Server) BrokerSettings(inside.Key) map[string]string {
+func (s serverInside) BrokerSettings() map[string]string {
 	out := map[string]string{}
 	if n, ok := s.node.State().Node(s.node.Self()); ok {
-		for _, entry := range (&call{server: s, node: s.node}).brokerConfigs(n) {
+		for _, entry := range (&call{server: s.Server, node: s.node}).brokerConfigs(n) {
 			out[entry.Name] = *entry.Value
 		}
 	}

@@ -53,7 +53,7 @@ func TestShareGroup_FranzGoFinishesEveryRecordWhileLeasesMove(t *testing.T) {
 	}
 	for _, r := range c.ranges {
 		eventually(t, "the group finishes a range", func() bool {
-			p, ok := c.nodes[0].State().Shares(inside.Key{}).Get("q", r)
+			p, ok := inside.Of(c.nodes[0].State()).Shares().Get("q", r)
 			return ok && p.Start == vtop.Offset(rounds*perRound/2)
 		})
 	}

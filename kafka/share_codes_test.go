@@ -110,7 +110,7 @@ func refuseAtLimit[C fsm.Command](c *queueCluster) (end func()) {
 
 func (c *queueCluster) wantWaiting(n *fakeNode) {
 	c.t.Helper()
-	got := n.groups.Refusals(inside.Key{}).Recent(n.State())
+	got := inside.Of(n.groups).Refusals().Recent(n.State())
 	if len(got) != 1 || got[0].ID != "q" || !strings.Contains(got[0].Reason, "the memory for groups is full") {
 		c.t.Errorf("the status would have %+v", got)
 	}

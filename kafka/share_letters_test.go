@@ -202,7 +202,7 @@ func TestShareOffsets_AreResetOnlyWithoutMembers(t *testing.T) {
 	c.want(w.fetch(), "0:0-4#1")
 
 	c.want(alter(int64(fsm.NoShareStart)), "")
-	if c.nodes[0].State().Shares(inside.Key{}).Has("q") {
+	if inside.Of(c.nodes[0].State()).Shares().Has("q") {
 		t.Error("the group still has progress")
 	}
 }

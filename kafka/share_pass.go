@@ -101,7 +101,7 @@ func (w *shareFetch) serves(r vtop.Range) bool {
 		return true
 	}
 	if groups, err := w.node.Groups(); err == nil {
-		_ = groups.Early(inside.Key{}).Check(state, group, check) // the status reports the group
+		_ = inside.Of(groups).Early().Check(state, group, check) // the status reports the group
 	}
 	return false
 }

@@ -68,7 +68,7 @@ func (c *queueCluster) write(index int, records, size int, edit func(batch.Batch
 }
 
 func (c *queueCluster) progress() string {
-	p, _ := c.nodes[0].State().Shares(inside.Key{}).Get("q", c.ranges[0])
+	p, _ := inside.Of(c.nodes[0].State()).Shares().Get("q", c.ranges[0])
 	return fmt.Sprint(p.Progress)
 }
 

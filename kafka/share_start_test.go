@@ -44,7 +44,7 @@ func TestShareFetch_AStartByDurationWaitsForEveryLeader(t *testing.T) {
 	c := newDefaultQueue(t)
 	c.configure("share.auto.offset.reset", "by_duration:PT1H")
 	c.set(func(*fakeCluster) { c.down = map[vtop.NodeName]bool{"n2": true} })
-	begun := func() bool { return c.nodes[0].State().Shares(inside.Key{}).Has("q") }
+	begun := func() bool { return inside.Of(c.nodes[0].State()).Shares().Has("q") }
 	w := c.worker("a")
 	if w.fetch(only(0, 1)); begun() {
 		t.Fatal("the group has begun without the leader of range 1")

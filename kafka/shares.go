@@ -17,7 +17,6 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 	levels "github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/internal/service/share/leader"
 )
@@ -26,7 +25,7 @@ import (
 
 // shareNode is a Node that serves share groups: see cluster.Node.
 type shareNode interface {
-	Shares(inside.Key) *leader.Service
+	Shares() *leader.Service
 }
 
 // checkShares refuses share consumers below their feature level. That is fatal for them, so the node catches up first.

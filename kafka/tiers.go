@@ -20,9 +20,9 @@ func (n onCluster) tierOffsets(r vtop.Range, clientEpoch vtop.Epoch) (local, tie
 	return n.Engine().TierOffsets(r, clientEpoch)
 }
 
-func (n onCluster) whyNoTiering() error { return n.Tiering(inside.Key{}).WhyOff() }
+func (n onCluster) whyNoTiering() error { return inside.Of(n).Tiering().WhyOff() }
 
-func (n onCluster) tierPause(bytes int) time.Duration { return n.Tiering(inside.Key{}).Pause(bytes) }
+func (n onCluster) tierPause(bytes int) time.Duration { return inside.Of(n).Tiering().Pause(bytes) }
 
 // tierOffset answers the special timestamps of ListOffsets that are about tiered storage.
 func (c *call) tierOffset(r vtop.Range, epoch vtop.Epoch, timestamp int64) (local vtop.EpochOffset, err error) {

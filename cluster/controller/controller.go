@@ -85,20 +85,15 @@ type Config struct {
 	Expiry func() (wallclock.Reading, error)
 	Log    hclog.Logger
 
-	pause    func(context.Context, []*fsm.Range)                   // see WithPause
-	announce func(context.Context, vtop.NodeName, handover.Grants) // see WithAnnounce
+	pause    func(context.Context, []*fsm.Range) // see WithHandover
+	announce func(context.Context, vtop.NodeName, handover.Grants)
 }
 
-// WithPause adds the function that lets the holders of ranges finish their writes before a planned move. It must limit
-// its own time.
-func (c Config) WithPause(_ inside.Key, pause func(context.Context, []*fsm.Range)) Config {
-	c.pause = pause
-	return c
-}
-
-// WithAnnounce adds the function that reports committed grants to a node with a slow disk. It must limit its own time.
-func (c Config) WithAnnounce(_ inside.Key, announce func(context.Context, vtop.NodeName, handover.Grants)) Config {
-	c.announce = announce
+// WithHandover adds the two steps of a planned move that need other nodes. pause lets the holders of ranges finish their
+// writes, and announce reports committed grants to a node with a slow disk. Each must limit its own time.
+func (c Config) WithHandover(_ inside.Key, pause func(context.Context, []*fsm.Range),
+	announce func(context.Context, vtop.NodeName, handover.Grants)) Config {
+	c.pause, c.announce = pause, announce
 	return c
 }
 
@@ -249,11 +244,11 @@ func (c *Controller) place(ctx context.Context) {
 		case <-c.wake:
 		}
 		if c.cfg.Quorum.IsLeader() {
-			c.cfg.Tracker.ExcuseDeafness(inside.Key{})
+			inside.Of(c.cfg.Tracker).ExcuseDeafness()
 			c.round(ctx)
 			c.retarget(ctx)
 		} else {
-			c.cfg.Tracker.NoteDeafness(inside.Key{}, c.cfg.Self)
+			inside.Of(c.cfg.Tracker).NoteDeafness(c.cfg.Self)
 			c.forget()
 		}
 	}

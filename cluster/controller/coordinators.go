@@ -105,7 +105,7 @@ func (v view) slots(sites []*site) []*slotHolder {
 	for lease := range v.state.Coordinators() {
 		h := &slotHolder{lease: lease, lost: v.processLost(lease.Holder, lease.Incarnation), busy: transactional[lease.Slot]}
 		for range v.state.GroupsOf(lease.Slot) {
-			h.busy, h.pinned = true, v.state.SlotHasMembers(inside.Key{}, lease.Slot)
+			h.busy, h.pinned = true, inside.Of(v.state).SlotHasMembers(lease.Slot)
 			break
 		}
 		verdict := v.verdicts[lease.Holder]

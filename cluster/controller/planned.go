@@ -17,7 +17,7 @@ func (c *Controller) serves(r *fsm.Range) bool {
 		return false
 	}
 	v := c.cfg.Tracker.Verdict(r.Lease.Holder)
-	return v.Incarnation == r.Lease.Incarnation && (v.Alive || v.Stopping(inside.Key{}))
+	return v.Incarnation == r.Lease.Incarnation && (v.Alive || inside.Of(v).Stopping)
 }
 
 // fullDisksHinder reports whether a full disk may keep a planned move from first committing the holder's log.

@@ -213,7 +213,13 @@ func newMemberID(prefix string) string {
 }
 
 // Early returns the table of the groups that wait for their move from the source of an import.
-func (c *Coordinator) Early(inside.Key) *imports.Early { return &c.early }
+func (c coordinatorInside) Early() *imports.Early { return &c.early }
 
 // Refusals returns the table of the clients that this node has kept out of a group.
-func (c *Coordinator) Refusals(inside.Key) *refused.Table { return &c.refusals }
+func (c coordinatorInside) Refusals() *refused.Table { return &c.refusals }
+
+// coordinatorInside has the methods of a Coordinator that only vtop itself calls.
+type coordinatorInside struct{ *Coordinator }
+
+// Inside is closed to other modules.
+func (c *Coordinator) Inside(inside.Key) coordinatorInside { return coordinatorInside{c} }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/share/refused"
 )
 
@@ -26,7 +25,7 @@ var errConsumerGroup = errors.New("is a consumer group: choose another id for th
 // and the fields of the client.
 //
 // Errors: those of ConsumerHeartbeat, and ErrGroupNotFound if a consumer group uses the id.
-func (c *Coordinator) ShareHeartbeat(ctx context.Context, _ inside.Key, h ConsumerHeartbeat) (ConsumerAnswer, error) {
+func (c coordinatorInside) ShareHeartbeat(ctx context.Context, h ConsumerHeartbeat) (ConsumerAnswer, error) {
 	if err := h.asShared(); err != nil {
 		return ConsumerAnswer{}, err
 	}

@@ -14,7 +14,7 @@ import (
 // What operators do with a share group.
 
 // ShareDescribe is ConsumerDescribe for a share group. Any other group gets ErrGroupNotFound.
-func (c *Coordinator) ShareDescribe(ctx context.Context, _ inside.Key, id string) (out ConsumerDescription, _ error) {
+func (c coordinatorInside) ShareDescribe(ctx context.Context, id string) (out ConsumerDescription, _ error) {
 	g, v, err := c.enterAny(ctx, id, false)
 	if err != nil {
 		return out, err
@@ -45,7 +45,7 @@ func AssignedRanges(_ inside.Key, stored *fsm.GroupMember) []vtop.Range {
 // Each range may appear once. With create, an unused id becomes a share group.
 //
 // Errors: ErrGroupNotFound, ErrNotEmpty, imports.ErrNotMoved, an fsm refusal, and those of ConsumerDescribe.
-func (c *Coordinator) ResetShares(ctx context.Context, _ inside.Key, id string, starts []fsm.ShareStart,
+func (c coordinatorInside) ResetShares(ctx context.Context, id string, starts []fsm.ShareStart,
 	create bool) error {
 	level := c.cfg.Machine.State().Cluster().Level
 	if err := feature.Require(feature.ShareResets, level, "changing the offsets of a share group"); err != nil {

@@ -30,7 +30,7 @@ var wayWords = map[admit.Way]struct{ requests, subject, remedy string }{
 // gateReport leaves out the backlog while there is no Raft leader. Requests then wait at any load, so no client is the
 // cause.
 func gateReport(n *cluster.Node) admit.Report {
-	r := n.Admissions(inside.Key{})
+	r := inside.Of(n).Admissions()
 	if _, known := n.RaftLeader(); !known {
 		r.Backlog = nil
 	}

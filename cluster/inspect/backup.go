@@ -32,7 +32,7 @@ func (a *Admin) handleBackups(mux *adminapi.Server) {
 func withBackups[Req, Resp any](a *Admin,
 	answer func(context.Context, *cluster.Node, Req) (Resp, error)) func(context.Context, Req) (Resp, error) {
 	return whenReady(a, func(ctx context.Context, n *cluster.Node, req Req) (out Resp, err error) {
-		if err := n.Backups(inside.Key{}).WhyOff(); err != nil {
+		if err := inside.Of(n).Backups().WhyOff(); err != nil {
 			return out, adminapi.Errorf(adminapi.CodeConflict, "%v", err)
 		}
 		if out, err = answer(ctx, n, req); errors.Is(err, backup.ErrNoPurge) || errors.Is(err, backup.ErrNoClaim) {
@@ -43,7 +43,7 @@ func withBackups[Req, Resp any](a *Admin,
 }
 
 func getBackups(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.Backups, error) {
-	st, settings := n.State(), n.Backups(inside.Key{}).Settings
+	st, settings := n.State(), inside.Of(n).Backups().Settings
 	b, id := st.Backups(), st.Cluster().ID
 	out := &adminapi.Backups{
 		Store: settings.URL, ClusterID: id.String(), IntervalMS: settings.Interval.Milliseconds(),
@@ -52,10 +52,10 @@ func getBackups(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.
 		UploadedBytes: b.Progress.Uploaded, WaitingBytes: b.Progress.Waiting,
 		Failure: b.Failure, FailedIndex: b.Failed, Stuck: b.Stuck, ExpiredPoints: len(b.Expired),
 	}
-	if err := n.Backups(inside.Key{}).WhyOff(); err != nil {
+	if err := inside.Of(n).Backups().WhyOff(); err != nil {
 		out.Off = err.Error()
 	}
-	out.Undelete = n.Backups(inside.Key{}).WhyNoUndelete() == nil
+	out.Undelete = inside.Of(n).Backups().WhyNoUndelete() == nil
 	for t := range st.HiddenTopics() {
 		out.DeletedTopics = append(out.DeletedTopics, t.Name)
 	}
@@ -68,7 +68,7 @@ func getBackups(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.
 	if b.Complete.ID != 0 {
 		out.LastComplete = new(archive.Describe(id, b.Complete))
 	}
-	service := n.Backups(inside.Key{})
+	service := inside.Of(n).Backups()
 	out.Points, out.BeforeLosses = service.Describe(backup.HoldsOf(st), b.Points...), service.LastHeld(st)
 	out.OtherStores = otherStores(st)
 	slices.SortStableFunc(out.Points, func(a, b adminapi.Point) int { return a.Time.Compare(b.Time) })
@@ -97,11 +97,11 @@ func checkStore(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminap
 			nodes = append(nodes, node.Name)
 		}
 	}
-	return n.Backups(inside.Key{}).Check(ctx, nodes), nil
+	return inside.Of(n).Backups().Check(ctx, nodes), nil
 }
 
 func claimStore(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.StoreClaim, error) {
-	return n.Backups(inside.Key{}).Claim(ctx)
+	return inside.Of(n).Backups().Claim(ctx)
 }
 
 type recoverHandler = func(context.Context, adminapi.RecoverRequest) (*adminapi.RecoverPlan, error)
@@ -113,7 +113,7 @@ func namingBackup(a *Admin, plan recoverHandler) recoverHandler {
 			_, before, _ := lookup.RangeNamed(n.State(), req.RangeRequest) // the plan reports an unknown range
 			out, err := plan(ctx, req)
 			if err == nil && before != nil {
-				addBackup(ctx, n.Backups(inside.Key{}), before, out)
+				addBackup(ctx, inside.Of(n).Backups(), before, out)
 			}
 			return out, err
 		})
@@ -141,13 +141,13 @@ func addLostInBackup(plan *adminapi.RecoverPlan) {
 }
 
 func purgeTopic(ctx context.Context, n *cluster.Node, req adminapi.TopicRequest) (*adminapi.Purged, error) {
-	deleted, err := n.Backups(inside.Key{}).Purge(ctx, req.Topic)
+	deleted, err := inside.Of(n).Backups().Purge(ctx, req.Topic)
 	return &adminapi.Purged{Objects: deleted.Objects, Bytes: deleted.Bytes}, err
 }
 
 // addBackups adds the age of the last complete point to the status, and the problems of the store.
 func addBackups(n *cluster.Node, s *adminapi.Status) {
-	b, service := n.State().Backups(), n.Backups(inside.Key{})
+	b, service := n.State().Backups(), inside.Of(n).Backups()
 	if off := service.WhyOff(); off != nil {
 		if service.Store != nil || b.Last.ID != 0 {
 			s.Backup = "No backups: " + off.Error()
@@ -192,7 +192,7 @@ func backupProblems(st *fsm.State, settings archive.Settings, waited time.Durati
 
 func (c *Collector) collectBackups(state *fsm.State, out scrape) {
 	b := state.Backups()
-	out.gauge("backup_enabled", lookup.Truth(c.node.Backups(inside.Key{}).Store != nil), "1 if this node has a store for backups.")
+	out.gauge("backup_enabled", lookup.Truth(inside.Of(c.node).Backups().Store != nil), "1 if this node has a store for backups.")
 	out.gauge("backup_last_point_timestamp_seconds", float64(b.Complete.At)/1000,
 		"Time of the last complete backup, or 0 before the first.")
 	out.gauge("backup_failing", lookup.Truth(b.Failure != ""), "1 if the last attempt to take a backup failed or was partial.")

@@ -56,9 +56,9 @@ func actOf(n *cluster.Node, req adminapi.DrillRequest) (act func() error, err er
 	case adminapi.DrillWipe:
 		return wipeOf(n, req)
 	case adminapi.DrillSlowDisk:
-		start, err = n.SlowDisk(inside.Key{}, time.Duration(req.SyncDelayMS)*time.Millisecond, length)
+		start, err = inside.Of(n).SlowDisk(time.Duration(req.SyncDelayMS)*time.Millisecond, length)
 	case adminapi.DrillCutOff:
-		start, err = n.CutOff(inside.Key{}, length)
+		start, err = inside.Of(n).CutOff(length)
 	}
 	if err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeNotAllowed, "%v", err)

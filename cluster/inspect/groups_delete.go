@@ -113,7 +113,7 @@ func (a *Admin) deleteLocalGroups(ctx context.Context, n *cluster.Node,
 		}
 	}
 	how := idle.Deletion{IdleFor: time.Duration(req.IdleMS) * time.Millisecond, DryRun: req.DryRun}
-	for i, err := range coordinator.DeleteMany(ctx, inside.Key{}, ids, how) {
+	for i, err := range inside.Of(coordinator).DeleteMany(ctx, ids, how) {
 		results[i].Error = deletionError(err)
 	}
 	return out, nil

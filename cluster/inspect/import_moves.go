@@ -24,14 +24,14 @@ func (a *Admin) handleImportMoves(mux *adminapi.Server) {
 }
 
 func planImport(ctx context.Context, n *cluster.Node, req adminapi.ImportSettings) (*adminapi.ImportPlan, error) {
-	return n.Importer(inside.Key{}).Survey(ctx, req)
+	return inside.Of(n).Importer().Survey(ctx, req)
 }
 
 func moveGroups(ctx context.Context, n *cluster.Node, req adminapi.MoveGroupsRequest) (*adminapi.ImportMove, error) {
 	if err := n.CatchUp(ctx); err != nil {
 		return nil, lookup.Refusal(err)
 	}
-	out, err := n.Importer(inside.Key{}).MoveGroups(ctx, req)
+	out, err := inside.Of(n).Importer().MoveGroups(ctx, req)
 	return out, lookup.Refusal(err)
 }
 
@@ -40,7 +40,7 @@ func (a *Admin) finishImport(ctx context.Context, n *cluster.Node,
 	if err := n.CatchUp(ctx); err != nil {
 		return nil, lookup.Refusal(err)
 	}
-	out, err := n.Importer(inside.Key{}).Finish(ctx, req, func() []adminapi.ImportedTopic {
+	out, err := inside.Of(n).Importer().Finish(ctx, req, func() []adminapi.ImportedTopic {
 		all, _ := a.listImports(ctx, n, adminapi.ImportsRequest{SearchWithinMS: 1}) // it never fails
 		for _, i := range all.Imports {
 			if i.Name == req.Import {
@@ -56,7 +56,7 @@ type rulesHandler = func(context.Context, *cluster.Node, adminapi.CopyRulesReque
 
 func copyRules(read importer.Rules) rulesHandler {
 	return func(ctx context.Context, n *cluster.Node, req adminapi.CopyRulesRequest) (*adminapi.ImportedRules, error) {
-		p, err := n.Importer(inside.Key{}).PlanRules(ctx, req.Name, read)
+		p, err := inside.Of(n).Importer().PlanRules(ctx, req.Name, read)
 		if p.DryRun = req.DryRun; err != nil || req.DryRun {
 			return &p.ImportedRules, lookup.Refusal(err)
 		}
@@ -77,8 +77,8 @@ func copyRules(read importer.Rules) rulesHandler {
 // early, and the Raft leader reports those that have stayed behind.
 func misplacedClients(n *cluster.Node) (out []adminapi.Problem) {
 	st := n.State()
-	for i := range st.Imports(inside.Key{}) {
-		for _, f := range st.Moves(inside.Key{}).Of(i.Name).Report.Behind {
+	for i := range inside.Of(st).Imports() {
+		for _, f := range inside.Of(st).Moves().Of(i.Name).Report.Behind {
 			if n.Meta().IsLeader() {
 				out = append(out, adminapi.Problem{Kind: kind.ImportBehind, Subject: "import " + i.Name,
 					Message: f.Subject + ": " + f.Message, Hint: f.Hint})
@@ -89,7 +89,7 @@ func misplacedClients(n *cluster.Node) (out []adminapi.Problem) {
 	if err != nil {
 		return out
 	}
-	waiting := groups.Early(inside.Key{}).Waiting(st)
+	waiting := inside.Of(groups).Early().Waiting(st)
 	for _, id := range slices.Sorted(maps.Keys(waiting)) {
 		out = append(out, adminapi.Problem{Kind: kind.ImportEarly, Subject: "group " + id,
 			Message: "its consumers wait, because " + waiting[id].Error(), Hint: imports.MoveHint})

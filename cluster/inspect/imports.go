@@ -32,7 +32,7 @@ func (a *Admin) handleImports(mux *adminapi.Server) {
 
 func localImports(_ context.Context, n *cluster.Node,
 	req adminapi.ImportsRequest) (map[string]adminapi.LocalImport, error) {
-	return n.Importer(inside.Key{}).Local(req), nil
+	return inside.Of(n).Importer().Local(req), nil
 }
 
 func (a *Admin) listImports(ctx context.Context, n *cluster.Node,
@@ -51,12 +51,12 @@ func (a *Admin) listImports(ctx context.Context, n *cluster.Node,
 }
 
 func probeSource(ctx context.Context, n *cluster.Node, from adminapi.ImportSource) (string, error) {
-	return n.Importer(inside.Key{}).Probe(ctx, from)
+	return inside.Of(n).Importer().Probe(ctx, from)
 }
 
 func (a *Admin) startImport(ctx context.Context, n *cluster.Node,
 	req adminapi.ImportRequest) (*adminapi.ImportStart, error) {
-	cmd, out, err := n.Importer(inside.Key{}).Plan(ctx, req)
+	cmd, out, err := inside.Of(n).Importer().Plan(ctx, req)
 	if err == nil {
 		err = a.probeFromAll(ctx, n, req.ImportSource, out)
 	}
@@ -97,12 +97,12 @@ func (a *Admin) probeFromAll(ctx context.Context, n *cluster.Node, from adminapi
 }
 
 func cancelImport(ctx context.Context, n *cluster.Node, req adminapi.ImportName) ([]string, error) {
-	topics, err := n.Importer(inside.Key{}).Cancel(ctx, req.Name)
+	topics, err := inside.Of(n).Importer().Cancel(ctx, req.Name)
 	return topics, lookup.Refusal(err)
 }
 
 func importProblems(n *cluster.Node) (out []adminapi.Problem) {
-	local := n.Importer(inside.Key{}).Local(adminapi.ImportsRequest{})
+	local := inside.Of(n).Importer().Local(adminapi.ImportsRequest{})
 	for _, name := range slices.Sorted(maps.Keys(local)) {
 		for _, r := range local[name].Problems {
 			out = append(out, adminapi.Problem{Kind: kind.ImportStuck, Subject: "import " + name,
@@ -123,7 +123,7 @@ var (
 )
 
 func (c *Collector) collectImports(out scrape) {
-	service, problems := c.node.Importer(inside.Key{}), 0
+	service, problems := inside.Of(c.node).Importer(), 0
 	for name, local := range service.Local(adminapi.ImportsRequest{}) {
 		var lag, missed, unknown float64
 		for _, r := range slices.Concat(slices.Collect(maps.Values(local.Ranges))...) {
@@ -134,7 +134,7 @@ func (c *Collector) collectImports(out scrape) {
 		out <- prometheus.MustNewConstMetric(descImportLag, prometheus.GaugeValue, lag, name)
 		out <- prometheus.MustNewConstMetric(descImportMissed, prometheus.GaugeValue, missed, name)
 		out <- prometheus.MustNewConstMetric(descImportUnknown, prometheus.GaugeValue, unknown, name)
-		if move := c.node.State().Moves(inside.Key{}).Of(name); move.FinishedAt == 0 {
+		if move := inside.Of(c.node.State()).Moves().Of(name); move.FinishedAt == 0 {
 			out <- prometheus.MustNewConstMetric(descImportStaged, prometheus.GaugeValue, float64(move.Report.StagedAt/1000),
 				name)
 		}

@@ -38,7 +38,7 @@ func (a *Admin) local(ctx context.Context, req adminapi.LocalRequest) (*adminapi
 		Stuck:             adminapi.GroupRanges(n.Stuck()),
 		MovesDrainedVotes: true,
 		VolatileDirs:      a.volatile,
-		BootstrapExpect:   n.BootstrapExpect(inside.Key{}),
+		BootstrapExpect:   inside.Of(n).BootstrapExpect(),
 	}
 	if err := n.Ready(); err != nil {
 		out.Reason = err.Error()
@@ -91,7 +91,7 @@ func verdictOf(n *cluster.Node, name vtop.NodeName) adminapi.LocalVerdict {
 }
 
 func diskOf(n *cluster.Node, name vtop.NodeName) adminapi.LocalDisk {
-	v := n.DiskVerdict(inside.Key{}, name)
+	v := inside.Of(n).DiskVerdict(name)
 	if !v.Long && !v.Slow && !v.Demoted {
 		return adminapi.LocalDisk{}
 	}

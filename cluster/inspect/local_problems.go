@@ -26,7 +26,7 @@ func (a *Admin) localProblems(n *cluster.Node, state *fsm.State) []adminapi.Prob
 	out := append(a.CertificateProblems(time.Now()), a.connectionProblems()...)
 	out = append(out, a.memoryProblems()...)
 	out = append(out, backlogProblems(gateReport(n).Backlog)...)
-	out = append(out, diagnosis.OtherClusterProblems(n.ForeignNodes(inside.Key{}))...)
+	out = append(out, diagnosis.OtherClusterProblems(inside.Of(n).ForeignNodes())...)
 	out = append(out, listenerProblems(n, state)...)
 	out = append(out, setAsideProblems(state, n.SetAside())...)
 	if doubt := n.ClockDoubt(); doubt != nil {

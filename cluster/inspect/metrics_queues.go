@@ -42,7 +42,7 @@ func collectQueues(n *cluster.Node, room int, gauge func(*prometheus.Desc, int64
 		if g.Kind != fsm.GroupShare {
 			continue
 		}
-		for id, b := range backlogsOf(n.Shares(inside.Key{}).Oldest(ctx, g.ID)) {
+		for id, b := range backlogsOf(inside.Of(n).Shares().Oldest(ctx, g.ID)) {
 			topic, ok := state.Topic(id)
 			if room -= seriesPerTopic; room < 0 {
 				return

@@ -18,7 +18,7 @@ const refreshWait = time.Second
 func refresh(ctx context.Context, n *cluster.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, refreshWait)
 	defer cancel()
-	return n.Refresh(ctx, inside.Key{})
+	return inside.Of(n).Refresh(ctx)
 }
 
 // lacksTopic reports whether a request names a topic or range that this node does not know.
@@ -46,7 +46,7 @@ func spreading[Req, Resp any](a *Admin,
 	return func(ctx context.Context, req Req) (Resp, error) {
 		out, err := change(ctx, req)
 		if err == nil {
-			a.node.Load().Spread(ctx, inside.Key{})
+			inside.Of(a.node.Load()).Spread(ctx)
 		}
 		return out, err
 	}

@@ -54,7 +54,7 @@ func setOffsets(ctx context.Context, here *group.Coordinator, state *fsm.State, 
 	offsets []fsm.GroupOffset) error {
 	if g, ok := state.Group(id); ok && (g.Kind == fsm.GroupShare ||
 		g.Offsets == 0 && hasQueueSettings(state.GroupConfig(id))) {
-		return here.ResetShares(ctx, inside.Key{}, id, lookup.Convert(offsets,
+		return inside.Of(here).ResetShares(ctx, id, lookup.Convert(offsets,
 			func(o fsm.GroupOffset) fsm.ShareStart { return fsm.ShareStart{Range: o.Range, Offset: o.Offset} }),
 			g.Kind != fsm.GroupShare)
 	}

@@ -49,7 +49,7 @@ func (a *Admin) deleteOffsets(ctx context.Context, n *cluster.Node,
 	}
 	var errs []error
 	if g.Kind == fsm.GroupShare {
-		err = here.ResetShares(ctx, inside.Key{}, g.ID, lookup.Convert(ranges,
+		err = inside.Of(here).ResetShares(ctx, g.ID, lookup.Convert(ranges,
 			func(r vtop.Range) fsm.ShareStart { return fsm.ShareStart{Range: r, Offset: fsm.NoShareStart} }), false)
 	} else {
 		errs, err = here.DeleteOffsets(ctx, g.ID, ranges)
@@ -63,7 +63,7 @@ func (a *Admin) deleteOffsets(ctx context.Context, n *cluster.Node,
 // offsetsOf returns the committed offsets of a group, or the start offsets of a share group.
 func offsetsOf(state *fsm.State, g *fsm.Group) []*fsm.GroupOffset {
 	if g.Kind == fsm.GroupShare {
-		return lookup.Convert(slices.Collect(state.Shares(inside.Key{}).Of(g.ID)),
+		return lookup.Convert(slices.Collect(inside.Of(state).Shares().Of(g.ID)),
 			func(p *fsm.ShareProgress) *fsm.GroupOffset { return p.Position(inside.Key{}) })
 	}
 	return slices.Collect(state.Offsets(g.ID))

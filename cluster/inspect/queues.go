@@ -35,7 +35,7 @@ const (
 func localUnfinished(ctx context.Context, n *cluster.Node, id string) []adminapi.LocalUnfinished {
 	ctx, cancel := context.WithTimeout(ctx, timestampsTime)
 	defer cancel()
-	return lookup.Convert(n.Shares(inside.Key{}).Oldest(ctx, id), func(o leader.Oldest) adminapi.LocalUnfinished {
+	return lookup.Convert(inside.Of(n).Shares().Oldest(ctx, id), func(o leader.Oldest) adminapi.LocalUnfinished {
 		return adminapi.LocalUnfinished{Range: o.Range.String(), Offset: int64(o.Offset), Unfinished: adminapi.Unfinished{
 			Time: o.Time.UTC(), Deliveries: o.Deliveries, Member: o.Member, LockEnds: o.Expires.UTC(), DeadLetter: o.Letter,
 			InProgress: o.Held}}
@@ -44,7 +44,7 @@ func localUnfinished(ctx context.Context, n *cluster.Node, id string) []adminapi
 
 // stuckLetters returns the lasting failures of this node, by group and range.
 func stuckLetters(n *cluster.Node) []leader.LetterFailure {
-	all := slices.DeleteFunc(n.Shares(inside.Key{}).LetterFailures(),
+	all := slices.DeleteFunc(inside.Of(n).Shares().LetterFailures(),
 		func(f leader.LetterFailure) bool { return time.Since(f.Since) < lettersGrace })
 	slices.SortFunc(all, func(a, b leader.LetterFailure) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), a.Range.Compare(b.Range))
@@ -71,7 +71,7 @@ func refusalProblems(n *cluster.Node, state *fsm.State) (out []adminapi.Problem)
 	if err != nil {
 		return nil
 	}
-	for _, g := range groups.Refusals(inside.Key{}).Recent(state) {
+	for _, g := range inside.Of(groups).Refusals().Recent(state) {
 		p := adminapi.Problem{Kind: kind.GroupType, Subject: "group " + plain.Text(g.ID)}
 		clients := strings.Join(lookup.Convert(g.Clients,
 			func(c refused.Client) string { return fmt.Sprintf("%.80q at %s", c.ID, plain.Text(c.Host)) }), ", ")
@@ -135,7 +135,7 @@ func configureGroup(ctx context.Context, n *cluster.Node,
 		out.Notes = append(out.Notes, "this is a consumer group, which ignores the settings of a queue and refuses share "+
 			"consumers: choose another id, or delete the group")
 	}
-	if _, moves := req.Set[share.SettingReset]; moves && state.Shares(inside.Key{}).Has(req.Group) {
+	if _, moves := req.Set[share.SettingReset]; moves && inside.Of(state).Shares().Has(req.Group) {
 		out.Notes = append(out.Notes, share.SettingReset+" does not apply to the topics in which the group has begun: "+
 			"use vtopctl group offsets reset")
 	}

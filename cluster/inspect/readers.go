@@ -110,7 +110,7 @@ func offsetsOn(state *fsm.State, r vtop.Range) (out map[string]*fsm.GroupOffset)
 			add(id, o)
 		}
 	}
-	for p := range state.Shares(inside.Key{}).On(r) {
+	for p := range inside.Of(state).Shares().On(r) {
 		add(p.Group, p.Position(inside.Key{}))
 	}
 	return out

@@ -8,7 +8,6 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/planner"
-	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/remains"
@@ -34,7 +33,7 @@ func localPrefix(ctx context.Context, n *cluster.Node, req adminapi.LocalPrefixR
 	var p remains.Prefix
 	_, r, err := lookup.RangeNamed(n.State(), req.RangeRequest)
 	if err == nil {
-		p, err = replica.Prefix(ctx, inside.Key{}, n.Engine(), r.ID, vtop.ReplicaID(req.ReplicaID))
+		p, err = inside.Of(n.Engine()).Prefix(ctx, r.ID, vtop.ReplicaID(req.ReplicaID))
 	}
 	if errors.Is(err, vtop.ErrReplicaLost) {
 		return nil, adminapi.Errorf(adminapi.CodeConflict, "%v", err)

@@ -25,17 +25,17 @@ func getRestore(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.
 }
 
 func beginRestore(ctx context.Context, n *cluster.Node, req adminapi.RestoreRequest) (*adminapi.RestorePlan, error) {
-	plan, err := n.Restores(inside.Key{}).Begin(ctx, req)
+	plan, err := inside.Of(n).Restores().Begin(ctx, req)
 	return plan, restoreError(err)
 }
 
 func cancelRestore(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.Restore, error) {
-	err := n.Restores(inside.Key{}).Cancel(ctx)
+	err := inside.Of(n).Restores().Cancel(ctx)
 	return restore.Describe(n.State()), restoreError(err)
 }
 
 func undeleteTopic(ctx context.Context, n *cluster.Node, req adminapi.UndeleteRequest) (*adminapi.RestorePlan, error) {
-	plan, err := n.Restores(inside.Key{}).Undelete(ctx, req)
+	plan, err := inside.Of(n).Restores().Undelete(ctx, req)
 	return plan, restoreError(err)
 }
 

@@ -33,7 +33,7 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 		s.Ready, s.Reason, s.Health = false, err.Error(), "unavailable"
 		s.Problems = append(s.Problems, a.fullVoters(ctx, startingNode{n})...)
 		s.Summary = diagnosis.NotReadySummary(startingNode{n}, s)
-		s.Problems = append(s.Problems, diagnosis.OtherClusterProblems(n.ForeignNodes(inside.Key{}))...)
+		s.Problems = append(s.Problems, diagnosis.OtherClusterProblems(inside.Of(n).ForeignNodes())...)
 		diagnosis.WarnOfOtherCluster(s)
 		return s, nil
 	}

@@ -72,7 +72,7 @@ func unreadBefore(state *fsm.State, r *fsm.Range, end vtop.Offset, empty *fsm.Em
 			out[id] = records
 		}
 	}
-	for p := range state.Shares(inside.Key{}).On(r.ID) {
+	for p := range inside.Of(state).Shares().On(r.ID) {
 		if records := p.Unread(end, empty.From); records > 0 {
 			out[p.Group] = records
 		}

@@ -64,11 +64,18 @@ type Verdict struct {
 	silent bool
 }
 
-// Silent reports whether the node has stopped sending beats, but nothing shows that its process has ended.
-func (v Verdict) Silent(inside.Key) bool { return v.silent }
+// verdictInside has the findings of a Verdict that only vtop itself reads.
+type verdictInside struct {
+	// Silent: the node has stopped sending beats, but nothing shows that its process has ended.
+	Silent bool
+	// Stopping: the node has announced its stop in a beat of the last second.
+	Stopping bool
+}
 
-// Stopping reports whether the node has announced its stop in a beat of the last second.
-func (v Verdict) Stopping(inside.Key) bool { return v.Health.Leaving && v.SilentFor < time.Second }
+// Inside is closed to other modules.
+func (v Verdict) Inside(inside.Key) verdictInside {
+	return verdictInside{Silent: v.silent, Stopping: v.Health.Leaving && v.SilentFor < time.Second}
+}
 
 type record struct {
 	health  Health

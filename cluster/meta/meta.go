@@ -224,7 +224,7 @@ func (m *Meta) Heard(from transport.Caller) { m.bootstrapper.recordCall(from) }
 func (m *Meta) LogStall() time.Duration { return m.db().Log.Stall() }
 
 // LogSyncTime returns how long a sync of Raft's log takes at present; 0 if there was no recent write.
-func (m *Meta) LogSyncTime(inside.Key) time.Duration { return m.db().Log.SyncTime() }
+func (m metaInside) LogSyncTime() time.Duration { return m.db().Log.SyncTime() }
 
 // Stats returns statistics of Raft and of this package as text.
 func (m *Meta) Stats() map[string]string {
@@ -295,3 +295,9 @@ func (m *Meta) NodeAddress(name vtop.NodeName) (fsm.Addresses, bool) { return m.
 func (m *Meta) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	return m.addrs.ServerAddr(id)
 }
+
+// metaInside has the methods of a Meta that only vtop itself calls.
+type metaInside struct{ *Meta }
+
+// Inside is closed to other modules.
+func (m *Meta) Inside(inside.Key) metaInside { return metaInside{m} }

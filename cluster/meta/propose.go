@@ -11,7 +11,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -42,7 +41,7 @@ func (m *Meta) Propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error
 }
 
 // Commit is Propose, but does not wait until this node has applied the command.
-func (m *Meta) Commit(ctx context.Context, _ inside.Key, cmd fsm.Command) (fsm.Outcome, error) {
+func (m metaInside) Commit(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 	return m.propose(ctx, cmd, func(context.Context, uint64) error { return nil })
 }
 

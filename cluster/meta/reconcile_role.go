@@ -7,13 +7,12 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 )
 
 // HasRaftRole reports whether this node is a Raft voter, or a non-voter that the leader has no reason to promote. It
 // may call the other nodes, because their number decides how many vote.
-func (m *Meta) HasRaftRole(ctx context.Context, _ inside.Key) bool {
+func (m metaInside) HasRaftRole(ctx context.Context) bool {
 	s := m.server.Load()
 	if s == nil {
 		return false

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -24,7 +23,7 @@ const (
 // its last committed command. Refresh promises less in two ways. It does not wait for proposals that are under way. And
 // for a moment after a change of the leader, it can miss what the new one has committed, so no invariant may rely on
 // it.
-func (m *Meta) Refresh(ctx context.Context, _ inside.Key) error {
+func (m metaInside) Refresh(ctx context.Context) error {
 	return m.applyUpTo(ctx, m.refreshes)
 }
 

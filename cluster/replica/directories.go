@@ -2,7 +2,6 @@ package replica
 
 import (
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // The store creates and removes one directory at a time. Slow steps that do so have their own workers. Otherwise a
@@ -31,4 +30,4 @@ func (e *Engine) directoryWorker() {
 }
 
 // DirectoriesDue returns roughly how many directories of replicas wait to be created or removed.
-func (e *Engine) DirectoriesDue(inside.Key) int { return int(e.directoriesDue.Load()) }
+func (e engineInside) DirectoriesDue() int { return int(e.directoriesDue.Load()) }

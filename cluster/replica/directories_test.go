@@ -26,7 +26,7 @@ func TestDirectories_DeletionsDoNotHoldUpAFailover(t *testing.T) {
 			return nil
 		})
 	}
-	due := func() int { return c.nodes["c"].engine.DirectoriesDue(inside.Key{}) }
+	due := func() int { return inside.Of(c.nodes["c"].engine).DirectoriesDue() }
 	c.mustPropose(&fsm.DeleteTopic{ID: old})
 	c.await("the deletions to wait", func() bool { return due() >= ranges })
 	c.lead("b", r)

@@ -38,7 +38,7 @@ func (e *Engine) EmptyOffsets(ctx context.Context, r vtop.Range, end vtop.Offset
 			positions = append(positions, from)
 		}
 	}
-	for p := range e.machine.State().Shares(inside.Key{}).On(r) {
+	for p := range inside.Of(e.machine.State()).Shares().On(r) {
 		if from := max(p.End(), start); from < end {
 			positions = append(positions, from)
 		}

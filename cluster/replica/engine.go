@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/tierread"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/wait"
@@ -368,3 +369,9 @@ func (e *Engine) slowWorker() {
 		e.slow.done(r)
 	}
 }
+
+// engineInside has the methods of an Engine that only vtop itself calls.
+type engineInside struct{ *Engine }
+
+// Inside is closed to other modules.
+func (e *Engine) Inside(inside.Key) engineInside { return engineInside{e} }

@@ -3,11 +3,10 @@ package replica
 import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/handover"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // NewHandover returns the service that pauses ranges before their leases move.
-func NewHandover(_ inside.Key, e *Engine) *handover.Service {
+func (e engineInside) NewHandover() *handover.Service {
 	return &handover.Service{Self: e.self, State: e.machine.State, Network: e.cfg.Network, Log: e.log,
 		Arrivals: &e.arrivals,
 		Leading: func(r vtop.Range, epoch vtop.Epoch) (handover.Leadership, bool) {

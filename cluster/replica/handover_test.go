@@ -11,7 +11,7 @@ func TestHandover_WaitsForRecordsThatOnlyTheLeaderHas(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r, a := c.r(0), c.nodes["a"]
 	epoch := c.lead("a", r)
-	service := NewHandover(inside.Key{}, a.engine)
+	service := inside.Of(a.engine).NewHandover()
 	if _, ok := service.Leading(r, epoch+1); ok {
 		t.Error("a call for another epoch would pause this one")
 	}

@@ -14,10 +14,10 @@ import (
 )
 
 // ImportLogs returns importer.Config.Open.
-func ImportLogs(_ inside.Key, e *Engine) func(name string, r vtop.Range, epoch vtop.Epoch) (importer.Log, error) {
+func (e engineInside) ImportLogs() func(name string, r vtop.Range, epoch vtop.Epoch) (importer.Log, error) {
 	return func(name string, r vtop.Range, epoch vtop.Epoch) (importer.Log, error) {
 		ld, err := e.serving(r, epoch)
-		return &importedLog{e, ld, func() error { return imports.CheckCopying(e.machine.State(), name, r) }}, err
+		return &importedLog{e.Engine, ld, func() error { return imports.CheckCopying(e.machine.State(), name, r) }}, err
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 // loss is a new one, and needs a new recovery (I10).
 
 // Prefix measures the valid prefix of this node's replica with the given id, also if it is lost.
-func Prefix(ctx context.Context, _ inside.Key, e *Engine, r vtop.Range, id vtop.ReplicaID) (remains.Prefix, error) {
+func (e engineInside) Prefix(ctx context.Context, r vtop.Range, id vtop.ReplicaID) (remains.Prefix, error) {
 	s := e.slots.get(r, false)
 	if s != nil {
 		s.slow.Lock()

@@ -55,7 +55,7 @@ func (n *node) recoveryFrom(r vtop.Range) *fsm.RecoverRange {
 	n.c.t.Helper()
 	rg := n.c.rangeOf(r)
 	own := rg.Replicas[slices.IndexFunc(rg.Replicas, func(rep fsm.Replica) bool { return rep.Node == n.name })]
-	p, err := Prefix(n.c.t.Context(), inside.Key{}, n.engine, r, own.ID)
+	p, err := inside.Of(n.engine).Prefix(n.c.t.Context(), r, own.ID)
 	if err != nil {
 		n.c.t.Fatal(err)
 	}

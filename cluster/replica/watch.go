@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/quiet"
 )
 
@@ -79,7 +78,7 @@ func (w *watches) moved(r vtop.Range) {
 }
 
 // QuietRanges returns what the Kafka API needs to leave the ranges without new records alone.
-func (e *Engine) QuietRanges(inside.Key) quiet.Node { return quietRanges{e} }
+func (e engineInside) QuietRanges() quiet.Node { return quietRanges{e.Engine} }
 
 type quietRanges struct{ e *Engine }
 

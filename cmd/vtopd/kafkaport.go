@@ -24,11 +24,11 @@ func (d *daemon) serveKafka(ctx context.Context) error {
 	d.operators.WatchTraffic(server.Traffic())
 	d.operators.WatchConnections(server.Connections, d.cfg.kafka.MaxConnections, d.limitOrigin)
 	d.operators.WatchMemory(server.MemoryWaits)
-	d.node.Importer(inside.Key{}).WatchSettings(func() map[string]string { return server.BrokerSettings(inside.Key{}) })
+	inside.Of(d.node).Importer().WatchSettings(func() map[string]string { return inside.Of(server).BrokerSettings() })
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	if d.cfg.redirectClients {
-		go server.RedirectAroundSilence(ctx, inside.Key{}, d.node)
+		go inside.Of(server).RedirectAroundSilence(ctx, d.node)
 	}
 	refused, admitted := d.node.Meta().Admission()
 	announced, failed := make(chan error, 1), make(chan error, len(d.listeners))
@@ -45,8 +45,8 @@ func (d *daemon) serveKafka(ctx context.Context) error {
 			if closing == nil {
 				err = d.listenKafka(server, d.listeners[1:], failed)
 			}
-		case <-d.node.CutOffChanged(inside.Key{}):
-			server.SetCutOff(inside.Key{}, d.node.WhyCutOff(inside.Key{}) != "")
+		case <-inside.Of(d.node).CutOffChanged():
+			inside.Of(server).SetCutOff(inside.Of(d.node).WhyCutOff() != "")
 		case <-ctx.Done():
 			d.log.Info("stopping: transferring leases to other nodes first")
 			return nil

@@ -250,12 +250,12 @@ func (d *daemon) nodeConfig() cluster.Config {
 	c, given := d.cfg.Config, d.cfg.Advertise
 	backup := d.cfg.backup
 	backup.Open = d.cfg.storeAt
-	c.SetBackup(inside.Key{}, backup)
+	inside.Of(&c).SetBackup(backup)
 	if d.cfg.importLogins != "" {
-		c.SetImportLogins(inside.Key{}, sourcelogin.In(d.cfg.importLogins))
+		inside.Of(&c).SetImportLogins(sourcelogin.In(d.cfg.importLogins))
 	}
 	if d.cfg.allowDrills {
-		c.AllowDrills(inside.Key{})
+		inside.Of(&c).AllowDrills()
 	}
 	c.Advertise = fsm.Addresses{
 		Kafka: d.listeners[0].advertised(), Peer: cmp.Or(given.Peer, c.PeerBind),
@@ -307,7 +307,7 @@ func (d *daemon) close(ctx context.Context) error {
 		d.node.TransferAll(moving)
 	}
 	if s := d.kafka.Load(); s != nil {
-		s.RedirectClients(moving, inside.Key{})
+		inside.Of(s).RedirectClients(moving)
 		errs = append(errs, s.Close(ctx))
 	}
 	if d.export != nil {

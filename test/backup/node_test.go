@@ -48,7 +48,7 @@ func startNodeWith(t testing.TB, settings archive.Settings) node {
 		Advertise:   fsm.Addresses{Peer: peer, Gossip: gossip, Kafka: "127.0.0.1:1"},
 		OnDiskStall: func(time.Duration) {}, Log: hclog.NewNullLogger(),
 	}
-	cfg.SetBackup(inside.Key{}, settings)
+	inside.Of(&cfg).SetBackup(settings)
 	n := node{must(cluster.Start(cfg)), t, dir}
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), limit)

@@ -36,8 +36,8 @@ func startNode(dir string, backups archive.Settings, log hclog.Logger) (*node, e
 		DiskReserve: 1, OffsetRetention: -1, Log: log,
 	}
 	h, booted := host{simnet.New(0)}, time.Now().Add(-time.Hour)
-	cfg.SetHost(inside.Key{}, func() time.Duration { return time.Since(booted) }, h.network.Listen(h), h)
-	cfg.SetBackup(inside.Key{}, backups)
+	inside.Of(&cfg).SetHost(func() time.Duration { return time.Since(booted) }, h.network.Listen(h), h)
+	inside.Of(&cfg).SetBackup(backups)
 	started, err := cluster.Start(cfg)
 	if err != nil {
 		return nil, err

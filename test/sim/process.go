@@ -166,7 +166,7 @@ func (p *process) startCore() error {
 	cfg := cluster.Config{
 		Name: p.host.name, NodeTimeout: 2 * time.Second, LeaseTime: 4 * time.Second, HealAfter: 8 * time.Second, Log: p.log,
 	}
-	cfg.SetBackup(inside.Key{}, p.backupSettings())
+	inside.Of(&cfg).SetBackup(p.backupSettings())
 	core, err := cluster.StartCore(cfg, p.machine, p.store, p.mux, cluster.Env{
 		Self: p.self, Clock: w.clock,
 		Quorum: quorum{p}, Voters: w.names, CaughtUp: p.caughtUp, CatchUp: p.readMetadata, VoterGone: func(vtop.NodeName) {},

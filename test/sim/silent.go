@@ -108,7 +108,7 @@ func (w *world) balanced() (ok bool) {
 func (w *world) resignIfSlow(ctx context.Context, h *host, early bool) {
 	p := h.running()
 	for w.ledger.leads(p) && p.disk.logWrite() > 0 && simnet.Sleep(ctx, p.disk.logWrite()) == nil {
-		if early || p.core.Load().DiskVerdict(inside.Key{}, h.name).Demoted {
+		if early || inside.Of(p.core.Load()).DiskVerdict(h.name).Demoted {
 			w.ledger.depose(w.hosts[(slices.Index(w.hosts, h)+1)%len(w.hosts)])
 			return
 		}

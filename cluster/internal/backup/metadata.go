@@ -54,7 +54,7 @@ func topicOf(st *fsm.State, t *fsm.Topic) archive.Topic {
 	for _, o := range st.HiddenOffsets(t.ID) {
 		add(o.Group, &o.GroupOffset)
 	}
-	for p := range st.Shares(inside.Key{}).OnTopic(t.ID) {
+	for p := range inside.Of(st).Shares().OnTopic(t.ID) {
 		r := &out.Ranges[p.Range.Index]
 		r.Shares = append(r.Shares, archive.Share{Group: p.Group, Progress: p.Progress})
 	}

@@ -33,7 +33,7 @@ func (a Answers) Describe(st *fsm.State) *adminapi.Imports {
 			out.IdleTopics = append(out.IdleTopics, t.Name)
 		}
 	}
-	for i := range st.Imports(inside.Key{}) {
+	for i := range inside.Of(st).Imports() {
 		one := adminapi.Import{Name: i.Name, SourceCluster: i.Cluster, StartedAt: time.UnixMilli(i.StartedAt).UTC(),
 			Topics: append([]adminapi.ImportedTopic{}, topics[i.Name]...), Problems: []adminapi.Reason{},
 			Settings: adminapi.ImportSettings{ImportSource: adminapi.ImportSource{From: i.Brokers, Login: i.Login},
@@ -55,7 +55,7 @@ func (a Answers) Describe(st *fsm.State) *adminapi.Imports {
 }
 
 func describeMove(st *fsm.State, out *adminapi.Import) {
-	move := st.Moves(inside.Key{}).Of(out.Name)
+	move := inside.Of(st).Moves().Of(out.Name)
 	out.MovedGroups = append([]string{}, slices.Sorted(maps.Keys(move.Groups))...)
 	out.OpenedTopics = append([]string{}, slices.Sorted(maps.Keys(move.Opened))...)
 	out.Obstacles, out.StayedBehind = append([]adminapi.Reason{}, out.Obstacles...), []adminapi.Reason{}

@@ -24,7 +24,7 @@ func requireMoves(st *fsm.State) error {
 }
 
 func findImport(st *fsm.State, name string) (*fsm.Import, error) {
-	if i, ok := st.Import(inside.Key{}, name); ok {
+	if i, ok := inside.Of(st).Import(name); ok {
 		return i, nil
 	}
 	return nil, adminapi.Errorf(adminapi.CodeNotFound, "import %q not found", name).

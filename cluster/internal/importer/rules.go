@@ -39,7 +39,7 @@ func (s *Service) PlanRules(ctx context.Context, name string, read Rules) (p car
 		return p, err
 	}
 	defer client.Close()
-	if p, err = read(ctx, client, st, st.Moves(inside.Key{}).Of(name)); err != nil {
+	if p, err = read(ctx, client, st, inside.Of(st).Moves().Of(name)); err != nil {
 		return p, source.Explain(err)
 	}
 	return p, try(st, p.Commands...)

@@ -73,7 +73,7 @@ func (s *searched) problems(routing uint64) (lasting []failure, complete bool) {
 
 func (s *search) once(ctx context.Context) (failures []failure) {
 	j := s.job
-	if st := j.state(); st.Moves(inside.Key{}).Of(j.Name).FinishedAt != 0 && len(cutover.Closed(st, j.Name)) == 0 {
+	if st := j.state(); inside.Of(st).Moves().Of(j.Name).FinishedAt != 0 && len(cutover.Closed(st, j.Name)) == 0 {
 		return nil
 	}
 	meta, err := j.client.Metadata(ctx)
@@ -113,7 +113,7 @@ func matchTopics(ctx context.Context, client *source.Client, meta source.Metadat
 	}
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(meta.Topics)), func(name string) bool {
 		here, exists := st.TopicByName(name)
-		selected := selection.Has(name) && st.Moves(inside.Key{}).Of(i.Name).Opened[name].ID.IsZero()
+		selected := selection.Has(name) && inside.Of(st).Moves().Of(i.Name).Opened[name].ID.IsZero()
 		return meta.Topics[name].Internal || !selected && (!exists || here.ImportName(inside.Key{}) != i.Name)
 	})
 	described, err := client.Settings(ctx, names, imports.Described)

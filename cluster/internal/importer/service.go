@@ -106,7 +106,7 @@ func (s *Service) observe(c fsm.Change) {
 		s.changes.Add(1)
 	}
 	jobs, count := s.running(), 0
-	for i := range s.cfg.Machine.State().Imports(inside.Key{}) {
+	for i := range inside.Of(s.cfg.Machine.State()).Imports() {
 		if count++; jobs[i.Name] == nil || jobs[i.Name].Import != i {
 			s.wake.Send()
 		}
@@ -140,7 +140,7 @@ func (s *Service) run(ctx context.Context) {
 func (s *Service) updateJobs(ctx context.Context) {
 	old, jobs := maps.Clone(s.running()), map[string]*job{}
 	var added []*job
-	for i := range s.cfg.Machine.State().Imports(inside.Key{}) {
+	for i := range inside.Of(s.cfg.Machine.State()).Imports() {
 		login, err := s.login(i.Login)
 		if j := old[i.Name]; j != nil && j.has(i, login, err) {
 			jobs[i.Name] = j

@@ -88,7 +88,7 @@ func (s *Service) Plan(ctx context.Context,
 		return nil, nil, source.Explain(err)
 	}
 	err = p.describe()
-	cmd.Resume = st.Moves(inside.Key{}).Of(req.Name).FinishedAt != 0 && len(p.found) > 0
+	cmd.Resume = inside.Of(st).Moves().Of(req.Name).FinishedAt != 0 && len(p.found) > 0
 	return cmd, p.out, err
 }
 
@@ -178,7 +178,7 @@ func (p *plan) sortOut() (failures []failure) {
 	if len(earlier) > 0 {
 		p.note("topics that are no longer selected are copied until you delete them here: " + phrase.SomeOf(earlier))
 	}
-	opened := slices.DeleteFunc(slices.Sorted(maps.Keys(p.st.Moves(inside.Key{}).Of(p.out.Name).Opened)),
+	opened := slices.DeleteFunc(slices.Sorted(maps.Keys(inside.Of(p.st).Moves().Of(p.out.Name).Opened)),
 		func(name string) bool { return !p.selection.Has(name) })
 	if len(opened) > 0 {
 		p.note("topics that have had their cut-over are not copied again: " + phrase.SomeOf(opened) + ". For that, " +
@@ -191,7 +191,7 @@ func (p *plan) sortOut() (failures []failure) {
 }
 
 func (p *plan) describe() error {
-	_, running := p.st.Import(inside.Key{}, p.out.Name)
+	_, running := inside.Of(p.st).Import(p.out.Name)
 	for _, r := range reasonsOf(p.sortOut()) {
 		if !running {
 			return source.Refuse(r.Hint, r.Subject+": "+r.Message)

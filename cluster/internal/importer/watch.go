@@ -62,7 +62,7 @@ func (w *watch) once(ctx context.Context) {
 	if err != nil {
 		check.Refuse("the import", err)
 	} else {
-		result.unwatched = cutover.Unseen(st.Moves(inside.Key{}).Of(j.Name), view)
+		result.unwatched = cutover.Unseen(inside.Of(st).Moves().Of(j.Name), view)
 	}
 	if w.before != nil || err != nil {
 		_, out := check.Finish(adminapi.FinishRequest{}, nil, time.Now())
@@ -79,7 +79,7 @@ func (w *watch) store(ctx context.Context, check *cutover.Check, behind []fsm.So
 	for _, cmd := range check.Stage() {
 		commands = append(commands, cmd)
 	}
-	old := j.state().Moves(inside.Key{}).Of(j.Name).Report
+	old := inside.Of(j.state()).Moves().Of(j.Name).Report
 	if report.Behind = behind; len(commands) > 0 || report.Except != old.Except || !slices.Equal(behind, old.Behind) ||
 		report.Uncopied != old.Uncopied ||
 		time.UnixMilli(report.StagedAt).Sub(time.UnixMilli(old.StagedAt)).Abs() > renewStaged {

@@ -94,7 +94,7 @@ func (p *planner) unhide(ctx context.Context, t *fsm.Topic, name string) error {
 	for _, o := range p.st.HiddenOffsets(t.ID) {
 		groups[o.Group] = true
 	}
-	for progress := range p.st.Shares(inside.Key{}).OnTopic(t.ID) {
+	for progress := range inside.Of(p.st).Shares().OnTopic(t.ID) {
 		groups[progress.Group] = true
 	}
 	for r := range p.st.RangesOfTopic(t.ID) {

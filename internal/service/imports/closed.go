@@ -43,8 +43,8 @@ func CheckRestorable(st *fsm.State, name string, from *fsm.TopicSource) error {
 }
 
 func reservedBy(st *fsm.State, name string) *fsm.Import {
-	for i := range st.Imports(inside.Key{}) {
-		move := st.Moves(inside.Key{}).Of(i.Name)
+	for i := range inside.Of(st).Imports() {
+		move := inside.Of(st).Moves().Of(i.Name)
 		if _, opened := move.Opened[name]; opened || move.FinishedAt != 0 {
 			continue
 		}
@@ -59,7 +59,7 @@ var errNotCopying = errors.New("the import of the range has ended")
 
 // CheckCopying returns nil if the import with that name may change a range.
 func CheckCopying(st *fsm.State, name string, r vtop.Range) error {
-	i, running := st.Import(inside.Key{}, name)
+	i, running := inside.Of(st).Import(name)
 	t, _ := st.Topic(r.Topic)
 	if rg, ok := st.Range(r); !ok || !running || i.Paused || t.ImportName(inside.Key{}) != name || rg.Copy.Stopped != "" {
 		return errNotCopying

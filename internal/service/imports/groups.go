@@ -24,7 +24,7 @@ func hasMoves(st *fsm.State) bool { return feature.Enabled(feature.ImportMoves, 
 // CheckMoved returns ErrNotMoved unless a group may read and commit its offsets for a topic.
 func CheckMoved(st *fsm.State, group string, id vtop.TopicID) error {
 	t, ok := st.Topic(id)
-	if !ok || !hasMoves(st) || fsm.OwnsOffsets(inside.Key{}, st, group, t) {
+	if !ok || !hasMoves(st) || inside.Of(st).OwnsOffsets(group, t) {
 		return nil
 	}
 	return notMoved(t.Name)
@@ -35,7 +35,7 @@ func CheckMovedByName(st *fsm.State, group, topic string) error {
 	if t, ok := st.TopicByName(topic); ok {
 		return CheckMoved(st, group, t.ID)
 	}
-	if i := reservedBy(st, topic); i != nil && hasMoves(st) && st.Moves(inside.Key{}).Of(i.Name).Groups[group] == 0 {
+	if i := reservedBy(st, topic); i != nil && hasMoves(st) && inside.Of(st).Moves().Of(i.Name).Groups[group] == 0 {
 		return notMoved(topic)
 	}
 	return nil
@@ -97,7 +97,7 @@ func Slowest(st *fsm.State, r vtop.Range) (group string, offset vtop.Offset) {
 			group, offset = id, o.Offset
 		}
 	}
-	for p := range st.Shares(inside.Key{}).On(r) {
+	for p := range inside.Of(st).Shares().On(r) {
 		if p.Start < offset {
 			group, offset = p.Group, p.Start
 		}
@@ -107,7 +107,7 @@ func Slowest(st *fsm.State, r vtop.Range) (group string, offset vtop.Offset) {
 
 // Position returns the offset that a group has committed in this cluster, or the start offset of a share group.
 func Position(st *fsm.State, group string, r vtop.Range) (*fsm.GroupOffset, bool) {
-	if p, ok := st.Shares(inside.Key{}).Get(group, r); ok {
+	if p, ok := inside.Of(st).Shares().Get(group, r); ok {
 		return p.Position(inside.Key{}), true
 	}
 	return st.Offset(group, r)
@@ -116,7 +116,7 @@ func Position(st *fsm.State, group string, r vtop.Range) (*fsm.GroupOffset, bool
 // Positions is Position for all ranges.
 func Positions(st *fsm.State, group string) []*fsm.GroupOffset {
 	all := slices.Collect(st.Offsets(group))
-	for p := range st.Shares(inside.Key{}).Of(group) {
+	for p := range inside.Of(st).Shares().Of(group) {
 		all = append(all, p.Position(inside.Key{}))
 	}
 	return all
@@ -125,7 +125,7 @@ func Positions(st *fsm.State, group string) []*fsm.GroupOffset {
 // MayGetOffsets reports whether a move can add offsets to a group at any moment. A coordinator must not delete such a
 // group as unused, because its deletion could be applied after the move.
 func MayGetOffsets(st *fsm.State, group string) bool {
-	for id := range st.Moves(inside.Key{}).StagedTopics(group) {
+	for id := range inside.Of(st).Moves().StagedTopics(group) {
 		if CheckMoved(st, group, id) != nil {
 			return true
 		}

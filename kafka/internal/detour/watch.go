@@ -11,15 +11,17 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/traffic"
 	"github.com/vtop-log/vtop/wait"
 )
 
+// Verdicts knows which nodes are silent.
+type Verdicts interface{ DeclaredSilent(vtop.NodeName) bool }
+
 // Node is what a Watch needs of its node; cluster.Node documents it.
 type Node interface {
 	State() *fsm.State
-	DeclaredSilent(inside.Key, vtop.NodeName) bool
+	Verdicts
 	Producers(r vtop.Range, limit int) ([]cluster.Producer, error)
 }
 
@@ -94,12 +96,12 @@ func (w *Watch) Observe(node Node, now time.Time) (moved []vtop.NodeName) {
 		w.older, w.newer, w.newerAt = w.newer, state, now
 	}
 	for name := range w.silences {
-		if _, known := state.Node(name); !known || !node.DeclaredSilent(inside.Key{}, name) {
+		if _, known := state.Node(name); !known || !node.DeclaredSilent(name) {
 			delete(w.silences, name)
 		}
 	}
 	for n := range state.Nodes() {
-		if w.silences[n.Name] == nil && node.DeclaredSilent(inside.Key{}, n.Name) {
+		if w.silences[n.Name] == nil && node.DeclaredSilent(n.Name) {
 			w.silences[n.Name] = newSilence(w.older, n, now)
 		}
 		if s := w.silences[n.Name]; s != nil && s.moved.IsZero() && s.follow(state, n.Name, now) {

@@ -55,7 +55,7 @@ func groupUsages(state *fsm.State) []usage {
 	memory := usage{"memory of groups", "MiB", state.GroupBytes() >> 20, fsm.MaxGroupState >> 20,
 		"new groups, members and offsets", deleteGroups}
 	if feature.Enabled(feature.GroupMemory, state.Cluster().Level) {
-		return []usage{memory, {"settings of groups", "MiB", state.GroupConfigBytes(inside.Key{}) >> 20,
+		return []usage{memory, {"settings of groups", "MiB", inside.Of(state).GroupConfigBytes() >> 20,
 			limits.GroupSettingsBytes >> 20, "settings of further groups", deleteSettings}}
 	}
 	configs := 0

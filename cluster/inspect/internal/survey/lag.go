@@ -35,7 +35,7 @@ func PositionsOf(state *fsm.State, id string, members []group.ConsumerMemberDesc
 		found[o.Range] = position{GroupOffset: *o}
 	}
 	queues := map[vtop.TopicID]bool{}
-	for p := range state.Shares(inside.Key{}).Of(id) {
+	for p := range inside.Of(state).Shares().Of(id) {
 		found[p.Range] = position{GroupOffset: *p.Position(inside.Key{}), Finished: p.Finished(p.End()),
 			dueLetters: p.Letters()}
 		queues[p.Range.Topic] = true

@@ -20,7 +20,7 @@ const WatchFor = 7 * 24 * time.Hour
 
 // WatchIsOver reports whether an import may be removed. One that has found a client stays until an operator cancels it.
 func WatchIsOver(st *fsm.State, name string, now time.Time) bool {
-	m := st.Moves(inside.Key{}).Of(name)
+	m := inside.Of(st).Moves().Of(name)
 	return m.FinishedAt != 0 && now.Sub(time.UnixMilli(m.FinishedAt)) > WatchFor && len(m.Report.Behind) == 0 &&
 		len(Closed(st, name)) == 0
 }
@@ -28,7 +28,7 @@ func WatchIsOver(st *fsm.State, name string, now time.Time) bool {
 // Behind finds the clients that have used the source after their move. st must be older than the view. An earlier
 // finding stays while its subject cannot be read.
 func Behind(st *fsm.State, i *fsm.Import, view *source.View) []fsm.SourceFinding {
-	w := watch{st, st.Moves(inside.Key{}).Of(i.Name), view, map[string]fsm.SourceFinding{}}
+	w := watch{st, inside.Of(st).Moves().Of(i.Name), view, map[string]fsm.SourceFinding{}}
 	for _, f := range w.move.Report.Behind {
 		id, isGroup := strings.CutPrefix(f.Subject, "group ")
 		if g := view.Groups[id]; strings.HasPrefix(f.Subject, "topic ") ||

@@ -39,7 +39,7 @@ type Check struct {
 
 // New returns a check of some topics of an import. The views are nil if the source did not answer.
 func New(st *fsm.State, i *fsm.Import, topics []*fsm.Topic, before, now *source.View) *Check {
-	c := &Check{state: st, imported: i, move: st.Moves(inside.Key{}).Of(i.Name), topics: map[string]*fsm.Topic{},
+	c := &Check{state: st, imported: i, move: inside.Of(st).Moves().Of(i.Name), topics: map[string]*fsm.Topic{},
 		before: cmp.Or(before, &source.View{}), now: cmp.Or(now, &source.View{})}
 	for _, t := range topics {
 		if c.topics[t.Name] = t; imports.IsState(t.Name) {
@@ -58,17 +58,17 @@ func Closed(st *fsm.State, name string) []*fsm.Topic {
 
 // QueryOf asks for everything that concerns an import. It names the known groups, because a list can omit them.
 func QueryOf(st *fsm.State, i *fsm.Import) source.Query {
-	move, groups := st.Moves(inside.Key{}).Of(i.Name), map[string]bool{}
+	move, groups := inside.Of(st).Moves().Of(i.Name), map[string]bool{}
 	q := source.Query{Cluster: i.Cluster, AllGroups: true, Topics: slices.Sorted(maps.Keys(move.Opened))}
 	for _, t := range Closed(st, i.Name) {
 		q.Topics = append(q.Topics, t.Name)
-		for o := range st.Moves(inside.Key{}).Staged(t.ID) {
+		for o := range inside.Of(st).Moves().Staged(t.ID) {
 			groups[o.Group] = true
 		}
 		for id := range st.OffsetsOf(t.ID) {
 			groups[id] = true
 		}
-		for p := range st.Shares(inside.Key{}).OnTopic(t.ID) {
+		for p := range inside.Of(st).Shares().OnTopic(t.ID) {
 			groups[p.Group] = true
 		}
 	}

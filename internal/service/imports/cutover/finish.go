@@ -89,7 +89,7 @@ func Finished(st *fsm.State, req adminapi.FinishRequest) *adminapi.ImportMove {
 func Uncopied(st *fsm.State, i *fsm.Import, only string, names iter.Seq[string]) []string {
 	selected, _ := imports.Select(i.Topics, i.Exclude) // their commands have checked the patterns
 	narrowed, _ := imports.Select(cmp.Or(only, ".*"), "")
-	opened := st.Moves(inside.Key{}).Of(i.Name).Opened
+	opened := inside.Of(st).Moves().Of(i.Name).Opened
 	return slices.DeleteFunc(slices.Sorted(names), func(name string) bool {
 		t, exists := st.TopicByName(name)
 		return exists && t.ImportName(inside.Key{}) == i.Name || !opened[name].ID.IsZero() ||
@@ -164,7 +164,7 @@ func (c *Check) cutOver(t *fsm.Topic, reported []adminapi.ImportedRange,
 	force bool) (fsm.TopicCutOver, adminapi.OpenedTopic) {
 	cut, out := fsm.TopicCutOver{ID: t.ID}, adminapi.OpenedTopic{Name: t.Name}
 	known := map[int32]vtop.Offset{}
-	for o := range c.state.Moves(inside.Key{}).Staged(t.ID) {
+	for o := range inside.Of(c.state).Moves().Staged(t.ID) {
 		known[o.Range.Index] = max(known[o.Range.Index], o.Offset)
 	}
 	for rg := range c.state.RangesOfTopic(t.ID) {

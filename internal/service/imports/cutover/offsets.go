@@ -47,7 +47,7 @@ func (c *Check) copyOf(r source.Range) (*fsm.Range, bool) {
 func (c *Check) latest() groupOffsets {
 	out := groupOffsets{}
 	for _, t := range c.topics {
-		for o := range c.state.Moves(inside.Key{}).Staged(t.ID) {
+		for o := range inside.Of(c.state).Moves().Staged(t.ID) {
 			r, g := source.Range{Topic: t.Name, Index: o.Range.Index}, c.now.Groups[o.Group]
 			if _, same := c.copyOf(r); !same || g == nil || g.Err != nil || checkOffset(o.Group, g.Offsets[r]) != nil {
 				out.put(o.Group, o.GroupOffset)
@@ -77,7 +77,7 @@ func checkOffset(group string, o source.Committed) error {
 func (c *Check) Stage() (commands []*fsm.StageOffsets) {
 	changes := c.latest()
 	for _, t := range c.topics {
-		for old := range c.state.Moves(inside.Key{}).Staged(t.ID) {
+		for old := range inside.Of(c.state).Moves().Staged(t.ID) {
 			if now, has := changes[old.Group][old.Range]; !has {
 				changes.put(old.Group, fsm.GroupOffset{Range: old.Range, Offset: fsm.NoOffset})
 			} else if now == old.GroupOffset {

@@ -95,7 +95,7 @@ func (c *Check) checkHeld(id string) error {
 }
 
 func changedSinceMove(st *fsm.State, group string, r vtop.Range, now vtop.Offset) bool {
-	then, had := st.Moves(inside.Key{}).StagedAt(group, r)
+	then, had := inside.Of(st).Moves().StagedAt(group, r)
 	return !had || then.Offset != now
 }
 

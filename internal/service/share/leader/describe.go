@@ -26,7 +26,7 @@ type Oldest struct {
 // only until ctx ends; later entries have no time.
 func (s *Service) Oldest(ctx context.Context, group string) (all []Oldest) {
 	st, members := s.cfg.State(), s.membersOf(group)
-	for p := range st.Shares(inside.Key{}).Of(group) {
+	for p := range inside.Of(st).Shares().Of(group) {
 		epoch, err := s.leaseOf(st, p.Range)
 		if _, visible := st.ReadableTopic(p.Range.Topic); err != nil || !visible {
 			continue

@@ -98,7 +98,7 @@ func (r *Request) memberRangesLocked(st *fsm.State) []share.MemberRange {
 	group, ranges := r.session.group, r.session.assigned
 	if slices.ContainsFunc(r.Ranges, r.session.lacksLocked) {
 		ranges = nil
-		for p := range st.Shares(inside.Key{}).Of(group) {
+		for p := range inside.Of(st).Shares().Of(group) {
 			ranges = append(ranges, p.Range)
 		}
 	}
@@ -109,7 +109,7 @@ func (r *Request) memberRangesLocked(st *fsm.State) []share.MemberRange {
 			continue
 		}
 		seen := share.MemberRange{Range: id, Here: rg.Lease.Holder == r.service.cfg.Self}
-		if p, begun := st.Shares(inside.Key{}).Get(group, id); begun {
+		if p, begun := inside.Of(st).Shares().Get(group, id); begun {
 			seen.Suspects, seen.Last = p.Suspects(r.Settings)
 		}
 		out = append(out, seen)

@@ -30,7 +30,7 @@ const (
 func (s *Service) runSweep() {
 	for wait.Sleep(s.ctx, wait.UntilTick(sweepEvery)) == nil {
 		st := s.cfg.State()
-		for p := range st.Shares(inside.Key{}).All() {
+		for p := range inside.Of(st).Shares().All() {
 			if p.Letters() == 0 {
 				continue
 			}
@@ -88,7 +88,7 @@ func (q *queue) post() {
 
 // dueLetters returns one run for each record. If it returns none, post must return.
 func (q *queue) dueLetters(st *fsm.State) (due []share.Run) {
-	p, _ := st.Shares(inside.Key{}).Get(q.group, q.r)
+	p, _ := inside.Of(st).Shares().Get(q.group, q.r)
 	_ = q.use(func(rules *share.Queue) error { // a dropped queue has none
 		rules.Trim(p.Start)
 		for _, run := range rules.Letters(maxLetters) {

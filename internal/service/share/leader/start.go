@@ -106,7 +106,7 @@ func (r *Request) ownStart(id vtop.Range) (item fsm.ShareUpdate, err error) {
 	if item.Epoch, err = r.service.leaseOf(st, id); err != nil {
 		return item, err
 	}
-	p, provisional := st.Shares(inside.Key{}).Get(item.Group, id)
+	p, provisional := inside.Of(st).Shares().Get(item.Group, id)
 	if provisional {
 		began = time.UnixMilli(p.Provisional)
 	}
