@@ -17,7 +17,7 @@ func (n *Node) Disk() (stalled time.Duration, failing bool) {
 
 // syncTime is measured on small writes, whose time does not depend on the size of the clients' batches.
 func (n *Node) syncTime() time.Duration {
-	probe, _, _ := n.store.ProbeTimes(inside.Key{})
+	probe, _, _ := inside.Of(n.store).ProbeTimes()
 	if probe > slowdisk.Long {
 		return probe // the Raft log gives only an estimate
 	}
@@ -29,7 +29,7 @@ const syncsPerLogWrite = 3
 
 // diskHung is like Disk, but does not mistake the several syncs of a slow disk for one that hangs.
 func (n *Node) diskHung() (stalled time.Duration, failing bool) {
-	_, probing, sinceWorked := n.store.ProbeTimes(inside.Key{})
+	_, probing, sinceWorked := inside.Of(n.store).ProbeTimes()
 	logging := n.meta.LogStall()
 	if sinceWorked < logging {
 		logging /= syncsPerLogWrite
@@ -116,7 +116,7 @@ func (n *Node) watchDisk() {
 			n.stopLeadingRanges()
 		}
 		if n.cfg.JournalDir != "" && stalled > min(diskStallSuspect, n.cfg.DiskStallLimit/4) {
-			n.store.RescueJournaled(inside.Key{})
+			inside.Of(n.store).RescueJournaled()
 		}
 		n.meta.DisconnectIfHung(n.mux.Raft(), stalled)
 	}

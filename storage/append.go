@@ -144,7 +144,7 @@ func (c *leadCall) run() error {
 // checkProducer applies the rules for an idempotent producer, and reports whether the batch is to be appended.
 func (c *leadCall) checkProducer() (isNew bool, _ error) {
 	l, b := c.log, c.batch
-	switch twin, found := l.producers.Twin(inside.Key{}, b, l.restoredEnd); {
+	switch twin, found := inside.Of(l.producers).Twin(b, l.restoredEnd); {
 	case !found:
 		c.verdict = repeat.ByNumbers
 	case !c.hasTwin:
@@ -153,7 +153,7 @@ func (c *leadCall) checkProducer() (isNew bool, _ error) {
 	case twin != c.twin: // another request was faster, so the verdict is out of date
 		return false, l.store.repeats.Refuse(l.rng, b, twin)
 	}
-	dup, known, err := l.producers.CheckAfter(inside.Key{}, c.verdict, b, l.restoredEnd)
+	dup, known, err := inside.Of(l.producers).CheckAfter(c.verdict, b, l.restoredEnd)
 	if dup != nil || err != nil {
 		c.dup = dup
 		return false, err

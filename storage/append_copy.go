@@ -5,7 +5,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // AppendCopy is like Log.AppendLead for an imported batch, which keeps its offsets. The batch must pass
@@ -13,7 +12,8 @@ import (
 // the rules of Admit.
 //
 // Errors: those of AppendLead and of allowed, *GapError.
-func AppendCopy(_ inside.Key, l *Log, e vtop.Epoch, b batch.Batch, allowed func() error) error {
+func (in logInside) AppendCopy(e vtop.Epoch, b batch.Batch, allowed func() error) error {
+	l := in.log
 	if err := l.store.checkLeadSize(len(b)); err != nil {
 		return fmt.Errorf("range %s: %w: %w", l.rng, vtop.ErrBatchTooLarge, err)
 	}
@@ -41,7 +41,8 @@ func AppendCopy(_ inside.Key, l *Log, e vtop.Epoch, b batch.Batch, allowed func(
 
 // AppendGap appends batches without records until the log reaches end. Like markers, they are few and small, so full
 // buffers and disks don't refuse them.
-func AppendGap(_ inside.Key, l *Log, e vtop.Epoch, end vtop.Offset) error {
+func (in logInside) AppendGap(e vtop.Epoch, end vtop.Offset) error {
+	l := in.log
 	return l.underLease(e, vtop.FenceLead, func() error {
 		err := l.leadableLocked(e)
 		for err == nil && l.end < end {

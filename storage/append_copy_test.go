@@ -15,7 +15,7 @@ func TestAppendCopy_KeepsOffsetsOrRefuses(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, l := newLogOn(t, fsys)
 	var refusal error
-	put := func(b batch.Batch) error { return AppendCopy(inside.Key{}, l, 1, b, func() error { return refusal }) }
+	put := func(b batch.Batch) error { return inside.Of(l).AppendCopy(1, b, func() error { return refusal }) }
 	sparse := batch.Build(batch.Spec{Base: 100, Records: []batch.Record{{Value: []byte("v")}}})
 	sparse.SetLastOffset(109)
 	wantErr(t, put(attempt(0, "with a producer", 1, batch.CodecNone)), vtop.ErrUnsupportedBatch)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/asidenote"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/internal/notebook"
 	"github.com/vtop-log/vtop/storage/internal/salvage"
@@ -17,15 +16,15 @@ import (
 // The store only adds to aside/. It cannot know when the files may go, because that depends on the other nodes.
 
 // Aside returns the file system and the directory of the store, and the notes about what it has set aside.
-func (s *Store) Aside(inside.Key) (fsys vfs.FS, dir string, notes *notebook.Book) {
-	return s.fs, s.dir, s.notes
+func (in storeInside) Aside() (fsys vfs.FS, dir string, notes *notebook.Book) {
+	return in.store.fs, in.store.dir, in.store.notes
 }
 
 // ReplicaIn returns the range and the id of the replica whose files are in a directory. The directory may have
 // data format 1, because the migration leaves aside/ as it is.
-func ReplicaIn(_ inside.Key, fsys vfs.FS, dir string) (vtop.Range, vtop.ReplicaID, error) {
+func (in storeInside) ReplicaIn(dir string) (vtop.Range, vtop.ReplicaID, error) {
 	const format1Bytes, tagBytes = 52, 8
-	data, err := vfs.ReadFile(fsys, filepath.Join(dir, layout.ReplicaFile), codec.MaxFile)
+	data, err := vfs.ReadFile(in.store.fs, filepath.Join(dir, layout.ReplicaFile), codec.MaxFile)
 	if err != nil {
 		return vtop.Range{}, 0, err
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/storage/internal/cadence"
 	"github.com/vtop-log/vtop/storage/writejournal"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -28,7 +27,7 @@ type committer struct {
 	running bool
 
 	// The remaining fields belong to the goroutine.
-	pacer *cadence.Pacer
+	pacer *cadence
 	// logs are the next to be committed, oldest first.
 	logs    []*Log
 	members []member
@@ -48,7 +47,7 @@ type member struct {
 }
 
 func newCommitter(s *Store) *committer {
-	return &committer{store: s, wake: wait.NewSignal(), pacer: cadence.New(s.opt.JournalInterval)}
+	return &committer{store: s, wake: wait.NewSignal(), pacer: newCadence(s.opt.JournalInterval)}
 }
 
 // add puts a log into the next round.
@@ -68,7 +67,7 @@ func (c *committer) run() {
 	for c.takeWaiting() {
 		began := time.Now()
 		records := c.gather(began)
-		next := c.pacer.Next(began, len(c.members), records)
+		next := c.pacer.next(began, len(c.members), records)
 		if len(c.members) > 0 {
 			c.finish(c.commit())
 		}
@@ -143,7 +142,7 @@ func (c *committer) commit() (durable, written bool) {
 		s.lane.NoteSmall()
 		defer s.lane.NoteSmall() // the round may have waited for long
 	}
-	return s.writes.Submit(inside.Key{}, c.blocks)
+	return inside.Of(s.writes).Submit(c.blocks)
 }
 
 // finish publishes the result in all logs before it calls the first callback, so that their acknowledgements leave

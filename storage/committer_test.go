@@ -103,7 +103,7 @@ func TestCommitter_HungJournalDoesNotKeepRecords(t *testing.T) {
 			if closing {
 				go j.s.Close()
 			} else {
-				j.s.RescueJournaled(inside.Key{})
+				inside.Of(j.s).RescueJournaled()
 			}
 			synctest.Wait()
 			for i, l := range j.logs {
@@ -208,7 +208,7 @@ func sweepSharedRounds(t *testing.T, seed uint64) {
 	var cuts []cut
 	reported, diskRand, rng := make([]vtop.Offset, len(j.logs)), newRand(seed), newRand(seed+100)
 	for i, l := range j.logs {
-		l.OnDurableInline(inside.Key{}, func(end vtop.Offset, _ error) {
+		inside.Of(l).OnDurableInline(func(end vtop.Offset, _ error) {
 			mu.Lock()
 			defer mu.Unlock()
 			reported[i] = max(reported[i], end)

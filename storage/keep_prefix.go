@@ -10,7 +10,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/asidenote"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/remains"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -25,7 +24,8 @@ import (
 // The replica counts as lost until the last write, and each step leaves it the same prefix. So the call can be repeated
 // after a disk error or a crash. The error is vtop.ErrReplicaLost if the prefix ends below need; no record was changed
 // then.
-func (s *Store) KeepPrefix(ctx context.Context, _ inside.Key, ask remains.Ask, need vtop.Offset) (*Log, error) {
+func (in storeInside) KeepPrefix(ctx context.Context, ask remains.Ask, need vtop.Offset) (*Log, error) {
+	s := in.store
 	s.createMu.Lock()
 	defer s.createMu.Unlock()
 	if s.isClosed() {

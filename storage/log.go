@@ -98,6 +98,12 @@ type Log struct {
 	hints    readHints
 }
 
+// logInside is the part of a Log that is hidden from other modules.
+type logInside struct{ log *Log }
+
+// Inside is for this module only.
+func (l *Log) Inside(inside.Key) logInside { return logInside{l} }
+
 // Range returns the range.
 func (l *Log) Range() vtop.Range { return l.rng }
 
@@ -192,10 +198,10 @@ func (l *Log) OnDurable(fn func(end vtop.Offset, err error)) {
 
 // OnDurableInline is like OnDurable, but starts no goroutine for a small write. So fn must not block, because all logs
 // would wait. Its calls may overlap, and arrive out of order.
-func (l *Log) OnDurableInline(_ inside.Key, fn func(end vtop.Offset, err error)) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.onDurable, l.inline = fn, true
+func (in logInside) OnDurableInline(fn func(end vtop.Offset, err error)) {
+	in.log.mu.Lock()
+	defer in.log.mu.Unlock()
+	in.log.onDurable, in.log.inline = fn, true
 }
 
 // SetSegmentBytes sets the size at which this log's tail is closed by a leader: the topic's segment.bytes. It is

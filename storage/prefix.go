@@ -15,7 +15,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/remains"
 	"github.com/vtop-log/vtop/internal/base/resync"
 	"github.com/vtop-log/vtop/storage/journal"
@@ -26,7 +25,8 @@ import (
 
 // Prefix measures the valid prefix of a replica, and changes none of its records. For a lost replica, it reads the
 // unsealed segments. The error is vtop.ErrReplicaLost if the replica has no files.
-func (s *Store) Prefix(ctx context.Context, _ inside.Key, ask remains.Ask) (remains.Prefix, error) {
+func (in storeInside) Prefix(ctx context.Context, ask remains.Ask) (remains.Prefix, error) {
+	s := in.store
 	if l := s.Get(ask.Range); l != nil && l.replicaID == ask.Replica && l.Info().State != StateLost {
 		return l.openPrefix(ask)
 	}
@@ -40,7 +40,7 @@ func (s *Store) Prefix(ctx context.Context, _ inside.Key, ask remains.Ask) (rema
 	return m.Prefix, nil
 }
 
-// openPrefix is Store.Prefix for a replica that the store has not lost. The metadata may know better.
+// openPrefix is Prefix for a replica that the store has not lost. The metadata may know better.
 func (l *Log) openPrefix(ask remains.Ask) (remains.Prefix, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -3,8 +3,6 @@ package storage
 import (
 	"sync"
 	"time"
-
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // probeTimer times the steps of Probe. Each waits for one sync, so a slow disk is not mistaken for one that hangs. The
@@ -54,8 +52,8 @@ func (p *probeTimer) finish() {
 
 // ProbeTimes returns the longest sync of the last or the running Probe, how long the running sync has taken, and how
 // long ago a probe has seen the disk work. It does no I/O.
-func (s *Store) ProbeTimes(inside.Key) (longest, running, sinceEnd time.Duration) {
-	p := &s.probeTimer
+func (in storeInside) ProbeTimes() (longest, running, sinceEnd time.Duration) {
+	p := &in.store.probeTimer
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.began.IsZero() {

@@ -6,17 +6,16 @@ import (
 	"github.com/vtop-log/vtop/internal/base/diskreserve"
 	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/storage/internal/journalsize"
 )
 
 // recycler recycles the write journal, and fits the size of its files to the load. One goroutine uses it.
 type recycler struct {
 	store *Store
-	sizer journalsize.Sizer
+	sizer journalSizer
 }
 
 func newRecycler(s *Store) *recycler {
-	return &recycler{s, journalsize.Sizer{Least: s.opt.JournalBytes, Most: s.opt.MaxJournalBytes}}
+	return &recycler{s, journalSizer{least: s.opt.JournalBytes, most: s.opt.MaxJournalBytes}}
 }
 
 // recycle changes the active file, and resizes the one that it has released. See syncTails for spread.
@@ -26,22 +25,22 @@ func (r *recycler) recycle(now time.Time, spread time.Duration) error {
 	if s.opt.MaxJournalBytes <= s.opt.JournalBytes || !feature.Enabled(feature.GrowingJournal, s.Identity().Level) {
 		return s.writes.Recycle(syncTails)
 	}
-	use := journalsize.Use{Ranges: len(unsyncedRounds(s.allLogs()))}
-	use.Bytes, use.NearlyFull = s.writes.Filled(inside.Key{})
+	use := journalUse{ranges: len(unsyncedRounds(s.allLogs()))}
+	use.bytes, use.nearlyFull = inside.Of(s.writes).Filled()
 	if r.room() <= 0 { // Recycle writes a small file, which fails on a full disk
-		r.resize(r.sizer.Least)
+		r.resize(r.sizer.least)
 	}
 	if err := s.writes.Recycle(syncTails); err != nil {
 		return err
 	}
-	r.resize(r.sizer.Next(now, use, r.room()))
+	r.resize(r.sizer.next(now, use, r.room()))
 	return nil
 }
 
 // resize brings the released files closer to a size.
 func (r *recycler) resize(size int64) {
 	s := r.store
-	if err := s.writes.Resize(s.stopped, inside.Key{}, size); err != nil {
+	if err := inside.Of(s.writes).Resize(s.stopped, size); err != nil {
 		s.log.Warn("failed to resize the write journal; it continues with its smallest size", "error", err)
 	}
 }
@@ -59,4 +58,57 @@ func (r *recycler) room() int64 {
 		return 0 // the probe reports a failing disk
 	}
 	return min(room, int64(free)-int64(diskreserve.Default(total)))
+}
+
+const (
+	// journalPerRange is the size of a file for each busy range. More would save few disk writes, and a start after
+	// a crash would have more to replay.
+	journalPerRange = 96 << 10
+	// A file that was nearly full grows by at most this factor, so that one burst does not get the largest file.
+	journalGrowth = 4
+	// A size is kept for one to two periods after it was last needed, because growing again costs disk writes.
+	sizePeriod = 2 * time.Minute
+	// A file grows by at most one part in roomShare of the free space above the reserve.
+	roomShare = 8
+	// sizeUnit rounds the growth down, so that small changes of the load or the free space cause no I/O.
+	sizeUnit = 1 << 20
+)
+
+// journalUse describes a file at the end of its turn.
+type journalUse struct {
+	// ranges is the number of ranges that must sync their segments before the file is released.
+	ranges     int
+	bytes      int64
+	nearlyFull bool
+}
+
+// need returns the size that would have served a use well. A file that was replaced for its age was large enough.
+func (u journalUse) need() int64 {
+	bytes := u.bytes + u.bytes/4
+	if u.nearlyFull {
+		bytes = u.bytes * journalGrowth
+	}
+	return min(bytes, int64(u.ranges)*journalPerRange)
+}
+
+// journalSizer decides from the recent needs how large the files of the write journal should be. Each change of the
+// file costs a sync for every busy range. So a node with many busy ranges needs a larger file to have as few syncs for
+// each byte. It is not safe for concurrent use.
+type journalSizer struct {
+	// least and most limit the size of a file.
+	least, most int64
+
+	// current is the highest need since began, and previous that of the period before.
+	current, previous int64
+	began             time.Time
+}
+
+// next notes a use, and returns the size for the next file. room is the free space above the disk's reserve.
+func (s *journalSizer) next(now time.Time, u journalUse, room int64) int64 {
+	if now.Sub(s.began) >= sizePeriod {
+		s.current, s.previous, s.began = 0, s.current, now
+	}
+	s.current = max(s.current, u.need())
+	extra := min(max(s.current, s.previous)-s.least, room/roomShare) / sizeUnit * sizeUnit
+	return max(min(s.least+extra, s.most), s.least)
 }

@@ -27,7 +27,7 @@ func growing(o *Options) {
 // resizing makes a world resize the journal whenever it recycles it.
 func resizing(o *Options) { o.MaxJournalBytes = 2 * o.JournalBytes }
 
-func (j *journaled) resize(size int64) error { return j.s.writes.Resize(bg, inside.Key{}, size) }
+func (j *journaled) resize(size int64) error { return inside.Of(j.s.writes).Resize(bg, size) }
 
 func (j *journaled) fileSizes() (sizes [2]int64) {
 	for i := range sizes {
@@ -226,4 +226,53 @@ func TestResize_GivesWayToWrites(t *testing.T) {
 		j.fill()
 		j.checkAfterPowerCut()
 	})
+}
+
+const mib, plenty = 1 << 20, 1 << 40
+
+func newSizer() *journalSizer { return &journalSizer{least: 16 * mib, most: 96 * mib} }
+
+func TestJournalSizer_FollowsTheLoad(t *testing.T) {
+	for name, c := range map[string]struct {
+		use        journalUse
+		room, want int64
+	}{
+		"an idle node has the least":            {journalUse{}, plenty, 16},
+		"few busy ranges have the least":        {journalUse{170, 14 * mib, true}, plenty, 16},
+		"many quiet ranges have the least":      {journalUse{10_000, 12 * mib, false}, plenty, 16},
+		"one full file grows by a factor":       {journalUse{1000, 14 * mib, true}, plenty, 56},
+		"the ranges limit the size":             {journalUse{512, 49 * mib, true}, plenty, 48},
+		"the maximum limits the size":           {journalUse{10_000, 49 * mib, true}, plenty, 96},
+		"a file that lasts needs only a margin": {journalUse{1000, 40 * mib, false}, plenty, 50},
+		"a nearly full disk gives a share":      {journalUse{1000, 49 * mib, true}, 80 * mib, 26},
+		"a disk in its reserve gives nothing":   {journalUse{1000, 49 * mib, true}, -80 * mib, 16},
+	} {
+		if got := newSizer().next(time.Unix(1, 0), c.use, c.room); got != c.want*mib {
+			t.Errorf("%s: got %d bytes, want %d MiB", name, got, c.want)
+		}
+	}
+}
+
+func TestJournalSizer_KeepsASizeForOneToTwoPeriods(t *testing.T) {
+	const step = sizePeriod / 6
+	for burst := time.Duration(0); burst < sizePeriod; burst += step {
+		s, began := newSizer(), time.Unix(1, 0)
+		for at := time.Duration(0); at < 4*sizePeriod; at += step {
+			var use journalUse
+			if at == burst {
+				use = journalUse{512, 14 * mib, true}
+			}
+			got, since := s.next(began.Add(at), use, plenty), at-burst
+			if since >= 0 && since <= sizePeriod && got != 48*mib || since >= 2*sizePeriod && got != s.least {
+				t.Errorf("%s after a burst at %s: got %d bytes", since, burst, got)
+			}
+		}
+	}
+}
+
+func TestJournalSizer_ShrinksImmediatelyWithoutRoom(t *testing.T) {
+	s, now, busy := newSizer(), time.Unix(1, 0), journalUse{512, 14 * mib, true}
+	if s.next(now, busy, plenty); s.next(now, busy, 0) != s.least {
+		t.Error("the size stays above the least")
+	}
 }

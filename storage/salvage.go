@@ -34,7 +34,7 @@ func (s *Store) salvageLeft(left map[vtop.Range][]writejournal.Block) {
 
 // salvageAll saves what is left of the write journal when all replicas are lost.
 func (s *Store) salvageAll() error {
-	for r, blocks := range byRange(s.writes.Scavenge(inside.Key{})) {
+	for r, blocks := range byRange(inside.Of(s.writes).Scavenge()) {
 		s.salvage.Keep(r, s.rangeDir(r).absent(blocks))
 	}
 	if err := s.salvage.Flush(); err != nil {

@@ -119,8 +119,8 @@ func (s *Store) endProbes() {
 
 func (s *Store) runProbe(done chan struct{}) {
 	s.probeTimer.next(true)
-	if s.writes.Vanished(inside.Key{}) {
-		s.RescueJournaled(inside.Key{})
+	if inside.Of(s.writes).Vanished() {
+		inside.Of(s).RescueJournaled()
 	}
 	var journalErr error
 	if s.opt.JournalDir != "" {

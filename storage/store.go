@@ -112,6 +112,12 @@ type Store struct {
 	unreplayed map[vtop.Range][]writejournal.Block
 }
 
+// storeInside is the part of a Store that is hidden from other modules.
+type storeInside struct{ store *Store }
+
+// Inside is for this module only.
+func (s *Store) Inside(inside.Key) storeInside { return storeInside{s} }
+
 // Open creates the data directory if necessary, locks it, increments the incarnation, reads the journal and recovers
 // every replica. It fails only for problems that affect the entire directory: it is locked, the identity or journal
 // cannot be written, or the identity is damaged (ErrBadDirectory). A damaged replica is opened as StateLost and does
@@ -271,7 +277,7 @@ func (s *Store) Close() error {
 	s.mu.Unlock()
 	s.stop()
 	if s.opt.JournalDir != "" { // the recycling may hang on that disk
-		s.RescueJournaled(inside.Key{})
+		inside.Of(s).RescueJournaled()
 	}
 	s.background.Wait()
 	logs := s.allLogs()

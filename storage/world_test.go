@@ -106,7 +106,7 @@ func (w *world) do() {
 			ok(w.t, w.s.recycle())
 			if opt := w.s.opt; opt.MaxJournalBytes > 0 { // see resizing
 				w.step = "resize"
-				ok(w.t, w.s.writes.Resize(bg, inside.Key{}, opt.JournalBytes+w.rng.Int64N(opt.MaxJournalBytes-opt.JournalBytes)))
+				ok(w.t, inside.Of(w.s.writes).Resize(bg, opt.JournalBytes+w.rng.Int64N(opt.MaxJournalBytes-opt.JournalBytes)))
 			}
 		}
 		return

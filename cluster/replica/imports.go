@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/producers"
 )
 
@@ -35,7 +34,7 @@ func (l *importedLog) End() vtop.Offset       { return l.ld.log.End() }
 func (l *importedLog) Append(b batch.Batch) (err error) {
 	l.engine.append(l.ld.r, l.ld.epoch, acksCopy, b, func(result vtop.AppendResult) { err = result.Err },
 		func(ld *leadership) (vtop.Offset, *producers.Duplicate, error) {
-			return b.BaseOffset(), nil, storage.AppendCopy(inside.Key{}, ld.log, ld.epoch, b, l.allowed)
+			return b.BaseOffset(), nil, inside.Of(ld.log).AppendCopy(ld.epoch, b, l.allowed)
 		})
 	return err
 }
@@ -61,5 +60,5 @@ func (l *leadership) skipLostOffsets(cut fsm.RangeCutOver) error {
 		return nil
 	}
 	l.start = cut.Next
-	return storage.AppendGap(inside.Key{}, l.log, l.epoch, cut.Next)
+	return inside.Of(l.log).AppendGap(l.epoch, cut.Next)
 }

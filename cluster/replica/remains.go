@@ -33,7 +33,7 @@ func (e engineInside) Prefix(ctx context.Context, r vtop.Range, id vtop.ReplicaI
 	if !ok || rep.Node != e.self {
 		return remains.Prefix{}, fmt.Errorf("%w: node %q has no replica %d of %s", vtop.ErrUnknownRange, e.self, id, r)
 	}
-	p, err := e.store.Prefix(ctx, inside.Key{}, askAbout(rg, rep))
+	p, err := inside.Of(e.store).Prefix(ctx, askAbout(rg, rep))
 	// An epoch that has started meanwhile would make its own records look invalid.
 	if now, ok := e.machine.State().Range(r); err == nil && (!ok || lastStarted(now) != lastStarted(rg)) {
 		err = fmt.Errorf("%w: an epoch of %s has just started", vtop.ErrNotReady, e.name(r))
@@ -101,7 +101,7 @@ func (s *slot) keepPrefix(rg *fsm.Range, mine fsm.Replica) error {
 		return fmt.Errorf("%w: range %s failed to cut its log, and will try again; check the disk and its free space",
 			vtop.ErrStorage, s.r)
 	}
-	_, err := e.store.KeepPrefix(e.ctx, inside.Key{}, askAbout(rg, mine), max(loss.From, rg.LogStart))
+	_, err := inside.Of(e.store).KeepPrefix(e.ctx, askAbout(rg, mine), max(loss.From, rg.LogStart))
 	s.mu.Lock()
 	if s.cutFailure = ""; errors.Is(err, vtop.ErrStorage) {
 		s.cutFailure = err.Error()

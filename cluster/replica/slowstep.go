@@ -165,7 +165,7 @@ func (e *Engine) openSlow(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replic
 		}
 		found = made
 	}
-	found.OnDurableInline(inside.Key{}, func(_ vtop.Offset, err error) { s.onDurable(found, err) })
+	inside.Of(found).OnDurableInline(func(_ vtop.Offset, err error) { s.onDurable(found, err) })
 	s.mu.Lock()
 	s.log = found
 	s.promise, s.reconciled = protocol.Promise{}, protocol.Compared{}

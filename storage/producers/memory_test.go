@@ -158,8 +158,8 @@ func (w *turns) write() {
 	table, n := w.tables[w.table], w.round*w.producers+w.id
 	b := rewrite(w.batch, batch.Producer{ID: w.id, Sequence: int32(w.round * 10 & (1<<31 - 1))}, vtop.Offset(n*10), 10,
 		newYear+n/100)
-	_, found := table.Twin(inside.Key{}, b, 0)
-	if dup, _, err := table.CheckAfter(inside.Key{}, repeat.ByNumbers, b, 0); found || dup != nil || err != nil {
+	_, found := inside.Of(table).Twin(b, 0)
+	if dup, _, err := inside.Of(table).CheckAfter(repeat.ByNumbers, b, 0); found || dup != nil || err != nil {
 		panic(fmt.Sprintf("a new batch has a twin (%t), the duplicate %v or the error %v", found, dup, err))
 	}
 	table.Add(b)

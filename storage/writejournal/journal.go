@@ -183,17 +183,24 @@ func (j *Journal) Blocks() ([]Block, error) {
 	return blocks, errors.Join(skipped, err)
 }
 
+// journalInside is the part of a Journal that is hidden from other modules.
+type journalInside struct{ journal *Journal }
+
+// Inside is for this module only.
+func (j *Journal) Inside(inside.Key) journalInside { return journalInside{j} }
+
 // Commit appends blocks and reports whether they are durable. If not, they may still be replayed.
 //
 // The first caller of a round writes it, as soon as the previous round has ended. A round never waits for more
 // members. The number of callers limits its size (I13).
 func (j *Journal) Commit(blocks []Block) (durable bool) {
-	durable, _ = j.Submit(inside.Key{}, blocks)
+	durable, _ = inside.Of(j).Submit(blocks)
 	return durable
 }
 
 // Submit is like Commit, and also reports whether the blocks may have reached a file. If not, they are never replayed.
-func (j *Journal) Submit(_ inside.Key, blocks []Block) (durable, written bool) {
+func (in journalInside) Submit(blocks []Block) (durable, written bool) {
+	j := in.journal
 	j.mu.Lock()
 	r, first := j.forming, j.forming == nil
 	if first {

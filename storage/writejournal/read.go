@@ -12,7 +12,6 @@ import (
 	"syscall"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -98,7 +97,8 @@ func usedBytes(f io.ReaderAt, size int64, s salt, buffer []byte) (int64, error) 
 
 // Scavenge returns the intact blocks of both files, by the salts in their headers. It is for a journal that does not
 // match its StateFile. The blocks may be old, so they must never overwrite anything.
-func (j *Journal) Scavenge(inside.Key) (all []Block) {
+func (in journalInside) Scavenge() (all []Block) {
+	j := in.journal
 	for i := range j.salts {
 		data, _, err := readPages(j.cfg.FS, j.cfg.path(i))
 		if err != nil || len(data) < headerSize {

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -56,7 +55,8 @@ func (j *Journal) removeEarlier() {
 
 // Vanished reports whether the active file was removed, replaced or emptied, and then stops using it. It would still
 // take writes, but no start could replay them.
-func (j *Journal) Vanished(inside.Key) bool {
+func (in journalInside) Vanished() bool {
+	j := in.journal
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()
 	if j.active == none || j.files[j.active] == nil {

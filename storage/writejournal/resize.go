@@ -3,15 +3,14 @@ package writejournal
 import (
 	"context"
 	"fmt"
-
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // growthStep is the most that a file grows with one sync. Small writes may have to wait for that sync.
 const growthStep = 1 << 20
 
 // Filled returns the used bytes of the active file, and whether they are enough to ask for the next file.
-func (j *Journal) Filled(inside.Key) (bytes int64, nearlyFull bool) {
+func (in journalInside) Filled() (bytes int64, nearlyFull bool) {
+	j := in.journal
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()
 	return j.pos, j.isNearlyFull()
@@ -21,7 +20,8 @@ func (j *Journal) Filled(inside.Key) (bytes int64, nearlyFull bool) {
 // feature.GrowingJournal. StateFile does not name a released file, so a crash may leave it in any state.
 //
 // Commits continue meanwhile. After an error, the file is removed, and Recycle creates a new one.
-func (j *Journal) Resize(ctx context.Context, _ inside.Key, size int64) error {
+func (in journalInside) Resize(ctx context.Context, size int64) error {
+	j := in.journal
 	for i, s := range j.salts {
 		if s.inUse() || j.files[i] == nil {
 			continue

@@ -69,8 +69,6 @@ var layers = []struct {
 	{"fsm", []string{"", "acl", "credential", "internal/base/floorpack", "internal/base/share"},
 		"the state machine is pure: no disk, network or sibling"},
 	{"storage/vfs", nil, "a file system knows nothing of what is kept on it"},
-	{"storage/internal/cadence", nil, "the pacer knows only counts and times"},
-	{"storage/internal/journalsize", nil, "the size of the write journal follows from counts and times"},
 	{"storage/internal/lane", nil, "the lane knows only sizes and times"},
 	{"storage/codec", []string{""}, "the frame of small files is below all that have one"},
 	{"storage/journal", []string{"", "storage/codec", "storage/iolock", "storage/vfs"},

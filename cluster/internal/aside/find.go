@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/rollback"
 	"github.com/vtop-log/vtop/internal/base/asidenote"
 	"github.com/vtop-log/vtop/storage/journal"
@@ -27,6 +28,8 @@ type disk struct {
 	// store is the directory of the store.
 	store string
 	notes notebook
+	// replicaIn identifies the replica in a directory.
+	replicaIn func(dir string) (vtop.Range, vtop.ReplicaID, error)
 }
 
 // notebook is the store's collection of notes, which package notebook in storage/internal describes.

@@ -13,8 +13,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -67,7 +65,7 @@ func limitDamage(segments []*segment, isLog bool) {
 }
 
 func (d disk) identify(it *item, c *content) error {
-	r, id, err := storage.ReplicaIn(inside.Key{}, d.fs, it.path)
+	r, id, err := d.replicaIn(it.path)
 	switch {
 	case isDiskError(err):
 		return err

@@ -79,7 +79,8 @@ func newSweeper(cfg Config) *Sweeper {
 		cfg.History.WasCommitted = func(vtop.Range, vtop.Offset, []vtop.EpochRun) bool { return false }
 	}
 	s := &Sweeper{cfg: cfg, turn: make(chan struct{}, 1), done: make(chan struct{})}
-	s.disk.fs, s.disk.store, s.disk.notes = cfg.Store.Aside(inside.Key{})
+	s.disk.fs, s.disk.store, s.disk.notes = inside.Of(cfg.Store).Aside()
+	s.disk.replicaIn = inside.Of(cfg.Store).ReplicaIn
 	s.stopped, s.stop = context.WithCancel(context.Background())
 	s.last.Store(new([]Report))
 	return s

@@ -1,21 +1,9 @@
-// Package cadence decides when the write journal pauses between two syncs.
-//
-// Without pauses, a busy journal syncs as often as its disk allows, with a few records each time. Pauses save most of
-// these syncs, and the CPU time of their acknowledgements. But producers that wait for each answer would lose
-// throughput. So pausing is an experiment:
-//
-//  1. A probe measures the load without pauses.
-//  2. If it has many writes, pauses begin.
-//  3. They end if fewer records arrive than in the probe. Each early end doubles the time until the next attempt.
-//  4. They also end for a new probe every few seconds, because they may hide that the producers have become faster.
-//
-// These times follow the wall clock, so that all replicas of a range probe together. A wrong clock only costs speed.
-package cadence
+package storage
 
 import "time"
 
 // Time is counted in steps.
-const step = 50 * time.Millisecond
+const cadenceStep = 50 * time.Millisecond
 
 const (
 	// A probe counts the slower of two steps, so that the burst after a stall does not pass for the usual rate.
@@ -31,15 +19,27 @@ const (
 	keptPercent = 90
 )
 
-// load is what has arrived in one step. Each log of a round counts as one write.
-type load struct{ writes, records int64 }
+// stepLoad is what has arrived in one step. Each log of a round counts as one write.
+type stepLoad struct{ writes, records int64 }
 
-// Pacer is the state of the experiment. It reads no clock, and is not safe for concurrent use.
-type Pacer struct {
+// cadence decides when the write journal pauses between two syncs.
+//
+// Without pauses, a busy journal syncs as often as its disk allows, with a few records each time. Pauses save most of
+// these syncs, and the CPU time of their acknowledgements. But producers that wait for each answer would lose
+// throughput. So pausing is an experiment:
+//
+//  1. A probe measures the load without pauses.
+//  2. If it has many writes, pauses begin.
+//  3. They end if fewer records arrive than in the probe. Each early end doubles the time until the next attempt.
+//  4. They also end for a new probe every few seconds, because they may hide that the producers have become faster.
+//
+// These times follow the wall clock, so that all replicas of a range probe together. A wrong clock only costs speed.
+// A cadence reads no clock, and is not safe for concurrent use.
+type cadence struct {
 	interval time.Duration
 	// now is the step of the last round. current is its load, and previous that of the step before.
 	now               int64
-	current, previous load
+	current, previous stepLoad
 	cycle             int64
 
 	// pausing has had its value from the step since on.
@@ -49,14 +49,16 @@ type Pacer struct {
 	expected, credit int64
 }
 
-// New returns a pacer that keeps rounds an interval apart while it pauses.
-func New(interval time.Duration) *Pacer { return &Pacer{interval: interval, cycle: minCycle} }
+// newCadence returns a cadence that keeps rounds an interval apart while it pauses.
+func newCadence(interval time.Duration) *cadence {
+	return &cadence{interval: interval, cycle: minCycle}
+}
 
-// Next notes a round, and returns the earliest time for the next one.
-func (p *Pacer) Next(began time.Time, writes int, records int64) time.Time {
-	if now := began.UnixNano() / int64(step); now != p.now {
+// next notes a round, and returns the earliest time for the next one.
+func (p *cadence) next(began time.Time, writes int, records int64) time.Time {
+	if now := began.UnixNano() / int64(cadenceStep); now != p.now {
 		p.enter(now)
-		p.now, p.previous, p.current = now, p.current, load{}
+		p.now, p.previous, p.current = now, p.current, stepLoad{}
 	}
 	p.current.writes += int64(writes)
 	p.current.records += records
@@ -67,7 +69,7 @@ func (p *Pacer) Next(began time.Time, writes int, records int64) time.Time {
 }
 
 // enter applies the rules at the beginning of a step.
-func (p *Pacer) enter(now int64) {
+func (p *cadence) enter(now int64) {
 	switch {
 	case now != p.now+1: // the journal was idle, or the clock was set
 		p.pausing, p.since = false, now
@@ -80,7 +82,7 @@ func (p *Pacer) enter(now int64) {
 }
 
 // judge decides whether the pauses continue.
-func (p *Pacer) judge(now int64) {
+func (p *cadence) judge(now int64) {
 	p.credit = min(p.credit+p.current.records-p.expected, p.expected)
 	if now-p.since >= provenSteps {
 		p.cycle = minCycle
