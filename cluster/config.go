@@ -13,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/archive"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -101,7 +101,7 @@ type Config struct {
 	backup archive.Settings
 	host   host
 	// importLogins is nil if imports can use no login.
-	importLogins source.Logins
+	importLogins imports.Logins
 
 	// FS holds the data directory. nil selects the real file system.
 	FS  vfs.FS

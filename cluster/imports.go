@@ -8,11 +8,11 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/importer"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
+	"github.com/vtop-log/vtop/internal/service/imports"
 )
 
 // SetImportLogins lets imports log in to their sources.
-func (c configInside) SetImportLogins(logins source.Logins) { c.importLogins = logins }
+func (c configInside) SetImportLogins(logins imports.Logins) { c.importLogins = logins }
 
 // Importer returns the node's part in imports.
 func (n nodeInside) Importer() *importer.Service { return n.node.importer }

@@ -19,7 +19,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
@@ -38,7 +38,7 @@ type Node struct {
 	foreign  foreign.Nodes
 	catchUp  catchup.Watch
 	importer *importer.Service
-	shares   *leader.Service
+	shares   *queues.Service
 
 	// opened is set after meta and the core; the peer port accepts connections before that.
 	opened        atomic.Bool

@@ -10,17 +10,16 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
-	"github.com/vtop-log/vtop/internal/service/share/letter"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
 // Shares returns the node's part in share groups as the leader of ranges.
-func (n nodeInside) Shares() *leader.Service { return n.node.shares }
+func (n nodeInside) Shares() *queues.Service { return n.node.shares }
 
 func (n *Node) startShares() {
-	n.shares = leader.Start(leader.Config{Self: n.cfg.Name, State: n.machine.State, Propose: n.proposeInTurn,
+	n.shares = queues.Start(queues.Config{Self: n.cfg.Name, State: n.machine.State, Propose: n.proposeInTurn,
 		Gate: n.gate, Ranges: n.engine, Append: n.appendLetters, Now: n.Now, Log: n.log.Named("share"),
 		FindStarts: n.findStarts,
 		Assigned:   func(m *fsm.GroupMember) []vtop.Range { return group.AssignedRanges(inside.Key{}, m) }})
@@ -28,7 +27,7 @@ func (n *Node) startShares() {
 
 // findStarts asks the leader of some ranges where a new group begins. After an error, it returns the answers so far.
 func (n *Node) findStarts(ctx context.Context, node vtop.NodeName, ranges []vtop.Range,
-	rule leader.StartRule) (starts []vtop.Offset, _ error) {
+	rule queues.StartRule) (starts []vtop.Offset, _ error) {
 	const perCall = 1000
 	if node == n.cfg.Name {
 		return rule.Find(ctx, n.engine, ranges), nil
@@ -61,7 +60,7 @@ func (n *Node) handleFindStarts(ctx context.Context, _ transport.Caller,
 			return nil, err
 		}
 	}
-	resp, rule := &peerpb.FindStartsResponse{}, leader.StartRule{Committed: req.GetCommitted(), Since: req.GetSince()}
+	resp, rule := &peerpb.FindStartsResponse{}, queues.StartRule{Committed: req.GetCommitted(), Since: req.GetSince()}
 	for _, start := range rule.Find(ctx, n.engine, ranges) {
 		resp.Offsets = append(resp.Offsets, int64(start))
 	}
@@ -89,7 +88,7 @@ func (n *Node) handleAppendLetters(ctx context.Context, _ transport.Caller,
 	if !ok {
 		return nil, fmt.Errorf("%w: %s", vtop.ErrUnknownRange, r)
 	}
-	if err := letter.Accepts(t); err != nil {
+	if err := queues.AcceptsLetters(t); err != nil {
 		return nil, fmt.Errorf("%w: %w", transport.ErrInvalid, err)
 	}
 	b, err := parseForwarded(req.GetBatch())

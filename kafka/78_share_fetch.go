@@ -10,7 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/share"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
 // ShareFetch: v1-2
@@ -86,7 +86,7 @@ func (c *conn) answerShareFetch(f *frame) error {
 	}
 	defer w.request.Recall()
 	overloaded := w.acknowledge(w.req.IsRenewAck)
-	if w.req.ShareSessionEpoch == leader.Closes {
+	if w.req.ShareSessionEpoch == queues.Closes {
 		w.request.Close()
 	} else if !w.req.IsRenewAck && !overloaded && c.fetchDebt(f) == 0 {
 		if err := c.coverShareFetch(f, elements); err != nil { // again, if the acknowledgements have waited at the gate
@@ -114,8 +114,8 @@ func (c *conn) coverShareFetch(f *frame, elements int) error {
 }
 
 // step collects the acknowledgements of the request, and returns its changes of the session.
-func (w *shareFetch) step() leader.Step {
-	req, step := w.req, leader.Step{Epoch: w.req.ShareSessionEpoch, Fetches: true}
+func (w *shareFetch) step() queues.Step {
+	req, step := w.req, queues.Step{Epoch: w.req.ShareSessionEpoch, Fetches: true}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			r := vtop.Range{Topic: t.TopicID, Index: p.Partition}
@@ -134,7 +134,7 @@ func (w *shareFetch) step() leader.Step {
 }
 
 // enter checks the request, and updates its session.
-func (w *shareFetch) enter(step leader.Step) error {
+func (w *shareFetch) enter(step queues.Step) error {
 	req := w.req
 	err := w.admit(req.GroupID, req.MemberID)
 	switch {
@@ -142,7 +142,7 @@ func (w *shareFetch) enter(step leader.Step) error {
 		return err
 	case req.IsRenewAck && req.MaxBytes|req.MinBytes|req.MaxRecords|req.MaxWaitMillis != 0:
 		return refuse(kerr.InvalidRequest, "a request that renews locks cannot fetch: set its limits and its wait to 0")
-	case step.Epoch == leader.Opens && len(w.acks) > 0:
+	case step.Epoch == queues.Opens && len(w.acks) > 0:
 		return refuse(kerr.InvalidRequest, "the request that opens a session cannot have acknowledgements")
 	}
 	step.Group, step.Member = w.group, *req.MemberID

@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
 // ShareAcknowledge: v1-2
@@ -28,14 +28,14 @@ func runShareAcknowledge(call *call, req *kmsg.ShareAcknowledgeRequest, resp *km
 	err := c.admit(req.GroupID, req.MemberID)
 	if err == nil {
 		c.request, err = c.server.shares.Enter(&c.frame.conn.shares,
-			leader.Step{Group: c.group, Member: *req.MemberID, Epoch: req.ShareSessionEpoch})
+			queues.Step{Group: c.group, Member: *req.MemberID, Epoch: req.ShareSessionEpoch})
 	}
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.shareAnswer(inSession, c.group, c.refuseRanges(err, len(c.acks) > 0))
 		if resp.ErrorCode != 0 {
 			return
 		}
-	} else if c.acknowledge(req.IsRenewAck); req.ShareSessionEpoch == leader.Closes {
+	} else if c.acknowledge(req.IsRenewAck); req.ShareSessionEpoch == queues.Closes {
 		c.request.Close()
 	}
 	resp.AcquisitionLockTimeoutMillis = c.lockMillis()

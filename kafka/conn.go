@@ -24,7 +24,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/internal/base/socket"
 	"github.com/vtop-log/vtop/internal/base/traffic"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/kafka/internal/detour"
 	"github.com/vtop-log/vtop/kafka/internal/fetchset"
 	"github.com/vtop-log/vtop/wait"
@@ -62,7 +62,7 @@ type conn struct {
 	// sparedUntil, in nanoseconds after opened, delays the end of a revoked session: see spare.
 	sparedUntil atomic.Int64
 	// shares has the sessions of share consumers that end with the connection.
-	shares leader.Connection
+	shares queues.Connection
 	// next keeps a stopping node open for this client: see RedirectClients.
 	next nextRequest
 	// waiting and silent are the places in serverLogins.waiting and Server.silent, or nil. Server.mu guards them.

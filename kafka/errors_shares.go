@@ -11,8 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
-	members "github.com/vtop-log/vtop/internal/service/share/refused"
+	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
 // The error codes of share groups. Clients have a list of codes for each place in a response. Any other code, even a
@@ -77,10 +76,10 @@ var shareTable = [...]struct {
 }{
 	{share.ErrInvalid, kerr.InvalidRequest},
 	{share.ErrNotLocked, kerr.InvalidRecordState},
-	{leader.ErrNoSession, kerr.ShareSessionNotFound},
-	{leader.ErrSessionEpoch, kerr.InvalidShareSessionEpoch},
-	{leader.ErrSessionLimit, kerr.ShareSessionLimitReached},
-	{leader.ErrNotBegun, kerr.UnknownTopicOrPartition},
+	{queues.ErrNoSession, kerr.ShareSessionNotFound},
+	{queues.ErrSessionEpoch, kerr.InvalidShareSessionEpoch},
+	{queues.ErrSessionLimit, kerr.ShareSessionLimitReached},
+	{queues.ErrNotBegun, kerr.UnknownTopicOrPartition},
 }
 
 // code returns the code for an error that is not nil. fits is false for the fallback.
@@ -123,7 +122,7 @@ func (c *call) shareAnswer(p *sharePlace, group string, err error) (code int16, 
 	}
 	code, fits := p.code(c.server, err)
 	c.server.metrics.failed(c.frame.api.key, code)
-	if !fits && p != inAdminGroup || errors.Is(err, leader.ErrSessionLimit) {
+	if !fits && p != inAdminGroup || errors.Is(err, queues.ErrSessionLimit) {
 		c.noteWaiting(group, err)
 	}
 	if !fits && p == inHeartbeat {
@@ -138,8 +137,8 @@ func (c *call) noteWaiting(group string, err error) {
 	if unready != nil {
 		return
 	}
-	client := members.Client{ID: validText(c.frame.client), Host: c.frame.conn.ip}
-	if inside.Of(groups).Refusals().Note(group, members.Waits, client, err) {
+	client := queues.RefusedClient{ID: validText(c.frame.client), Host: c.frame.conn.ip}
+	if inside.Of(groups).Refusals().Note(group, queues.Waits, client, err) {
 		c.server.log.Warn("share consumers wait", "group", group, "reason", err)
 	}
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/quiet"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
 // fakeCluster is a cluster in memory: real metadata (fsm.State), one log for each range that all nodes share, and a
@@ -89,7 +89,7 @@ type fakeNode struct {
 	server *Server
 	addr   string
 	groups *group.Coordinator
-	shares *leader.Service
+	shares *queues.Service
 }
 
 func randomUUID() (u vtop.UUID) {

@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
 // The consumer groups of a fakeCluster are real: each node has a coordinator over the shared metadata.
@@ -32,14 +32,14 @@ func (n *fakeNode) startGroups(log hclog.Logger) {
 		n.c.t.Fatal(err)
 	}
 	n.c.t.Cleanup(n.groups.Close)
-	n.shares = leader.Start(leader.Config{Self: n.name, State: n.c.machine.State, Propose: n.propose, Ranges: n,
+	n.shares = queues.Start(queues.Config{Self: n.name, State: n.c.machine.State, Propose: n.propose, Ranges: n,
 		Append: n.appendLetters, Now: time.Now, Log: log, FindStarts: n.findStarts,
 		Assigned: func(m *fsm.GroupMember) []vtop.Range { return group.AssignedRanges(inside.Key{}, m) }})
 	n.c.t.Cleanup(n.shares.Close)
 }
 
 func (n *fakeNode) findStarts(ctx context.Context, node vtop.NodeName, ranges []vtop.Range,
-	rule leader.StartRule) ([]vtop.Offset, error) {
+	rule queues.StartRule) ([]vtop.Offset, error) {
 	for _, other := range n.c.nodes {
 		if other.name == node && n.Alive(node) {
 			return rule.Find(ctx, other, ranges), nil
@@ -64,7 +64,7 @@ func (n *fakeNode) appendLetters(ctx context.Context, r vtop.Range, b batch.Batc
 	return vtop.ErrNotReady
 }
 
-func (n *fakeNode) Shares() *leader.Service { return n.shares }
+func (n *fakeNode) Shares() *queues.Service { return n.shares }
 
 func (n *fakeNode) propose(_ context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 	n.c.mu.Lock()

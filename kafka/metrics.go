@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
 // serverMetrics holds the Prometheus collectors. Their labels are bounded: supported APIs and Kafka error codes.
@@ -108,7 +108,7 @@ func (s *Server) registerGauges(reg prometheus.Registerer) {
 	}
 	if s.shares != nil {
 		gauge("share_sessions", "Open sessions of share consumers.", func() float64 { return float64(s.shares.Sessions()) })
-		limit("share_sessions_limit", "Maximum number of sessions of share consumers.", leader.MaxSessions)
+		limit("share_sessions_limit", "Maximum number of sessions of share consumers.", queues.MaxSessions)
 		promauto.With(reg).NewCounterFunc(prometheus.CounterOpts{Name: "vtop_kafka_share_given_up_records_total",
 			Help: "Records that share groups have given up without a dead letter."},
 			func() float64 { return float64(s.shares.GivenUp()) })

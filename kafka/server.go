@@ -20,7 +20,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/quiet"
 	"github.com/vtop-log/vtop/internal/base/resend"
 	"github.com/vtop-log/vtop/internal/base/traffic"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/kafka/internal/detour"
 	"github.com/vtop-log/vtop/kafka/internal/fetchset"
 	"github.com/vtop-log/vtop/loglimit"
@@ -44,7 +44,7 @@ type Server struct {
 	moves             leaseMoves
 	quiet             quiet.Node
 	news              topicNews
-	shares            *leader.Service
+	shares            *queues.Service
 	log               hclog.Logger
 	audit             *audit.Trail
 	metrics           *serverMetrics

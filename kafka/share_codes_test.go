@@ -19,7 +19,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
 // everyError returns those of all tables, every refusal of the state machine, every code, and an unknown error.
@@ -46,7 +46,7 @@ func TestShareCodes_ClientsExpectEachOne(t *testing.T) {
 	const coordinator = "NOT_COORDINATOR COORDINATOR_NOT_AVAILABLE COORDINATOR_LOAD_IN_PROGRESS "
 	const noLeader = "NOT_LEADER_FOR_PARTITION FENCED_LEADER_EPOCH UNKNOWN_TOPIC_OR_PARTITION UNKNOWN_TOPIC_ID " +
 		"KAFKA_STORAGE_ERROR "
-	limits := []error{refusal(fsm.CodeLimit), group.ErrGroupFull, group.ErrNoRoom, leader.ErrSessionLimit,
+	limits := []error{refusal(fsm.CodeLimit), group.ErrGroupFull, group.ErrNoRoom, queues.ErrSessionLimit,
 		errors.New("surprise")}
 	s := &Server{log: hclog.NewNullLogger()}
 	for _, c := range []struct {

@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
 func only(first, end int) func(*kmsg.ShareFetchRequest) {
@@ -180,7 +180,7 @@ func TestShareFetch_ACrashGivesUpNoRecordThatWasSingledOut(t *testing.T) {
 		"after which the client releases it and closes": func(w *worker) {
 			w.c.want(w.fetch(), "0:1-1#2 0:3-3#2")
 			req := w.ackRequest(1, 1, share.Release)
-			req.ShareSessionEpoch = leader.Closes
+			req.ShareSessionEpoch = queues.Closes
 			w.c.want(ackError(w.ask(w.c.t, req)), "")
 		},
 	} {

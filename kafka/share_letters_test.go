@@ -12,13 +12,13 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
-	"github.com/vtop-log/vtop/internal/service/share/letter"
+	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
 // letterBox creates the topic for the dead letters of "q", with copies.
 func (c *queueCluster) letterBox() vtop.Range {
 	box := c.topic("dlq.jobs", 1)[0]
-	c.setTopic(box, letter.Enable, "true")
+	c.setTopic(box, queues.EnableLetters, "true")
 	c.configure(share.SettingLetterTopic, "dlq.jobs")
 	c.configure(share.SettingLetterCopy, "true")
 	return box
@@ -36,7 +36,7 @@ func (c *queueCluster) letters(box vtop.Range) string {
 	c.set(func(*fakeCluster) {
 		for _, b := range c.log(box).batches {
 			_ = b.Records(1<<30, func(r batch.Record) error {
-				l, _ := letter.Parse(r.Headers)
+				l, _ := queues.ParseLetter(r.Headers)
 				words = append(words, strings.TrimSpace(fmt.Sprintf("%d#%d:%d %s", l.Offset, l.Deliveries, len(r.Value), l.NoCopy)))
 				return nil
 			})
@@ -77,14 +77,14 @@ func TestDeadLetters_FollowRejectionsAndTheLimit(t *testing.T) {
 func TestDeadLetters_WaitForTheirTopicAndSurviveAFailover(t *testing.T) {
 	c := newQueueCluster(t, 1, nil)
 	box := c.letterBox()
-	c.setTopic(box, letter.Enable, "false")
+	c.setTopic(box, queues.EnableLetters, "false")
 	c.write(0, 3, 1, nil)
 	w := c.worker("a")
 	c.want(w.fetch(), "0:0-2#1")
 	c.want(w.ack(0, 2, share.Reject), "")
 	eventually(t, "the leader reports the topic", func() bool {
 		all := c.nodes[0].shares.LetterFailures()
-		return len(all) == 1 && strings.Contains(all[0].Err.Error(), letter.Enable+"=true")
+		return len(all) == 1 && strings.Contains(all[0].Err.Error(), queues.EnableLetters+"=true")
 	})
 	c.want(w.fetch(), "")
 
@@ -95,7 +95,7 @@ func TestDeadLetters_WaitForTheirTopicAndSurviveAFailover(t *testing.T) {
 		c.refuse = func(vtop.Range, batch.Batch) error { return vtop.ErrNotReady }
 	})
 	c.grant(c.ranges[0], "n2", true) // no member follows
-	c.setTopic(box, letter.Enable, "true")
+	c.setTopic(box, queues.EnableLetters, "true")
 	eventually(t, "the new leader tries", func() bool { return len(c.nodes[1].shares.LetterFailures()) == 1 })
 	c.want(c.progress(), "{0 [{0 3 false 1 1}]}")
 	c.set(func(*fakeCluster) { c.refuse = nil })
@@ -131,22 +131,22 @@ func TestDeadLetters_AreGivenUpByANewLeaderWithoutMembers(t *testing.T) {
 func TestDeadLetters_HaveTheNameThatAnUndeleteBringsBack(t *testing.T) {
 	c := newQueueCluster(t, 1, nil)
 	box := c.letterBox()
-	c.setTopic(box, letter.Enable, "false")
+	c.setTopic(box, queues.EnableLetters, "false")
 	c.write(0, 1, 1, nil)
 	w := c.worker("a")
 	c.want(w.fetch(), "0:0-0#1")
 	c.want(w.ack(0, 0, share.Reject), "")
 	c.mustApply(&fsm.DeleteTopic{ID: c.ranges[0].Topic, Keep: true})
 	c.grant(c.ranges[0], "n1", true) // for its last backup
-	c.setTopic(box, letter.Enable, "true")
+	c.setTopic(box, queues.EnableLetters, "true")
 	eventually(t, "the letter is written", func() bool { return c.letters(box) != "" })
 	l := c.firstLetter(box)
 	c.want(l.Topic+" "+l.TopicID, "jobs "+c.ranges[0].Topic.String())
 }
 
-func (c *queueCluster) firstLetter(box vtop.Range) (l letter.Letter) {
+func (c *queueCluster) firstLetter(box vtop.Range) (l queues.Letter) {
 	c.set(func(*fakeCluster) {
-		_ = c.log(box).batches[0].Records(1<<30, func(r batch.Record) error { l, _ = letter.Parse(r.Headers); return nil })
+		_ = c.log(box).batches[0].Records(1<<30, func(r batch.Record) error { l, _ = queues.ParseLetter(r.Headers); return nil })
 	})
 	return l
 }
@@ -155,7 +155,7 @@ func TestDeadLetters_NamingATopicChecksItAndNeedsWrite(t *testing.T) {
 	c := newQueueCluster(t, 1, nil)
 	c.topic("dlq.closed", 1)
 	compacted := c.topic("dlq.compacted", 1)[0]
-	c.setTopic(compacted, letter.Enable, "true")
+	c.setTopic(compacted, queues.EnableLetters, "true")
 	c.setTopic(compacted, "cleanup.policy", "compact")
 	c.letterBox()
 	name := func(topic string) string {

@@ -13,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -28,7 +28,7 @@ const maxShareBytes = 2 << 20
 func (w *shareFetch) wait() error {
 	c := w.frame.conn
 	deadline := w.frame.at.Add(min(millis(w.req.MaxWaitMillis), w.server.cfg.MaxTimeout))
-	current := slices.ContainsFunc(w.acks, func(a leader.Acks) bool { return a.Stored })
+	current := slices.ContainsFunc(w.acks, func(a queues.Acks) bool { return a.Stored })
 	watch := watcher{wake: w.request.Wake, end: w.node.Watch(w.request.Ranges, w.request.Wake)}
 	defer watch.stop()
 	for {
@@ -62,7 +62,7 @@ func (w *shareFetch) pass() error {
 	ranges := slices.DeleteFunc(slices.Clone(w.request.Ranges), func(r vtop.Range) bool { return !w.serves(r) })
 	w.begin(ranges)
 	c := w.frame.conn
-	limits := leader.Limits{Bytes: max(min(int(w.req.MaxBytes), c.fetchCap, c.fetchLimit(w.frame), maxShareBytes), 0),
+	limits := queues.Limits{Bytes: max(min(int(w.req.MaxBytes), c.fetchCap, c.fetchLimit(w.frame), maxShareBytes), 0),
 		Records: int(w.req.MaxRecords), Strict: w.req.ShareAcquireMode == 1}
 	reserved := min(2*int64(max(limits.Bytes, w.largestBatch(ranges))), w.server.work.spared)
 	if err := w.memory.acquire(c.ctx, reserved, c.reading); err != nil {
@@ -78,7 +78,7 @@ func (w *shareFetch) pass() error {
 		locks, err := pass.Read(r)
 		if len(locks) > 0 {
 			w.parts[r], inUse = sharePart{locks: locks, at: inUse, bytes: len(pass.Batches) - inUse}, len(pass.Batches)
-		} else if err != nil && !errors.Is(err, leader.ErrNotBegun) {
+		} else if err != nil && !errors.Is(err, queues.ErrNotBegun) {
 			w.fail(r, err)
 		}
 	}
@@ -111,7 +111,7 @@ func (w *shareFetch) serves(r vtop.Range) bool {
 func (w *shareFetch) begin(ranges []vtop.Range) {
 	state := w.node.State()
 	fresh := slices.DeleteFunc(slices.Clone(ranges), func(r vtop.Range) bool {
-		return leader.Begun(state, w.group, r) || w.failed[r] != nil
+		return queues.Begun(state, w.group, r) || w.failed[r] != nil
 	})
 	if newTopic := w.request.FollowAssignment(state); !newTopic && len(fresh) == 0 {
 		return

@@ -16,7 +16,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
 // queueCluster has the topic "jobs", whose ranges n1 leads, and the share group "q", which begins at their start.
@@ -345,11 +345,11 @@ func TestShareSession_Limits(t *testing.T) {
 	c.want(w.fetch(), "INVALID_REQUEST")
 	w.id, w.epoch = "wide", 0
 	c.want(w.fetch(func(req *kmsg.ShareFetchRequest) {
-		for i := range int32(leader.MaxSessionRanges) {
+		for i := range int32(queues.MaxSessionRanges) {
 			req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ShareFetchRequestTopicPartition{Partition: i + 1})
 		}
 	}), "SHARE_SESSION_LIMIT_REACHED")
-	for i := range leader.MaxSessions {
+	for i := range queues.MaxSessions {
 		w.id, w.epoch = fmt.Sprint(i), 0
 		c.want(w.fetch(), "")
 	}

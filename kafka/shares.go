@@ -18,14 +18,14 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	levels "github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/share"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
-// What the requests of share consumers have in common. Package leader does the work.
+// What the requests of share consumers have in common. Package queues does the work.
 
 // shareNode is a Node that serves share groups: see cluster.Node.
 type shareNode interface {
-	Shares() *leader.Service
+	Shares() *queues.Service
 }
 
 // checkShares refuses share consumers below their feature level. That is fatal for them, so the node catches up first.
@@ -62,9 +62,9 @@ func checkShareMember(group, member *string) error {
 type shareCall struct {
 	*call
 	group   string
-	request *leader.Request
+	request *queues.Request
 	// acks has one entry for each range with acknowledgements, and ackAt its position.
-	acks  []leader.Acks
+	acks  []queues.Acks
 	ackAt map[vtop.Range]int
 	// leaders are the brokers that hint has named.
 	leaders  []broker
@@ -116,7 +116,7 @@ func (c *shareCall) addAck(r vtop.Range, first, last int64, verdicts []int8) {
 		if c.ackAt == nil {
 			c.ackAt = map[vtop.Range]int{}
 		}
-		at, c.ackAt[r], c.acks = len(c.acks), len(c.acks), append(c.acks, leader.Acks{Range: r})
+		at, c.ackAt[r], c.acks = len(c.acks), len(c.acks), append(c.acks, queues.Acks{Range: r})
 	}
 	c.acks[at].List = append(c.acks[at].List,
 		share.Ack{First: vtop.Offset(first), Last: vtop.Offset(last), Verdicts: verdicts})

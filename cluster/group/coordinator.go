@@ -18,7 +18,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/internal/service/share/refused"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -40,7 +40,7 @@ type Coordinator struct {
 	counts      counters
 	watches     slotWatches
 	early       imports.Early
-	refusals    refused.Table
+	refusals    queues.Refusals
 
 	mu     sync.Mutex
 	groups map[string]*group
@@ -216,7 +216,7 @@ func newMemberID(prefix string) string {
 func (c coordinatorInside) Early() *imports.Early { return &c.early }
 
 // Refusals returns the table of the clients that this node has kept out of a group.
-func (c coordinatorInside) Refusals() *refused.Table { return &c.refusals }
+func (c coordinatorInside) Refusals() *queues.Refusals { return &c.refusals }
 
 // coordinatorInside has the methods of a Coordinator that only vtop itself calls.
 type coordinatorInside struct{ *Coordinator }

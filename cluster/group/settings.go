@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/share"
-	"github.com/vtop-log/vtop/internal/service/share/letter"
+	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
 // The settings of a group, under Kafka's names. They apply to members of the consumer protocol, from their next
@@ -88,7 +88,7 @@ func checkShareSettings(st *fsm.State, change *fsm.AlterGroupConfig) error {
 		}
 	}
 	if topic := share.Parse(change.Set).LetterTopic; err == nil && topic != "" {
-		_, err = letter.TopicIn(st, topic)
+		_, err = queues.LetterTopic(st, topic)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidSetting, err)

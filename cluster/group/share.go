@@ -8,7 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/service/share/refused"
+	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
 // A share group (KIP-932) is a consumerGroup of the kind fsm.GroupShare. Its members have the same heartbeats, sessions
@@ -62,11 +62,11 @@ func (c coordinatorInside) ShareHeartbeat(ctx context.Context, h ConsumerHeartbe
 
 // noteWrongType reports a member to the status, if err refuses it for the type of its group.
 func (c *Coordinator) noteWrongType(id, client, host string, err error) {
-	who := refused.Client{ID: client, Host: strings.TrimPrefix(host, "/")}
+	who := queues.RefusedClient{ID: client, Host: strings.TrimPrefix(host, "/")}
 	if errors.Is(err, errShareGroup) {
-		c.refusals.Note(id, refused.NotConsumerGroup, who, err)
+		c.refusals.Note(id, queues.NotConsumerGroup, who, err)
 	} else if errors.Is(err, errConsumerGroup) {
-		c.refusals.Note(id, refused.NotShareGroup, who, err)
+		c.refusals.Note(id, queues.NotShareGroup, who, err)
 	}
 }
 

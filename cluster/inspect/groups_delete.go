@@ -15,7 +15,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/idle"
-	"github.com/vtop-log/vtop/internal/service/share/backlog"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -120,15 +120,15 @@ func (a *Admin) deleteLocalGroups(ctx context.Context, n *cluster.Node,
 }
 
 // backlogLosses returns what each of some share groups would lose. It asks the leaders of their ranges once.
-func (a *Admin) backlogLosses(ctx context.Context, n *cluster.Node, queues []*fsm.Group) map[string]string {
-	if len(queues) == 0 {
+func (a *Admin) backlogLosses(ctx context.Context, n *cluster.Node, groups []*fsm.Group) map[string]string {
+	if len(groups) == 0 {
 		return nil
 	}
-	sv := a.survey(ctx, n, adminapi.LocalRequest{Topics: survey.TopicsRead(n.State(), queues...), Bounds: true})
+	sv := a.survey(ctx, n, adminapi.LocalRequest{Topics: survey.TopicsRead(n.State(), groups...), Bounds: true})
 	losses := map[string]string{}
-	for _, g := range queues {
+	for _, g := range groups {
 		_, ranges := sv.DescribeGroup(g, nil, nil)
-		losses[g.ID] = backlog.Loss(sv.State.GroupConfig(g.ID), ranges)
+		losses[g.ID] = queues.BacklogLoss(sv.State.GroupConfig(g.ID), ranges)
 	}
 	return losses
 }

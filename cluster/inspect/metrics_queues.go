@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
+	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
 // The leaders of the ranges export these, because only they know the locks. Each node has its own oldest record.
@@ -28,7 +28,7 @@ var (
 // queueBacklog is what one node knows about the unfinished records of a group in a topic.
 type queueBacklog struct {
 	held   int64
-	oldest leader.Oldest
+	oldest queues.Oldest
 }
 
 // collectQueues exports at most room series with a group label. A topic without a backlog has none.
@@ -59,7 +59,7 @@ func collectQueues(n *cluster.Node, room int, gauge func(*prometheus.Desc, int64
 	}
 }
 
-func backlogsOf(ranges []leader.Oldest) map[vtop.TopicID]queueBacklog {
+func backlogsOf(ranges []queues.Oldest) map[vtop.TopicID]queueBacklog {
 	topics := map[vtop.TopicID]queueBacklog{}
 	for _, o := range ranges {
 		b, known := topics[o.Range.Topic]

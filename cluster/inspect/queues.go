@@ -19,8 +19,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/internal/base/share"
-	"github.com/vtop-log/vtop/internal/service/share/leader"
-	"github.com/vtop-log/vtop/internal/service/share/refused"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -35,7 +34,7 @@ const (
 func localUnfinished(ctx context.Context, n *cluster.Node, id string) []adminapi.LocalUnfinished {
 	ctx, cancel := context.WithTimeout(ctx, timestampsTime)
 	defer cancel()
-	return lookup.Convert(inside.Of(n).Shares().Oldest(ctx, id), func(o leader.Oldest) adminapi.LocalUnfinished {
+	return lookup.Convert(inside.Of(n).Shares().Oldest(ctx, id), func(o queues.Oldest) adminapi.LocalUnfinished {
 		return adminapi.LocalUnfinished{Range: o.Range.String(), Offset: int64(o.Offset), Unfinished: adminapi.Unfinished{
 			Time: o.Time.UTC(), Deliveries: o.Deliveries, Member: o.Member, LockEnds: o.Expires.UTC(), DeadLetter: o.Letter,
 			InProgress: o.Held}}
@@ -43,10 +42,10 @@ func localUnfinished(ctx context.Context, n *cluster.Node, id string) []adminapi
 }
 
 // stuckLetters returns the lasting failures of this node, by group and range.
-func stuckLetters(n *cluster.Node) []leader.LetterFailure {
+func stuckLetters(n *cluster.Node) []queues.LetterFailure {
 	all := slices.DeleteFunc(inside.Of(n).Shares().LetterFailures(),
-		func(f leader.LetterFailure) bool { return time.Since(f.Since) < lettersGrace })
-	slices.SortFunc(all, func(a, b leader.LetterFailure) int {
+		func(f queues.LetterFailure) bool { return time.Since(f.Since) < lettersGrace })
+	slices.SortFunc(all, func(a, b queues.LetterFailure) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), a.Range.Compare(b.Range))
 	})
 	return all
@@ -54,7 +53,7 @@ func stuckLetters(n *cluster.Node) []leader.LetterFailure {
 
 // letterProblems returns one problem for each group whose dead letters this node cannot write.
 func letterProblems(n *cluster.Node, state *fsm.State) (out []adminapi.Problem) {
-	sameGroup := func(a, b leader.LetterFailure) bool { return a.Group == b.Group }
+	sameGroup := func(a, b queues.LetterFailure) bool { return a.Group == b.Group }
 	for _, f := range slices.CompactFunc(stuckLetters(n), sameGroup) {
 		out = append(out, adminapi.Problem{Kind: kind.LettersStuck, Subject: "group " + plain.Text(f.Group),
 			Message: fmt.Sprintf("its dead letters for %s cannot be written: %v", state.RangeName(f.Range), f.Err),
@@ -74,16 +73,16 @@ func refusalProblems(n *cluster.Node, state *fsm.State) (out []adminapi.Problem)
 	for _, g := range inside.Of(groups).Refusals().Recent(state) {
 		p := adminapi.Problem{Kind: kind.GroupType, Subject: "group " + plain.Text(g.ID)}
 		clients := strings.Join(lookup.Convert(g.Clients,
-			func(c refused.Client) string { return fmt.Sprintf("%.80q at %s", c.ID, plain.Text(c.Host)) }), ", ")
+			func(c queues.RefusedClient) string { return fmt.Sprintf("%.80q at %s", c.ID, plain.Text(c.Host)) }), ", ")
 		switch g.Cause {
-		case refused.NotShareGroup:
+		case queues.NotShareGroup:
 			p.Message = "it is a consumer group, and has refused share consumers in the last minute: " + clients
 			p.Hint = "give them another group id. Or, if the id is meant for the queue, stop its other consumers and run " +
 				"vtopctl group delete " + phrase.GroupArgument(g.ID) + ", which drops its offsets and keeps its settings"
-		case refused.NotConsumerGroup:
+		case queues.NotConsumerGroup:
 			p.Message = "it is a share group, and has refused other consumers in the last minute: " + clients
 			p.Hint = "give them another group id, or make them share consumers"
-		case refused.Waits:
+		case queues.Waits:
 			p.Kind = kind.MembersWait
 			p.Message = "share consumers had to wait in the last minute (" + clients + "): " + plain.Line(g.Reason)
 			p.Hint = "they retry without a message until that ends. At a limit for groups, delete unused ones or stop " +

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
-	"github.com/vtop-log/vtop/internal/service/share/backlog"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -43,7 +43,7 @@ func refuseLosingBacklog(o *options, cmd *cobra.Command, id string, in adminapi.
 	ranges := slices.DeleteFunc(g.CommittedDetail, func(p adminapi.GroupOffset) bool {
 		return in.Topic != "" && (in.Topic != p.Topic || in.Range != adminapi.AllRanges && in.Range != p.Range)
 	})
-	if loss := backlog.Loss(g.Config, ranges); loss != "" {
+	if loss := queues.BacklogLoss(g.Config, ranges); loss != "" {
 		return exitf(exitRefused, "%s: nothing was changed; use --force to delete it anyway", loss)
 	}
 	return nil

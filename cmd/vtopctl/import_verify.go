@@ -13,13 +13,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
-	"github.com/vtop-log/vtop/cmd/internal/sourcelogin"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/importverify"
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -61,7 +59,7 @@ func importVerifyCommand(o *options) *cobra.Command {
 	f.StringArrayVar(&v.topics, "topics", []string{".*"}, "compare only these topics: names or regular expressions")
 	f.Var(input.WordsFlag(&v.from), "from", "Kafka addresses of the source (default: those of the import)")
 	f.StringVar(&v.loginFile, "login-file", "",
-		"login for the source (default: the import's, in "+sourcelogin.DefaultDir+")")
+		"login for the source (default: the import's, in "+imports.DefaultLoginDir+")")
 	f.DurationVar(&v.Patience, "patience", 30*time.Second, "how long to wait for a leader, or for the copy to catch up")
 	v.kafka.bind(cmd)
 	completeWords(cmd, "from") // not the names of nodes
@@ -98,17 +96,17 @@ func (v *importVerification) run(o *options, cmd *cobra.Command, name string) er
 	if err := o.print(cmd, out, func(w io.Writer) { drawVerifiedImport(w, out, bad) }); err != nil || out.Equal {
 		return err
 	}
-	return &exitError{exitFailed, source.Refuse("vtopctl import status says why a range is behind. A copy that differs "+
+	return &exitError{exitFailed, imports.Refuse("vtopctl import status says why a range is behind. A copy that differs "+
 		"may have records that the source has lost: save it with vtopctl topic copy before you delete it",
 		"the copy is not shown to equal the source")}
 }
 
 func (v *importVerification) openSource(i adminapi.Import) (err error) {
-	var login source.Login
+	var login imports.Login
 	if v.loginFile != "" {
-		login, err = sourcelogin.Read(v.loginFile)
+		login, err = imports.ReadLogin(v.loginFile)
 	} else if i.Settings.Login != "" {
-		login, err = sourcelogin.In(sourcelogin.DefaultDir)(i.Settings.Login)
+		login, err = imports.LoginsIn(imports.DefaultLoginDir)(i.Settings.Login)
 	}
 	if err != nil {
 		return usagef("--login-file must name the login for the source: %w", err)
@@ -120,7 +118,7 @@ func (v *importVerification) openSource(i adminapi.Import) (err error) {
 		v.from = i.Settings.From
 	}
 	v.Source.ID = i.SourceCluster
-	v.Source.Client, err = source.New(v.from, login.Options())
+	v.Source.Source, err = imports.NewSource(v.from, login.Options())
 	return err
 }
 
@@ -134,7 +132,7 @@ func (v *importVerification) openCopy(o *options, cmd *cobra.Command) error {
 	if err != nil {
 		return notStarted(err)
 	}
-	client, err := source.New(here.Bootstrap, here.Options)
+	client, err := imports.NewSource(here.Bootstrap, here.Options)
 	if err != nil {
 		return err
 	}
@@ -144,9 +142,9 @@ func (v *importVerification) openCopy(o *options, cmd *cobra.Command) error {
 	}
 	if err != nil {
 		client.Close()
-		return &exitError{exitUsage, source.Refuse(v.kafka.connectionHint(), "cannot read the copy: "+err.Error())}
+		return &exitError{exitUsage, imports.Refuse(v.kafka.connectionHint(), "cannot read the copy: "+err.Error())}
 	}
-	v.Copy = importverify.Cluster{Client: client, ID: meta.Cluster}
+	v.Copy = importverify.Cluster{Source: client, ID: meta.Cluster}
 	return nil
 }
 
@@ -160,7 +158,7 @@ func (v *importVerification) choose(ctx context.Context,
 	}
 	meta, err := v.Source.Metadata(ctx)
 	if err = cmp.Or(err, meta.CheckCluster(i.SourceCluster)); err != nil {
-		return nil, nil, source.Explain(err)
+		return nil, nil, imports.Explain(err)
 	}
 	var names []string
 	for _, t := range i.Topics {

@@ -21,8 +21,8 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/jq"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
-	"github.com/vtop-log/vtop/cmd/internal/sourcelogin"
 	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -172,7 +172,7 @@ func (k *kafkaLogin) mechanisms(cmd *cobra.Command) ([]sasl.Mechanism, error) {
 	if err != nil {
 		return nil, err
 	}
-	return sourcelogin.WithPassword(k.user, password, k.mechanism, k.tls), nil
+	return imports.WithPassword(k.user, password, k.mechanism, k.tls), nil
 }
 
 // token reads the file for each login, so that a renewed token is used.

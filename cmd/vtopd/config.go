@@ -17,9 +17,9 @@ import (
 	"github.com/vtop-log/vtop/auth"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/group"
-	"github.com/vtop-log/vtop/cmd/internal/sourcelogin"
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -95,7 +95,7 @@ func defaults() config {
 		listenerSettings:      []string{},
 		kafkaClientAuth:       kafka.ClientAuthNone,
 		logins:                loginSettings{oauth: auth.TokenConfig{PrincipalClaim: "sub"}},
-		importLogins:          sourcelogin.DefaultDir,
+		importLogins:          imports.DefaultLoginDir,
 		logLevel:              "info",
 		logFormat:             "text",
 		metricsMaxGroupSeries: 10_000,

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
-	"github.com/vtop-log/vtop/cmd/internal/configfile"
+	"github.com/vtop-log/vtop/internal/base/configfile"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 

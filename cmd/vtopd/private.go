@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/vtop-log/vtop/cmd/internal/configfile"
+	"github.com/vtop-log/vtop/internal/base/configfile"
 )
 
 // checkPrivateKey applies configfile.CheckPrivate to the key that a flag names.

@@ -26,11 +26,11 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/cmd/internal/cli"
-	"github.com/vtop-log/vtop/cmd/internal/sourcelogin"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/diskreserve"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/plain"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -252,7 +252,7 @@ func (d *daemon) nodeConfig() cluster.Config {
 	backup.Open = d.cfg.storeAt
 	inside.Of(&c).SetBackup(backup)
 	if d.cfg.importLogins != "" {
-		inside.Of(&c).SetImportLogins(sourcelogin.In(d.cfg.importLogins))
+		inside.Of(&c).SetImportLogins(imports.LoginsIn(d.cfg.importLogins))
 	}
 	if d.cfg.allowDrills {
 		inside.Of(&c).AllowDrills()

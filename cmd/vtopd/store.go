@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/vtop-log/vtop/cmd/internal/configfile"
+	"github.com/vtop-log/vtop/internal/base/configfile"
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/service/archive"

@@ -12,7 +12,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -61,7 +60,7 @@ type cursor struct {
 
 	// routed is set with leader, and compared once checkHistory has passed there.
 	routed, compared bool
-	leader           source.Partition
+	leader           imports.SourcePartition
 	retry            wait.Retry
 	// served is when the range last got records. stuck is set while they wait long for a majority.
 	served time.Time
@@ -104,7 +103,7 @@ func (c *cursor) hasValuesBelow(offset vtop.Offset) bool {
 }
 
 // partition returns where the range was last found at the source.
-func (c *cursor) partition() source.Partition {
+func (c *cursor) partition() imports.SourcePartition {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.leader
@@ -140,13 +139,13 @@ func (c *cursor) needsRoute() bool {
 }
 
 // routeTo returns the broker that serves the cursor from now on. err is that of the request for the metadata.
-func (c *cursor) routeTo(t source.Topic, err error) (broker int32, ok bool) {
+func (c *cursor) routeTo(t imports.SourceTopic, err error) (broker int32, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p, noLeader := t.Partition(c.id.Index)
 	err = cmp.Or(err, t.CheckID(c.source.ID), noLeader)
 	if last := c.stored.NextEpoch - 1; err == nil && p.Leader.Epoch >= 0 && p.Leader.Epoch < last {
-		err = source.Refuse("if this lasts, the source has lost its history: "+source.CopyAgain,
+		err = imports.Refuse("if this lasts, the source has lost its history: "+imports.CopyAgain,
 			fmt.Sprintf("the source is at leader epoch %d, but records of epoch %d were copied", p.Leader.Epoch, last))
 	}
 	if err != nil {
@@ -183,7 +182,7 @@ func (c *cursor) next(broker int32) *step {
 		return nil
 	}
 	return &step{cursor: c, served: c.served, compared: c.compared, before: c.stored, after: c.stored,
-		at: source.Position{Partition: c.leader, Offset: end, LastEpoch: c.stored.NextEpoch - 1}}
+		at: imports.FetchPosition{SourcePartition: c.leader, Offset: end, LastEpoch: c.stored.NextEpoch - 1}}
 }
 
 // pause keeps the cursor out of the fetches until its log is committed.
@@ -298,7 +297,7 @@ func (c *cursor) unread(start vtop.Offset) vtop.Offset {
 type step struct {
 	cursor *cursor
 	served time.Time
-	at     source.Position
+	at     imports.FetchPosition
 	// oldSource says that the source may be older than Kafka 3.1. compared is that of the cursor, after the step.
 	oldSource, compared bool
 	// run is appended once the metadata has changed from before to after.
@@ -330,6 +329,6 @@ func (s *step) skipTo(start vtop.Offset) {
 }
 
 func unstorable(at vtop.Offset, err error) error {
-	return source.Refuse("the copy continues once the source has repaired or deleted that batch",
+	return imports.Refuse("the copy continues once the source has repaired or deleted that batch",
 		fmt.Sprintf("cannot copy the batch at offset %d: %v", at, err))
 }

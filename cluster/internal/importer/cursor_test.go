@@ -15,7 +15,6 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -45,7 +44,7 @@ func routed(log *memoryLog, stored fsm.RangeCopy) *cursor {
 	c := newCursor(&fsm.Range{Copy: stored}, "orders", log)
 	c.applied(&fsm.TopicSource{Settings: map[string]string{"cleanup.policy": "compact", "delete.retention.ms": "3600000"}},
 		stored)
-	c.routeTo(source.Topic{Leaders: []source.Leader{{Broker: 1, Epoch: 9}}}, nil)
+	c.routeTo(imports.SourceTopic{Leaders: []imports.SourceLeader{{Broker: 1, Epoch: 9}}}, nil)
 	return c
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/internal/service/imports/cutover"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -68,7 +68,7 @@ func describeMove(st *fsm.State, out *adminapi.Import) {
 	if err := requireMoves(st); err != nil {
 		out.Checked, out.Obstacles = true, reasonsOf([]failure{{"this cluster", err}})
 	} else if move.FinishedAt != 0 && len(out.Topics) == 0 {
-		out.Obstacles, out.WatchedUntil = out.Obstacles[:0], time.UnixMilli(move.FinishedAt).Add(cutover.WatchFor).UTC()
+		out.Obstacles, out.WatchedUntil = out.Obstacles[:0], time.UnixMilli(move.FinishedAt).Add(imports.WatchFor).UTC()
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -14,7 +13,7 @@ import (
 func (s *Service) WatchSettings(settings func() map[string]string) { s.settings.Store(&settings) }
 
 // differences returns notes on what applications may notice after the move of some topics.
-func (s *Service) differences(ctx context.Context, client *source.Client, meta source.Metadata,
+func (s *Service) differences(ctx context.Context, client *imports.Source, meta imports.SourceMetadata,
 	topics []match) (notes []adminapi.Reason) {
 	notes = topicDifferences(topics)
 	if ahead := client.TopicsAhead(ctx, meta, agingTopics(topics)); len(ahead) > 0 {
@@ -24,7 +23,7 @@ func (s *Service) differences(ctx context.Context, client *source.Client, meta s
 	}
 	there, err := client.BrokerSettings(ctx, meta.Brokers[0])
 	if here := s.settings.Load(); err != nil {
-		e := source.Explain(err)
+		e := imports.Explain(err)
 		notes = append(notes, adminapi.Reason{Subject: "brokers", Message: "their limits cannot be compared with this " +
 			"cluster's, because " + e.Message, Hint: e.Hint})
 	} else if here != nil {

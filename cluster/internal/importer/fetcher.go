@@ -15,7 +15,6 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -77,18 +76,18 @@ func (f *fetcher) steps() (steps []*step) {
 	return steps
 }
 
-func (f *fetcher) limits() source.Limits {
+func (f *fetcher) limits() imports.FetchLimits {
 	brokers := max(f.brokers.Load(), 1)
 	bytes := min(max(jobBytes/brokers, leastBytes), mostBytes)
 	if f.Rate > 0 { // about a second of the rate, so that the status stays up to date
 		bytes = int32(min(int64(bytes), f.Rate/int64(brokers)+1))
 	}
-	return source.Limits{Bytes: bytes, PartitionBytes: rangeBytes, Wait: fetchWait}
+	return imports.FetchLimits{Bytes: bytes, PartitionBytes: rangeBytes, Wait: fetchWait}
 }
 
 // round makes one fetch, and returns the bytes of its records.
 func (f *fetcher) round(ctx context.Context, steps []*step) int {
-	positions := make([]source.Position, len(steps))
+	positions := make([]imports.FetchPosition, len(steps))
 	for i, s := range steps {
 		positions[i] = s.at
 	}
@@ -153,14 +152,14 @@ func (f *fetcher) decide(ctx context.Context, s *step, p *kmsg.FetchResponseTopi
 
 // outOfRange finds out on which side of the source's log the position is.
 func (f *fetcher) outOfRange(ctx context.Context, s *step) {
-	start, err := f.client.Offset(ctx, s.at.Partition, source.Start)
+	start, err := f.client.Offset(ctx, s.at.SourcePartition, imports.LogStart)
 	if err == nil && start > s.at.Offset {
 		if s.err = f.checkUnread(s, start); s.err == nil {
 			s.skipTo(start)
 		}
 		return
 	}
-	end, endErr := f.client.Offset(ctx, s.at.Partition, source.End)
+	end, endErr := f.client.Offset(ctx, s.at.SourcePartition, imports.LogEnd)
 	if s.err = cmp.Or(err, endErr, s.err); endErr == nil && end < s.at.Offset {
 		s.stopAtLoss(end)
 	} else if err == nil && endErr == nil && s.at.LastEpoch >= 0 {
@@ -177,7 +176,7 @@ func (f *fetcher) checkUnread(s *step, start vtop.Offset) error {
 	if offset >= start || f.SkipMissed || s.before.Version == 0 || s.before.SkippedTo >= start {
 		return nil
 	}
-	return source.Refuse(fmt.Sprintf("to accept such losses, run vtopctl import start %s --skip-missed", f.Name),
+	return imports.Refuse(fmt.Sprintf("to accept such losses, run vtopctl import start %s --skip-missed", f.Name),
 		fmt.Sprintf("the source has deleted the offsets %d to %d before their copy, and group %s has not read them",
 			s.at.Offset, start-1, group))
 }

@@ -11,8 +11,6 @@ import (
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/internal/service/imports/cutover"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -30,25 +28,25 @@ func (s *Service) Finish(ctx context.Context, req adminapi.FinishRequest,
 		return nil, err
 	}
 	if f.isDone(st) {
-		return cutover.Finished(st, req), nil
+		return imports.Finished(st, req), nil
 	}
 	reported := progress()
-	var before, now *source.View
+	var before, now *imports.View
 	client, err := s.reach(ctx, f.imported)
 	if err == nil {
 		defer client.Close()
-		before, now, err = viewTwice(ctx, client, cutover.QueryOf(st, f.imported), func(first *source.View) {
+		before, now, err = viewTwice(ctx, client, imports.QueryOf(st, f.imported), func(first *imports.View) {
 			reported = progress()
-			f.checkTopics(ctx, client, first.Metadata)
+			f.checkTopics(ctx, client, first.SourceMetadata)
 		})
 	}
 	if st = s.cfg.Machine.State(); err != nil {
 		f.failures = []failure{{"the import", err}}
 	}
 	if f.isDone(st) {
-		return cutover.Finished(st, req), nil
+		return imports.Finished(st, req), nil
 	}
-	check := cutover.New(st, f.imported, f.topics(st), before, now)
+	check := imports.NewCutover(st, f.imported, f.topics(st), before, now)
 	for _, failed := range f.failures {
 		check.Refuse(failed.subject, failed.err)
 	}
@@ -89,14 +87,14 @@ func (f *finish) parse(st *fsm.State) (err error) {
 		names = append(names, t.Name)
 	}
 	if unused := f.selection.Unused(names); err == nil && len(unused) > 0 {
-		return source.Refuse("vtopctl import status lists the copies, and their imports",
+		return imports.Refuse("vtopctl import status lists the copies, and their imports",
 			"no copy matches "+phrase.SomeOf(unused))
 	}
 	return err
 }
 
 func (f *finish) topics(st *fsm.State) []*fsm.Topic {
-	return slices.DeleteFunc(cutover.Closed(st, f.req.Import), func(t *fsm.Topic) bool { return !f.selection.Has(t.Name) })
+	return slices.DeleteFunc(imports.ClosedTopics(st, f.req.Import), func(t *fsm.Topic) bool { return !f.selection.Has(t.Name) })
 }
 
 // isDone reports whether an earlier request has done everything. Its answer may have been lost.
@@ -109,7 +107,7 @@ func (f *finish) isDone(st *fsm.State) bool {
 }
 
 // checkTopics finds what a view does not show: changed or different settings, and topics that the login may not see.
-func (f *finish) checkTopics(ctx context.Context, client *source.Client, meta source.Metadata) {
+func (f *finish) checkTopics(ctx context.Context, client *imports.Source, meta imports.SourceMetadata) {
 	st := f.cfg.Machine.State()
 	found, err := matchTopics(ctx, client, meta, st, f.imported)
 	if err != nil {
@@ -117,7 +115,7 @@ func (f *finish) checkTopics(ctx context.Context, client *source.Client, meta so
 	}
 	for _, m := range found {
 		if m.err == nil && m.here != nil && len(m.command(st, f.imported).Set) > 0 {
-			m.err = source.Refuse("try again", "its new settings are not copied yet")
+			m.err = imports.Refuse("try again", "its new settings are not copied yet")
 		}
 		if m.err != nil && f.selection.Has(m.Name) {
 			f.failures = append(f.failures, failure{m.Name, m.err})
@@ -126,14 +124,14 @@ func (f *finish) checkTopics(ctx context.Context, client *source.Client, meta so
 	f.notes = f.differences(ctx, client, meta,
 		slices.DeleteFunc(found, func(m match) bool { return m.err != nil || !f.selection.Has(m.Name) }))
 	sizes, _ := client.Sizes(ctx) // some services don't offer the request
-	selected := cutover.Uncopied(st, f.imported, f.req.Topics, maps.Keys(sizes))
+	selected := imports.Uncopied(st, f.imported, f.req.Topics, maps.Keys(sizes))
 	f.failures = append(f.failures, hiddenTopics(meta, selected)...)
 }
 
-func hiddenTopics(meta source.Metadata, onDisks []string) (failures []failure) {
+func hiddenTopics(meta imports.SourceMetadata, onDisks []string) (failures []failure) {
 	for _, name := range onDisks {
 		if _, listed := meta.Topics[name]; !listed {
-			failures = append(failures, failure{name, source.Refuse("at the source, allow the login's user Read and "+
+			failures = append(failures, failure{name, imports.Refuse("at the source, allow the login's user Read and "+
 				"DescribeConfigs on it, or leave it out with vtopctl import start --exclude",
 				"the topic is selected, but the source hides it from the login")})
 		}

@@ -29,7 +29,7 @@ func (f *fetcher) checkHistory(ctx context.Context, s *step) error {
 	if err != nil || !found {
 		return err
 	}
-	run, _, err := readAt(ctx, f.client, s.at.Partition, last.Offset, 1)
+	run, _, err := readAt(ctx, f.client, s.at.SourcePartition, last.Offset, 1)
 	if errors.Is(err, errNoRecords) || errors.Is(err, vtop.ErrCorruptBatch) { // it proves nothing, and is copied already
 		return nil
 	} else if err != nil {

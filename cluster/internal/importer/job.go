@@ -16,7 +16,6 @@ import (
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -30,10 +29,10 @@ const (
 type job struct {
 	*fsm.Import
 	service *Service
-	login   source.Login
+	login   imports.Login
 	// blocked says why the job does nothing. Without it, client is set.
 	blocked, loginErr error
-	client            *source.Client
+	client            *imports.Source
 	throttle          *budget.Throttle
 	search            search
 	watch             watch
@@ -45,7 +44,7 @@ type job struct {
 	brokers atomic.Int32
 }
 
-func newJob(s *Service, i *fsm.Import, login source.Login, loginErr error) *job {
+func newJob(s *Service, i *fsm.Import, login imports.Login, loginErr error) *job {
 	j := &job{Import: i, service: s, login: login, loginErr: loginErr, blocked: loginErr, throttle: s.budget.Throttle}
 	j.search.job, j.watch.job = j, j
 	j.cursors.Store(&map[vtop.Range]*cursor{})
@@ -56,19 +55,19 @@ func newJob(s *Service, i *fsm.Import, login source.Login, loginErr error) *job 
 		j.blocked = paused(i)
 	}
 	if j.blocked == nil {
-		j.client, j.blocked = source.New(i.Brokers, login.Options())
+		j.client, j.blocked = imports.NewSource(i.Brokers, login.Options())
 	}
 	return j
 }
 
 func paused(i *fsm.Import) error {
-	return source.Refuse(fmt.Sprintf("run vtopctl import start %s to continue. If clients have written to its topics "+
+	return imports.Refuse(fmt.Sprintf("run vtopctl import start %s to continue. If clients have written to its topics "+
 		"here, run vtopctl import finish %[1]s --force", i.Name),
 		"the import is paused, because the recovery of the metadata may have lost its end")
 }
 
 // has reports whether newJob got the same arguments.
-func (j *job) has(i *fsm.Import, login source.Login, loginErr error) bool {
+func (j *job) has(i *fsm.Import, login imports.Login, loginErr error) bool {
 	return j.Import == i && j.login.Digest == login.Digest && fmt.Sprint(j.loginErr) == fmt.Sprint(loginErr)
 }
 

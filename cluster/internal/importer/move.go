@@ -10,15 +10,14 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/internal/service/imports/cutover"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
 
 func requireMoves(st *fsm.State) error {
 	if err := feature.Require(feature.ImportMoves, st.Cluster().Level, "the move of clients"); err != nil {
-		return source.Refuse("", err.Error())
+		return imports.Refuse("", err.Error())
 	}
 	return nil
 }
@@ -32,10 +31,10 @@ func findImport(st *fsm.State, name string) (*fsm.Import, error) {
 }
 
 // reach returns a client of an import's source.
-func (s *Service) reach(ctx context.Context, i *fsm.Import) (*source.Client, error) {
+func (s *Service) reach(ctx context.Context, i *fsm.Import) (*imports.Source, error) {
 	switch {
 	case i.Name == "":
-		return nil, source.Refuse("if the source still runs, continue them with vtopctl import start",
+		return nil, imports.Refuse("if the source still runs, continue them with vtopctl import start",
 			"no import continues these copies")
 	case i.Paused:
 		return nil, paused(i)
@@ -49,13 +48,13 @@ func (s *Service) reach(ctx context.Context, i *fsm.Import) (*source.Client, err
 	return client, err
 }
 
-// viewTwice returns two views that are cutover.Quiet apart, or an error and none.
-func viewTwice(ctx context.Context, client *source.Client, q source.Query, between func(*source.View)) (before,
-	now *source.View, err error) {
+// viewTwice returns two views that are imports.Quiet apart, or an error and none.
+func viewTwice(ctx context.Context, client *imports.Source, q imports.Query, between func(*imports.View)) (before,
+	now *imports.View, err error) {
 	if before, err = client.View(ctx, q); err != nil {
 		return nil, nil, err
 	}
-	if err := wait.Sleep(ctx, cutover.Quiet); err != nil {
+	if err := wait.Sleep(ctx, imports.Quiet); err != nil {
 		return nil, nil, err
 	}
 	between(before)
@@ -73,16 +72,16 @@ func (s *Service) MoveGroups(ctx context.Context, req adminapi.MoveGroupsRequest
 	if err = cmp.Or(requireMoves(st), err, checkMoveRequest(st, req)); err != nil {
 		return nil, err
 	}
-	q := cutover.QueryOf(st, i)
+	q := imports.QueryOf(st, i)
 	q.Groups, q.AllGroups = req.Groups, false
-	var before, now *source.View
+	var before, now *imports.View
 	client, err := s.reach(ctx, i)
 	if err == nil {
 		defer client.Close()
-		before, now, err = viewTwice(ctx, client, q, func(*source.View) {})
+		before, now, err = viewTwice(ctx, client, q, func(*imports.View) {})
 	}
 	st = s.cfg.Machine.State()
-	check := cutover.New(st, i, cutover.Closed(st, i.Name), before, now)
+	check := imports.NewCutover(st, i, imports.ClosedTopics(st, i.Name), before, now)
 	if err != nil {
 		check.Refuse("the import", err)
 	}
@@ -96,8 +95,8 @@ func checkMoveRequest(st *fsm.State, req adminapi.MoveGroupsRequest) error {
 		return adminapi.Errorf(adminapi.CodeInvalid, "the name of a group is missing")
 	case !slices.Contains([]string{"", adminapi.KeepHere, adminapi.KeepSource}, req.Keep):
 		return adminapi.Errorf(adminapi.CodeInvalid, "--keep %q: want here or source", req.Keep)
-	case len(cutover.Closed(st, req.Name)) == 0:
-		return source.Refuse("all groups have moved with their topics; vtopctl group offsets reset changes a position",
+	case len(imports.ClosedTopics(st, req.Name)) == 0:
+		return imports.Refuse("all groups have moved with their topics; vtopctl group offsets reset changes a position",
 			"the import has no closed topics")
 	}
 	return nil
@@ -109,7 +108,7 @@ func (s *Service) decide(ctx context.Context, cmd fsm.Command, out *adminapi.Imp
 		return nil
 	}
 	if _, err := fsm.Encode(cmd); err != nil {
-		return source.Refuse("if it is too large, name fewer groups or --topics at a time", err.Error())
+		return imports.Refuse("if it is too large, name fewer groups or --topics at a time", err.Error())
 	}
 	if dryRun {
 		return try(s.cfg.Machine.State(), cmd)

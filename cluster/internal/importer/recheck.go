@@ -11,7 +11,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -37,7 +36,7 @@ type firstCopy struct {
 // recheck searches the doubted copies for stale values, one range at a time. It has connections of its own, because on
 // those of the job each read would wait behind a fetch that waits for new records.
 func (j *job) recheck(ctx context.Context) {
-	client, err := source.New(j.Brokers, j.login.Options())
+	client, err := imports.NewSource(j.Brokers, j.login.Options())
 	if err != nil { // the job has got its client from the same arguments
 		return
 	}
@@ -88,7 +87,7 @@ func (c *cursor) rechecked(restarts int, stale vtop.Offset, err error) {
 // rangeReader reads a range again, in both clusters.
 type rangeReader struct {
 	*job
-	client *source.Client
+	client *imports.Source
 	cursor *cursor
 }
 
@@ -99,8 +98,8 @@ const (
 )
 
 var (
-	errNoRecords = source.Refuse("check the brokers of both clusters", "a second read of the range returns no records")
-	errThrottled = source.Refuse("raise the source's quota for the client "+imports.ClientID,
+	errNoRecords = imports.Refuse("check the brokers of both clusters", "a second read of the range returns no records")
+	errThrottled = imports.Refuse("raise the source's quota for the client "+imports.ClientID,
 		"the source's quota holds back a second read of the range")
 )
 
@@ -131,13 +130,13 @@ func (r rangeReader) readCopy(ctx context.Context, from vtop.Offset) (imports.Ru
 }
 
 func (r rangeReader) catchUp(ctx context.Context) (start, end vtop.Offset, err error) {
-	if start, err = r.client.Offset(ctx, r.cursor.partition(), source.Start); err != nil {
+	if start, err = r.client.Offset(ctx, r.cursor.partition(), imports.LogStart); err != nil {
 		return 0, 0, err
 	}
-	end, err = r.client.Offset(ctx, r.cursor.partition(), source.LastStable)
+	end, err = r.client.Offset(ctx, r.cursor.partition(), imports.LastStable)
 	for err == nil && r.cursor.log.Committed() < end {
 		if err = wait.Sleep(ctx, routeEvery); !r.isCurrent() || !r.cursor.needsRecheck() {
-			err = source.Refuse("see the range's other errors", "the copy does not advance")
+			err = imports.Refuse("see the range's other errors", "the copy does not advance")
 		}
 	}
 	return start, end, err
@@ -145,7 +144,7 @@ func (r rangeReader) catchUp(ctx context.Context) (start, end vtop.Offset, err e
 
 // readAt is an imports.Reader for a source. It also returns the bytes of the response. It waits for a quota, which the
 // fetches of the copy would otherwise always use up.
-func readAt(ctx context.Context, client *source.Client, p source.Partition, from vtop.Offset,
+func readAt(ctx context.Context, client *imports.Source, p imports.SourcePartition, from vtop.Offset,
 	bytes int32) (imports.Run, int, error) {
 	for began := time.Now(); ; {
 		run, got, err := readOnce(ctx, client, p, from, bytes)
@@ -155,10 +154,10 @@ func readAt(ctx context.Context, client *source.Client, p source.Partition, from
 	}
 }
 
-func readOnce(ctx context.Context, client *source.Client, p source.Partition, from vtop.Offset,
+func readOnce(ctx context.Context, client *imports.Source, p imports.SourcePartition, from vtop.Offset,
 	bytes int32) (imports.Run, int, error) {
-	got, err := client.Fetch(ctx, p.Leader.Broker, []source.Position{{Partition: p, Offset: from, LastEpoch: -1}},
-		source.Limits{Bytes: bytes, PartitionBytes: bytes, Wait: fetchWait})
+	got, err := client.Fetch(ctx, p.Leader.Broker, []imports.FetchPosition{{SourcePartition: p, Offset: from, LastEpoch: -1}},
+		imports.FetchLimits{Bytes: bytes, PartitionBytes: bytes, Wait: fetchWait})
 	if err != nil {
 		return imports.Run{}, 0, err
 	}
@@ -169,7 +168,7 @@ func readOnce(ctx context.Context, client *source.Client, p source.Partition, fr
 		run, err = imports.Convert(ctx, from, part)
 	}
 	if errors.Is(err, kerr.OffsetOutOfRange) {
-		if start, startErr := client.Offset(ctx, p, source.Start); startErr == nil && start > from {
+		if start, startErr := client.Offset(ctx, p, imports.LogStart); startErr == nil && start > from {
 			return imports.Run{End: start}, 0, nil
 		}
 	}

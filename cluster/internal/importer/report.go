@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/plain"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -36,7 +36,7 @@ type failure struct {
 func reasonsOf(failures []failure) (out []adminapi.Reason) {
 	subjects := map[string][]string{}
 	for _, f := range failures {
-		e := source.Explain(f.err)
+		e := imports.Explain(f.err)
 		if subjects[e.Hint] == nil {
 			out = append(out, adminapi.Reason{Message: e.Message, Hint: e.Hint})
 		}
@@ -63,7 +63,7 @@ func (c *cursor) report(now time.Time) (adminapi.ImportedRange, error) {
 	}
 	lasting, err := c.obstacleLocked(now)
 	if err != nil {
-		out.Error = source.Explain(err).Message
+		out.Error = imports.Explain(err).Message
 	}
 	if !lasting {
 		return out, nil
@@ -71,10 +71,10 @@ func (c *cursor) report(now time.Time) (adminapi.ImportedRange, error) {
 	return out, err
 }
 
-var errRechecking = source.Refuse("", "the first copy is being checked for tombstones that have vanished at the source")
+var errRechecking = imports.Refuse("", "the first copy is being checked for tombstones that have vanished at the source")
 
 func stopped(c fsm.RangeCopy) error {
-	return source.Refuse("the range cannot continue: "+source.CopyAgain, c.Stopped)
+	return imports.Refuse("the range cannot continue: "+imports.CopyAgain, c.Stopped)
 }
 
 func (c *cursor) obstacleLocked(now time.Time) (lasting bool, _ error) {
@@ -90,10 +90,10 @@ func (c *cursor) obstacleLocked(now time.Time) (lasting bool, _ error) {
 	case still < errorGrace:
 		return false, nil
 	case c.sourceStable < c.sourceEnd && c.log.End() >= c.sourceStable:
-		return still >= transactionGrace, source.Refuse("let its producer end it, or find and abort it at the source with "+
+		return still >= transactionGrace, imports.Refuse("let its producer end it, or find and abort it at the source with "+
 			"kafka-transactions", fmt.Sprintf("an open transaction at offset %d holds the copy back", c.sourceStable))
 	default:
-		return still >= silenceGrace, source.Refuse("check the source's brokers, and its quota for the client vtop-import",
+		return still >= silenceGrace, imports.Refuse("check the source's brokers, and its quota for the client vtop-import",
 			fmt.Sprintf("the source has returned nothing at offset %d for %s", c.log.End(), phrase.Roughly(still)))
 	}
 }
@@ -123,7 +123,7 @@ func (j *job) report(searchSince time.Time) adminapi.LocalImport {
 	}
 	if last := j.watch.last.Load(); last != nil {
 		if out.Checked, out.Obstacles = true, last.obstacles; last.unwatched != nil {
-			out.Unwatched = source.Explain(last.unwatched).Message
+			out.Unwatched = imports.Explain(last.unwatched).Message
 		}
 	}
 	out.Problems = reasonsOf(failures)

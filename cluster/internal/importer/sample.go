@@ -14,7 +14,6 @@ import (
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
 )
 
 const (
@@ -25,13 +24,13 @@ const (
 
 // sample is the result of reading the first batch of a partition.
 type sample struct {
-	at              source.Position
+	at              imports.FetchPosition
 	read, converted bool
 	err             error
 }
 
 // readSamples converts the first batch of each partition, so that the plan has what would stop a copy at its start.
-func (v *survey) readSamples(ctx context.Context, view *source.View) {
+func (v *survey) readSamples(ctx context.Context, view *imports.View) {
 	ctx, cancel := context.WithTimeout(ctx, sampleTime)
 	defer cancel()
 	var all []*sample
@@ -39,9 +38,9 @@ func (v *survey) readSamples(ctx context.Context, view *source.View) {
 	for _, m := range v.found {
 		for i := 0; m.err == nil && i < len(m.Leaders); i++ {
 			p, err := view.Topics[m.Name].Partition(int32(i))
-			ends := view.EndsOf(source.Range{Topic: m.Name, Index: int32(i)})
+			ends := view.EndsOf(imports.SourceRange{Topic: m.Name, Index: int32(i)})
 			p.Topic, p.Index = m.Name, int32(i)
-			s := &sample{at: source.Position{Partition: p, Offset: ends.Start, LastEpoch: -1}, err: cmp.Or(err, ends.Err),
+			s := &sample{at: imports.FetchPosition{SourcePartition: p, Offset: ends.Start, LastEpoch: -1}, err: cmp.Or(err, ends.Err),
 				read: ends.Start >= ends.Stable}
 			all, led[p.Leader.Broker] = append(all, s), append(led[p.Leader.Broker], s)
 		}
@@ -56,15 +55,15 @@ func (v *survey) readSamples(ctx context.Context, view *source.View) {
 }
 
 // fetchSamples moves the first partition to the end after each fetch, because only the first may exceed the limits.
-func fetchSamples(ctx context.Context, client *source.Client, broker int32, due []*sample) {
+func fetchSamples(ctx context.Context, client *imports.Source, broker int32, due []*sample) {
 	done := func(s *sample) bool { return s.read || s.err != nil }
 	for due = slices.DeleteFunc(due, done); len(due) > 0; {
-		positions := make([]source.Position, len(due))
+		positions := make([]imports.FetchPosition, len(due))
 		for i, s := range due {
 			positions[i] = s.at
 		}
 		got, err := client.Fetch(ctx, broker, positions,
-			source.Limits{Bytes: sampleBytes * samplesAtOnce, PartitionBytes: sampleBytes, Wait: fetchWait})
+			imports.FetchLimits{Bytes: sampleBytes * samplesAtOnce, PartitionBytes: sampleBytes, Wait: fetchWait})
 		if ctx.Err() != nil {
 			return
 		}
@@ -77,9 +76,9 @@ func fetchSamples(ctx context.Context, client *source.Client, broker int32, due 
 	}
 }
 
-func (s *sample) take(ctx context.Context, client *source.Client, p *kmsg.FetchResponseTopicPartition) {
+func (s *sample) take(ctx context.Context, client *imports.Source, p *kmsg.FetchResponseTopicPartition) {
 	if s.err = kerr.ErrorForCode(p.ErrorCode); errors.Is(s.err, kerr.OffsetOutOfRange) { // retention was faster
-		s.at.Offset, s.err = client.Offset(ctx, s.at.Partition, source.Start)
+		s.at.Offset, s.err = client.Offset(ctx, s.at.SourcePartition, imports.LogStart)
 	} else if s.err == nil {
 		run, err := imports.Convert(ctx, s.at.Offset, p)
 		s.read, s.converted = run.End > s.at.Offset || int64(s.at.Offset) >= p.LastStableOffset, run.Converted
@@ -92,7 +91,7 @@ func (s *sample) take(ctx context.Context, client *source.Client, p *kmsg.FetchR
 func (v *survey) reportSamples(all []*sample) {
 	var unread, old []string
 	for _, s := range all {
-		name := source.Range{Topic: s.at.Topic, Index: s.at.Index}.String()
+		name := imports.SourceRange{Topic: s.at.Topic, Index: s.at.Index}.String()
 		if v.refuse(name, s.err); s.err == nil && !s.read {
 			unread = append(unread, name)
 		} else if s.converted {

@@ -13,8 +13,6 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/internal/service/imports/cutover"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -73,7 +71,7 @@ func (s *searched) problems(routing uint64) (lasting []failure, complete bool) {
 
 func (s *search) once(ctx context.Context) (failures []failure) {
 	j := s.job
-	if st := j.state(); inside.Of(st).Moves().Of(j.Name).FinishedAt != 0 && len(cutover.Closed(st, j.Name)) == 0 {
+	if st := j.state(); inside.Of(st).Moves().Of(j.Name).FinishedAt != 0 && len(imports.ClosedTopics(st, j.Name)) == 0 {
 		return nil
 	}
 	meta, err := j.client.Metadata(ctx)
@@ -97,7 +95,7 @@ func (s *search) once(ctx context.Context) (failures []failure) {
 
 // match is a topic of the source that an import copies, unless err is set.
 type match struct {
-	source.Topic
+	imports.SourceTopic
 	settings map[string]string
 	// here is nil until the topic is created.
 	here *fsm.Topic
@@ -105,7 +103,7 @@ type match struct {
 }
 
 // matchTopics returns the selected topics that were not opened, and those from an earlier selection, by name.
-func matchTopics(ctx context.Context, client *source.Client, meta source.Metadata, st *fsm.State,
+func matchTopics(ctx context.Context, client *imports.Source, meta imports.SourceMetadata, st *fsm.State,
 	i *fsm.Import) (found []match, _ error) {
 	selection, err := imports.Select(i.Topics, i.Exclude)
 	if err != nil {
@@ -121,10 +119,10 @@ func matchTopics(ctx context.Context, client *source.Client, meta source.Metadat
 		return nil, err
 	}
 	for _, name := range names {
-		m := match{Topic: meta.Topics[name]}
+		m := match{SourceTopic: meta.Topics[name]}
 		m.here, _ = st.TopicByName(name)
 		if m.settings, err = imports.SourceSettings(described[name].Values); err != nil {
-			err = source.Refuse("change the setting at the source, or leave the topic out with --exclude", err.Error())
+			err = imports.Refuse("change the setting at the source, or leave the topic out with --exclude", err.Error())
 		}
 		m.err = cmp.Or(m.Err, m.checkName(i), described[name].Err, err)
 		found = append(found, m)
@@ -140,9 +138,9 @@ func (m match) checkName(i *fsm.Import) error {
 	const leaveOut = "leave it out with vtopctl import start --exclude"
 	switch from := m.here.Source; {
 	case from == nil || from.Cluster != i.Cluster || from.Name != m.Name:
-		return source.Refuse(leaveOut+", or delete it in this cluster", "this cluster has another topic with that name")
+		return imports.Refuse(leaveOut+", or delete it in this cluster", "this cluster has another topic with that name")
 	case from.Import != "" && from.Import != i.Name:
-		return source.Refuse(leaveOut, fmt.Sprintf("import %s copies the topic already", from.Import))
+		return imports.Refuse(leaveOut, fmt.Sprintf("import %s copies the topic already", from.Import))
 	default:
 		return m.CheckID(from.ID)
 	}

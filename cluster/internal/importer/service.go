@@ -25,7 +25,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -57,7 +57,7 @@ type Config struct {
 	// Pressure is the client load, from 0 to 100.
 	Pressure func() int
 	// Logins is optional.
-	Logins source.Logins
+	Logins imports.Logins
 	Log    hclog.Logger
 }
 
@@ -161,17 +161,17 @@ func (s *Service) updateJobs(ctx context.Context) {
 	s.jobs = jobs
 }
 
-func (s *Service) login(name string) (source.Login, error) {
+func (s *Service) login(name string) (imports.Login, error) {
 	const hint = "every node needs the file NAME.toml in its --import-logins; vtopctl import start --help shows one"
 	if name == "" {
-		return source.Login{}, nil
+		return imports.Login{}, nil
 	}
 	if s.cfg.Logins == nil {
-		return source.Login{}, source.Refuse(hint, "the node has no logins")
+		return imports.Login{}, imports.Refuse(hint, "the node has no logins")
 	}
 	login, err := s.cfg.Logins(name)
 	if err != nil {
-		return source.Login{}, source.Refuse(hint, "cannot use the login: "+err.Error())
+		return imports.Login{}, imports.Refuse(hint, "cannot use the login: "+err.Error())
 	}
 	return login, nil
 }
@@ -189,6 +189,6 @@ func (s *Service) propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, er
 
 // failedHere explains an error of this cluster.
 func failedHere(action string, err error) error {
-	return source.Refuse("vtopctl status shows what this cluster needs; the import then continues",
+	return imports.Refuse("vtopctl status shows what this cluster needs; the import then continues",
 		"cannot "+action+": "+err.Error())
 }

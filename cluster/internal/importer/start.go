@@ -19,32 +19,31 @@ import (
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/registrytopic"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // connect returns a client of a source, and all its topics.
-func (s *Service) connect(ctx context.Context, from adminapi.ImportSource) (*source.Client, source.Metadata, error) {
+func (s *Service) connect(ctx context.Context, from adminapi.ImportSource) (*imports.Source, imports.SourceMetadata, error) {
 	if len(from.From) == 0 { // the library would choose one
-		return nil, source.Metadata{}, adminapi.Errorf(adminapi.CodeInvalid, "--from is empty: want HOST:PORT")
+		return nil, imports.SourceMetadata{}, adminapi.Errorf(adminapi.CodeInvalid, "--from is empty: want HOST:PORT")
 	}
 	login, err := s.login(from.Login)
 	if err != nil {
-		return nil, source.Metadata{}, err
+		return nil, imports.SourceMetadata{}, err
 	}
-	client, err := source.New(from.From, login.Options())
+	client, err := imports.NewSource(from.From, login.Options())
 	if err != nil {
-		return nil, source.Metadata{}, adminapi.Errorf(adminapi.CodeInvalid, "--from: %v", err)
+		return nil, imports.SourceMetadata{}, adminapi.Errorf(adminapi.CodeInvalid, "--from: %v", err)
 	}
 	meta, err := client.Metadata(ctx)
 	if meta.Cluster == s.cfg.Machine.State().Cluster().ID.String() {
-		err = source.Refuse("--from takes the source, and --endpoint the cluster that gets the copy",
+		err = imports.Refuse("--from takes the source, and --endpoint the cluster that gets the copy",
 			"the addresses belong to this cluster")
 	}
 	if err != nil {
 		client.Close()
-		return nil, meta, source.Explain(err)
+		return nil, meta, imports.Explain(err)
 	}
 	return client, meta, nil
 }
@@ -64,7 +63,7 @@ func (s *Service) Plan(ctx context.Context,
 	req adminapi.ImportRequest) (*fsm.StartImport, *adminapi.ImportStart, error) {
 	st := s.cfg.Machine.State()
 	if err := feature.Require(feature.Imports, st.Cluster().Level, "an import"); err != nil {
-		return nil, nil, source.Refuse("", err.Error())
+		return nil, nil, imports.Refuse("", err.Error())
 	}
 	selection, err := imports.Select(req.Topics, req.Exclude)
 	if err = cmp.Or(checkRequest(req), err); err != nil {
@@ -85,7 +84,7 @@ func (s *Service) Plan(ctx context.Context,
 		SourceCluster: meta.Cluster, DryRun: req.DryRun, NewTopics: []string{}, ContinuedTopics: []string{},
 		Notes: []string{}}}
 	if err := p.find(ctx, client, &cmd.Import); err != nil {
-		return nil, nil, source.Explain(err)
+		return nil, nil, imports.Explain(err)
 	}
 	err = p.describe()
 	cmd.Resume = inside.Of(st).Moves().Of(req.Name).FinishedAt != 0 && len(p.found) > 0
@@ -106,14 +105,14 @@ func checkRequest(req adminapi.ImportRequest) error {
 type plan struct {
 	st        *fsm.State
 	selection imports.Selection
-	meta      source.Metadata
+	meta      imports.SourceMetadata
 	found     []match
 	out       *adminapi.ImportStart
 }
 
 func (p *plan) note(text string) { p.out.Notes = append(p.out.Notes, text) }
 
-func (p *plan) find(ctx context.Context, client *source.Client, i *fsm.Import) (err error) {
+func (p *plan) find(ctx context.Context, client *imports.Source, i *fsm.Import) (err error) {
 	if p.found, err = matchTopics(ctx, client, p.meta, p.st, i); err != nil {
 		return err
 	}
@@ -121,15 +120,15 @@ func (p *plan) find(ctx context.Context, client *source.Client, i *fsm.Import) (
 }
 
 // tryFetch finds the topics that the login may see, but not read. Any broker checks that, before it looks at an offset.
-func (p *plan) tryFetch(ctx context.Context, client *source.Client) (err error) {
-	var positions []source.Position
+func (p *plan) tryFetch(ctx context.Context, client *imports.Source) (err error) {
+	var positions []imports.FetchPosition
 	for _, m := range p.found {
-		positions = append(positions, source.Position{Offset: math.MaxInt64, LastEpoch: -1,
-			Partition: source.Partition{Topic: m.Name, ID: m.ID, Leader: source.Leader{Epoch: -1}}})
+		positions = append(positions, imports.FetchPosition{Offset: math.MaxInt64, LastEpoch: -1,
+			SourcePartition: imports.SourcePartition{Topic: m.Name, ID: m.ID, Leader: imports.SourceLeader{Epoch: -1}}})
 	}
-	var got source.Fetched
+	var got imports.Fetched
 	for _, broker := range p.meta.Brokers[:min(len(p.meta.Brokers), 3)] { // one may have just failed
-		if got, err = client.Fetch(ctx, broker, positions, source.Limits{Bytes: 1, PartitionBytes: 1}); err == nil {
+		if got, err = client.Fetch(ctx, broker, positions, imports.FetchLimits{Bytes: 1, PartitionBytes: 1}); err == nil {
 			break
 		}
 	}
@@ -184,7 +183,7 @@ func (p *plan) sortOut() (failures []failure) {
 		p.note("topics that have had their cut-over are not copied again: " + phrase.SomeOf(opened) + ". For that, " +
 			"cancel the import and delete them here")
 	} else if len(p.found)+len(failures) == 0 {
-		failures = []failure{{"--topics", source.Refuse("change --topics or --exclude",
+		failures = []failure{{"--topics", imports.Refuse("change --topics or --exclude",
 			"all topics that match are excluded or internal")}}
 	}
 	return failures
@@ -194,14 +193,14 @@ func (p *plan) describe() error {
 	_, running := inside.Of(p.st).Import(p.out.Name)
 	for _, r := range reasonsOf(p.sortOut()) {
 		if !running {
-			return source.Refuse(r.Hint, r.Subject+": "+r.Message)
+			return imports.Refuse(r.Hint, r.Subject+": "+r.Message)
 		}
 		p.note(r.Subject + ": " + r.Message + "; " + r.Hint)
 	}
 	return nil
 }
 
-var errNoMatch = source.Refuse("a pattern must match the complete name, as in 'orders-.*'. The source also hides the "+
+var errNoMatch = imports.Refuse("a pattern must match the complete name, as in 'orders-.*'. The source also hides the "+
 	"topics for which the login's user lacks Read", "the source lists no such topic")
 
 // Cancel ends an import, and returns its topics.

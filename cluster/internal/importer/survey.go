@@ -13,8 +13,6 @@ import (
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/internal/service/imports/cutover"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -41,7 +39,7 @@ func (s *Service) Survey(ctx context.Context, req adminapi.ImportSettings) (*adm
 	}
 	for _, step := range []func(context.Context) error{v.topics, v.clients} {
 		if err := step(ctx); err != nil {
-			return nil, source.Explain(err)
+			return nil, imports.Explain(err)
 		}
 	}
 	v.rules(ctx, "ACL", "copy-acls", ACLs)
@@ -55,7 +53,7 @@ func (s *Service) Survey(ctx context.Context, req adminapi.ImportSettings) (*adm
 // survey is one run of Survey.
 type survey struct {
 	plan
-	client   *source.Client
+	client   *imports.Source
 	imported *fsm.Import
 	failures []failure
 	result   *adminapi.ImportPlan
@@ -66,7 +64,7 @@ func (v *survey) remark(subject, message, hint string) {
 }
 
 func (v *survey) remarkOn(subject string, err error) {
-	e := source.Explain(err)
+	e := imports.Explain(err)
 	v.remark(subject, e.Message, e.Hint)
 }
 
@@ -86,7 +84,7 @@ func (v *survey) topics(ctx context.Context) error {
 		v.remark("topics", note, "")
 	}
 	sizes, err := v.client.Sizes(ctx)
-	v.failures = append(v.failures, hiddenTopics(v.meta, cutover.Uncopied(v.st, v.imported, "", maps.Keys(sizes)))...)
+	v.failures = append(v.failures, hiddenTopics(v.meta, imports.Uncopied(v.st, v.imported, "", maps.Keys(sizes)))...)
 	for _, m := range v.found {
 		bytes, known := sizes[m.Name]
 		if !known || err != nil {
@@ -99,11 +97,11 @@ func (v *survey) topics(ctx context.Context) error {
 }
 
 func (v *survey) clients(ctx context.Context) error {
-	q := source.Query{Cluster: v.meta.Cluster, AllGroups: true}
+	q := imports.Query{Cluster: v.meta.Cluster, AllGroups: true}
 	for _, m := range v.found {
 		q.Topics = append(q.Topics, m.Name)
 	}
-	before, now, err := viewTwice(ctx, v.client, q, func(*source.View) {})
+	before, now, err := viewTwice(ctx, v.client, q, func(*imports.View) {})
 	if err != nil {
 		return err
 	}
@@ -123,19 +121,19 @@ func (v *survey) clients(ctx context.Context) error {
 	for _, id := range slices.Sorted(maps.Keys(now.Groups)) {
 		g := now.Groups[id]
 		if g.Streams {
-			v.remarkOn("group "+id, cutover.ErrStreamsProtocol)
+			v.remarkOn("group "+id, imports.ErrStreamsProtocol)
 		}
 		topics := slices.DeleteFunc(g.Reads(), func(name string) bool { return !v.selection.Has(name) })
 		if v.refuse("group "+id, g.Err); len(topics) > 0 {
-			v.refuse("group "+id, cutover.CheckPortable(v.st, now, id, v.selection.Has))
+			v.refuse("group "+id, imports.CheckPortable(v.st, now, id, v.selection.Has))
 			v.result.Groups = append(v.result.Groups, adminapi.PlannedGroup{Group: id, Topics: topics,
 				Clients: append([]string{}, g.Clients...)})
-			if cutover.IsUnseen(g) {
+			if imports.IsUnseen(g) {
 				unjoined = append(unjoined, id)
 			}
 		}
 	}
-	v.result.Notes = append(v.result.Notes, cutover.NoteUnseen(unjoined)...)
+	v.result.Notes = append(v.result.Notes, imports.NoteUnseen(unjoined)...)
 	return nil
 }
 

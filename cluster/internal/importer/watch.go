@@ -9,8 +9,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/plain"
-	"github.com/vtop-log/vtop/internal/service/imports/cutover"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -26,7 +25,7 @@ const (
 // keep the import from finishing, and finds the clients that have stayed behind.
 type watch struct {
 	job    *job
-	before *source.View
+	before *imports.View
 	// last is nil until this leader has two views, or an error.
 	last atomic.Pointer[watched]
 }
@@ -45,24 +44,24 @@ func (w *watch) run(ctx context.Context) {
 			w.last.Store(nil)
 		} else if began := time.Now(); began.After(due) {
 			w.once(ctx)
-			due = time.Now().Add(min(max(cutover.Quiet, 3*time.Since(began)), longestViewPause))
+			due = time.Now().Add(min(max(imports.Quiet, 3*time.Since(began)), longestViewPause))
 		}
 	}
 }
 
 func (w *watch) once(ctx context.Context) {
 	j, older := w.job, w.job.state()
-	view, err := j.client.View(ctx, cutover.QueryOf(older, j.Import))
+	view, err := j.client.View(ctx, imports.QueryOf(older, j.Import))
 	st := j.state()
-	check := cutover.New(st, j.Import, cutover.Closed(st, j.Name), w.before, view)
+	check := imports.NewCutover(st, j.Import, imports.ClosedTopics(st, j.Name), w.before, view)
 	if err == nil {
-		err = w.store(ctx, check, cutover.Behind(older, j.Import, view))
+		err = w.store(ctx, check, imports.LeftBehind(older, j.Import, view))
 	}
 	result := &watched{unwatched: err}
 	if err != nil {
 		check.Refuse("the import", err)
 	} else {
-		result.unwatched = cutover.Unseen(inside.Of(st).Moves().Of(j.Name), view)
+		result.unwatched = imports.Unseen(inside.Of(st).Moves().Of(j.Name), view)
 	}
 	if w.before != nil || err != nil {
 		_, out := check.Finish(adminapi.FinishRequest{}, nil, time.Now())
@@ -73,7 +72,7 @@ func (w *watch) once(ctx context.Context) {
 	w.endIfDue(ctx)
 }
 
-func (w *watch) store(ctx context.Context, check *cutover.Check, behind []fsm.SourceFinding) error {
+func (w *watch) store(ctx context.Context, check *imports.Cutover, behind []fsm.SourceFinding) error {
 	j, report := w.job, check.Staged()
 	var commands []fsm.Command
 	for _, cmd := range check.Stage() {
@@ -103,7 +102,7 @@ func (w *watch) store(ctx context.Context, check *cutover.Check, behind []fsm.So
 }
 
 func (w *watch) endIfDue(ctx context.Context) {
-	if j := w.job; cutover.WatchIsOver(j.state(), j.Name, time.Now()) {
+	if j := w.job; imports.WatchIsOver(j.state(), j.Name, time.Now()) {
 		_, err := j.service.Cancel(ctx, j.Name)
 		j.service.cfg.Log.Info("ending the watch of an import's source", "import", j.Name, "error", err)
 	}

@@ -45,7 +45,7 @@ func segmentsOf(objects []archive.Object, join bool) (segments []*segment) {
 	return segments
 }
 
-// joinable reports whether the first of a range's remaining objects may lose its root. Package coverage recognises a
+// joinable reports whether the first of a range's remaining objects may lose its root. archive.Coverage recognises a
 // restored range by the last root that it shares with a point of the source. So the last slice keeps its root, and so
 // does the last one before the packed ones, which later points still have when those are merged.
 func joinable(rest []archive.Object) bool {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/service/archive"
-	"github.com/vtop-log/vtop/internal/service/archive/coverage"
 )
 
 // Without --cluster, single topics come from the cluster's own backups, and a complete restore from those of another.
@@ -103,7 +102,7 @@ func (s *search) checkUnanswered() error {
 // withOtherRecords returns the namesakes that have records which the chosen topics lack. doubt says that the operator
 // may well mean one of them, which the chosen topics were not restored from.
 func (s *search) withOtherRecords(ctx context.Context, namesakes []sighting) (others []sighting, doubt bool) {
-	own := coverage.Of(s.point, s.topics, s.Clock.Now())
+	own := archive.CoverageOf(s.point, s.topics, s.Clock.Now())
 	var p *archive.Point
 	for _, other := range namesakes {
 		if p == nil || p.Key() != other.point {

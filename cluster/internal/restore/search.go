@@ -12,7 +12,6 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/archive"
-	"github.com/vtop-log/vtop/internal/service/archive/coverage"
 	"github.com/vtop-log/vtop/internal/service/objstore"
 )
 
@@ -124,8 +123,8 @@ func (s *search) lacks(p, other *archive.Point) (offsets int64) {
 }
 
 // within compares topics of a point with other points of its cluster.
-func within(p *archive.Point, topics ...*archive.Topic) *coverage.Comparison {
-	c := coverage.Of(p, topics, time.UnixMilli(p.At))
+func within(p *archive.Point, topics ...*archive.Topic) *archive.Coverage {
+	c := archive.CoverageOf(p, topics, time.UnixMilli(p.At))
 	c.LinkByID()
 	return c
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/internal/base/share"
-	"github.com/vtop-log/vtop/internal/service/share/letter"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // letterIn returns what a record says as a dead letter, or else nil.
-func letterIn(r *records.Record) *letter.Letter {
+func letterIn(r *records.Record) *queues.Letter {
 	if !strings.HasPrefix(r.Topic, share.LetterTopicPrefix) {
 		return nil
 	}
@@ -25,14 +25,14 @@ func letterIn(r *records.Record) *letter.Letter {
 	for i := range headers {
 		headers[i] = batch.Header(r.Headers[i])
 	}
-	if l, ok := letter.Parse(headers); ok {
+	if l, ok := queues.ParseLetter(headers); ok {
 		return &l
 	}
 	return nil
 }
 
 // otherTopic warns if a letter was written about an earlier topic with the name of t. Otherwise it is empty.
-func otherTopic(l *letter.Letter, t *adminapi.TopicDetail) string {
+func otherTopic(l *queues.Letter, t *adminapi.TopicDetail) string {
 	if l.TopicID == "" || l.TopicID == t.ID {
 		return ""
 	}
@@ -91,7 +91,7 @@ func (pl *planner) planRedeliver(ctx context.Context, form url.Values) (*plan, e
 }
 
 // planCopy appends the key and the value of a letter to the range of its record.
-func (pl *planner) planCopy(ctx context.Context, dead *records.Record, l *letter.Letter,
+func (pl *planner) planCopy(ctx context.Context, dead *records.Record, l *queues.Letter,
 	t *adminapi.TopicDetail) (*plan, error) {
 	again := &records.Record{Topic: l.Topic, Partition: l.Range, Offset: dead.Offset, Key: dead.Key, Value: dead.Value,
 		Timestamp: dead.Timestamp}

@@ -21,7 +21,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/internal/base/plain"
-	"github.com/vtop-log/vtop/internal/service/share/letter"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -198,7 +198,7 @@ type recordPage struct {
 	TypedKey, KeyFormat string
 	ClusterID           string
 	// Letter is set for a dead letter.
-	Letter *letter.Letter
+	Letter *queues.Letter
 }
 
 func (rp recordPages) record(s *source, r *http.Request) (p recordPage, _ error) {

@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/jq"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/internal/base/input"
-	"github.com/vtop-log/vtop/internal/service/share/letter"
+	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
 // The errors that end a read. A Decoder returns the first two.
@@ -212,7 +212,7 @@ func (v *View) decode(p *part, r *records.Record, data []byte) (d Decoded, err e
 // subjectOf takes the topic that a dead letter has its copy from.
 func (p *part) subjectOf(r *records.Record) string {
 	topic := r.Topic
-	if origin := records.LastHeader(r, letter.HeaderTopic); origin != nil &&
+	if origin := records.LastHeader(r, queues.HeaderTopic); origin != nil &&
 		input.CheckTopic(string(origin), false) == nil {
 		topic = string(origin)
 	}

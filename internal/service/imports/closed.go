@@ -1,5 +1,11 @@
-// Package imports has the rules of an import as pure functions: which topics it selects and closes, which settings it
-// copies, and what becomes of a source's batches. cluster/internal/importer runs them.
+// Package imports has the rules of an import. cluster/internal/importer runs them.
+//
+// Pure functions decide which topics an import selects and closes, which settings, ACLs and quotas it copies, and what
+// becomes of a source's batches. A Cutover decides when groups and topics may leave the source, and with which offsets.
+// Its inputs are the metadata and two views of the source: see section 22 of docs/internals/protocol.md.
+//
+// Only a Source does I/O. It reads the other cluster through the Kafka protocol, for the nodes and for vtopctl. It
+// changes nothing there, and joins no group.
 package imports
 
 import (

@@ -10,7 +10,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/registrytopic"
 	"github.com/vtop-log/vtop/internal/service/defaults"
-	"github.com/vtop-log/vtop/internal/service/share/letter"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -33,11 +33,11 @@ func (d Diagnosis) notes() (out []string) {
 // letterNotes names the first groups whose next dead letter will fail.
 func (d Diagnosis) letterNotes() (out []string) {
 	const most = 3
-	for group, topic := range letter.Senders(d.State) {
+	for group, topic := range queues.LetterSenders(d.State) {
 		if _, exists := d.State.Group(group); !exists || len(out) == most {
 			continue
 		}
-		if _, err := letter.TopicIn(d.State, topic); err != nil {
+		if _, err := queues.LetterTopic(d.State, topic); err != nil {
 			out = append(out, fmt.Sprintf("Group %q cannot write dead letters, because %v", group, err))
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/internal/service/share/letter"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -43,7 +43,7 @@ func (d Diagnosis) GetTopic(_ context.Context, req adminapi.TopicRequest) (*admi
 	layers := defaults.Layers{Topic: t.Config, Cluster: topic.Defaults,
 		Replicas: min(topic.Replicas, topic.ReplicationFactor)}
 	var senders []string
-	for group, name := range letter.Senders(d.State) {
+	for group, name := range queues.LetterSenders(d.State) {
 		if name == t.Name {
 			senders = append(senders, group)
 		}

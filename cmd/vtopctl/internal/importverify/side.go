@@ -15,7 +15,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -26,7 +26,7 @@ const (
 
 // Cluster is one of the two clusters.
 type Cluster struct {
-	*source.Client
+	*imports.Source
 	// ID is the expected one, or empty.
 	ID string
 }
@@ -40,10 +40,10 @@ type side struct {
 
 	mu sync.Mutex
 	// known is nil after an error.
-	known *source.Topic
+	known *imports.SourceTopic
 }
 
-func (s *side) topic(ctx context.Context) (source.Topic, error) {
+func (s *side) topic(ctx context.Context) (imports.SourceTopic, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.known == nil {
@@ -58,7 +58,7 @@ func (s *side) topic(ctx context.Context) (source.Topic, error) {
 }
 
 // atLeader repeats a request through a change of the leader.
-func (s *side) atLeader(ctx context.Context, index int32, ask func(source.Partition) error) error {
+func (s *side) atLeader(ctx context.Context, index int32, ask func(imports.SourcePartition) error) error {
 	for began := time.Now(); ; {
 		t, err := s.topic(ctx)
 		p, noLeader := t.Partition(index)
@@ -75,8 +75,8 @@ func (s *side) atLeader(ctx context.Context, index int32, ask func(source.Partit
 	}
 }
 
-func (s *side) bound(ctx context.Context, index int32, which source.Bound) (offset int64, err error) {
-	err = s.atLeader(ctx, index, func(p source.Partition) error {
+func (s *side) bound(ctx context.Context, index int32, which imports.Bound) (offset int64, err error) {
+	err = s.atLeader(ctx, index, func(p imports.SourcePartition) error {
 		found, err := s.Offset(ctx, p, which)
 		offset = int64(found)
 		return err
@@ -89,7 +89,7 @@ func (s *side) records(ctx context.Context, index int32, from, end int64) iter.S
 	return func(yield func(*kgo.Record, error) bool) {
 		for from < end {
 			var records []*kgo.Record
-			err := s.atLeader(ctx, index, func(p source.Partition) (err error) {
+			err := s.atLeader(ctx, index, func(p imports.SourcePartition) (err error) {
 				records, from, err = s.fetch(ctx, p, from)
 				return err
 			})
@@ -122,11 +122,11 @@ func inFormat2(data []byte) (out []byte) {
 }
 
 // fetch decodes with the consumer of the Kafka library, which shares no code with an import.
-func (s *side) fetch(ctx context.Context, p source.Partition, from int64) (_ []*kgo.Record, next int64, _ error) {
-	at := []source.Position{{Partition: p, Offset: vtop.Offset(from), LastEpoch: -1}}
+func (s *side) fetch(ctx context.Context, p imports.SourcePartition, from int64) (_ []*kgo.Record, next int64, _ error) {
+	at := []imports.FetchPosition{{SourcePartition: p, Offset: vtop.Offset(from), LastEpoch: -1}}
 	// At a final gap, a fetch waits as long as it may. But tiered records need a wait.
 	for _, patience := range []time.Duration{0, time.Second} {
-		got, err := s.Fetch(ctx, p.Leader.Broker, at, source.Limits{Bytes: fetchBytes, PartitionBytes: fetchBytes,
+		got, err := s.Fetch(ctx, p.Leader.Broker, at, imports.FetchLimits{Bytes: fetchBytes, PartitionBytes: fetchBytes,
 			Wait: patience})
 		if err != nil {
 			return nil, from, err
@@ -137,7 +137,7 @@ func (s *side) fetch(ctx context.Context, p source.Partition, from int64) (_ []*
 		part, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from, Topic: p.Topic,
 			Partition: p.Index, IsolationLevel: kgo.ReadCommitted()}, got.Parts[0], decompressor, nil)
 		if errors.Is(part.Err, kerr.OffsetOutOfRange) {
-			if start, err := s.Offset(ctx, p, source.Start); err != nil || int64(start) > from {
+			if start, err := s.Offset(ctx, p, imports.LogStart); err != nil || int64(start) > from {
 				return nil, max(from, int64(start)), err
 			}
 		}

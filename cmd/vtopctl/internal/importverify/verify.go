@@ -15,7 +15,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/parallel"
-	"github.com/vtop-log/vtop/internal/service/imports/source"
+	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -66,7 +66,7 @@ func (v *Verifier) Topic(ctx context.Context, t adminapi.ImportedTopic) []Range 
 	here := &side{Cluster: v.Copy, name: t.Name, patience: v.Patience}
 	found, findErr := there.topic(ctx)
 	if err = cmp.Or(err, findErr); err != nil {
-		return []Range{{Range: t.Name, Error: source.Explain(err).Message}}
+		return []Range{{Range: t.Name, Error: imports.Explain(err).Message}}
 	}
 	out := make([]Range, max(len(found.Leaders), len(t.Ranges)))
 	parallel.For(len(out), rangesAtOnce, func(i int) {
@@ -133,21 +133,21 @@ func (c *comparison) records(ctx context.Context, s *side, from, end int64) iter
 }
 
 func (c *comparison) updateStart(ctx context.Context) (err error) {
-	c.start, err = c.there.bound(ctx, c.index, source.Start)
+	c.start, err = c.there.bound(ctx, c.index, imports.LogStart)
 	return c.on(c.there, err)
 }
 
 // findEnd asks the copy first, which can then be ahead only if the source has lost records.
 func (c *comparison) findEnd(ctx context.Context) error {
-	copied, err := c.here.bound(ctx, c.index, source.End)
+	copied, err := c.here.bound(ctx, c.index, imports.LogEnd)
 	if err != nil {
 		return c.on(c.here, err)
 	}
-	high, err := c.there.bound(ctx, c.index, source.End)
+	high, err := c.there.bound(ctx, c.index, imports.LogEnd)
 	if err != nil {
 		return c.on(c.there, err)
 	}
-	end, err := c.there.bound(ctx, c.index, source.LastStable)
+	end, err := c.there.bound(ctx, c.index, imports.LastStable)
 	if err != nil {
 		return c.on(c.there, err)
 	}
@@ -155,7 +155,7 @@ func (c *comparison) findEnd(ctx context.Context) error {
 		c.note(end, fmt.Sprintf("the source ends here, but the copy at offset %d", copied))
 	}
 	const leastPatience, pause = time.Second, 20 * time.Millisecond
-	for began := time.Now(); err == nil && copied < end; copied, err = c.here.bound(ctx, c.index, source.End) {
+	for began := time.Now(); err == nil && copied < end; copied, err = c.here.bound(ctx, c.index, imports.LogEnd) {
 		waited := time.Since(began)
 		if waited > c.Patience || waited > leastPatience && c.impatient.Load() || wait.Sleep(ctx, pause) != nil {
 			c.impatient.Store(true)
@@ -201,7 +201,7 @@ func (c *comparison) compareKeys(ctx context.Context) error {
 	if len(c.keys) == 0 {
 		return nil
 	}
-	end, err := c.there.bound(ctx, c.index, source.LastStable)
+	end, err := c.there.bound(ctx, c.index, imports.LastStable)
 	if err != nil {
 		return c.on(c.there, err)
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/archive"
-	"github.com/vtop-log/vtop/internal/service/archive/coverage"
 )
 
 // findLosses lists what only the old points have. Not only the last one counts, because the old cluster may have lost
@@ -21,7 +20,7 @@ import (
 func (c *Check) findLosses(ctx context.Context, own *archive.Point, a *Answer) error {
 	own = c.withoutDeleted(own)
 	for _, history := range archive.Histories(c.Points, func(k archive.PointKey) uint64 { return k.Index }) {
-		found := coverage.Of(own, slices.Collect(maps.Values(own.TopicsByID())), c.Now.Add(-c.pause()))
+		found := archive.CoverageOf(own, slices.Collect(maps.Values(own.TopicsByID())), c.Now.Add(-c.pause()))
 		var readable []archive.PointKey
 		newestFirst := slices.Clone(history)
 		slices.Reverse(newestFirst)
@@ -79,7 +78,7 @@ type loss struct {
 }
 
 // compare reads the points of one history again, newest first, because they may not fit into memory together.
-func (c *Check) compare(ctx context.Context, own *archive.Point, found *coverage.Comparison, keys []archive.PointKey,
+func (c *Check) compare(ctx context.Context, own *archive.Point, found *archive.Coverage, keys []archive.PointKey,
 	a *Answer) error {
 	losses := map[vtop.TopicID]loss{}
 	if err := archive.EachPoint(ctx, c.OldStore, keys, func(key archive.PointKey, old *archive.Point, err error) error {
