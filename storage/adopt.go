@@ -72,7 +72,7 @@ func (a *Adoption) check(opt *Options) error {
 //   - the segments are not contiguous, or not completely staged (vtop.ErrNotReady);
 //   - replaying the first segment on top of Producers does not give the state in its manifest (vtop.ErrDamaged).
 func (s *Store) Adopt(r vtop.Range, id vtop.ReplicaID, a Adoption) (*Log, error) {
-	l, err := s.adopt(r, id, &a)
+	l, err := adopter{s, r, id, &a}.run()
 	if err != nil {
 		return l, fmt.Errorf("adopt replica %d of range %s: %w", id, r, err)
 	}
@@ -81,7 +81,17 @@ func (s *Store) Adopt(r vtop.Range, id vtop.ReplicaID, a Adoption) (*Log, error)
 	return l, nil
 }
 
-func (s *Store) adopt(r vtop.Range, id vtop.ReplicaID, a *Adoption) (*Log, error) {
+// adopter is one attempt to turn the staging area of a range into a replica. Only the steps up to the commit point need
+// the Adoption. Store.createMu is held throughout, except during Open.
+type adopter struct {
+	store *Store
+	rng   vtop.Range
+	id    vtop.ReplicaID
+	*Adoption
+}
+
+func (a adopter) run() (*Log, error) {
+	s, r, id := a.store, a.rng, a.id
 	if err := a.check(&s.opt); err != nil {
 		return nil, err
 	}
@@ -90,47 +100,47 @@ func (s *Store) adopt(r vtop.Range, id vtop.ReplicaID, a *Adoption) (*Log, error
 	}
 	s.createMu.Lock()
 	defer s.createMu.Unlock()
-	if s.isClosed() {
+	if s.table.isClosed() {
 		return nil, vtop.ErrClosed
 	}
 	committed, err := s.committedAdoption(r)
 	if err != nil {
 		return nil, err
 	}
-	if committed.replicaID == 0 && !s.movedAdoption(r, id) {
-		if old, err := s.adoptable(r, id, a); old != nil || err != nil {
+	if committed.replicaID == 0 && !a.isMoved() {
+		if old, err := a.checkOld(); old != nil || err != nil {
 			return old, err
 		}
-		if err := s.commitAdoption(r, id, a); err != nil {
+		if err := a.commit(); err != nil {
 			return nil, err
 		}
 	}
 	adopted := cmp.Or(committed.replicaID, id) // an adoption that was committed earlier must be finished first
-	if err := s.finishAdoption(r, adopted); err != nil {
+	if err := (adopter{store: s, rng: r, id: adopted}).finish(); err != nil {
 		return nil, fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 	}
 	l := s.newLog(r, adopted)
 	l.open(trustNothing)
-	s.setLog(r, l)
+	s.table.set(r, l)
 	if adopted != id {
 		return nil, fmt.Errorf("%w: finished an earlier adoption of replica %d instead; stage the segments again",
 			vtop.ErrNotReady, adopted)
 	}
-	l.startAt(a.LogStart)
+	a.setStart(l)
 	return l, l.Err()
 }
 
-// startAt sets the log start of an adopted replica.
-func (l *Log) startAt(start vtop.Offset) {
+// setStart sets the log start of an adopted replica.
+func (a adopter) setStart(l *Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.start = min(max(start, l.start), l.end)
+	l.start = min(max(a.LogStart, l.start), l.end)
 }
 
-// adoptable returns an error if the new replica may not replace the existing one. If the new replica was already
+// checkOld returns an error if the new replica may not replace the existing one. If the new replica was already
 // adopted, it returns its log.
-func (s *Store) adoptable(r vtop.Range, id vtop.ReplicaID, a *Adoption) (*Log, error) {
-	old := s.Get(r)
+func (a adopter) checkOld() (*Log, error) {
+	old, id := a.store.Get(a.rng), a.id
 	if old == nil {
 		return nil, nil
 	}
@@ -139,7 +149,7 @@ func (s *Store) adoptable(r vtop.Range, id vtop.ReplicaID, a *Adoption) (*Log, e
 		if err := old.Reopen(); err != nil {
 			return nil, err
 		}
-		old.startAt(a.LogStart)
+		a.setStart(old)
 		info = old.Info()
 	}
 	switch {
@@ -157,10 +167,11 @@ func (s *Store) adoptable(r vtop.Range, id vtop.ReplicaID, a *Adoption) (*Log, e
 	return nil, nil
 }
 
-// commitAdoption adds the remaining files of a replica to the staging area. It writes the file `replica` last, which
+// commit adds the remaining files of a replica to the staging area. It writes the file `replica` last, which
 // is the commit point: no other code creates that file in a staging area. Until that file is durable, only the
 // staging area has changed.
-func (s *Store) commitAdoption(r vtop.Range, id vtop.ReplicaID, a *Adoption) error {
+func (a adopter) commit() error {
+	s, r, id := a.store, a.rng, a.id
 	g, err := s.Stage(r)
 	if err != nil {
 		return err
@@ -184,51 +195,9 @@ func (s *Store) commitAdoption(r vtop.Range, id vtop.ReplicaID, a *Adoption) err
 	return nil
 }
 
-func (s *Store) stageDir(r vtop.Range) *replicaDir {
-	return &replicaDir{s.fs, r, layout.StagingPath(s.dir, r)}
-}
-
-// committedAdoption reads the file `replica` of a staging area, and returns the zero value if it does not exist. The
-// file is created by a rename, so a crash cannot leave it partly written.
-func (s *Store) committedAdoption(r vtop.Range) (replicaMeta, error) {
-	meta, err := s.stageDir(r).readMeta()
-	if errors.Is(err, fs.ErrNotExist) {
-		return replicaMeta{}, nil
-	}
-	if err != nil && !errors.Is(err, vtop.ErrDamaged) {
-		return replicaMeta{}, fmt.Errorf("%w: %w", vtop.ErrStorage, err)
-	}
-	if err == nil && (meta.rng != r || meta.replicaID == 0) {
-		err = fmt.Errorf("%w: the file belongs to replica %d of range %s", vtop.ErrDamaged, meta.replicaID, meta.rng)
-	}
-	return meta, err
-}
-
-// finishAdoptions completes the adoptions that were committed before a crash.
-func (s *Store) finishAdoptions() {
-	ranges, others, err := s.rangesIn(layout.StagingDir)
-	if err != nil {
-		s.log.Error("failed to list the staging areas", "error", err)
-		return
-	}
-	for _, name := range others {
-		s.log.Warn("ignoring an unknown entry in the staging directory", "name", name)
-	}
-	for _, r := range ranges {
-		meta, err := s.committedAdoption(r)
-		if err == nil && meta.replicaID != 0 {
-			s.log.Info("resuming an interrupted adoption of a repaired replica", "range", r.String(), "replica",
-				uint64(meta.replicaID))
-			err = s.finishAdoption(r, meta.replicaID)
-		}
-		if err != nil {
-			s.log.Error("failed to finish adopting a repaired replica", "range", r.String(), "error", err)
-		}
-	}
-}
-
-// movedAdoption reports whether an earlier attempt moved the replica into place and then failed.
-func (s *Store) movedAdoption(r vtop.Range, id vtop.ReplicaID) bool {
+// isMoved reports whether an earlier attempt moved the replica into place and then failed.
+func (a adopter) isMoved() bool {
+	s, r, id := a.store, a.rng, a.id
 	if old := s.Get(r); old != nil && old.replicaID == id {
 		return false
 	}
@@ -236,12 +205,13 @@ func (s *Store) movedAdoption(r vtop.Range, id vtop.ReplicaID) bool {
 	return err == nil && meta.rng == r && meta.replicaID == id
 }
 
-// finishAdoption runs the steps that follow the commit point. Every step is idempotent.
-func (s *Store) finishAdoption(r vtop.Range, id vtop.ReplicaID) error {
+// finish runs the steps that follow the commit point. Every step is idempotent.
+func (a adopter) finish() error {
+	s, r, id := a.store, a.rng, a.id
 	_, older := s.promisesOf(r, id)
 	committed, err := s.committedAdoption(r)
 	if err == nil && committed.replicaID == id { // otherwise the directory was already moved
-		err = s.moveAdoption(r, id, committed.base)
+		err = a.move(committed.base)
 	}
 	if err != nil {
 		return err
@@ -251,24 +221,20 @@ func (s *Store) finishAdoption(r vtop.Range, id vtop.ReplicaID) error {
 			return err
 		}
 	}
-	s.stageMu.Lock()
-	delete(s.stagings, r)
-	s.stageMu.Unlock()
-	s.setLog(r, nil)
-	s.mu.Lock()
-	delete(s.missing, journal.Key{Range: r, ReplicaID: id})
-	for _, old := range older {
-		delete(s.missing, old.Key)
-	}
-	s.mu.Unlock()
+	s.stagings.forget(r)
+	s.table.set(r, nil)
+	s.table.dropMissing(func(key journal.Key) bool {
+		return key == journal.Key{Range: r, ReplicaID: id} || slices.Contains(older, key.Forget())
+	})
 	return s.journal.Write(older...)
 }
 
-// moveAdoption moves a committed staging area into place. It writes the new replica's promise and marks to the
+// move moves a committed staging area into place. It writes the new replica's promise and marks to the
 // journal, shuts down the old replica and sets it aside, and renames the staging directory.
-func (s *Store) moveAdoption(r vtop.Range, id vtop.ReplicaID, base vtop.Offset) error {
+func (a adopter) move(base vtop.Offset) error {
+	s, r, id := a.store, a.rng, a.id
 	from, to := layout.StagingPath(s.dir, r), layout.RangePath(s.dir, r)
-	if err := s.fs.SyncDir(from); err != nil { // commitAdoption may have failed before it synced the directory
+	if err := s.fs.SyncDir(from); err != nil { // commit may have failed before it synced the directory
 		return err
 	}
 	if old := s.Get(r); old != nil {

@@ -40,7 +40,7 @@ func (f *flusher) allocate(a allocation) {
 		}
 		l.store.files.release(h)
 	}
-	l.store.wrote(a.to - a.from)
+	l.store.space.wrote(a.to - a.from)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {

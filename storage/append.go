@@ -233,11 +233,11 @@ func (l *Log) FollowIntoReserve(allowed bool) {
 
 // admitLocked checks the free disk space and reserves n bytes in the write buffer (I13).
 func (l *Log) admitLocked(n int, intoReserve bool) error {
-	reserve := l.store.reserve.Load()
+	reserve := l.store.space.reserve.Load()
 	if intoReserve {
 		reserve /= 2
 	}
-	if err := l.store.checkSpaceAbove(reserve, 0); err != nil {
+	if err := l.store.space.checkAbove(reserve, 0); err != nil {
 		return err
 	}
 	if err := l.buffer.admit(n, &l.store.opt); err != nil {

@@ -159,7 +159,7 @@ func BenchmarkStore_CostPerRange(b *testing.B) {
 	for b.Loop() {
 		s, _ := openBench(b, 0)
 		measure("create-µs", func() { ok(b, s.CreateAll(newReplicas(ranges))) })
-		for _, l := range s.allLogs() {
+		for _, l := range s.table.all() {
 			mustLead(b, l, 1, producerBatch(1, 0, 0, 1))
 		}
 		ok(b, s.Close())

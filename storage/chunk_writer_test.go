@@ -59,8 +59,9 @@ func sweepPieces(t *testing.T, seed uint64) {
 	})
 	const rounds, batches = 3, 3
 	for range rounds {
-		j.s.lane = newLane(j.s.opt) // a disk without delays would soon get a window without a limit
-		j.s.lane.NoteSmall()
+		// A disk without delays would soon get a window without a limit.
+		j.s.throttle.lane = newThrottle(j.s.opt).lane
+		j.s.throttle.lane.NoteSmall()
 		var round []byte
 		for i := range vtop.Offset(batches) {
 			round = append(round, stamped(plainBatch(1, 2000+sizes.IntN(5000), uint64(l.End()+i)), l.End()+i, 1)...)

@@ -139,8 +139,8 @@ func (c *committer) take(l *Log, now time.Time) (_ member, ok bool) {
 func (c *committer) commit() (durable, written bool) {
 	s := c.store
 	if s.opt.JournalDir == "" && slices.ContainsFunc(c.members, func(m member) bool { return !m.bulk }) {
-		s.lane.NoteSmall()
-		defer s.lane.NoteSmall() // the round may have waited for long
+		s.throttle.lane.NoteSmall()
+		defer s.throttle.lane.NoteSmall() // the round may have waited for long
 	}
 	return inside.Of(s.writes).Submit(c.blocks)
 }

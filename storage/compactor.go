@@ -107,7 +107,7 @@ func (c Compactor) Receive(root [32]byte, encoded []byte, fetch func(w io.Writer
 		err = fmt.Errorf("%w: the manifest has root %x", vtop.ErrDamaged, m.Root)
 	}
 	if err == nil {
-		err = c.log.store.checkSpaceAbove(c.log.store.compactionReserve(), m.Size)
+		err = c.log.store.space.checkAbove(c.log.store.space.compactionReserve(), m.Size)
 	}
 	if err != nil {
 		return SegmentInfo{}, fmt.Errorf("range %s: receive the segment with root %x: %w", c.log.rng, root, err)

@@ -178,7 +178,7 @@ func TestCompactor_FreesAFullDisk(t *testing.T) {
 	ok(t, err)
 	leave := func(bytes uint64) {
 		ld.fs.SetCapacity(int64(total - free + bytes))
-		ok(t, ld.s.measureSpace())
+		ok(t, ld.s.space.measure())
 		wantErr(t, ld.s.Admits(), vtop.ErrNoSpace)
 	}
 	leave(ld.s.opt.Reserve / 2)
@@ -186,7 +186,7 @@ func TestCompactor_FreesAFullDisk(t *testing.T) {
 	wantErr(t, err, vtop.ErrNoSpace)
 	leave(ld.s.opt.Reserve - 1)
 	mustCompact(t, ld.l, ld.all...)
-	ok(t, errors.Join(ld.s.measureSpace(), ld.s.Admits()))
+	ok(t, errors.Join(ld.s.space.measure(), ld.s.Admits()))
 }
 
 // Offline tools ignore the old generation that a crash has left, and a repair reuses the new one.

@@ -54,7 +54,7 @@ func (s *Store) createAll(metas []replicaMeta) ([]*Log, error) {
 	defer s.createMu.Unlock()
 	for i := range metas {
 		metas[i].cluster, metas[i].tag = cluster, newTag()
-		logs[i], errs[i] = s.existing(metas[i])
+		logs[i], errs[i] = creation{s, metas[i]}.existing()
 		made[i] = logs[i] == nil && errs[i] == nil
 	}
 	if !slices.Contains(made, true) {
@@ -62,12 +62,12 @@ func (s *Store) createAll(metas []replicaMeta) ([]*Log, error) {
 	}
 	// All replicas finish one step before the next begins. They share blocks of the file system, which the first sync
 	// then writes for all of them.
-	for _, step := range []func(replicaMeta) error{s.buildNewDir, s.syncNewDir, s.renameNewDir} {
+	for _, step := range []func(creation) error{creation.build, creation.sync, creation.rename} {
 		parallel.For(len(metas), createParallel, func(i int) {
 			if !made[i] {
 				return
 			}
-			if err := step(metas[i]); err != nil {
+			if err := step(creation{s, metas[i]}); err != nil {
 				made[i], errs[i] = false, fmt.Errorf("%w: create replica %d of range %s: %w", vtop.ErrStorage,
 					metas[i].replicaID, metas[i].rng, err)
 			}
@@ -76,101 +76,87 @@ func (s *Store) createAll(metas []replicaMeta) ([]*Log, error) {
 	if err := s.fs.SyncDir(filepath.Join(s.dir, layout.RangesDir)); err != nil {
 		return nil, errors.Join(append(errs, fmt.Errorf("%w: create replicas: %w", vtop.ErrStorage, err))...)
 	}
-	if err := s.markNew(metas, made); err != nil {
+	// From this one sync on, a missing directory is detected, and each replica has a durable mark at its log start.
+	var marks []journal.Entry
+	for i, meta := range metas {
+		if made[i] {
+			marks = append(marks, meta.key().Mark(meta.base))
+		}
+	}
+	if err := s.journal.Write(marks...); err != nil {
 		return nil, errors.Join(append(errs, err)...)
 	}
 	for i, meta := range metas {
 		if made[i] {
-			logs[i] = s.addCreated(meta)
+			logs[i] = creation{s, meta}.publish()
 		}
 	}
 	return logs, errors.Join(errs...)
 }
 
-// markNew records new replicas in the journal with one sync. From then on a missing directory is detected, and each
-// replica has a durable mark, initially at its log start.
-func (s *Store) markNew(metas []replicaMeta, made []bool) error {
-	var entries []journal.Entry
-	for i, meta := range metas {
-		if made[i] {
-			entries = append(entries, journal.Key{Range: meta.rng, ReplicaID: meta.replicaID}.Mark(meta.base))
-		}
-	}
-	return s.journal.Write(entries...)
+// creation has the steps that create one replica. Store.createMu is held during all of them.
+type creation struct {
+	store *Store
+	replicaMeta
 }
 
 // existing returns the replica if it already exists.
-func (s *Store) existing(meta replicaMeta) (*Log, error) {
-	if meta.replicaID == 0 || meta.rng.Index < 0 || meta.base < 0 {
+func (c creation) existing() (*Log, error) {
+	if c.replicaID == 0 || c.rng.Index < 0 || c.base < 0 {
 		return nil, fmt.Errorf("create replica %d of range %s at %d: invalid replica id, range index or offset",
-			meta.replicaID, meta.rng, meta.base)
+			c.replicaID, c.rng, c.base)
 	}
-	l := s.Get(meta.rng)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed {
-		return nil, vtop.ErrClosed
+	l := c.store.Get(c.rng)
+	if err := c.store.table.checkNew(c.key()); err != nil || l == nil {
+		return nil, err
 	}
-	switch reason, gone := s.missing[journal.Key{Range: meta.rng, ReplicaID: meta.replicaID}]; {
-	case gone:
-		return nil, fmt.Errorf("create replica %d of range %s: %w: %s", meta.replicaID, meta.rng, vtop.ErrReplicaLost,
-			lostReason(reason))
-	case l == nil:
-		return nil, nil
-	case l.replicaID != meta.replicaID:
-		return nil, fmt.Errorf("create replica %d of range %s: replica %d already exists; set it aside first", meta.replicaID,
-			meta.rng, l.replicaID)
+	if l.replicaID != c.replicaID {
+		return nil, fmt.Errorf("create replica %d of range %s: replica %d already exists; set it aside first", c.replicaID,
+			c.rng, l.replicaID)
 	}
 	return l, nil
 }
 
-// newDir is the directory of a new replica under its temporary name. It gets its final name once it is durable. As a
-// result, a replica directory without a valid file `replica` always indicates damage.
-func (s *Store) newDir(r vtop.Range) replicaDir {
-	return replicaDir{s.fs, r, filepath.Join(s.dir, layout.RangesDir, newPrefix+layout.DirName(r))}
-}
-
-func (s *Store) buildNewDir(meta replicaMeta) error {
-	d := s.newDir(meta.rng)
-	if err := s.fs.RemoveAll(d.dir); err != nil {
+func (c creation) build() error {
+	d := c.store.newDir(c.rng)
+	if err := d.fs.RemoveAll(d.dir); err != nil {
 		return err
 	}
-	if err := s.fs.MkdirAll(d.dir); err != nil {
+	if err := d.fs.MkdirAll(d.dir); err != nil {
 		return err
 	}
-	if meta.base > 0 {
-		if err := d.writeSnapshot(meta.base, nil); err != nil {
+	if c.base > 0 {
+		if err := d.writeSnapshot(c.base, nil); err != nil {
 			return err
 		}
 	}
-	return d.writeUnsynced(filepath.Join(d.dir, layout.ReplicaFile), meta.encode())
+	return d.writeUnsynced(filepath.Join(d.dir, layout.ReplicaFile), c.encode())
 }
 
-func (s *Store) syncNewDir(meta replicaMeta) error {
-	d := s.newDir(meta.rng)
-	f, err := s.fs.OpenRW(filepath.Join(d.dir, layout.ReplicaFile))
+func (c creation) sync() error {
+	d := c.store.newDir(c.rng)
+	f, err := d.fs.OpenRW(filepath.Join(d.dir, layout.ReplicaFile))
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Sync(), f.Close(), s.fs.SyncDir(d.dir))
+	return errors.Join(f.Sync(), f.Close(), d.fs.SyncDir(d.dir))
 }
 
-func (s *Store) renameNewDir(meta replicaMeta) error {
-	name := layout.DirName(meta.rng)
-	final := filepath.Join(s.dir, layout.RangesDir, name)
-	if _, err := s.fs.Stat(final); err == nil {
-		if err := s.moveReplicaAside(meta.rng, "left over from a failed attempt to create the replica"); err != nil {
+func (c creation) rename() error {
+	final := layout.RangePath(c.store.dir, c.rng)
+	if _, err := c.store.fs.Stat(final); err == nil {
+		if err := c.store.moveReplicaAside(c.rng, "left over from a failed attempt to create the replica"); err != nil {
 			return err
 		}
 	}
-	return s.fs.Rename(s.newDir(meta.rng).dir, final)
+	return c.store.fs.Rename(c.store.newDir(c.rng).dir, final)
 }
 
-// addCreated publishes a new replica whose directory and mark are durable. It is empty, so nothing has to be read.
-func (s *Store) addCreated(meta replicaMeta) *Log {
-	l := s.newLog(meta.rng, meta.replicaID)
-	l.marked = meta.base
-	l.applyRecoveryLocked(&recovery{log: l, meta: meta, end: meta.base, suspect: -1})
-	s.setLog(meta.rng, l)
+// publish adds a new replica whose directory and mark are durable. It is empty, so nothing has to be read.
+func (c creation) publish() *Log {
+	l := c.store.newLog(c.rng, c.replicaID)
+	l.marked = c.base
+	l.applyRecoveryLocked(&recovery{log: l, meta: c.replicaMeta, end: c.base, suspect: -1})
+	c.store.table.set(c.rng, l)
 	return l
 }

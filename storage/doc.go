@@ -45,6 +45,12 @@
 // A Compactor turns sealed segments into a prepared segment of the next generation, which is durable but not part of
 // the log. Once the catalogue lists it, Switch installs it atomically. Package compact decides which records remain.
 //
+// # Parts of a Store
+//
+// These parts have their own locks, or need none: storeDir (the directories), logTable (the replicas), identityFile,
+// space, prober, stagings, unreplayed, stopMark, throttle, committer and fileCache. A startup, a creation and an
+// adopter each last for one operation.
+//
 // # Parts of a Log
 //
 // The append lock, Log.mu, guards the producer table and these types: condition (the replica's state), segments (their
@@ -54,7 +60,7 @@
 //
 // # Lock order
 //
-// Store.createMu, Store.stageMu, Log.opMu (structural changes; held across I/O), the lease lock (Fence.Hold), Log.mu
+// Store.createMu, stagings.mu, Log.opMu (structural changes; held across I/O), the lease lock (Fence.Hold), Log.mu
 // (the append lock; never held across I/O), then the store's remaining locks. The locks of package staging come after
 // Log.opMu. The journal's lock is held across its sync and comes before Log.mu. The flusher and the committer hold
 // none of these while they write or sync.

@@ -119,7 +119,7 @@ func TestLog_DiskFull(t *testing.T) {
 	l.FollowIntoReserve(true)
 	_, reserve := s.Space()
 	for _, free := range []uint64{reserve / 4, reserve * 3 / 4} {
-		s.free.Store(free)
+		s.space.free.Store(free)
 		_, _, err = l.AppendLead(2, plainBatch(1, 10, 2))
 		wantErr(t, err, vtop.ErrNoSpace)
 		_, err = l.AppendFollow(2, vtop.FenceFollow, l.tailBase(), stamped(plainBatch(1, 10, 2), l.End(), 2))

@@ -144,7 +144,8 @@ func (f *flusher) nextLocked() jobKind {
 func (f *flusher) run() {
 	l := f.log
 	defer l.store.flushers.Done()
-	job := flushJob{dir: &l.replicaDir, files: l.store.files, onSync: l.store.opt.OnSync, lane: l.store.lane, log: l.log}
+	job := flushJob{dir: &l.replicaDir, files: l.store.files, onSync: l.store.opt.OnSync,
+		lane: l.store.throttle.lane, log: l.log}
 	for {
 		place := f.awaitTurn()
 		if !f.takeJob(&job) {
@@ -160,8 +161,20 @@ func (f *flusher) run() {
 	}
 }
 
-// newLane returns the lane for a store's large rounds.
-func newLane(opt Options) *lane.Lane { return lane.New(2 * opt.SmallRoundBytes) }
+// throttle limits the I/O of all flushers of a store.
+type throttle struct {
+	// ioSlots limits how many flushes do I/O at the same time.
+	ioSlots chan struct{}
+	// largeSlots keeps large rounds, which may wait for the lane, from taking all ioSlots.
+	largeSlots chan struct{}
+	lane       *lane.Lane
+	queue      *lane.Queue
+}
+
+func newThrottle(opt Options) throttle {
+	return throttle{make(chan struct{}, opt.FlushParallel), make(chan struct{}, opt.FlushParallel-opt.FlushParallel/4),
+		lane.New(2 * opt.SmallRoundBytes), lane.NewQueue()}
+}
 
 // awaitTurn lets a bulk writer wait for a busy disk. The batches that arrive meanwhile become part of the same job,
 // instead of going through the write journal, which would double their bytes. A few small records never wait.
@@ -174,7 +187,7 @@ func (f *flusher) awaitTurn() lane.Place {
 	if !waits {
 		return lane.Place{}
 	}
-	return l.store.queue.Enter(func() int64 {
+	return l.store.throttle.queue.Enter(func() int64 {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return l.buffer.bytes
@@ -214,15 +227,15 @@ func (f *flusher) takeJob(job *flushJob) bool {
 
 // runJob runs a job within the store's limits.
 func (f *flusher) runJob(job *flushJob) error {
-	s := f.log.store
+	t := &f.log.store.throttle
 	if job.large {
-		s.largeSlots <- struct{}{}
-		defer func() { <-s.largeSlots }()
+		t.largeSlots <- struct{}{}
+		defer func() { <-t.largeSlots }()
 	}
-	s.ioSlots <- struct{}{}
-	defer func() { <-s.ioSlots }()
+	t.ioSlots <- struct{}{}
+	defer func() { <-t.ioSlots }()
 	f.allocate(job.allocation)
-	defer s.wrote(job.pending)
+	defer f.log.store.space.wrote(job.pending)
 	return job.run()
 }
 
@@ -283,7 +296,7 @@ func (f *flusher) advanceLocked(end vtop.Offset, bytes int64) {
 	l := f.log
 	l.durable = end
 	l.buffer.giveBack(bytes)
-	l.store.changes.noteOnce(l.rng, &l.noted)
+	l.store.table.changes.noteOnce(l.rng, &l.noted)
 }
 
 // release ends the turn of the owner.

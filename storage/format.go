@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/codec"
+	"github.com/vtop-log/vtop/storage/journal"
 )
 
 // Every small file is a payload inside a frame of package codec, with a magic string that identifies the kind of
@@ -38,6 +39,8 @@ type replicaMeta struct {
 	// tag identifies the replica's current blocks in the write journal; see replay.go.
 	tag uint64
 }
+
+func (m replicaMeta) key() journal.Key { return journal.Key{Range: m.rng, ReplicaID: m.replicaID} }
 
 func (m replicaMeta) encode() []byte {
 	b := append([]byte(nil), m.cluster[:]...)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"sync"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/feature"
@@ -115,15 +116,11 @@ func usedBy(fsys vfs.FS, dir string) (string, error) {
 }
 
 // Identity returns the durable identity of this data directory.
-func (s *Store) Identity() Identity {
-	s.identityMu.Lock()
-	defer s.identityMu.Unlock()
-	return s.identity
-}
+func (s *Store) Identity() Identity { return s.identity.get() }
 
 // SetCluster durably records the cluster id. It fails if a different id is already recorded.
 func (s *Store) SetCluster(id vtop.ClusterID) error {
-	return s.updateIdentity(func(now *Identity) error {
+	return s.identity.update(func(now *Identity) error {
 		if id.IsZero() || !now.Cluster.IsZero() && now.Cluster != id {
 			return fmt.Errorf("data directory %s belongs to cluster %s, not to %s: use an empty directory", s.dir, now.Cluster,
 				id)
@@ -136,7 +133,7 @@ func (s *Store) SetCluster(id vtop.ClusterID) error {
 // SetIncarnation durably raises the incarnation, and refuses to lower it. It is needed when the metadata has a higher
 // incarnation than the disk, which means that the disk is an old copy.
 func (s *Store) SetIncarnation(n vtop.Incarnation) error {
-	return s.updateIdentity(func(now *Identity) error {
+	return s.identity.update(func(now *Identity) error {
 		if n < now.Incarnation {
 			return fmt.Errorf("cannot lower the incarnation to %d: the data directory is at %d", n, now.Incarnation)
 		}
@@ -151,31 +148,47 @@ func (s *Store) SetLevel(level uint32) error {
 	if !feature.Enabled(feature.RecordedLevel, level) || level <= s.Identity().Level {
 		return nil
 	}
-	if err := s.keepFormat1Out(); err != nil {
+	s.createMu.Lock()
+	err := s.keepFormat1Out()
+	s.createMu.Unlock()
+	if err != nil {
 		return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 	}
-	return s.updateIdentity(func(now *Identity) error {
+	return s.identity.update(func(now *Identity) error {
 		now.Level = max(now.Level, level)
 		return nil
 	})
 }
 
-// updateIdentity changes the identity. The change is durable before it becomes visible.
-func (s *Store) updateIdentity(change func(*Identity) error) error {
-	s.identityMu.Lock()
-	defer s.identityMu.Unlock()
-	next := s.identity
-	if err := change(&next); err != nil || next == s.identity {
-		return err
-	}
-	return s.writeIdentity(next)
+// identityFile keeps the identity in memory equal to the one on disk. It is safe for concurrent use.
+type identityFile struct {
+	*storeDir
+	mu sync.Mutex
+	id Identity
 }
 
-// writeIdentity makes an identity durable and then stores it in memory. The caller must exclude other writers.
-func (s *Store) writeIdentity(id Identity) error {
-	if err := vfs.WriteFileAtomic(s.fs, filepath.Join(s.dir, layout.IdentityFile), id.encode()); err != nil {
+func (f *identityFile) get() Identity {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.id
+}
+
+// update changes the identity. The change is durable before it becomes visible.
+func (f *identityFile) update(change func(*Identity) error) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	next := f.id
+	if err := change(&next); err != nil || next == f.id {
+		return err
+	}
+	return f.write(next)
+}
+
+// write makes an identity durable and then stores it in memory. The caller must exclude other writers.
+func (f *identityFile) write(id Identity) error {
+	if err := vfs.WriteFileAtomic(f.fs, filepath.Join(f.dir, layout.IdentityFile), id.encode()); err != nil {
 		return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 	}
-	s.identity = id
+	f.id = id
 	return nil
 }

@@ -232,7 +232,7 @@ func (n *installation) splice() {
 	l.bytes += m.Size - n.old.bytes()
 	l.runs = l.runs.with(m).before(l.end)
 	l.sealedEnd = max(l.sealedEnd, m.End)
-	l.store.changes.note(l.rng)
+	l.store.table.changes.note(l.rng)
 	if l.computed != nil && l.computed.Base < m.End {
 		l.computed = nil
 	}

@@ -28,7 +28,7 @@ func (in storeInside) KeepPrefix(ctx context.Context, ask remains.Ask, need vtop
 	s := in.store
 	s.createMu.Lock()
 	defer s.createMu.Unlock()
-	if s.isClosed() {
+	if s.table.isClosed() {
 		return nil, vtop.ErrClosed
 	}
 	m, err := s.newPrefixSearch(ctx, ask)
@@ -51,7 +51,7 @@ func (in storeInside) KeepPrefix(ctx context.Context, ask remains.Ask, need vtop
 	l := s.newLog(ask.Range, ask.Replica)
 	l.inherited = m.old == nil || m.old.inherited
 	l.open(trustNothing)
-	s.setLog(ask.Range, l)
+	s.table.set(ask.Range, l)
 	l.log.Warn("the lost replica continues with its valid records", "end", m.End, "had_up_to", m.Reached)
 	return l, nil
 }
@@ -227,8 +227,6 @@ func (m *prefixSearch) commit() error {
 	if err := s.journal.Write(entries...); err != nil {
 		return err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.missing, key)
+	s.table.dropMissing(func(k journal.Key) bool { return k == key })
 	return nil
 }

@@ -378,7 +378,7 @@ func TestLog_StoreBudget(t *testing.T) {
 	gate.Open()
 	mustFlush(t, a)
 	mustFlush(t, b)
-	if n := s.buffered.Load(); n != 0 {
+	if n := s.space.buffered.Load(); n != 0 {
 		t.Fatalf("%d bytes are still counted", n)
 	}
 	mustLead(t, b, 1, plainBatch(1, 5000, 1)) // an oversized batch is accepted if nothing else is buffered

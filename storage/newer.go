@@ -25,14 +25,15 @@ import (
 const newerPatience = 500 * time.Millisecond
 
 // searchNewer is findNewer at the start of the store.
-func (s *Store) searchNewer(id Identity) error {
+func (u *startup) searchNewer() error {
+	s := u.store
 	ctx, cancel := context.WithCancel(s.stopped)
 	defer cancel()
 	var impatient <-chan time.Time
 	if s.opt.OpenLazily {
 		impatient = time.After(newerPatience)
 	}
-	if err := findNewerJournal(s.fs, s.dir, id); err != nil {
+	if err := findNewerJournal(s.fs, s.dir, u.id); err != nil {
 		return err
 	}
 	found := make(chan error, 1)

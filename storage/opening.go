@@ -2,14 +2,9 @@ package storage
 
 import (
 	"fmt"
-	"maps"
-	"path/filepath"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/asidenote"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/journal"
@@ -27,58 +22,20 @@ type unopened struct {
 	log *Log
 }
 
-// findReplicas lists the replicas' directories, without reading them. It detects replicas whose directory is missing.
-func (s *Store) findReplicas() error {
-	root := filepath.Join(s.dir, layout.RangesDir)
-	names, err := s.fs.ReadDir(root)
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		switch r, ok := layout.ParseDirName(name); {
-		case strings.HasPrefix(name, newPrefix): // an interrupted creation; the replica was never used
-			err = s.fs.RemoveAll(filepath.Join(root, name))
-		case !ok:
-			err = s.moveAside(name, asidenote.Note{Cause: "not a valid name for a range directory"})
-		default:
-			s.unopened[r] = &unopened{}
-		}
-		if err != nil {
-			return err
-		}
-	}
-	for _, key := range s.journal.Keys() {
-		if u := s.unopened[key.Range]; u != nil {
-			u.keys = append(u.keys, key)
-		} else {
-			s.noteMissing(key)
-		}
-	}
-	return nil
-}
-
 func (s *Store) noteMissing(key journal.Key) {
 	reason := fmt.Sprintf("the directory %s of replica %d is missing",
 		layout.RangePath(s.dir, key.Range), key.ReplicaID)
 	s.log.Error("the replica is lost", "range", key.Range.String(), "reason", reason)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.missing[key] = reason
-}
-
-func (s *Store) unopenedRanges() []vtop.Range {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.SortedFunc(maps.Keys(s.unopened), vtop.Range.Compare)
+	s.table.addMissing(key, reason)
 }
 
 // openAll recovers the replicas that are not open yet, unless the store is closed first.
 func (s *Store) openAll() {
-	ranges, began := s.unopenedRanges(), time.Now()
+	ranges, began := s.table.unopenedRanges(), time.Now()
 	parallel.For(len(ranges), openParallel, func(i int) { s.Get(ranges[i]) })
-	if len(ranges) > 0 && !s.isClosed() {
+	if len(ranges) > 0 && !s.table.isClosed() {
 		s.log.Info("opened all replicas", "replicas", len(ranges), "took", time.Since(began),
-			"after_orderly_stop", s.previous == trustSyncs)
+			"after_orderly_stop", s.stopMark.previous == trustSyncs)
 	}
 }
 
@@ -94,26 +51,16 @@ func (s *Store) openReplica(r vtop.Range, u *unopened) *Log {
 	for _, key := range u.keys {
 		l.replicaID = max(l.replicaID, key.ReplicaID)
 	}
-	if !s.beginBackground() {
+	if !s.table.ifOpen(func() { s.background.Add(1) }) { // Close waits for the recovery
 		l.applyRecoveryLocked(&recovery{log: l, suspect: -1})
 		l.shut = true
 		return l
 	}
 	defer s.background.Done()
-	l.open(s.previous)
+	l.open(s.stopMark.previous)
 	s.compareWithJournal(l, u.keys)
-	s.setLog(r, l)
+	s.table.set(r, l)
 	return l
-}
-
-// beginBackground makes Close wait for a call of s.background.Done. It returns false if the store is already closed.
-func (s *Store) beginBackground() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.closed {
-		s.background.Add(1)
-	}
-	return !s.closed
 }
 
 // compareWithJournal records that recovery has found a replica lost, and handles the other replicas of its range that

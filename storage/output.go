@@ -21,7 +21,7 @@ const (
 // output writes a new segment file in the background. It sends each piece to the disk immediately, so that dirty pages
 // never pile up.
 type output struct {
-	store        *Store
+	space        *space
 	file         vfs.File
 	size, synced int64
 	// reserve is the free space that the output must leave (I13).
@@ -32,7 +32,7 @@ type output struct {
 func (o *output) Write(p []byte) (n int, err error) {
 	for n < len(p) {
 		piece := p[n:min(n+outputPiece, len(p))]
-		if err := o.store.checkSpaceAbove(o.reserve, o.size-o.synced+int64(len(piece))); err != nil {
+		if err := o.space.checkAbove(o.reserve, o.size-o.synced+int64(len(piece))); err != nil {
 			return n, err
 		}
 		if _, err := o.file.WriteAt(piece, o.size); err != nil {
@@ -56,7 +56,7 @@ func (o *output) sync() error {
 		return diskError(err)
 	}
 	o.synced = o.size
-	return o.store.measureSpace()
+	return o.space.measure()
 }
 
 // diskError classifies an I/O error as a full disk or a failing disk. It returns nil for nil.

@@ -1,12 +1,15 @@
 package storage
 
 import (
+	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // Admitted bytes count against both the log's and the store's limit until they are dropped (I13). A chunk is not
@@ -65,5 +68,35 @@ func TestEpochRuns(t *testing.T) {
 		if got := r.with(&c.m); !slices.Equal(got, c.want) {
 			t.Errorf("after %s became known: %v, want %v", c.name, got, c.want)
 		}
+	}
+}
+
+func TestLogTable_KnowsMissingReplicasAndClosesOnce(t *testing.T) {
+	table, key := newLogTable(), journal.Key{Range: testRange(0), ReplicaID: 1}
+	table.addMissing(key, "gone")
+	wantErr(t, table.checkNew(key), vtop.ErrReplicaLost)
+	forget := table.dropMissing(func(k journal.Key) bool { return k == key })
+	ok(t, table.checkNew(key))
+	if !slices.Equal(forget, []journal.Entry{key.Forget()}) || !table.close() || table.close() {
+		t.Errorf("the entries are %v, or the table did not close exactly once", forget)
+	}
+	wantErr(t, table.checkNew(key), vtop.ErrClosed)
+}
+
+func TestSpace_CountsBufferedBytesAndLendsHalfOfTheReserve(t *testing.T) {
+	s := space{storeDir: &storeDir{}}
+	s.free.Store(100)
+	s.reserve.Store(60)
+	ok(t, s.check(40))
+	s.buffered.Store(41)
+	if err := s.check(0); !errors.Is(err, vtop.ErrNoSpace) || s.compactionReserve() != 30 {
+		t.Errorf("got %v, and compaction must leave %d bytes, want 30", err, s.compactionReserve())
+	}
+}
+
+func TestIdentityFile_ShowsNoChangeThatIsNotDurable(t *testing.T) {
+	f := identityFile{storeDir: &storeDir{fs: vfs.NewCrashFS(1), dir: "/missing"}}
+	if err := f.update(func(id *Identity) error { id.Level++; return nil }); err == nil || f.get().Level != 0 {
+		t.Errorf("got %v and the level %d, want an error and 0", err, f.get().Level)
 	}
 }

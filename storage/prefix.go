@@ -121,7 +121,7 @@ func (l *Log) settle(ctx context.Context) error {
 	l.mu.Unlock()
 	if err == nil {
 		l.flusher.abandon() // only a failed log still has journaled bytes
-		l.store.salvageUnreplayed(l.rng)
+		l.store.unreplayed.setAside(l.rng)
 	}
 	return err
 }

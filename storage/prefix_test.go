@@ -156,8 +156,8 @@ func lossCases() map[string]lossCase {
 		"a record and all marks": {afterKill(flipped(32, inRecords), losePromises),
 			remains.Prefix{End: 32, Reached: 40, Synced: 39, HasMore: true}},
 		"the directory, for one start": {func(w *lossWorld) {
-			w.restart(func(w *lossWorld) { ok(w.t, (&Store{fs: w.fs}).move(w.l.dir, "/away")) })
-			ok(w.t, (&Store{fs: w.fs}).move("/away", w.l.dir))
+			w.restart(func(w *lossWorld) { ok(w.t, (&storeDir{fs: w.fs}).move(w.l.dir, "/away")) })
+			ok(w.t, (&storeDir{fs: w.fs}).move("/away", w.l.dir))
 		}, upTo(40, false)},
 		"a sealed segment in the middle": {afterKill(loseJournal, without(logFile(10))),
 			with(upTo(35, false), func(p *remains.Prefix) { p.Holes = []remains.Span{{From: 10, To: 20}} })},

@@ -26,7 +26,7 @@ func (c Compactor) create(write func(io.Writer) error,
 	describe func(file io.ReaderAt, size int64) (*manifest.Manifest, error)) (info SegmentInfo, err error) {
 	l := c.log
 	temp := filepath.Join(l.dir, fmt.Sprintf("output-%d%s", l.store.outputs.Add(1), vfs.TempSuffix))
-	out := &output{store: l.store, reserve: l.store.compactionReserve()}
+	out := &output{space: &l.store.space, reserve: l.store.space.compactionReserve()}
 	err = l.changeFiles(func() (err error) {
 		out.file, err = l.fs.CreateNew(temp)
 		return diskError(err)
@@ -38,7 +38,7 @@ func (c Compactor) create(write func(io.Writer) error,
 		_ = out.file.Close() // the data is synced or no longer needed
 		if err != nil {
 			err = fmt.Errorf("range %s: prepare a segment: %w", l.rng, errors.Join(err, l.remove(temp)))
-			_ = l.store.measureSpace() // clients may need the space; the next tick tries again
+			_ = l.store.space.measure() // clients may need the space; the next tick tries again
 		}
 	}()
 	if err := write(out); err != nil {

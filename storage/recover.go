@@ -150,7 +150,7 @@ func (l *Log) applyRecoveryLocked(r *recovery) {
 	l.tailSince, l.hints, l.computed = time.Time{}, readHints{}, nil
 	l.bytes = l.segs.bytes()
 	l.recovered(l.segs, r.lost)
-	l.store.changes.note(l.rng)
+	l.store.table.changes.note(l.rng)
 	l.broadcastLocked()
 }
 

@@ -78,7 +78,7 @@ func (p *prefix) endsIn(f io.ReaderAt) bool {
 // serve meanwhile, because every read verifies the batches that it returns (I9).
 func (s *Store) verifySkipped() {
 	pacer := pace.New(verifyRate)
-	for _, l := range s.allLogs() {
+	for _, l := range s.table.all() {
 		for s.stopped.Err() == nil && l.verifyNextSkipped(pacer) {
 		}
 	}

@@ -18,6 +18,26 @@ func newRecycler(s *Store) *recycler {
 	return &recycler{s, journalSizer{least: s.opt.JournalBytes, most: s.opt.MaxJournalBytes}}
 }
 
+// run recycles the write journal when it asks for a new file and at regular times, until Close.
+func (r *recycler) run() {
+	s := r.store
+	for due, ticks := s.writes.Due(), recycleTicks; ; {
+		began := time.Now()
+		select {
+		case <-s.stopped.Done():
+			return
+		case <-due:
+		case <-time.After(time.Duration(ticks) * s.opt.TickInterval):
+		}
+		due, ticks = s.writes.Due(), recycleTicks
+		err := r.recycle(time.Now(), time.Since(began)/recycleShare)
+		if err != nil && s.stopped.Err() == nil {
+			s.log.Warn("failed to recycle the write journal; small writes may be slower until a retry succeeds", "error", err)
+			due, ticks = nil, recycleRetryTicks
+		}
+	}
+}
+
 // recycle changes the active file, and resizes the one that it has released. See syncTails for spread.
 func (r *recycler) recycle(now time.Time, spread time.Duration) error {
 	s := r.store
@@ -25,7 +45,7 @@ func (r *recycler) recycle(now time.Time, spread time.Duration) error {
 	if s.opt.MaxJournalBytes <= s.opt.JournalBytes || !feature.Enabled(feature.GrowingJournal, s.Identity().Level) {
 		return s.writes.Recycle(syncTails)
 	}
-	use := journalUse{ranges: len(unsyncedRounds(s.allLogs()))}
+	use := journalUse{ranges: len(unsyncedRounds(s.table.all()))}
 	use.bytes, use.nearlyFull = inside.Of(s.writes).Filled()
 	if r.room() <= 0 { // Recycle writes a small file, which fails on a full disk
 		r.resize(r.sizer.least)

@@ -137,7 +137,7 @@ func TestRecycler_ShrinksOnAFullDisk(t *testing.T) {
 	free, total, err := j.fs.Free(testDir)
 	ok(t, err)
 	j.fs.SetCapacity(int64(total - free))
-	ok(t, j.s.measureSpace())
+	ok(t, j.s.space.measure())
 	ok(t, r.recycle(time.Now(), 0))
 	j.wantSizes(leastJournal)
 	j.fs.SetCapacity(int64(total))

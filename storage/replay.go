@@ -4,16 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
-	"math"
 	"math/rand/v2"
-	"path/filepath"
 	"slices"
-	"time"
+	"sync"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/parallel"
-	"github.com/vtop-log/vtop/internal/base/remains"
+	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -60,144 +56,16 @@ func (f *flusher) discardBlocks(from vtop.Offset) error {
 	return nil
 }
 
-// openWrites opens the write journal and loads its blocks. An incomplete journal is an error, because the usual cause
-// is a disk that is not mounted. If the operator has accepted the loss, all replicas are lost instead (I10).
-func (s *Store) openWrites(id Identity) (lost string, err error) {
-	s.writes, err = writejournal.Open(writejournal.Config{FS: s.fs, DataDir: s.dir, Storage: id.Storage,
-		Dir: s.opt.JournalDir, FileBytes: s.opt.JournalBytes, CheckSpace: s.checkSpace, Log: s.log,
-		OnSync:     func(took time.Duration) { s.probeTimer.journalSynced(); s.opt.OnSync(took) },
-		WriteLarge: s.lane.Write})
-	if err != nil {
-		return "", err
-	}
-	if id.Incarnation == 0 {
-		return "", s.writes.Clear()
-	}
-	blocks, err := s.writes.Load()
-	s.unreplayed = byRange(blocks)
-	if err == nil {
-		return "", nil
-	}
-	accept := filepath.Join(s.dir, layout.AcceptLossFile)
-	if _, statErr := s.fs.Stat(accept); statErr == nil {
-		return remains.JournalLost + ": " + err.Error(), nil
-	}
-	kind := ErrBadDirectory
-	if isIOError(err) {
-		kind = vtop.ErrStorage
-	}
-	return "", fmt.Errorf("%w: the write journal may hold acknowledged records: %w. Check --journal-dir and that its "+
-		"disk is mounted. If the journal is permanently lost, create the file %s and start again: this node's "+
-		"replicas are then rebuilt from other nodes. A range without another replica loses its latest records, and "+
-		"continues with the others after vtopctl range recover",
-		kind, err, accept)
-}
-
-// replayAll replays the blocks of all replicas. The blocks of a replica that hits a disk error stay in s.unreplayed
-// (E7). It returns the others.
-func (s *Store) replayAll() (replayed map[vtop.Range][]writejournal.Block) {
-	blocks := s.unreplayed
-	ranges := slices.Collect(maps.Keys(blocks))
-	plans, errs := make([]replayPlan, len(ranges)), make([]error, len(ranges))
-	parallel.For(len(ranges), openParallel, func(i int) {
-		plans[i], errs[i] = s.rangeDir(ranges[i]).replay(blocks[ranges[i]])
-		for name := range plans[i].files {
-			plans[i].files[name] = nil // frees a copy of the blocks
-		}
-	})
-	if err := s.raiseMarks(plans...); err != nil {
-		for i, plan := range plans {
-			if len(plan.files) > 0 {
-				errs[i] = err
-			}
-		}
-	}
-	s.unreplayed = map[vtop.Range][]writejournal.Block{}
-	for i, r := range ranges {
-		if errs[i] != nil {
-			s.log.Error("failed to replay the write journal", "range", r.String(), "error", errs[i])
-			s.unreplayed[r] = blocks[r]
-			delete(blocks, r)
-		}
-	}
-	return blocks
-}
-
 // raiseMarks records how far the blocks show their replicas to be durable. It must succeed before the blocks are
 // released or made stale, because a replica may be recovered only after another crash (I10).
-func (s *Store) raiseMarks(plans ...replayPlan) error {
+func raiseMarks(j *journal.Journal, plans ...replayPlan) error {
 	var entries []journal.Entry
 	for _, p := range plans {
 		if len(p.files) > 0 {
 			entries = append(entries, p.key.Raise(p.durable))
 		}
 	}
-	return s.journal.Write(entries...)
-}
-
-// releaseReplayed empties the write journal at the end of Open, unless it has the only copy of some records. That
-// keeps no other replica from starting (E7).
-func (s *Store) releaseReplayed(replayed map[vtop.Range][]writejournal.Block) error {
-	left := map[vtop.Range][]writejournal.Block{}
-	for r, blocks := range replayed {
-		if rest := s.rangeDir(r).leftOver(blocks); len(rest) > 0 {
-			left[r] = rest
-		}
-	}
-	s.salvageLeft(left)
-	if len(s.unreplayed) > 0 || s.salvage.Flush() != nil {
-		ranges := slices.Collect(maps.Keys(replayed))
-		parallel.For(len(ranges), openParallel, func(i int) { s.expectReplay(ranges[i], left[ranges[i]]) })
-		return nil
-	}
-	if s.writes.InUse() {
-		return s.writes.Clear()
-	}
-	return nil
-}
-
-// releaseLost is releaseReplayed for a store whose replicas were all marked as lost.
-func (s *Store) releaseLost() error {
-	if err := s.journal.Recreate(); err != nil {
-		return err
-	}
-	if err := s.salvageAll(); err != nil {
-		return err
-	}
-	clear(s.unreplayed)
-	return s.writes.Clear()
-}
-
-// endAcceptedLoss ensures that an operator's consent counts for only one start.
-func (s *Store) endAcceptedLoss() error {
-	accept := filepath.Join(s.dir, layout.AcceptLossFile)
-	if _, err := s.fs.Stat(accept); err != nil {
-		return nil
-	}
-	return errors.Join(s.fs.Remove(accept), s.fs.SyncDir(s.dir))
-}
-
-// expectReplay prepares a replica for a journal that the next start may replay again (I2). A truncation must then
-// change the tag. Blocks beyond the log's end would overwrite its next records, so with those, the tag changes now.
-func (s *Store) expectReplay(r vtop.Range, beyond []writejournal.Block) {
-	l := s.Get(r)
-	if l == nil {
-		return
-	}
-	l.mu.Lock()
-	if l.flusher.blocksEnd = l.end; l.unrecovered {
-		l.flusher.blocksEnd = math.MaxInt64
-	}
-	retag := len(beyond) > 0 && l.state != StateLost && !l.unrecovered // salvageLeft has handled those
-	if retag {
-		l.failLocked(errors.New("the write journal has the rest of a torn write"))
-		l.unrecovered = true
-	}
-	l.mu.Unlock()
-	if retag {
-		s.setUnreplayed(r, beyond)
-		_ = l.Reopen() // after an error, the log stays failed
-	}
+	return j.Write(entries...)
 }
 
 // recover is recoverFiles after any replay that Open has left to it. The journal then still has the blocks, so they are
@@ -209,13 +77,13 @@ func (l *Log) recover(meta replicaMeta, mark vtop.Offset, trust trust) (*recover
 			return nil, err
 		}
 	}
-	blocks := s.unreplayedOf(l.rng)
+	blocks := s.unreplayed.of(l.rng)
 	if blocks == nil {
 		return l.recoverFiles(meta, mark, trust)
 	}
 	plan, err := l.replay(blocks)
 	if err == nil {
-		err = s.raiseMarks(plan)
+		err = raiseMarks(s.journal, plan)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("replay the write journal: %w", err)
@@ -225,28 +93,60 @@ func (l *Log) recover(meta replicaMeta, mark vtop.Offset, trust trust) (*recover
 		return r, err
 	}
 	if r.meta, err = l.retag(); err == nil {
-		s.setUnreplayed(l.rng, nil)
+		s.unreplayed.set(l.rng, nil)
 	}
 	return r, err
 }
 
-// unreplayedOf returns a copy, because replay sorts the blocks.
-func (s *Store) unreplayedOf(r vtop.Range) []writejournal.Block {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Clone(s.unreplayed[r])
+// unreplayed holds the blocks of the write journal that are not in their segment files yet. It is safe for concurrent
+// use once the store is open.
+type unreplayed struct {
+	*storeDir
+	salvage *salvage.Area
+	// mu is taken before the lock of the logTable.
+	mu     sync.Mutex
+	blocks map[vtop.Range][]writejournal.Block
 }
 
-func (s *Store) setUnreplayed(r vtop.Range, blocks []writejournal.Block) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.unreplayed[r] = blocks; blocks == nil {
-		delete(s.unreplayed, r)
+// of returns a copy, because replay sorts the blocks.
+func (u *unreplayed) of(r vtop.Range) []writejournal.Block {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return slices.Clone(u.blocks[r])
+}
+
+func (u *unreplayed) set(r vtop.Range, blocks []writejournal.Block) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.blocks[r] = blocks; blocks == nil {
+		delete(u.blocks, r)
 	}
 }
 
-func (s *Store) rangeDir(r vtop.Range) *replicaDir {
-	return &replicaDir{s.fs, r, layout.RangePath(s.dir, r)}
+// setAside is for a replica that is lost or removed before its replay has succeeded.
+func (u *unreplayed) setAside(r vtop.Range) {
+	if blocks := u.of(r); blocks != nil {
+		u.salvage.Keep(r, u.rangeDir(r).absent(blocks))
+		u.set(r, nil)
+	}
+}
+
+// settle returns an error while a replica waits for its replay.
+func (u *unreplayed) settle(table *logTable) (failed error) {
+	logs := map[vtop.Range]*Log{}
+	u.mu.Lock()
+	for r := range u.blocks {
+		logs[r], _ = table.find(r)
+	}
+	u.mu.Unlock()
+	for r, l := range logs {
+		if l != nil && l.Info().State == StateLost {
+			u.setAside(r)
+		} else {
+			failed = fmt.Errorf("range %s: %w: its part of the write journal is not replayed yet", r, vtop.ErrStorage)
+		}
+	}
+	return failed
 }
 
 // isGone reports whether an error means that a file was deleted or is damaged. Replay skips such a file, and

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/asidenote"
 	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/journal"
@@ -16,14 +17,11 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// newPrefix marks a replica directory that is still being created.
-const newPrefix = ".new-"
-
 func (s *Store) newLog(r vtop.Range, id vtop.ReplicaID) *Log {
 	l := &Log{
 		store: s, replicaDir: *s.rangeDir(r), replicaID: id, log: s.log.With("range", hclog.Fmt("%s", r)),
 		segLimit: s.opt.SegmentBytes, suspect: -1,
-		buffer: writeBuffer{pool: &s.chunks, all: &s.buffered},
+		buffer: writeBuffer{pool: &s.chunks, all: &s.space.buffered},
 	}
 	l.flusher.log, l.checkpoints.log = l, l
 	return l
@@ -124,6 +122,38 @@ func (s *Store) SetAside(r vtop.Range, why string) error {
 	return s.removeReplica(r, func(string) error { return s.moveReplicaAside(r, why) })
 }
 
+// moveReplicaAside moves the directory of a range to aside/.
+func (s *Store) moveReplicaAside(r vtop.Range, cause string) error {
+	note := asidenote.Note{Cause: cause, Automatic: true, Inherited: true}
+	if l := s.Get(r); l != nil {
+		note.Inherited = l.inherited
+		if info := l.Info(); info.State == StateQuarantined {
+			note.Kept = "the replica was quarantined: " + info.Reason
+		}
+	}
+	return s.moveAside(layout.DirName(r), note)
+}
+
+// Wipe simulates the accidental loss of a replica's directory, for drills. It moves the directory to trash/ without
+// updating the open log or the journal. The next Open therefore reports the replica as lost (I10), and removes its
+// files. The caller must end the process immediately, because further appends go to the discarded files. Wipe returns
+// vtop.ErrUnknownRange if the replica does not exist.
+func (s *Store) Wipe(r vtop.Range) error {
+	l := s.Get(r)
+	if l == nil {
+		return fmt.Errorf("wipe range %s: this node has no replica of it: %w", r, vtop.ErrUnknownRange)
+	}
+	to, err := vfs.FreeName(s.fs, s.trashPath(), layout.DirName(r))
+	if err == nil {
+		s.log.Warn("removing a replica's directory for a drill", "range", r.String(), "replica", l.ReplicaID(), "to", to)
+		err = s.fs.Rename(l.dir, to)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: wipe range %s: %w", vtop.ErrStorage, r, err)
+	}
+	return nil
+}
+
 // removeReplica shuts a replica down and calls move. No operation runs on the replica during or after the move.
 func (s *Store) removeReplica(r vtop.Range, move func(from string) error) error {
 	s.createMu.Lock()
@@ -142,17 +172,10 @@ func (s *Store) removeReplica(r vtop.Range, move func(from string) error) error 
 		if err != nil {
 			return fmt.Errorf("%w: remove the replica of range %s: %w", vtop.ErrStorage, r, err)
 		}
-		s.setLog(r, nil)
+		s.table.set(r, nil)
 		forget = append(forget, l.key().Forget())
 	}
-	s.mu.Lock()
-	for key := range s.missing {
-		if key.Range == r {
-			delete(s.missing, key)
-			forget = append(forget, key.Forget())
-		}
-	}
-	s.mu.Unlock()
+	forget = append(forget, s.table.dropMissing(func(key journal.Key) bool { return key.Range == r })...)
 	return s.journal.Write(forget...)
 }
 
@@ -170,28 +193,7 @@ func (l *Log) shutDown() error {
 	l.opMu.Unlock()
 	if err == nil {
 		l.close()
-		l.store.salvageUnreplayed(l.rng)
+		l.store.unreplayed.setAside(l.rng)
 	}
 	return err
-}
-
-// move durably moves a directory to another parent. It syncs the new parent first, so that a crash cannot lose the
-// directory.
-func (s *Store) move(from, to string) error {
-	if err := s.fs.Rename(from, to); err != nil {
-		return err
-	}
-	return errors.Join(s.fs.SyncDir(filepath.Dir(to)), s.fs.SyncDir(filepath.Dir(from)))
-}
-
-// sweepTrash removes the remains of deleted replicas.
-func (s *Store) sweepTrash() {
-	dir := s.trashPath()
-	names, err := s.fs.ReadDir(dir)
-	for _, name := range names {
-		err = errors.Join(err, s.fs.RemoveAll(filepath.Join(dir, name)))
-	}
-	if err != nil {
-		s.log.Warn("failed to empty the trash directory", "error", err)
-	}
 }

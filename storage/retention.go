@@ -73,7 +73,7 @@ func (l *Log) reclaim() error {
 	l.bytes -= victims.bytes()
 	l.segs = slices.Clone(l.segs[len(victims):])
 	l.runs = l.runs.between(last.end, l.end)
-	l.store.changes.note(l.rng)
+	l.store.table.changes.note(l.rng)
 	l.mu.Unlock()
 	return l.unlink(victims)
 }

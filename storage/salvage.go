@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/writejournal"
@@ -18,7 +17,8 @@ import (
 
 // salvageLeft sets aside the blocks that replay has left, if their replica is lost. If it has recovered or is unknown,
 // they were never acknowledged, or were deleted on purpose.
-func (s *Store) salvageLeft(left map[vtop.Range][]writejournal.Block) {
+func (u *startup) salvageLeft(left map[vtop.Range][]writejournal.Block) {
+	s := u.store
 	for r := range left {
 		s.Get(r) // recovery decides whether it is lost
 	}
@@ -27,47 +27,28 @@ func (s *Store) salvageLeft(left map[vtop.Range][]writejournal.Block) {
 		case info.State == StateLost:
 			s.salvage.Keep(info.Range, blocks)
 		case info.State == StateFailed && blocks != nil:
-			s.setUnreplayed(info.Range, blocks) // a later recovery decides
+			s.unreplayed.set(info.Range, blocks) // a later recovery decides
 		}
 	}
 }
 
-// salvageAll saves what is left of the write journal when all replicas are lost.
-func (s *Store) salvageAll() error {
-	for r, blocks := range byRange(inside.Of(s.writes).Scavenge()) {
-		s.salvage.Keep(r, s.rangeDir(r).absent(blocks))
-	}
-	if err := s.salvage.Flush(); err != nil {
-		return fmt.Errorf("%w. Check the disk and its free space, and start again", err)
-	}
-	s.returnSalvaged()
-	return nil
-}
-
-// salvageUnreplayed is for a replica that is lost or removed before its replay has succeeded.
-func (s *Store) salvageUnreplayed(r vtop.Range) {
-	if blocks := s.unreplayedOf(r); blocks != nil {
-		s.salvage.Keep(r, s.rangeDir(r).absent(blocks))
-		s.setUnreplayed(r, nil)
-	}
-}
-
-// settleUnreplayed returns an error while a replica waits for its replay.
-func (s *Store) settleUnreplayed() (failed error) {
-	logs := map[vtop.Range]*Log{}
-	s.mu.Lock()
-	for r := range s.unreplayed {
-		logs[r] = s.logs[r]
-	}
-	s.mu.Unlock()
-	for r, l := range logs {
-		if l != nil && l.Info().State == StateLost {
-			s.salvageUnreplayed(r)
-		} else {
-			failed = fmt.Errorf("range %s: %w: its part of the write journal is not replayed yet", r, vtop.ErrStorage)
+// returnSalvaged moves the records that were set aside into the segments that have returned since. After an error they
+// stay aside, and recovery finds that the replica is short.
+func (u *startup) returnSalvaged() {
+	s := u.store
+	for _, r := range s.salvage.Ranges() {
+		d := s.rangeDir(r)
+		blocks, _, err := d.salvaged(s.salvage)
+		if err == nil {
+			_, err = d.replay(blocks)
+		}
+		for i := 0; i < len(blocks) && err == nil; i++ {
+			err = s.salvage.Remove(blocks[i])
+		}
+		if err != nil {
+			s.log.Error("failed to return records that were set aside", "range", r.String(), "error", err)
 		}
 	}
-	return failed
 }
 
 // checkWritten follows a job that has synced journaled bytes. If an operator has moved their file to another disk, the
@@ -108,24 +89,6 @@ func (f *flusher) blocksLocked(extents []extent) (blocks []writejournal.Block) {
 		blocks = append(blocks, writejournal.Block{Tag: f.tag, Segment: e.seg.base, Pos: e.pos, Data: bytes.Clone(e.data)})
 	}
 	return blocks
-}
-
-// returnSalvaged moves the records that were set aside into the segments that have returned since. After an error they
-// stay aside, and recovery finds that the replica is short.
-func (s *Store) returnSalvaged() {
-	for _, r := range s.salvage.Ranges() {
-		d := s.rangeDir(r)
-		blocks, _, err := d.salvaged(s.salvage)
-		if err == nil {
-			_, err = d.replay(blocks)
-		}
-		for i := 0; i < len(blocks) && err == nil; i++ {
-			err = s.salvage.Remove(blocks[i])
-		}
-		if err != nil {
-			s.log.Error("failed to return records that were set aside", "range", r.String(), "error", err)
-		}
-	}
 }
 
 // salvaged returns the blocks that were set aside and continue the replica's segments, and the range's other ones.

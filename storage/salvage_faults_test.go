@@ -22,7 +22,7 @@ var noRoomAside = vfs.Fail(func(op vfs.Op) bool {
 	return op.Kind == vfs.OpWrite && strings.Contains(op.Name, salvage.Dir)
 }, syscall.ENOSPC)
 
-func (j *journaled) move(from, to string) { ok(j.t, (&Store{fs: j.fs}).move(from, to)) }
+func (j *journaled) move(from, to string) { ok(j.t, (&storeDir{fs: j.fs}).move(from, to)) }
 
 func (j *journaled) restart() {
 	j.s = openStore(j.t, j.fs, lazily)
@@ -121,7 +121,7 @@ func TestSalvage_FilesVanishUnderARunningNode(t *testing.T) {
 						return nil
 					})
 					next(j)
-					if synctest.Wait(); !j.s.isClosed() {
+					if synctest.Wait(); !j.s.table.isClosed() {
 						_ = j.s.recycle()
 					}
 					for _, cut := range append(cuts, j.powerCut()) {

@@ -46,7 +46,7 @@ func TestSalvage_FilesReturn(t *testing.T) {
 	ok(t, j.s.Tick())
 	l := j.logs[0]
 	segment := l.path(0, layout.Log)
-	move := func(disk vfs.FS, from, to string) { ok(t, (&Store{fs: disk}).move(from, to)) }
+	move := func(disk vfs.FS, from, to string) { ok(t, (&storeDir{fs: disk}).move(from, to)) }
 	for _, path := range []string{l.dir, segment, filepath.Join(l.dir, layout.ReplicaFile)} {
 		killed := j.fs.KillClone()
 		move(killed, path, "/away")

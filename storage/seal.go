@@ -193,7 +193,7 @@ func (l *Log) Seal(base vtop.Offset, want [32]byte) error {
 	if m.Root != want {
 		l.mu.Lock()
 		plan.seg.state = SegmentSealed // it is in the catalogue, so it must never be truncated
-		l.store.changes.note(l.rng)
+		l.store.table.changes.note(l.rng)
 		l.mu.Unlock()
 		return plan.damaged(base, fmt.Sprintf("its root is %x, the catalogue has %x", m.Root, want))
 	}
@@ -208,7 +208,7 @@ func (l *Log) Seal(base vtop.Offset, want [32]byte) error {
 	plan.seg.index = nil // the file handle caches it from now on
 	plan.seg.sealAborts()
 	l.sealedEnd = max(l.sealedEnd, plan.seg.end)
-	l.store.changes.note(l.rng)
+	l.store.table.changes.note(l.rng)
 	l.mu.Unlock()
 	return l.reclaim()
 }

@@ -12,12 +12,11 @@ import (
 func TestAppend_KeepsTheReserveWithoutAProbe(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	const reserve = 8 << 20
-	s, l := newLogOn(t, fsys)
-	s.opt.Reserve = reserve
+	s, l := newLogOn(t, fsys, func(o *Options) { o.Reserve = reserve })
 	free, total, err := fsys.Free(testDir)
 	ok(t, err)
 	fsys.SetCapacity(int64(total - free + 2*reserve))
-	ok(t, s.measureSpace())
+	ok(t, s.space.measure())
 	for err == nil {
 		if _, _, err = l.AppendLead(1, plainBatch(1, reserve/16, 0)); err == nil {
 			mustFlush(t, l)

@@ -75,7 +75,7 @@ func TestStaging_Resumes(t *testing.T) {
 			t.Fatalf("I11: a staging area is listed as a replica: %+v", s.List())
 		}
 		wantErr(t, s.Promise([]Promise{{testRange(0), 5, 1}})[0], vtop.ErrUnknownRange)
-		if ranges := s.stagedRanges(); len(ranges) != 1 || len(s.stagings) != 0 || s.stagedFile(layout.ReplicaFile) ||
+		if ranges := s.stagedRanges(); len(ranges) != 1 || len(s.stagings.areas) != 0 || s.stagedFile(layout.ReplicaFile) ||
 			!s.stagedFile(layout.FileName(0, layout.Part)) {
 			t.Fatalf("%s: want one closed, uncommitted area with a partial segment; areas: %v", name, ranges)
 		}

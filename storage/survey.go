@@ -12,7 +12,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/parallel"
-	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/producers"
@@ -56,10 +55,7 @@ func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error
 		return nil, err
 	}
 	view := readOnly{fsys, map[string][]patch{}}
-	s := &Store{
-		fs: view, dir: dir, opt: opt, log: opt.Log.Named("storage"),
-		files: &fileCache{fs: view, limit: opt.OpenFiles},
-	}
+	s := newStore(view, dir, opt)
 	id, err := readIdentity(s.fs, dir)
 	if err == nil && id.Storage.IsZero() {
 		err = errors.New("it is empty: no node has used it")
@@ -88,9 +84,8 @@ func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error
 
 // surveyReplay adds to the view what the next start will add to the segments.
 func (s *Store) surveyReplay(view readOnly, blocks []writejournal.Block) error {
-	area := salvage.New(view, s.dir, s.log)
-	for _, r := range area.Ranges() {
-		fitting, _, err := s.rangeDir(r).salvaged(area)
+	for _, r := range s.salvage.Ranges() {
+		fitting, _, err := s.rangeDir(r).salvaged(s.salvage)
 		if err != nil {
 			return err
 		}
@@ -99,7 +94,7 @@ func (s *Store) surveyReplay(view readOnly, blocks []writejournal.Block) error {
 	for r, blocks := range byRange(blocks) {
 		plan, err := s.rangeDir(r).planReplay(blocks)
 		if err == nil {
-			err = s.raiseMarks(plan)
+			err = raiseMarks(s.journal, plan)
 		}
 		if err != nil {
 			return err

@@ -305,7 +305,7 @@ func TestMark_IgnoresLimitsAndBoundsTheManifest(t *testing.T) {
 	if segs := l.Segments(); len(segs) != 2 || segs[0].End != 2*maxAborts+1 {
 		t.Fatalf("segments %+v", segs)
 	}
-	s.reserve.Store(1 << 62)
+	s.space.reserve.Store(1 << 62)
 	_, _, err := l.AppendLead(1, plainBatch(1, 1, 1))
 	wantErr(t, err, vtop.ErrNoSpace)
 	end, err := l.Mark(1, func(w Markers) {

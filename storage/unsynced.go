@@ -90,7 +90,7 @@ func (d *replicaDir) completeTail(journaled []extent, rewrite bool) error {
 // RescueJournaled starts to write all journaled bytes to their segments, and does not wait. It is for a journal that
 // was deleted, or that hangs on a disk of its own, which may never return.
 func (in storeInside) RescueJournaled() {
-	for _, l := range in.store.allLogs() {
+	for _, l := range in.store.table.all() {
 		l.mu.Lock()
 		if r := &l.flusher.rounds; r.synced < r.ended && !l.shut {
 			r.urgent = r.ended
@@ -100,34 +100,11 @@ func (in storeInside) RescueJournaled() {
 	}
 }
 
-// recycleLoop recycles the write journal when it asks for a new file and at regular times, until Close.
-func (s *Store) recycleLoop() {
-	r := newRecycler(s)
-	for due, ticks := s.writes.Due(), recycleTicks; ; {
-		began := time.Now()
-		select {
-		case <-s.stopped.Done():
-			return
-		case <-due:
-		case <-time.After(time.Duration(ticks) * s.opt.TickInterval):
-		}
-		due, ticks = s.writes.Due(), recycleTicks
-		err := r.recycle(time.Now(), time.Since(began)/recycleShare)
-		if err != nil && s.stopped.Err() == nil {
-			s.log.Warn("failed to recycle the write journal; small writes may be slower until a retry succeeds", "error", err)
-			due, ticks = nil, recycleRetryTicks
-		}
-	}
-}
-
 // syncTails returns nil once everything that was committed to the write journal before the call is in its segment or
 // set aside (I1). It spreads the syncs over at most the given time, unless the journal needs its next file earlier.
 func (s *Store) syncTails(spread time.Duration) (failed error) {
-	failed = s.settleUnreplayed()
-	s.mu.Lock()
-	logs := slices.Collect(maps.Values(s.logs))
-	s.mu.Unlock()
-	tails := unsyncedRounds(logs)
+	failed = s.unreplayed.settle(s.table)
+	tails := unsyncedRounds(s.table.all())
 	size := max(recycleParallel, min(len(tails)/recycleGroups, recycleGroups))
 	pause := min(spread*time.Duration(size)/time.Duration(len(tails)+1), recyclePause)
 	for i, group := range slices.Collect(slices.Chunk(slices.Collect(maps.Keys(tails)), size)) {
