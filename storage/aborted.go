@@ -113,19 +113,16 @@ func (l *Log) abortLists(from, to vtop.Offset) (lists []abortList, _ error) {
 }
 
 // load returns the aborts. Those of a sealed segment are cached for as long as its file is open.
-func (list abortList) load(l *Log) (packedAborts, error) {
+func (list abortList) load(l *Log) (_ packedAborts, err error) {
 	if list.aborts.count > 0 {
 		return list.aborts, nil
 	}
-	aborts, err := l.readAborts(list.base, list.root)
-	if errors.Is(err, ErrNoSegment) || errors.Is(err, ErrWrongRoot) {
-		return packedAborts{}, fmt.Errorf("%w: %w", vtop.ErrNotReady, err)
-	}
-	return aborts, err
-}
-
-func (l *Log) readAborts(base vtop.Offset, root [32]byte) (packedAborts, error) {
-	r, err := l.openSealed(base, root)
+	defer func() {
+		if errors.Is(err, ErrNoSegment) || errors.Is(err, ErrWrongRoot) {
+			err = fmt.Errorf("%w: %w", vtop.ErrNotReady, err)
+		}
+	}()
+	r, err := l.openSealed(list.base, list.root)
 	if err != nil {
 		return packedAborts{}, err
 	}

@@ -43,7 +43,7 @@ func TestAborted_LoadsOnlyTheListsThatItReturns(t *testing.T) {
 				t.Fatalf("%s, segment %d: %d lists for %d spans, want 2 spans", when, s.Base, len(lists), len(spans))
 			}
 		}
-		ok(t, l.reload(0))
+		ok(t, l.exclusive.reload(0))
 	}
 }
 

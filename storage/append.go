@@ -45,7 +45,7 @@ func (l *Log) AppendInOrder(e vtop.Epoch, b batch.Batch, admit Admit,
 	err = l.store.opt.Fence.Hold(l.rng, e, vtop.FenceLead, call.fn)
 	if call.hasTwin && err == nil { // the comparison must not hold the locks (I4)
 		twin := call.twin
-		stored, loan := l.lendTwin(twin)
+		stored, loan := call.lendTwin()
 		call.verdict, err = l.store.repeats.Decide(l.rng, b, twin, stored, time.Now())
 		loan.Return()
 		if call.verdict == repeat.Duplicate {
@@ -58,17 +58,6 @@ func (l *Log) AppendInOrder(e vtop.Epoch, b batch.Batch, admit Admit,
 	*call = leadCall{fn: call.fn}
 	l.store.leadCalls.Put(call)
 	return base, dup, err
-}
-
-// lendTwin returns a batch as it was appended, also from below the log start. It returns nil if the batch is deleted,
-// only in the tier, damaged or changed by compaction.
-func (l *Log) lendTwin(twin repeat.Twin) (batch.Batch, Loan) {
-	read, _, _, loan, err := l.lend(readSpec{from: twin.Base, maxBytes: 1, limit: twin.Last + 1, belowStart: true}, nil)
-	if stored := batch.Batch(read); err == nil && len(stored) > 0 && stored.BaseOffset() == twin.Base &&
-		stored.LastOffset() == twin.Last && vtop.Offset(stored.Count()) == twin.Last-twin.Base+1 {
-		return stored, loan
-	}
-	return nil, loan
 }
 
 // SetRestoredEnd makes the leader's appends ignore what producers have written below an offset: see
@@ -165,6 +154,19 @@ func (c *leadCall) checkProducer() (isNew bool, _ error) {
 	return true, nil
 }
 
+// lendTwin returns the twin as it was appended, also from below the log start. It returns nil if the batch is deleted,
+// only in the tier, damaged or changed by compaction.
+func (c *leadCall) lendTwin() (batch.Batch, Loan) {
+	twin := c.twin
+	spec := readSpec{from: twin.Base, maxBytes: 1, limit: twin.Last + 1, belowStart: true}
+	read, _, _, loan, err := new(readPlan).run(c.log, spec, nil)
+	if stored := batch.Batch(read); err == nil && len(stored) > 0 && stored.BaseOffset() == twin.Base &&
+		stored.LastOffset() == twin.Last && vtop.Offset(stored.Count()) == twin.Last-twin.Base+1 {
+		return stored, loan
+	}
+	return nil, loan
+}
+
 // assignLocked gives an admitted batch the next offsets and appends it, in a new segment if the tail is full.
 func (l *Log) assignLocked(e vtop.Epoch, b batch.Batch) {
 	if tail := l.segs.tail(); tail.size > 0 && tail.size+int64(len(b)) > l.segLimit || tail.aborts.count >= maxAborts {
@@ -210,8 +212,8 @@ func (l *Log) leadableLocked(e vtop.Epoch) error {
 
 // writableLocked returns an error if the log cannot accept appends in epoch e now.
 func (l *Log) writableLocked(e vtop.Epoch) error {
-	if l.gate != nil {
-		return cmp.Or(l.usableLocked(), l.gate)
+	if l.exclusive.gate != nil {
+		return cmp.Or(l.usableLocked(), l.exclusive.gate)
 	}
 	if err := l.acceptsLocked(e); err != nil {
 		return err
@@ -285,22 +287,33 @@ func (l *Log) AppendFollow(e vtop.Epoch, mode vtop.FenceMode, segmentBase vtop.O
 	if mode != vtop.FenceFollow && mode != vtop.FencePromote {
 		return 0, fmt.Errorf("range %s: append in mode %s, want follow or promote", l.rng, mode)
 	}
-	if err := l.verifyBatches(e, batches); err != nil {
+	call := followCall{l, e, segmentBase, batches}
+	if err := call.verify(); err != nil {
 		return 0, err
 	}
 	err = l.store.opt.Fence.Hold(l.rng, e, mode, func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		defer func() { end = l.end }()
-		return l.followLocked(e, segmentBase, batches, l.intoReserve || mode == vtop.FencePromote)
+		return call.appendLocked(l.intoReserve || mode == vtop.FencePromote)
 	})
 	return end, err
 }
 
-// verifyBatches runs the checks that don't need the log: each batch on its own, and against the previous one.
-func (l *Log) verifyBatches(e vtop.Epoch, batches []byte) error {
+// followCall is one call of AppendFollow. Its methods take it by value, so that it is never allocated.
+type followCall struct {
+	log   *Log
+	epoch vtop.Epoch
+	// named is the base offset of the segment that the batches belong to.
+	named   vtop.Offset
+	batches []byte
+}
+
+// verify runs the checks that don't need the log: each batch on its own, and against the previous one.
+func (c followCall) verify() error {
+	l := c.log
 	next, epoch := vtop.Offset(-1), vtop.NoEpoch
-	for rest := batches; len(rest) > 0; {
+	for rest := c.batches; len(rest) > 0; {
 		b, after, err := batch.Parse(rest, l.store.opt.MaxBatchBytes)
 		if err != nil {
 			return fmt.Errorf("range %s: batch at %d from a peer: %w", l.rng, next, err)
@@ -312,24 +325,25 @@ func (l *Log) verifyBatches(e vtop.Epoch, batches []byte) error {
 			return fmt.Errorf("range %s: %w: batch %d from a peer follows offset %d", l.rng, vtop.ErrCorruptBatch,
 				b.BaseOffset(), next-1)
 		}
-		if b.Epoch() < epoch || b.Epoch() > e || b.Epoch() <= vtop.NoEpoch {
+		if b.Epoch() < epoch || b.Epoch() > c.epoch || b.Epoch() <= vtop.NoEpoch {
 			return fmt.Errorf("range %s: %w: batch %d from a peer has epoch %d (previous batch: %d, current epoch: %d)",
-				l.rng, vtop.ErrCorruptBatch, b.BaseOffset(), b.Epoch(), epoch, e)
+				l.rng, vtop.ErrCorruptBatch, b.BaseOffset(), b.Epoch(), epoch, c.epoch)
 		}
 		next, epoch, rest = b.LastOffset()+1, b.Epoch(), after
 	}
 	return nil
 }
 
-// followLocked appends verified batches.
-func (l *Log) followLocked(e vtop.Epoch, segmentBase vtop.Offset, batches []byte, intoReserve bool) error {
-	if err := l.writableLocked(e); err != nil {
+// appendLocked appends verified batches.
+func (c followCall) appendLocked(intoReserve bool) error {
+	l := c.log
+	if err := l.writableLocked(c.epoch); err != nil {
 		return err
 	}
-	for rest := batches; len(rest) > 0; {
+	for rest := c.batches; len(rest) > 0; {
 		b, after, _ := batch.Parse(rest, 0)
 		rest = after
-		skip, err := l.skipLocked(b)
+		skip, err := c.skipLocked(b)
 		if err != nil {
 			return err
 		}
@@ -341,7 +355,7 @@ func (l *Log) followLocked(e vtop.Epoch, segmentBase vtop.Offset, batches []byte
 		} else if err := l.admitLocked(len(b), intoReserve); err != nil {
 			return err
 		}
-		if err := l.boundaryLocked(segmentBase); err != nil {
+		if err := c.boundaryLocked(); err != nil {
 			l.buffer.giveBack(int64(len(b)))
 			return err
 		}
@@ -353,7 +367,8 @@ func (l *Log) followLocked(e vtop.Epoch, segmentBase vtop.Offset, batches []byte
 
 // skipLocked reports whether the log already has a batch. Comparing epochs is enough: in a reconciled log, the same
 // epoch at the same offset means the same record (I2).
-func (l *Log) skipLocked(b batch.Batch) (bool, error) {
+func (c followCall) skipLocked(b batch.Batch) (bool, error) {
+	l := c.log
 	base, last := b.BaseOffset(), b.LastOffset()
 	switch {
 	case base == l.end:
@@ -373,21 +388,21 @@ func (l *Log) skipLocked(b batch.Batch) (bool, error) {
 	return true, nil
 }
 
-// boundaryLocked keeps the follower's segment boundaries the same as the leader's. named is the base offset of the
-// segment that the next batch belongs to. If the tail has another base, boundaryLocked starts a new segment or reopens
-// the previous one.
-func (l *Log) boundaryLocked(named vtop.Offset) error {
+// boundaryLocked keeps the follower's segment boundaries the same as the leader's. If the tail has another base than
+// the named one, it starts a new segment or reopens the previous one.
+func (c followCall) boundaryLocked() error {
+	l := c.log
 	tail := l.segs.tail()
 	switch {
-	case tail.base == named:
+	case tail.base == c.named:
 		return nil
-	case named == l.end && tail.size > 0:
+	case c.named == l.end && tail.size > 0:
 		l.rollLocked()
 		return nil
-	case tail.size == 0 && len(l.segs) > 1 && l.segs[len(l.segs)-2].base == named:
-		return l.unrollLocked()
+	case tail.size == 0 && len(l.segs) > 1 && l.segs[len(l.segs)-2].base == c.named:
+		return c.unrollLocked()
 	}
-	return &BoundaryError{Range: l.rng, Tail: tail.base, End: l.end, Named: named}
+	return &BoundaryError{Range: l.rng, Tail: tail.base, End: l.end, Named: c.named}
 }
 
 // unrollLocked drops the empty tail and reopens the last closed segment. This can be needed after a failover: the old
@@ -395,7 +410,8 @@ func (l *Log) boundaryLocked(named vtop.Offset) error {
 // boundary, so it keeps appending to the segment that this replica has closed. The flusher removes the empty file
 // before it writes to the reopened segment, because recovery must not find a file whose base offset lies inside another
 // segment.
-func (l *Log) unrollLocked() error {
+func (c followCall) unrollLocked() error {
+	l := c.log
 	n := len(l.segs)
 	last, tail := l.segs[n-2], l.segs[n-1]
 	if last.state != SegmentClosed || last.sealing {
@@ -408,6 +424,6 @@ func (l *Log) unrollLocked() error {
 	last.state, last.finished = SegmentTail, false
 	l.segs = slices.Clone(l.segs[:n-1])
 	l.flusher.undone = append(l.flusher.undone, tail)
-	l.tailSince, l.computed = time.Time{}, nil
+	l.tailSince, l.sealer.computed = time.Time{}, nil
 	return nil
 }

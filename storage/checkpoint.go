@@ -32,7 +32,9 @@ type checkpointer struct {
 }
 
 // steadyLocked reports whether the state in memory describes the files and the write buffer.
-func (c *checkpointer) steadyLocked() bool { return c.log.state <= StateHoles && c.log.gate == nil }
+func (c *checkpointer) steadyLocked() bool {
+	return c.log.state <= StateHoles && c.log.exclusive.gate == nil
+}
 
 // take captures the state at the log end, if the log has grown enough since the last checkpoint. Set final
 // when the store closes.

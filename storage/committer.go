@@ -181,7 +181,7 @@ func (m *member) publish(durable, written bool) {
 		f.releaseLocked()
 		return
 	}
-	l.broadcastLocked()
+	l.progress.broadcast()
 	end, notify := m.end, l.onDurable
 	l.store.flushers.Go(func() {
 		defer f.release()

@@ -140,7 +140,7 @@ func (c Compactor) Switch(base vtop.Offset, root [32]byte) error {
 	if err != nil {
 		return err
 	}
-	err = l.changeFiles(func() error {
+	err = c.changeFiles(func() error {
 		if has, err := l.has(base, root); has || err != nil {
 			return err
 		}
@@ -176,7 +176,7 @@ func (c Compactor) removeReplaced(m *manifest.Manifest) {
 		if info, err := l.fs.Stat(path); err == nil {
 			freed += info.Size
 		}
-		err = errors.Join(err, l.changeFiles(func() error { return l.remove(path) }))
+		err = errors.Join(err, c.changeFiles(func() error { return l.remove(path) }))
 		if freed >= removeBurst {
 			err = errors.Join(err, l.fs.SyncDir(l.dir))
 			time.Sleep(min(time.Since(began), removePause))
@@ -190,10 +190,10 @@ func (c Compactor) removeReplaced(m *manifest.Manifest) {
 
 // changeFiles runs fn under opMu, unless the log was closed, lost or quarantined. The directory of a closed log may
 // already belong to another replica.
-func (l *Log) changeFiles(fn func() error) error {
-	l.opMu.Lock()
-	defer l.opMu.Unlock()
-	if err := l.Err(); err != nil && !errors.Is(err, vtop.ErrStorage) {
+func (c Compactor) changeFiles(fn func() error) error {
+	c.log.opMu.Lock()
+	defer c.log.opMu.Unlock()
+	if err := c.log.Err(); err != nil && !errors.Is(err, vtop.ErrStorage) {
 		return err
 	}
 	return fn()

@@ -11,6 +11,9 @@ type condition struct {
 	reason string
 	// lostWhileOpen is true if the replica was lost after its last recovery, so that the log's end is still right.
 	lostWhileOpen bool
+	// unrecovered is true if the log's fields may not describe the files, because a disk error interrupted the first
+	// recovery or an installation.
+	unrecovered bool
 	// shut is true once the store was closed or the replica deleted.
 	shut bool
 	// failure is the disk error that caused StateFailed. syncFailed means that the tail's file must not be synced

@@ -156,7 +156,7 @@ func (c creation) rename() error {
 func (c creation) publish() *Log {
 	l := c.store.newLog(c.rng, c.replicaID)
 	l.marked = c.base
-	l.applyRecoveryLocked(&recovery{log: l, meta: c.replicaMeta, end: c.base, suspect: -1})
+	l.newRecovery(c.replicaMeta, 0, trustNothing).applyLocked()
 	c.store.table.set(c.rng, l)
 	return l
 }

@@ -44,7 +44,7 @@ func (l *Log) loseLocked(reason string) {
 	l.lostWhileOpen = l.lostWhileOpen || l.state != StateLost && !l.unrecovered
 	l.lose(reason)
 	l.flusher.wakeLocked()
-	l.broadcastLocked()
+	l.progress.broadcast()
 }
 
 // Lose durably marks the replica as lost (I10).
@@ -54,6 +54,16 @@ func (l *Log) Lose(reason string) error {
 	l.mu.Unlock()
 	l.log.Error("the replica is lost", "reason", reason)
 	return l.store.journal.Write(l.key().Lost())
+}
+
+// markLost durably marks the replica as lost, calls OnDamage, and returns the error for the caller.
+func (l *Log) markLost(why string) error {
+	l.mu.Lock()
+	l.loseLocked(why)
+	tail, err := l.segs.tail().name(), l.usableLocked()
+	l.mu.Unlock()
+	l.recordDamage(tail, false, why)
+	return err
 }
 
 func (l *Log) key() journal.Key { return journal.Key{Range: l.rng, ReplicaID: l.replicaID} }

@@ -55,8 +55,9 @@
 //
 // The append lock, Log.mu, guards the producer table and these types: condition (the replica's state), segments (their
 // list), epochRuns (where each epoch begins), writeBuffer (unsynced batches), flusher (the work that is left for the
-// disk) and checkpointer. These parts work without it: replicaDir (files and their formats), flushJob (one round of
-// writes and syncs), readPlan (one read of a segment) and recovery (rebuilds the state from the files).
+// disk), exclusive (operations that stop appends), progress (waiters), sealer and checkpointer. These parts work
+// without it: replicaDir (files and their formats), flushJob (one round of writes and syncs), readPlan (one read of a
+// segment), nameCheck (finds removed files) and recovery (rebuilds the state from the files).
 //
 // # Lock order
 //

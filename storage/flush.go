@@ -31,7 +31,7 @@ func (l *Log) Flush(ctx context.Context) error {
 			return nil
 		}
 		l.flusher.wakeLocked()
-		if err := l.waitLocked(ctx); err != nil {
+		if err := l.progress.wait(ctx, &l.mu); err != nil {
 			return err
 		}
 	}
@@ -91,7 +91,7 @@ func (f *flusher) wakeLocked() {
 func (f *flusher) drainLocked(ctx context.Context) error {
 	f.wakeLocked()
 	for f.running || f.owner != nobody {
-		if err := f.log.waitLocked(ctx); err != nil {
+		if err := f.log.progress.wait(ctx, &f.log.mu); err != nil {
 			return err
 		}
 	}
@@ -117,7 +117,7 @@ func (f *flusher) isLargeLocked() bool { return f.log.buffer.bytes > f.log.store
 // needsFilesLocked reports whether the files must be complete: for an exclusive operation, for closing, or for an
 // operator who salvages the replica.
 func (f *flusher) needsFilesLocked() bool {
-	return f.log.gate != nil || f.log.shut || f.log.state > StateHoles
+	return f.log.exclusive.gate != nil || f.log.shut || f.log.state > StateHoles
 }
 
 // nextLocked returns the job that is due.
@@ -207,7 +207,7 @@ func (f *flusher) takeJob(job *flushJob) bool {
 	switch job.kind {
 	case noJob:
 		f.running = false
-		l.broadcastLocked()
+		l.progress.broadcast()
 		return false
 	case syncAll:
 		f.owner, f.refused = theFlusher, false
@@ -246,7 +246,7 @@ func (f *flusher) finishJob(job *flushJob, err error) {
 	if err != nil {
 		// The committer may be reading the pending batches. With refused, it gets no more.
 		for f.refused = true; f.owner == theCommitter; {
-			_ = l.waitLocked(context.Background())
+			_ = l.progress.wait(context.Background(), &l.mu)
 		}
 		f.refused = false
 		l.failLocked(err)
@@ -255,7 +255,7 @@ func (f *flusher) finishJob(job *flushJob, err error) {
 		f.publishLocked(job)
 	}
 	end, notify := l.durable, l.onDurable
-	l.broadcastLocked()
+	l.progress.broadcast()
 	l.mu.Unlock()
 	clear(job.extents)
 	if err != nil {
@@ -309,7 +309,7 @@ func (f *flusher) release() {
 func (f *flusher) releaseLocked() {
 	f.owner = nobody
 	f.wakeLocked()
-	f.log.broadcastLocked()
+	f.log.progress.broadcast()
 }
 
 // logFailure must be called without mu. Logging may block, and appends wait for mu while they hold the lease lock
@@ -324,5 +324,5 @@ func (l *Log) failLocked(err error) {
 	l.failed(err)
 	l.bannedEpoch = max(l.bannedEpoch, l.ledEpoch)
 	l.buffer.dropPending(l.durable)
-	l.broadcastLocked()
+	l.progress.broadcast()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/producers"
+	"github.com/vtop-log/vtop/storage/staging"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -46,10 +47,10 @@ func (n *installation) run(source string) (err error) {
 		if err := l.CloseAt(n.m.Base); err != nil && n.old[0].hole == "" {
 			return err
 		}
-		if err := l.beginExclusive(l.store.stopped); err != nil {
+		if err := l.exclusive.begin(l.store.stopped); err != nil {
 			return err
 		}
-		defer l.endExclusive()
+		defer l.exclusive.end()
 		if err := n.plan(); err != nil {
 			return err
 		}
@@ -198,10 +199,10 @@ func (n *installation) failed(err error) error {
 		l.mu.Lock()
 		l.unrecovered = true
 		l.mu.Unlock()
-		return l.failOp(fmt.Errorf("install segment %d: %w", n.m.Base, err))
+		return l.exclusive.fail(fmt.Errorf("install segment %d: %w", n.m.Base, err))
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		err = errors.Join(err, l.checkNames()) // its directory may be gone
+		err = errors.Join(err, l.names.run()) // its directory may be gone
 	}
 	return fmt.Errorf("range %s: %w: install segment %d: %w", l.rng, vtop.ErrStorage, n.m.Base, err)
 }
@@ -233,8 +234,76 @@ func (n *installation) splice() {
 	l.runs = l.runs.with(m).before(l.end)
 	l.sealedEnd = max(l.sealedEnd, m.End)
 	l.store.table.changes.note(l.rng)
-	if l.computed != nil && l.computed.Base < m.End {
-		l.computed = nil
+	if l.sealer.computed != nil && l.sealer.computed.Base < m.End {
+		l.sealer.computed = nil
 	}
 	l.updateHoles(l.segs)
+}
+
+// ReplaceSegment installs a completely staged segment in the range's replica, normally to fill a hole. root is the
+// segment's root in the catalogue. The staged data is verified again, and then installed as described for
+// Compactor.Switch. Filling the last hole returns the replica to StateHealthy.
+//
+// Errors: those of Compactor.Switch, vtop.ErrUnknownRange, ErrNotReady (not completely staged), ErrDamaged (the staged
+// data does not match root).
+func (s *Store) ReplaceSegment(r vtop.Range, base vtop.Offset, root [32]byte, from *staging.Area) error {
+	l := s.Get(r)
+	if l == nil {
+		return fmt.Errorf("replace segment %d: %w: this node has no replica of range %s", base, vtop.ErrUnknownRange, r)
+	}
+	if from == nil || from.Range() != r {
+		return fmt.Errorf("replace segment %d of range %s: %w: the staging area belongs to another range", base, r,
+			vtop.ErrNotReady)
+	}
+	n := installation{log: l}
+	if err := n.runStaged(base, root, from); err != nil {
+		return fmt.Errorf("replace segment %d of range %s: %w", base, r, err)
+	}
+	if n.m != nil {
+		l.log.Info("replaced a damaged segment", "segment", base, "end", n.m.End, "state", l.Info().State)
+		l.Compactor().removeReplaced(n.m)
+	}
+	return nil
+}
+
+// runStaged is run for a staged segment, and takes opMu itself. It leaves m nil if the log already has the segment.
+func (n *installation) runStaged(base vtop.Offset, root [32]byte, from *staging.Area) error {
+	l := n.log
+	l.opMu.Lock()
+	defer l.opMu.Unlock()
+	seg, err := from.Hold(base)
+	if err != nil {
+		return err
+	}
+	defer seg.Release()
+	if has, err := l.has(base, root); has || err != nil {
+		return err
+	}
+	if n.m, err = seg.Verify(root); err != nil {
+		return err
+	}
+	if err := n.run(seg.Path()); err != nil {
+		return err
+	}
+	if err := seg.Remove(); err != nil {
+		l.log.Warn("failed to remove the staged files of a replaced segment", "error", err)
+	}
+	return nil
+}
+
+// has reports whether the log has a healthy sealed segment with this base and root. It fails if the log is unusable.
+func (l *Log) has(base vtop.Offset, root [32]byte) (bool, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.usableLocked(); err != nil {
+		return false, err
+	}
+	plan, err := l.planSealedLocked(base)
+	return err == nil && plan.seg.root == root, nil
+}
+
+// Holes lists the damaged or missing segments, in order. A hole without any files may span several segments of the
+// catalogue.
+func (l *Log) Holes() []SegmentInfo {
+	return slices.DeleteFunc(l.Segments(), func(s SegmentInfo) bool { return s.Hole == "" })
 }

@@ -12,9 +12,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/journal"
-	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/producers"
-	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // Log is one replica of one range. It is safe for concurrent use.
@@ -33,21 +31,15 @@ type Log struct {
 
 	// opMu serializes all file changes other than appends: truncation, reset, reopen, retention and sealing. It is
 	// held across I/O, and is taken before the lease lock and mu.
-	opMu iolock.Mutex
-
-	// identity is the stat result of the file `replica` when it was last read. opMu guards it.
-	identity vfs.Info
+	opMu  iolock.Mutex
+	names nameCheck
 
 	// mu is the append lock. It is never held across I/O or a wait.
 	mu sync.Mutex
 	// mu guards all remaining fields.
 
 	condition
-	// unrecovered is true if the fields below may not describe the files, because a disk error interrupted the first
-	// recovery or an installation.
-	unrecovered bool
-	// gate, if set, is the error that appends get while an exclusive operation is running.
-	gate error
+	exclusive exclusive
 	// ledEpoch is the last epoch in which this log assigned offsets. bannedEpoch is the last such epoch that ended
 	// with a disk error. The log refuses to lead that epoch again: the error discarded unsynced batches, so their
 	// offsets would be assigned twice in one epoch.
@@ -69,18 +61,14 @@ type Log struct {
 	// restoredEnd: see SetRestoredEnd.
 	restoredEnd vtop.Offset
 	// tailSince is the time at which Roll first found the tail non-empty. The tail's age counts from then.
-	tailSince time.Time
-	// computed caches the most recently computed manifest until its segment is sealed.
-	computed *manifest.Manifest
-	// pendingReset is a reset that is not yet known to be on disk.
-	pendingReset *resetPlan
-	checkpoints  checkpointer
+	tailSince   time.Time
+	sealer      sealer
+	checkpoints checkpointer
 
 	// buffer holds the batches that are not synced in their files yet.
-	buffer  writeBuffer
-	flusher flusher
-	// changed is closed when the flusher next makes progress, fails or exits. It is nil if there are no waiters.
-	changed   chan struct{}
+	buffer    writeBuffer
+	flusher   flusher
+	progress  progress
 	onDurable func(end vtop.Offset, err error)
 	// inline is true if the committer may call onDurable on its own goroutine.
 	inline bool
@@ -215,22 +203,28 @@ func (l *Log) SetSegmentBytes(n int64) {
 	l.segLimit = min(max(n, 1<<10), maxSegmentBytes)
 }
 
-// broadcastLocked wakes all goroutines in waitLocked.
-func (l *Log) broadcastLocked() {
-	if l.changed != nil {
-		close(l.changed)
-		l.changed = nil
+// progress lets goroutines wait until the flusher advances, fails or exits. The log's mu guards it.
+type progress struct {
+	// changed is closed by the next broadcast. It is nil if there are no waiters.
+	changed chan struct{}
+}
+
+// broadcast wakes all goroutines in wait.
+func (p *progress) broadcast() {
+	if p.changed != nil {
+		close(p.changed)
+		p.changed = nil
 	}
 }
 
-// waitLocked waits for the next broadcast or for ctx to end. It releases mu while it waits.
-func (l *Log) waitLocked(ctx context.Context) error {
-	if l.changed == nil {
-		l.changed = make(chan struct{})
+// wait waits for the next broadcast or for ctx to end. It releases mu while it waits.
+func (p *progress) wait(ctx context.Context, mu *sync.Mutex) error {
+	if p.changed == nil {
+		p.changed = make(chan struct{})
 	}
-	changed := l.changed
-	l.mu.Unlock()
-	defer l.mu.Lock()
+	changed := p.changed
+	mu.Unlock()
+	defer mu.Lock()
 	select {
 	case <-changed:
 		return nil

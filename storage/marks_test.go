@@ -87,7 +87,7 @@ func TestTick_VisitsOnlyLogsThatChanged(t *testing.T) {
 	if got := idle(); got.Mark != 120 {
 		t.Fatalf("after a flush: got %+v, want the mark 120", got)
 	}
-	m, _, err := l.compute(0)
+	m, _, err := l.sealer.compute(0)
 	ok(t, err)
 	ok(t, l.Seal(0, m.Root))
 	if got := idle(); got.Sealed != m.End || got.Epochs.Records != uint32(120-m.End) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // CheckNames checks that the log's open files are still in its directory. A file that was removed or replaced keeps
@@ -23,39 +24,37 @@ func (l *Log) CheckNames() error {
 		return nil // an operation is changing the files; check next time
 	}
 	defer l.opMu.Unlock()
-	return l.checkNames()
+	return l.names.run()
 }
 
-// checkNames implements CheckNames. The caller holds opMu.
-func (l *Log) checkNames() error {
-	if l.Err() != nil {
+// nameCheck finds the files of a log that were removed or replaced. The log's opMu guards it.
+type nameCheck struct {
+	log *Log
+	// identity is the stat result of the file `replica` when it was last read.
+	identity vfs.Info
+}
+
+// run implements CheckNames.
+func (c *nameCheck) run() error {
+	if c.log.Err() != nil {
 		return nil
 	}
-	missing, err := l.missingIdentity()
+	missing, err := c.missingIdentity()
 	if missing == "" && err == nil {
-		missing, err = l.missingSegment()
+		missing, err = c.missingSegment()
 	}
 	if err != nil {
-		return fmt.Errorf("range %s: %w: %w", l.rng, vtop.ErrStorage, err)
+		return fmt.Errorf("range %s: %w: %w", c.log.rng, vtop.ErrStorage, err)
 	}
 	if missing == "" {
 		return nil
 	}
-	return l.markLost(missing)
+	return c.log.markLost(missing)
 }
 
-// markLost durably marks the replica as lost, calls OnDamage, and returns the error for the caller.
-func (l *Log) markLost(why string) error {
-	l.mu.Lock()
-	l.loseLocked(why)
-	tail, err := l.segs.tail().name(), l.usableLocked()
-	l.mu.Unlock()
-	l.recordDamage(tail, false, why)
-	return err
-}
-
-// missingSegment describes an unsealed segment whose file is missing, or returns "". The caller holds opMu.
-func (l *Log) missingSegment() (why string, err error) {
+// missingSegment describes an unsealed segment whose file is missing, or returns "".
+func (c *nameCheck) missingSegment() (why string, err error) {
+	l := c.log
 	l.mu.Lock()
 	segs := slices.DeleteFunc(slices.Clone(l.segs), func(s *segment) bool {
 		return s.state == SegmentSealed || s.durable == 0 // its file may not exist yet
@@ -77,10 +76,11 @@ func (l *Log) missingSegment() (why string, err error) {
 }
 
 // missingIdentity checks the file `replica`. It reads the file only if it has changed since the last check.
-func (l *Log) missingIdentity() (why string, err error) {
+func (c *nameCheck) missingIdentity() (why string, err error) {
+	l := c.log
 	name := filepath.Join(l.dir, layout.ReplicaFile)
 	info, err := l.fs.Stat(name)
-	if err == nil && info == l.identity {
+	if err == nil && info == c.identity {
 		return "", nil
 	}
 	var meta replicaMeta
@@ -100,6 +100,6 @@ func (l *Log) missingIdentity() (why string, err error) {
 	case meta.rng != l.rng || meta.replicaID != l.replicaID:
 		return fmt.Sprintf("its directory now belongs to replica %d of range %s", meta.replicaID, meta.rng), nil
 	}
-	l.identity = info
+	c.identity = info
 	return "", nil
 }

@@ -52,7 +52,7 @@ func (s *Store) openReplica(r vtop.Range, u *unopened) *Log {
 		l.replicaID = max(l.replicaID, key.ReplicaID)
 	}
 	if !s.table.ifOpen(func() { s.background.Add(1) }) { // Close waits for the recovery
-		l.applyRecoveryLocked(&recovery{log: l, suspect: -1})
+		l.newRecovery(replicaMeta{}, 0, trustNothing).applyLocked()
 		l.shut = true
 		return l
 	}

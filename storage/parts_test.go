@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -99,4 +100,13 @@ func TestIdentityFile_ShowsNoChangeThatIsNotDurable(t *testing.T) {
 	if err := f.update(func(id *Identity) error { id.Level++; return nil }); err == nil || f.get().Level != 0 {
 		t.Errorf("got %v and the level %d, want an error and 0", err, f.get().Level)
 	}
+}
+
+func TestProgress_ReleasesTheLockWhileItWaits(t *testing.T) {
+	var mu sync.Mutex
+	var p progress
+	mu.Lock()
+	defer mu.Unlock()
+	go func() { mu.Lock(); defer mu.Unlock(); p.broadcast() }()
+	ok(t, p.wait(t.Context(), &mu))
 }

@@ -101,7 +101,7 @@ func (s *Store) newPrefixSearch(ctx context.Context, ask remains.Ask) (*prefixSe
 		if old.replicaID != 0 && old.replicaID != ask.Replica {
 			return nil, fmt.Errorf("%w: this node has replica %d, not %d", vtop.ErrReplicaLost, old.replicaID, ask.Replica)
 		}
-		if err := old.settle(ctx); err != nil {
+		if err := old.flusher.settle(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -110,20 +110,6 @@ func (s *Store) newPrefixSearch(ctx context.Context, ask remains.Ask) (*prefixSe
 	}
 	m.known = s.journal.Get(journal.Key{Range: ask.Range, ReplicaID: ask.Replica})
 	return m, m.identify()
-}
-
-// settle leaves the acknowledged records of a lost log in its files, or sets them aside.
-func (l *Log) settle(ctx context.Context) error {
-	l.opMu.Lock()
-	defer l.opMu.Unlock()
-	l.mu.Lock()
-	err := l.flusher.drainLocked(ctx)
-	l.mu.Unlock()
-	if err == nil {
-		l.flusher.abandon() // only a failed log still has journaled bytes
-		l.store.unreplayed.setAside(l.rng)
-	}
-	return err
 }
 
 // identify reads the file `replica`. Without it, the epoch table alone shows that the records are the range's (I5).
@@ -169,9 +155,9 @@ func (m *prefixSearch) measure() error {
 func (m *prefixSearch) findWhole() (*recovery, error) {
 	l := m.store.newLog(m.rng, m.ask.Replica)
 	l.fs, l.log = readOnly{FS: m.fs}, hclog.NewNullLogger()
-	r := l.newRecovery(m.meta, math.MaxInt64, m.known.Sealed, trustNothing)
+	r := l.newRecovery(m.meta, math.MaxInt64, trustNothing)
 	m.snapshots = map[vtop.Offset][]byte{}
-	r.improvised = m.snapshots
+	r.sealedEnd, r.improvised = m.known.Sealed, m.snapshots
 	if err := r.readSegments(); err != nil {
 		return nil, err
 	}

@@ -348,7 +348,7 @@ func TestPrefix_RefusesOtherFiles(t *testing.T) {
 	} {
 		w := newLossWorld(t)
 		ok(t, w.l.Lose("a test"))
-		ok(t, w.l.settle(bg))
+		ok(t, w.l.flusher.settle(bg))
 		change(w)
 		_, measured := inside.Of(w.s).Prefix(bg, w.ask)
 		_, kept := inside.Of(w.s).KeepPrefix(bg, w.ask, 0)

@@ -27,7 +27,7 @@ func (c Compactor) create(write func(io.Writer) error,
 	l := c.log
 	temp := filepath.Join(l.dir, fmt.Sprintf("output-%d%s", l.store.outputs.Add(1), vfs.TempSuffix))
 	out := &output{space: &l.store.space, reserve: l.store.space.compactionReserve()}
-	err = l.changeFiles(func() (err error) {
+	err = c.changeFiles(func() (err error) {
 		out.file, err = l.fs.CreateNew(temp)
 		return diskError(err)
 	})
@@ -51,7 +51,7 @@ func (c Compactor) create(write func(io.Writer) error,
 	if err != nil {
 		return info, err
 	}
-	return l.newSealed(m).info(), l.changeFiles(func() error { return c.commit(temp, m) })
+	return l.newSealed(m).info(), c.changeFiles(func() error { return c.commit(temp, m) })
 }
 
 // commit gives a synced data file its name and adds its manifest.
@@ -143,7 +143,7 @@ func (c Compactor) unreadable(root [32]byte, err error) error {
 
 // Discard removes a prepared segment, if it exists.
 func (c Compactor) Discard(root [32]byte) error {
-	return c.log.changeFiles(func() error { return c.remove(root) })
+	return c.changeFiles(func() error { return c.remove(root) })
 }
 
 func (c Compactor) remove(root [32]byte) error {

@@ -39,6 +39,30 @@ func (l *Log) ReadPeer(from vtop.Offset, maxBytes int, limit vtop.Offset,
 	return l.read(readSpec{from: from, maxBytes: maxBytes, limit: limit, belowStart: true, peer: true}, buf)
 }
 
+// Loan keeps the batches that LendPeer has returned valid. The zero value holds nothing.
+type Loan struct {
+	pool  *chunkPool
+	chunk *chunk
+}
+
+// Lent reports whether the batches are in the log's memory, and not in the caller's.
+func (l Loan) Lent() bool { return l.chunk != nil }
+
+// Return ends the loan. Call it exactly once.
+func (l Loan) Return() {
+	if l.Lent() {
+		l.pool.release(l.chunk)
+	}
+}
+
+// LendPeer is like ReadPeer, but does not copy batches that are in the write buffer. The caller must not change them,
+// and must not use them after Loan.Return.
+func (l *Log) LendPeer(from vtop.Offset, maxBytes int, limit vtop.Offset,
+	buf []byte) (batches []byte, next, segBase vtop.Offset, loan Loan, err error) {
+	spec := readSpec{from: from, maxBytes: maxBytes, limit: limit, belowStart: true, peer: true}
+	return new(readPlan).run(l, spec, buf)
+}
+
 type readSpec struct {
 	from, limit vtop.Offset
 	maxBytes    int
@@ -106,15 +130,10 @@ func (p *readPlan) findChunkLocked() bool {
 	return p.chunk != nil
 }
 
-// lend returns batches of one chunk in place, and reads others into buf.
-func (l *Log) lend(spec readSpec, buf []byte) (batches []byte, next, segBase vtop.Offset, loan Loan, err error) {
-	return new(readPlan).run(l, spec, buf)
-}
-
-// run implements lend, and leaves its plan in p.
+// run returns batches of one chunk in place, and reads others into buf. It leaves its plan in p.
 func (p *readPlan) run(l *Log, spec readSpec, buf []byte) (batches []byte, next, segBase vtop.Offset, loan Loan,
 	err error) {
-	*p, err = l.planRead(spec)
+	err = p.locate(l, spec)
 	if p.seg == nil {
 		return nil, spec.from, 0, loan, err
 	}
@@ -164,12 +183,13 @@ func (p *readPlan) replaced() bool {
 	return s.gone && s.base >= l.segs.base() && l.segs.at(s.base).generation > s.generation
 }
 
-// planRead locates the data under mu. A plan without a segment means that there is nothing to read yet.
-func (l *Log) planRead(spec readSpec) (plan readPlan, err error) {
+// locate finds the data under mu. A plan without a segment means that there is nothing to read yet.
+func (p *readPlan) locate(l *Log, spec readSpec) error {
+	*p = readPlan{}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.usableLocked(); err != nil && l.state != StateFailed {
-		return plan, err
+		return err
 	}
 	if spec.limit = min(spec.limit, l.end); l.state == StateFailed {
 		spec.limit = min(spec.limit, l.durable)
@@ -179,37 +199,37 @@ func (l *Log) planRead(spec readSpec) (plan readPlan, err error) {
 		lowest = l.segs.base()
 	}
 	if spec.from < lowest || spec.from > l.end {
-		return plan, fmt.Errorf("range %s: %w: requested offset %d, but the log spans %d to %d", l.rng,
+		return fmt.Errorf("range %s: %w: requested offset %d, but the log spans %d to %d", l.rng,
 			vtop.ErrOffsetOutOfRange, spec.from, lowest, l.end)
 	}
 	if spec.from >= spec.limit {
-		return plan, nil
+		return nil
 	}
-	plan = readPlan{readSpec: spec, log: l, pos: -1, runs: l.runs, generation: l.generation}
-	plan.seg = l.segs.at(spec.from)
-	if spec.peer && plan.seg.generation > 0 {
-		return plan, fmt.Errorf("range %s segment %d: %w", l.rng, plan.seg.base, ErrCompacted)
+	*p = readPlan{readSpec: spec, log: l, pos: -1, runs: l.runs, generation: l.generation}
+	p.seg = l.segs.at(spec.from)
+	if spec.peer && p.seg.generation > 0 {
+		return fmt.Errorf("range %s segment %d: %w", l.rng, p.seg.base, ErrCompacted)
 	}
-	if plan.seg.hole != "" {
-		return plan, fmt.Errorf("range %s segment %d: %w: %s", l.rng, plan.seg.base, vtop.ErrDamaged, plan.seg.hole)
+	if p.seg.hole != "" {
+		return fmt.Errorf("range %s segment %d: %w: %s", l.rng, p.seg.base, vtop.ErrDamaged, p.seg.hole)
 	}
-	if plan.findChunkLocked() {
-		return plan, nil
+	if p.findChunkLocked() {
+		return nil
 	}
 	if spec.from >= l.durable {
-		return plan, fmt.Errorf("range %s: %w: offset %d is neither written nor buffered", l.rng, vtop.ErrNotReady,
+		return fmt.Errorf("range %s: %w: offset %d is neither written nor buffered", l.rng, vtop.ErrNotReady,
 			spec.from)
 	}
-	plan.sealed = plan.seg.state == SegmentSealed
-	plan.fileEnd, plan.rest = l.buffer.fileEnd(plan.seg)
-	if pos, ok := l.hints.find(plan.seg, spec.from); ok {
-		plan.pos, plan.at, plan.exact = pos, spec.from, true
-	} else if !plan.sealed {
-		if plan.pos, plan.at, ok = plan.seg.index.find(spec.from); !ok {
-			plan.pos, plan.at = 0, plan.seg.base
+	p.sealed = p.seg.state == SegmentSealed
+	p.fileEnd, p.rest = l.buffer.fileEnd(p.seg)
+	if pos, ok := l.hints.find(p.seg, spec.from); ok {
+		p.pos, p.at, p.exact = pos, spec.from, true
+	} else if !p.sealed {
+		if p.pos, p.at, ok = p.seg.index.find(spec.from); !ok {
+			p.pos, p.at = 0, p.seg.base
 		}
 	}
-	return plan, nil
+	return nil
 }
 
 // inChunk selects batches in the write buffer. They were already verified on append.

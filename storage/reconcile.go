@@ -9,9 +9,6 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// errBusy is returned to appends while an exclusive operation is running.
-var errBusy = fmt.Errorf("%w: the log is being truncated or reset", vtop.ErrNotReady)
-
 // Reconcile truncates the log where the epoch table proves that it diverged (I8), under the lease of epoch e
 // (FenceCut). It first waits for the flusher to drain (I4). When it returns, the truncation is durable and all
 // derived state is rebuilt. If the log has not diverged, it returns immediately and blocks no appends.
@@ -19,73 +16,13 @@ var errBusy = fmt.Errorf("%w: the log is being truncated or reset", vtop.ErrNotR
 // It returns a *QuarantineError and changes nothing on disk if it would have to truncate below floor or inside a
 // sealed segment, or if the log has a record of an epoch above e.
 func (l *Log) Reconcile(ctx context.Context, e vtop.Epoch, table vtop.EpochTable, floor vtop.Offset) (Cut, error) {
-	cut, err := l.reconcile(ctx, e, table, floor)
+	plan := cutPlan{log: l, epoch: e, table: table, floor: floor}
+	cut, err := plan.run(ctx)
 	var quarantine *QuarantineError
 	if errors.As(err, &quarantine) { // logged here, where no lock is held
 		l.log.Error("the replica is quarantined; nothing was changed on disk", "reason", quarantine.Reason)
 	}
 	return cut, err
-}
-
-func (l *Log) reconcile(ctx context.Context, e vtop.Epoch, table vtop.EpochTable, floor vtop.Offset) (Cut, error) {
-	l.opMu.Lock()
-	defer l.opMu.Unlock()
-	plan := cutPlan{log: l, epoch: e, table: table, floor: floor}
-	if err := plan.decide(); err != nil || !plan.needed {
-		return Cut{}, err
-	}
-	if err := l.beginExclusive(ctx); err != nil {
-		return Cut{}, err
-	}
-	defer l.endExclusive()
-	if err := plan.decide(); err != nil || !plan.needed {
-		return Cut{}, err
-	}
-	if err := plan.locate(); err != nil {
-		return Cut{}, err
-	}
-	if err := plan.commit(); err != nil {
-		return Cut{}, err
-	}
-	l.log.Warn("truncating a divergent suffix according to the epoch table", "epoch", e, "from", plan.at, "to", plan.end,
-		"bytes", plan.bytes, "runs", plan.runs, "table", table, "floor", floor)
-	if err := l.cutTo(plan.at, false); err != nil {
-		return Cut{}, l.failOp(fmt.Errorf("truncate at %d: %w", plan.at, err))
-	}
-	return Cut{Done: true, From: plan.at, To: plan.end, Bytes: plan.bytes}, nil
-}
-
-// beginExclusive starts rejecting appends and waits for the flusher to sync the tail and exit.
-func (l *Log) beginExclusive(ctx context.Context) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.gate = errBusy
-	err := l.flusher.drainLocked(ctx)
-	if err != nil {
-		l.gate = nil
-	}
-	return err
-}
-
-// endExclusive allows appends again.
-func (l *Log) endExclusive() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.gate = nil
-	l.broadcastLocked()
-}
-
-// failOp fails the log after a disk error interrupted an operation. Reopen completes the operation. failOp returns
-// the error for the caller.
-func (l *Log) failOp(err error) error {
-	l.mu.Lock()
-	l.failLocked(err)
-	l.syncFailed = true
-	durable := l.durable
-	err = l.usableLocked()
-	l.mu.Unlock()
-	l.logFailure(durable, err)
-	return err
 }
 
 // cutPlan plans a truncation. decide and commit run under the lease lock. Between them, locate reads the file while
@@ -103,6 +40,34 @@ type cutPlan struct {
 	runs    []vtop.EpochRun
 }
 
+func (p *cutPlan) run(ctx context.Context) (Cut, error) {
+	l := p.log
+	l.opMu.Lock()
+	defer l.opMu.Unlock()
+	if err := p.decide(); err != nil || !p.needed {
+		return Cut{}, err
+	}
+	if err := l.exclusive.begin(ctx); err != nil {
+		return Cut{}, err
+	}
+	defer l.exclusive.end()
+	if err := p.decide(); err != nil || !p.needed {
+		return Cut{}, err
+	}
+	if err := p.locate(); err != nil {
+		return Cut{}, err
+	}
+	if err := p.commit(); err != nil {
+		return Cut{}, err
+	}
+	l.log.Warn("truncating a divergent suffix according to the epoch table", "epoch", p.epoch, "from", p.at,
+		"to", p.end, "bytes", p.bytes, "runs", p.runs, "table", p.table, "floor", p.floor)
+	if err := l.exclusive.cutTo(p.at, false); err != nil {
+		return Cut{}, l.exclusive.fail(fmt.Errorf("truncate at %d: %w", p.at, err))
+	}
+	return Cut{Done: true, From: p.at, To: p.end, Bytes: p.bytes}, nil
+}
+
 // decide compares the log with the epoch table. Holding the lease ensures that the caller's table is the one for
 // p.epoch.
 func (p *cutPlan) decide() error { return p.log.underLease(p.epoch, vtop.FenceCut, p.decideLocked) }
@@ -113,7 +78,7 @@ func (p *cutPlan) decideLocked() error {
 		return err
 	}
 	if last := l.runs.last(); last > p.epoch {
-		return l.quarantineLocked(fmt.Sprintf("the log has records of epoch %d, but the lease has epoch %d: the "+
+		return p.quarantineLocked(fmt.Sprintf("the log has records of epoch %d, but the lease has epoch %d: the "+
 			"metadata is older than the log", last, p.epoch))
 	}
 	p.at, p.needed = p.table.Cut(l.runs, l.end)
@@ -124,22 +89,23 @@ func (p *cutPlan) decideLocked() error {
 	p.seg = l.segs.at(p.at)
 	switch {
 	case p.at < p.floor:
-		return l.quarantineLocked(fmt.Sprintf("the epoch table requires truncating at %d, below the committed floor %d", p.at,
+		return p.quarantineLocked(fmt.Sprintf("the epoch table requires truncating at %d, below the committed floor %d", p.at,
 			p.floor))
 	case p.at < l.segs.base():
-		return l.quarantineLocked(fmt.Sprintf("the epoch table requires truncating at %d, below the first segment %d", p.at,
+		return p.quarantineLocked(fmt.Sprintf("the epoch table requires truncating at %d, below the first segment %d", p.at,
 			l.segs.base()))
 	case p.seg.state == SegmentSealed:
-		return l.quarantineLocked(fmt.Sprintf("the epoch table requires truncating at %d, inside the sealed segment %d to %d",
+		return p.quarantineLocked(fmt.Sprintf("the epoch table requires truncating at %d, inside the sealed segment %d to %d",
 			p.at, p.seg.base, p.seg.end-1))
 	}
 	return nil
 }
 
-func (l *Log) quarantineLocked(reason string) error {
+func (p *cutPlan) quarantineLocked(reason string) error {
+	l := p.log
 	l.state, l.reason = StateQuarantined, reason
 	l.flusher.wakeLocked()
-	l.broadcastLocked()
+	l.progress.broadcast()
 	return &QuarantineError{Range: l.rng, Reason: reason}
 }
 
@@ -151,7 +117,7 @@ func (p *cutPlan) locate() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if errors.Is(err, errInsideBatch) {
-		return l.quarantineLocked(fmt.Sprintf("the epoch table requires truncating at %d, inside a batch", p.at))
+		return p.quarantineLocked(fmt.Sprintf("the epoch table requires truncating at %d, inside a batch", p.at))
 	}
 	if err != nil {
 		return err

@@ -71,31 +71,32 @@ const (
 	trustSyncs
 )
 
-// recoverFiles reads the directory. An error means that I/O failed, not that the data is damaged. Damage is reported in
-// the result, as a hole or in the field lost.
-func (l *Log) recoverFiles(meta replicaMeta, mark vtop.Offset, trust trust) (*recovery, error) {
+// readFiles reads the directory. An error means that I/O failed, not that the data is damaged. Damage is reported in
+// the recovery, as a hole or in the field lost.
+func (r *recovery) readFiles() error {
+	l := r.log
 	known := l.store.journal.Get(l.key())
-	r := l.newRecovery(meta, max(mark, known.Raised), known.Sealed, trust)
+	r.mark, r.sealedEnd = max(r.mark, known.Raised), known.Sealed
 	// A previous process may have created or removed files without syncing the directory. Sync it now, so that a
 	// power failure cannot undo changes that recovery has seen.
-	if trust != trustSyncs {
+	if r.trust != trustSyncs {
 		if err := l.fs.SyncDir(l.dir); err != nil {
-			return nil, &syncError{err}
+			return &syncError{err}
 		}
 	}
 	if err := r.readSegments(); err != nil || r.lost != "" {
-		return r, err
+		return err
 	}
 	if r.end < r.sealedEnd && !r.segs.endsIn(SegmentTail) {
 		r.unknownHole(r.end, r.sealedEnd, "its files are missing")
 	}
 	if !r.segs.endsIn(SegmentTail) {
 		if err := r.keepClosed(); err != nil || r.lost != "" {
-			return r, err
+			return err
 		}
 		r.segs = append(r.segs, l.newSegment(r.end))
 		if err := r.needProducers(); err != nil || r.lost != "" {
-			return r, err
+			return err
 		}
 	}
 	if r.end < r.mark {
@@ -103,14 +104,13 @@ func (l *Log) recoverFiles(meta replicaMeta, mark vtop.Offset, trust trust) (*re
 	} else {
 		r.checkEpochs(known)
 	}
-	return r, nil
+	return nil
 }
 
-func (l *Log) newRecovery(meta replicaMeta, mark, sealedEnd vtop.Offset, trust trust) *recovery {
-	return &recovery{
-		log: l, meta: meta, mark: mark, suspect: -1, end: meta.base, sealed: map[vtop.Offset]*manifest.Manifest{},
-		sealedEnd: sealedEnd, trust: trust,
-	}
+// newRecovery returns the state of an empty log at meta.base, until run has read the files.
+func (l *Log) newRecovery(meta replicaMeta, mark vtop.Offset, trust trust) *recovery {
+	return &recovery{log: l, meta: meta, mark: mark, trust: trust, end: meta.base, suspect: -1,
+		sealed: map[vtop.Offset]*manifest.Manifest{}}
 }
 
 // readSegments recovers the segments in order, until one shows that the replica is lost.
@@ -128,9 +128,10 @@ func (r *recovery) readSegments() error {
 	return nil
 }
 
-// applyRecoveryLocked installs the result of a recovery. It resets all state derived from the log, so that no stale
+// applyLocked installs the result of a recovery. It resets all state derived from the log, so that no stale
 // state survives a truncation (B7).
-func (l *Log) applyRecoveryLocked(r *recovery) {
+func (r *recovery) applyLocked() {
+	l := r.log
 	l.segs.markGone()
 	l.generation++
 	if !r.segs.endsIn(SegmentTail) {
@@ -147,11 +148,11 @@ func (l *Log) applyRecoveryLocked(r *recovery) {
 	l.flusher.undone, l.flusher.closing, l.flusher.tag = nil, nil, r.meta.tag
 	l.flusher.rounds.synced = l.flusher.rounds.begun
 	l.checkpoints.pending, l.checkpoints.size = nil, 0
-	l.tailSince, l.hints, l.computed = time.Time{}, readHints{}, nil
+	l.tailSince, l.hints, l.sealer.computed = time.Time{}, readHints{}, nil
 	l.bytes = l.segs.bytes()
 	l.recovered(l.segs, r.lost)
 	l.store.table.changes.note(l.rng)
-	l.broadcastLocked()
+	l.progress.broadcast()
 }
 
 // list groups the directory's files by kind and removes files left over from a crash.

@@ -79,55 +79,39 @@ func (p *prefix) endsIn(f io.ReaderAt) bool {
 func (s *Store) verifySkipped() {
 	pacer := pace.New(verifyRate)
 	for _, l := range s.table.all() {
-		for s.stopped.Err() == nil && l.verifyNextSkipped(pacer) {
+		c := scrubber{ctx: s.stopped, log: l, pacer: pacer}
+		for s.stopped.Err() == nil && c.verifyNextSkipped() {
 		}
 	}
 }
 
 // verifyNextSkipped verifies the skipped part of one segment. It returns false if none is left.
-func (l *Log) verifyNextSkipped(pacer *pace.Pacer) bool {
-	plan, f, err := l.openSkipped()
+func (c *scrubber) verifyNextSkipped() bool {
+	plan, f, err := c.openSkipped()
 	if plan.seg == nil {
 		return false
 	}
 	walked := manifest.Walked{End: plan.seg.base}
 	if err == nil {
 		defer f.Close()
-		walked, err = manifest.Walk(pacer.Reader(l.store.stopped, f), plan.fileEnd, plan.seg.base,
+		walked, err = manifest.Walk(c.pacer.Reader(c.ctx, f), plan.fileEnd, plan.seg.base,
 			func(_ int64, b batch.Batch) error { return verifyEpoch(b, plan.runs) })
 	}
 	switch {
-	case err == nil || l.store.stopped.Err() != nil || l.Err() != nil:
+	case err == nil || c.ctx.Err() != nil || c.log.Err() != nil:
 	case errors.Is(err, vtop.ErrDamaged), errors.Is(err, vtop.ErrCorruptBatch), errors.Is(err, io.ErrUnexpectedEOF),
 		errors.Is(err, fs.ErrNotExist):
 		_ = plan.damaged(walked.End, err.Error())
 	default:
-		l.failUnreadable(fmt.Errorf("verify %s: %w", plan.seg.path, err))
+		c.log.exclusive.failUnreadable(fmt.Errorf("verify %s: %w", plan.seg.path, err))
 	}
 	return true
 }
 
-// failUnreadable fails the log as a read error during recovery would have. Reopen then reads all unsealed records.
-func (l *Log) failUnreadable(err error) {
-	l.opMu.Lock()
-	if l.beginExclusive(l.store.stopped) != nil {
-		l.opMu.Unlock()
-		return
-	}
-	err = l.failOp(err)
-	l.endExclusive()
-	l.opMu.Unlock()
-	l.mu.Lock()
-	end, notify := l.durable, l.onDurable
-	l.mu.Unlock()
-	if notify != nil {
-		notify(end, err)
-	}
-}
-
 // openSkipped opens the next segment that has skipped records. Segments that were sealed or recovered again since the
 // start have been read completely.
-func (l *Log) openSkipped() (plan readPlan, f vfs.File, err error) {
+func (c *scrubber) openSkipped() (plan readPlan, f vfs.File, err error) {
+	l := c.log
 	l.opMu.Lock() // a truncation in progress would look like damage
 	defer l.opMu.Unlock()
 	l.mu.Lock()

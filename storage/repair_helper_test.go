@@ -81,8 +81,8 @@ func eitherRoot(l *Log, base vtop.Offset) ([32]byte, int64, error) {
 func settle(t testing.TB, l *Log) {
 	t.Helper()
 	mustFlush(t, l)
-	ok(t, l.beginExclusive(t.Context()))
-	l.endExclusive()
+	ok(t, l.exclusive.begin(t.Context()))
+	l.exclusive.end()
 }
 
 func (ld *leader) want(base vtop.Offset) (root [32]byte, known bool) {

@@ -68,34 +68,33 @@ func raiseMarks(j *journal.Journal, plans ...replayPlan) error {
 	return j.Write(entries...)
 }
 
-// recover is recoverFiles after any replay that Open has left to it. The journal then still has the blocks, so they are
+// run is readFiles after any replay that Open has left to it. The journal then still has the blocks, so they are
 // made stale before the log changes (I2). Those of a lost replica stay in s.unreplayed until they are set aside.
-func (l *Log) recover(meta replicaMeta, mark vtop.Offset, trust trust) (*recovery, error) {
-	s := l.store
+func (r *recovery) run() error {
+	l, s := r.log, r.log.store
 	if s.unsearched {
 		if err := findNewerFile(l.fs, l.dir); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	blocks := s.unreplayed.of(l.rng)
 	if blocks == nil {
-		return l.recoverFiles(meta, mark, trust)
+		return r.readFiles()
 	}
 	plan, err := l.replay(blocks)
 	if err == nil {
 		err = raiseMarks(s.journal, plan)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("replay the write journal: %w", err)
+		return fmt.Errorf("replay the write journal: %w", err)
 	}
-	r, err := l.recoverFiles(meta, mark, trust)
-	if err != nil || r.lost != "" {
-		return r, err
+	if err := r.readFiles(); err != nil || r.lost != "" {
+		return err
 	}
 	if r.meta, err = l.retag(); err == nil {
 		s.unreplayed.set(l.rng, nil)
 	}
-	return r, err
+	return err
 }
 
 // unreplayed holds the blocks of the write journal that are not in their segment files yet. It is safe for concurrent

@@ -23,7 +23,7 @@ func (s *Store) newLog(r vtop.Range, id vtop.ReplicaID) *Log {
 		segLimit: s.opt.SegmentBytes, suspect: -1,
 		buffer: writeBuffer{pool: &s.chunks, all: &s.space.buffered},
 	}
-	l.flusher.log, l.checkpoints.log = l, l
+	l.flusher.log, l.checkpoints.log, l.exclusive.log, l.sealer.log, l.names.log = l, l, l, l, l
 	return l
 }
 
@@ -48,20 +48,20 @@ func (l *Log) open(trust trust) {
 	if lost == "" && known.Lost {
 		lost = "it was marked as lost before the restart"
 	}
-	var r *recovery
+	r := l.newRecovery(meta, max(known.Mark, meta.base), trust)
 	if lost == "" && err == nil {
-		r, err = l.recover(meta, max(known.Mark, meta.base), trust)
+		err = r.run()
 	}
 	l.mu.Lock()
 	switch {
 	case lost != "": // the segments of a lost replica are not read
-		l.applyRecoveryLocked(&recovery{end: meta.base, lost: lost, suspect: -1})
+		(&recovery{log: l, end: meta.base, lost: lost, suspect: -1}).applyLocked()
 	case err != nil: // a disk error; Reopen tries again
-		l.applyRecoveryLocked(&recovery{end: max(meta.base, l.marked), suspect: -1})
+		l.newRecovery(replicaMeta{base: max(meta.base, l.marked)}, 0, trust).applyLocked()
 		l.failLocked(fmt.Errorf("recovery: %w", err))
 		l.unrecovered = true
 	default:
-		l.applyRecoveryLocked(r)
+		r.applyLocked()
 	}
 	state, reason, durable := l.state, l.reason, l.durable
 	l.mu.Unlock()

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/layout"
 )
@@ -50,7 +52,7 @@ func (l *Log) reclaim() error {
 		}
 		victims = append(victims, s)
 	}
-	busy := l.pendingReset != nil
+	busy := l.exclusive.pendingReset != nil
 	l.mu.Unlock()
 	for i, s := range victims { // this does I/O, so mu must not be held
 		if s.state == SegmentClosed && !l.hasSnapshot(s.end) {
@@ -75,23 +77,23 @@ func (l *Log) reclaim() error {
 	l.runs = l.runs.between(last.end, l.end)
 	l.store.table.changes.note(l.rng)
 	l.mu.Unlock()
-	return l.unlink(victims)
+	l.store.files.retire(victims...)
+	return l.unlink(victims, l.log)
 }
 
 // unlink removes the files of segments that no longer belong to the log. Open handles stay readable.
-func (l *Log) unlink(victims segments) error {
+func (d *replicaDir) unlink(victims segments, log hclog.Logger) error {
 	var errs []error
-	l.store.files.retire(victims...)
 	for _, s := range victims {
 		for _, suffix := range []string{layout.Log, layout.Index, layout.Manifest, layout.Hole} {
-			errs = append(errs, l.remove(l.file(s.name(), suffix)))
+			errs = append(errs, d.remove(d.file(s.name(), suffix)))
 		}
-		errs = append(errs, l.remove(l.path(s.base, layout.Producers)))
+		errs = append(errs, d.remove(d.path(s.base, layout.Producers)))
 	}
-	errs = append(errs, l.fs.SyncDir(l.dir))
-	l.log.Debug("deleted segments below the log start", "segments", len(victims), "base", victims.tail().end)
+	errs = append(errs, d.fs.SyncDir(d.dir))
+	log.Debug("deleted segments below the log start", "segments", len(victims), "base", victims.tail().end)
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("range %s: %w: delete segments below the log start: %w", l.rng, vtop.ErrStorage, err)
+		return fmt.Errorf("range %s: %w: delete segments below the log start: %w", d.rng, vtop.ErrStorage, err)
 	}
 	return nil
 }

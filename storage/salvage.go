@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"slices"
 
@@ -82,6 +83,21 @@ func (f *flusher) abandon() {
 	l.mu.Lock()
 	f.rounds.synced = rounds
 	l.mu.Unlock()
+}
+
+// settle leaves the acknowledged records of a lost log in its files, or sets them aside.
+func (f *flusher) settle(ctx context.Context) error {
+	l := f.log
+	l.opMu.Lock()
+	defer l.opMu.Unlock()
+	l.mu.Lock()
+	err := f.drainLocked(ctx)
+	l.mu.Unlock()
+	if err == nil {
+		f.abandon() // only a failed log still has journaled bytes
+		l.store.unreplayed.setAside(l.rng)
+	}
+	return err
 }
 
 func (f *flusher) blocksLocked(extents []extent) (blocks []writejournal.Block) {

@@ -94,7 +94,7 @@ func (l *Log) VerifySegment(ctx context.Context, base vtop.Offset) error {
 	return c.compare(&Verdict{Segment: SegmentInfo{Base: base, Root: root}}, false)
 }
 
-// scrubber reads the sealed segments of one log at a limited rate.
+// scrubber verifies the segments of one log at a limited rate.
 type scrubber struct {
 	ctx   context.Context
 	log   *Log

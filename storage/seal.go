@@ -2,12 +2,14 @@ package storage
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -49,7 +51,7 @@ func (l *Log) TailSince() time.Time {
 func (l *Log) CloseAt(end vtop.Offset) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := cmp.Or(l.usableLocked(), l.gate); err != nil {
+	if err := cmp.Or(l.usableLocked(), l.exclusive.gate); err != nil {
 		return err
 	}
 	tail := l.segs.tail()
@@ -85,7 +87,7 @@ func (l *Log) Closed() []SegmentInfo {
 // lock while it reads. It returns vtop.ErrNotReady if the segment is not closed and durable yet, or is truncated
 // meanwhile. The manifest has no index, unless the segment is already sealed with one.
 func (l *Log) Root(base vtop.Offset) (root [32]byte, bytes int64, err error) {
-	m, sealed, err := l.compute(base)
+	m, sealed, err := l.sealer.compute(base)
 	if err != nil {
 		return root, 0, err
 	}
@@ -97,19 +99,27 @@ func (l *Log) Root(base vtop.Offset) (root [32]byte, bytes int64, err error) {
 
 // IndexedRoot is Root for a manifest with an index. The cluster must be at feature level 3 or higher.
 func (l *Log) IndexedRoot(base vtop.Offset) (root [32]byte, bytes int64, err error) {
-	m, _, err := l.compute(base)
+	m, _, err := l.sealer.compute(base)
 	if err != nil {
 		return root, 0, err
 	}
 	return m.Root, m.Size, nil
 }
 
+// sealer computes the manifests of a log's closed segments. The log's mu guards computed.
+type sealer struct {
+	log *Log
+	// computed caches the most recently computed manifest until its segment is sealed.
+	computed *manifest.Manifest
+}
+
 // compute returns the stored manifest of a sealed segment, or the indexed manifest of a closed one. It reuses
-// l.computed if possible.
-func (l *Log) compute(base vtop.Offset) (m *manifest.Manifest, sealed bool, err error) {
+// the cached one if possible.
+func (z *sealer) compute(base vtop.Offset) (m *manifest.Manifest, sealed bool, err error) {
+	l := z.log
 	l.mu.Lock()
-	plan, err := l.planSegmentLocked(base)
-	computed := l.computed
+	plan, err := z.planLocked(base)
+	computed := z.computed
 	l.mu.Unlock()
 	if err != nil {
 		return nil, false, err
@@ -140,12 +150,13 @@ func (l *Log) compute(base vtop.Offset) (m *manifest.Manifest, sealed bool, err 
 		return nil, false, fmt.Errorf("range %s: %w: the log was truncated while the segment was being hashed",
 			l.rng, vtop.ErrNotReady)
 	}
-	l.computed = m
+	z.computed = m
 	return m, false, nil
 }
 
-// planSegmentLocked plans a read of a segment that is closed on disk.
-func (l *Log) planSegmentLocked(base vtop.Offset) (readPlan, error) {
+// planLocked plans a read of a segment that is closed on disk.
+func (z *sealer) planLocked(base vtop.Offset) (readPlan, error) {
+	l := z.log
 	if err := l.usableLocked(); err != nil && l.state != StateFailed {
 		return readPlan{}, err
 	}
@@ -169,7 +180,7 @@ func (l *Log) planSegmentLocked(base vtop.Offset) (readPlan, error) {
 func (l *Log) Seal(base vtop.Offset, want [32]byte) error {
 	l.opMu.Lock()
 	defer l.opMu.Unlock()
-	m, sealed, err := l.compute(base)
+	m, sealed, err := l.sealer.compute(base)
 	if err != nil || m.Generation > 0 { // a compacted segment has replaced it since the caller read the catalogue
 		return err
 	}
@@ -177,7 +188,7 @@ func (l *Log) Seal(base vtop.Offset, want [32]byte) error {
 		m = m.ForRoot(want)
 	}
 	l.mu.Lock()
-	plan, err := l.planSegmentLocked(base)
+	plan, err := l.sealer.planLocked(base)
 	if err == nil {
 		plan.seg.sealing = true
 	}
@@ -204,11 +215,47 @@ func (l *Log) Seal(base vtop.Offset, want [32]byte) error {
 		return fmt.Errorf("range %s: %w: seal %d: %w", l.rng, vtop.ErrStorage, base, err)
 	}
 	l.mu.Lock()
-	plan.seg.state, plan.seg.root, l.computed = SegmentSealed, m.Root, nil
+	plan.seg.state, plan.seg.root, l.sealer.computed = SegmentSealed, m.Root, nil
 	plan.seg.index = nil // the file handle caches it from now on
 	plan.seg.sealAborts()
 	l.sealedEnd = max(l.sealedEnd, plan.seg.end)
 	l.store.table.changes.note(l.rng)
 	l.mu.Unlock()
 	return l.reclaim()
+}
+
+// ProducerLimits returns the limits with which this store's logs decode and update a producer state.
+func (s *Store) ProducerLimits() producers.Limits { return s.opt.producers() }
+
+// ProducersAt returns the encoded producer state at the base of a segment.
+//
+// Errors: ErrNoSegment if retention or compaction has deleted the segment, vtop.ErrDamaged, and those of the disk.
+func (l *Log) ProducersAt(base vtop.Offset) ([]byte, error) {
+	if base == 0 {
+		return nil, nil
+	}
+	var previous SegmentInfo
+	var unwritten []byte
+	l.mu.Lock()
+	first := l.segs.base()
+	if base > first {
+		s := l.segs.at(base - 1)
+		previous, unwritten = s.info(), s.snapshot
+	}
+	l.mu.Unlock()
+	switch {
+	case base < first || base > first && previous.End != base:
+		return nil, fmt.Errorf("range %s segment %d: %w", l.rng, base, ErrNoSegment)
+	case previous.State == SegmentClosed && unwritten != nil:
+		return unwritten, nil
+	case previous.State == SegmentSealed:
+		if m, err := l.readManifest(previous.name()); err == nil && m.Root == previous.Root {
+			return m.Producers, nil
+		}
+	}
+	state, err := l.readSnapshot(base)
+	if errors.Is(err, vtop.ErrDamaged) && l.Base() > base {
+		return nil, fmt.Errorf("range %s segment %d: %w", l.rng, base, ErrNoSegment)
+	}
+	return state, err
 }

@@ -63,10 +63,10 @@ func (l *Log) newSegment(base vtop.Offset) *segment {
 }
 
 // newSealed returns the segment that a manifest describes.
-func (l *Log) newSealed(m *manifest.Manifest) *segment {
+func (d *replicaDir) newSealed(m *manifest.Manifest) *segment {
 	spans := producers.Summarize(m.Producers)
 	return &segment{
-		base: m.Base, generation: m.Generation, path: l.file(m.Name(), layout.Log), end: m.End, size: m.Size,
+		base: m.Base, generation: m.Generation, path: d.file(m.Name(), layout.Log), end: m.End, size: m.Size,
 		durable: m.Size, root: m.Root, state: SegmentSealed, finished: true, exists: true,
 		sealedAborts: spans.Aborts, firstAborted: producers.FirstAborted(m.Producers), firstOpen: spans.FirstOpen,
 	}

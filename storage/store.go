@@ -148,7 +148,7 @@ func (s *Store) Close() error {
 			l.flusher.rounds.urgent = l.flusher.rounds.ended
 		}
 		l.flusher.wakeLocked()
-		l.broadcastLocked()
+		l.progress.broadcast()
 		l.mu.Unlock()
 	}
 	s.flushers.Wait()
@@ -172,7 +172,7 @@ func (l *Log) close() {
 	segs := l.segs
 	l.buffer.dropAll()
 	l.shut = true
-	l.broadcastLocked()
+	l.progress.broadcast()
 	l.mu.Unlock()
 	l.store.files.retire(segs...)
 }

@@ -154,7 +154,7 @@ func (f *flusher) waitSynced(rounds uint64) error {
 		if l.failure != nil {
 			return fmt.Errorf("range %s still needs the write journal: %w: %w", l.rng, vtop.ErrStorage, l.failure)
 		}
-		if err := l.waitLocked(l.store.stopped); err != nil {
+		if err := l.progress.wait(l.store.stopped, &l.mu); err != nil {
 			return err
 		}
 	}

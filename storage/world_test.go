@@ -169,8 +169,8 @@ func (w *world) appendFollow(tw *twin, l *Log) {
 	segment := segs[len(segs)-1].Base
 	if n := len(segs); n > 1 && segs[n-1].Bytes == 0 && segs[n-2].State == SegmentClosed && w.rng.IntN(2) == 0 {
 		w.flush(tw, l)
-		ok(w.t, l.beginExclusive(context.Background())) // the flusher has finished the closed segment
-		l.endExclusive()
+		ok(w.t, l.exclusive.begin(context.Background())) // the flusher has finished the closed segment
+		l.exclusive.end()
 		w.step, segment = "follow undone roll", segs[n-2].Base
 	} else if w.rng.IntN(3) == 0 {
 		segment = tw.end()
