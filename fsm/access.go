@@ -47,11 +47,12 @@ const recordUser, recordACL = 15, 16
 var accessDomain = domain{
 	create: func(s *State) { s.access = newAccess() },
 	fork:   func(from, to *State) { to.access = from.access }, // changeAccess copies it
-	check:  (*State).checkAccess,
+	check:  func(s *State) error { return s.access.check() },
 	records: []recordKind{
-		newRecordKind(recordUser, func(s *State) iter.Seq[*User] { return s.access.Users() }, (*State).loadUser),
+		treeRecords(recordUser, func(s *State) tree[*User] { return s.access.users },
+			func(u *User) string { return fmt.Sprintf("user %q", u.Name) }),
 		newRecordKind(recordACL, func(s *State) iter.Seq[*acl.Entry] { return pointers(s.access.acls.All()) },
-			(*State).loadACL),
+			func(s *State, e *acl.Entry) error { return s.access.loadACL(e) }),
 	},
 }
 
@@ -83,22 +84,14 @@ func (d *draft) changeAccess() *Access {
 	return d.s.access
 }
 
-func (s *State) loadUser(u *User) error {
-	if _, twice := s.access.users.Set(u); twice {
-		return fmt.Errorf("duplicate user %q", u.Name)
-	}
-	return nil
-}
-
-func (s *State) loadACL(e *acl.Entry) error {
-	if !s.access.acls.Add(*e) {
+func (a *Access) loadACL(e *acl.Entry) error {
+	if !a.acls.Add(*e) {
 		return fmt.Errorf("duplicate ACL: %s", e)
 	}
 	return nil
 }
 
-func (s *State) checkAccess() error {
-	a := s.access
+func (a *Access) check() error {
 	var form shape
 	form.aclMode(a.mode)
 	form.atMost("users", a.users.Len(), MaxUsers)

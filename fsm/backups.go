@@ -3,7 +3,6 @@ package fsm
 import (
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 
 	"github.com/vtop-log/vtop/internal/base/limits"
@@ -80,8 +79,8 @@ const recordBackups = 20
 var backupDomain = domain{
 	create:  func(*State) {},
 	fork:    func(from, to *State) { to.backups = from.backups },
-	check:   (*State).checkBackups,
-	records: []recordKind{newRecordKind(recordBackups, (*State).backupRecords, (*State).loadBackups)},
+	check:   func(s *State) error { return s.Backups().check() },
+	records: []recordKind{singleRecord(recordBackups, func(s *State) **Backups { return &s.backups }, "the backups")},
 }
 
 // Backups returns the state of the backups. The slices are shared: do not write to them.
@@ -120,18 +119,7 @@ func (s *shape) point(p Point) {
 	s.must(p.ID != 0 && p.Index != 0, "point has id %d and index %d: neither may be 0", p.ID, p.Index)
 }
 
-func (s *State) backupRecords() iter.Seq[*Backups] { return optional(s.backups) }
-
-func (s *State) loadBackups(b *Backups) error {
-	if s.backups != nil {
-		return errors.New("duplicate record of the backups")
-	}
-	s.backups = b
-	return nil
-}
-
-func (s *State) checkBackups() error {
-	b := s.Backups()
+func (b Backups) check() error {
 	if len(b.Points) > limits.Points || len(b.Abandoned) > maxAbandonedPoints || len(b.Expired) > maxExpiredPoints {
 		return fmt.Errorf("I13: %d points, %d abandoned and %d expired", len(b.Points), len(b.Abandoned), len(b.Expired))
 	}

@@ -32,9 +32,8 @@ var catalogueDomain = domain{
 	create: func(s *State) { s.segments = newTree(segmentLess) },
 	fork:   func(from, to *State) { to.segments = from.segments.Copy() },
 	check:  (*State).checkCatalogue,
-	records: []recordKind{
-		newRecordKind(recordSegment, func(s *State) iter.Seq[*Segment] { return all(s.segments) }, (*State).loadSegment),
-	},
+	records: []recordKind{treeRecords(recordSegment, func(s *State) tree[*Segment] { return s.segments },
+		func(seg *Segment) string { return fmt.Sprintf("segment %d", seg.Base) })},
 }
 
 func segmentLess(a, b *Segment) bool {
@@ -105,13 +104,6 @@ func (d *draft) dropSegments(id vtop.Range, start vtop.Offset) {
 			d.s.segments.Delete(seg)
 		}
 	}
-}
-
-func (s *State) loadSegment(seg *Segment) error {
-	if _, twice := s.segments.Set(seg); twice {
-		return fmt.Errorf("duplicate segment %d", seg.Base)
-	}
-	return nil
 }
 
 // checkCatalogue checks that the catalogue of each range has no gap and no overlap, that all its segments end above

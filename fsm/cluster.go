@@ -104,19 +104,19 @@ func (s *State) loadClusterRecord(body []byte) error {
 		s.index = c.Index
 		return feature.NewerLevel(c.Cluster.Level)
 	}
-	return decoding((*State).loadCluster)(s, body)
-}
-
-func (s *State) loadCluster(c *clusterRecord) error {
+	c = clusterRecord{}
+	if err := unmarshal(body, &c); err != nil {
+		return err
+	}
 	s.index, s.cluster, s.recoveries, s.defaults = c.Index, c.Cluster, c.Recoveries, c.Defaults
 	s.lastBroker, s.lastReplica, s.lastRepair = c.LastBroker, c.LastReplica, c.LastRepair
 	s.nextProducerID, s.firstEpoch, s.access.mode = c.NextProducerID, c.FirstEpoch, c.ACLMode
 	return nil
 }
 
-func (s *State) checkCounters() error {
-	if s.nextProducerID < 1 || s.firstEpoch < 0 {
-		return fmt.Errorf("invalid next producer id %d or first epoch %d", s.nextProducerID, s.firstEpoch)
+func (v *clusterValues) checkCounters() error {
+	if v.nextProducerID < 1 || v.firstEpoch < 0 {
+		return fmt.Errorf("invalid next producer id %d or first epoch %d", v.nextProducerID, v.firstEpoch)
 	}
 	return nil
 }

@@ -29,9 +29,9 @@ func (c *AlterGroupConfig) Result(s *State) map[string]string {
 }
 
 func (c *AlterGroupConfig) apply(d *draft) (out Outcome) {
-	old, config, configs := d.s.GroupConfig(c.Group), c.Result(d.s), d.s.groupConfigs
+	old, config, configs := d.s.GroupConfig(c.Group), c.Result(d.s), d.s.groupConfigs.byGroup
 	grown := groupConfigBytes(c.Group, config) - groupConfigBytes(c.Group, old)
-	switch total := d.s.groupConfigBytes + grown; {
+	switch total := d.s.groupConfigs.bytes + grown; {
 	case len(config) == 0:
 		configs.Delete(c.Group)
 	case len(config) > MaxConfigKeys:
@@ -46,7 +46,7 @@ func (c *AlterGroupConfig) apply(d *draft) (out Outcome) {
 		configs.Set(c.Group, config)
 	}
 	if out.Refusal == nil {
-		d.s.groupConfigBytes += grown
+		d.s.groupConfigs.bytes += grown
 	}
 	return out
 }

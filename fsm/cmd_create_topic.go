@@ -68,8 +68,8 @@ func (s *State) idFree(id vtop.TopicID) *Refusal {
 }
 
 // admitsTopics refuses more topics than the limit allows.
-func (s *State) admitsTopics(more int) *Refusal {
-	if n := s.topics.Len() + more; n > MaxTopics {
+func (t *topicTables) admitsTopics(more int) *Refusal {
+	if n := t.topics.Len() + more; n > MaxTopics {
 		return refusef(CodeLimit, "cannot create the topic: there would be %d topics, at most %d", n, MaxTopics)
 	}
 	return nil

@@ -55,13 +55,10 @@ var hiddenDomain = domain{
 	},
 	fork:  func(from, to *State) { to.hiddenTables = hiddenTables{from.hidden.Copy(), from.hiddenOffsets.Copy()} },
 	check: (*State).checkHidden,
-	records: []recordKind{newRecordKind(recordHiddenOffset,
-		func(s *State) iter.Seq[*RestoredOffset] { return all(s.hiddenOffsets) },
-		func(s *State, o *RestoredOffset) error {
-			if _, twice := s.hiddenOffsets.Set(o); twice {
-				return fmt.Errorf("duplicate offset of group %q for hidden range %s", o.Group, o.Range)
-			}
-			return nil
+	records: []recordKind{treeRecords(recordHiddenOffset,
+		func(s *State) tree[*RestoredOffset] { return s.hiddenOffsets },
+		func(o *RestoredOffset) string {
+			return fmt.Sprintf("offset of group %q for hidden range %s", o.Group, o.Range)
 		})},
 }
 

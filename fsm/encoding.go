@@ -56,7 +56,9 @@ func (s *State) save(w io.Writer) error {
 	buf := bufio.NewWriterSize(w, 64<<10)
 	out.w = io.MultiWriter(buf, out.crc)
 	out.bytes(append([]byte(stateMagic), 0, stateFormat))
-	s.saveRecords(out)
+	for _, kind := range recordKinds {
+		kind.save(s, out)
+	}
 	out.bytes(binary.BigEndian.AppendUint64([]byte{recordEnd}, out.n))
 	if out.err != nil {
 		return out.err

@@ -82,7 +82,7 @@ func contents(s *State) []any {
 	for txn := range s.Transactions() {
 		out = append(out, *txn)
 	}
-	for m := range s.allDueMarkers {
+	for m := range s.txns.allDueMarkers {
 		out = append(out, m)
 	}
 	for o := range all(s.txns.pending) {

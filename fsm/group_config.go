@@ -28,57 +28,65 @@ type groupConfigRecord struct {
 	Config map[string]string `cbor:"2,keyasint,omitempty"`
 }
 
+// groupConfigTable is the part of a State for the settings of groups. bytes is their memory.
+type groupConfigTable struct {
+	byGroup treeMap[string, map[string]string]
+	bytes   int64
+}
+
 const recordGroupConfig = 14
 
 var groupConfigDomain = domain{
-	create: func(s *State) { s.groupConfigs = newTreeMap[string, map[string]string]() },
+	create: func(s *State) { s.groupConfigs.byGroup = newTreeMap[string, map[string]string]() },
 	fork: func(from, to *State) {
-		to.groupConfigs, to.groupConfigBytes = from.groupConfigs.Copy(), from.groupConfigBytes
+		to.groupConfigs = groupConfigTable{from.groupConfigs.byGroup.Copy(), from.groupConfigs.bytes}
 	},
-	check:   (*State).checkGroupConfigs,
-	records: []recordKind{newRecordKind(recordGroupConfig, (*State).groupConfigRecords, (*State).loadGroupConfig)},
+	check: func(s *State) error { return s.groupConfigs.check(s.limitsGroupsByMemory()) },
+	records: []recordKind{newRecordKind(recordGroupConfig,
+		func(s *State) iter.Seq[*groupConfigRecord] { return s.groupConfigs.records },
+		func(s *State, c *groupConfigRecord) error { return s.groupConfigs.load(c) })},
 }
 
 // GroupConfig returns the settings of a group id, or nil. They are independent of the group: they can be set before it
 // exists, and remain after it is deleted. The map is shared: do not write to it.
 func (s *State) GroupConfig(group string) map[string]string {
-	config, _ := s.groupConfigs.Get(group)
+	config, _ := s.groupConfigs.byGroup.Get(group)
 	return config
 }
 
 // GroupConfigs iterates over the group ids that have settings, in order.
-func (s *State) GroupConfigs() iter.Seq2[string, map[string]string] { return s.groupConfigs.Scan }
-
-// GroupConfigBytes is the memory of the settings of all group ids.
-func (s stateInside) GroupConfigBytes() int64 { return s.groupConfigBytes }
-
-func (s *State) groupConfigRecords() iter.Seq[*groupConfigRecord] {
-	return func(yield func(*groupConfigRecord) bool) {
-		s.groupConfigs.Scan(func(id string, config map[string]string) bool { return yield(&groupConfigRecord{id, config}) })
-	}
+func (s *State) GroupConfigs() iter.Seq2[string, map[string]string] {
+	return s.groupConfigs.byGroup.Scan
 }
 
-func (s *State) loadGroupConfig(c *groupConfigRecord) error {
-	if _, twice := s.groupConfigs.Set(c.Group, c.Config); twice {
+// GroupConfigBytes is the memory of the settings of all group ids.
+func (s stateInside) GroupConfigBytes() int64 { return s.groupConfigs.bytes }
+
+func (t *groupConfigTable) records(yield func(*groupConfigRecord) bool) {
+	t.byGroup.Scan(func(id string, config map[string]string) bool { return yield(&groupConfigRecord{id, config}) })
+}
+
+func (t *groupConfigTable) load(c *groupConfigRecord) error {
+	if _, twice := t.byGroup.Set(c.Group, c.Config); twice {
 		return fmt.Errorf("duplicate settings of group %q", c.Group)
 	}
-	s.groupConfigBytes += groupConfigBytes(c.Group, c.Config)
+	t.bytes += groupConfigBytes(c.Group, c.Config)
 	return nil
 }
 
-func (s *State) checkGroupConfigs() error {
-	if n := s.groupConfigs.Len(); n > MaxGroupConfigs && !s.limitsGroupsByMemory() {
+func (t *groupConfigTable) check(byMemory bool) error {
+	if n := t.byGroup.Len(); n > MaxGroupConfigs && !byMemory {
 		return fmt.Errorf("I13: %d groups have settings", n)
 	}
 	var bytes int64
-	for id, config := range s.GroupConfigs() {
+	for id, config := range t.byGroup.Scan {
 		bytes += groupConfigBytes(id, config)
 		if err := Check(&AlterGroupConfig{Group: id, Set: config}); err != nil {
 			return fmt.Errorf("settings of group %q: %w", id, err)
 		}
 	}
-	if bytes != s.groupConfigBytes {
-		return fmt.Errorf("I13: the settings of groups take %d bytes, but the counter is %d", bytes, s.groupConfigBytes)
+	if bytes != t.bytes {
+		return fmt.Errorf("I13: the settings of groups take %d bytes, but the counter is %d", bytes, t.bytes)
 	}
 	return nil
 }

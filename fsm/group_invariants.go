@@ -7,18 +7,18 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// checkGroups checks that each slot is held by a node of the cluster or by nobody, that members and offsets belong to
+// check checks that each slot is held by a node of the cluster or by nobody, that members and offsets belong to
 // groups and ranges that exist, and that all counters are right.
-func (s *State) checkGroups() error {
-	for slot, c := range s.groups.coordinators {
-		if err := s.checkCoordinator(Slot(slot), c); err != nil {
+func (t *groupTables) check(s *State) error {
+	for slot, c := range t.coordinators {
+		if err := c.check(s, Slot(slot)); err != nil {
 			return fmt.Errorf("coordinator slot %d: %w", slot, err)
 		}
 	}
 	members, offsets, total, unread := 0, 0, int64(0), int64(0)
 	var slotMembers [GroupSlots]int32
 	for g := range s.Groups() {
-		bytes, err := s.checkGroup(g)
+		bytes, err := t.checkGroup(s, g)
 		if err != nil {
 			return fmt.Errorf("group %q: %w", g.ID, err)
 		}
@@ -29,23 +29,23 @@ func (s *State) checkGroups() error {
 	for o := range all(s.txns.pending) {
 		total += o.bytes()
 	}
-	if s.groups.members.Len() != members || s.groups.offsets.Len() != offsets || s.groups.byRange.count() != offsets {
+	if t.members.Len() != members || t.offsets.Len() != offsets || t.byRange.count() != offsets {
 		return fmt.Errorf("groups count %d members, %d exist; groups count %d offsets, %d exist, %d are in the index by "+
-			"range", members, s.groups.members.Len(), offsets, s.groups.offsets.Len(), s.groups.byRange.count())
+			"range", members, t.members.Len(), offsets, t.offsets.Len(), t.byRange.count())
 	}
-	if s.groups.bytes != total || total > MaxGroupState || s.GroupCount() > MaxGroups && !s.limitsGroupsByMemory() {
-		return fmt.Errorf("I13: %d groups take %d bytes, but the counter is %d", s.groups.all.Len(), total, s.groups.bytes)
+	if t.bytes != total || total > MaxGroupState || s.GroupCount() > MaxGroups && !s.limitsGroupsByMemory() {
+		return fmt.Errorf("I13: %d groups take %d bytes, but the counter is %d", t.all.Len(), total, t.bytes)
 	}
-	if s.groups.unreadBytes != unread {
-		return fmt.Errorf("I13: spans of unread records take %d bytes, but the counter is %d", unread, s.groups.unreadBytes)
+	if t.unreadBytes != unread {
+		return fmt.Errorf("I13: spans of unread records take %d bytes, but the counter is %d", unread, t.unreadBytes)
 	}
-	if s.groups.slotMembers != slotMembers {
-		return fmt.Errorf("the slots have %v members, but the counters are %v", slotMembers, s.groups.slotMembers)
+	if t.slotMembers != slotMembers {
+		return fmt.Errorf("the slots have %v members, but the counters are %v", slotMembers, t.slotMembers)
 	}
-	return s.checkGroupLog()
+	return t.log.check(s)
 }
 
-func (s *State) checkCoordinator(slot Slot, c *Coordinator) error {
+func (c *Coordinator) check(s *State, slot Slot) error {
 	if c.Slot != slot || c.Epoch < vtop.NoEpoch {
 		return fmt.Errorf("has the lease of slot %d, epoch %d", c.Slot, c.Epoch)
 	}
@@ -66,12 +66,12 @@ func (s *State) checkCoordinator(slot Slot, c *Coordinator) error {
 }
 
 // checkGroup returns how many bytes the group takes with its members and offsets.
-func (s *State) checkGroup(g *Group) (total int64, err error) {
+func (t *groupTables) checkGroup(s *State, g *Group) (total int64, err error) {
 	if g.ID == "" || g.Slot != GroupSlot(g.ID) || !g.Kind.valid() || g.Epoch < 0 {
 		return 0, fmt.Errorf("slot %d, kind %d, epoch %d", g.Slot, g.Kind, g.Epoch)
 	}
 	members, bytes := 0, g.GroupHeader.bytes(g.ID)+partBytes(g.Parts)
-	for m := range s.storedMembers(g.ID) {
+	for m := range t.storedMembers(g.ID) {
 		if m.ID == "" {
 			return 0, fmt.Errorf("member %d has an empty id", members)
 		}
@@ -87,7 +87,7 @@ func (s *State) checkGroup(g *Group) (total int64, err error) {
 		if ok := s.readable(o.Range); !ok || o.LeaderEpoch < vtop.NoEpoch || len(o.Metadata) > MaxOffsetMetadata {
 			return 0, fmt.Errorf("invalid offset %+v; range exists: %t", *o, ok)
 		}
-		if !s.groups.byRange.has(g.ID, o.Range) {
+		if !t.byRange.has(g.ID, o.Range) {
 			return 0, fmt.Errorf("offset %+v is missing from the index by range", *o)
 		}
 		offsets++
@@ -97,5 +97,5 @@ func (s *State) checkGroup(g *Group) (total int64, err error) {
 	if offsets != g.Offsets || members > MaxGroupMembers || bytes > MaxGroupBytes || offsets > MaxGroupOffsets+GroupSlots {
 		return 0, fmt.Errorf("I13: counts %d offsets, %d exist; %d members, %d bytes", g.Offsets, offsets, members, bytes)
 	}
-	return total, errors.Join(g.checkUnread(), s.checkParts(g))
+	return total, errors.Join(g.checkUnread(), t.checkParts(g))
 }

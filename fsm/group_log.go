@@ -201,9 +201,9 @@ func (l *groupLog) vacate(slot Slot, position vtop.Offset) {
 // skippedPositions is more than the number of changes that a recovery of the metadata can lose in one slot.
 const skippedPositions = 1 << 40
 
-// skipGroupLogAhead moves all entries above the positions of lost changes, so that readers get the recovered values.
-func (s *State) skipGroupLogAhead() {
-	l := &s.groups.log
+// skipLogAhead moves all entries above the positions of lost changes, so that readers get the recovered values.
+func (t *groupTables) skipLogAhead() {
+	l := &t.log
 	for _, c := range slices.Backward(l.byPosition.Items()) {
 		if c.offset == nil {
 			moved := *c.entry
@@ -214,14 +214,13 @@ func (s *State) skipGroupLogAhead() {
 		l.vacate(c.slot, c.position)
 		c.position += skippedPositions
 		c.offset = &groupOffset{Group: c.offset.Group, GroupOffset: c.offset.GroupOffset, position: c.position}
-		s.groups.offsets.Set(c.offset)
+		t.offsets.Set(c.offset)
 		l.place(c)
 	}
 }
 
-// checkGroupLog checks that every group and every offset has exactly one entry, and that all others are deletions.
-func (s *State) checkGroupLog() error {
-	l := &s.groups.log
+// check checks that every group and every offset has exactly one entry, and that all others are deletions.
+func (l *groupLog) check(s *State) error {
 	for e := range all(l.byKey) {
 		_, exists := s.Group(e.Group)
 		ofOffset := e.GroupLogKey != GroupLogKey{Group: e.Group}

@@ -39,7 +39,7 @@ func TestGroupLog_HasTheLastChangeOfEachKey(t *testing.T) {
 	w.wantGroupLog("4:-lines/0 5:-lines/1 6:-g")
 	w.ok(w.updateOf(GroupItem{Group: "g", Header: &GroupHeader{Kind: GroupClassic}}))
 	w.wantGroupLog("4:-lines/0 5:-lines/1 7:g")
-	w.s.skipGroupLogAhead()
+	w.s.groups.skipLogAhead()
 	w.wantGroupLog("1099511627780:-lines/0 1099511627781:-lines/1 1099511627783:g")
 }
 

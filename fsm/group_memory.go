@@ -17,8 +17,8 @@ const (
 
 // limitsGroupsByMemory reports whether memory alone limits groups and their settings. Otherwise MaxGroups and
 // MaxGroupConfigs apply.
-func (s *State) limitsGroupsByMemory() bool {
-	return feature.Enabled(feature.GroupMemory, s.cluster.Level)
+func (v *clusterValues) limitsGroupsByMemory() bool {
+	return feature.Enabled(feature.GroupMemory, v.cluster.Level)
 }
 
 // GroupBytes is the memory of all groups with their members, offsets and progress, which MaxGroupState limits. From
@@ -32,8 +32,8 @@ func (s *State) GroupBytes() int64 {
 }
 
 // overheadOf returns the bytes that count for a number of groups in addition to their Bytes.
-func (s *State) overheadOf(groups int) int64 {
-	if !s.limitsGroupsByMemory() {
+func (v *clusterValues) overheadOf(groups int) int64 {
+	if !v.limitsGroupsByMemory() {
 		return 0
 	}
 	return groupOverhead * int64(groups)

@@ -63,7 +63,7 @@ func TestAlterGroupConfig_OnlyMemoryLimitsTheirNumber(t *testing.T) {
 	if err := d.s.Check(); err != nil {
 		t.Fatal(err)
 	}
-	d.s.groupConfigBytes = limits.GroupSettingsBytes + 10
+	d.s.groupConfigs.bytes = limits.GroupSettingsBytes + 10
 	if set("new", "b") == nil || set("0", "bbb") == nil || set("0", "b") != nil {
 		t.Error("beyond the limit, settings may only shrink")
 	}
@@ -115,7 +115,7 @@ func TestGroupBytes_AreAtLeastTheHeap(t *testing.T) {
 		}
 		s := d.s
 		*d = draft{}
-		if used, counted := heap()-before, s.GroupBytes()+s.groupConfigBytes; used > counted {
+		if used, counted := heap()-before, s.GroupBytes()+s.groupConfigs.bytes; used > counted {
 			t.Errorf("%s: a group takes %d bytes, but counts as %d", name, used/groups, counted/groups)
 		}
 		runtime.KeepAlive(s)

@@ -139,22 +139,22 @@ func (s *State) groupWith(i *GroupItem) (c groupChange, refusal *Refusal) {
 		c.group.GroupHeader = *h
 		c.group.Bytes += h.bytes(i.Group)
 	}
-	s.countMembers(&c, i)
-	if refusal := s.countParts(&c, i); refusal != nil {
+	c.countMembers(&s.groups, i)
+	if refusal := c.countParts(&s.groups, i); refusal != nil {
 		return c, refusal
 	}
 	if ok {
 		c.grown = -old.Bytes
 	}
 	c.grown += c.group.Bytes
-	s.countOffsets(&c, i)
+	c.countOffsets(s, i)
 	c.header = i.Header != nil || len(i.RemoveMembers)+len(i.PutMembers) > 0
-	return c, s.groupWithin(&c, i)
+	return c, c.within(s, i)
 }
 
-func (s *State) countMembers(c *groupChange, i *GroupItem) {
+func (c *groupChange) countMembers(t *groupTables, i *GroupItem) {
 	for _, id := range i.RemoveMembers {
-		if m, ok := s.storedMember(i.Group, id); ok {
+		if m, ok := t.storedMember(i.Group, id); ok {
 			c.group.Members--
 			c.group.Bytes -= m.bytes()
 		}
@@ -162,7 +162,7 @@ func (s *State) countMembers(c *groupChange, i *GroupItem) {
 	for n := range i.PutMembers {
 		m := &i.PutMembers[n]
 		c.group.Bytes += m.bytes()
-		if old, ok := s.storedMember(i.Group, m.ID); ok {
+		if old, ok := t.storedMember(i.Group, m.ID); ok {
 			c.group.Bytes -= old.bytes()
 		} else {
 			c.group.Members++
@@ -170,14 +170,14 @@ func (s *State) countMembers(c *groupChange, i *GroupItem) {
 	}
 }
 
-func (s *State) countOffsets(c *groupChange, i *GroupItem) {
+func (c *groupChange) countOffsets(s *State, i *GroupItem) {
 	for _, r := range i.DropOffsets {
 		if o, ok := s.Offset(i.Group, r); ok {
 			c.group.Offsets--
 			c.grown -= o.bytes()
 		}
 	}
-	find := s.offsetFinder()
+	find := s.groups.offsetFinder()
 	for n := range i.PutOffsets {
 		o := &i.PutOffsets[n]
 		if !s.readable(o.Range) {
@@ -192,8 +192,8 @@ func (s *State) countOffsets(c *groupChange, i *GroupItem) {
 	}
 }
 
-// groupWithin refuses a change that exceeds a limit (I13). A change that makes a group smaller is always accepted.
-func (s *State) groupWithin(c *groupChange, i *GroupItem) *Refusal {
+// within refuses a change that exceeds a limit (I13). A change that makes a group smaller is always accepted.
+func (c *groupChange) within(s *State, i *GroupItem) *Refusal {
 	old, ok := s.Group(i.Group)
 	total := s.GroupBytes() + c.grown
 	if !ok {
@@ -271,7 +271,7 @@ func (d *draft) updateGroup(i *GroupItem, at int64) *Refusal {
 		} else if d.s.setsAside(o.Range) {
 			d.setAside(c.group.ID, o, at)
 		}
-		for _, older := range d.s.pendingAt(i.Group, o.Range) {
+		for _, older := range d.s.txns.pendingAt(i.Group, o.Range) {
 			d.dropPending(older)
 		}
 	}
@@ -304,7 +304,7 @@ func (d *draft) deleteGroup(id string, at int64) {
 	d.s.groups.unreadBytes -= old.unreadBytes()
 	d.s.groups.slotMembers[old.Slot] -= int32(old.Members)
 	d.s.shares.drop(d.s.shares.Of(id))
-	for _, m := range slices.Collect(d.s.storedMembers(id)) {
+	for _, m := range slices.Collect(d.s.groups.storedMembers(id)) {
 		d.s.groups.members.Delete(groupMember{id, m})
 	}
 	for _, o := range slices.Collect(d.s.Offsets(id)) {
@@ -316,17 +316,17 @@ func (d *draft) deleteGroup(id string, at int64) {
 }
 
 func (d *draft) dropOffset(o *groupOffset, at int64) {
-	if d.s.removeOffset(o) {
+	if d.s.groups.removeOffset(o) {
 		d.s.groups.log.append(GroupLogEntry{GroupLogKey: d.s.logKey(o), At: at, Deleted: true})
 	}
 }
 
 // removeOffset reports whether the offset existed. The caller logs the deletion, and updates the counters.
-func (s *State) removeOffset(key *groupOffset) bool {
-	old, existed := s.groups.offsets.Delete(key)
+func (t *groupTables) removeOffset(key *groupOffset) bool {
+	old, existed := t.offsets.Delete(key)
 	if existed {
-		s.groups.log.vacate(GroupSlot(old.Group), old.position)
-		s.groups.byRange.remove(old.Group, old.Range)
+		t.log.vacate(GroupSlot(old.Group), old.position)
+		t.byRange.remove(old.Group, old.Range)
 	}
 	return existed
 }
@@ -360,7 +360,7 @@ func (d *draft) dropOffsetsOf(topic vtop.TopicID, at int64) {
 			return true
 		})
 		for _, o := range gone {
-			d.s.removeOffset(o)
+			d.s.groups.removeOffset(o)
 			tables.bytes -= o.bytes()
 		}
 		old, _ := d.s.Group(id)

@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -179,5 +180,13 @@ func TestMachine_ReportsGroupChanges(t *testing.T) {
 	}
 	if !slices.Equal(seen, want) {
 		t.Errorf("seen %q,\nwant %q", seen, want)
+	}
+}
+
+func TestGroupTables_CountWhatTheyLoad(t *testing.T) {
+	tables, g, m := newGroupTables(), &Group{ID: "g"}, &groupMember{"g", &GroupMember{ID: "m"}}
+	err := errors.Join(tables.loadGroup(g), tables.loadMember(m))
+	if stored, _ := tables.storedMember("g", "m"); err != nil || stored != m.GroupMember || tables.bytes != g.Bytes {
+		t.Errorf("error %v, member %+v, %d bytes, want %d", err, stored, tables.bytes, g.Bytes)
 	}
 }

@@ -27,7 +27,7 @@ func (s *State) ShareParts(i *GroupItem, partsOf func(subscription []byte) [][]b
 	for n := range i.PutMembers {
 		m := &i.PutMembers[n]
 		known := map[string]bool{}
-		if old, ok := s.storedMember(i.Group, m.ID); ok {
+		if old, ok := s.groups.storedMember(i.Group, m.ID); ok {
 			old.noteParts(known)
 		}
 		var kept []byte
@@ -60,11 +60,11 @@ func (m *GroupMember) noteParts(keys map[string]bool) {
 }
 
 // complete returns a stored member with the parts of its subscription put back.
-func (s *State) complete(group string, m *GroupMember) *GroupMember {
+func (t *groupTables) complete(group string, m *GroupMember) *GroupMember {
 	if m == nil || len(m.Parts) == 0 {
 		return m
 	}
-	g, _ := s.Group(group)
+	g, _ := t.get(group)
 	out, from := *m, 0
 	out.Subscription, out.Parts = nil, nil
 	for _, ref := range m.Parts {
@@ -88,7 +88,7 @@ func (s *shape) partRefs(m *GroupMember) {
 
 // countParts sets the parts that the group has after an item. It looks at all members only if the item may leave a
 // part unused, or brings one.
-func (s *State) countParts(c *groupChange, i *GroupItem) *Refusal {
+func (c *groupChange) countParts(t *groupTables, i *GroupItem) *Refusal {
 	used, released, replaced := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for _, id := range i.RemoveMembers {
 		replaced[id] = true
@@ -104,14 +104,14 @@ func (s *State) countParts(c *groupChange, i *GroupItem) *Refusal {
 		}
 	}
 	for id := range replaced { // in this function, the order of a map never changes the result
-		if old, ok := s.storedMember(i.Group, id); ok {
+		if old, ok := t.storedMember(i.Group, id); ok {
 			old.noteParts(released)
 		}
 	}
 	if maps.Equal(used, released) {
 		return nil
 	}
-	for m := range s.storedMembers(i.Group) {
+	for m := range t.storedMembers(i.Group) {
 		if !replaced[m.ID] {
 			m.noteParts(used)
 		}
@@ -135,10 +135,10 @@ func partBytes(parts map[string][]byte) (n int64) {
 }
 
 // checkParts checks that a group has exactly the parts to which its members refer.
-func (s *State) checkParts(g *Group) error {
+func (t *groupTables) checkParts(g *Group) error {
 	used := map[string]bool{}
 	var form shape
-	for m := range s.storedMembers(g.ID) {
+	for m := range t.storedMembers(g.ID) {
 		m.noteParts(used)
 		form.partRefs(m)
 	}

@@ -32,14 +32,15 @@ const recordCoordinator, recordGroup, recordMember, recordOffset, recordGroupLog
 var groupDomain = domain{
 	create: func(s *State) { s.groups = newGroupTables() },
 	fork:   func(from, to *State) { to.groups = from.groups.fork() },
-	check:  (*State).checkGroups,
+	check:  func(s *State) error { return s.groups.check(s) },
 	records: []recordKind{
-		newRecordKind(recordCoordinator, (*State).everGranted, (*State).loadCoordinator),
-		newRecordKind(recordGroup, (*State).Groups, (*State).loadGroup),
+		newRecordKind(recordCoordinator, func(s *State) iter.Seq[*Coordinator] { return s.groups.everGranted },
+			func(s *State, c *Coordinator) error { return s.groups.loadCoordinator(c) }),
+		newRecordKind(recordGroup, (*State).Groups, func(s *State, g *Group) error { return s.groups.loadGroup(g) }),
 		newRecordKind(recordMember, func(s *State) iter.Seq[*groupMember] { return pointers(all(s.groups.members)) },
-			(*State).loadMember),
+			func(s *State, m *groupMember) error { return s.groups.loadMember(m) }),
 		newRecordKind(recordOffset, func(s *State) iter.Seq[*groupOffset] { return all(s.groups.offsets) },
-			(*State).loadOffset),
+			func(s *State, o *groupOffset) error { return s.groups.loadOffset(o) }),
 		newRecordKind(recordGroupLog, (*State).groupLogEntries, (*State).loadGroupLogEntry),
 	},
 }
@@ -77,11 +78,15 @@ func newGroupTables() groupTables {
 	return g
 }
 
-func (g *groupTables) fork() groupTables {
+func (t *groupTables) get(id string) (*Group, bool) {
+	return t.all.Get(&Group{ID: id, Slot: GroupSlot(id)})
+}
+
+func (t *groupTables) fork() groupTables {
 	return groupTables{
-		coordinators: g.coordinators, all: g.all.Copy(), members: g.members.Copy(), offsets: g.offsets.Copy(),
-		byRange: g.byRange.fork(),
-		bytes:   g.bytes, unreadBytes: g.unreadBytes, slotMembers: g.slotMembers, log: g.log.fork(),
+		coordinators: t.coordinators, all: t.all.Copy(), members: t.members.Copy(), offsets: t.offsets.Copy(),
+		byRange: t.byRange.fork(),
+		bytes:   t.bytes, unreadBytes: t.unreadBytes, slotMembers: t.slotMembers, log: t.log.fork(),
 	}
 }
 
@@ -108,9 +113,7 @@ func (s *State) CoordinatorsOf(node vtop.NodeName) iter.Seq[*Coordinator] {
 }
 
 // Group finds a group.
-func (s *State) Group(id string) (*Group, bool) {
-	return s.groups.all.Get(&Group{ID: id, Slot: GroupSlot(id)})
-}
+func (s *State) Group(id string) (*Group, bool) { return s.groups.get(id) }
 
 // Groups iterates over the groups by slot and id.
 func (s *State) Groups() iter.Seq[*Group] { return all(s.groups.all) }
@@ -130,27 +133,27 @@ func (s *State) GroupCount() int { return s.groups.all.Len() }
 
 // Member finds a member of a group.
 func (s *State) Member(group, id string) (*GroupMember, bool) {
-	m, ok := s.storedMember(group, id)
-	return s.complete(group, m), ok
+	m, ok := s.groups.storedMember(group, id)
+	return s.groups.complete(group, m), ok
 }
 
 // storedMember is Member without the shared parts of the subscription.
-func (s *State) storedMember(group, id string) (*GroupMember, bool) {
-	m, ok := s.groups.members.Get(groupMember{group, &GroupMember{ID: id}})
+func (t *groupTables) storedMember(group, id string) (*GroupMember, bool) {
+	m, ok := t.members.Get(groupMember{group, &GroupMember{ID: id}})
 	return m.GroupMember, ok
 }
 
 // Members iterates over the members of a group by id.
 func (s *State) Members(group string) iter.Seq[*GroupMember] {
 	return func(yield func(*GroupMember) bool) {
-		s.storedMembers(group)(func(m *GroupMember) bool { return yield(s.complete(group, m)) })
+		s.groups.storedMembers(group)(func(m *GroupMember) bool { return yield(s.groups.complete(group, m)) })
 	}
 }
 
 // storedMembers is Members without the shared parts of the subscriptions.
-func (s *State) storedMembers(group string) iter.Seq[*GroupMember] {
+func (t *groupTables) storedMembers(group string) iter.Seq[*GroupMember] {
 	return func(yield func(*GroupMember) bool) {
-		s.groups.members.Ascend(groupMember{group, &GroupMember{}}, func(m groupMember) bool {
+		t.members.Ascend(groupMember{group, &GroupMember{}}, func(m groupMember) bool {
 			return m.Group == group && yield(m.GroupMember)
 		})
 	}
@@ -177,7 +180,7 @@ func (s *State) Offsets(group string) iter.Seq[*GroupOffset] {
 // OffsetsOf iterates over the committed offsets of all groups for a topic, by index and group.
 func (s *State) OffsetsOf(topic vtop.TopicID) iter.Seq2[string, *GroupOffset] {
 	return func(yield func(string, *GroupOffset) bool) {
-		find := s.offsetFinder()
+		find := s.groups.offsetFinder()
 		s.groups.byRange.of(topic)(func(r vtop.Range, group string) bool { return yield(group, find(group, r)) })
 	}
 }
@@ -185,14 +188,14 @@ func (s *State) OffsetsOf(topic vtop.TopicID) iter.Seq2[string, *GroupOffset] {
 // OffsetsOn is like OffsetsOf for one range.
 func (s *State) OffsetsOn(r vtop.Range) iter.Seq2[string, *GroupOffset] {
 	return func(yield func(string, *GroupOffset) bool) {
-		find := s.offsetFinder()
+		find := s.groups.offsetFinder()
 		s.groups.byRange.on(r)(func(group string) bool { return yield(group, find(group, r)) })
 	}
 }
 
 // offsetFinder returns an Offset for many calls by one goroutine, whose result is nil if there is no such offset.
-func (s *State) offsetFinder() func(group string, r vtop.Range) *GroupOffset {
-	find, key := s.groups.offsets.Finder(), new(groupOffset)
+func (t *groupTables) offsetFinder() func(group string, r vtop.Range) *GroupOffset {
+	find, key := t.offsets.Finder(), new(groupOffset)
 	return func(group string, r vtop.Range) *GroupOffset {
 		key.Group, key.Range = group, r
 		if o, ok := find(key); ok {
@@ -206,40 +209,38 @@ func (s *State) offsetFinder() func(group string, r vtop.Range) *GroupOffset {
 func (s *State) OffsetCount() int { return s.groups.offsets.Len() }
 
 // everGranted iterates over the slots that were granted at least once. Only these are saved.
-func (s *State) everGranted() iter.Seq[*Coordinator] {
-	return func(yield func(*Coordinator) bool) {
-		for c := range s.Coordinators() {
-			if c.Epoch != vtop.NoEpoch && !yield(c) {
-				return
-			}
+func (t *groupTables) everGranted(yield func(*Coordinator) bool) {
+	for _, c := range t.coordinators {
+		if c.Epoch != vtop.NoEpoch && !yield(c) {
+			return
 		}
 	}
 }
 
-func (s *State) loadCoordinator(c *Coordinator) error {
+func (t *groupTables) loadCoordinator(c *Coordinator) error {
 	if c.Slot < 0 || c.Slot >= GroupSlots {
 		return fmt.Errorf("coordinator slot %d: must be 0 to %d", c.Slot, GroupSlots-1)
 	}
-	if s.Coordinator(c.Slot).Epoch != vtop.NoEpoch {
+	if t.coordinators[c.Slot].Epoch != vtop.NoEpoch {
 		return fmt.Errorf("duplicate coordinator slot %d", c.Slot)
 	}
-	s.groups.coordinators[c.Slot] = c
+	t.coordinators[c.Slot] = c
 	return nil
 }
 
-func (s *State) loadGroup(g *Group) error {
+func (t *groupTables) loadGroup(g *Group) error {
 	g.Slot, g.Bytes = GroupSlot(g.ID), g.GroupHeader.bytes(g.ID)+partBytes(g.Parts)
-	s.groups.bytes += g.Bytes
-	s.groups.unreadBytes += g.unreadBytes()
-	if _, twice := s.groups.all.Set(g); twice {
+	t.bytes += g.Bytes
+	t.unreadBytes += g.unreadBytes()
+	if _, twice := t.all.Set(g); twice {
 		return fmt.Errorf("duplicate group %q", g.ID)
 	}
 	return nil
 }
 
 // loadMember adds a member to its group. The group is not published yet, so it may be changed.
-func (s *State) loadMember(m *groupMember) error {
-	g, ok := s.Group(m.Group)
+func (t *groupTables) loadMember(m *groupMember) error {
+	g, ok := t.get(m.Group)
 	if !ok {
 		return fmt.Errorf("member of unknown group %q", m.Group)
 	}
@@ -247,27 +248,27 @@ func (s *State) loadMember(m *groupMember) error {
 		return fmt.Errorf("empty member of group %q", g.ID)
 	}
 	g.Members++
-	s.groups.slotMembers[g.Slot]++
+	t.slotMembers[g.Slot]++
 	g.Bytes += m.bytes()
-	s.groups.bytes += m.bytes()
-	if _, twice := s.groups.members.Set(groupMember{g.ID, m.GroupMember}); twice {
+	t.bytes += m.bytes()
+	if _, twice := t.members.Set(groupMember{g.ID, m.GroupMember}); twice {
 		return fmt.Errorf("duplicate member %q of group %q", m.ID, g.ID)
 	}
 	return nil
 }
 
-func (s *State) loadOffset(o *groupOffset) error {
-	g, ok := s.Group(o.Group)
+func (t *groupTables) loadOffset(o *groupOffset) error {
+	g, ok := t.get(o.Group)
 	if !ok {
 		return fmt.Errorf("offset of unknown group %q", o.Group)
 	}
 	o.Group = g.ID // share the name, as the state that was saved did
 	o.position = notLogged
 	g.Offsets++
-	s.groups.bytes += o.bytes()
-	if _, twice := s.groups.offsets.Set(o); twice {
+	t.bytes += o.bytes()
+	if _, twice := t.offsets.Set(o); twice {
 		return fmt.Errorf("duplicate offset of group %q for range %s", g.ID, o.Range)
 	}
-	s.groups.byRange.add(o.Group, o.Range)
+	t.byRange.add(o.Group, o.Range)
 	return nil
 }

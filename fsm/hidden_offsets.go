@@ -8,8 +8,8 @@ import (
 // The offsets of a hidden topic. Pending ones stay in their transaction, so that an undelete never finds its output
 // without them. No new ones are accepted, because the topic's last point waits only for those that its state has.
 
-func (s *State) hidesPending() bool {
-	return feature.Enabled(feature.HiddenPendingOffsets, s.cluster.Level)
+func (v *clusterValues) hidesPending() bool {
+	return feature.Enabled(feature.HiddenPendingOffsets, v.cluster.Level)
 }
 
 // setsAside reports whether an offset that is committed now waits for an undelete of its range.
@@ -35,7 +35,7 @@ func (s *State) admitsPending(o GroupOffset) *Refusal {
 
 // bringBack commits an offset that was set aside. The pending offsets of its range are newer, so they stay.
 func (d *draft) bringBack(o *RestoredOffset, at int64) *Refusal {
-	newer := d.s.pendingAt(o.Group, o.Range)
+	newer := d.s.txns.pendingAt(o.Group, o.Range)
 	refusal := d.restoreOffset(*o, at)
 	for _, p := range newer {
 		d.s.setPending(p)

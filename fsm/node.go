@@ -92,10 +92,11 @@ type Claim struct {
 const recordNode = 2
 
 var nodeDomain = domain{
-	create:  func(s *State) { s.nodes = newTree(func(a, b *Node) bool { return a.Name < b.Name }) },
-	fork:    func(from, to *State) { to.nodes = from.nodes.Copy() },
-	check:   (*State).checkNodes,
-	records: []recordKind{newRecordKind(recordNode, (*State).Nodes, (*State).loadNode)},
+	create: func(s *State) { s.nodes = newTree(func(a, b *Node) bool { return a.Name < b.Name }) },
+	fork:   func(from, to *State) { to.nodes = from.nodes.Copy() },
+	check:  (*State).checkNodes,
+	records: []recordKind{treeRecords(recordNode, func(s *State) tree[*Node] { return s.nodes },
+		func(n *Node) string { return fmt.Sprintf("node %q", n.Name) })},
 }
 
 // Node finds a node by its name, even if it is gone.
@@ -120,13 +121,6 @@ func (s *State) NodeCount() int { return s.nodes.Len() }
 func (d *draft) putNode(n *Node) {
 	d.s.nodes.Set(n)
 	d.nodes, d.s.routingIndex = true, d.index
-}
-
-func (s *State) loadNode(n *Node) error {
-	if _, twice := s.nodes.Set(n); twice {
-		return fmt.Errorf("duplicate node %q", n.Name)
-	}
-	return nil
 }
 
 func (s *State) checkNodes() error {

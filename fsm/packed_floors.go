@@ -33,8 +33,8 @@ func (s *State) PackFloors(reports []FloorReport) *ReportFloors {
 	return &ReportFloors{Packed: floorpack.Encode(items)}
 }
 
-func (s *State) shortestID(id vtop.TopicID) vtop.TopicID {
-	if short := floorpack.Short(id); s.wholeID(short) == id {
+func (t *topicTables) shortestID(id vtop.TopicID) vtop.TopicID {
+	if short := floorpack.Short(id); t.wholeID(short) == id {
 		return short
 	}
 	return id
@@ -42,7 +42,7 @@ func (s *State) shortestID(id vtop.TopicID) vtop.TopicID {
 
 // wholeID returns the topic that a short id stands for. It returns its argument if that is not short, or if there is
 // not exactly one such topic. Deleted topics count, so that a delayed report cannot reach their successor.
-func (s *State) wholeID(short vtop.TopicID) vtop.TopicID {
+func (t *topicTables) wholeID(short vtop.TopicID) vtop.TopicID {
 	if floorpack.Short(short) != short {
 		return short
 	}
@@ -54,8 +54,8 @@ func (s *State) wholeID(short vtop.TopicID) vtop.TopicID {
 		}
 		return matches && len(found) < 2
 	}
-	s.topics.Ascend(keyedTopic{id: short}, func(t keyedTopic) bool { return note(t.id) })
-	s.tombstones.Ascend(&Tombstone{Topic: short}, func(t *Tombstone) bool { return note(t.Topic) })
+	t.topics.Ascend(keyedTopic{id: short}, func(e keyedTopic) bool { return note(e.id) })
+	t.tombstones.Ascend(&Tombstone{Topic: short}, func(e *Tombstone) bool { return note(e.Topic) })
 	if len(found) != 1 {
 		return short
 	}

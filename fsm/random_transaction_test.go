@@ -66,7 +66,7 @@ func stepTransactions(from, to *State, cmd Command) error {
 			return err
 		}
 	}
-	for m := range from.allDueMarkers {
+	for m := range from.txns.allDueMarkers {
 		report, _ := cmd.(*ReportFloors)
 		was, _ := from.Range(m.Range)
 		r, exists := to.Range(m.Range)

@@ -9,6 +9,7 @@ import (
 
 func (s *State) checkRanges() error {
 	seen := make(map[vtop.ReplicaID]vtop.Range)
+	replicas := func(r *Range) error { return r.checkReplicas(s) }
 	for r := range s.Ranges() {
 		for _, rep := range r.Replicas {
 			if other, ok := seen[rep.ID]; ok {
@@ -16,7 +17,7 @@ func (s *State) checkRanges() error {
 			}
 			seen[rep.ID] = r.ID
 		}
-		for _, check := range []func(*Range) error{s.checkReplicas, checkLease, checkEpochs, checkOffsets} {
+		for _, check := range []func(*Range) error{replicas, checkLease, checkEpochs, checkOffsets} {
 			if err := check(r); err != nil {
 				return fmt.Errorf("range %s: %w", s.RangeName(r.ID), err)
 			}
@@ -42,7 +43,7 @@ func (s *State) checkHeld() error {
 	return nil
 }
 
-func (s *State) checkReplicas(r *Range) error {
+func (r *Range) checkReplicas(s *State) error {
 	if r.ConfigVersion == 0 || len(r.Voters()) == 0 || len(r.Replicas) > MaxReplicas {
 		return fmt.Errorf("invalid configuration: version %d, %d replicas", r.ConfigVersion, len(r.Replicas))
 	}

@@ -136,8 +136,8 @@ func (s *State) RangeName(id vtop.Range) string {
 }
 
 // setRange stores a range, and returns the one that it replaces.
-func (s *State) setRange(r *Range) (old *Range, had bool) {
-	e, had := s.ranges.Set(keyedRange{r.ID, r})
+func (t *rangeTables) setRange(r *Range) (old *Range, had bool) {
+	e, had := t.ranges.Set(keyedRange{r.ID, r})
 	return e.r, had
 }
 
@@ -190,12 +190,12 @@ func (d *draft) deleteRange(r *Range) {
 	d.dropMarkers(r.ID, math.MaxUint64)
 }
 
-func (s *State) loadRange(r *Range) error {
-	if _, twice := s.setRange(r); twice {
+func (t *rangeTables) loadRange(r *Range) error {
+	if _, twice := t.setRange(r); twice {
 		return fmt.Errorf("duplicate range %s", r.ID)
 	}
 	for _, rep := range r.Replicas {
-		s.held.Set(nodeReplica{rep.Node, r.ID, rep.ID})
+		t.held.Set(nodeReplica{rep.Node, r.ID, rep.ID})
 	}
 	return nil
 }

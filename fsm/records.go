@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"iter"
 	"reflect"
@@ -32,7 +33,34 @@ func newRecordKind[T any](number byte, objects func(*State) iter.Seq[*T], load f
 			out.record(number, object)
 		}
 	}
-	return recordKind{number, reflect.TypeFor[T](), save, decoding(load)}
+	return recordKind{number, reflect.TypeFor[T](), save, func(s *State, body []byte) error {
+		record := new(T)
+		if err := unmarshal(body, record); err != nil {
+			return err
+		}
+		return load(s, record)
+	}}
+}
+
+// treeRecords returns the kind whose records are the items of a tree without indexes. describe names an item.
+func treeRecords[T any](number byte, table func(*State) tree[*T], describe func(*T) string) recordKind {
+	return newRecordKind(number, func(s *State) iter.Seq[*T] { return all(table(s)) }, func(s *State, item *T) error {
+		if _, twice := table(s).Set(item); twice {
+			return errors.New("duplicate " + describe(item))
+		}
+		return nil
+	})
+}
+
+// singleRecord returns the kind that has one record if a field is not nil, and otherwise none.
+func singleRecord[T any](number byte, field func(*State) **T, what string) recordKind {
+	return newRecordKind(number, func(s *State) iter.Seq[*T] { return optional(*field(s)) }, func(s *State, v *T) error {
+		if *field(s) != nil {
+			return errors.New("duplicate record of " + what)
+		}
+		*field(s) = v
+		return nil
+	})
 }
 
 // pointers iterates over pointers to copies of the values.
@@ -63,23 +91,6 @@ var recordKinds = func() (kinds []recordKind) {
 	}
 	return kinds
 }()
-
-func (s *State) saveRecords(out *recordWriter) {
-	for _, kind := range recordKinds {
-		kind.save(s, out)
-	}
-}
-
-// decoding returns a function that decodes the body of a record and calls load with it.
-func decoding[T any](load func(*State, *T) error) func(*State, []byte) error {
-	return func(s *State, body []byte) error {
-		record := new(T)
-		if err := unmarshal(body, record); err != nil {
-			return err
-		}
-		return load(s, record)
-	}
-}
 
 // loadRecord adds one record. previous is the kind of the record before it, or 0. Kinds never decrease, and the cluster
 // is the first record and the only one of its kind.

@@ -353,7 +353,7 @@ func (r recovering) skipNumbers() error {
 		}
 		r.putCoordinator(&Coordinator{Slot: c.Slot, Epoch: c.Epoch + skippedEpochs})
 	}
-	s.skipGroupLogAhead()
+	s.groups.skipLogAhead()
 	return nil
 }
 

@@ -114,24 +114,24 @@ func (s *State) RepairsTo(node vtop.NodeName) iter.Seq[*RepairJob] {
 }
 
 // setRepair stores a job and updates the indexes.
-func (s *State) setRepair(j *RepairJob) {
-	s.repairs.Set(j)
+func (t *repairTables) setRepair(j *RepairJob) {
+	t.repairs.Set(j)
 	byRange, byNode := rangeRepair{j.Range, j.Destination, j.ID}, nodeRepair{j.Destination, j.ID}
 	if j.Active() {
-		s.repairing.Set(byRange)
-		s.repairsTo.Set(byNode)
+		t.repairing.Set(byRange)
+		t.repairsTo.Set(byNode)
 		return
 	}
-	s.repairing.Delete(byRange)
-	s.repairsTo.Delete(byNode)
-	s.ended.Set(endedRepair{j.Ended, j.ID})
+	t.repairing.Delete(byRange)
+	t.repairsTo.Delete(byNode)
+	t.ended.Set(endedRepair{j.Ended, j.ID})
 }
 
-func (s *State) loadRepair(j *RepairJob) error {
-	if _, twice := s.Repair(j.ID); twice {
+func (t *repairTables) loadRepair(j *RepairJob) error {
+	if _, twice := t.repairs.Get(j); twice {
 		return fmt.Errorf("duplicate repair job %d", j.ID)
 	}
-	s.setRepair(j)
+	t.setRepair(j)
 	return nil
 }
 
@@ -152,7 +152,7 @@ func (s *State) checkRepairs() error {
 		}
 		if j.Active() {
 			active++
-			if err := s.checkActiveRepair(j); err != nil {
+			if err := j.checkActive(s); err != nil {
 				return fmt.Errorf("repair %d: %w", j.ID, err)
 			}
 			continue
@@ -178,7 +178,7 @@ func (s *State) checkRepairs() error {
 	return nil
 }
 
-func (s *State) checkActiveRepair(j *RepairJob) error {
+func (j *RepairJob) checkActive(s *State) error {
 	r, ok := s.Range(j.Range)
 	if n, known := s.Node(j.Destination); !ok || !known || n.State == NodeGone {
 		return fmt.Errorf("repairs %s on %q, which may be gone: range exists: %t, node exists: %t", s.RangeName(j.Range),

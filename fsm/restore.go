@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -197,7 +196,7 @@ var restoreDomain = domain{
 	fork:   func(from, to *State) { to.restoreTables = from.restoreTables },
 	check:  (*State).checkRestore,
 	records: []recordKind{
-		newRecordKind(recordRestore, func(s *State) iter.Seq[*Restore] { return optional(s.restore) }, (*State).loadRestore),
+		singleRecord(recordRestore, func(s *State) **Restore { return &s.restore }, "the restore"),
 		newRecordKind(recordRestorePart, func(s *State) iter.Seq[*RestorePart] { return slices.Values(s.parts) },
 			func(s *State, part *RestorePart) error {
 				s.parts = append(s.parts, part)
@@ -208,14 +207,6 @@ var restoreDomain = domain{
 
 // Restore returns the running or last restore, or nil. It is shared: do not write to it.
 func (s *State) Restore() *Restore { return s.restore }
-
-func (s *State) loadRestore(r *Restore) error {
-	if s.restore != nil {
-		return errors.New("duplicate record of the restore")
-	}
-	s.restore = r
-	return nil
-}
 
 func (s *State) checkRestore() error {
 	if !s.restore.Running() {

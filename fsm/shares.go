@@ -38,7 +38,7 @@ func (s stateInside) SubscribedTopics(group string) iter.Seq[[]byte] {
 		if g, ok := s.Group(group); ok {
 			lists = slices.AppendSeq(lists, maps.Values(g.Parts))
 		}
-		for m := range s.storedMembers(group) {
+		for m := range s.groups.storedMembers(group) {
 			lists = append(lists, m.Subscription)
 		}
 		for _, list := range lists {

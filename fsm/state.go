@@ -25,13 +25,12 @@ type State struct {
 	rangeTables
 	segments tree[*Segment]
 	repairTables
-	groups           groupTables
-	groupConfigs     treeMap[string, map[string]string]
-	groupConfigBytes int64
-	quotas           tree[ClientQuota]
-	access           *Access
-	txns             transactionTables
-	backups          *Backups
+	groups       groupTables
+	groupConfigs groupConfigTable
+	quotas       tree[ClientQuota]
+	access       *Access
+	txns         transactionTables
+	backups      *Backups
 	restoreTables
 	hiddenTables
 	tiered  tree[*TieredSegment]

@@ -93,9 +93,10 @@ var tierDomain = domain{
 			return c < 0 || c == 0 && a.End < b.End
 		})
 	},
-	fork:    func(from, to *State) { to.tiered = from.tiered.Copy() },
-	check:   (*State).checkTiers,
-	records: []recordKind{newRecordKind(recordTiered, (*State).TieredSegments, (*State).loadTiered)},
+	fork:  func(from, to *State) { to.tiered = from.tiered.Copy() },
+	check: (*State).checkTiers,
+	records: []recordKind{treeRecords(recordTiered, func(s *State) tree[*TieredSegment] { return s.tiered },
+		func(seg *TieredSegment) string { return fmt.Sprintf("tiered segment %d", seg.Base) })},
 }
 
 // TieredSegments iterates over the tiered segments of all ranges.
@@ -156,13 +157,6 @@ func (s *shape) stored(seg *StoredSegment) {
 	for _, l := range seg.Lenders {
 		s.text("store", l.Store)
 	}
-}
-
-func (s *State) loadTiered(seg *TieredSegment) error {
-	if _, twice := s.tiered.Set(seg); twice {
-		return fmt.Errorf("duplicate tiered segment %d", seg.Base)
-	}
-	return nil
 }
 
 func (s *State) checkTiers() error {

@@ -61,8 +61,8 @@ type keyedTopic struct {
 }
 
 // allTopics iterates over the topics by id, with the hidden ones.
-func (s *State) allTopics() iter.Seq[*Topic] {
-	return func(yield func(*Topic) bool) { s.topics.Scan(func(e keyedTopic) bool { return yield(e.t) }) }
+func (t *topicTables) allTopics() iter.Seq[*Topic] {
+	return func(yield func(*Topic) bool) { t.topics.Scan(func(e keyedTopic) bool { return yield(e.t) }) }
 }
 
 const recordTopic, recordTombstone = 3, 6
@@ -157,10 +157,10 @@ func (s *State) loadTopic(t *Topic) error {
 	return nil
 }
 
-func (s *State) loadTombstone(t *Tombstone) error {
-	_, twice := s.tombstones.Set(t)
-	if _, same := s.tombstonesByIndex.Set(t.Index, t.Topic); twice || same {
-		return fmt.Errorf("duplicate tombstone %s (index %d)", t.Topic, t.Index)
+func (t *topicTables) loadTombstone(stone *Tombstone) error {
+	_, twice := t.tombstones.Set(stone)
+	if _, same := t.tombstonesByIndex.Set(stone.Index, stone.Topic); twice || same {
+		return fmt.Errorf("duplicate tombstone %s (index %d)", stone.Topic, stone.Index)
 	}
 	return nil
 }

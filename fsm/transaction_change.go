@@ -107,7 +107,7 @@ func (c *TransactionChange) end(d *draft, at int64) (Producer, *Refusal) {
 	if known && !abortsNothing && t.Last != (Ending{}) && t.Last.Producer == c.Producer {
 		return t.repeatEnding(commit)
 	}
-	t, refusal := d.s.writing(c.ID, c.Producer)
+	t, refusal := d.s.txns.writing(c.ID, c.Producer)
 	switch {
 	case refusal != nil:
 		return Producer{}, refusal

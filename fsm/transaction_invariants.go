@@ -6,16 +6,15 @@ import (
 	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
-// checkTransactions checks that no two ids share a producer id, that open transactions, due markers and pending offsets
+// check checks that no two ids share a producer id, that open transactions, due markers and pending offsets
 // refer to things that exist, and that the indexes and counters are right.
-func (s *State) checkTransactions() error {
-	tables := &s.txns
+func (tables *transactionTables) check(s *State) error {
 	if tables.byID.Len()+tables.markers.Len() > 0 && !feature.Enabled(feature.Transactions, s.cluster.Level) {
 		return fmt.Errorf("transactions exist at feature level %d", s.cluster.Level)
 	}
 	owners, unmarked := make(map[int64]*Transaction, tables.byID.Len()), 0
 	for t := range s.Transactions() {
-		if err := s.checkTransaction(t); err != nil {
+		if err := t.check(s); err != nil {
 			return fmt.Errorf("transactional id %q: %w", t.ID, err)
 		}
 		if other := owners[t.Producer.ID]; other != nil {
@@ -26,7 +25,7 @@ func (s *State) checkTransactions() error {
 		}
 	}
 	for m := range all(tables.markers) {
-		if err := s.checkMarkers(m, owners[m.producer]); err != nil {
+		if err := m.check(s, owners[m.producer]); err != nil {
 			return fmt.Errorf("due markers of producer %d on range %s: %w", m.producer, m.id, err)
 		}
 		unmarked += len(m.due)
@@ -38,10 +37,10 @@ func (s *State) checkTransactions() error {
 	if tables.unmarked != unmarked || unmarked > MaxUnmarkedRanges {
 		return fmt.Errorf("I13: %d ranges wait for a marker, but the counter is %d", unmarked, tables.unmarked)
 	}
-	return s.checkPendingOffsets()
+	return tables.checkPending(s)
 }
 
-func (s *State) checkTransaction(t *Transaction) error {
+func (t *Transaction) check(s *State) error {
 	p := t.Producer
 	if t.ID == "" || p.ID < 1 || p.ID >= s.nextProducerID || p.Epoch < 0 || p.Epoch > MaxProducerEpoch ||
 		t.Previous == p || t.TimeoutMS <= 0 {
@@ -67,8 +66,8 @@ func (s *State) checkTransaction(t *Transaction) error {
 	return nil
 }
 
-// checkMarkers checks the markers of one producer. owner is nil if no transactional id has that producer id any more.
-func (s *State) checkMarkers(m producerMarkers, owner *Transaction) error {
+// check checks the markers of one producer. owner is nil if no transactional id has that producer id any more.
+func (m producerMarkers) check(s *State, owner *Transaction) error {
 	if _, ok := s.Range(m.id); !ok || len(m.due) == 0 || m.producer < 1 || m.producer >= s.nextProducerID {
 		return fmt.Errorf("the range or the producer id is unknown, or the list of %d markers is empty", len(m.due))
 	}
@@ -87,20 +86,20 @@ func (s *State) checkMarkers(m producerMarkers, owner *Transaction) error {
 	return nil
 }
 
-func (s *State) checkPendingOffsets() error {
-	for o := range all(s.txns.pending) {
-		t, open := s.txns.open.Get(o.Transaction)
+func (tables *transactionTables) checkPending(s *State) error {
+	for o := range all(tables.pending) {
+		t, open := tables.open.Get(o.Transaction)
 		_, exists := s.Group(o.Group)
 		stored := s.readable(o.Range) || s.setsAside(o.Range)
 		if !open || !exists || !t.Open.HasSlot(GroupSlot(o.Group)) || !stored || o.LeaderEpoch < 0 ||
 			len(o.Metadata) > MaxOffsetMetadata {
 			return fmt.Errorf("invalid pending offset %+v; transaction is open: %t, group exists: %t", *o, open, exists)
 		}
-		if twin, _ := s.txns.pendingByGroup.Get(o); twin != o {
+		if twin, _ := tables.pendingByGroup.Get(o); twin != o {
 			return fmt.Errorf("pending offset %+v differs from the one in the index by group", *o)
 		}
 	}
-	if n, listed := s.txns.pending.Len(), s.txns.pendingByGroup.Len(); n != listed {
+	if n, listed := tables.pending.Len(), tables.pendingByGroup.Len(); n != listed {
 		return fmt.Errorf("%d offsets are pending, but %d are in the index by group", n, listed)
 	}
 	return nil

@@ -6,7 +6,7 @@ package fsm
 // sendOffsets applies an item whose offsets are part of a transaction.
 func (d *draft) sendOffsets(i *GroupItem, at int64) *Refusal {
 	w, slot := *i.Writer, GroupSlot(i.Group)
-	t, refusal := d.s.writing(w.ID, w.Producer)
+	t, refusal := d.s.txns.writing(w.ID, w.Producer)
 	if refusal != nil {
 		return refusal
 	}
@@ -28,7 +28,7 @@ func (d *draft) sendOffsets(i *GroupItem, at int64) *Refusal {
 			c.grown -= old.bytes()
 		}
 	}
-	if refusal := d.s.groupWithin(&c, header); refusal != nil {
+	if refusal := c.within(d.s, header); refusal != nil {
 		return refusal
 	}
 	if refusal := d.updateGroup(header, at); refusal != nil {
@@ -48,7 +48,7 @@ func (s *State) asPending(id, group string, offsets []GroupOffset) (pending []*P
 		}
 		o.CommittedAt = 0
 		p := &PendingOffset{Transaction: id, Group: group, GroupOffset: o}
-		for _, other := range s.pendingAt(group, o.Range) {
+		for _, other := range s.txns.pendingAt(group, o.Range) {
 			if other.Transaction != id {
 				p.Order = max(p.Order, other.Order+1)
 			}
@@ -60,7 +60,7 @@ func (s *State) asPending(id, group string, offsets []GroupOffset) (pending []*P
 
 // commitPending makes an offset that is no longer pending the committed one. It needs no more memory than before.
 func (d *draft) commitPending(o *PendingOffset, at int64) {
-	for _, other := range d.s.pendingAt(o.Group, o.Range) {
+	for _, other := range d.s.txns.pendingAt(o.Group, o.Range) {
 		if other.Order < o.Order {
 			d.dropPending(other)
 		}

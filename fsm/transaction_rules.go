@@ -34,7 +34,7 @@ func (s *shape) transactionRanges(ranges []vtop.Range) {
 // CodeUnknownProducer or CodeProducerFenced. Clients treat both as fatal, so report it only from a state that has
 // caught up.
 func (s *State) CheckProducer(id string, p Producer) error {
-	if _, refusal := s.writing(id, p); refusal != nil {
+	if _, refusal := s.txns.writing(id, p); refusal != nil {
 		return refusal
 	}
 	return nil
@@ -42,8 +42,8 @@ func (s *State) CheckProducer(id string, p Producer) error {
 
 // writing returns the transactional id, if p is its producer. A new producer id fences the previous one just like a new
 // epoch, so that a client sees no difference when the epochs are used up.
-func (s *State) writing(id string, p Producer) (*Transaction, *Refusal) {
-	t, ok := s.Transaction(id)
+func (tables *transactionTables) writing(id string, p Producer) (*Transaction, *Refusal) {
+	t, ok := tables.byID.Get(id)
 	switch {
 	case !ok:
 		return nil, refusef(CodeUnknownProducer, "transactional id %q is unknown or has expired", id)
@@ -67,7 +67,7 @@ func (t *Transaction) fences(p Producer) *Refusal {
 // extend adds ranges and the groups of slots to the transaction of a writer, and opens one if none is open. It adds
 // all of them or nothing.
 func (d *draft) extend(w Writer, ranges []vtop.Range, slots uint64, at int64) *Refusal {
-	old, refusal := d.s.writing(w.ID, w.Producer)
+	old, refusal := d.s.txns.writing(w.ID, w.Producer)
 	if refusal != nil {
 		return refusal
 	}

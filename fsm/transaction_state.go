@@ -35,10 +35,11 @@ const recordTransaction, recordDueMarker, recordPendingOffset = 17, 18, 19
 var transactionDomain = domain{
 	create: func(s *State) { s.txns = newTransactionTables() },
 	fork:   func(from, to *State) { to.txns = from.txns.fork() },
-	check:  (*State).checkTransactions,
+	check:  func(s *State) error { return s.txns.check(s) },
 	records: []recordKind{
-		newRecordKind(recordTransaction, (*State).Transactions, (*State).loadTransaction),
-		newRecordKind(recordDueMarker, func(s *State) iter.Seq[*DueMarker] { return pointers(s.allDueMarkers) },
+		newRecordKind(recordTransaction, (*State).Transactions,
+			func(s *State, t *Transaction) error { return s.txns.load(t) }),
+		newRecordKind(recordDueMarker, func(s *State) iter.Seq[*DueMarker] { return pointers(s.txns.allDueMarkers) },
 			(*State).loadDueMarker),
 		newRecordKind(recordPendingOffset, func(s *State) iter.Seq[*PendingOffset] { return all(s.txns.pending) },
 			(*State).loadPendingOffset),
@@ -112,8 +113,8 @@ func (s *State) DueMarkersOf(r vtop.Range, producerID int64) []DueMarker {
 	return m.due
 }
 
-func (s *State) allDueMarkers(yield func(DueMarker) bool) {
-	s.txns.markers.Scan(func(m producerMarkers) bool { return m.each(yield) })
+func (t *transactionTables) allDueMarkers(yield func(DueMarker) bool) {
+	t.markers.Scan(func(m producerMarkers) bool { return m.each(yield) })
 }
 
 func (m producerMarkers) each(yield func(DueMarker) bool) bool {
@@ -152,16 +153,18 @@ func (s *State) HasPendingOffsets(group string) bool {
 }
 
 // OffsetPending reports whether an open transaction may still change a group's committed offset of a range.
-func (s *State) OffsetPending(group string, r vtop.Range) bool { return len(s.pendingAt(group, r)) > 0 }
+func (s *State) OffsetPending(group string, r vtop.Range) bool {
+	return len(s.txns.pendingAt(group, r)) > 0
+}
 
 // pendingAt returns the pending offsets of all transactions for one group and range.
-func (s *State) pendingAt(group string, r vtop.Range) []*PendingOffset {
-	if s.txns.pending.Len() == 0 {
+func (t *transactionTables) pendingAt(group string, r vtop.Range) []*PendingOffset {
+	if t.pending.Len() == 0 {
 		return nil
 	}
 	var found []*PendingOffset
 	first := &PendingOffset{Group: group, GroupOffset: GroupOffset{Range: r}}
-	s.txns.pendingByGroup.Ascend(first, func(o *PendingOffset) bool {
+	t.pendingByGroup.Ascend(first, func(o *PendingOffset) bool {
 		if o.Group != group || o.Range != r {
 			return false
 		}
@@ -217,9 +220,9 @@ func (s *State) setPending(o *PendingOffset) bool {
 	return existed
 }
 
-func (s *State) loadTransaction(t *Transaction) error {
-	if s.txns.set(t) {
-		return fmt.Errorf("duplicate transactional id %q", t.ID)
+func (t *transactionTables) load(txn *Transaction) error {
+	if t.set(txn) {
+		return fmt.Errorf("duplicate transactional id %q", txn.ID)
 	}
 	return nil
 }
