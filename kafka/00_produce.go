@@ -55,6 +55,22 @@ import (
 //     transaction of the request's transactional id. From v12 the request adds it (produce_transaction.go). A fenced
 //     producer gets INVALID_PRODUCER_EPOCH. Control batches are rejected.
 
+// produceIntake is what a connection keeps between the admissions of Produce requests. The reader owns it.
+type produceIntake struct {
+	req       kmsg.ProduceRequest
+	admitting *frame // the latest Produce
+	expanding func() // exposeAdmission, allocated once
+	writable  allowedTopics
+	// misdirected is when this node last found, after catching up, that it does not lead a range of the producer.
+	misdirected time.Time
+}
+
+// produceAnswers is what a connection keeps between the responses to them. The writer owns it.
+type produceAnswers struct {
+	resp     kmsg.ProduceResponse
+	refusals refusals
+}
+
 // produceCall is the state of one Produce request, from admission to response.
 type produceCall struct {
 	conn     *conn
@@ -159,7 +175,7 @@ func (part *producePart) fail(err error) {
 func (p *produceCall) drop() {
 	c := p.conn // read before the decrement; see pending
 	if p.pending.Add(-1) == 0 {
-		c.wake.Send()
+		c.queue.wake.Send()
 	}
 }
 
@@ -170,23 +186,23 @@ func (c *conn) admitProduce(f *frame) error {
 	if err != nil {
 		return err
 	}
-	if f.ranges = int64(elements); c.ranges.Add(f.ranges) > freeRanges {
+	if f.ranges = int64(elements); c.queue.ranges.Add(f.ranges) > freeRanges {
 		if err := f.work.acquire(c.ctx, f.ranges*rangeCost, knownFast); err != nil {
 			return err
 		}
 	}
 	f.work.expose(c.evict) // the request may wait for its quota, and the response for the client
-	req := &c.produceReq
+	req := &c.intake.req
 	req.Version = f.version
 	if err := req.ReadFrom(f.body); err != nil {
 		return errors.Join(errMalformed, err)
 	}
 	p := c.take()
-	f.produce, p.acks, c.admitting = p, req.Acks, f
+	f.produce, p.acks, c.intake.admitting = p, req.Acks, f
 	wait := min(max(time.Duration(req.TimeoutMillis)*time.Millisecond, time.Millisecond), c.server.cfg.MaxTimeout)
 	p.deadline = f.at.Add(wait)
 	var overQuota error
-	p.throttle, overQuota = c.chargeProduce(f, p.deadline)
+	p.throttle, overQuota = c.throttle.chargeProduce(c.ctx, f, p.deadline)
 	f.memory.secure() // from here on, the admission waits only for this node
 	state, unready := c.server.metadata()
 	a := admission{conn: c, frame: f, state: state, at: f.at, leadBy: f.at.Add(min(wait, c.server.cfg.LeaderWait)),
@@ -211,7 +227,7 @@ func (c *conn) admitProduce(f *frame) error {
 }
 
 // exposeAdmission lets other clients recall the memory of a request whose batches take long to decompress.
-func (c *conn) exposeAdmission() { c.admitting.memory.expose(c.evict) }
+func (in *produceIntake) exposeAdmission() { in.admitting.memory.expose(in.admitting.conn.evict) }
 
 // admission is the state shared by all parts of one Produce request.
 type admission struct {
@@ -261,7 +277,7 @@ func (a *admission) find(ref topicRef, parts []kmsg.ProduceRequestTopicPartition
 		return nil, a.refuse
 	}
 	topic, _ := ref.in(a.state)
-	if err := a.conn.writable.authorize(a.frame, a.state, ref, topic); err != nil {
+	if err := a.conn.intake.writable.authorize(a.frame, a.state, ref, topic); err != nil {
 		return nil, err
 	}
 	if topic == fsm.OffsetsTopic {
@@ -292,7 +308,7 @@ func (a *admission) part(part *producePart, r vtop.Range, records []byte, config
 	}
 	node, rules := a.conn.server.node, topicconfig.ParseProduce(config)
 	now := node.Now().UnixMilli()
-	b, err := prepareBatch(a.conn.ctx, records, a.frame.version, rules, now, a.conn.expanding)
+	b, err := prepareBatch(a.conn.ctx, records, a.frame.version, rules, now, a.conn.intake.expanding)
 	if err != nil {
 		part.fail(err)
 		return
@@ -341,15 +357,15 @@ func (a *admission) confirmed(r vtop.Range, err error) error {
 func (a *admission) waitFor(r vtop.Range, err error) bool {
 	switch {
 	case errors.Is(err, vtop.ErrOverloaded):
-		return a.conn.waitRoom(r, a.roomBy)
+		return a.waitRoom(r, a.roomBy)
 	case errors.Is(err, vtop.ErrNotLeader):
-		if a.caughtUp {
-			a.conn.misdirected = time.Now()
-		} else if time.Since(a.conn.misdirected) >= errorPace && a.conn.needsCatchUp(r) { // not once per queued request
+		if in := &a.conn.intake; a.caughtUp {
+			in.misdirected = time.Now()
+		} else if time.Since(in.misdirected) >= errorPace && a.conn.needsCatchUp(r) { // not once per queued request
 			a.catchUp() // if the Raft leader does not respond, use the local metadata
 			return true
 		}
-		return a.conn.server.leaderComing(r) && a.conn.waitRoom(r, a.leadBy)
+		return a.conn.server.leaderComing(r) && a.waitRoom(r, a.leadBy)
 	case errors.Is(err, vtop.ErrNotReady):
 		ctx, cancel := context.WithDeadline(a.conn.ctx, a.leadBy)
 		defer cancel()
@@ -360,8 +376,8 @@ func (a *admission) waitFor(r vtop.Range, err error) bool {
 
 // waitRoom waits for room in the range's buffers. The socket is not read meanwhile, which applies backpressure to the
 // client (I13).
-func (c *conn) waitRoom(r vtop.Range, until time.Time) bool {
-	left := time.Until(until)
+func (a *admission) waitRoom(r vtop.Range, until time.Time) bool {
+	c, left := a.conn, time.Until(until)
 	if left <= 0 || c.server.isDraining() {
 		return false
 	}
@@ -383,21 +399,23 @@ func (c *conn) waitRoom(r vtop.Range, until time.Time) bool {
 // the high watermark moving.
 const roomPause = 10 * time.Millisecond
 
-// answerProduce appends the response to out. Parts that have no result yet are reported as timed out.
-func (c *conn) answerProduce(f *frame, out *buffer) error {
-	p := f.produce
-	resp := &c.produceResp
+// answer appends the response to out. Parts that have no result yet are reported as timed out.
+func (a *produceAnswers) answer(f *frame, out *buffer) error {
+	c, p := f.conn, f.produce
+	resp := &a.resp
 	resp.Version = f.version
 	resp.Topics, resp.Brokers, resp.ThrottleMillis = resp.Topics[:0], nil, millisOf(p.throttle)
 	failed := error(nil)
 	for _, part := range p.parts[:p.used] {
-		rp := c.partAnswer(part)
+		rp := a.partAnswer(c, part)
 		if f.note(rp.ErrorCode != 0); rp.ErrorCode == 0 {
 			c.server.noteAcknowledged(part, f.version)
 		}
 		if f.version >= 10 {
-			c.hintLeader(resp, &rp, part.r)
-			c.detourHint(resp, &rp, part)
+			if carriesLeaderHint(rp.ErrorCode) {
+				c.view().hintLeader(resp, &rp, part.r)
+			}
+			a.detourHint(c.detour, &rp, part)
 		}
 		if rp.ErrorCode != 0 && failed == nil {
 			failed = fmt.Errorf("produce to %s/%d with acks=0 refused with code %d", part.topic, part.index, rp.ErrorCode)
@@ -415,7 +433,7 @@ func (c *conn) answerProduce(f *frame, out *buffer) error {
 }
 
 // partAnswer builds the response for one part.
-func (c *conn) partAnswer(part *producePart) kmsg.ProduceResponseTopicPartition {
+func (a *produceAnswers) partAnswer(c *conn, part *producePart) kmsg.ProduceResponseTopicPartition {
 	rp := kmsg.NewProduceResponseTopicPartition()
 	rp.Partition, rp.BaseOffset, rp.LogStartOffset = part.index, -1, -1
 	var err error
@@ -430,12 +448,12 @@ func (c *conn) partAnswer(part *producePart) kmsg.ProduceResponseTopicPartition 
 	if err == nil {
 		rp.BaseOffset, rp.LogStartOffset, rp.LogAppendTime = int64(part.result.Base), int64(part.result.LogStart),
 			part.appended
-		if c.refusals.clear(part.attempt.Producer) || part.oldest {
+		if a.refusals.clear(part.attempt.Producer) || part.oldest {
 			c.server.resends.Delivered(part.attempt.Producer)
 		}
 		return rp
 	}
-	rp.ErrorCode = c.refusals.code(part.attempt.Producer, part.attempt.Sequence, c.server.code(classProduce, err),
+	rp.ErrorCode = a.refusals.code(part.attempt.Producer, part.attempt.Sequence, c.server.code(classProduce, err),
 		time.Now())
 	rp.ErrorMessage = text(err)
 	c.server.metrics.failed(kmsg.Produce, rp.ErrorCode)

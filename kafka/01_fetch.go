@@ -95,30 +95,45 @@ type fetch struct {
 	confirmed map[vtop.Range]error
 }
 
+// fetchState is what a connection remembers from one Fetch or ShareFetch to the next. The writer owns it.
+type fetchState struct {
+	readable     allowedTopics
+	size         int          // size of the recent Fetch responses, used to size the next buffer
+	ranges       []vtop.Range // memory for the ranges of the next fetch
+	reads        []rangeRead
+	set          *fetchset.Set // nil before the first fetch
+	terms        fetchTerms
+	turns        []uint64  // keys of the positions whose turn is next, oldest first
+	tierPauseEnd time.Time // see tierFetch
+	limit        int       // maximum record bytes per response; shrinks for a slow reader
+	reading      standing  // how fast the client has read its last Fetch response
+	reminded     bool      // the last Fetch response was a reminder
+}
+
 // answerFetch runs a Fetch request and writes its response.
 func (c *conn) answerFetch(f *frame) error {
 	elements, err := f.api.check(f.version, f.flexible, f.body)
 	if err != nil {
 		return err
 	}
-	elements += c.sessionRanges() // a response can have all of them
-	if err := f.work.acquire(c.ctx, int64(elements-freeRanges)*rangeCost, c.reading); err != nil {
+	elements += c.fetches.sessionRanges() // a response can have all of them
+	if err := c.coverFetch(f, elements, rangeCost); err != nil {
 		return err
 	}
-	f.work.expose(c.evict) // the client chooses how long the request waits
 	req, err := f.decode()
 	if err != nil {
 		return err
 	}
-	w := &fetch{conn: c, frame: f, req: req.(*kmsg.FetchRequest), quota: c.fetchLimit(f), ranges: c.fetchRanges[:0],
-		reads: c.fetchReads[:0], memory: claim{budget: c.server.responses, client: c.ip}}
+	w := &fetch{conn: c, frame: f, req: req.(*kmsg.FetchRequest), quota: c.throttle.fetchLimit(f),
+		ranges: c.fetches.ranges[:0], reads: c.fetches.reads[:0],
+		memory: claim{budget: c.server.responses, client: c.ip}}
 	defer w.memory.release()
 	w.near.rack = w.req.Rack
 	defer w.keepRanges()
 	if refusal := w.enter(); refusal != nil {
 		return w.answerEmpty(refusal.Code, 0)
 	}
-	if owed := c.fetchDebt(f); owed > 0 {
+	if owed := c.throttle.fetchDebt(f); owed > 0 {
 		return w.answerEmpty(0, owed)
 	}
 	w.takeTurn()
@@ -129,35 +144,44 @@ func (c *conn) answerFetch(f *frame) error {
 	if w.saveTurn(); w.set != nil && !w.detour.reminded {
 		w.set.Sent()
 	}
-	if c.reminded = w.detour.reminded; w.detour.carried {
+	if c.fetches.reminded = w.detour.reminded; w.detour.carried {
 		c.detour.Take(w.detour.step)
 	}
-	c.chargeFetch(f, out)
+	c.throttle.chargeFetch(f, out)
 	w.tier.charge(c)
 	c.countFetched(w.reads)
-	c.fetchSize = max(len(out.b), w.tier.room, c.fetchSize/4*3)
+	c.fetches.size = max(len(out.b), w.tier.room, c.fetches.size/4*3)
 	began := time.Now()
 	err = w.send(out)
-	c.paceFetch(time.Since(began))
+	c.fetches.pace(time.Since(began), c.server.cfg.FetchBytes)
 	return err
+}
+
+// coverFetch reserves the memory of a decoded request with so many elements, unless it has that.
+func (c *conn) coverFetch(f *frame, elements int, cost int64) error {
+	if err := f.work.acquire(c.ctx, int64(elements-freeRanges)*cost-f.work.bytes, c.fetches.reading); err != nil {
+		return err
+	}
+	f.work.expose(c.evict) // the client chooses how long the request waits
+	return nil
 }
 
 // keepRanges saves the slices for reuse by the connection's next fetch, unless they are large.
 func (w *fetch) keepRanges() {
 	if max(cap(w.ranges), cap(w.reads)) <= maxKeptRanges {
-		w.conn.fetchRanges, w.conn.fetchReads = w.ranges, w.reads
+		w.conn.fetches.ranges, w.conn.fetches.reads = w.ranges, w.reads
 	}
 }
 
 const maxKeptRanges = 1024
 
-// paceFetch shrinks the responses of a client that needs more than a second to read one, and updates its standing.
-func (c *conn) paceFetch(took time.Duration) {
+// pace shrinks the responses of a client that needs more than a second to read one, and updates its standing.
+func (s *fetchState) pace(took time.Duration, most int) {
 	switch {
 	case took > time.Second:
-		c.fetchCap, c.reading = max(c.fetchCap/2, firstChunk), knownSlow
+		s.limit, s.reading = max(s.limit/2, firstChunk), knownSlow
 	case took < time.Second/8:
-		c.fetchCap, c.reading = min(c.fetchCap*2, c.server.cfg.FetchBytes), knownFast
+		s.limit, s.reading = min(s.limit*2, most), knownFast
 	}
 }
 
@@ -231,26 +255,26 @@ func (w *fetch) enough() bool {
 }
 
 // limit returns the maximum record bytes of this response.
-func (w *fetch) limit() int { return max(min(int(w.req.MaxBytes), w.conn.fetchCap, w.quota), 0) }
+func (w *fetch) limit() int { return max(min(int(w.req.MaxBytes), w.conn.fetches.limit, w.quota), 0) }
 
 // attempt reserves memory and encodes a response from the current state. While memory is short, a client gets a large
 // response only if it has read the last one quickly.
 func (w *fetch) attempt() (*buffer, error) {
 	c, s := w.conn, w.conn.server
 	contended := s.responses.contended()
-	if contended || c.fetchSize == 0 {
+	if contended || c.fetches.size == 0 {
 		if out := w.attemptSmall(); out != nil {
 			return out, nil
 		}
 	}
-	if contended && c.reading != knownFast {
+	if contended && c.fetches.reading != knownFast {
 		w.quota = min(w.quota, pieceBytes)
 	}
 	reserved := max(w.limit(), min(w.largestBatch(), int(s.responses.size/4)))
-	if err := w.memory.acquire(c.ctx, int64(reserved), c.reading); err != nil {
+	if err := w.memory.acquire(c.ctx, int64(reserved), c.fetches.reading); err != nil {
 		return nil, err
 	}
-	out := s.pool.get(min(cmp.Or(c.fetchSize, w.asked()), reserved)) // one that grows is copied several times
+	out := s.pool.get(min(cmp.Or(c.fetches.size, w.asked()), reserved)) // one that grows is copied several times
 	w.passInTurn(out)
 	w.memory.resize(int64(min(cap(out.b), max(reserved, len(out.b)))))
 	return out, nil
@@ -328,7 +352,7 @@ func (w *fetch) passTopic(e *fetchEncoder, v *view, t *kmsg.FetchRequestTopic, r
 	var topic *fsm.Topic
 	if w.readsAny(w.entry, w.entry+len(t.Partitions)) {
 		if topic, _ = ref.in(v.state); refused == nil {
-			refused = w.conn.readable.authorize(w.frame, v.state, ref, topic)
+			refused = w.conn.fetches.readable.authorize(w.frame, v.state, ref, topic)
 		}
 	}
 	e.topic(ref, len(t.Partitions))
@@ -590,13 +614,13 @@ const gatherPause = 2 * time.Millisecond
 
 // wait returns when a range changes, the deadline passes, the server shuts down or the connection closes.
 func (w *watcher) wait(c *conn, until time.Time, gather bool) error {
-	c.timer.Reset(time.Until(until))
-	defer c.timer.Stop()
+	c.pacer.timer.Reset(time.Until(until))
+	defer c.pacer.timer.Stop()
 	select {
 	case <-w.wake:
 	case <-w.hurry:
 	case <-w.detour:
-	case <-c.timer.C:
+	case <-c.pacer.timer.C:
 		return nil
 	case <-c.server.draining:
 		return nil
@@ -606,9 +630,9 @@ func (w *watcher) wait(c *conn, until time.Time, gather bool) error {
 	if !gather {
 		return nil
 	}
-	c.timer.Reset(min(gatherPause, time.Until(until)))
+	c.pacer.timer.Reset(min(gatherPause, time.Until(until)))
 	select {
-	case <-c.timer.C:
+	case <-c.pacer.timer.C:
 	case <-c.ctx.Done():
 		return context.Cause(c.ctx)
 	}

@@ -33,9 +33,9 @@ func runSASLHandshake(c *call, req *kmsg.SASLHandshakeRequest, resp *kmsg.SASLHa
 	var err error
 	switch {
 	case l.exchange != nil:
-		err = conn.failLogin(c.frame, kerr.IllegalSaslState, "sent SaslHandshake during a SASL exchange")
+		err = l.fail(c.frame, kerr.IllegalSaslState, "sent SaslHandshake during a SASL exchange")
 	case l.done && (m != l.mechanism || l.mechanism == "" || req.Version == 0):
-		err = conn.failLogin(c.frame, kerr.IllegalSaslState,
+		err = l.fail(c.frame, kerr.IllegalSaslState,
 			"only a client that logged in with SASL can log in again, with SaslHandshake v1 and the same mechanism")
 	case !slices.Contains(offered, m):
 		l.expectSASL = true
@@ -43,11 +43,11 @@ func runSASLHandshake(c *call, req *kmsg.SASLHandshakeRequest, resp *kmsg.SASLHa
 		if slices.Contains(conn.port.Logins.Mechanisms, m) {
 			reason = fmt.Sprintf("mechanism %s needs TLS, because it sends a secret", m)
 		}
-		conn.reportFailure(c.frame.api.name, &auth.Failure{Reason: reason})
+		l.reportFailure(c.frame.api.name, &auth.Failure{Reason: reason})
 		err = refuse(kerr.UnsupportedSaslMechanism, reason)
 	default:
 		l.expectSASL, l.mechanism, l.bare = true, m, req.Version == 0
-		l.exchange = c.server.logins.sasl.BeginWith(m, conn.client.Host, conn.port.Logins.Tokens)
+		l.exchange = c.server.logins.sasl.BeginWith(m, conn.session.client.Host, conn.port.Logins.Tokens)
 	}
 	resp.ErrorCode, _ = c.adminAnswer(err)
 }

@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"bufio"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -30,10 +29,10 @@ func runSASLAuthenticate(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	case len(conn.port.Logins.Mechanisms) == 0:
 		err = errNoSASL
 	case conn.login.exchange == nil:
-		err = conn.failLogin(c.frame, kerr.IllegalSaslState, "sent SaslAuthenticate without a SaslHandshake")
+		err = conn.login.fail(c.frame, kerr.IllegalSaslState, "sent SaslAuthenticate without a SaslHandshake")
 	default:
 		var lifetime time.Duration
-		resp.SASLAuthBytes, lifetime, err = conn.stepSASL(c.frame, req.SASLAuthBytes)
+		resp.SASLAuthBytes, lifetime, err = conn.login.stepSASL(c.frame, req.SASLAuthBytes)
 		resp.SessionLifetimeMillis = lifetime.Milliseconds()
 	}
 	if errors.Is(err, errUndecided) {
@@ -50,31 +49,31 @@ var errUndecided = errors.New("cannot check a login now")
 const maxLifetime = 30 * 24 * time.Hour
 
 // stepSASL handles one SASL message, and erases it. lifetime is set when a session begins that will expire.
-func (c *conn) stepSASL(f *frame, message []byte) (reply []byte, lifetime time.Duration, err error) {
-	l, cfg := &c.login, &c.port.Logins
-	ctx, cancel := context.WithTimeout(c.ctx, cfg.Timeout)
+func (l *login) stepSASL(f *frame, message []byte) (reply []byte, lifetime time.Duration, err error) {
+	cfg := &l.port.Logins
+	ctx, cancel := context.WithTimeout(f.conn.ctx, cfg.Timeout)
 	defer cancel()
-	defer context.AfterFunc(c.server.logins.ctx, cancel)()
-	_ = c.server.awaitReady(ctx, f.at.Add(c.server.cfg.LeaderWait)) // Step fails if it needs the metadata
+	defer context.AfterFunc(l.server.logins.ctx, cancel)()
+	_ = l.server.awaitReady(ctx, f.at.Add(l.server.cfg.LeaderWait)) // Step fails if it needs the metadata
 	reply, id, err := l.exchange.Step(ctx, message)
 	clear(message)
 	if failure, failed := errors.AsType[*auth.Failure](err); failed {
 		if failure.Challenge != nil {
-			c.reportFailure(f.api.name, failure) // now, because many clients disconnect instead of responding
+			l.reportFailure(f.api.name, failure) // now, because many clients disconnect instead of responding
 			l.reported = true
 			return failure.Challenge, 0, nil
 		}
-		return nil, 0, c.endLogin(f, kerr.SaslAuthenticationFailed, failure)
+		return nil, 0, l.end(f, kerr.SaslAuthenticationFailed, failure)
 	}
 	switch {
 	case err != nil:
-		c.reportUndecided(f, err)
+		l.reportUndecided(f, err)
 		return nil, 0, fmt.Errorf("%w: %w", errUndecided, err)
 	case id == nil:
 		return reply, 0, nil
-	case l.done && id.Principal != c.client.Principal:
-		return nil, 0, c.failLogin(f, kerr.SaslAuthenticationFailed, fmt.Sprintf(
-			"cannot change from %s to %s: open a new connection", c.client.Principal, id.Principal))
+	case l.done && id.Principal != l.session.client.Principal:
+		return nil, 0, l.fail(f, kerr.SaslAuthenticationFailed, fmt.Sprintf(
+			"cannot change from %s to %s: open a new connection", l.session.client.Principal, id.Principal))
 	}
 	if limit := time.Now().Add(cfg.MaxReauth); cfg.MaxReauth > 0 && (id.Expires.IsZero() || limit.Before(id.Expires)) {
 		id.Expires = limit
@@ -83,20 +82,21 @@ func (c *conn) stepSASL(f *frame, message []byte) (reply []byte, lifetime time.D
 		lifetime = min(max(time.Until(id.Expires), time.Millisecond), maxLifetime)
 	}
 	l.exchange, l.bare = nil, false
-	c.beginSession(id, string(l.mechanism))
+	l.beginSession(id, string(l.mechanism))
 	return reply, lifetime, nil
 }
 
 // readBare reads a SASL message that follows SaslHandshake v0, and presents it as a SaslAuthenticate request. n is its
 // declared length.
-func (c *conn) readBare(r *bufio.Reader, n int) (*frame, error) {
+func (r *frameReader) readBare(n int) (*frame, error) {
+	c := r.conn
 	f := &frame{conn: c, api: c.server.api(kmsg.SASLAuthenticate), size: n, bare: true}
 	f.memory.budget = c.server.requests
 	if limit := c.login.maxFrame(); n < 0 || n > limit {
-		return nil, c.failLogin(f, kerr.SaslAuthenticationFailed, tooLarge(f, n, limit))
+		return nil, c.login.fail(f, kerr.SaslAuthenticationFailed, tooLarge(f, n, limit))
 	}
-	c.extendRead()
-	if err := c.receive(r, f, n); err != nil {
+	r.extendRead()
+	if err := r.receive(f, n); err != nil {
 		return nil, err
 	}
 	f.body = f.buf.b
@@ -104,8 +104,8 @@ func (c *conn) readBare(r *bufio.Reader, n int) (*frame, error) {
 }
 
 // answerBare is runSASLAuthenticate for a bare message. That form has no error codes, so a failure has no response.
-func (c *conn) answerBare(f *frame, out *buffer) error {
-	reply, _, err := c.stepSASL(f, f.body)
+func (l *login) answerBare(f *frame, out *buffer) error {
+	reply, _, err := l.stepSASL(f, f.body)
 	if err == nil {
 		out.b = append(binary.BigEndian.AppendUint32(out.b, uint32(len(reply))), reply...)
 	}

@@ -133,7 +133,7 @@ const usersPerCommand = 256
 func (c *call) alterUsers(changes []*userChange) {
 	ctx, cancel := c.within(0)
 	defer cancel()
-	done := c.frame.conn.spare()
+	done := c.frame.conn.session.spare(c.node.State, c.frame.conn.opened)
 	defer done()
 	for chunk := range slices.Chunk(changes, usersPerCommand) {
 		cmd := &fsm.AlterUsers{}

@@ -53,14 +53,14 @@ type sharePart struct {
 
 // answerShareFetch runs a ShareFetch request and writes its response.
 func (c *conn) answerShareFetch(f *frame) error {
-	if err := c.awaitBackOff(f); err != nil {
+	if err := c.pacer.awaitBackOff(c.ctx, f, &c.queue); err != nil {
 		return err
 	}
 	elements, err := f.api.check(f.version, f.flexible, f.body)
 	if err != nil {
 		return err
 	}
-	if err := c.coverShareFetch(f, elements); err != nil {
+	if err := c.coverFetch(f, elements, elementCost); err != nil {
 		return err
 	}
 	req, err := f.decode()
@@ -88,8 +88,8 @@ func (c *conn) answerShareFetch(f *frame) error {
 	overloaded := w.acknowledge(w.req.IsRenewAck)
 	if w.req.ShareSessionEpoch == queues.Closes {
 		w.request.Close()
-	} else if !w.req.IsRenewAck && !overloaded && c.fetchDebt(f) == 0 {
-		if err := c.coverShareFetch(f, elements); err != nil { // again, if the acknowledgements have waited at the gate
+	} else if !w.req.IsRenewAck && !overloaded && c.throttle.fetchDebt(f) == 0 {
+		if err := c.coverFetch(f, elements, elementCost); err != nil { // again, if the acks have waited at the gate
 			return err
 		}
 		if err := w.wait(); err != nil {
@@ -101,15 +101,6 @@ func (c *conn) answerShareFetch(f *frame) error {
 		return err
 	}
 	w.request.Sent()
-	return nil
-}
-
-// coverShareFetch reserves the memory of a decoded request, unless it has that.
-func (c *conn) coverShareFetch(f *frame, elements int) error {
-	if err := f.work.acquire(c.ctx, int64(elements-freeRanges)*elementCost-f.work.bytes, c.reading); err != nil {
-		return err
-	}
-	f.work.expose(c.evict) // the client chooses how long the request waits
 	return nil
 }
 
@@ -210,7 +201,7 @@ func (w *shareFetch) send() error {
 	defer c.server.pool.put(out)
 	cleanResponse(w.resp, nil)
 	out.appendResponse(w.frame, w.resp)
-	c.chargeFetch(w.frame, out)
+	c.throttle.chargeFetch(w.frame, out)
 	c.server.pool.put(w.records)
 	if w.records = nil; cap(out.b) > firstChunk {
 		w.memory.resize(min(int64(cap(out.b)), c.server.work.spared))
@@ -220,7 +211,7 @@ func (w *shareFetch) send() error {
 	}
 	began := time.Now()
 	err := c.flush(out)
-	c.paceFetch(time.Since(began))
+	c.fetches.pace(time.Since(began), c.server.cfg.FetchBytes)
 	return err
 }
 

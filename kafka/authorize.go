@@ -60,7 +60,7 @@ func (f *frame) authorizeAs(row needs, t acl.ResourceType, name string) error {
 	// It begins like Kafka's, because some clients show it instead of the error code.
 	return refusef(authorizationErrors[t],
 		"%s authorization failed: %s lacks the permission %s: ask an operator for an ACL",
-		t, f.conn.client.Principal, row.on(t))
+		t, f.conn.session.client.Principal, row.on(t))
 }
 
 // catchUpOnce applies all committed metadata. A node that is cut off must not decide about a change with its old ACL
@@ -83,10 +83,10 @@ var authorizationErrors = map[acl.ResourceType]*kerr.Error{
 
 // permitted reports whether the client needs no ACL or has one.
 func (f *frame) permitted(access *fsm.Access, row needs, t acl.ResourceType, name string) bool {
-	if access.Mode() == acl.Off || f.conn.super {
+	if access.Mode() == acl.Off || f.conn.session.super {
 		return true
 	}
-	acls, client, op := access.ACLs(), f.conn.client, row.on(t)
+	acls, client, op := access.ACLs(), f.conn.session.client, row.on(t)
 	switch {
 	case op != 0 && acls.Allows(client, op, t, name):
 		return true
@@ -209,7 +209,7 @@ func (n withCurrentACLs) Ready() error {
 
 // event returns an audit event about this request and a resource.
 func (f *frame) event(t acl.ResourceType, name string) audit.Event {
-	return audit.Event{Principal: f.conn.client.Principal, Address: f.conn.ip, Request: f.api.name,
+	return audit.Event{Principal: f.conn.session.client.Principal, Address: f.conn.ip, Request: f.api.name,
 		Resource: t.String() + ":" + name}
 }
 

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"bufio"
-	"container/list"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -10,24 +9,17 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os"
-	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
-	"github.com/vtop-log/vtop/auth"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/internal/base/socket"
 	"github.com/vtop-log/vtop/internal/base/traffic"
 	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/kafka/internal/detour"
-	"github.com/vtop-log/vtop/kafka/internal/fetchset"
-	"github.com/vtop-log/vtop/wait"
 )
 
 // conn is one client connection. It has a reader and a writer goroutine, each with its own fields. The reader passes
@@ -42,70 +34,32 @@ type conn struct {
 	ip     string
 	ctx    context.Context // canceled when the connection closes
 	cancel context.CancelCauseFunc
-	slots  chan struct{} // one token for each request in flight: Config.MaxInFlight
-	// evict and interrupt answer the recall of a claim: by closing the connection, or by ending the current write.
-	evict, interrupt func()
+	evict  func() // answers the recall of a claim by closing the connection
 	// traffic is the entry in the list of clients.
 	traffic *traffic.Conn
 	detour  *detour.Conn
 
-	// client is the sender of all requests, and super is true if it needs no ACLs. The reader sets them with
-	// setPrincipal before it accepts a request that needs them, and never changes them afterwards.
-	client acl.Client
-	super  bool
-	// session is the current login, or nil before the first.
-	session atomic.Pointer[auth.Identity]
-	// certificateExpires is nil unless the client has presented a verified certificate.
-	certificateExpires atomic.Pointer[time.Time]
+	// Used by several goroutines.
+	session  session
+	queue    queue
+	throttle throttle
 	// groups separates the commits and leaves of consumers from those of operators, for the audit trail.
 	groups groupUse
-	// sparedUntil, in nanoseconds after opened, delays the end of a revoked session: see spare.
-	sparedUntil atomic.Int64
 	// shares has the sessions of share consumers that end with the connection.
 	shares queues.Connection
 	// next keeps a stopping node open for this client: see RedirectClients.
 	next nextRequest
-	// waiting and silent are the places in serverLogins.waiting and Server.silent, or nil. Server.mu guards them.
-	waiting, silent *list.Element
-
-	queue    queue
-	wake     wait.Signal  // wakes the writer
-	deadline *time.Timer  // wakes the writer for the deadline of the oldest Produce
-	held     atomic.Int64 // bytes of requests that wait to be run
-	ranges   atomic.Int64 // topics and ranges of the Produce requests in flight
-	freed    wait.Signal  // signals that held has decreased
+	// waiting and silent are the places in serverLogins.waiting and Server.silent.
+	waiting, silent listPlace
 
 	// Owned by the reader.
-	in         io.Reader // the requests
-	login      login
-	received   int64 // bytes of all complete frames so far
-	produceReq kmsg.ProduceRequest
-	admitting  *frame // the latest Produce
-	expanding  func() // exposeAdmission, allocated once
-	writable   allowedTopics
-	quota      *quotaClient // for the client id of the last request
-	// misdirected is when this node last found, after catching up, that it does not lead a range of the producer.
-	misdirected time.Time
-
-	mute muteUntil // the reader pauses until this time
+	login  login
+	intake produceIntake
 
 	// Owned by the writer.
-	produceResp  kmsg.ProduceResponse
-	refusals     refusals
-	readable     allowedTopics
-	timer        *time.Timer
-	fetchSize    int          // size of the recent Fetch responses, used to size the next buffer
-	fetchRanges  []vtop.Range // memory for the ranges of the next fetch
-	fetchReads   []rangeRead
-	fetchSet     *fetchset.Set // nil before the first fetch
-	fetchTerms   fetchTerms
-	fetchTurns   []uint64  // keys of the positions whose turn is next, oldest first
-	tierPauseEnd time.Time // see tierFetch
-	fetchCap     int       // maximum record bytes per response; shrinks for a slow reader
-	reading      standing  // how fast the client has read its last Fetch response
-	backOff      backOff
-	reminded     bool // the last Fetch response was a reminder
-	failures     int  // consecutive responses that had only errors
+	answers produceAnswers
+	fetches fetchState
+	pacer   pacer
 }
 
 // The sizes of the buffers that an idle connection keeps.
@@ -115,18 +69,17 @@ const (
 )
 
 func newConn(s *Server, p *port, nc net.Conn, ip string) *conn {
-	nc = socket.Direct(nc)
-	c := &conn{server: s, port: p, ip: ip, slots: make(chan struct{}, s.cfg.MaxInFlight), wake: wait.NewSignal(),
-		freed: wait.NewSignal(), fetchCap: s.cfg.FetchBytes, reading: unproven, socket: &outlet{Conn: nc}}
-	c.nc, c.in, c.opened = c.socket, nc, time.Now()
-	c.evict, c.interrupt, c.expanding = c.closeForMemory, c.socket.interrupt, c.exposeAdmission
+	c := &conn{server: s, port: p, ip: ip, socket: &outlet{Conn: socket.Direct(nc)}, opened: time.Now(),
+		throttle: throttle{server: s}, fetches: fetchState{limit: s.cfg.FetchBytes, reading: unproven},
+		pacer: pacer{timer: time.NewTimer(time.Hour), draining: s.draining}}
+	c.nc, c.evict, c.socket.recall, c.intake.expanding = c.socket, c.closeForMemory, c.socket.interrupt,
+		c.intake.exposeAdmission
 	c.ctx, c.cancel = context.WithCancelCause(s.ctx)
-	c.timer = time.NewTimer(time.Hour)
-	c.timer.Stop()
-	c.deadline = time.AfterFunc(time.Hour, c.wake.Send)
-	c.deadline.Stop()
-	c.client.Host, _ = netip.ParseAddr(ip) // without an address, only the ACLs for all hosts apply
-	c.setPrincipal(acl.Anonymous)
+	c.login = login{server: s, port: p, ip: ip, session: &c.session, admitted: c.stopWaiting}
+	c.queue.init(s.cfg.MaxInFlight)
+	c.pacer.timer.Stop()
+	c.session.client.Host, _ = netip.ParseAddr(ip) // without an address, only the ACLs for all hosts apply
+	c.session.setPrincipal(acl.Anonymous, s.cfg.SuperUsers)
 	c.traffic = s.traffic.Open(ip, c.opened)
 	c.detour = s.detours.Open(c.traffic, c.opened)
 	return c
@@ -139,13 +92,9 @@ func (c *conn) closeForMemory() {
 	c.socket.Close()
 }
 
-func (c *conn) setPrincipal(principal string) {
-	c.client.Principal, c.super = principal, slices.Contains(c.server.cfg.SuperUsers, principal)
-}
-
 // serve runs the connection until it ends, and waits for both its goroutines.
 func (c *conn) serve() {
-	err := c.handshake()
+	in, err := c.handshake()
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
@@ -155,24 +104,24 @@ func (c *conn) serve() {
 		}
 	}()
 	if err == nil {
-		err = c.read()
+		err = c.read(in)
 	}
-	c.server.quotas.disconnect(c.quota)
+	c.server.quotas.disconnect(c.throttle.client)
 	if !errors.Is(err, errStopped) && !errors.Is(err, errLogin) { // these two still send the pending responses
 		c.cancel(asCanceled(err)) // ends any fetch that still waits for this client
 	}
 	c.queue.close()
-	c.wake.Send()
+	c.queue.wake.Send()
 	<-written
-	c.deadline.Stop()
-	if c.fetchSet != nil {
-		c.fetchSet.Clear()
+	c.queue.deadline.Stop()
+	if c.fetches.set != nil {
+		c.fetches.set.Clear()
 	}
 	for f := c.queue.pop(); f != nil; f = c.queue.pop() { // requests that the writer did not process
 		c.finish(f)
 	}
 	if errors.Is(err, errLogin) {
-		c.linger()
+		c.login.linger(c.socket)
 	} else if errors.Is(err, errStopped) {
 		c.resetOnClose()
 	}
@@ -216,29 +165,29 @@ func (c *conn) logEnd(err error) {
 
 // read reads requests until the connection closes. It admits Produce requests, runs SASL requests, and queues
 // every request for the writer.
-func (c *conn) read() error {
-	r := bufio.NewReaderSize(c.in, readBuffer)
+func (c *conn) read(in io.Reader) error {
+	r := frameReader{conn: c, in: bufio.NewReaderSize(in, readBuffer)}
 	for first := true; ; first = false {
-		if err := c.awaitUnmuted(); err != nil {
+		if err := c.throttle.awaitUnmuted(c.ctx); err != nil {
 			return err
 		}
-		if err := c.awaitFrame(r); err != nil {
+		if err := r.awaitFrame(); err != nil {
 			return err
 		}
-		if err := c.awaitRoom(); err != nil {
+		if err := c.queue.awaitRoom(c.ctx); err != nil {
 			return err
 		}
-		f, err := c.readFrame(r)
+		f, err := r.readFrame()
 		if err != nil {
 			return err
 		}
 		if first {
 			c.server.mu.Lock()
-			c.endSilenceLocked()
+			c.silent.leave()
 			c.server.mu.Unlock()
 		}
 		c.server.metrics.bytesIn.Add(float64(f.size + 4))
-		if err := c.takeSlot(f); err != nil {
+		if err := c.queue.takeSlot(c.ctx, f); err != nil {
 			return err
 		}
 		switch {
@@ -251,73 +200,13 @@ func (c *conn) read() error {
 			c.finish(f)
 			return err
 		}
-		c.traffic.Request(c.client.Principal, f.client, f.at)
-		c.enqueue(f)
+		c.traffic.Request(c.session.client.Principal, f.client, f.at)
+		c.queue.enqueue(f)
 		if c.login.failed {
 			return errLogin
 		}
 	}
 }
-
-// takeSlot waits until the connection may have another request in flight. On failure it releases the request.
-func (c *conn) takeSlot(f *frame) error {
-	select {
-	case c.slots <- struct{}{}:
-		return nil
-	case <-c.ctx.Done():
-		f.release()
-		return context.Cause(c.ctx)
-	}
-}
-
-// awaitFrame waits for the first bytes of the next request. A client with a pending request or a locked record does not
-// count as idle.
-func (c *conn) awaitFrame(r *bufio.Reader) error {
-	for {
-		if c.server.isDraining() {
-			return errStopped
-		}
-		if r.Buffered() < 4 {
-			c.nc.SetReadDeadline(time.Now().Add(c.server.cfg.IdleTimeout))
-			if c.server.isDraining() { // Close may have set its deadline before ours
-				return errStopped
-			}
-		}
-		_, err := r.Peek(4)
-		switch {
-		case err == nil:
-			return nil
-		case errors.Is(err, os.ErrDeadlineExceeded) && (c.server.isDraining() || len(c.slots) > 0 || c.holdsRecords()):
-		default:
-			return err
-		}
-	}
-}
-
-// awaitRoom waits while the queued requests of this connection exceed firstChunk. They run one after another, so
-// reading further ahead would only take memory.
-func (c *conn) awaitRoom() error {
-	for c.held.Load() > firstChunk {
-		select {
-		case <-c.freed:
-		case <-c.ctx.Done():
-			return context.Cause(c.ctx)
-		}
-	}
-	return nil
-}
-
-// ended returns the reason why the connection closed.
-func (c *conn) ended() error { return context.Cause(c.ctx) }
-
-func (c *conn) holdBytes(n int) {
-	if c.held.Add(int64(n)); n <= 0 {
-		c.freed.Send()
-	}
-}
-
-// extendRead renews the read deadline for the rest of the current frame.
-func (c *conn) extendRead() { c.nc.SetReadDeadline(time.Now().Add(c.server.cfg.FrameTimeout)) }
 
 // write responds to requests in order until the queue is closed. It combines ready responses into one write.
 func (c *conn) write() error {
@@ -337,11 +226,11 @@ func (c *conn) write() error {
 		c.queue.pop()
 		err := c.answer(f, out)
 		if err == nil {
-			err = c.pace(f)
+			err = c.pacer.pace(c.ctx, f)
 		}
 		if err == nil && (f.work.bytes > 0 || len(out.b) >= firstChunk) {
 			err = c.flushLarge(f, out)
-		} else if err == nil && c.failures == errorsBeforePacing {
+		} else if err == nil && c.pacer.failures == errorsBeforePacing {
 			err = c.flush(out) // the response must not wait through the next one's delay
 		}
 		c.finish(f)
@@ -367,49 +256,16 @@ func (c *conn) flushLarge(f *frame, out *buffer) error {
 	return err
 }
 
-// Some clients retry errors without backoff, for example when their leader epoch is too old. After a few consecutive
-// failures, the server delays each further response.
-const (
-	errorsBeforePacing = 8
-	errorPace          = 50 * time.Millisecond
-)
-
-// pace delays a response that follows many consecutive failures.
-func (c *conn) pace(f *frame) error {
-	switch {
-	case f.succeeded || !f.failed:
-		c.failures = 0
-		return nil
-	case c.failures < errorsBeforePacing:
-		c.failures++
-		return nil
-	}
-	pause := errorPace
-	// librdkafka may have thousands in flight, whose delays must not add up.
-	if f.produce != nil || f.api.key == kmsg.OffsetCommit {
-		pause -= time.Since(f.at)
-	}
-	c.timer.Reset(pause)
-	defer c.timer.Stop()
-	select {
-	case <-c.timer.C:
-	case <-c.server.draining:
-	case <-c.ctx.Done():
-		return context.Cause(c.ctx)
-	}
-	return nil
-}
-
 // park flushes the ready responses and waits for more work. f is the oldest request, or nil.
 func (c *conn) park(f *frame, out *buffer) error {
 	if err := c.flush(out); err != nil {
 		return err
 	}
 	if f != nil {
-		c.deadline.Reset(time.Until(f.produce.deadline))
+		c.queue.deadline.Reset(time.Until(f.produce.deadline))
 	}
 	select {
-	case <-c.wake:
+	case <-c.queue.wake:
 		return nil
 	case <-c.ctx.Done():
 		return context.Cause(c.ctx)
@@ -420,7 +276,7 @@ func (c *conn) park(f *frame, out *buffer) error {
 func (c *conn) answer(f *frame, out *buffer) (err error) {
 	switch {
 	case f.produce != nil:
-		err = c.answerProduce(f, out)
+		err = c.answers.answer(f, out)
 	case f.response != nil:
 		out.b = append(out.b, f.response.b...)
 	case f.api.key == kmsg.Fetch:
@@ -449,7 +305,7 @@ func (c *conn) answerOther(f *frame, out *buffer) error {
 		out.appendResponse(f, unsupportedApiVersions(c.server.apis))
 		return nil
 	}
-	if err := c.awaitBackOff(f); err != nil {
+	if err := c.pacer.awaitBackOff(c.ctx, f, &c.queue); err != nil {
 		return err
 	}
 	elements, err := f.api.check(f.version, f.flexible, f.body)
@@ -525,12 +381,12 @@ func (c *conn) writeDeadline(n int) time.Time {
 func (c *conn) finish(f *frame) {
 	f.release()
 	f.work.release()
-	c.ranges.Add(-f.ranges)
+	c.queue.ranges.Add(-f.ranges)
 	if f.produce != nil {
 		c.server.recycle(f.produce)
 		f.produce = nil
 	}
-	<-c.slots
+	<-c.queue.slots
 }
 
 // call is the argument of a request handler. Its context is canceled when the connection closes.

@@ -225,9 +225,9 @@ func TestConn_BytesOfWaitingRequestsAreBounded(t *testing.T) {
 		for sc := range s.conns {
 			server = sc
 		}
-		return server.held.Load() > firstChunk
+		return server.queue.held.Load() > firstChunk
 	})
-	if held := server.held.Load(); held > 2*firstChunk {
+	if held := server.queue.held.Load(); held > 2*firstChunk {
 		t.Errorf("%d bytes wait behind a parked fetch (I13)", held)
 	}
 	c.fill(t, "t", 0, 1, 10)
@@ -269,4 +269,21 @@ func TestServer_DisconnectLeavesTheServerUsable(t *testing.T) {
 	n.server.Disconnect()
 	conn.closed(t)
 	dial(t, n).ask(t, noTopics(9))
+}
+
+func TestQueue_HoldsTheReaderBackUntilMemoryIsFree(t *testing.T) {
+	closed, cancel := context.WithCancel(t.Context())
+	cancel() // so a wait fails
+	var q queue
+	q.init(1)
+	if q.holdBytes(firstChunk + 1); q.awaitRoom(closed) == nil {
+		t.Error("the reader went on above the limit")
+	}
+	go q.holdBytes(-1)
+	if err := errors.Join(q.awaitRoom(t.Context()), q.takeSlot(t.Context(), &frame{})); err != nil {
+		t.Error(err)
+	}
+	if q.takeSlot(closed, &frame{}) == nil {
+		t.Error("a second request got the only slot")
+	}
 }

@@ -93,10 +93,10 @@ func (a *admission) takesDetour(part *producePart) bool {
 
 // detourHint puts the route of a part into its answer, unless that has a hint by now. If the client has ignored such a
 // hint, it still has a lent epoch, and needs a higher one.
-func (c *conn) detourHint(resp *kmsg.ProduceResponse, rp *kmsg.ProduceResponseTopicPartition, part *producePart) {
-	r := part.route
+func (a *produceAnswers) detourHint(d *detour.Conn, rp *kmsg.ProduceResponseTopicPartition, part *producePart) {
+	r, resp := part.route, &a.resp
 	if rp.CurrentLeader.LeaderID >= 0 {
-		if c.detour.MayBorrow() && c.refusals.hintedAgain(part.attempt.Producer, part.attempt.Sequence) {
+		if d.MayBorrow() && a.refusals.hintedAgain(part.attempt.Producer, part.attempt.Sequence) {
 			rp.CurrentLeader.LeaderEpoch++
 		}
 		return
@@ -132,7 +132,7 @@ func (w *fetch) clientEpoch(r vtop.Range, named int32) vtop.Epoch {
 // fetch with a lent epoch gets it, so that the client soon returns to the true epoch, and reads on meanwhile.
 func (w *fetch) reminder() *buffer {
 	c := w.conn
-	if !w.detour.lent || w.detour.carried || c.reminded || w.frame.version < 16 {
+	if !w.detour.lent || w.detour.carried || c.fetches.reminded || w.frame.version < 16 {
 		return nil
 	}
 	w.detour.reminded, w.reads = true, w.reads[:0]

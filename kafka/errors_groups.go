@@ -91,5 +91,5 @@ func (c *call) groupCode(err error) int16 {
 func (c *call) clientHost() string { return "/" + c.frame.conn.ip }
 
 func (c *call) viewer() group.Viewer {
-	return group.Viewer{Principal: c.frame.conn.client.Principal, Super: c.frame.conn.super}
+	return group.Viewer{Principal: c.frame.conn.session.client.Principal, Super: c.frame.conn.session.super}
 }

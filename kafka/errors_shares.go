@@ -126,7 +126,7 @@ func (c *call) shareAnswer(p *sharePlace, group string, err error) (code int16, 
 		c.noteWaiting(group, err)
 	}
 	if !fits && p == inHeartbeat {
-		c.frame.conn.pause(kmsg.ShareGroupHeartbeat, joinPause)
+		c.frame.conn.pacer.pause(kmsg.ShareGroupHeartbeat, joinPause)
 	}
 	return code, text(err)
 }

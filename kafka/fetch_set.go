@@ -30,34 +30,34 @@ type fetchTerms struct {
 }
 
 // sessionRanges returns the number of ranges in the connection's fetch session.
-func (c *conn) sessionRanges() int {
-	if c.fetchSet == nil || c.fetchSet.SessionID() == 0 {
+func (s *fetchState) sessionRanges() int {
+	if s.set == nil || s.set.SessionID() == 0 {
 		return 0
 	}
-	return c.fetchSet.Len()
+	return s.set.Len()
 }
 
 // enter applies the request to the connection's set. w.set stays nil if all ranges must be read.
 func (w *fetch) enter() *kerr.Error {
 	c, s := w.conn, w.conn.server
-	if c.fetchSet == nil && s.quiet != nil {
-		c.fetchSet = fetchset.New(s.quiet, &s.setRoom)
+	if c.fetches.set == nil && s.quiet != nil {
+		c.fetches.set = fetchset.New(s.quiet, &s.setRoom)
 	}
 	switch w.incremental = fetchset.Continues(w.req); {
-	case w.incremental && c.fetchSet == nil:
+	case w.incremental && c.fetches.set == nil:
 		return kerr.FetchSessionIDNotFound
 	case w.incremental:
-		if refusal := c.fetchSet.Continue(w.req); refusal != nil {
+		if refusal := c.fetches.set.Continue(w.req); refusal != nil {
 			return refusal
 		}
-		if c.fetchSet.Len() > maxElements { // more than a full request may have
-			c.fetchSet.Clear()
+		if c.fetches.set.Len() > maxElements { // more than a full request may have
+			c.fetches.set.Clear()
 			return kerr.FetchSessionIDNotFound
 		}
-	case c.fetchSet == nil || !c.fetchSet.Replace(w.req):
+	case c.fetches.set == nil || !c.fetches.set.Replace(w.req):
 		return nil
 	}
-	w.set = c.fetchSet
+	w.set = c.fetches.set
 	return nil
 }
 
@@ -69,9 +69,9 @@ func (w *fetch) settle() (covered bool) {
 	c := w.conn
 	state, unready := c.server.metadata()
 	terms := fetchTerms{state.Access(), w.req.Rack}
-	if terms != c.fetchTerms || unready != nil || c.server.node.TimeLeft() <= 0 || w.frame.client == imports.ClientID ||
+	if terms != c.fetches.terms || unready != nil || c.server.node.TimeLeft() <= 0 || w.frame.client == imports.ClientID ||
 		c.detour.Due(kmsg.Fetch, w.frame.version).Detour != nil {
-		c.fetchTerms = terms
+		c.fetches.terms = terms
 		w.set.Distrust()
 	}
 	covered = w.set.Settle(time.Now(), func(t fetchset.Topic) (vtop.TopicID, int32) {

@@ -24,7 +24,7 @@ func (t *tierFetch) admit(c *conn, v *view, r vtop.Range, spec *vtop.FetchSpec) 
 		return false
 	}
 	t.room += spec.MaxBytes
-	if time.Now().Before(c.tierPauseEnd) {
+	if time.Now().Before(c.fetches.tierPauseEnd) {
 		spec.MaxBytes, spec.AtLeastOne, t.held = 0, false, t.held+1
 	}
 	return true
@@ -32,8 +32,8 @@ func (t *tierFetch) admit(c *conn, v *view, r vtop.Range, spec *vtop.FetchSpec) 
 
 // beforeWait returns until, or the earlier end of the pause.
 func (t *tierFetch) beforeWait(c *conn, until time.Time) time.Time {
-	if t.held > 0 && c.tierPauseEnd.Before(until) {
-		return c.tierPauseEnd
+	if t.held > 0 && c.fetches.tierPauseEnd.Before(until) {
+		return c.fetches.tierPauseEnd
 	}
 	return until
 }
@@ -49,6 +49,6 @@ func (t *tierFetch) watcher(w *watcher, ranges int) *watcher {
 // charge begins the pause after a response.
 func (t *tierFetch) charge(c *conn) {
 	if t.bytes > 0 {
-		c.tierPauseEnd = time.Now().Add(c.server.tiers.tierPause(t.bytes))
+		c.fetches.tierPauseEnd = time.Now().Add(c.server.tiers.tierPause(t.bytes))
 	}
 }

@@ -42,7 +42,7 @@ func (w *fetch) limitedByNode() bool { return w.limit() < int(w.req.MaxBytes) }
 
 // takeTurn finds the entry at which an earlier response to this client was cut.
 func (w *fetch) takeTurn() {
-	if w.incremental || w.conn.fetchSize > 0 && len(w.conn.fetchTurns) == 0 {
+	if w.incremental || w.conn.fetches.size > 0 && len(w.conn.fetches.turns) == 0 {
 		return
 	}
 	entry, found := 0, false
@@ -51,7 +51,8 @@ func (w *fetch) takeTurn() {
 		topic := w.topicKey(t)
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			if w.conn.takeTurnKey(turnKey(topic, p.Partition, vtop.Offset(p.FetchOffset))) && !found {
+			key := turnKey(topic, p.Partition, vtop.Offset(p.FetchOffset))
+			if w.conn.fetches.takeTurnKey(&w.conn.server.turns, key) && !found {
 				w.turn.first, found = entry, true
 			}
 			entry++
@@ -63,32 +64,32 @@ func (w *fetch) takeTurn() {
 func (w *fetch) saveTurn() {
 	for _, at := range [...]position{w.turn.shortened, w.turn.unserved} {
 		if at.topic != nil && w.limitedByNode() && !w.incremental {
-			w.conn.putTurnKey(turnKey(w.topicKey(at.topic), at.index, at.offset))
+			w.conn.fetches.putTurnKey(&w.conn.server.turns, turnKey(w.topicKey(at.topic), at.index, at.offset))
 		}
 	}
 }
 
-// maxTurnKeys limits conn.fetchTurns. It leaves room for a client that alternates between sets of ranges.
+// maxTurnKeys limits fetchState.turns. It leaves room for a client that alternates between sets of ranges.
 const maxTurnKeys = 32
 
 // putTurnKey saves a key for this connection, and for the next one of its client.
-func (c *conn) putTurnKey(key uint64) {
-	if len(c.fetchTurns) == maxTurnKeys {
-		c.takeTurnKey(c.fetchTurns[0])
+func (s *fetchState) putTurnKey(shared *turnTable, key uint64) {
+	if len(s.turns) == maxTurnKeys {
+		s.takeTurnKey(shared, s.turns[0])
 	}
-	c.fetchTurns = append(c.fetchTurns, key)
-	c.server.turns.put(key)
+	s.turns = append(s.turns, key)
+	shared.put(key)
 }
 
 // takeTurnKey removes a key, and reports whether it was saved. Only the first fetch of a connection takes the keys of
 // other connections, because they may belong to another consumer at the same position.
-func (c *conn) takeTurnKey(key uint64) bool {
-	i := slices.Index(c.fetchTurns, key)
+func (s *fetchState) takeTurnKey(shared *turnTable, key uint64) bool {
+	i := slices.Index(s.turns, key)
 	if i < 0 {
-		return c.fetchSize == 0 && c.server.turns.take(key)
+		return s.size == 0 && shared.take(key)
 	}
-	c.fetchTurns = slices.Delete(c.fetchTurns, i, i+1)
-	c.server.turns.take(key)
+	s.turns = slices.Delete(s.turns, i, i+1)
+	shared.take(key)
 	return true
 }
 

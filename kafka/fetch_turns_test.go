@@ -165,3 +165,11 @@ func TestFetch_EveryRangeGetsItsTurn(t *testing.T) {
 		}
 	}
 }
+
+func TestFetchState_OnlyAFirstFetchTakesTheTurnOfAnotherConnection(t *testing.T) {
+	shared, key := new(turnTable), turnKey(1, 0, 0)
+	new(fetchState).putTurnKey(shared, key)
+	if (&fetchState{size: 1}).takeTurnKey(shared, key) || !new(fetchState).takeTurnKey(shared, key) {
+		t.Error("the turn must go to the connection that has not fetched yet")
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -43,10 +44,10 @@ type frame struct {
 	// size is the length of the frame, and at is the time when its last byte arrived.
 	size int
 	at   time.Time
-	// produce is set on a Produce that was admitted, and ranges is its share of conn.ranges.
+	// produce is set on a Produce that was admitted, and ranges is its share of conn.queue.ranges.
 	produce *produceCall
 	ranges  int64
-	// failed is set if any part of the response has an error, and succeeded if any part has none. See conn.pace.
+	// failed is set if any part of the response has an error, and succeeded if any part has none. See pacer.pace.
 	failed, succeeded bool
 	// createErr holds the errors of automatic topic creation by a Metadata request, by topic name.
 	createErr map[string]error
@@ -70,7 +71,7 @@ func (f *frame) release() {
 	f.conn.server.pool.put(f.buf)
 	f.memory.release()
 	f.buf, f.body = nil, nil
-	f.conn.holdBytes(-f.footprint())
+	f.conn.queue.holdBytes(-f.footprint())
 }
 
 // footprint is the size of the frame, or of the smallest buffer.
@@ -82,39 +83,75 @@ func (f *frame) note(failed bool) {
 	f.succeeded = f.succeeded || !failed
 }
 
+// frameReader cuts the bytes of a connection into frames. The connection's reader goroutine owns it.
+type frameReader struct {
+	conn     *conn
+	in       *bufio.Reader
+	received int64 // bytes of all complete frames so far
+}
+
+// awaitFrame waits for the first bytes of the next request. A client with a pending request or a locked record does not
+// count as idle.
+func (r *frameReader) awaitFrame() error {
+	c := r.conn
+	for {
+		if c.server.isDraining() {
+			return errStopped
+		}
+		if r.in.Buffered() < 4 {
+			c.nc.SetReadDeadline(time.Now().Add(c.server.cfg.IdleTimeout))
+			if c.server.isDraining() { // Close may have set its deadline before ours
+				return errStopped
+			}
+		}
+		_, err := r.in.Peek(4)
+		switch {
+		case err == nil:
+			return nil
+		case errors.Is(err, os.ErrDeadlineExceeded) && (c.server.isDraining() || len(c.queue.slots) > 0 || c.holdsRecords()):
+		default:
+			return err
+		}
+	}
+}
+
 // readFrame reads the next request. It does not trust the declared length for allocation: it validates the length,
 // then doubles the buffer as bytes arrive. Only a connection that has already sent that many bytes gets the full
 // buffer up front. A buffer larger than firstChunk is reserved in the request budget, so the reader waits under
 // overload.
-func (c *conn) readFrame(r *bufio.Reader) (*frame, error) {
-	head, err := r.Peek(4)
+func (r *frameReader) readFrame() (*frame, error) {
+	c := r.conn
+	head, err := r.in.Peek(4)
 	if err != nil {
 		return nil, err
 	}
 	n := int(int32(binary.BigEndian.Uint32(head)))
 	if c.login.bare {
-		return c.readBare(r, n)
+		return r.readBare(n)
 	}
 	if n < minFrame || n > c.server.cfg.MaxProduceFrame {
 		return nil, fmt.Errorf("%w: length %d: must be %d to %d%s", errFrame, n, minFrame, c.server.cfg.MaxProduceFrame,
 			guessProtocol(head))
 	}
-	c.extendRead()
-	if head, err = r.Peek(8); err != nil {
+	r.extendRead()
+	if head, err = r.in.Peek(8); err != nil {
 		return nil, err
 	}
 	key, version := kmsg.Key(binary.BigEndian.Uint16(head[4:])), int16(binary.BigEndian.Uint16(head[6:]))
-	f, err := c.identify(key, version)
+	f, err := r.identify(key, version)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.screen(r, f, n); err != nil {
+	if key == kmsg.SASLAuthenticate && n > c.login.maxFrame() {
+		return nil, r.refuseOversized(f, n)
+	}
+	if err := c.login.screen(f, n); err != nil {
 		return nil, err
 	}
 	if key != kmsg.Produce && n > c.server.cfg.MaxFrame {
 		return nil, fmt.Errorf("%w: %s has %d bytes; the limit is %d", errFrame, f.api.name, n, c.server.cfg.MaxFrame)
 	}
-	if err := c.receive(r, f, n); err != nil {
+	if err := r.receive(f, n); err != nil {
 		return nil, err
 	}
 	if err := f.header(); err != nil {
@@ -124,14 +161,19 @@ func (c *conn) readFrame(r *bufio.Reader) (*frame, error) {
 	return f, nil
 }
 
+// extendRead renews the read deadline for the rest of the current frame.
+func (r *frameReader) extendRead() {
+	r.conn.nc.SetReadDeadline(time.Now().Add(r.conn.server.cfg.FrameTimeout))
+}
+
 // receive skips the length, and reads the n bytes of a frame within the server's budget.
-func (c *conn) receive(r *bufio.Reader, f *frame, n int) error {
-	if _, err := r.Discard(4); err != nil {
+func (r *frameReader) receive(f *frame, n int) error {
+	if _, err := r.in.Discard(4); err != nil {
 		return err
 	}
-	f.size, f.buf = n, c.server.pool.get(min(n, firstChunk))
-	c.holdBytes(f.footprint())
-	if err := c.readBody(r, f, n); err != nil {
+	f.size, f.buf = n, r.conn.server.pool.get(min(n, firstChunk))
+	r.conn.queue.holdBytes(f.footprint())
+	if err := r.readBody(f, n); err != nil {
 		f.release()
 		return err
 	}
@@ -140,7 +182,8 @@ func (c *conn) receive(r *bufio.Reader, f *frame, n int) error {
 }
 
 // identify looks up the API before the body is read, so that its size limit can be enforced.
-func (c *conn) identify(key kmsg.Key, version int16) (*frame, error) {
+func (r *frameReader) identify(key kmsg.Key, version int16) (*frame, error) {
+	c := r.conn
 	a := c.server.api(key)
 	if a == nil {
 		return nil, fmt.Errorf("%w: api key %d version %d", errUnserved, key, version)
@@ -157,45 +200,45 @@ func (c *conn) identify(key kmsg.Key, version int16) (*frame, error) {
 	return f, nil
 }
 
-func (c *conn) readBody(r *bufio.Reader, f *frame, n int) error {
-	if err := c.fill(r, f, min(n, firstChunk)); err != nil {
+func (r *frameReader) readBody(f *frame, n int) error {
+	if err := r.fill(f, min(n, firstChunk)); err != nil {
 		return err
 	}
 	const step = 1 << 20 // each step must arrive within FrameTimeout
 	for have := len(f.buf.b); have < n; have = len(f.buf.b) {
 		if have >= int(f.memory.bytes) {
-			if err := c.enlarge(f, n); err != nil {
+			if err := r.enlarge(f, n); err != nil {
 				return err
 			}
 		}
-		c.extendRead()
-		if err := c.fill(r, f, min(have+step, int(f.memory.bytes))); err != nil {
+		r.extendRead()
+		if err := r.fill(f, min(have+step, int(f.memory.bytes))); err != nil {
 			return err
 		}
 	}
-	c.received += int64(n)
+	r.received += int64(n)
 	return nil
 }
 
 // enlarge reserves and allocates more room for a frame of n bytes.
-func (c *conn) enlarge(f *frame, n int) error {
+func (r *frameReader) enlarge(f *frame, n int) error {
 	room, rank := int64(min(n, 2*len(f.buf.b))), unproven
-	if c.received >= int64(n) {
+	if r.received >= int64(n) {
 		room, rank = int64(n), knownFast
 	}
-	if err := f.memory.acquirePart(c.ctx, room-f.memory.bytes, int64(n)-f.memory.bytes, rank); err != nil {
+	if err := f.memory.acquirePart(r.conn.ctx, room-f.memory.bytes, int64(n)-f.memory.bytes, rank); err != nil {
 		return err
 	}
-	f.memory.expose(c.evict)
-	f.buf = c.server.pool.grow(f.buf, int(room))
+	f.memory.expose(r.conn.evict)
+	f.buf = r.conn.server.pool.grow(f.buf, int(room))
 	return nil
 }
 
 // fill reads until the buffer holds n bytes. The buffer must have the capacity.
-func (c *conn) fill(r *bufio.Reader, f *frame, n int) error {
+func (r *frameReader) fill(f *frame, n int) error {
 	have := len(f.buf.b)
 	f.buf.b = f.buf.b[:n]
-	_, err := io.ReadFull(r, f.buf.b[have:])
+	_, err := io.ReadFull(r.in, f.buf.b[have:])
 	return err
 }
 
@@ -210,7 +253,7 @@ func (f *frame) header() error {
 	g := guard{src: b[8:], version: f.version}
 	err := g.sized(2, true) // the client id is never compact
 	if err == nil {
-		f.conn.identifyClient(f, clientID(b[8:], len(g.src)))
+		f.conn.throttle.identifyClient(f, f.conn.session.client.Principal, clientID(b[8:], len(g.src)))
 	}
 	if err == nil && f.flexible {
 		g.flexible = true

@@ -250,7 +250,7 @@ func FuzzLogin(f *testing.F) {
 	f.Fuzz(func(t *testing.T, sent []byte) {
 		conn := c.nodes[0].server.firstPortConn(nullConn{bytes.NewReader(sent)}, "192.0.2.1")
 		conn.serve()
-		if conn.session.Load() != nil || c.fetches.Load()+c.appends.Load() > 0 {
+		if conn.session.identity.Load() != nil || c.fetches.Load()+c.appends.Load() > 0 {
 			t.Fatal("the client was served")
 		}
 	})

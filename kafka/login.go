@@ -1,10 +1,10 @@
 package kafka
 
 import (
-	"bufio"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"time"
 
@@ -72,6 +72,13 @@ func (l *Logins) offered(secure bool) []auth.Mechanism {
 
 // login is the progress of one connection's authentication. The reader owns it.
 type login struct {
+	server *Server
+	port   *port
+	ip     string
+	// session receives the result. admitted is called after the first successful login.
+	session  *session
+	admitted func()
+
 	// done is set once the connection has its principal.
 	done   bool
 	secure bool // the connection uses TLS
@@ -115,43 +122,39 @@ var errLogin = errors.New("authentication failed")
 func (a *api) isSASL() bool { return a.key == kmsg.SASLHandshake || a.key == kmsg.SASLAuthenticate }
 
 // screen decides whether the reader may read a request of n bytes, before anything is allocated for it.
-func (c *conn) screen(r *bufio.Reader, f *frame, n int) error {
-	l := &c.login
+func (l *login) screen(f *frame, n int) error {
 	switch {
 	case l.done && l.exchange == nil && !f.api.isSASL():
 		return nil
-	case f.api.key == kmsg.SASLAuthenticate && n > l.maxFrame():
-		return c.refuseOversized(r, f, n)
 	case f.api.isSASL() || f.api.key == kmsg.ApiVersions:
-		return c.screenEarly(f, n)
+		return l.screenEarly(f, n)
 	case l.expectSASL:
-		return c.failLogin(f, kerr.IllegalSaslState, "sent a request before the SASL exchange was complete")
+		return l.fail(f, kerr.IllegalSaslState, "sent a request before the SASL exchange was complete")
 	case l.certificate != nil:
-		c.beginSession(l.certificate, byCertificate)
+		l.beginSession(l.certificate, byCertificate)
 	case l.unmapped != nil:
-		return c.endLogin(f, kerr.IllegalSaslState, l.unmapped)
-	case c.port.AdmitsAnonymous():
-		c.beginSession(&auth.Identity{Principal: acl.Anonymous}, byNothing)
+		return l.end(f, kerr.IllegalSaslState, l.unmapped)
+	case l.port.AdmitsAnonymous():
+		l.beginSession(&auth.Identity{Principal: acl.Anonymous}, byNothing)
 	default:
-		return c.failLogin(f, kerr.IllegalSaslState,
+		return l.fail(f, kerr.IllegalSaslState,
 			"sent a request without logging in: configure SASL or a certificate in the client")
 	}
 	return nil
 }
 
 // screenEarly limits the number and size of ApiVersions and SASL requests until the client has logged in.
-func (c *conn) screenEarly(f *frame, n int) error {
-	l := &c.login
-	needsLogin := l.expectSASL || l.certificate == nil && !c.port.AdmitsAnonymous()
+func (l *login) screenEarly(f *frame, n int) error {
+	needsLogin := l.expectSASL || l.certificate == nil && !l.port.AdmitsAnonymous()
 	if l.done || !needsLogin {
 		return nil
 	}
 	if l.requests++; l.requests > maxLoginRequests {
-		return c.failLogin(f, kerr.IllegalSaslState, fmt.Sprintf("sent more than %d requests without logging in",
+		return l.fail(f, kerr.IllegalSaslState, fmt.Sprintf("sent more than %d requests without logging in",
 			maxLoginRequests))
 	}
 	if f.api.key != kmsg.SASLAuthenticate && n > maxLoginFrame {
-		return c.failLogin(f, kerr.IllegalSaslState, tooLarge(f, n, maxLoginFrame))
+		return l.fail(f, kerr.IllegalSaslState, tooLarge(f, n, maxLoginFrame))
 	}
 	return nil
 }
@@ -161,27 +164,28 @@ func tooLarge(f *frame, n, limit int) string {
 }
 
 // refuseOversized responds to a SaslAuthenticate request without storing it. It always returns an error.
-func (c *conn) refuseOversized(r *bufio.Reader, f *frame, n int) error {
-	head, err := r.Peek(4 + minFrame)
+func (r *frameReader) refuseOversized(f *frame, n int) error {
+	c := r.conn
+	head, err := r.in.Peek(4 + minFrame)
 	if err != nil {
 		return err
 	}
 	f.corr, f.flexible, f.at = int32(binary.BigEndian.Uint32(head[8:])), f.version >= f.api.flexibleMin, time.Now()
-	refused := c.failLogin(f, kerr.SaslAuthenticationFailed, tooLarge(f, n, c.login.maxFrame()))
+	refused := c.login.fail(f, kerr.SaslAuthenticationFailed, tooLarge(f, n, c.login.maxFrame()))
 	if n > maxDiscard {
 		return refused
 	}
-	if _, err := r.Discard(4 + n); err != nil {
+	if _, err := r.in.Discard(4 + n); err != nil {
 		return err
 	}
 	resp := kmsg.NewPtrSASLAuthenticateResponse()
 	resp.Version, resp.ErrorCode, resp.ErrorMessage = f.version, kerr.SaslAuthenticationFailed.Code, text(refused)
 	f.response = &buffer{}
 	f.response.appendResponse(f, resp)
-	if err := c.takeSlot(f); err != nil {
+	if err := c.queue.takeSlot(c.ctx, f); err != nil {
 		return err
 	}
-	c.enqueue(f)
+	c.queue.enqueue(f)
 	return refused
 }
 
@@ -190,26 +194,26 @@ func (c *conn) answerSASL(f *frame) error {
 	defer f.release()
 	f.response = &buffer{}
 	if f.bare {
-		return c.answerBare(f, f.response)
+		return c.login.answerBare(f, f.response)
 	}
 	return c.answerOther(f, f.response)
 }
 
-// failLogin calls endLogin with a reason. The audit event names the connection's principal, if it has one.
-func (c *conn) failLogin(f *frame, code *kerr.Error, reason string) error {
+// fail calls end with a reason. The audit event names the connection's principal, if it has one.
+func (l *login) fail(f *frame, code *kerr.Error, reason string) error {
 	failure := &auth.Failure{Reason: reason}
-	if c.login.done {
-		failure.Claimed = c.client.Principal
+	if l.done {
+		failure.Claimed = l.session.client.Principal
 	}
-	return c.endLogin(f, code, failure)
+	return l.end(f, code, failure)
 }
 
-// endLogin reports a refused login, and stops the reader after the current request. It returns the client's error.
-func (c *conn) endLogin(f *frame, code *kerr.Error, failure *auth.Failure) error {
-	if !c.login.reported {
-		c.reportFailure(f.api.name, failure)
+// end reports a refused login, and stops the reader after the current request. It returns the client's error.
+func (l *login) end(f *frame, code *kerr.Error, failure *auth.Failure) error {
+	if !l.reported {
+		l.reportFailure(f.api.name, failure)
 	}
-	c.login.failed = true
+	l.failed = true
 	return fmt.Errorf("%w: %w", errLogin, refuse(code, failure.Reason))
 }
 
@@ -218,28 +222,28 @@ const lingerTime = 100 * time.Millisecond
 
 // linger lets the client read the refusal before the connection closes. kafka-python drops a response that arrives
 // together with the end of the connection, and would never report a wrong password.
-func (c *conn) linger() {
-	if c.login.exchange != nil && c.socket.SetReadDeadline(time.Now().Add(lingerTime)) == nil {
-		_, _ = c.socket.Read(make([]byte, 1)) // returns early if the client closes the connection
+func (l *login) linger(socket net.Conn) {
+	if l.exchange != nil && socket.SetReadDeadline(time.Now().Add(lingerTime)) == nil {
+		_, _ = socket.Read(make([]byte, 1)) // returns early if the client closes the connection
 	}
 }
 
-func (c *conn) reportFailure(request string, failure *auth.Failure) {
-	c.countLogin(c.login.method(), "failed")
-	c.server.audit.Refusal(audit.Event{Principal: failure.Claimed, Address: c.ip, Request: request,
-		Detail: string(c.login.mechanism), Result: audit.Unauthenticated, Reason: failure.Reason})
+func (l *login) reportFailure(request string, failure *auth.Failure) {
+	l.count(l.method(), "failed")
+	l.server.audit.Refusal(audit.Event{Principal: failure.Claimed, Address: l.ip, Request: request,
+		Detail: string(l.mechanism), Result: audit.Unauthenticated, Reason: failure.Reason})
 }
 
 // reportUndecided records a login that was neither accepted nor refused.
-func (c *conn) reportUndecided(f *frame, err error) {
+func (l *login) reportUndecided(f *frame, err error) {
 	if errors.Is(err, auth.ErrThrottled) {
-		c.countLogin(c.login.method(), "throttled")
-		c.server.audit.Refusal(audit.Event{Address: c.ip, Request: f.api.name, Detail: string(c.login.mechanism),
+		l.count(l.method(), "throttled")
+		l.server.audit.Refusal(audit.Event{Address: l.ip, Request: f.api.name, Detail: string(l.mechanism),
 			Result: audit.Unauthenticated, Reason: auth.ErrThrottled.Error()})
 		return
 	}
-	c.countLogin(c.login.method(), "unavailable")
-	c.server.remoteLog.Log(hclog.Info, c.socket.RemoteAddr().String(),
+	l.count(l.method(), "unavailable")
+	l.server.remoteLog.Log(hclog.Info, f.conn.socket.RemoteAddr().String(),
 		"cannot check a login now; the client will try again", "error", err)
 }
 
@@ -260,10 +264,10 @@ func (l *login) method() string {
 	return byNothing
 }
 
-func (c *conn) countLogin(method, result string) {
+func (l *login) count(method, result string) {
 	transport := "plaintext"
-	if c.login.secure {
+	if l.secure {
 		transport = "tls"
 	}
-	c.server.metrics.logins.WithLabelValues(method, transport, result).Inc()
+	l.server.metrics.logins.WithLabelValues(method, transport, result).Inc()
 }

@@ -413,12 +413,12 @@ func TestUsers_ChangingTheOwnPasswordEndsTheSessionAfterTheResponse(t *testing.T
 	server.mu.Lock()
 	own := slices.Collect(maps.Keys(server.conns))[0]
 	server.mu.Unlock()
-	done := own.spare()
+	done := own.session.spare(own.server.node.State, own.opened)
 	c.setUser("ann", "new")
 	server.closeEndedSessions()
 	client.ask(t, kmsg.NewPtrApiVersionsRequest())
 	done()
-	own.spare() // too late
+	own.session.spare(own.server.node.State, own.opened) // too late
 	client.closed(t)
 }
 
@@ -428,4 +428,15 @@ func TestLogin_WaitsForANodeThatIsAboutToBeReady(t *testing.T) {
 	c.set(func(c *fakeCluster) { c.notReady = true })
 	defer time.AfterFunc(100*time.Millisecond, func() { c.set(func(c *fakeCluster) { c.notReady = false }) }).Stop()
 	c.loggedIn(t, withPassword("ann", annsPassword)[1])
+}
+
+func TestSession_EndsWithItsCertificateEvenWithoutALogin(t *testing.T) {
+	var s session
+	now := time.Now()
+	s.certificateExpires.Store(&now)
+	for age, want := range map[time.Duration]string{0: "", time.Second: "expired"} {
+		if got, _ := s.ended(nil, now, now.Add(age)); got != want {
+			t.Errorf("%s after the expiry: got %q, want %q", age, got, want)
+		}
+	}
 }

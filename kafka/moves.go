@@ -105,6 +105,6 @@ func (c *conn) keepsListed(name vtop.NodeName) bool {
 	if !c.traffic.IsRdkafka() {
 		return false
 	}
-	moves, consumes := c.server.moves, c.fetchSize > 0
+	moves, consumes := c.server.moves, c.fetches.size > 0
 	return c.traffic.IsTransactional() || !consumes && moves != nil && moves.Stopping(name)
 }

@@ -94,11 +94,7 @@ func (c *call) listedRanges(state *fsm.State, listed iter.Seq[namedRange]) (rang
 }
 
 // hintLeader adds the current leader to an error response (KIP-951), which saves the client a Metadata request.
-func (c *conn) hintLeader(resp *kmsg.ProduceResponse, rp *kmsg.ProduceResponseTopicPartition, r vtop.Range) {
-	if !carriesLeaderHint(rp.ErrorCode) {
-		return
-	}
-	v := c.view()
+func (v *view) hintLeader(resp *kmsg.ProduceResponse, rp *kmsg.ProduceResponseTopicPartition, r vtop.Range) {
 	hint, ok := v.hint(r, rp.ErrorCode)
 	if !ok {
 		return

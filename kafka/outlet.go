@@ -17,6 +17,7 @@ import (
 type outlet struct {
 	net.Conn
 	interrupted atomic.Bool
+	recall      func() // interrupt, allocated once
 
 	mu      sync.Mutex // TLS also writes from the reader goroutine
 	backlog []byte
@@ -65,7 +66,7 @@ func (o *outlet) drain(deadline time.Time) error {
 // offer writes p until the budget recalls the memory of p, and returns the number of bytes that were accepted.
 func (c *conn) offer(p []byte, memory *claim, deadline time.Time) (n int, err error) {
 	c.socket.SetWriteDeadline(deadline)
-	memory.expose(c.interrupt)
+	memory.expose(c.socket.recall)
 	defer memory.secure()
 	if c.nc == net.Conn(c.socket) {
 		n, err = c.socket.write(p, backlogBytes)

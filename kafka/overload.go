@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // What a connection does about the gate to the Raft group. Package admit has the rule.
@@ -19,11 +20,11 @@ import (
 // newCall returns the argument for the handler of a request.
 func (c *conn) newCall(f *frame) *call {
 	client := c.sender(f)
-	client.Followed = c.followed(f)
-	if c.backOff.until.After(f.at) && c.backOff.key == f.api.key && (client.Followed || !f.at.Before(c.backOff.since)) {
-		client.Since = c.backOff.until
-	}
-	if b := &c.backOff; f.api.key == b.key {
+	client.Followed = c.queue.followed(f)
+	if b := &c.pacer.backOff; f.api.key == b.key {
+		if b.until.After(f.at) && (client.Followed || !f.at.Before(b.since)) {
+			client.Since = b.until
+		}
 		if !b.refused {
 			b.refusals = 0
 		}
@@ -36,15 +37,9 @@ func (c *conn) newCall(f *frame) *call {
 	return &call{Context: admit.WithClient(c.ctx, client), server: c.server, node: c.server.node, frame: f}
 }
 
-// followed reports whether a request is a commit with another one behind it. Such commits are refused during a pause,
-// and not delayed: their delays would add up in front of the client's heartbeats.
-func (c *conn) followed(f *frame) bool {
-	return f.api.key == kmsg.OffsetCommit && c.queue.has(kmsg.OffsetCommit)
-}
-
 // sender describes the client of a request to the gate.
 func (c *conn) sender(f *frame) *admit.Client {
-	return &admit.Client{User: c.client.Principal, Host: c.ip, ID: f.client, Since: f.at}
+	return &admit.Client{User: c.session.client.Principal, Host: c.ip, ID: f.client, Since: f.at}
 }
 
 // commitSize counts the offsets of a request, and the bytes of their metadata.
@@ -66,8 +61,8 @@ func (c *call) admitCommit(groups *group.Coordinator, id string, size commitSize
 	return done, err
 }
 
-// backOff delays the retry of a request that the gate has refused. Most clients retry after 100 ms, and some immediately.
-// Other requests, such as heartbeats, are not delayed, so the responses have no throttle time.
+// backOff delays the retry of a request that the gate has refused. Most clients retry after 100 ms,
+// and some immediately. Other requests, such as heartbeats, are not delayed, so the responses have no throttle time.
 type backOff struct {
 	key          kmsg.Key
 	since, until time.Time
@@ -76,10 +71,73 @@ type backOff struct {
 	refused  bool
 }
 
+// pacer delays the responses to a client that would retry too soon. The writer owns it.
+type pacer struct {
+	timer    *time.Timer // also for the writer's other waits
+	draining <-chan struct{}
+	backOff  backOff
+	failures int // consecutive responses that had only errors
+}
+
+// sleep waits for d, unless the server shuts down or ctx ends. It reports whether wake, which may be nil, came first.
+func (p *pacer) sleep(ctx context.Context, d time.Duration, wake wait.Signal) (woken bool, _ error) {
+	p.timer.Reset(d)
+	defer p.timer.Stop()
+	select {
+	case <-wake:
+		return true, nil
+	case <-p.timer.C:
+	case <-p.draining:
+	case <-ctx.Done():
+		return false, context.Cause(ctx)
+	}
+	return false, nil
+}
+
+// Some clients retry errors without backoff, for example when their leader epoch is too old. After a few consecutive
+// failures, the server delays each further response.
+const (
+	errorsBeforePacing = 8
+	errorPace          = 50 * time.Millisecond
+)
+
+// pace delays a response that follows many consecutive failures.
+func (p *pacer) pace(ctx context.Context, f *frame) error {
+	switch {
+	case f.succeeded || !f.failed:
+		p.failures = 0
+		return nil
+	case p.failures < errorsBeforePacing:
+		p.failures++
+		return nil
+	}
+	pause := errorPace
+	// librdkafka may have thousands in flight, whose delays must not add up.
+	if f.produce != nil || f.api.key == kmsg.OffsetCommit {
+		pause -= time.Since(f.at)
+	}
+	_, err := p.sleep(ctx, pause, nil)
+	return err
+}
+
+// awaitBackOff waits before a retry. A request that had arrived before the refusal is no retry.
+func (p *pacer) awaitBackOff(ctx context.Context, f *frame, q *queue) error {
+	b := &p.backOff
+	if time.Until(b.until) <= 0 || f.api.key != b.key || f.at.Before(b.since) {
+		return nil
+	}
+	for !q.followed(f) { // this may take a signal, but the writer looks at the queue again before it parks
+		if woken, err := p.sleep(ctx, time.Until(b.until), q.wake); !woken {
+			return err
+		}
+	}
+	return nil
+}
+
 // pause delays the next request of a kind.
-func (c *conn) pause(key kmsg.Key, d time.Duration) {
+func (p *pacer) pause(key kmsg.Key, d time.Duration) {
 	now := time.Now()
-	b := &c.backOff
+	b := &p.backOff
 	if b.key != key {
 		*b = backOff{key: key}
 	}
@@ -94,31 +152,9 @@ func (c *conn) pause(key kmsg.Key, d time.Duration) {
 func (f *frame) noteOverload(err error) bool {
 	refusal, refused := errors.AsType[*admit.Refusal](err)
 	if refused {
-		f.conn.pause(f.api.key, refusal.Pause)
+		f.conn.pacer.pause(f.api.key, refusal.Pause)
 	}
 	return refused
-}
-
-// awaitBackOff waits before a retry. A request that had arrived before the refusal is no retry.
-func (c *conn) awaitBackOff(f *frame) error {
-	left := time.Until(c.backOff.until)
-	if left <= 0 || f.api.key != c.backOff.key || f.at.Before(c.backOff.since) {
-		return nil
-	}
-	c.timer.Reset(left)
-	defer c.timer.Stop()
-	for !c.followed(f) {
-		select {
-		case <-c.wake: // the writer looks at the queue again before it parks
-		case <-c.timer.C:
-			return nil
-		case <-c.server.draining:
-			return nil
-		case <-c.ctx.Done():
-			return context.Cause(c.ctx)
-		}
-	}
-	return nil
 }
 
 // throttledFrom has the first version of each request whose clients retry after THROTTLING_QUOTA_EXCEEDED (KIP-599).

@@ -57,15 +57,16 @@ func TestOverload_RefusedCommitChangesNothing(t *testing.T) {
 func TestOverload_DelaysOnlyTheRetry(t *testing.T) {
 	closed, cancel := context.WithCancel(t.Context())
 	cancel() // so a request that has to wait fails
-	c := &conn{ctx: closed, server: &Server{}, timer: time.NewTimer(time.Hour)}
+	c := &conn{ctx: closed, server: &Server{}, pacer: pacer{timer: time.NewTimer(time.Hour)}}
+	await := func(f *frame) error { return c.pacer.awaitBackOff(closed, f, &c.queue) }
 	request := func(key kmsg.Key) *frame { return &frame{conn: c, api: &api{key: key}, at: time.Now()} }
 	pipelined := request(kmsg.OffsetCommit)
 	pipelined.at = pipelined.at.Add(-time.Second)
 	request(kmsg.OffsetCommit).noteOverload(fmt.Errorf("commit: %w", &admit.Refusal{Pause: time.Hour}))
-	if err := errors.Join(c.awaitBackOff(pipelined), c.awaitBackOff(request(kmsg.Heartbeat))); err != nil {
+	if err := errors.Join(await(pipelined), await(request(kmsg.Heartbeat))); err != nil {
 		t.Errorf("an earlier commit or a heartbeat was delayed: %v", err)
 	}
-	if c.awaitBackOff(request(kmsg.OffsetCommit)) == nil {
+	if await(request(kmsg.OffsetCommit)) == nil {
 		t.Error("the retry was not delayed")
 	}
 	var retries []int
@@ -95,15 +96,16 @@ func TestOverload_AdminRequestsGetACodeThatClientsRetry(t *testing.T) {
 func TestOverload_PipelinedCommitsDoNotWaitThroughAPause(t *testing.T) {
 	closed, cancel := context.WithCancel(t.Context())
 	cancel() // so a request that has to wait fails
-	c := &conn{ctx: closed, server: &Server{}, timer: time.NewTimer(time.Hour)}
+	c := &conn{ctx: closed, server: &Server{}, pacer: pacer{timer: time.NewTimer(time.Hour)}}
+	await := func(f *frame) error { return c.pacer.awaitBackOff(closed, f, &c.queue) }
 	commit := func() *frame { return &frame{conn: c, api: &api{key: kmsg.OffsetCommit}, at: time.Now()} }
 	earlier := commit()
 	earlier.at = earlier.at.Add(-time.Second)
-	c.pause(kmsg.OffsetCommit, time.Hour)
+	c.pacer.pause(kmsg.OffsetCommit, time.Hour)
 	later, last := commit(), commit()
 	c.queue.push(last)
 	for _, f := range []*frame{earlier, later} {
-		if err := c.awaitBackOff(f); err != nil {
+		if err := await(f); err != nil {
 			t.Fatalf("a commit with another one behind it was delayed: %v", err)
 		}
 		_, err := admit.New(admit.Config{}).Enter(c.newCall(f), admit.Request{Way: admit.Commits})
@@ -111,7 +113,7 @@ func TestOverload_PipelinedCommitsDoNotWaitThroughAPause(t *testing.T) {
 			t.Fatalf("a commit during the pause got %v, want a refusal", err)
 		}
 	}
-	if c.awaitBackOff(c.queue.pop()) == nil {
+	if await(c.queue.pop()) == nil {
 		t.Error("the last commit was not delayed")
 	}
 }

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"strings"
@@ -191,10 +192,17 @@ func (s *Server) quotaOf(client *quotaClient, kind quotaKind) (int64, *bucket) {
 	return quotaRates[kind](q), &client.scopes[scope].buckets[kind]
 }
 
+// throttle applies the quotas to one connection. Both of its goroutines charge requests.
+type throttle struct {
+	server *Server
+	client *quotaClient // for the client id of the last request; the reader owns it
+	mute   muteUntil    // the reader pauses until this time
+}
+
 // charge counts n bytes against the client's quota. It returns the throttle time, and mutes the connection for that
 // long, up to maxThrottle.
-func (c *conn) charge(f *frame, kind quotaKind, n int) time.Duration {
-	rate, b := c.server.quotaOf(f.quota, kind)
+func (t *throttle) charge(f *frame, kind quotaKind, n int) time.Duration {
+	rate, b := t.server.quotaOf(f.quota, kind)
 	if rate <= 0 {
 		return 0
 	}
@@ -206,28 +214,29 @@ func (c *conn) charge(f *frame, kind quotaKind, n int) time.Duration {
 		owed = min(owed, maxShareThrottle)
 	}
 	if owed > 0 {
-		c.mute.until(time.Now().Add(min(owed, maxThrottle)))
-		c.server.metrics.throttled[kind].Inc()
-		c.server.metrics.throttleSeconds[kind].Add(owed.Seconds())
+		t.mute.until(time.Now().Add(min(owed, maxThrottle)))
+		t.server.metrics.throttled[kind].Inc()
+		t.server.metrics.throttleSeconds[kind].Add(owed.Seconds())
 	}
 	return owed
 }
 
 // chargeProduce charges a Produce that was read, once the client's debt is below maxThrottle. If that takes beyond the
 // deadline, the request is refused and costs nothing. The reader calls it.
-func (c *conn) chargeProduce(f *frame, deadline time.Time) (throttle time.Duration, refused error) {
+func (t *throttle) chargeProduce(ctx context.Context, f *frame,
+	deadline time.Time) (throttle time.Duration, refused error) {
 	for {
-		rate, b := c.server.quotaOf(f.quota, quotaProduce)
+		rate, b := t.server.quotaOf(f.quota, quotaProduce)
 		if rate <= 0 {
 			return 0, nil
 		}
 		owed := b.take(0, rate, time.Now())
 		if owed <= maxThrottle {
-			return c.charge(f, quotaProduce, f.size+4), nil
+			return t.charge(f, quotaProduce, f.size+4), nil
 		}
 		pause := min(owed-maxThrottle, time.Until(deadline), time.Second) // the quota may change meanwhile
-		if pause <= 0 || c.server.isDraining() || wait.Sleep(c.ctx, pause) != nil {
-			return c.charge(f, quotaProduce, 0), fmt.Errorf(
+		if pause <= 0 || t.server.isDraining() || wait.Sleep(ctx, pause) != nil {
+			return t.charge(f, quotaProduce, 0), fmt.Errorf(
 				"%w: the client is %s ahead of its quota of %d bytes per second; send less, or raise producer_byte_rate",
 				vtop.ErrOverloaded, owed.Round(time.Second), rate)
 		}
@@ -235,21 +244,21 @@ func (c *conn) chargeProduce(f *frame, deadline time.Time) (throttle time.Durati
 }
 
 // fetchDebt returns the throttle time that the client already has before this Fetch.
-func (c *conn) fetchDebt(f *frame) time.Duration { return c.charge(f, quotaFetch, 0) }
+func (t *throttle) fetchDebt(f *frame) time.Duration { return t.charge(f, quotaFetch, 0) }
 
 // fetchLimit returns the maximum record bytes for one Fetch: one second of the client's quota. The first batch is
 // returned even if it is larger.
-func (c *conn) fetchLimit(f *frame) int {
-	limit := c.server.cfg.FetchBytes
-	if rate, _ := c.server.quotaOf(f.quota, quotaFetch); rate > 0 && rate < int64(limit) {
+func (t *throttle) fetchLimit(f *frame) int {
+	limit := t.server.cfg.FetchBytes
+	if rate, _ := t.server.quotaOf(f.quota, quotaFetch); rate > 0 && rate < int64(limit) {
 		return int(rate)
 	}
 	return limit
 }
 
 // chargeFetch charges an encoded Fetch response and sets its throttle time.
-func (c *conn) chargeFetch(f *frame, out *buffer) {
-	if owed := c.charge(f, quotaFetch, len(out.b)); owed > 0 {
+func (t *throttle) chargeFetch(f *frame, out *buffer) {
+	if owed := t.charge(f, quotaFetch, len(out.b)); owed > 0 {
 		patchThrottle(f, out.b, owed)
 	}
 }
@@ -297,17 +306,17 @@ func (m *muteUntil) left() time.Duration {
 var processStart = time.Now()
 
 // awaitUnmuted waits until the connection may be read again. It returns errStopped if the server shuts down.
-func (c *conn) awaitUnmuted() error {
-	for left := c.mute.left(); left > 0; left = c.mute.left() {
+func (t *throttle) awaitUnmuted(ctx context.Context) error {
+	for left := t.mute.left(); left > 0; left = t.mute.left() {
 		timer := time.NewTimer(left)
 		select {
 		case <-timer.C:
-		case <-c.server.draining:
+		case <-t.server.draining:
 			timer.Stop()
 			return errStopped
-		case <-c.ctx.Done():
+		case <-ctx.Done():
 			timer.Stop()
-			return c.ended()
+			return context.Cause(ctx)
 		}
 	}
 	return nil
@@ -315,13 +324,13 @@ func (c *conn) awaitUnmuted() error {
 
 // identifyClient stores the client id and its buckets in the frame. It allocates nothing while the connection's
 // principal and client id stay the same. Only the reader calls it.
-func (c *conn) identifyClient(f *frame, id []byte) {
+func (t *throttle) identifyClient(f *frame, principal string, id []byte) {
 	id = id[:min(len(id), maxClientID)]
-	if old := c.quota; old == nil || old.id != string(id) || old.principal != c.client.Principal {
-		c.quota = c.server.quotas.connect(c.client.Principal, string(id))
-		c.server.quotas.disconnect(old)
+	if old := t.client; old == nil || old.id != string(id) || old.principal != principal {
+		t.client = t.server.quotas.connect(principal, string(id))
+		t.server.quotas.disconnect(old)
 	}
-	f.client, f.quota = c.quota.id, c.quota
+	f.client, f.quota = t.client.id, t.client
 }
 
 // connect acquires the entries of a client. The connection must call disconnect when it is done.

@@ -76,7 +76,7 @@ func (n *fakeNode) muted() bool {
 	n.server.mu.Lock()
 	defer n.server.mu.Unlock()
 	for c := range n.server.conns {
-		if c.mute.left() > 0 {
+		if c.throttle.mute.left() > 0 {
 			return true
 		}
 	}
@@ -298,17 +298,16 @@ func TestQuota_ClientGetsThrough(t *testing.T) {
 func TestClientID(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	s := c.nodes[0].server
-	nc := &conn{server: s}
-	f := &frame{conn: nc}
-	nc.identifyClient(f, []byte(strings.Repeat("x", 300)))
+	th, f := &throttle{server: s}, &frame{}
+	th.identifyClient(f, "", []byte(strings.Repeat("x", 300)))
 	if len(f.client) != maxClientID {
 		t.Errorf("%d bytes", len(f.client))
 	}
-	nc.identifyClient(f, []byte("a"))
-	if allocs := testing.AllocsPerRun(100, func() { nc.identifyClient(f, []byte("a")) }); allocs > 0 {
+	th.identifyClient(f, "", []byte("a"))
+	if allocs := testing.AllocsPerRun(100, func() { th.identifyClient(f, "", []byte("a")) }); allocs > 0 {
 		t.Errorf("%v allocations for a client id that is known", allocs)
 	}
-	s.quotas.disconnect(nc.quota)
+	s.quotas.disconnect(th.client)
 	if len(s.quotas.byID) != 0 {
 		t.Errorf("%d entries are left", len(s.quotas.byID))
 	}

@@ -199,9 +199,9 @@ func (s *Server) admit(nc net.Conn, p *port) {
 	}
 	c := newConn(s, p, nc, ip)
 	if !p.AdmitsAnonymous() {
-		c.waiting = s.logins.waiting.PushBack(c)
+		c.waiting = listPlace{&s.logins.waiting, s.logins.waiting.PushBack(c)}
 	}
-	s.conns[c], c.silent = struct{}{}, s.silent.PushBack(c)
+	s.conns[c], c.silent = struct{}{}, listPlace{&s.silent, s.silent.PushBack(c)}
 	s.perIP[ip]++
 	s.metrics.conns.Inc()
 	s.wg.Go(func() {
@@ -216,8 +216,8 @@ func (s *Server) forget(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)
-	c.stopWaitingLocked()
-	c.endSilenceLocked()
+	c.waiting.leave()
+	c.silent.leave()
 	if s.perIP[c.ip]--; s.perIP[c.ip] <= 0 {
 		delete(s.perIP, c.ip)
 	}

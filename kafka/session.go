@@ -8,10 +8,13 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/auth"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -50,29 +53,53 @@ func (s *Server) startLogins() {
 	}
 }
 
+// session is who the client of a connection is, and until when. It is safe for concurrent use.
+type session struct {
+	// client is the sender of all requests, and super is true if it needs no ACLs. The reader sets them before it
+	// accepts a request that needs them, and never changes them afterwards.
+	client acl.Client
+	super  bool
+	// identity is the current login, or nil before the first.
+	identity atomic.Pointer[auth.Identity]
+	// certificateExpires is nil unless the client has presented a verified certificate.
+	certificateExpires atomic.Pointer[time.Time]
+	// sparedUntil, in nanoseconds after the connection was opened, delays the end of a revoked session: see spare.
+	sparedUntil atomic.Int64
+}
+
+func (s *session) setPrincipal(principal string, superUsers []string) {
+	s.client.Principal, s.super = principal, slices.Contains(superUsers, principal)
+}
+
 // beginSession records a successful login. Only the first one sets the principal.
-func (c *conn) beginSession(id *auth.Identity, method string) {
-	c.session.Store(id)
-	c.countLogin(method, "ok")
-	if c.login.done {
+func (l *login) beginSession(id *auth.Identity, method string) {
+	l.session.identity.Store(id)
+	l.count(method, "ok")
+	if l.done {
 		return
 	}
-	c.login.done = true
-	c.setPrincipal(id.Principal)
-	c.stopWaiting()
+	l.done = true
+	l.session.setPrincipal(id.Principal, l.server.cfg.SuperUsers)
+	l.admitted()
 }
 
 // stopWaiting exempts the connection from the login timeout, and from being closed to make room.
 func (c *conn) stopWaiting() {
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()
-	c.stopWaitingLocked()
+	c.waiting.leave()
 }
 
-func (c *conn) stopWaitingLocked() {
-	if c.waiting != nil {
-		c.server.logins.waiting.Remove(c.waiting)
-		c.waiting = nil
+// listPlace is the entry of a connection in a list of the server. Server.mu guards it. The zero value is in no list.
+type listPlace struct {
+	in *list.List
+	at *list.Element
+}
+
+func (p *listPlace) leave() {
+	if p.in != nil {
+		p.in.Remove(p.at)
+		*p = listPlace{}
 	}
 }
 
@@ -96,21 +123,14 @@ func (s *Server) makeRoomLocked() bool {
 		}
 	}
 	c := oldest.Value.(*conn)
-	c.stopWaitingLocked()
-	c.endSilenceLocked()
+	c.waiting.leave()
+	c.silent.leave()
 	c.abort("displaced")
 	return true
 }
 
 // silentGrace is the time that a new connection has for its first request, even if the server is full.
 const silentGrace = time.Second
-
-func (c *conn) endSilenceLocked() {
-	if c.silent != nil {
-		c.server.silent.Remove(c.silent)
-		c.silent = nil
-	}
-}
 
 // closeEndedSessions closes the connections whose login is overdue, or whose session has expired or been revoked.
 func (s *Server) closeEndedSessions() {
@@ -119,49 +139,50 @@ func (s *Server) closeEndedSessions() {
 	for e := s.logins.waiting.Front(); e != nil && now.Sub(e.Value.(*conn).opened) > s.cfg.Logins.Timeout; {
 		c := e.Value.(*conn)
 		e = e.Next()
-		c.stopWaitingLocked()
+		c.waiting.leave()
 		c.abort("login_timeout")
 	}
 	conns := slices.Collect(maps.Keys(s.conns))
 	s.mu.Unlock()
 	for _, c := range conns {
-		if c.ctx.Err() == nil {
-			c.closeIfEnded(now)
+		if label, e := c.session.ended(s.node.State, c.opened, now); label != "" && c.ctx.Err() == nil {
+			e.Address = c.ip
+			c.abort(label)
+			s.audit.Refusal(e)
 		}
 	}
 }
 
-// closeIfEnded closes the connection if its certificate or its session is no longer valid, and audits that. The
-// certificate also limits a connection that has no session yet.
-func (c *conn) closeIfEnded(now time.Time) {
-	id, certificate := c.session.Load(), c.certificateExpires.Load()
-	label, e := "expired", audit.Event{Address: c.ip, Request: "Session", Result: audit.Expired}
+// ended returns the metric's label and the audit event if the certificate or the login is no longer valid. The
+// certificate also limits a connection that has no login yet.
+func (s *session) ended(state func() *fsm.State, opened, now time.Time) (label string, e audit.Event) {
+	id, certificate := s.identity.Load(), s.certificateExpires.Load()
+	label, e = "expired", audit.Event{Request: "Session", Result: audit.Expired}
 	switch {
 	case certificate != nil && now.After(*certificate):
 		e.Reason = "the client certificate expired"
 	case id == nil:
-		return
+		return "", e
 	case !id.Expires.IsZero() && now.After(id.Expires):
 		e.Reason = "the session expired without re-authentication"
 	// The state is read after the session, so it is at least as new as the login.
-	case id.Revoked(c.server.node.State().Access()) && int64(now.Sub(c.opened)) > c.sparedUntil.Load():
+	case id.Revoked(state().Access()) && int64(now.Sub(opened)) > s.sparedUntil.Load():
 		label, e.Result, e.Reason = "revoked", audit.Unauthenticated, "the user was deleted, or its password was changed"
 	default:
-		return
+		return "", e
 	}
 	if id != nil {
 		e.Principal = id.Principal
 	}
-	c.abort(label)
-	c.server.audit.Refusal(e)
+	return label, e
 }
 
 // spare keeps a valid session open during a change of users, so that a client that changes its own password still
 // gets the response. Call done after the change. It does nothing for a session that is already revoked.
-func (c *conn) spare() (done func()) {
-	if id := c.session.Load(); id == nil || id.Revoked(c.server.node.State().Access()) {
+func (s *session) spare(state func() *fsm.State, opened time.Time) (done func()) {
+	if id := s.identity.Load(); id == nil || id.Revoked(state().Access()) {
 		return func() {}
 	}
-	c.sparedUntil.Store(math.MaxInt64)
-	return func() { c.sparedUntil.Store(int64(time.Since(c.opened) + sessionCheck)) }
+	s.sparedUntil.Store(math.MaxInt64)
+	return func() { s.sparedUntil.Store(int64(time.Since(opened) + sessionCheck)) }
 }

@@ -62,13 +62,14 @@ func (w *shareFetch) pass() error {
 	ranges := slices.DeleteFunc(slices.Clone(w.request.Ranges), func(r vtop.Range) bool { return !w.serves(r) })
 	w.begin(ranges)
 	c := w.frame.conn
-	limits := queues.Limits{Bytes: max(min(int(w.req.MaxBytes), c.fetchCap, c.fetchLimit(w.frame), maxShareBytes), 0),
+	limits := queues.Limits{
+		Bytes:   max(min(int(w.req.MaxBytes), c.fetches.limit, c.throttle.fetchLimit(w.frame), maxShareBytes), 0),
 		Records: int(w.req.MaxRecords), Strict: w.req.ShareAcquireMode == 1}
 	reserved := min(2*int64(max(limits.Bytes, w.largestBatch(ranges))), w.server.work.spared)
-	if err := w.memory.acquire(c.ctx, reserved, c.reading); err != nil {
+	if err := w.memory.acquire(c.ctx, reserved, c.fetches.reading); err != nil {
 		return err
 	}
-	w.records, w.tier = w.server.pool.get(min(c.fetchSize, maxShareBytes)), tierFetch{}
+	w.records, w.tier = w.server.pool.get(min(c.fetches.size, maxShareBytes)), tierFetch{}
 	pass, inUse := w.request.NewPass(limits, w.records.b, w.read), 0
 	for r := range pass.Visit(ranges) {
 		if err := w.failed[r]; err != nil {
@@ -83,7 +84,7 @@ func (w *shareFetch) pass() error {
 		}
 	}
 	if w.records.b = pass.Batches; inUse > 0 {
-		c.fetchSize = cap(pass.Batches)
+		c.fetches.size = cap(pass.Batches)
 	}
 	w.memory.resize(min(int64(cap(pass.Batches)+inUse), reserved))
 	return nil

@@ -136,7 +136,7 @@ func (c *shareCall) acknowledge(renews bool) (overloaded bool) {
 	}
 	pause := c.request.Acknowledge(c, c.acks)
 	if pause > 0 {
-		c.frame.conn.pause(kmsg.ShareFetch, min(pause, maxShareThrottle))
+		c.frame.conn.pacer.pause(kmsg.ShareFetch, min(pause, maxShareThrottle))
 	}
 	return pause > 0
 }
@@ -149,7 +149,7 @@ func (c *shareCall) find(r vtop.Range) error {
 	}
 	ref := topicRef{id: r.Topic, byID: true}
 	topic, known := ref.in(state)
-	if err := c.frame.conn.readable.authorize(c.frame, state, ref, topic); err != nil {
+	if err := c.frame.conn.fetches.readable.authorize(c.frame, state, ref, topic); err != nil {
 		return err
 	}
 	switch {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -89,7 +90,7 @@ func TestText_AQuotaForTheShownNameApplies(t *testing.T) {
 	c.mustApply(&fsm.AlterClientQuotas{Items: []fsm.QuotaChange{{Entity: ofClient(shown), SetFetch: true, Fetch: 7}}})
 	s := c.nodes[0].server
 	f := &frame{}
-	s.firstPortConn(nullConn{}, "192.0.2.1").identifyClient(f, []byte(latin1))
+	s.firstPortConn(nullConn{}, "192.0.2.1").throttle.identifyClient(f, acl.Anonymous, []byte(latin1))
 	if rate, _ := s.quotaOf(f.quota, quotaFetch); rate != 7 {
 		t.Errorf("the rate is %d, want 7", rate)
 	}

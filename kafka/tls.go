@@ -100,48 +100,49 @@ var errHandshake = errors.New("TLS handshake")
 // tlsHandshakeRecord is the first byte that a TLS client sends. A request that began with it would have 352 MiB.
 const tlsHandshakeRecord = 0x16
 
-// handshake performs the TLS handshake within handshakeTimeout. It does nothing on a plaintext connection.
-func (c *conn) handshake() error {
+// handshake performs the TLS handshake within handshakeTimeout, if the connection uses TLS. It returns the stream of
+// requests.
+func (c *conn) handshake() (in io.Reader, _ error) {
 	cfg := c.port
 	if cfg.TLS == nil {
-		return nil
+		return c.socket.Conn, nil
 	}
 	under := net.Conn(c.socket)
 	if cfg.Logins.AllowPlaintext {
 		if err := c.limitHandshake(c.server.cfg.IdleTimeout); err != nil {
-			return err
+			return nil, err
 		}
 		first := make([]byte, 1)
 		if _, err := io.ReadFull(c.socket, first); err != nil {
-			return err
+			return nil, err
 		}
-		c.in = io.MultiReader(bytes.NewReader(first), c.socket)
+		in = io.MultiReader(bytes.NewReader(first), c.socket)
 		if first[0] != tlsHandshakeRecord {
-			return nil
+			return in, nil
 		}
-		under = peekedConn{c.socket, c.in}
+		under = peekedConn{c.socket, in}
 	}
 	if err := c.limitHandshake(handshakeTimeout); err != nil {
-		return err
+		return nil, err
 	}
 	secure := tls.Server(under, cfg.TLS.listener)
 	if err := secure.HandshakeContext(c.ctx); err != nil {
 		if _, refused := errors.AsType[*tls.CertificateVerificationError](err); refused {
-			c.countLogin(byCertificate, "failed")
+			c.login.count(byCertificate, "failed")
 			c.server.audit.Refusal(audit.Event{Address: c.ip, Request: "TLS handshake", Result: audit.Unauthenticated,
 				Reason: err.Error()})
 		}
-		return fmt.Errorf("%w: %w", errHandshake, err)
+		return nil, fmt.Errorf("%w: %w", errHandshake, err)
 	}
 	secure.SetDeadline(time.Time{})
-	c.nc, c.in, c.login.secure = secure, secure, true
+	c.nc, in, c.login.secure = secure, secure, true
 	if chains := secure.ConnectionState().VerifiedChains; len(chains) > 0 {
-		c.certificateExpires.Store(new(auth.ChainsExpire(chains)))
+		c.session.certificateExpires.Store(new(auth.ChainsExpire(chains)))
 		if c.login.certificate, c.login.unmapped = cfg.Logins.Rules.Identify(chains[0][0]); c.login.unmapped == nil {
 			c.stopWaiting()
 		}
 	}
-	return nil
+	return in, nil
 }
 
 func (c *conn) limitHandshake(d time.Duration) error {
