@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"iter"
 	"maps"
 	"slices"
 
@@ -33,12 +32,22 @@ import (
 //   - Tiered ranges are searched in parallel, because each may wait for the store.
 //   - From v4 the client's leader epoch is checked.
 
-func runListOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
-	named := timesNamed(req)
-	state, unready := c.awaitLeading(maps.Keys(named))
-	confirmed := c.confirm(state, maps.Keys(named))
+// offsetLookup is a ListOffsets request in progress.
+type offsetLookup struct {
+	*call
+	req *kmsg.ListOffsetsRequest
+	// named counts how often the request names each range.
+	named map[namedRange]int
+	// committed hides the records at or above the last stable offset.
+	committed bool
+}
+
+func runListOffsets(call *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
+	c := &offsetLookup{call, req, timesNamed(req), req.IsolationLevel == 1}
+	state, unready := c.awaitLeading(maps.Keys(c.named))
+	confirmed := c.confirm(state)
 	c.reserve(searchMemory(state, req))
-	searched := c.searchTiers(state, req, named)
+	searched := c.searchTiers(state)
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		rt := kmsg.NewListOffsetsResponseTopic()
@@ -48,14 +57,14 @@ func runListOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffset
 			rp := kmsg.NewListOffsetsResponseTopicPartition()
 			rp.Partition = p.Partition
 			switch r, err := c.findRange(state, unready, t.Topic, p.Partition); {
-			case named[namedRange{t.Topic, p.Partition}] > 1:
+			case c.named[namedRange{t.Topic, p.Partition}] > 1:
 				rp.ErrorCode = kerr.InvalidRequest.Code
 			case !hasTimestamp(req.Version, p.Timestamp) && c.authorizeTopic(t.Topic) == nil:
 				rp.ErrorCode = kerr.UnsupportedVersion.Code
 			case err != nil:
 				rp.ErrorCode = c.readCode(err)
 			default:
-				c.listOffset(&rp, r, p, req.IsolationLevel == 1, confirmed[r], searched[r])
+				c.listOffset(&rp, r, p, confirmed[r], searched[r])
 			}
 			rt.Partitions = append(rt.Partitions, rp)
 		}
@@ -79,8 +88,8 @@ func searchMemory(state *fsm.State, req *kmsg.ListOffsetsRequest) (size int) {
 }
 
 // confirm checks, in one call, whether this node still leads each range of the request.
-func (c *call) confirm(state *fsm.State, listed iter.Seq[namedRange]) map[vtop.Range]error {
-	ranges, _ := c.listedRanges(state, listed)
+func (c *offsetLookup) confirm(state *fsm.State) map[vtop.Range]error {
+	ranges, _ := c.listedRanges(state, maps.Keys(c.named))
 	confirmed := make(map[vtop.Range]error, len(ranges))
 	for i, err := range c.node.Confirm(c, ranges) {
 		confirmed[ranges[i]] = err
@@ -131,8 +140,8 @@ func hasTimestamp(version int16, timestamp int64) bool {
 }
 
 // visibleOffset returns the high watermark, or the last stable offset if committed is set.
-func (c *call) visibleOffset(r vtop.Range, epoch vtop.Epoch, committed bool) (vtop.EpochOffset, error) {
-	if node := c.server.transactionalData; node != nil && committed && !isOffsetsRange(r) {
+func (c *offsetLookup) visibleOffset(r vtop.Range, epoch vtop.Epoch) (vtop.EpochOffset, error) {
+	if node := c.server.transactionalData; node != nil && c.committed && !isOffsetsRange(r) {
 		return node.StableOffset(r, epoch)
 	}
 	return c.node.EndOffset(r, epoch)
@@ -146,32 +155,32 @@ type timeSearch struct {
 }
 
 // visibleTime is like Node.OffsetForTime, but finds no record at or above visibleOffset. It may run concurrently.
-func (c *call) visibleTime(r vtop.Range, p *kmsg.ListOffsetsRequestTopicPartition, committed bool) *timeSearch {
+func (c *offsetLookup) visibleTime(r vtop.Range, p *kmsg.ListOffsetsRequestTopicPartition) *timeSearch {
 	epoch := c.frame.conn.trueEpoch(r, p.CurrentLeaderEpoch)
 	at, found, err := c.node.OffsetForTime(r, epoch, p.Timestamp)
-	if !found || !committed || err != nil {
+	if !found || !c.committed || err != nil {
 		return &timeSearch{at, found, err}
 	}
-	end, err := c.visibleOffset(r, epoch, committed)
+	end, err := c.visibleOffset(r, epoch)
 	return &timeSearch{at, at.Offset < end.Offset, err}
 }
 
 // listOffset answers one entry. search is nil unless searchTiers has done that part.
-func (c *call) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Range,
-	p *kmsg.ListOffsetsRequestTopicPartition, committed bool, confirmed error, search *timeSearch) {
+func (c *offsetLookup) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Range,
+	p *kmsg.ListOffsetsRequestTopicPartition, confirmed error, search *timeSearch) {
 	epoch, version := c.frame.conn.trueEpoch(r, p.CurrentLeaderEpoch), c.frame.version // the epoch is -1 before v4
 	var at vtop.EpochOffset
 	var err error
 	switch p.Timestamp {
 	case latestTimestamp:
-		at, err = c.visibleOffset(r, epoch, committed)
+		at, err = c.visibleOffset(r, epoch)
 	case earliestTimestamp:
 		at, err = c.node.StartOffset(r, epoch)
 	case earliestLocalTimestamp, latestTieredTimestamp, pendingUploadTimestamp:
 		at, err = c.tierOffset(r, epoch, p.Timestamp)
 	default:
 		if search == nil {
-			search = c.visibleTime(r, p, committed)
+			search = c.visibleTime(r, p)
 		}
 		if err = search.err; err == nil && search.found {
 			rp.Timestamp, at = search.at.Timestamp, vtop.EpochOffset{Epoch: search.at.Epoch, Offset: search.at.Offset}

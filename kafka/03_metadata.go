@@ -46,25 +46,34 @@ import (
 // errNotCaughtUp closes the connection, so that the client tries another node.
 var errNotCaughtUp = errors.New("cannot serve metadata: this node is still catching up")
 
-func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
+// metadataCall is a Metadata request in progress.
+type metadataCall struct {
+	*call
+	req *kmsg.MetadataRequest
+	all bool // the request is for all topics
+	// createErr holds the errors of automatic topic creation, by topic name.
+	createErr map[string]error
+}
+
+func runMetadata(call *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.MetadataRequest)
-	all := req.Topics == nil || req.Version == 0 && len(req.Topics) == 0
+	c := &metadataCall{call: call, req: req, all: req.Topics == nil || req.Version == 0 && len(req.Topics) == 0}
 	if len(req.Topics) > 0 && errors.Is(c.node.Ready(), errACLsOutdated) { // the list of brokers is still valid
-		return c.metadataRefused(req, kerr.LeaderNotAvailable), nil
+		return c.refused(kerr.LeaderNotAvailable), nil
 	}
 	if err := c.awaitReady(); err != nil {
 		return nil, err
 	}
 	if req.Version < 12 && usesIDOrNullName(req) {
-		return c.metadataRefused(req, kerr.InvalidRequest), nil
+		return c.refused(kerr.InvalidRequest), nil
 	}
 	if lacksTopic(c.node.State(), req) {
 		c.frame.refresh()
 	}
 	if c.server.cfg.AutoCreate && (req.Version < 4 || req.AllowAutoTopicCreation) {
-		c.createMissing(viewOf(c.node), req)
+		c.createMissing(viewOf(c.node))
 	}
-	return c.metadataWithLeaders(req, all), nil
+	return c.withLeaders(), nil
 }
 
 // lacksTopic reports whether a requested topic is not in the state, but may be in a later one.
@@ -77,17 +86,17 @@ func lacksTopic(state *fsm.State, req *kmsg.MetadataRequest) bool {
 }
 
 // metadata builds the response from the present state.
-func (c *call) metadata(req *kmsg.MetadataRequest, all bool) *metadataResponse {
+func (c *metadataCall) metadata() *metadataResponse {
 	v := c.frame.conn.view()
 	v.listsDown = c.frame.conn.keepsListed
-	resp, key := newMetadataResponse(req, v), v.key()
-	resp.operations = c.frame.operations(req.IncludeClusterAuthorizedOperations, acl.Cluster, acl.ClusterName)
+	resp, key := newMetadataResponse(c.req, v), v.key()
+	resp.operations = c.frame.operations(c.req.IncludeClusterAuthorizedOperations, acl.Cluster, acl.ClusterName)
 	add := func(t *fsm.Topic) {
 		resp.topics = append(resp.topics, topicMetadata{name: &t.Name, id: t.ID,
-			ranges:     c.server.encodedRanges(v, key, t, req.Version),
-			operations: c.frame.operations(req.IncludeTopicAuthorizedOperations, acl.Topic, t.Name)})
+			ranges:     c.server.encodedRanges(v, key, t, c.req.Version),
+			operations: c.frame.operations(c.req.IncludeTopicAuthorizedOperations, acl.Topic, t.Name)})
 	}
-	if all {
+	if c.all {
 		for t := range v.topics() {
 			if c.frame.sees(acl.Topic, t.Name) {
 				add(t)
@@ -95,9 +104,9 @@ func (c *call) metadata(req *kmsg.MetadataRequest, all bool) *metadataResponse {
 		}
 		return resp
 	}
-	seen := make(map[topicRef]bool, len(req.Topics))
-	for i := range req.Topics { // skip duplicates: a small request must not cause a huge response
-		ref := requestedTopic(&req.Topics[i])
+	seen := make(map[topicRef]bool, len(c.req.Topics))
+	for i := range c.req.Topics { // skip duplicates: a small request must not cause a huge response
+		ref := requestedTopic(&c.req.Topics[i])
 		t, known := ref.in(v.state)
 		var refused error
 		if known {
@@ -111,11 +120,11 @@ func (c *call) metadata(req *kmsg.MetadataRequest, all bool) *metadataResponse {
 		switch {
 		case seen[ref]:
 		case refused != nil:
-			resp.topics = append(resp.topics, c.metadataError(ref, refused))
+			resp.topics = append(resp.topics, c.failed(ref, refused))
 		case known:
 			add(t)
 		default:
-			resp.topics = append(resp.topics, c.metadataUnknown(req, ref))
+			resp.topics = append(resp.topics, c.unknown(ref))
 		}
 		seen[ref] = true
 	}
@@ -143,54 +152,54 @@ func topicName(t *kmsg.MetadataRequestTopic) string {
 	return *t.Topic
 }
 
-// metadataRefused returns the same error code for every topic of the request.
-func (c *call) metadataRefused(req *kmsg.MetadataRequest, code *kerr.Error) *metadataResponse {
-	resp := newMetadataResponse(req, c.frame.conn.view())
-	for _, t := range req.Topics {
+// refused returns the same error code for every topic of the request.
+func (c *metadataCall) refused(code *kerr.Error) *metadataResponse {
+	resp := newMetadataResponse(c.req, c.frame.conn.view())
+	for _, t := range c.req.Topics {
 		resp.topics = append(resp.topics, topicMetadata{code: code.Code, name: new(topicName(&t)), id: t.TopicID})
 	}
 	return resp
 }
 
-// metadataUnknown builds the response for a topic that does not exist.
-func (c *call) metadataUnknown(req *kmsg.MetadataRequest, ref topicRef) topicMetadata {
+// unknown builds the response for a topic that does not exist.
+func (c *metadataCall) unknown(ref topicRef) topicMetadata {
 	if ref.byID && c.frame.refreshErr != nil {
-		return c.metadataError(ref, c.frame.refreshErr)
+		return c.failed(ref, c.frame.refreshErr)
 	}
 	if ref.byID {
 		return topicMetadata{code: kerr.UnknownTopicID.Code, id: ref.id}
 	}
-	if err := cmp.Or(c.frame.createErr[ref.name], checkTopicName(ref.name), c.frame.refreshErr); err != nil {
-		return c.metadataError(ref, err)
+	if err := cmp.Or(c.createErr[ref.name], checkTopicName(ref.name), c.frame.refreshErr); err != nil {
+		return c.failed(ref, err)
 	}
 	return topicMetadata{code: kerr.UnknownTopicOrPartition.Code, name: &ref.name,
-		operations: c.frame.operations(req.IncludeTopicAuthorizedOperations, acl.Topic, ref.name)}
+		operations: c.frame.operations(c.req.IncludeTopicAuthorizedOperations, acl.Topic, ref.name)}
 }
 
-// metadataError builds the response for a topic that is refused. It has only the name or id that the client sent.
-func (c *call) metadataError(ref topicRef, err error) topicMetadata {
+// failed builds the response for a topic that is refused. It has only the name or id that the client sent.
+func (c *metadataCall) failed(ref topicRef, err error) topicMetadata {
 	if ref.byID {
-		return topicMetadata{code: c.metadataCode(err), id: ref.id}
+		return topicMetadata{code: metadataCode(c.server, err), id: ref.id}
 	}
-	return topicMetadata{code: c.metadataCode(err), name: &ref.name}
+	return topicMetadata{code: metadataCode(c.server, err), name: &ref.name}
 }
 
 // metadataCode returns the code for a topic. A temporary error gets LEADER_NOT_AVAILABLE, which clients retry.
-func (c *call) metadataCode(err error) int16 {
+func metadataCode(s *Server, err error) int16 {
 	if errors.Is(err, vtop.ErrTimeout) || errors.Is(err, vtop.ErrNotReady) || errors.Is(err, context.DeadlineExceeded) {
 		return kerr.LeaderNotAvailable.Code
 	}
-	return c.server.code(classAdmin, err)
+	return s.code(classAdmin, err)
 }
 
-// metadataWithLeaders builds the response again until no new leader is expected, or Config.LeaderWait has passed. For
+// withLeaders builds the response again until no new leader is expected, or Config.LeaderWait has passed. For
 // a leader that is falling silent, that time begins with its verdict.
-func (c *call) metadataWithLeaders(req *kmsg.MetadataRequest, all bool) *metadataResponse {
+func (c *metadataCall) withLeaders() *metadataResponse {
 	deadline := c.frame.at.Add(c.server.cfg.LeaderWait)
 	var watch watcher
 	defer watch.stop()
 	for {
-		resp := c.metadata(req, all)
+		resp := c.metadata()
 		doubtful := c.awaitsVerdict(resp)
 		if doubtful {
 			deadline = time.Now().Add(c.server.cfg.LeaderWait)
@@ -198,7 +207,7 @@ func (c *call) metadataWithLeaders(req *kmsg.MetadataRequest, all bool) *metadat
 		if !time.Now().Before(deadline) || c.server.isDraining() {
 			return resp
 		}
-		waiting := c.leaderless(resp, all)
+		waiting := c.leaderless(resp)
 		if len(waiting) == 0 && !doubtful && !c.server.pings.anyFails(c.server.ctx, c.node, resp.leaders()) {
 			return resp
 		}
@@ -214,11 +223,11 @@ func (c *call) metadataWithLeaders(req *kmsg.MetadataRequest, all bool) *metadat
 
 // leaderless lists the ranges of a response that have been without a leader for only a short time. For a request for
 // all topics, it lists only those with a dead holder: every new topic would otherwise delay unrelated clients.
-func (c *call) leaderless(resp *metadataResponse, all bool) (out []vtop.Range) {
+func (c *metadataCall) leaderless(resp *metadataResponse) (out []vtop.Range) {
 	now := time.Now()
 	for _, t := range resp.topics {
 		for _, r := range t.ranges.leaderless {
-			if (!all || r.Lease.Holder != "") && c.server.leaders.fresh(r, now) {
+			if (!c.all || r.Lease.Holder != "") && c.server.leaders.fresh(r, now) {
 				out = append(out, r.ID)
 			}
 		}
@@ -253,13 +262,13 @@ func (s *Server) awaitReady(ctx context.Context, deadline time.Time) error {
 // maxAutoCreate bounds the topics that one Metadata request creates.
 const maxAutoCreate = 64
 
-// createMissing creates the requested topics that do not exist. It stores any errors in the frame, for the response.
-func (c *call) createMissing(v *view, req *kmsg.MetadataRequest) {
+// createMissing creates the requested topics that do not exist. It stores any errors for the response.
+func (c *metadataCall) createMissing(v *view) {
 	ctx, cancel := c.within(0)
 	defer cancel()
 	created := 0
-	for i := range req.Topics {
-		ref := requestedTopic(&req.Topics[i])
+	for i := range c.req.Topics {
+		ref := requestedTopic(&c.req.Topics[i])
 		name := ref.name
 		if _, ok := ref.in(v.state); ok || ref.byID || created == maxAutoCreate {
 			continue
@@ -271,16 +280,16 @@ func (c *call) createMissing(v *view, req *kmsg.MetadataRequest) {
 			continue // the client asks again, as for any unknown topic
 		}
 		if err := c.autoCreate(ctx, v, name); err != nil {
-			if c.frame.createErr == nil {
-				c.frame.createErr = map[string]error{}
+			if c.createErr == nil {
+				c.createErr = map[string]error{}
 			}
-			c.frame.createErr[name] = err
+			c.createErr[name] = err
 		}
 	}
 }
 
 // autoCreate creates one topic with the default settings. The client needs the same permission as for CreateTopics.
-func (c *call) autoCreate(ctx context.Context, v *view, name string) error {
+func (c *metadataCall) autoCreate(ctx context.Context, v *view, name string) error {
 	if err := c.frame.authorizeAs(permissions[kmsg.CreateTopics], acl.Topic, name); err != nil {
 		return err
 	}

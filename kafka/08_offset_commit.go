@@ -60,7 +60,7 @@ func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCo
 	var err error
 	if refused == nil && len(commit.Offsets) > 0 {
 		errs, err = groups.Commit(c, commit)
-		c.auditCommit(state, commit, errs, err)
+		c.frame.conn.groups.auditCommit(c.frame, state, commit, errs, err)
 	}
 	if req.Version >= 9 && errors.Is(err, group.ErrGroupNotFound) {
 		err = refuse(kerr.GroupIDNotFound, err.Error())

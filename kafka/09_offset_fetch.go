@@ -30,12 +30,12 @@ import (
 //   - vtop returns NOT_COORDINATOR where Kafka returns COORDINATOR_NOT_AVAILABLE. Every client then looks up the
 //     coordinator again, whereas the Java client treats the other code as fatal here.
 
-func runOffsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse) {
-	read := c.readOffsets()
+func runOffsetFetch(call *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse) {
+	c := newOffsetReader(call)
 	if req.Version >= 8 {
 		groups := distinctGroups(req.Groups)
 		for i := range groups {
-			resp.Groups = append(resp.Groups, c.fetchOffsets(read, &groups[i], groups[i].Topics == nil, req.RequireStable))
+			resp.Groups = append(resp.Groups, c.fetchOffsets(&groups[i], groups[i].Topics == nil, req.RequireStable))
 		}
 		c.reserveOffsets(resp.Groups...)
 		return
@@ -47,7 +47,7 @@ func runOffsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetc
 		rt.Topic, rt.Partitions = t.Topic, t.Partitions
 		one.Topics = append(one.Topics, rt)
 	}
-	found := c.fetchOffsets(read, &one, req.Topics == nil && req.Version >= 2, req.RequireStable)
+	found := c.fetchOffsets(&one, req.Topics == nil && req.Version >= 2, req.RequireStable)
 	c.reserveOffsets(found)
 	resp.ErrorCode = found.ErrorCode
 	for _, t := range found.Topics {
@@ -79,7 +79,7 @@ func distinctTopics(topics []kmsg.OffsetFetchRequestGroupTopic) []kmsg.OffsetFet
 }
 
 // reserveOffsets reserves the memory for encoding. Until then, the response shares the metadata with the state.
-func (c *call) reserveOffsets(groups ...kmsg.OffsetFetchResponseGroup) {
+func (c *offsetReader) reserveOffsets(groups ...kmsg.OffsetFetchResponseGroup) {
 	const fields = 20 // of a partition, without its metadata
 	size := 0
 	for i := range groups {
@@ -93,11 +93,10 @@ func (c *call) reserveOffsets(groups ...kmsg.OffsetFetchResponseGroup) {
 }
 
 // fetchOffsets returns the offsets of one group: either all of them or the requested ones.
-func (c *call) fetchOffsets(read offsetReader, g *kmsg.OffsetFetchRequestGroup,
-	all, stable bool) kmsg.OffsetFetchResponseGroup {
+func (c *offsetReader) fetchOffsets(g *kmsg.OffsetFetchRequestGroup, all, stable bool) kmsg.OffsetFetchResponseGroup {
 	rg := kmsg.NewOffsetFetchResponseGroup()
 	rg.Group = g.Group
-	state, err := read(g)
+	state, err := c.read(g)
 	if errors.Is(err, group.ErrNotAvailable) {
 		err = refuse(kerr.NotCoordinator, err.Error())
 	}
@@ -119,7 +118,7 @@ func (c *call) fetchOffsets(read offsetReader, g *kmsg.OffsetFetchRequestGroup,
 var errUnstable = refuse(kerr.UnstableOffsetCommit, "an open transaction has an offset for this range")
 
 // hideUnstable replaces the offsets that an open transaction may still change with an error.
-func (c *call) hideUnstable(state *fsm.State, g *kmsg.OffsetFetchResponseGroup) {
+func (c *offsetReader) hideUnstable(state *fsm.State, g *kmsg.OffsetFetchResponseGroup) {
 	for _, rt := range g.Topics {
 		t, ok := state.ReadableTopicByName(rt.Topic)
 		for i, p := range rt.Partitions {
@@ -132,7 +131,7 @@ func (c *call) hideUnstable(state *fsm.State, g *kmsg.OffsetFetchResponseGroup) 
 }
 
 // namedOffsets returns the offsets that a request lists. groupCode is the error of the group, or 0.
-func (c *call) namedOffsets(state *fsm.State, g *kmsg.OffsetFetchRequestGroup,
+func (c *offsetReader) namedOffsets(state *fsm.State, g *kmsg.OffsetFetchRequestGroup,
 	groupCode int16) (out []kmsg.OffsetFetchResponseGroupTopic) {
 	for _, t := range distinctTopics(g.Topics) {
 		rt := kmsg.NewOffsetFetchResponseGroupTopic()
@@ -155,7 +154,7 @@ func (c *call) namedOffsets(state *fsm.State, g *kmsg.OffsetFetchRequestGroup,
 }
 
 // authorizedName returns the name of a topic, and an error if the client may not use it or its id is unknown.
-func (c *call) authorizedName(state *fsm.State, ref topicRef) (string, error) {
+func (c *offsetReader) authorizedName(state *fsm.State, ref topicRef) (string, error) {
 	name, known := ref.nameIn(state)
 	if !known {
 		return "", ref.unknown()
@@ -163,26 +162,35 @@ func (c *call) authorizedName(state *fsm.State, ref topicRef) (string, error) {
 	return name, c.authorizeTopic(name)
 }
 
-// offsetReader returns a state with the up-to-date offsets of a group.
-type offsetReader func(*kmsg.OffsetFetchRequestGroup) (*fsm.State, error)
+// offsetReader reads the committed offsets for one request.
+type offsetReader struct {
+	*call
+	groups  *group.Coordinator
+	reading *group.Reading
+	unready error // if set, groups and reading are nil
+}
 
-// readOffsets returns the offsetReader for one request.
-func (c *call) readOffsets() offsetReader {
-	groups, err := c.node.Groups()
-	if err != nil {
-		return func(*kmsg.OffsetFetchRequestGroup) (*fsm.State, error) { return nil, err }
+func newOffsetReader(c *call) *offsetReader {
+	r := &offsetReader{call: c}
+	if r.groups, r.unready = c.node.Groups(); r.unready == nil {
+		r.reading = r.groups.Read()
 	}
-	reading := groups.Read()
-	return func(g *kmsg.OffsetFetchRequestGroup) (*fsm.State, error) {
-		if err := c.frame.authorize(acl.Group, g.Group); err != nil {
-			return nil, err
-		}
-		state, err := reading.Offsets(c, g.Group, g.MemberID, g.MemberEpoch)
-		if err == nil {
-			err = c.checkMoved(groups, state, g)
-		}
-		return state, err
+	return r
+}
+
+// read returns a state with the up-to-date offsets of a group.
+func (c *offsetReader) read(g *kmsg.OffsetFetchRequestGroup) (*fsm.State, error) {
+	if c.unready != nil {
+		return nil, c.unready
 	}
+	if err := c.frame.authorize(acl.Group, g.Group); err != nil {
+		return nil, err
+	}
+	state, err := c.reading.Offsets(c.call, g.Group, g.MemberID, g.MemberEpoch)
+	if err == nil {
+		err = c.checkMoved(state, g)
+	}
+	return state, err
 }
 
 // offsetAt returns the committed offset of a range, or -1. state may be nil.

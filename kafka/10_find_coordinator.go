@@ -26,28 +26,32 @@ const (
 	coordinatorOfTxn   = 1
 )
 
+// coordinatorSearch is a FindCoordinator request in progress. All its keys share the time of ctx.
+type coordinatorSearch struct {
+	*call
+	ctx  context.Context
+	kind int8
+}
+
 func runFindCoordinator(c *call, req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse) {
 	ctx, cancel := context.WithTimeout(c, c.server.cfg.LeaderWait)
 	defer cancel()
+	search := coordinatorSearch{c, ctx, req.CoordinatorType}
 	if req.Version < 4 {
-		found := c.findCoordinator(ctx, req.CoordinatorType, req.CoordinatorKey)
+		found := search.find(req.CoordinatorKey)
 		resp.NodeID, resp.Host, resp.Port = found.NodeID, found.Host, found.Port
 		resp.ErrorCode, resp.ErrorMessage = found.ErrorCode, found.ErrorMessage
 		return
 	}
-	asked := map[string]bool{}
-	for _, key := range req.CoordinatorKeys {
-		if !asked[key] {
-			asked[key] = true
-			resp.Coordinators = append(resp.Coordinators, c.findCoordinator(ctx, req.CoordinatorType, key))
-		}
+	for _, key := range distinct(req.CoordinatorKeys) {
+		resp.Coordinators = append(resp.Coordinators, search.find(key))
 	}
 }
 
-func (c *call) findCoordinator(ctx context.Context, kind int8, key string) kmsg.FindCoordinatorResponseCoordinator {
+func (c coordinatorSearch) find(key string) kmsg.FindCoordinatorResponseCoordinator {
 	rc := kmsg.NewFindCoordinatorResponseCoordinator()
 	rc.Key, rc.NodeID, rc.Port = key, -1, -1
-	at, err := c.coordinator(ctx, kind, key)
+	at, err := c.coordinator(key)
 	rc.ErrorCode, rc.ErrorMessage = c.groupCode(err), text(err)
 	if err == nil {
 		rc.NodeID, rc.Host, rc.Port = at.id, at.host, at.port
@@ -55,17 +59,17 @@ func (c *call) findCoordinator(ctx context.Context, kind int8, key string) kmsg.
 	return rc
 }
 
-func (c *call) coordinator(ctx context.Context, kind int8, key string) (broker, error) {
+func (c coordinatorSearch) coordinator(key string) (broker, error) {
 	var name vtop.NodeName
 	var err error
-	switch kind {
+	switch c.kind {
 	case coordinatorOfGroup:
-		name, err = c.groupHolder(ctx, key)
+		name, err = c.groupHolder(key)
 	case coordinatorOfTxn:
-		name, err = c.transactionHolder(ctx, key)
+		name, err = c.transactionHolder(key)
 	default:
 		err = refusef(kerr.InvalidRequest,
-			"coordinator type %d is not supported: only consumer groups (0) and transactions (1) are", kind)
+			"coordinator type %d is not supported: only consumer groups (0) and transactions (1) are", c.kind)
 	}
 	if errors.Is(err, vtop.ErrNotReady) {
 		return broker{}, refuse(kerr.CoordinatorNotAvailable, err.Error())
@@ -81,25 +85,25 @@ func (c *call) coordinator(ctx context.Context, kind int8, key string) (broker, 
 	return broker{}, refusef(kerr.CoordinatorNotAvailable, "coordinator %q has no address for clients", name)
 }
 
-func (c *call) groupHolder(ctx context.Context, id string) (vtop.NodeName, error) {
+func (c coordinatorSearch) groupHolder(id string) (vtop.NodeName, error) {
 	groups, err := c.coordinatorFor(id)
 	if err != nil {
 		return "", err
 	}
-	name, err := groups.Holder(ctx, id)
+	name, err := groups.Holder(c.ctx, id)
 	if err == nil {
-		groups.ShowOffsetsTopic(ctx)
+		groups.ShowOffsetsTopic(c.ctx)
 	}
 	return name, err
 }
 
-func (c *call) transactionHolder(ctx context.Context, id string) (vtop.NodeName, error) {
+func (c coordinatorSearch) transactionHolder(id string) (vtop.NodeName, error) {
 	if err := c.frame.authorize(acl.TransactionalID, id); err != nil {
 		return "", err
 	}
 	coordinator, err := c.transactions()
 	if err != nil {
-		return "", c.firstContact(id, err)
+		return "", firstContact(c.server.log, id, err)
 	}
-	return coordinator.Holder(ctx, id)
+	return coordinator.Holder(c.ctx, id)
 }

@@ -36,7 +36,7 @@ func runJoinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupRespo
 func (c *call) joinGroup(req *kmsg.JoinGroupRequest) group.Joined {
 	groups, err := c.coordinatorFor(req.Group)
 	if err == nil {
-		err = c.checkStreams(groups, req)
+		err = checkStreams(c.node.State(), groups, req)
 	}
 	if err != nil {
 		return group.Joined{Err: err, Generation: -1, MemberID: req.MemberID}

@@ -24,7 +24,7 @@ func runLeaveGroup(c *call, req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupRe
 	groups, err := c.coordinatorFor(req.Group)
 	if err == nil {
 		errs, err = groups.Leave(c, req.Group, leavers)
-		c.auditLeave(req.Group, leavers, errs, err)
+		c.frame.conn.groups.auditLeave(c.frame, req.Group, leavers, errs, err)
 	}
 	switch {
 	case err != nil:

@@ -40,7 +40,7 @@ func runApiVersions(c *call, req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersion
 	}
 	fillApiVersions(resp, c.server.apis)
 	if req.Version >= 3 {
-		c.fillFeatures(resp)
+		fillFeatures(c.node.State(), resp)
 	}
 }
 
@@ -88,8 +88,7 @@ func supportedFeatures(state *fsm.State) []feature {
 	return out
 }
 
-func (c *call) fillFeatures(resp *kmsg.ApiVersionsResponse) {
-	state := c.node.State()
+func fillFeatures(state *fsm.State, resp *kmsg.ApiVersionsResponse) {
 	resp.FinalizedFeaturesEpoch = int64(state.Index())
 	for _, f := range supportedFeatures(state) {
 		supported := kmsg.NewApiVersionsResponseSupportedFeature()

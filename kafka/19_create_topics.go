@@ -32,7 +32,7 @@ func runCreateTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTo
 	ctx, cancel := c.within(req.TimeoutMillis)
 	defer cancel()
 	c.reserve(len(req.Topics) * settingsCost)
-	named := map[string]int{}
+	creation, named := topicCreation{c, ctx, req.ValidateOnly}, map[string]int{}
 	for i := range req.Topics {
 		named[req.Topics[i].Topic]++
 	}
@@ -49,7 +49,7 @@ func runCreateTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTo
 		} else if i >= maxDescribed {
 			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(errTooManyDescribed)
 		} else {
-			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(c.createAudited(ctx, t, req.ValidateOnly, &rt))
+			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(creation.audited(t, &rt))
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
@@ -57,14 +57,20 @@ func runCreateTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTo
 
 var errTopicTwice = refuse(kerr.InvalidRequest, "the request names this topic more than once")
 
-// createAudited reports the topic after createTopic has filled in the defaults.
-func (c *call) createAudited(ctx context.Context, t *kmsg.CreateTopicsRequestTopic, validateOnly bool,
-	rt *kmsg.CreateTopicsResponseTopic) error {
+// topicCreation creates the topics of one request, within the time of ctx.
+type topicCreation struct {
+	*call
+	ctx          context.Context
+	validateOnly bool
+}
+
+// audited reports the topic after create has filled in the defaults.
+func (c topicCreation) audited(t *kmsg.CreateTopicsRequestTopic, rt *kmsg.CreateTopicsResponseTopic) error {
 	if err := c.frame.authorize(acl.Topic, t.Topic); err != nil {
 		return err
 	}
-	err := c.createTopic(ctx, t, validateOnly, rt)
-	if validateOnly {
+	err := c.create(t, rt)
+	if c.validateOnly {
 		return err
 	}
 	detail := fmt.Sprintf("%d ranges, %d replicas", t.NumPartitions, t.ReplicationFactor)
@@ -82,10 +88,9 @@ func (c *call) createAudited(ctx context.Context, t *kmsg.CreateTopicsRequestTop
 	return err
 }
 
-// createTopic creates one topic of the request, and describes it in rt.
-func (c *call) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic, validateOnly bool,
-	rt *kmsg.CreateTopicsResponseTopic) error {
-	placed, err := c.completeTopic(t)
+// create creates one topic of the request, and describes it in rt.
+func (c topicCreation) create(t *kmsg.CreateTopicsRequestTopic, rt *kmsg.CreateTopicsResponseTopic) error {
+	placed, err := completeTopic(c.server, t)
 	if err != nil {
 		return err
 	}
@@ -102,11 +107,11 @@ func (c *call) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic
 	}
 	var id vtop.TopicID
 	switch {
-	case validateOnly: // nothing is created, and the id stays zero
+	case c.validateOnly: // nothing is created, and the id stays zero
 	case placed != nil:
-		id, err = c.node.CreatePlacedTopic(ctx, t.Topic, placed, t.ReplicationFactor, config)
+		id, err = c.node.CreatePlacedTopic(c.ctx, t.Topic, placed, t.ReplicationFactor, config)
 	default:
-		id, err = c.node.CreateTopic(ctx, t.Topic, t.NumPartitions, t.ReplicationFactor, config)
+		id, err = c.node.CreateTopic(c.ctx, t.Topic, t.NumPartitions, t.ReplicationFactor, config)
 	}
 	if err != nil {
 		return err
@@ -123,11 +128,11 @@ func (c *call) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic
 
 // completeTopic validates the name and the size of a new topic, and replaces the numbers in t that are -1. It returns
 // the nodes of each range if the request assigns them.
-func (c *call) completeTopic(t *kmsg.CreateTopicsRequestTopic) (placed [][]vtop.NodeName, err error) {
-	if err := cmp.Or(c.node.Ready(), checkTopicName(t.Topic)); err != nil {
+func completeTopic(s *Server, t *kmsg.CreateTopicsRequestTopic) (placed [][]vtop.NodeName, err error) {
+	if err := cmp.Or(s.node.Ready(), checkTopicName(t.Topic)); err != nil {
 		return nil, err
 	}
-	v := viewOf(c.node)
+	v := viewOf(s.node)
 	if _, ok := v.state.ReadableTopicByName(t.Topic); ok {
 		return nil, refusef(kerr.TopicAlreadyExists, "topic %q already exists", t.Topic)
 	}
@@ -141,14 +146,14 @@ func (c *call) completeTopic(t *kmsg.CreateTopicsRequestTopic) (placed [][]vtop.
 		t.NumPartitions, t.ReplicationFactor = int32(len(placed)), int16(len(placed[0]))
 	}
 	if t.NumPartitions == -1 {
-		t.NumPartitions = c.server.cfg.DefaultRanges
+		t.NumPartitions = s.cfg.DefaultRanges
 	}
 	if t.NumPartitions < 1 || t.NumPartitions > fsm.MaxRangesPerTopic {
 		return nil, refusef(kerr.InvalidPartitions, "%d partitions: must be 1 to %d, or -1 for the default",
 			t.NumPartitions, fsm.MaxRangesPerTopic)
 	}
 	if t.ReplicationFactor == -1 {
-		t.ReplicationFactor = c.server.defaultReplicas(v)
+		t.ReplicationFactor = s.defaultReplicas(v)
 	}
 	return placed, checkReplicas(v, t.ReplicationFactor)
 }

@@ -28,7 +28,7 @@ func runDeleteTopics(c *call, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTo
 	for i := range req.TopicNames { // until v5
 		req.Topics = append(req.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &req.TopicNames[i]})
 	}
-	named := c.namedForDeletion(req)
+	named := namedForDeletion(c.node, req)
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		rt := kmsg.NewDeleteTopicsResponseTopic()
@@ -54,11 +54,11 @@ func refToDelete(t *kmsg.DeleteTopicsRequestTopic) (topicRef, error) {
 }
 
 // namedForDeletion counts how often the request lists each topic, by name or by id.
-func (c *call) namedForDeletion(req *kmsg.DeleteTopicsRequest) map[vtop.TopicID]int {
+func namedForDeletion(node Node, req *kmsg.DeleteTopicsRequest) map[vtop.TopicID]int {
 	named := make(map[vtop.TopicID]int, len(req.Topics))
 	for i := range req.Topics {
 		if ref, err := refToDelete(&req.Topics[i]); err == nil {
-			if t, ok := ref.in(c.node.State()); ok {
+			if t, ok := ref.in(node.State()); ok {
 				named[t.ID]++
 			}
 		}

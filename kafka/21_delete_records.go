@@ -52,7 +52,7 @@ func (c *call) deleteRecords(ctx context.Context, name string, index int32, befo
 	if name == fsm.OffsetsTopic.Name {
 		return -1, errInternalTopic
 	}
-	if err := c.checkDeletable(state, r); err != nil {
+	if err := checkDeletable(c.node, state, r); err != nil {
 		return -1, err
 	}
 	if before < -1 {
@@ -65,7 +65,7 @@ func (c *call) deleteRecords(ctx context.Context, name string, index int32, befo
 
 // checkDeletable refuses a range whose topic is imported or only compacted. As in Kafka, only the leader reports the
 // latter.
-func (c *call) checkDeletable(state *fsm.State, r vtop.Range) error {
+func checkDeletable(node Node, state *fsm.State, r vtop.Range) error {
 	topic, _ := state.ReadableTopic(r.Topic)
 	if err := imports.CheckOpen(topic, "delete records of"); err != nil {
 		return err
@@ -73,7 +73,7 @@ func (c *call) checkDeletable(state *fsm.State, r vtop.Range) error {
 	if cfg := topicconfig.Parse(topic.Settings()); !cfg.Compact || cfg.Delete {
 		return nil
 	}
-	if _, err := c.node.StartOffset(r, vtop.AnyEpoch); err != nil {
+	if _, err := node.StartOffset(r, vtop.AnyEpoch); err != nil {
 		return err
 	}
 	return refusef(kerr.PolicyViolation, "cannot delete records of topic %q: its cleanup.policy is compact; "+

@@ -64,7 +64,7 @@ func (c *call) initTransactional(id string, req *kmsg.InitProducerIDRequest) (no
 	}
 	coordinator, err := c.coordinatorOfProducer(id)
 	if err != nil {
-		return none, c.firstContact(id, err)
+		return none, firstContact(c.server.log, id, err)
 	}
 	had := fsm.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
 	timeout := time.Duration(req.TransactionTimeoutMillis) * time.Millisecond

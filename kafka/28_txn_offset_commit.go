@@ -60,7 +60,7 @@ func runTxnOffsetCommit(c *call, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.Tx
 	}
 	dropForeignEpochs(state, commit)
 	errs, err := c.commitIn(writerOf(req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Version >= 5), commit)
-	c.auditCommit(state, commit, errs, err)
+	c.frame.conn.groups.auditCommit(c.frame, state, commit, errs, err)
 	if req.Version >= 6 && errors.Is(err, group.ErrGroupNotFound) {
 		err = refuse(kerr.GroupIDNotFound, err.Error())
 	}

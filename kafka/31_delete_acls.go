@@ -30,7 +30,7 @@ func runDeleteACLs(c *call, req *kmsg.DeleteACLsRequest, resp *kmsg.DeleteACLsRe
 	matches, errs := make([][]acl.Entry, len(req.Filters)), make([]error, len(req.Filters))
 	for i := range req.Filters {
 		if errs[i] = refused; refused == nil {
-			matches[i], errs[i] = c.matchACLs(ctx, &req.Filters[i], fsm.MaxItems-len(change.Remove))
+			matches[i], errs[i] = matchACLs(ctx, c.node, &req.Filters[i], fsm.MaxItems-len(change.Remove))
 			change.Remove = append(change.Remove, matches[i]...)
 		}
 	}
@@ -45,7 +45,7 @@ func runDeleteACLs(c *call, req *kmsg.DeleteACLsRequest, resp *kmsg.DeleteACLsRe
 }
 
 // matchACLs returns the ACLs that one filter selects, or an error if there are more than limit.
-func (c *call) matchACLs(ctx context.Context, q *kmsg.DeleteACLsRequestFilter, limit int) ([]acl.Entry, error) {
+func matchACLs(ctx context.Context, node Node, q *kmsg.DeleteACLsRequestFilter, limit int) ([]acl.Entry, error) {
 	filter := acl.Filter{
 		Type: acl.ResourceType(q.ResourceType), Pattern: acl.Pattern(q.ResourcePatternType), Name: q.ResourceName,
 		Principal: q.Principal, Host: q.Host, Operation: acl.Operation(q.Operation),
@@ -54,7 +54,7 @@ func (c *call) matchACLs(ctx context.Context, q *kmsg.DeleteACLsRequestFilter, l
 	if err := cmp.Or(filter.Check(), ctx.Err()); err != nil {
 		return nil, err
 	}
-	found := c.node.State().Access().ACLs().Matching(filter)
+	found := node.State().Access().ACLs().Matching(filter)
 	if len(found) > limit {
 		return nil, refusef(kerr.PolicyViolation, "the filter matches %d ACLs, but one request removes at most %d: "+
 			"use narrower filters", len(found), fsm.MaxItems)

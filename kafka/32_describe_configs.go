@@ -76,15 +76,15 @@ func (c *call) describeResource(q *kmsg.DescribeConfigsRequestResource) ([]kmsg.
 		if !ok {
 			return nil, fmt.Errorf("%w: %q", vtop.ErrUnknownRange, q.ResourceName)
 		}
-		return c.disguiseOwnSettings(t.ID, viewOf(c.node).topicConfigs(t)), nil
+		return c.server.declared.disguiseOwnSettings(c.frame.client, t.ID, viewOf(c.node).topicConfigs(t)), nil
 	case kmsg.ConfigResourceTypeGroupConfig:
-		return c.groupConfigs(q.ResourceName)
+		return groupConfigs(c.node, q.ResourceName)
 	case kmsg.ConfigResourceTypeBroker:
-		if err := c.checkBroker(q.ResourceName); err != nil {
+		if err := checkBroker(c.node, q.ResourceName); err != nil {
 			return nil, err
 		}
-		if n, ok := c.brokerNamed(q.ResourceName); ok {
-			return c.brokerConfigs(n), nil
+		if n, ok := brokerNamed(c.node.State(), q.ResourceName); ok {
+			return brokerConfigs(c.server, n), nil
 		}
 		return defaultConfigs(c.node.State()), nil
 	}
@@ -104,42 +104,42 @@ func aclResource(kind kmsg.ConfigResourceType, name string) (acl.ResourceType, s
 }
 
 // checkBroker returns an error if the broker does not exist. The empty name means all brokers.
-func (c *call) checkBroker(name string) error {
-	if err := c.node.Ready(); err != nil || name == "" {
+func checkBroker(node Node, name string) error {
+	if err := node.Ready(); err != nil || name == "" {
 		return err
 	}
-	if _, ok := c.brokerNamed(name); ok {
+	if _, ok := brokerNamed(node.State(), name); ok {
 		return nil
 	}
 	return refusef(kerr.InvalidRequest, "broker %.40q not found", name)
 }
 
-func (c *call) brokerNamed(name string) (*fsm.Node, bool) {
+func brokerNamed(state *fsm.State, name string) (*fsm.Node, bool) {
 	id, err := strconv.ParseInt(name, 10, 32)
 	if err != nil || name != brokerName(int32(id)) {
 		return nil, false
 	}
-	return c.node.State().NodeByBroker(vtop.BrokerID(id))
+	return state.NodeByBroker(vtop.BrokerID(id))
 }
 
 // brokerName returns the config resource name of a broker.
 func brokerName(id int32) string { return strconv.FormatInt(int64(id), 10) }
 
-func (c *call) groupConfigs(id string) (out []kmsg.DescribeConfigsResponseResourceConfig, err error) {
+func groupConfigs(node Node, id string) (out []kmsg.DescribeConfigsResponseResourceConfig, err error) {
 	if id == "" {
 		return nil, refuse(kerr.InvalidRequest, "the group id is empty")
 	}
-	groups, err := c.node.Groups()
+	groups, err := node.Groups()
 	if err != nil {
 		return nil, err
 	}
-	set := c.node.State().GroupConfig(id)
+	set := node.State().GroupConfig(id)
 	var all []share.Setting
 	for _, s := range groups.Settings() {
 		all = append(all, share.Setting{Name: s.Name, Default: strconv.FormatInt(s.Default.Milliseconds(), 10), Doc: s.Doc})
 	}
 	for _, s := range share.All() {
-		if levels.Enabled(share.FeatureOf(s.Name), c.node.State().Cluster().Level) {
+		if levels.Enabled(share.FeatureOf(s.Name), node.State().Cluster().Level) {
 			all = append(all, s)
 		}
 	}

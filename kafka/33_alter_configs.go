@@ -17,7 +17,7 @@ func runAlterConfigs(c *call, req *kmsg.AlterConfigsRequest, resp *kmsg.AlterCon
 			change.ops = append(change.ops, configOp{Name: kv.Name, Op: kmsg.IncrementalAlterConfigOpSet, Value: kv.Value})
 		}
 		rr := kmsg.AlterConfigsResponseResource{ResourceType: q.ResourceType, ResourceName: q.ResourceName}
-		rr.ErrorCode, rr.ErrorMessage = c.adminAnswer(c.changeConfigs(ctx, change, req.ValidateOnly))
+		rr.ErrorCode, rr.ErrorMessage = c.adminAnswer(configEditor{c, ctx, req.ValidateOnly}.changeConfigs(change))
 		resp.Resources = append(resp.Resources, rr)
 	}
 }

@@ -28,7 +28,7 @@ func runAlterReplicaLogDirs(c *call, req *kmsg.AlterReplicaLogDirsRequest, resp 
 			for _, index := range dir.Topics[j].Partitions {
 				rp := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
 				rp.Partition = index
-				rp.ErrorCode, _ = c.adminAnswer(cmp.Or(refused, c.checkReplicaDir(rt.Topic, index, dir.Dir, path)))
+				rp.ErrorCode, _ = c.adminAnswer(cmp.Or(refused, checkReplicaDir(c.node, rt.Topic, index, dir.Dir, path)))
 				rt.Partitions = append(rt.Partitions, rp)
 			}
 			resp.Topics = append(resp.Topics, rt)
@@ -37,15 +37,15 @@ func runAlterReplicaLogDirs(c *call, req *kmsg.AlterReplicaLogDirsRequest, resp 
 }
 
 // checkReplicaDir returns an error unless the replica is already in the requested directory.
-func (c *call) checkReplicaDir(topic string, index int32, dir, path string) error {
-	rg, err := rangeNamed(c.node.State(), topic, index)
+func checkReplicaDir(node Node, topic string, index int32, dir, path string) error {
+	rg, err := rangeNamed(node.State(), topic, index)
 	switch {
 	case dir != path:
 		return refusef(kerr.LogDirNotFound, "directory %.260q not found: this node only has %s", dir, path)
 	case err != nil:
 		return err
 	}
-	if _, here := rg.On(c.node.Self()); !here {
+	if _, here := rg.On(node.Self()); !here {
 		return refusef(kerr.ReplicaNotAvailable, "this node has no replica of %s/%d yet", topic, index)
 	}
 	return nil

@@ -26,13 +26,13 @@ func runCreatePartitions(c *call, req *kmsg.CreatePartitionsRequest, resp *kmsg.
 		rt := kmsg.NewCreatePartitionsResponseTopic()
 		rt.Topic = t.Topic
 		rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(c.frame.change(acl.Topic, t.Topic, fmt.Sprint(t.Count, " ranges"),
-			req.ValidateOnly, func() error { return c.createPartitions(ctx, t, req.ValidateOnly) }))
+			req.ValidateOnly, func() error { return createPartitions(ctx, c.server, t, req.ValidateOnly) }))
 		resp.Topics = append(resp.Topics, rt)
 	}
 }
 
-func (c *call) createPartitions(ctx context.Context, t *kmsg.CreatePartitionsRequestTopic, validateOnly bool) error {
-	topic, err := c.changeableTopic(t.Topic)
+func createPartitions(ctx context.Context, s *Server, t *kmsg.CreatePartitionsRequestTopic, validateOnly bool) error {
+	topic, err := changeableTopic(s, t.Topic)
 	if err != nil {
 		return err
 	}
@@ -44,9 +44,9 @@ func (c *call) createPartitions(ctx context.Context, t *kmsg.CreatePartitionsReq
 			"%d partitions: topic %q has %d; the new count must be higher, and at most %d",
 			t.Count, t.Topic, topic.Ranges, fsm.MaxRangesPerTopic)
 	}
-	placed, err := viewOf(c.node).addedPlacement(topic, t)
+	placed, err := viewOf(s.node).addedPlacement(topic, t)
 	if err != nil || validateOnly {
 		return err
 	}
-	return c.node.CreateRanges(ctx, topic.ID, topic.Ranges, t.Count, placed)
+	return s.node.CreateRanges(ctx, topic.ID, topic.Ranges, t.Count, placed)
 }

@@ -37,7 +37,7 @@ func runIncrementalAlterConfigs(c *call, req *kmsg.IncrementalAlterConfigsReques
 		rr := kmsg.NewIncrementalAlterConfigsResponseResource()
 		rr.ResourceType, rr.ResourceName = q.ResourceType, q.ResourceName
 		change := configChange{kind: q.ResourceType, name: q.ResourceName, ops: q.Configs}
-		rr.ErrorCode, rr.ErrorMessage = c.adminAnswer(c.changeConfigs(ctx, change, req.ValidateOnly))
+		rr.ErrorCode, rr.ErrorMessage = c.adminAnswer(configEditor{c, ctx, req.ValidateOnly}.changeConfigs(change))
 		resp.Resources = append(resp.Resources, rr)
 	}
 }
@@ -79,19 +79,26 @@ func (change configChange) String() string {
 	return strings.Join(parts, ", ")
 }
 
+// configEditor makes the changes of one request, within the time of ctx.
+type configEditor struct {
+	*call
+	ctx          context.Context
+	validateOnly bool
+}
+
 // changeConfigs authorizes a change, makes it and reports it to the audit trail.
-func (c *call) changeConfigs(ctx context.Context, change configChange, validateOnly bool) error {
+func (c configEditor) changeConfigs(change configChange) error {
 	resource, name := aclResource(change.kind, change.name)
-	return c.frame.change(resource, name, change.String(), validateOnly, func() error {
+	return c.frame.change(resource, name, change.String(), c.validateOnly, func() error {
 		if change.resetOthers {
-			return c.alterConfigs(ctx, change, validateOnly)
+			return c.alterConfigs(change)
 		}
-		return c.alterIncrementally(ctx, change, validateOnly)
+		return c.alterIncrementally(change)
 	})
 }
 
 // alterIncrementally handles the throttles, and passes the other operations to alterConfigs.
-func (c *call) alterIncrementally(ctx context.Context, change configChange, validateOnly bool) error {
+func (c configEditor) alterIncrementally(change configChange) error {
 	ops := change.ops
 	change.ops = nil
 	for _, op := range ops {
@@ -104,27 +111,27 @@ func (c *call) alterIncrementally(ctx context.Context, change configChange, vali
 		}
 	}
 	if change.kind == kmsg.ConfigResourceTypeBroker && len(change.ops) == 0 {
-		return c.checkBroker(change.name)
+		return checkBroker(c.node, change.name)
 	}
-	return c.alterConfigs(ctx, change, validateOnly)
+	return c.alterConfigs(change)
 }
 
 // alterConfigs validates the settings that would result from a change, then applies it.
-func (c *call) alterConfigs(ctx context.Context, change configChange, validateOnly bool) error {
+func (c configEditor) alterConfigs(change configChange) error {
 	switch change.kind {
 	case kmsg.ConfigResourceTypeTopic:
-		return c.alterTopic(ctx, change, validateOnly)
+		return c.alterTopic(change)
 	case kmsg.ConfigResourceTypeGroupConfig:
-		return c.alterGroup(ctx, change, validateOnly)
+		return c.alterGroup(change)
 	case kmsg.ConfigResourceTypeBroker:
-		return c.alterDefaults(ctx, change, validateOnly)
+		return c.alterDefaults(change)
 	}
 	return refusef(kerr.InvalidRequest,
 		"resource type %d cannot be altered: only topics (2), brokers (4) and groups (32) can", change.kind)
 }
 
-func (c *call) alterTopic(ctx context.Context, change configChange, validateOnly bool) error {
-	t, err := c.changeableTopic(change.name)
+func (c configEditor) alterTopic(change configChange) error {
+	t, err := changeableTopic(c.server, change.name)
 	if err != nil {
 		return err
 	}
@@ -138,11 +145,11 @@ func (c *call) alterTopic(ctx context.Context, change configChange, validateOnly
 	if state := c.node.State(); err == nil && state.TieredBytes(t.ID) > 0 {
 		err = topicconfig.ValidateTiered(t.Settings(), defaults.Changed(state.DefaultsOf(t.Name), after, nil))
 	}
-	if err != nil || validateOnly {
+	if err != nil || c.validateOnly {
 		return err
 	}
 	if len(set)+len(unset) > 0 {
-		err = c.node.AlterTopicConfig(ctx, t.ID, set, unset)
+		err = c.node.AlterTopicConfig(c.ctx, t.ID, set, unset)
 	}
 	if err == nil && change.resetOthers && c.frame.client == terraformClient {
 		c.server.declared.record(t.ID, set)
@@ -150,7 +157,7 @@ func (c *call) alterTopic(ctx context.Context, change configChange, validateOnly
 	return err
 }
 
-func (c *call) alterGroup(ctx context.Context, change configChange, validateOnly bool) error {
+func (c configEditor) alterGroup(change configChange) error {
 	groups, err := c.node.Groups()
 	if err != nil {
 		return err
@@ -164,7 +171,7 @@ func (c *call) alterGroup(ctx context.Context, change configChange, validateOnly
 			return err
 		}
 	}
-	return groups.AlterSettings(ctx, &fsm.AlterGroupConfig{Group: change.name, Set: set, Delete: unset}, validateOnly)
+	return groups.AlterSettings(c.ctx, &fsm.AlterGroupConfig{Group: change.name, Set: set, Delete: unset}, c.validateOnly)
 }
 
 // resolve returns the keys to set and to delete, given the current settings and the defaults below them. Each key may

@@ -22,13 +22,11 @@ const (
 	quotaProducer, quotaConsumer       = "producer_byte_rate", "consumer_byte_rate"
 )
 
-func runDescribeClientQuotas(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.DescribeClientQuotasRequest)
-	resp := req.ResponseKind().(*kmsg.DescribeClientQuotasResponse)
+func runDescribeClientQuotas(c *call, req *kmsg.DescribeClientQuotasRequest, resp *kmsg.DescribeClientQuotasResponse) {
 	filter, invalid := parseQuotaFilter(req)
 	if err := cmp.Or(c.frame.authorizeCluster(), invalid); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
-		return resp, nil
+		return
 	}
 	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{} // null is for errors
 	for q := range c.node.State().ClientQuotas() {
@@ -36,7 +34,6 @@ func runDescribeClientQuotas(c *call, kreq kmsg.Request) (kmsg.Response, error) 
 			resp.Entries = append(resp.Entries, quotaEntry(q))
 		}
 	}
-	return resp, nil
 }
 
 func quotaEntry(q fsm.ClientQuota) kmsg.DescribeClientQuotasResponseEntry {

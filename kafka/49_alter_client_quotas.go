@@ -21,9 +21,7 @@ import (
 //   - IP addresses and other quota keys get INVALID_REQUEST. Removing another key succeeds, because it is not set.
 //   - Each entry is applied atomically.
 
-func runAlterClientQuotas(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.AlterClientQuotasRequest)
-	resp := req.ResponseKind().(*kmsg.AlterClientQuotasResponse)
+func runAlterClientQuotas(c *call, req *kmsg.AlterClientQuotasRequest, resp *kmsg.AlterClientQuotasResponse) {
 	ctx, cancel := c.within(0)
 	defer cancel()
 	for i := range req.Entries {
@@ -35,10 +33,9 @@ func runAlterClientQuotas(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 			entry.Entity = append(entry.Entity, entity)
 		}
 		entry.ErrorCode, entry.ErrorMessage = c.adminAnswer(c.frame.change(acl.Cluster, acl.ClusterName,
-			describeQuotaChange(q), req.ValidateOnly, func() error { return c.alterQuota(ctx, q, req.ValidateOnly) }))
+			describeQuotaChange(q), req.ValidateOnly, func() error { return alterQuota(ctx, c.node, q, req.ValidateOnly) }))
 		resp.Entries = append(resp.Entries, entry)
 	}
-	return resp, nil
 }
 
 // userQuotaKeys is the number of Kafka's keys for users and client ids. Strimzi lists all of them in each entry.
@@ -64,12 +61,12 @@ func describeQuotaChange(q *kmsg.AlterClientQuotasRequestEntry) string {
 	return "quota of " + strings.Join(entity, " and ") + ": " + strings.Join(ops, ", ")
 }
 
-func (c *call) alterQuota(ctx context.Context, q *kmsg.AlterClientQuotasRequestEntry, validateOnly bool) error {
+func alterQuota(ctx context.Context, node Node, q *kmsg.AlterClientQuotasRequestEntry, validateOnly bool) error {
 	change, err := quotaChange(q)
 	if err != nil || validateOnly || !change.SetProduce && !change.SetFetch {
 		return err
 	}
-	items, err := c.node.AlterClientQuotas(ctx, []fsm.QuotaChange{change})
+	items, err := node.AlterClientQuotas(ctx, []fsm.QuotaChange{change})
 	if err != nil {
 		return err
 	}

@@ -13,12 +13,11 @@ import (
 //     returns a salt or a key.
 //   - An unknown user gets RESOURCE_NOT_FOUND, and one that is named twice gets DUPLICATE_RESOURCE.
 
-func runDescribeUserScramCredentials(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.DescribeUserSCRAMCredentialsRequest)
-	resp := req.ResponseKind().(*kmsg.DescribeUserSCRAMCredentialsResponse)
+func runDescribeUserScramCredentials(c *call, req *kmsg.DescribeUserSCRAMCredentialsRequest,
+	resp *kmsg.DescribeUserSCRAMCredentialsResponse) {
 	if err := c.frame.authorizeCluster(); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
-		return resp, nil
+		return
 	}
 	access := c.node.State().Access()
 	if len(req.Users) == 0 {
@@ -46,7 +45,6 @@ func runDescribeUserScramCredentials(c *call, kreq kmsg.Request) (kmsg.Response,
 		times[u.Name] = 0
 		resp.Results = append(resp.Results, r)
 	}
-	return resp, nil
 }
 
 func describeUser(user *fsm.User) kmsg.DescribeUserSCRAMCredentialsResponseResult {

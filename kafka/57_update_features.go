@@ -30,7 +30,7 @@ func runUpdateFeatures(c *call, req *kmsg.UpdateFeaturesRequest, resp *kmsg.Upda
 	defer cancel()
 	err := c.frame.authorizeCluster()
 	for i := 0; err == nil && req.Version >= 2 && i < len(req.FeatureUpdates); i++ {
-		err = c.updateFeature(ctx, &req.FeatureUpdates[i], true)
+		err = updateFeature(ctx, c.server, &req.FeatureUpdates[i], true)
 	}
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
@@ -42,7 +42,7 @@ func runUpdateFeatures(c *call, req *kmsg.UpdateFeaturesRequest, resp *kmsg.Upda
 		r.Feature = u.Feature
 		detail := fmt.Sprintf("set %.60q to level %d", u.Feature, u.MaxVersionLevel)
 		if err := c.frame.change(acl.Cluster, acl.ClusterName, detail, req.ValidateOnly,
-			func() error { return c.updateFeature(ctx, u, req.ValidateOnly) }); err != nil {
+			func() error { return updateFeature(ctx, c.server, u, req.ValidateOnly) }); err != nil {
 			r.ErrorCode, r.ErrorMessage = c.adminAnswer(err)
 			if req.Version >= 2 {
 				resp.ErrorCode, resp.ErrorMessage = r.ErrorCode, r.ErrorMessage
@@ -53,14 +53,14 @@ func runUpdateFeatures(c *call, req *kmsg.UpdateFeaturesRequest, resp *kmsg.Upda
 	}
 }
 
-func (c *call) updateFeature(ctx context.Context, u *kmsg.UpdateFeaturesRequestFeatureUpdate, dryRun bool) error {
-	for _, f := range supportedFeatures(c.node.State()) {
+func updateFeature(ctx context.Context, s *Server, u *kmsg.UpdateFeaturesRequestFeatureUpdate, dryRun bool) error {
+	for _, f := range supportedFeatures(s.node.State()) {
 		switch {
 		case f.name != u.Feature:
 		case f.level == u.MaxVersionLevel:
 			return nil
 		case f.name == levelFeature && f.level < u.MaxVersionLevel && u.MaxVersionLevel <= f.max:
-			return c.raiseLevel(ctx, fsm.Level(u.MaxVersionLevel), dryRun)
+			return raiseLevel(ctx, s, fsm.Level(u.MaxVersionLevel), dryRun)
 		case f.name == levelFeature:
 			return refusef(kerr.InvalidUpdateVersion,
 				"%s cannot be set to %d: it is at level %d, can only rise, and this node understands levels up to %d",
@@ -74,11 +74,11 @@ func (c *call) updateFeature(ctx context.Context, u *kmsg.UpdateFeaturesRequestF
 	return refusef(kerr.InvalidUpdateVersion, "feature %.60q is not supported", u.Feature)
 }
 
-func (c *call) raiseLevel(ctx context.Context, level fsm.Level, dryRun bool) error {
-	if c.server.levels == nil {
+func raiseLevel(ctx context.Context, s *Server, level fsm.Level, dryRun bool) error {
+	if s.levels == nil {
 		return refusef(kerr.InvalidUpdateVersion, "this node cannot raise %s", levelFeature)
 	}
-	err := c.server.levels.RaiseLevel(ctx, level, dryRun)
+	err := s.levels.RaiseLevel(ctx, level, dryRun)
 	if refusal, refused := errors.AsType[*fsm.Refusal](err); refused && refusal.Code == fsm.CodeConflict {
 		return refusef(kerr.InvalidUpdateVersion, "%s", refusal.Message)
 	}

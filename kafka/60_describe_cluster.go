@@ -21,7 +21,7 @@ const (
 )
 
 func runDescribeCluster(c *call, req *kmsg.DescribeClusterRequest, resp *kmsg.DescribeClusterResponse) {
-	if err := c.describable(req); err != nil {
+	if err := describable(c.node, req); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
 		return
 	}
@@ -42,7 +42,7 @@ func runDescribeCluster(c *call, req *kmsg.DescribeClusterRequest, resp *kmsg.De
 }
 
 // describable returns an error if the request is not for broker endpoints, or if the node is not ready.
-func (c *call) describable(req *kmsg.DescribeClusterRequest) error {
+func describable(node Node, req *kmsg.DescribeClusterRequest) error {
 	if req.Version >= 1 && req.EndpointType == endpointControllers {
 		return refuse(kerr.MismatchedEndpointType,
 			"vtop has no controller endpoints: connect to it as a broker; every node accepts admin requests")
@@ -51,5 +51,5 @@ func (c *call) describable(req *kmsg.DescribeClusterRequest) error {
 		return refusef(kerr.UnsupportedEndpointType, "endpoint type %d is not supported: use %d (brokers)",
 			req.EndpointType, endpointBrokers)
 	}
-	return c.node.Ready()
+	return node.Ready()
 }

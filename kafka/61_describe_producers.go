@@ -39,7 +39,7 @@ func runDescribeProducers(c *call, req *kmsg.DescribeProducersRequest, resp *kms
 			if err == nil && !seen[r] {
 				seen[r] = true
 				if err = unready; err == nil {
-					found, err = c.localProducers(state, r, left)
+					found, err = localProducers(c.node, state, r, left)
 				}
 			}
 			if err != nil {
@@ -53,11 +53,11 @@ func runDescribeProducers(c *call, req *kmsg.DescribeProducersRequest, resp *kms
 	}
 }
 
-func (c *call) localProducers(state *fsm.State, r vtop.Range, limit int) ([]cluster.Producer, error) {
-	if !showsReplica(state, r, c.node.Self()) {
+func localProducers(node Node, state *fsm.State, r vtop.Range, limit int) ([]cluster.Producer, error) {
+	if !showsReplica(state, r, node.Self()) {
 		return nil, fmt.Errorf("%w: this node has no replica of range %s", vtop.ErrNotLeader, r)
 	}
-	found, err := c.node.Producers(r, limit)
+	found, err := node.Producers(r, limit)
 	if errors.Is(err, vtop.ErrUnknownRange) {
 		return nil, nil // a range of __consumer_offsets, or a new replica that has no files yet
 	}

@@ -32,7 +32,7 @@ func runDescribeTransactions(c *call, req *kmsg.DescribeTransactionsRequest, res
 			st.ProducerID, st.ProducerEpoch = t.Producer.ID, t.Producer.Epoch
 		}
 		if err == nil && t.Open != nil {
-			st.StartTimestamp, st.Topics = t.Open.At, c.transactionTopics(state, t.Open)
+			st.StartTimestamp, st.Topics = t.Open.At, transactionTopics(c.frame, state, t.Open)
 		}
 		for _, topic := range st.Topics {
 			size += len(topic.Topic) + 4*len(topic.Partitions)
@@ -72,7 +72,7 @@ func (c *call) transactionFinder() func(id string) (*fsm.State, *fsm.Transaction
 	}
 }
 
-func (c *call) transactionTopics(state *fsm.State,
+func transactionTopics(f *frame, state *fsm.State,
 	open *fsm.OpenTransaction) (out []kmsg.DescribeTransactionsResponseTransactionStateTopic) {
 	add := func(r vtop.Range) {
 		t, visible := state.ReadableTopic(r.Topic)
@@ -80,7 +80,7 @@ func (c *call) transactionTopics(state *fsm.State,
 			return
 		}
 		if len(out) == 0 || out[len(out)-1].Topic != t.Name {
-			if !c.frame.may(acl.Describe, acl.Topic, t.Name) {
+			if !f.may(acl.Describe, acl.Topic, t.Name) {
 				return
 			}
 			out = append(out, kmsg.DescribeTransactionsResponseTransactionStateTopic{Topic: t.Name})

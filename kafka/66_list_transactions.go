@@ -44,7 +44,7 @@ func (c *call) listTransactions(req *kmsg.ListTransactionsRequest) ([]kmsg.ListT
 	if err != nil {
 		return nil, err
 	}
-	matches, err := c.transactionFilter(req)
+	matches, err := transactionFilter(c.node, req)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func (c *call) listTransactions(req *kmsg.ListTransactionsRequest) ([]kmsg.ListT
 }
 
 // transactionFilter returns a function that reports whether an id passes all filters of the request.
-func (c *call) transactionFilter(req *kmsg.ListTransactionsRequest) (func(*fsm.Transaction) bool, error) {
+func transactionFilter(node Node, req *kmsg.ListTransactionsRequest) (func(*fsm.Transaction) bool, error) {
 	var pattern *regexp.Regexp
 	if p := req.TransactionalIDPattern; p != nil && *p != "" {
 		if len(*p) > maxIDPattern {
@@ -93,7 +93,7 @@ func (c *call) transactionFilter(req *kmsg.ListTransactionsRequest) (func(*fsm.T
 	}
 	slices.Sort(req.StateFilters)
 	slices.Sort(req.ProducerIDFilters)
-	now := c.node.Now().UnixMilli()
+	now := node.Now().UnixMilli()
 	return func(t *fsm.Transaction) bool {
 		_, inState := slices.BinarySearch(req.StateFilters, t.KafkaState())
 		_, ofProducer := slices.BinarySearch(req.ProducerIDFilters, t.Producer.ID)

@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // ConsumerGroupDescribe: v0-1
@@ -22,7 +23,7 @@ func runConsumerGroupDescribe(c *call, req *kmsg.ConsumerGroupDescribeRequest,
 	for _, id := range distinct(req.Groups) {
 		rg := kmsg.NewConsumerGroupDescribeResponseGroup()
 		st := c.node.State()
-		d, err := c.describeConsumerGroup(st, id)
+		d, err := c.describeGroup(st, id)
 		if err != nil {
 			rg.ErrorCode, rg.ErrorMessage = c.groupCode(err), text(err)
 		}
@@ -36,28 +37,26 @@ func runConsumerGroupDescribe(c *call, req *kmsg.ConsumerGroupDescribeRequest,
 	}
 }
 
-// describeConsumerGroup describes a group, unless its members have topics that the client may not describe.
-func (c *call) describeConsumerGroup(st *fsm.State, id string) (none group.ConsumerDescription, _ error) {
+// describeGroup describes a consumer or share group, unless the client may not describe its members' topics.
+func (c *call) describeGroup(st *fsm.State, id string) (none group.ConsumerDescription, _ error) {
 	groups, err := c.coordinatorFor(id)
 	if err != nil {
 		return none, err
 	}
-	d, err := groups.ConsumerDescribe(c, id)
-	if refused := c.authorizeAssignments(st, d); refused != nil {
-		return none, refused
+	var d group.ConsumerDescription
+	if c.frame.api.key == kmsg.ShareGroupDescribe {
+		d, err = inside.Of(groups).ShareDescribe(c, id)
+	} else {
+		d, err = groups.ConsumerDescribe(c, id)
 	}
-	return d, err
-}
-
-func (c *call) authorizeAssignments(st *fsm.State, d group.ConsumerDescription) error {
 	for _, m := range d.Members {
 		for _, r := range slices.Concat(m.Assigned, m.Target) {
 			if t, ok := st.ReadableTopic(r.Topic); ok && c.authorizeTopic(t.Name) != nil {
-				return c.authorizeTopic(t.Name)
+				return none, c.authorizeTopic(t.Name)
 			}
 		}
 	}
-	return nil
+	return d, err
 }
 
 const (

@@ -118,7 +118,7 @@ func (p *topicPage) add(name string, t *fsm.Topic) bool {
 		return false
 	}
 	if err := p.call.authorizeTopic(name); err != nil {
-		p.resp.Topics = append(p.resp.Topics, describedTopic(name, p.call.metadataCode(err)))
+		p.resp.Topics = append(p.resp.Topics, describedTopic(name, metadataCode(p.call.server, err)))
 		return true
 	}
 	rt := describedTopic(name, 0)
@@ -127,7 +127,7 @@ func (p *topicPage) add(name string, t *fsm.Topic) bool {
 		if rt.ErrorCode = kerr.UnknownTopicOrPartition.Code; checkTopicName(name) != nil {
 			rt.ErrorCode = kerr.InvalidTopicException.Code
 		} else if err := p.call.frame.refreshErr; err != nil {
-			rt.ErrorCode = p.call.metadataCode(err)
+			rt.ErrorCode = metadataCode(p.call.server, err)
 		}
 		p.resp.Topics = append(p.resp.Topics, rt)
 		return true

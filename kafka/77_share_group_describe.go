@@ -4,9 +4,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/acl"
-	"github.com/vtop-log/vtop/cluster/group"
-	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // ShareGroupDescribe: v1
@@ -16,7 +13,7 @@ import (
 func runShareGroupDescribe(c *call, req *kmsg.ShareGroupDescribeRequest, resp *kmsg.ShareGroupDescribeResponse) {
 	for _, id := range distinct(req.GroupIDs) {
 		st := c.node.State()
-		d, err := c.describeShareGroup(st, id)
+		d, err := c.describeGroup(st, id)
 		code, message := c.shareAnswer(inAdminGroup, id, err)
 		rg := kmsg.ShareGroupDescribeResponseGroup{GroupID: id, ErrorCode: code, ErrorMessage: message,
 			GroupState: d.State, GroupEpoch: d.Epoch, AssignmentEpoch: d.AssignmentEpoch, Assignor: d.Assignor,
@@ -33,16 +30,4 @@ func runShareGroupDescribe(c *call, req *kmsg.ShareGroupDescribeRequest, resp *k
 		}
 		resp.Groups = append(resp.Groups, rg)
 	}
-}
-
-func (c *call) describeShareGroup(st *fsm.State, id string) (none group.ConsumerDescription, _ error) {
-	groups, err := c.coordinatorFor(id)
-	if err != nil {
-		return none, err
-	}
-	d, err := inside.Of(groups).ShareDescribe(c, id)
-	if refused := c.authorizeAssignments(st, d); refused != nil {
-		return none, refused
-	}
-	return d, err
 }

@@ -20,7 +20,7 @@ import (
 
 func runDescribeShareGroupOffsets(c *call, req *kmsg.DescribeShareGroupOffsetsRequest,
 	resp *kmsg.DescribeShareGroupOffsetsResponse) {
-	read := c.readOffsets()
+	read := newOffsetReader(c).read
 	for _, g := range req.Groups {
 		rg := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: g.GroupID}
 		state, err := read(&kmsg.OffsetFetchRequestGroup{Group: g.GroupID, MemberEpoch: -1})
@@ -28,7 +28,7 @@ func runDescribeShareGroupOffsets(c *call, req *kmsg.DescribeShareGroupOffsetsRe
 		switch {
 		case err != nil:
 		case g.Topics == nil:
-			rg.Topics = c.allShareStarts(state, g.GroupID)
+			rg.Topics = allShareStarts(c.frame, state, g.GroupID)
 		default:
 			for _, t := range g.Topics {
 				rg.Topics = append(rg.Topics, parts.shareStarts(state, g.GroupID, t))
@@ -47,10 +47,10 @@ type (
 	rangeStart  = kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
 )
 
-func (c *call) allShareStarts(state *fsm.State, group string) (out []topicStarts) {
+func allShareStarts(f *frame, state *fsm.State, group string) (out []topicStarts) {
 	for p := range inside.Of(state).Shares().Of(group) {
 		t, ok := state.ReadableTopic(p.Range.Topic)
-		if !ok || !c.frame.sees(acl.Topic, t.Name) {
+		if !ok || !f.sees(acl.Topic, t.Name) {
 			continue
 		}
 		if len(out) == 0 || out[len(out)-1].Topic != t.Name {

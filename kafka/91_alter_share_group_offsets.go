@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -31,7 +32,7 @@ func runAlterShareGroupOffsets(c *call, req *kmsg.AlterShareGroupOffsetsRequest,
 	if err == nil {
 		var starts []fsm.ShareStart
 		parts := &adminParts{call: c}
-		starts, resp.Topics = c.checkShareStarts(parts, req.Topics)
+		starts, resp.Topics = parts.checkShareStarts(req.Topics)
 		if err = parts.failure; err == nil {
 			err = inside.Of(groups).ResetShares(c, req.GroupID, starts, true)
 		}
@@ -43,22 +44,22 @@ func runAlterShareGroupOffsets(c *call, req *kmsg.AlterShareGroupOffsetsRequest,
 }
 
 // checkShareStarts returns the valid starts, and an answer for each partition. If one is listed twice, the last counts.
-func (c *call) checkShareStarts(parts *adminParts, topics []kmsg.AlterShareGroupOffsetsRequestTopic) (
+func (a *adminParts) checkShareStarts(topics []kmsg.AlterShareGroupOffsetsRequestTopic) (
 	starts []fsm.ShareStart, answers []kmsg.AlterShareGroupOffsetsResponseTopic) {
-	state, unready := c.server.metadata()
+	state, unready := a.server.metadata()
 	until := time.Now().Add(floorWait)
 	for _, t := range topics {
 		rt := kmsg.AlterShareGroupOffsetsResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
-			r, err := c.findRange(state, unready, t.Topic, p.Partition)
+			r, err := a.findRange(state, unready, t.Topic, p.Partition)
 			start := fsm.ShareStart{Range: r, Offset: vtop.Offset(p.StartOffset)}
 			if err == nil {
-				rt.TopicID, err = r.Topic, c.checkShareStart(start, until)
+				rt.TopicID, err = r.Topic, checkShareStart(a, a.node, start, until)
 			}
 			if err == nil {
 				starts = append(starts, start)
 			}
-			code, message := parts.answer(err)
+			code, message := a.answer(err)
 			rt.Partitions = append(rt.Partitions, kmsg.AlterShareGroupOffsetsResponseTopicPartition{Partition: p.Partition,
 				ErrorCode: code, ErrorMessage: message})
 		}
@@ -69,17 +70,17 @@ func (c *call) checkShareStarts(parts *adminParts, topics []kmsg.AlterShareGroup
 	return slices.CompactFunc(starts, func(a, b fsm.ShareStart) bool { return a.Range == b.Range }), answers
 }
 
-func (c *call) checkShareStart(start fsm.ShareStart, until time.Time) error {
+func checkShareStart(ctx context.Context, node Node, start fsm.ShareStart, until time.Time) error {
 	const pause = 50 * time.Millisecond
 	for {
-		switch r, ok := c.node.State().Range(start.Range); {
+		switch r, ok := node.State().Range(start.Range); {
 		case !ok:
 			return refuse(kerr.UnknownTopicOrPartition, "a share group cannot read this partition")
 		case start.Offset < fsm.NoShareStart:
 			return refusef(kerr.InvalidRequest, "start offset %d: want -1 or more", start.Offset)
 		case start.Offset <= max(r.Floor, r.Start()):
 			return nil
-		case time.Now().After(until) || wait.Sleep(c, pause) != nil:
+		case time.Now().After(until) || wait.Sleep(ctx, pause) != nil:
 			return refusef(kerr.OffsetOutOfRange, "start offset %d: want at most %d, where the partition is known to end",
 				start.Offset, r.Floor)
 		}

@@ -28,7 +28,7 @@ func runDeleteShareGroupOffsets(c *call, req *kmsg.DeleteShareGroupOffsetsReques
 		var starts []fsm.ShareStart
 		parts := &adminParts{call: c}
 		for _, name := range distinct(names) {
-			some, refused := c.noShareStarts(req.GroupID, name)
+			some, refused := parts.noShareStarts(req.GroupID, name)
 			rt := kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: name}
 			if rt.ErrorCode, rt.ErrorMessage = parts.answer(refused); refused == nil {
 				rt.TopicID = some[0].Range.Topic
@@ -46,9 +46,9 @@ func runDeleteShareGroupOffsets(c *call, req *kmsg.DeleteShareGroupOffsetsReques
 }
 
 // noShareStarts returns the starts that delete a group's progress for a topic. Without an error, it returns some.
-func (c *call) noShareStarts(group, topic string) (starts []fsm.ShareStart, _ error) {
-	state, unready := c.server.metadata()
-	first, err := c.findRange(state, unready, topic, 0)
+func (a *adminParts) noShareStarts(group, topic string) (starts []fsm.ShareStart, _ error) {
+	state, unready := a.server.metadata()
+	first, err := a.findRange(state, unready, topic, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -79,7 +79,7 @@ func (u *groupUse) countCommit(id string, now time.Time) int {
 const maxListed = 200
 
 // auditCommit reports a commit by rules 1 and 2. before is the state before it, and errs has the result of each offset.
-func (c *call) auditCommit(before *fsm.State, commit group.Commit, errs []error, err error) {
+func (u *groupUse) auditCommit(f *frame, before *fsm.State, commit group.Commit, errs []error, err error) {
 	if commit.Generation >= 0 || len(commit.Offsets) == 0 {
 		return
 	}
@@ -87,10 +87,10 @@ func (c *call) auditCommit(before *fsm.State, commit group.Commit, errs []error,
 		old, ok := before.Offset(commit.Group, o.Range)
 		return ok && o.Offset < old.Offset
 	})
-	if c.frame.conn.groups.countCommit(commit.Group, time.Now()) > resetsInARow && !rewinds {
+	if u.countCommit(commit.Group, time.Now()) > resetsInARow && !rewinds {
 		return
 	}
-	c.reportEach(commit.Group, "set offsets", len(commit.Offsets), errs, err, func(i int) string {
+	reportEach(f, commit.Group, "set offsets", len(commit.Offsets), errs, err, func(i int) string {
 		o := commit.Offsets[i]
 		if old, ok := before.Offset(commit.Group, o.Range); ok {
 			return fmt.Sprintf("%s from %d to %d", before.RangeName(o.Range), old.Offset, o.Offset)
@@ -100,11 +100,11 @@ func (c *call) auditCommit(before *fsm.State, commit group.Commit, errs []error,
 }
 
 // auditLeave reports a LeaveGroup by rule 3. errs has the result of each member.
-func (c *call) auditLeave(id string, leavers []group.Leaver, errs []error, err error) {
-	if len(leavers) == 0 || len(leavers) == 1 && c.isSender(leavers[0]) {
+func (u *groupUse) auditLeave(f *frame, id string, leavers []group.Leaver, errs []error, err error) {
+	if len(leavers) == 0 || len(leavers) == 1 && u.isSender(f, leavers[0]) {
 		return
 	}
-	c.reportEach(id, "remove members", len(leavers), errs, err, func(i int) string {
+	reportEach(f, id, "remove members", len(leavers), errs, err, func(i int) string {
 		if instance := leavers[i].InstanceID; instance != nil {
 			return fmt.Sprintf("instance %.255s", *instance)
 		}
@@ -113,14 +113,14 @@ func (c *call) auditLeave(id string, leavers []group.Leaver, errs []error, err e
 }
 
 // isSender relies on the id of a member beginning with its instance id, or with the start of its client id.
-func (c *call) isSender(l group.Leaver) bool {
-	client := validText(c.frame.client)
-	return l.MemberID != "" && c.frame.conn.groups.byConsumer() &&
+func (u *groupUse) isSender(f *frame, l group.Leaver) bool {
+	client := validText(f.client)
+	return l.MemberID != "" && u.byConsumer() &&
 		(l.InstanceID != nil || strings.HasPrefix(l.MemberID, client[:min(len(client), 64)]))
 }
 
 // reportEach writes one event about n items. It has failed only if all of them have: otherwise it marks those.
-func (c *call) reportEach(id, verb string, n int, errs []error, err error, describe func(int) string) {
+func reportEach(f *frame, id, verb string, n int, errs []error, err error, describe func(int) string) {
 	if err == nil && !slices.Contains(errs, nil) {
 		err = cmp.Or(errs...)
 	}
@@ -133,7 +133,7 @@ func (c *call) reportEach(id, verb string, n int, errs []error, err error, descr
 	if n > maxListed {
 		items = append(items, fmt.Sprintf("and %d more", n-maxListed))
 	}
-	e := c.frame.event(acl.Group, id)
+	e := f.event(acl.Group, id)
 	e.Detail = verb + ": " + strings.Join(items, ", ")
-	c.server.audit.FrequentChange(e, err)
+	f.conn.server.audit.FrequentChange(e, err)
 }

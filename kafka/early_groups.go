@@ -17,7 +17,7 @@ import (
 const streamsAssignor = "stream"
 
 // checkMoved refuses a request for offsets that the source still owns.
-func (c *call) checkMoved(groups *group.Coordinator, state *fsm.State, g *kmsg.OffsetFetchRequestGroup) error {
+func (c *offsetReader) checkMoved(state *fsm.State, g *kmsg.OffsetFetchRequestGroup) error {
 	id := g.Group
 	for _, t := range g.Topics {
 		name, known := topicRef{t.Topic, t.TopicID, c.frame.version >= 10}.nameIn(state)
@@ -25,7 +25,7 @@ func (c *call) checkMoved(groups *group.Coordinator, state *fsm.State, g *kmsg.O
 			continue
 		}
 		check := func(st *fsm.State) error { return imports.CheckMovedByName(st, id, name) }
-		if err := inside.Of(groups).Early().Check(state, id, check); err != nil {
+		if err := inside.Of(c.groups).Early().Check(state, id, check); err != nil {
 			return refuse(kerr.CoordinatorLoadInProgress, err.Error())
 		}
 	}
@@ -33,7 +33,7 @@ func (c *call) checkMoved(groups *group.Coordinator, state *fsm.State, g *kmsg.O
 }
 
 // checkStreams keeps an application of Kafka Streams out of its group until its state is complete.
-func (c *call) checkStreams(groups *group.Coordinator, req *kmsg.JoinGroupRequest) error {
+func checkStreams(state *fsm.State, groups *group.Coordinator, req *kmsg.JoinGroupRequest) error {
 	if len(req.Protocols) == 0 || req.Protocols[0].Name != streamsAssignor {
 		return nil
 	}
@@ -41,7 +41,7 @@ func (c *call) checkStreams(groups *group.Coordinator, req *kmsg.JoinGroupReques
 	_ = subscription.ReadFrom(req.Protocols[0].Metadata) // the coordinator accepts any bytes
 	id, inputs := req.Group, subscription.Topics
 	check := func(st *fsm.State) error { return imports.CheckStreams(st, id, inputs) }
-	if err := inside.Of(groups).Early().Check(c.node.State(), id, check); err != nil {
+	if err := inside.Of(groups).Early().Check(state, id, check); err != nil {
 		return refuse(kerr.CoordinatorLoadInProgress, err.Error())
 	}
 	return nil

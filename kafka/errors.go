@@ -91,6 +91,22 @@ var codeTable = [...]codeRow{
 	{context.Canceled, kerr.RequestTimedOut, kerr.NotLeaderForPartition, kerr.RequestTimedOut},
 }
 
+// errorTable maps errors to Kafka's codes for one family of requests.
+type errorTable []struct {
+	err  error
+	code *kerr.Error
+}
+
+// find returns the code of the first matching row, or nil.
+func (t errorTable) find(err error) *kerr.Error {
+	for _, row := range t {
+		if errors.Is(err, row.err) {
+			return row.code
+		}
+	}
+	return nil
+}
+
 // refusal returns an error that matches every fsm.Refusal with the given code.
 func refusal(code fsm.Code) error { return &fsm.Refusal{Code: code} }
 

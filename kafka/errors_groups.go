@@ -16,10 +16,7 @@ import (
 //
 // An error caused by a coordinator change must map to a code that every client retries automatically:
 // NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE or COORDINATOR_LOAD_IN_PROGRESS.
-var groupTable = [...]struct {
-	err  error
-	code *kerr.Error
-}{
+var groupTable = errorTable{
 	{group.ErrNotCoordinator, kerr.NotCoordinator},
 	{group.ErrLoading, kerr.CoordinatorLoadInProgress},
 	{group.ErrNotAvailable, kerr.CoordinatorNotAvailable},
@@ -66,10 +63,8 @@ func (s *Server) groupError(err error) *kerr.Error {
 	if own, ok := errors.AsType[*answerError](err); ok {
 		return own.code
 	}
-	for i := range groupTable {
-		if row := &groupTable[i]; errors.Is(err, row.err) {
-			return row.code
-		}
+	if code := groupTable.find(err); code != nil {
+		return code
 	}
 	s.log.Error("error without a Kafka code", "error", err)
 	return kerr.CoordinatorNotAvailable

@@ -70,10 +70,7 @@ var (
 )
 
 // shareTable maps the errors of a range's leader to Kafka's codes. The first matching row wins; codeTable has the rest.
-var shareTable = [...]struct {
-	err  error
-	code *kerr.Error
-}{
+var shareTable = errorTable{
 	{share.ErrInvalid, kerr.InvalidRequest},
 	{share.ErrNotLocked, kerr.InvalidRecordState},
 	{queues.ErrNoSession, kerr.ShareSessionNotFound},
@@ -84,24 +81,17 @@ var shareTable = [...]struct {
 
 // code returns the code for an error that is not nil. fits is false for the fallback.
 func (p *sharePlace) code(s *Server, err error) (code int16, fits bool) {
-	if p.ofLeader {
-		code = s.leaderCode(err)
-	} else {
+	if !p.ofLeader {
 		code = s.groupError(err).Code
+	} else if own := shareTable.find(err); own != nil {
+		code = own.Code
+	} else {
+		code = s.code(classRead, err)
 	}
 	if slices.ContainsFunc(p.codes, func(e *kerr.Error) bool { return e.Code == code }) {
 		return code, true
 	}
 	return p.fallback.Code, false
-}
-
-func (s *Server) leaderCode(err error) int16 {
-	for _, row := range shareTable {
-		if errors.Is(err, row.err) {
-			return row.code.Code
-		}
-	}
-	return s.code(classRead, err)
 }
 
 // joinPause delays the next heartbeat after a fallback. Java repeats a join without a backoff, and at the cluster's

@@ -49,8 +49,6 @@ type frame struct {
 	ranges  int64
 	// failed is set if any part of the response has an error, and succeeded if any part has none. See pacer.pace.
 	failed, succeeded bool
-	// createErr holds the errors of automatic topic creation by a Metadata request, by topic name.
-	createErr map[string]error
 	// askedLeader is set once catchUpOnce has run, and catchUpErr is its result.
 	askedLeader bool
 	catchUpErr  error

@@ -3,8 +3,6 @@ package kafka
 import (
 	"sync"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 )
@@ -14,27 +12,26 @@ import (
 const maxTierSearches = 64
 
 // searchTiers runs the searches by time of a request's tiered ranges.
-func (c *call) searchTiers(state *fsm.State, req *kmsg.ListOffsetsRequest,
-	named map[namedRange]int) map[vtop.Range]*timeSearch {
+func (c *offsetLookup) searchTiers(state *fsm.State) map[vtop.Range]*timeSearch {
 	if state.TieredCount() == 0 {
 		return nil
 	}
 	var running sync.WaitGroup
 	defer running.Wait()
 	results := map[vtop.Range]*timeSearch{}
-	for _, t := range req.Topics {
+	for _, t := range c.req.Topics {
 		topic, exists := state.ReadableTopicByName(t.Topic)
 		if !exists || c.authorizeTopic(t.Topic) != nil {
 			continue
 		}
 		for _, p := range t.Partitions {
 			rg, exists := state.Range(vtop.Range{Topic: topic.ID, Index: p.Partition})
-			if !exists || !rg.Tiered() || !searches(p) || !hasTimestamp(req.Version, p.Timestamp) ||
-				named[namedRange{t.Topic, p.Partition}] > 1 {
+			if !exists || !rg.Tiered() || !searches(p) || !hasTimestamp(c.req.Version, p.Timestamp) ||
+				c.named[namedRange{t.Topic, p.Partition}] > 1 {
 				continue
 			}
 			result := new(timeSearch)
-			search := func() { *result = *c.visibleTime(rg.ID, &p, req.IsolationLevel == 1) }
+			search := func() { *result = *c.visibleTime(rg.ID, &p) }
 			switch results[rg.ID] = result; {
 			case c.Err() != nil:
 				result.err = vtop.ErrClosed

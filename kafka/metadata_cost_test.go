@@ -21,7 +21,7 @@ import (
 func metadataOn(n *fakeNode, req *kmsg.MetadataRequest) *metadataResponse {
 	c := &conn{server: n.server, port: n.server.firstPort(), traffic: &traffic.Conn{}}
 	f := &frame{conn: c, api: n.server.api(kmsg.Metadata)}
-	return (&call{server: n.server, node: n, frame: f}).metadata(req, req.Topics == nil)
+	return (&metadataCall{call: &call{server: n.server, node: n, frame: f}, req: req, all: req.Topics == nil}).metadata()
 }
 
 func TestMetadata_EncodesLikeKmsg(t *testing.T) {

@@ -67,7 +67,7 @@ const verdictWait = 4 * time.Second
 // awaitsVerdict reports whether a Metadata response should wait, because it names a leader that is falling silent. That
 // is for franz-go, which would not ask again for five seconds, and has its own connections for records. In other
 // clients the wait would hold up the responses of healthy ranges.
-func (c *call) awaitsVerdict(resp *metadataResponse) bool {
+func (c *metadataCall) awaitsVerdict(resp *metadataResponse) bool {
 	if c.server.moves == nil || time.Since(c.frame.at) > verdictWait || !c.frame.conn.traffic.IsFranz() {
 		return false
 	}

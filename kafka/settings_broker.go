@@ -46,10 +46,10 @@ func longSetting(name string, n int64, flag string) nodeSetting {
 }
 
 // brokerConfigs returns the settings of a broker, sorted by name. Only the defaults of topics are not read-only.
-func (c *call) brokerConfigs(n *fsm.Node) (out []described) {
-	v := viewOf(c.node)
-	fixed := c.nodeSettings(n)
-	layers := defaults.OfCluster(v.state.Defaults(), int(c.server.defaultReplicas(v)))
+func brokerConfigs(s *Server, n *fsm.Node) (out []described) {
+	v := viewOf(s.node)
+	fixed := nodeSettings(s, n)
+	layers := defaults.OfCluster(v.state.Defaults(), int(s.defaultReplicas(v)))
 	for _, key := range layers.Keys() {
 		entry := describeKey(key, layers)
 		if entry.Name = defaults.BrokerName(key.Name); defaults.InKafka(key.Name) || !entry.IsDefault {
@@ -62,12 +62,12 @@ func (c *call) brokerConfigs(n *fsm.Node) (out []described) {
 			fixed = append(fixed, intSetting("log.retention.minutes", wholeUnits(ms, time.Minute), ""))
 		}
 	}
-	for _, s := range fixed {
+	for _, f := range fixed {
 		source := kmsg.ConfigSourceStaticBrokerConfig
-		if s.flag == "" {
+		if f.flag == "" {
 			source = kmsg.ConfigSourceDefaultConfig
 		}
-		entry := configEntry(s.name, s.value, source, s.kind)
+		entry := configEntry(f.name, f.value, source, f.kind)
 		entry.ReadOnly = true
 		out = append(out, entry)
 	}
@@ -84,7 +84,7 @@ func (c *call) brokerConfigs(n *fsm.Node) (out []described) {
 func (s serverInside) BrokerSettings() map[string]string {
 	out := map[string]string{}
 	if n, ok := s.node.State().Node(s.node.Self()); ok {
-		for _, entry := range (&call{server: s.Server, node: s.node}).brokerConfigs(n) {
+		for _, entry := range brokerConfigs(s.Server, n) {
 			out[entry.Name] = *entry.Value
 		}
 	}
@@ -93,19 +93,19 @@ func (s serverInside) BrokerSettings() map[string]string {
 
 // nodeSettings returns those of node n. Limits come from this node, because they should be the same on all. Only n
 // itself knows its paths and ports, and clients send the request there.
-func (c *call) nodeSettings(n *fsm.Node) []nodeSetting {
-	all := slices.Concat(c.server.limitSettings(), c.coordinatorSettings(), c.server.producerSettings(), []nodeSetting{
+func nodeSettings(s *Server, n *fsm.Node) []nodeSetting {
+	all := slices.Concat(s.limitSettings(), coordinatorSettings(s.node), s.producerSettings(), []nodeSetting{
 		textSetting("advertised.listeners", strings.Join(n.KafkaAddresses(), ","), "--kafka-advertise"),
 		textSetting("broker.rack", n.Rack, "--rack"),
 		intSetting("broker.id", n.Broker, "--node-id"),
 		intSetting("node.id", n.Broker, "--node-id"),
 	})
-	if n.Name != c.node.Self() {
+	if n.Name != s.node.Self() {
 		return all
 	}
-	dirs := []string{c.node.LogDir().Path}
+	dirs := []string{s.node.LogDir().Path}
 	all = append(all, listSetting("log.dir", dirs, "--data-dir"), listSetting("log.dirs", dirs, "--data-dir"))
-	return append(all, c.server.listenerSettings()...)
+	return append(all, s.listenerSettings()...)
 }
 
 func (s *Server) limitSettings() []nodeSetting {
@@ -144,12 +144,12 @@ func (s *Server) producerSettings() []nodeSetting {
 }
 
 // coordinatorSettings describes groups and transactions, which the Raft voters store.
-func (c *call) coordinatorSettings() []nodeSetting {
-	groups, err := c.node.Groups()
+func coordinatorSettings(node Node) []nodeSetting {
+	groups, err := node.Groups()
 	if err != nil {
 		return nil
 	}
-	cfg, voters := groups.Config(), len(viewOf(c.node).raftVoters())
+	cfg, voters := groups.Config(), len(viewOf(node).raftVoters())
 	minutes := wholeUnits(cfg.Retention.Milliseconds(), time.Minute)
 	if cfg.Retention < 0 {
 		minutes = math.MaxInt32 // Kafka has no value for "permanently"

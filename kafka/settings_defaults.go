@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"context"
 	"maps"
 	"slices"
 
@@ -29,8 +28,8 @@ func defaultConfigs(state *fsm.State) (out []described) {
 }
 
 // alterDefaults changes the cluster defaults. As in Kafka, an invalid value gets INVALID_REQUEST.
-func (c *call) alterDefaults(ctx context.Context, change configChange, validateOnly bool) error {
-	if err := c.checkBroker(change.name); err != nil {
+func (c configEditor) alterDefaults(change configChange) error {
+	if err := checkBroker(c.node, change.name); err != nil {
 		return err
 	}
 	ops := change.ops
@@ -41,7 +40,7 @@ func (c *call) alterDefaults(ctx context.Context, change configChange, validateO
 			op.Name = key.Name
 			change.ops = append(change.ops, op)
 		} else if op.Op != kmsg.IncrementalAlterConfigOpDelete {
-			return c.refuseBrokerSetting(op.Name)
+			return refuseBrokerSetting(c.server, op.Name)
 		}
 	}
 	if change.name != "" {
@@ -61,25 +60,25 @@ func (c *call) alterDefaults(ctx context.Context, change configChange, validateO
 	if err != nil {
 		return refusef(kerr.InvalidRequest, "%v", err)
 	}
-	if validateOnly {
+	if c.validateOnly {
 		return nil
 	}
-	if err = defaults.KeepForDeleted(ctx, v.state, set, unset, c.node.AlterTopicConfig); err == nil {
-		_, err = c.node.ChangeAccess(ctx, &fsm.AlterDefaults{Set: set, Delete: unset})
+	if err = defaults.KeepForDeleted(c.ctx, v.state, set, unset, c.node.AlterTopicConfig); err == nil {
+		_, err = c.node.ChangeAccess(c.ctx, &fsm.AlterDefaults{Set: set, Delete: unset})
 	}
 	return err
 }
 
 // refuseBrokerSetting says what to do about a setting that is not a cluster default.
-func (c *call) refuseBrokerSetting(name string) error {
+func refuseBrokerSetting(s *Server, name string) error {
 	if meant, ok := defaults.Meant(name); ok {
 		return refusef(kerr.InvalidRequest, "%s cannot be set as a cluster default: set %s", name, meant)
 	}
 	var settings []nodeSetting
-	if self, ok := c.node.State().Node(c.node.Self()); ok {
-		settings = c.nodeSettings(self)
+	if self, ok := s.node.State().Node(s.node.Self()); ok {
+		settings = nodeSettings(s, self)
 	}
-	switch at := slices.IndexFunc(settings, func(s nodeSetting) bool { return s.name == name }); {
+	switch at := slices.IndexFunc(settings, func(n nodeSetting) bool { return n.name == name }); {
 	case at < 0:
 		return refusef(kerr.InvalidRequest, `vtop has no broker setting %.80q: "vtopctl defaults describe" lists those `+
 			"that can be changed", name)

@@ -40,25 +40,25 @@ func survivesReset(name, value string, clusterDefaults map[string]string) bool {
 	return key.Normalize(value) != key.Default || inherited != key.Default
 }
 
-// disguiseOwnSettings changes the source of the entries that this client must see as defaults, and returns all entries.
-func (c *call) disguiseOwnSettings(topic vtop.TopicID, entries []described) []described {
+// disguiseOwnSettings changes the source of the entries that a client must see as defaults, and returns all entries.
+func (d *declarationTable) disguiseOwnSettings(client string, topic vtop.TopicID, entries []described) []described {
 	for i := range entries {
-		if c.showsAsDefault(topic, entries[i]) {
+		if d.showsAsDefault(client, topic, entries[i]) {
 			entries[i].Source, entries[i].IsDefault = kmsg.ConfigSourceDefaultConfig, true
 		}
 	}
 	return entries
 }
 
-// showsAsDefault reports whether this client must see a setting of a topic as a built-in default.
-func (c *call) showsAsDefault(topic vtop.TopicID, entry described) bool {
+// showsAsDefault reports whether a client must see a setting of a topic as a built-in default.
+func (d *declarationTable) showsAsDefault(client string, topic vtop.TopicID, entry described) bool {
 	switch {
 	case !isOwnSetting(entry.Name):
 		return false
-	case c.frame.client == terraformClient: // its older releases take a cluster default for a setting of the topic
-		return entry.Source != kmsg.ConfigSourceDynamicTopicConfig || c.server.declared.lacks(topic, entry.Name)
+	case client == terraformClient: // its older releases take a cluster default for a setting of the topic
+		return entry.Source != kmsg.ConfigSourceDynamicTopicConfig || d.lacks(topic, entry.Name)
 	}
-	return strings.HasPrefix(c.frame.client, strimziClient)
+	return strings.HasPrefix(client, strimziClient)
 }
 
 // maxDeclarations limits the topics in a declarationTable. A full table is emptied (I13).

@@ -25,7 +25,7 @@ func (n onCluster) whyNoTiering() error { return inside.Of(n).Tiering().WhyOff()
 func (n onCluster) tierPause(bytes int) time.Duration { return inside.Of(n).Tiering().Pause(bytes) }
 
 // tierOffset answers the special timestamps of ListOffsets that are about tiered storage.
-func (c *call) tierOffset(r vtop.Range, epoch vtop.Epoch, timestamp int64) (local vtop.EpochOffset, err error) {
+func (c *offsetLookup) tierOffset(r vtop.Range, epoch vtop.Epoch, timestamp int64) (local vtop.EpochOffset, err error) {
 	none := vtop.EpochOffset{Epoch: -1, Offset: -1}
 	tiered, enabled := none, false
 	if node := c.server.tiers; node != nil && !isOffsetsRange(r) {

@@ -19,9 +19,6 @@ func (s *Server) metadata() (state *fsm.State, unready error) {
 	return s.node.State(), unready
 }
 
-// unlessUnready returns the not-found error err, or unready if this node's metadata is too old to be sure.
-func unlessUnready(unready, err error) error { return cmp.Or(unready, err) }
-
 // topicRef is how a request refers to a topic: by name or, in newer versions, by id (KIP-516).
 //
 // A name refers to the topic that currently has it. An id is never reused. So after a topic is deleted and recreated,
@@ -100,21 +97,21 @@ func (c *call) findRange(state *fsm.State, unready error, topic string, index in
 		return vtop.Range{Topic: t.ID, Index: index}, nil
 	}
 	unknown := fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, topic, index)
-	return vtop.Range{}, unlessUnready(unready, c.frame.unlessOutdated(unknown))
+	return vtop.Range{}, cmp.Or(unready, c.frame.unlessOutdated(unknown))
 }
 
 // findRangeOf is findRange for a request that may refer to the topic by its id.
 func (c *call) findRangeOf(state *fsm.State, unready error, ref topicRef, index int32) (vtop.Range, error) {
 	name, known := ref.nameIn(state)
 	if !known {
-		return vtop.Range{}, unlessUnready(unready, c.frame.unlessOutdated(ref.unknown()))
+		return vtop.Range{}, cmp.Or(unready, c.frame.unlessOutdated(ref.unknown()))
 	}
 	return c.findRange(state, unready, name, index)
 }
 
 // changeableTopic finds a topic that a client wants to change.
-func (c *call) changeableTopic(name string) (*fsm.Topic, error) {
-	state, unready := c.server.metadata()
+func changeableTopic(s *Server, name string) (*fsm.Topic, error) {
+	state, unready := s.metadata()
 	t, ok := state.ReadableTopicByName(name)
 	switch {
 	case unready != nil:

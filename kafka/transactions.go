@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -64,11 +65,11 @@ func (c *call) coordinatorOfProducer(id string) (*cluster.TransactionCoordinator
 
 // firstContact changes errNoTransactions for the requests with which a producer starts. Some clients retry them on all
 // other codes without end. The code is the same for a missing permission, so the log gives the reason.
-func (c *call) firstContact(id string, err error) error {
+func firstContact(log hclog.Logger, id string, err error) error {
 	if !errors.Is(err, errNoTransactions) {
 		return err
 	}
-	c.server.log.Info("refusing a transactional producer", "transactional_id", id, "reason", err)
+	log.Info("refusing a transactional producer", "transactional_id", id, "reason", err)
 	return refuse(kerr.TransactionalIDAuthorizationFailed, err.Error())
 }
 
@@ -82,10 +83,7 @@ func (c *call) authorizeOffsets(id, group string) error {
 
 // transactionTable maps the errors of transactions to Kafka's codes. The first matching row wins, and groupTable has
 // the rest. The first three codes are fatal for a producer: they come only from an applied entry.
-var transactionTable = [...]struct {
-	err  error
-	code *kerr.Error
-}{
+var transactionTable = errorTable{
 	{refusal(fsm.CodeProducerFenced), kerr.ProducerFenced},
 	{refusal(fsm.CodeUnknownProducer), kerr.InvalidProducerIDMapping},
 	{refusal(fsm.CodeTransactionState), kerr.InvalidTxnState},
@@ -109,10 +107,8 @@ func (c *call) transactionCode(err error) int16 {
 }
 
 func (s *Server) transactionError(err error) *kerr.Error {
-	for i := range transactionTable {
-		if row := &transactionTable[i]; errors.Is(err, row.err) {
-			return row.code
-		}
+	if code := transactionTable.find(err); code != nil {
+		return code
 	}
 	return s.groupError(err)
 }
