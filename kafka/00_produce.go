@@ -27,7 +27,7 @@ import (
 //     including its CRC32C and each record, and checked against the topic's settings (produce_batch.go). It is stored
 //     as received, unless compression.type names another codec. The node fills in the offsets and the epoch, and
 //     corrects the greatest timestamp in the header. zstd needs v7.
-//   - The reader goroutine admits batches (passes them to Node.Append) in request order, frees the request's memory
+//   - The reader goroutine admits batches (passes them to the node) in request order, frees the request's memory
 //     and reads the next request. The writer goroutine waits for the acknowledgements.
 //   - acks=-1 always waits for a majority (I1). acks=1 waits for the local fsync. acks=0 has no response: as in
 //     Kafka, an error closes the connection, which makes the client look up the new leader.

@@ -141,8 +141,8 @@ func hasTimestamp(version int16, timestamp int64) bool {
 
 // visibleOffset returns the high watermark, or the last stable offset if committed is set.
 func (c *offsetLookup) visibleOffset(r vtop.Range, epoch vtop.Epoch) (vtop.EpochOffset, error) {
-	if node := c.server.transactionalData; node != nil && c.committed && !isOffsetsRange(r) {
-		return node.StableOffset(r, epoch)
+	if c.committed && !isOffsetsRange(r) {
+		return c.node.StableOffset(r, epoch)
 	}
 	return c.node.EndOffset(r, epoch)
 }

@@ -79,7 +79,7 @@ func (c *call) abortFor(m *kmsg.WriteTxnMarkersRequestMarker, state *fsm.State, 
 	if err == nil {
 		ctx, cancel := c.within(0)
 		defer cancel()
-		if err = c.server.transactions.AbortTransaction(ctx, t); errors.Is(err, refusal(fsm.CodeConflict)) {
+		if err = c.node.AbortTransaction(ctx, t); errors.Is(err, refusal(fsm.CodeConflict)) {
 			err = refuse(kerr.InvalidTxnState, err.Error())
 		}
 	}

@@ -20,11 +20,6 @@ import (
 //   - A refusal has the code INVALID_UPDATE_VERSION.
 //   - v0 and v1 return a result for each feature. v2 returns only the first error, and then changes nothing.
 
-// levelRaiser is a Node that can raise the cluster's feature level: see cluster.Node.
-type levelRaiser interface {
-	RaiseLevel(ctx context.Context, level fsm.Level, dryRun bool) error
-}
-
 func runUpdateFeatures(c *call, req *kmsg.UpdateFeaturesRequest, resp *kmsg.UpdateFeaturesResponse) {
 	ctx, cancel := c.within(req.TimeoutMillis)
 	defer cancel()
@@ -75,10 +70,7 @@ func updateFeature(ctx context.Context, s *Server, u *kmsg.UpdateFeaturesRequest
 }
 
 func raiseLevel(ctx context.Context, s *Server, level fsm.Level, dryRun bool) error {
-	if s.levels == nil {
-		return refusef(kerr.InvalidUpdateVersion, "this node cannot raise %s", levelFeature)
-	}
-	err := s.levels.RaiseLevel(ctx, level, dryRun)
+	err := s.node.RaiseLevel(ctx, level, dryRun)
 	if refusal, refused := errors.AsType[*fsm.Refusal](err); refused && refusal.Code == fsm.CodeConflict {
 		return refusef(kerr.InvalidUpdateVersion, "%s", refusal.Message)
 	}

@@ -70,7 +70,7 @@ func (a *adminParts) checkShareStarts(topics []kmsg.AlterShareGroupOffsetsReques
 	return slices.CompactFunc(starts, func(a, b fsm.ShareStart) bool { return a.Range == b.Range }), answers
 }
 
-func checkShareStart(ctx context.Context, node Node, start fsm.ShareStart, until time.Time) error {
+func checkShareStart(ctx context.Context, node backend, start fsm.ShareStart, until time.Time) error {
 	const pause = 50 * time.Millisecond
 	for {
 		switch r, ok := node.State().Range(start.Range); {

@@ -189,18 +189,12 @@ func (c *call) coordinatorFor(id string) (*group.Coordinator, error) {
 	return c.node.Groups()
 }
 
-// withCurrentACLs is a Node that is not ready while its users and ACLs may be outdated. That includes the ACL mode, so
-// it also applies in a dry run, and to every node that identifies its clients.
-type withCurrentACLs struct {
-	Node
-	identifiesClients bool
-}
-
 var errACLsOutdated = fmt.Errorf("%w: no contact with the Raft leader, so the ACLs may be outdated", vtop.ErrNotReady)
 
-// Ready implements Node.
-func (n withCurrentACLs) Ready() error {
-	err := n.Node.Ready()
+// Ready also fails while the node's users and ACLs may be outdated. That includes the ACL mode, so it also applies in a
+// dry run, and to every node that identifies its clients.
+func (n clientNode) Ready() error {
+	err := n.backend.Ready()
 	if err == nil && (n.identifiesClients || n.State().Access().Mode() != acl.Off) && n.TimeLeft() <= 0 {
 		return errACLsOutdated
 	}

@@ -396,3 +396,6 @@ func (n *fakeNode) ProducerID(context.Context) (int64, error) {
 	n.c.pid++
 	return n.c.pid, nil
 }
+
+// adapter returns the server's adapter of this node, in which a test may replace an ability.
+func (n *fakeNode) adapter() *adapter { return n.server.node.(clientNode).backend.(*adapter) }

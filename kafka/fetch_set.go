@@ -15,11 +15,6 @@ import (
 
 // How a fetch uses the set of its connection. Package fetchset has the rules.
 
-// quietRanges is the part of a Node that a set needs. Without it, there are no fetch sessions.
-type quietRanges interface {
-	QuietRanges() quiet.Node
-}
-
 // setRoom is the number of ranges and topics in all sets of a node. Each takes up to rangeCost bytes.
 const setRoom = 256 << 10
 

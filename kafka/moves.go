@@ -7,7 +7,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// leaseMoves is the part of a Node that knows of moving leases; cluster.Core documents it.
+// leaseMoves is the part of a node that knows of moving leases; cluster.Core documents it.
 type leaseMoves interface {
 	DiskAvoided(vtop.NodeName) bool
 	FallingSilent(vtop.NodeName) bool
@@ -68,11 +68,11 @@ const verdictWait = 4 * time.Second
 // is for franz-go, which would not ask again for five seconds, and has its own connections for records. In other
 // clients the wait would hold up the responses of healthy ranges.
 func (c *metadataCall) awaitsVerdict(resp *metadataResponse) bool {
-	if c.server.moves == nil || time.Since(c.frame.at) > verdictWait || !c.frame.conn.traffic.IsFranz() {
+	if time.Since(c.frame.at) > verdictWait || !c.frame.conn.traffic.IsFranz() {
 		return false
 	}
 	for leader := range resp.leaders() {
-		if c.server.moves.FallingSilent(leader.name) {
+		if c.node.moves().FallingSilent(leader.name) {
 			return true
 		}
 	}
@@ -87,13 +87,8 @@ const arrivalWait = 50 * time.Millisecond
 func (w *fetch) deadline() (_ time.Time, changed <-chan struct{}) {
 	s := w.conn.server
 	longest := min(time.Duration(w.req.MaxWaitMillis)*time.Millisecond, s.cfg.MaxTimeout)
-	if s.moves != nil {
-		var recently bool
-		if recently, changed = s.moves.LeaseArrived(); recently {
-			longest = min(longest, arrivalWait)
-		}
-	}
-	if w.detour.lent { // the next fetch gets a reminder
+	recently, changed := s.node.moves().LeaseArrived()
+	if recently || w.detour.lent { // with a lent epoch, the next fetch gets a reminder
 		longest = min(longest, arrivalWait)
 	}
 	return w.frame.at.Add(longest), changed
@@ -105,6 +100,6 @@ func (c *conn) keepsListed(name vtop.NodeName) bool {
 	if !c.traffic.IsRdkafka() {
 		return false
 	}
-	moves, consumes := c.server.moves, c.fetches.size > 0
-	return c.traffic.IsTransactional() || !consumes && moves != nil && moves.Stopping(name)
+	consumes := c.fetches.size > 0
+	return c.traffic.IsTransactional() || !consumes && c.server.node.moves().Stopping(name)
 }

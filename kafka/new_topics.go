@@ -11,19 +11,13 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// topicNews is the part of a Node that makes a change of topics visible on all nodes; cluster.Node documents it.
-type topicNews interface {
-	Spread(context.Context)
-	Refresh(context.Context) error
-}
-
 // spread delays the response to a request that has changed topics or settings, until the other nodes know the change.
 func (c *call) spread() {
 	switch c.frame.api.key {
 	case kmsg.CreateTopics, kmsg.DeleteTopics, kmsg.CreatePartitions, kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs,
 		kmsg.Metadata:
-		if c.frame.madeChange && c.server.news != nil {
-			c.server.news.Spread(c)
+		if c.frame.madeChange {
+			c.node.spread(c)
 		}
 	}
 }
@@ -37,11 +31,7 @@ func (f *frame) refresh() bool {
 	}
 	ctx, cancel := context.WithTimeout(f.conn.ctx, s.cfg.LeaderWait)
 	defer cancel()
-	if s.news != nil {
-		f.refreshErr = s.news.Refresh(ctx)
-	} else {
-		f.refreshErr = s.node.CatchUp(ctx)
-	}
+	f.refreshErr = s.node.refresh(ctx)
 	return true
 }
 

@@ -81,10 +81,14 @@ func (v *view) raftVoters() (names []vtop.NodeName) {
 
 func isOffsetsRange(r vtop.Range) bool { return r.Topic == fsm.OffsetsTopic.ID }
 
-// withOffsetsTopic is a Node that sends the reads of fsm.OffsetsTopic to the group coordinator.
-type withOffsetsTopic struct{ Node }
+// clientNode is the node as clients see it. It sends the reads of fsm.OffsetsTopic to the group coordinator, and is not
+// ready with outdated ACLs.
+type clientNode struct {
+	backend
+	identifiesClients bool
+}
 
-func (n withOffsetsTopic) open(r vtop.Range, clientEpoch vtop.Epoch) (group.OffsetsRange, error) {
+func (n clientNode) open(r vtop.Range, clientEpoch vtop.Epoch) (group.OffsetsRange, error) {
 	groups, err := n.Groups()
 	if err != nil {
 		return group.OffsetsRange{}, err
@@ -92,10 +96,10 @@ func (n withOffsetsTopic) open(r vtop.Range, clientEpoch vtop.Epoch) (group.Offs
 	return groups.OffsetsRange(fsm.Slot(r.Index), clientEpoch)
 }
 
-// Fetch implements Data.
-func (n withOffsetsTopic) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error) {
+// Fetch implements backend.
+func (n clientNode) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error) {
 	if !isOffsetsRange(r) {
-		return n.Node.Fetch(r, spec, dst)
+		return n.backend.Fetch(r, spec, dst)
 	}
 	log, err := n.open(r, spec.ClientEpoch)
 	if err != nil {
@@ -104,9 +108,9 @@ func (n withOffsetsTopic) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (
 	return log.Fetch(spec, dst)
 }
 
-// Watch implements Data.
-func (n withOffsetsTopic) Watch(ranges []vtop.Range, wake chan<- struct{}) func() {
-	stop := n.Node.Watch(ranges, wake)
+// Watch implements backend.
+func (n clientNode) Watch(ranges []vtop.Range, wake chan<- struct{}) func() {
+	stop := n.backend.Watch(ranges, wake)
 	groups, err := n.Groups()
 	if err != nil || !slices.ContainsFunc(ranges, isOffsetsRange) {
 		return stop
@@ -118,9 +122,9 @@ func (n withOffsetsTopic) Watch(ranges []vtop.Range, wake chan<- struct{}) func(
 // confirmWait limits how long Confirm waits for the Raft leader.
 const confirmWait = 2 * time.Second
 
-// Confirm implements Data. A node that has caught up with the metadata has all records of fsm.OffsetsTopic.
-func (n withOffsetsTopic) Confirm(ctx context.Context, ranges []vtop.Range) []error {
-	others := n.Node.Confirm(ctx, slices.DeleteFunc(slices.Clone(ranges), isOffsetsRange))
+// Confirm implements backend. A node that has caught up with the metadata has all records of fsm.OffsetsTopic.
+func (n clientNode) Confirm(ctx context.Context, ranges []vtop.Range) []error {
+	others := n.backend.Confirm(ctx, slices.DeleteFunc(slices.Clone(ranges), isOffsetsRange))
 	catchUp := sync.OnceValue(func() error {
 		ctx, cancel := context.WithTimeout(ctx, confirmWait)
 		defer cancel()
@@ -137,27 +141,27 @@ func (n withOffsetsTopic) Confirm(ctx context.Context, ranges []vtop.Range) []er
 	return errs
 }
 
-// StartOffset implements Data.
-func (n withOffsetsTopic) StartOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error) {
+// StartOffset implements backend.
+func (n clientNode) StartOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error) {
 	if !isOffsetsRange(r) {
-		return n.Node.StartOffset(r, clientEpoch)
+		return n.backend.StartOffset(r, clientEpoch)
 	}
 	_, err := n.open(r, clientEpoch)
 	return vtop.EpochOffset{Epoch: -1}, err
 }
 
-// EndOffset implements Data.
-func (n withOffsetsTopic) EndOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error) {
+// EndOffset implements backend.
+func (n clientNode) EndOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error) {
 	if !isOffsetsRange(r) {
-		return n.Node.EndOffset(r, clientEpoch)
+		return n.backend.EndOffset(r, clientEpoch)
 	}
 	return n.EpochEnd(r, clientEpoch, -1)
 }
 
-// EpochEnd implements Data. A change of coordinator truncates nothing, so every epoch ends where the range does.
-func (n withOffsetsTopic) EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.EpochOffset, error) {
+// EpochEnd implements backend. A change of coordinator truncates nothing, so every epoch ends where the range does.
+func (n clientNode) EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.EpochOffset, error) {
 	if !isOffsetsRange(r) {
-		return n.Node.EpochEnd(r, clientEpoch, epoch)
+		return n.backend.EpochEnd(r, clientEpoch, epoch)
 	}
 	log, err := n.open(r, clientEpoch)
 	if err != nil {
@@ -166,10 +170,10 @@ func (n withOffsetsTopic) EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) 
 	return vtop.EpochOffset{Epoch: epoch, Offset: log.End()}, nil
 }
 
-// OffsetForTime implements Data.
-func (n withOffsetsTopic) OffsetForTime(r vtop.Range, clientEpoch vtop.Epoch, ts int64) (vtop.TimeOffset, bool, error) {
+// OffsetForTime implements backend.
+func (n clientNode) OffsetForTime(r vtop.Range, clientEpoch vtop.Epoch, ts int64) (vtop.TimeOffset, bool, error) {
 	if !isOffsetsRange(r) {
-		return n.Node.OffsetForTime(r, clientEpoch, ts)
+		return n.backend.OffsetForTime(r, clientEpoch, ts)
 	}
 	log, err := n.open(r, clientEpoch)
 	if err != nil {

@@ -3,7 +3,9 @@ package kafka
 import (
 	"context"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/internal/base/inside"
@@ -11,17 +13,17 @@ import (
 
 // OnCluster adapts a cluster node to the Node interface.
 func OnCluster(n *cluster.Node) Node {
-	return onCluster{n, n.Engine(), n.Engine().FollowerReads, n.Engine(), n.Engine(), inside.Of(n.Engine())}
+	return onCluster{n, n.Engine(), n.Engine().FollowerReads, n.Engine(), n.Engine(), inside.Of(n)}
 }
 
-// onCluster implements Data and Followers with the node's replica engine, and the rest with the node itself.
+// onCluster is the backend of a real node. Its replica engine implements all but the methods of the node itself.
 type onCluster struct {
 	*cluster.Node
 	Data
 	Followers
 	transactionalData
 	orderedData
-	quietRanges
+	leases leaseMoves
 }
 
 // AddRanges passes the node's gate first.
@@ -35,10 +37,15 @@ func (n onCluster) AddRanges(ctx context.Context, add fsm.RangeAddition) error {
 	return n.transactionalData.AddRanges(ctx, add)
 }
 
-// hiddenPart opens the door of the cluster.Node that node embeds, if it embeds one. Otherwise it returns node.
-func hiddenPart[Part any](node Node, _ func(*cluster.Node, inside.Key) Part) any {
-	if n, ok := node.(interface{ Inside(inside.Key) Part }); ok {
-		return inside.Of(n)
-	}
-	return node
+func (n onCluster) write(_ context.Context, w replica.Write, done func(vtop.AppendResult)) {
+	n.Engine().Write(w, done)
+}
+
+func (n onCluster) writesTransactions() bool          { return true }
+func (n onCluster) spread(ctx context.Context)        { inside.Of(n.Node).Spread(ctx) }
+func (n onCluster) refresh(ctx context.Context) error { return inside.Of(n.Node).Refresh(ctx) }
+func (n onCluster) moves() leaseMoves                 { return n.leases }
+
+func (n onCluster) services() services {
+	return services{inside.Of(n.Engine()).QuietRanges(), inside.Of(n.Node).Shares(), n}
 }

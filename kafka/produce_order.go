@@ -14,12 +14,6 @@ import (
 
 // How Produce keeps the order of a producer that the log does not know (I14). Package resend has the rule.
 
-// orderedData is the part of a Node that can refuse such a producer; replica.Engine documents it. On a Node without it,
-// the producer begins wherever Append allows.
-type orderedData interface {
-	Write(w replica.Write, done func(vtop.AppendResult))
-}
-
 // identify reads the producer from a batch that is not validated yet, because a client also repeats a batch that is
 // refused before that, or for its checksum.
 func (a *admission) identify(part *producePart, b batch.Batch) {
@@ -31,18 +25,11 @@ func (a *admission) identify(part *producePart, b batch.Batch) {
 
 // write passes a batch to the node once.
 func (a *admission) write(part *producePart, b batch.Batch) {
-	s, w := a.conn.server, replica.Write{Range: part.r, Batch: b, Acks: a.acks, Oldest: part.oldest}
+	w := replica.Write{Range: part.r, Batch: b, Acks: a.acks, Oldest: part.oldest}
 	if b.IsTransactional() {
 		w.TransactionalID, w.ImplicitOnly = a.txn.id, a.txn.implicitOnly
 	}
-	switch {
-	case s.orderedData != nil:
-		s.orderedData.Write(w, part.done)
-	case b.IsTransactional():
-		a.txn.node.AppendTransactional(w.Range, w.TransactionalID, w.ImplicitOnly, b, part.done)
-	default:
-		s.node.Append(a.conn.ctx, w.Range, vtop.AnyEpoch, b, w.Acks, part.done)
-	}
+	a.conn.server.node.write(a.conn.ctx, w, part.done)
 }
 
 // mayBegin reports whether a part was refused only because its producer is unknown, and has turned out to be the

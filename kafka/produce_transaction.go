@@ -18,14 +18,6 @@ import (
 	"github.com/vtop-log/vtop/internal/base/parallel"
 )
 
-// transactionalData is the part of a Node that writes and reads transactions; replica.Engine documents it. A Node
-// without it refuses transactional producers.
-type transactionalData interface {
-	AppendTransactional(r vtop.Range, id string, implicitOnly bool, b batch.Batch, done func(vtop.AppendResult))
-	AddRanges(ctx context.Context, add fsm.RangeAddition) error
-	StableOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error)
-}
-
 const (
 	// abortableVersion is the first version of Produce whose clients know TRANSACTION_ABORTABLE.
 	abortableVersion = 11
@@ -37,8 +29,7 @@ const (
 
 // transactionalWrite is the state of a Produce request with a transactional id.
 type transactionalWrite struct {
-	node transactionalData
-	id   string
+	id string
 	// implicitOnly is true for a request of the second generation until its ranges were added.
 	implicitOnly bool
 	// producer is that of the first transactional batch.
@@ -57,8 +48,7 @@ func (a *admission) beginTransactional(id string) error {
 	if err := a.frame.authorize(acl.TransactionalID, id); err != nil {
 		return err
 	}
-	node := a.conn.server.transactionalData
-	if node == nil {
+	if !a.conn.server.node.writesTransactions() {
 		return refuse(kerr.TransactionalIDAuthorizationFailed, errNoTransactions.Error())
 	}
 	if !levels.Enabled(levels.Transactions, a.state.Cluster().Level) {
@@ -69,7 +59,7 @@ func (a *admission) beginTransactional(id string) error {
 			return refuse(kerr.TransactionalIDAuthorizationFailed, err.Error())
 		}
 	}
-	a.txn = &transactionalWrite{node: node, id: id, implicitOnly: a.frame.version >= implicitVersion}
+	a.txn = &transactionalWrite{id: id, implicitOnly: a.frame.version >= implicitVersion}
 	a.conn.traffic.SetTransactionalID(id)
 	return nil
 }
@@ -133,7 +123,7 @@ func (a *admission) joinTransaction() error {
 		return !slices.ContainsFunc(add.Ranges, a.conn.server.holdsLease)
 	})
 	defer stop()
-	err := t.node.AddRanges(attempt, add)
+	err := a.conn.server.node.AddRanges(attempt, add)
 	if err != nil && attempt.Err() != nil && ctx.Err() == nil {
 		return fmt.Errorf("%w: the lease has moved while the range was being added to the transaction", vtop.ErrNotLeader)
 	}

@@ -235,8 +235,8 @@ func TestProduce_TransactionFollowsAMovedLease(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, n := c.topic("t", 1)[0], c.nodes[0]
-	n.server.orderedData = nil
-	n.server.transactionalData = unansweredAdditions{waiting: func() { c.grant(r, "n2", true) }}
+	n.adapter().ordered = nil
+	n.adapter().transactionalData = unansweredAdditions{waiting: func() { c.grant(r, "n2", true) }}
 	req := (&rawProducer{id: "id", Producer: fsm.Producer{ID: 1}}).produce(implicitVersion, "t", 0, "a", 0)
 	req.TimeoutMillis = 10_000
 	got := produced(dial(t, n).ask(t, req))

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -44,7 +43,7 @@ func TestRedirectClients_WaitsForActiveClientsOnly(t *testing.T) {
 						c.next.note(f, c.opened)
 					}
 				}()
-				s := &Server{node: node, conns: map[*conn]struct{}{c: {}}}
+				s := &Server{node: backendOf(node), conns: map[*conn]struct{}{c: {}}}
 				inside.Of(s).RedirectClients(context.Background())
 				if took := time.Since(c.opened).Round(100 * time.Millisecond); took != tc.want {
 					t.Errorf("waited %s, want %s", took, tc.want)
@@ -75,26 +74,17 @@ func TestServer_CloseResetsIdleConnections(t *testing.T) {
 }
 
 // stoppingNode is leaseMoves for a cluster in which that node stops.
-type stoppingNode vtop.NodeName
-
-func (stoppingNode) LeaseElsewhere(*fsm.State, vtop.Range) (vtop.Lease, bool) {
-	return vtop.Lease{}, false
+type stoppingNode struct {
+	lacking
+	name vtop.NodeName
 }
 
-func (stoppingNode) FallingSilent(vtop.NodeName) bool { return false }
-
-func (stoppingNode) DiskAvoided(vtop.NodeName) bool { return false }
-
-func (stoppingNode) LeaseArrived() (bool, <-chan struct{}) { return false, nil }
-
-func (n stoppingNode) Stopping(name vtop.NodeName) bool {
-	return name == vtop.NodeName(n)
-}
+func (n stoppingNode) Stopping(name vtop.NodeName) bool { return name == n.name }
 
 func TestMetadata_KeepsAStoppingNodeForLibrdkafka(t *testing.T) {
 	c := newFakeCluster(t, 3, nil)
 	c.set(func(c *fakeCluster) {
-		c.down["n1"], c.down["n3"], c.nodes[1].server.moves = true, true, stoppingNode("n1")
+		c.down["n1"], c.down["n3"], c.nodes[1].adapter().leases = true, true, stoppingNode{name: "n1"}
 	})
 	for software, want := range map[string]int{"librdkafka": 2, "kgo": 1} {
 		conn := dial(t, c.nodes[1])

@@ -15,12 +15,9 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/audit"
-	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/internal/base/quiet"
 	"github.com/vtop-log/vtop/internal/base/resend"
 	"github.com/vtop-log/vtop/internal/base/traffic"
-	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/kafka/internal/detour"
 	"github.com/vtop-log/vtop/kafka/internal/fetchset"
 	"github.com/vtop-log/vtop/loglimit"
@@ -34,22 +31,13 @@ var errStopped = fmt.Errorf("kafka server: %w", vtop.ErrClosed)
 type Server struct {
 	// Set once.
 	cfg  Config
-	node Node
-	// The fields from levels to shares are nil if the Node does not offer them.
-	levels            levelRaiser
-	transactions      transactionNode
-	transactionalData transactionalData
-	tiers             tiers
-	orderedData       orderedData
-	moves             leaseMoves
-	quiet             quiet.Node
-	news              topicNews
-	shares            *queues.Service
-	log               hclog.Logger
-	audit             *audit.Trail
-	metrics           *serverMetrics
-	topics            *topicMetrics
-	apis              []api // apiTable. A handler that used that name would cause an initialization cycle.
+	node backend
+	services
+	log     hclog.Logger
+	audit   *audit.Trail
+	metrics *serverMetrics
+	topics  *topicMetrics
+	apis    []api // apiTable. A handler that used that name would cause an initialization cycle.
 
 	pool      bufferPool
 	calls     sync.Pool // of *produceCall
@@ -94,7 +82,7 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 		return nil, err
 	}
 	s := &Server{
-		cfg: cfg, node: withCurrentACLs{withOffsetsTopic{node}, cfg.identifiesClients()},
+		cfg: cfg, node: clientNode{backendOf(node), cfg.identifiesClients()},
 		log: log.Named("kafka"), audit: cfg.Audit, metrics: newMetrics(reg), apis: apiTable,
 		remoteLog: loglimit.New(log.Named("kafka")),
 		quotas:    clientQuotas{limit: cfg.MaxConnections, byID: map[quotaKey]*clientQuota{}},
@@ -103,19 +91,8 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 		draining: make(chan struct{}), listeners: map[net.Listener]int{}, conns: map[*conn]struct{}{},
 		perIP: map[string]int{}, topics: newTopicMetrics(cfg.MetricsMaxTopics, node.State),
 	}
-	s.levels, _ = node.(levelRaiser)
-	s.transactions, _ = node.(transactionNode)
-	s.transactionalData, _ = node.(transactionalData)
-	s.tiers, _ = node.(tiers)
-	s.orderedData, _ = node.(orderedData)
-	hidden := hiddenPart(node, (*cluster.Node).Inside)
-	s.moves, _ = hidden.(leaseMoves)
-	s.news, _ = hidden.(topicNews)
-	if n, ok := node.(quietRanges); ok {
-		s.quiet, s.setRoom.Size = n.QuietRanges(), setRoom
-	}
-	if n, ok := hidden.(shareNode); ok {
-		s.shares = n.Shares()
+	if s.services = s.node.services(); s.quiet != nil {
+		s.setRoom.Size = setRoom
 	}
 	if s.audit == nil {
 		s.audit = audit.New(log)

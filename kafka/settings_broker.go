@@ -135,16 +135,14 @@ func (s *Server) producerSettings() []nodeSetting {
 		intSetting("transaction.max.timeout.ms", longest.Milliseconds(), "--transaction-max-timeout"),
 		intSetting("producer.id.expiration.ms", limits.ProducerExpiry.Milliseconds(), ""),
 	}
-	if s.transactions != nil {
-		if coordinator, err := s.transactions.Transactions(); err == nil {
-			all = append(all, intSetting("transactional.id.expiration.ms", coordinator.Retention().Milliseconds(), ""))
-		}
+	if coordinator, err := s.node.Transactions(); err == nil {
+		all = append(all, intSetting("transactional.id.expiration.ms", coordinator.Retention().Milliseconds(), ""))
 	}
 	return all
 }
 
 // coordinatorSettings describes groups and transactions, which the Raft voters store.
-func coordinatorSettings(node Node) []nodeSetting {
+func coordinatorSettings(node backend) []nodeSetting {
 	groups, err := node.Groups()
 	if err != nil {
 		return nil

@@ -23,11 +23,6 @@ import (
 
 // What the requests of share consumers have in common. Package queues does the work.
 
-// shareNode is a Node that serves share groups: see cluster.Node.
-type shareNode interface {
-	Shares() *queues.Service
-}
-
 // checkShares refuses share consumers below their feature level. That is fatal for them, so the node catches up first.
 func (c *call) checkShares() error {
 	if !levels.Enabled(levels.ShareGroups, c.node.State().Cluster().Level) {

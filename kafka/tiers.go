@@ -8,7 +8,7 @@ import (
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
-// tiers is the part of a Node that knows an object store. A Node without it has every record on its disk.
+// tiers is the part of a node that knows an object store.
 type tiers interface {
 	// tierOffsets is replica.Engine.TierOffsets. The others are WhyOff and Pause of tiering.Service.
 	tierOffsets(r vtop.Range, clientEpoch vtop.Epoch) (local, tiered vtop.EpochOffset, _ error)

@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
@@ -17,12 +16,6 @@ import (
 )
 
 // What the requests to a transaction coordinator share.
-
-// transactionNode is a Node with a transaction coordinator: see cluster.Node.
-type transactionNode interface {
-	Transactions() (*cluster.TransactionCoordinator, error)
-	AbortTransaction(context.Context, *fsm.Transaction) error
-}
 
 // errNoTransactions: the cluster's feature level is too low, or the Node has no coordinator.
 var errNoTransactions = errors.New("transactions are not enabled")
@@ -41,10 +34,7 @@ func (c *call) transactions() (*cluster.TransactionCoordinator, error) {
 	if err := levels.Require(levels.Transactions, c.node.State().Cluster().Level, "a transactional id"); err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoTransactions, err)
 	}
-	if c.server.transactions == nil {
-		return nil, errNoTransactions
-	}
-	return c.server.transactions.Transactions()
+	return c.node.Transactions()
 }
 
 // transactionsFor is like transactions, but also checks the form of an id.
