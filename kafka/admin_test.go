@@ -76,9 +76,7 @@ func TestAlterConfigs_ReplacesAll(t *testing.T) {
 	state := func(configs ...kadm.AlterConfig) error {
 		t.Helper()
 		rs, err := adm.AlterTopicConfigsState(ctx, configs, "t")
-		if err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, err)
 		return rs[0].Err
 	}
 	config := func() map[string]string { topic, _ := c.nodes[0].State().TopicByName("t"); return topic.Config }
@@ -239,9 +237,7 @@ func TestElectLeaders(t *testing.T) {
 	elect := func(how kadm.ElectLeadersHow, s kadm.TopicsSet) map[int32]error {
 		t.Helper()
 		rs, err := adm.ElectLeaders(ctx, how, s)
-		if err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, err)
 		out := map[int32]error{}
 		for _, r := range rs["t"] {
 			out[r.Partition] = r.Err
@@ -330,9 +326,7 @@ func TestDescribeProducers(t *testing.T) {
 	}
 	adm, ctx := admin(t, c)
 	rs, err := adm.DescribeProducers(ctx, kadm.TopicsSet{"t": {0: {}}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	got := rs["t"].Partitions[0]
 	if got.Err != nil || len(got.ActiveProducers) != 3 {
 		t.Fatalf("%+v", got)
@@ -351,9 +345,7 @@ func TestDescribeProducers_EveryReplicaAnswers(t *testing.T) {
 	leader, follower := c.nodes[0], c.nodes[1]
 	dial(t, leader).ask(t, produceRequest(9, -1, "t", 0, oneBatch("x", &batch.Producer{ID: 7})))
 	id, err := leader.CreateTopic(t.Context(), "single", 1, 1, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	single, _ := leader.State().Range(vtop.Range{Topic: id})
 	without := leader
 	if single.Replicas[0].Node == leader.name {

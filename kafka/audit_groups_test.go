@@ -132,12 +132,8 @@ func TestAudit_RemovalsAreReportedAndLeavingIsNot(t *testing.T) {
 	c.spreadSlots()
 	consume := func(group string, options ...kgo.Opt) *kgo.Client {
 		client := newClient(t, c.seeds(), append(options, kgo.ConsumerGroup(group), kgo.ConsumeTopics("t"))...)
-		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-		if err := cmp.Or(client.PollFetches(t.Context()).Err(), client.CommitUncommittedOffsets(t.Context())); err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr())
+		mustSucceed(t, cmp.Or(client.PollFetches(t.Context()).Err(), client.CommitUncommittedOffsets(t.Context())))
 		return client
 	}
 	consume("leaves").Close()

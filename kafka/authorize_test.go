@@ -266,9 +266,7 @@ func TestACLs_CreateDescribeDelete(t *testing.T) {
 	ctx, adm := testContext(t), kadm.NewClient(newClient(t, c.seeds()))
 	create := func(b *kadm.ACLBuilder) (errs []error) {
 		results, err := adm.CreateACLs(ctx, b)
-		if err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, err)
 		for _, r := range results {
 			errs = append(errs, r.Err)
 		}

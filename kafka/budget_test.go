@@ -67,9 +67,7 @@ func TestBudget_PartialClaimsCanFinish(t *testing.T) {
 		w.ask("second", 30, 60, unproven) // with 30 each, neither could get the rest
 		w.ask("small", 10, 10, unproven)
 		w.want(t, 0, "first", "small")
-		if err := first.acquire(w.ctx, 30, unproven); err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, first.acquire(w.ctx, 30, unproven))
 		first.release()
 		w.want(t, 0, "second")
 	})

@@ -41,9 +41,7 @@ func newClient(t testing.TB, seeds []string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(seeds...), kgo.MetadataMinAge(10 * time.Millisecond)},
 		opts...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	t.Cleanup(cl.Close)
 	return cl
 }
@@ -94,9 +92,7 @@ func TestClient_ProduceAndConsume(t *testing.T) {
 						}
 					})
 			}
-			if err := cl.Flush(testContext(t)); err != nil {
-				t.Fatal(err)
-			}
+			mustSucceed(t, cl.Flush(testContext(t)))
 			for _, r := range consume(t, c.seeds(), topic, len(want)) {
 				if !want[string(r.Value)] {
 					t.Fatalf("consumed %q, which was not produced or came twice", r.Value)
@@ -112,9 +108,7 @@ func TestClient_ContinuesAfterLeaseMoves(t *testing.T) {
 	r := c.topic("moves", 1)[0]
 	cl := newClient(t, c.seeds(), kgo.DefaultProduceTopic("moves"))
 	for k := range 30 {
-		if err := cl.ProduceSync(testContext(t), kgo.StringRecord(fmt.Sprint(k))).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, cl.ProduceSync(testContext(t), kgo.StringRecord(fmt.Sprint(k))).FirstErr())
 		if k%3 == 2 {
 			c.grant(r, c.nodes[k%len(c.nodes)].name, true)
 		}
@@ -203,9 +197,7 @@ func TestClient_OffsetsAndDeleteRecords(t *testing.T) {
 	cl := newClient(t, c.seeds(), kgo.DefaultProduceTopic("t"))
 	for k := range 10 {
 		rec := &kgo.Record{Value: []byte("v"), Timestamp: time.UnixMilli(int64(1000 * (k + 1)))}
-		if err := cl.ProduceSync(ctx, rec).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, cl.ProduceSync(ctx, rec).FirstErr())
 	}
 	adm := kadm.NewClient(cl)
 	offset := func(l kadm.ListedOffsets, err error) int64 {
@@ -276,9 +268,7 @@ func TestKcat_FileRoundTrip(t *testing.T) {
 		fmt.Fprintf(&lines, "line %d of a file that is read back byte for byte\n", i)
 	}
 	file := filepath.Join(t.TempDir(), "lines")
-	if err := os.WriteFile(file, lines.Bytes(), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, os.WriteFile(file, lines.Bytes(), 0o600))
 	for _, extra := range [][]string{{"-z", "none"}, {"-z", "gzip"}, {"-z", "snappy"}, {"-z", "lz4"}, {"-z", "zstd"},
 		{"-X", "enable.idempotence=true"}, {"-X", "acks=1"}, {"-X", "acks=0"}} {
 		t.Run(strings.Join(extra, " "), func(t *testing.T) {
@@ -347,9 +337,7 @@ func TestClient_ExactlyOnceThroughFaults(t *testing.T) {
 			}
 		}
 	}
-	if err := cl.Flush(testContext(t)); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, cl.Flush(testContext(t)))
 	c.set(func(c *fakeCluster) { c.refuse = nil })
 	for i, rec := range consume(t, c.seeds(), "t", n) {
 		if got := string(rec.Value[:6]); got != fmt.Sprintf("%06d", i) {
@@ -370,9 +358,7 @@ func TestKcat_ExactlyOnceThroughFaults(t *testing.T) {
 		fmt.Fprintf(&lines, "line %d\n", i)
 	}
 	file := filepath.Join(t.TempDir(), "lines")
-	if err := os.WriteFile(file, lines.Bytes(), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, os.WriteFile(file, lines.Bytes(), 0o600))
 	kcat(t, nil, "-P", "-b", c.nodes[0].addr, "-t", "t", "-l", file, "-X", "enable.idempotence=true", "-X",
 		"batch.num.messages=20",
 		"-X", "retry.backoff.ms=5", "-X", "topic.metadata.refresh.fast.interval.ms=5")

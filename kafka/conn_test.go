@@ -73,9 +73,7 @@ func TestConn_RequestBudgetStopsReaders(t *testing.T) {
 	c.topic("t", 1)
 	s := c.nodes[0].server
 	taken := claim{budget: s.requests}
-	if err := taken.acquire(context.Background(), 4<<20, knownFast); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, taken.acquire(context.Background(), 4<<20, knownFast))
 	conn := dial(t, c.nodes[0])
 	big := produceRequest(7, -1, "t", 0, batch.Build(batch.Spec{Records: []batch.Record{{Value: make([]byte, 900<<10)}}}))
 	conn.send(t, big)

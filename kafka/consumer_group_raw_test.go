@@ -51,9 +51,7 @@ var consumerScenarios = []scenario{
 		}
 		ask := func(what string, req *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse {
 			resp, err := req.RequestWith(s.ctx, cl)
-			if err != nil {
-				s.t.Fatal(err)
-			}
+			mustSucceed(s.t, err)
 			s.record("%s: %s, %d assigned, joined %v", what, errorName(kerr.ErrorForCode(resp.ErrorCode)), assigned(resp),
 				resp.MemberEpoch > 0)
 			return resp
@@ -86,9 +84,7 @@ var consumerScenarios = []scenario{
 		join.Group, join.SessionTimeoutMillis, join.RebalanceTimeoutMillis, join.ProtocolType = "g", 6000, 6000, "consumer"
 		join.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: []byte{0, 0}}}
 		joined, err := join.RequestWith(s.ctx, cl)
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		mustSucceed(s.t, err)
 		s.record("a classic member: %v", joined.ErrorCode != 0)
 		ask("leaves", keepAlive("a", -1))
 	}},
@@ -98,18 +94,14 @@ var consumerScenarios = []scenario{
 			s.t.Fatal(err)
 		}
 		joined, err := beat("a", "t").RequestWith(s.ctx, cl)
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		mustSucceed(s.t, err)
 		commit := func(what, member string, epoch int32) {
 			req := kmsg.NewPtrOffsetCommitRequest()
 			req.Group, req.MemberID, req.Generation = "g", member, epoch
 			req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "t", TopicID: s.id("t"),
 				Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: 0, Offset: 0, LeaderEpoch: -1}}}}
 			resp, err := req.RequestWith(s.ctx, cl)
-			if err != nil {
-				s.t.Fatal(err)
-			}
+			mustSucceed(s.t, err)
 			s.record("commit %s: %s", what, errorName(kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)))
 		}
 		commit("in its epoch", "a", joined.MemberEpoch)
@@ -160,9 +152,7 @@ func TestConsumerGroup_Converts(t *testing.T) {
 			t.Fatal("the classic member does not read")
 		}
 	}
-	if err := cl.CommitUncommittedOffsets(ctx); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, cl.CommitUncommittedOffsets(ctx))
 	raw := dial(t, c.nodes[0])
 	_, generation := cl.GroupMetadata()
 	cl.Close() // leaves

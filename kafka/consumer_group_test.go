@@ -184,9 +184,7 @@ func put(t testing.TB, cl *kgo.Client, from, n int) {
 	for i := range n {
 		recs = append(recs, kgo.StringRecord(strconv.Itoa(from+i)))
 	}
-	if err := cl.ProduceSync(ctx, recs...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, cl.ProduceSync(ctx, recs...).FirstErr())
 }
 
 // Unmodified franz-go members join, share the partitions and leave. No record is lost or read by two members.

@@ -31,9 +31,7 @@ func TestDeleteRecords_NeedsThePolicyDelete(t *testing.T) {
 			t.Fatal(err)
 		}
 		record := &kgo.Record{Topic: row.topic, Key: []byte("k"), Value: []byte("v")}
-		if err := cl.ProduceSync(ctx, record).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, cl.ProduceSync(ctx, record).FirstErr())
 		deleted, err := adm.DeleteRecords(ctx, kadm.Offsets{row.topic: {0: {Topic: row.topic, At: row.before}}})
 		if got := deleted[row.topic][0].Err; err != nil || !errors.Is(got, row.want) {
 			t.Errorf("%s: got %v (%v), want %v", row.topic, got, err, row.want)

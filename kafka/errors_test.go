@@ -41,9 +41,7 @@ var transient = []string{"ErrFenced", "ErrNotLeader", "ErrNotReady", "ErrReplica
 
 func TestErrors_EverySentinelHasARow(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "../errors.go", nil, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	ast.Inspect(file, func(n ast.Node) bool {
 		spec, ok := n.(*ast.ValueSpec)
 		if !ok {
@@ -123,9 +121,7 @@ func TestErrors_RefusalsOfAdministratorsHaveCodes(t *testing.T) {
 	named := regexp.MustCompile(`\bCode[A-Z]\w+`)
 	for _, command := range clientCommands {
 		text, err := os.ReadFile("../fsm/cmd_" + command + ".go")
-		if err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, err)
 		for line := range strings.Lines(string(text)) {
 			if !strings.HasPrefix(line, "//") {
 				continue
@@ -148,9 +144,7 @@ func TestErrors_RefusalsOfAdministratorsHaveCodes(t *testing.T) {
 func refusalCodes(t *testing.T) map[string]fsm.Code {
 	t.Helper()
 	file, err := parser.ParseFile(token.NewFileSet(), "../fsm/outcome.go", nil, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	out := map[string]fsm.Code{}
 	ast.Inspect(file, func(n ast.Node) bool {
 		spec, ok := n.(*ast.ValueSpec)
@@ -159,9 +153,7 @@ func refusalCodes(t *testing.T) map[string]fsm.Code {
 		}
 		if value, ok := spec.Values[0].(*ast.BasicLit); ok {
 			number, err := strconv.ParseUint(value.Value, 10, 32)
-			if err != nil {
-				t.Fatal(err)
-			}
+			mustSucceed(t, err)
 			out[spec.Names[0].Name] = fsm.Code(number)
 		}
 		return true

@@ -111,9 +111,7 @@ func newFakeCluster(t testing.TB, n int, edit func(*Config)) *fakeCluster {
 	}
 	for i := range n {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, err)
 		node := &fakeNode{c: c, name: vtop.NodeName(fmt.Sprintf("n%d", i+1)), addr: l.Addr().String()}
 		c.apply(&fsm.RegisterNode{Name: node.name,
 			Identity: fsm.Identity{Storage: randomUUID(), RaftID: string(node.name), Incarnation: 1,
@@ -278,9 +276,7 @@ func (c *fakeCluster) topic(name string, ranges int32) []vtop.Range {
 	c.t.Helper()
 	id, err := c.nodes[0].CreateTopic(context.Background(),
 		name, ranges, int16(len(c.nodes)), nil)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	mustSucceed(c.t, err)
 	var out []vtop.Range
 	for i := range ranges {
 		r := vtop.Range{Topic: id, Index: i}

@@ -28,9 +28,7 @@ func (n *fakeNode) startGroups(log hclog.Logger) {
 		Self: n.name, Incarnation: 1, Machine: n.c.machine, Clock: func() time.Duration { return 0 }, Propose: n.propose,
 		CaughtUp: func() bool { return n.Ready() == nil }, Alive: n.Alive, Limits: limits, Log: log,
 	})
-	if err != nil {
-		n.c.t.Fatal(err)
-	}
+	mustSucceed(n.c.t, err)
 	n.c.t.Cleanup(n.groups.Close)
 	n.shares = queues.Start(queues.Config{Self: n.name, State: n.c.machine.State, Propose: n.propose, Ranges: n,
 		Append: n.appendLetters, Now: time.Now, Log: log, FindStarts: n.findStarts,

@@ -43,9 +43,7 @@ func TestForeignEpoch_GroupContinuesAtItsOffset(t *testing.T) {
 		t.Run(fmt.Sprint(epoch), func(t *testing.T) {
 			c, adm := tenRecords(t)
 			copied := kadm.Offsets{"t": {0: {Topic: "t", At: 7, LeaderEpoch: epoch}}}
-			if err := adm.CommitAllOffsets(testContext(t), "g", copied); err != nil {
-				t.Fatal(err)
-			}
+			mustSucceed(t, adm.CommitAllOffsets(testContext(t), "g", copied))
 			if got, err := adm.FetchOffsets(testContext(t), "g"); err != nil || got["t"][0].LeaderEpoch != returned {
 				t.Fatalf("OffsetFetch returned %+v, %v; want the epoch %d", got, err, returned)
 			}

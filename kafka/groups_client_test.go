@@ -58,9 +58,7 @@ func (l *groupLedger) member(seeds []string, group, topic string, opts ...kgo.Op
 		kgo.MetadataMinAge(10 * time.Millisecond),
 		kgo.HeartbeatInterval(50 * time.Millisecond), kgo.SessionTimeout(time.Minute), kgo.RebalanceTimeout(time.Minute),
 	}, opts...)...)
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	mustSucceed(l.t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
@@ -110,9 +108,7 @@ func (l *groupLedger) poll(ctx context.Context, cl *kgo.Client) {
 func (l *groupLedger) check(adm *kadm.Client, group, topic string) {
 	l.t.Helper()
 	got, err := adm.FetchOffsets(testContext(l.t), group)
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	mustSucceed(l.t, err)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for p, want := range l.committed {
@@ -129,9 +125,7 @@ func produceNumbered(t testing.TB, seeds []string, topic string, from, to int) {
 	for i := from; i < to; i++ {
 		records = append(records, &kgo.Record{Value: fmt.Appendf(nil, "%d", i)})
 	}
-	if err := cl.ProduceSync(testContext(t), records...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, cl.ProduceSync(testContext(t), records...).FirstErr())
 }
 
 // Two members consume while the coordinator moves. One dies, and a third resumes from the committed offsets.
@@ -192,9 +186,7 @@ func TestGroups_AdminSeesAndChanges(t *testing.T) {
 	simple.Add(kadm.Offset{Topic: "t", Partition: 7, At: 5, LeaderEpoch: -1})
 	simple.Add(kadm.Offset{Topic: "none", Partition: 0, At: 5, LeaderEpoch: -1})
 	resps, err := adm.CommitOffsets(ctx, "simple", simple)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	for _, want := range []struct {
 		topic string
 		p     int32
@@ -205,9 +197,7 @@ func TestGroups_AdminSeesAndChanges(t *testing.T) {
 		}
 	}
 	got, err := adm.FetchOffsets(ctx, "simple")
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	if o, ok := got.Lookup("t", 0); !ok || o.At != 5 || o.LeaderEpoch != 1 || o.Metadata != "why" || len(got) != 1 {
 		t.Errorf("fetched %+v", got)
 	}
@@ -223,9 +213,7 @@ func TestGroups_AdminSeesAndChanges(t *testing.T) {
 		t.Errorf("listed %+v, %v", listed, err)
 	}
 	described, err := adm.DescribeGroups(ctx, "real", "simple", "none")
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	real := described["real"]
 	if len(real.Members) != 1 || real.State != "Stable" || real.Members[0].ClientID != "kgo" ||
 		real.Members[0].ClientHost != "/127.0.0.1" {
@@ -278,14 +266,10 @@ func TestGroups_DeletingATopicDeletesItsOffsets(t *testing.T) {
 	if _, err := adm.CommitOffsets(ctx, "g", o); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.nodes[0].DeleteTopic(ctx, id); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, c.nodes[0].DeleteTopic(ctx, id))
 	c.topic("t", 1)
 	got, err := adm.FetchOffsetsForTopics(ctx, "g", "t")
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	if at, ok := got.Lookup("t", 0); ok && at.At != -1 {
 		t.Errorf("the new topic begins at %+v", at)
 	}

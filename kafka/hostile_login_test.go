@@ -137,9 +137,7 @@ func TestHostileLogin_TenThousandWrongPasswords(t *testing.T) {
 // guessFrom sends a wrong SCRAM proof, and does not wait for the response.
 func guessFrom(t *testing.T, c *loginCluster, from net.IP, name string) *rawConn {
 	nc, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: from}}).Dial("tcp", c.nodes[0].addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	nc.SetDeadline(time.Now().Add(hangTimeout))
 	conn, first := &rawConn{Conn: nc, r: bufio.NewReader(nc)}, authenticateRequest("n,,n="+name+",r=x")
 	conn.send(t, handshakeRequest(1, "SCRAM-SHA-256"), first)
@@ -214,17 +212,13 @@ func TestHostileLogin_ConnectionEndsWithTheCertificate(t *testing.T) {
 	ca := newTestCA(t)
 	c := newLoginCluster(t, func(cfg *Config) { cfg.TLS = serverTLS(t, ca, ClientAuthRequire) })
 	pair, err := tls.X509KeyPair(ca.issue("client", 4*time.Second))
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	cfg := ca.client(nil)
 	cfg.Certificates = []tls.Certificate{pair}
 	var conns []*rawConn
 	for _, first := range []kmsg.Request{fetchRequest(12, "t", 0, 0), kmsg.NewPtrApiVersionsRequest()} {
 		nc, err := tls.Dial("tcp", c.nodes[0].addr, cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, err)
 		defer nc.Close()
 		nc.SetDeadline(time.Now().Add(hangTimeout))
 		conn := &rawConn{Conn: nc, r: bufio.NewReader(nc)}

@@ -68,9 +68,7 @@ func rss(t testing.TB) int64 {
 		t.Skip("no /proc: this test did not run")
 	}
 	pages, err := strconv.ParseInt(strings.Fields(string(raw))[1], 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	return pages * int64(os.Getpagesize())
 }
 
@@ -135,9 +133,7 @@ func TestHostile_BadFramesUseLittleMemory(t *testing.T) {
 	c.topic("t", 1)
 	frames := hostileFrames()
 	healthy := newClient(t, c.seeds(), kgo.DefaultProduceTopic("t"))
-	if err := healthy.ProduceSync(testContext(t), kgo.StringRecord("before")).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, healthy.ProduceSync(testContext(t), kgo.StringRecord("before")).FirstErr())
 	runtime.GC()
 	before, most, limit := rss(t), int64(0), int64(64<<20)
 	if raceEnabled {

@@ -23,9 +23,7 @@ func (s *Server) firstPortConn(nc net.Conn, ip string) *conn {
 // openSecondListener serves and announces the second listener of a node. It returns the node as reached through it.
 func (c *fakeCluster) openSecondListener(t *testing.T, n *fakeNode) *fakeNode {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	go n.server.ServeListener(1, l) // Close ends it
 	c.mustApply(&fsm.SetFeatureLevel{Level: fsm.LevelMax})
 	c.mustApply(&fsm.UpdateNode{Name: n.name, MoreKafka: new(l.Addr().String())})

@@ -47,18 +47,14 @@ type loginCluster struct {
 func newLoginCluster(t testing.TB, edit func(*Config)) *loginCluster {
 	t.Helper()
 	provider, err := mockoidc.Run()
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	t.Cleanup(func() { provider.Shutdown() })
 	if _, err := provider.Keypair.KeyID(); err != nil { // its first call writes, without a lock
 		t.Fatal(err)
 	}
 	tokens, err := auth.NewTokens(auth.TokenConfig{JWKS: provider.JWKSEndpoint(), Issuer: provider.Issuer(),
 		Audiences: []string{provider.ClientID}, PrincipalClaim: "sub"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	c := &loginCluster{provider: provider, audited: new(auditText)}
 	c.fakeCluster = newFakeCluster(t, 1, func(cfg *Config) {
 		cfg.Logins = Logins{Mechanisms: auth.Mechanisms, SecretsWithoutTLS: true, Tokens: tokens, Timeout: 2 * hangTimeout}
@@ -77,9 +73,7 @@ func (c *fakeCluster) setUser(name, password string) {
 	change := fsm.UserChange{Name: name}
 	for _, m := range credential.Mechanisms {
 		cred, err := credential.New(m, password)
-		if err != nil {
-			c.t.Fatal(err)
-		}
+		mustSucceed(c.t, err)
 		change.Set = append(change.Set, cred)
 	}
 	c.mustApply(&fsm.AlterUsers{Items: []fsm.UserChange{change}})
@@ -98,14 +92,10 @@ func (c *fakeCluster) allowOnly(t *testing.T, principal string) {
 func (c *loginCluster) token(subject string) string {
 	p := c.provider
 	session, err := p.SessionStore.NewSession("profile", "", &mockoidc.MockUser{Subject: subject}, "", "")
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	mustSucceed(c.t, err)
 	resp, err := http.PostForm(p.TokenEndpoint(), url.Values{"client_id": {p.ClientID},
 		"client_secret": {p.ClientSecret}, "grant_type": {"authorization_code"}, "code": {session.SessionID}})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	mustSucceed(c.t, err)
 	defer resp.Body.Close()
 	defer http.DefaultClient.CloseIdleConnections()
 	body, _ := io.ReadAll(resp.Body)
@@ -180,9 +170,7 @@ func serverTLS(t testing.TB, ca *testCA, clients ClientAuth) *TLS {
 		files.CA = ""
 	}
 	set, err := LoadTLS(files, clients)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	return set
 }
 
@@ -237,9 +225,7 @@ func TestLogin_BareMessagesAfterHandshakeV0(t *testing.T) {
 		for done := false; !done && err == nil; {
 			conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(message))), message...))
 			var n uint32
-			if err := binary.Read(conn.r, binary.BigEndian, &n); err != nil {
-				t.Fatal(err)
-			}
+			mustSucceed(t, binary.Read(conn.r, binary.BigEndian, &n))
 			reply := make([]byte, n)
 			io.ReadFull(conn.r, reply)
 			done, message, err = session.Challenge(reply)
@@ -353,9 +339,7 @@ func TestLogin_ClientRenewsItsSession(t *testing.T) {
 		return oauth.Auth{Token: token}, nil
 	})), kgo.WithHooks(connectHook{&tokens}))
 	eventually(t, "the client logs in more often than it connects", func() bool {
-		if err := cl.ProduceSync(testContext(t), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, cl.ProduceSync(testContext(t), &kgo.Record{Topic: "t"}).FirstErr())
 		return tokens.Load() > 0
 	})
 }

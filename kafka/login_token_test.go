@@ -17,9 +17,7 @@ func TestLogin_AcceptsLargeTokens(t *testing.T) {
 	for _, size := range []int{30 << 10, 370 << 10} { // a third more in base64
 		token, err := c.provider.Keypair.SignJWT(jwt.MapClaims{"iss": c.provider.Issuer(), "aud": c.provider.ClientID,
 			"sub": "ann", "exp": time.Now().Add(time.Hour).Unix(), "groups": strings.Repeat("g", size)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, err)
 		c.loggedIn(t, oauth.Auth{Token: token}.AsMechanism()).ask(t, fetchRequest(12, "t", 0, 0))
 
 		bare, message := dial(t, c.nodes[0]), "n,,\x01auth=Bearer "+token+"\x01\x01"

@@ -72,9 +72,7 @@ func TestMetadata_ReusesATopicUntilSomethingChanges(t *testing.T) {
 	}
 	rg, _ := viewOf(c.nodes[1].adapter()).state.Range(vtop.Range{Topic: r.Topic, Index: 1})
 	floor := fsm.FloorReport{Range: rg.ID, Epoch: rg.Lease.Epoch, Config: rg.ConfigVersion, Floor: 1, LogEnd: 1}
-	if err := c.apply(&fsm.ReportFloors{Items: []fsm.FloorReport{floor}}); err != nil {
-		t.Fatal(err)
-	}
+	c.mustApply(&fsm.ReportFloors{Items: []fsm.FloorReport{floor}})
 	if again := encoded("t"); &again[0] != &last[0] {
 		t.Error("the topic was encoded again, although only a floor has changed")
 	}

@@ -194,9 +194,7 @@ func TestMetadata_LeaseOfAnEarlierProcessIsNoLeader(t *testing.T) {
 	n, _ := c.state.Node("n1")
 	id := n.Identity
 	id.Incarnation, id.BootNonce = 2, randomUUID()
-	if err := c.apply(&fsm.RegisterNode{Name: "n1", Identity: id, Expected: 1}); err != nil {
-		t.Fatal(err)
-	}
+	c.mustApply(&fsm.RegisterNode{Name: "n1", Identity: id, Expected: 1})
 	p := dial(t, c.nodes[1]).ask(t, metadataRequest(9, false, "t")).(*kmsg.MetadataResponse).Topics[0].Partitions[0]
 	if p.ErrorCode != kerr.LeaderNotAvailable.Code {
 		t.Fatalf("code %d leader %d (I5)", p.ErrorCode, p.Leader)
@@ -308,9 +306,7 @@ func TestMetrics_RegisterOnceAndCount(t *testing.T) {
 	}()
 	defer newMetrics(reg)
 	families, err := reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	names := map[string]bool{}
 	for _, f := range families {
 		names[f.GetName()] = true

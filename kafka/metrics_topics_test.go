@@ -15,9 +15,7 @@ func (c *fakeCluster) expectByTopic(t *testing.T, name string, want map[string]i
 	reg := prometheus.NewPedanticRegistry()
 	reg.MustRegister(c.nodes[0].server.topics)
 	families, err := reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	got := map[string]int{}
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
@@ -58,9 +56,7 @@ func TestTopicMetrics_SeriesAreBounded(t *testing.T) {
 	c.fill(t, "first", 0, 1, 1)
 	c.fill(t, "second", 0, 2, 1)
 	c.expectByTopic(t, "produced_records_total", map[string]int{"first": 1, otherTopics: 2})
-	if err := c.nodes[0].DeleteTopic(t.Context(), first.Topic); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, c.nodes[0].DeleteTopic(t.Context(), first.Topic))
 	c.expectByTopic(t, "produced_records_total", map[string]int{otherTopics: 2})
 	c.fill(t, "second", 0, 3, 1)
 	c.expectByTopic(t, "produced_records_total", map[string]int{"second": 3, otherTopics: 2})

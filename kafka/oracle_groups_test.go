@@ -187,9 +187,7 @@ var groupScenarios = []scenario{
 		req := kmsg.NewPtrHeartbeatRequest()
 		req.Group, req.MemberID, req.Generation, req.InstanceID = "g", h.ids["a"], g, kmsg.StringPtr("i")
 		resp, err := req.RequestWith(s.ctx, h.cl)
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		mustSucceed(s.t, err)
 		s.record("the old one as instance: %s", errorName(kerr.ErrorForCode(resp.ErrorCode)))
 		h.recordBeat("b", g)
 	}},

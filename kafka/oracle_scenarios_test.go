@@ -91,18 +91,14 @@ var scenarios = []scenario{
 	{"a raw producer sends duplicates", func(s *side) {
 		cl := s.client()
 		created, err := kadm.NewClient(cl).CreateTopic(s.ctx, 1, 1, nil, "p")
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		mustSucceed(s.t, err)
 		pid, epoch, err := idempotentID(s.ctx, cl)
 		s.record("id epoch %d %s", epoch, errorName(err))
 		for _, seq := range []int32{0, 1, 1, 0, 2, 4, 3} {
 			req := producerRequest(pid, 0, seq)
 			req.Topics[0].TopicID = s.id(created.Topic)
 			resp, err := cl.Request(s.ctx, req)
-			if err != nil {
-				s.t.Fatal(err)
-			}
+			mustSucceed(s.t, err)
 			p := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
 			if p.ErrorCode != 0 {
 				p.BaseOffset = -1 // kfake leaves 0 there, Kafka -1
@@ -119,18 +115,14 @@ var scenarios = []scenario{
 			req := fetchRequest(11, "f", 0, offset)
 			req.Topics[0].TopicID = s.id("f")
 			resp, err := req.RequestWith(s.ctx, cl)
-			if err != nil {
-				s.t.Fatal(err)
-			}
+			mustSucceed(s.t, err)
 			p := resp.Topics[0].Partitions[0]
 			s.record("fetch %d: %v bytes, %s", offset, len(p.RecordBatches) > 0, errorName(kerr.ErrorForCode(p.ErrorCode)))
 		}
 		req := fetchRequest(11, "none", 0, 0)
 		req.Topics[0].TopicID = randomUUID()
 		resp, err := req.RequestWith(s.ctx, cl)
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		mustSucceed(s.t, err)
 		s.record("fetch of an unknown topic: %s", errorName(kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)))
 	}},
 	{"settings of a topic", func(s *side) {

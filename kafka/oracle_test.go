@@ -80,9 +80,7 @@ func runScenarios(t *testing.T, list []scenario) {
 			t.Run(client+"/"+sc.name, func(t *testing.T) {
 				oracle, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.DefaultNumPartitions(1), kfake.AllowAutoTopicCreation(),
 					kfake.MaxVersions(kversion.V4_4_0()))
-				if err != nil {
-					t.Fatal(err)
-				}
+				mustSucceed(t, err)
 				defer oracle.Close()
 				ours := newFakeCluster(t, 1, nil)
 				run := func(seeds []string) []string {

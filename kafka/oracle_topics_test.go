@@ -28,18 +28,14 @@ var topicScenarios = []scenario{
 			req := produceRequest(9, -1, "t", 0, oneBatch(what, nil))
 			req.Topics[0].TopicID = id
 			resp, err := req.RequestWith(s.ctx, cl)
-			if err != nil {
-				s.t.Fatal(err)
-			}
+			mustSucceed(s.t, err)
 			s.record("produce by %s: %s", what, errorName(kerr.ErrorForCode(produced(resp).ErrorCode)))
 		}
 		get := func(what string, id [16]byte) {
 			req := fetchRequest(12, "t", 0, 0)
 			req.Topics[0].TopicID = id
 			resp, err := req.RequestWith(s.ctx, cl)
-			if err != nil {
-				s.t.Fatal(err)
-			}
+			mustSucceed(s.t, err)
 			s.record("fetch by %s: %d bytes, %s", what, len(fetched(resp).RecordBatches),
 				errorName(kerr.ErrorForCode(fetched(resp).ErrorCode)))
 		}
@@ -74,9 +70,7 @@ var topicScenarios = []scenario{
 				}
 			}
 			resp, err := req.RequestWith(s.ctx, cl)
-			if err != nil {
-				s.t.Fatal(err)
-			}
+			mustSucceed(s.t, err)
 			for _, t := range resp.Topics { // the name of an unknown id is empty in kfake, but null in Kafka
 				s.record("delete: %s", errorName(kerr.ErrorForCode(t.ErrorCode)))
 			}
@@ -166,9 +160,7 @@ func (s *side) producer(topic string) func(value string) {
 	cl := s.client(kgo.DefaultProduceTopic(topic))
 	return func(value string) {
 		s.t.Helper()
-		if err := cl.ProduceSync(s.ctx, kgo.StringRecord(value)).FirstErr(); err != nil {
-			s.t.Fatal(err)
-		}
+		mustSucceed(s.t, cl.ProduceSync(s.ctx, kgo.StringRecord(value)).FirstErr())
 	}
 }
 

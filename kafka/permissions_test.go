@@ -28,9 +28,7 @@ type documented struct {
 
 func documentedPermissions(t *testing.T) (rows []documented) {
 	page, err := os.ReadFile("../docs/reference.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	_, table, _ := strings.Cut(string(page), "<!-- permissions -->\n| request | needs |\n| --- | --- |\n")
 	table, _, _ = strings.Cut(table, "<!-- end -->")
 	for line := range strings.Lines(table) {
@@ -57,9 +55,7 @@ func allow(t testing.TB, op, resource, name string) acl.Entry {
 	if e.Type, _ = acl.ParseResourceType(resource); e.Type == acl.Cluster {
 		e.Name = acl.ClusterName
 	}
-	if err := e.Check(); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, e.Check())
 	return e
 }
 
@@ -75,9 +71,7 @@ func (c *fakeCluster) enforce(entries ...acl.Entry) {
 
 func (c *fakeCluster) mustApply(cmd fsm.Command) {
 	c.t.Helper()
-	if err := c.apply(cmd); err != nil {
-		c.t.Fatal(err)
-	}
+	mustSucceed(c.t, c.apply(cmd))
 }
 
 // allExcept returns ACLs that allow everything but the given operations.

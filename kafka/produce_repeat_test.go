@@ -73,9 +73,7 @@ func afterRecreation(t *testing.T, n *realNode, codec batch.Codec, kept, recreat
 	n.topic(t, kept)
 	id := n.topic(t, recreated)
 	k.expectSent(nil, "a", kept, recreated)
-	if err := n.DeleteTopic(t.Context(), id); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, n.DeleteTopic(t.Context(), id))
 	n.topic(t, recreated)
 	return k
 }

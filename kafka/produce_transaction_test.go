@@ -73,9 +73,7 @@ func TestProduce_Transactions(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			id, err := n.CreateTopic(t.Context(), name, 2, 1, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
+			mustSucceed(t, err)
 			for index := range int32(2) {
 				eventually(t, "a leader", func() bool {
 					_, err := n.Engine().EndOffset(vtop.Range{Topic: id, Index: index}, vtop.AnyEpoch)
@@ -231,9 +229,7 @@ func (u unansweredAdditions) AddRanges(ctx context.Context, _ fsm.RangeAddition)
 // error after the timeout of its request.
 func TestProduce_TransactionFollowsAMovedLease(t *testing.T) {
 	c := newFakeCluster(t, 2, nil)
-	if err := c.apply(&fsm.SetFeatureLevel{Level: fsm.LevelMax}); err != nil {
-		t.Fatal(err)
-	}
+	c.mustApply(&fsm.SetFeatureLevel{Level: fsm.LevelMax})
 	r, n := c.topic("t", 1)[0], c.nodes[0]
 	n.adapter().ordered = nil
 	n.adapter().transactionalData = unansweredAdditions{waiting: func() { c.grant(r, "n2", true) }}

@@ -261,9 +261,7 @@ func TestQuota_ClientGetsThrough(t *testing.T) {
 	for range n {
 		cl.Produce(ctx, &kgo.Record{Topic: "t", Value: value}, nil)
 	}
-	if err := cl.Flush(ctx); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, cl.Flush(ctx))
 	for got := 0; got < n; {
 		for _, r := range cl.PollFetches(ctx).Records() {
 			if r.Offset != int64(got) {
@@ -277,9 +275,7 @@ func TestQuota_ClientGetsThrough(t *testing.T) {
 	}
 	throttled := map[string]float64{}
 	families, err := reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
 			if len(m.GetLabel()) > 0 && m.GetCounter() != nil {

@@ -26,9 +26,7 @@ type rawConn struct {
 func dial(t testing.TB, n *fakeNode) *rawConn {
 	t.Helper()
 	nc, err := net.Dial("tcp", n.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	t.Cleanup(func() { nc.Close() })
 	nc.SetDeadline(time.Now().Add(hangTimeout))
 	return &rawConn{Conn: nc, r: bufio.NewReader(nc)}
@@ -165,4 +163,11 @@ func eventually(t testing.TB, what string, ok func() bool) {
 // producerRequest is a Produce of one record to p/0 by an idempotent producer.
 func producerRequest(id int64, epoch int16, sequence int32) *kmsg.ProduceRequest {
 	return produceRequest(9, -1, "p", 0, oneBatch("x", &batch.Producer{ID: id, Epoch: epoch, Sequence: sequence}))
+}
+
+func mustSucceed(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

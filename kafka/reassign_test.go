@@ -53,17 +53,13 @@ func (c *fakeCluster) completeJob(t *testing.T, r vtop.Range, to vtop.NodeName) 
 	if old, ok := state().VoterOn(job.Replace); ok {
 		change(fsm.RemoveVoter, "", old.ID)
 	}
-	if err := c.apply(&fsm.CancelRepairs{IDs: []fsm.RepairID{job.ID}, Reason: "simulates completion"}); err != nil {
-		t.Fatal(err)
-	}
+	c.mustApply(&fsm.CancelRepairs{IDs: []fsm.RepairID{job.ID}, Reason: "simulates completion"})
 }
 
 func TestReassign_MoveGrowShrinkReorderAndCancel(t *testing.T) {
 	c := newFakeCluster(t, 5, nil)
 	id, err := c.nodes[0].CreateTopic(t.Context(), "t", 1, 3, nil) // on n1, n2, n3
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	r := vtop.Range{Topic: id}
 	adm, ctx := admin(t, c)
 	assign := func(brokers ...int32) error {
@@ -75,9 +71,7 @@ func TestReassign_MoveGrowShrinkReorderAndCancel(t *testing.T) {
 			req.Assign("t", 0, brokers)
 		}
 		rs, err := adm.AlterPartitionAssignments(ctx, req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, err)
 		return rs["t"][0].Err
 	}
 	want := func(what string, target string, jobs ...string) {
@@ -89,9 +83,7 @@ func TestReassign_MoveGrowShrinkReorderAndCancel(t *testing.T) {
 	listed := func(what, replicas, adding, removing string) {
 		t.Helper()
 		rs, err := adm.ListPartitionReassignments(ctx, kadm.TopicsSet{"t": {0: {}}, "none": {0: {}}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, err)
 		p := rs["t"][0]
 		if got := fmt.Sprint(p.Replicas, p.AddingReplicas, p.RemovingReplicas); got != fmt.Sprintf("[%s] [%s] [%s]", replicas,
 			adding, removing) {
@@ -146,12 +138,8 @@ func TestReassign_MoveGrowShrinkReorderAndCancel(t *testing.T) {
 func TestReassign_Refusals(t *testing.T) {
 	c := newFakeCluster(t, 5, nil)
 	id, err := c.nodes[0].CreateTopic(t.Context(), "t", 1, 3, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.apply(&fsm.UpdateNode{Name: "n4", State: fsm.NodeDraining}); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
+	c.mustApply(&fsm.UpdateNode{Name: "n4", State: fsm.NodeDraining})
 	r := vtop.Range{Topic: id}
 	ask := func(version int16, change bool, topic string, index int32,
 		brokers ...int32) *kmsg.AlterPartitionAssignmentsResponse {
@@ -195,9 +183,7 @@ func TestListPartitionReassignments_IncludesAutomaticMoves(t *testing.T) {
 	c := newFakeCluster(t, 4, nil)
 	// on n1 n2 n3 and n2 n3 n4
 	id, err := c.nodes[0].CreateTopic(t.Context(), "t", 2, 3, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	second := vtop.Range{Topic: id, Index: 1}
 	rg, _ := c.nodes[0].State().Range(second)
 	lost, _ := rg.VoterOn("n4")
@@ -211,9 +197,7 @@ func TestListPartitionReassignments_IncludesAutomaticMoves(t *testing.T) {
 			{Range: second, Nodes: rg.Target, Transfer: fsm.Transfer{Origin: fsm.OriginHeal, Reason: "test"}},
 		}},
 	} {
-		if err := c.apply(cmd); err != nil {
-			t.Fatal(err)
-		}
+		c.mustApply(cmd)
 	}
 	adm, ctx := admin(t, c)
 	all := dial(t, c.nodes[0]).ask(t,

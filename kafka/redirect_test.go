@@ -61,9 +61,7 @@ func TestServer_CloseResetsIdleConnections(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	conn, req := dial(t, c.nodes[0]), &kmsg.ApiVersionsRequest{}
 	conn.ask(t, req)
-	if err := c.nodes[0].server.Close(testContext(t)); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, c.nodes[0].server.Close(testContext(t)))
 	if _, err := conn.r.ReadByte(); !errors.Is(err, io.EOF) {
 		t.Errorf("read: %v, want EOF", err)
 	}

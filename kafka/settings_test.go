@@ -168,10 +168,3 @@ func TestDescribeConfigs_StrimziFindsNothingToDelete(t *testing.T) {
 		t.Errorf("the protection is described as %q, want true", all[vtop.DeletionProtection])
 	}
 }
-
-func mustSucceed(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

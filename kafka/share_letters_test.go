@@ -25,9 +25,7 @@ func (c *queueCluster) letterBox() vtop.Range {
 }
 
 func (c *queueCluster) setTopic(r vtop.Range, name, value string) {
-	if err := c.nodes[0].AlterTopicConfig(c.t.Context(), r.Topic, map[string]string{name: value}, nil); err != nil {
-		c.t.Fatal(err)
-	}
+	mustSucceed(c.t, c.nodes[0].AlterTopicConfig(c.t.Context(), r.Topic, map[string]string{name: value}, nil))
 }
 
 // letters describes each letter as "offset#deliveries", followed by the size of its value, or why it has none.

@@ -41,9 +41,7 @@ func newTestCA(t testing.TB) *testCA {
 func (ca *testCA) make(tmpl *x509.Certificate, valid time.Duration) ([]byte, *ecdsa.PrivateKey) {
 	ca.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		ca.t.Fatal(err)
-	}
+	mustSucceed(ca.t, err)
 	ca.next++
 	tmpl.SerialNumber, tmpl.NotBefore, tmpl.NotAfter = big.NewInt(ca.next), time.Now().Add(-time.Hour),
 		time.Now().Add(valid)
@@ -52,9 +50,7 @@ func (ca *testCA) make(tmpl *x509.Certificate, valid time.Duration) ([]byte, *ec
 		parent, signer = tmpl, key
 	}
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, parent, &key.PublicKey, signer)
-	if err != nil {
-		ca.t.Fatal(err)
-	}
+	mustSucceed(ca.t, err)
 	return der, key
 }
 
@@ -67,9 +63,7 @@ func (ca *testCA) issue(name string, valid time.Duration) (cert, key []byte) {
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}, valid)
 	b, err := x509.MarshalPKCS8PrivateKey(priv)
-	if err != nil {
-		ca.t.Fatal(err)
-	}
+	mustSucceed(ca.t, err)
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
 		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: b})
 }
@@ -93,9 +87,7 @@ func (ca *testCA) files(name string) TLSFiles {
 
 func write(t testing.TB, name string, data []byte) {
 	t.Helper()
-	if err := os.WriteFile(name, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, os.WriteFile(name, data, 0o600))
 }
 
 // client returns a client configuration that trusts ca. If from is not nil, it issues the client's certificate.
@@ -105,9 +97,7 @@ func (ca *testCA) client(from *testCA) *tls.Config {
 	if from != nil {
 		cert, key := from.issue("client", time.Hour)
 		pair, err := tls.X509KeyPair(cert, key)
-		if err != nil {
-			ca.t.Fatal(err)
-		}
+		mustSucceed(ca.t, err)
 		cfg.Certificates = []tls.Certificate{pair}
 	}
 	return cfg
@@ -116,9 +106,7 @@ func (ca *testCA) client(from *testCA) *tls.Config {
 func tlsCluster(t *testing.T, files TLSFiles, auth ClientAuth) (*fakeCluster, *TLS) {
 	t.Helper()
 	set, err := LoadTLS(files, auth)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	return newFakeCluster(t, 1, func(cfg *Config) { cfg.TLS = set }), set
 }
 
@@ -182,15 +170,11 @@ func TestTLS_ClientProducesAndConsumes(t *testing.T) {
 	c, _ := tlsCluster(t, ca.files("n1"), ClientAuthRequire)
 	c.topic("t", 1)
 	cl, err := kgo.NewClient(kgo.SeedBrokers(c.nodes[0].addr), kgo.DialTLSConfig(ca.client(ca)), kgo.ConsumeTopics("t"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	defer cl.Close()
 	ctx := testContext(t)
 	big := strings.Repeat("x", 300<<10) // many TLS records
-	if err := cl.ProduceSync(ctx, &kgo.Record{Topic: "t", Value: []byte(big)}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, cl.ProduceSync(ctx, &kgo.Record{Topic: "t", Value: []byte(big)}).FirstErr())
 	if got := cl.PollFetches(ctx).Records(); len(got) != 1 || string(got[0].Value) != big {
 		t.Fatalf("%d records", len(got))
 	}
@@ -215,9 +199,7 @@ func TestTLS_FilesAreReadAgain(t *testing.T) {
 	write(t, files.CA, renewed.pem())
 	later := time.Now().Add(time.Minute) // in case the file system has coarse timestamps
 	for _, name := range []string{files.Cert, files.Key, files.CA} {
-		if err := os.Chtimes(name, later, later); err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, os.Chtimes(name, later, later))
 	}
 	if !pings(t, c, renewed.client(renewed)) || set.ReloadErr() != nil {
 		t.Fatalf("the whole change: %v", set.ReloadErr())

@@ -17,9 +17,7 @@ import (
 func (c *fakeCluster) recreate(name string) vtop.Range {
 	c.t.Helper()
 	old, _ := c.nodes[0].State().TopicByName(name)
-	if err := c.nodes[0].DeleteTopic(context.Background(), old.ID); err != nil {
-		c.t.Fatal(err)
-	}
+	mustSucceed(c.t, c.nodes[0].DeleteTopic(context.Background(), old.ID))
 	return c.topic(name, 1)[0]
 }
 

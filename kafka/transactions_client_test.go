@@ -21,9 +21,7 @@ type clientRun struct {
 
 func (r clientRun) must(err error) {
 	r.t.Helper()
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	mustSucceed(r.t, err)
 }
 
 func (r clientRun) client(opts ...kgo.Opt) *kgo.Client {

@@ -31,9 +31,7 @@ import (
 func (n *realNode) topic(t *testing.T, name string) vtop.TopicID {
 	t.Helper()
 	id, err := n.CreateTopic(t.Context(), name, 1, 1, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	eventually(t, "a leader", func() bool {
 		_, err := n.Engine().EndOffset(vtop.Range{Topic: id}, vtop.AnyEpoch)
 		return err == nil
@@ -132,9 +130,7 @@ func TestTransactions_DelayedEnding(t *testing.T) {
 // producerAt starts producers with one id until it has the given epoch. Concurrent requests share a Raft entry.
 func (n *realNode) producerAt(t *testing.T, id string, epoch int16) *rawProducer {
 	coordinator, err := n.Transactions()
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	var wg sync.WaitGroup
 	var started atomic.Int32
 	for range 2000 {
@@ -202,9 +198,7 @@ func TestTransactions_TopicIsDeleted(t *testing.T) {
 	p.expect(p.produce(12, "gone", 0, "deleted", 0))
 	p.expect(p.produce(12, "t", 0, "kept", 0))
 	p.expect(p.offset(5, 4))
-	if err := n.DeleteTopic(t.Context(), id); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, n.DeleteTopic(t.Context(), id))
 	n.topic(t, "gone")
 	p.expect(p.end(5, true))
 	p.expectRead(12, "t", 0, "kept/2/2")
@@ -215,12 +209,8 @@ func TestTransactions_TopicIsDeleted(t *testing.T) {
 // copyMetadata replaces the metadata of one stopped node's directory with that of another.
 func copyMetadata(t *testing.T, from, to string) {
 	for _, name := range []string{"raft", "meta"} {
-		if err := os.RemoveAll(filepath.Join(to, name)); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.CopyFS(filepath.Join(to, name), os.DirFS(filepath.Join(from, name))); err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, os.RemoveAll(filepath.Join(to, name)))
+		mustSucceed(t, os.CopyFS(filepath.Join(to, name), os.DirFS(filepath.Join(from, name))))
 	}
 }
 
@@ -248,9 +238,7 @@ func TestTransactions_RecoveryOfTheMetadata(t *testing.T) {
 	restart(func() {
 		copyMetadata(t, behind, dir)
 		plan, err := cluster.PlanRecovery(dir, nil, hclog.NewNullLogger())
-		if err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, err)
 		defer plan.Close()
 		if err := plan.Apply(); err != nil || fmt.Sprint(plan.Committed, plan.Aborted) != "[marked] [open]" {
 			t.Fatalf("commits %v and aborts %v: %v", plan.Committed, plan.Aborted, err)

@@ -29,9 +29,7 @@ type realNode struct {
 
 func listenLocally(t *testing.T) net.Listener {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	return l
 }
 
@@ -47,13 +45,9 @@ func startRealNodeIn(t *testing.T, dir string) *realNode {
 	limits.InitialDelay = 0
 	node, err := cluster.Start(cluster.Config{Name: "n1", DataDir: dir, PeerBind: at.Peer, GossipBind: at.Gossip,
 		Advertise: at, BootstrapExpect: 1, DiskReserve: 1 << 20, DiskStallLimit: hangTimeout, Groups: limits, Log: log})
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	server, err := New(DefaultConfig(), OnCluster(node), nil, log)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	go server.Serve(api)
 	stop := sync.OnceFunc(func() { server.Close(context.Background()); node.Close(context.Background()) })
 	t.Cleanup(stop)
@@ -88,9 +82,7 @@ type rawProducer struct {
 
 func (n *realNode) connect(t *testing.T, id string) *rawProducer {
 	nc, err := net.Dial("tcp", n.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	t.Cleanup(func() { nc.Close() })
 	nc.SetDeadline(time.Now().Add(hangTimeout))
 	return &rawProducer{t, &rawConn{Conn: nc, r: bufio.NewReader(nc)}, id, fsm.Producer{ID: -1, Epoch: -1}}
