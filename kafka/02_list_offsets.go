@@ -50,8 +50,7 @@ func runListOffsets(call *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOff
 	searched := c.searchTiers(state)
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		rt := kmsg.NewListOffsetsResponseTopic()
-		rt.Topic = t.Topic
+		rt := kmsg.ListOffsetsResponseTopic{Topic: t.Topic}
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			rp := kmsg.NewListOffsetsResponseTopicPartition()

@@ -49,8 +49,7 @@ func runFindCoordinator(c *call, req *kmsg.FindCoordinatorRequest, resp *kmsg.Fi
 }
 
 func (c coordinatorSearch) find(key string) kmsg.FindCoordinatorResponseCoordinator {
-	rc := kmsg.NewFindCoordinatorResponseCoordinator()
-	rc.Key, rc.NodeID, rc.Port = key, -1, -1
+	rc := kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1}
 	at, err := c.coordinator(key)
 	rc.ErrorCode, rc.ErrorMessage = c.groupCode(err), text(err)
 	if err == nil {

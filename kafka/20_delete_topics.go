@@ -31,8 +31,7 @@ func runDeleteTopics(c *call, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTo
 	named := namedForDeletion(c.node, req)
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		rt := kmsg.NewDeleteTopicsResponseTopic()
-		rt.Topic, rt.TopicID = t.Topic, t.TopicID
+		rt := kmsg.DeleteTopicsResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
 		rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(c.deleteTopic(ctx, t, named, &rt))
 		resp.Topics = append(resp.Topics, rt)
 	}

@@ -38,8 +38,7 @@ func runDescribeConfigs(c *call, req *kmsg.DescribeConfigsRequest, resp *kmsg.De
 		} else {
 			seen[id] = true
 		}
-		rr := kmsg.NewDescribeConfigsResponseResource()
-		rr.ResourceType, rr.ResourceName = q.ResourceType, q.ResourceName
+		rr := kmsg.DescribeConfigsResponseResource{ResourceType: q.ResourceType, ResourceName: q.ResourceName}
 		if q.ResourceType != kmsg.ConfigResourceTypeTopic {
 			madeUp++
 		}
@@ -171,7 +170,5 @@ func configEntry(name, value string, source kmsg.ConfigSource,
 }
 
 func synonym(name, value string, source kmsg.ConfigSource) kmsg.DescribeConfigsResponseResourceConfigConfigSynonym {
-	s := kmsg.NewDescribeConfigsResponseResourceConfigConfigSynonym()
-	s.Name, s.Value, s.Source = name, &value, source
-	return s
+	return kmsg.DescribeConfigsResponseResourceConfigConfigSynonym{Name: name, Value: &value, Source: source}
 }

@@ -39,14 +39,11 @@ func runElectLeaders(c *call, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLea
 	topics, all := req.Topics, req.Topics == nil
 	if all {
 		for t := range state.Topics() {
-			rt := kmsg.NewElectLeadersRequestTopic()
-			rt.Topic, rt.Partitions = t.Name, everyIndex(t)
-			topics = append(topics, rt)
+			topics = append(topics, kmsg.ElectLeadersRequestTopic{Topic: t.Name, Partitions: everyIndex(t)})
 		}
 	}
 	for i := range topics {
-		rt := kmsg.NewElectLeadersResponseTopic()
-		rt.Topic = topics[i].Topic
+		rt := kmsg.ElectLeadersResponseTopic{Topic: topics[i].Topic}
 		for _, index := range topics[i].Partitions {
 			err := refused // v0 has no top-level error code
 			if err == nil {
@@ -55,8 +52,7 @@ func runElectLeaders(c *call, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLea
 			if all && errors.Is(err, errElectionNotNeeded) {
 				continue
 			}
-			rp := kmsg.NewElectLeadersResponseTopicPartition()
-			rp.Partition = index
+			rp := kmsg.ElectLeadersResponseTopicPartition{Partition: index}
 			rp.ErrorCode, rp.ErrorMessage = c.adminAnswer(err)
 			rt.Partitions = append(rt.Partitions, rp)
 		}

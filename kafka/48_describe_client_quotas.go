@@ -51,9 +51,7 @@ func quotaEntry(q fsm.ClientQuota) kmsg.DescribeClientQuotasResponseEntry {
 	addPart(entityClient, q.Entity.Client)
 	add := func(key string, n int64) {
 		if n > 0 {
-			v := kmsg.NewDescribeClientQuotasResponseEntryValue()
-			v.Key, v.Value = key, float64(n)
-			entry.Values = append(entry.Values, v)
+			entry.Values = append(entry.Values, kmsg.DescribeClientQuotasResponseEntryValue{Key: key, Value: float64(n)})
 		}
 	}
 	add(quotaProducer, q.Produce)

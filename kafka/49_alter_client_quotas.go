@@ -28,9 +28,7 @@ func runAlterClientQuotas(c *call, req *kmsg.AlterClientQuotasRequest, resp *kms
 		q := &req.Entries[i]
 		entry := kmsg.NewAlterClientQuotasResponseEntry()
 		for _, e := range q.Entity {
-			entity := kmsg.NewAlterClientQuotasResponseEntryEntity()
-			entity.Type, entity.Name = e.Type, e.Name
-			entry.Entity = append(entry.Entity, entity)
+			entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasResponseEntryEntity{Type: e.Type, Name: e.Name})
 		}
 		entry.ErrorCode, entry.ErrorMessage = c.adminAnswer(c.frame.change(acl.Cluster, acl.ClusterName,
 			describeQuotaChange(q), req.ValidateOnly, func() error { return alterQuota(ctx, c.node, q, req.ValidateOnly) }))

@@ -48,8 +48,7 @@ func runDescribeUserScramCredentials(c *call, req *kmsg.DescribeUserSCRAMCredent
 }
 
 func describeUser(user *fsm.User) kmsg.DescribeUserSCRAMCredentialsResponseResult {
-	r := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
-	r.User = user.Name
+	r := kmsg.DescribeUserSCRAMCredentialsResponseResult{User: user.Name}
 	for _, c := range user.Credentials {
 		info := kmsg.NewDescribeUserSCRAMCredentialsResponseResultCredentialInfo()
 		info.Mechanism, info.Iterations = int8(c.Mechanism), c.Iterations

@@ -29,11 +29,9 @@ func runDescribeProducers(c *call, req *kmsg.DescribeProducersRequest, resp *kms
 	left := maxProducers
 	seen := map[vtop.Range]bool{}
 	for i := range req.Topics {
-		rt := kmsg.NewDescribeProducersResponseTopic()
-		rt.Topic = req.Topics[i].Topic
+		rt := kmsg.DescribeProducersResponseTopic{Topic: req.Topics[i].Topic}
 		for _, index := range req.Topics[i].Partitions {
-			rp := kmsg.NewDescribeProducersResponseTopicPartition()
-			rp.Partition = index
+			rp := kmsg.DescribeProducersResponseTopicPartition{Partition: index}
 			r, err := c.findRange(state, unready, rt.Topic, index)
 			var found []cluster.Producer
 			if err == nil && !seen[r] {

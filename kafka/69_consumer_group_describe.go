@@ -80,8 +80,7 @@ func consumerMember(st *fsm.State, m *group.ConsumerMemberDescription) kmsg.Cons
 
 func assignmentOf(st *fsm.State, ranges []vtop.Range) (a kmsg.Assignment) {
 	eachTopic(ranges, func(id vtop.TopicID, indexes []int32) {
-		tp := kmsg.NewAssignmentTopicPartition()
-		tp.TopicID, tp.Partitions = id, indexes
+		tp := kmsg.AssignmentTopicPartition{TopicID: id, Partitions: indexes}
 		if t, ok := st.ReadableTopic(id); ok {
 			tp.Topic = t.Name
 		}

@@ -153,8 +153,7 @@ func (p *topicPage) add(name string, t *fsm.Topic) bool {
 }
 
 func (p *topicPage) next(name string, index int32) {
-	at := kmsg.NewDescribeTopicPartitionsResponseNextCursor()
-	at.Topic, at.Partition = name, index
+	at := kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: name, Partition: index}
 	p.resp.NextCursor = &at
 }
 

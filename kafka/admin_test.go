@@ -61,8 +61,7 @@ func TestAdmin_UnsupportedFeatures(t *testing.T) {
 		req).(*kmsg.ListTransactionsResponse); !slices.Equal(resp.UnknownStateFilters, []string{"Odd"}) {
 		t.Errorf("unknown states %v", resp.UnknownStateFilters)
 	}
-	ask := kmsg.NewPtrDescribeTransactionsRequest()
-	ask.TransactionalIDs = []string{"a"}
+	ask := &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"a"}}
 	if resp := dial(t, c.nodes[0]).ask(t,
 		ask).(*kmsg.DescribeTransactionsResponse); resp.TransactionStates[0].ErrorCode != kerr.TransactionalIDNotFound.Code {
 		t.Errorf("transaction: %+v", resp.TransactionStates)
@@ -197,8 +196,7 @@ func TestDescribeLogDirs(t *testing.T) {
 	if err != nil || len(some["/data/n2"].Topics) != 1 || len(some["/data/n2"].Topics["a"]) != 1 {
 		t.Errorf("%+v %v", some, err)
 	}
-	req := kmsg.NewPtrDescribeLogDirsRequest()
-	req.Version, req.Topics = 4, []kmsg.DescribeLogDirsRequestTopic{}
+	req := &kmsg.DescribeLogDirsRequest{Version: 4, Topics: []kmsg.DescribeLogDirsRequestTopic{}}
 	if resp := conn.ask(t, req).(*kmsg.DescribeLogDirsResponse); len(resp.Dirs) != 1 || len(resp.Dirs[0].Topics) != 0 {
 		t.Errorf("no topics asked for: %+v", resp.Dirs)
 	}
@@ -279,14 +277,10 @@ func TestElectLeaders(t *testing.T) {
 func TestDescribeQuorum(t *testing.T) {
 	c := newFakeCluster(t, 4, nil)
 	ask := func(topic string, index int32) *kmsg.DescribeQuorumResponse {
-		req := kmsg.NewPtrDescribeQuorumRequest()
-		req.Version = 2
-		rt := kmsg.NewDescribeQuorumRequestTopic()
-		rt.Topic = topic
+		req := &kmsg.DescribeQuorumRequest{Version: 2}
+		rt := kmsg.DescribeQuorumRequestTopic{Topic: topic}
 		for range 2 {
-			rp := kmsg.NewDescribeQuorumRequestTopicPartition()
-			rp.Partition = index
-			rt.Partitions = append(rt.Partitions, rp)
+			rt.Partitions = append(rt.Partitions, kmsg.DescribeQuorumRequestTopicPartition{Partition: index})
 		}
 		req.Topics = append(req.Topics, rt)
 		return dial(t, c.nodes[0]).ask(t, req).(*kmsg.DescribeQuorumResponse)
@@ -412,8 +406,7 @@ func TestUpdateFeatures(t *testing.T) {
 			name  string
 			level int16
 		}{{"vtop.level", int16(fsm.LevelMax)}, {"vtop.level", 99}, {"transaction.version", 1}} {
-			u := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
-			u.Feature, u.MaxVersionLevel = f.name, f.level
+			u := kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: f.name, MaxVersionLevel: f.level}
 			req.FeatureUpdates = append(req.FeatureUpdates, u)
 		}
 		resp := dial(t, c.nodes[0]).ask(t, req).(*kmsg.UpdateFeaturesResponse)

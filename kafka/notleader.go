@@ -106,8 +106,7 @@ func (v *view) hintLeader(resp *kmsg.ProduceResponse, rp *kmsg.ProduceResponseTo
 		}
 	}
 	if b, ok := v.broker(hint.leader); ok {
-		rb := kmsg.NewProduceResponseBroker()
-		rb.NodeID, rb.Host, rb.Port, rb.Rack = b.id, b.host, b.port, b.rack
+		rb := kmsg.ProduceResponseBroker{NodeID: b.id, Host: b.host, Port: b.port, Rack: b.rack}
 		resp.Brokers = append(resp.Brokers, rb)
 	}
 }
