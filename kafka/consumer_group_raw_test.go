@@ -46,9 +46,7 @@ func assigned(resp *kmsg.ConsumerGroupHeartbeatResponse) (n int) {
 var consumerScenarios = []scenario{
 	{"one member with raw requests", func(s *side) {
 		cl := s.client()
-		if _, err := kadm.NewClient(cl).CreateTopic(s.ctx, 3, 1, nil, "t"); err != nil {
-			s.t.Fatal(err)
-		}
+		mustSucceed(s.t, errOf(kadm.NewClient(cl).CreateTopic(s.ctx, 3, 1, nil, "t")))
 		ask := func(what string, req *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse {
 			resp, err := req.RequestWith(s.ctx, cl)
 			mustSucceed(s.t, err)
@@ -90,9 +88,7 @@ var consumerScenarios = []scenario{
 	}},
 	{"commits by epoch", func(s *side) {
 		cl := s.client()
-		if _, err := kadm.NewClient(cl).CreateTopic(s.ctx, 1, 1, nil, "t"); err != nil {
-			s.t.Fatal(err)
-		}
+		mustSucceed(s.t, errOf(kadm.NewClient(cl).CreateTopic(s.ctx, 1, 1, nil, "t")))
 		joined, err := beat("a", "t").RequestWith(s.ctx, cl)
 		mustSucceed(s.t, err)
 		commit := func(what, member string, epoch int32) {
@@ -108,9 +104,7 @@ var consumerScenarios = []scenario{
 		commit("with a future epoch", "a", joined.MemberEpoch+1)
 		commit("by an unknown member", "x", 1)
 		commit("without a member id", "", -1)
-		if _, err := keepAlive("a", -1).RequestWith(s.ctx, cl); err != nil {
-			s.t.Fatal(err)
-		}
+		mustSucceed(s.t, errOf(keepAlive("a", -1).RequestWith(s.ctx, cl)))
 		commit("without a member id to an empty group", "", -1)
 		fetched, err := kadm.NewClient(cl).FetchOffsets(s.ctx, "g")
 		o, _ := fetched.Lookup("t", 0)

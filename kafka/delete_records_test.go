@@ -27,9 +27,7 @@ func TestDeleteRecords_NeedsThePolicyDelete(t *testing.T) {
 		{"both", "compact,delete", 1, 1, nil},
 		{"delete", "delete", 1, 1, nil},
 	} {
-		if _, err := adm.CreateTopic(ctx, 1, 1, map[string]*string{"cleanup.policy": &row.policy}, row.topic); err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, errOf(adm.CreateTopic(ctx, 1, 1, map[string]*string{"cleanup.policy": &row.policy}, row.topic)))
 		record := &kgo.Record{Topic: row.topic, Key: []byte("k"), Value: []byte("v")}
 		mustSucceed(t, cl.ProduceSync(ctx, record).FirstErr())
 		deleted, err := adm.DeleteRecords(ctx, kadm.Offsets{row.topic: {0: {Topic: row.topic, At: row.before}}})

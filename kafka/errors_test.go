@@ -90,9 +90,7 @@ func TestErrors_TransientFaultsAreRetriable(t *testing.T) {
 	s.log = hclog.NewNullLogger()
 	for f, want := range map[apiClass]*kerr.Error{classProduce: kerr.RequestTimedOut,
 		classRead: kerr.NotLeaderForPartition} {
-		if code := s.code(f, context.Cause(context.Background())); code != 0 {
-			t.Errorf("a nil error has code %d", code)
-		}
+		wantCode(t, "a nil error", s.code(f, context.Cause(context.Background())), nil)
 		if code := s.code(f, fmt.Errorf("surprise")); code != want.Code {
 			t.Errorf("an unexpected error has code %d", code)
 		}

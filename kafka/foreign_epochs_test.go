@@ -20,9 +20,7 @@ func tenRecords(t *testing.T) (*fakeCluster, *kadm.Client) {
 	c := newFakeCluster(t, 1, nil)
 	c.grant(c.topic("t", 1)[0], "n1", true)
 	adm := kadm.NewClient(newClient(t, c.seeds()))
-	if _, err := adm.DeleteTopic(testContext(t), "t"); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, errOf(adm.DeleteTopic(testContext(t), "t")))
 	c.topic("t", 1)
 	c.fill(t, "t", 0, 10, 10)
 	return c, adm

@@ -263,9 +263,7 @@ func TestGroups_DeletingATopicDeletesItsOffsets(t *testing.T) {
 	adm := kadm.NewClient(newClient(t, c.seeds()))
 	var o kadm.Offsets
 	o.Add(kadm.Offset{Topic: "t", At: 7, LeaderEpoch: -1})
-	if _, err := adm.CommitOffsets(ctx, "g", o); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, errOf(adm.CommitOffsets(ctx, "g", o)))
 	mustSucceed(t, c.nodes[0].DeleteTopic(ctx, id))
 	c.topic("t", 1)
 	got, err := adm.FetchOffsetsForTopics(ctx, "g", "t")

@@ -151,9 +151,7 @@ func TestHostile_BudgetIsHeldUntilResponseIsWritten(t *testing.T) {
 	client, server := net.Pipe()
 	served := make(chan struct{})
 	go func() { defer close(served); s.firstPortConn(server, "hostile").serve() }()
-	if _, err := client.Write(withHeader(a, a.max, manyElements(a, 0, 1000))); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, errOf(client.Write(withHeader(a, a.max, manyElements(a, 0, 1000)))))
 	answer := make([]byte, 4)
 	if _, err := io.ReadFull(client, answer); err != nil { // the pipe is unbuffered, so the server is still writing
 		t.Fatal(err)
@@ -161,9 +159,7 @@ func TestHostile_BudgetIsHeldUntilResponseIsWritten(t *testing.T) {
 	if s.work.used.Load() == 0 {
 		t.Error("no memory is reserved for a response that is still being written")
 	}
-	if _, err := io.CopyN(io.Discard, client, int64(binary.BigEndian.Uint32(answer))); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, errOf(io.CopyN(io.Discard, client, int64(binary.BigEndian.Uint32(answer)))))
 	client.Close()
 	if <-served; s.work.used.Load() != 0 {
 		t.Errorf("%d bytes of the work budget leaked", s.work.used.Load())

@@ -35,9 +35,7 @@ func TestApiVersions_EveryVersionIsAnswered(t *testing.T) {
 			frame = append(frame, 0) // tags
 		}
 		binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
-		if _, err := conn.Write(frame); err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, errOf(conn.Write(frame)))
 		corr, body := conn.frame(t)
 		resp := kmsg.NewPtrApiVersionsResponse()
 		newest := int16(5)

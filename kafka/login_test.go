@@ -260,9 +260,7 @@ func TestLogin_OnePortServesAllKindsOfClients(t *testing.T) {
 		}
 	}
 	conn := dial(t, c.nodes[0])
-	if code := conn.logIn(t, ann[2]).ErrorCode; code != kerr.UnsupportedSaslMechanism.Code {
-		t.Errorf("PLAIN without TLS: got code %d", code)
-	}
+	wantCode(t, "PLAIN without TLS", conn.logIn(t, ann[2]).ErrorCode, kerr.UnsupportedSaslMechanism)
 	conn.send(t, fetchRequest(12, "t", 0, 0)) // it must not become anonymous now
 	conn.closedWithoutResponse(t)
 }
@@ -317,9 +315,7 @@ func TestLogin_Reauthentication(t *testing.T) {
 		left < time.Hour-hangTimeout {
 		t.Errorf("got code %d and a lifetime of %s, want an hour", resp.ErrorCode, left)
 	}
-	if code := fetched(conn.ask(t, fetchRequest(12, "t", 0, 0))).ErrorCode; code != 0 {
-		t.Errorf("a fetch afterwards got code %d", code)
-	}
+	wantCode(t, "a fetch afterwards", fetched(conn.ask(t, fetchRequest(12, "t", 0, 0))).ErrorCode, nil)
 	for name, m := range map[string]sasl.Mechanism{"another user": withPassword("bob", "bob's")[0],
 		"another mechanism": ann[1], "a wrong password": withPassword("ann", "x")[0]} {
 		conn := c.loggedIn(t, ann[0])

@@ -32,12 +32,8 @@ func TestNewTopics_UnknownOnlyAfterRefresh(t *testing.T) {
 				prepare(c)
 				return api.code(dial(t, c.nodes[0]).ask(t, api.req))
 			}
-			if code := ask(func(c *fakeCluster) { c.committed = func() { c.topic("new", 1) } }); code != 0 {
-				t.Errorf("a new topic gets code %d", code)
-			}
-			if code := ask(func(*fakeCluster) {}); code != kerr.UnknownTopicOrPartition.Code {
-				t.Errorf("a missing topic gets code %d", code)
-			}
+			wantCode(t, "a new topic", ask(func(c *fakeCluster) { c.committed = func() { c.topic("new", 1) } }), nil)
+			wantCode(t, "a missing topic", ask(func(*fakeCluster) {}), kerr.UnknownTopicOrPartition)
 			if code := ask(func(c *fakeCluster) { c.noQuorum = true }); code != api.unsure.Code {
 				t.Errorf("without a Raft leader, got code %d, want %s", code, api.unsure.Message)
 			}

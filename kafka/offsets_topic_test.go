@@ -26,9 +26,7 @@ func TestOffsetsTopic_AReaderFollowsTheCoordinator(t *testing.T) {
 		topicsByName, kgo.FetchMaxPartitionBytes(1), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{
 			fsm.OffsetsTopic.Name: {int32(slot): kgo.NewOffset().AtStart()}}))
 	for n := int64(1); n <= 5; n++ {
-		if _, err := commitRequest("g", "", -1, "t", 100*n).RequestWith(ctx, cl); err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, errOf(commitRequest("g", "", -1, "t", 100*n).RequestWith(ctx, cl)))
 		if n == 1 {
 			cl.PollRecords(ctx, 1) // the record of the new group
 		}
@@ -49,9 +47,7 @@ func TestOffsetsTopic_ReadsAreCheckedLikeOthers(t *testing.T) {
 	wake := make(chan struct{}, 1)
 	defer leader.Watch([]vtop.Range{r}, wake)()
 	cl := newClient(t, c.seeds(), topicsByName)
-	if _, err := commitRequest("g", "", -1, "t", 7).RequestWith(testContext(t), cl); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, errOf(commitRequest("g", "", -1, "t", 7).RequestWith(testContext(t), cl)))
 	if len(wake) == 0 {
 		t.Error("the commit did not wake the watch")
 	}

@@ -117,9 +117,7 @@ func (h *rawGroup) leave(name string) {
 
 func (s *side) rawGroup() *rawGroup {
 	cl := s.client()
-	if _, err := kadm.NewClient(cl).CreateTopic(s.ctx, 2, 1, nil, "t"); err != nil {
-		s.t.Fatal(err)
-	}
+	mustSucceed(s.t, errOf(kadm.NewClient(cl).CreateTopic(s.ctx, 2, 1, nil, "t")))
 	return &rawGroup{s, cl, map[string]string{"nobody": "nobody"}}
 }
 
@@ -189,9 +187,7 @@ var groupScenarios = []scenario{
 	{"offsets and operators", func(s *side) {
 		cl := s.client()
 		adm := kadm.NewClient(cl)
-		if _, err := adm.CreateTopic(s.ctx, 2, 1, nil, "t"); err != nil {
-			s.t.Fatal(err)
-		}
+		mustSucceed(s.t, errOf(adm.CreateTopic(s.ctx, 2, 1, nil, "t")))
 		var offsets kadm.Offsets
 		offsets.Add(kadm.Offset{Topic: "t", Partition: 0, At: 4, LeaderEpoch: -1, Metadata: "m"})
 		offsets.Add(kadm.Offset{Topic: "none", Partition: 0, At: 4, LeaderEpoch: -1})

@@ -19,9 +19,7 @@ var topicScenarios = []scenario{
 		cl := s.client()
 		adm := kadm.NewClient(cl)
 		make := func() [16]byte {
-			if _, err := adm.CreateTopic(s.ctx, 1, 1, nil, "t"); err != nil {
-				s.t.Fatal(err)
-			}
+			mustSucceed(s.t, errOf(adm.CreateTopic(s.ctx, 1, 1, nil, "t")))
 			return s.id("t")
 		}
 		put := func(what string, id [16]byte) {
@@ -57,9 +55,7 @@ var topicScenarios = []scenario{
 		cl := s.client()
 		adm := kadm.NewClient(cl)
 		for _, name := range []string{"a", "b"} {
-			if _, err := adm.CreateTopic(s.ctx, 1, 1, nil, name); err != nil {
-				s.t.Fatal(err)
-			}
+			mustSucceed(s.t, errOf(adm.CreateTopic(s.ctx, 1, 1, nil, name)))
 		}
 		remove := func(topics ...kmsg.DeleteTopicsRequestTopic) {
 			req := kmsg.NewPtrDeleteTopicsRequest()
@@ -121,9 +117,7 @@ var topicScenarios = []scenario{
 		cl := s.client()
 		adm := kadm.NewClient(cl)
 		for name, ranges := range map[string]int32{"c": 1, "a": 3, "b": 2} {
-			if _, err := adm.CreateTopic(s.ctx, ranges, 1, nil, name); err != nil {
-				s.t.Fatal(err)
-			}
+			mustSucceed(s.t, errOf(adm.CreateTopic(s.ctx, ranges, 1, nil, name)))
 		}
 		for _, limit := range []int32{1, 2, 4, 100} {
 			for _, names := range [][]string{nil, {"c", "none", "a", "a"}} {

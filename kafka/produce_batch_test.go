@@ -32,9 +32,7 @@ func TestProduce_RecordsAreValidatedUnlessTheTopicOptsOut(t *testing.T) {
 		"but not too far for compaction": {map[string]string{"cleanup.policy": "compact"}, expanding, kerr.MessageTooLarge},
 	} {
 		c := newFakeCluster(t, 1, nil)
-		if _, err := c.nodes[0].CreateTopic(t.Context(), "t", 1, 1, tc.config); err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, errOf(c.nodes[0].CreateTopic(t.Context(), "t", 1, 1, tc.config)))
 		wantCode(t, name, produced(dial(t, c.nodes[0]).ask(t, produceRequest(9, 1, "t", 0, tc.batch))).ErrorCode, tc.want)
 	}
 }

@@ -194,9 +194,7 @@ func TestProduce_BatchesAfterARefusedOneGetItsCode(t *testing.T) {
 		}
 	}
 	gap := produceRequest(9, -1, "t", 0, oneBatch("x", &batch.Producer{ID: 7, Epoch: 0, Sequence: 9}))
-	if p := produced(conn.ask(t, gap)); p.ErrorCode != kerr.OutOfOrderSequenceNumber.Code {
-		t.Errorf("a real gap: code %d", p.ErrorCode)
-	}
+	wantCode(t, "a real gap", produced(conn.ask(t, gap)).ErrorCode, kerr.OutOfOrderSequenceNumber)
 	// Case: a duplicate is acknowledged with the offset of its original.
 	if p := produced(conn.ask(t, reqs[2])); p.ErrorCode != 0 || p.BaseOffset != 2 {
 		t.Errorf("duplicate: code %d base %d", p.ErrorCode, p.BaseOffset)

@@ -178,9 +178,7 @@ func TestQuota_MetadataOverridesNodeSetting(t *testing.T) {
 	s := c.nodes[0].server
 	set := func(items ...fsm.QuotaChange) {
 		t.Helper()
-		if _, err := c.nodes[0].AlterClientQuotas(context.Background(), items); err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, errOf(c.nodes[0].AlterClientQuotas(context.Background(), items)))
 	}
 	want := func(client string, produce, fetch int64) {
 		t.Helper()

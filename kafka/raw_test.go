@@ -43,9 +43,7 @@ func (c *rawConn) send(t testing.TB, reqs ...kmsg.Request) {
 		c.corr++
 		out = append(out, encodeRequest(req, c.corr)...)
 	}
-	if _, err := c.Write(out); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, errOf(c.Write(out)))
 }
 
 // frame reads one response and returns its correlation id and the remaining bytes.
@@ -56,9 +54,7 @@ func (c *rawConn) frame(t testing.TB) (int32, []byte) {
 		t.Fatalf("reading an answer: %v", err)
 	}
 	body := make([]byte, binary.BigEndian.Uint32(head[:])-4)
-	if _, err := io.ReadFull(c.r, body); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, errOf(io.ReadFull(c.r, body)))
 	return int32(binary.BigEndian.Uint32(head[4:])), body
 }
 
@@ -168,3 +164,6 @@ func mustSucceed(t testing.TB, err error) {
 		t.Fatal(err)
 	}
 }
+
+// errOf drops the result of a call.
+func errOf[T any](_ T, err error) error { return err }

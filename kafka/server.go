@@ -56,7 +56,7 @@ type Server struct {
 	logins    serverLogins
 	remoteLog *loglimit.ByAddress // rate-limits the log lines that remote hosts cause
 
-	// tierSearches counts the parallel searches by time (list_offsets_tier.go).
+	// tierSearches counts the parallel searches by time (tiers.go).
 	tierSearches *semaphore.Weighted
 
 	// resends and acknowledged show with which batch an unknown producer may begin (produce_order.go).

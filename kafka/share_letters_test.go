@@ -144,7 +144,10 @@ func TestDeadLetters_HaveTheNameThatAnUndeleteBringsBack(t *testing.T) {
 
 func (c *queueCluster) firstLetter(box vtop.Range) (l queues.Letter) {
 	c.set(func(*fakeCluster) {
-		_ = c.log(box).batches[0].Records(1<<30, func(r batch.Record) error { l, _ = queues.ParseLetter(r.Headers); return nil })
+		_ = c.log(box).batches[0].Records(1<<30, func(r batch.Record) error {
+			l, _ = queues.ParseLetter(r.Headers)
+			return nil
+		})
 	})
 	return l
 }

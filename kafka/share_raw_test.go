@@ -242,9 +242,7 @@ func TestShareSession_AnUnsentResponseCountsNoDelivery(t *testing.T) {
 	c.write(0, 1, 30<<20, nil) // more than the sockets hold
 	stuck := c.worker("stuck")
 	stuck.send(t, stuck.fetchRequest())
-	if _, err := stuck.Read(make([]byte, 1)); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, errOf(stuck.Read(make([]byte, 1))))
 	stuck.Conn.(*net.TCPConn).Close()
 	c.want(c.worker("next").await(), "0:0-0#1")
 }

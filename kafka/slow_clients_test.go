@@ -78,18 +78,14 @@ func TestFetch_UnreadResponsesHoldNoMemoryThatOthersNeed(t *testing.T) {
 			for range 8 {
 				conn := pipeTo(t, s, secure)
 				conn.send(t, req)
-				if _, err := conn.r.Discard(8); err != nil {
-					t.Fatal(err)
-				}
+				mustSucceed(t, errOf(conn.r.Discard(8)))
 				stopped = append(stopped, conn)
 			}
 			for i, conn := range stopped { // each pauses at other bytes, and loses its memory at every pause
 				got := make([]byte, len(want))
 				for at, step := 0, 333_333+i*77_777; at < len(got); at += step {
 					fast.ask(t, req)
-					if _, err := io.ReadFull(conn.r, got[at:min(at+step, len(got))]); err != nil {
-						t.Fatal(err)
-					}
+					mustSucceed(t, errOf(io.ReadFull(conn.r, got[at:min(at+step, len(got))])))
 				}
 				if !bytes.Equal(got, want) {
 					t.Errorf("client %d has read other bytes than a fast client", i)

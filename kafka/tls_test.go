@@ -159,9 +159,7 @@ func TestTLS_ClientAuthModes(t *testing.T) {
 
 func (c *rawConn) sendRaw(t testing.TB, b []byte) *rawConn {
 	t.Helper()
-	if _, err := c.Write(b); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, errOf(c.Write(b)))
 	return c
 }
 

@@ -55,12 +55,8 @@ func TestTopicIDs_RecreatedTopicHasNewID(t *testing.T) {
 	if p := put(first.Topic, 0); p.ErrorCode != 0 || p.BaseOffset != 0 {
 		t.Fatalf("produce by id: code %d, offset %d", p.ErrorCode, p.BaseOffset)
 	}
-	if p := put(first.Topic, 2); p.ErrorCode != kerr.UnknownTopicOrPartition.Code {
-		t.Errorf("produce to an unknown range: code %d", p.ErrorCode)
-	}
-	if p := get(13, first.Topic, 2); p.ErrorCode != kerr.UnknownTopicOrPartition.Code {
-		t.Errorf("fetch from an unknown range: code %d", p.ErrorCode)
-	}
+	wantCode(t, "produce to an unknown range", put(first.Topic, 2).ErrorCode, kerr.UnknownTopicOrPartition)
+	wantCode(t, "fetch from an unknown range", get(13, first.Topic, 2).ErrorCode, kerr.UnknownTopicOrPartition)
 	second := c.recreate("t")
 	for version := int16(13); version <= 18; version++ {
 		if p := get(version, first.Topic, 0); p.ErrorCode != kerr.UnknownTopicID.Code || len(p.RecordBatches) > 0 {
@@ -73,9 +69,7 @@ func TestTopicIDs_RecreatedTopicHasNewID(t *testing.T) {
 	if p := put(first.Topic, 0); p.ErrorCode != kerr.UnknownTopicID.Code || p.ErrorMessage == nil {
 		t.Errorf("produce by the old id: code %d", p.ErrorCode)
 	}
-	if p := put(vtop.TopicID{}, 0); p.ErrorCode != kerr.UnknownTopicID.Code {
-		t.Errorf("produce by no id: code %d", p.ErrorCode)
-	}
+	wantCode(t, "produce by no id", put(vtop.TopicID{}, 0).ErrorCode, kerr.UnknownTopicID)
 	if c.log(second).end != 0 {
 		t.Error("a record that was meant for the old topic is in the new one")
 	}

@@ -90,9 +90,7 @@ func (p *holdingProxy) release(t *testing.T) {
 	held := <-p.held
 	defer held.to.Close()
 	held.to.SetDeadline(time.Now().Add(hangTimeout))
-	if _, err := held.to.Write(held.frame); err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, errOf(held.to.Write(held.frame)))
 	if _, err := bufio.NewReader(held.to).ReadByte(); isTimeout(err) {
 		t.Fatal(err)
 	}

@@ -60,9 +60,7 @@ func startRealNodeIn(t *testing.T, dir string) *realNode {
 	}
 	ready("the node", func() bool { return node.Ready() == nil })
 	if _, exists := node.State().TopicByName("t"); !exists {
-		if _, err := node.CreateTopic(t.Context(), "t", 2, 1, nil); err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, errOf(node.CreateTopic(t.Context(), "t", 2, 1, nil)))
 	}
 	ready("leases and slots", func() bool {
 		state := node.State()
