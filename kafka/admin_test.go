@@ -312,9 +312,7 @@ func TestDescribeQuorum(t *testing.T) {
 }
 
 func TestDescribeProducers(t *testing.T) {
-	c := newFakeCluster(t, 2, nil)
-	c.topic("t", 1)
-	conn := dial(t, c.nodes[0])
+	c, conn := dialTopic(t, 2, "t", 1)
 	for id := range int64(3) {
 		conn.ask(t, produceRequest(9, -1, "t", 0, oneBatch("x", &batch.Producer{ID: id, Epoch: 2, Sequence: 0})))
 	}

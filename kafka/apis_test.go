@@ -107,9 +107,7 @@ func TestIncrementalAlterConfigs_Refusals(t *testing.T) {
 }
 
 func TestCreatePartitions_Refusals(t *testing.T) {
-	c := newFakeCluster(t, 3, nil)
-	c.topic("t", 2)
-	conn := dial(t, c.nodes[0])
+	c, conn := dialTopic(t, 3, "t", 2)
 	cases := []struct {
 		name     string
 		topic    string
@@ -157,9 +155,7 @@ func TestDescribeCluster(t *testing.T) {
 }
 
 func TestDescribeConfigs_ReturnsRequestedKeys(t *testing.T) {
-	c := newFakeCluster(t, 1, nil)
-	c.topic("t", 1)
-	conn := dial(t, c.nodes[0])
+	_, conn := dialTopic(t, 1, "t", 1)
 	ask := func(kind kmsg.ConfigResourceType, name string, synonyms, docs bool,
 		keys ...string) kmsg.DescribeConfigsResponseResource {
 		req := &kmsg.DescribeConfigsRequest{Version: 4, IncludeSynonyms: synonyms, IncludeDocumentation: docs}

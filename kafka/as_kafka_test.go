@@ -15,9 +15,7 @@ import (
 // The expected values in this file are the answers of Apache Kafka 4.4 in test/kafkadiff.
 
 func TestProduce_OnlyAWrongCRCIsRetriable(t *testing.T) {
-	c := newFakeCluster(t, 1, nil)
-	c.topic("t", 1)
-	conn := dial(t, c.nodes[0])
+	_, conn := dialTopic(t, 1, "t", 1)
 	const lastDelta, count = 23, 57 // positions in the header
 	with := func(codec batch.Codec, values map[int]uint32) batch.Batch {
 		b := batch.Build(batch.Spec{Codec: codec, Records: make([]batch.Record, 2)})
@@ -68,9 +66,7 @@ func TestListOffsets_ChecksTheVersionBeforeTheRange(t *testing.T) {
 }
 
 func TestOffsetCommit_ToAnUnknownGroup(t *testing.T) {
-	c := newFakeCluster(t, 1, nil)
-	c.topic("t", 1)
-	conn := dial(t, c.nodes[0])
+	_, conn := dialTopic(t, 1, "t", 1)
 	wantCode(t, "an unknown topic", conn.commit(t, commitRequest("g", "", -1, "none", 1)), kerr.UnknownTopicOrPartition)
 	wantCode(t, "a member, with an unknown topic", conn.commit(t, commitRequest("g", "m", 3, "none", 1)),
 		kerr.UnknownTopicOrPartition)

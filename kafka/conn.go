@@ -22,7 +22,7 @@ import (
 	"github.com/vtop-log/vtop/kafka/internal/detour"
 )
 
-// conn is one client connection. It has a reader and a writer goroutine, each with its own fields. The reader passes
+// conn is one client connection. It has a reader and a writer goroutine, each with its own parts. The reader passes
 // requests to the writer through the queue.
 type conn struct {
 	// Set once.

@@ -120,9 +120,7 @@ func TestFetch_ParksWithoutPolling(t *testing.T) {
 }
 
 func TestFetch_MinBytesGather(t *testing.T) {
-	c := newFakeCluster(t, 1, nil)
-	c.topic("t", 1)
-	conn := dial(t, c.nodes[0])
+	c, conn := dialTopic(t, 1, "t", 1)
 	req := fetchRequest(12, "t", 0, 0)
 	req.MaxWaitMillis, req.MinBytes = 60_000, 5000
 	conn.send(t, req)
@@ -138,9 +136,7 @@ func TestFetch_MinBytesGather(t *testing.T) {
 }
 
 func TestFetch_DisconnectEndsTheWait(t *testing.T) {
-	c := newFakeCluster(t, 1, nil)
-	c.topic("t", 1)
-	conn := dial(t, c.nodes[0])
+	c, conn := dialTopic(t, 1, "t", 1)
 	req := fetchRequest(12, "t", 0, 0)
 	req.MaxWaitMillis = 60_000
 	conn.send(t, req)

@@ -48,9 +48,7 @@ func TestGroups_TheGroupAfterTheLastOneGetsAFittingAnswer(t *testing.T) {
 }
 
 func TestGroups_LengthsAtTheirLimitAndOneAbove(t *testing.T) {
-	c := newFakeCluster(t, 1, nil)
-	c.topic("t", 1)
-	conn := dial(t, c.nodes[0])
+	_, conn := dialTopic(t, 1, "t", 1)
 	commit := func(group, metadata int) int16 {
 		req := commitRequest(strings.Repeat("g", group), "", -1, "t", 1)
 		req.Topics[0].Partitions[0].Metadata = new(strings.Repeat("m", metadata))

@@ -259,9 +259,7 @@ func TestFindCoordinator(t *testing.T) {
 }
 
 func TestOffsetFetch_Versions(t *testing.T) {
-	c := newFakeCluster(t, 1, nil)
-	c.topic("t", 2)
-	conn := dial(t, c.nodes[0])
+	_, conn := dialTopic(t, 1, "t", 2)
 	wantCode(t, "commit", conn.commit(t, commitRequest("g", "", -1, "t", 7)), nil)
 	for v := int16(1); v <= 7; v++ {
 		req := &kmsg.OffsetFetchRequest{Version: v, Group: "g"}
@@ -308,9 +306,7 @@ func TestOffsetFetch_Versions(t *testing.T) {
 
 // While the coordinator moves or has no quorum, clients get only retriable errors.
 func TestGroups_FailoverErrorsAreRetriable(t *testing.T) {
-	c := newFakeCluster(t, 1, nil)
-	c.topic("t", 1)
-	conn := dial(t, c.nodes[0])
+	c, conn := dialTopic(t, 1, "t", 1)
 	j := conn.join(t, joinRequest(3, "g", "", nil))
 	conn.ask(t, syncRequest("g", j.MemberID, j.Generation, nil))
 	c.set(func(c *fakeCluster) { c.notReady = true })

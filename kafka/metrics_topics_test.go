@@ -30,9 +30,7 @@ func (c *fakeCluster) expectByTopic(t *testing.T, name string, want map[string]i
 }
 
 func TestTopicMetrics_CountRecordsBytesAndErrors(t *testing.T) {
-	c := newFakeCluster(t, 1, nil)
-	c.topic("t", 1)
-	conn := dial(t, c.nodes[0])
+	c, conn := dialTopic(t, 1, "t", 1)
 	b := batch.Build(batch.Spec{Records: make([]batch.Record, 3)})
 	conn.ask(t, produceRequest(9, -1, "t", 0, b))
 	conn.ask(t, produceRequest(9, -1, "t", 0, b[:20]))

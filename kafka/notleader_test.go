@@ -62,9 +62,7 @@ func TestNotLeader_NodeCatchesUpBeforeItRefuses(t *testing.T) {
 // Each request to a deleted topic costs one catch-up, which concurrent requests share (cluster/meta:
 // TestSharedReads). Requests to other topics on the same connection cost none.
 func TestNotLeader_DeletedTopicDoesNotDelayOthers(t *testing.T) {
-	c := newFakeCluster(t, 1, nil)
-	c.topic("t", 1)
-	conn := dial(t, c.nodes[0])
+	c, conn := dialTopic(t, 1, "t", 1)
 	const requests = 20
 	for range requests {
 		conn.send(t, produceRequest(9, -1, "gone", 0, oneBatch("x", nil)),

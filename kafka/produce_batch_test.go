@@ -50,9 +50,7 @@ func TestProduce_GreatestTimeOfTheHeaderIsCorrected(t *testing.T) {
 
 // The fake cluster is at feature level 1, where an older node would not know the setting.
 func TestConfigs_OptOutNeedsItsFeatureLevel(t *testing.T) {
-	c := newFakeCluster(t, 1, nil)
-	c.topic("t", 1)
-	conn := dial(t, c.nodes[0])
+	_, conn := dialTopic(t, 1, "t", 1)
 	created := conn.ask(t, &kmsg.CreateTopicsRequest{Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "u",
 		NumPartitions: 1, ReplicationFactor: 1, Configs: []kmsg.CreateTopicsRequestTopicConfig{
 			{Name: topicconfig.ValidateRecords, Value: new("false")}}}}}).(*kmsg.CreateTopicsResponse).Topics[0]

@@ -32,6 +32,14 @@ func dial(t testing.TB, n *fakeNode) *rawConn {
 	return &rawConn{Conn: nc, r: bufio.NewReader(nc)}
 }
 
+// dialTopic starts a cluster with one topic, and connects to its first node.
+func dialTopic(t testing.TB, nodes int, topic string, ranges int32) (*fakeCluster, *rawConn) {
+	t.Helper()
+	c := newFakeCluster(t, nodes, nil)
+	c.topic(topic, ranges)
+	return c, dial(t, c.nodes[0])
+}
+
 func encodeRequest(req kmsg.Request, corr int32) []byte {
 	return kmsg.NewRequestFormatter(kmsg.FormatterClientID("raw")).AppendRequest(nil, req, corr)
 }

@@ -66,9 +66,7 @@ func TestText_AMemberIDIsNotCutWithinACharacter(t *testing.T) {
 }
 
 func TestText_AToolDeletesWhatItWasShown(t *testing.T) {
-	c := newFakeCluster(t, 1, nil)
-	c.topic("t", 1)
-	conn := dial(t, c.nodes[0])
+	c, conn := dialTopic(t, 1, "t", 1)
 	wantCode(t, "commit", conn.commit(t, commitRequest(latin1, "", -1, "t", 1)), nil)
 	c.mustApply(&fsm.AlterClientQuotas{Items: []fsm.QuotaChange{{Entity: ofClient(latin1), SetFetch: true, Fetch: 1}}})
 

@@ -19,14 +19,9 @@ type clientRun struct {
 	opts []kgo.Opt
 }
 
-func (r clientRun) must(err error) {
-	r.t.Helper()
-	mustSucceed(r.t, err)
-}
-
 func (r clientRun) client(opts ...kgo.Opt) *kgo.Client {
 	cl, err := kgo.NewClient(append(opts, r.opts...)...)
-	r.must(err)
+	mustSucceed(r.t, err)
 	r.t.Cleanup(cl.Close)
 	return cl
 }
@@ -34,8 +29,8 @@ func (r clientRun) client(opts ...kgo.Opt) *kgo.Client {
 // write begins a transaction with one record.
 func (r clientRun) write(cl *kgo.Client, value string) {
 	r.t.Helper()
-	r.must(cl.BeginTransaction())
-	r.must(cl.ProduceSync(r.ctx, &kgo.Record{Topic: r.name, Value: []byte(value)}).FirstErr())
+	mustSucceed(r.t, cl.BeginTransaction())
+	mustSucceed(r.t, cl.ProduceSync(r.ctx, &kgo.Record{Topic: r.name, Value: []byte(value)}).FirstErr())
 }
 
 // expectCommitted reads a topic up to the last expected record.
@@ -45,7 +40,7 @@ func (r clientRun) expectCommitted(topic string, want ...string) {
 	var got []string
 	for !slices.Contains(got, want[len(want)-1]) {
 		fetches := cl.PollFetches(r.ctx)
-		r.must(fetches.Err())
+		mustSucceed(r.t, fetches.Err())
 		fetches.EachRecord(func(record *kgo.Record) { got = append(got, string(record.Value)) })
 	}
 	if !slices.Equal(got, want) {
@@ -57,7 +52,7 @@ func (r clientRun) commitAbortAndFence() {
 	old := r.client(kgo.TransactionalID(r.name))
 	for _, value := range []string{"a", "aborted", "b"} {
 		r.write(old, value)
-		r.must(old.EndTransaction(r.ctx, value != "aborted"))
+		mustSucceed(r.t, old.EndTransaction(r.ctx, value != "aborted"))
 	}
 	r.write(old, "fenced")
 	next := r.client(kgo.TransactionalID(r.name))
@@ -65,7 +60,7 @@ func (r clientRun) commitAbortAndFence() {
 	if err := old.EndTransaction(r.ctx, kgo.TryCommit); !errors.Is(err, kerr.ProducerFenced) {
 		r.t.Errorf("the commit of a fenced producer: %v", err)
 	}
-	r.must(next.EndTransaction(r.ctx, kgo.TryCommit))
+	mustSucceed(r.t, next.EndTransaction(r.ctx, kgo.TryCommit))
 	r.expectCommitted(r.name, "a", "b", "c")
 }
 
@@ -73,12 +68,13 @@ func (r clientRun) commitAbortAndFence() {
 func (r clientRun) copyOne(end kgo.TransactionEndTry) {
 	session, err := kgo.NewGroupTransactSession(append([]kgo.Opt{kgo.TransactionalID(r.name), kgo.ConsumerGroup(r.name),
 		kgo.ConsumeTopics(r.name), kgo.FetchIsolationLevel(kgo.ReadCommitted())}, r.opts...)...)
-	r.must(err)
+	mustSucceed(r.t, err)
 	defer session.Close()
 	fetches := session.PollRecords(r.ctx, 1)
-	r.must(fetches.Err())
-	r.must(session.Begin())
-	r.must(session.ProduceSync(r.ctx, &kgo.Record{Topic: r.name + "-out", Value: fetches.Records()[0].Value}).FirstErr())
+	mustSucceed(r.t, fetches.Err())
+	mustSucceed(r.t, session.Begin())
+	record := &kgo.Record{Topic: r.name + "-out", Value: fetches.Records()[0].Value}
+	mustSucceed(r.t, session.ProduceSync(r.ctx, record).FirstErr())
 	if committed, err := session.End(r.ctx, end); err != nil || committed != bool(end) {
 		r.t.Fatalf("committed: %t, want %t: %v", committed, end, err)
 	}
@@ -95,7 +91,7 @@ func TestTransactions_WithAClientLibrary(t *testing.T) {
 			r := clientRun{t, ctx, name, []kgo.Opt{kgo.SeedBrokers(n.addr), kgo.MaxVersions(versions)}}
 			for _, topic := range []string{name, name + "-out"} {
 				_, err := n.CreateTopic(ctx, topic, 1, 1, nil)
-				r.must(err)
+				mustSucceed(r.t, err)
 			}
 			r.commitAbortAndFence()
 			txn, _ := n.State().Transaction(name)
