@@ -94,9 +94,8 @@ type Range struct {
 // rangeNamer is the function that NameRanges installed.
 var rangeNamer atomic.Pointer[func(Range) string]
 
-// NameRanges makes Range.String call name from now on, in the entire process; nil restores the default. vtopd calls it
-// once, with a lookup in its applied metadata. Logs and errors then print orders/0 even in packages that know a topic
-// only by its id. name must not block, take locks or call Range.String.
+// NameRanges makes Range.String call name from now on, in the entire process; nil restores the default. name must not
+// block, take locks or call Range.String. vtop itself does not use it: each node names the ranges in its own messages.
 func NameRanges(name func(Range) string) { rangeNamer.Store(&name) }
 
 // String returns the name that people see (see NameRanges), or IDString by default. The result changes when the topic

@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/rangename"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -40,9 +41,9 @@ func (p *auditProducer) append(ctx context.Context, records []audit.Record) erro
 	if err != nil {
 		return err
 	}
-	spec := batch.Spec{Producer: p.producer}
+	spec, names := batch.Spec{Producer: p.producer}, rangename.Lookup(p.node.State().RangeName)
 	for _, rec := range records {
-		spec.Records = append(spec.Records, batch.Record{Timestamp: rec.Time.UnixMilli(), Value: rec.Value})
+		spec.Records = append(spec.Records, batch.Record{Timestamp: rec.Time.UnixMilli(), Value: names.InProse(rec.Value)})
 	}
 	switch err := p.node.appendThroughLeader(ctx, r, batch.Build(spec), p.node.forwardAudit); {
 	case errors.Is(err, vtop.ErrOutOfOrderSequence): // an operator has deleted the topic, or recovered it with losses

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"net"
 	"reflect"
@@ -11,12 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/cluster"
-	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -33,23 +30,14 @@ func listenLocally(t *testing.T) net.Listener {
 	return l
 }
 
+// StartNode is set in realnode_test.go, because package node imports this one.
+var StartNode func(t *testing.T, dir string, patience time.Duration) (n *cluster.Node, addr string, stop func() error)
+
 func startRealNode(t *testing.T) *realNode { return startRealNodeIn(t, t.TempDir()) }
 
 func startRealNodeIn(t *testing.T, dir string) *realNode {
-	api, peer, gossip := listenLocally(t), listenLocally(t), listenLocally(t)
-	at := fsm.Addresses{Kafka: api.Addr().String(), Peer: peer.Addr().String(), Gossip: gossip.Addr().String()}
-	peer.Close()
-	gossip.Close()
-	log := hclog.New(&hclog.LoggerOptions{Level: hclog.Error, Output: testWriter{t}})
-	limits := group.DefaultLimits()
-	limits.InitialDelay = 0
-	node, err := cluster.Start(cluster.Config{Name: "n1", DataDir: dir, PeerBind: at.Peer, GossipBind: at.Gossip,
-		Advertise: at, BootstrapExpect: 1, DiskReserve: 1 << 20, DiskStallLimit: hangTimeout, Groups: limits, Log: log})
-	mustSucceed(t, err)
-	server, err := New(DefaultConfig(), OnCluster(node), nil, log)
-	mustSucceed(t, err)
-	go server.Serve(api)
-	stop := sync.OnceFunc(func() { server.Close(context.Background()); node.Close(context.Background()) })
+	node, addr, stopNode := StartNode(t, dir, hangTimeout)
+	stop := sync.OnceFunc(func() { stopNode() })
 	t.Cleanup(stop)
 	ready := func(what string, done func() bool) {
 		for deadline := time.Now().Add(hangTimeout); !done(); time.Sleep(10 * time.Millisecond) {
@@ -64,10 +52,10 @@ func startRealNodeIn(t *testing.T, dir string) *realNode {
 	}
 	ready("leases and slots", func() bool {
 		state := node.State()
-		return node.TimeLeft() > 0 && len(slices.Collect(state.CoordinatorsOf("n1"))) == fsm.GroupSlots &&
+		return node.TimeLeft() > 0 && accepts(addr) && len(slices.Collect(state.CoordinatorsOf("n1"))) == fsm.GroupSlots &&
 			!slices.ContainsFunc(slices.Collect(state.Ranges()), func(r *fsm.Range) bool { return !r.Started })
 	})
-	return &realNode{node, at.Kafka, stop}
+	return &realNode{node, addr, stop}
 }
 
 // rawProducer sends the requests of a transactional producer. Its id is also the name of its group.
@@ -393,4 +381,9 @@ func testMisroutedClient(t *testing.T, n *realNode) {
 	p.expect(expecting(new("another"), self), kerr.RebootstrapRequired)
 	p.expect(expecting(nil, self), kerr.InvalidRequest)
 	p.expect(expecting(found.ClusterID, -1), kerr.InvalidRequest)
+}
+
+func accepts(addr string) bool {
+	conn, err := net.Dial("tcp", addr)
+	return err == nil && conn.Close() == nil
 }

@@ -34,10 +34,11 @@ const (
 func localUnfinished(ctx context.Context, n *cluster.Node, id string) []adminapi.LocalUnfinished {
 	ctx, cancel := context.WithTimeout(ctx, timestampsTime)
 	defer cancel()
+	state := n.State()
 	return lookup.Convert(inside.Of(n).Shares().Oldest(ctx, id), func(o queues.Oldest) adminapi.LocalUnfinished {
-		return adminapi.LocalUnfinished{Range: o.Range.String(), Offset: int64(o.Offset), Unfinished: adminapi.Unfinished{
-			Time: o.Time.UTC(), Deliveries: o.Deliveries, Member: o.Member, LockEnds: o.Expires.UTC(), DeadLetter: o.Letter,
-			InProgress: o.Held}}
+		return adminapi.LocalUnfinished{Range: state.RangeName(o.Range), Offset: int64(o.Offset),
+			Unfinished: adminapi.Unfinished{Time: o.Time.UTC(), Deliveries: o.Deliveries, Member: o.Member,
+				LockEnds: o.Expires.UTC(), DeadLetter: o.Letter, InProgress: o.Held}}
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/node"
 )
 
 // bindAliases binds the names that the help does not show. --kafka-addr-advertise is an alias of --kafka-advertise, and
@@ -33,9 +34,9 @@ func (c *config) useFormerSettings(given map[string]string, warnings io.Writer) 
 		return c.sources.explain(fmt.Errorf("--pin-idle %s: want 1s or more; better, use --repair-hold", c.pinIdle))
 	}
 	if !isSet("repair-hold") {
-		c.RepairHold = max(c.pinIdle, minRepairHold)
+		c.RepairHold = max(c.pinIdle, node.MinRepairHold)
 	}
-	log := hclog.New(&hclog.LoggerOptions{Output: warnings, JSONFormat: c.logFormat == "json"})
+	log := hclog.New(&hclog.LoggerOptions{Output: warnings, JSONFormat: c.Logs.Format == "json"})
 	log.Warn("the setting pin-idle is deprecated: use repair-hold", "repair_hold", c.RepairHold.String())
 	return nil
 }

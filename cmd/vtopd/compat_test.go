@@ -37,7 +37,7 @@ func TestLoad_PinIdleSetsRepairHold(t *testing.T) {
 
 func TestPinIdle_IsHiddenAndWarnsInTheLogFormat(t *testing.T) {
 	c := defaults()
-	c.pinIdle, c.logFormat = time.Minute, "json"
+	c.pinIdle, c.Logs.Format = time.Minute, "json"
 	var out strings.Builder
 	if err := c.useFormerSettings(nil, &out); err != nil || out.Len() > 0 {
 		t.Errorf("without pin-idle: %q, %v", &out, err)

@@ -1,264 +1,104 @@
 package main
 
 import (
-	"cmp"
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"net"
 	"os"
-	"path/filepath"
-	"slices"
+	"strings"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/pflag"
 
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/auth"
-	"github.com/vtop-log/vtop/cluster"
-	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/internal/base/input"
-	"github.com/vtop-log/vtop/internal/service/archive"
-	"github.com/vtop-log/vtop/internal/service/imports"
-	"github.com/vtop-log/vtop/kafka"
-	"github.com/vtop-log/vtop/transport/tlsid"
+	"github.com/vtop-log/vtop/internal/node"
 )
 
 // config holds all settings. bindFlags names them. Flags override environment variables (VTOP_*), which override the
 // file.
 type config struct {
-	// Config has the node's settings as the operator gave them. nodeConfig completes them.
-	cluster.Config
-	kafka  kafka.Config
-	backup archive.Settings
-
-	// kafkaAddr and Advertise.Kafka are lists: see listeners.
-	kafkaAddr, adminAddr string
-	listenerSettings     []string
-	store                storeConfig
-	backupKeyFile        string
-	transferAllow        []string
-	importLogins         string
-
-	tls             tlsid.Files
-	kafkaTLS        kafka.TLSFiles
-	kafkaClientAuth kafka.ClientAuth
-	allowPlaintext  bool
-	logins          loginSettings
-
-	logLevel, logFormat     string
-	auditTopic              bool
-	metricsMaxGroupSeries   int
+	node.Config
 	allowDrills, supervised bool
-	requireRack             bool
-	redirectClients         bool
-
 	// pinIdle is the former form of RepairHold: see compat.go.
 	pinIdle time.Duration
-
 	sources sources
-	// withoutSecrets makes validate skip the keys and the files. Only --check-config sets it.
-	withoutSecrets bool
 }
 
-const (
-	minRepairHold   = 5 * time.Second
-	defaultPeerPort = "9640"
-)
-
-// defaults returns the default settings.
 func defaults() config {
-	host, _ := os.Hostname()
-	return config{
-		Config: cluster.Config{
-			Name:            vtop.NodeName(host),
-			DataDir:         "./vtop-data",
-			PeerBind:        "127.0.0.1:" + defaultPeerPort,
-			GossipBind:      "127.0.0.1:9641",
-			BootstrapExpect: 1,
-			BootstrapWait:   900 * time.Millisecond,
-			DNSCacheTime:    35 * time.Second, // 30 s in the DNS of Kubernetes, and 5 s for a lookup that is lost
-			LeaseTime:       10 * time.Second,
-			NodeTimeout:     3 * time.Second,
-			RaftHeartbeat:   time.Second,
-			HealAfter:       10 * time.Minute,
-			DiskStallLimit:  10 * time.Second,
-			JournalInterval: 5 * time.Millisecond,
-			ScrubRate:       8 << 20,
-			RepairHold:      2 * time.Minute,
-			OffsetRetention: 7 * 24 * time.Hour,
-		},
-		backup:                archive.Settings{Interval: 5 * time.Minute, Keep: 7 * 24 * time.Hour},
-		kafka:                 kafka.DefaultConfig(),
-		kafkaAddr:             "127.0.0.1:9092",
-		adminAddr:             "127.0.0.1:9642",
-		listenerSettings:      []string{},
-		kafkaClientAuth:       kafka.ClientAuthNone,
-		logins:                loginSettings{oauth: auth.TokenConfig{PrincipalClaim: "sub"}},
-		importLogins:          imports.DefaultLoginDir,
-		logLevel:              "info",
-		logFormat:             "text",
-		metricsMaxGroupSeries: 10_000,
-		redirectClients:       true,
-	}
+	c := config{Config: node.Defaults()}
+	c.Setter = byListenerFlags{}
+	return c
 }
 
-// validate checks the settings and their combinations. Each error says what to change.
+// validate checks the settings. Each error says where its settings came from.
 func (c *config) validate() error {
-	var errs []error
-	refuse := func(format string, args ...any) { errs = append(errs, c.sources.explain(fmt.Errorf(format, args...))) }
-	if err := tlsid.CheckName(c.Name); err != nil || len(c.Name) > 63 {
-		refuse("--node-id %q: want a unique name of 1 to 63 characters that is valid in a certificate (%v)", c.Name,
-			err)
+	errs := c.Validate()
+	for i, err := range errs {
+		errs[i] = c.sources.explain(err)
 	}
-	for _, a := range []struct{ flag, bind, advertise string }{
-		{"peer", c.PeerBind, c.Advertise.Peer}, {"gossip", c.GossipBind, c.Advertise.Gossip},
-		{"admin", c.adminAddr, c.Advertise.Admin},
-	} {
-		if err := checkAddress(a.flag, a.bind, a.advertise); err != nil {
-			refuse("%w", err)
-		}
-	}
-	for _, address := range c.Join {
-		if _, err := input.Address(address, defaultPeerPort); err != nil {
-			refuse("--join: %w", err)
-		}
-	}
-	if c.BootstrapExpect < 0 {
-		refuse("--bootstrap-expect %d: want the number of initial nodes, or 0 to never bootstrap", c.BootstrapExpect)
-	}
-	if c.DNSCacheTime < 0 {
-		refuse("--dns-cache-time %s: want 0s or more", c.DNSCacheTime)
-	}
-	if c.BootstrapExpect > 1 && len(c.Join) == 0 {
-		refuse("--bootstrap-expect %d needs --join with the peer addresses of the initial nodes", c.BootstrapExpect)
-	}
-	for _, name := range c.transferAllow {
-		if err := tlsid.CheckName(vtop.NodeName(name)); err != nil {
-			refuse("--transfer-allow: %w", err)
-		}
-	}
-	if c.RepairRate != 0 && c.RepairRate < 64<<10 {
-		refuse("--repair-rate %s: want at least 64 KiB per second, or 0 to adapt to client load", sizeText(c.RepairRate))
-	}
-	if c.RepairRate > 1<<40 || c.ScrubRate > 1<<40 {
-		refuse("--repair-rate %s, --scrub-rate %s: want at most 1 TiB a second", sizeText(c.RepairRate),
-			sizeText(c.ScrubRate))
-	}
-	if c.RepairHold < minRepairHold {
-		refuse("--repair-hold %s: want 5s or more: a repair reports its progress about once a second", c.RepairHold)
-	}
-	if hclog.LevelFromString(c.logLevel) == hclog.NoLevel {
-		refuse("--log-level %q: want trace, debug, info, warn or error", c.logLevel)
-	}
-	if c.HealAfter < time.Second || c.NodeTimeout < 500*time.Millisecond || c.DiskStallLimit < time.Second {
-		refuse("--heal-after %s, --node-timeout %s, --disk-stall-limit %s: want at least 1s, 500ms, 1s", c.HealAfter,
-			c.NodeTimeout, c.DiskStallLimit)
-	}
-	if c.logFormat != "text" && c.logFormat != "json" {
-		refuse("--log-format %q: want text or json", c.logFormat)
-	}
-	if c.kafka.DefaultRanges < 1 || c.kafka.DefaultReplicas < 1 {
-		refuse("--default-ranges %d, --default-replicas %d: want 1 or more", c.kafka.DefaultRanges, c.kafka.DefaultReplicas)
-	}
-	c.checkRack(refuse)
-	c.checkJournal(refuse)
-	c.checkSecrets(refuse)
-	c.checkLeaseTimes(refuse)
-	c.checkClientPort(refuse)
-	c.checkListeners(refuse)
-	c.checkStore(refuse)
-	checkPrivateKey(refuse, "--tls-key", c.tls.Key)
 	return errors.Join(errs...)
 }
 
-func (c *config) checkRack(refuse refuser) {
-	if c.requireRack && c.Rack == "" {
-		refuse("--rack is empty, but --require-rack is set: name the node's failure domain. Kubernetes gives a pod the " +
-			"label topology.kubernetes.io/zone of its machine from 1.35 on, or with the gate PodTopologyLabelsAdmission")
+// load computes the final settings and validates them.
+func load(f *pflag.FlagSet, c *config, environ func(string) (string, bool)) error {
+	if err := merge(f, c, environ); err != nil {
+		return err
 	}
+	return c.validate()
 }
 
-func (c *config) checkJournal(refuse refuser) {
-	if c.JournalDir != "" && !filepath.IsAbs(c.JournalDir) { // vtopd recover must find it from any working directory
-		refuse("--journal-dir %s: want an absolute path", c.JournalDir)
+// merge applies the defaults, then the file, then the environment, then the flags from the command line. The flags in f
+// must be bound to c and parsed.
+func merge(f *pflag.FlagSet, c *config, environ func(string) (string, bool)) error {
+	given := map[string]string{}
+	f.Visit(func(fl *pflag.Flag) { given[fl.Name] = flagText(fl) })
+	*c = defaults()
+	c.sources = sources{}
+	path := given["config"]
+	if path == "" {
+		path, _ = environ("VTOP_CONFIG")
+		c.sources["config"] = "environment variable VTOP_CONFIG"
 	}
-	if c.JournalSize != 0 && c.JournalSize < usualJournal || c.JournalSize > 512<<20 {
-		refuse("--journal-size %s: want 32MiB to 512MiB, or 0 to follow the load", sizeText(c.JournalSize))
-	}
-	if c.JournalInterval < 0 || c.JournalInterval > 10*time.Millisecond {
-		refuse("--journal-interval %s: want 0s to 10ms", c.JournalInterval)
-	}
-}
-
-// refuser reports an invalid setting. Its arguments are those of fmt.Errorf.
-type refuser func(format string, args ...any)
-
-func (c *config) checkSecrets(refuse refuser) {
-	if (c.tls.Cert == "") != (c.tls.Key == "") || (c.tls.Cert == "") != (c.tls.CA == "") {
-		refuse("--tls-cert, --tls-key and --tls-ca go together: give all three or none")
-	}
-	if c.tls.Cert == "" && !c.allowPlaintext {
-		for flag, addr := range map[string]string{"--peer-addr": c.PeerBind, "--admin-addr": c.adminAddr} {
-			if !loopback(addr) {
-				refuse("%s %s is not loopback and has no TLS: give --tls-cert, --tls-key and --tls-ca (vtopctl cert issue "+
-					"makes them), or --allow-plaintext if the network is trusted", flag, addr)
-			}
+	if path = input.Path(path); path != "" {
+		if err := c.readFile(path); err != nil {
+			return err
 		}
 	}
-	if c.withoutSecrets {
-		return
-	}
-	if key, err := base64.StdEncoding.DecodeString(c.GossipKey); err != nil ||
-		!slices.Contains([]int{0, 16, 24, 32}, len(key)) {
-		refuse("--gossip-key: want base64 of 16, 24 or 32 bytes (openssl rand -base64 32), got %d characters that "+
-			"decode to %d bytes",
-			len(c.GossipKey), len(key))
-	}
-	if c.tls.Cert != "" && c.GossipKey == "" && !cluster.KeepsGossipKey(c.DataDir) {
-		refuse("--tls-cert needs --gossip-key (or VTOP_GOSSIP_KEY), because TLS does not protect gossip. Create a key " +
-			"with 'openssl rand -base64 32' and use it on every node")
-	}
-}
-
-func (c *config) checkLeaseTimes(refuse refuser) {
-	if c.RaftHeartbeat < 100*time.Millisecond {
-		refuse("--raft-heartbeat %s: want 100ms or more", c.RaftHeartbeat)
-	}
-	// A Raft election takes up to three heartbeat timeouts. A lease must last for three elections.
-	if c.LeaseTime < 9*c.RaftHeartbeat {
-		refuse("--lease-time %s must be at least nine times --raft-heartbeat %s, or leases "+
-			"expire during a Raft election", c.LeaseTime, c.RaftHeartbeat)
-	}
-	limits := group.DefaultLimits()
-	if err := limits.CheckLease(c.LeaseTime); err != nil {
-		refuse("--lease-time: %w", err)
-	}
-}
-
-// checkAddress checks the address at which a port listens, and the one that others connect to.
-func checkAddress(plane, bind, advertise string) error {
-	if _, err := input.ListenAddress(bind); err != nil {
-		return fmt.Errorf("--%s-addr: %w", plane, err)
-	}
-	if advertise == "" && input.Wildcard(bind) {
-		return fmt.Errorf("--%s-addr %q: other machines can't connect to a wildcard address: give --%[1]s-advertise "+
-			"HOST:PORT", plane, bind)
-	}
-	if _, err := input.Address(cmp.Or(advertise, bind), ""); err != nil {
-		return fmt.Errorf("--%s-advertise: %w", plane, err)
-	}
-	return nil
-}
-
-func loopback(addr string) bool {
-	host, _, err := net.SplitHostPort(addr)
+	var err error
+	f.VisitAll(func(fl *pflag.Flag) {
+		if err != nil || !isSetting(fl.Name) {
+			return
+		}
+		variable := cli.Variable(variablePrefix, fl.Name)
+		text, ok := given[fl.Name]
+		if ok {
+			delete(c.sources, fl.Name)
+		} else if text, ok = environ(variable); ok {
+			c.sources[fl.Name] = "environment variable " + variable
+		} else {
+			return
+		}
+		if e := setFlag(fl, text); e != nil {
+			err = c.sources.explain(fmt.Errorf("--%s: %w", fl.Name, e))
+		}
+	})
 	if err != nil {
-		return false
+		return err
 	}
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	c.ListenerSettings = append([]string{}, splitListenerSettings(strings.Join(c.ListenerSettings, ","))...)
+	return c.useFormerSettings(given, os.Stderr)
 }
 
-// sizeText returns a text that parses to exactly the same number.
-func sizeText[T input.Bytes](bytes T) string { return input.FormatSize(int64(bytes)) }
+func flagText(fl *pflag.Flag) string {
+	if list, ok := fl.Value.(pflag.SliceValue); ok {
+		return strings.Join(list.GetSlice(), ",")
+	}
+	return fl.Value.String()
+}
+
+func setFlag(fl *pflag.Flag, text string) error {
+	if list, ok := fl.Value.(pflag.SliceValue); ok {
+		return list.Replace([]string{text})
+	}
+	return fl.Value.Set(text)
+}

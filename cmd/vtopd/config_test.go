@@ -35,7 +35,7 @@ func TestLoad_FlagsOverEnvironmentOverFileOverDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	if c.Name != "flag" || c.Rack != "env" || c.LeaseTime != 20*time.Second || c.DiskReserve != 2<<30 ||
-		c.kafkaAddr != "127.0.0.1:9092" {
+		c.KafkaAddr != "127.0.0.1:9092" {
 		t.Fatalf("got %+v", c)
 	}
 	if !slices.Equal(c.Join, []string{"a:1", "b:2"}) {
@@ -152,11 +152,11 @@ func TestLoad_SettingsOfRepair(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Equal(c.transferAllow, []string{"n1", "n2"}) || c.ScrubRate != 0 || c.RepairRate != 50_000_000 ||
+	if !slices.Equal(c.TransferNodes, []string{"n1", "n2"}) || c.ScrubRate != 0 || c.RepairRate != 50_000_000 ||
 		c.RepairHold != 2*time.Minute {
 		t.Fatalf("got %+v", c)
 	}
-	if d := defaults(); d.ScrubRate == 0 || len(d.transferAllow) != 0 || d.RepairRate != 0 {
+	if d := defaults(); d.ScrubRate == 0 || len(d.TransferNodes) != 0 || d.RepairRate != 0 {
 		t.Fatalf("defaults %+v", d)
 	}
 }
@@ -169,13 +169,13 @@ func TestLoad_ClientPort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := c.kafka
+	k := c.Kafka
 	if k.MaxConnections != 10 || k.MaxConnectionsPerIP != 3 || k.MaxProduceFrame != 16<<20 || k.RequestBytes != 32<<20 ||
 		k.ResponseBytes != 16<<20 ||
 		k.ProduceQuota != 1<<20 || k.FetchQuota != 2<<20 || !k.AutoCreate {
 		t.Errorf("%+v", k)
 	}
-	if set, err := c.loadKafkaTLS(); set != nil || err != nil {
-		t.Errorf("TLS without a certificate: %v %v", set, err)
+	if all, err := c.LoadListeners(); err != nil || all[0].Kafka.TLS != nil {
+		t.Errorf("TLS without a certificate: %v %v", all, err)
 	}
 }

@@ -20,6 +20,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/volatile"
+
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
@@ -322,4 +324,15 @@ func vtopctlCommand(vtopd string) string {
 		}
 	}
 	return "go run ./cmd/vtopctl"
+}
+
+// noteVolatileDev is for vtopd dev, whose nodes log only to files.
+func noteVolatileDev(out io.Writer, nodes []*devNode) {
+	for _, n := range nodes {
+		if dirs := volatile.Find(n.dir, "", ""); len(dirs) > 0 {
+			fmt.Fprintf(out, "%s is in memory (%s): %s. To keep them, use a --data-dir on a disk\n", dirs[0].Path,
+				dirs[0].FileSystem, volatile.Loss(volatile.DataDir))
+			return
+		}
+	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/internal/base/configfile"
+	"github.com/vtop-log/vtop/internal/node"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
@@ -212,10 +213,10 @@ func TestLog_HasNoControlCharacters(t *testing.T) {
 	const hostile = "a\x1b[2J\u009b\u202e\rb"
 	for _, format := range []string{"text", "json"} {
 		var out strings.Builder
-		log, flush := loggerTo(&out, config{logLevel: "info", logFormat: format}, time.Now)
+		log, flush := node.Logs{Level: "info", Format: format}.Open(&out)
 		log.Info(hostile, "client", hostile, "error", errors.New(hostile+"\nforged"))
 		flush()
-		auditLoggerTo(&out, config{logFormat: format}).Info("change", "principal", hostile)
+		node.Logs{Format: format}.Audit(&out).Info("change", "principal", hostile)
 		if strings.ContainsAny(out.String(), "\x1b\u009b\u202e\r") || strings.Contains(out.String(), "\nforged") {
 			t.Errorf("%s: %q", format, &out)
 		}

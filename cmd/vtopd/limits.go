@@ -13,45 +13,43 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/node"
 	"github.com/vtop-log/vtop/kafka"
 )
 
 const (
-	// usualJournal is the minimum of --journal-size. Without that flag, the journal grows from there to grownJournal.
-	usualJournal = 32 << 20
+	// grownJournal is how far the journal grows from node.MinJournal without --journal-size.
 	grownJournal = 192 << 20
 	// journalMemory is the most memory for each byte of the journal: buffers and garbage collection can each double it.
 	journalMemory = 4
 )
 
-// fitProcessLimits lowers the settings of c to what the limits of the process allow. It returns the origin of the limit
-// on Kafka connections, for the status.
-func fitProcessLimits(c *config, log hclog.Logger) (origin string) {
-	origin = "--kafka-max-connections"
+// fitProcessLimits lowers the settings of c to what the limits of the process allow.
+func fitProcessLimits(c *config, log hclog.Logger) {
 	var files syscall.Rlimit // Go has already raised the soft limit as far as it can
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
 		log.Warn("cannot read the limit on open files; assuming that it is high enough", "error", err)
 	} else if limit := int(min(files.Cur, math.MaxInt32/8)); c.fitFiles(limit) {
-		origin = fmt.Sprintf("the limit of %d open files (ulimit -n, or LimitNOFILE in systemd)", limit)
+		c.LimitOrigin = fmt.Sprintf("the limit of %d open files (ulimit -n, or LimitNOFILE in systemd)", limit)
 		log.Warn("the limit on open files is low, so fewer connections and segments stay open; raise ulimit -n or "+
-			"LimitNOFILE", "open_files_limit", limit, "kafka_connections", c.kafka.MaxConnections,
+			"LimitNOFILE", "open_files_limit", limit, "kafka_connections", c.Kafka.MaxConnections,
 			"segment_files", c.OpenFiles)
 	}
 	c.allowJournalGrowth(min(usableMemory(os.DirFS("/")), debug.SetMemoryLimit(-1)))
 	if limit, ok := cgroupMemory(os.DirFS("/")); ok {
 		c.fitMemory(limit)
 		if asked := c.JournalSize; c.fitJournal(limit) {
-			log.Warn("the memory limit is too low for --journal-size, so the journal is smaller", "asked", sizeText(asked),
-				"journal_size", sizeText(c.JournalSize), "memory_limit", sizeText(limit))
+			log.Warn("the memory limit is too low for --journal-size, so the journal is smaller", "asked", input.FormatSize(asked),
+				"journal_size", input.FormatSize(c.JournalSize), "memory_limit", input.FormatSize(limit))
 		}
 		if os.Getenv("GOMEMLIMIT") == "" {
 			debug.SetMemoryLimit(limit / 4 * 3) // the rest is for sockets and the page cache
 		}
-		log.Info("memory is limited by the cgroup", "memory_limit", sizeText(limit), "request_memory",
-			sizeText(c.kafka.RequestBytes), "response_memory", sizeText(c.kafka.ResponseBytes), "max_request",
-			sizeText(c.kafka.MaxProduceFrame))
+		log.Info("memory is limited by the cgroup", "memory_limit", input.FormatSize(limit), "request_memory",
+			input.FormatSize(c.Kafka.RequestBytes), "response_memory", input.FormatSize(c.Kafka.ResponseBytes), "max_request",
+			input.FormatSize(c.Kafka.MaxProduceFrame))
 	}
-	return origin
 }
 
 // fitFiles divides the file descriptors of the process, so that clients cannot take those that the store needs. It
@@ -61,18 +59,18 @@ func (c *config) fitFiles(limit int) (lowered bool) {
 	flushing := 2 * c.FlushParallel // a segment and its directory
 	others := min(limit*5/16, 2048) // the peer and admin ports, Raft, the journals, and reads in progress
 	left := max(limit-c.OpenFiles-flushing-others, 1)
-	lowered = left < c.kafka.MaxConnections
-	c.kafka.MaxConnections = min(c.kafka.MaxConnections, left)
+	lowered = left < c.Kafka.MaxConnections
+	c.Kafka.MaxConnections = min(c.Kafka.MaxConnections, left)
 	return lowered
 }
 
 // largestJournal leaves a quarter of a memory limit to journaled records.
-func largestJournal(limit int64) int64 { return max(limit/4/journalMemory, usualJournal) }
+func largestJournal(limit int64) int64 { return max(limit/4/journalMemory, node.MinJournal) }
 
 // allowJournalGrowth lets the journal follow the load within a memory limit, unless the operator has set its size.
 func (c *config) allowJournalGrowth(limit int64) {
 	if c.JournalSize == 0 {
-		c.JournalSize, c.MaxJournalSize = usualJournal, min(grownJournal, largestJournal(limit))
+		c.JournalSize, c.MaxJournalSize = node.MinJournal, min(grownJournal, largestJournal(limit))
 	}
 }
 
@@ -86,7 +84,7 @@ func (c *config) fitJournal(limit int64) (lowered bool) {
 // fitMemory lowers the memory budgets that have their default values. The request budget exists twice, and the garbage
 // collector can double all of them, so they take at most five eighths of the limit.
 func (c *config) fitMemory(limit int64) {
-	k, usual := &c.kafka, kafka.DefaultConfig()
+	k, usual := &c.Kafka, kafka.DefaultConfig()
 	if k.RequestBytes == usual.RequestBytes && k.MaxProduceFrame <= usual.MaxProduceFrame {
 		k.RequestBytes = max(min(k.RequestBytes, limit/8), int64(k.MaxFrame))
 		k.MaxProduceFrame = min(k.MaxProduceFrame, int(k.RequestBytes))

@@ -9,7 +9,7 @@ func TestFitFiles_LeavesRoomForTheStore(t *testing.T) {
 	for limit, want := range map[int][2]int{256: {128, 32}, 1024: {512, 128}, 8192: {4096, 1024}, 524288: {4096, 1024}} {
 		c := defaults()
 		lowered := c.fitFiles(limit)
-		if got := [2]int{c.kafka.MaxConnections, c.OpenFiles}; got != want || lowered != (want[0] < 4096) {
+		if got := [2]int{c.Kafka.MaxConnections, c.OpenFiles}; got != want || lowered != (want[0] < 4096) {
 			t.Errorf("limit %d: connections and segment files are %v, lowered %t; want %v", limit, got, lowered, want)
 		}
 	}
@@ -19,15 +19,15 @@ func TestFitMemory_LowersOnlyDefaults(t *testing.T) {
 	for limit, want := range map[int64][2]int64{16 << 20: {4, 8}, 512 << 20: {64, 32}, 8 << 30: {128, 64}} {
 		c := defaults()
 		c.fitMemory(limit)
-		got := [2]int64{c.kafka.RequestBytes >> 20, c.kafka.ResponseBytes >> 20}
-		if got != want || c.kafka.Validate() != nil {
-			t.Errorf("limit %d MiB: budgets of %v MiB, %v; want %v", limit>>20, got, c.kafka.Validate(), want)
+		got := [2]int64{c.Kafka.RequestBytes >> 20, c.Kafka.ResponseBytes >> 20}
+		if got != want || c.Kafka.Validate() != nil {
+			t.Errorf("limit %d MiB: budgets of %v MiB, %v; want %v", limit>>20, got, c.Kafka.Validate(), want)
 		}
 	}
 	c := defaults()
-	c.kafka.RequestBytes, c.kafka.ResponseBytes = 200<<20, 100<<20
-	if c.fitMemory(512 << 20); c.kafka.RequestBytes != 200<<20 || c.kafka.ResponseBytes != 100<<20 {
-		t.Errorf("the operator's budgets have changed to %d and %d", c.kafka.RequestBytes, c.kafka.ResponseBytes)
+	c.Kafka.RequestBytes, c.Kafka.ResponseBytes = 200<<20, 100<<20
+	if c.fitMemory(512 << 20); c.Kafka.RequestBytes != 200<<20 || c.Kafka.ResponseBytes != 100<<20 {
+		t.Errorf("the operator's budgets have changed to %d and %d", c.Kafka.RequestBytes, c.Kafka.ResponseBytes)
 	}
 }
 

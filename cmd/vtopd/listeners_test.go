@@ -33,10 +33,10 @@ kafka-listener-settings = ["2:kafka-sasl-mechanisms=SCRAM-SHA-256, SCRAM-SHA-512
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		all, err := c.loadListeners()
+		all, err := c.LoadListeners()
 		got := ""
 		for _, l := range all {
-			got += fmt.Sprintln(l.kafkaAddr, l.advertised(), l.kafka.Logins.Mechanisms, l.kafka.Logins.MaxReauth)
+			got += fmt.Sprintln(l.KafkaAddr, l.Advertised(), l.Kafka.Logins.Mechanisms, l.Kafka.Logins.MaxReauth)
 		}
 		if want := "127.0.0.1:1 in:1 [] 0s\n0.0.0.0:2 out:2 [SCRAM-SHA-256 SCRAM-SHA-512] 1h0m0s\n"; got != want {
 			t.Errorf("%s: got %q (%v), want %q", name, got, err, want)
@@ -66,8 +66,8 @@ func FuzzListenerSettings(f *testing.F) {
 	f.Add("2:kafka-sasl-mechanisms=PLAIN,SCRAM-SHA-256, 1:kafka-tls-cert=")
 	f.Fuzz(func(t *testing.T, text string) {
 		c := defaults()
-		c.kafkaAddr, c.listenerSettings = "a:1,a:2", splitListenerSettings(text)
-		if all, err := c.listeners(); err == nil && (all[0].kafkaAddr != "a:1" || all[1].DataDir != c.DataDir) {
+		c.KafkaAddr, c.ListenerSettings = "a:1,a:2", splitListenerSettings(text)
+		if all, err := c.Listeners(); err == nil && (all[0].KafkaAddr != "a:1" || all[1].DataDir != c.DataDir) {
 			t.Errorf("%q changed a setting that listeners share", text)
 		}
 	})

@@ -13,13 +13,17 @@ import (
 func TestLogins_Settings(t *testing.T) {
 	c, err := loadArgs(t, map[string]string{"VTOP_SUPER_USERS": "User:admin; User:CN=ops,O=Example"},
 		"--kafka-sasl-mechanisms", "scram-sha-512,SCRAM-SHA-512")
-	if err == nil {
-		err = c.loadLogins()
+	if err != nil {
+		t.Fatal(err)
 	}
-	if err != nil || c.kafka.AdmitsAnonymous() ||
-		!slices.Equal(c.kafka.SuperUsers, []string{"User:admin", "User:CN=ops,O=Example"}) ||
-		!slices.Equal(c.kafka.Logins.Mechanisms, []auth.Mechanism{auth.ScramSHA512}) {
-		t.Errorf("got %+v, %v", c.kafka, err)
+	all, err := c.LoadListeners()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c := all[0]; c.Kafka.AdmitsAnonymous() ||
+		!slices.Equal(c.Kafka.SuperUsers, []string{"User:admin", "User:CN=ops,O=Example"}) ||
+		!slices.Equal(c.Kafka.Logins.Mechanisms, []auth.Mechanism{auth.ScramSHA512}) {
+		t.Errorf("got %+v", c.Kafka)
 	}
 }
 

@@ -16,12 +16,12 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/plain"
+	"github.com/vtop-log/vtop/internal/node"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 )
 
-// errUsage marks errors that a restart with the same settings would only repeat.
-var errUsage = errors.New("usage")
+var errUsage = node.ErrUsage
 
 func main() {
 	abortOnCrash()
@@ -80,19 +80,19 @@ Exit codes: 0 stopped on request, 1 failed, 2 invalid settings or damaged data d
 		SilenceErrors: true,
 		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
 			if cmd.HasParent() { // a node warns once it knows the format of its log
-				warnOfRepeats(auditLoggerTo(cmd.ErrOrStderr(), c), cli.Repeats(cmd.Flags()))
+				warnOfRepeats(c.Logs.Audit(cmd.ErrOrStderr()), cli.Repeats(cmd.Flags()))
 			}
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			repeats := cli.Repeats(cmd.Flags())
 			err := merge(cmd.Flags(), &c, os.LookupEnv)
-			if c.withoutSecrets = checkOnly && os.Getenv(withoutSecretsVariable) != ""; err == nil {
+			if c.WithoutSecrets = checkOnly && os.Getenv(withoutSecretsVariable) != ""; err == nil {
 				err = c.validate()
 			}
 			// A mistyped variable may be the cause of an error. --log-level does not hide the warnings.
-			log := auditLoggerTo(cmd.ErrOrStderr(), c)
+			log := c.Logs.Audit(cmd.ErrOrStderr())
 			warnOfStrayVariables(log, os.Environ())
-			warnOfRepeats(log, append(repeats, repeatedListenerSettings(c.listenerSettings)...))
+			warnOfRepeats(log, append(repeats, repeatedListenerSettings(c.ListenerSettings)...))
 			if err != nil {
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
@@ -124,21 +124,13 @@ const withoutSecretsVariable = "CHART_WITHOUT_SECRETS"
 // checkConfig finishes the checks of a normal start without opening a port or writing a file, so it is safe to use
 // while the node runs.
 func checkConfig(cmd *cobra.Command, c config, log hclog.Logger) error {
-	if c.withoutSecrets {
+	if c.WithoutSecrets {
 		fmt.Fprintln(cmd.OutOrStdout(), "the settings are valid; their keys and files were not checked")
 		return nil
 	}
-	_, listeners, err := c.loadFiles()
-	if err != nil {
-		return err
+	if err := c.CheckFiles(log); err != nil {
+		return c.sources.explain(err)
 	}
-	for _, l := range listeners {
-		if err := l.checkKafkaCertificate(l.kafka.TLS); err != nil {
-			return fmt.Errorf("%w: %w", errUsage, c.sources.explain(l.explain(err)))
-		}
-		warnIfOpen(log, l.kafkaAddr, l.kafka)
-	}
-	warnIfVolatile(log, c)
 	fmt.Fprintf(cmd.OutOrStdout(), "configuration is valid: node %s, data directory %s\n", c.Name, c.DataDir)
 	return nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/internal/base/plain"
+	"github.com/vtop-log/vtop/internal/node"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
@@ -77,7 +78,7 @@ Exit codes: 0 recovered, plan shown or nothing to recover, 1 failed and nothing 
 }
 
 func (o *recoverOptions) run(ctx context.Context, out io.Writer, log hclog.Logger) (err error) {
-	r, err := cluster.PlanRecovery(o.node.DataDir, nodeNames(o.survivors), log)
+	r, err := cluster.PlanRecovery(o.node.DataDir, node.Names(o.survivors), log)
 	if err != nil {
 		return err
 	}
@@ -94,8 +95,8 @@ func (o *recoverOptions) run(ctx context.Context, out io.Writer, log hclog.Logge
 	}
 	o.node.drawBackups(ctx, out, m.State)
 	var id *tlsid.Identity
-	if o.node.tls.Cert != "" {
-		if id, err = tlsid.Load(o.node.tls); err != nil {
+	if o.node.TLSFiles.Cert != "" {
+		if id, err = tlsid.Load(o.node.TLSFiles); err != nil {
 			return fmt.Errorf("%w: %w", errUsage, err)
 		}
 	}

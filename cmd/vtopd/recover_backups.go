@@ -19,7 +19,7 @@ const listTimeout = 10 * time.Second
 // drawBackups names the last point before a recovery. An old disk does not know it, so it asks the store.
 func (c *config) drawBackups(ctx context.Context, out io.Writer, st *fsm.State) {
 	b := st.Backups()
-	if c.backup.URL == "" && b.Last.ID == 0 {
+	if c.Backup.URL == "" && b.Last.ID == 0 {
 		return
 	}
 	keys, err := c.listPoints(ctx, st)
@@ -42,7 +42,7 @@ func (c *config) drawBackups(ctx context.Context, out io.Writer, st *fsm.State) 
 			"          If vtopctl status reports such points, vtopctl store claim names the last. Use that point below.\n",
 			plain.Line(err.Error()))
 	case len(keys) == 0:
-		fmt.Fprintf(out, "backups   %s has no point of this cluster\n", c.backup.URL)
+		fmt.Fprintf(out, "backups   %s has no point of this cluster\n", c.Backup.URL)
 	case !b.Keeps(last[0].ID):
 		fmt.Fprintln(out, "          This disk lacks the last point, so run vtopctl store claim once the cluster runs.")
 	}
@@ -53,13 +53,13 @@ func (c *config) drawBackups(ctx context.Context, out io.Writer, st *fsm.State) 
 }
 
 func (c *config) listPoints(ctx context.Context, st *fsm.State) ([]archive.PointKey, error) {
-	if c.backup.URL == "" {
+	if c.Backup.URL == "" {
 		return nil, errors.New("this command has no --store")
 	}
-	if err := c.openStore(); err != nil {
+	if err := c.OpenStore(); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	return archive.ListPoints(ctx, c.backup.Store, st.Cluster().ID)
+	return archive.ListPoints(ctx, c.Backup.Store, st.Cluster().ID)
 }

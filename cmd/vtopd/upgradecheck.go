@@ -21,6 +21,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/internal/base/configfile"
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -118,11 +119,8 @@ func loadForCheck(flags *pflag.FlagSet, c *config) error {
 
 // run returns the first difference, or an errUsage if it cannot check.
 func (r *rehearsal) run(ctx context.Context, c config) error {
-	var refused error
-	refuse := func(format string, args ...any) { refused = fmt.Errorf(format, args...) }
-	checkPrivateKey(refuse, "--tls-key", c.tls.Key)
-	if refused != nil {
-		return refused
+	if err := configfile.CheckPrivate(c.TLSFiles.Key, "a private key"); err != nil {
+		return fmt.Errorf("--tls-key: %w", err)
 	}
 	dir, err := cluster.NewRehearsal(c.DataDir)
 	if err != nil {
@@ -146,7 +144,7 @@ func (r *rehearsal) run(ctx context.Context, c config) error {
 		return nil
 	}
 	// The node's current state is beyond the copy, so the log is copied again after the answer.
-	old, err := askStateHash(ctx, node.Addresses.Admin, c.tls, r.Node)
+	old, err := askStateHash(ctx, node.Addresses.Admin, c.TLSFiles, r.Node)
 	if err != nil {
 		return fmt.Errorf("%w: node %s is running, but its state hash is not available: %w", errUsage, r.Node, err)
 	}

@@ -11,16 +11,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/input"
-	"github.com/vtop-log/vtop/internal/base/inside"
+	assembly "github.com/vtop-log/vtop/internal/node"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/objstore"
+	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
 	"github.com/vtop-log/vtop/transport/transporttest"
@@ -42,18 +41,13 @@ func startNode(t testing.TB, s objstore.Store, interval time.Duration) node {
 }
 
 func startNodeWith(t testing.TB, settings archive.Settings) node {
-	peer, gossip, dir := transporttest.FreeAddr(t), transporttest.FreeAddr(t), t.TempDir()
-	cfg := cluster.Config{
-		Name: "n1", DataDir: dir, PeerBind: peer, GossipBind: gossip, Join: []string{peer}, BootstrapExpect: 1,
-		Advertise:   fsm.Addresses{Peer: peer, Gossip: gossip, Kafka: "127.0.0.1:1"},
-		OnDiskStall: func(time.Duration) {}, Log: hclog.NewNullLogger(),
-	}
-	inside.Of(&cfg).SetBackup(settings)
-	n := node{must(cluster.Start(cfg)), t, dir}
+	peer, dir := transporttest.FreeAddr(t), t.TempDir()
+	started := must(assembly.Start(t.Context(), assembly.Config{Kafka: kafka.DefaultConfig(), Backup: settings,
+		Config: cluster.Config{Name: "n1", DataDir: dir, PeerBind: peer, GossipBind: transporttest.FreeAddr(t),
+			Join: []string{peer}, BootstrapExpect: 1, Advertise: fsm.Addresses{Kafka: "127.0.0.1:1"}}}, io.Discard))
+	n := node{started.Cluster, t, dir}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), limit)
-		defer cancel()
-		if err := n.Close(ctx); err != nil {
+		if err := started.Stop(); err != nil {
 			t.Error(err)
 		}
 	})

@@ -9,12 +9,12 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster"
-	"github.com/vtop-log/vtop/cluster/inspect"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	assembly "github.com/vtop-log/vtop/internal/node"
 	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/test/simnet"
 )
 
@@ -27,34 +27,28 @@ const (
 type node struct {
 	*cluster.Node
 	admin http.Handler
+	stop  func() error
 }
 
 // startNode starts a node on a data directory, and waits until it is ready.
 func startNode(dir string, backups archive.Settings, log hclog.Logger) (*node, error) {
-	cfg := cluster.Config{
+	cfg := assembly.Config{Kafka: kafka.DefaultConfig(), Backup: backups}
+	cfg.Logs.Level = log.GetLevel().String()
+	cfg.Config = cluster.Config{
 		Name: nodeName, DataDir: dir, Advertise: fsm.Addresses{Peer: nodeAddress, Kafka: nodeAddress}, BootstrapExpect: 1,
-		DiskReserve: 1, OffsetRetention: -1, Log: log,
+		DiskReserve: 1, OffsetRetention: -1,
 	}
 	h, booted := host{simnet.New(0)}, time.Now().Add(-time.Hour)
 	inside.Of(&cfg).SetHost(func() time.Duration { return time.Since(booted) }, h.network.Listen(h), h)
-	inside.Of(&cfg).SetBackup(backups)
-	started, err := cluster.Start(cfg)
+	out := log.StandardWriter(&hclog.StandardLoggerOptions{ForceLevel: hclog.Error})
+	n, err := assembly.Start(context.Background(), cfg, out)
 	if err != nil {
 		return nil, err
 	}
-	admin := inspect.New(nil, audit.New(log), log)
-	admin.Attach(started)
-	n := &node{started, admin.Handler(nil, http.NotFoundHandler(), http.NotFoundHandler())}
-	if err := await("start the node", n.Ready); err != nil {
-		return nil, errors.Join(err, n.stop())
+	if err := await("start the node", n.Cluster.Ready); err != nil {
+		return nil, errors.Join(err, n.Stop())
 	}
-	return n, nil
-}
-
-func (n *node) stop() error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	return n.Close(ctx)
+	return &node{n.Cluster, n.Admin, n.Stop}, nil
 }
 
 // host is alone in its network, so a node never meets its clone.

@@ -16,7 +16,7 @@ const featureTable = "internal/base/feature"
 
 // everywhere lists the packages that all others may import.
 var everywhere = []string{featureTable, "internal/base/diskreserve", "internal/base/input", "internal/base/inside",
-	"internal/base/limits", "internal/base/parallel", "internal/base/phrase", "internal/base/plain"}
+	"internal/base/limits", "internal/base/parallel", "internal/base/phrase", "internal/base/plain", "internal/base/rangename"}
 
 // layers lists for each package all packages of this module that it may import. A prefix ending in "/..." includes the
 // packages below it. All other imports are forbidden: packages import only lower layers, never siblings, and nothing
@@ -51,6 +51,7 @@ var layers = []struct {
 	{"internal/base/parallel", nil, "all loops with a limited number of goroutines use one function"},
 	{"internal/base/phrase", nil, "nodes and vtopctl count and list things in the same words"},
 	{"internal/base/plain", nil, "all that prints a client's text uses one filter"},
+	{"internal/base/rangename", []string{""}, "all ways out of a node name its ranges by one rule"},
 	{"internal/base/socket", nil, "the ports for clients and for peers make their system calls in the same way"},
 	{"internal/base/traffic", []string{""}, "the Kafka API counts what clients do, and the admin API reads it"},
 	{"internal/base/quiet", []string{""}, "the engine tells the Kafka API which ranges have news"},
@@ -123,6 +124,8 @@ var layers = []struct {
 		"internal/service/queues", "internal/service/idle", "internal/base/admit", "internal/base/quiet",
 		"internal/base/socket"},
 		"the Kafka API is built on the node; all ports reload their certificates in one way"},
+	{"internal/node", []string{"", "acl", "audit", "auth", "cluster/...", "fsm", "kafka", "loglimit", "storage/vfs",
+		"transport/...", "wait", "internal/base/...", "internal/service/..."}, "it wires all parts of a node"},
 	{"drill/...", []string{"", "transport/adminapi", "drill/...", "wait"},
 		"a drill sees a cluster as its users do: the Kafka protocol and the admin port; vtopctl and the tests use it"},
 	{"cmd/internal/cli/...", []string{"cmd/internal/cli"}, "both programs use it, and it knows nothing of clusters"},
@@ -154,16 +157,14 @@ var layers = []struct {
 		"internal/service/objstore", "internal/service/archive", "internal/service/imports",
 		"internal/base/share", "internal/service/queues", "internal/base/resync", "internal/base/configfile"},
 		"the operator's tool speaks to nodes; storage is for offline work only, and topicconfig for previews"},
-	{"cmd/vtopd/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
-		"kafka/...", "cmd/vtopd/...", "cmd/internal/cli/...", "loglimit", "wait", "acl", "audit", "auth",
-		"internal/service/objstore", "internal/service/archive", "cmd/internal/child", "cmd/internal/console",
-		"cmd/internal/fleet", "cmd/internal/display", "internal/base/configfile",
-		"internal/base/volatile"},
-		"the daemon wires all"},
+	{"cmd/vtopd/...", []string{"", "fsm", "storage/...", "transport/...", "cluster/...", "kafka", "cmd/internal/...", "wait",
+		"internal/node", "internal/service/archive", "internal/base/configfile", "internal/base/volatile"},
+		"flags, signals and exit codes around a node, and the commands for a stopped one"},
 	{"test/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...", "kafka/...",
 		"drill/...", "test/...", "wait", "acl", "credential", "audit", "internal/base/resend", "internal/service/defaults",
 		"internal/service/objstore", "internal/service/archive", "internal/base/floorpack", "internal/base/inside",
-		"internal/base/doctest", "internal/base/registrytest"}, "tests may use everything, and nobody uses them"},
+		"internal/base/doctest", "internal/base/registrytest", "internal/node"},
+		"tests may use everything, and nobody uses them"},
 }
 
 type listed struct {
@@ -215,7 +216,7 @@ func TestImports_PointDownOnly(t *testing.T) {
 // The folders of internal/ show which way imports go, so the table may not allow an import against them.
 func TestImports_BaseIsBelowTheSiblingsAndServicesAreAbove(t *testing.T) {
 	siblings := []string{"fsm/...", "storage/...", "transport/..."}
-	top := []string{"cluster/...", "kafka/...", "cmd/..."}
+	top := []string{"cluster/...", "kafka/...", "internal/node", "cmd/..."}
 	service := []string{"internal/service/..."}
 	for _, layer := range layers {
 		var above []string
@@ -226,7 +227,7 @@ func TestImports_BaseIsBelowTheSiblingsAndServicesAreAbove(t *testing.T) {
 			above = slices.Concat(service, top)
 		case granted(service, layer.pkg):
 			above = top
-		case covers("internal/...", layer.pkg):
+		case covers("internal/...", layer.pkg) && !granted(top, layer.pkg):
 			t.Errorf("%s belongs in internal/base or internal/service", layer.pkg)
 		}
 		for _, pkg := range layer.may {

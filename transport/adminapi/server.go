@@ -18,6 +18,8 @@ import (
 
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/internal/base/admit"
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/rangename"
 	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -29,6 +31,8 @@ type Server struct {
 	trail *audit.Trail
 	mux   *http.ServeMux
 	calls []Call
+	// names is nil unless NameRanges was called.
+	names rangename.Lookup
 }
 
 // Call describes a registered Route or Page. A Page has no Method.
@@ -58,8 +62,28 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close")
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(headerTime)) // supported by net/http's server
 	}
+	if s.names != nil && r.URL.Path != MetricsPage.Path && !strings.HasPrefix(r.URL.Path, ProfilesPage.Path) {
+		w = naming{w, s.names}
+	}
 	s.mux.ServeHTTP(w, r)
 }
+
+// NameRanges replaces the ids of ranges in the messages of all responses. Call it before the port opens.
+func (s *Server) NameRanges(_ inside.Key, names rangename.Lookup) { s.names = names }
+
+// naming relies on handlers that write complete JSON values or lines.
+type naming struct {
+	http.ResponseWriter
+	names rangename.Lookup
+}
+
+func (w naming) Write(text []byte) (int, error) {
+	_, err := w.ResponseWriter.Write(w.names.InProse(text))
+	return len(text), err
+}
+
+// Unwrap is for http.ResponseController.
+func (w naming) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // headerTime is how long a client may take for the TLS handshake, and for the header of a request.
 const headerTime = 5 * time.Second

@@ -150,7 +150,8 @@ func byteCount(text, examples string) (int64, error) {
 }
 
 // FormatSize returns a text that Size reads as exactly the same number.
-func FormatSize(bytes int64) string {
+func FormatSize[T Bytes](size T) string {
+	bytes := int64(size)
 	text := humanize.IBytes(uint64(bytes))
 	if n, err := Size(text); err != nil || n != bytes {
 		return strconv.FormatInt(bytes, 10)

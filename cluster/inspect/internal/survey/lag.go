@@ -130,7 +130,7 @@ func (sv *Survey) addUnfinished(offsets []adminapi.GroupOffset) {
 		t, _ := sv.State.ReadableTopicByName(o.Topic)
 		r, exists := sv.State.Range(vtop.Range{Topic: t.ID, Index: o.Range})
 		if exists && o.Lag > 0 && o.Offset >= 0 {
-			if u := reported[r.Lease.Holder][r.ID.String()]; u != nil {
+			if u := reported[r.Lease.Holder][sv.State.RangeName(r.ID)]; u != nil {
 				o.Oldest, o.Offset = &u.Unfinished, u.Offset
 			}
 		}

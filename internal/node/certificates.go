@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -53,36 +53,36 @@ func (c *certLog) report(problems []adminapi.Problem, now time.Time) {
 }
 
 // watchCertificates checks the certificates until ctx ends.
-func (d *daemon) watchCertificates(ctx context.Context) {
-	problems := newCertLog(d.log)
+func (n *Node) watchCertificates(ctx context.Context) {
+	problems := newCertLog(n.log)
 	for ctx.Err() == nil {
 		now := time.Now()
-		problems.report(d.operators.CertificateProblems(now), now)
+		problems.report(n.operators.CertificateProblems(now), now)
 		_ = wait.Sleep(ctx, certCheckEvery)
 	}
 }
 
 // loadFiles reads the node's certificate, which is nil if it is not configured, and the files of the Kafka listeners.
-func (c *config) loadFiles() (*tlsid.Identity, []*listener, error) {
+func (c *Config) loadFiles() (*tlsid.Identity, []*Listener, error) {
 	id, err := c.loadIdentity()
 	if err != nil {
-		return nil, nil, c.sources.explain(err)
+		return nil, nil, err
 	}
-	listeners, err := c.loadListeners()
+	listeners, err := c.LoadListeners()
 	return id, listeners, err
 }
 
-func (c *config) loadIdentity() (*tlsid.Identity, error) {
-	if c.tls.Cert == "" {
+func (c *Config) loadIdentity() (*tlsid.Identity, error) {
+	if c.TLSFiles.Cert == "" {
 		return nil, nil
 	}
-	id, err := tlsid.Load(c.tls)
+	id, err := tlsid.Load(c.TLSFiles)
 	if err != nil {
-		return nil, fmt.Errorf("%w: --tls-cert, --tls-key, --tls-ca: %w", errUsage, err)
+		return nil, fmt.Errorf("%w: --tls-cert, --tls-key, --tls-ca: %w", ErrUsage, err)
 	}
 	if id.Name() != c.Name {
 		return nil, fmt.Errorf("%w: --tls-cert %s is for %q and --node-id is %q: issue one with 'vtopctl cert issue %s'",
-			errUsage, c.tls.Cert, id.Name(), c.Name, c.Name)
+			ErrUsage, c.TLSFiles.Cert, id.Name(), c.Name, c.Name)
 	}
 	return id, nil
 }

@@ -1,9 +1,10 @@
-package main
+package node
 
 import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,7 +14,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/internal/base/rangename"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -25,7 +27,8 @@ const saveNamesEvery = 5 * time.Second
 type rangeNames struct {
 	path  string
 	saved map[string]string // by topic id, from the previous run
-	state atomic.Pointer[func() *fsm.State]
+	// node is nil until the node has started.
+	node atomic.Pointer[cluster.Node]
 }
 
 func loadRangeNames(dataDir string) *rangeNames {
@@ -37,8 +40,8 @@ func loadRangeNames(dataDir string) *rangeNames {
 }
 
 func (n *rangeNames) name(r vtop.Range) string {
-	if state := n.state.Load(); state != nil {
-		if name := (*state)().RangeName(r); name != r.IDString() {
+	if started := n.node.Load(); started != nil {
+		if name := started.State().RangeName(r); name != r.IDString() {
 			return name
 		}
 	}
@@ -48,13 +51,12 @@ func (n *rangeNames) name(r vtop.Range) string {
 	return r.IDString()
 }
 
-// follow takes the names from the applied metadata, and saves them when they have changed, until ctx ends.
-func (n *rangeNames) follow(ctx context.Context, state func() *fsm.State, log hclog.Logger) {
-	n.state.Store(&state)
+// keepSaved saves the names in the applied metadata when they have changed, until ctx ends.
+func (n *rangeNames) keepSaved(ctx context.Context, log hclog.Logger) {
 	var compared uint64 // the index of the last state that had the written names
 	for written := n.saved; ctx.Err() == nil; {
 		_ = wait.Sleep(ctx, saveNamesEvery) // when ctx ends, the names are saved a last time
-		st, names := state(), map[string]string{}
+		st, names := n.node.Load().State(), map[string]string{}
 		if st.Index() == compared {
 			continue
 		}
@@ -79,4 +81,31 @@ func (n *rangeNames) save(names map[string]string) error {
 		return err
 	}
 	return os.WriteFile(n.path, text, 0o600)
+}
+
+// namingLog is a log in which ranges have their names.
+type namingLog struct {
+	out   io.Writer
+	names *rangeNames
+}
+
+func (l namingLog) Write(line []byte) (int, error) {
+	_, err := l.out.Write(rangename.Lookup(l.names.name).InLog(line))
+	return len(line), err
+}
+
+// namedError is an error in whose text ranges have their names.
+type namedError struct {
+	text  string
+	cause error
+}
+
+func (e namedError) Error() string { return e.text }
+func (e namedError) Unwrap() error { return e.cause }
+
+func (n *rangeNames) inError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return namedError{string(rangename.Lookup(n.name).InProse([]byte(err.Error()))), err}
 }

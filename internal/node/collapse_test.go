@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"bytes"
@@ -14,7 +14,7 @@ import (
 	"github.com/vtop-log/vtop/audit"
 )
 
-// The limits of loglimit.Collapse. It is tested here because it reads the lines that this program's logger formats.
+// The limits of loglimit.Collapse. It is tested here because it reads the lines that a node's logger formats.
 const collapseFor, collapseGrace, collapseLines = time.Minute, 10 * time.Second, 1000
 
 // logged runs a scenario against a node's logger, and returns the lines without timestamps.
@@ -22,8 +22,9 @@ func logged(t *testing.T, format string, story func(log hclog.Logger, pass func(
 	t.Helper()
 	now := time.Unix(1000, 0)
 	var out bytes.Buffer
-	log, done := loggerTo(&out, config{logLevel: "debug", logFormat: format}, func() time.Time { return now })
-	story(log, func(d time.Duration) { now = now.Add(d) }, done)
+	logs := Logs{Format: format}
+	sink := logs.collapse(&out, func() time.Time { return now })
+	story(logs.logger(sink, "debug"), func(d time.Duration) { now = now.Add(d) }, sink.Flush)
 	var lines []string
 	for line := range strings.Lines(out.String()) {
 		if format == "json" {
@@ -150,7 +151,7 @@ func TestCollapse_LinesAboutAPeer(t *testing.T) {
 
 func TestAuditLogger_WritesEveryChangeAtAnyLevel(t *testing.T) {
 	var out strings.Builder
-	trail := audit.ForNode("n1", auditLoggerTo(&out, config{logLevel: "error"}))
+	trail := audit.ForNode("n1", Logs{Level: "error"}.Audit(&out))
 	for range 3 {
 		trail.Change(audit.Event{Principal: "User:ann", Request: "DeleteTopics"}, nil)
 	}

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/internal/base/diskreserve"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/wait"
@@ -60,17 +61,60 @@ func releaseStartReserve(dir string) error {
 }
 
 // keepStartReserve creates the file as soon as the disk is not full. It returns when the file exists or ctx ends.
-func (d *daemon) keepStartReserve(ctx context.Context) {
-	name := filepath.Join(d.cfg.DataDir, startReserveName)
+func (n *Node) keepStartReserve(ctx context.Context) {
+	name := filepath.Join(n.cfg.DataDir, startReserveName)
 	for pause := time.Duration(0); wait.Sleep(ctx, pause) == nil; pause = startReserveEvery {
-		if _, full := d.node.FullDisk(); full {
+		if _, full := n.Cluster.FullDisk(); full {
 			continue
 		}
 		if info, err := os.Stat(name); err == nil && info.Size() == startReserve {
 			return
 		}
 		if err := vfs.WriteFileAtomic(vfs.OS(), name, make([]byte, startReserve)); err != nil {
-			d.log.Warn("failed to reserve disk space for startup", "error", err)
+			n.log.Warn("failed to reserve disk space for startup", "error", err)
 		}
 	}
+}
+
+// startCluster tests the disk and starts the node. It retries while the test fails or the disk is full; meanwhile only the
+// admin port is open, and reports the reason. If ctx ends first, it returns ErrInterrupted.
+func (n *Node) startCluster(ctx context.Context, cfg cluster.Config) error {
+	dir := cfg.DataDir
+	for pause := time.Second; ; pause = min(2*pause, 30*time.Second) {
+		if err := releaseStartReserve(dir); err != nil {
+			n.log.Warn("failed to release the disk space reserved for startup", "error", err)
+		}
+		err := testWrite(dir)
+		if err == nil {
+			n.operators.SetStatus("starting")
+			if n.Cluster, err = cluster.Start(cfg); !diskreserve.MentionsFull(err) {
+				return err
+			}
+		}
+		if diskreserve.MentionsFull(err) {
+			pause = min(pause, fullDiskRetry)
+			why, free := noRoomToStart(dir)
+			n.operators.SetNoRoomToStart(why, dir, free, startReserve)
+			n.log.Error("the disk is full; waiting for space", "dir", dir, "reason", why, "error", err, "retry", pause)
+		} else {
+			n.operators.SetStatus(fmt.Sprintf("data directory %s can't be written: %v", dir, err))
+			n.log.Error("data directory can't be written and synced; waiting for the disk", "dir", dir, "error", err,
+				"retry", pause)
+		}
+		if wait.Sleep(ctx, pause) != nil {
+			return ErrInterrupted
+		}
+	}
+}
+
+// testWrite writes and fsyncs a file in the data directory.
+func testWrite(dir string) error {
+	if err := os.MkdirAll(dir, 0o750); err != nil {
+		return err
+	}
+	probe := filepath.Join(dir, "probe")
+	if err := vfs.WriteFileAtomic(vfs.OS(), probe, []byte("vtop proves its disk\n")); err != nil {
+		return err
+	}
+	return os.Remove(probe)
 }
