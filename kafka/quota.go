@@ -14,6 +14,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/bytelimit"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -51,13 +52,10 @@ const (
 	maxClientID = 255
 )
 
-// bucket is a token bucket that holds at most one second of a client's quota. A negative level is debt. It is safe
-// for concurrent use. The zero value is full.
+// bucket holds at most one second of a client's quota. It is safe for concurrent use. The zero value is full.
 type bucket struct {
-	mu    sync.Mutex
-	begun bool
-	level float64
-	at    time.Time
+	mu sync.Mutex
+	bytelimit.Bucket
 }
 
 // take charges n bytes and returns the throttle time. rate is in bytes per second and must be positive. Pass n = 0 to
@@ -65,19 +63,11 @@ type bucket struct {
 func (b *bucket) take(n int, rate int64, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	full := float64(rate)
-	if !b.begun {
-		b.begun, b.level, b.at = true, full, now
-	}
-	if d := now.Sub(b.at); d > 0 {
-		b.level, b.at = b.level+full*d.Seconds(), now
-	}
-	b.level = min(b.level, full) - float64(n)
-	if b.level >= 0 {
+	pause := b.Take(n, float64(rate), float64(rate), now)
+	if b.Level >= 0 {
 		return 0
 	}
-	owed := min(-b.level/full, maxDebt.Seconds())
-	return max(time.Duration(owed*float64(time.Second)), time.Millisecond)
+	return min(max(pause, time.Millisecond), maxDebt)
 }
 
 // quotaScope says what the connections that share a bucket have in common.
@@ -161,7 +151,7 @@ func (e *clientQuota) usedRecently() bool {
 	for k := range e.buckets {
 		b := &e.buckets[k]
 		b.mu.Lock()
-		used := b.begun && (time.Since(b.at) < time.Minute || b.level < 0)
+		used := time.Since(b.At) < time.Minute || b.Level < 0
 		b.mu.Unlock()
 		if used {
 			return true

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/bytelimit"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -16,8 +17,7 @@ type Throttle struct {
 	mu      sync.Mutex
 	rate    float64 // bytes per second
 	minimum float64 // the rate never falls below it
-	tokens  float64 // negative for a deficit
-	at      time.Time
+	bucket  bytelimit.Bucket
 	// taken counts the bytes taken and not returned. waited is true if a caller had to wait since the last measurement.
 	taken  int64
 	waited bool
@@ -30,20 +30,18 @@ const (
 
 // NewThrottle returns a throttle with a rate in bytes per second.
 func NewThrottle(rate float64) *Throttle {
-	return &Throttle{rate: rate, tokens: chunkSize, at: time.Now()}
+	return &Throttle{rate: rate, bucket: bytelimit.Bucket{Level: chunkSize, At: time.Now()}}
 }
 
-func (b *Throttle) refillLocked(now time.Time) {
-	b.tokens += b.rate * now.Sub(b.at).Seconds()
-	b.tokens = min(b.tokens, max(b.rate*burstTime.Seconds(), chunkSize))
-	b.at = now
+func (b *Throttle) takeLocked(n int) time.Duration {
+	return b.bucket.Take(n, b.rate, max(b.rate*burstTime.Seconds(), chunkSize), time.Now())
 }
 
 // setRate changes the rate from now on.
 func (b *Throttle) setRate(rate float64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.refillLocked(time.Now())
+	b.takeLocked(0) // the time so far counts at the old rate
 	b.rate = max(rate, b.minimum)
 }
 
@@ -51,7 +49,7 @@ func (b *Throttle) setRate(rate float64) {
 func (b *Throttle) SetMinimum(rate float64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.refillLocked(time.Now())
+	b.takeLocked(0) // the time so far counts at the old rate
 	b.minimum, b.rate = rate, max(b.rate, rate)
 }
 
@@ -66,12 +64,9 @@ func (b *Throttle) Rate() float64 {
 func (b *Throttle) Reserve(n int) (pause time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.refillLocked(time.Now())
-	b.tokens -= float64(n)
+	pause = b.takeLocked(n)
 	b.taken += int64(n)
-	if b.tokens < 0 {
-		pause, b.waited = time.Duration(-b.tokens/b.rate*float64(time.Second)), true
-	}
+	b.waited = b.waited || pause > 0
 	return pause
 }
 
@@ -93,6 +88,6 @@ func (b *Throttle) Take(ctx context.Context, n int) error {
 func (b *Throttle) GiveBack(n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.tokens += float64(n)
+	b.bucket.Level += float64(n)
 	b.taken -= int64(n)
 }

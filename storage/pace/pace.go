@@ -6,18 +6,20 @@ import (
 	"io"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/bytelimit"
 	"github.com/vtop-log/vtop/wait"
 )
 
 // Pacer limits reads to a number of bytes per second. It belongs to one goroutine.
 type Pacer struct {
-	rate  int64
-	began time.Time
-	taken int64
+	rate   float64
+	bucket bytelimit.Bucket
 }
 
 // New returns a Pacer. A rate of 0 or less means no limit.
-func New(bytesPerSecond int64) *Pacer { return &Pacer{rate: bytesPerSecond, began: time.Now()} }
+func New(bytesPerSecond int64) *Pacer {
+	return &Pacer{rate: float64(bytesPerSecond), bucket: bytelimit.Bucket{At: time.Now()}}
+}
 
 // Take waits until n more bytes may be read, or until ctx ends. At most one second of unused allowance carries over.
 func (p *Pacer) Take(ctx context.Context, n int) error {
@@ -34,14 +36,7 @@ func (p *Pacer) Take(ctx context.Context, n int) error {
 }
 
 // due accounts for n bytes and returns how long the caller must wait.
-func (p *Pacer) due(n int, now time.Time) time.Duration {
-	passed := now.Sub(p.began)
-	if allowed := float64(p.rate) * passed.Seconds(); float64(p.taken) < allowed-float64(p.rate) {
-		p.began, p.taken, passed = now.Add(-time.Second), 0, time.Second
-	}
-	p.taken += int64(n)
-	return time.Duration(float64(p.taken)/float64(p.rate)*float64(time.Second)) - passed
-}
+func (p *Pacer) due(n int, now time.Time) time.Duration { return p.bucket.Take(n, p.rate, p.rate, now) }
 
 // Reader returns a reader that reads from r at this rate and fails once ctx ends.
 func (p *Pacer) Reader(ctx context.Context, r io.ReaderAt) io.ReaderAt { return reader{ctx, p, r} }

@@ -10,7 +10,7 @@ import (
 // The wait is proportional to the bytes, and at most one second of idle time is credited.
 func TestPacer_Due(t *testing.T) {
 	p := New(1000)
-	at := p.began
+	at := p.bucket.At
 	if wait := p.due(500, at); wait != 500*time.Millisecond {
 		t.Fatalf("wait %s", wait)
 	}

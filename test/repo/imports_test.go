@@ -16,7 +16,8 @@ const featureTable = "internal/base/feature"
 
 // everywhere lists the packages that all others may import.
 var everywhere = []string{featureTable, "internal/base/diskreserve", "internal/base/input", "internal/base/inside",
-	"internal/base/limits", "internal/base/parallel", "internal/base/phrase", "internal/base/plain", "internal/base/rangename"}
+	"internal/base/limits", "internal/base/parallel", "internal/base/phrase", "internal/base/plain", "internal/base/rangename",
+	"internal/base/bytelimit"}
 
 // layers lists for each package all packages of this module that it may import. A prefix ending in "/..." includes the
 // packages below it. All other imports are forbidden: packages import only lower layers, never siblings, and nothing
@@ -52,6 +53,7 @@ var layers = []struct {
 	{"internal/base/phrase", nil, "nodes and vtopctl count and list things in the same words"},
 	{"internal/base/plain", nil, "all that prints a client's text uses one filter"},
 	{"internal/base/rangename", []string{""}, "all ways out of a node name its ranges by one rule"},
+	{"internal/base/bytelimit", nil, "all limits on bytes per second use one token bucket"},
 	{"internal/base/socket", nil, "the ports for clients and for peers make their system calls in the same way"},
 	{"internal/base/traffic", []string{""}, "the Kafka API counts what clients do, and the admin API reads it"},
 	{"internal/base/quiet", []string{""}, "the engine tells the Kafka API which ranges have news"},
