@@ -5,13 +5,11 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // longTransaction returns a log with one aborted span over all its sealed segments. Each has a short one too.
 func longTransaction(t testing.TB, segments int32) *leader {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys)
+	fsys, s, l := newDiskLog(t)
 	add := func(b batch.Batch) {
 		b.SetTransactional(true)
 		_, _, err := leadAny(l, 1, b)

@@ -34,8 +34,7 @@ func TestAdopt_RestoresAllState(t *testing.T) {
 	for _, first := range []vtop.Offset{0, 60} {
 		for _, old := range []string{"none", "lost", "set aside before"} {
 			ld := newLeader(t, 250)
-			fsys := vfs.NewCrashFS(2)
-			s := openStore(t, fsys)
+			fsys, s := newDiskStore(t, 2)
 			if old != "none" {
 				l := ld.follower(t, s, 3, 2)
 				ok(t, s.Promise([]Promise{{testRange(0), 3, 8}})[0])
@@ -120,8 +119,7 @@ func TestAdopt_Empty(t *testing.T) {
 	ok(t, ld.l.SetLogStart(ld.all[len(ld.all)-1].End)) // only the tail is left
 	base, producers, err := ld.l.ResetPoint()
 	ok(t, err)
-	fsys := vfs.NewCrashFS(2)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 2)
 	l, err := s.Adopt(testRange(0), 5, Adoption{Base: base, LogStart: base, Producers: producers})
 	ok(t, err)
 	if info := l.Info(); base == 0 || info.Start != base || info.End != base || info.State != StateHealthy {
@@ -173,8 +171,7 @@ func TestAdopt_Refusals(t *testing.T) {
 		"another one is named to be replaced": {5, change(func(a *Adoption) { a.Replaces = 4 }), nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			fsys := vfs.NewCrashFS(2)
-			s := openStore(t, fsys)
+			fsys, s := newDiskStore(t, 2)
 			l := ld.follower(t, s, 3, 2)
 			healthy := strings.HasPrefix(name, "a healthy") || strings.HasPrefix(name, "another one")
 			if !healthy {
@@ -241,8 +238,7 @@ func TestAdopt_ProducersAreChecked(t *testing.T) {
 func TestAdopt_ResumesAfterDiskError(t *testing.T) {
 	for step := uint64(1); ; step++ {
 		ld := newLeader(t, 130)
-		fsys := vfs.NewCrashFS(2)
-		s := openStore(t, fsys)
+		fsys, s := newDiskStore(t, 2)
 		l := ld.follower(t, s, 3, 1)
 		ok(t, s.Promise([]Promise{{testRange(0), 3, 8}})[0])
 		ok(t, l.Lose("test"))
@@ -297,8 +293,7 @@ func TestAdopt_ResumesAfterDiskError(t *testing.T) {
 // Files that belong only to a staging area don't remain in the adopted replica.
 func TestAdopt_LeavesNoStageFile(t *testing.T) {
 	ld := newLeader(t, 130)
-	fsys := vfs.NewCrashFS(2)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 2)
 	l, err := ld.repair(s, 5, ld.adoption(t))
 	ok(t, err)
 	names, err := fsys.ReadDir(l.dir)
@@ -313,8 +308,7 @@ func TestAdopt_LeavesNoStageFile(t *testing.T) {
 // Staged segments that the adoption does not list are dropped, whether complete or partial.
 func TestAdopt_DropsUnlistedSegments(t *testing.T) {
 	ld := newLeader(t, 250)
-	fsys := vfs.NewCrashFS(2)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 2)
 	g := mustStage(t, s)
 	a := ld.adoption(t)
 	for _, w := range ld.all[:4] {
@@ -347,8 +341,7 @@ func TestAdopt_DropsUnlistedSegments(t *testing.T) {
 // (I10).
 func TestAdopt_MarkIsTheEnd(t *testing.T) {
 	ld := newLeader(t, 130)
-	fsys := vfs.NewCrashFS(2)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 2)
 	l, err := ld.repair(s, 5, ld.adoption(t))
 	ok(t, err)
 	after := fsys.CrashClone(newRand(1), vfs.KeepNone())

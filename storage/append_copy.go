@@ -12,8 +12,7 @@ import (
 // the rules of Admit.
 //
 // Errors: those of AppendLead and of allowed, *GapError.
-func (in logInside) AppendCopy(e vtop.Epoch, b batch.Batch, allowed func() error) error {
-	l := in.log
+func (l logInside) AppendCopy(e vtop.Epoch, b batch.Batch, allowed func() error) error {
 	if err := l.store.checkLeadSize(len(b)); err != nil {
 		return fmt.Errorf("range %s: %w: %w", l.rng, vtop.ErrBatchTooLarge, err)
 	}
@@ -41,8 +40,7 @@ func (in logInside) AppendCopy(e vtop.Epoch, b batch.Batch, allowed func() error
 
 // AppendGap appends batches without records until the log reaches end. Like markers, they are few and small, so full
 // buffers and disks don't refuse them.
-func (in logInside) AppendGap(e vtop.Epoch, end vtop.Offset) error {
-	l := in.log
+func (l logInside) AppendGap(e vtop.Epoch, end vtop.Offset) error {
 	return l.underLease(e, vtop.FenceLead, func() error {
 		err := l.leadableLocked(e)
 		for err == nil && l.end < end {

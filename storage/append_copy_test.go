@@ -12,8 +12,7 @@ import (
 )
 
 func TestAppendCopy_KeepsOffsetsOrRefuses(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys)
+	fsys, s, l := newDiskLog(t)
 	var refusal error
 	put := func(b batch.Batch) error { return inside.Of(l).AppendCopy(1, b, func() error { return refusal }) }
 	sparse := batch.Build(batch.Spec{Base: 100, Records: []batch.Record{{Value: []byte("v")}}})

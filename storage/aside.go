@@ -13,15 +13,15 @@ import (
 // The store only adds to aside/. It cannot know when the files may go, because that depends on the other nodes.
 
 // Aside returns the file system and the directory of the store, and the notes about what it has set aside.
-func (in storeInside) Aside() (fsys vfs.FS, dir string, notes *notebook.Book) {
-	return in.store.fs, in.store.dir, in.store.notes
+func (s storeInside) Aside() (fsys vfs.FS, dir string, notes *notebook.Book) {
+	return s.fs, s.dir, s.notes
 }
 
 // ReplicaIn returns the range and the id of the replica whose files are in a directory. The directory may have
 // data format 1, because the migration leaves aside/ as it is.
-func (in storeInside) ReplicaIn(dir string) (vtop.Range, vtop.ReplicaID, error) {
+func (s storeInside) ReplicaIn(dir string) (vtop.Range, vtop.ReplicaID, error) {
 	const format1Bytes, tagBytes = 52, 8
-	data, err := vfs.ReadFile(in.store.fs, filepath.Join(dir, layout.ReplicaFile), codec.MaxFile)
+	data, err := vfs.ReadFile(s.fs, filepath.Join(dir, layout.ReplicaFile), codec.MaxFile)
 	if err != nil {
 		return vtop.Range{}, 0, err
 	}

@@ -131,8 +131,7 @@ func sized(n int) batch.Batch { return plainBatch(1, n-80, 1) }
 
 // An append does not allocate. Chunks are pooled, and the allocations of the index and the flusher are amortized.
 func TestAppendLead_AllocatesNothing(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	_, l := newLogOn(t, fsys, func(o *Options) { o.SegmentBytes, o.IndexBytes = 1<<30, 1<<20 })
+	fsys, _, l := newDiskLog(t, func(o *Options) { o.SegmentBytes, o.IndexBytes = 1<<30, 1<<20 })
 	gate := vfs.NewGate(vfs.On(vfs.OpSyncData, "*.log"))
 	fsys.SetHook(gate.Hook)
 	defer gate.Open()

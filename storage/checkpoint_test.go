@@ -40,8 +40,7 @@ func countReplicaIO(fsys *vfs.CrashFS) *replicaIO {
 
 // stoppedLog returns a stopped store's log of two closed segments and a tail. Epoch 2 begins at 60, and it ends at 120.
 func stoppedLog(t *testing.T) (*vfs.CrashFS, *Log) {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys, checkpointing)
+	fsys, s, l := newDiskLog(t, checkpointing)
 	for i := range 120 {
 		mustLead(t, l, vtop.Epoch(1+i/60), producerBatch(1, 0, int32(i), 1))
 	}
@@ -83,8 +82,7 @@ func TestCheckpoint_StartAfterAnOrderlyStopReadsOnlyHeaders(t *testing.T) {
 }
 
 func TestCheckpoint_StartAfterAKillReadsOnlyNewRecords(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys, func(o *Options) { o.SegmentBytes = 8 << 20 })
+	fsys, s, l := newDiskLog(t, func(o *Options) { o.SegmentBytes = 8 << 20 })
 	for i := range 2 {
 		mustLead(t, l, 1, plainBatch(1, 900<<10, uint64(i)))
 		mustFlush(t, l)
@@ -195,8 +193,7 @@ func TestCheckpoint_ShortenedFileIsFoundAtTheStart(t *testing.T) {
 
 func TestCheckpoint_ReadErrorBelowItFailsTheLog(t *testing.T) {
 	fsys, before := stoppedLog(t)
-	s := openStore(t, fsys)
-	l := s.Get(testRange(0))
+	s, l := openLog(t, fsys)
 	var reported error
 	l.OnDurable(func(_ vtop.Offset, err error) { reported = err })
 	fsys.SetHook(vfs.Fail(func(op vfs.Op) bool { return op.Kind == vfs.OpRead }, syscall.EIO))
@@ -209,8 +206,7 @@ func TestCheckpoint_ReadErrorBelowItFailsTheLog(t *testing.T) {
 
 func TestCheckpoint_TruncationDuringVerificationIsNotDamage(t *testing.T) {
 	fsys, _ := stoppedLog(t)
-	s := openStore(t, fsys)
-	l := s.Get(testRange(0))
+	s, l := openLog(t, fsys)
 	fsys.SetHook(func(op vfs.Op) (err error) {
 		if op.Kind == vfs.OpRead {
 			fsys.SetHook(nil)

@@ -13,8 +13,7 @@ import (
 // CloseTail reports the closed segment's records, and the next append starts a new segment. On an empty tail it
 // succeeds and reports no records, also after sealed segments (G6).
 func TestCloseTail_ClosesAndRepeats(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	_, l := newLogOn(t, fsys)
+	fsys, _, l := newDiskLog(t)
 	mustLead(t, l, 3, plainBatch(2, 50, 1))
 	mustLead(t, l, 3, plainBatch(3, 50, 2))
 	got, err := l.CloseTail(3)
@@ -38,9 +37,7 @@ func TestCloseTail_ClosesAndRepeats(t *testing.T) {
 	if len(segs) != 2 || segs[0].End != 5 || segs[0].State != SegmentClosed || segs[1].Base != 5 {
 		t.Fatalf("%+v", segs)
 	}
-	root, _, err := l.Root(0)
-	ok(t, err)
-	ok(t, l.Seal(0, root))
+	mustSeal(t, l, 0)
 	got, err = l.CloseTail(3)
 	ok(t, err)
 	if want := (ClosedTail{Base: 5, End: 6, Records: 1}); got != want {
@@ -85,8 +82,7 @@ func TestCloseTail_RefusedChangesNothing(t *testing.T) {
 // On a range that never had a record, CloseTail fails and says what to do. A range counts as written if retention
 // deleted all its records, or if it begins above offset 0.
 func TestCloseTail_NeverWritten(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys)
+	s, l := newLogOn(t, vfs.NewCrashFS(1))
 	_, err := l.CloseTail(1)
 	wantErr(t, err, ErrNeverWritten)
 	if !strings.Contains(err.Error(), "produce to the range") {
@@ -96,9 +92,7 @@ func TestCloseTail_NeverWritten(t *testing.T) {
 	_, err = l.CloseTail(1)
 	ok(t, err)
 	settle(t, l)
-	root, _, err := l.Root(0)
-	ok(t, err)
-	ok(t, l.Seal(0, root))
+	mustSeal(t, l, 0)
 	ok(t, l.SetLogStart(2))
 	got, err := l.CloseTail(1)
 	ok(t, err)
@@ -131,8 +125,7 @@ func TestCloseTail_ClosedMayBeCut(t *testing.T) {
 
 // CloseTail is rejected in an epoch that ended with a disk error.
 func TestCloseTail_NotUnderAFailedEpoch(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	_, l := newLogOn(t, fsys)
+	fsys, _, l := newDiskLog(t)
 	mustLead(t, l, 1, plainBatch(2, 50, 1))
 	mustFlush(t, l)
 	fsys.SetHook(vfs.FailOnce(vfs.On(vfs.OpSyncData, "*.log"), errors.New("input/output error")))

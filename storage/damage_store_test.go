@@ -5,17 +5,18 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // A lost replica stays lost through disk errors and Reopen (I10).
 func TestDamage_LostStaysLost(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	_, l := newLogOn(t, fsys)
+	fsys, _, l := newDiskLog(t)
 	mustLead(t, l, 1, plainBatch(1, 50, 1))
 	mustFlush(t, l)
 	gate := vfs.NewGate(vfs.On(vfs.OpSyncData, "*.log"))
@@ -34,8 +35,7 @@ func TestDamage_LostStaysLost(t *testing.T) {
 
 // Creating or removing a replica can be retried after a disk error.
 func TestStore_CreateAndRemoveAgain(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 1)
 	refuse := func() {
 		fsys.SetHook(vfs.FailOnce(vfs.On(vfs.OpSyncDir, layout.RangesDir), vfs.ErrLocked))
 	}
@@ -65,8 +65,7 @@ func TestStore_CreateAndRemoveAgain(t *testing.T) {
 
 // Unknown directories are set aside, never deleted (E4). Only an explicit Delete removes data.
 func TestStore_SetsAsideAndDeletes(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys)
+	fsys, s, l := newDiskLog(t)
 	mustLead(t, l, 1, plainBatch(1, 10, 1))
 	ok(t, s.Promise([]Promise{{testRange(0), 1, 3}})[0])
 	ok(t, s.Close())
@@ -103,8 +102,7 @@ func TestStore_SetsAsideAndDeletes(t *testing.T) {
 // The storage id and cluster id are set once, the incarnation only increases (I5), and only one process can open the
 // store.
 func TestStore_Identity(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 1)
 	id := s.Identity()
 	if id.Storage.IsZero() || id.Incarnation != 1 {
 		t.Fatalf("%+v", id)
@@ -124,5 +122,55 @@ func TestStore_Identity(t *testing.T) {
 	again := openStore(t, fsys).Identity()
 	if again.Storage != id.Storage || again.Incarnation != 11 || again.Cluster != (vtop.UUID{9}) {
 		t.Fatalf("%+v after %+v", again, id)
+	}
+}
+
+// A wiped replica is reported as lost after the next start, and cannot be recreated with the same id.
+func TestWipe_ReplicaIsLostAfterRestart(t *testing.T) {
+	fsys, s, l := newDiskLog(t)
+	mustLead(t, l, 1, plainBatch(1, 50, 1))
+	mustFlush(t, l)
+	r := l.Range()
+	ok(t, s.Wipe(r))
+	_ = s.Close() // errors don't matter: a real drill ends the process
+
+	s = openStore(t, fsys)
+	if got := s.Get(r); got != nil && got.Err() == nil {
+		t.Fatalf("the wiped replica is still usable: %+v", got.Info())
+	}
+	_, err := s.Create(r, l.ReplicaID(), 0)
+	wantErr(t, err, vtop.ErrReplicaLost)
+	wantErr(t, s.Wipe(testRange(7)), vtop.ErrUnknownRange)
+}
+
+// Release 0.1 must never see the new identity without the file that keeps it out.
+func TestSetLevel_SurvivesAFaultAtEveryStep(t *testing.T) {
+	for step, done := 0, false; !done; step++ {
+		fsys, _ := stoppedLog(t)
+		s := openStore(t, fsys)
+		calls := 0
+		fsys.SetHook(func(vfs.Op) error {
+			if calls++; calls > step {
+				return syscall.EIO
+			}
+			return nil
+		})
+		done = s.SetLevel(feature.Max) == nil
+		fsys.SetHook(nil)
+		powerCut := fsys.CrashClone(newRand(uint64(step)), vfs.Policy{Names: 0.5})
+		for _, disk := range []*vfs.CrashFS{fsys.KillClone(), powerCut, fsys} {
+			next := s
+			if disk != fsys {
+				next = openStore(t, disk)
+			}
+			if next.Identity().Level > 0 && trashOf(disk, testDir) != layout.DeletedDir {
+				t.Fatalf("step %d: the level is recorded, and trash is a directory", step)
+			}
+			ok(t, next.SetLevel(feature.Max))
+			if end := next.Get(testRange(0)).End(); end != 120 || trashOf(disk, testDir) != layout.DeletedDir {
+				t.Fatalf("step %d: the log ends at %d, and the trash is %s", step, end, trashOf(disk, testDir))
+			}
+			ok(t, next.Delete(testRange(0)))
+		}
 	}
 }

@@ -35,20 +35,15 @@ func flip(at int) func([]byte) []byte {
 // calls change, and opens the store again.
 func damaged(t testing.TB, change func(fsys *vfs.CrashFS, l *Log)) (*Store, *Log) {
 	t.Helper()
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys)
+	fsys, s, l := newDiskLog(t)
 	other, err := s.Create(testRange(1), 2, 0)
 	ok(t, err)
 	mustLead(t, other, 1, plainBatch(1, 100, 1))
-	for i := range 95 {
-		mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
-	}
+	leadSequence(t, l, 95)
 	mustFlush(t, l)
 	ok(t, s.Promise([]Promise{{testRange(0), 1, 7}})[0])
 	first := l.Closed()[0]
-	root, _, err := l.Root(first.Base)
-	ok(t, err)
-	ok(t, l.Seal(first.Base, root))
+	mustSeal(t, l, first.Base)
 	if segs := l.Segments(); len(segs) != 3 {
 		t.Fatalf("segments %+v, want sealed, closed, tail", segs)
 	}
@@ -76,18 +71,14 @@ func mustReadAny(l *Log) []byte {
 func TestDamage_SealedSegmentIsAHole(t *testing.T) {
 	for _, at := range []int{0, 7, 15, 30, 70, 1000, -1} {
 		var reported []Damage
-		fsys := vfs.NewCrashFS(1)
-		s, l := newLogOn(t, fsys, func(o *Options) { o.OnDamage = func(d Damage) { reported = append(reported, d) } })
-		for i := range 95 {
-			mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
-		}
+		fsys, s, l := newDiskLog(t, func(o *Options) { o.OnDamage = func(d Damage) { reported = append(reported, d) } })
+		leadSequence(t, l, 95)
 		mustFlush(t, l)
 		ok(t, s.Promise([]Promise{{testRange(0), 1, 7}})[0])
-		root, _, err := l.Root(0)
-		ok(t, err)
-		ok(t, l.Seal(0, root))
+		mustSeal(t, l, 0)
 		end := l.Segments()[0].End
 		edit(t, fsys, l.path(0, layout.Log), flip(at))
+		var err error
 		if at >= 0 {
 			_, err = readAll(l, 0, end)
 		} else {
@@ -106,8 +97,7 @@ func TestDamage_SealedSegmentIsAHole(t *testing.T) {
 			mustRead(t, l, end, 95)
 			ok(t, s.Promise([]Promise{{testRange(0), 1, 7}})[0])
 			ok(t, s.Close())
-			s = openStore(t, fsys)
-			l = s.Get(testRange(0))
+			s, l = openLog(t, fsys)
 		}
 		if len(reported) != 1 || !reported[0].Hole || reported[0].Base != 0 {
 			t.Fatalf("byte %d: reported %+v, want one hole", at, reported)
@@ -171,8 +161,7 @@ func TestDamage_BelowTheMarkIsLost(t *testing.T) {
 				checkLost(t, s, l)
 				fsys := s.fs
 				ok(t, s.Close())
-				s = openStore(t, fsys)
-				l = s.Get(testRange(0))
+				s, l = openLog(t, fsys)
 			}
 		})
 	}
@@ -256,9 +245,7 @@ func TestDamage_RebuiltFromTheLog(t *testing.T) {
 				mustLead(t, l, 8, producerBatch(1, 0, 95, 1))
 				mustFlush(t, l)
 				for _, seg := range l.Closed() {
-					root, _, err := l.Root(seg.Base)
-					ok(t, err)
-					ok(t, l.Seal(seg.Base, root))
+					mustSeal(t, l, seg.Base)
 				}
 				if got, _, _, err := l.OffsetForTime(11_000, 95); err != nil || got != 10 {
 					t.Fatalf("offset for a time: %d, %v", got, err)
@@ -289,11 +276,8 @@ func TestDamage_TornTail(t *testing.T) {
 		{"all zero but the offset", func(b []byte) []byte { clear(b[lastBatchAt(b)+8:]); return b }, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			fsys := vfs.NewCrashFS(1)
-			_, l := newLogOn(t, fsys)
-			for i := range 10 {
-				mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
-			}
+			fsys, _, l := newDiskLog(t)
+			leadSequence(t, l, 10)
 			mustFlush(t, l)
 			want := mustRead(t, l, 0, 10-vtop.Offset(c.lost))
 			after := fsys.CrashClone(newRand(1), vfs.KeepAll()) // no mark was written yet
@@ -328,8 +312,7 @@ func lastBatchAt(b []byte) (at int) {
 // Without a durable mark, invalid bytes below the committed floor count as damage (I10).
 func TestDamage_FloorDecidesWithoutAMark(t *testing.T) {
 	for _, marked := range []bool{false, true} {
-		fsys := vfs.NewCrashFS(1)
-		s, l := newLogOn(t, fsys)
+		fsys, s, l := newDiskLog(t)
 		mustLead(t, l, 1, plainBatch(1, 50, 1))
 		mustFlush(t, l)
 		ok(t, s.Tick())
@@ -357,12 +340,9 @@ func TestDamage_FloorDecidesWithoutAMark(t *testing.T) {
 func TestDamage_MissingSealedSegment(t *testing.T) {
 	for _, alsoManifest := range []bool{false, true} {
 		s, l := damaged(t, func(fsys *vfs.CrashFS, _ *Log) {
-			s := openStore(t, fsys)
-			l := s.Get(testRange(0))
+			s, l := openLog(t, fsys)
 			second := l.Closed()[0].Base
-			root, _, err := l.Root(second)
-			ok(t, err)
-			ok(t, l.Seal(second, root))
+			mustSeal(t, l, second)
 			ok(t, s.Close())
 			ok(t, fsys.Remove(l.path(0, layout.Log)))
 			if alsoManifest {
@@ -379,4 +359,23 @@ func TestDamage_MissingSealedSegment(t *testing.T) {
 		mustLead(t, l, 8, producerBatch(1, 0, 95, 1))
 		otherStarts(t, s)
 	}
+}
+
+// A sealed segment loses its manifest and has no producer snapshot at its end, which is normal for repaired segments.
+// It must be sealed again with the same root (E7, I9; found by the chaos tests).
+func TestDamage_ManifestGoneWithoutASnapshot(t *testing.T) {
+	_, l := damaged(t, func(fsys *vfs.CrashFS, _ *Log) {
+		s, l := openLog(t, fsys)
+		second := l.Closed()[0].Base
+		mustSeal(t, l, second)
+		ok(t, s.Close())
+		ok(t, fsys.Remove(l.path(0, layout.Manifest)))
+		ok(t, fsys.Remove(l.path(second, layout.Producers)))
+	})
+	if closed := l.Closed(); len(closed) != 1 || closed[0].Base != 0 {
+		t.Fatalf("closed and not sealed: %+v, want the first", closed)
+	}
+	mustSeal(t, l, 0)
+	checkLog(t, l)
+	mustRead(t, l, 0, 95)
 }

@@ -77,11 +77,8 @@ func TestLog_FailedSync(t *testing.T) {
 // A full disk ends the epoch with a retriable error. Reads and retention keep working, and the log recovers without a
 // restart (E9).
 func TestLog_DiskFull(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys)
-	for i := range 50 {
-		mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
-	}
+	fsys, s, l := newDiskLog(t)
+	leadSequence(t, l, 50)
 	mustFlush(t, l)
 	closedEnd := l.Closed()[0].End
 	root, _, err := l.Root(0)
@@ -247,14 +244,12 @@ func TestStore_FailedJournal(t *testing.T) {
 
 // Disk errors at startup put the replica in StateFailed, and Reopen recovers it.
 func TestLog_UnreadableAtOpen(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys)
+	fsys, s, l := newDiskLog(t)
 	mustLead(t, l, 1, plainBatch(3, 100, 0))
 	mustFlush(t, l)
 	ok(t, s.Close())
 	fsys.SetHook(vfs.Fail(vfs.On(vfs.OpOpen, "*.log"), syscall.EIO))
-	s = openStore(t, fsys)
-	l = s.Get(testRange(0))
+	s, l = openLog(t, fsys)
 	wantErr(t, l.Err(), vtop.ErrStorage)
 	_, _, err := l.AppendLead(2, plainBatch(1, 10, 2))
 	wantErr(t, err, vtop.ErrStorage)
@@ -272,8 +267,7 @@ func TestLog_UnreadableAtOpen(t *testing.T) {
 // On a hung disk, Probe returns when its context ends and uses only one goroutine. It works again once the disk
 // responds.
 func TestStore_Probe(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 1)
 	ok(t, s.Probe(context.Background()))
 	gate := vfs.NewGate(vfs.On(vfs.OpSync, layout.ProbeFile))
 	fsys.SetHook(gate.Hook)
@@ -291,8 +285,7 @@ func TestStore_Probe(t *testing.T) {
 
 // A disk without room for the test write is full. Status must not call it failing.
 func TestStore_ProbeOfAFullDisk(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 1)
 	for _, op := range []vfs.OpKind{vfs.OpCreate, vfs.OpWrite, vfs.OpSync} {
 		fsys.SetHook(vfs.Fail(vfs.On(op, layout.ProbeFile), syscall.ENOSPC))
 		fsys.SetCapacity(1 << 20)
@@ -306,8 +299,7 @@ func TestStore_ProbeOfAFullDisk(t *testing.T) {
 
 // A temporary error while the replica id is read must not cost the replica.
 func TestLog_ReplicaFileUnreadableAtOpen(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys)
+	fsys, s, l := newDiskLog(t)
 	mustLead(t, l, 1, plainBatch(3, 100, 0))
 	ok(t, s.Close())
 	fsys.SetHook(vfs.Fail(vfs.On(vfs.OpOpen, "replica"), syscall.EMFILE))

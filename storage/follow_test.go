@@ -80,8 +80,7 @@ func TestLog_Follow(t *testing.T) {
 // A segment boundary that only a former leader created is undone by reopening the closed segment. A power cut at any
 // call leaves either the old or the new layout.
 func TestLog_FollowUndoesARoll(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	_, l := newLogOn(t, fsys)
+	fsys, _, l := newDiskLog(t)
 	first := stamped(plainBatch(5, 50, 1), 0, 1)
 	_, err := l.AppendFollow(1, vtop.FenceFollow, 0, first)
 	ok(t, err)
@@ -132,14 +131,10 @@ func TestLog_ResetTo(t *testing.T) {
 		mustLead(t, leader, 1, producerBatch(1, 0, int32(i), 1))
 	}
 	mustFlush(t, leader)
-	for i := range 10 {
-		mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
-	}
+	leadSequence(t, l, 10)
 	mustFlush(t, l)
 	for _, seg := range leader.Closed() {
-		root, _, err := leader.Root(seg.Base)
-		ok(t, err)
-		ok(t, leader.Seal(seg.Base, root))
+		mustSeal(t, leader, seg.Base)
 	}
 	ok(t, leader.SetLogStart(70))
 	base, producers, err := leader.ResetPoint()
@@ -153,9 +148,7 @@ func TestLog_ResetTo(t *testing.T) {
 	}
 	mustFlush(t, other)
 	first := other.Closed()[0]
-	root, _, err := other.Root(first.Base)
-	ok(t, err)
-	ok(t, other.Seal(first.Base, root))
+	mustSeal(t, other, first.Base)
 	ok(t, twice.fs.Remove(other.path(first.End, layout.Producers)))
 	ok(t, other.SetLogStart(first.End))
 	if at, state, err := other.ResetPoint(); err != nil || at != first.End || len(state) == 0 {

@@ -7,7 +7,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/layout"
-	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // For any content of the tail's file, recovery must not panic, must keep only valid batches, and must leave a
@@ -23,15 +22,13 @@ func FuzzRecoverTail(f *testing.F) {
 	f.Add(append(bytes.Clone(good), good...))
 	f.Add([]byte{0, 0, 0, 0, 0, 0, 0, 0, 0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 1, 2})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		fsys := vfs.NewCrashFS(1)
-		s, l := newLogOn(t, fsys)
+		fsys, s, l := newDiskLog(t)
 		ok(t, s.Close())
 		file, err := fsys.CreateNew(l.path(0, layout.Log))
 		ok(t, err)
 		_, err = file.WriteAt(data, 0)
 		ok(t, err)
-		s = openStore(t, fsys)
-		l = s.Get(testRange(0))
+		s, l = openLog(t, fsys)
 		ok(t, l.Err())
 		checkLog(t, l)
 		got := mustRead(t, l, 0, l.End())

@@ -83,6 +83,28 @@ func newLogOn(t testing.TB, fsys vfs.FS, change ...func(*Options)) (*Store, *Log
 	return s, l
 }
 
+// newDiskLog is newLogOn with a new simulated disk.
+func newDiskLog(t testing.TB, change ...func(*Options)) (*vfs.CrashFS, *Store, *Log) {
+	t.Helper()
+	fsys := vfs.NewCrashFS(1)
+	s, l := newLogOn(t, fsys, change...)
+	return fsys, s, l
+}
+
+// newDiskStore is openStore with a new simulated disk.
+func newDiskStore(t testing.TB, seed uint64, change ...func(*Options)) (*vfs.CrashFS, *Store) {
+	t.Helper()
+	fsys := vfs.NewCrashFS(seed)
+	return fsys, openStore(t, fsys, change...)
+}
+
+// openLog opens a store, and returns it with its first replica.
+func openLog(t testing.TB, fsys vfs.FS) (*Store, *Log) {
+	t.Helper()
+	s := openStore(t, fsys)
+	return s, s.Get(testRange(0))
+}
+
 func ok(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
@@ -134,6 +156,21 @@ func mustLead(t testing.TB, l *Log, e vtop.Epoch, b batch.Batch) vtop.Offset {
 		t.Fatalf("append: duplicate of %d to %d", dup.Base, dup.Last)
 	}
 	return base
+}
+
+// leadSequence appends the first n batches of producer 1, each with one record.
+func leadSequence(t testing.TB, l *Log, n int32) {
+	t.Helper()
+	for i := range n {
+		mustLead(t, l, 1, producerBatch(1, 0, i, 1))
+	}
+}
+
+func mustSeal(t testing.TB, l *Log, base vtop.Offset) {
+	t.Helper()
+	root, _, err := l.Root(base)
+	ok(t, err)
+	ok(t, l.Seal(base, root))
 }
 
 func mustFlush(t testing.TB, l *Log) {

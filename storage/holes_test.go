@@ -44,8 +44,7 @@ func TestHoles_AnyFilesOfASealedSegmentAreLost(t *testing.T) {
 				}
 			}
 			t.Run(fmt.Sprintf("segment %d of %d without %s", at+1, len(ld.all), strings.Join(lost, " ")), func(t *testing.T) {
-				fsys := vfs.NewCrashFS(2)
-				s, l := sealedFollower(t, fsys, ld)
+				fsys, s, l := sealedFollower(t, 2, ld)
 				ok(t, s.Close())
 				for _, suffix := range lost {
 					base := w.Base
@@ -68,8 +67,7 @@ func TestHoles_AnyFilesOfASealedSegmentAreLost(t *testing.T) {
 
 func fillHoles(t *testing.T, fsys *vfs.CrashFS, ld *leader, table vtop.EpochTable, missing bool) *Log {
 	t.Helper()
-	s := openStore(t, fsys)
-	l := s.Get(testRange(0))
+	s, l := openLog(t, fsys)
 	if err := l.Err(); err != nil {
 		t.Fatal(err)
 	}

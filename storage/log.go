@@ -87,7 +87,7 @@ type Log struct {
 }
 
 // logInside is the part of a Log that is hidden from other modules.
-type logInside struct{ log *Log }
+type logInside struct{ *Log }
 
 // Inside is for this module only.
 func (l *Log) Inside(inside.Key) logInside { return logInside{l} }
@@ -186,10 +186,10 @@ func (l *Log) OnDurable(fn func(end vtop.Offset, err error)) {
 
 // OnDurableInline is like OnDurable, but starts no goroutine for a small write. So fn must not block, because all logs
 // would wait. Its calls may overlap, and arrive out of order.
-func (in logInside) OnDurableInline(fn func(end vtop.Offset, err error)) {
-	in.log.mu.Lock()
-	defer in.log.mu.Unlock()
-	in.log.onDurable, in.log.inline = fn, true
+func (l logInside) OnDurableInline(fn func(end vtop.Offset, err error)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.onDurable, l.inline = fn, true
 }
 
 // SetSegmentBytes sets the size at which this log's tail is closed by a leader: the topic's segment.bytes. It is

@@ -15,8 +15,7 @@ import (
 
 // Batches read back unchanged from memory, from files, across segments and after a restart (I1, I2).
 func TestLog_AppendReadReopen(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys)
+	fsys, s, l := newDiskLog(t)
 	var want []byte
 	for i := range 200 {
 		b := plainBatch(1+i%3, 100, uint64(i))
@@ -90,8 +89,7 @@ func TestLog_ReadBounds(t *testing.T) {
 // Retries of a producer's last five batches are detected, also after a restart (D1, D3). An unknown producer may
 // begin at any sequence (D4). Sequence gaps and old epochs are rejected.
 func TestLog_IdempotentProducer(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys)
+	fsys, s, l := newDiskLog(t)
 	var bases []vtop.Offset
 	for i := range int32(8) {
 		bases = append(bases, mustLead(t, l, 1, producerBatch(7, 0, i*2, 2)))
@@ -113,8 +111,7 @@ func TestLog_IdempotentProducer(t *testing.T) {
 	check(1)
 	mustFlush(t, l)
 	ok(t, s.Close())
-	s = openStore(t, fsys)
-	l = s.Get(testRange(0))
+	s, l = openLog(t, fsys)
 	check(2)
 	mustLead(t, l, 2, producerBatch(8, 0, 1234, 2))
 	mustLead(t, l, 2, producerBatch(7, 1, 0, 1))
@@ -126,8 +123,7 @@ func TestLog_IdempotentProducer(t *testing.T) {
 
 // After a promise, lower epochs are rejected, also after a restart (I6).
 func TestStore_PromiseOutlivesRestart(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys)
+	fsys, s, l := newDiskLog(t)
 	ok(t, s.CreateAll([]NewReplica{{testRange(1), 2}, {testRange(2), 3}}))
 	var syncs atomic.Int32
 	fsys.SetHook(func(op vfs.Op) error {
@@ -162,11 +158,8 @@ func TestStore_PromiseOutlivesRestart(t *testing.T) {
 
 // Reconcile durably truncates a divergent suffix and its derived state, but never below the floor (I8, B7).
 func TestLog_Reconcile(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys)
-	for i := range 40 {
-		mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
-	}
+	fsys, s, l := newDiskLog(t)
+	leadSequence(t, l, 40)
 	for i := range 60 {
 		mustLead(t, l, 3, producerBatch(2, 0, int32(i), 1))
 	}
@@ -180,8 +173,7 @@ func TestLog_Reconcile(t *testing.T) {
 		t.Fatalf("records above the lease's epoch: %v", err)
 	}
 	ok(t, s.Close())
-	s = openStore(t, fsys)
-	l = s.Get(testRange(0))
+	s, l = openLog(t, fsys)
 	cut, err := l.Reconcile(ctx, 4, table, 35)
 	ok(t, err)
 	if !cut.Done || cut.From != 35 || cut.To != 100 || l.End() != 35 || l.Durable() != 35 || l.LastEpoch() != 1 {
@@ -208,11 +200,8 @@ func TestLog_Reconcile(t *testing.T) {
 // Seal writes the same manifest on every replica, and a different root makes the segment a hole (I9). Retention
 // deletes only entire segments below the log start, and open readers can finish (F4, F7).
 func TestLog_SealAndRetention(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys)
-	for i := range 100 {
-		mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
-	}
+	fsys, s, l := newDiskLog(t)
+	leadSequence(t, l, 100)
 	mustFlush(t, l)
 	closed := l.Closed()
 	if len(closed) < 2 {
@@ -247,8 +236,7 @@ func TestLog_SealAndRetention(t *testing.T) {
 		t.Fatalf("state %s: %s", info.State, info.Reason)
 	}
 	ok(t, s.Close())
-	s = openStore(t, fsys)
-	l = s.Get(testRange(0))
+	s, l = openLog(t, fsys)
 	ok(t, l.Err())
 	if info := l.Info(); info.State != StateHoles || info.Start != closed[1].Base || info.End != 100 {
 		t.Fatalf("after a restart: %+v", info)
@@ -265,9 +253,7 @@ func TestLog_SealsWithOrWithoutAnIndex(t *testing.T) {
 	_, leader := newLogOn(t, vfs.NewCrashFS(1))
 	_, follower := newLogOn(t, vfs.NewCrashFS(1))
 	for _, l := range []*Log{leader, follower} {
-		for i := range 100 {
-			mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
-		}
+		leadSequence(t, l, 100)
 		mustFlush(t, l)
 	}
 	for i, rootOf := range []func(vtop.Offset) ([32]byte, int64, error){leader.Root, leader.IndexedRoot} {
@@ -316,9 +302,7 @@ func TestLog_OffsetForTime(t *testing.T) {
 	}
 	mustFlush(t, l)
 	for _, seg := range l.Closed()[:3] {
-		root, _, err := l.Root(seg.Base)
-		ok(t, err)
-		ok(t, l.Seal(seg.Base, root))
+		mustSeal(t, l, seg.Base)
 	}
 	for _, c := range []struct {
 		ts    int64

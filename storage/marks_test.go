@@ -15,8 +15,7 @@ import (
 func TestMarks_ChangedEpochIsDamage(t *testing.T) {
 	epochs := []vtop.Epoch{2, 2, 4, 4, 6}
 	for _, stop := range []string{"checkpoint", "orderly", "killed", "truncated"} {
-		fsys := vfs.NewCrashFS(1)
-		s, l := newLogOn(t, fsys)
+		fsys, s, l := newDiskLog(t)
 		for _, e := range epochs {
 			mustLead(t, l, e, plainBatch(1, 10, 1))
 		}
@@ -80,9 +79,7 @@ func TestTick_VisitsOnlyLogsThatChanged(t *testing.T) {
 		return s.journal.Get(l.key())
 	}
 	idle()
-	for i := range 120 {
-		mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
-	}
+	leadSequence(t, l, 120)
 	mustFlush(t, l)
 	if got := idle(); got.Mark != 120 {
 		t.Fatalf("after a flush: got %+v, want the mark 120", got)

@@ -34,9 +34,7 @@ func TestNames_RemovedUnderALiveLog(t *testing.T) {
 			fsys := vfs.NewCrashFS(1)
 			var reported []Damage
 			s, l := newLogOn(t, fsys, func(o *Options) { o.OnDamage = func(d Damage) { reported = append(reported, d) } })
-			for i := range 50 {
-				mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
-			}
+			leadSequence(t, l, 50)
 			mustFlush(t, l)
 			ok(t, l.CheckNames())
 			c.remove(t, fsys, l)
@@ -87,8 +85,7 @@ func TestNames_HealthyLogs(t *testing.T) {
 	ok(t, ld.l.SetLogStart(ld.all[1].End))
 	ok(t, ld.l.CheckNames())
 	ok(t, ld.l.Err())
-	fsys := vfs.NewCrashFS(1)
-	_, l := newLogOn(t, fsys)
+	fsys, _, l := newDiskLog(t)
 	fsys.SetHook(vfs.Fail(vfs.On(vfs.OpWrite, "*.log"), syscall.EIO))
 	mustLead(t, l, 1, plainBatch(1, 10, 1))
 	wantErr(t, l.Flush(context.Background()), syscall.EIO)
@@ -99,8 +96,7 @@ func TestNames_HealthyLogs(t *testing.T) {
 
 // Reopen marks a replica as lost immediately if its directory is missing. After other disk errors it can be retried.
 func TestReopen_DirectoryGoneIsLost(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	_, l := newLogOn(t, fsys)
+	fsys, _, l := newDiskLog(t)
 	mustLead(t, l, 1, plainBatch(1, 10, 1))
 	mustFlush(t, l)
 	fsys.SetHook(vfs.Fail(vfs.On(vfs.OpWrite, "*.log"), syscall.EIO))

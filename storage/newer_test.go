@@ -107,8 +107,7 @@ func TestOpen_RefusesANewerJournalEntry(t *testing.T) {
 }
 
 func TestOpen_RefusesANewerLevel(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 1)
 	ok(t, s.SetLevel(feature.Max+1))
 	ok(t, s.Close())
 	wantNewer(t, fsys, "needs a newer vtopd", "feature level")
@@ -171,8 +170,7 @@ func TestCheckFiles_ReadsEveryKindAndChangesNothing(t *testing.T) {
 func TestSetLevel_KeepsTheOldIdentityUntilItsLevel(t *testing.T) {
 	golden, err := os.ReadFile("testdata/identity.golden")
 	ok(t, err)
-	fsys := vfs.NewCrashFS(1)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 1)
 	isOld := func() bool {
 		data, err := vfs.ReadFile(fsys, filepath.Join(testDir, layout.IdentityFile), codec.MaxFile)
 		ok(t, err)

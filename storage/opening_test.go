@@ -55,8 +55,7 @@ func TestOpenLazily_DamagedJournalLosesUnopenedReplicas(t *testing.T) {
 // The last replica serves while the disk hangs for all others, and concurrent callers get the same log.
 func TestOpenLazily_GetDoesNotWaitForOtherReplicas(t *testing.T) {
 	const last = 2 * openParallel
-	fsys := vfs.NewCrashFS(1)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 1)
 	ok(t, s.CreateAll(newReplicas(last+1)))
 	ok(t, s.Close())
 	resume := make(chan struct{})

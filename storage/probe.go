@@ -174,8 +174,8 @@ func (p *probeTimer) finish() {
 
 // ProbeTimes returns the longest sync of the last or the running Probe, how long the running sync has taken, and how
 // long ago a probe has seen the disk work. It does no I/O.
-func (in storeInside) ProbeTimes() (longest, running, sinceEnd time.Duration) {
-	p := &in.store.prober.timer
+func (s storeInside) ProbeTimes() (longest, running, sinceEnd time.Duration) {
+	p := &s.prober.timer
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.began.IsZero() {

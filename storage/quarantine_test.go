@@ -23,18 +23,13 @@ func TestReconcile_Quarantine(t *testing.T) {
 		{"records of a later epoch", 1, vtop.EpochTable{{Epoch: 1, Start: 0}}, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			fsys := vfs.NewCrashFS(1)
-			s, l := newLogOn(t, fsys)
-			for i := range 100 {
-				mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
-			}
+			fsys, s, l := newDiskLog(t)
+			leadSequence(t, l, 100)
 			mustLead(t, l, 2, plainBatch(3, 20, 1))
 			mustFlush(t, l)
-			root, _, err := l.Root(0)
-			ok(t, err)
-			ok(t, l.Seal(0, root))
+			mustSeal(t, l, 0)
 			before := segmentFiles(t, fsys, l)
-			_, err = l.Reconcile(context.Background(), c.epoch, c.table, c.floor)
+			_, err := l.Reconcile(context.Background(), c.epoch, c.table, c.floor)
 			var quarantine *QuarantineError
 			if !asErr(err, &quarantine) || quarantine.Reason == "" {
 				t.Fatalf("got %v, want a quarantine", err)

@@ -24,8 +24,7 @@ func TestRace_AllOperations(t *testing.T) {
 		rounds = 8
 	}
 	fence := &testFence{}
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys, func(o *Options) { o.Fence, o.TickInterval = fence, time.Millisecond })
+	fsys, s, l := newDiskLog(t, func(o *Options) { o.Fence, o.TickInterval = fence, time.Millisecond })
 	var epoch atomic.Int32
 	epoch.Store(1)
 	fence.set(l.Range(), 1)

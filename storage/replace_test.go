@@ -12,13 +12,13 @@ import (
 )
 
 // sealedFollower is a follower with everything that the leader has sealed, and some records beyond.
-func sealedFollower(t *testing.T, fsys *vfs.CrashFS, ld *leader) (*Store, *Log) {
+func sealedFollower(t *testing.T, seed uint64, ld *leader) (*vfs.CrashFS, *Store, *Log) {
 	t.Helper()
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, seed)
 	l := ld.follower(t, s, 3, len(ld.all))
 	ok(t, ld.catchUp(l))
 	settle(t, l)
-	return s, l
+	return fsys, s, l
 }
 
 // A damaged segment is replaced while the log is in use. The replica keeps its vote, id, promise and position. Reads
@@ -26,8 +26,7 @@ func sealedFollower(t *testing.T, fsys *vfs.CrashFS, ld *leader) (*Store, *Log) 
 func TestReplaceSegment_Damaged(t *testing.T) {
 	for _, at := range []int{0, 2} {
 		ld := newLeader(t, 250)
-		fsys := vfs.NewCrashFS(2)
-		s, l := sealedFollower(t, fsys, ld)
+		fsys, s, l := sealedFollower(t, 2, ld)
 		w := ld.all[at]
 		flipInPlace(t, fsys, l.path(w.Base, layout.Log), 70)
 		ok(t, s.Promise([]Promise{{testRange(0), 3, 120}})[0])
@@ -74,8 +73,7 @@ func TestReplaceSegment_Missing(t *testing.T) {
 	for _, order := range [][]int{{1, 2, 3}, {3, 2, 1}, {2, 1, 3}} {
 		for _, manifests := range []bool{true, false} {
 			ld := newLeader(t, 250)
-			fsys := vfs.NewCrashFS(2)
-			s, l := sealedFollower(t, fsys, ld)
+			fsys, s, l := sealedFollower(t, 2, ld)
 			ok(t, s.Close())
 			for _, i := range order {
 				for _, suffix := range []string{layout.Log, layout.Index, layout.Producers} {
@@ -85,8 +83,7 @@ func TestReplaceSegment_Missing(t *testing.T) {
 					ok(t, fsys.Remove(l.path(ld.all[i].Base, layout.Manifest)))
 				}
 			}
-			s = openStore(t, fsys)
-			l = s.Get(testRange(0))
+			s, l = openLog(t, fsys)
 			if l.Info().State != StateHoles || len(l.Holes()) == 0 {
 				t.Fatalf("%+v", l.Info())
 			}
@@ -123,8 +120,7 @@ func TestReplaceSegment_Missing(t *testing.T) {
 // A segment whose root differs from the catalogue's is replaced by the correct one.
 func TestReplaceSegment_WrongRoot(t *testing.T) {
 	ld := newLeader(t, 250)
-	fsys := vfs.NewCrashFS(2)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 2)
 	l := ld.follower(t, s, 3, 2)
 	third := ld.all[2]
 	_, err := l.AppendFollow(99, vtop.FenceFollow, third.Base,
@@ -149,8 +145,7 @@ func TestReplaceSegment_WrongRoot(t *testing.T) {
 // ReplaceSegment changes nothing unless the segment fits into a hole.
 func TestReplaceSegment_Refusals(t *testing.T) {
 	ld := newLeader(t, 250)
-	fsys := vfs.NewCrashFS(2)
-	s, l := sealedFollower(t, fsys, ld)
+	fsys, s, l := sealedFollower(t, 2, ld)
 	g := mustStage(t, s)
 	ok(t, ld.transfer(g, ld.all[0]))
 	ok(t, ld.transfer(g, ld.all[1]))
@@ -178,8 +173,7 @@ func TestCrashSweep_ReplaceMissing(t *testing.T) {
 	ld := newLeader(t, 250)
 	missing := ld.all[1:4]
 	for seed := range uint64(4) {
-		fsys := vfs.NewCrashFS(seed)
-		s, l := sealedFollower(t, fsys, ld)
+		fsys, s, l := sealedFollower(t, seed, ld)
 		ok(t, s.Close())
 		for _, w := range missing {
 			for _, suffix := range []string{layout.Log, layout.Index, layout.Producers, layout.Manifest} {
@@ -188,8 +182,7 @@ func TestCrashSweep_ReplaceMissing(t *testing.T) {
 		}
 		ok(t, fsys.Remove(l.path(missing[len(missing)-1].End, layout.Producers)))
 		ok(t, fsys.SyncDir(l.dir))
-		s = openStore(t, fsys)
-		l = s.Get(testRange(0))
+		s, l = openLog(t, fsys)
 		rng := newRand(seed)
 		var failed error
 		fsys.SetHook(func(op vfs.Op) error {

@@ -159,9 +159,7 @@ func TestAsReplayed_ChecksTheEndOfTheTail(t *testing.T) {
 			}
 		}
 	}
-	root, _, err := l.Root(0)
-	ok(t, err)
-	ok(t, l.Seal(0, root))
+	mustSeal(t, l, 0)
 	for missing, want := range map[string]bool{"/nothing": false, l.path(2, layout.Log): true} {
 		disk, warned := j.fs.KillClone(), false
 		ok(t, disk.RemoveAll(missing))

@@ -25,15 +25,7 @@ const (
 )
 
 // String names the verdict as operators see it.
-func (h Health) String() string {
-	switch h {
-	case HealthOK:
-		return "ok"
-	case HealthBad:
-		return "bad"
-	}
-	return "unknown"
-}
+func (h Health) String() string { return nameOf(h, "unknown", "ok", "bad") }
 
 // Verdict is the detailed result of scrubbing one segment.
 type Verdict struct {

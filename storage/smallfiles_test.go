@@ -76,8 +76,7 @@ func TestStart_SmallFiles(t *testing.T) {
 			"missing": nil,
 		} {
 			t.Run(filepath.Base(file.name)+" "+what, func(t *testing.T) {
-				fsys := vfs.NewCrashFS(2)
-				s, l := sealedFollower(t, fsys, ld)
+				fsys, s, l := sealedFollower(t, 2, ld)
 				flipInPlace(t, fsys, l.path(92, layout.Log), 70)
 				wantErr(t, l.VerifySegment(bg, 92), vtop.ErrDamaged)
 				ld.begin(t, mustStage(t, s), second)

@@ -45,8 +45,7 @@ func chunkOf(m *manifest.Manifest, data []byte, i int) []byte {
 func TestStaging_Resumes(t *testing.T) {
 	ld := bigLeader(t, 9)
 	w := ld.all[0]
-	fsys := vfs.NewCrashFS(2)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 2)
 	g := mustStage(t, s)
 	data, m := ld.begin(t, g, w)
 	missing, err := g.Missing(w.Base)
@@ -182,8 +181,7 @@ func TestStaging_AnotherRootReplaces(t *testing.T) {
 func TestStaging_FailingDisk(t *testing.T) {
 	ld := bigLeader(t, 9)
 	w := ld.all[0]
-	fsys := vfs.NewCrashFS(2)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 2)
 	g := mustStage(t, s)
 	data, m := ld.begin(t, g, w)
 	fsys.SetHook(vfs.FailOnce(vfs.On(vfs.OpWrite, "*.part"), syscall.ENOSPC))
@@ -245,8 +243,7 @@ func TestStaging_SweepKeepsTheAreaOfANewRepair(t *testing.T) {
 // is discarded.
 func TestStaging_Sweep(t *testing.T) {
 	ld := newLeader(t, 100)
-	fsys := vfs.NewCrashFS(2)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 2)
 	g := mustStage(t, s)
 	ok(t, ld.transfer(g, ld.all[0]))
 	_, err := s.Stage(testRange(1))
@@ -291,8 +288,7 @@ func TestStaging_TakeLocal(t *testing.T) {
 	for _, where := range []string{"lost", "aside", "aside without manifests"} {
 		t.Run(where, func(t *testing.T) {
 			ld := newLeader(t, 250)
-			fsys := vfs.NewCrashFS(2)
-			s := openStore(t, fsys)
+			fsys, s := newDiskStore(t, 2)
 			l := ld.follower(t, s, 3, 4)
 			if where == "aside without manifests" {
 				ok(t, fsys.Remove(l.path(ld.all[0].Base, layout.Manifest)))
@@ -343,8 +339,7 @@ func TestStaging_TakeLocal(t *testing.T) {
 // Cancelling TakeLocal leaves no partial files. If hard links are not possible, it copies the data.
 func TestStaging_TakeLocalStopsAndCopies(t *testing.T) {
 	ld := newLeader(t, 250)
-	fsys := vfs.NewCrashFS(2)
-	s := openStore(t, fsys)
+	fsys, s := newDiskStore(t, 2)
 	ok(t, ld.follower(t, s, 3, 4).Lose("test"))
 	g := mustStage(t, s)
 	ctx, cancel := context.WithCancelCause(bg)

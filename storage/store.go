@@ -88,7 +88,7 @@ func newStore(fsys vfs.FS, dir string, opt Options) *Store {
 }
 
 // storeInside is the part of a Store that is hidden from other modules.
-type storeInside struct{ store *Store }
+type storeInside struct{ *Store }
 
 // Inside is for this module only.
 func (s *Store) Inside(inside.Key) storeInside { return storeInside{s} }

@@ -226,8 +226,7 @@ func TestAborted_OnFollowersAndRepairedReplicas(t *testing.T) {
 
 // spanOverSegments returns a log with one record at offset 0 and its abort marker at 1, each in a sealed segment.
 func spanOverSegments(t *testing.T) (ld *leader, record []byte) {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys)
+	fsys, s, l := newDiskLog(t)
 	b := producerBatch(1, 0, 0, 1)
 	b.SetTransactional(true)
 	for _, b := range []batch.Batch{b, batch.Marker{ProducerID: 1, Number: 1}.Batch(0)} {

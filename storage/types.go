@@ -31,21 +31,15 @@ const (
 
 // String names the state as operators see it.
 func (s State) String() string {
-	switch s {
-	case StateHealthy:
-		return "healthy"
-	case StateHoles:
-		return "holes"
-	case StateFailed:
-		return "failed"
-	case StateQuarantined:
-		return "quarantined"
-	case StateLost:
-		return "lost"
-	case StateOpening:
-		return "opening"
+	return nameOf(s, "healthy", "holes", "failed", "quarantined", "lost", "opening")
+}
+
+// nameOf returns the name of a value of an enumeration, whose names are listed in order.
+func nameOf[T ~uint8](v T, names ...string) string {
+	if int(v) >= len(names) {
+		return "unknown"
 	}
-	return "unknown"
+	return names[v]
 }
 
 // ReplicaInfo describes one replica of the store.
@@ -89,17 +83,7 @@ const (
 )
 
 // String names the state as operators see it.
-func (s SegmentState) String() string {
-	switch s {
-	case SegmentTail:
-		return "tail"
-	case SegmentClosed:
-		return "closed"
-	case SegmentSealed:
-		return "sealed"
-	}
-	return "unknown"
-}
+func (s SegmentState) String() string { return nameOf(s, "tail", "closed", "sealed") }
 
 // SegmentInfo describes one segment of a log.
 type SegmentInfo struct {

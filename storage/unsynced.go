@@ -89,8 +89,8 @@ func (d *replicaDir) completeTail(journaled []extent, rewrite bool) error {
 
 // RescueJournaled starts to write all journaled bytes to their segments, and does not wait. It is for a journal that
 // was deleted, or that hangs on a disk of its own, which may never return.
-func (in storeInside) RescueJournaled() {
-	for _, l := range in.store.table.all() {
+func (s storeInside) RescueJournaled() {
+	for _, l := range s.table.all() {
 		l.mu.Lock()
 		if r := &l.flusher.rounds; r.synced < r.ended && !l.shut {
 			r.urgent = r.ended

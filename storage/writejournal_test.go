@@ -207,9 +207,7 @@ func TestWriteJournal_ReplayLeavesSealedSegmentsAlone(t *testing.T) {
 	l := j.logs[0]
 	ok(t, l.CloseAt(2))
 	ok(t, j.write(0, 1, 100))
-	root, _, err := l.Root(0)
-	ok(t, err)
-	ok(t, l.Seal(0, root))
+	mustSeal(t, l, 0)
 	disk := j.powerCut()
 	disk.SetHook(vfs.Fail(matchLog, syscall.EROFS))
 	j.check(openStore(t, disk), 0)

@@ -8,14 +8,14 @@ import (
 )
 
 // tableInside is the part of a Table that is hidden from other modules.
-type tableInside struct{ table *Table }
+type tableInside struct{ *Table }
 
 // Inside is for this module only.
 func (t *Table) Inside(inside.Key) tableInside { return tableInside{t} }
 
 // Twin returns the stored batch that b may be a retry of. Batches below since were restored.
-func (in tableInside) Twin(b batch.Batch, since vtop.Offset) (twin repeat.Twin, found bool) {
-	p := in.table.set.find(b.ProducerID())
+func (t tableInside) Twin(b batch.Batch, since vtop.Offset) (twin repeat.Twin, found bool) {
+	p := t.set.find(b.ProducerID())
 	if p == nil || p.epoch != b.ProducerEpoch() || !p.hasBatchAt(b.BaseSequence()) {
 		return repeat.Twin{}, false
 	}
@@ -25,7 +25,7 @@ func (in tableInside) Twin(b batch.Batch, since vtop.Offset) (twin repeat.Twin, 
 		}
 	}
 	if since > 0 {
-		if old := in.table.RestoredTwin(b, since); old != nil {
+		if old := t.RestoredTwin(b, since); old != nil {
 			return repeat.Twin{Base: old.Base, Last: old.Last, Restored: true}, true
 		}
 	}
@@ -33,18 +33,18 @@ func (in tableInside) Twin(b batch.Batch, since vtop.Offset) (twin repeat.Twin, 
 }
 
 // CheckAfter is CheckSince after the verdict on the twin of b, if it has one. Only a twin can be a duplicate.
-func (in tableInside) CheckAfter(verdict repeat.Verdict, b batch.Batch,
+func (t tableInside) CheckAfter(verdict repeat.Verdict, b batch.Batch,
 	since vtop.Offset) (dup *Duplicate, known bool, err error) {
-	p := in.table.set.find(b.ProducerID())
+	p := t.set.find(b.ProducerID())
 	if p != nil && verdict == repeat.Store {
-		return nil, true, in.table.checkSpan(p, b)
+		return nil, true, t.checkSpan(p, b)
 	}
 	if p != nil && p.hasBatchAt(b.BaseSequence()) {
 		if current := p.current(since); len(current) > 0 {
 			since = current[0].base
 		}
 	}
-	return in.table.check(p, b, since)
+	return t.check(p, b, since)
 }
 
 // hasBatchAt reports whether one of the last batches begins with a sequence number. For most new batches none does,

@@ -184,7 +184,7 @@ func (j *Journal) Blocks() ([]Block, error) {
 }
 
 // journalInside is the part of a Journal that is hidden from other modules.
-type journalInside struct{ journal *Journal }
+type journalInside struct{ *Journal }
 
 // Inside is for this module only.
 func (j *Journal) Inside(inside.Key) journalInside { return journalInside{j} }
@@ -199,8 +199,7 @@ func (j *Journal) Commit(blocks []Block) (durable bool) {
 }
 
 // Submit is like Commit, and also reports whether the blocks may have reached a file. If not, they are never replayed.
-func (in journalInside) Submit(blocks []Block) (durable, written bool) {
-	j := in.journal
+func (j journalInside) Submit(blocks []Block) (durable, written bool) {
 	j.mu.Lock()
 	r, first := j.forming, j.forming == nil
 	if first {

@@ -1,12 +1,15 @@
 package storage
 
 import (
+	"bytes"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/repeat"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
@@ -25,8 +28,7 @@ func wantDuplicate(t *testing.T, l *Log, e vtop.Epoch, b batch.Batch, of vtop.Of
 }
 
 func TestAppendLead_ComparesARepeatWhereverItsTwinIs(t *testing.T) {
-	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys)
+	fsys, s, l := newDiskLog(t)
 	mustLead(t, l, 1, attempt(0, "b", 1, batch.CodecGzip))
 	expect := func(e vtop.Epoch) {
 		t.Helper()
@@ -79,4 +81,35 @@ func TestAppendLead_RetryOfACompactedOrDeletedBatch(t *testing.T) {
 	wantDuplicate(t, l, 1, retry(3), 0)
 	ok(t, l.SetLogStart(3))
 	wantDuplicate(t, l, 1, retry(4), 0)
+}
+
+func TestAppendInOrder_EvictedProducerContinuesWithItsOldestBatch(t *testing.T) {
+	_, l := newLogOn(t, vfs.NewCrashFS(1), func(o *Options) { o.MaxProducers = 1 })
+	write := func(id int64, sequence int32, oldest bool) error {
+		_, _, err := l.AppendInOrder(1, producerBatch(id, 0, sequence, 1), nil, oldest)
+		return err
+	}
+	ok(t, write(1, 0, false))
+	ok(t, write(1, 1, false))
+	ok(t, write(2, 0, false))
+	wantErr(t, write(1, 2, false), vtop.ErrUnknownProducer)
+	ok(t, write(1, 2, true))
+	ok(t, write(1, 3, false))
+	wantErr(t, write(1, 5, true), vtop.ErrOutOfOrderSequence)
+}
+
+// Release 0.2 takes a batch of more than 16 MiB for damage.
+func TestAppendLead_ALargeBatchWaitsForItsLevel(t *testing.T) {
+	s, l := newLogOn(t, vfs.NewCrashFS(1), func(o *Options) { o.MaxBatchBytes = 0 })
+	large := plainBatch(1, 16<<20, 1)
+	_, _, err := l.AppendLead(1, large)
+	if wantErr(t, err, vtop.ErrBatchTooLarge); !strings.Contains(err.Error(), "vtopctl upgrade finalize") {
+		t.Errorf("the error does not name the next step: %v", err)
+	}
+	ok(t, s.SetLevel(feature.LargeBatches.Level()))
+	mustLead(t, l, 1, large)
+	mustFlush(t, l)
+	if !bytes.Equal(mustRead(t, l, 0, 1), large) {
+		t.Error("the batch that was read differs")
+	}
 }
