@@ -149,10 +149,7 @@ func TestState_GoldenAccess(t *testing.T) {
 	w.ok(&SetACLMode{Mode: acl.Enforce})
 	saved := save(t, w.s)
 	compareGolden(t, "testdata/snapshot_access.golden", []byte(hex.EncodeToString(saved)+"\n"))
-	back, err := Load(bytes.NewReader(saved))
-	if err != nil {
-		t.Fatal(err)
-	}
+	back := mustLoad(t, saved)
 	a := back.Access()
 	if _, ok := a.User("alice"); !ok || !a.ACLs().Has(mayRead("t")) || a.Mode() != acl.Enforce {
 		t.Errorf("user exists: %t; %d ACLs; mode %s", ok, a.ACLs().Len(), a.Mode())

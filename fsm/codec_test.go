@@ -162,10 +162,7 @@ func TestCodec_ReadsTheLongestEpochTable(t *testing.T) {
 
 func TestDecode_DoesNotAliasItsInput(t *testing.T) {
 	for _, cmd := range samples() {
-		b, err := Encode(cmd)
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := mustEncode(t, cmd)
 		back, err := Decode(b)
 		clear(b)
 		if err != nil || !reflect.DeepEqual(cmd, back) {

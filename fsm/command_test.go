@@ -255,10 +255,7 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 		default:
 			noZero(t, OpOf(cmd).String(), reflect.ValueOf(cmd))
 		}
-		b, err := Encode(cmd)
-		if err != nil {
-			t.Fatalf("%s: %v", OpOf(cmd), err)
-		}
+		b := mustEncode(t, cmd)
 		back, err := Decode(b)
 		if err != nil {
 			t.Fatalf("%s: %v", OpOf(cmd), err)
@@ -291,10 +288,7 @@ func noZero(t *testing.T, path string, v reflect.Value) {
 func TestCommands_GoldenEncoding(t *testing.T) {
 	var got bytes.Buffer
 	for _, cmd := range samples() {
-		b, err := Encode(cmd)
-		if err != nil {
-			t.Fatalf("%s: %v", OpOf(cmd), err)
-		}
+		b := mustEncode(t, cmd)
 		fmt.Fprintf(&got, "%d %s %s\n", uint16(OpOf(cmd)), OpOf(cmd), hex.EncodeToString(b))
 	}
 	compareGolden(t, "testdata/commands.golden", got.Bytes())
@@ -473,3 +467,12 @@ func TestClip_TextFitsIntoACommand(t *testing.T) {
 }
 
 var moved = []SourceOffsets{{"g", []GroupOffset{{rangeID(3, 1), 2, 3, "m", 4, true}}}}
+
+func mustEncode(t testing.TB, cmd Command) []byte {
+	t.Helper()
+	b, err := Encode(cmd)
+	if err != nil {
+		t.Fatalf("%s: %v", OpOf(cmd), err)
+	}
+	return b
+}

@@ -21,8 +21,7 @@ func compactionOf(r *Range, inputs ...*Segment) *CompactSegments {
 
 // worldWithSegments has three segments of ten records.
 func worldWithSegments(t *testing.T) (*world, []*Segment) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	for i := range vtop.Offset(3) {
 		seg := w.segmentOf(i*10, i*10+10)
 		seg.SealedAt = int64(i)

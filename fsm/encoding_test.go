@@ -45,6 +45,32 @@ func save(t testing.TB, s *State) []byte {
 	return b.Bytes()
 }
 
+func mustLoad(t testing.TB, saved []byte) *State {
+	t.Helper()
+	s, err := Load(bytes.NewReader(saved))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// wantLoaded checks that a snapshot gives the objects and the hash of a state.
+func wantLoaded(t *testing.T, s *State, saved []byte) {
+	t.Helper()
+	back := mustLoad(t, saved)
+	a, b := contents(s), contents(back)
+	for i := range a {
+		if !reflect.DeepEqual(a[i], b[i]) {
+			t.Errorf("saved  %+v\nloaded %+v", a[i], b[i])
+		}
+	}
+	if len(a) != len(b) || s.Hash() != back.Hash() {
+		t.Errorf("%d objects saved, %d loaded", len(a), len(b))
+	}
+}
+
+func rec(kind byte, m any) func(*recordWriter) { return func(w *recordWriter) { w.record(kind, m) } }
+
 // everything returns all objects of a state as plain values.
 func contents(s *State) []any {
 	out := []any{s.index, s.cluster, s.lastBroker, s.lastReplica, s.nextProducerID, s.firstEpoch, s.lastRepair,
@@ -102,19 +128,7 @@ func contents(s *State) []any {
 
 func TestState_SaveAndLoadEveryField(t *testing.T) {
 	s := richState(t)
-	back, err := Load(bytes.NewReader(save(t, s)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	a, b := contents(s), contents(back)
-	for i := range a {
-		if !reflect.DeepEqual(a[i], b[i]) {
-			t.Errorf("saved  %+v\nloaded %+v", a[i], b[i])
-		}
-	}
-	if len(a) != len(b) || s.Hash() != back.Hash() {
-		t.Errorf("%d objects saved, %d loaded", len(a), len(b))
-	}
+	wantLoaded(t, s, save(t, s))
 }
 
 // Later builds must be able to read the snapshots of running clusters.
@@ -161,9 +175,6 @@ func sealed(b []byte) []byte {
 
 func TestLoad_RefusesWhatDoesNotFit(t *testing.T) {
 	s := richState(t)
-	rec := func(kind byte, m any) func(*recordWriter) {
-		return func(w *recordWriter) { w.record(kind, m) }
-	}
 	cluster := rec(recordCluster, s.clusterRecord())
 	n1, _ := s.Node("n1")
 	topic, _ := s.TopicByName("lines")

@@ -9,10 +9,7 @@ import (
 // 1000 consumers, each in its own group, that each commit one range: the commits of one moment in a busy cluster.
 func BenchmarkApply_CommitsOf1000Groups(b *testing.B) {
 	s := bigState(b, 1000)
-	slots := &GrantCoordinators{}
-	for slot := range Slot(GroupSlots) {
-		slots.Items = append(slots.Items, CoordinatorGrant{Slot: slot, Holder: "n1", Incarnation: 1})
-	}
+	slots := grantAllSlots()
 	s, _ = s.Apply(s.Index()+1, slots)
 	m := New(Options{})
 	m.Replace(s)
@@ -34,10 +31,7 @@ func BenchmarkApply_CommitsOf1000Groups(b *testing.B) {
 func BenchmarkApply_LargeCommits(b *testing.B) {
 	for _, groups := range []int{10, 1500} {
 		b.Run(fmt.Sprint(groups, " groups"), func(b *testing.B) {
-			slots := &GrantCoordinators{}
-			for slot := range Slot(GroupSlots) {
-				slots.Items = append(slots.Items, CoordinatorGrant{Slot: slot, Holder: "n1", Incarnation: 1})
-			}
+			slots := grantAllSlots()
 			m := New(Options{})
 			m.Replace(bigState(b, 1000))
 			m.ApplyCommands(m.Applied()+1, slots)
@@ -65,4 +59,12 @@ func BenchmarkApply_LargeCommits(b *testing.B) {
 			b.ReportMetric(time.Since(began).Seconds(), "s/deletion-of-the-topic")
 		})
 	}
+}
+
+func grantAllSlots() *GrantCoordinators {
+	slots := &GrantCoordinators{}
+	for slot := range Slot(GroupSlots) {
+		slots.Items = append(slots.Items, CoordinatorGrant{Slot: slot, Holder: "n1", Incarnation: 1})
+	}
+	return slots
 }

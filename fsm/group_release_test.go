@@ -17,10 +17,7 @@ func TestGroups_HaveTheSnapshotsOfTheLastRelease(t *testing.T) {
 	const want = "28b26f572c8be78ba9d9bc3dfb998c5f6bd30e447d6ca7c902de312d2190753a"
 	const ranges, level = 200, 15
 	rng, sum := rand.New(rand.NewPCG(1, 2)), sha256.New()
-	slots := &GrantCoordinators{}
-	for slot := range Slot(GroupSlots) {
-		slots.Items = append(slots.Items, CoordinatorGrant{Slot: slot, Holder: "n1", Incarnation: 1})
-	}
+	slots := grantAllSlots()
 	s, _ := NewState().Apply(1, &BootstrapCluster{ID: vtop.UUID{9}, Level: level},
 		&RegisterNode{Name: "n1", Identity: Identity{Storage: vtop.UUID{2}, RaftID: "n1", Incarnation: 1,
 			BootNonce: vtop.UUID{3}, MaxLevel: level}}, slots)

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -31,19 +30,7 @@ func groupState(t *testing.T) *State {
 func TestGroups_SaveAndLoadEveryField(t *testing.T) {
 	s := groupState(t)
 	saved := save(t, s)
-	back, err := Load(bytes.NewReader(saved))
-	if err != nil {
-		t.Fatal(err)
-	}
-	a, b := contents(s), contents(back)
-	for i := range a {
-		if !reflect.DeepEqual(a[i], b[i]) {
-			t.Errorf("saved  %+v\nloaded %+v", a[i], b[i])
-		}
-	}
-	if len(a) != len(b) || s.Hash() != back.Hash() {
-		t.Errorf("%d objects saved, %d loaded", len(a), len(b))
-	}
+	wantLoaded(t, s, saved)
 	compareGolden(t, "testdata/snapshot_groups.golden", []byte(hex.EncodeToString(saved)+"\n"))
 }
 
@@ -52,9 +39,6 @@ func TestLoad_RefusesGroupsThatDoNotFit(t *testing.T) {
 	g, _ := s.Group("g")
 	m, _ := s.Member("g", "m1")
 	o, _ := s.Offset("g", r0)
-	rec := func(kind byte, m any) func(*recordWriter) {
-		return func(w *recordWriter) { w.record(kind, m) }
-	}
 	cluster := rec(recordCluster, s.clusterRecord())
 	held := rec(recordCoordinator, s.CoordinatorOf("g"))
 	group := rec(recordGroup, g)
@@ -110,10 +94,7 @@ func TestState_CheckSeesEveryBreachOfGroups(t *testing.T) {
 		}
 	}
 	stray := &groupOffset{Group: "nobody", GroupOffset: GroupOffset{Range: r0}}
-	for name, c := range map[string]struct {
-		breach func(*State)
-		want   string
-	}{
+	wantBreaches(t, good, map[string]breach{
 		"a slot in another's place":    {slot(func(c *Coordinator) { c.Slot++ }), "has the lease of slot"},
 		"held under no epoch":          {slot(func(c *Coordinator) { c.Epoch = 0 }), "I5:"},
 		"held and not granted":         {slot(func(c *Coordinator) { c.GrantIndex = 0 }), "I5:"},
@@ -140,13 +121,7 @@ func TestState_CheckSeesEveryBreachOfGroups(t *testing.T) {
 		"a negative leader epoch": {func(s *State) {
 			s.groups.offsets.Set(&groupOffset{Group: "g", GroupOffset: GroupOffset{Range: r0, LeaderEpoch: -1}})
 		}, "range exists: true"},
-	} {
-		bad := good.fork()
-		c.breach(bad)
-		if err := bad.Check(); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: error %v, want one that says %q", name, err, c.want)
-		}
-	}
+	})
 }
 
 // The changes of groups that a machine reports to its observers.

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"bytes"
 	"slices"
 	"testing"
 
@@ -36,10 +35,7 @@ func TestMoveLogStart_NotesWhatAGroupHasNotRead(t *testing.T) {
 	w.ok(move(70, true)) // the group has no position
 	w.ok(w.updateOf(GroupItem{Group: "g", Header: &GroupHeader{Kind: GroupConsumer, Epoch: 9}}))
 	w.ok(&DeleteTopic{ID: r0.Topic})
-	loaded, err := Load(bytes.NewReader(save(t, w.s)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	loaded := mustLoad(t, save(t, w.s))
 	g, _ := loaded.Group("g")
 	want := []UnreadSpan{{"lines", 0, 10, 30, true, 20, 30, 0, false}, {"lines", 0, 30, 35, false, 35, 35, 0, false},
 		{"lines", 0, 50, 60, false, 60, 60, 0, false}}

@@ -37,10 +37,7 @@ func TestState_CheckSeesEveryBreach(t *testing.T) {
 	}
 	n1, _ := good.Node("n1")
 	r1 := rangeID(1, 1)
-	for name, c := range map[string]struct {
-		breach func(*State)
-		want   string
-	}{
+	wantBreaches(t, good, map[string]breach{
 		"two nodes share a broker id": {node(func(n *Node) { n.Broker = 1 }), "share broker id"},
 		"a broker id never issued":    {node(func(n *Node) { n.Broker = 99 }), "not in 1 to"},
 		"two nodes share a disk":      {node(func(n *Node) { n.Storage = n1.Storage }), "share data directory"},
@@ -117,19 +114,12 @@ func TestState_CheckSeesEveryBreach(t *testing.T) {
 			r.LostOffsets = []LostOffsets{{From: 1, To: 2,
 				Floor: 3}}
 		}), "lost offsets"},
-	} {
-		bad := good.fork()
-		c.breach(bad)
-		if err := bad.Check(); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: error %v, want one that says %q", name, err, c.want)
-		}
-	}
+	})
 }
 
 // The same for repair jobs: job 1 is active and has a replica, job 2 has failed, job 3 is done.
 func TestState_CheckSeesEveryBreachOfRepairs(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.bring("n4", "")
 	w.adopt(1)
 	w.bring("n5", "")
@@ -146,10 +136,7 @@ func TestState_CheckSeesEveryBreachOfRepairs(t *testing.T) {
 		}
 	}
 	job := func(id RepairID) *RepairJob { j, _ := good.Repair(id); return j }
-	for name, c := range map[string]struct {
-		breach func(*State)
-		want   string
-	}{
+	wantBreaches(t, good, map[string]breach{
 		"an id never issued": {func(s *State) { s.lastRepair = 2 }, "repair 3 (last id 2)"},
 		"a step unknown":     {edit(2, func(j *RepairJob) { j.Step = 99 }), "step 99"},
 		"no step version":    {edit(1, func(j *RepairJob) { j.StepVersion = 0 }), "version 0"},
@@ -192,13 +179,7 @@ func TestState_CheckSeesEveryBreachOfRepairs(t *testing.T) {
 			r.Replicas[3].Lost = "x"
 			s.setRange(r)
 		}, "I10: repairs replica"},
-	} {
-		bad := good.fork()
-		c.breach(bad)
-		if err := bad.Check(); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: error %v, want one that says %q", name, err, c.want)
-		}
-	}
+	})
 }
 
 // fillEnded adds n more ended jobs to a state, without applying any rule.
@@ -248,6 +229,23 @@ func TestImports_ApplyIsPure(t *testing.T) {
 			if allowed, ruled := only[path]; ruled && !slices.Contains(allowed, f.Name()) {
 				t.Errorf("%s imports %s: only %v may", f.Name(), path, allowed)
 			}
+		}
+	}
+}
+
+// breach is a change that violates an invariant, and a part of the error that Check must return.
+type breach struct {
+	change func(*State)
+	want   string
+}
+
+func wantBreaches(t *testing.T, good *State, breaches map[string]breach) {
+	t.Helper()
+	for name, c := range breaches {
+		bad := good.fork()
+		c.change(bad)
+		if err := bad.Check(); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: error %v, want one that says %q", name, err, c.want)
 		}
 	}
 }

@@ -49,8 +49,7 @@ func TestLastCopies(t *testing.T) {
 // Another data directory does not get the name of a node that has the last copy of a range, unless an operator has
 // accepted the loss.
 func TestAdmitPending_KeepsTheLastCopy(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.report(50, 50)
 	w.ok(w.lostOf("n2", w.replicaOn("n2")))
 	claim := &RegisterNode{Name: "n1", Identity: identityOf("n1", 1, 1)}

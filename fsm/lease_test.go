@@ -104,8 +104,7 @@ func TestStartEpochs(t *testing.T) {
 // A later leader may start at a lower offset than an earlier one whose last records it never received: an epoch ends
 // at the lowest later start.
 func TestStartEpochs_LowerStartRemovesOlderEntries(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.lead("n2", 100)
 	w.lead("n3", 50)
 	var starts []vtop.Offset
@@ -337,8 +336,7 @@ func TestState_BranchesAreIndependent(t *testing.T) {
 }
 
 func TestReportFloors_LaggingReplicasChangeTheRouting(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.report(5, 5)
 	before, report := w.s.TopicRoutingIndex(r0.Topic), w.reportOf(5, 5)
 	report.Items[0].Lagging = []vtop.ReplicaID{w.rng(r0).Replicas[2].ID}

@@ -67,10 +67,7 @@ func restore(t *testing.T, into, from *Machine) {
 
 func encode(t *testing.T, cmd Command) []byte {
 	t.Helper()
-	b, err := Encode(cmd)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := mustEncode(t, cmd)
 	return b
 }
 

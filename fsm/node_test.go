@@ -141,8 +141,7 @@ func TestRegisterNode_EqualCounterOtherNonceIsACopy(t *testing.T) {
 }
 
 func TestRegisterNode_AnotherDataDirectory(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	other := &RegisterNode{Name: "n1", Identity: identityOf("n1", 1, 1), HolderAlive: true}
 	w.refused(other, CodeNameTaken)
 	other.HolderAlive = false

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"bytes"
 	"encoding/hex"
 	"fmt"
 	"reflect"
@@ -62,10 +61,7 @@ func TestState_GoldenQuotas(t *testing.T) {
 	w.ok(&AlterClientQuotas{Items: everyQuota()})
 	saved := save(t, w.s)
 	compareGolden(t, "testdata/snapshot_quotas.golden", []byte(hex.EncodeToString(saved)+"\n"))
-	back, err := Load(bytes.NewReader(saved))
-	if err != nil {
-		t.Fatal(err)
-	}
+	back := mustLoad(t, saved)
 	if a, b := contents(w.s), contents(back); !reflect.DeepEqual(a, b) || len(quotasOf(back)) != 2 {
 		t.Errorf("saved  %+v\nloaded %+v", a, b)
 	}

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
@@ -103,10 +102,7 @@ func routingOf(s *State) map[vtop.TopicID][]any {
 
 func TestLoad_SetsTheRoutingIndex(t *testing.T) {
 	_, s := randomLog(t, 1, 100)
-	back, err := Load(bytes.NewReader(save(t, s)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	back := mustLoad(t, save(t, s))
 	if back.RoutingIndex() != s.Index() {
 		t.Errorf("routing index %d, want %d", back.RoutingIndex(), s.Index())
 	}

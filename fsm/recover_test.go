@@ -21,8 +21,7 @@ func (w *world) recoverOf(node vtop.NodeName, from, to vtop.Offset) *RecoverRang
 // Two of three replicas are permanently lost. The range continues from the third one, the loss is recorded, and the
 // next epoch may start at the end of the kept log, although this is below the old floor.
 func TestRecoverRange_LostMajority(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.report(60, 60)
 	e := w.lead("n1", 100)
 	w.ok(w.segmentOf(0, 40))
@@ -77,8 +76,7 @@ func TestRecoverRange_LostMajority(t *testing.T) {
 // or above it are then removed, so that no two epochs own the same offset (I2).
 func TestRecoverRange_NextEpochStartsAtTheKeptEnd(t *testing.T) {
 	for end := vtop.Offset(5); end <= 45; end += 5 {
-		w := newWorld(t)
-		w.lead("n1", 0)
+		w := ledWorld(t)
 		w.report(10, 10)
 		e := w.lead("n2", 10)
 		w.ok(&MoveLogStart{Range: r0, Epoch: e, Start: 5})
@@ -110,8 +108,7 @@ func TestRecoverRange_NextEpochStartsAtTheKeptEnd(t *testing.T) {
 // If the kept log is longer than was measured, no existing record is cut or refused. If it is shorter, the next epoch
 // is refused until the log is measured again.
 func TestRecoverRange_MeasuredWrong(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.report(50, 50)
 	e := w.lead("n1", 50)
 	w.report(80, 80)
@@ -134,8 +131,7 @@ func TestRecoverRange_MeasuredWrong(t *testing.T) {
 
 // A complete learner can be the only remaining replica of a range with one voter.
 func TestRecoverRange_KeepsALearner(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.report(10, 10)
 	w.ok(w.changeOf(AddLearner, "n4", 0))
 	w.ok(w.recoverOf("n4", 10, 10))
@@ -151,8 +147,7 @@ func TestRecoverRange_KeepsALearner(t *testing.T) {
 
 // The learner that replaces a lost voter stays, so its repair need not start again.
 func TestRecoverRange_LearnersStayIfNothingIsLost(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.report(10, 10)
 	learner := w.ok(w.changeOf(AddLearner, "n4", 0)).ReplicaID
 	w.ok(w.recoverOf("n1", 10, 10))

@@ -90,8 +90,7 @@ func TestRecover_OneOfThreeSurvives(t *testing.T) {
 // If the disks of a majority of a range survive, none of its records are lost, and its lost voter is replaced as
 // usual.
 func TestRecover_MajorityOfARangeSurvives(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.report(80, 90)
 	fates := w.recoverFrom("n3", 70, "n2")
 	r := w.rng(r0)
@@ -143,8 +142,7 @@ func TestRecover_OnlyReplicaIsAheadOfTheMetadata(t *testing.T) {
 }
 
 func TestRecover_RangesWithoutAUsableReplica(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.report(80, 90)
 	for name, test := range map[string]struct {
 		from Survivor

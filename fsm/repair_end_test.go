@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/hex"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -29,8 +28,7 @@ func TestRepairs_EndWhenADependencyIsRemoved(t *testing.T) {
 		"the runner gives up": {func(w *world, _ vtop.ReplicaID) { w.step(1, RepairFailed, failed) }, RepairFailed,
 			"disk full"},
 	} {
-		w := newWorld(t)
-		w.lead("n1", 0)
+		w := ledWorld(t)
 		id := w.bring("n4", "")
 		learner := w.adopt(id)
 		c.do(w, learner)
@@ -51,8 +49,7 @@ func TestRepairs_EndWhenADependencyIsRemoved(t *testing.T) {
 
 // A node becomes gone before its job has a replica; also with the older command.
 func TestUpdateNode_GoneEndsRepairs(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	id := w.bring("n4", "")
 	w.ok(&UpdateNode{Name: "n4", State: NodeGone})
 	if j := w.job(id); j.Step != RepairFailed || j.Outcome != OutcomeFailed || j.Cause == "" {
@@ -63,8 +60,7 @@ func TestUpdateNode_GoneEndsRepairs(t *testing.T) {
 // If a learner may have lost data, its job starts again with a new replica id (I10), but not an unlimited number of
 // times (I13).
 func TestRepairs_StartAgainWhenTheReplicaIsLost(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	id := w.bring("n4", "")
 	for disk := uint64(1); ; disk++ {
 		learner := w.adopt(id)
@@ -91,8 +87,7 @@ func TestRepairs_StartAgainWhenTheReplicaIsLost(t *testing.T) {
 
 // Of the ended jobs, only the last ones are kept. New jobs are refused if too many are active (I13).
 func TestRepairs_AreBounded(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	keeps := w.bring("n5", "") // older than all, and ends last
 	for range MaxEndedRepairs + 3 {
 		id := w.s.lastRepair + 1
@@ -136,8 +131,7 @@ func TestRepairs_AreBounded(t *testing.T) {
 }
 
 func TestRemoveNode(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	out := w.refused(&RemoveNode{Name: "n1"}, CodeInUse)
 	if m := out.Refusal.Message; !strings.Contains(m, "holds 1 leases (lines/0)") ||
 		!strings.Contains(m, "2 voters (lines/0, lines/1)") {
@@ -173,8 +167,7 @@ func TestRemoveNode(t *testing.T) {
 // repairState has jobs of several kinds, with every field set in at least one of them, and a range that was recovered.
 func repairState(t *testing.T) *State {
 	t.Helper()
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.report(9, 9)
 	full := target("n1", "n2", "n4")
 	full.Items[0].Transfer = Transfer{SealTail: true, Sources: []vtop.NodeName{"n1"}, MaxRate: 9, Origin: OriginDrain,
@@ -203,19 +196,7 @@ func repairState(t *testing.T) *State {
 func TestRepairs_SaveAndLoadEveryField(t *testing.T) {
 	s := repairState(t)
 	saved := save(t, s)
-	back, err := Load(bytes.NewReader(saved))
-	if err != nil {
-		t.Fatal(err)
-	}
-	a, b := contents(s), contents(back)
-	for i := range a {
-		if !reflect.DeepEqual(a[i], b[i]) {
-			t.Errorf("saved  %+v\nloaded %+v", a[i], b[i])
-		}
-	}
-	if len(a) != len(b) || s.Hash() != back.Hash() {
-		t.Errorf("%d objects saved, %d loaded", len(a), len(b))
-	}
+	wantLoaded(t, s, saved)
 	compareGolden(t, "testdata/snapshot_repair.golden", []byte(hex.EncodeToString(saved)+"\n"))
 	job, _ := s.Repair(1)
 	twice := rewrite(func(w *recordWriter) { w.record(recordCluster, s.clusterRecord()) },
@@ -227,8 +208,7 @@ func TestRepairs_SaveAndLoadEveryField(t *testing.T) {
 
 // The changes of jobs that a machine reports to its observers.
 func TestMachine_ReportsRepairChanges(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	m := New(Options{})
 	m.Replace(w.s)
 	var seen []string

@@ -56,8 +56,7 @@ func failed(p *RepairProgress) { p.Outcome, p.Cause = OutcomeFailed, "disk full"
 
 // One complete repair, with the commands of the destination and of the leader.
 func TestRepair_FromQueuedToDone(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.report(100, 100)
 	lost := w.replicaOn("n2")
 	w.ok(w.lostOf("n2", lost))
@@ -95,8 +94,7 @@ func TestRepair_FromQueuedToDone(t *testing.T) {
 // Only the registered process of the destination can change a job, only if it knows the present step, and only to a
 // higher step.
 func TestUpdateRepairs_CompareAndSet(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	id := w.bring("n4", "")
 	late := w.stepOf(id, RepairTransferring, nil)
 	w.step(id, RepairSealing, nil)
@@ -132,8 +130,7 @@ func TestUpdateRepairs_CompareAndSet(t *testing.T) {
 
 // A job can catch up only after the leader has added its replica, and not if that replica may have lost data (I10).
 func TestUpdateRepairs_ReplicaFits(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	id := w.bring("n4", "")
 	w.refused(w.stepOf(id, RepairCatchingUp, nil), CodeUnknownReplica)
 	w.refused(w.stepOf(id, RepairDone, healthy), CodeUnknownReplica)

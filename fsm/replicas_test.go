@@ -58,8 +58,7 @@ func TestChangeReplicas_RepairInPlace(t *testing.T) {
 
 // A report of an older configuration or of another epoch does not settle a change.
 func TestChangeReplicas_OnlyAReportOfThePresentSetSettles(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.report(50, 50)
 	late := w.reportOf(60, 60)
 	id := w.ok(w.changeOf(AddLearner, "n4", 0)).ReplicaID
@@ -75,8 +74,7 @@ func TestChangeReplicas_OnlyAReportOfThePresentSetSettles(t *testing.T) {
 }
 
 func TestChangeReplicas_MoveAVoter(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.report(10, 10)
 	id := w.ok(w.changeOf(AddLearner, "n4", 0)).ReplicaID
 	w.report(10, 10)
@@ -131,8 +129,7 @@ func TestChangeReplicas_Refusals(t *testing.T) {
 // After a voter was removed, the voters that can vote must still be a majority: otherwise no later change could ever
 // settle.
 func TestChangeReplicas_KeepsAMajority(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.ok(w.lostOf("n2", w.replicaOn("n2")))
 	w.report(10, 10)
 	w.refused(w.changeOf(RemoveVoter, "", w.replicaOn("n3")), CodeNoMajority)

@@ -50,8 +50,7 @@ func (w *world) jobsOf() (out []string) {
 // Repair jobs follow the target: each node of the target that has no voter that can vote gets a job, and no other node
 // does.
 func TestSetTargets_RepairsFollow(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.ok(w.lostOf("n2", w.replicaOn("n2")))
 	for _, step := range []struct {
 		nodes []vtop.NodeName
@@ -79,8 +78,7 @@ func TestSetTargets_RepairsFollow(t *testing.T) {
 // Setting the same target again does nothing while its repairs are active. After that, it repeats those that have
 // failed.
 func TestSetTargets_Repeat(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	other := rangeID(1, 1)
 	both := target("n1", "n4", "n5")
 	both.Items = append(both.Items,
@@ -108,8 +106,7 @@ func TestSetTargets_Repeat(t *testing.T) {
 }
 
 func TestSetTargets_Refused(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	with := func(change func(e *RangeTarget), nodes ...vtop.NodeName) *SetTargets {
 		c := target(nodes...)
 		change(&c.Items[0])
@@ -170,8 +167,7 @@ func TestSetTargets_Refused(t *testing.T) {
 // the target back.
 func TestCancelRepairs_FromEveryStep(t *testing.T) {
 	for step := RepairQueued; step <= RepairPromoting; step++ {
-		w := newWorld(t)
-		w.lead("n1", 0)
+		w := ledWorld(t)
 		id := w.bring("n4", "n2")
 		switch {
 		case step >= RepairCatchingUp:
@@ -251,8 +247,7 @@ func TestRepairs_RestoreThePreviousTarget(t *testing.T) {
 		}, []vtop.NodeName{"n1", "n4", "n3"}, 3},
 	} {
 		for _, fails := range []bool{false, true} {
-			w := newWorld(t)
-			w.lead("n1", 0)
+			w := ledWorld(t)
 			id := c.do(w)
 			if fails {
 				w.step(id, RepairFailed, failed)
@@ -268,8 +263,7 @@ func TestRepairs_RestoreThePreviousTarget(t *testing.T) {
 
 // A voter whose damaged segments are being replaced keeps its vote, whatever the target of the range.
 func TestFillHoles(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	w.report(100, 100)
 	of := func(node vtop.NodeName) *FillHoles {
 		return &FillHoles{Items: []NodeRange{{r0, node}}, Transfer: Transfer{Origin: OriginOperator}}
@@ -307,8 +301,7 @@ func TestFillHoles(t *testing.T) {
 
 // The leader cannot remove the learner of an active repair job, unless it is lost.
 func TestChangeReplicas_LearnerOfAJobStays(t *testing.T) {
-	w := newWorld(t)
-	w.lead("n1", 0)
+	w := ledWorld(t)
 	learner := w.adopt(w.bring("n4", ""))
 	w.refused(w.changeOf(RemoveLearner, "", learner), CodeConflict)
 	w.ok(w.lostOf("n4", learner))

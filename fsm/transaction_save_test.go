@@ -1,11 +1,9 @@
 package fsm
 
 import (
-	"bytes"
 	"encoding/hex"
 	"fmt"
 	"reflect"
-	"strings"
 	"testing"
 
 	"github.com/vtop-log/vtop"
@@ -38,10 +36,7 @@ func TestTransactions_SaveAndLoadEveryField(t *testing.T) {
 	s := transactionState(t)
 	s.cluster.Level = 3 // that of the golden file
 	saved := save(t, s)
-	back, err := Load(bytes.NewReader(saved))
-	if err != nil {
-		t.Fatal(err)
-	}
+	back := mustLoad(t, saved)
 	if a, b := contents(s), contents(back); !reflect.DeepEqual(a, b) {
 		t.Errorf("saved  %+v\nloaded %+v", a, b)
 	}
@@ -51,10 +46,7 @@ func TestTransactions_SaveAndLoadEveryField(t *testing.T) {
 			{Epoch: 1, Transaction: everyChange()}, {Group: "g", Epoch: 1, Writer: &everyChange().Writer}}},
 		&ReportFloors{Items: []FloorReport{{Range: r0, Epoch: 1, Config: 1, Marked: 7}}},
 	} {
-		b, err := Encode(cmd)
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := mustEncode(t, cmd)
 		golden += fmt.Sprintf("%s %x\n", OpOf(cmd), b)
 	}
 	compareGolden(t, "testdata/transactions.golden", []byte(golden))
@@ -71,10 +63,7 @@ func TestState_CheckSeesEveryBreachOfTransactions(t *testing.T) {
 		}
 	}
 	marker := func(m DueMarker) func(*State) { return func(s *State) { _ = s.loadDueMarker(&m) } }
-	for name, c := range map[string]struct {
-		breach func(*State)
-		want   string
-	}{
+	wantBreaches(t, good, map[string]breach{
 		"below the level":         {func(s *State) { s.cluster.Level = LevelFirst }, "feature level 1"},
 		"an unassigned producer":  {txn("done", func(t *Transaction) { t.Producer.ID = 99 }), "invalid producer"},
 		"the epoch of a marker":   {txn("done", func(t *Transaction) { t.Producer.Epoch = 32767 }), "invalid producer"},
@@ -91,11 +80,5 @@ func TestState_CheckSeesEveryBreachOfTransactions(t *testing.T) {
 		"an id that is not idle": {func(s *State) { s.txns.idle.PopMin() }, "index of idle ids"},
 		"an id that is not open": {func(s *State) { s.txns.open.PopMin() }, "index of open transactions"},
 		"an index that lags":     {func(s *State) { s.txns.pendingByGroup.PopMin() }, "index by group"},
-	} {
-		bad := good.fork()
-		c.breach(bad)
-		if err := bad.Check(); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: error %v, want one that says %q", name, err, c.want)
-		}
-	}
+	})
 }

@@ -51,6 +51,14 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
+// ledWorld is a new world in which n1 leads r0 from offset 0.
+func ledWorld(t *testing.T) *world {
+	t.Helper()
+	w := newWorld(t)
+	w.lead("n1", 0)
+	return w
+}
+
 var r0 = rangeID(1, 0)
 
 // do applies a command and checks all invariants.
