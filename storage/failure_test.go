@@ -249,7 +249,7 @@ func TestLog_UnreadableAtOpen(t *testing.T) {
 	mustFlush(t, l)
 	ok(t, s.Close())
 	fsys.SetHook(vfs.Fail(vfs.On(vfs.OpOpen, "*.log"), syscall.EIO))
-	s, l = openLog(t, fsys)
+	_, l = openLog(t, fsys)
 	wantErr(t, l.Err(), vtop.ErrStorage)
 	_, _, err := l.AppendLead(2, plainBatch(1, 10, 2))
 	wantErr(t, err, vtop.ErrStorage)

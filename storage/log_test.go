@@ -111,7 +111,7 @@ func TestLog_IdempotentProducer(t *testing.T) {
 	check(1)
 	mustFlush(t, l)
 	ok(t, s.Close())
-	s, l = openLog(t, fsys)
+	_, l = openLog(t, fsys)
 	check(2)
 	mustLead(t, l, 2, producerBatch(8, 0, 1234, 2))
 	mustLead(t, l, 2, producerBatch(7, 1, 0, 1))
@@ -173,7 +173,7 @@ func TestLog_Reconcile(t *testing.T) {
 		t.Fatalf("records above the lease's epoch: %v", err)
 	}
 	ok(t, s.Close())
-	s, l = openLog(t, fsys)
+	_, l = openLog(t, fsys)
 	cut, err := l.Reconcile(ctx, 4, table, 35)
 	ok(t, err)
 	if !cut.Done || cut.From != 35 || cut.To != 100 || l.End() != 35 || l.Durable() != 35 || l.LastEpoch() != 1 {
@@ -236,7 +236,7 @@ func TestLog_SealAndRetention(t *testing.T) {
 		t.Fatalf("state %s: %s", info.State, info.Reason)
 	}
 	ok(t, s.Close())
-	s, l = openLog(t, fsys)
+	_, l = openLog(t, fsys)
 	ok(t, l.Err())
 	if info := l.Info(); info.State != StateHoles || info.Start != closed[1].Base || info.End != 100 {
 		t.Fatalf("after a restart: %+v", info)
