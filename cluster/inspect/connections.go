@@ -3,7 +3,7 @@ package inspect
 import (
 	"fmt"
 
-	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

@@ -2,16 +2,12 @@ package inspect
 
 import (
 	"context"
-	"maps"
-	"slices"
 
 	"github.com/vtop-log/vtop/cluster"
-	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/internal/importer"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
-	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -77,22 +73,11 @@ func copyRules(read importer.Rules) rulesHandler {
 // early, and the Raft leader reports those that have stayed behind.
 func misplacedClients(n *cluster.Node) (out []adminapi.Problem) {
 	st := n.State()
-	for i := range inside.Of(st).Imports() {
-		for _, f := range inside.Of(st).Moves().Of(i.Name).Report.Behind {
-			if n.Meta().IsLeader() {
-				out = append(out, adminapi.Problem{Kind: kind.ImportBehind, Subject: "import " + i.Name,
-					Message: f.Subject + ": " + f.Message, Hint: f.Hint})
-			}
-		}
+	if n.Meta().IsLeader() {
+		out = importer.StayedBehind(st)
 	}
-	groups, err := n.Groups()
-	if err != nil {
-		return out
-	}
-	waiting := inside.Of(groups).Early().Waiting(st)
-	for _, id := range slices.Sorted(maps.Keys(waiting)) {
-		out = append(out, adminapi.Problem{Kind: kind.ImportEarly, Subject: "group " + id,
-			Message: "its consumers wait, because " + waiting[id].Error(), Hint: imports.MoveHint})
+	if groups, err := n.Groups(); err == nil {
+		out = append(out, inside.Of(groups).Early().Problems(st)...)
 	}
 	return out
 }

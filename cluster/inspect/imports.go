@@ -2,8 +2,6 @@ package inspect
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -11,7 +9,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/vtop-log/vtop/cluster"
-	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/internal/importer"
 	"github.com/vtop-log/vtop/internal/base/inside"
@@ -57,15 +54,14 @@ func probeSource(ctx context.Context, n *cluster.Node, from adminapi.ImportSourc
 func (a *Admin) startImport(ctx context.Context, n *cluster.Node,
 	req adminapi.ImportRequest) (*adminapi.ImportStart, error) {
 	cmd, out, err := inside.Of(n).Importer().Plan(ctx, req)
-	if err == nil {
-		err = a.probeFromAll(ctx, n, req.ImportSource, out)
-	}
 	if err != nil {
 		return nil, lookup.Refusal(err)
 	}
-	if nodes := len(lookup.Members(n.State())); req.Replicas > nodes {
-		out.Notes = append(out.Notes, fmt.Sprintf("the topics have %d of %d replicas until more nodes join", nodes,
-			req.Replicas))
+	probes := importer.Probes{Self: n.Self(), Nodes: lookup.Members(n.State())}
+	probes.Found, probes.Errs = callNodes(ctx, a, probes.Nodes, probeTime, adminapi.ProbeSource,
+		whenReady(a, probeSource), req.ImportSource)
+	if err := probes.Check(req.Replicas, out); err != nil {
+		return nil, lookup.Refusal(err)
 	}
 	if req.DryRun {
 		return out, nil
@@ -77,39 +73,9 @@ func (a *Admin) startImport(ctx context.Context, n *cluster.Node,
 	return out, lookup.Refusal(err)
 }
 
-// probeFromAll refuses a source that a node cannot use, because any node may come to lead a range.
-func (a *Admin) probeFromAll(ctx context.Context, n *cluster.Node, from adminapi.ImportSource,
-	out *adminapi.ImportStart) error {
-	members := lookup.Members(n.State())
-	found, errs := callNodes(ctx, a, members, probeTime, adminapi.ProbeSource, whenReady(a, probeSource), from)
-	for _, node := range members {
-		switch refusal, ok := errors.AsType[*adminapi.Error](errs[node]); {
-		case ok && refusal.Code == adminapi.CodeConflict:
-			return adminapi.Errorf(refusal.Code, "node %s: %s", node, refusal.Message).WithHint("%s", refusal.Hint)
-		case errs[node] != nil:
-			out.Notes = append(out.Notes, fmt.Sprintf("node %s did not answer, so its access to the source is unknown", node))
-		case found[node] != out.SourceCluster:
-			return adminapi.Errorf(adminapi.CodeConflict, "node %s finds cluster %s at these addresses, and node %s cluster %s",
-				node, found[node], n.Self(), out.SourceCluster).WithHint("give addresses of one cluster that all nodes can use")
-		}
-	}
-	return nil
-}
-
 func cancelImport(ctx context.Context, n *cluster.Node, req adminapi.ImportName) ([]string, error) {
 	topics, err := inside.Of(n).Importer().Cancel(ctx, req.Name)
 	return topics, lookup.Refusal(err)
-}
-
-func importProblems(n *cluster.Node) (out []adminapi.Problem) {
-	local := inside.Of(n).Importer().Local(adminapi.ImportsRequest{})
-	for _, name := range slices.Sorted(maps.Keys(local)) {
-		for _, r := range local[name].Problems {
-			out = append(out, adminapi.Problem{Kind: kind.ImportStuck, Subject: "import " + name,
-				Message: r.Subject + ": " + r.Message, Hint: r.Hint})
-		}
-	}
-	return append(out, misplacedClients(n)...)
 }
 
 var (

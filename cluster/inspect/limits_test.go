@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/kind"
 )
 
 func TestStatus_NamesALimitBeforeItIsReached(t *testing.T) {

@@ -72,7 +72,7 @@ func (a *Admin) local(ctx context.Context, req adminapi.LocalRequest) (*adminapi
 		out.SetAside = summarizeSetAside(n)
 	}
 	if req.Queue != "" {
-		out.Unfinished = localUnfinished(ctx, n, req.Queue)
+		out.Unfinished = inside.Of(n).Shares().Unfinished(ctx, req.Queue)
 	}
 	if req.Producers {
 		out.Producers = a.localProducers()

@@ -9,10 +9,10 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
-	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -40,9 +40,12 @@ func (a *Admin) localProblems(n *cluster.Node, state *fsm.State) []adminapi.Prob
 	}
 	out = append(out, compactionProblems(state, n.Engine().Compactor.Stuck())...)
 	out = append(out, a.tierProblems(n, state)...)
-	out = append(out, importProblems(n)...)
-	out = append(out, letterProblems(n, state)...)
-	out = append(out, refusalProblems(n, state)...)
+	out = append(out, inside.Of(n).Importer().Problems()...)
+	out = append(out, misplacedClients(n)...)
+	out = append(out, inside.Of(n).Shares().LetterProblems(state)...)
+	if groups, err := n.Groups(); err == nil {
+		out = append(out, inside.Of(groups).Refusals().Problems(state)...)
+	}
 	replicas := n.Replicas()
 	out = append(out, openingProblems(state, replicas, time.Since(a.began))...)
 	for _, info := range replicas {

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/traffic"
 	"github.com/vtop-log/vtop/transport/adminapi"

@@ -7,7 +7,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
@@ -25,49 +24,30 @@ var (
 	descLettersStuck = desc("share_group_dead_letters_stuck", "Ranges whose dead letters this node cannot write.")
 )
 
-// queueBacklog is what one node knows about the unfinished records of a group in a topic.
-type queueBacklog struct {
-	held   int64
-	oldest queues.Oldest
-}
-
 // collectQueues exports at most room series with a group label. A topic without a backlog has none.
 func collectQueues(n *cluster.Node, room int, gauge func(*prometheus.Desc, int64, ...string)) {
 	const seriesPerTopic = 3
-	gauge(descLettersStuck, int64(len(stuckLetters(n))))
-	ctx, cancel := context.WithTimeout(context.Background(), timestampsTime)
+	gauge(descLettersStuck, int64(len(inside.Of(n).Shares().StuckLetters())))
+	ctx, cancel := context.WithTimeout(context.Background(), queues.TimestampsTime)
 	defer cancel()
 	state := n.State()
 	for g := range state.Groups() {
 		if g.Kind != fsm.GroupShare {
 			continue
 		}
-		for id, b := range backlogsOf(inside.Of(n).Shares().Oldest(ctx, g.ID)) {
+		for id, b := range inside.Of(n).Shares().Backlogs(ctx, g.ID) {
 			topic, ok := state.Topic(id)
 			if room -= seriesPerTopic; room < 0 {
 				return
 			} else if !ok {
 				continue
 			}
-			label, o := groupLabel(g.ID), b.oldest
-			gauge(descQueueHeld, b.held, label, topic.Name)
+			label, o := groupLabel(g.ID), b.Oldest
+			gauge(descQueueHeld, b.Held, label, topic.Name)
 			gauge(descQueueOldest, int64(o.Offset), label, topic.Name, strconv.Itoa(int(o.Range.Index)), groupLabel(o.Member))
 			if !o.Time.IsZero() {
 				gauge(descQueueAge, int64(max(n.Now().Sub(o.Time), 0)/time.Second), label, topic.Name)
 			}
 		}
 	}
-}
-
-func backlogsOf(ranges []queues.Oldest) map[vtop.TopicID]queueBacklog {
-	topics := map[vtop.TopicID]queueBacklog{}
-	for _, o := range ranges {
-		b, known := topics[o.Range.Topic]
-		if !known || !o.Time.IsZero() && (b.oldest.Time.IsZero() || o.Time.Before(b.oldest.Time)) {
-			b.oldest = o
-		}
-		b.held += o.Held
-		topics[o.Range.Topic] = b
-	}
-	return topics
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -53,7 +54,7 @@ func (a *Admin) resetOffsets(ctx context.Context, n *cluster.Node,
 func setOffsets(ctx context.Context, here *group.Coordinator, state *fsm.State, id string,
 	offsets []fsm.GroupOffset) error {
 	if g, ok := state.Group(id); ok && (g.Kind == fsm.GroupShare ||
-		g.Offsets == 0 && hasQueueSettings(state.GroupConfig(id))) {
+		g.Offsets == 0 && queues.HasSettings(state.GroupConfig(id))) {
 		return inside.Of(here).ResetShares(ctx, id, lookup.Convert(offsets,
 			func(o fsm.GroupOffset) fsm.ShareStart { return fsm.ShareStart{Range: o.Range, Offset: o.Offset} }),
 			g.Kind != fsm.GroupShare)

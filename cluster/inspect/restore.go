@@ -3,10 +3,8 @@ package inspect
 import (
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/vtop-log/vtop/cluster"
-	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/internal/restore"
 	"github.com/vtop-log/vtop/internal/base/inside"
@@ -44,18 +42,4 @@ func restoreError(err error) error {
 		return adminapi.Errorf(adminapi.CodeConflict, "%v", err)
 	}
 	return lookup.Refusal(err)
-}
-
-// addRestore mentions a running restore in the status, whose topics don't exist yet.
-func addRestore(n *cluster.Node, s *adminapi.Status) {
-	job := n.State().Restore()
-	if !job.Running() {
-		return
-	}
-	s.Backup = strings.TrimPrefix(s.Backup+". A restore is running: see vtopctl restore status", ". ")
-	if job.Waiting != "" {
-		s.Problems = append(s.Problems, adminapi.Problem{Kind: kind.RestoreWaiting, Subject: "store " + job.Store,
-			Message: "the restore waits: " + job.Waiting,
-			Hint:    "it continues once that is resolved; vtopctl restore cancel ends it"})
-	}
 }

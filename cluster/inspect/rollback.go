@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/cluster/internal/rollback"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
+	"github.com/vtop-log/vtop/cluster/internal/restore"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -44,8 +45,8 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 		p = a.diagnose(ctx, n, req)
 	}
 	s.Problems = append(s.Problems, a.unreachableKafkaPorts(ctx, p)...)
-	addBackups(n, s)
-	addRestore(n, s)
+	inside.Of(n).Backups().AddStatus(s)
+	restore.AddStatus(n.State(), s)
 	s.Tiering = tierNotes(n)
 	p.FillStatus(s, n.Meta().Copies())
 	return s, nil

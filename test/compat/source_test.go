@@ -57,15 +57,21 @@ func matches(files map[string]string, pattern string) set {
 // anyWord matches a string literal in snake case.
 const anyWord = `"([a-z][a-z0-9_]*)"`
 
+const kindPackage = "internal/base/kind"
+
 // problemKinds returns the kinds of the problems in a status. A later build may define them in any way.
 func problemKinds(t *testing.T, b, old *build) set {
 	if b != old {
-		return matches(b.files(t, "cluster", "transport/adminapi", "cmd/vtopd"), anyWord)
+		return matches(b.files(t, "cluster", "transport/adminapi", "cmd/vtopd", kindPackage), anyWord)
 	}
 	if b.commit == "991e954" || b.commit == "617dbfb" { // they have no package kind
 		return matches(b.files(t, "cluster/inspect"), `(?:\bKind: +|\bkind[A-Z]\w* += )`+anyWord)
 	}
-	return matches(b.files(t, "cluster/inspect/internal/kind"), `\b[A-Z]\w* += `+anyWord)
+	dir := kindPackage
+	if _, err := os.Stat(filepath.Join(b.source, dir)); err != nil {
+		dir = "cluster/inspect/internal/kind" // that of older releases
+	}
+	return matches(b.files(t, dir), `\b[A-Z]\w* += `+anyWord)
 }
 
 // metricNames returns the names of metrics as the source spells them, which may be without their prefix. It includes

@@ -155,7 +155,7 @@ func TestDocs_TroubleshootingMatchesTheStatus(t *testing.T) {
 	const page = "docs/troubleshooting.md"
 	source := strings.Join(grep(t, "-h", `"`, "--", "cluster/inspect/*.go", ":!*_test.go"), "\n")
 	kinds := fmt.Sprint(tablesOf(t, page, "By the kind"))
-	for _, constant := range grep(t, "-h", ` = "`, "--", "cluster/inspect/internal/kind/kind.go") {
+	for _, constant := range grep(t, "-h", ` = "`, "--", "internal/base/kind/kind.go") {
 		m := strings.Split(constant, `"`)
 		if !strings.Contains(kinds, "`"+m[1]+"`") {
 			t.Errorf("%s does not explain the problem %s", page, m[1])

@@ -17,7 +17,7 @@ const featureTable = "internal/base/feature"
 // everywhere lists the packages that all others may import.
 var everywhere = []string{featureTable, "internal/base/diskreserve", "internal/base/input", "internal/base/inside",
 	"internal/base/limits", "internal/base/parallel", "internal/base/phrase", "internal/base/plain", "internal/base/rangename",
-	"internal/base/bytelimit"}
+	"internal/base/bytelimit", "internal/base/kind"}
 
 // layers lists for each package all packages of this module that it may import. A prefix ending in "/..." includes the
 // packages below it. All other imports are forbidden: packages import only lower layers, never siblings, and nothing
@@ -42,6 +42,7 @@ var layers = []struct {
 	{"internal/base/diskreserve", nil, "the store, Raft and the daemon each keep one of the reserves of a disk"},
 	{"internal/base/input", nil, "all that reads what people type or save uses one set of parsers"},
 	{"internal/base/inside", nil, "any package may close a method to other modules"},
+	{"internal/base/kind", nil, "each feature describes its own problems, and one list has their names"},
 	{"internal/base/limits", nil, "constants that all layers share"},
 	{"internal/base/origin", nil, "the admin port and the console refuse foreign web pages by the same rules"},
 	{"internal/base/registrytest", nil, "unit tests and tests with real clients use one fake schema registry"},

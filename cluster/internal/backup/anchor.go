@@ -15,7 +15,7 @@ import (
 // placeAnchor chooses the last point. Without one, it writes a probe, which remove or the next sweep deletes.
 func (a *attempt) placeAnchor(ctx context.Context, st *fsm.State) (remove func(), _ error) {
 	if a.stock.last != nil {
-		a.anchor = archive.KeyOf(a.cluster(), st.Backups().Last).String()
+		a.anchor = archive.KeyOf(a.Cluster(), st.Backups().Last).String()
 		return func() {}, nil
 	}
 	a.anchor = a.newProbeKey(time.UnixMilli(0))

@@ -62,7 +62,7 @@ func (a *attempt) run(ctx context.Context, before *fsm.State) (_ *archive.Point,
 	if a.stock, err = takeStock(ctx, a.Config, before, a.routine); err != nil {
 		return nil, err
 	}
-	purges, err := archive.ListPurges(ctx, a.Store, a.cluster())
+	purges, err := archive.ListPurges(ctx, a.Store, a.Cluster())
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func (a *attempt) run(ctx context.Context, before *fsm.State) (_ *archive.Point,
 		return nil, err
 	}
 	begin := &fsm.BeginPoint{ID: a.id, After: before.Backups().Last.ID, At: a.Clock.Now().UnixMilli()}
-	if err := a.propose(ctx, begin); err != nil {
+	if err := a.Commit(ctx, begin); err != nil {
 		return nil, fmt.Errorf("begin the point: %w", err)
 	}
 	st := a.Machine.State()
@@ -113,7 +113,7 @@ func (a *attempt) report(ctx context.Context) {
 		cmd := &fsm.ReportPoint{ID: a.id, ReleaseCompaction: b.HoldsCompaction && a.released.Load(),
 			Progress: fsm.PointProgress{Uploaded: a.uploaded.Load(), Waiting: max(a.waiting.Load(), 0), Running: true}}
 		if cmd.ReleaseCompaction || cmd.Progress != b.Progress {
-			_ = a.propose(ctx, cmd) // or at the next tick
+			_ = a.Commit(ctx, cmd) // or at the next tick
 		}
 	}
 }
@@ -185,7 +185,7 @@ func (a *attempt) finish(ctx context.Context, st *fsm.State, p *archive.Point) e
 	}
 	end := &fsm.EndPoint{Point: p.Point, Failure: whyPartial(p), Views: a.askForViews(ctx, p.Key().String())}
 	a.stopReports() // a late report of an outage would mark the finished point as failed
-	if err := a.propose(ctx, end); err != nil {
+	if err := a.Commit(ctx, end); err != nil {
 		return fmt.Errorf("finish the point: %w", err)
 	}
 	return nil

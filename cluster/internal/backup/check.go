@@ -102,7 +102,7 @@ func limited(ctx context.Context, step func(context.Context) error) error {
 	return step(ctx)
 }
 
-func (c *Config) probeFolder() string { return c.cluster().String() + "/checks" }
+func (c *Config) probeFolder() string { return c.Cluster().String() + "/checks" }
 
 func (c *Config) newProbeKey(at time.Time) string {
 	return c.probeFolder() + "/" + fmt.Sprintf(probeName, at.UnixMilli(), rand.Uint64())

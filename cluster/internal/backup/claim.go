@@ -32,7 +32,7 @@ var ErrNoClaim = errors.New("cannot claim the store")
 // become its own. They are of other histories, and nothing says where each of those ends, so all are held.
 func (s *Service) Claim(ctx context.Context) (*adminapi.StoreClaim, error) {
 	before := s.Machine.State().Backups()
-	keys, err := archive.ListPoints(ctx, s.Store, s.cluster())
+	keys, err := archive.ListPoints(ctx, s.Store, s.Cluster())
 	if err = cmp.Or(err, s.CatchUp(ctx)); err == nil && len(keys) == 0 {
 		err = s.findTiered(ctx)
 	}
@@ -41,7 +41,7 @@ func (s *Service) Claim(ctx context.Context) (*adminapi.StoreClaim, error) {
 	}
 	st, cmd := s.Machine.State(), new(fsm.UpdatePoints)
 	for _, p := range before.Points {
-		if !slices.Contains(keys, archive.KeyOf(s.cluster(), p)) {
+		if !slices.Contains(keys, archive.KeyOf(s.Cluster(), p)) {
 			cmd.Forget = append(cmd.Forget, p.ID)
 		}
 	}
@@ -60,7 +60,7 @@ func (s *Service) Claim(ctx context.Context) (*adminapi.StoreClaim, error) {
 		}
 	}
 	s.claimed.Store(true)
-	if err := s.propose(ctx, cmd); err != nil {
+	if err := s.Commit(ctx, cmd); err != nil {
 		return nil, err
 	}
 	return &adminapi.StoreClaim{Claimed: len(unknown), Forgotten: len(cmd.Forget), Expired: len(unknown) - len(cmd.Claim),
@@ -69,7 +69,7 @@ func (s *Service) Claim(ctx context.Context) (*adminapi.StoreClaim, error) {
 
 // endsOf returns the last points of each history among some claimed ones, or nil.
 func (s *Service) endsOf(claimed []fsm.Point) (out *adminapi.ClaimedEnds) {
-	holds := HoldsOf(s.Machine.State())
+	holds := holdsOf(s.Machine.State())
 	for _, history := range histories(claimed) {
 		ends := s.Describe(holds, lastOf(history)...)
 		if out != nil {
@@ -94,7 +94,7 @@ func (s *Service) findTiered(ctx context.Context) error {
 		return nil
 	}
 	for seg := range st.TieredSegments() {
-		if err := stored.Check(ctx, archive.Places(s.cluster(), seg), seg.Size); !archive.Lost(err) {
+		if err := stored.Check(ctx, archive.Places(s.Cluster(), seg), seg.Size); !archive.Lost(err) {
 			return err
 		}
 	}

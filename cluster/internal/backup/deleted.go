@@ -59,7 +59,7 @@ func (a *attempt) dropBackedUp(ctx context.Context, p *archive.Point) (all bool)
 	a.backedUp.Store(&backedUp{p.ID, complete})
 	for t := range st.HiddenTopics() {
 		dropped := complete[t.Name] && !hasOtherStore(st, t.ID) &&
-			a.propose(ctx, &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index, Point: p.ID}) == nil
+			a.Commit(ctx, &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index, Point: p.ID}) == nil
 		all = all && (dropped || t.Deletion.Index > p.Index)
 	}
 	return all
@@ -98,7 +98,7 @@ func (s *Service) limitHidden(ctx context.Context) {
 		for t := range st.HiddenTopics() {
 			why := s.whyNotWait(st, t)
 			cmd := &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index, Point: s.backedUp.Load().finalFor(st, t)}
-			if why != "" && s.propose(ctx, cmd) == nil && cmd.Point == 0 {
+			if why != "" && s.Commit(ctx, cmd) == nil && cmd.Point == 0 {
 				s.Log.Warn("removed a deleted topic without its last backup: it cannot be undeleted", "topic", t.Name,
 					"reason", why)
 			}

@@ -20,9 +20,9 @@ import (
 // Holds are the held points of a state, by their ids.
 type Holds map[uint64]fsm.HeldPoint
 
-// HoldsOf returns the held points. The state lists them only from a feature level on. For earlier recoveries, they
+// holdsOf returns the held points. The state lists them only from a feature level on. For earlier recoveries, they
 // follow from the times, as long as the state has those.
-func HoldsOf(st *fsm.State) Holds {
+func holdsOf(st *fsm.State) Holds {
 	b, holds := st.Backups(), Holds{}
 	for _, h := range b.Held {
 		holds[h.ID] = h
@@ -69,7 +69,7 @@ func (h Holds) until(p fsm.Point, keep time.Duration) time.Time {
 func (s *Config) Describe(holds Holds, points ...fsm.Point) []adminapi.Point {
 	out := make([]adminapi.Point, len(points))
 	for i, p := range points {
-		out[i] = archive.Describe(s.cluster(), p)
+		out[i] = archive.Describe(s.Cluster(), p)
 		if until := holds.until(p, s.Keep); until.After(s.Clock.Now()) {
 			out[i].Hold = &adminapi.PointHold{Since: time.UnixMilli(holds[p.ID].Since).UTC(), Until: until,
 				Reason: holds[p.ID].Reason}
@@ -80,7 +80,7 @@ func (s *Config) Describe(holds Holds, points ...fsm.Point) []adminapi.Point {
 
 // LastHeld returns the last and the last complete point before each loss, the latest loss first.
 func (s *Config) LastHeld(st *fsm.State) (points []adminapi.Point) {
-	holds, byLoss := HoldsOf(st), map[int64][]fsm.Point{}
+	holds, byLoss := holdsOf(st), map[int64][]fsm.Point{}
 	for _, p := range byTime(st.Backups().Points) {
 		if holds.until(p, s.Keep).After(s.Clock.Now()) {
 			byLoss[holds[p.ID].Since] = append(byLoss[holds[p.ID].Since], p)
@@ -115,7 +115,7 @@ func (a *attempt) holdIfShorter(ctx context.Context, p *archive.Point) error {
 	if reason == "" || reason == unnoticedLoss && held || !feature.Enabled(feature.HeldPoints, st.Cluster().Level) {
 		return nil
 	}
-	return a.propose(ctx, &fsm.UpdatePoints{Stuck: b.Stuck, Hold: []fsm.HeldPoint{
+	return a.Commit(ctx, &fsm.UpdatePoints{Stuck: b.Stuck, Hold: []fsm.HeldPoint{
 		{ID: b.Last.ID, Since: p.At, Reason: reason}, {ID: b.Complete.ID, Since: p.At, Reason: reason},
 	}})
 }

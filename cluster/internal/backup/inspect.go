@@ -35,7 +35,7 @@ func (s *Service) inspect(ctx context.Context, shared string, out *adminapi.Stor
 		{"whether the objects of the last point expire", func(ctx context.Context) error { return s.sample(ctx, sampled) }},
 		{"lifecycle rules that archive objects, or that delete them without announcing it. Allow " +
 			"s3:GetLifecycleConfiguration, or look at the rules yourself",
-			func(ctx context.Context) error { return rules.ReadRules(ctx, s.cluster().String()) }},
+			func(ctx context.Context) error { return rules.ReadRules(ctx, s.Cluster().String()) }},
 	}
 	errs := make([]error, len(steps))
 	parallel.For(len(steps), len(steps), func(i int) { errs[i] = limited(ctx, steps[i].run) })
@@ -60,7 +60,7 @@ func (s *Service) sample(ctx context.Context, in *objstore.Inspection) error {
 	if !b.Keeps(b.Last.ID) {
 		return nil
 	}
-	key := archive.KeyOf(s.cluster(), b.Last)
+	key := archive.KeyOf(s.Cluster(), b.Last)
 	p, err := archive.ReadPoint(ctx, s.Store, key)
 	if err != nil {
 		return err

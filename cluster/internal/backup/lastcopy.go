@@ -12,20 +12,42 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// LastCopy looks in at most maxCandidates points, for searchTime.
+// lastCopy looks in at most maxCandidates points, for searchTime.
 const maxCandidates, searchTime = 6, 4 * time.Second
 
-// LastCopy returns the point that has the most records of a range, or nil if none has any. r is the range before its
+// AddToRecovery adds to the plan of a recovery the point from which lost records of r can be restored.
+func (s *Service) AddToRecovery(ctx context.Context, r *fsm.Range, plan *adminapi.RecoverPlan) {
+	var err error
+	if plan.Backup, err = s.lastCopy(ctx, r, plan.Applied); err != nil {
+		plan.Warnings = append(plan.Warnings, adminapi.Reason{Subject: "store", Hint: "run vtopctl backup verify",
+			Message: "a point that may have lost records cannot be read: " + err.Error()})
+	}
+	addLostInBackup(plan)
+}
+
+// addLostInBackup lists the offsets that only the point has. The floor lags, but its records were committed.
+func addLostInBackup(plan *adminapi.RecoverPlan) {
+	known := plan.KeepEnd
+	for _, lost := range plan.Lost {
+		known = max(known, lost.To)
+	}
+	if plan.Backup != nil && plan.Backup.To > known {
+		plan.Lost = append(plan.Lost, adminapi.LostOffsets{From: known, To: plan.Backup.To, Promised: true})
+		plan.NothingLost = false
+	}
+}
+
+// lastCopy returns the point that has the most records of a range, or nil if none has any. r is the range before its
 // recovery, which may be applied by now. The error is that of a point that may have more, but could not be read. If the
 // store does not answer at all, the result is the likeliest point.
-func (s *Service) LastCopy(ctx context.Context, r *fsm.Range, applied bool) (best *adminapi.RangeBackup, _ error) {
+func (s *Service) lastCopy(ctx context.Context, r *fsm.Range, applied bool) (best *adminapi.RangeBackup, _ error) {
 	if s.Store == nil {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchTime)
 	defer cancel()
 	st := s.Machine.State()
-	holds := HoldsOf(st)
+	holds := holdsOf(st)
 	points := candidates(st.Backups(), holds, r, applied)
 	copies, errs := make([]*archive.Range, len(points)), make([]error, len(points))
 	parallel.For(len(points), 2, func(i int) { copies[i], errs[i] = s.copyIn(ctx, points[i], r) })
@@ -63,7 +85,7 @@ func candidates(b fsm.Backups, holds Holds, r *fsm.Range, applied bool) (points 
 
 // copyIn returns a range as a point has it, or nil if that has none of its records.
 func (s *Service) copyIn(ctx context.Context, point fsm.Point, r *fsm.Range) (*archive.Range, error) {
-	p, err := archive.ReadPoint(ctx, s.Store, archive.KeyOf(s.cluster(), point))
+	p, err := archive.ReadPoint(ctx, s.Store, archive.KeyOf(s.Cluster(), point))
 	if err != nil {
 		return nil, err
 	}

@@ -56,6 +56,6 @@ func (a *attempt) reportOutage(ctx context.Context) {
 		return
 	}
 	a.Log.Warn("a backup waits for the store", "error", o.cause)
-	_ = a.propose(ctx, &fsm.EndPoint{Abandon: true, Failed: max(o.answers, a.Machine.State().Backups().Failed),
+	_ = a.Commit(ctx, &fsm.EndPoint{Abandon: true, Failed: max(o.answers, a.Machine.State().Backups().Failed),
 		Failure: fsm.Clip("the point continues when the store is back: " + o.cause.Error())}) // or after the next failure
 }

@@ -32,7 +32,7 @@ func (s *Service) untilSureOf(at int64) time.Duration {
 	if s.claimed.Load() || at >= s.Started.UnixMilli() {
 		return 0
 	}
-	return s.settleTime() - s.OnFor()
+	return s.settleTime() - s.onFor()
 }
 
 // listOwnPoints returns the cluster's points in the store. It fails unless they agree with a state.
@@ -66,7 +66,7 @@ func checkComplete(b fsm.Backups, cluster vtop.ClusterID, keys []archive.PointKe
 // state after the list, and only the disagreements that hold both before and after it.
 func (s *Service) listBetween(ctx context.Context) (keys []archive.PointKey, st *fsm.State, disagreement, err error) {
 	before := s.Machine.State().Backups()
-	keys, err = archive.ListPoints(ctx, s.Store, s.cluster())
+	keys, err = archive.ListPoints(ctx, s.Store, s.Cluster())
 	err, st = cmp.Or(err, s.CatchUp(ctx)), s.Machine.State()
 	if disagreement = checkOwner(before, keys); errors.Is(disagreement, errCopy) {
 		disagreement = checkOwner(st.Backups(), foreign(before, keys))

@@ -152,7 +152,7 @@ func (p *packer) addSlice(ctx context.Context, c *slicer) (err error) {
 
 // upload stores the pack under a new key, and completes the references to its slices.
 func (p *packer) upload(ctx context.Context, cuts []packedCut) error {
-	key := archive.ObjectKey{Cluster: p.cluster(), Range: vtop.Range{Topic: p.order.Range.Topic}, Size: int64(len(p.data)),
+	key := archive.ObjectKey{Cluster: p.Cluster(), Range: vtop.Range{Topic: p.order.Range.Topic}, Size: int64(len(p.data)),
 		Index: p.order.Index, Nonce: rand.Uint64(), Slice: true, Pack: true}
 	for _, cut := range cuts {
 		for i := range cut.Slices {

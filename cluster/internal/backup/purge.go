@@ -25,7 +25,7 @@ func (s *Service) Purge(ctx context.Context, name string) (total Deleted, _ erro
 	purges, st, err := s.findPurges(ctx, name)
 	for err == nil && len(hiddenAs(st, name)) > 0 { // only after the checks, because a refused purge changes nothing
 		for _, t := range hiddenAs(st, name) {
-			if err := s.propose(ctx, &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index}); err != nil {
+			if err := s.Commit(ctx, &fsm.DropTopic{ID: t.ID, Deletion: t.Deletion.Index}); err != nil {
 				return total, fmt.Errorf("remove %s: %w", t.Name, err)
 			}
 		}
@@ -56,7 +56,7 @@ func (s *Service) Purge(ctx context.Context, name string) (total Deleted, _ erro
 // deletePurged deletes the objects of a purged topic. It then lists them again, because a deletion has an empty answer,
 // which a proxy can give too.
 func (s *Service) deletePurged(ctx context.Context, st *fsm.State, purge archive.Purge) (deletion, error) {
-	folder, deleted := archive.TopicFolder(s.cluster(), purge.Topic), map[string]bool{}
+	folder, deleted := archive.TopicFolder(s.Cluster(), purge.Topic), map[string]bool{}
 	d, err := deleteWhere(ctx, s.Store, folder, func(key string) bool {
 		deleted[key] = dead(st, nil, []archive.Purge{purge}, key)
 		return deleted[key]
@@ -75,7 +75,7 @@ func (s *Service) deletePurged(ctx context.Context, st *fsm.State, purge archive
 // writePurges stores purges, and then looks for restores again. A restore reads the purges after it has begun, so
 // one of the two always sees the other.
 func (s *Service) writePurges(ctx context.Context, purges map[vtop.TopicID]archive.Purge, name string) error {
-	earlier, err := archive.ListPurges(ctx, s.Store, s.cluster())
+	earlier, err := archive.ListPurges(ctx, s.Store, s.Cluster())
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (s *Service) writePurges(ctx context.Context, purges map[vtop.TopicID]archi
 
 // findWritten returns an error unless the store lists the purges. Without them, the deletions would break the points.
 func (s *Service) findWritten(ctx context.Context, purges map[vtop.TopicID]archive.Purge) error {
-	listed, err := archive.ListPurges(ctx, s.Store, s.cluster())
+	listed, err := archive.ListPurges(ctx, s.Store, s.Cluster())
 	for _, purge := range purges {
 		if err == nil && !slices.Contains(listed, purge) {
 			err = fmt.Errorf("the store does not list the new object %s, so nothing was deleted: purge again", purge)
@@ -169,7 +169,7 @@ func (s *Service) planPurges(st *fsm.State, points []*archive.Summary,
 	}
 	for _, t := range st.DeletedTopics(name) { // a failed or running attempt may have uploaded a topic that no point has
 		if _, planned := purges[t.Topic]; !planned {
-			purges[t.Topic], doubt = archive.Purge{Cluster: s.cluster(), Topic: t.Topic, Index: st.Index()},
+			purges[t.Topic], doubt = archive.Purge{Cluster: s.Cluster(), Topic: t.Topic, Index: st.Index()},
 				max(doubt, s.untilSureOf(st.Cluster().CreatedAt))
 		}
 	}

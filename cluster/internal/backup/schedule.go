@@ -59,7 +59,7 @@ func (s *scheduler) step(ctx context.Context, st *fsm.State) {
 	}
 	b := st.Backups()
 	if b.Open.ID != 0 || b.Progress.Running { // an attempt has died, and compaction may wait for it
-		_ = s.propose(ctx, &fsm.EndPoint{Point: b.Open, Abandon: true, Failure: b.Failure, Failed: b.Failed})
+		_ = s.Commit(ctx, &fsm.EndPoint{Point: b.Open, Abandon: true, Failure: b.Failure, Failed: b.Failed})
 		return
 	}
 	if !s.due(st, b) {
@@ -102,7 +102,7 @@ func (s *scheduler) take(ctx context.Context, st *fsm.State) *archive.Point {
 		s.retry.Failed(time.Second, min(time.Minute, s.Interval))
 		failed := &fsm.EndPoint{Point: fsm.Point{ID: a.id}, Abandon: true, Failure: fsm.Clip(err.Error()),
 			Failed: st.Index()}
-		_ = s.propose(ctx, failed) // or the next attempt reports it
+		_ = s.Commit(ctx, failed) // or the next attempt reports it
 	case p.Stale > 0:
 		s.Log.Warn("took a partial backup", "point", p.Key().Name(), "reason", whyPartial(p))
 		s.retry.Failed(min(5*time.Second, s.Interval), s.Interval)
@@ -142,7 +142,7 @@ func (s *scheduler) tidy(ctx context.Context, p *archive.Point) {
 	if err == nil && due {
 		err = sweep{s.Config, st, points, &s.kept, &s.locked, s.checkerOf(p)}.run(ctx)
 	} else if err == nil {
-		err = checkComplete(b, s.cluster(), points)
+		err = checkComplete(b, s.Cluster(), points)
 	}
 	if isDisagreement(textOf(err)) && len(b.Points) > limits.Points-crowded {
 		s.expireWithoutDeleting(ctx, st)
@@ -159,7 +159,7 @@ func (s *scheduler) tidy(ctx context.Context, p *archive.Point) {
 		s.Log.Warn("expired backups are not deleted", "error", err)
 	}
 	if stuck != b.Stuck {
-		_ = s.propose(ctx, &fsm.UpdatePoints{Stuck: stuck}) // or after the next point
+		_ = s.Commit(ctx, &fsm.UpdatePoints{Stuck: stuck}) // or after the next point
 	}
 }
 
@@ -168,6 +168,6 @@ func (s *scheduler) tidy(ctx context.Context, p *archive.Point) {
 func (s *scheduler) expireWithoutDeleting(ctx context.Context, st *fsm.State) {
 	if clock, err := s.Clock.Expiry(); err == nil {
 		cmd := &fsm.UpdatePoints{Expire: s.expiredIn(st, clock.Now), Stuck: st.Backups().Stuck}
-		_ = s.propose(ctx, cmd) // or after the next point
+		_ = s.Commit(ctx, cmd) // or after the next point
 	}
 }

@@ -48,10 +48,11 @@ type Config struct {
 	Log      hclog.Logger
 }
 
-func (c *Config) cluster() vtop.ClusterID { return c.Machine.State().Cluster().ID }
+// Cluster returns the id of the node's cluster.
+func (c *Config) Cluster() vtop.ClusterID { return c.Machine.State().Cluster().ID }
 
-// propose returns a refusal as an error.
-func (c *Config) propose(ctx context.Context, cmd fsm.Command) error {
+// Commit proposes a command, and returns a refusal as an error.
+func (c *Config) Commit(ctx context.Context, cmd fsm.Command) error {
 	out, err := c.Propose(ctx, cmd)
 	return cmp.Or(err, out.Err())
 }
@@ -95,8 +96,8 @@ func (s *Service) WhyOff() error {
 	return feature.Require(feature.Backups, s.Machine.State().Cluster().Level, "a backup")
 }
 
-// OnFor returns how long this process has been able to take backups.
-func (s *Service) OnFor() time.Duration {
+// onFor returns how long this process has been able to take backups.
+func (s *Service) onFor() time.Duration {
 	if since := s.onSince.Load(); since != nil {
 		return time.Since(*since)
 	}

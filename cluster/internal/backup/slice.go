@@ -101,7 +101,7 @@ func (c *slicer) resume(ctx context.Context) (err error) {
 			c.next, c.before = last.End, state
 			return nil
 		}
-		h, err := archive.ReadHeader(ctx, c.Store, last.Key(c.cluster(), c.order.Range), last)
+		h, err := archive.ReadHeader(ctx, c.Store, last.Key(c.Cluster(), c.order.Range), last)
 		if err == nil {
 			c.extend(last, bytes.Clone(h.Manifest.Producers))
 			return nil

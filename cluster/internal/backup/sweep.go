@@ -52,7 +52,7 @@ func (s sweep) run(ctx context.Context) error {
 		return err
 	}
 	gone := s.expiredIn(s.st, clock.Now)
-	purges, err := archive.ListPurges(ctx, s.Store, s.cluster())
+	purges, err := archive.ListPurges(ctx, s.Store, s.Cluster())
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (s sweep) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	objects, err := sweepWhere(ctx, observedStore{s.Store, s.listed}, archive.SegmentsFolder(s.cluster()),
+	objects, err := sweepWhere(ctx, observedStore{s.Store, s.listed}, archive.SegmentsFolder(s.Cluster()),
 		func(name string) bool { return dead(s.st, referenced, purges, name) })
 	if points.Objects+objects.Objects > 0 {
 		s.Log.Info("deleted expired backups", "points", points.Objects, "objects", objects.Objects, "bytes", objects.Bytes,
@@ -96,10 +96,10 @@ func (s sweep) addBorrowed(ctx context.Context, referenced archive.Inventory) er
 		return err
 	}
 	now := s.Machine.State()
-	addTiered(referenced, s.cluster(), s.st.TieredSegments())
-	addTiered(referenced, s.cluster(), now.TieredSegments())
+	addTiered(referenced, s.Cluster(), s.st.TieredSegments())
+	addTiered(referenced, s.Cluster(), now.TieredSegments())
 	r := now.Restore()
-	if !r.Running() || r.Source != s.cluster() || !now.Backups().Keeps(r.Point.ID) {
+	if !r.Running() || r.Source != s.Cluster() || !now.Backups().Keeps(r.Point.ID) {
 		return nil // such a restore cannot borrow from the cluster's folder
 	}
 	p, err := archive.ReadUnpurged(ctx, s.Store, archive.KeyOf(r.Source, r.Point))
@@ -114,12 +114,12 @@ func (s sweep) addBorrowed(ctx context.Context, referenced archive.Inventory) er
 func (s sweep) deletePoints(ctx context.Context, gone []uint64) (d deletion, left []archive.PointKey, err error) {
 	b, job := s.st.Backups(), s.st.Restore()
 	if len(gone) > 0 {
-		if err := s.propose(ctx, &fsm.UpdatePoints{Expire: gone, Stuck: b.Stuck}); err != nil {
+		if err := s.Commit(ctx, &fsm.UpdatePoints{Expire: gone, Stuck: b.Stuck}); err != nil {
 			return d, nil, err
 		}
 	}
 	discarded, deleted := setOf(gone, b.Expired, b.Abandoned), map[string]bool{}
-	if d, err = sweepWhere(ctx, s.Store, archive.PointsFolder(s.cluster()), func(name string) bool {
+	if d, err = sweepWhere(ctx, s.Store, archive.PointsFolder(s.Cluster()), func(name string) bool {
 		key, ours := archive.ParsePointKey(name)
 		deleted[name] = ours && discarded[key.ID] && !(job.Running() && job.Point.ID == key.ID)
 		return deleted[name]
@@ -127,7 +127,7 @@ func (s sweep) deletePoints(ctx context.Context, gone []uint64) (d deletion, lef
 		return d, nil, err
 	}
 	// A deletion has an empty answer, which a proxy can give too. Only a list proves it.
-	if left, err = archive.ListPoints(ctx, s.Store, s.cluster()); err != nil {
+	if left, err = archive.ListPoints(ctx, s.Store, s.Cluster()); err != nil {
 		return d, nil, err
 	} else if len(left) == 0 && len(b.Points) > len(gone) {
 		return d, nil, errOtherStore
@@ -158,7 +158,7 @@ func (s sweep) forgetPoints(ctx context.Context, left []archive.PointKey, lists 
 	}
 	for _, ids := range lists {
 		if ids = slices.DeleteFunc(slices.Clone(ids), func(id uint64) bool { return stays[id] }); err == nil && len(ids) > 0 {
-			err = s.propose(ctx, &fsm.UpdatePoints{Forget: ids, Stuck: s.st.Backups().Stuck})
+			err = s.Commit(ctx, &fsm.UpdatePoints{Forget: ids, Stuck: s.st.Backups().Stuck})
 		}
 	}
 	return err
@@ -171,7 +171,7 @@ func (s sweep) referenced(ctx context.Context, gone []uint64, purges []archive.P
 		if slices.Contains(gone, kept.ID) {
 			continue
 		}
-		keys = append(keys, archive.KeyOf(s.cluster(), kept))
+		keys = append(keys, archive.KeyOf(s.Cluster(), kept))
 	}
 	listed := keySet(s.points) // the read of any other one reports it as missing
 	s.kept.retain(slices.DeleteFunc(slices.Clone(keys), func(k archive.PointKey) bool { return !listed[k] }), purges)
@@ -204,7 +204,7 @@ func (s sweep) addLocked(ctx context.Context, points []archive.PointKey, purges 
 
 // forgetPurges deletes the purges that apply to no point in the store.
 func (s sweep) forgetPurges(ctx context.Context) error {
-	d, err := sweepWhere(ctx, s.Store, archive.PurgesFolder(s.cluster()), func(name string) bool {
+	d, err := sweepWhere(ctx, s.Store, archive.PurgesFolder(s.Cluster()), func(name string) bool {
 		purge, ours := archive.ParsePurge(name)
 		return ours && purge.Index <= s.st.Index() &&
 			!slices.ContainsFunc(s.points, func(k archive.PointKey) bool { return k.Index <= purge.Index })

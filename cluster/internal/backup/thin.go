@@ -16,7 +16,7 @@ const (
 
 // expiredIn returns the expired points of a state, except that of a running restore.
 func (c *Config) expiredIn(st *fsm.State, now time.Time) []uint64 {
-	return slices.DeleteFunc(expired(st.Backups(), HoldsOf(st), now, c.Keep),
+	return slices.DeleteFunc(expired(st.Backups(), holdsOf(st), now, c.Keep),
 		func(id uint64) bool { return st.Restore().Running() && id == st.Restore().Point.ID })
 }
 

@@ -113,6 +113,6 @@ func Disagrees(b fsm.Backups) bool { return isDisagreement(b.Stuck) }
 func (s *Service) Rewrite(ctx context.Context, id vtop.Range, o archive.Object) error {
 	st := s.Machine.State()
 	_, err := s.uploader.uploadSegment(ctx, &order{Range: id, Index: st.Index(), Segment: &o, sameKey: true,
-		Anchor: archive.KeyOf(s.cluster(), st.Backups().Last).String()})
+		Anchor: archive.KeyOf(s.Cluster(), st.Backups().Last).String()})
 	return err
 }

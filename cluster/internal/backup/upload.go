@@ -127,7 +127,7 @@ func (u *uploader) write(ctx context.Context, o *order, object archive.Object, h
 		object.Index, object.Nonce = o.Index, rand.Uint64()
 	}
 	err := u.paced(ctx, o, data, func(source io.ReaderAt) error {
-		return object.Write(ctx, u.Store, u.cluster(), o.Range, h, source)
+		return object.Write(ctx, u.Store, u.Cluster(), o.Range, h, source)
 	})
 	return object, err
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/input"
@@ -55,6 +56,34 @@ func (s *Service) Probe(ctx context.Context, from adminapi.ImportSource) (cluste
 		client.Close()
 	}
 	return meta.Cluster, err
+}
+
+// Probes has the results of Probe on all nodes of the cluster. Self has made the plan.
+type Probes struct {
+	Self  vtop.NodeName
+	Nodes []vtop.NodeName
+	Found map[vtop.NodeName]string
+	Errs  map[vtop.NodeName]error
+}
+
+// Check refuses a source that a node cannot use, because any node may come to lead a range. It adds notes to out.
+func (p Probes) Check(replicas int, out *adminapi.ImportStart) error {
+	for _, node := range p.Nodes {
+		switch refusal, ok := errors.AsType[*adminapi.Error](p.Errs[node]); {
+		case ok && refusal.Code == adminapi.CodeConflict:
+			return adminapi.Errorf(refusal.Code, "node %s: %s", node, refusal.Message).WithHint("%s", refusal.Hint)
+		case p.Errs[node] != nil:
+			out.Notes = append(out.Notes, fmt.Sprintf("node %s did not answer, so its access to the source is unknown", node))
+		case p.Found[node] != out.SourceCluster:
+			return adminapi.Errorf(adminapi.CodeConflict, "node %s finds cluster %s at these addresses, and node %s cluster %s",
+				node, p.Found[node], p.Self, out.SourceCluster).WithHint("give addresses of one cluster that all nodes can use")
+		}
+	}
+	if replicas > len(p.Nodes) {
+		out.Notes = append(out.Notes, fmt.Sprintf("the topics have %d of %d replicas until more nodes join", len(p.Nodes),
+			replicas))
+	}
+	return nil
 }
 
 // Plan checks a request against both clusters, and returns the command that starts it. A new import is refused if any

@@ -111,7 +111,7 @@ func (c *copier) run(ctx context.Context) (absent []vtop.NodeName, _ error) {
 		job := c.Machine.State().Restore()
 		report := &fsm.ReportRestore{ID: c.job.ID, Copied: max(c.copied.Load(), job.Copied), Waiting: fsm.Clip(waiting)}
 		if report.Copied != job.Copied || report.Waiting != job.Waiting {
-			_ = c.propose(ctx, report) // or at the next tick
+			_ = c.Commit(ctx, report) // or at the next tick
 		}
 	}
 	return nil, context.Cause(ctx)

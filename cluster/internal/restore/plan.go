@@ -233,7 +233,7 @@ func (p *planner) begin(ctx context.Context) (*adminapi.RestorePlan, error) {
 		return p.out, nil
 	}
 	p.out.ID = idText(cmd.ID)
-	return p.out, p.propose(ctx, cmd)
+	return p.out, p.Commit(ctx, cmd)
 }
 
 // isOtherHistory reports whether the point has something that this cluster never had, so that clients may have producer

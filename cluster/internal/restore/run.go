@@ -39,7 +39,7 @@ func (s *Service) lead(ctx context.Context) {
 		case err == nil:
 			s.Log.Info("restored a backup", "point", keyOf(job).Name(), "topics", len(job.Topics), "bytes", job.Bytes)
 			if s.Store != nil { // the source may be about to disappear
-				_ = s.propose(ctx, &fsm.RequestPoint{}) // or the next interval takes one
+				_ = s.Commit(ctx, &fsm.RequestPoint{}) // or the next interval takes one
 			}
 		case runCtx.Err() != nil:
 		case errors.Is(err, ErrRefused):
@@ -47,7 +47,7 @@ func (s *Service) lead(ctx context.Context) {
 			_ = s.fail(runCtx, job, err.Error()) // or the next run fails again
 		default:
 			s.Log.Warn("a restore waits", "point", keyOf(job).Name(), "error", err)
-			_ = s.propose(runCtx, &fsm.ReportRestore{ID: job.ID, Copied: job.Copied, Waiting: fsm.Clip(err.Error())})
+			_ = s.Commit(runCtx, &fsm.ReportRestore{ID: job.ID, Copied: job.Copied, Waiting: fsm.Clip(err.Error())})
 			_ = pause.Sleep(runCtx)
 		}
 		stop()
@@ -110,11 +110,11 @@ func topicsOf(job *fsm.Restore, p *archive.Point) ([]*archive.Topic, error) {
 func (s *Service) finish(ctx context.Context, job *fsm.Restore, parts []fsm.RestorePart, absent []vtop.NodeName) error {
 	load := rand.Uint64() | 1
 	for i, part := range parts {
-		if err := s.propose(ctx, &fsm.LoadRestore{ID: job.ID, Load: load, Number: i, Part: part}); err != nil {
+		if err := s.Commit(ctx, &fsm.LoadRestore{ID: job.ID, Load: load, Number: i, Part: part}); err != nil {
 			return finalUnlessConflict(err)
 		}
 	}
-	return finalUnlessConflict(s.propose(ctx,
+	return finalUnlessConflict(s.Commit(ctx,
 		&fsm.FinishRestore{ID: job.ID, Load: load, Parts: len(parts), Absent: absent, At: s.Clock.Now().UnixMilli()}))
 }
 

@@ -7,7 +7,6 @@
 package restore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,7 +67,7 @@ func (s *Service) Cancel(ctx context.Context) error {
 }
 
 func (s *Service) fail(ctx context.Context, job *fsm.Restore, why string) error {
-	return s.propose(ctx, &fsm.FailRestore{ID: job.ID, Failure: fsm.Clip(why), At: s.Clock.Now().UnixMilli()})
+	return s.Commit(ctx, &fsm.FailRestore{ID: job.ID, Failure: fsm.Clip(why), At: s.Clock.Now().UnixMilli()})
 }
 
 // open returns the store at a URL, or a refusal.
@@ -81,12 +80,6 @@ func (s *Service) open(url string) (objstore.Store, error) {
 		return nil, refusef("%w: name the one with the backups with --from", err)
 	}
 	return nil, refusal{err}
-}
-
-// propose returns a refusal as an error.
-func (s *Service) propose(ctx context.Context, cmd fsm.Command) error {
-	out, err := s.Propose(ctx, cmd)
-	return cmp.Or(err, out.Err())
 }
 
 // ErrRefused matches the errors that a retry cannot mend.

@@ -2,9 +2,11 @@ package restore
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -33,4 +35,18 @@ func Describe(st *fsm.State) *adminapi.Restore {
 		out.State = adminapi.RestoreFailed
 	}
 	return out
+}
+
+// AddStatus mentions a running restore in the status, whose topics don't exist yet.
+func AddStatus(st *fsm.State, s *adminapi.Status) {
+	job := st.Restore()
+	if !job.Running() {
+		return
+	}
+	s.Backup = strings.TrimPrefix(s.Backup+". A restore is running: see vtopctl restore status", ". ")
+	if job.Waiting != "" {
+		s.Problems = append(s.Problems, adminapi.Problem{Kind: kind.RestoreWaiting, Subject: "store " + job.Store,
+			Message: "the restore waits: " + job.Waiting,
+			Hint:    "it continues once that is resolved; vtopctl restore cancel ends it"})
+	}
 }

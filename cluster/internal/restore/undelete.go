@@ -104,7 +104,7 @@ func (p *planner) unhide(ctx context.Context, t *fsm.Topic, name string) error {
 	if p.out.Topics = append(p.out.Topics, described); p.req.DryRun {
 		return nil
 	}
-	return p.propose(ctx, cmd)
+	return p.Commit(ctx, cmd)
 }
 
 // findFinal reads the point that has all records of a deleted topic. No other one may replace it, because that can

@@ -42,7 +42,7 @@ func (s *Service) copy(ctx context.Context, o offer) (failure error) {
 			break
 		}
 	}
-	if len(cmd.Ends) > 0 && s.propose(ctx, cmd) == nil { // or the next turn finds the copies
+	if len(cmd.Ends) > 0 && s.Commit(ctx, cmd) == nil { // or the next turn finds the copies
 		s.log.Info("copied restored segments to the cluster's folder", "range", st.RangeName(o.Range), "bytes", bytes)
 	}
 	return failure
@@ -54,7 +54,7 @@ func (s *Service) findLastPoint(ctx context.Context, st *fsm.State) error {
 	if !b.Keeps(b.Last.ID) {
 		return errNoPoint
 	}
-	body, err := s.Store.Get(ctx, archive.KeyOf(s.cluster(), b.Last).String(), 0, 1)
+	body, err := s.Store.Get(ctx, archive.KeyOf(s.Cluster(), b.Last).String(), 0, 1)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (s *Service) findLastPoint(ctx context.Context, st *fsm.State) error {
 
 // copyObject does not trust the lender or the store: only a copy that it has read back counts.
 func (s *Service) copyObject(ctx context.Context, seg *fsm.TieredSegment) error {
-	places, o := archive.Places(s.cluster(), seg), archive.ObjectOf(&seg.StoredSegment)
+	places, o := archive.Places(s.Cluster(), seg), archive.ObjectOf(&seg.StoredSegment)
 	_, err := s.readBack(ctx, places[0].Key, o)
 	var failure error
 	for _, lender := range places[1:] {

@@ -83,7 +83,7 @@ func (m *mover) move(ctx context.Context, o offer) (err error) {
 		return err
 	}
 	// After any other refusal, or an unknown outcome, the leader offers again what is still due.
-	failed := m.propose(ctx, &cmd)
+	failed := m.Commit(ctx, &cmd)
 	if r, ok := errors.AsType[*fsm.Refusal](failed); ok && r.Code == fsm.CodeLimit {
 		return failed
 	} else if failed == nil {
@@ -108,7 +108,7 @@ func (m *mover) lastPoint(ctx context.Context) (uint64, map[segmentID]*candidate
 	case time.Since(m.failed) < time.Second: // so that not every range waits for a store that hangs
 		return 0, nil, m.failure
 	}
-	p, err := archive.ReadPoint(ctx, m.Store, archive.KeyOf(m.cluster(), b.Last))
+	p, err := archive.ReadPoint(ctx, m.Store, archive.KeyOf(m.Cluster(), b.Last))
 	if err != nil {
 		m.failure, m.failed = err, time.Now()
 		return 0, nil, err
@@ -144,7 +144,7 @@ func (m *mover) askForPoint(ctx context.Context) error {
 		time.Since(m.asked) >= pointPause {
 		m.asked = time.Now()
 		routine := feature.Enabled(feature.RoutinePoints, m.Machine.State().Cluster().Level)
-		_ = m.propose(ctx, &fsm.RequestPoint{Routine: routine}) // or the schedule takes one
+		_ = m.Commit(ctx, &fsm.RequestPoint{Routine: routine}) // or the schedule takes one
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (m *mover) verify(ctx context.Context, id vtop.Range, c *candidate) (err er
 	if c.verified {
 		return nil
 	}
-	key := c.Key(m.cluster(), id)
+	key := c.Key(m.Cluster(), id)
 	if c.maxTime, err = m.readBack(ctx, key, c.Object); archive.Lost(err) {
 		m.log.Error("the store has lost an object: uploading it again", "error", err)
 		if failed := m.backups.Rewrite(ctx, id, c.Object); failed != nil {

@@ -27,7 +27,7 @@ func (s *Service) OpenTiered(ctx context.Context, seg *fsm.TieredSegment,
 			return nil, "", err
 		}
 	}
-	places := archive.Places(s.cluster(), seg)
+	places := archive.Places(s.Cluster(), seg)
 	for _, place := range slices.Concat(places[1:], places[:1]) {
 		store, err := s.backups.StoreAt(place.Store)
 		var body io.ReadCloser

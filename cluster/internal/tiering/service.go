@@ -6,7 +6,6 @@
 package tiering
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -70,14 +69,6 @@ func (s *Service) OfferCopy(id vtop.Range) bool {
 		s.copies.add(offer{TierSegments: fsm.TierSegments{Range: id}})
 	}
 	return s.Store != nil
-}
-
-func (s *Service) cluster() vtop.ClusterID { return s.Machine.State().Cluster().ID }
-
-// propose returns a refusal as an error.
-func (s *Service) propose(ctx context.Context, cmd fsm.Command) error {
-	out, err := s.Propose(ctx, cmd)
-	return cmp.Or(err, out.Err())
 }
 
 // readBack verifies every byte of an object in the node's store, and returns its latest timestamp.

@@ -2,10 +2,13 @@ package imports
 
 import (
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/kind"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 const (
@@ -47,16 +50,16 @@ func (e *Early) expireLocked() {
 	maps.DeleteFunc(e.groups, func(_ string, a attempt) bool { return time.Since(a.at) > earlyFor })
 }
 
-// Waiting returns the groups that would still be refused, each with the reason.
-func (e *Early) Waiting(st *fsm.State) map[string]error {
+// Problems returns one for each group that would still be refused.
+func (e *Early) Problems(st *fsm.State) (out []adminapi.Problem) {
 	e.mu.Lock()
 	e.expireLocked()
 	groups := maps.Clone(e.groups)
 	e.mu.Unlock()
-	out := map[string]error{}
-	for group, a := range groups {
-		if err := a.check(st); err != nil {
-			out[group] = err
+	for _, id := range slices.Sorted(maps.Keys(groups)) {
+		if err := groups[id].check(st); err != nil {
+			out = append(out, adminapi.Problem{Kind: kind.ImportEarly, Subject: "group " + id,
+				Message: "its consumers wait, because " + err.Error(), Hint: MoveHint})
 		}
 	}
 	return out

@@ -10,7 +10,11 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
+
+// TimestampsTime is how long one request or scrape reads logs for the timestamps of unfinished records.
+const TimestampsTime = 300 * time.Millisecond
 
 // Oldest describes the oldest unfinished record of a group in a range.
 type Oldest struct {
@@ -44,6 +48,39 @@ func (s *Service) Oldest(ctx context.Context, group string) (all []Oldest) {
 		all = append(all, o)
 	}
 	return all
+}
+
+// Unfinished describes the oldest unfinished records of a share group, in the ranges that this node leads.
+func (s *Service) Unfinished(ctx context.Context, group string) []adminapi.LocalUnfinished {
+	ctx, cancel := context.WithTimeout(ctx, TimestampsTime)
+	defer cancel()
+	st, out := s.cfg.State(), []adminapi.LocalUnfinished{}
+	for _, o := range s.Oldest(ctx, group) {
+		out = append(out, adminapi.LocalUnfinished{Range: st.RangeName(o.Range), Offset: int64(o.Offset),
+			Unfinished: adminapi.Unfinished{Time: o.Time.UTC(), Deliveries: o.Deliveries, Member: o.Member,
+				LockEnds: o.Expires.UTC(), DeadLetter: o.Letter, InProgress: o.Held}})
+	}
+	return out
+}
+
+// Backlog is what one node knows about the unfinished records of a group in a topic.
+type Backlog struct {
+	Held   int64
+	Oldest Oldest
+}
+
+// Backlogs adds up the results of Oldest by topic.
+func (s *Service) Backlogs(ctx context.Context, group string) map[vtop.TopicID]Backlog {
+	topics := map[vtop.TopicID]Backlog{}
+	for _, o := range s.Oldest(ctx, group) {
+		b, known := topics[o.Range.Topic]
+		if !known || !o.Time.IsZero() && (b.Oldest.Time.IsZero() || o.Time.Before(b.Oldest.Time)) {
+			b.Oldest = o
+		}
+		b.Held += o.Held
+		topics[o.Range.Topic] = b
+	}
+	return topics
 }
 
 func (s *Service) membersOf(group string) map[share.Holder]string {

@@ -27,21 +27,8 @@ func (d Diagnosis) notes() (out []string) {
 		out = append(out, fmt.Sprintf("Balancing is paused since %s: %s. vtopctl balance resume continues it",
 			b.Since.Format(time.RFC3339), b.Why))
 	}
-	return slices.Concat(d.volatileNotes(), out, d.roomNotes(), d.slowDiskNotes(), d.letterNotes(), d.registryNotes())
-}
-
-// letterNotes names the first groups whose next dead letter will fail.
-func (d Diagnosis) letterNotes() (out []string) {
-	const most = 3
-	for group, topic := range queues.LetterSenders(d.State) {
-		if _, exists := d.State.Group(group); !exists || len(out) == most {
-			continue
-		}
-		if _, err := queues.LetterTopic(d.State, topic); err != nil {
-			out = append(out, fmt.Sprintf("Group %q cannot write dead letters, because %v", group, err))
-		}
-	}
-	return out
+	return slices.Concat(d.volatileNotes(), out, d.roomNotes(), d.slowDiskNotes(), queues.LetterNotes(d.State),
+		d.registryNotes())
 }
 
 func (d Diagnosis) registryNotes() []string {
