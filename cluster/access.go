@@ -50,7 +50,7 @@ func (n *Node) ConfirmAccess(ctx context.Context, cmd fsm.Command) (out fsm.Outc
 		}
 		others.Go(func() {
 			req := &peerpb.WaitAppliedRequest{Index: out.Index}
-			if _, err := transport.WaitApplied.Call(ctx, n.peers(), node.Name, req); err != nil {
+			if _, err := transport.WaitApplied.Call(ctx, n.port.nodes(), node.Name, req); err != nil {
 				n.log.Warn("a node has not confirmed a change of users, ACLs or defaults; it may use the old ones for its "+
 					"lease time", "node", node.Name, "index", out.Index, "error", err)
 				missing(node.Name)

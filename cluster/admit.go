@@ -6,29 +6,41 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
+// gates are the ways of this node's clients to the Raft group. They are safe for concurrent use.
+type gates struct {
+	// all admits all changes by clients, and creations those with new ranges before that.
+	all, creations *admit.Gate
+	quorum         controller.Quorum
+	// directoriesDue counts the replicas that this node has yet to create.
+	directoriesDue func() int
+}
+
+func (c *Core) openGates() {
+	progress := func() admit.Progress {
+		return admit.Progress{Applied: c.machine.Applied(), Busy: c.machine.Busy(inside.Key{})}
+	}
+	c.gates = gates{all: admit.New(admit.Config{Slowest: c.slowestNode, Progress: progress}),
+		creations: admit.New(admit.Config{}), quorum: c.env.Quorum,
+		directoriesDue: func() int { return inside.Of(c.engine).DirectoriesDue() }}
+}
+
 // Gate returns the gate through which this node's clients reach the Raft group.
-func (c coreInside) Gate() *admit.Gate { return c.gate }
+func (c coreInside) Gate() *admit.Gate { return c.gates.all }
 
 // Admissions reports what waits at the node's gates.
 func (c coreInside) Admissions() admit.Report {
-	r, creations := c.gate.Report(), c.creations.Report()
+	r, creations := c.gates.all.Report(), c.gates.creations.Report()
 	admin := r.Counts[admit.Admin]
 	admin.Refused += creations.Counts[admit.Admin].Refused
 	r.Counts[admit.Admin], r.CatchUp, r.Backlog = admin, max(r.CatchUp, creations.CatchUp),
 		cmp.Or(r.Backlog, creations.Backlog)
 	return r
-}
-
-func (c *Core) openGate() {
-	c.creations = admit.New(admit.Config{})
-	c.gate = admit.New(admit.Config{Slowest: c.slowestNode, Progress: func() admit.Progress {
-		return admit.Progress{Applied: c.machine.Applied(), Busy: c.machine.Busy(inside.Key{})}
-	}})
 }
 
 // recentBeat is the age up to which a heartbeat shows how far a node is.
@@ -49,26 +61,26 @@ func (c *Core) slowestNode() (name vtop.NodeName, applied uint64) {
 	return name, applied
 }
 
-// proposeInTurn proposes a command. If it serves the request of a client, it passes the gate first. The node's own
+// propose proposes a command. If it serves the request of a client, it passes the gate first. The node's own
 // commands have no client in their context.
-func (c *Core) proposeInTurn(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
+func (g *gates) propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 	if admit.ClientOf(ctx) == nil {
-		return c.env.Quorum.Propose(ctx, cmd)
+		return g.quorum.Propose(ctx, cmd)
 	}
 	ctx = admit.InSteps(ctx)
 	if ranges := newRanges(cmd); ranges > 0 {
-		done, err := c.admitCreation(ctx, ranges)
+		done, err := g.admitCreation(ctx, ranges)
 		if err != nil {
 			return fsm.Outcome{}, err
 		}
 		defer done()
 	}
-	ticket, err := c.gate.Enter(ctx, requestFor(cmd))
+	ticket, err := g.all.Enter(ctx, requestFor(cmd))
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
 	defer ticket.Done()
-	return c.env.Quorum.Propose(ctx, cmd)
+	return g.quorum.Propose(ctx, cmd)
 }
 
 // rangeCost is the work of a new range, with its grant and its first epoch.

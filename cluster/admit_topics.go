@@ -6,7 +6,6 @@ import (
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/admit"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // A new range costs the Raft group little, but each of its nodes a directory and several syncs. So clients that create
@@ -31,18 +30,18 @@ func newRanges(cmd fsm.Command) int {
 }
 
 // admitCreation waits for the turn of a client that creates ranges. The caller must call done after its proposal.
-func (c *Core) admitCreation(ctx context.Context, ranges int) (done func(), err error) {
-	ticket, err := c.creations.Enter(ctx, admit.Request{Way: admit.Admin, Cost: directoryCost * ranges})
+func (g *gates) admitCreation(ctx context.Context, ranges int) (done func(), err error) {
+	ticket, err := g.creations.Enter(ctx, admit.Request{Way: admit.Admin, Cost: directoryCost * ranges})
 	if err != nil {
 		return nil, err
 	}
-	return func() { c.releaseWhenCreated(ticket, time.Now().Add(longestCreation)) }, nil
+	return func() { g.releaseWhenCreated(ticket, time.Now().Add(longestCreation)) }, nil
 }
 
-func (c *Core) releaseWhenCreated(ticket *admit.Ticket, latest time.Time) {
+func (g *gates) releaseWhenCreated(ticket *admit.Ticket, latest time.Time) {
 	time.AfterFunc(creationCheck, func() {
-		if inside.Of(c.engine).DirectoriesDue() > fewDirectories && time.Now().Before(latest) {
-			c.releaseWhenCreated(ticket, latest)
+		if g.directoriesDue() > fewDirectories && time.Now().Before(latest) {
+			g.releaseWhenCreated(ticket, latest)
 		} else {
 			ticket.Done()
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/service/forward"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -22,22 +23,22 @@ func TestNode_AppendsThroughTheLeaderOfAnyRange(t *testing.T) {
 	if err := leader.propose(t.Context(), create); err != nil {
 		t.Fatal(err)
 	}
-	forward := func(ctx context.Context, to vtop.NodeName, r vtop.Range, b batch.Batch) error {
+	send := func(ctx context.Context, to vtop.NodeName, r vtop.Range, b batch.Batch) error {
 		if to != leader.Self() {
 			t.Errorf("forwarded to %s, want %s", to, leader.Self())
 		}
-		b, err := parseForwarded(b)
+		b, err := forward.Parse(b)
 		if err != nil {
 			return err
 		}
-		return leader.appendAsLeader(ctx, r, b)
+		return leader.appender.AsLeader(ctx, r, b)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	for i, n := range nodes {
 		spec := batch.Spec{Producer: &batch.Producer{ID: 1, Sequence: int32(i)}, Records: []batch.Record{{Timestamp: 1}}}
 		for acknowledged := 0; acknowledged < 2; {
-			if err := n.appendThroughLeader(ctx, r, batch.Build(spec), forward); err == nil {
+			if err := n.appender.ThroughLeader(ctx, r, batch.Build(spec), send); err == nil {
 				acknowledged++
 			} else if wait.Sleep(ctx, 20*time.Millisecond) != nil {
 				t.Fatalf("append on %s: %v", n.Self(), err)
@@ -48,7 +49,7 @@ func TestNode_AppendsThroughTheLeaderOfAnyRange(t *testing.T) {
 		t.Errorf("the log ends at %d, want 3", end)
 	}
 	r.Index++
-	if err := leader.appendThroughLeader(ctx, r, nil, forward); !errors.Is(err, vtop.ErrUnknownRange) {
+	if err := leader.appender.ThroughLeader(ctx, r, nil, send); !errors.Is(err, vtop.ErrUnknownRange) {
 		t.Errorf("append to a range that does not exist: %v", err)
 	}
 }

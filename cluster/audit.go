@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/rangename"
+	"github.com/vtop-log/vtop/internal/service/forward"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -23,11 +24,14 @@ const auditAttempt = 5 * time.Second
 var auditConfig = map[string]string{topicconfig.RetentionMs: "7776000000"}
 
 // AuditSink returns a sink that appends to range 0 of audit.Topic with acks=all. It creates the topic if necessary.
-func (n *Node) AuditSink() audit.Sink { return (&auditProducer{node: n}).append }
+func (n *Node) AuditSink() audit.Sink {
+	return (&auditProducer{node: n, topic: auditTopic{n.appender, n.port.nodes()}}).append
+}
 
 // auditProducer is an idempotent producer, so a retry after a failover adds no duplicates.
 type auditProducer struct {
 	node     *Node
+	topic    auditTopic
 	producer *batch.Producer // nil until it has an id
 }
 
@@ -37,7 +41,7 @@ func (p *auditProducer) append(ctx context.Context, records []audit.Record) erro
 	if err := p.prepare(ctx); err != nil {
 		return err
 	}
-	r, err := p.node.auditRange()
+	r, err := p.topic.find()
 	if err != nil {
 		return err
 	}
@@ -45,7 +49,7 @@ func (p *auditProducer) append(ctx context.Context, records []audit.Record) erro
 	for _, rec := range records {
 		spec.Records = append(spec.Records, batch.Record{Timestamp: rec.Time.UnixMilli(), Value: names.InProse(rec.Value)})
 	}
-	switch err := p.node.appendThroughLeader(ctx, r, batch.Build(spec), p.node.forwardAudit); {
+	switch err := p.topic.ThroughLeader(ctx, r, batch.Build(spec), p.topic.forward); {
 	case errors.Is(err, vtop.ErrOutOfOrderSequence): // an operator has deleted the topic, or recovered it with losses
 		p.producer = nil
 		return err
@@ -77,29 +81,35 @@ func (p *auditProducer) prepare(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) auditRange() (vtop.Range, error) {
-	t, ok := n.State().TopicByName(audit.Topic)
+// auditTopic has the peer call that appends to the audit topic.
+type auditTopic struct {
+	forward.Appender
+	peers transport.Nodes
+}
+
+func (a auditTopic) find() (vtop.Range, error) {
+	t, ok := a.State().TopicByName(audit.Topic)
 	if !ok {
 		return vtop.Range{}, fmt.Errorf("%w: %s/0", vtop.ErrUnknownRange, audit.Topic)
 	}
 	return vtop.Range{Topic: t.ID}, nil
 }
 
-// forwardAudit is the forwardFunc of the audit topic. The call names no range, because the leader finds it by name.
-func (n *Node) forwardAudit(ctx context.Context, leader vtop.NodeName, _ vtop.Range, b batch.Batch) error {
-	_, err := transport.AppendAudit.Call(ctx, n.peers(), leader, &peerpb.AppendAuditRequest{Batch: b})
+// forward is the forward.Func of the audit topic. The call names no range, because the leader finds it by name.
+func (a auditTopic) forward(ctx context.Context, leader vtop.NodeName, _ vtop.Range, b batch.Batch) error {
+	_, err := transport.AppendAudit.Call(ctx, a.peers, leader, &peerpb.AppendAuditRequest{Batch: b})
 	return err
 }
 
-func (n *Node) handleAppendAudit(ctx context.Context, _ transport.Caller,
+func (a auditTopic) handle(ctx context.Context, _ transport.Caller,
 	req *peerpb.AppendAuditRequest) (*peerpb.AppendAuditResponse, error) {
-	b, err := parseForwarded(req.GetBatch())
+	b, err := forward.Parse(req.GetBatch())
 	if err != nil {
 		return nil, err
 	}
-	r, err := n.auditRange()
+	r, err := a.find()
 	if err != nil {
 		return nil, err
 	}
-	return &peerpb.AppendAuditResponse{}, n.appendAsLeader(ctx, r, b)
+	return &peerpb.AppendAuditResponse{}, a.AsLeader(ctx, r, b)
 }

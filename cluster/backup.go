@@ -19,7 +19,7 @@ func (c *Core) startBackups() {
 		Started:  c.started, Log: c.log.Named("backup"),
 	}, c.mux)
 	c.restores = restore.Start(restore.Config{Config: c.backups.Config, Yield: c.backups.Yield, Alive: c.Alive,
-		StoreAt: c.backups.StoreAt, Sites: c.sites, Log: c.log.Named("restore")}, c.mux)
+		StoreAt: c.backups.StoreAt, Sites: c.placer.sites, Log: c.log.Named("restore")}, c.mux)
 	c.tiers.Start(c.backups, c.log.Named("tiering"))
 }
 

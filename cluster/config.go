@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster/group"
-	"github.com/vtop-log/vtop/cluster/internal/bootclock"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/archive"
@@ -131,7 +130,7 @@ func (c *Config) withDefaults() {
 		c.FS = vfs.OS()
 	}
 	if c.host.clock == nil {
-		c.host.clock = bootclock.New().Now
+		c.host.clock = newBootClock().Now
 	}
 }
 

@@ -26,7 +26,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
@@ -44,19 +43,19 @@ type Core struct {
 	// started is from before the metadata was opened.
 	started time.Time
 
-	env     Env
-	clock   *wallclock.Clock
-	tracker *liveness.Tracker
-	belief  liveness.Belief
-	// gate admits all changes by clients, and creations those with new ranges before that.
-	gate, creations *admit.Gate
-	engine          *replica.Engine
-	handover        *handover.Service
-	control         *controller.Controller
-	backups         *backup.Service
-	restores        *restore.Service
-	tiers           tiering.Service
-	sweeper         *aside.Sweeper
+	env      Env
+	clock    *wallclock.Clock
+	tracker  *liveness.Tracker
+	belief   liveness.Belief
+	gates    gates
+	placer   placer
+	engine   *replica.Engine
+	handover *handover.Service
+	control  *controller.Controller
+	backups  *backup.Service
+	restores *restore.Service
+	tiers    tiering.Service
+	sweeper  *aside.Sweeper
 	// history is set before start. A simulation, whose disks are never set back, leaves it empty.
 	history aside.History
 	// commit and slowRound are set before start, too: see coord.Config.
@@ -147,10 +146,11 @@ func (c *Core) start(env Env) (err error) {
 		Behind: c.cfg.LeaseTime}, env.Clock)
 	c.belief = liveness.Belief{Self: c.cfg.Name, Tracker: c.tracker, Voters: env.Voters,
 		MayLead: func() bool { return c.TimeLeft() > 0 }}
-	c.openGate()
+	c.placer = placer{c.machine.State, c.Alive}
+	c.openGates()
 	c.engine, err = replica.New(replica.Config{
 		Self: c.cfg.Name, Incarnation: func() vtop.Incarnation { return env.Self().Incarnation },
-		Machine: c.machine, Store: c.store, Network: env.Network, Propose: c.proposeInTurn,
+		Machine: c.machine, Store: c.store, Network: env.Network, Propose: c.gates.propose,
 		CaughtUp: func() bool { return c.joined.Load() && env.CaughtUp() }, CatchUp: env.CatchUp, Diverged: env.Diverged,
 		DiskFull:   func(node vtop.NodeName) bool { return c.Verdict(node).Health.NoSpace },
 		RepairHold: c.cfg.RepairHold, RepairRate: c.cfg.RepairRate, TargetInterval: env.Tuning.TargetInterval,
@@ -208,9 +208,9 @@ func (c *Core) Join() error {
 func (c *Core) startCoordinators() error {
 	slots := coord.Start(coord.Config{
 		Self: c.cfg.Name, Incarnation: c.env.Self().Incarnation, Machine: c.machine, Clock: c.env.Clock,
-		Propose: c.proposeInTurn, Fresh: c.env.CatchUp, CaughtUp: c.env.CaughtUp, Alive: c.Alive, Now: c.clock.Now,
+		Propose: c.gates.propose, Fresh: c.env.CatchUp, CaughtUp: c.env.CaughtUp, Alive: c.Alive, Now: c.clock.Now,
 		Commit: c.commit, DiskLate: c.diskLate, SlowRound: c.slowRound, Announced: &c.handover.Announced,
-		Gate: c.gate, Log: c.log.Named("group"),
+		Gate: c.gates.all, Log: c.log.Named("group"),
 	})
 	c.slots.Store(slots)
 	c.transactions.Store(txn.Start(txn.Config{

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"context"
 	"net"
 	"time"
 
@@ -10,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport"
-	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
 // WhyCutOff says why clients should use other nodes: see package cutoff. It is empty while they may use this one.
@@ -30,7 +28,7 @@ func (n *Node) watchCutOff() {
 		SinceAck: func() time.Duration { return n.cfg.LeaseTime - n.TimeLeft() }, SinceRaft: n.sinceRaftMessage,
 		MayReport: func() bool { return feature.Enabled(feature.UnreachedInBeats, n.State().Cluster().Level) },
 		Voters:    func() ([]transport.Target, int) { return n.otherVoters(), len(n.voterNames()) },
-		Dialer:    cmp.Or[transport.NetDialer](n.env.Dialer, &net.Dialer{}), HasLeader: n.hasRaftLeader,
+		Dialer:    cmp.Or[transport.NetDialer](n.env.Dialer, &net.Dialer{}), HasLeader: n.port.hasRaftLeader,
 		Log: n.log.Named("liveness"),
 	}, n.cutOffChanged.Send)
 }
@@ -38,13 +36,8 @@ func (n *Node) watchCutOff() {
 // sinceRaftMessage returns 0 if the network is not the reason for missing messages: Raft takes none while it waits to
 // store a term, and a removed node gets none.
 func (n *Node) sinceRaftMessage() time.Duration {
-	if _, full := n.meta.LogReserve(); full || n.diskLate() || n.removal.Load() != nil {
+	if _, full := n.meta.LogReserve(); full || n.diskLate() || n.port.removal.Load() != nil {
 		return 0
 	}
 	return inside.Of(n.meta).SinceLeaderContact()
-}
-
-func (n *Node) hasRaftLeader(ctx context.Context, voter transport.Target) (bool, error) {
-	resp, err := transport.Identify.CallAt(ctx, n.client, voter, &peerpb.IdentifyRequest{})
-	return resp.GetLeaderContact() && resp.GetLeader() != nil, err
 }

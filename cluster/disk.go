@@ -5,36 +5,46 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/slowdisk"
+	"github.com/vtop-log/vtop/cluster/liveness"
+	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/wait"
 )
 
+// diskGauge measures the data disk by the writes of the store and of Raft. It is safe for concurrent use.
+type diskGauge struct {
+	cfg      *Config
+	store    *storage.Store
+	meta     *meta.Meta
+	watchdog *liveness.Disk
+}
+
 // Disk returns the disk watchdog's current findings.
 func (n *Node) Disk() (stalled time.Duration, failing bool) {
-	return n.disk.Stalled(), n.disk.Failing()
+	return n.disk.watchdog.Stalled(), n.disk.watchdog.Failing()
 }
 
 // syncTime is measured on small writes, whose time does not depend on the size of the clients' batches.
-func (n *Node) syncTime() time.Duration {
-	probe, _, _ := inside.Of(n.store).ProbeTimes()
+func (d *diskGauge) syncTime() time.Duration {
+	probe, _, _ := inside.Of(d.store).ProbeTimes()
 	if probe > slowdisk.Long {
 		return probe // the Raft log gives only an estimate
 	}
-	return max(probe, inside.Of(n.meta).LogSyncTime())
+	return max(probe, inside.Of(d.meta).LogSyncTime())
 }
 
 // syncsPerLogWrite is the highest number of syncs in a write of the Raft log.
 const syncsPerLogWrite = 3
 
-// diskHung is like Disk, but does not mistake the several syncs of a slow disk for one that hangs.
-func (n *Node) diskHung() (stalled time.Duration, failing bool) {
-	_, probing, sinceWorked := inside.Of(n.store).ProbeTimes()
-	logging := n.meta.LogStall()
+// hung is like Node.Disk, but does not mistake the several syncs of a slow disk for one that hangs.
+func (d *diskGauge) hung() (stalled time.Duration, failing bool) {
+	_, probing, sinceWorked := inside.Of(d.store).ProbeTimes()
+	logging := d.meta.LogStall()
 	if sinceWorked < logging {
 		logging /= syncsPerLogWrite
 	}
-	return max(probing, logging), n.disk.Failing()
+	return max(probing, logging), d.watchdog.Failing()
 }
 
 // diskLate reports whether this node's disk is slow at this moment. It needs no verdict.
@@ -93,8 +103,8 @@ func (n *Node) FullDisk() (FullDisk, bool) {
 }
 
 // freeBytes returns the free space on the data disk, or 0 if it is unknown.
-func (n *Node) freeBytes() uint64 {
-	free, _, err := n.cfg.FS.Free(n.cfg.DataDir)
+func (d *diskGauge) freeBytes() uint64 {
+	free, _, err := d.cfg.FS.Free(d.cfg.DataDir)
 	if err != nil {
 		return 0
 	}
@@ -103,7 +113,7 @@ func (n *Node) freeBytes() uint64 {
 
 // onDamage forwards damage reports to the engine. The engine discovers earlier damage itself when it starts.
 func (n *Node) onDamage(d storage.Damage) {
-	if n.opened.Load() {
+	if n.port.opened.Load() {
 		n.engine.Damaged(d)
 	}
 }
@@ -111,7 +121,7 @@ func (n *Node) onDamage(d storage.Damage) {
 // watchDisk stops leading ranges and disconnects from Raft while the disk hangs.
 func (n *Node) watchDisk() {
 	for wait.Sleep(n.ctx, wait.UntilTick(beatInterval)) == nil {
-		stalled, _ := n.diskHung()
+		stalled, _ := n.disk.hung()
 		if stalled > diskStallSuspect {
 			n.stopLeadingRanges()
 		}

@@ -1,10 +1,10 @@
-// Package cluster assembles one node from its parts.
+// Package cluster connects the replicated parts of one node. Package internal/node adds the ports for clients.
 //
 // Node starts the parts in dependency order and closes them in reverse:
 //
 //	machine     the applied metadata and the leases, which the store checks on every append
 //	store       the node's segments
-//	mux         the peer port
+//	port        the peer port
 //	meta        Raft, gossip, bootstrap and joining (cluster/meta)
 //	disk        the disk watchdog (cluster/liveness)
 //

@@ -59,9 +59,9 @@ func (n nodeInside) CutOff(length time.Duration) (start func(), err error) {
 	return func() { f.network.Cut(length) }, nil
 }
 
-// endFaults lets a closing node finish its writes and close its sockets.
-func (n *Node) endFaults() {
-	if f := n.cfg.host.faults; f != nil {
+// end lets a closing node finish its writes and close its sockets. f may be nil.
+func (f *faults) end() {
+	if f != nil {
 		f.disk.Slow(0, 0)
 		f.network.Reconnect()
 	}

@@ -22,7 +22,7 @@ func (n *Node) TransferLease(ctx context.Context, r vtop.Range, to vtop.NodeName
 	if !ok {
 		return 0, fmt.Errorf("%w: no Raft leader is known", vtop.ErrNotReady)
 	}
-	resp, err := transport.TransferLease.Call(ctx, n.peers(), leader,
+	resp, err := transport.TransferLease.Call(ctx, n.port.nodes(), leader,
 		&peerpb.TransferLeaseRequest{Range: transport.RangeTo(r), To: string(to)})
 	if err != nil {
 		return 0, err

@@ -21,23 +21,23 @@ func migrationOf(fsys vfs.FS, dataDir string) migrate.Dir {
 }
 
 // migrate brings a data directory of format 1 to format 2. It does nothing to other directories.
-func (n *Node) migrate() error {
-	return migrationOf(n.cfg.FS, n.cfg.DataDir).Migrate(n.log, n.refuseOldPeers)
+func (c *Config) migrate() error {
+	return migrationOf(c.FS, c.DataDir).Migrate(c.Log, c.refuseOldPeers)
 }
 
 // refuseOldPeers fails if another node of the cluster still runs release 0.1. There is no way back from a
 // migration, so an operator who upgrades node by node must be stopped before the first one.
-func (n *Node) refuseOldPeers(peers migrate.Peers) error {
-	self := transport.Self{Name: n.cfg.Name}
-	client, err := transport.NewClient(transport.Options{Self: func() transport.Self { return self }, TLS: n.cfg.TLS,
-		Log: n.log})
+func (c *Config) refuseOldPeers(peers migrate.Peers) error {
+	self := transport.Self{Name: c.Name}
+	client, err := transport.NewClient(transport.Options{Self: func() transport.Self { return self }, TLS: c.TLS,
+		Log: c.Log})
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(n.ctx, 2*identifyTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*identifyTimeout)
 	defer cancel()
-	addrs := slices.Compact(slices.Sorted(slices.Values(append(peers.Addresses, n.cfg.Join...))))
+	addrs := slices.Compact(slices.Sorted(slices.Values(append(peers.Addresses, c.Join...))))
 	found := make([]error, len(addrs))
 	var asking sync.WaitGroup
 	for i, addr := range addrs {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -19,6 +18,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/service/forward"
 	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -29,28 +29,19 @@ import (
 // Node contains all parts of one vtopd except the Kafka API and the admin API. It is safe for concurrent use.
 type Node struct {
 	Core
-	keeper *rollback.Keeper
-	who    *meta.Who
-	client *transport.Client
-	meta   *meta.Meta
-	disk   *liveness.Disk
-	// foreign has the nodes of other clusters that this node has met.
-	foreign  foreign.Nodes
+	keeper   *rollback.Keeper
+	who      *meta.Who
+	port     peerPort
+	meta     *meta.Meta
+	disk     diskGauge
 	catchUp  catchup.Watch
+	appender forward.Appender
+	spreader spreader
 	importer *importer.Service
 	shares   *queues.Service
+	ids      producerIDs
 
-	// opened is set after meta and the core; the peer port accepts connections before that.
-	opened        atomic.Bool
-	nodesChanged  wait.Signal
-	levelChanged  wait.Signal
-	cutOffChanged wait.Signal
-	// removal is set once a peer reports that this node was removed from the cluster.
-	removal atomic.Pointer[error]
-	// late has the names of the nodes for which Spread does not wait.
-	late sync.Map
-
-	ids producerIDs
+	levelChanged, cutOffChanged wait.Signal
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -66,7 +57,7 @@ func Start(cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n := &Node{Core: Core{cfg: cfg, log: cfg.Log, started: time.Now()},
-		nodesChanged: wait.NewSignal(), levelChanged: wait.NewSignal(), cutOffChanged: wait.NewSignal()}
+		levelChanged: wait.NewSignal(), cutOffChanged: wait.NewSignal()}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
@@ -74,22 +65,25 @@ func Start(cfg Config) (_ *Node, err error) {
 		}
 	}()
 	n.machine = fsm.New(fsm.Options{Clock: cfg.host.clock, OnFault: cfg.OnFault, Log: cfg.Log})
+	n.port = peerPort{cfg: &n.cfg, state: n.machine.State, joined: n.joined.Load, nodesChanged: wait.NewSignal()}
+	n.spreader = spreader{core: &n.Core, ctx: n.ctx}
 	if err := meta.FindNewer(filepath.Join(cfg.DataDir, "raft"), stateDir(cfg.DataDir)); err != nil {
 		return nil, fmt.Errorf("%w: %w", storage.ErrBadDirectory, err)
 	}
-	if err := n.migrate(); err != nil {
+	if err := n.cfg.migrate(); err != nil {
 		return nil, err
 	}
 	if err := n.openStore(); err != nil {
 		return nil, err
 	}
-	if err := n.openPeerPlane(); err != nil {
+	if err := n.port.open(n.who.Self); err != nil {
 		return nil, err
 	}
 	if err := n.openMeta(); err != nil {
 		return nil, err
 	}
-	n.disk = liveness.StartDisk(liveness.DiskConfig{
+	n.mux, n.port.meta, n.disk = n.port.mux, n.meta, diskGauge{cfg: &n.cfg, store: n.store, meta: n.meta}
+	n.disk.watchdog = liveness.StartDisk(liveness.DiskConfig{
 		Probe: n.store.Probe, InFlight: n.meta.LogStall, Interval: probeInterval, Limit: cfg.DiskStallLimit,
 		OnStall: n.endHung, Clock: cfg.host.clock, Log: cfg.Log.Named("disk"),
 	})
@@ -99,7 +93,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	inside.Of(n.meta).UseSyncTimes(n.syncTimeOf)
 	n.startImporter()
 	n.startShares()
-	n.wg.Go(n.recheckPeers)
+	n.wg.Go(func() { n.port.recheck(n.ctx) })
 	n.wg.Go(n.joinWhenRegistered)
 	n.wg.Go(n.watchCatchUp)
 	n.wg.Go(n.scrub)
@@ -134,20 +128,6 @@ func (n *Node) openStore() (err error) {
 	return nil
 }
 
-func (n *Node) openPeerPlane() (err error) {
-	opt := transport.Options{Self: n.who.Self, TLS: n.cfg.TLS, Log: n.cfg.Log, Admit: n.admit,
-		AllowTransfer: n.allowTransfer, Heard: n.heard, Refused: n.auditRefusal, Dialer: n.cfg.host.dialer}
-	opt.SetForeign(inside.Key{}, n.foreign.Note)
-	if files := n.cfg.OpenFiles; files > 0 && files < 512 { // few files: silent connections must not take them all
-		opt.MaxPending = max(files/2, 16)
-	}
-	if n.mux, err = n.cfg.host.listen(n.cfg.PeerBind, opt); err != nil {
-		return fmt.Errorf("peer port: %w", err)
-	}
-	n.client, err = transport.NewClient(opt)
-	return err
-}
-
 func (n *Node) openMeta() (err error) {
 	id := n.store.Identity()
 	cfg := meta.Config{
@@ -162,7 +142,7 @@ func (n *Node) openMeta() (err error) {
 		BootstrapPermit: n.cfg.BootstrapPermit, DNSCacheTime: n.cfg.DNSCacheTime, Rack: n.cfg.Rack, Version: n.cfg.Version,
 		HeartbeatTimeout: n.cfg.RaftHeartbeat, HealAfter: n.cfg.HealAfter,
 		Level: fsm.Level(id.Level), Keeper: n.keeper,
-		Machine: n.machine, Peers: n.client, Raft: n.mux.Raft(), Log: n.cfg.Log,
+		Machine: n.machine, Peers: n.port.client, Raft: n.port.mux.Raft(), Log: n.cfg.Log,
 	}
 	if f := n.cfg.host.faults; f != nil {
 		cfg.FS = f.disk.FS(vfs.OS())
@@ -186,18 +166,17 @@ func (n *Node) startCore() error {
 		Self: n.who.Self, Clock: n.cfg.host.clock, Dialer: n.cfg.host.dialer,
 		Quorum: n.meta, Voters: n.voterNames, CaughtUp: n.meta.CaughtUp, CatchUp: n.meta.CatchUp,
 		VoterGone: n.meta.HintLeaderDead,
-		Network:   n.peers(), Address: n.peerAddress, DialHeartbeat: n.dialHeartbeat,
-		Disk: n.diskHung, SyncTime: n.syncTime, FreeBytes: n.freeBytes, Diverged: n.keeper.KeepRecords,
+		Network:   n.port.nodes(), Address: n.port.address, DialHeartbeat: n.port.dialHeartbeat,
+		Disk: n.disk.hung, SyncTime: n.disk.syncTime, FreeBytes: n.disk.freeBytes, Diverged: n.keeper.KeepRecords,
 	}); err != nil {
 		return err
 	}
-	n.opened.Store(true)
+	n.port.opened.Store(true)
 	n.machine.Observe(n.observeNodes)
 	n.meta.Serve(n.mux)
 	transport.TransferLease.Handle(n.mux, n.handleTransferLease)
-	transport.AppendAudit.Handle(n.mux, n.handleAppendAudit)
-	transport.AppendLetters.Handle(n.mux, n.handleAppendLetters)
-	transport.FindStarts.Handle(n.mux, n.handleFindStarts)
+	n.appender = forward.Appender{Self: n.cfg.Name, State: n.State, Engine: n.engine}
+	transport.AppendAudit.Handle(n.mux, auditTopic{n.appender, n.port.nodes()}.handle)
 	return nil
 }
 
@@ -248,7 +227,7 @@ func (n *Node) Ready() error {
 
 // WhyNotReady returns only the cause in the error of Ready, or nil.
 func (n *Node) WhyNotReady() error {
-	if err := n.removal.Load(); err != nil {
+	if err := n.port.removal.Load(); err != nil {
 		return *err
 	}
 	if !n.joined.Load() {
@@ -286,9 +265,9 @@ func (n *Node) Close(ctx context.Context) error {
 // the process and its sockets alive in the kernel. Closing the sockets first lets other nodes detect the failure
 // immediately.
 func (n *Node) endHung(stalled time.Duration) {
-	n.mux.Raft().Suspend(meta.ErrDiskHung)
-	go func() { _ = n.mux.Close() }()
-	go func() { _ = n.client.Close() }()
+	n.port.mux.Raft().Suspend(meta.ErrDiskHung)
+	go func() { _ = n.port.mux.Close() }()
+	go func() { _ = n.port.client.Close() }()
 	if s := n.sender.Load(); s != nil {
 		go s.Close()
 	}
@@ -300,7 +279,7 @@ func (n *Node) endHung(stalled time.Duration) {
 // closeParts closes the parts in reverse start order. Each part waits for its own goroutines.
 func (n *Node) closeParts(ctx context.Context) error {
 	n.cancel()
-	n.endFaults()
+	n.cfg.host.faults.end()
 	n.wg.Wait()
 	if n.importer != nil {
 		n.importer.Close()
@@ -310,17 +289,17 @@ func (n *Node) closeParts(ctx context.Context) error {
 	if n.meta != nil {
 		errs = append(errs, n.meta.Close(ctx))
 	}
-	if n.mux != nil {
-		errs = append(errs, n.mux.Close())
+	if n.port.mux != nil {
+		errs = append(errs, n.port.mux.Close())
 	}
-	if n.client != nil {
-		errs = append(errs, n.client.Close())
+	if n.port.client != nil {
+		errs = append(errs, n.port.client.Close())
 	}
 	if n.store != nil {
 		errs = append(errs, n.store.Close())
 	}
-	if n.disk != nil { // last, because the store waits for its disks
-		n.disk.Close()
+	if n.disk.watchdog != nil { // last, because the store waits for its disks
+		n.disk.watchdog.Close()
 	}
 	return errors.Join(errs...)
 }
@@ -329,7 +308,7 @@ func (n *Node) closeParts(ctx context.Context) error {
 func (n *Node) SetAside() []rollback.Kept { return n.keeper.List() }
 
 // ForeignNodes lists the nodes of other clusters that this node is in contact with.
-func (n nodeInside) ForeignNodes() []foreign.Node { return n.node.foreign.Recent() }
+func (n nodeInside) ForeignNodes() []foreign.Node { return n.node.port.foreign.Recent() }
 
 // BootstrapExpect is the value that would apply if this member lost its disk.
 func (n nodeInside) BootstrapExpect() int {
@@ -348,8 +327,17 @@ func (n *Node) RaftLeader() (name vtop.NodeName, ok bool) { return n.meta.Leader
 // nodeInside has the methods of a Node that only vtop itself calls.
 type nodeInside struct {
 	coreInside
+	*spreader
 	node *Node
 }
 
 // Inside is closed to other modules.
-func (n *Node) Inside(inside.Key) nodeInside { return nodeInside{coreInside{&n.Core}, n} }
+func (n *Node) Inside(inside.Key) nodeInside { return nodeInside{coreInside{&n.Core}, &n.spreader, n} }
+
+// observeNodes wakes peerPort.recheck and recordLevel without waiting for them.
+func (n *Node) observeNodes(c fsm.Change) {
+	if c.Nodes {
+		n.port.nodesChanged.Send()
+		n.levelChanged.Send()
+	}
+}

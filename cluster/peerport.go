@@ -1,38 +1,81 @@
 package cluster
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
+	"sync/atomic"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/cluster/internal/foreign"
+	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport"
+	"github.com/vtop-log/vtop/transport/tlsid"
+	"github.com/vtop-log/vtop/wait"
 )
 
+// peerPort decides which nodes may use the peer port, and finds the other nodes. It is safe for concurrent use.
+type peerPort struct {
+	cfg   *Config
+	state func() *fsm.State
+	// joined reports whether this node is a member of its cluster.
+	joined func() bool
+
+	mux    *transport.Mux
+	client *transport.Client
+	// opened is set after meta and the node's core; the port accepts connections before that.
+	meta   *meta.Meta
+	opened atomic.Bool
+
+	nodesChanged wait.Signal
+	// removal is set once a peer reports that this node was removed from the cluster.
+	removal atomic.Pointer[error]
+	// foreign has the nodes of other clusters that this node has met.
+	foreign foreign.Nodes
+}
+
+func (p *peerPort) open(self func() transport.Self) (err error) {
+	opt := transport.Options{Self: self, TLS: p.cfg.TLS, Log: p.cfg.Log, Admit: p.admit,
+		AllowTransfer: p.allowTransfer, Heard: p.heard, Refused: p.auditRefusal, Dialer: p.cfg.host.dialer}
+	opt.SetForeign(inside.Key{}, p.foreign.Note)
+	if files := p.cfg.OpenFiles; files > 0 && files < 512 { // few files: silent connections must not take them all
+		opt.MaxPending = max(files/2, 16)
+	}
+	if p.mux, err = p.cfg.host.listen(p.cfg.PeerBind, opt); err != nil {
+		return fmt.Errorf("peer port: %w", err)
+	}
+	p.client, err = transport.NewClient(opt)
+	return err
+}
+
 // admit decides whether a node of this cluster may use the peer port for more than joining (transport.Options.Admit).
-func (n *Node) admit(from transport.Caller, access transport.Access) error {
-	err := member(n.State(), from.Self)
+func (p *peerPort) admit(from transport.Caller, access transport.Access) error {
+	err := member(p.state(), from.Self)
 	if err == nil || errors.Is(err, transport.ErrRemoved) || access != transport.AccessRaft {
 		return err
 	}
 	// This node does not know a Raft leader that registered while it was down, and can only learn about it from that
 	// leader. So a node without a leader accepts Raft traffic from every server that was not removed. Raft's own
 	// checks of terms and logs keep this safe.
-	if !n.opened.Load() {
+	if !p.opened.Load() {
 		return nil
 	}
-	if leader, ok := n.meta.LeaderName(); ok && leader != from.Name {
+	if leader, ok := p.meta.LeaderName(); ok && leader != from.Name {
 		return err
 	}
 	return nil
 }
 
 // heard is called when a member of a cluster connects to this node before it has joined one.
-func (n *Node) heard(from transport.Caller) {
-	if n.opened.Load() {
-		n.meta.Heard(from)
+func (p *peerPort) heard(from transport.Caller) {
+	if p.opened.Load() {
+		p.meta.Heard(from)
 	}
 }
 
@@ -54,22 +97,14 @@ func member(st *fsm.State, from transport.Self) error {
 	return nil
 }
 
-// recheckPeers closes the connections of nodes that were removed or replaced, and those to earlier starts of a node.
-func (n *Node) recheckPeers() {
-	for n.nodesChanged.Wait(n.ctx) {
-		n.mux.Recheck()
-		n.client.CloseEnded(inside.Key{}, func(peer transport.Caller) bool {
-			node, known := n.State().Node(peer.Name)
+// recheck closes the connections of nodes that were removed or replaced, and those to earlier starts of a node.
+func (p *peerPort) recheck(ctx context.Context) {
+	for p.nodesChanged.Wait(ctx) {
+		p.mux.Recheck()
+		p.client.CloseEnded(inside.Key{}, func(peer transport.Caller) bool {
+			node, known := p.state().Node(peer.Name)
 			return known && node.Storage == peer.Storage && node.Incarnation > peer.Incarnation
 		})
-	}
-}
-
-// observeNodes wakes recheckPeers and recordLevel without waiting for them.
-func (n *Node) observeNodes(c fsm.Change) {
-	if c.Nodes {
-		n.nodesChanged.Send()
-		n.levelChanged.Send()
 	}
 }
 
@@ -89,19 +124,30 @@ func (n *Node) AdmitToAdmin(name vtop.NodeName) error {
 }
 
 // allowTransfer enforces the allowlist for segment transfers. It is called only for registered nodes.
-func (n *Node) allowTransfer(from transport.Caller) error {
-	if !n.joined.Load() || !n.meta.CaughtUp() {
-		return fmt.Errorf("%w: node %q has not loaded the list of registered nodes yet", vtop.ErrNotReady, n.cfg.Name)
+func (p *peerPort) allowTransfer(from transport.Caller) error {
+	if !p.joined() || !p.meta.CaughtUp() {
+		return fmt.Errorf("%w: node %q has not loaded the list of registered nodes yet", vtop.ErrNotReady, p.cfg.Name)
 	}
-	if only := n.cfg.TransferAllow; len(only) > 0 && !slices.Contains(only, from.Name) {
+	if only := p.cfg.TransferAllow; len(only) > 0 && !slices.Contains(only, from.Name) {
 		return fmt.Errorf("--transfer-allow lists only %v: add the node to it", only)
 	}
 	return nil
 }
 
-// noteRemoval records and logs the first error that reports that this node was removed.
-func (n *Node) noteRemoval(err error) {
-	if errors.Is(err, transport.ErrRemoved) && n.removal.CompareAndSwap(nil, &err) {
-		n.log.Error("this node was removed from the cluster", "error", err)
+// auditRefusal reports a certificate or a node that the peer port has refused. The trail sums repeats.
+func (p *peerPort) auditRefusal(r transport.Refusal) {
+	if p.cfg.Audit == nil {
+		return
 	}
+	e := audit.Event{Principal: "Operator:", Request: "Peer request", Resource: "Port:peer", Result: audit.Denied,
+		Reason: r.Err.Error()}
+	if r.Sender.Role != tlsid.Operator && r.Sender.Role != tlsid.Viewer {
+		e.Principal = "Node:"
+	}
+	e.Principal += cmp.Or(string(r.Sender.Name), "ANONYMOUS")
+	e.Address, _, _ = net.SplitHostPort(r.Addr)
+	if r.Handshake {
+		e.Request, e.Result = "TLS handshake", audit.Unauthenticated
+	}
+	p.cfg.Audit.Refusal(e)
 }

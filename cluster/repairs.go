@@ -57,7 +57,7 @@ func (n *Node) SealTail(ctx context.Context, r vtop.Range,
 	if epoch == 0 {
 		epoch = rg.Lease.Epoch
 	}
-	resp, err := transport.SealTail.Call(ctx, n.peers(), rg.Lease.Holder,
+	resp, err := transport.SealTail.Call(ctx, n.port.nodes(), rg.Lease.Holder,
 		&peerpb.SealTailRequest{Range: transport.RangeTo(r), Epoch: int32(epoch)})
 	return rg.Lease.Holder, epoch, resp, err
 }

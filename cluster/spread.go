@@ -20,44 +20,53 @@ import (
 // questions to a node that has missed that wait.
 const spreadWait, spreadRetry = time.Second, 250 * time.Millisecond
 
+// spreader applies the first rule. It is safe for concurrent use.
+type spreader struct {
+	core *Core
+	// ctx ends with the node.
+	ctx context.Context
+	// late has the names of the nodes for which Spread does not wait.
+	late sync.Map
+}
+
 // Spread waits up to spreadWait until the other nodes have applied all that this one has. It leaves out the nodes that
 // are down, those that clients avoid because of a slow disk, and those that still lack an earlier change.
-func (n nodeInside) Spread(ctx context.Context) {
+func (s *spreader) Spread(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, spreadWait)
 	defer cancel()
-	state := n.machine.State()
+	c, state := inside.Of(s.core), s.core.machine.State()
 	var others sync.WaitGroup
 	for node := range state.Nodes() {
 		name := node.Name
-		_, late := n.node.late.Load(name)
-		if late || name == n.cfg.Name || node.State == fsm.NodeGone || !n.Alive(name) || n.DiskAvoided(name) {
+		_, late := s.late.Load(name)
+		if late || name == c.cfg.Name || node.State == fsm.NodeGone || !c.Alive(name) || c.DiskAvoided(name) {
 			continue
 		}
 		others.Go(func() {
-			err := n.waitAppliedOn(ctx, name, state.Index())
+			err := c.waitAppliedOn(ctx, name, state.Index())
 			if err == nil || errors.Is(ctx.Err(), context.Canceled) { // the client has left
 				return
 			}
-			n.log.Debug("a node has not confirmed a change of topics", "node", name, "error", err)
-			if _, known := n.node.late.LoadOrStore(name, struct{}{}); !known {
-				go n.node.awaitLate(name, state.Index())
+			c.log.Debug("a node has not confirmed a change of topics", "node", name, "error", err)
+			if _, known := s.late.LoadOrStore(name, struct{}{}); !known {
+				go s.awaitLate(name, state.Index())
 			}
 		})
 	}
 	others.Wait()
 }
 
-// awaitLate keeps a node in Node.late until it has applied an index, or is removed. Otherwise it would delay every
+// awaitLate keeps a node in late until it has applied an index, or is removed. Otherwise it would delay every
 // change, because Alive does not know of all silent nodes.
-func (n *Node) awaitLate(name vtop.NodeName, index uint64) {
+func (s *spreader) awaitLate(name vtop.NodeName, index uint64) {
 	for {
-		ctx, cancel := context.WithTimeout(n.ctx, spreadWait)
-		err := n.waitAppliedOn(ctx, name, index)
+		ctx, cancel := context.WithTimeout(s.ctx, spreadWait)
+		err := s.core.waitAppliedOn(ctx, name, index)
 		cancel()
-		node, known := n.State().Node(name)
-		if err == nil || !known || node.State == fsm.NodeGone || wait.Sleep(n.ctx, spreadRetry) != nil {
-			n.late.Delete(name)
-			n.log.Debug("a node is no longer late for a change of topics", "node", name, "error", err)
+		node, known := s.core.machine.State().Node(name)
+		if err == nil || !known || node.State == fsm.NodeGone || wait.Sleep(s.ctx, spreadRetry) != nil {
+			s.late.Delete(name)
+			s.core.log.Debug("a node is no longer late for a change of topics", "node", name, "error", err)
 			return
 		}
 	}

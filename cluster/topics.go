@@ -3,16 +3,13 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/wait"
 )
 
 // CreateTopic places the replicas on live nodes and creates the topic and all its ranges in one Raft entry. 0 for
@@ -80,7 +77,7 @@ func (n *Node) AlterTopicConfig(ctx context.Context, id vtop.TopicID, set map[st
 // Propose submits a command to Raft and returns its outcome once it is applied locally. A rejected command is an
 // error. Individual items of the outcome may also be rejected.
 func (n *Node) Propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
-	out, err := n.proposeInTurn(ctx, cmd)
+	out, err := n.gates.propose(ctx, cmd)
 	if err == nil {
 		err = out.Err()
 	}
@@ -90,80 +87,6 @@ func (n *Node) Propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error
 func (n *Node) propose(ctx context.Context, cmd fsm.Command) error {
 	_, err := n.Propose(ctx, cmd)
 	return err
-}
-
-// assignWait is how long placement waits for more nodes. Just after bootstrap, some nodes may still be registering.
-const assignWait = 3 * time.Second
-
-// assign places ranges on live nodes. replicas is interpreted as in ReplicasFor.
-func (n *Node) assign(ctx context.Context, ranges, replicas int) ([][]vtop.NodeName, error) {
-	ctx, cancel := context.WithTimeout(ctx, assignWait)
-	defer cancel()
-	for {
-		sites := n.sites(n.State(), false)
-		placed, err := placement.Assign(sites, ranges, n.ReplicasFor(replicas))
-		var few *placement.TooFewNodesError
-		if !errors.As(err, &few) {
-			return placed, err
-		}
-		if wait.Sleep(ctx, 50*time.Millisecond) != nil {
-			return n.assignToAbsent(ranges, n.ReplicasFor(replicas), err)
-		}
-	}
-}
-
-// assignToAbsent also places replicas on nodes that are down; they catch up when they return. It returns tooFew
-// unless every range has a majority of its replicas on live nodes.
-func (n *Node) assignToAbsent(ranges, replicas int, tooFew error) ([][]vtop.NodeName, error) {
-	placed, err := placement.Assign(n.sites(n.State(), true), ranges, replicas)
-	if err != nil {
-		return nil, tooFew
-	}
-	for _, nodes := range placed {
-		alive := 0
-		for _, name := range nodes {
-			if n.Alive(name) {
-				alive++
-			}
-		}
-		if alive <= replicas/2 {
-			return nil, tooFew
-		}
-	}
-	return placed, nil
-}
-
-// activeNodes counts the nodes that accept replicas. It includes nodes that are down, so that an outage never reduces
-// a new topic's number of replicas.
-func activeNodes(state *fsm.State) int {
-	count := 0
-	for node := range state.Nodes() {
-		if node.State == fsm.NodeActive {
-			count++
-		}
-	}
-	return count
-}
-
-// sites returns the active nodes as placement candidates. Unless absent is set, it omits nodes that appear to be
-// down.
-func (c *Core) sites(state *fsm.State, absent bool) []placement.Site {
-	first := map[vtop.NodeName]int{}
-	for r := range state.Ranges() {
-		first[r.Target[0]]++
-	}
-	var out []placement.Site
-	for node := range state.Nodes() {
-		if node.State != fsm.NodeActive || !absent && !c.Alive(node.Name) {
-			continue
-		}
-		count := 0
-		for range state.RangesOf(node.Name) {
-			count++
-		}
-		out = append(out, placement.Site{Name: node.Name, Rack: node.Rack, Replicas: count, First: first[node.Name]})
-	}
-	return out
 }
 
 // producerBlock is how many producer ids a node allocates at a time.

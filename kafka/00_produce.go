@@ -455,7 +455,7 @@ func (a *produceAnswers) partAnswer(c *conn, part *producePart) kmsg.ProduceResp
 	}
 	rp.ErrorCode = a.refusals.code(part.attempt.Producer, part.attempt.Sequence, c.server.code(classProduce, err),
 		time.Now())
-	rp.ErrorMessage = text(err)
+	rp.ErrorMessage = c.server.text(err)
 	c.server.metrics.failed(kmsg.Produce, rp.ErrorCode)
 	return rp
 }

@@ -51,7 +51,7 @@ func runFindCoordinator(c *call, req *kmsg.FindCoordinatorRequest, resp *kmsg.Fi
 func (c coordinatorSearch) find(key string) kmsg.FindCoordinatorResponseCoordinator {
 	rc := kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1}
 	at, err := c.coordinator(key)
-	rc.ErrorCode, rc.ErrorMessage = c.groupCode(err), text(err)
+	rc.ErrorCode, rc.ErrorMessage = c.groupCode(err), c.server.text(err)
 	if err == nil {
 		rc.NodeID, rc.Host, rc.Port = at.id, at.host, at.port
 	}

@@ -32,7 +32,7 @@ func runDescribeGroups(c *call, req *kmsg.DescribeGroupsRequest, resp *kmsg.Desc
 		}
 		rg.Group = id
 		rg.AuthorizedOperations = c.frame.operations(req.IncludeAuthorizedOperations && err == nil, acl.Group, id)
-		rg.ErrorCode, rg.ErrorMessage = c.groupCode(err), text(err)
+		rg.ErrorCode, rg.ErrorMessage = c.groupCode(err), c.server.text(err)
 		resp.Groups = append(resp.Groups, rg)
 		for i := range rg.Members {
 			size += len(rg.Members[i].ProtocolMetadata) + len(rg.Members[i].MemberAssignment)

@@ -35,7 +35,7 @@ func runDeleteGroups(c *call, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGr
 	}
 	resp.Groups = make([]kmsg.DeleteGroupsResponseGroup, 0, len(ids))
 	for _, id := range ids {
-		rg := kmsg.DeleteGroupsResponseGroup{Group: id, ErrorCode: c.groupCode(errs[id]), ErrorMessage: text(errs[id])}
+		rg := kmsg.DeleteGroupsResponseGroup{Group: id, ErrorCode: c.groupCode(errs[id]), ErrorMessage: c.server.text(errs[id])}
 		resp.Groups = append(resp.Groups, rg)
 	}
 }

@@ -41,7 +41,7 @@ func runDescribeProducers(c *call, req *kmsg.DescribeProducersRequest, resp *kms
 				}
 			}
 			if err != nil {
-				rp.ErrorCode, rp.ErrorMessage = c.readCode(err), text(err)
+				rp.ErrorCode, rp.ErrorMessage = c.readCode(err), c.server.text(err)
 			}
 			left -= len(found)
 			rp.ActiveProducers = activeProducers(found)

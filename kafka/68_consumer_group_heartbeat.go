@@ -23,7 +23,7 @@ func runConsumerGroupHeartbeat(c *call, req *kmsg.ConsumerGroupHeartbeatRequest,
 	resp *kmsg.ConsumerGroupHeartbeatResponse) {
 	a, err := c.consumerHeartbeat(req)
 	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = c.groupCode(err), text(err)
+		resp.ErrorCode, resp.ErrorMessage = c.groupCode(err), c.server.text(err)
 		return
 	}
 	resp.MemberID, resp.MemberEpoch, resp.HeartbeatIntervalMillis = &a.MemberID, a.Epoch, int32(a.Interval.Milliseconds())

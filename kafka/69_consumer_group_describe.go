@@ -25,7 +25,7 @@ func runConsumerGroupDescribe(c *call, req *kmsg.ConsumerGroupDescribeRequest,
 		st := c.node.State()
 		d, err := c.describeGroup(st, id)
 		if err != nil {
-			rg.ErrorCode, rg.ErrorMessage = c.groupCode(err), text(err)
+			rg.ErrorCode, rg.ErrorMessage = c.groupCode(err), c.server.text(err)
 		}
 		rg.Group = id
 		rg.AuthorizedOperations = c.frame.operations(req.IncludeAuthorizedOperations && err == nil, acl.Group, id)

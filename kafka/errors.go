@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/rangename"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -140,15 +140,12 @@ func (r *codeRow) in(class apiClass) *kerr.Error {
 }
 
 // text returns the error message for a response, or nil if err is nil.
-func text(err error) *string {
+func (s *Server) text(err error) *string {
 	if err == nil {
 		return nil
 	}
-	s := err.Error()
-	if len(s) > maxErrorText {
-		s = strings.Clone(s[:maxErrorText]) // frees the rest
-	}
-	return &s
+	text := rangename.Lookup(s.node.State().RangeName).InProse([]byte(err.Error()))
+	return new(string(text[:min(len(text), maxErrorText)]))
 }
 
 const maxErrorText = 1024
@@ -175,7 +172,7 @@ func (c *call) adminAnswer(err error) (int16, *string) {
 	if err != nil {
 		c.server.metrics.failed(c.frame.api.key, code)
 	}
-	return code, text(err)
+	return code, c.server.text(err)
 }
 
 // readCode returns the error code for a failed read, and counts the error.

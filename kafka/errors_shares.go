@@ -118,7 +118,7 @@ func (c *call) shareAnswer(p *sharePlace, group string, err error) (code int16, 
 	if !fits && p == inHeartbeat {
 		c.frame.conn.pacer.pause(kmsg.ShareGroupHeartbeat, joinPause)
 	}
-	return code, text(err)
+	return code, c.server.text(err)
 }
 
 // noteWaiting reports why a member of a share group waits. Clients show a retried error at most in their debug log.
@@ -144,7 +144,7 @@ func (a *adminParts) answer(err error) (code int16, message *string) {
 	if err != nil {
 		if code, fits := inAdminPart.code(a.server, err); !fits {
 			a.failure = cmp.Or(a.failure, err)
-			return code, text(err)
+			return code, a.server.text(err)
 		}
 	}
 	return a.shareAnswer(inAdminPart, "", err)

@@ -179,7 +179,8 @@ func (r *frameReader) refuseOversized(f *frame, n int) error {
 		return err
 	}
 	resp := kmsg.NewPtrSASLAuthenticateResponse()
-	resp.Version, resp.ErrorCode, resp.ErrorMessage = f.version, kerr.SaslAuthenticationFailed.Code, text(refused)
+	resp.Version, resp.ErrorCode = f.version, kerr.SaslAuthenticationFailed.Code
+	resp.ErrorMessage = f.conn.server.text(refused)
 	f.response = &buffer{}
 	f.response.appendResponse(f, resp)
 	if err := c.queue.takeSlot(c.ctx, f); err != nil {

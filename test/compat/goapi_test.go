@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,11 +33,50 @@ func missingGoAPI(t *testing.T, old, next *build) (missing []string) {
 	for line := range strings.Lines(out) {
 		change, ok := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "- ")
 		promised := old.commit != "991e954" || promisedByTheFirst.MatchString(change)
-		if ok && promised && !strings.HasPrefix(change, risingLevel) && !onlyMovesInternalTypes(change) {
+		if ok && promised && !strings.HasPrefix(change, risingLevel) && !onlyMovesInternalTypes(change) &&
+			!old.tookKey(t, change) {
 			missing = append(missing, change)
 		}
 	}
 	return missing
+}
+
+// changedFunc matches the package, the receiver and the name in a change of a function or a method.
+var changedFunc = regexp.MustCompile(`^\./([\w/]+)\.(?:\(?\*?(\w+)\)?\.)?(\w+)(?:, method set of \*?\w+)?: `)
+
+// tookKey reports whether a change is about a function that took an inside.Key, which no other module could call.
+func (b *build) tookKey(t *testing.T, change string) bool {
+	m := changedFunc.FindStringSubmatch(change)
+	if m == nil {
+		return false
+	}
+	receiver := ""
+	if m[2] != "" {
+		receiver = `\(\w+ \*?` + m[2] + `\) `
+	}
+	keyed := regexp.MustCompile(`(?m)^func ` + receiver + m[3] + `\([^(){]*\binside\.Key[,)]`)
+	files, err := filepath.Glob(filepath.Join(b.source, m[1], "*.go"))
+	must(t, err)
+	return slices.ContainsFunc(files, func(file string) bool {
+		source, err := os.ReadFile(file)
+		must(t, err)
+		return keyed.Match(source)
+	})
+}
+
+func TestCompat_OnlyKeyedFunctionsMayGo(t *testing.T) {
+	b := &build{source: t.TempDir()}
+	must(t, os.Mkdir(filepath.Join(b.source, "p"), 0o700))
+	must(t, os.WriteFile(filepath.Join(b.source, "p", "p.go"), []byte(`func (n *Node) Hidden(_ inside.Key, i int) {}
+func (n *Node) Open() { n.Hidden(inside.Key{}, 1) }
+func (c Core) Hidden() {}
+func Free(ctx context.Context, _ inside.Key) {}`), 0o600))
+	for name, want := range map[string]bool{"(*Node).Hidden": true, "(*Node).Hidden, method set of *Outer": true,
+		"Free": true, "(*Node).Open": false, "Core.Hidden": false, "Hidden": false, "Node": false} {
+		if got := b.tookKey(t, "./p."+name+": removed"); got != want {
+			t.Errorf("%s: got %v, want %v", name, got, want)
+		}
+	}
 }
 
 // internalFolder matches the folders before the name of a package in the root's internal directory.

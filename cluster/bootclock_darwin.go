@@ -1,4 +1,4 @@
-package bootclock
+package cluster
 
 import "golang.org/x/sys/unix"
 

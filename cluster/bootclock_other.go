@@ -1,6 +1,6 @@
 //go:build !darwin
 
-package bootclock
+package cluster
 
 import "golang.org/x/sys/unix"
 

@@ -1,4 +1,4 @@
-package bootclock
+package cluster
 
 import (
 	"math/rand/v2"
@@ -18,15 +18,15 @@ type machine struct {
 func (m *machine) run(d time.Duration)     { m.monotonic += d; m.suspend(d) }
 func (m *machine) suspend(d time.Duration) { m.wall += d; m.boot += d }
 
-func (m *machine) clock() *Clock {
-	return newClock(func() (_, _ time.Duration) { return m.monotonic, m.wall }, func() time.Duration {
+func (m *machine) clock() *bootClock {
+	return bootClockOn(func() (_, _ time.Duration) { return m.monotonic, m.wall }, func() time.Duration {
 		defer m.run(m.pause)
 		m.calls, m.pause = m.calls+1, 0
 		return m.boot
 	})
 }
 
-func TestNow_IncludesSuspensionsButNoStepsOfTheWallClock(t *testing.T) {
+func TestBootClock_IncludesSuspensionsButNoStepsOfTheWallClock(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		m := &machine{wall: 1000 * time.Hour, boot: time.Hour}
@@ -38,13 +38,13 @@ func TestNow_IncludesSuspensionsButNoStepsOfTheWallClock(t *testing.T) {
 			case 1:
 				m.wall += d
 			case 2:
-				m.wall -= 2*maxAge + d
+				m.wall -= 2*maxLeadAge + d
 			case 3:
 				m.pause = d
 			default:
 				m.run(d)
 			}
-			earliest := max(last, m.boot-maxAge)
+			earliest := max(last, m.boot-maxLeadAge)
 			if last = c.Now(); last < earliest || last > m.boot {
 				t.Fatalf("seed %d, step %d: got %s, want %s to %s", seed, step, last, earliest, m.boot)
 			}
@@ -52,18 +52,18 @@ func TestNow_IncludesSuspensionsButNoStepsOfTheWallClock(t *testing.T) {
 	}
 }
 
-func TestNow_FindsASuspensionThatTheWallClockHides(t *testing.T) {
+func TestBootClock_FindsASuspensionThatTheWallClockHides(t *testing.T) {
 	m := &machine{}
 	c := m.clock()
 	m.suspend(time.Hour)
-	m.run(maxAge)
+	m.run(maxLeadAge)
 	m.wall = 0
 	if got := c.Now(); got != m.boot {
 		t.Errorf("got %s, want %s", got, m.boot)
 	}
 }
 
-func TestNow_RarelyAsksTheKernel(t *testing.T) {
+func TestBootClock_RarelyAsksTheKernel(t *testing.T) {
 	m := &machine{}
 	c := m.clock()
 	for range 10_000 {
@@ -75,13 +75,13 @@ func TestNow_RarelyAsksTheKernel(t *testing.T) {
 	}
 }
 
-func TestNow_FollowsTheRealKernel(t *testing.T) {
-	c := New()
+func TestBootClock_FollowsTheRealKernel(t *testing.T) {
+	c := newBootClock()
 	var readers sync.WaitGroup
 	for range 4 {
 		readers.Go(func() {
-			for last, end := c.Now(), kernelTime()+10*maxAge; last < end; {
-				earliest := max(last, kernelTime()-maxAge)
+			for last, end := c.Now(), kernelTime()+10*maxLeadAge; last < end; {
+				earliest := max(last, kernelTime()-maxLeadAge)
 				last = c.Now()
 				if latest := kernelTime() + time.Microsecond; last < earliest || last > latest { // the clocks round differently
 					t.Errorf("got %s, want %s to %s", last, earliest, latest)
