@@ -50,7 +50,8 @@ func runListOffsets(call *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOff
 	searched := c.searchTiers(state)
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		rt := kmsg.ListOffsetsResponseTopic{Topic: t.Topic}
+		rt := kmsg.NewListOffsetsResponseTopic()
+		rt.Topic = t.Topic
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			rp := kmsg.NewListOffsetsResponseTopicPartition()

@@ -43,13 +43,16 @@ func runOffsetFetch(call *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetF
 	one := kmsg.NewOffsetFetchRequestGroup()
 	one.Group = req.Group
 	for _, t := range req.Topics {
-		one.Topics = append(one.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
+		rt := kmsg.NewOffsetFetchRequestGroupTopic()
+		rt.Topic, rt.Partitions = t.Topic, t.Partitions
+		one.Topics = append(one.Topics, rt)
 	}
 	found := c.fetchOffsets(&one, req.Topics == nil && req.Version >= 2, req.RequireStable)
 	c.reserveOffsets(found)
 	resp.ErrorCode = found.ErrorCode
 	for _, t := range found.Topics {
-		rt := kmsg.OffsetFetchResponseTopic{Topic: t.Topic}
+		rt := kmsg.NewOffsetFetchResponseTopic()
+		rt.Topic = t.Topic
 		for _, p := range t.Partitions {
 			rt.Partitions = append(rt.Partitions, kmsg.OffsetFetchResponseTopicPartition(p))
 		}
@@ -91,7 +94,8 @@ func (c *offsetReader) reserveOffsets(groups ...kmsg.OffsetFetchResponseGroup) {
 
 // fetchOffsets returns the offsets of one group: either all of them or the requested ones.
 func (c *offsetReader) fetchOffsets(g *kmsg.OffsetFetchRequestGroup, all, stable bool) kmsg.OffsetFetchResponseGroup {
-	rg := kmsg.OffsetFetchResponseGroup{Group: g.Group}
+	rg := kmsg.NewOffsetFetchResponseGroup()
+	rg.Group = g.Group
 	state, err := c.read(g)
 	if errors.Is(err, group.ErrNotAvailable) {
 		err = refuse(kerr.NotCoordinator, err.Error())
@@ -130,7 +134,8 @@ func (c *offsetReader) hideUnstable(state *fsm.State, g *kmsg.OffsetFetchRespons
 func (c *offsetReader) namedOffsets(state *fsm.State, g *kmsg.OffsetFetchRequestGroup,
 	groupCode int16) (out []kmsg.OffsetFetchResponseGroupTopic) {
 	for _, t := range distinctTopics(g.Topics) {
-		rt := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic, TopicID: t.TopicID}
+		rt := kmsg.NewOffsetFetchResponseGroupTopic()
+		rt.Topic, rt.TopicID = t.Topic, t.TopicID
 		from, code := state, groupCode // v1 has no top-level error code
 		if groupCode == 0 {
 			var err error

@@ -49,7 +49,8 @@ func runFindCoordinator(c *call, req *kmsg.FindCoordinatorRequest, resp *kmsg.Fi
 }
 
 func (c coordinatorSearch) find(key string) kmsg.FindCoordinatorResponseCoordinator {
-	rc := kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1}
+	rc := kmsg.NewFindCoordinatorResponseCoordinator()
+	rc.Key, rc.NodeID, rc.Port = key, -1, -1
 	at, err := c.coordinator(key)
 	rc.ErrorCode, rc.ErrorMessage = c.groupCode(err), c.server.text(err)
 	if err == nil {

@@ -91,7 +91,8 @@ func supportedFeatures(state *fsm.State) []feature {
 func fillFeatures(state *fsm.State, resp *kmsg.ApiVersionsResponse) {
 	resp.FinalizedFeaturesEpoch = int64(state.Index())
 	for _, f := range supportedFeatures(state) {
-		supported := kmsg.ApiVersionsResponseSupportedFeature{Name: f.name, MinVersion: f.min, MaxVersion: f.max}
+		supported := kmsg.NewApiVersionsResponseSupportedFeature()
+		supported.Name, supported.MinVersion, supported.MaxVersion = f.name, f.min, f.max
 		resp.SupportedFeatures = append(resp.SupportedFeatures, supported)
 		finalized := kmsg.NewApiVersionsResponseFinalizedFeature()
 		finalized.Name, finalized.MinVersionLevel, finalized.MaxVersionLevel = f.name, f.level, f.level

@@ -31,7 +31,8 @@ func runDeleteTopics(c *call, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTo
 	named := namedForDeletion(c.node, req)
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		rt := kmsg.DeleteTopicsResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
+		rt := kmsg.NewDeleteTopicsResponseTopic()
+		rt.Topic, rt.TopicID = t.Topic, t.TopicID
 		rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(c.deleteTopic(ctx, t, named, &rt))
 		resp.Topics = append(resp.Topics, rt)
 	}

@@ -26,9 +26,11 @@ func runDeleteRecords(c *call, req *kmsg.DeleteRecordsRequest, resp *kmsg.Delete
 	defer cancel()
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		rt := kmsg.DeleteRecordsResponseTopic{Topic: t.Topic}
+		rt := kmsg.NewDeleteRecordsResponseTopic()
+		rt.Topic = t.Topic
 		for _, p := range t.Partitions {
-			rp := kmsg.DeleteRecordsResponseTopicPartition{Partition: p.Partition, LowWatermark: -1}
+			rp := kmsg.NewDeleteRecordsResponseTopicPartition()
+			rp.Partition, rp.LowWatermark = p.Partition, -1
 			start, err := c.deleteRecords(ctx, t.Topic, p.Partition, vtop.Offset(p.Offset))
 			if err != nil {
 				rp.ErrorCode = c.readCode(err)

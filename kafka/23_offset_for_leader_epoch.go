@@ -32,7 +32,8 @@ func runOffsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, res
 	confirmed := c.confirmNewerEpochs(req)
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		rt := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}
+		rt := kmsg.NewOffsetForLeaderEpochResponseTopic()
+		rt.Topic = t.Topic
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			rp := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()

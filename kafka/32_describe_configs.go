@@ -38,7 +38,8 @@ func runDescribeConfigs(c *call, req *kmsg.DescribeConfigsRequest, resp *kmsg.De
 		} else {
 			seen[id] = true
 		}
-		rr := kmsg.DescribeConfigsResponseResource{ResourceType: q.ResourceType, ResourceName: q.ResourceName}
+		rr := kmsg.NewDescribeConfigsResponseResource()
+		rr.ResourceType, rr.ResourceName = q.ResourceType, q.ResourceName
 		if q.ResourceType != kmsg.ConfigResourceTypeTopic {
 			madeUp++
 		}
@@ -170,5 +171,7 @@ func configEntry(name, value string, source kmsg.ConfigSource,
 }
 
 func synonym(name, value string, source kmsg.ConfigSource) kmsg.DescribeConfigsResponseResourceConfigConfigSynonym {
-	return kmsg.DescribeConfigsResponseResourceConfigConfigSynonym{Name: name, Value: &value, Source: source}
+	s := kmsg.NewDescribeConfigsResponseResourceConfigConfigSynonym()
+	s.Name, s.Value, s.Source = name, &value, source
+	return s
 }

@@ -23,9 +23,11 @@ func runAlterReplicaLogDirs(c *call, req *kmsg.AlterReplicaLogDirsRequest, resp 
 	for i := range req.Dirs {
 		dir := &req.Dirs[i]
 		for j := range dir.Topics {
-			rt := kmsg.AlterReplicaLogDirsResponseTopic{Topic: dir.Topics[j].Topic}
+			rt := kmsg.NewAlterReplicaLogDirsResponseTopic()
+			rt.Topic = dir.Topics[j].Topic
 			for _, index := range dir.Topics[j].Partitions {
-				rp := kmsg.AlterReplicaLogDirsResponseTopicPartition{Partition: index}
+				rp := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
+				rp.Partition = index
 				rp.ErrorCode, _ = c.adminAnswer(cmp.Or(refused, checkReplicaDir(c.node, rt.Topic, index, dir.Dir, path)))
 				rt.Partitions = append(rt.Partitions, rp)
 			}

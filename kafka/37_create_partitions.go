@@ -23,7 +23,8 @@ func runCreatePartitions(c *call, req *kmsg.CreatePartitionsRequest, resp *kmsg.
 	defer cancel()
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		rt := kmsg.CreatePartitionsResponseTopic{Topic: t.Topic}
+		rt := kmsg.NewCreatePartitionsResponseTopic()
+		rt.Topic = t.Topic
 		rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(c.frame.change(acl.Topic, t.Topic, fmt.Sprint(t.Count, " ranges"),
 			req.ValidateOnly, func() error { return createPartitions(ctx, c.server, t, req.ValidateOnly) }))
 		resp.Topics = append(resp.Topics, rt)

@@ -35,7 +35,8 @@ func runDeleteGroups(c *call, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGr
 	}
 	resp.Groups = make([]kmsg.DeleteGroupsResponseGroup, 0, len(ids))
 	for _, id := range ids {
-		rg := kmsg.DeleteGroupsResponseGroup{Group: id, ErrorCode: c.groupCode(errs[id]), ErrorMessage: c.server.text(errs[id])}
+		rg := kmsg.NewDeleteGroupsResponseGroup()
+		rg.Group, rg.ErrorCode, rg.ErrorMessage = id, c.groupCode(errs[id]), c.server.text(errs[id])
 		resp.Groups = append(resp.Groups, rg)
 	}
 }

@@ -39,11 +39,14 @@ func runElectLeaders(c *call, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLea
 	topics, all := req.Topics, req.Topics == nil
 	if all {
 		for t := range state.Topics() {
-			topics = append(topics, kmsg.ElectLeadersRequestTopic{Topic: t.Name, Partitions: everyIndex(t)})
+			rt := kmsg.NewElectLeadersRequestTopic()
+			rt.Topic, rt.Partitions = t.Name, everyIndex(t)
+			topics = append(topics, rt)
 		}
 	}
 	for i := range topics {
-		rt := kmsg.ElectLeadersResponseTopic{Topic: topics[i].Topic}
+		rt := kmsg.NewElectLeadersResponseTopic()
+		rt.Topic = topics[i].Topic
 		for _, index := range topics[i].Partitions {
 			err := refused // v0 has no top-level error code
 			if err == nil {
@@ -52,7 +55,8 @@ func runElectLeaders(c *call, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLea
 			if all && errors.Is(err, errElectionNotNeeded) {
 				continue
 			}
-			rp := kmsg.ElectLeadersResponseTopicPartition{Partition: index}
+			rp := kmsg.NewElectLeadersResponseTopicPartition()
+			rp.Partition = index
 			rp.ErrorCode, rp.ErrorMessage = c.adminAnswer(err)
 			rt.Partitions = append(rt.Partitions, rp)
 		}

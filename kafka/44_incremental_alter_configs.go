@@ -34,7 +34,8 @@ func runIncrementalAlterConfigs(c *call, req *kmsg.IncrementalAlterConfigsReques
 	defer cancel()
 	for i := range req.Resources {
 		q := &req.Resources[i]
-		rr := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: q.ResourceType, ResourceName: q.ResourceName}
+		rr := kmsg.NewIncrementalAlterConfigsResponseResource()
+		rr.ResourceType, rr.ResourceName = q.ResourceType, q.ResourceName
 		change := configChange{kind: q.ResourceType, name: q.ResourceName, ops: q.Configs}
 		rr.ErrorCode, rr.ErrorMessage = c.adminAnswer(configEditor{c, ctx, req.ValidateOnly}.changeConfigs(change))
 		resp.Resources = append(resp.Resources, rr)

@@ -45,9 +45,11 @@ func runAlterPartitionReassignments(c *call, req *kmsg.AlterPartitionAssignments
 	b.propose(ctx)
 	at := 0
 	for i := range req.Topics {
-		rt := kmsg.AlterPartitionAssignmentsResponseTopic{Topic: req.Topics[i].Topic}
+		rt := kmsg.NewAlterPartitionAssignmentsResponseTopic()
+		rt.Topic = req.Topics[i].Topic
 		for j := range req.Topics[i].Partitions {
-			rp := kmsg.AlterPartitionAssignmentsResponseTopicPartition{Partition: req.Topics[i].Partitions[j].Partition}
+			rp := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
+			rp.Partition = req.Topics[i].Partitions[j].Partition
 			rp.ErrorCode, rp.ErrorMessage = c.adminAnswer(b.errs[at])
 			at++
 			rt.Partitions = append(rt.Partitions, rp)

@@ -29,7 +29,8 @@ func runListPartitionReassignments(c *call, req *kmsg.ListPartitionReassignments
 		}
 	}
 	for t := range v.state.Topics() {
-		rt := kmsg.ListPartitionReassignmentsResponseTopic{Topic: t.Name}
+		rt := kmsg.NewListPartitionReassignmentsResponseTopic()
+		rt.Topic = t.Name
 		for rg := range v.state.RangesOfTopic(t.ID) {
 			if req.Topics != nil && !requested[rg.ID] {
 				continue

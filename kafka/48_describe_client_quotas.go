@@ -51,7 +51,9 @@ func quotaEntry(q fsm.ClientQuota) kmsg.DescribeClientQuotasResponseEntry {
 	addPart(entityClient, q.Entity.Client)
 	add := func(key string, n int64) {
 		if n > 0 {
-			entry.Values = append(entry.Values, kmsg.DescribeClientQuotasResponseEntryValue{Key: key, Value: float64(n)})
+			v := kmsg.NewDescribeClientQuotasResponseEntryValue()
+			v.Key, v.Value = key, float64(n)
+			entry.Values = append(entry.Values, v)
 		}
 	}
 	add(quotaProducer, q.Produce)

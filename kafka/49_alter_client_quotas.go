@@ -28,7 +28,9 @@ func runAlterClientQuotas(c *call, req *kmsg.AlterClientQuotasRequest, resp *kms
 		q := &req.Entries[i]
 		entry := kmsg.NewAlterClientQuotasResponseEntry()
 		for _, e := range q.Entity {
-			entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasResponseEntryEntity{Type: e.Type, Name: e.Name})
+			entity := kmsg.NewAlterClientQuotasResponseEntryEntity()
+			entity.Type, entity.Name = e.Type, e.Name
+			entry.Entity = append(entry.Entity, entity)
 		}
 		entry.ErrorCode, entry.ErrorMessage = c.adminAnswer(c.frame.change(acl.Cluster, acl.ClusterName,
 			describeQuotaChange(q), req.ValidateOnly, func() error { return alterQuota(ctx, c.node, q, req.ValidateOnly) }))

@@ -48,7 +48,8 @@ func runDescribeUserScramCredentials(c *call, req *kmsg.DescribeUserSCRAMCredent
 }
 
 func describeUser(user *fsm.User) kmsg.DescribeUserSCRAMCredentialsResponseResult {
-	r := kmsg.DescribeUserSCRAMCredentialsResponseResult{User: user.Name}
+	r := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
+	r.User = user.Name
 	for _, c := range user.Credentials {
 		info := kmsg.NewDescribeUserSCRAMCredentialsResponseResultCredentialInfo()
 		info.Mechanism, info.Iterations = int8(c.Mechanism), c.Iterations

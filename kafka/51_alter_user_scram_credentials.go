@@ -42,7 +42,8 @@ func runAlterUserScramCredentials(c *call, req *kmsg.AlterUserSCRAMCredentialsRe
 		}
 	}
 	for _, u := range changes {
-		r := kmsg.AlterUserSCRAMCredentialsResponseResult{User: u.Name}
+		r := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
+		r.User = u.Name
 		r.ErrorCode, r.ErrorMessage = c.adminAnswer(cmp.Or(refused, u.err))
 		resp.Results = append(resp.Results, r)
 	}

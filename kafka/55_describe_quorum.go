@@ -33,7 +33,8 @@ func runDescribeQuorum(c *call, req *kmsg.DescribeQuorumRequest, resp *kmsg.Desc
 	v := viewOf(c.node)
 	described := false // only once: a small request must not cause a huge response
 	for i := range req.Topics {
-		rt := kmsg.DescribeQuorumResponseTopic{Topic: req.Topics[i].Topic}
+		rt := kmsg.NewDescribeQuorumResponseTopic()
+		rt.Topic = req.Topics[i].Topic
 		for _, p := range req.Topics[i].Partitions {
 			rp := kmsg.NewDescribeQuorumResponseTopicPartition()
 			rp.Partition, rp.LeaderID, rp.LeaderEpoch, rp.HighWatermark = p.Partition, -1, -1, -1

@@ -33,7 +33,8 @@ func runUpdateFeatures(c *call, req *kmsg.UpdateFeaturesRequest, resp *kmsg.Upda
 	}
 	for i := range req.FeatureUpdates {
 		u := &req.FeatureUpdates[i]
-		r := kmsg.UpdateFeaturesResponseResult{Feature: u.Feature}
+		r := kmsg.NewUpdateFeaturesResponseResult()
+		r.Feature = u.Feature
 		detail := fmt.Sprintf("set %.60q to level %d", u.Feature, u.MaxVersionLevel)
 		if err := c.frame.change(acl.Cluster, acl.ClusterName, detail, req.ValidateOnly,
 			func() error { return updateFeature(ctx, c.server, u, req.ValidateOnly) }); err != nil {

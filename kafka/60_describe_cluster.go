@@ -35,7 +35,8 @@ func runDescribeCluster(c *call, req *kmsg.DescribeClusterRequest, resp *kmsg.De
 		if !ok || n.State == fsm.NodeGone || fenced && !(req.Version >= 2 && req.IncludeFencedBrokers) {
 			continue
 		}
-		rb := kmsg.DescribeClusterResponseBroker{NodeID: b.id, Host: b.host, Port: b.port, Rack: b.rack, IsFenced: fenced}
+		rb := kmsg.NewDescribeClusterResponseBroker()
+		rb.NodeID, rb.Host, rb.Port, rb.Rack, rb.IsFenced = b.id, b.host, b.port, b.rack, fenced
 		resp.Brokers = append(resp.Brokers, rb)
 	}
 }

@@ -29,9 +29,11 @@ func runDescribeProducers(c *call, req *kmsg.DescribeProducersRequest, resp *kms
 	left := maxProducers
 	seen := map[vtop.Range]bool{}
 	for i := range req.Topics {
-		rt := kmsg.DescribeProducersResponseTopic{Topic: req.Topics[i].Topic}
+		rt := kmsg.NewDescribeProducersResponseTopic()
+		rt.Topic = req.Topics[i].Topic
 		for _, index := range req.Topics[i].Partitions {
-			rp := kmsg.DescribeProducersResponseTopicPartition{Partition: index}
+			rp := kmsg.NewDescribeProducersResponseTopicPartition()
+			rp.Partition = index
 			r, err := c.findRange(state, unready, rt.Topic, index)
 			var found []cluster.Producer
 			if err == nil && !seen[r] {

@@ -24,7 +24,8 @@ var errNoSuchTransaction = refuse(kerr.TransactionalIDNotFound, "transactional i
 func runDescribeTransactions(c *call, req *kmsg.DescribeTransactionsRequest, resp *kmsg.DescribeTransactionsResponse) {
 	find, size := c.transactionFinder(), 0
 	for _, id := range distinct(req.TransactionalIDs) {
-		st := kmsg.DescribeTransactionsResponseTransactionState{TransactionalID: id}
+		st := kmsg.NewDescribeTransactionsResponseTransactionState()
+		st.TransactionalID = id
 		state, t, err := find(id)
 		if st.ErrorCode = c.transactionCode(err); err == nil {
 			st.State, st.TimeoutMillis, st.StartTimestamp = t.KafkaState(), t.TimeoutMS, -1

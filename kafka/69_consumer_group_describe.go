@@ -80,7 +80,8 @@ func consumerMember(st *fsm.State, m *group.ConsumerMemberDescription) kmsg.Cons
 
 func assignmentOf(st *fsm.State, ranges []vtop.Range) (a kmsg.Assignment) {
 	eachTopic(ranges, func(id vtop.TopicID, indexes []int32) {
-		tp := kmsg.AssignmentTopicPartition{TopicID: id, Partitions: indexes}
+		tp := kmsg.NewAssignmentTopicPartition()
+		tp.TopicID, tp.Partitions = id, indexes
 		if t, ok := st.ReadableTopic(id); ok {
 			tp.Topic = t.Name
 		}

@@ -153,7 +153,8 @@ func (p *topicPage) add(name string, t *fsm.Topic) bool {
 }
 
 func (p *topicPage) next(name string, index int32) {
-	at := kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: name, Partition: index}
+	at := kmsg.NewDescribeTopicPartitionsResponseNextCursor()
+	at.Topic, at.Partition = name, index
 	p.resp.NextCursor = &at
 }
 

@@ -61,7 +61,8 @@ func TestAdmin_UnsupportedFeatures(t *testing.T) {
 		req).(*kmsg.ListTransactionsResponse); !slices.Equal(resp.UnknownStateFilters, []string{"Odd"}) {
 		t.Errorf("unknown states %v", resp.UnknownStateFilters)
 	}
-	ask := &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"a"}}
+	ask := kmsg.NewPtrDescribeTransactionsRequest()
+	ask.TransactionalIDs = []string{"a"}
 	if resp := dial(t, c.nodes[0]).ask(t,
 		ask).(*kmsg.DescribeTransactionsResponse); resp.TransactionStates[0].ErrorCode != kerr.TransactionalIDNotFound.Code {
 		t.Errorf("transaction: %+v", resp.TransactionStates)
@@ -196,7 +197,8 @@ func TestDescribeLogDirs(t *testing.T) {
 	if err != nil || len(some["/data/n2"].Topics) != 1 || len(some["/data/n2"].Topics["a"]) != 1 {
 		t.Errorf("%+v %v", some, err)
 	}
-	req := &kmsg.DescribeLogDirsRequest{Version: 4, Topics: []kmsg.DescribeLogDirsRequestTopic{}}
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.Version, req.Topics = 4, []kmsg.DescribeLogDirsRequestTopic{}
 	if resp := conn.ask(t, req).(*kmsg.DescribeLogDirsResponse); len(resp.Dirs) != 1 || len(resp.Dirs[0].Topics) != 0 {
 		t.Errorf("no topics asked for: %+v", resp.Dirs)
 	}
@@ -277,10 +279,14 @@ func TestElectLeaders(t *testing.T) {
 func TestDescribeQuorum(t *testing.T) {
 	c := newFakeCluster(t, 4, nil)
 	ask := func(topic string, index int32) *kmsg.DescribeQuorumResponse {
-		req := &kmsg.DescribeQuorumRequest{Version: 2}
-		rt := kmsg.DescribeQuorumRequestTopic{Topic: topic}
+		req := kmsg.NewPtrDescribeQuorumRequest()
+		req.Version = 2
+		rt := kmsg.NewDescribeQuorumRequestTopic()
+		rt.Topic = topic
 		for range 2 {
-			rt.Partitions = append(rt.Partitions, kmsg.DescribeQuorumRequestTopicPartition{Partition: index})
+			rp := kmsg.NewDescribeQuorumRequestTopicPartition()
+			rp.Partition = index
+			rt.Partitions = append(rt.Partitions, rp)
 		}
 		req.Topics = append(req.Topics, rt)
 		return dial(t, c.nodes[0]).ask(t, req).(*kmsg.DescribeQuorumResponse)
@@ -404,7 +410,8 @@ func TestUpdateFeatures(t *testing.T) {
 			name  string
 			level int16
 		}{{"vtop.level", int16(fsm.LevelMax)}, {"vtop.level", 99}, {"transaction.version", 1}} {
-			u := kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: f.name, MaxVersionLevel: f.level}
+			u := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
+			u.Feature, u.MaxVersionLevel = f.name, f.level
 			req.FeatureUpdates = append(req.FeatureUpdates, u)
 		}
 		resp := dial(t, c.nodes[0]).ask(t, req).(*kmsg.UpdateFeaturesResponse)

@@ -86,10 +86,13 @@ func TestIncrementalAlterConfigs_Refusals(t *testing.T) {
 	conn := dial(t, c.nodes[0])
 	for _, tc := range cases {
 		for version := int16(0); version <= 1; version++ {
-			req := &kmsg.IncrementalAlterConfigsRequest{Version: version}
-			rr := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: tc.kind, ResourceName: tc.on}
+			req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+			req.Version = version
+			rr := kmsg.NewIncrementalAlterConfigsRequestResource()
+			rr.ResourceType, rr.ResourceName = tc.kind, tc.on
 			for _, o := range tc.ops {
-				rc := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: o.name, Op: o.op, Value: o.value}
+				rc := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
+				rc.Name, rc.Op, rc.Value = o.name, o.op, o.value
 				rr.Configs = append(rr.Configs, rc)
 			}
 			req.Resources = append(req.Resources, rr)
@@ -127,7 +130,8 @@ func TestCreatePartitions_Refusals(t *testing.T) {
 	for _, tc := range cases {
 		req := kmsg.NewPtrCreatePartitionsRequest()
 		req.Version, req.ValidateOnly, req.TimeoutMillis = 3, tc.validate, 1000
-		rt := kmsg.CreatePartitionsRequestTopic{Topic: tc.topic, Count: tc.count}
+		rt := kmsg.NewCreatePartitionsRequestTopic()
+		rt.Topic, rt.Count = tc.topic, tc.count
 		if tc.assigned {
 			rt.Assignment = []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: []int32{1}}}
 		}
@@ -158,8 +162,10 @@ func TestDescribeConfigs_ReturnsRequestedKeys(t *testing.T) {
 	_, conn := dialTopic(t, 1, "t", 1)
 	ask := func(kind kmsg.ConfigResourceType, name string, synonyms, docs bool,
 		keys ...string) kmsg.DescribeConfigsResponseResource {
-		req := &kmsg.DescribeConfigsRequest{Version: 4, IncludeSynonyms: synonyms, IncludeDocumentation: docs}
-		rr := kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: keys}
+		req := kmsg.NewPtrDescribeConfigsRequest()
+		req.Version, req.IncludeSynonyms, req.IncludeDocumentation = 4, synonyms, docs
+		rr := kmsg.NewDescribeConfigsRequestResource()
+		rr.ResourceType, rr.ResourceName, rr.ConfigNames = kind, name, keys
 		req.Resources = append(req.Resources, rr)
 		return conn.ask(t, req).(*kmsg.DescribeConfigsResponse).Resources[0]
 	}

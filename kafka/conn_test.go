@@ -246,7 +246,8 @@ func TestAnswers_AreNotLargerForRepeatedNames(t *testing.T) {
 	if resp := conn.ask(t, metadataRequest(9, false, names...)).(*kmsg.MetadataResponse); len(resp.Topics) != 1 {
 		t.Errorf("Metadata lists one topic %d times", len(resp.Topics))
 	}
-	req := &kmsg.DescribeConfigsRequest{Version: 4}
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Version = 4
 	for range names {
 		req.Resources = append(req.Resources,
 			kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t"})

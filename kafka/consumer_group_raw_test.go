@@ -154,7 +154,9 @@ func TestConsumerGroup_Converts(t *testing.T) {
 	if resp.ErrorCode != 0 || resp.MemberEpoch <= generation || assigned(resp) != 2 {
 		t.Fatalf("a heartbeat to an empty classic group of generation %d: %+v", generation, resp)
 	}
-	describe := &kmsg.ConsumerGroupDescribeRequest{Version: 1, Groups: []string{"g", "none", ""}}
+	describe := kmsg.NewPtrConsumerGroupDescribeRequest()
+	describe.Version = 1
+	describe.Groups = []string{"g", "none", ""}
 	described := raw.ask(t, describe).(*kmsg.ConsumerGroupDescribeResponse)
 	g := described.Groups[0]
 	if g.ErrorCode != 0 || g.State != "Stable" || g.Epoch != resp.MemberEpoch || len(g.Members) != 1 ||

@@ -303,7 +303,8 @@ func TestFetchEncoder_EqualsKmsg(t *testing.T) {
 	sizes := []int{0, 1, 126, 127, 128, 16382, 16383, 16384, 2<<20 - 2, 2<<20 - 1, 2 << 20, 2<<20 + 1}
 	for version := int16(4); version <= 18; version++ {
 		for range 60 {
-			resp := &kmsg.FetchResponse{Version: version}
+			resp := kmsg.NewPtrFetchResponse()
+			resp.Version = version
 			committed := rng.IntN(2) == 0
 			e := fetchEncoder{encoder: encoder{version: version}, committed: committed}
 			topics := rng.IntN(3)
@@ -312,7 +313,8 @@ func TestFetchEncoder_EqualsKmsg(t *testing.T) {
 			}
 			e.begin(77, resp.ErrorCode, topics)
 			for i := range topics {
-				rt := kmsg.FetchResponseTopic{Topic: fmt.Sprintf("topic-%d", i), TopicID: randomUUID()}
+				rt := kmsg.NewFetchResponseTopic()
+				rt.Topic, rt.TopicID = fmt.Sprintf("topic-%d", i), randomUUID()
 				parts := rng.IntN(3)
 				e.topic(topicRef{rt.Topic, rt.TopicID, version >= 13}, parts)
 				for range parts {
@@ -373,7 +375,8 @@ func randomBrokers(rng *rand.Rand, resp *kmsg.FetchResponse) (out []broker) {
 		if rng.IntN(2) == 0 {
 			b.rack = kmsg.StringPtr("rack")
 		}
-		rb := kmsg.FetchResponseBroker{NodeID: b.id, Host: b.host, Port: b.port, Rack: b.rack}
+		rb := kmsg.NewFetchResponseBroker()
+		rb.NodeID, rb.Host, rb.Port, rb.Rack = b.id, b.host, b.port, b.rack
 		out, resp.Brokers = append(out, b), append(resp.Brokers, rb)
 	}
 	return out

@@ -24,7 +24,8 @@ func joinRequest(version int16, group, member string, edit func(*kmsg.JoinGroupR
 	req := kmsg.NewPtrJoinGroupRequest()
 	req.Version, req.Group, req.MemberID, req.ProtocolType = version, group, member, "consumer"
 	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = 60_000, 60_000
-	p := kmsg.JoinGroupRequestProtocol{Name: "range", Metadata: []byte("about me")}
+	p := kmsg.NewJoinGroupRequestProtocol()
+	p.Name, p.Metadata = "range", []byte("about me")
 	req.Protocols = append(req.Protocols, p)
 	if edit != nil {
 		edit(req)
@@ -33,9 +34,11 @@ func joinRequest(version int16, group, member string, edit func(*kmsg.JoinGroupR
 }
 
 func syncRequest(group, member string, generation int32, give map[string]string) *kmsg.SyncGroupRequest {
-	req := &kmsg.SyncGroupRequest{Version: 3, Group: group, MemberID: member, Generation: generation}
+	req := kmsg.NewPtrSyncGroupRequest()
+	req.Version, req.Group, req.MemberID, req.Generation = 3, group, member, generation
 	for id, a := range give {
-		ra := kmsg.SyncGroupRequestGroupAssignment{MemberID: id, MemberAssignment: []byte(a)}
+		ra := kmsg.NewSyncGroupRequestGroupAssignment()
+		ra.MemberID, ra.MemberAssignment = id, []byte(a)
 		req.GroupAssignment = append(req.GroupAssignment, ra)
 	}
 	return req
@@ -49,14 +52,16 @@ func (c *rawConn) join(t testing.TB, req *kmsg.JoinGroupRequest) *kmsg.JoinGroup
 // beat sends a version 0 heartbeat and returns its error code.
 func (c *rawConn) beat(t testing.TB, group, member string, generation int32) int16 {
 	t.Helper()
-	req := &kmsg.HeartbeatRequest{Group: group, MemberID: member, Generation: generation}
+	req := kmsg.NewPtrHeartbeatRequest()
+	req.Group, req.MemberID, req.Generation = group, member, generation
 	return c.ask(t, req).(*kmsg.HeartbeatResponse).ErrorCode
 }
 
 func commitRequest(group, member string, generation int32, topic string, offset int64) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Version, req.Group, req.MemberID, req.Generation = 2, group, member, generation
-	rt := kmsg.OffsetCommitRequestTopic{Topic: topic}
+	rt := kmsg.NewOffsetCommitRequestTopic()
+	rt.Topic = topic
 	rp := kmsg.NewOffsetCommitRequestTopicPartition()
 	rp.Offset = offset
 	rt.Partitions = append(rt.Partitions, rp)
@@ -114,7 +119,8 @@ func TestGroups_MemberWithRawRequests(t *testing.T) {
 		kerr.NotCoordinator)
 	wantCode(t, "commit after the move", there.commit(t, commitRequest("g", j.MemberID, 1, "t", 9)), nil)
 
-	leave := &kmsg.LeaveGroupRequest{Group: "g", MemberID: j.MemberID}
+	leave := kmsg.NewPtrLeaveGroupRequest()
+	leave.Group, leave.MemberID = "g", j.MemberID
 	wantCode(t, "leave", there.ask(t, leave).(*kmsg.LeaveGroupResponse).ErrorCode, nil)
 	wantCode(t, "second leave", there.ask(t, leave).(*kmsg.LeaveGroupResponse).ErrorCode, kerr.UnknownMemberID)
 	wantCode(t, "a simple commit to the empty group", there.commit(t, commitRequest("g", "", -1, "t", 3)), nil)
@@ -198,9 +204,12 @@ func TestGroups_StaticMemberIsFenced(t *testing.T) {
 	wantCode(t, "heartbeat of the first process", conn.ask(t, req).(*kmsg.HeartbeatResponse).ErrorCode,
 		kerr.FencedInstanceID)
 	// An operator removes the member by its instance id.
-	leave := &kmsg.LeaveGroupRequest{Version: 5, Group: "g"}
+	leave := kmsg.NewPtrLeaveGroupRequest()
+	leave.Version, leave.Group = 5, "g"
 	for _, id := range []string{"i1", "i2"} {
-		leave.Members = append(leave.Members, kmsg.LeaveGroupRequestMember{InstanceID: kmsg.StringPtr(id)})
+		m := kmsg.NewLeaveGroupRequestMember()
+		m.InstanceID = kmsg.StringPtr(id)
+		leave.Members = append(leave.Members, m)
 	}
 	left := conn.ask(t, leave).(*kmsg.LeaveGroupResponse)
 	if left.ErrorCode != 0 || len(left.Members) != 2 || left.Members[0].ErrorCode != 0 ||
@@ -217,13 +226,15 @@ func TestFindCoordinator(t *testing.T) {
 		return int32(node.Broker)
 	}
 	for v := int16(0); v <= 3; v++ {
-		req := &kmsg.FindCoordinatorRequest{Version: v, CoordinatorKey: "g"}
+		req := kmsg.NewPtrFindCoordinatorRequest()
+		req.Version, req.CoordinatorKey = v, "g"
 		if r := conn.ask(t, req).(*kmsg.FindCoordinatorResponse); r.ErrorCode != 0 || r.NodeID != id(c.coordinator("g")) ||
 			r.Host != "127.0.0.1" {
 			t.Errorf("v%d: %+v", v, r)
 		}
 	}
-	req := &kmsg.FindCoordinatorRequest{Version: 4, CoordinatorKeys: []string{"a", "b", "a", ""}}
+	req := kmsg.NewPtrFindCoordinatorRequest()
+	req.Version, req.CoordinatorKeys = 4, []string{"a", "b", "a", ""}
 	r := conn.ask(t, req).(*kmsg.FindCoordinatorResponse)
 	if len(r.Coordinators) != 3 || r.Coordinators[0].NodeID != id(c.coordinator("a")) ||
 		r.Coordinators[1].NodeID != id(c.coordinator("b")) {
@@ -262,8 +273,10 @@ func TestOffsetFetch_Versions(t *testing.T) {
 	_, conn := dialTopic(t, 1, "t", 2)
 	wantCode(t, "commit", conn.commit(t, commitRequest("g", "", -1, "t", 7)), nil)
 	for v := int16(1); v <= 7; v++ {
-		req := &kmsg.OffsetFetchRequest{Version: v, Group: "g"}
-		rt := kmsg.OffsetFetchRequestTopic{Topic: "t", Partitions: []int32{0, 1, 5}}
+		req := kmsg.NewPtrOffsetFetchRequest()
+		req.Version, req.Group = v, "g"
+		rt := kmsg.NewOffsetFetchRequestTopic()
+		rt.Topic, rt.Partitions = "t", []int32{0, 1, 5}
 		req.Topics = append(req.Topics, rt)
 		r := conn.ask(t, req).(*kmsg.OffsetFetchResponse)
 		if p := r.Topics[0].Partitions; r.ErrorCode != 0 || p[0].Offset != 7 || p[1].Offset != -1 || p[2].Offset != -1 ||
@@ -279,11 +292,13 @@ func TestOffsetFetch_Versions(t *testing.T) {
 		}
 	}
 	for v := int16(8); v <= 9; v++ {
-		req := &kmsg.OffsetFetchRequest{Version: v}
+		req := kmsg.NewPtrOffsetFetchRequest()
+		req.Version = v
 		for _, id := range []string{"g", "none"} {
 			rg := kmsg.NewOffsetFetchRequestGroup()
 			rg.Group = id
-			rt := kmsg.OffsetFetchRequestGroupTopic{Topic: "t", Partitions: []int32{0}}
+			rt := kmsg.NewOffsetFetchRequestGroupTopic()
+			rt.Topic, rt.Partitions = "t", []int32{0}
 			rg.Topics = append(rg.Topics, rt)
 			req.Groups = append(req.Groups, rg)
 		}

@@ -16,9 +16,12 @@ import (
 )
 
 func metadataRequest(version int16, create bool, topics ...string) *kmsg.MetadataRequest {
-	req := &kmsg.MetadataRequest{Version: version, AllowAutoTopicCreation: create}
+	req := kmsg.NewPtrMetadataRequest()
+	req.Version, req.AllowAutoTopicCreation = version, create
 	for _, name := range topics {
-		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr(name)})
+		rt := kmsg.NewMetadataRequestTopic()
+		rt.Topic = kmsg.StringPtr(name)
+		req.Topics = append(req.Topics, rt)
 	}
 	return req
 }
@@ -225,7 +228,8 @@ func TestMetadata_NodeThatHasNotCaughtUp(t *testing.T) {
 	c.set(func(c *fakeCluster) { c.notReady = true })
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Version = 5
-	ct := kmsg.CreateTopicsRequestTopic{Topic: "x", NumPartitions: 1, ReplicationFactor: 1}
+	ct := kmsg.NewCreateTopicsRequestTopic()
+	ct.Topic, ct.NumPartitions, ct.ReplicationFactor = "x", 1, 1
 	create.Topics = append(create.Topics, ct)
 	if got := dial(t, c.nodes[0]).ask(t, create).(*kmsg.CreateTopicsResponse).
 		Topics[0].ErrorCode; got != kerr.NotController.Code {
@@ -236,7 +240,8 @@ func TestMetadata_NodeThatHasNotCaughtUp(t *testing.T) {
 func TestCreateTopics_Refusals(t *testing.T) {
 	c := newFakeCluster(t, 3, nil)
 	one := func(name string, fn func(*kmsg.CreateTopicsRequestTopic)) kmsg.CreateTopicsRequestTopic {
-		ct := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1, ReplicationFactor: -1}
+		ct := kmsg.NewCreateTopicsRequestTopic()
+		ct.Topic, ct.NumPartitions, ct.ReplicationFactor = name, -1, -1
 		if fn != nil {
 			fn(&ct)
 		}
@@ -246,7 +251,8 @@ func TestCreateTopics_Refusals(t *testing.T) {
 		req := kmsg.NewPtrCreateTopicsRequest()
 		req.Version, req.TimeoutMillis = version, 5000
 		name := fmt.Sprintf("v%d", version)
-		assignment := kmsg.CreateTopicsRequestTopicReplicaAssignment{Replicas: []int32{1, 1}}
+		assignment := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
+		assignment.Replicas = []int32{1, 1}
 		req.Topics = append(req.Topics, one(name, nil), one("twice", nil), one("twice", nil),
 			one("assigned", func(ct *kmsg.CreateTopicsRequestTopic) {
 				ct.ReplicaAssignment = append(ct.ReplicaAssignment, assignment)

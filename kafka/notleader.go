@@ -106,7 +106,8 @@ func (v *view) hintLeader(resp *kmsg.ProduceResponse, rp *kmsg.ProduceResponseTo
 		}
 	}
 	if b, ok := v.broker(hint.leader); ok {
-		rb := kmsg.ProduceResponseBroker{NodeID: b.id, Host: b.host, Port: b.port, Rack: b.rack}
+		rb := kmsg.NewProduceResponseBroker()
+		rb.NodeID, rb.Host, rb.Port, rb.Rack = b.id, b.host, b.port, b.rack
 		resp.Brokers = append(resp.Brokers, rb)
 	}
 }

@@ -61,7 +61,8 @@ func (h *rawGroup) join(name string, edit func(*kmsg.JoinGroupRequest)) *kmsg.Jo
 func (h *rawGroup) sync(name string, generation int32, give ...string) {
 	req := syncRequest("g", h.ids[name], generation, nil)
 	for _, to := range give {
-		a := kmsg.SyncGroupRequestGroupAssignment{MemberID: h.ids[to], MemberAssignment: []byte("of " + to)}
+		a := kmsg.NewSyncGroupRequestGroupAssignment()
+		a.MemberID, a.MemberAssignment = h.ids[to], []byte("of "+to)
 		req.GroupAssignment = append(req.GroupAssignment, a)
 	}
 	resp, err := req.RequestWith(h.s.ctx, h.cl)
@@ -72,7 +73,8 @@ func (h *rawGroup) sync(name string, generation int32, give ...string) {
 }
 
 func (h *rawGroup) beat(name string, generation int32) int16 {
-	req := &kmsg.HeartbeatRequest{Group: "g", MemberID: h.ids[name], Generation: generation}
+	req := kmsg.NewPtrHeartbeatRequest()
+	req.Group, req.MemberID, req.Generation = "g", h.ids[name], generation
 	resp, err := req.RequestWith(h.s.ctx, h.cl)
 	if err != nil {
 		h.s.t.Fatal(err, h.s.transcript)
@@ -101,8 +103,10 @@ func (h *rawGroup) commit(name string, generation int32, offset int64) {
 }
 
 func (h *rawGroup) leave(name string) {
-	req := &kmsg.LeaveGroupRequest{Group: "g", MemberID: h.ids[name]}
-	m := kmsg.LeaveGroupRequestMember{MemberID: h.ids[name]}
+	req := kmsg.NewPtrLeaveGroupRequest()
+	req.Group, req.MemberID = "g", h.ids[name]
+	m := kmsg.NewLeaveGroupRequestMember()
+	m.MemberID = h.ids[name]
 	req.Members = append(req.Members, m)
 	resp, err := req.RequestWith(h.s.ctx, h.cl)
 	if err != nil {
@@ -178,7 +182,8 @@ var groupScenarios = []scenario{
 		g = h.join("b", static).Generation
 		h.sync("b", g)
 		h.recordBeat("a", g)
-		req := &kmsg.HeartbeatRequest{Group: "g", MemberID: h.ids["a"], Generation: g, InstanceID: kmsg.StringPtr("i")}
+		req := kmsg.NewPtrHeartbeatRequest()
+		req.Group, req.MemberID, req.Generation, req.InstanceID = "g", h.ids["a"], g, kmsg.StringPtr("i")
 		resp, err := req.RequestWith(s.ctx, h.cl)
 		mustSucceed(s.t, err)
 		s.record("the old one as instance: %s", errorName(kerr.ErrorForCode(resp.ErrorCode)))

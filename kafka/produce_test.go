@@ -69,7 +69,8 @@ func TestProduce_OneBadRangeDoesNotSpoilTheOthers(t *testing.T) {
 	c.topic("t", 3)
 	req := produceRequest(8, -1, "t", 0, oneBatch("x", nil))
 	for i := range 3 {
-		rp := kmsg.ProduceRequestTopicPartition{Partition: int32(i + 1), Records: oneBatch("x", nil)}
+		rp := kmsg.NewProduceRequestTopicPartition()
+		rp.Partition, rp.Records = int32(i+1), oneBatch("x", nil)
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, rp)
 	}
 	resp := dial(t, c.nodes[0]).ask(t, req).(*kmsg.ProduceResponse)

@@ -125,8 +125,10 @@ func oneBatch(value string, producer *batch.Producer) batch.Batch {
 func produceRequest(version int16, acks int16, topic string, index int32, records []byte) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = version, acks, 10_000
-	rp := kmsg.ProduceRequestTopicPartition{Partition: index, Records: records}
-	rt := kmsg.ProduceRequestTopic{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{rp}}
+	rp := kmsg.NewProduceRequestTopicPartition()
+	rp.Partition, rp.Records = index, records
+	rt := kmsg.NewProduceRequestTopic()
+	rt.Topic, rt.Partitions = topic, []kmsg.ProduceRequestTopicPartition{rp}
 	req.Topics = append(req.Topics, rt)
 	return req
 }
@@ -141,7 +143,8 @@ func fetchRequest(version int16, topic string, index int32, offset int64) *kmsg.
 	rp := kmsg.NewFetchRequestTopicPartition()
 	rp.Partition, rp.FetchOffset, rp.PartitionMaxBytes, rp.CurrentLeaderEpoch, rp.LastFetchedEpoch = index, offset, 1<<20,
 		-1, -1
-	rt := kmsg.FetchRequestTopic{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{rp}}
+	rt := kmsg.NewFetchRequestTopic()
+	rt.Topic, rt.Partitions = topic, []kmsg.FetchRequestTopicPartition{rp}
 	req.Topics = append(req.Topics, rt)
 	return req
 }

@@ -16,7 +16,8 @@ func TestClientThatLeaves_IsNotLoggedAsAnError(t *testing.T) {
 	c.set(func(c *fakeCluster) { c.down[c.nodes[1].name] = true })
 	for i := range 8 { // some of these coordinators are on the node that is down, so the request waits
 		conn := dial(t, c.nodes[0])
-		req := &kmsg.FindCoordinatorRequest{CoordinatorKey: fmt.Sprintf("g%d", i)}
+		req := kmsg.NewPtrFindCoordinatorRequest()
+		req.CoordinatorKey = fmt.Sprintf("g%d", i)
 		conn.send(t, req)
 		conn.Close()
 	}

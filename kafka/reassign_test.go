@@ -145,7 +145,8 @@ func TestReassign_Refusals(t *testing.T) {
 		brokers ...int32) *kmsg.AlterPartitionAssignmentsResponse {
 		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 		req.Version, req.AllowReplicationFactorChange = version, change
-		rp := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: index, Replicas: brokers}
+		rp := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
+		rp.Partition, rp.Replicas = index, brokers
 		rt := kmsg.NewAlterPartitionAssignmentsRequestTopic()
 		rt.Topic, rt.Partitions = topic, []kmsg.AlterPartitionAssignmentsRequestTopicPartition{rp}
 		req.Topics = append(req.Topics, rt)

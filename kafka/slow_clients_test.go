@@ -157,7 +157,8 @@ func TestConn_UnreadResponsesStayWithinTheWorkBudget(t *testing.T) {
 	}
 	s := c.nodes[0].server
 	s.work = newBudget(1 << 20)
-	all := &kmsg.MetadataRequest{Version: 9}
+	all := kmsg.NewPtrMetadataRequest()
+	all.Version = 9
 	for range 40 {
 		conn := pipeTo(t, s, nil)
 		conn.send(t, all)
