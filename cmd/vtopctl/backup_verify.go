@@ -5,12 +5,10 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/plain"
@@ -24,9 +22,6 @@ checks every hash. vtopctl reads the store itself, so it needs access to it. Wit
 Exit codes: 0 all points are intact, 1 the store has no point, could not be read, or its points have no records although
 the cluster may have some, 2 usage error or no response, 3 an object, or a point that the cluster keeps, is missing or
 damaged.`
-
-// lacksPoint begins the problem of a point that only the cluster's metadata has.
-const lacksPoint = "the store lacks the point "
 
 type verifyFlags struct {
 	storeFlags
@@ -51,8 +46,7 @@ func backupVerifyCommand(o *options) *cobra.Command {
 				return err
 			}
 			if len(v.Broken) > 0 {
-				return exitf(exitRefused, "found %s. %s", display.Counted(int64(len(v.Broken)), "broken point"),
-					brokenAdvice(v))
+				return exitf(exitRefused, "found %s. %s", display.Counted(int64(len(v.Broken)), "broken point"), v.Advice())
 			}
 			return checkVerifiedRecords(o, cmd, f, v)
 		},
@@ -69,7 +63,7 @@ func verifyStore(o *options, cmd *cobra.Command, f verifyFlags) (*archive.Verdic
 		return nil, err
 	}
 	if f.last {
-		keys = newestPoints(keys)
+		keys = archive.NewestPoints(keys)
 	}
 	v, err := archive.Verify(cmd.Context(), store, keys, f.deep, readProgress(o, cmd))
 	return v, storeExit(err)
@@ -104,20 +98,6 @@ func checkVerifiedRecords(o *options, cmd *cobra.Command, f verifyFlags, v *arch
 	return err
 }
 
-// newestPoints keeps each cluster's newest point, and its newest complete one. keys are oldest first.
-func newestPoints(keys []archive.PointKey) []archive.PointKey {
-	newest, complete := map[vtop.ClusterID]archive.PointKey{}, map[vtop.ClusterID]archive.PointKey{}
-	for _, key := range keys {
-		newest[key.Cluster] = key
-		if !key.Partial {
-			complete[key.Cluster] = key
-		}
-	}
-	return slices.DeleteFunc(keys, func(key archive.PointKey) bool {
-		return key != newest[key.Cluster] && key != complete[key.Cluster]
-	})
-}
-
 // verifyOfCluster verifies the cluster's store, which must also have the points that the cluster keeps.
 func verifyOfCluster(o *options, cmd *cobra.Command, f verifyFlags) (*archive.Verdict, error) {
 	before, err := call(o, cmd, adminapi.GetBackups, adminapi.None{})
@@ -138,36 +118,8 @@ func verifyOfCluster(o *options, cmd *cobra.Command, f verifyFlags) (*archive.Ve
 	if err != nil {
 		return nil, err
 	}
-	if v.Newest != nil {
-		v.Lacking, _ = cluster.Lacking(v.Newest, nil)
-	}
-	after := cluster.Backups
-	for i, p := range after.Points {
-		if f.last && i < len(after.Points)-1 && (after.LastComplete == nil || p.Name != after.LastComplete.Name) {
-			continue
-		}
-		existed := slices.ContainsFunc(before.Points, func(old adminapi.Point) bool { return old.Name == p.Name })
-		if existed && !slices.Contains(v.Intact, p.Name) && !slices.Contains(v.Broken, p.Name) {
-			v.Broken = append(v.Broken, p.Name)
-			v.Problems = append(v.Problems, archive.Problem{Key: p.ClusterID + "/points/" + p.Name,
-				Message: lacksPoint + p.Name + ": put it back, or run vtopctl store claim"})
-		}
-	}
+	cluster.AddMissing(v, before.Points, f.last)
 	return v, nil
-}
-
-func brokenAdvice(v *archive.Verdict) string {
-	if len(v.Intact) > 0 && slices.Max(v.Intact) > slices.Max(v.Broken) { // names begin with the time
-		return "A newer one is intact. Broken points stay until they expire; --last leaves them out"
-	}
-	if !slices.ContainsFunc(v.Problems, func(p archive.Problem) bool {
-		return !strings.HasPrefix(p.Message,
-			lacksPoint)
-	}) {
-		return "Put back what is missing, or run vtopctl store claim and then vtopctl backup now"
-	}
-	return "Delete any damaged object, and run vtopctl backup now: it uploads again what the disks still have. Keep " +
-		"one that vtopctl segment list calls tiered: it is the only copy, and its other chunks are readable"
 }
 
 func drawVerdict(w io.Writer, v *archive.Verdict) {

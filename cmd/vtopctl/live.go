@@ -5,14 +5,14 @@ import (
 
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cmd/internal/display"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/live"
+	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // What checks ask the running cluster, to learn what they should have covered.
 
-func askLive(o *options, cmd *cobra.Command) (_ *live.Cluster, err error) {
-	c := new(live.Cluster)
+func askLive(o *options, cmd *cobra.Command) (_ *archive.Live, err error) {
+	c := new(archive.Live)
 	// In this order, a restore that ends meanwhile is either running, or has its topics.
 	if c.Restore, err = call(o, cmd, adminapi.GetRestore, adminapi.None{}); err != nil {
 		return nil, err

@@ -146,3 +146,17 @@ func (l *Listing) Check(ctx context.Context, places []Place, size int64) error {
 	}
 	return fmt.Errorf("%w%s", l.objects.Check(places[0].Key, size), elsewhere)
 }
+
+// NewestPoints keeps each cluster's newest point, and its newest complete one. keys are oldest first.
+func NewestPoints(keys []PointKey) []PointKey {
+	newest, complete := map[vtop.ClusterID]PointKey{}, map[vtop.ClusterID]PointKey{}
+	for _, key := range keys {
+		newest[key.Cluster] = key
+		if !key.Partial {
+			complete[key.Cluster] = key
+		}
+	}
+	return slices.DeleteFunc(keys, func(key PointKey) bool {
+		return key != newest[key.Cluster] && key != complete[key.Cluster]
+	})
+}

@@ -8,7 +8,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/live"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/objstore"
@@ -18,7 +17,7 @@ import (
 // Check is the question for one old cluster.
 type Check struct {
 	// Live is the new cluster, and OwnStore its store, which is nil if it has none.
-	Live     *live.Cluster
+	Live     *archive.Live
 	OwnStore objstore.Store
 	// Points are the old cluster's, oldest first, and at least one. They are in OldStore, whose URL is From.
 	Points   []archive.PointKey

@@ -12,7 +12,6 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/vtop-log/vtop/audit"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/live"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/objstore"
@@ -31,7 +30,7 @@ type Config struct {
 	From, Cluster string
 	Topics        []string
 	// Live is the cluster that has taken the backup, or nil if only its store is known.
-	Live *live.Cluster
+	Live *archive.Live
 	// Vtopd is the path of the program, and Nodes the number of its processes. Credentials and KeyFile are the values of
 	// --store-credentials and --backup-key-file, or empty.
 	Vtopd                string

@@ -8,7 +8,6 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/avro"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsonschema"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/protobuf"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/wait"
@@ -134,7 +133,7 @@ func (d *Decoder) fetch(ctx context.Context, ref lookup) (*codec, error) {
 	case "":
 		return nil, unknownFormat(e)
 	case formatJSON:
-		c.decode = ofPayload(jsonschema.AppendJSON)
+		c.decode = ofPayload(appendCompactJSON)
 		return c, nil
 	}
 	s, err := d.registry.resolve(ctx, e)

@@ -14,7 +14,6 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/avro"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsonschema"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/protobuf"
 )
 
@@ -96,7 +95,7 @@ func (r *Registry) compile(ctx context.Context, e entry, message string) (*Encod
 		schema, err := avro.Parse(s.tree)
 		return &Encoder{head: head(e.ID, nil), append: schema.AppendBinary}, err
 	case formatJSON:
-		schema, err := jsonschema.Parse(s.Text, s.named)
+		schema, err := parseJSONSchema(s.Text, s.named)
 		return &Encoder{head: head(e.ID, nil), append: schema.AppendValid}, err
 	}
 	schema, err := protobuf.Parse(ctx, s.Text, s.named)

@@ -1,5 +1,4 @@
-// Package jsonschema reads and writes the JSON of records that have a JSON Schema. Only writing uses the schema.
-package jsonschema
+package schemas
 
 import (
 	"bytes"
@@ -16,8 +15,10 @@ import (
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
 )
 
-// AppendJSON checks that data is JSON, and appends it as one line.
-func AppendJSON(dst, data []byte) ([]byte, error) {
+// This file reads and writes the JSON of records that have a JSON Schema. Only writing uses the schema.
+
+// appendCompactJSON checks that data is JSON, and appends it as one line.
+func appendCompactJSON(dst, data []byte) ([]byte, error) {
 	out := bytes.NewBuffer(dst)
 	if len(data) > jsontext.MaxBytes {
 		return nil, jsontext.ErrTooLarge
@@ -29,28 +30,28 @@ func AppendJSON(dst, data []byte) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// Schema validates documents.
-type Schema struct{ compiled *jsonschema.Schema }
+// jsonSchema validates documents.
+type jsonSchema struct{ compiled *jsonschema.Schema }
 
-// base is the URL that relative references start from.
-const base = "registry:///"
+// schemaBase is the URL that relative references start from.
+const schemaBase = "registry:///"
 
-// Parse compiles a schema. references has the others by their names. Without $schema, draft 7 applies.
-func Parse(text string, references map[string]string) (*Schema, error) {
-	const root = base + "schema"
-	compiler, all := jsonschema.NewCompiler(), loader{root: text}
+// parseJSONSchema compiles a schema. references has the others by their names. Without $schema, draft 7 applies.
+func parseJSONSchema(text string, references map[string]string) (*jsonSchema, error) {
+	const root = schemaBase + "schema"
+	compiler, all := jsonschema.NewCompiler(), schemaLoader{root: text}
 	maps.Copy(all, references)
 	compiler.DefaultDraft(jsonschema.Draft7)
 	compiler.UseLoader(all)
 	compiled, err := compiler.Compile(root)
-	return &Schema{compiled}, err
+	return &jsonSchema{compiled}, err
 }
 
-// loader replaces that of the library, which reads local files.
-type loader map[string]string
+// schemaLoader replaces that of the library, which reads local files.
+type schemaLoader map[string]string
 
 // Load takes the longest name that the URL ends with, because the library has resolved the name against $id.
-func (l loader) Load(url string) (any, error) {
+func (l schemaLoader) Load(url string) (any, error) {
 	names := slices.SortedFunc(maps.Keys(l), func(a, b string) int { return len(b) - len(a) })
 	for _, name := range names {
 		if url == name || strings.HasSuffix(url, "/"+strings.TrimLeft(name, "./")) {
@@ -61,7 +62,7 @@ func (l loader) Load(url string) (any, error) {
 }
 
 // AppendValid appends a document as one line, if the schema accepts it.
-func (s *Schema) AppendValid(dst, text []byte) ([]byte, error) {
+func (s *jsonSchema) AppendValid(dst, text []byte) ([]byte, error) {
 	document, err := jsontext.Parse(text)
 	if err != nil {
 		return nil, err
@@ -70,5 +71,5 @@ func (s *Schema) AppendValid(dst, text []byte) ([]byte, error) {
 		_, causes, _ := strings.Cut(err.Error(), "\n") // the first line names only the schema's URL
 		return nil, fmt.Errorf("%.400s", strings.TrimPrefix(strings.Join(strings.Fields(causes), " "), "- "))
 	}
-	return AppendJSON(dst, text)
+	return appendCompactJSON(dst, text)
 }
