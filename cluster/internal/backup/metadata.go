@@ -84,8 +84,8 @@ func summarize(p *archive.Point, now *fsm.State) {
 	}
 }
 
-// Partial begins the failure of an attempt whose point is partial.
-const Partial = "the point is partial"
+// partialFailure begins the failure of an attempt whose point is partial.
+const partialFailure = "the point is partial"
 
 // whyPartial names the first stale range of a point. It is empty for a complete one.
 func whyPartial(p *archive.Point) string {
@@ -93,7 +93,7 @@ func whyPartial(p *archive.Point) string {
 		for i, r := range t.Ranges {
 			if r.Stale != "" {
 				return fsm.Clip(fmt.Sprintf("%s: %d of its ranges could not be read, such as %s/%d: %s",
-					Partial, p.Stale, t.Name, i, r.Stale))
+					partialFailure, p.Stale, t.Name, i, r.Stale))
 			}
 		}
 	}

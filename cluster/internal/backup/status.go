@@ -82,7 +82,7 @@ func (s *Service) problems(st *fsm.State, waited time.Duration) (out []adminapi.
 		out = append(out, adminapi.Problem{Kind: kind, Subject: "store " + s.URL, Message: message, Hint: hint})
 	}
 	switch {
-	case strings.HasPrefix(b.Failure, Partial):
+	case strings.HasPrefix(b.Failure, partialFailure):
 		add(kind.BackupFailing, "backups fail: "+b.Failure, "make the ranges available; the backup is then repeated")
 	case b.Failure != "":
 		add(kind.BackupFailing, "backups fail: "+b.Failure, "run vtopctl store check; "+unaffected)

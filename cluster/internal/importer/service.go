@@ -11,6 +11,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"sync"
@@ -181,10 +182,7 @@ func (s *Service) propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, er
 	ctx, cancel := context.WithTimeout(ctx, proposeTime)
 	defer cancel()
 	out, err := s.cfg.Propose(ctx, cmd)
-	if err == nil {
-		err = out.Err()
-	}
-	return out, err
+	return out, cmp.Or(err, out.Err())
 }
 
 // failedHere explains an error of this cluster.

@@ -20,7 +20,7 @@ const (
 	Auto Format = "auto"
 	// Text has one value on each line.
 	Text Format = "text"
-	// JSON has one object on each line, or indented objects; see ParseJSON. Blank lines are ignored.
+	// JSON has one object on each line, or indented objects; see parseJSONWith. Blank lines are ignored.
 	JSON Format = "json"
 	// Raw is one value, byte for byte.
 	Raw Format = "raw"

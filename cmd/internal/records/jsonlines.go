@@ -43,7 +43,7 @@ func SpillJSON(dst []byte, r *Record, out *bufio.Writer) []byte {
 	return append(dst, "]}"...)
 }
 
-// AppendUncommittedJSON is AppendJSON for a record whose transaction is Aborted or Unknown. ParseJSON refuses such a
+// AppendUncommittedJSON is AppendJSON for a record whose transaction is Aborted or Unknown. Produce refuses such a
 // line, so that the record is not written again by accident.
 func AppendUncommittedJSON(dst []byte, r *Record, outcome Outcome) []byte {
 	dst = AppendJSON(dst, r)
@@ -120,11 +120,9 @@ type jsonRecord struct {
 	Transaction Outcome `json:"transaction"`
 }
 
-// ParseJSON reads what AppendJSON writes. Only the value is required. The record has the range AnyRange and the offset
-// -1 if the object has none. An unknown field is an error, so that no other document is taken for a record.
-func ParseJSON(line []byte) (*Record, error) { return parseJSONWith(line, func(*jsonRecord) {}) }
-
-// parseJSONWith lets adjust change the fields before they become a record.
+// parseJSONWith reads what AppendJSON writes. Only the value is required. The record has the range AnyRange and the
+// offset -1 if the object has none. An unknown field is an error, so that no other document is taken for a record.
+// adjust may change the fields before they become a record.
 func parseJSONWith(line []byte, adjust func(*jsonRecord)) (*Record, error) {
 	r, err := parseJSON(line, adjust)
 	if errors.Is(err, errUncommitted) {

@@ -32,7 +32,7 @@ func TestJSON_EveryRecordIsReadBackAndSafeToPrint(t *testing.T) {
 			r.Headers = append(r.Headers, Header{Key: string(data.Draw(t, "name")), Value: data.Draw(t, "header")})
 		}
 		line := AppendJSON(nil, r)
-		if back, err := ParseJSON(line); err != nil || !reflect.DeepEqual(back, r) || !json.Valid(line) {
+		if back, err := parseLine(line); err != nil || !reflect.DeepEqual(back, r) || !json.Valid(line) {
 			t.Fatalf("%s is read as %+v, %v", line, back, err)
 		}
 		if _, fast := decodePrinted(line); !fast {
@@ -49,9 +49,9 @@ func FuzzParseJSON(f *testing.F) {
 	f.Add(AppendJSON(nil, &Record{Topic: "t", Offset: 10, Timestamp: time.UnixMilli(-1), Key: []byte("\x1b\"é"),
 		Value: []byte{0xff}, Headers: []Header{{Key: "a"}, {Key: "\xfe", Value: []byte{}}}}))
 	f.Fuzz(func(t *testing.T, line []byte) {
-		r, err := ParseJSON(line)
+		r, err := parseLine(line)
 		// A leading blank leaves the line to encoding/json.
-		if slow, slowErr := ParseJSON(append([]byte(" "), line...)); (err == nil) != (slowErr == nil) ||
+		if slow, slowErr := parseLine(append([]byte(" "), line...)); (err == nil) != (slowErr == nil) ||
 			!reflect.DeepEqual(r, slow) {
 			t.Fatalf("read as %+v, %v, but by encoding/json as %+v, %v", r, err, slow, slowErr)
 		}
@@ -59,7 +59,7 @@ func FuzzParseJSON(f *testing.F) {
 			return
 		}
 		r.Partition, r.Timestamp = 0, time.UnixMilli(0)
-		if back, err := ParseJSON(AppendJSON(nil, r)); err != nil || !reflect.DeepEqual(back, r) {
+		if back, err := parseLine(AppendJSON(nil, r)); err != nil || !reflect.DeepEqual(back, r) {
 			t.Fatalf("%+v is read back as %+v, %v", r, back, err)
 		}
 	})
@@ -187,3 +187,5 @@ func TestScan_ReachesAnEndThatHoldsNoRecord(t *testing.T) {
 		t.Errorf("the scan is at offset %d: %v", s.cursors[0].next, err)
 	}
 }
+
+func parseLine(line []byte) (*Record, error) { return parseJSONWith(line, func(*jsonRecord) {}) }

@@ -40,15 +40,6 @@ func KeyOf(cluster vtop.ClusterID, p fsm.Point) PointKey {
 	return PointKey{Cluster: cluster, At: p.At, Index: p.Index, ID: p.ID, Partial: p.Stale > 0}
 }
 
-// Point returns what the key says about its point. A partial one has at least one stale range.
-func (k PointKey) Point() fsm.Point {
-	p := fsm.Point{ID: k.ID, Index: k.Index, At: k.At}
-	if k.Partial {
-		p.Stale = 1
-	}
-	return p
-}
-
 // Name is the last part of the key, which operators see.
 func (k PointKey) Name() string {
 	name := fmt.Sprintf("%s-%d-%016x", time.UnixMilli(k.At).UTC().Format(timeLayout), k.Index, k.ID)

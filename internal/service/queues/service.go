@@ -141,8 +141,5 @@ func (s *Service) propose(ctx context.Context, cmd fsm.Command) ([]fsm.Item, err
 	ctx, cancel := context.WithTimeout(ctx, proposeTime)
 	defer cancel()
 	out, err := s.cfg.Propose(ctx, cmd)
-	if err == nil {
-		err = out.Err()
-	}
-	return out.Items, err
+	return out.Items, cmp.Or(err, out.Err())
 }

@@ -222,19 +222,7 @@ func (o *obstacleFinder) keepsOldReplica(r *fsm.Range) obstacle {
 
 // lacking returns the nodes that a range needs before its replicas can change.
 func (o *obstacleFinder) lacking(r *fsm.Range) shortfall {
-	voters := r.Voters()
-	out := shortfall{count: len(voters)/2 + 1}
-	for _, v := range voters {
-		switch {
-		case !v.CanVote():
-		case o.nodes[v.Node].present:
-			out.count--
-		default:
-			out.from = append(out.from, v.Node)
-		}
-	}
-	slices.Sort(out.from)
-	return out
+	return shortfallOf(r, func(v fsm.Replica) bool { return o.nodes[v.Node].present })
 }
 
 // explain returns why the first range of a blockage is held up, and the next step.

@@ -165,15 +165,20 @@ func survivorOfTwo(r *fsm.Range) (vtop.NodeName, bool) {
 	return voters[slices.IndexFunc(voters, fsm.Replica.CanVote)].Node, true
 }
 
-// rangeShortfall returns what a range lacks for a majority. A lost voter counts for the size of the majority, but
-// starting its node does not help (I10).
+// rangeShortfall returns what a range lacks for a majority that acknowledges.
 func (d Diagnosis) rangeShortfall(r *fsm.Range) shortfall {
+	return shortfallOf(r, func(v fsm.Replica) bool { return d.acknowledges(r, v) })
+}
+
+// shortfallOf returns what a range lacks for a majority of usable voters. A lost voter counts for the size of the
+// majority, but starting its node does not help (I10).
+func shortfallOf(r *fsm.Range, usable func(fsm.Replica) bool) shortfall {
 	voters := r.Voters()
 	out := shortfall{count: len(voters)/2 + 1}
 	for _, v := range voters {
 		switch {
 		case !v.CanVote():
-		case d.acknowledges(r, v):
+		case usable(v):
 			out.count--
 		default:
 			out.from = append(out.from, v.Node)
