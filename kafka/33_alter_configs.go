@@ -5,7 +5,7 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 // AlterConfigs: v0-2
 //
 //   - Used by old tools. Sets the listed keys, and resets all other keys of the resource to their defaults.
-//   - Keeps the settings that Kafka does not have, unless it lists them (settings_own.go).
+//   - Keeps the settings that Kafka does not have, unless it lists them (settings_topic.go).
 //   - Otherwise it works like IncrementalAlterConfigs.
 
 func runAlterConfigs(c *call, req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) {

@@ -57,7 +57,7 @@ type configChange struct {
 	kind kmsg.ConfigResourceType
 	name string
 	ops  []configOp
-	// resetOthers also deletes the settings that ops does not set, except vtop's own (settings_own.go).
+	// resetOthers also deletes the settings that ops does not set, except vtop's own (settings_topic.go).
 	resetOthers bool
 }
 

@@ -3,6 +3,7 @@ package inspect
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -153,4 +154,54 @@ func (a *Admin) deleteGroup(ctx context.Context, n *cluster.Node,
 		return adminapi.DeleteGroup.Call(ctx, there, adminapi.GroupRequest{ID: req.ID, At: holder})
 	}
 	return none, groupRefusal(here.Delete(ctx, req.ID))
+}
+
+// listTopicGroups is listGroups for one topic. It asks the nodes only for the ends of that topic.
+func (a *Admin) listTopicGroups(ctx context.Context, n *cluster.Node,
+	req adminapi.TopicRequest) ([]adminapi.Group, error) {
+	state := n.State()
+	t, err := lookup.TopicNamed(state, req.Topic)
+	if err != nil {
+		return nil, err
+	}
+	holders := lookup.Convert(slices.Collect(state.Coordinators()),
+		func(c *fsm.Coordinator) vtop.NodeName { return c.Holder })
+	p, states := a.lookAtGroups(ctx, n, adminapi.LocalRequest{Topics: t.Name, Bounds: true}, holders...)
+	out := []adminapi.Group{}
+	for g := range p.State.Groups() {
+		if described, ok := p.DescribeGroupIn(t, g, group.StoredMembers(p.State, g.ID), states); ok {
+			out = append(out, described)
+		}
+	}
+	return out, nil
+}
+
+const (
+	// longRebalance is when a rebalance becomes a problem. With healthy members it takes a few seconds.
+	longRebalance = 30 * time.Second
+	// maxAwaited limits the members that are reported for one rebalance.
+	maxAwaited = 100
+)
+
+func describeRebalance(r group.Rebalance, now time.Time) *adminapi.Rebalance {
+	return &adminapi.Rebalance{Since: r.Since.UTC().Truncate(time.Millisecond), LastedMS: now.Sub(r.Since).Milliseconds(),
+		WaitsFor: lookup.Convert(r.Awaited[:min(len(r.Awaited), maxAwaited)], func(m group.Awaited) adminapi.AwaitedMember {
+			return adminapi.AwaitedMember{ID: m.Member, ClientID: m.ClientID, ClientHost: m.ClientHost, Step: m.Step,
+				LeftMS: max(0, m.Deadline.Sub(now).Milliseconds())}
+		})}
+}
+
+// longRebalances returns the groups of this coordinator that have been rebalancing for too long.
+func longRebalances(n *cluster.Node) (out []adminapi.LocalGroup) {
+	groups, err := n.Groups()
+	if err != nil {
+		return nil
+	}
+	all, now := groups.Rebalances(), time.Now()
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		if now.Sub(all[id].Since) >= longRebalance && len(out) < survey.MaxListed {
+			out = append(out, adminapi.LocalGroup{Group: id, Rebalance: describeRebalance(all[id], now)})
+		}
+	}
+	return out
 }

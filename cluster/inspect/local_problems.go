@@ -8,7 +8,10 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
+	"github.com/vtop-log/vtop/cluster/internal/rollback"
+	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
@@ -121,4 +124,37 @@ func problemOf(state *fsm.State, info storage.ReplicaInfo) (adminapi.Problem, bo
 	}
 	problem.Subject = state.RangeName(info.Range)
 	return problem, true
+}
+
+func localGossipFault(f meta.GossipFault) adminapi.LocalGossipFault {
+	return adminapi.LocalGossipFault{Node: string(f.Node), Address: f.Address, UDP: f.UDP, TCP: f.TCP, Reason: f.Reason}
+}
+
+func localBalancing(b controller.Balancing) *adminapi.LocalBalancing {
+	out := &adminapi.LocalBalancing{Blocked: b.Blocked, NextMS: b.Next.Milliseconds(), Retrying: b.Retrying,
+		HomeAfterMS: b.HomeAfter.Milliseconds(), SettlingMS: map[string]int64{}}
+	for node, left := range b.Settling {
+		out.SettlingMS[string(node)] = left.Milliseconds()
+	}
+	return out
+}
+
+// setAsideProblems describes the committed data that the cluster has lost, and that this node has kept.
+func setAsideProblems(state *fsm.State, files []rollback.Kept) (out []adminapi.Problem) {
+	const cause = ", probably because a majority ran on old copies of its disks"
+	for _, f := range files {
+		p := adminapi.Problem{Kind: kind.SetAside, Subject: "metadata",
+			Message: fmt.Sprintf("the cluster has lost the committed Raft entries %d to %d%s", f.First, f.Last, cause),
+			Hint: fmt.Sprintf("%s on that node lists them: repeat the changes of topics, users and ACLs, then delete "+
+				"the file", f.Path)}
+		if f.Range != (vtop.Range{}) {
+			p.Subject = state.RangeName(f.Range)
+			p.Message = fmt.Sprintf("the cluster has lost acknowledged records%s; offsets %d to %d were set aside", cause,
+				f.First, f.Last)
+			p.Hint = fmt.Sprintf("on that node, 'vtopctl segment export %s' prints them for 'vtopctl topic produce'; "+
+				"then delete the file", f.Path)
+		}
+		out = append(out, p)
+	}
+	return out
 }

@@ -5,10 +5,15 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/kind"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // Collector reads the metrics of a node on each scrape. The number of series is bounded: no label names a topic,
@@ -167,4 +172,35 @@ func (c *Collector) collectCompaction(out scrape) {
 		"Segments of compacted ranges that this node copied instead of computing them.")
 	out.gauge("compaction_running", float64(m.Running), "Compaction passes that this node is leading.")
 	out.gauge("compaction_stuck", float64(m.Stuck), "Ranges whose compaction keeps failing on this node.")
+}
+
+var descStuck = desc("operations_stuck",
+	"Ranges for which an operation cannot go on; for repair, jobs; for restore, 1. Only the Raft leader counts them.",
+	"operation")
+
+// operationLabels has the label of each kind of problem that is a stuck operation.
+var operationLabels = map[string]string{
+	kind.DrainStuck: "drain", kind.HealStuck: "heal", kind.MoveStuck: "move", kind.FactorStuck: "replication_factor",
+	kind.RepairStuck: "repair", kind.RestoreWaiting: "restore",
+}
+
+// collectOperations applies the checks of the status to what the Raft leader knows. It calls no other node.
+func (c *Collector) collectOperations(out scrape) {
+	counts := map[string]int{}
+	if n := c.node; n.Ready() == nil && n.Meta().IsLeader() {
+		sv := survey.New(n)
+		sv.RaftLeader, sv.Stuck = &adminapi.Local{Healing: &adminapi.LocalHealing{Limit: n.Healing().Limit}}, n.Stuck()
+		sv.RaftLeader.MovesDrainedVotes = true
+		sv.Locals = map[vtop.NodeName]*adminapi.Local{n.Self(): sv.RaftLeader}
+		for node := range sv.State.Nodes() {
+			sv.RaftLeader.Verdicts = append(sv.RaftLeader.Verdicts, verdictOf(n, node.Name))
+		}
+		counts = diagnosis.Diagnosis{Survey: sv}.StuckOperations()
+		if job := sv.State.Restore(); job.Running() && job.Waiting != "" {
+			counts[kind.RestoreWaiting] = 1
+		}
+	}
+	for problem, label := range operationLabels {
+		out <- prometheus.MustNewConstMetric(descStuck, prometheus.GaugeValue, float64(counts[problem]), label)
+	}
 }

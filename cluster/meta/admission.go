@@ -15,7 +15,7 @@ import (
 //
 // Before Raft starts, the node examines its own disk (Open, then checkDisk):
 //
-//  1. No earlier start and no operator has marked the disk as an old copy (admission_marks.go).
+//  1. No earlier start and no operator has marked the disk as an old copy (admission_claims.go).
 //  2. Raft's files are intact (openRaftDir).
 //  3. The data directory and the state directory belong to one cluster (checkDirectories).
 //  4. The disk is not a copy of one that is in use, and has no such mark (admission_copies.go).

@@ -10,7 +10,7 @@
 //
 // Three types do this work for Meta: bootstrapper, admission, and addresses, which knows where the other nodes are.
 //
-// From then on every node serves Propose (propose.go) and ReadIndex (readindex.go, refresh.go), and answers
+// From then on every node serves Propose (propose.go) and ReadIndex (readindex.go), and answers
 // other nodes (handle.go). The Raft leader also keeps the voters in line with the registered nodes (reconcile.go).
 //
 // Raft servers are identified by id, not by address. The id is created together with raft.db and stored in it, so a

@@ -4,7 +4,7 @@
 // the other terms and the invariants I1 to I14. Other labels, such as A7, name faults in docs/internals/faults.md.
 //
 // The Engine holds one slot for each range that has a replica on this node. When the state machine reports that a range
-// changed, the engine's loop updates the slot's role (roles.go). The loop never waits for a disk or for another node.
+// changed, the engine's loop updates the slot's role. The loop never waits for a disk or for another node.
 // Disk work runs as a "slow step" in a small worker pool, one step per range at a time (slowstep.go, work.go). Periodic
 // work, such as reporting floors and retention, is called "duties" (duties.go). It visits only the slots that
 // have changed or have work left (agenda.go).

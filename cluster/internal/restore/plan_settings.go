@@ -8,6 +8,8 @@ import (
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/service/archive"
+	"github.com/vtop-log/vtop/internal/service/defaults"
+	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -56,3 +58,46 @@ func (s *Service) users(p *archive.Point) ([]fsm.User, error) {
 	}
 	return users, nil
 }
+
+// topicSettings are those of a restored topic. The planner reports them, and the Raft leader computes them again at the
+// end, because the defaults may have changed.
+type topicSettings struct {
+	// then was in effect in the point. own is set on the restored topic, and inherited are the defaults for it.
+	then, own, inherited map[string]string
+	// kept is the part of own that was a default, and that the topic would otherwise lose.
+	kept map[string]string
+	// droppedMinimum says that min.insync.replicas was too high for the new replication factor.
+	droppedMinimum bool
+}
+
+// target is what the settings of restored topics depend on, besides their point.
+type target struct {
+	plan     *fsm.RestorePlan
+	defaults map[string]string
+	hasStore bool
+}
+
+// settingsOf returns the settings that a topic of a point gets:
+//
+//  1. It keeps its own, and the operator's replace them.
+//  2. It keeps the old defaults that protect its records.
+//  3. It loses a min.insync.replicas that its replicas can never reach.
+func (c target) settingsOf(p *archive.Point, t *archive.Topic, as fsm.RestoreTopic) *topicSettings {
+	inherited := c.defaults
+	if c.plan.Cluster {
+		inherited = defaults.Changed(p.Defaults, inherited, nil)
+	}
+	s := &topicSettings{then: p.SettingsOf(t), own: defaults.Changed(t.Config, c.plan.Set, nil),
+		inherited: defaults.For(as.Name, inherited)}
+	s.kept = defaults.ToKeep(s.then, defaults.Layers{Topic: s.own, Cluster: s.inherited}, c.hasStore)
+	s.own = defaults.Changed(s.own, s.kept, nil)
+	_, asked := c.plan.Set[topicconfig.MinInsyncReplicas]
+	if !asked && topicconfig.Parse(s.own).MinInsyncReplicas > (defaults.Layers{Replicas: int(as.Factor)}).Majority() {
+		delete(s.own, topicconfig.MinInsyncReplicas)
+		s.droppedMinimum = true
+	}
+	return s
+}
+
+// now returns the settings in effect.
+func (s *topicSettings) now() map[string]string { return defaults.Changed(s.inherited, s.own, nil) }

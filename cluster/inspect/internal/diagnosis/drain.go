@@ -8,8 +8,12 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
+	"github.com/vtop-log/vtop/cluster/internal/votes"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/kind"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -89,4 +93,96 @@ func DescribeCopies(copies []adminapi.LastCopy) string {
 		names = append(names, fmt.Sprintf("%d more ranges", more))
 	}
 	return strings.Join(names, ", ")
+}
+
+// The values of adminapi.DrainResult.RaftVote.
+const (
+	voteMoving = "moving"
+	voteKept   = "kept"
+)
+
+// addVote adds the Raft vote of a node without replicas to its drain. The drain is not done while the vote is moving,
+// or if Raft needs it.
+func (d Diagnosis) addVote(n *fsm.Node, out *adminapi.DrainResult) {
+	if !votes.Drained(d.State, n) {
+		return
+	}
+	voters := survey.RaftVoters(d.Node)
+	if !slices.Contains(voters, n.Name) {
+		return
+	}
+	oldLeader := d.RaftLeader != nil && !d.RaftLeader.MovesDrainedVotes
+	removing := slices.ContainsFunc(voters, func(name vtop.NodeName) bool { // the voters are about to change
+		v, registered := d.State.Node(name)
+		return registered && v.State == fsm.NodeGone
+	})
+	if !oldLeader && (removing || d.groupOf(n.Name, voters).Next() != votes.Keep) {
+		out.RaftVote, out.Done = voteMoving, false
+		return
+	}
+	out.RaftVote = voteKept
+	if why, needed := d.whyVoteIsNeeded(n.Name, voters); needed {
+		out.Stuck, out.Done = append(out.Stuck, why), false
+	}
+}
+
+// stuckVotes returns a problem for each drained node whose vote cannot move, although Raft needs it.
+func (d Diagnosis) stuckVotes() (out []adminapi.Problem) {
+	for n := range d.State.Nodes() {
+		var drain adminapi.DrainResult
+		d.addVote(n, &drain)
+		for _, why := range drain.Stuck {
+			op := operation{kind.DrainStuck, n.Name}
+			out = append(out, adminapi.Problem{Kind: op.kind, Subject: op.String(), Node: string(n.Name),
+				Message: "cannot go on: " + why.Message, Hint: why.Hint + "; " + op.wayOut()})
+		}
+	}
+	return out
+}
+
+func (d Diagnosis) groupOf(drained vtop.NodeName, voters []vtop.NodeName) votes.Group {
+	g := votes.Group{Voters: len(voters), LiveOthers: d.liveVotersBut(drained), Active: d.ActiveNodes()}
+	for n := range d.State.Nodes() {
+		if n.State == fsm.NodeActive && d.Alive(n.Name) && !slices.Contains(voters, n.Name) {
+			g.Spares++
+		}
+	}
+	return g
+}
+
+// liveVotersBut counts the Raft voters that are alive and not among the given nodes.
+func (d Diagnosis) liveVotersBut(without ...vtop.NodeName) (live int) {
+	members := lookup.Members(d.State)
+	for _, name := range survey.RaftVoters(d.Node) {
+		if slices.Contains(members, name) && d.Alive(name) && !slices.Contains(without, name) {
+			live++
+		}
+	}
+	return live
+}
+
+// whyVoteIsNeeded explains it if Raft would lose its majority without the drained voters. All of them count, because an
+// operator stops each one whose drain is done.
+func (d Diagnosis) whyVoteIsNeeded(node vtop.NodeName, voters []vtop.NodeName) (why adminapi.Reason, needed bool) {
+	drained := slices.DeleteFunc(slices.Clone(voters), func(name vtop.NodeName) bool {
+		n, ok := d.State.Node(name)
+		return !ok || !votes.Drained(d.State, n)
+	})
+	live, need := d.liveVotersBut(drained...), len(voters)/2+1
+	why = adminapi.Reason{
+		Subject: "metadata",
+		Message: fmt.Sprintf("the Raft vote of %s cannot move to another node. Raft needs %d of its %d voters, but "+
+			"without %s only %d would run", node, need, len(voters), phrase.AllOf(lookup.NodeNames(drained)), live),
+		Hint: "add a node, or start a node that is down",
+	}
+	if i := slices.IndexFunc(drained, func(n vtop.NodeName) bool { return !d.RaftNeeds(n) }); i >= 0 && len(drained) > 1 {
+		why.Hint += fmt.Sprintf("; to shrink the cluster, run vtopctl node remove %s while the others still run", drained[i])
+	}
+	return why, live < need
+}
+
+// RaftNeeds reports whether Raft would lose its majority without a node.
+func (d Diagnosis) RaftNeeds(node vtop.NodeName) bool {
+	voters := survey.RaftVoters(d.Node)
+	return slices.Contains(voters, node) && d.Alive(node) && d.liveVotersBut(node) <= len(voters)/2
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/kind"
@@ -85,3 +86,6 @@ func AclStatus(access *fsm.Access) *adminapi.ACLStatus {
 	return &adminapi.ACLStatus{Mode: access.Mode().String(), ACLs: access.ACLs().Len(),
 		Users: lookup.Count(access.Users())}
 }
+
+// Diagnosis explains one survey.
+type Diagnosis struct{ *survey.Survey }
