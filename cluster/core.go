@@ -14,11 +14,9 @@ import (
 	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/internal/aside"
-	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
 	"github.com/vtop-log/vtop/cluster/internal/cutoff"
 	"github.com/vtop-log/vtop/cluster/internal/handover"
-	"github.com/vtop-log/vtop/cluster/internal/restore"
 	"github.com/vtop-log/vtop/cluster/internal/tiering"
 	"github.com/vtop-log/vtop/cluster/internal/txn"
 	"github.com/vtop-log/vtop/cluster/liveness"
@@ -52,10 +50,7 @@ type Core struct {
 	engine   *replica.Engine
 	handover *handover.Service
 	control  *controller.Controller
-	backups  *backup.Service
-	restores *restore.Service
-	tiers    tiering.Service
-	sweeper  *aside.Sweeper
+	features features
 	// history is set before start. A simulation, whose disks are never set back, leaves it empty.
 	history aside.History
 	// commit and slowRound are set before start, too: see coord.Config.
@@ -147,6 +142,7 @@ func (c *Core) start(env Env) (err error) {
 	c.belief = liveness.Belief{Self: c.cfg.Name, Tracker: c.tracker, Voters: env.Voters,
 		MayLead: func() bool { return c.TimeLeft() > 0 }}
 	c.placer = placer{c.machine.State, c.Alive}
+	c.features.Tiering = new(tiering.Service)
 	c.openGates()
 	c.engine, err = replica.New(replica.Config{
 		Self: c.cfg.Name, Incarnation: func() vtop.Incarnation { return env.Self().Incarnation },
@@ -154,7 +150,7 @@ func (c *Core) start(env Env) (err error) {
 		CaughtUp: func() bool { return c.joined.Load() && env.CaughtUp() }, CatchUp: env.CatchUp, Diverged: env.Diverged,
 		DiskFull:   func(node vtop.NodeName) bool { return c.Verdict(node).Health.NoSpace },
 		RepairHold: c.cfg.RepairHold, RepairRate: c.cfg.RepairRate, TargetInterval: env.Tuning.TargetInterval,
-		Now: c.clock.Now, Expiry: c.clock.Expiry, BeforeMarkers: env.BeforeMarkers, Tiers: &c.tiers, Log: c.log,
+		Now: c.clock.Now, Expiry: c.clock.Expiry, BeforeMarkers: env.BeforeMarkers, Tiers: c.features.Tiering, Log: c.log,
 	})
 	if err != nil {
 		return err
@@ -247,11 +243,11 @@ func (c *Core) follows(r vtop.Range) repair.Following {
 // Stop closes the parts in reverse start order, and releases the node's leases and coordinator slots. The metadata and
 // the store must still work. If ctx ends first, the remaining steps are skipped as in a crash. A Node calls it itself.
 func (c *Core) Stop(ctx context.Context) (err error) {
-	if c.backups != nil {
-		c.sweeper.Close()
-		c.tiers.Close()
-		c.restores.Close()
-		c.backups.Close()
+	if f := c.features; f.Backups != nil {
+		f.Sweeper.Close()
+		f.Tiering.Close()
+		f.Restores.Close()
+		f.Backups.Close()
 	}
 	if r := c.runner.Load(); r != nil {
 		r.Close()
@@ -301,7 +297,10 @@ func (c *Core) Transactions() (*TransactionCoordinator, error) {
 func (c *Core) Controller() *controller.Controller { return c.control }
 
 // coreInside has the methods of a Core that only vtop itself calls.
-type coreInside struct{ *Core }
+type coreInside struct {
+	*Core
+	*features
+}
 
 // Inside is closed to other modules.
-func (c *Core) Inside(inside.Key) coreInside { return coreInside{c} }
+func (c *Core) Inside(inside.Key) coreInside { return coreInside{c, &c.features} }

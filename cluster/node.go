@@ -12,14 +12,12 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/aside"
 	"github.com/vtop-log/vtop/cluster/internal/catchup"
 	"github.com/vtop-log/vtop/cluster/internal/foreign"
-	"github.com/vtop-log/vtop/cluster/internal/importer"
 	"github.com/vtop-log/vtop/cluster/internal/rollback"
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/forward"
-	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
@@ -37,8 +35,6 @@ type Node struct {
 	catchUp  catchup.Watch
 	appender forward.Appender
 	spreader spreader
-	importer *importer.Service
-	shares   *queues.Service
 	ids      producerIDs
 
 	levelChanged, cutOffChanged wait.Signal
@@ -281,9 +277,9 @@ func (n *Node) closeParts(ctx context.Context) error {
 	n.cancel()
 	n.cfg.host.faults.end()
 	n.wg.Wait()
-	if n.importer != nil {
-		n.importer.Close()
-		n.shares.Close()
+	if n.features.Importer != nil {
+		n.features.Importer.Close()
+		n.features.Queues.Close()
 	}
 	errs := []error{n.Stop(ctx)}
 	if n.meta != nil {
@@ -332,7 +328,7 @@ type nodeInside struct {
 }
 
 // Inside is closed to other modules.
-func (n *Node) Inside(inside.Key) nodeInside { return nodeInside{coreInside{&n.Core}, &n.spreader, n} }
+func (n *Node) Inside(inside.Key) nodeInside { return nodeInside{inside.Of(&n.Core), &n.spreader, n} }
 
 // observeNodes wakes peerPort.recheck and recordLevel without waiting for them.
 func (n *Node) observeNodes(c fsm.Change) {

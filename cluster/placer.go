@@ -63,18 +63,6 @@ func (p placer) assignToAbsent(ranges, replicas int, tooFew error) ([][]vtop.Nod
 	return placed, nil
 }
 
-// activeNodes counts the nodes that accept replicas. It includes nodes that are down, so that an outage never reduces
-// a new topic's number of replicas.
-func activeNodes(state *fsm.State) int {
-	count := 0
-	for node := range state.Nodes() {
-		if node.State == fsm.NodeActive {
-			count++
-		}
-	}
-	return count
-}
-
 // sites returns the active nodes as placement candidates. Unless absent is set, it omits nodes that appear to be
 // down.
 func (p placer) sites(state *fsm.State, absent bool) []placement.Site {

@@ -41,12 +41,12 @@ func (n *Node) ReplicasFor(asked int) int {
 	if asked > 0 {
 		return asked
 	}
-	return max(1, min(int(n.cfg.DefaultReplicas), activeNodes(n.State()), fsm.MaxReplicas))
+	return max(1, min(int(n.cfg.DefaultReplicas), inside.Of(n.State()).ActiveNodes(), fsm.MaxReplicas))
 }
 
 // DeleteTopic deletes the topic with the given id. If the node has a store, the topic gets a last backup afterwards.
 func (n *Node) DeleteTopic(ctx context.Context, id vtop.TopicID) error {
-	return n.propose(ctx, &fsm.DeleteTopic{ID: id, At: time.Now().UnixMilli(), Keep: n.backups.WhyNoUndelete() == nil})
+	return n.propose(ctx, &fsm.DeleteTopic{ID: id, At: time.Now().UnixMilli(), Keep: n.features.Backups.WhyNoUndelete() == nil})
 }
 
 // CreateRanges increases a topic's number of ranges to `to`. It fails unless the topic currently has `from` ranges.
@@ -61,7 +61,7 @@ func (n *Node) CreateRanges(ctx context.Context, id vtop.TopicID, from, to int32
 	}
 	if placed == nil {
 		var err error
-		placed, err = n.assign(ctx, int(to-from), max(1, min(int(first.Factor), activeNodes(n.State()))))
+		placed, err = n.assign(ctx, int(to-from), max(1, min(int(first.Factor), inside.Of(n.State()).ActiveNodes())))
 		if err != nil {
 			return err
 		}

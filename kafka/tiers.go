@@ -22,9 +22,9 @@ func (n onCluster) tierOffsets(r vtop.Range, clientEpoch vtop.Epoch) (local, tie
 	return n.Engine().TierOffsets(r, clientEpoch)
 }
 
-func (n onCluster) whyNoTiering() error { return inside.Of(n).Tiering().WhyOff() }
+func (n onCluster) whyNoTiering() error { return inside.Of(n).Tiering.WhyOff() }
 
-func (n onCluster) tierPause(bytes int) time.Duration { return inside.Of(n).Tiering().Pause(bytes) }
+func (n onCluster) tierPause(bytes int) time.Duration { return inside.Of(n).Tiering.Pause(bytes) }
 
 // tierOffset answers the special timestamps of ListOffsets that are about tiered storage.
 func (c *offsetLookup) tierOffset(r vtop.Range, epoch vtop.Epoch, timestamp int64) (local vtop.EpochOffset, err error) {

@@ -176,17 +176,6 @@ func (v *view) replicas(r *fsm.Range) (all, inSync, offline []int32) {
 	return l.all, l.inSync, l.offline
 }
 
-// active counts the nodes that can receive new replicas.
-func (v *view) active() int {
-	count := 0
-	for n := range v.state.Nodes() {
-		if n.State == fsm.NodeActive {
-			count++
-		}
-	}
-	return count
-}
-
 // replicaCount is the number of voters of a topic's first range: what clients call its replication factor.
 func (v *view) replicaCount(t *fsm.Topic) int {
 	r, ok := v.state.Range(vtop.Range{Topic: t.ID})

@@ -43,7 +43,7 @@ func (a *Admin) localProblems(n *cluster.Node, state *fsm.State) []adminapi.Prob
 	}
 	out = append(out, compactionProblems(state, n.Engine().Compactor.Stuck())...)
 	out = append(out, a.tierProblems(n, state)...)
-	out = append(out, inside.Of(n).Importer().Problems()...)
+	out = append(out, inside.Of(n).Importer.Problems()...)
 	out = append(out, misplacedClients(n)...)
 	out = append(out, inside.Of(n).Shares().LetterProblems(state)...)
 	if groups, err := n.Groups(); err == nil {

@@ -19,7 +19,7 @@ var (
 
 func (c *Collector) collectTiers(state *fsm.State, out scrape) {
 	out.gauge("tier_segments", float64(state.TieredCount()), "Segments of the cluster that only the store has.")
-	out.gauge("tier_failures", float64(len(inside.Of(c.node).Tiering().Troubles())),
+	out.gauge("tier_failures", float64(len(inside.Of(c.node).Tiering.Troubles())),
 		"Ranges for which this node cannot read tiered records, or cannot move or copy segments to the store.")
 	out.counter("tier_read_bytes_total", c.node.Engine().TieredReadBytes(),
 		"Bytes of tiered segments that this node has downloaded for clients.")

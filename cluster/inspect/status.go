@@ -45,7 +45,7 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 		p = a.diagnose(ctx, n, req)
 	}
 	s.Problems = append(s.Problems, a.unreachableKafkaPorts(ctx, p)...)
-	inside.Of(n).Backups().AddStatus(s)
+	inside.Of(n).Backups.AddStatus(s)
 	restore.AddStatus(n.State(), s)
 	s.Tiering = tierNotes(n)
 	p.FillStatus(s, n.Meta().Copies())

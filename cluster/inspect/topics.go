@@ -125,7 +125,7 @@ func alterDefaults(ctx context.Context, n *cluster.Node, req adminapi.DefaultsRe
 	state, replicas := n.State(), n.ReplicasFor(0)
 	err := defaults.Validate(uint32(state.Cluster().Level), state.Defaults(), req.Set, req.Delete, replicas)
 	if err == nil {
-		err = defaults.ValidateTiers(state, req.Set, req.Delete, inside.Of(n).Tiering().WhyOff())
+		err = defaults.ValidateTiers(state, req.Set, req.Delete, inside.Of(n).Tiering.WhyOff())
 	}
 	if err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)

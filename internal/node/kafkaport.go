@@ -67,7 +67,7 @@ func (n *Node) newKafka() (*kafka.Server, error) {
 	n.operators.WatchTraffic(server.Traffic())
 	n.operators.WatchConnections(server.Connections, n.cfg.Kafka.MaxConnections, n.cfg.LimitOrigin)
 	n.operators.WatchMemory(server.MemoryWaits)
-	inside.Of(n.Cluster).Importer().WatchSettings(func() map[string]string { return inside.Of(server).BrokerSettings() })
+	inside.Of(n.Cluster).Importer.WatchSettings(func() map[string]string { return inside.Of(server).BrokerSettings() })
 	return server, nil
 }
 

@@ -99,7 +99,7 @@ func TestLock_APurgeSaysWhatStays(t *testing.T) {
 	n.backUp()
 	must(0, n.DeleteTopic(t.Context(), r.Topic))
 	n.awaitSweep()
-	_, err := inside.Of(n).Backups().Purge(t.Context(), "orders")
+	_, err := inside.Of(n).Backups.Purge(t.Context(), "orders")
 	contains(t, fmt.Sprint(err), "the store keeps 1 object", "once the lock has ended", "RetentionPolicyNotMet")
 	s3.Inject(faultys3.On("DELETE .*/points/", retained))
 	s.awaitKeys("-slice", 0)

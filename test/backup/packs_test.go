@@ -305,7 +305,7 @@ func TestPurge_RemovesPacksAndMergedSlices(t *testing.T) {
 		n.routinePoint()
 	}
 	n.remove(private[0])
-	must(inside.Of(n).Backups().Purge(t.Context(), "private"))
+	must(inside.Of(n).Backups.Purge(t.Context(), "private"))
 	if left, v := s.keys(private[0].Topic.String()+"/"), s.verify(); len(left) > 0 || len(v.Broken) > 0 {
 		t.Errorf("the store has %q, and the verdict is %+v", left, v)
 	}

@@ -178,10 +178,10 @@ func TestStore_AnEmptyOneNeedsAClaim(t *testing.T) {
 	if contains(t, n.request()(), "none of this cluster's points"); len(s.keys("")) > 0 {
 		t.Errorf("the store has %q", s.keys(""))
 	}
-	_, err := inside.Of(n).Backups().Purge(t.Context(), "orders")
+	_, err := inside.Of(n).Backups.Purge(t.Context(), "orders")
 	contains(t, fmt.Sprint(err), "none of this cluster's points")
-	contains(t, inside.Of(n).Backups().Check(t.Context(), nil).Disagreement, "none of this cluster's points")
-	if forgotten := must(inside.Of(n).Backups().Claim(t.Context())).Forgotten; forgotten == 0 {
+	contains(t, inside.Of(n).Backups.Check(t.Context(), nil).Disagreement, "none of this cluster's points")
+	if forgotten := must(inside.Of(n).Backups.Claim(t.Context())).Forgotten; forgotten == 0 {
 		t.Fatal("the claim forgot no point")
 	}
 	n.backUp()

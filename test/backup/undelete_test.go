@@ -16,7 +16,7 @@ import (
 )
 
 func (n node) undelete(req adminapi.UndeleteRequest) (*adminapi.RestorePlan, error) {
-	plan, err := inside.Of(n).Restores().Undelete(n.t.Context(), req)
+	plan, err := inside.Of(n).Restores.Undelete(n.t.Context(), req)
 	return plan, cmp.Or(err, n.awaitRestore())
 }
 
@@ -134,7 +134,7 @@ func TestUndelete_NotAfterAPurge(t *testing.T) {
 	r := n.create("orders")
 	n.write(r, "a")
 	n.remove(r)
-	must(inside.Of(n).Backups().Purge(t.Context(), "orders"))
+	must(inside.Of(n).Backups.Purge(t.Context(), "orders"))
 	_, err := n.undelete(adminapi.UndeleteRequest{Topic: "orders"})
 	if refused(t, err, "was purged"); len(s.keys("/segments/")) > 0 {
 		t.Errorf("the store has %v", s.keys("/segments/"))

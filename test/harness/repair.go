@@ -260,13 +260,18 @@ func (n *Node) UnlinkedFiles() (names []string, size int64) {
 }
 
 // PeakRSS is the highest resident memory of the node's process since ResetPeak, in bytes.
-func (n *Node) PeakRSS() int64 {
+func (n *Node) PeakRSS() int64 { return n.memory("VmHWM:") }
+
+// RSS is the resident memory of the node's process in bytes.
+func (n *Node) RSS() int64 { return n.memory("VmRSS:") }
+
+func (n *Node) memory(field string) int64 {
 	b, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(n.PID()), "status"))
 	if err != nil {
 		return 0
 	}
 	for line := range strings.Lines(string(b)) {
-		if text, ok := strings.CutPrefix(line, "VmHWM:"); ok {
+		if text, ok := strings.CutPrefix(line, field); ok {
 			kb, _ := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(text), "kB")), 10, 64)
 			return kb << 10
 		}

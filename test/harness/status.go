@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -71,19 +69,4 @@ func (c *Cluster) RaftTerm() uint64 {
 		term = max(term, v)
 	}
 	return uint64(term)
-}
-
-// RSS is the resident memory of the node's process in bytes.
-func (n *Node) RSS() int64 {
-	b, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(n.PID()), "status"))
-	if err != nil {
-		return 0
-	}
-	for line := range strings.Lines(string(b)) {
-		if text, ok := strings.CutPrefix(line, "VmRSS:"); ok {
-			kb, _ := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(text), "kB")), 10, 64)
-			return kb << 10
-		}
-	}
-	return 0
 }

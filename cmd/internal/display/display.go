@@ -9,6 +9,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -110,4 +111,21 @@ func UpTo(n int64, upperLimit bool) string {
 // Unread says how many of some deleted records a group has not read.
 func Unread(group string, n int64, upperLimit bool) string {
 	return fmt.Sprintf("group %s has not read %s%d of them", plain.Text(group), UpTo(n, upperLimit), n)
+}
+
+// NothingFound describes a read without a match.
+func NothingFound(p records.Progress) string {
+	if p.Read == 0 {
+		return "no records"
+	}
+	return "no match in " + Counted(p.Read-p.Unchecked, "record")
+}
+
+// SearchText describes the progress of a search. It is empty when nothing remains.
+func SearchText(p records.Progress) string {
+	if p.Remaining == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d%%: %s read, %d found", 100*p.Passed/(p.Passed+p.Remaining), Counted(p.Read, "record"),
+		p.Matched)
 }

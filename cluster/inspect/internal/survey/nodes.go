@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -152,14 +153,7 @@ func (sv *Survey) Lagging(name vtop.NodeName) bool {
 	return judged && !v.Alive && v.Incarnation != 0 && v.SilentMS <= missedBeatsMS && sv.Unreachable[name]
 }
 
-func (sv *Survey) ActiveNodes() (count int) {
-	for n := range sv.State.Nodes() {
-		if n.State == fsm.NodeActive {
-			count++
-		}
-	}
-	return count
-}
+func (sv *Survey) ActiveNodes() int { return inside.Of(sv.State).ActiveNodes() }
 
 // FullDisk returns the response of a node if its disk is full, and otherwise nil.
 func (sv *Survey) FullDisk(name vtop.NodeName) *adminapi.Local {
