@@ -18,9 +18,9 @@ const maxLeadAge = 10 * time.Millisecond
 // concurrent use.
 //
 // The kernel's clock for that needs a system call, which is too slow for every batch. Go's monotonic clock runs at the
-// same rate, but stops during a suspension. So a bootClock adds their difference to it, and measures that again whenever
-// the monotonic clock or the wall clock has moved by maxLeadAge. The wall clock only triggers this: it jumps when the
-// machine resumes, but its value never becomes part of a result.
+// same rate, but stops during a suspension. So a bootClock adds their difference to it, and measures that again
+// whenever the monotonic clock or the wall clock has moved by maxLeadAge. The wall clock only triggers this: it jumps
+// when the machine resumes, but its value never becomes part of a result.
 type bootClock struct {
 	cheap func() (monotonic, wall time.Duration)
 	exact func() time.Duration
@@ -52,7 +52,8 @@ func bootClockOn(cheap func() (monotonic, wall time.Duration), exact func() time
 // Now returns the time since the machine has started.
 func (c *bootClock) Now() time.Duration {
 	monotonic, wall := c.cheap()
-	if monotonic-time.Duration(c.monotonic.Load()) >= maxLeadAge || (wall-time.Duration(c.wall.Load())).Abs() >= maxLeadAge {
+	if monotonic-time.Duration(c.monotonic.Load()) >= maxLeadAge ||
+		(wall-time.Duration(c.wall.Load())).Abs() >= maxLeadAge {
 		monotonic = c.measure()
 	}
 	return monotonic + time.Duration(c.lead.Load())

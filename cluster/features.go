@@ -18,7 +18,8 @@ import (
 	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
-// features has the node's part in each feature that works in the background. A Core alone has no Importer and no Queues.
+// features has the node's part in each feature that works in the background. A Core alone has no Importer and no
+// Queues.
 type features struct {
 	Backups  *backup.Service
 	Restores *restore.Service

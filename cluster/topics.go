@@ -46,7 +46,8 @@ func (n *Node) ReplicasFor(asked int) int {
 
 // DeleteTopic deletes the topic with the given id. If the node has a store, the topic gets a last backup afterwards.
 func (n *Node) DeleteTopic(ctx context.Context, id vtop.TopicID) error {
-	return n.propose(ctx, &fsm.DeleteTopic{ID: id, At: time.Now().UnixMilli(), Keep: n.features.Backups.WhyNoUndelete() == nil})
+	return n.propose(ctx, &fsm.DeleteTopic{ID: id, At: time.Now().UnixMilli(),
+		Keep: n.features.Backups.WhyNoUndelete() == nil})
 }
 
 // CreateRanges increases a topic's number of ranges to `to`. It fails unless the topic currently has `from` ranges.

@@ -161,3 +161,15 @@ func refusalCodes(t *testing.T) map[string]fsm.Code {
 	}
 	return out
 }
+
+func TestErrors_MessagesNameTheirRanges(t *testing.T) {
+	n := startRealNode(t)
+	server, err := New(DefaultConfig(), OnCluster(n.Node), nil, hclog.NewNullLogger())
+	mustSucceed(t, err)
+	defer server.Close(t.Context())
+	topic, _ := n.State().TopicByName("t")
+	got := *server.text(fmt.Errorf("range %s: full", vtop.Range{Topic: topic.ID, Index: 1}))
+	if want := "range t/1: full"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -89,8 +89,8 @@ type Config struct {
 	announce func(context.Context, vtop.NodeName, handover.Grants)
 }
 
-// WithHandover adds the two steps of a planned move that need other nodes. pause lets the holders of ranges finish their
-// writes, and announce reports committed grants to a node with a slow disk. Each must limit its own time.
+// WithHandover adds the two steps of a planned move that need other nodes. pause lets the holders of ranges finish
+// their writes, and announce reports committed grants to a node with a slow disk. Each must limit its own time.
 func (c Config) WithHandover(_ inside.Key, pause func(context.Context, []*fsm.Range),
 	announce func(context.Context, vtop.NodeName, handover.Grants)) Config {
 	c.pause, c.announce = pause, announce

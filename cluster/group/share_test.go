@@ -48,7 +48,8 @@ func TestAssignShared_CoversAllRangesAndMembers(t *testing.T) {
 }
 
 func (w *world) shareBeat(c *Coordinator, member string, epoch int32) (ConsumerAnswer, error) {
-	return inside.Of(c).ShareHeartbeat(w.t.Context(), ConsumerHeartbeat{Group: "q", MemberID: member, Epoch: epoch, Topics: []string{"t"}})
+	return inside.Of(c).ShareHeartbeat(w.t.Context(), ConsumerHeartbeat{Group: "q", MemberID: member, Epoch: epoch,
+		Topics: []string{"t"}})
 }
 
 func TestShareHeartbeat_MembersOutliveTheirCoordinator(t *testing.T) {

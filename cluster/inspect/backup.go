@@ -74,7 +74,8 @@ func purgeTopic(ctx context.Context, n *cluster.Node, req adminapi.TopicRequest)
 
 func (c *Collector) collectBackups(state *fsm.State, out scrape) {
 	b := state.Backups()
-	out.gauge("backup_enabled", lookup.Truth(inside.Of(c.node).Backups.Store != nil), "1 if this node has a store for backups.")
+	out.gauge("backup_enabled", lookup.Truth(inside.Of(c.node).Backups.Store != nil),
+		"1 if this node has a store for backups.")
 	out.gauge("backup_last_point_timestamp_seconds", float64(b.Complete.At)/1000,
 		"Time of the last complete backup, or 0 before the first.")
 	out.gauge("backup_failing", lookup.Truth(b.Failure != ""), "1 if the last attempt to take a backup failed or was partial.")

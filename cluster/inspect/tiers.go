@@ -73,7 +73,8 @@ type fillWatch struct {
 
 // observe returns the bytes above the disk's reserve, and by how many they fall each second.
 func (w *fillWatch) observe(n *cluster.Node) (room uint64, perSecond float64) {
-	stuck := slices.ContainsFunc(inside.Of(n).Tiering.Troubles(), func(t tiering.Trouble) bool { return t.Kind == tiering.Moving })
+	stuck := slices.ContainsFunc(inside.Of(n).Tiering.Troubles(),
+		func(t tiering.Trouble) bool { return t.Kind == tiering.Moving })
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !stuck {

@@ -40,7 +40,8 @@ func fitProcessLimits(c *config, log hclog.Logger) {
 	if limit, ok := cgroupMemory(os.DirFS("/")); ok {
 		c.fitMemory(limit)
 		if asked := c.JournalSize; c.fitJournal(limit) {
-			log.Warn("the memory limit is too low for --journal-size, so the journal is smaller", "asked", input.FormatSize(asked),
+			log.Warn("the memory limit is too low for --journal-size, so the journal is smaller",
+				"asked", input.FormatSize(asked),
 				"journal_size", input.FormatSize(c.JournalSize), "memory_limit", input.FormatSize(limit))
 		}
 		if os.Getenv("GOMEMLIMIT") == "" {

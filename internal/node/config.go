@@ -148,7 +148,8 @@ func (c *Config) Validate() (errs []error) {
 		}
 	}
 	if c.RepairRate != 0 && c.RepairRate < 64<<10 {
-		refuse("--repair-rate %s: want at least 64 KiB per second, or 0 to adapt to client load", input.FormatSize(c.RepairRate))
+		refuse("--repair-rate %s: want at least 64 KiB per second, or 0 to adapt to client load",
+			input.FormatSize(c.RepairRate))
 	}
 	if c.RepairRate > 1<<40 || c.ScrubRate > 1<<40 {
 		refuse("--repair-rate %s, --scrub-rate %s: want at most 1 TiB a second", input.FormatSize(c.RepairRate),

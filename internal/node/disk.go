@@ -76,8 +76,8 @@ func (n *Node) keepStartReserve(ctx context.Context) {
 	}
 }
 
-// startCluster tests the disk and starts the node. It retries while the test fails or the disk is full; meanwhile only the
-// admin port is open, and reports the reason. If ctx ends first, it returns ErrInterrupted.
+// startCluster tests the disk and starts the node. It retries while the test fails or the disk is full; meanwhile only
+// the admin port is open, and reports the reason. If ctx ends first, it returns ErrInterrupted.
 func (n *Node) startCluster(ctx context.Context, cfg cluster.Config) error {
 	dir := cfg.DataDir
 	for pause := time.Second; ; pause = min(2*pause, 30*time.Second) {

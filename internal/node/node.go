@@ -195,9 +195,9 @@ func (n *Node) onDiskStall(stalled time.Duration) {
 // Failed is closed when the node cannot go on. Stop returns the reason.
 func (n *Node) Failed() <-chan struct{} { return n.failed }
 
-// Stop closes the parts in reverse order. Call it once. The node transfers its leases while the Kafka server still runs,
-// so that clients learn the new leaders immediately. That server closes next, so that it accepts no write that could not
-// be acknowledged.
+// Stop closes the parts in reverse order. Call it once. The node transfers its leases while the Kafka server still
+// runs, so that clients learn the new leaders immediately. That server closes next, so that it accepts no write that
+// could not be acknowledged.
 func (n *Node) Stop() error {
 	defer n.flushLog()
 	defer n.cfg.Audit.Flush()

@@ -16,7 +16,8 @@ import (
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
 
-// Two clusters run in one process. Each names its own ranges, also after the other has stopped, and none of the other's.
+// Two clusters run in one process. Each names its own ranges, also after the other has stopped, and none of the
+// other's.
 func TestNode_SeveralInOneProcess(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	topics, nodes, ranges := []string{"orders", "payments"}, []*Node{}, []vtop.Range{}

@@ -128,7 +128,8 @@ func TestRestore_ToEachPointInTime(t *testing.T) {
 	must(target.Propose(t.Context(), &fsm.AlterDefaults{Set: map[string]string{"retention.bytes": "5000000"}}))
 	dry := one
 	dry.From, dry.DryRun = "/source", true
-	contains(t, fmt.Sprint(must(inside.Of(target).Restores.Begin(t.Context(), dry)).Notes), "retention.bytes=5000000, but were none")
+	contains(t, fmt.Sprint(must(inside.Of(target).Restores.Begin(t.Context(), dry)).Notes),
+		"retention.bytes=5000000, but were none")
 	dry.As = "_schemas"
 	contains(t, fmt.Sprint(must(inside.Of(target).Restores.Begin(t.Context(), dry)).Notes), "gives out such ids again")
 	must(0, target.restore(one))
@@ -174,7 +175,8 @@ func TestRestore_NeedsTheKeyOfThePasswords(t *testing.T) {
 	refused(t, startTarget(t, s, "").restore(adminapi.RestoreRequest{}), "has no --backup-key-file")
 	target := startTarget(t, s, "A"+storedKey[1:])
 	refused(t, target.restore(adminapi.RestoreRequest{}), "another key", "--without-passwords")
-	plan := must(inside.Of(target).Restores.Begin(t.Context(), adminapi.RestoreRequest{From: "/source", WithoutPasswords: true}))
+	plan := must(inside.Of(target).Restores.Begin(t.Context(), adminapi.RestoreRequest{From: "/source",
+		WithoutPasswords: true}))
 	must(0, target.awaitRestore())
 	_, exists := target.State().Access().User("alice")
 	if contains(t, fmt.Sprint(plan.Notes), "create them again: alice"); exists ||

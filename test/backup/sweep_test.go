@@ -180,7 +180,8 @@ func TestPurge_ATopicThatOnlyAFailedAttemptHas(t *testing.T) {
 	contains(t, n.request()(), "AccessDenied")
 	must(0, n.DeleteTopic(t.Context(), r.Topic))
 	n.request()()
-	if deleted := must(inside.Of(n).Backups.Purge(t.Context(), "orders")); deleted.Objects == 0 || len(s.keys("/segments/")) > 0 {
+	if deleted := must(inside.Of(n).Backups.Purge(t.Context(), "orders")); deleted.Objects == 0 ||
+		len(s.keys("/segments/")) > 0 {
 		t.Errorf("deleted %+v, and left %q", deleted, s.keys("/segments/"))
 	}
 }

@@ -16,7 +16,8 @@ const featureTable = "internal/base/feature"
 
 // everywhere lists the packages that all others may import.
 var everywhere = []string{featureTable, "internal/base/diskreserve", "internal/base/input", "internal/base/inside",
-	"internal/base/limits", "internal/base/parallel", "internal/base/phrase", "internal/base/plain", "internal/base/rangename",
+	"internal/base/limits", "internal/base/parallel", "internal/base/phrase", "internal/base/plain",
+	"internal/base/rangename",
 	"internal/base/bytelimit", "internal/base/kind"}
 
 // layers lists for each package all packages of this module that it may import. A prefix ending in "/..." includes the
@@ -103,7 +104,8 @@ var layers = []struct {
 	{"internal/service/forward", []string{"", "batch", "fsm", "transport"},
 		"the audit trail and dead letters reach a leader in one way"},
 	{"internal/service/queues", []string{"", "batch", "fsm", "internal/base/aborted", "internal/base/admit",
-		"internal/base/share", "internal/service/forward", "internal/service/imports", "topicconfig", "transport/...", "wait"},
+		"internal/base/share", "internal/service/forward", "internal/service/imports", "topicconfig", "transport/...",
+		"wait"},
 		"the node runs it, the Kafka API calls it, and the tools read its dead letters"},
 	{"auth", []string{"acl", "credential", "fsm", "wait"}, "logins need the users, but not the Kafka protocol"},
 	{"internal/service/objstore", []string{"storage/vfs", "wait"},
@@ -113,7 +115,8 @@ var layers = []struct {
 		"topicconfig", "transport/adminapi"},
 		"nodes write backups, and vtopctl reads them without a cluster"},
 	{"internal/service/imports", []string{"", "acl", "audit", "batch", "fsm", "internal/base/aborted", "topicconfig",
-		"internal/base/configfile", "transport/adminapi"}, "the node, both APIs and vtopctl follow the same rules of an import"},
+		"internal/base/configfile", "transport/adminapi"},
+		"the node, both APIs and vtopctl follow the same rules of an import"},
 
 	// The node, the programs and the tests.
 	{"cluster/protocol/...", []string{"", "cluster/protocol/..."}, "the protocol core is pure"},
@@ -163,7 +166,8 @@ var layers = []struct {
 		"internal/service/objstore", "internal/service/archive", "internal/service/imports",
 		"internal/base/share", "internal/service/queues", "internal/base/resync", "internal/base/configfile"},
 		"the operator's tool speaks to nodes; storage is for offline work only, and topicconfig for previews"},
-	{"cmd/vtopd/...", []string{"", "fsm", "storage/...", "transport/...", "cluster/...", "kafka", "cmd/internal/...", "wait",
+	{"cmd/vtopd/...", []string{"", "fsm", "storage/...", "transport/...", "cluster/...", "kafka", "cmd/internal/...",
+		"wait",
 		"internal/node", "internal/service/archive", "internal/base/configfile", "internal/base/volatile"},
 		"flags, signals and exit codes around a node, and the commands for a stopped one"},
 	{"test/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...", "kafka/...",

@@ -260,7 +260,8 @@ func TestPoint_RetentionOutrunsTheStore(t *testing.T) {
 	runWithStore(t, func(ctx context.Context, w *world) {
 		w.leader(func(p *process) {
 			set := map[string]string{"retention.ms": "4000", "segment.ms": "1000"}
-			if _, err := inside.Of(p.core.Load()).Backups.Propose(ctx, &fsm.AlterTopicConfig{Topic: w.topic, Set: set}); err != nil {
+			if _, err := inside.Of(p.core.Load()).Backups.Propose(ctx, &fsm.AlterTopicConfig{Topic: w.topic,
+				Set: set}); err != nil {
 				w.oracle.fail("set the retention: %v", err)
 			}
 		})

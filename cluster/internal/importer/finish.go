@@ -94,7 +94,8 @@ func (f *finish) parse(st *fsm.State) (err error) {
 }
 
 func (f *finish) topics(st *fsm.State) []*fsm.Topic {
-	return slices.DeleteFunc(imports.ClosedTopics(st, f.req.Import), func(t *fsm.Topic) bool { return !f.selection.Has(t.Name) })
+	return slices.DeleteFunc(imports.ClosedTopics(st, f.req.Import),
+		func(t *fsm.Topic) bool { return !f.selection.Has(t.Name) })
 }
 
 // isDone reports whether an earlier request has done everything. Its answer may have been lost.

@@ -156,7 +156,8 @@ func readAt(ctx context.Context, client *imports.Source, p imports.SourcePartiti
 
 func readOnce(ctx context.Context, client *imports.Source, p imports.SourcePartition, from vtop.Offset,
 	bytes int32) (imports.Run, int, error) {
-	got, err := client.Fetch(ctx, p.Leader.Broker, []imports.FetchPosition{{SourcePartition: p, Offset: from, LastEpoch: -1}},
+	got, err := client.Fetch(ctx, p.Leader.Broker,
+		[]imports.FetchPosition{{SourcePartition: p, Offset: from, LastEpoch: -1}},
 		imports.FetchLimits{Bytes: bytes, PartitionBytes: bytes, Wait: fetchWait})
 	if err != nil {
 		return imports.Run{}, 0, err

@@ -71,7 +71,8 @@ func (c *cursor) report(now time.Time) (adminapi.ImportedRange, error) {
 	return out, err
 }
 
-var errRechecking = imports.Refuse("", "the first copy is being checked for tombstones that have vanished at the source")
+var errRechecking = imports.Refuse("",
+	"the first copy is being checked for tombstones that have vanished at the source")
 
 func stopped(c fsm.RangeCopy) error {
 	return imports.Refuse("the range cannot continue: "+imports.CopyAgain, c.Stopped)

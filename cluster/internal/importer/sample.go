@@ -40,7 +40,8 @@ func (v *survey) readSamples(ctx context.Context, view *imports.View) {
 			p, err := view.Topics[m.Name].Partition(int32(i))
 			ends := view.EndsOf(imports.SourceRange{Topic: m.Name, Index: int32(i)})
 			p.Topic, p.Index = m.Name, int32(i)
-			s := &sample{at: imports.FetchPosition{SourcePartition: p, Offset: ends.Start, LastEpoch: -1}, err: cmp.Or(err, ends.Err),
+			s := &sample{at: imports.FetchPosition{SourcePartition: p, Offset: ends.Start, LastEpoch: -1},
+				err:  cmp.Or(err, ends.Err),
 				read: ends.Start >= ends.Stable}
 			all, led[p.Leader.Broker] = append(all, s), append(led[p.Leader.Broker], s)
 		}

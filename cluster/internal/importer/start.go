@@ -25,7 +25,8 @@ import (
 )
 
 // connect returns a client of a source, and all its topics.
-func (s *Service) connect(ctx context.Context, from adminapi.ImportSource) (*imports.Source, imports.SourceMetadata, error) {
+func (s *Service) connect(ctx context.Context,
+	from adminapi.ImportSource) (*imports.Source, imports.SourceMetadata, error) {
 	if len(from.From) == 0 { // the library would choose one
 		return nil, imports.SourceMetadata{}, adminapi.Errorf(adminapi.CodeInvalid, "--from is empty: want HOST:PORT")
 	}

@@ -6,7 +6,7 @@
 //  2. Another program can still fill the disk. So raft.db owns RaftLog bytes of allocated blocks, with which topics can
 //     be deleted and leases moved (cluster/meta/internal/raftdb/reserve.go).
 //  3. Only a running node can delete topics, and a start writes small files. So a file of Start bytes is deleted before
-//     a start on a full disk (cmd/vtopd/startreserve.go).
+//     a start on a full disk (internal/node/disk.go).
 package diskreserve
 
 import (

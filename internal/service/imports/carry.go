@@ -22,7 +22,8 @@ type CarryPlan struct {
 }
 
 func newCarryPlan() CarryPlan {
-	return CarryPlan{ImportedRules: adminapi.ImportedRules{Added: []string{}, Skipped: []adminapi.Reason{}, Notes: []string{}}}
+	return CarryPlan{ImportedRules: adminapi.ImportedRules{Added: []string{}, Skipped: []adminapi.Reason{},
+		Notes: []string{}}}
 }
 
 func (p *CarryPlan) skip(rule, why string) {
@@ -41,7 +42,8 @@ func isFence(move fsm.ImportMove, e acl.Entry) bool {
 	})
 }
 
-// CarryACLs adds entries. It fails for a Deny that vtop cannot store, because the others would allow more than the source.
+// CarryACLs adds entries. It fails for a Deny that vtop cannot store, because the others would allow more than the
+// source.
 func CarryACLs(st *fsm.State, move fsm.ImportMove, entries []acl.Entry) (CarryPlan, error) {
 	p := newCarryPlan()
 	var added []acl.Entry

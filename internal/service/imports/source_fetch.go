@@ -60,7 +60,8 @@ type namedFetch struct{ *kmsg.FetchRequest }
 func (namedFetch) MaxVersion() int16 { return idVersion - 1 }
 
 // Fetch reads with read_committed. A broker fills its response in the order of the positions.
-func (c *Source) Fetch(ctx context.Context, broker int32, positions []FetchPosition, limits FetchLimits) (Fetched, error) {
+func (c *Source) Fetch(ctx context.Context, broker int32, positions []FetchPosition,
+	limits FetchLimits) (Fetched, error) {
 	plain := fetchRequest(positions, limits)
 	var req kmsg.Request = plain
 	if slices.ContainsFunc(positions, func(at FetchPosition) bool { return at.ID.IsZero() }) {

@@ -25,8 +25,8 @@ const DefaultLoginDir = "/etc/vtop/import-logins"
 
 const loginSuffix = ".toml"
 
-// LoginsIn returns the logins of a directory. Requests name only a file in it, so they cannot make a node send any other
-// file to an address of their choice.
+// LoginsIn returns the logins of a directory. Requests name only a file in it, so they cannot make a node send any
+// other file to an address of their choice.
 func LoginsIn(dir string) Logins {
 	return func(name string) (Login, error) {
 		if input.CheckTopic(name, false) != nil {

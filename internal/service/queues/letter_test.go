@@ -63,7 +63,8 @@ func FuzzParseLetter(f *testing.F) {
 	f.Add("jobs", "0", "17", "5")
 	f.Add("", "-1", "9223372036854775807", "x")
 	f.Fuzz(func(t *testing.T, topic, index, offset, deliveries string) {
-		l, ok := ParseLetter([]batch.Header{{Key: HeaderTopic, Value: []byte(topic)}, {Key: headerRange, Value: []byte(index)},
+		l, ok := ParseLetter([]batch.Header{{Key: HeaderTopic, Value: []byte(topic)},
+			{Key: headerRange, Value: []byte(index)},
 			{Key: headerOffset, Value: []byte(offset)}, {Key: headerDeliveries, Value: []byte(deliveries)}})
 		if again, _ := ParseLetter(l.headers()); ok && (again != l || l.Range < 0 || l.Offset+1 <= 0) {
 			t.Errorf("got %+v, and from its headers %+v", l, again)

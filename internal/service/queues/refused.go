@@ -104,7 +104,8 @@ func (t *Refusals) Recent(st *fsm.State) (out []RefusedGroup) {
 			Clients: slices.SortedFunc(maps.Keys(e.clients),
 				func(a, b RefusedClient) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Host, b.Host)) })})
 	}
-	slices.SortFunc(out, func(a, b RefusedGroup) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Cause, b.Cause)) })
+	slices.SortFunc(out,
+		func(a, b RefusedGroup) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Cause, b.Cause)) })
 	return out
 }
 

@@ -16,7 +16,8 @@ func TestTable_IsBoundedAndExpires(t *testing.T) {
 		var table Refusals
 		state, reason := fsm.NewState(), errors.New("full")
 		for i := range 3 * maxGroups * maxClients {
-			table.Note(fmt.Sprint(i/(2*maxClients)), Waits, RefusedClient{ID: fmt.Sprint(i, strings.Repeat("x", 30_000))}, reason)
+			table.Note(fmt.Sprint(i/(2*maxClients)), Waits, RefusedClient{ID: fmt.Sprint(i, strings.Repeat("x", 30_000))},
+				reason)
 		}
 		got := table.Recent(state)
 		if len(got) != maxGroups || len(got[0].Clients) != maxClients || len(got[0].Clients[0].ID) != maxText {

@@ -107,8 +107,8 @@ func SettingNotes(st *fsm.State, group string, set map[string]string) (notes []s
 	return notes
 }
 
-// BacklogLoss says what a share group with the given settings loses with its progress in some ranges. It returns "" if the
-// group loses nothing. An unknown lag counts as a loss.
+// BacklogLoss says what a share group with the given settings loses with its progress in some ranges. It returns "" if
+// the group loses nothing. An unknown lag counts as a loss.
 func BacklogLoss(config map[string]string, ranges []adminapi.GroupOffset) string {
 	skips := !share.Parse(config).Earliest
 	for _, p := range ranges {

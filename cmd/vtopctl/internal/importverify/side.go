@@ -122,7 +122,8 @@ func inFormat2(data []byte) (out []byte) {
 }
 
 // fetch decodes with the consumer of the Kafka library, which shares no code with an import.
-func (s *side) fetch(ctx context.Context, p imports.SourcePartition, from int64) (_ []*kgo.Record, next int64, _ error) {
+func (s *side) fetch(ctx context.Context, p imports.SourcePartition,
+	from int64) (_ []*kgo.Record, next int64, _ error) {
 	at := []imports.FetchPosition{{SourcePartition: p, Offset: vtop.Offset(from), LastEpoch: -1}}
 	// At a final gap, a fetch waits as long as it may. But tiered records need a wait.
 	for _, patience := range []time.Duration{0, time.Second} {
