@@ -57,21 +57,21 @@ func matches(files map[string]string, pattern string) set {
 // anyWord matches a string literal in snake case.
 const anyWord = `"([a-z][a-z0-9_]*)"`
 
-const kindPackage = "internal/base/kind"
-
 // problemKinds returns the kinds of the problems in a status. A later build may define them in any way.
 func problemKinds(t *testing.T, b, old *build) set {
+	dir := "internal/base/kind"
+	if _, err := os.Stat(filepath.Join(b.source, dir)); err != nil {
+		dir = "cluster/inspect" // up to 0.5
+	}
 	if b != old {
-		return matches(b.files(t, "cluster", "transport/adminapi", "cmd/vtopd", kindPackage), anyWord)
+		return matches(b.files(t, "cluster", "transport/adminapi", "cmd/vtopd", dir), anyWord)
 	}
 	if b.commit == "991e954" || b.commit == "617dbfb" { // they have no package kind
 		return matches(b.files(t, "cluster/inspect"), `(?:\bKind: +|\bkind[A-Z]\w* += )`+anyWord)
 	}
-	dir := kindPackage
-	if _, err := os.Stat(filepath.Join(b.source, dir)); err != nil {
-		dir = "cluster/inspect/internal/kind" // that of older releases
-	}
-	return matches(b.files(t, dir), `\b[A-Z]\w* += `+anyWord)
+	files := b.files(t, dir)
+	maps.DeleteFunc(files, func(name, _ string) bool { return path.Base(path.Dir(name)) != "kind" })
+	return matches(files, `\b[A-Z]\w* += `+anyWord)
 }
 
 // metricNames returns the names of metrics as the source spells them, which may be without their prefix. It includes
@@ -82,7 +82,9 @@ func metricNames(t *testing.T, b, old *build) set {
 	if b != old {
 		return matches(files, anyWord)
 	}
-	return matches(files, `(?:\b(?:\w*[dD]esc|name|gauge|counter)\(\s*|\bName: +)`+anyWord)
+	names := matches(files, `(?:\b(?:\w*[dD]esc|name|gauge|counter)\(\s*|\bName: +)`+anyWord)
+	delete(names, "vtopd") // the Name of the logger
+	return names
 }
 
 // exitCodes returns the constants for exit codes.
