@@ -110,7 +110,7 @@ func (n *Node) start(ctx, watching context.Context) error {
 	if err := n.openAdmin(); err != nil {
 		return err
 	}
-	n.watchers.Go(func() { n.watchCertificates(watching) })
+	go n.watchCertificates(watching) // Stop does not wait for it, because reading the files can hang
 	if err := n.startCluster(ctx, n.clusterConfig()); err != nil {
 		return err
 	}

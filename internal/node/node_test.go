@@ -1,11 +1,14 @@
 package node
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -13,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/transport/tlsid"
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
 
@@ -41,13 +45,48 @@ func TestNode_SeveralInOneProcess(t *testing.T) {
 	}
 }
 
-// startWithTopic starts a cluster of one node with all its ports, and writes a record to a new topic.
-func startWithTopic(t *testing.T, topic string) (*Node, vtop.Range) {
+// A pipe stands for a certificate on a network file system that hangs.
+func TestNode_StopsWhileItsCertificateHangs(t *testing.T) {
+	must := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c := onFreePorts(t)
+	c.KafkaTLS.Cert, c.KafkaTLS.Key = filepath.Join(c.DataDir, "cert"), filepath.Join(c.DataDir, "key")
+	ca, err := tlsid.NewAuthority("test", time.Hour, time.Now())
+	must(err)
+	key, err := ca.KeyPEM()
+	must(err, os.WriteFile(c.KafkaTLS.Cert, ca.CertPEM(), 0o600), os.WriteFile(c.KafkaTLS.Key, key, 0o600))
+	n, err := Start(t.Context(), c, io.Discard)
+	must(err)
+	must(os.Remove(c.KafkaTLS.Cert), syscall.Mkfifo(c.KafkaTLS.Cert, 0o600))
+	pipe, err := os.OpenFile(c.KafkaTLS.Cert, os.O_WRONLY, 0) // returns once the node reads
+	must(err, os.Remove(c.KafkaTLS.Cert))
+	defer pipe.Close()
+	stopped := make(chan error, 1)
+	go func() { stopped <- n.Stop() }()
+	select {
+	case err := <-stopped:
+		must(err)
+	case <-time.After(3 * stopLimit):
+		t.Error("Stop waits for the certificate")
+	}
+}
+
+func onFreePorts(t *testing.T) Config {
 	c := Defaults()
 	c.Name, c.DataDir, c.BootstrapWait, c.DiskReserve = "n1", t.TempDir(), 0, 1<<20
 	for _, addr := range []*string{&c.PeerBind, &c.GossipBind, &c.AdminAddr, &c.KafkaAddr} {
 		*addr = transporttest.FreeAddr(t)
 	}
+	return c
+}
+
+// startWithTopic starts a cluster of one node with all its ports, and writes a record to a new topic.
+func startWithTopic(t *testing.T, topic string) (*Node, vtop.Range) {
+	c := onFreePorts(t)
 	log, err := os.Create(filepath.Join(c.DataDir, "log"))
 	if errs := c.Validate(); err != nil || errs != nil {
 		t.Fatal(err, errs)
