@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"reflect"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -150,11 +151,11 @@ func backendOf(node Node) backend {
 	if own, ok := node.(onCluster); ok {
 		return own
 	}
-	hidden, none := hiddenPart(node, (*cluster.Node).Inside), lacking{node}
+	hidden, none := hiddenPart[*cluster.Node](node), lacking{node}
 	a := &adapter{Node: node, levelRaiser: ability[levelRaiser](node, none), news: ability[topicNews](hidden, none),
 		transactionNode: ability[transactionNode](node, none), leases: ability[leaseMoves](hidden, none),
 		transactionalData: ability[transactionalData](node, nil), ordered: ability[orderedData](node, nil)}
-	if n, ok := node.(interface{ QuietRanges() quiet.Node }); ok {
+	if n, ok := hiddenPart[*replica.Engine](node).(interface{ QuietRanges() quiet.Node }); ok {
 		a.has.quiet = n.QuietRanges()
 	}
 	if n, ok := hidden.(interface{ Shares() *queues.Service }); ok {
@@ -170,10 +171,21 @@ func ability[A any](of any, otherwise A) A {
 	return otherwise
 }
 
-// hiddenPart opens the door of the cluster.Node that node embeds, if it embeds one. Otherwise it returns node.
-func hiddenPart[Part any](node Node, _ func(*cluster.Node, inside.Key) Part) any {
+// hiddenPart opens the door of the Owner that node embeds, if it embeds one. Otherwise it returns node.
+func hiddenPart[Owner interface{ Inside(inside.Key) Part }, Part any](node Node) any {
 	if n, ok := node.(interface{ Inside(inside.Key) Part }); ok {
 		return inside.Of(n)
+	}
+	// A type that embeds two owners, such as a node and its engine, inherits the door of neither.
+	if v := reflect.Indirect(reflect.ValueOf(node)); v.Kind() == reflect.Struct {
+		for _, f := range reflect.VisibleFields(v.Type()) {
+			if !f.Anonymous || f.Type != reflect.TypeFor[Owner]() {
+				continue
+			}
+			if owner, err := v.FieldByIndexErr(f.Index); err == nil && owner.CanInterface() && !owner.IsZero() {
+				return inside.Of[Part](owner.Interface().(Owner))
+			}
+		}
 	}
 	return node
 }

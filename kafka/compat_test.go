@@ -7,6 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -29,5 +31,38 @@ func TestAdapter_ServesANodeWithoutOptionalAbilities(t *testing.T) {
 	}
 	if before := c.catchUps.Load(); bare.refresh(t.Context()) != nil || c.catchUps.Load() != before+1 {
 		t.Error("a refresh did not catch up")
+	}
+}
+
+func TestAdapter_FindsTheAbilitiesOfEmbeddedParts(t *testing.T) {
+	type withData struct {
+		*cluster.Node
+		Data
+		Followers
+	}
+	type withEngine struct {
+		*cluster.Node
+		*replica.Engine
+		Followers
+	}
+	n := startRealNode(t).Node
+	e := n.Engine()
+	both := withEngine{n, e, e.FollowerReads}
+	for name, c := range map[string]struct {
+		node             Node
+		ofNode, ofEngine bool
+	}{
+		"the node":            {withData{n, e, e.FollowerReads}, true, false},
+		"the node and engine": {both, true, true},
+		"both, more deeply":   {&struct{ *withEngine }{&both}, true, true},
+		"the interface":       {struct{ Node }{OnCluster(n)}, false, false},
+	} {
+		a := backendOf(c.node).(*adapter)
+		_, noNews := a.news.(lacking)
+		_, noMoves := a.leases.(lacking)
+		got := [...]bool{a.has.shares != nil, !noNews, !noMoves, a.has.quiet != nil}
+		if want := [...]bool{c.ofNode, c.ofNode, c.ofNode, c.ofEngine}; got != want {
+			t.Errorf("%s: share groups, news, moves and fetch sessions are %v, want %v", name, got, want)
+		}
 	}
 }
