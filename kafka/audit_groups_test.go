@@ -161,3 +161,17 @@ func TestAudit_RemovalsAreReportedAndLeavingIsNot(t *testing.T) {
 		t.Errorf("the audit trail has:\n%s", &lines.text)
 	}
 }
+
+// The ids of these ranges would exceed the limit of an event's detail.
+func TestAudit_NamesRangesBeforeItClips(t *testing.T) {
+	c, lines := newAuditedCluster(t)
+	c.spreadSlots()
+	req := &kmsg.OffsetDeleteRequest{Group: "g", Topics: []kmsg.OffsetDeleteRequestTopic{{Topic: "t"}}}
+	for _, r := range c.topic("t", 256) {
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions,
+			kmsg.OffsetDeleteRequestTopicPartition{Partition: r.Index})
+	}
+	if dial(t, c.nodes[0]).ask(t, req); !lines.has("delete the offsets of [t/0 ", " t/255]") {
+		t.Errorf("the audit trail has:\n%s", &lines.text)
+	}
+}

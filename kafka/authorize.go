@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/rangename"
 )
 
 // A handler calls authorize once for each resource that its request names, before it looks that resource up. So the
@@ -223,6 +224,8 @@ func (f *frame) change(t acl.ResourceType, name, detail string, validateOnly boo
 // changed reports an authorized change to the audit trail. err is its result.
 func (f *frame) changed(t acl.ResourceType, name, detail string, err error) {
 	e := f.event(t, name)
-	e.Detail, f.madeChange = detail, f.madeChange || err == nil
+	// The trail limits the length of the detail, and the ids of ranges would use that up.
+	e.Detail = string(rangename.Lookup(f.conn.server.node.State().RangeName).InProse([]byte(detail)))
+	f.madeChange = f.madeChange || err == nil
 	f.conn.server.audit.Change(e, err)
 }
