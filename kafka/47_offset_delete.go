@@ -19,11 +19,10 @@ import (
 func runOffsetDelete(c *call, req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse) {
 	state, unready := c.server.metadata()
 	var ranges []vtop.Range
-	var names []string
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			if r, err := c.findRange(state, unready, t.Topic, p.Partition); err == nil {
-				ranges, names = append(ranges, r), append(names, state.RangeName(r))
+				ranges = append(ranges, r)
 			}
 		}
 	}
@@ -31,7 +30,7 @@ func runOffsetDelete(c *call, req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDe
 	groups, err := c.coordinatorFor(req.Group)
 	if err == nil {
 		errs, err = groups.DeleteOffsets(c, req.Group, ranges)
-		c.frame.changed(acl.Group, req.Group, fmt.Sprint("delete the offsets of ", names), cmp.Or(err, cmp.Or(errs...)))
+		c.frame.changed(acl.Group, req.Group, fmt.Sprint("delete the offsets of ", ranges), cmp.Or(err, cmp.Or(errs...)))
 	}
 	if resp.ErrorCode = c.groupCode(err); err != nil {
 		return

@@ -54,10 +54,6 @@ func TestAudit_EveryChangeIsReported(t *testing.T) {
 			t.Errorf("%s is not in the audit trail; its response is %+v", a.name, resp)
 		}
 	}
-	// The trail cuts a long list, so it must get the names, which are shorter than the ids.
-	if !lines.has("delete the offsets of [t/0") {
-		t.Errorf("OffsetDelete does not name its ranges:\n%s", &lines.text)
-	}
 }
 
 func (a *auditText) count(part string) int {

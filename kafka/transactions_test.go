@@ -24,12 +24,6 @@ type realNode struct {
 	stop func()
 }
 
-func listenLocally(t *testing.T) net.Listener {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	mustSucceed(t, err)
-	return l
-}
-
 // StartNode is set in realnode_test.go, because package node imports this one.
 var StartNode func(t *testing.T, dir string, patience time.Duration) (n *cluster.Node, addr string, stop func() error)
 
