@@ -140,7 +140,7 @@ func TestShareGroupHeartbeat_AMemberRetriesAtALimit(t *testing.T) {
 
 // Clients retry only the error of a group.
 func TestAdminParts_ATemporaryErrorIsThatOfTheGroup(t *testing.T) {
-	parts := &adminParts{call: &call{server: &Server{log: hclog.NewNullLogger()}}}
+	parts := &adminParts{call: &call{server: newFakeCluster(t, 1, nil).nodes[0].server}}
 	if parts.answer(vtop.ErrNotReady); !errors.Is(parts.failure, vtop.ErrNotReady) {
 		t.Errorf("the group has the error %v", parts.failure)
 	}
