@@ -3,7 +3,7 @@
 //
 // The Raft leader decides when (schedule.go), takes the points (attempt.go), and deletes what has expired (sweep.go).
 // On its orders (order.go), the leader of each range uploads segments (upload.go) and slices (slice.go). Small slices
-// share an object (packing.go, pack.go). A point waits for a store that is unavailable (outage.go). Most points don't list
+// share an object (packing.go, pack.go). A point waits for a store that is unavailable. Most points don't list
 // the store (listing.go), and a sweep remembers what the points refer to (references.go).
 package backup
 
