@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -144,8 +145,14 @@ func (s *Server) text(err error) *string {
 	if err == nil {
 		return nil
 	}
-	text := rangename.Lookup(s.node.State().RangeName).InProse([]byte(err.Error()))
-	return new(string(text[:min(len(text), maxErrorText)]))
+	text := err.Error()
+	if strings.Contains(text, "/") { // saves two copies of the other messages
+		text = string(rangename.Lookup(s.node.State().RangeName).InProse([]byte(text)))
+	}
+	if len(text) > maxErrorText {
+		text = strings.Clone(text[:maxErrorText]) // frees the rest
+	}
+	return &text
 }
 
 const maxErrorText = 1024
