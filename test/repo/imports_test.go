@@ -41,6 +41,7 @@ var layers = []struct {
 	// internal/base is below the state machine, the store and the transport.
 	{featureTable, nil, "the table of feature levels is below everything that has a format, so all may import it"},
 	{"internal/base/diskreserve", nil, "the store, Raft and the daemon each keep one of the reserves of a disk"},
+	{"internal/base/freeport", nil, "vtopd dev and vtoptest reserve the ports of their nodes in one way"},
 	{"internal/base/input", nil, "all that reads what people type or save uses one set of parsers"},
 	{"internal/base/inside", nil, "any package may close a method to other modules"},
 	{"internal/base/kind", nil, "each feature describes its own problems, and one list has their names"},
@@ -168,7 +169,8 @@ var layers = []struct {
 		"the operator's tool speaks to nodes; storage is for offline work only, and topicconfig for previews"},
 	{"cmd/vtopd/...", []string{"", "fsm", "storage/...", "transport/...", "cluster/...", "kafka", "cmd/internal/...",
 		"wait",
-		"internal/node", "internal/service/archive", "internal/base/configfile", "internal/base/volatile"},
+		"internal/node", "internal/service/archive", "internal/base/configfile", "internal/base/volatile",
+		"internal/base/freeport"},
 		"flags, signals and exit codes around a node, and the commands for a stopped one"},
 	{"test/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...", "kafka/...",
 		"drill/...", "test/...", "wait", "acl", "credential", "audit", "internal/base/resend", "internal/service/defaults",
