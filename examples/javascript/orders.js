@@ -1,0 +1,164 @@
+// Writes orders to vtop, and reads them in a consumer group.
+import { once } from 'node:events'
+import { setTimeout } from 'node:timers/promises'
+import kafkajs from 'kafkajs'
+import './codecs.js'
+
+/** @import { EachMessagePayload, Message } from 'kafkajs' */
+
+export const TOPIC = 'orders'
+export const GROUP = 'billing'
+
+/** @param {string} bootstrap */
+function client(bootstrap) {
+  return new kafkajs.Kafka({
+    brokers: bootstrap.split(','),
+    // Give up on a silent node after seconds. The default for requests is 30 s.
+    requestTimeout: 5000,
+    connectionTimeout: 2000,
+    // Retry for about 30 s, much longer than a failover takes. The default is five retries.
+    retry: { retries: 30, maxRetryTime: 1000 },
+    // kafkajs logs every retry as an error. The errors that it cannot overcome are thrown.
+    logLevel: kafkajs.logLevel.NOTHING,
+  })
+}
+
+/**
+ * Creates the topic, with the cluster's default replication, unless it exists.
+ * @param {kafkajs.Kafka} kafka
+ * @returns {Promise<kafkajs.PartitionMetadata[]>} its partitions
+ */
+async function createTopic(kafka) {
+  const admin = kafka.admin()
+  try {
+    await admin.connect()
+    await admin.createTopics({ topics: [{ topic: TOPIC, numPartitions: 3 }] })
+    return (await admin.fetchTopicMetadata({ topics: [TOPIC] })).topics[0].partitions
+  } finally {
+    await admin.disconnect()
+  }
+}
+
+/**
+ * Writes lines of the form KEY VALUE, and returns their number once all are acknowledged.
+ * @param {string} bootstrap
+ * @param {Iterable<string> | AsyncIterable<string>} lines
+ * @returns {Promise<number>}
+ */
+export async function write(bootstrap, lines) {
+  const kafka = client(bootstrap)
+  const partitionMetadata = await createTopic(kafka)
+  const partitioner = kafkajs.Partitioners.DefaultPartitioner() // The same as Java's.
+  const producer = kafka.producer({
+    idempotent: true, // A retry does not store records twice.
+    createPartitioner: kafkajs.Partitioners.DefaultPartitioner,
+  })
+  /** @type {Message[]} */
+  const queue = []
+  /** @type {string[]} */
+  const problems = []
+  let [number, queuedBytes, accepted, written] = [0, 0, 0, 0]
+  let failed = false
+
+  // kafkajs can lose records in a retry if a call has several partitions, and reorder them if
+  // calls for one partition overlap. So each call has one partition, and waits for the last.
+  async function sendQueue() {
+    const batch = queue.splice(0)
+    queuedBytes = 0
+    for (const { partitionId } of partitionMetadata) {
+      const messages = batch.filter((message) => message.partition === partitionId)
+      if (failed || messages.length === 0) continue
+      try {
+        await producer.send({
+          topic: TOPIC,
+          messages,
+          acks: -1, // All: an acknowledged record is on a majority of the replicas.
+          timeout: 4000, // Let the leader answer before requestTimeout.
+          compression: kafkajs.CompressionTypes.LZ4, // Cheap for the leader to validate.
+        })
+        written += messages.length
+      } catch (error) {
+        failed = true
+        problems.push(`partition ${partitionId}: ${error}`)
+      }
+    }
+  }
+
+  let sending = Promise.resolve()
+  try {
+    await producer.connect()
+    for await (const line of lines) {
+      number++
+      if (line === '') continue
+      const blank = line.indexOf(' ')
+      if (blank < 0 || blank === line.length - 1) {
+        problems.push(`line ${number} has no value: expected KEY VALUE`)
+        break
+      }
+      const message = { key: line.slice(0, blank), value: line.slice(blank + 1) }
+      const partition = partitioner({ topic: TOPIC, partitionMetadata, message })
+      // Lines that arrive during a call are sent together after it.
+      if (queue.push({ ...message, partition }) === 1) sending = sending.then(sendQueue)
+      accepted++
+      queuedBytes += Buffer.byteLength(line)
+      if (queuedBytes > 16_384) await sending // Don't read faster than we can write.
+      if (failed) break
+    }
+  } catch (error) {
+    problems.push(String(error))
+  }
+  await sending
+  await producer.disconnect()
+  if (failed) problems.push(`${accepted - written} orders were not acknowledged and may be missing`)
+  if (problems.length > 0) throw new Error(`${problems.join('; ')}; wrote ${written} orders`)
+  return written
+}
+
+/**
+ * Calls handle at least once for each record, until stop is aborted or handle throws.
+ * @param {string} bootstrap
+ * @param {(record: EachMessagePayload) => void | Promise<void>} handle
+ * @param {AbortSignal} stop
+ * @returns {Promise<void>}
+ */
+export async function read(bootstrap, handle, stop) {
+  const kafka = client(bootstrap)
+  await createTopic(kafka) // The reader may start before the first writer.
+  const consumer = kafka.consumer({
+    groupId: GROUP,
+    readUncommitted: false, // Skip the records of aborted transactions.
+    maxWaitTimeInMs: 1000, // An idle fetch must return before requestTimeout.
+  })
+  const fatal = new AbortController()
+  const done = AbortSignal.any([stop, fatal.signal])
+  consumer.on(consumer.events.CRASH, ({ payload }) => {
+    if (payload.restart) console.error(`orders: joining the group again after ${payload.error}`)
+    else fatal.abort(payload.error)
+  })
+  try {
+    await consumer.connect()
+    // A new group starts at the oldest record.
+    await consumer.subscribe({ topics: [TOPIC], fromBeginning: true })
+    await consumer.run({
+      // kafkajs commits a record only after eachMessage has returned.
+      eachMessage: async (record) => {
+        try {
+          fatal.signal.throwIfAborted()
+          await handle(record)
+        } catch (error) {
+          fatal.abort(error) // Otherwise kafkajs would repeat the record without end.
+          throw error
+        }
+      },
+    })
+    if (!done.aborted) await once(done, 'abort')
+  } finally {
+    // Commits and leaves, so that the other members take over immediately. disconnect can hang
+    // if a node has just left or returned. The group then removes this member after 30 s.
+    const limit = setTimeout(15_000, 'hung', { ref: false })
+    if ((await Promise.race([consumer.disconnect(), limit])) === 'hung') {
+      console.error('orders: cannot leave the group within 15 s')
+    }
+  }
+  fatal.signal.throwIfAborted()
+}

@@ -1,0 +1,89 @@
+import assert from 'node:assert/strict'
+import { EventEmitter, once } from 'node:events'
+import { test } from 'node:test'
+import { startCluster } from './cluster.js'
+import { read, TOPIC, write } from './orders.js'
+
+/** @import { EachMessagePayload } from 'kafkajs' */
+
+const KEYS = Array.from({ length: 10 }, (_, n) => `customer-${n}`)
+const ORDERS = 6000
+const timeout = 300_000 // Only ends a test that hangs.
+
+test('orders survive a killed leader', { timeout }, async (t) => {
+  const cluster = await startCluster(t)
+  /** @type {Record<string, string[]>} */
+  const expected = {}
+  /** @type {Record<string, string[]>} */
+  const received = {}
+  /** @type {Set<string>} */
+  const offsets = new Set()
+  const events = new EventEmitter()
+  const reading = once(events, 'record')
+  const stop = new AbortController()
+
+  /** @param {EachMessagePayload} record */
+  function handle({ partition, message }) {
+    // The group may deliver an offset again. An order that is stored twice has two offsets.
+    if (!offsets.has(`${partition}/${message.offset}`)) {
+      offsets.add(`${partition}/${message.offset}`)
+      const values = (received[String(message.key)] ??= [])
+      values.push(String(message.value))
+    }
+    events.emit('record')
+    if (KEYS.every((key) => received[key]?.at(-1) === 'end')) stop.abort()
+  }
+
+  /** @type {(key: string, value: string) => string} */
+  const line = (key, value) => {
+    const values = (expected[key] ??= [])
+    values.push(value)
+    return `${key} ${value}`
+  }
+
+  const reader = read(cluster.bootstrap, handle, stop.signal)
+
+  async function* lines() {
+    for (let n = 0; n < ORDERS; n++) {
+      if (n === ORDERS / 4) await Promise.race([reading, reader])
+      if (n === ORDERS / 2) await cluster.killLeader(TOPIC, 0)
+      yield line(KEYS[n % KEYS.length], `order ${n}`)
+    }
+  }
+
+  try {
+    assert.equal(await write(cluster.bootstrap, lines()), ORDERS)
+    // The reader has seen everything once it has seen this last record of each key.
+    const ends = KEYS.map((key) => line(key, 'end'))
+    await write(cluster.bootstrap, ends)
+    await reader
+  } finally {
+    stop.abort()
+  }
+
+  assert.deepEqual(received, expected)
+})
+
+test('write stops at a line without a value', { timeout }, async (t) => {
+  const { bootstrap } = await startCluster(t)
+  const lines = ['ann tea', '', 'bob', 'eve milk']
+  await assert.rejects(write(bootstrap, lines), /line 3 has no value.*; wrote 1 orders$/)
+})
+
+test('a failed order is delivered again', { timeout }, async (t) => {
+  const { bootstrap } = await startCluster(t)
+  await write(bootstrap, ['ann tea', 'ann milk'])
+  const stop = new AbortController()
+  const fail = () => Promise.reject(new Error('disk full'))
+  await assert.rejects(read(bootstrap, fail, stop.signal), /disk full/)
+
+  /** @type {string[]} */
+  const values = []
+  /** @param {EachMessagePayload} record */
+  function handle({ message }) {
+    values.push(String(message.value))
+    stop.abort()
+  }
+  await read(bootstrap, handle, stop.signal)
+  assert.equal(values[0], 'tea')
+})

@@ -1,0 +1,167 @@
+"""Writes orders to vtop, and reads them in a consumer group."""
+
+import logging
+import os
+import signal
+import sys
+from collections.abc import Callable, Iterable
+from functools import partial
+from threading import Event
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
+from confluent_kafka.admin import AdminClient
+from confluent_kafka.cimpl import NewTopic
+
+TOPIC = "orders"
+GROUP = "billing"
+# List at least three nodes, so that a client can start while one is down.
+DEFAULT_BOOTSTRAP = "127.0.0.1:9092,127.0.0.1:9192,127.0.0.1:9292"
+
+log = logging.getLogger("orders")
+
+
+class WriteError(Exception):
+    """Not every line was written. The message says how many were."""
+
+
+def settings(bootstrap: str) -> dict[str, str | int]:
+    return {
+        "bootstrap.servers": bootstrap,
+        # Give up on a silent node after seconds. The defaults are 60 s and 30 s.
+        "socket.timeout.ms": 5000,
+        "socket.connection.setup.timeout.ms": 2000,
+    }
+
+
+def create_topic(bootstrap: str) -> None:
+    """Creates the topic, with the cluster's default replication, unless it exists."""
+    admin = AdminClient({**settings(bootstrap)})
+    try:
+        admin.create_topics([NewTopic(TOPIC, 3)], request_timeout=30)[TOPIC].result()
+    except KafkaException as error:
+        if error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
+            raise
+
+
+def write(bootstrap: str, lines: Iterable[str]) -> int:
+    """Writes lines of the form KEY VALUE, and returns their number once all are acknowledged."""
+    create_topic(bootstrap)
+    producer = Producer(
+        {
+            **settings(bootstrap),
+            "acks": "all",  # An acknowledged record is on a majority of the replicas.
+            "enable.idempotence": True,  # A retry neither repeats nor reorders records.
+            "delivery.timeout.ms": 60_000,  # Retry for much longer than a failover takes.
+            "compression.type": "lz4",  # Cheap for the leader, which validates every batch.
+            "partitioner": "murmur2_random",  # Send a key to the same partition as Java does.
+        }
+    )
+    sent = written = number = 0
+    problems: list[str] = []
+    failures: list[str] = []
+
+    def delivered(number: int, error: KafkaError | None, _: Message) -> None:
+        nonlocal written
+        if error is None:
+            written += 1
+        elif not failures:
+            failures.append(f"line {number}: {error.str()}")
+
+    try:
+        for number, line in enumerate(lines, 1):
+            key, _, value = line.rstrip("\r\n").partition(" ")
+            if not key and not value:
+                continue
+            if not value:
+                problems.append(f"line {number} has no value: expected KEY VALUE")
+                break
+            try:
+                producer.produce(TOPIC, value, key, on_delivery=partial(delivered, number))
+            except BufferError:  # The client's queue is full.
+                producer.flush()
+                producer.produce(TOPIC, value, key, on_delivery=partial(delivered, number))
+            sent += 1
+            producer.poll(0)  # Calls delivered.
+            if failures:
+                break
+    except KafkaException as error:
+        problems.append(f"line {number}: {error.args[0].str()}")
+    finally:
+        producer.flush()  # produce only queues a record. Wait for every result.
+    if written < sent:
+        failures.append(f"{sent - written} orders were not acknowledged and may be missing")
+    if problems or failures:
+        raise WriteError("; ".join([*problems, *failures, f"wrote {written} orders"]))
+    return written
+
+
+def read(bootstrap: str, handle: Callable[[Message], None], stop: Event) -> None:
+    """Calls handle at least once for each record, until stop is set or handle raises."""
+    create_topic(bootstrap)  # The reader may start before the first writer.
+    consumer = Consumer(
+        {
+            **settings(bootstrap),
+            "group.id": GROUP,
+            "auto.offset.reset": "earliest",  # A new group starts at the oldest record.
+            "isolation.level": "read_committed",  # Skip the records of aborted transactions.
+            # Commit only the offsets that we store. The client commits them in the background,
+            # before a rebalance and in close. By default, it stores them before they are handled.
+            "enable.auto.offset.store": False,
+        }
+    )
+    try:
+        consumer.subscribe([TOPIC])
+        while not stop.is_set():
+            record = consumer.poll(0.2)
+            if record is None:
+                continue
+            if error := record.error():
+                # The client retries network errors and failovers itself. It reports this error
+                # after a slow handler, and joins the group again.
+                if error.code() != KafkaError._MAX_POLL_EXCEEDED:
+                    raise KafkaException(error)
+                log.warning("left the group: %s", error.str())
+                continue
+            handle(record)
+            try:
+                consumer.store_offsets(record)
+            except KafkaException as lost:
+                # _STATE: the partition has moved to another member, which repeats the record.
+                if lost.args[0].code() != KafkaError._STATE:
+                    raise
+    finally:
+        consumer.close()  # Commits and leaves, so that the other members take over immediately.
+
+
+def print_order(record: Message) -> None:
+    # Flush, so that a closed stdout raises an error before the record is committed.
+    sys.stdout.buffer.write(b"%s %s\n" % (record.key() or b"", record.value() or b""))
+    sys.stdout.buffer.flush()
+
+
+def main() -> int:
+    bootstrap = os.environ.get("BOOTSTRAP") or DEFAULT_BOOTSTRAP
+    try:
+        match sys.argv[1:]:
+            case ["write"]:
+                lines = (line.decode(errors="replace") for line in sys.stdin.buffer)
+                print(f"wrote {write(bootstrap, lines)} orders")
+            case ["read"]:
+                stop = Event()
+                for signum in signal.SIGINT, signal.SIGTERM:
+                    signal.signal(signum, lambda *_: stop.set())
+                read(bootstrap, print_order, stop)
+            case _:
+                print("usage: orders.py write|read", file=sys.stderr)
+                return 2
+    except (KafkaException, WriteError, OSError) as error:
+        print(f"orders: {error}", file=sys.stderr)
+        return 1
+    except KeyboardInterrupt:
+        print("orders: interrupted; the rest of the input was not written", file=sys.stderr)
+        return 130
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

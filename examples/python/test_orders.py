@@ -1,0 +1,77 @@
+from collections import defaultdict
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from threading import Event
+
+import pytest
+from confluent_kafka import Message
+
+import orders
+from conftest import Cluster
+
+KEYS = [f"customer-{n}" for n in range(10)]
+ORDERS = 6000
+
+
+def test_orders_survive_a_killed_leader(cluster: Cluster) -> None:
+    expected: dict[str, list[str]] = defaultdict(list)
+    received: dict[str, list[str]] = defaultdict(list)
+    offsets: set[tuple[int | None, int | None]] = set()
+    reading, stop = Event(), Event()
+
+    def handle(record: Message) -> None:
+        # The group may deliver an offset again. An order that is stored twice has two offsets.
+        if (record.partition(), record.offset()) not in offsets:
+            offsets.add((record.partition(), record.offset()))
+            received[(record.key() or b"").decode()].append((record.value() or b"").decode())
+        reading.set()
+        if all(received[key][-1:] == ["end"] for key in KEYS):
+            stop.set()
+
+    def line(key: str, value: str) -> str:
+        expected[key].append(value)
+        return f"{key} {value}"
+
+    def lines() -> Iterator[str]:
+        for n in range(ORDERS):
+            if n == ORDERS // 4:
+                reading.wait()
+            if n == ORDERS // 2:
+                cluster.kill_leader(orders.TOPIC, 0)
+            yield line(KEYS[n % len(KEYS)], f"order {n}")
+
+    with ThreadPoolExecutor() as pool:
+        reader = pool.submit(orders.read, cluster.bootstrap, handle, stop)
+        reader.add_done_callback(lambda _: reading.set())  # Don't wait for a failed reader.
+        try:
+            assert orders.write(cluster.bootstrap, lines()) == ORDERS
+            # The reader has seen everything once it has seen this last record of each key.
+            orders.write(cluster.bootstrap, [line(key, "end") for key in KEYS])
+            reader.result()
+        finally:
+            stop.set()
+
+    assert received == expected
+
+
+def test_write_stops_at_a_line_without_a_value(cluster: Cluster) -> None:
+    with pytest.raises(orders.WriteError, match=r"^line 3 has no value.*; wrote 1 orders$"):
+        orders.write(cluster.bootstrap, ["ann tea", "", "bob", "eve milk"])
+
+
+def test_a_failed_order_is_delivered_again(cluster: Cluster) -> None:
+    orders.write(cluster.bootstrap, ["ann tea", "ann milk"])
+    values: list[bytes | None] = []
+    stop = Event()
+
+    def fail(_: Message) -> None:
+        raise OSError("disk full")
+
+    def handle(record: Message) -> None:
+        values.append(record.value())
+        stop.set()
+
+    with pytest.raises(OSError, match="disk full"):
+        orders.read(cluster.bootstrap, fail, stop)
+    orders.read(cluster.bootstrap, handle, stop)
+    assert values == [b"tea"]
