@@ -111,7 +111,8 @@ Exit codes: 0 stopped on request, 1 failed, 2 invalid settings or damaged data d
 		cmd.Flags().Bool("version", false, "ignored, because "+withoutSecretsVariable+" is set")
 	}
 	bindFlags(cmd.Flags(), &c)
-	cmd.AddCommand(devCommand(), recoverCommand(), markRestoredCommand(), upgradeCheckCommand(), helperCommand())
+	cmd.AddCommand(devCommand(), recoverCommand(), markRestoredCommand(), upgradeCheckCommand(), helperCommand(),
+		janitorCommand())
 	cli.ReadAllAsTyped(cmd)
 	cli.WatchRepeats(cmd)
 	return cmd

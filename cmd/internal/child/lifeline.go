@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"syscall"
 )
 
 // LifelineVariable is set for a child whose standard input is a pipe that only its parent holds open. However the
@@ -15,7 +16,14 @@ const LifelineVariable = "VTOP_PARENT_LIFELINE"
 // Start starts a child that does not receive the terminal's Ctrl-C, and stops when this process ends. The caller must
 // wait for it with cmd.Wait, which holds the lifeline.
 func Start(cmd *exec.Cmd) error {
-	cmd.SysProcAttr = attributes()
+	cmd.SysProcAttr = attributes(syscall.SIGTERM)
+	return startWithLifeline(cmd)
+}
+
+// StartDisposable is Start for a child that has nothing to save. Linux kills it when this process ends, even while it
+// is paused.
+func StartDisposable(cmd *exec.Cmd) error {
+	cmd.SysProcAttr = attributes(syscall.SIGKILL)
 	return startWithLifeline(cmd)
 }
 

@@ -1,0 +1,41 @@
+package dev
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/vtop-log/vtop/cmd/internal/console"
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/base/freeport"
+)
+
+// serveConsole reports that the cluster is ready, and serves the console until ctx ends.
+func (c *cluster) serveConsole(ctx context.Context) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	var endpoints []string
+	for _, n := range c.nodes {
+		endpoints = append(endpoints, freeport.Addr(n.admin))
+	}
+	cfg := console.Config{Fleet: fleet.New(endpoints, nil), Port: c.consolePort, Out: c.Out, Label: "dev",
+		Endpoint: endpoints[0], AdminFlags: []string{"--endpoint=" + endpoints[0]}}
+	cfg.Announce = func(link console.Link) {
+		switch {
+		case link.Renewed:
+			fmt.Fprintln(c.Out, link)
+		case c.JSON == nil:
+			c.printTable()
+			fmt.Fprintln(c.Out, link)
+		case c.printJSON(link) != nil && c.ExitWithParent:
+			stop() // the reader is gone, perhaps with a parent that ended before it could be watched
+		}
+	}
+	server, err := console.Listen(cfg)
+	if err == nil {
+		err = server.Serve(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("serve the console: %w", err)
+	}
+	return ctx.Err()
+}

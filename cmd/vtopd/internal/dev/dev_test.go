@@ -1,0 +1,66 @@
+package dev
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// If a node's directory can't be created, vtopd dev reports that instead of retrying.
+func TestDev_WhatCannotStartEnds(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "vtop-data")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	out := stopAtRestart{cancel: cancel}
+	c := &cluster{Config: Config{Out: &out}, exe: "/nonexistent", dir: file, nodes: membersAt(DefaultPortBase, 1)}
+	err := c.supervise(ctx, c.nodes[0])
+	if out.Len() > 0 || err == nil || !strings.Contains(err.Error(), "n1 cannot be started") {
+		t.Errorf("supervise ended with %v and said %q, want that n1 cannot be started", err, out.String())
+	}
+}
+
+// stopAtRestart cancels the supervisor when it announces a restart, so that a failing test ends.
+type stopAtRestart struct {
+	bytes.Buffer
+	cancel context.CancelFunc
+}
+
+func (s *stopAtRestart) Write(p []byte) (int, error) {
+	s.cancel()
+	return s.Buffer.Write(p)
+}
+
+func TestDev_PortBaseMovesAllPorts(t *testing.T) {
+	nodes := membersAt(19092, 3)
+	if n := nodes[2]; n.kafka != 19292 || n.peer != 19840 || n.gossip != 19841 || n.admin != 19842 {
+		t.Errorf("n3 is %+v", n)
+	}
+	var out strings.Builder
+	c := &cluster{Config: Config{PortBase: 19092, Out: &out}, nodes: nodes}
+	if c.printTable(); !strings.Contains(out.String(), "vtopctl --endpoint 127.0.0.1:19642 lease list") {
+		t.Errorf("the suggested commands don't reach the cluster:\n%s", &out)
+	}
+}
+
+func TestDev_SuggestsAVtopctlThatExists(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("PATH", "")
+	if err := errors.Join(os.Mkdir("my vtop", 0o700), os.WriteFile("my vtop/vtopctl", nil, 0o700),
+		os.WriteFile("vtopctl", nil, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	for vtopd, want := range map[string]string{
+		"./vtopd": "./vtopctl", "my vtop/vtopd": "'my vtop/vtopctl'", "go-build/exe/vtopd": "go run ./cmd/vtopctl",
+	} {
+		if got := vtopctlCommand(vtopd); got != want {
+			t.Errorf("%s dev suggests %s, want %s", vtopd, got, want)
+		}
+	}
+}
