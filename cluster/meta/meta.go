@@ -162,7 +162,7 @@ func (m *Meta) close(ctx context.Context) error {
 	g, s := m.gossip.Load(), m.server.Load()
 	m.startMu.Unlock()
 	if g != nil {
-		g.Close()
+		g.Close(ctx)
 	}
 	var err error
 	if s != nil {

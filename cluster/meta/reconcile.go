@@ -318,7 +318,7 @@ func (c change) apply(s *raftnode.Node, servers []raft.Server) error {
 	if err != nil {
 		return err
 	}
-	return c.propose(s.Raft, index).Error()
+	return s.Result(c.propose(s.Raft, index))
 }
 
 // propose passes the change to Raft, which refuses it unless the latest configuration is the one at index.

@@ -1,9 +1,7 @@
 package metasim
 
 import (
-	"fmt"
 	"os"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,33 +33,12 @@ func play(t *testing.T, seed uint64, p *plan) (res result) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	defer func() {
-		if r := recover(); r != nil {
-			ignoreRaftLeak(r)
-		}
-	}()
 	synctest.Test(t, func(*testing.T) {
 		w := newWorld(seed, p, dir)
 		w.run(p.steps)
 		res = result{w.oracle.failures, w.oracle.trace, w.oracle.counts, time.Since(w.began)}
 	})
 	return res
-}
-
-// ignoreRaftLeak panics again with r, unless r reports leftover goroutines that all wait for a Raft future. Raft
-// never completes a future that is created during its shutdown. In vtopd, these goroutines end with the process.
-func ignoreRaftLeak(r any) {
-	if !strings.Contains(fmt.Sprint(r), "blocked goroutines remain") {
-		panic(r)
-	}
-	stacks := make([]byte, 8<<20)
-	stacks = stacks[:runtime.Stack(stacks, true)]
-	for _, g := range strings.Split(string(stacks), "\n\n") {
-		head, _, _ := strings.Cut(g, "\n")
-		if strings.Contains(head, "synctest bubble") && !strings.Contains(g, "raft.(*deferError).Error") {
-			panic(fmt.Sprintf("%v: %s", r, g))
-		}
-	}
 }
 
 // fastDir returns a directory in memory if the machine has one, which makes the many syncs of raft.db cheap.

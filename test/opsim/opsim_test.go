@@ -2,10 +2,8 @@ package opsim
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"os"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -63,11 +61,6 @@ func play(t *testing.T, seed uint64) (w *world, failure error) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	defer func() {
-		if r := recover(); r != nil && !isRaftLeak(fmt.Sprint(r)) {
-			panic(r)
-		}
-	}()
 	log := hclog.New(&hclog.LoggerOptions{Output: t.Output(),
 		Level: hclog.LevelFromString(cmp.Or(os.Getenv("VTOP_TEST_LOG"), "off"))})
 	synctest.Test(t, func(*testing.T) {
@@ -75,15 +68,6 @@ func play(t *testing.T, seed uint64) (w *world, failure error) {
 		failure = w.run(seed, stepsPerRun)
 	})
 	return w, failure
-}
-
-// isRaftLeak reports whether a panic is about goroutines that remain in a bubble, and one waits for a Raft future. Raft
-// never completes a future that is created during its shutdown.
-func isRaftLeak(message string) bool {
-	stacks := make([]byte, 8<<20)
-	stacks = stacks[:runtime.Stack(stacks, true)]
-	return strings.Contains(message, "blocked goroutines remain") &&
-		strings.Contains(string(stacks), "raft.(*deferError).Error")
 }
 
 // fastDir returns a directory in memory if the machine has one, which makes syncs cheap.

@@ -18,18 +18,14 @@ import (
 
 // Main runs a package's tests and fails what left goroutines behind. These may take a minute to end on a busy machine:
 // goleak alone looks for half a second. It does not return.
-func Main(m *testing.M) { goleak.VerifyTestMain(patiently{m}, lostRaftFuture) }
-
-// lostRaftFuture ignores a wait that nothing can end: hashicorp/raft never completes a command or a barrier that is
-// still in its queue when it shuts down.
-var lostRaftFuture = goleak.IgnoreTopFunction("github.com/hashicorp/raft.(*deferError).Error")
+func Main(m *testing.M) { goleak.VerifyTestMain(patiently{m}) }
 
 type patiently struct{ *testing.M }
 
 // Run implements goleak.TestingM.
 func (p patiently) Run() int {
 	code := p.M.Run()
-	for end := time.Now().Add(time.Minute); goleak.Find(lostRaftFuture) != nil && time.Now().Before(end); {
+	for end := time.Now().Add(time.Minute); goleak.Find() != nil && time.Now().Before(end); {
 	}
 	return code
 }

@@ -290,6 +290,11 @@ func (g *memberList) close() {
 	if err := g.list.Leave(leaveTimeout); err != nil {
 		g.log.Debug("failed to leave gossip", "error", err)
 	}
+	g.stop()
+}
+
+// stop stops gossip without a word to the other members.
+func (g *memberList) stop() {
 	if err := g.list.Shutdown(); err != nil {
 		g.log.Debug("failed to stop gossip", "error", err)
 	}

@@ -186,12 +186,18 @@ func (s *Service) Stats() (members int, dropped uint64, ok bool) {
 	return l.list.NumMembers(), l.dropped.Load(), true
 }
 
-// Close leaves gossip and stops memberlist. It waits at most a second. The context of Start must have ended.
-func (s *Service) Close() {
+// Close leaves gossip, unless ctx has ended, and stops memberlist. It waits at most a second. The context of Start must
+// have ended.
+func (s *Service) Close(ctx context.Context) {
 	s.startMu.Lock() // nothing is started after this, because the context has ended
 	l := s.list.Swap(nil)
 	s.startMu.Unlock()
-	if l != nil {
+	if l == nil {
+		return
+	}
+	if ctx.Err() == nil {
 		l.close()
+	} else {
+		l.stop()
 	}
 }

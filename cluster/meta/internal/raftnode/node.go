@@ -51,6 +51,8 @@ type Node struct {
 	log hclog.Logger
 	// started is set after Raft is. Connections are accepted before that.
 	started atomic.Bool
+	// stopped is closed at the end of Stop.
+	stopped chan struct{}
 
 	machine *format1.Machine
 	trans   *watchedTransport
@@ -74,7 +76,7 @@ type Node struct {
 // Start starts the Raft server. After it has succeeded, call Run. To stop the server, end ctx and call Stop.
 func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{cfg: cfg, ctx: ctx, id: cfg.DB.ServerID, log: cfg.Log, machine: format1.NewMachine(cfg.Machine, cfg.Log),
-		hints: make(chan vtop.NodeName, 8), transfer: transferWatch{fail: cfg.Fail}}
+		hints: make(chan vtop.NodeName, 8), transfer: transferWatch{fail: cfg.Fail}, stopped: make(chan struct{})}
 	kept := keptLog{cfg: &n.cfg,
 		LogStore: &raftdb.CheckedLog{LogStore: cfg.DB.Log, Damaged: n.damagedWhileRunning, Closed: ctx.Done()}}
 	cache, err := raft.NewLogCache(logCacheEntries, kept)
@@ -163,8 +165,9 @@ func (n *Node) raftConfig() *raft.Config {
 	return c
 }
 
-// Stop stops the Raft server. Afterwards no goroutine of Raft is running, unless it returns ErrStopping.
+// Stop stops the Raft server. Call it once. Afterwards no goroutine of Raft is running, unless it returns ErrStopping.
 func (n *Node) Stop() error {
+	defer close(n.stopped)
 	n.Raft.DeregisterObserver(n.watch)
 	done := make(chan error, 1)
 	go func() { done <- n.Raft.Shutdown().Error() }()
@@ -212,7 +215,7 @@ func (n *Node) Apply(ctx context.Context, command []byte) (raft.ApplyFuture, err
 	var future raft.ApplyFuture
 	err := n.enqueue(ctx, func(timeout time.Duration) error {
 		future = n.Raft.Apply(command, timeout)
-		return future.Error()
+		return n.Result(future)
 	})
 	if n.transfer.note(err); err != nil {
 		return nil, err
@@ -223,7 +226,7 @@ func (n *Node) Apply(ctx context.Context, command []byte) (raft.ApplyFuture, err
 // Barrier returns nil when all earlier entries are applied here. The errors are those of Raft's Barrier.
 func (n *Node) Barrier(ctx context.Context) error {
 	for {
-		err := n.enqueue(ctx, func(timeout time.Duration) error { return n.Raft.Barrier(timeout).Error() })
+		err := n.enqueue(ctx, func(timeout time.Duration) error { return n.Result(n.Raft.Barrier(timeout)) })
 		if !errors.Is(err, raft.ErrEnqueueTimeout) || ctx.Err() != nil {
 			return err
 		}
@@ -232,16 +235,3 @@ func (n *Node) Barrier(ctx context.Context) error {
 
 // UsedFormat1 reports whether the state machine has received metadata of data format 1.
 func (n *Node) UsedFormat1() bool { return n.machine.Used() }
-
-// Await waits for a Raft future until ctx ends. The future of a leader whose disk hangs never returns; its
-// goroutine then ends together with Raft.
-func Await(ctx context.Context, f func() error) error {
-	done := make(chan error, 1)
-	go func() { done <- f() }()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}

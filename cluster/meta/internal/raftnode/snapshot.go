@@ -15,7 +15,7 @@ const minTrailingLogs = 256
 func (n *Node) Snapshot(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	err := Await(ctx, func() error { return n.Raft.Snapshot().Error() })
+	err := Await(ctx, func() error { return n.Result(n.Raft.Snapshot()) })
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		n.log.Warn("failed to take a snapshot of the metadata", "error", err)
 		return false

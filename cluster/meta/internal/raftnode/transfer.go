@@ -48,7 +48,7 @@ func (n *Node) transferTo(ctx context.Context, target raft.Server) error {
 		cancel()
 	}()
 	err := Await(ctx, func() error {
-		return n.Raft.LeadershipTransferToServer(target.ID, target.Address).Error()
+		return n.Result(n.Raft.LeadershipTransferToServer(target.ID, target.Address))
 	})
 	if err != nil && n.Raft.State() == raft.Leader {
 		return fmt.Errorf("transfer the raft leadership to %q: %w", target.ID, err)
