@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/internal/selffault"
+	"github.com/vtop-log/vtop/internal/service/selffault"
 	"github.com/vtop-log/vtop/transport"
 )
 
 // faults are those that a drill can inject into a running node.
 type faults struct {
 	disk    selffault.Disk
-	network selffault.Network
+	network *selffault.Network
 }
 
 // syncsPerStall is how many slow syncs must fit into DiskStallLimit. The watchdog times operations with several syncs,
@@ -24,7 +24,12 @@ const syncsPerStall = 5
 var errNoFaults = errors.New("the node was started without support for this fault")
 
 // AllowDrills lets SlowDisk and CutOff work. Without it, nothing stands between the node and its files and sockets.
-func (c configInside) AllowDrills() { c.host.faults = new(faults) }
+func (c configInside) AllowDrills() { c.UseNetwork(new(selffault.Network)) }
+
+// UseNetwork is AllowDrills for a caller that injects faults into the peer network itself.
+func (c configInside) UseNetwork(network *selffault.Network) {
+	c.host.faults = &faults{network: network}
+}
 
 // withFaults routes the files and the dials of a node that allows drills through its faults.
 func (c *Config) withFaults() {

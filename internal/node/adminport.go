@@ -16,7 +16,7 @@ import (
 )
 
 // openAdmin creates the admin API, and opens its port.
-func (n *Node) openAdmin() (err error) {
+func (n *Node) openAdmin() error {
 	c := &n.cfg
 	n.operators = inspect.New(c.TLS, c.Audit, n.log)
 	if c.TLS != nil {
@@ -44,11 +44,15 @@ func (n *Node) openAdmin() (err error) {
 	if err := tlsid.CheckPlaintext("admin", c.AdminAddr, c.TLS, c.AllowPlaintext); err != nil {
 		return fmt.Errorf("%w: %w", ErrUsage, err)
 	}
-	n.adminPort, err = adminapi.Listen(c.AdminAddr, c.TLS, n.Admin, n.log.Named("admin"))
-	if err == nil && c.OpenFiles > 0 {
+	port, err := n.listen(c.AdminAddr)
+	if err != nil {
+		return fmt.Errorf("admin port: %w", err)
+	}
+	n.adminPort = adminapi.Serve(inside.Key{}, port, c.TLS, n.Admin, n.log.Named("admin"))
+	if c.OpenFiles > 0 {
 		n.adminPort.LimitConnections(max(c.OpenFiles/2, 16)) // a sixteenth of the limit on open files: see vtopd's fitFiles
 	}
-	return err
+	return nil
 }
 
 // profiles serves Go's profiles under /debug/pprof/.

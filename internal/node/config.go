@@ -22,6 +22,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/imports"
+	"github.com/vtop-log/vtop/internal/service/selffault"
 	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -58,6 +59,8 @@ type Config struct {
 
 	// Drills injects the faults that concern the process. Without it, the node allows no drills.
 	Drills inspect.Drills
+	// Network, if set, carries the connections of the Kafka, peer and admin ports. Kill needs it.
+	Network *selffault.Network
 	// LimitOrigin says what the limit on Kafka connections follows from, for the status.
 	LimitOrigin string
 	// WithoutSecrets makes Validate skip the keys and the files.

@@ -86,7 +86,7 @@ func (n *Node) tryKafkaPorts() error {
 // listenKafka opens ports. failed receives an error for each when it closes.
 func (n *Node) listenKafka(server *kafka.Server, listeners []*Listener, failed chan<- error) error {
 	for _, l := range listeners {
-		port, err := net.Listen("tcp", l.KafkaAddr)
+		port, err := n.listen(l.KafkaAddr)
 		if err != nil {
 			return fmt.Errorf("kafka port: %w", err)
 		}

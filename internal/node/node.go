@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -68,7 +69,7 @@ type Node struct {
 }
 
 // Start starts the parts of a node in dependency order, and writes its log to out. It returns before the node has
-// joined its cluster: see cluster.Node.Ready. ctx limits only the start. If people have typed the settings, call
+// joined its cluster: see Ready. ctx limits only the start. If people have typed the settings, call
 // Config.Validate first.
 func Start(ctx context.Context, cfg Config, out io.Writer) (*Node, error) {
 	n := &Node{cfg: cfg, names: loadRangeNames(cfg.DataDir), registry: prometheus.NewRegistry(),
@@ -153,6 +154,9 @@ func (n *Node) clusterConfig() cluster.Config {
 	if n.cfg.Drills != nil {
 		hidden.AllowDrills()
 	}
+	if n.cfg.Network != nil {
+		hidden.UseNetwork(n.cfg.Network)
+	}
 	at := &c.Advertise
 	at.Peer, at.Gossip = cmp.Or(at.Peer, c.PeerBind), cmp.Or(at.Gossip, c.GossipBind)
 	at.Admin = cmp.Or(at.Admin, n.cfg.AdminAddr)
@@ -167,6 +171,15 @@ func (n *Node) clusterConfig() cluster.Config {
 	c.TransferAllow = Names(n.cfg.TransferNodes)
 	c.Log, c.OnDiskStall, c.OnSync = n.log, n.onDiskStall, registerFsyncLatency(n.registry)
 	return c
+}
+
+// listen opens a Kafka port or the admin port.
+func (n *Node) listen(addr string) (net.Listener, error) {
+	port, err := net.Listen("tcp", addr)
+	if err == nil && n.cfg.Network != nil {
+		port = n.cfg.Network.Listener(port)
+	}
+	return port, err
 }
 
 // Names converts the names of nodes.
@@ -198,12 +211,32 @@ func (n *Node) Failed() <-chan struct{} { return n.failed }
 // Stop closes the parts in reverse order. Call it once. The node transfers its leases while the Kafka server still
 // runs, so that clients learn the new leaders immediately. That server closes next, so that it accepts no write that
 // could not be acknowledged.
-func (n *Node) Stop() error {
+func (n *Node) Stop() error { return n.stop(stopLimit) }
+
+// Kill ends a node with a Config.Network as a crash does, for all that its peers and clients can see: its ports and
+// connections close before Kill returns, and nothing is handed over. Call finish instead of Stop, to end its goroutines
+// and close its files.
+func (n *Node) Kill() (finish func()) {
+	n.endWatch()
+	n.cfg.Network.Break()
+	return func() { _ = n.stop(0) } // the steps that need time or the network fail
+}
+
+// Ready returns nil once the node serves clients, and otherwise what it waits for.
+func (n *Node) Ready() error {
+	if err := n.Cluster.WhyNotReady(); err != nil || n.kafkaPortsOpen() {
+		return err
+	}
+	return errors.New("the Kafka port is not open yet")
+}
+
+// stop waits for other nodes and clients for at most limit.
+func (n *Node) stop(limit time.Duration) error {
 	defer n.flushLog()
 	defer n.cfg.Audit.Flush()
 	n.endWatch()
 	n.watchers.Wait()
-	ctx, cancel := context.WithTimeout(context.Background(), stopLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	moving, cancel := context.WithTimeout(ctx, moveLimit)
 	defer cancel()

@@ -183,6 +183,11 @@ func Listen(addr string, id *tlsid.Identity, s *Server, log hclog.Logger) (*List
 	if err != nil {
 		return nil, fmt.Errorf("admin port: %w", err)
 	}
+	return Serve(inside.Key{}, ln, id, s, log), nil
+}
+
+// Serve is Listen for a port that is already open.
+func Serve(_ inside.Key, ln net.Listener, id *tlsid.Identity, s *Server, log hclog.Logger) *Listener {
 	l := &Listener{ln: ln, strangers: loglimit.New(log), done: make(chan error, 1)}
 	l.conns = &connLimit{limit: defaultConnections, open: map[net.Conn]*list.Element{}}
 	l.srv = &http.Server{
@@ -195,12 +200,12 @@ func Listen(addr string, id *tlsid.Identity, s *Server, log hclog.Logger) (*List
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          l.strangers.StandardLogger(),
 	}
-	serve := net.Listener(ln)
+	serve := ln
 	if id != nil {
 		serve = tls.NewListener(ln, id.OpenServerConfig(tlsid.Roles, "http/1.1"))
 	}
 	go func() { l.done <- l.srv.Serve(serve) }()
-	return l, nil
+	return l
 }
 
 // Addr is the bound address.

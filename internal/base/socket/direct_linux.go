@@ -36,7 +36,7 @@ type conn struct {
 	in, out transfer
 }
 
-func (c *conn) unwrap() *net.TCPConn { return c.TCPConn }
+func (c *conn) Unwrap() net.Conn { return c.TCPConn }
 
 // transfer is the current call in one direction. It is a field, and not a closure, so that a call allocates nothing.
 type transfer struct {

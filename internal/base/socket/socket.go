@@ -7,10 +7,10 @@ package socket
 
 import "net"
 
-// TCP returns the connection that nc is, or that Direct has wrapped in it.
+// TCP returns the connection that nc is, or that it wraps, as a connection from Direct does.
 func TCP(nc net.Conn) (*net.TCPConn, bool) {
-	if direct, ok := nc.(interface{ unwrap() *net.TCPConn }); ok {
-		return direct.unwrap(), true
+	if wrapper, ok := nc.(interface{ Unwrap() net.Conn }); ok {
+		return TCP(wrapper.Unwrap())
 	}
 	tcp, ok := nc.(*net.TCPConn)
 	return tcp, ok

@@ -2,9 +2,11 @@ package selffault
 
 import (
 	"context"
+	"io"
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/vtop-log/vtop/transport"
@@ -23,6 +25,9 @@ type Network struct {
 	mu sync.Mutex
 	// closed has the connections that this node has closed during the cut. Peers notice that when it ends.
 	closed []net.Conn
+	// sockets has the listeners and connections that their users have not closed.
+	sockets map[io.Closer]bool
+	broken  bool
 }
 
 // cut is one cut of a Network.
@@ -58,11 +63,46 @@ func (n *Network) Reconnect() {
 	n.closed = nil
 }
 
+// Break closes all listeners and connections, as the kernel does when a process dies. No later one works.
+func (n *Network) Break() {
+	n.mu.Lock()
+	n.broken = true
+	for _, listeners := range []bool{true, false} { // in this order, so that a peer which dials again is refused
+		for socket := range n.sockets {
+			if _, listens := socket.(net.Listener); listens == listeners {
+				_ = socket.Close() // its user gets the errors
+			}
+		}
+	}
+	n.mu.Unlock()
+	n.Reconnect()
+}
+
+// adopt lets Break close a socket, or closes it now.
+func (n *Network) adopt(socket io.Closer) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.broken {
+		_ = socket.Close() // its user gets the errors
+		return
+	}
+	if n.sockets == nil {
+		n.sockets = map[io.Closer]bool{}
+	}
+	n.sockets[socket] = true
+}
+
+func (n *Network) isBroken() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.broken
+}
+
 // closeSilently closes c, or only stops its reads and writes until the cut ends.
 func (n *Network) closeSilently(c net.Conn) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.cut.Load() == nil {
+	if delete(n.sockets, c); n.cut.Load() == nil {
 		return c.Close()
 	}
 	n.closed = append(n.closed, c)
@@ -70,7 +110,10 @@ func (n *Network) closeSilently(c net.Conn) error {
 }
 
 // Listener returns a listener whose connections belong to n.
-func (n *Network) Listener(inner net.Listener) net.Listener { return listener{inner, n} }
+func (n *Network) Listener(inner net.Listener) net.Listener {
+	n.adopt(inner)
+	return listener{inner, n}
+}
 
 type listener struct {
 	net.Listener
@@ -83,6 +126,13 @@ func (l listener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	return newConn(c, l.network), nil
+}
+
+func (l listener) Close() error {
+	l.network.mu.Lock()
+	delete(l.network.sockets, l.Listener)
+	l.network.mu.Unlock()
+	return l.Listener.Close()
 }
 
 // Dialer returns a dialer whose connections belong to n.
@@ -100,6 +150,9 @@ func (d dialer) DialContext(ctx context.Context, network, addr string) (net.Conn
 		case <-ctx.Done():
 			return nil, &net.OpError{Op: "dial", Net: network, Err: ctx.Err()}
 		}
+	}
+	if d.network.isBroken() {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ENETDOWN}
 	}
 	c, err := d.inner.DialContext(ctx, network, addr)
 	if err != nil {

@@ -26,7 +26,13 @@ type conn struct {
 	changed chan struct{}
 }
 
-func newConn(inner net.Conn, n *Network) *conn { return &conn{Conn: inner, network: n} }
+func newConn(inner net.Conn, n *Network) *conn {
+	n.adopt(inner)
+	return &conn{Conn: inner, network: n}
+}
+
+// Unwrap lets socket.TCP find the socket.
+func (c *conn) Unwrap() net.Conn { return c.Conn }
 
 // Read holds back what arrives during a cut, also for a call that was already waiting when the cut began.
 func (c *conn) Read(p []byte) (int, error) {
