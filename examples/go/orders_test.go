@@ -1,0 +1,107 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+)
+
+const orderCount = 2000
+
+// The leader dies while orders are written and read. Each is stored once, and the group gets them in sequence.
+func TestOrders_SurviveAKilledLeader(t *testing.T) {
+	cluster, at := start(t)
+	var read collector
+	stop := background(t, func(ctx context.Context) error { return readOrders(ctx, at, read.add) })
+
+	want := writeThroughAKill(t, cluster, at, read.count)
+
+	eventually(t, "the group has all orders", func() bool { return len(distinct(read.all())) == orderCount })
+	stop()
+	expect(t, "read", distinct(read.all()), want)
+	expect(t, "stored", stored(t, at, ordersTopic), want)
+}
+
+func TestRead_RepeatsAnOrderThatHasFailed(t *testing.T) {
+	_, at := start(t)
+	write(t, at, "ann book\nann lamp\n")
+	for _, want := range []int{2, 1} { // the second reader begins at the lamp
+		var read collector
+		err := readOrders(t.Context(), at, func(o order) error {
+			if err := read.add(o); o.item != "lamp" {
+				return err
+			}
+			return io.ErrShortWrite
+		})
+		if !errors.Is(err, io.ErrShortWrite) || read.count() != want {
+			t.Errorf("got %v and %v, want %d orders and the handler's error", read.all(), err, want)
+		}
+	}
+}
+
+func TestWrite_SaysWhereItHasStopped(t *testing.T) {
+	_, at := start(t)
+	written, err := writeOrders(t.Context(), at, strings.NewReader("ann book\r\n\nbob\ncat lamp\n"))
+	if written != 1 || err == nil || !strings.Contains(err.Error(), "line 3") {
+		t.Errorf("got %d orders and %v, want 1 and an error about line 3", written, err)
+	}
+	expect(t, "stored", stored(t, at, ordersTopic), []order{{"ann", "book"}})
+}
+
+func TestInvoices_AreWrittenExactlyOnce(t *testing.T) {
+	cluster, at := start(t)
+	cluster.CreateTopic(t, invoicesTopic, 3)
+	stop := background(t, func(ctx context.Context) error { return writeInvoices(ctx, at, "test") })
+	invoiced := func() int { return len(stored(t, at, invoicesTopic)) }
+
+	want := writeThroughAKill(t, cluster, at, invoiced)
+
+	eventually(t, "all orders have invoices", func() bool { return invoiced() >= orderCount })
+	stop()
+	for i := range want {
+		want[i].item = "please pay for " + want[i].item
+	}
+	expect(t, "invoiced", stored(t, at, invoicesTopic), want)
+}
+
+func TestShip_RetriesAndGivesUp(t *testing.T) {
+	cluster, at := start(t)
+	var shipped collector
+	failedOnce := false
+	write(t, at, "invalid pony\nunlucky book\ndoomed lamp\n")
+	background(t, func(ctx context.Context) error {
+		return shipOrders(ctx, at, func(o order) error {
+			switch {
+			case o.customer == "invalid":
+				return errInvalidOrder
+			case o.customer == "doomed", o.customer == "unlucky" && !failedOnce:
+				failedOnce = failedOnce || o.customer == "unlucky"
+				return errors.New("the warehouse does not answer")
+			}
+			return shipped.add(o)
+		})
+	})
+
+	want := append(writeThroughAKill(t, cluster, at, shipped.count), order{"unlucky", "book"})
+
+	eventually(t, "all good orders are shipped", func() bool { return len(distinct(shipped.all())) == len(want) })
+	eventually(t, "two orders are given up", func() bool { return len(distinct(stored(t, at, lettersTopic))) >= 2 })
+	expect(t, "given up", distinct(stored(t, at, lettersTopic)), []order{{"invalid", "pony"}, {"doomed", "lamp"}})
+}
+
+func TestStatus_AsksAnotherNode(t *testing.T) {
+	cluster, at := start(t)
+	if err := setUpQueue(t.Context(), at); err != nil {
+		t.Fatal(err)
+	}
+	cluster.Nodes()[0].Kill()
+	eventually(t, "the status reports the killed node", func() bool {
+		var out strings.Builder
+		if err := printStatus(t.Context(), at, &out); err != nil {
+			t.Fatal(err)
+		}
+		return strings.Contains(out.String(), "cluster: degraded")
+	})
+}

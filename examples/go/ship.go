@@ -1,0 +1,99 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+const (
+	shippingGroup = "shipping"
+	lettersTopic  = "dlq.orders"
+	// retryPause keeps a short outage of the warehouse from using up all attempts of an order.
+	retryPause = time.Second
+)
+
+// errInvalidOrder marks an order that no retry can ship.
+var errInvalidOrder = errors.New("invalid order")
+
+// shipOrders works on the orders as a queue, until ctx ends. Any number of workers can share it, and they get the
+// orders in no sequence. An order goes to the dead letters if it is invalid, or after five failed attempts. An order
+// can come again after ship has succeeded, so ship must tolerate repeats.
+func shipOrders(ctx context.Context, at addresses, ship func(order) error) error {
+	if err := setUpQueue(ctx, at); err != nil {
+		return err
+	}
+	client, err := kgo.NewClient(clientOptions(at,
+		kgo.ShareGroup(shippingGroup),
+		kgo.ConsumeTopics(ordersTopic),
+		// Take no more orders than we can finish before their locks expire, after 30 s.
+		kgo.ShareMaxRecords(10),
+		kgo.ShareMaxRecordsStrict(),
+		// With a strict limit, the client would ask one node at a time, and wait at each one that has no orders.
+		kgo.MaxConcurrentFetches(10),
+		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+			if err := results.Error(); err != nil {
+				log.Print("some orders will come again: ", err)
+			}
+		}),
+	)...)
+	if err != nil {
+		return err
+	}
+	defer client.Close() // sends the last outcomes, and releases the orders that have none
+
+	for ctx.Err() == nil {
+		fetches := client.PollFetches(ctx)
+		if err := checkPoll(fetches); err != nil {
+			return err
+		}
+		// Give each record an outcome: the next poll would accept those that have none.
+		pause := time.Duration(0)
+		for r := range fetches.RecordsAll() {
+			result := outcome(r, ship(orderOf(r)))
+			if r.Ack(result); result == kgo.AckRelease {
+				pause = retryPause
+			}
+		}
+		time.Sleep(pause)
+	}
+	return nil
+}
+
+func outcome(r *kgo.Record, err error) kgo.AckStatus {
+	if err == nil {
+		return kgo.AckAccept
+	}
+	log.Printf("offset %d of %s/%d, attempt %d: %v", r.Offset, r.Topic, r.Partition, r.DeliveryCount(), err)
+	if errors.Is(err, errInvalidOrder) {
+		return kgo.AckReject
+	}
+	return kgo.AckRelease
+}
+
+// setUpQueue may run any number of times. In production, an operator does this once, with vtopctl.
+func setUpQueue(ctx context.Context, at addresses) error {
+	if err := ensureTopic(ctx, at, ordersTopic, nil); err != nil {
+		return err
+	}
+	letters := map[string]*string{"errors.deadletterqueue.group.enable": new("true"), "retention.ms": new("-1")}
+	if err := ensureTopic(ctx, at, lettersTopic, letters); err != nil {
+		return err
+	}
+	settings := adminapi.ConfigureGroupRequest{Group: shippingGroup, Set: map[string]string{
+		"share.auto.offset.reset":                   "earliest", // or the group would skip the orders that exist
+		"share.isolation.level":                     "read_committed",
+		"errors.deadletterqueue.topic.name":         lettersTopic,
+		"errors.deadletterqueue.copy.record.enable": "true",
+	}}
+	if _, err := callAdmin(ctx, at, adminapi.ConfigureGroup, settings); err != nil {
+		return fmt.Errorf("configure group %s: %w", shippingGroup, err)
+	}
+	return nil
+}
