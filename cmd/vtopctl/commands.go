@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/clientflags"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/internal/base/plain"
@@ -99,7 +100,7 @@ func topicArg(arg string) (adminapi.RangeRequest, error) {
 // confirmByName asks the operator to type a name, such as that of a topic before its records are destroyed.
 func confirmByName(cmd *cobra.Command, name string) error {
 	fmt.Fprintf(cmd.ErrOrStderr(), "Type %s to continue: ", plain.Text(name))
-	line, err := readInput(cmd, func() ([]byte, error) {
+	line, err := clientflags.ReadInput(cmd, func() ([]byte, error) {
 		line, _ := bufio.NewReader(cmd.InOrStdin()).ReadBytes('\n') // an incomplete line won't match the name
 		return line, nil
 	})
@@ -107,21 +108,4 @@ func confirmByName(cmd *cobra.Command, name string) error {
 		return usagef("%q is not %s: nothing was changed", got, name)
 	}
 	return err
-}
-
-// readInput waits for read, or for Ctrl-C. A read from a terminal can't be cancelled: it then ends with the process.
-func readInput(cmd *cobra.Command, read func() ([]byte, error)) (string, error) {
-	var data []byte
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		data, err = read()
-		done <- err
-	}()
-	select {
-	case <-cmd.Context().Done():
-		return "", exitf(exitInterrupted, "interrupted: nothing was changed")
-	case err := <-done:
-		return string(data), err
-	}
 }

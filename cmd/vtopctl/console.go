@@ -7,11 +7,11 @@ import (
 	"os/signal"
 	"runtime/debug"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/vtop-log/vtop/cmd/internal/clientflags"
 	"github.com/vtop-log/vtop/cmd/internal/console"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
@@ -38,13 +38,10 @@ Exit codes: 0 stopped with Ctrl-C, 1 failed, 2 usage error.`
 // consoleMemory is the size from which garbage is collected sooner, so that it does not double what large records need.
 const consoleMemory = 512 << 20
 
-// consolePatience is how long a page retries a schema registry.
-const consolePatience = 500 * time.Millisecond
-
 func consoleCommand(o *options) *cobra.Command {
 	var cfg console.Config
 	var login kafkaLogin
-	var registryFlags registryFlags
+	var registryFlags clientflags.Registry
 	cmd := &cobra.Command{
 		Use: "console", Short: "See and manage the cluster in a browser", Long: consoleHelp, Args: cobra.NoArgs,
 		Example: `  vtopctl console --label production
@@ -53,14 +50,14 @@ func consoleCommand(o *options) *cobra.Command {
 			if cfg.Fleet, err = o.fleet(); err != nil {
 				return err
 			}
-			if cfg.Kafka.Options, err = login.clientOptions(cmd); err != nil {
+			if cfg.Kafka.Options, err = login.ClientOptions(cmd); err != nil {
 				return err
 			}
-			cfg.Kafka.Bootstrap, cfg.Kafka.Advisor = login.bootstrap, advisor{o, login.userName(), console.ClientID}
-			if registry, err := registryFlags.open(cmd); err != nil {
+			cfg.Kafka.Bootstrap, cfg.Kafka.Advisor = login.Bootstrap, advisor{o, login.UserName(), console.ClientID}
+			if registry, err := registryFlags.Open(cmd); err != nil {
 				return err
 			} else if registry != nil {
-				cfg.NewDecoder = func() recordview.Decoder { return registry.NewDecoder(consolePatience) }
+				cfg.NewDecoder = func() recordview.Decoder { return registry.NewDecoder(console.RegistryPatience) }
 			}
 			cfg.Explain, cfg.Out = login.failure, cmd.ErrOrStderr()
 			if os.Getenv("GOMEMLIMIT") == "" {
@@ -68,7 +65,7 @@ func consoleCommand(o *options) *cobra.Command {
 			}
 			signal.Ignore(syscall.SIGPIPE) // a script may read only the first link
 			cfg.Announce = func(link console.Link) { _ = o.print(cmd, link, func(w io.Writer) { fmt.Fprintln(w, link) }) }
-			cfg.AdminFlags, cfg.KafkaFlags = givenFlags(o.flags), givenFlags(&login.flags)
+			cfg.AdminFlags, cfg.KafkaFlags = givenFlags(o.flags), givenFlags(&login.Flags)
 			cfg.Endpoint = o.endpoint
 			server, err := console.Listen(cfg)
 			if err != nil {
@@ -86,7 +83,7 @@ func consoleCommand(o *options) *cobra.Command {
 	flags.BoolVar(&cfg.ReadOnly, "read-only", false, "offer no changes, and print a link that can be shared")
 	flags.StringVar(&cfg.TLS.Cert, "listen-tls-cert", "", "certificate that the console presents to browsers")
 	flags.StringVar(&cfg.TLS.Key, "listen-tls-key", "", "private key for --listen-tls-cert")
-	registryFlags.bind(cmd)
+	registryFlags.Bind(cmd)
 	login.bind(cmd)
 	return cmd
 }

@@ -99,11 +99,11 @@ func (o *options) drill(cmd *cobra.Command, f *drillFlags) error {
 	if err := f.cfg.Check(); err != nil {
 		return usagef("%w", err)
 	}
-	login, err := f.login.clientOptions(cmd)
+	login, err := f.login.ClientOptions(cmd)
 	if err != nil {
 		return err
 	}
-	f.cfg.Client, f.cfg.Bootstrap = login, f.login.bootstrap
+	f.cfg.Client, f.cfg.Bootstrap = login, f.login.Bootstrap
 	page, err := openPage(f.html)
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/clientflags"
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -56,7 +57,7 @@ func readGossipKey(cmd *cobra.Command, file string) ([]byte, error) {
 	if file != "-" {
 		return input.ReadText(file)
 	}
-	key, err := readInput(cmd, func() ([]byte, error) {
+	key, err := clientflags.ReadInput(cmd, func() ([]byte, error) {
 		return io.ReadAll(io.LimitReader(cmd.InOrStdin(), input.MaxFile))
 	})
 	return input.Text([]byte(key)), err

@@ -142,7 +142,7 @@ func (v *importVerification) openCopy(o *options, cmd *cobra.Command) error {
 	}
 	if err != nil {
 		client.Close()
-		return &exitError{exitUsage, imports.Refuse(v.kafka.connectionHint(), "cannot read the copy: "+err.Error())}
+		return &exitError{exitUsage, imports.Refuse(v.kafka.ConnectionHint(), "cannot read the copy: "+err.Error())}
 	}
 	v.Copy = importverify.Cluster{Source: client, ID: meta.Cluster}
 	return nil

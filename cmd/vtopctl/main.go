@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/cmd/internal/clientflags"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/internal/base/plain"
@@ -79,6 +80,8 @@ func exitCode(err error) int {
 		return exitOK
 	case errors.As(err, &marked):
 		return marked.code
+	case errors.Is(err, clientflags.ErrInterrupted):
+		return exitInterrupted
 	case errors.As(err, &refusal):
 		switch refusal.Code {
 		case adminapi.CodeInvalid, adminapi.CodeUnreachable:
@@ -250,8 +253,7 @@ func explainArgs(cmd *cobra.Command) {
 	}
 }
 
-// variableFor returns the environment variable that sets a flag. The prefix differs from vtopd's, so that one
-// environment can name both a node's certificate and an operator's.
+// variableFor returns the environment variable that sets a flag.
 func variableFor(flag string) string { return cli.Variable(variablePrefix, flag) }
 
-const variablePrefix = "VTOPCTL_"
+const variablePrefix = clientflags.VariablePrefix

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"strings"
 	"unicode/utf8"
@@ -11,14 +10,11 @@ import (
 	"golang.org/x/term"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/cmd/internal/clientflags"
 	"github.com/vtop-log/vtop/credential"
-	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
-
-// maxPassword is the length of the longest password in bytes.
-const maxPassword = 1024
 
 // passwordSource says where a password comes from. No flag takes the password itself, because other users of the
 // machine can read the arguments of a process.
@@ -43,9 +39,9 @@ func (s *passwordSource) request(cmd *cobra.Command, name string) (adminapi.Pass
 	if err != nil {
 		return req, err
 	}
-	if password == "" || len(password) > maxPassword || !utf8.ValidString(password) ||
+	if password == "" || len(password) > clientflags.MaxPassword || !utf8.ValidString(password) ||
 		strings.ContainsAny(password, "\x00\r\n") {
-		return req, usagef("invalid password: want one line with 1 to %d bytes of UTF-8", maxPassword)
+		return req, usagef("invalid password: want one line with 1 to %d bytes of UTF-8", clientflags.MaxPassword)
 	}
 	for _, m := range credential.Mechanisms {
 		c, err := credential.New(m, password)
@@ -60,35 +56,13 @@ func (s *passwordSource) request(cmd *cobra.Command, name string) (adminapi.Pass
 func (s *passwordSource) read(cmd *cobra.Command, name string) (string, error) {
 	switch in := cmd.InOrStdin(); {
 	case s.file != "":
-		return readPasswordFile(cmd, "password-file", s.file)
+		return clientflags.ReadPasswordFile(cmd, "password-file", s.file)
 	case terminal(in): // also with --password-stdin, so that the terminal does not show the password
 		return promptPassword(cmd, int(in.(*os.File).Fd()), name)
 	case s.stdin:
-		return readPassword(cmd, in)
+		return clientflags.ReadPassword(cmd, in)
 	}
 	return "", usagef("can't ask for the password without a terminal: add --password-stdin or --password-file FILE")
-}
-
-func readPasswordFile(cmd *cobra.Command, flag, path string) (string, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return "", usagef("--%s: %w", flag, err)
-	}
-	defer func() { _ = file.Close() }()
-	return readPassword(cmd, file)
-}
-
-// readPassword removes a byte order mark and the final line breaks. Blanks may be part of a password, so they stay.
-func readPassword(cmd *cobra.Command, from io.Reader) (string, error) {
-	const widest = 4 // bytes for each character in UTF-32
-	data, err := readInput(cmd, func() ([]byte, error) {
-		return io.ReadAll(io.LimitReader(from, 2*widest*maxPassword))
-	})
-	password := strings.TrimRight(string(input.Text([]byte(data))), "\n")
-	if password != input.Trim(password) {
-		warnf(cmd, "the password begins or ends with a blank or an invisible character, which is part of it")
-	}
-	return password, err
 }
 
 func promptPassword(cmd *cobra.Command, fd int, name string) (string, error) {
@@ -100,7 +74,7 @@ func promptPassword(cmd *cobra.Command, fd int, name string) (string, error) {
 	var typed [2]string
 	for i, prompt := range []string{"New password for " + plain.Text(name) + ": ", "Repeat it: "} {
 		fmt.Fprint(cmd.ErrOrStderr(), prompt)
-		typed[i], err = readInput(cmd, func() ([]byte, error) { return term.ReadPassword(fd) })
+		typed[i], err = clientflags.ReadInput(cmd, func() ([]byte, error) { return term.ReadPassword(fd) })
 		fmt.Fprintln(cmd.ErrOrStderr())
 		if err != nil {
 			return "", err

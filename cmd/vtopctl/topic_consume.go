@@ -170,7 +170,7 @@ func (f *consumeFlags) warn(cmd *cobra.Command) {
 		warnf(cmd, "group %q also moves past the records that don't match; --no-commit searches without moving it",
 			f.query.Group)
 	}
-	if f.format == "raw" && cmd.Flags().Changed("schema-registry") && f.decode.registry.urls != "" {
+	if f.format == "raw" && cmd.Flags().Changed("schema-registry") && f.decode.registry.URLs != "" {
 		warnf(cmd, "-o raw prints the bytes of each value; -o json has the decoded form in value_decoded")
 	}
 }

@@ -8,8 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cmd/internal/byteform"
+	"github.com/vtop-log/vtop/cmd/internal/clientflags"
 	"github.com/vtop-log/vtop/cmd/internal/records"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas"
+	"github.com/vtop-log/vtop/cmd/internal/schemas"
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/internal/base/plain"
 )
@@ -21,7 +22,7 @@ value_decoded if that was edited, or is from another subject; otherwise it write
 
 // encodeFlags are the flags of topic produce that name schemas.
 type encodeFlags struct {
-	registry   registryFlags
+	registry   clientflags.Registry
 	key, value schemaFlags
 }
 
@@ -41,19 +42,19 @@ func (e *encodeFlags) bind(cmd *cobra.Command) {
 		cmd.Flags().Var(input.TextFlag(&s.message), s.name+"-message",
 			"`name` of the Protobuf message, if --"+s.name+" has several")
 	}
-	e.registry.bind(cmd)
+	e.registry.Bind(cmd)
 }
 
 // apply fetches the schemas, and gives the input its encoders.
 func (e *encodeFlags) apply(cmd *cobra.Command, in *records.Input) error {
 	if err := errors.Join(e.value.check(cmd), e.key.check(cmd)); err != nil {
 		return err
-	} else if e.value.subject+e.key.subject == "" && cmd.Flags().Changed("schema-registry") && e.registry.urls != "" {
+	} else if e.value.subject+e.key.subject == "" && cmd.Flags().Changed("schema-registry") && e.registry.URLs != "" {
 		return usagef("--schema-registry alone encodes nothing: add --schema SUBJECT, or remove it to write bytes")
 	} else if e.value.subject+e.key.subject == "" {
 		return nil
 	}
-	registry, err := e.registry.open(cmd)
+	registry, err := e.registry.Open(cmd)
 	if err != nil {
 		return err
 	} else if registry == nil {
@@ -74,7 +75,7 @@ func (e *encodeFlags) apply(cmd *cobra.Command, in *records.Input) error {
 
 // knowsRegistry reports whether the user works with a registry, even if this command encodes nothing.
 func (e *encodeFlags) knowsRegistry() bool {
-	return e.registry.urls != "" || !e.registry.flags.Changed("schema-registry") &&
+	return e.registry.URLs != "" || !e.registry.Flags.Changed("schema-registry") &&
 		os.Getenv(variableFor("schema-registry")) != ""
 }
 

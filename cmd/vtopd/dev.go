@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/vtopd/internal/dev"
 	"github.com/vtop-log/vtop/internal/base/input"
@@ -21,10 +24,14 @@ The cluster keeps its backups in the directory backups, next to those of the nod
 the console, which shows the cluster in a browser.
 
 A test starts its own cluster like this, and reads the addresses from the one line on standard output:
-  vtopd dev --port-base 0 --ephemeral --exit-with-parent -o json`
+  vtopd dev --port-base 0 --ephemeral --exit-with-parent -o json
+
+The flags of vtopd work too, such as --config and --kafka-sasl-mechanisms, and apply to every node. Names, addresses and
+directories are the exception. --kafka-user, --schema-registry and the flags next to them are for the console.`
 
 func devCommand() *cobra.Command {
-	cfg, output := dev.Config{DataDir: "./vtop-data"}, "text"
+	cfg, output := dev.Config{DataDir: "./vtop-data", Client: new(dev.Client)}, "text"
+	var settings devSettings
 	cmd := &cobra.Command{
 		Use: "dev", Short: "Start a local cluster to try vtop, or for a test", Long: devHelp, Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -41,6 +48,12 @@ func devCommand() *cobra.Command {
 			default:
 				return fmt.Errorf("%w: --output %q: want text or json", errUsage, output)
 			}
+			if err := cfg.Validate(); err != nil {
+				return err
+			}
+			if err := prepareDev(cmd, &cfg, &settings); err != nil {
+				return err
+			}
 			return dev.Run(cmd.Context(), cfg)
 		},
 	}
@@ -52,7 +65,32 @@ func devCommand() *cobra.Command {
 	f.BoolVar(&cfg.Ephemeral, "ephemeral", false, "keep the data in a temporary directory, which is deleted at the end")
 	f.BoolVar(&cfg.ExitWithParent, "exit-with-parent", false, "stop when the process that started this one ends")
 	f.VarP(input.KeywordFlag(&output), "output", "o", "text, or json for one line with the addresses when ready")
+	cfg.Client.Bind(cmd)
+	settings.bind(f)
+	cmd.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		settings.flags.VisitAll(func(f *pflag.Flag) { f.Hidden = true }) // only now, so that typos get suggestions
+		cmd.Root().HelpFunc()(cmd, args)
+	})
 	return cmd
+}
+
+// prepareDev checks the settings of the nodes and of the console, and adds them to cfg.
+func prepareDev(cmd *cobra.Command, cfg *dev.Config, settings *devSettings) error {
+	first, err := settings.apply(cfg, cmd.ErrOrStderr())
+	if err != nil {
+		return fmt.Errorf("%w: %w", errUsage, err)
+	}
+	listeners, err := first.LoadListeners()
+	if err != nil {
+		return first.sources.explain(err)
+	}
+	if err := first.CheckFiles(hclog.NewNullLogger()); err != nil { // a node starts in spite of what remains
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", strings.TrimPrefix(err.Error(), errUsage.Error()+": "))
+	}
+	if err := cfg.Client.Open(cmd, listeners[0]); err != nil {
+		return fmt.Errorf("%w: %w", errUsage, err)
+	}
+	return nil
 }
 
 // janitorCommand is the internal command that deletes the data of vtopd dev --ephemeral.

@@ -2,8 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
-	"net"
 	"os"
 	"strings"
 	"testing"
@@ -27,7 +25,7 @@ func TestErrors_Text(t *testing.T) {
 		"a mistyped flag":    {args: "--datadir x", want: "unknown flag: --datadir; did you mean --data-dir?"},
 		"a mistyped flag of a subcommand": {args: "dev --portbase 1",
 			want: "unknown flag: --portbase; did you mean --port-base?"},
-		"a port base that is too high": {args: "dev --port-base 65000", want: "--port-base 65000: want 1 to 64785"},
+		"a port base that is too high": {args: "dev --port-base 65000", want: "--port-base 65000: want 1 to 64785, or 0 for free ports"},
 		"a mistyped setting next to a secret": {file: "gossip-key = 'secret'\ndata_dir = 'x'",
 			want: `vtopd.toml:2: unknown setting "data_dir"; did you mean data-dir?`},
 		"a malformed value in the file": {file: "\n\nlease-time = 'soon'",
@@ -75,21 +73,6 @@ func TestErrors_Text(t *testing.T) {
 				t.Errorf("\n got %v\nwant usage: %s", err, c.want)
 			}
 		})
-	}
-}
-
-func TestErrors_PortInUse(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	port := l.Addr().(*net.TCPAddr).Port
-	err = portsFree([]*devNode{{name: "n1", peer: port}})
-	want := fmt.Sprintf("node n1 can't use port %[1]d: listen tcp 127.0.0.1:%[1]d: bind: address already in use; stop "+
-		"the program that uses it (Kafka, or another vtopd dev), or choose other ports: vtopd dev --port-base 19092", port)
-	if err == nil || err.Error() != want {
-		t.Errorf("\n got %v\nwant %s", err, want)
 	}
 }
 

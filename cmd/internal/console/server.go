@@ -34,6 +34,9 @@ const defaultPort = 9643
 // ClientID is the console's name as a Kafka client.
 const ClientID = "vtop-console"
 
+// RegistryPatience is how long a page retries a schema registry.
+const RegistryPatience = 500 * time.Millisecond
+
 // headroomBytes is allocated and never used, so that the garbage collector waits for that much more garbage. Otherwise
 // a search starts it after every few responses, and each time it marks all templates. A higher GOGC would do the same,
 // but would also multiply the memory of many searches.

@@ -1,7 +1,7 @@
 // Package recordview shows what the bytes of a record hold: it finds the id of a schema, has the key and the value
 // decoded, and applies a jq filter to them. It never changes a record.
 //
-// The formats and the registry's client are in cmd/vtopctl/internal/schemas, so that vtopd does not contain them.
+// The formats and the registry's client are in cmd/internal/schemas.
 package recordview
 
 import (

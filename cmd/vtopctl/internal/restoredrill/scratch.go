@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/child"
+	"github.com/vtop-log/vtop/internal/base/freeport"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
@@ -36,7 +36,9 @@ const peerPort, adminPort = 0, 1
 
 // startScratch returns once all nodes are ready.
 func startScratch(ctx context.Context, cfg Config) (_ *scratch, err error) {
-	addresses, err := freeAddresses(cfg.Nodes * len(ports))
+	var reserved freeport.Ports
+	defer reserved.Release() // the nodes listen by then, and never restart
+	addresses, err := freeAddresses(&reserved, cfg.Nodes*len(ports))
 	if err != nil {
 		return nil, err
 	}
@@ -62,14 +64,13 @@ func startScratch(ctx context.Context, cfg Config) (_ *scratch, err error) {
 	return s, nil
 }
 
-func freeAddresses(count int) (addresses []string, _ error) {
+func freeAddresses(reserved *freeport.Ports, count int) (addresses []string, _ error) {
 	for range count {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		port, err := reserved.Reserve()
 		if err != nil {
 			return nil, err
 		}
-		defer l.Close() // only after the loop, so that all differ
-		addresses = append(addresses, l.Addr().String())
+		addresses = append(addresses, freeport.Addr(port))
 	}
 	return addresses, nil
 }

@@ -2,6 +2,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,11 @@ type Config struct {
 	Ephemeral bool
 	// ExitWithParent stops the cluster when the parent of this process ends.
 	ExitWithParent bool
+	// Store replaces the directory for backups that the nodes share.
+	Store string
+	// NodeArgs are further flags for every node.
+	NodeArgs []string
+	Client   *Client
 	// Out receives the messages for people. JSON, if set, receives one line when the cluster is ready.
 	Out, JSON io.Writer
 }
@@ -49,6 +55,14 @@ func (c Config) Validate() error {
 		}
 	}
 	return nil
+}
+
+// SampleArgs returns the arguments of the first node of a valid Config, for a check before anything starts. Defaults
+// stand in for free ports and for a temporary directory.
+func (c Config) SampleArgs() []string {
+	sample := cluster{Config: c, nodes: membersAt(cmp.Or(c.PortBase, DefaultPortBase), c.Nodes)}
+	sample.dir, _ = filepath.Abs(c.DataDir) // Run reports the error
+	return sample.argsOf(sample.nodes[0])
 }
 
 func nodeName(number int) string { return "n" + strconv.Itoa(number) }
@@ -96,14 +110,16 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	if c.dir, err = filepath.Abs(c.DataDir); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(c.store(), 0o750); err != nil {
-		return fmt.Errorf("create the directory for backups: %w", err)
+	if c.Store == "" {
+		if err := os.MkdirAll(c.store(), 0o750); err != nil {
+			return fmt.Errorf("create the directory for backups: %w", err)
+		}
 	}
 	return c.run(ctx)
 }
 
-// store is the directory for backups, which all nodes share.
-func (c *cluster) store() string { return filepath.Join(c.dir, "backups") }
+// store is where all nodes keep their backups.
+func (c *cluster) store() string { return cmp.Or(c.Store, filepath.Join(c.dir, "backups")) }
 
 func (c *cluster) run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/console"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/internal/base/freeport"
 )
 
@@ -18,7 +19,12 @@ func (c *cluster) serveConsole(ctx context.Context) error {
 		endpoints = append(endpoints, freeport.Addr(n.admin))
 	}
 	cfg := console.Config{Fleet: fleet.New(endpoints, nil), Port: c.consolePort, Out: c.Out, Label: "dev",
-		Endpoint: endpoints[0], AdminFlags: []string{"--endpoint=" + endpoints[0]}}
+		Endpoint: endpoints[0], AdminFlags: []string{"--endpoint=" + endpoints[0]}, KafkaFlags: c.Client.kafkaFlags(),
+		Explain: func(err error) error { return c.Client.explain(err, c.vtopctl()) }}
+	cfg.Kafka.Options = c.Client.options
+	if registry := c.Client.registry; registry != nil {
+		cfg.NewDecoder = func() recordview.Decoder { return registry.NewDecoder(console.RegistryPatience) }
+	}
 	cfg.Announce = func(link console.Link) {
 		switch {
 		case link.Renewed:

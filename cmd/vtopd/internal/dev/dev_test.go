@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -43,7 +45,7 @@ func TestDev_PortBaseMovesAllPorts(t *testing.T) {
 		t.Errorf("n3 is %+v", n)
 	}
 	var out strings.Builder
-	c := &cluster{Config: Config{PortBase: 19092, Out: &out}, nodes: nodes}
+	c := &cluster{Config: Config{PortBase: 19092, Out: &out, Client: new(Client)}, nodes: nodes}
 	if c.printTable(); !strings.Contains(out.String(), "vtopctl --endpoint 127.0.0.1:19642 lease list") {
 		t.Errorf("the suggested commands don't reach the cluster:\n%s", &out)
 	}
@@ -61,6 +63,39 @@ func TestDev_SuggestsAVtopctlThatExists(t *testing.T) {
 	} {
 		if got := vtopctlCommand(vtopd); got != want {
 			t.Errorf("%s dev suggests %s, want %s", vtopd, got, want)
+		}
+	}
+}
+
+func TestDev_PortInUse(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	port := l.Addr().(*net.TCPAddr).Port
+	err = (&cluster{nodes: []*member{{name: "n1", kafka: port}}}).checkPorts()
+	want := fmt.Sprintf("node n1 can't use port %[1]d: listen tcp 127.0.0.1:%[1]d: bind: address already in use; stop "+
+		"the program that uses it (Kafka, or another vtopd dev), or choose other ports: vtopd dev --port-base 19092", port)
+	if err == nil || err.Error() != want {
+		t.Errorf("\n got %v\nwant %s", err, want)
+	}
+}
+
+// The log of an ephemeral node is deleted, so the error must have the reason.
+func TestLastWords(t *testing.T) {
+	for log, want := range map[string]string{
+		"2027 [INFO] starting\nvtopd: usage: first\nsecond\n":       "usage: first\nsecond",
+		"vtopd: of an earlier run\n2027 [WARN] no Raft leader\n":    "2027 [WARN] no Raft leader",
+		strings.Repeat("2027 [INFO] long\n", 5000) + "vtopd: end\n": "end",
+		"": "",
+	} {
+		path := filepath.Join(t.TempDir(), "log")
+		if err := os.WriteFile(path, []byte(log), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got := lastWords(path); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

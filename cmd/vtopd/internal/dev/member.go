@@ -41,13 +41,13 @@ func (c *cluster) argsOf(n *member) []string {
 	for i, p := range c.nodes {
 		peers[i] = freeport.Addr(p.peer)
 	}
-	return []string{
+	return append([]string{
 		"--node-id", n.name, "--data-dir", c.dirOf(n),
 		"--kafka-addr", freeport.Addr(n.kafka), "--peer-addr", freeport.Addr(n.peer),
 		"--gossip-addr", freeport.Addr(n.gossip), "--admin-addr", freeport.Addr(n.admin),
 		"--join", strings.Join(peers, ","), "--bootstrap-expect", strconv.Itoa(len(peers)), "--bootstrap-wait", "0s",
 		"--allow-drills", "--supervised", "--store", c.store(),
-	}
+	}, c.NodeArgs...)
 }
 
 // supervise runs the node until ctx ends, and restarts it whenever it exits. It gives up after a usage error, or if

@@ -80,7 +80,7 @@ func probe(ctx context.Context, n *member, path string) error {
 
 // whyIncomplete returns nil if, as far as n knows, a new topic can have a replica on every node, and any node can fail.
 func (c *cluster) whyIncomplete(ctx context.Context, n *member) error {
-	if err := probe(ctx, n, "/readyz?caught-up"); err != nil {
+	if err := probe(ctx, n, "/readyz?caught-up"); err != nil || len(c.nodes) == 1 {
 		return err
 	}
 	admin := adminapi.NewClient(freeport.Addr(n.admin), nil)

@@ -48,6 +48,7 @@ func (c *cluster) printJSON(link console.Link) error {
 // printStart also warns of data in memory, because the nodes log only to files.
 func (c *cluster) printStart() {
 	fmt.Fprintf(c.Out, "starting %d nodes, data under %s\n", len(c.nodes), c.DataDir)
+	c.Client.printWhatToAdd(c.Out)
 	for _, n := range c.nodes {
 		if dirs := volatile.Find(c.dirOf(n), "", ""); len(dirs) > 0 && !c.Ephemeral {
 			fmt.Fprintf(c.Out, "%s is in memory (%s): %s. To keep them, use a --data-dir on a disk\n", dirs[0].Path,
@@ -65,17 +66,25 @@ func (c *cluster) printTable() {
 			freeport.Addr(n.peer), c.logOf(n))
 	}
 	_ = w.Flush()
-	ctl := vtopctlCommand(os.Args[0])
-	if c.PortBase != DefaultPortBase {
-		ctl += " --endpoint " + freeport.Addr(c.nodes[0].admin)
+	fmt.Fprintln(c.Out, "ready. Try:")
+	ctl, login := c.vtopctl(), strings.Join(append([]string{""}, c.Client.kafkaFlags()...), " ")
+	if c.Client.user() != "" {
+		fmt.Fprintf(c.Out, "  %s %s\n", ctl, c.Client.createUser())
 	}
-	fmt.Fprintf(c.Out, `ready. Try:
-  seq 1 1000 | %[2]s topic produce numbers --create
-  %[2]s topic consume numbers --last 3
+	fmt.Fprintf(c.Out, `  seq 1 1000 | %[2]s topic produce numbers --create%[3]s
+  %[2]s topic consume numbers --last 3%[3]s
   %[2]s lease list
-  %[2]s drill leader-kill
+  %[2]s drill leader-kill%[3]s
 Kafka clients connect to %[1]s. Ctrl-C stops the cluster.
-`, freeport.Addr(c.nodes[0].kafka), ctl)
+`, freeport.Addr(c.nodes[0].kafka), ctl, login)
+}
+
+// vtopctl returns the command that reaches this cluster.
+func (c *cluster) vtopctl() string {
+	if c.PortBase == DefaultPortBase {
+		return vtopctlCommand(os.Args[0])
+	}
+	return vtopctlCommand(os.Args[0]) + " --endpoint " + freeport.Addr(c.nodes[0].admin)
 }
 
 // vtopctlCommand returns how the user runs vtopctl, given how they have run vtopd: installed, from an unpacked archive,

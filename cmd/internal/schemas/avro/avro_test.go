@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/avro"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
+	"github.com/vtop-log/vtop/cmd/internal/schemas/jsontext"
 )
 
 func parse(t testing.TB, text string, references ...string) *Schema {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/avro"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/protobuf"
+	"github.com/vtop-log/vtop/cmd/internal/schemas/avro"
+	"github.com/vtop-log/vtop/cmd/internal/schemas/protobuf"
 )
 
 // Choice names the schema to write with.

@@ -6,7 +6,7 @@ import (
 	"math"
 	"strconv"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
+	"github.com/vtop-log/vtop/cmd/internal/schemas/jsontext"
 )
 
 // builder makes the nodes of a schema. It ignores the definitions that the schema does not use.

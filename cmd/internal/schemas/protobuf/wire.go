@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
+	"github.com/vtop-log/vtop/cmd/internal/schemas/jsontext"
 )
 
 // This file splits a message into its fields. The library's dynamic messages would do that too, but they take three

@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
+	"github.com/vtop-log/vtop/cmd/internal/schemas/jsontext"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 

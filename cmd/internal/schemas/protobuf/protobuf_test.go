@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
+	"github.com/vtop-log/vtop/cmd/internal/schemas/jsontext"
 )
 
 const file = `syntax = "proto3"; package shop;

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/avro"
+	"github.com/vtop-log/vtop/cmd/internal/schemas/avro"
 )
 
 // The limits of one schema with all that it refers to.

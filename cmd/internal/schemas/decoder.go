@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/avro"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/protobuf"
+	"github.com/vtop-log/vtop/cmd/internal/schemas/avro"
+	"github.com/vtop-log/vtop/cmd/internal/schemas/protobuf"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/wait"
 )

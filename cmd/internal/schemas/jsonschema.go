@@ -12,7 +12,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
+	"github.com/vtop-log/vtop/cmd/internal/schemas/jsontext"
 )
 
 // This file reads and writes the JSON of records that have a JSON Schema. Only writing uses the schema.

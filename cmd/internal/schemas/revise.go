@@ -8,7 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/schemas/jsontext"
+	"github.com/vtop-log/vtop/cmd/internal/schemas/jsontext"
 )
 
 // A line of an export has the original bytes next to their decoded form. This file compares the two, so that writing
