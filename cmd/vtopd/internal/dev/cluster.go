@@ -58,7 +58,7 @@ func (c Config) Validate() error {
 }
 
 // SampleArgs returns the arguments of the first node of a valid Config, for a check before anything starts. Defaults
-// stand in for free ports and for a temporary directory.
+// replace free ports and a temporary directory.
 func (c Config) SampleArgs() []string {
 	sample := cluster{Config: c, nodes: membersAt(cmp.Or(c.PortBase, DefaultPortBase), c.Nodes)}
 	sample.dir, _ = filepath.Abs(c.DataDir) // Run reports the error
