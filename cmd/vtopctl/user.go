@@ -18,7 +18,7 @@ func userCommand(o *options) *cobra.Command {
 		userCreateCommand(o), showCommand(o, "list", "List the users", adminapi.ListUsers, drawUsers),
 		userDeleteCommand(o), userPasswordCommand(o))
 	cmd.Long = `Manages the users that Kafka clients log in as with SCRAM or PLAIN. The principal of alice is User:alice.
-Nodes accept these logins only if vtopd, or vtopd dev, runs with --kafka-sasl-mechanisms.
+Nodes accept these logins if vtopd runs with --kafka-sasl-mechanisms. vtopd dev accepts them by default.
 
 vtopctl asks for a password on the terminal, or reads it with --password-stdin or --password-file. It sends only the
 SCRAM credentials that it derives from the password, never the password itself.

@@ -86,7 +86,7 @@ func (s *devSettings) apply(cfg *dev.Config, notes io.Writer) (config, error) {
 			cfg.NodeArgs = append(cfg.NodeArgs, "--"+f.Name+"="+flagText(f))
 		}
 	})
-	cfg.NodeArgs = append(cfg.NodeArgs, overrides...)
+	cfg.NodeArgs = slices.Concat(cfg.NodeArgs, overrides, s.defaultLogins())
 	if len(ignored) > 0 {
 		fmt.Fprintf(notes, "ignoring settings that vtopd dev chooses itself: %s\n", strings.Join(ignored, ", "))
 	}
@@ -148,6 +148,19 @@ func (s *devSettings) overrides(cfg dev.Config) (args, ignored []string) {
 		}
 	}
 	return args, ignored
+}
+
+// defaultLogins returns the flags with which a user can log in as soon as it is created, and need not. It returns none
+// if any setting says who may connect.
+func (s *devSettings) defaultLogins() []string {
+	for _, name := range []string{"kafka-sasl-mechanisms", "kafka-allow-anonymous", "kafka-sasl-plain-without-tls",
+		"kafka-client-auth", "kafka-listener-settings"} {
+		if s.flags.Changed(name) || s.origin(name) != "" {
+			return nil
+		}
+	}
+	return []string{"--kafka-sasl-mechanisms=SCRAM-SHA-256,SCRAM-SHA-512,PLAIN", "--kafka-allow-anonymous",
+		"--kafka-sasl-plain-without-tls"}
 }
 
 // isOfLaterListener reports whether an item of --kafka-listener-settings is for a listener that local nodes don't have.

@@ -107,9 +107,9 @@ func TestDevSettings_MistakesStartNothing(t *testing.T) {
 		"--config /dev/stdin":                  "each node reads it",
 		"--lease-tim 1m":                       "did you mean --lease-time?",
 		"--kafka-tls-cert a --kafka-tls-key b": "--kafka-tls-cert",
-		"--kafka-user alice":                   "add --kafka-sasl-mechanisms",
 		"--schema-registry-user alice":         "needs --schema-registry URL",
 
+		"--kafka-sasl-mechanisms= --kafka-user alice":                                         "add --kafka-sasl-mechanisms",
 		"--kafka-sasl-mechanisms SCRAM-SHA-256 --kafka-user alice --kafka-password-file none": "open none",
 	} {
 		inDevShell(t, "lease-time = '1s'", "")

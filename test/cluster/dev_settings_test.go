@@ -52,6 +52,19 @@ func devBrowser(t *testing.T, link string) (records func(topic string) string) {
 
 var devLogin = kgo.SASL(scram.Auth{User: "alice", Pass: "secret"}.AsSha256Mechanism())
 
+// Without any setting, a user that was created can log in, and clients without a login are served too. The console
+// does not take a login that the shell has for another cluster.
+func TestDev_LoginsWorkByDefault(t *testing.T) {
+	t.Setenv("VTOPCTL_KAFKA_USER", "production")
+	t.Setenv("VTOPCTL_KAFKA_PASSWORD", "other")
+	d := startEphemeral(t, "--nodes", "1")
+	d.ctl("topic", "create", "orders")
+	d.ctl("user", "create", "alice", "--password-file", devFile(t, "secret"))
+	d.produce("with a login", devLogin)
+	d.produce("without one")
+	regexpFind(t, `(with a login)`, devBrowser(t, d.Console)("orders"))
+}
+
 // The console logs in too, and decodes the record with the registry's schema.
 func TestDev_LoginAndRegistryByFlags(t *testing.T) {
 	registry, password := registrytest.Start(t), devFile(t, "secret\n")

@@ -88,11 +88,11 @@ func (c *Client) Open(cmd *cobra.Command, l *node.Listener) (err error) {
 
 func (c *Client) openLogin(cmd *cobra.Command) (err error) {
 	flags := c.login.LoginFlags()
-	if len(c.port.mechanisms) == 0 {
-		if len(given(flags)) > 0 {
-			return errors.New("the console has a login, but the nodes accept none: add --kafka-sasl-mechanisms, such as " +
-				"--kafka-sasl-mechanisms SCRAM-SHA-512")
-		}
+	switch asked, possible := len(given(flags)) > 0, len(c.port.mechanisms) > 0; {
+	case asked && !possible:
+		return errors.New("the console has a login, but the nodes accept none: add --kafka-sasl-mechanisms, such as " +
+			"--kafka-sasl-mechanisms SCRAM-SHA-512")
+	case !asked && !(possible && c.port.needsLogin):
 		return nil
 	}
 	if c.port.onlyPlain() && (flags.Changed("kafka-user") || os.Getenv(clientflags.VariablePrefix+"KAFKA_USER") != "") {
