@@ -86,8 +86,9 @@ func (c *Cluster) addNodes(cfg Config, dir string) error {
 func nodeSettings(cfg Config) node.Config {
 	c := node.Defaults()
 	c.Version, c.BootstrapExpect, c.BootstrapWait = "vtoptest", cfg.Nodes, 0
-	c.JournalSize, c.DiskReserve = 4<<20, 1<<20 // the temporary directory may be small
-	c.DiskStallLimit = 24 * time.Hour           // a breakpoint looks like a disk that hangs
+	c.Kafka.DefaultReplicas = min(c.Kafka.DefaultReplicas, int16(cfg.Nodes)) // or one node would report itself degraded
+	c.JournalSize, c.DiskReserve = 4<<20, 1<<20                              // the temporary directory may be small
+	c.DiskStallLimit = 24 * time.Hour                                        // a breakpoint looks like a disk that hangs
 	c.Logins.Mechanisms = []string{string(auth.ScramSHA256), string(auth.ScramSHA512), string(auth.Plain)}
 	c.Kafka.Logins.AllowAnonymous, c.Kafka.Logins.SecretsWithoutTLS = !cfg.RequireLogin, true
 	return c
