@@ -2,13 +2,15 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
+import { setTimeout } from 'node:timers/promises'
 import kafkajs from 'kafkajs'
 
 /**
  * @typedef {object} Cluster
  * @property {string} bootstrap
- * @property {(topic: string, partition: number) => Promise<void>} killLeader
- *   Kills the partition's leader. The node restarts, but can be killed only once.
+ * @property {(topic: string, partition: number) => Promise<{ killed: Promise<unknown> }>} killLeader
+ *   Freezes the partition's leader, and kills it a moment later. The requests that you send
+ *   meanwhile are in flight when the node dies. The node restarts, but can be killed only once.
  */
 
 /**
@@ -53,7 +55,8 @@ export async function startCluster(t) {
         const pid = pids.get(address)
         if (pid === undefined) throw new Error(`no process is known for the leader at ${address}`)
         pids.delete(address)
-        process.kill(pid, 'SIGKILL')
+        process.kill(pid, 'SIGSTOP')
+        return { killed: setTimeout(500).then(() => process.kill(pid, 'SIGKILL')) }
       } finally {
         await admin.disconnect()
       }

@@ -51,6 +51,7 @@ export async function write(bootstrap, lines) {
   const partitioner = kafkajs.Partitioners.DefaultPartitioner() // The same as Java's.
   const producer = kafka.producer({
     idempotent: true, // A retry does not store records twice.
+    metadataMaxAge: 2000, // kafkajs does not look for a new leader after a timeout.
     createPartitioner: kafkajs.Partitioners.DefaultPartitioner,
   })
   /** @type {Message[]} */
@@ -124,41 +125,55 @@ export async function write(bootstrap, lines) {
 export async function read(bootstrap, handle, stop) {
   const kafka = client(bootstrap)
   await createTopic(kafka) // The reader may start before the first writer.
+  const fatal = new AbortController()
+  const done = AbortSignal.any([stop, fatal.signal])
   const consumer = kafka.consumer({
     groupId: GROUP,
     readUncommitted: false, // Skip the records of aborted transactions.
     maxWaitTimeInMs: 1000, // An idle fetch must return before requestTimeout.
+    metadataMaxAge: 2000, // kafkajs does not look for a new leader after a timeout.
+    // Restart soon, because only a restart looks for a new coordinator.
+    retry: { retries: 5, restartOnFailure: async () => !done.aborted },
   })
-  const fatal = new AbortController()
-  const done = AbortSignal.any([stop, fatal.signal])
-  consumer.on(consumer.events.CRASH, ({ payload }) => {
-    if (payload.restart) console.error(`orders: joining the group again after ${payload.error}`)
-    else fatal.abort(payload.error)
+
+  // Don't stop a running consumer with disconnect. If a node has just left or returned, that can
+  // block the event loop permanently. After this error, kafkajs commits the handled records,
+  // leaves the group, disconnects and reports a crash.
+  function endIfDone() {
+    if (done.aborted) throw new kafkajs.KafkaJSNonRetriableError('stopped')
+  }
+  consumer.on(consumer.events.FETCH_START, endIfDone)
+  const ended = new Promise((resolve) => {
+    consumer.on(consumer.events.CRASH, ({ payload: { error, restart } }) => {
+      if (restart) return console.error(`orders: joining the group again after ${error}`)
+      if (!done.aborted) fatal.abort(error)
+      resolve('ended')
+    })
   })
+
   try {
     await consumer.connect()
     // A new group starts at the oldest record.
     await consumer.subscribe({ topics: [TOPIC], fromBeginning: true })
-    await consumer.run({
-      // kafkajs commits a record only after eachMessage has returned.
-      eachMessage: async (record) => {
-        try {
-          fatal.signal.throwIfAborted()
-          await handle(record)
-        } catch (error) {
-          fatal.abort(error) // Otherwise kafkajs would repeat the record without end.
-          throw error
-        }
-      },
-    })
-    if (!done.aborted) await once(done, 'abort')
-  } finally {
-    // Commits and leaves, so that the other members take over immediately. disconnect can hang
-    // if a node has just left or returned. The group then removes this member after 30 s.
-    const limit = setTimeout(15_000, 'hung', { ref: false })
-    if ((await Promise.race([consumer.disconnect(), limit])) === 'hung') {
-      console.error('orders: cannot leave the group within 15 s')
-    }
+  } catch (error) {
+    await consumer.disconnect()
+    throw error
+  }
+  await consumer.run({
+    // kafkajs commits a record only after eachMessage has returned.
+    eachMessage: async (record) => {
+      endIfDone()
+      try {
+        await handle(record)
+      } catch (error) {
+        fatal.abort(error)
+        endIfDone()
+      }
+    },
+  })
+  if (!done.aborted) await once(done, 'abort')
+  if ((await Promise.race([ended, setTimeout(15_000, 'late', { ref: false })])) === 'late') {
+    console.error('orders: cannot leave the group within 15 s')
   }
   fatal.signal.throwIfAborted()
 }

@@ -7,7 +7,6 @@ import { read, TOPIC, write } from './orders.js'
 /** @import { EachMessagePayload } from 'kafkajs' */
 
 const KEYS = Array.from({ length: 10 }, (_, n) => `customer-${n}`)
-const ORDERS = 6000
 const timeout = 300_000 // Only ends a test that hangs.
 
 test('orders survive a killed leader', { timeout }, async (t) => {
@@ -43,16 +42,22 @@ test('orders survive a killed leader', { timeout }, async (t) => {
 
   const reader = read(cluster.bootstrap, handle, stop.signal)
 
-  async function* lines() {
-    for (let n = 0; n < ORDERS; n++) {
-      if (n === ORDERS / 4) await Promise.race([reading, reader])
-      if (n === ORDERS / 2) await cluster.killLeader(TOPIC, 0)
-      yield line(KEYS[n % KEYS.length], `order ${n}`)
-    }
+  /** @type {(start: number, end: number) => Iterable<string>} */
+  const lines = function* (start, end) {
+    for (let n = start; n < end; n++) yield line(KEYS[n % KEYS.length], `order ${n}`)
+  }
+
+  async function* linesAndKill() {
+    yield* lines(0, 2000)
+    await Promise.race([reading, reader])
+    const { killed } = await cluster.killLeader(TOPIC, 0)
+    yield* lines(2000, 4000)
+    await killed
+    yield* lines(4000, 6000)
   }
 
   try {
-    assert.equal(await write(cluster.bootstrap, lines()), ORDERS)
+    assert.equal(await write(cluster.bootstrap, linesAndKill()), 6000)
     // The reader has seen everything once it has seen this last record of each key.
     const ends = KEYS.map((key) => line(key, 'end'))
     await write(cluster.bootstrap, ends)
@@ -72,10 +77,11 @@ test('write stops at a line without a value', { timeout }, async (t) => {
 
 test('a failed order is delivered again', { timeout }, async (t) => {
   const { bootstrap } = await startCluster(t)
-  await write(bootstrap, ['ann tea', 'ann milk'])
+  await write(bootstrap, ['ann tea'])
   const stop = new AbortController()
   const fail = () => Promise.reject(new Error('disk full'))
   await assert.rejects(read(bootstrap, fail, stop.signal), /disk full/)
+  await write(bootstrap, ['ann milk'])
 
   /** @type {string[]} */
   const values = []

@@ -6,6 +6,7 @@ import signal
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
+from threading import Timer
 
 import pytest
 from confluent_kafka.admin import AdminClient
@@ -16,12 +17,20 @@ class Cluster:
     bootstrap: str
     pids: dict[str, int]  # By Kafka address.
 
-    def kill_leader(self, topic: str, partition: int) -> None:
-        """Kills the partition's leader. The node restarts, but can be killed only once."""
+    def kill_leader(self, topic: str, partition: int) -> Timer:
+        """Freezes the partition's leader, and kills it a moment later. Join the result to wait.
+
+        The requests that you send meanwhile are in flight when the node dies.
+        The node restarts, but can be killed only once.
+        """
         admin = AdminClient({"bootstrap.servers": self.bootstrap})
         metadata = admin.list_topics(topic, timeout=60)
         leader = metadata.brokers[metadata.topics[topic].partitions[partition].leader]
-        os.kill(self.pids.pop(f"{leader.host}:{leader.port}"), signal.SIGKILL)
+        pid = self.pids.pop(f"{leader.host}:{leader.port}")
+        os.kill(pid, signal.SIGSTOP)
+        kill = Timer(0.5, os.kill, (pid, signal.SIGKILL))
+        kill.start()
+        return kill
 
 
 @pytest.fixture

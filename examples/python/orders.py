@@ -16,6 +16,12 @@ TOPIC = "orders"
 GROUP = "billing"
 # List at least three nodes, so that a client can start while one is down.
 DEFAULT_BOOTSTRAP = "127.0.0.1:9092,127.0.0.1:9192,127.0.0.1:9292"
+# The client reports these errors as temporary, but only an operator can correct them.
+PERMANENT_ERRORS = {
+    KafkaError.GROUP_AUTHORIZATION_FAILED,
+    KafkaError.INCONSISTENT_GROUP_PROTOCOL,
+    KafkaError.TOPIC_AUTHORIZATION_FAILED,
+}
 
 log = logging.getLogger("orders")
 
@@ -40,7 +46,8 @@ def create_topic(bootstrap: str) -> None:
         admin.create_topics([NewTopic(TOPIC, 3)], request_timeout=30)[TOPIC].result()
     except KafkaException as error:
         if error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
-            raise
+            reason = error.args[0].str()
+            raise OSError(f"cannot create topic {TOPIC} at {bootstrap}: {reason}") from error
 
 
 def write(bootstrap: str, lines: Iterable[str]) -> int:
@@ -86,6 +93,8 @@ def write(bootstrap: str, lines: Iterable[str]) -> int:
                 break
     except KafkaException as error:
         problems.append(f"line {number}: {error.args[0].str()}")
+    except KeyboardInterrupt:
+        problems.append("interrupted")
     finally:
         producer.flush()  # produce only queues a record. Wait for every result.
     if written < sent:
@@ -116,11 +125,9 @@ def read(bootstrap: str, handle: Callable[[Message], None], stop: Event) -> None
             if record is None:
                 continue
             if error := record.error():
-                # The client retries network errors and failovers itself. It reports this error
-                # after a slow handler, and joins the group again.
-                if error.code() != KafkaError._MAX_POLL_EXCEEDED:
+                if error.fatal() or error.code() in PERMANENT_ERRORS:
                     raise KafkaException(error)
-                log.warning("left the group: %s", error.str())
+                log.warning("the client will retry: %s", error.str())
                 continue
             handle(record)
             try:
@@ -134,9 +141,9 @@ def read(bootstrap: str, handle: Callable[[Message], None], stop: Event) -> None
 
 
 def print_order(record: Message) -> None:
-    # Flush, so that a closed stdout raises an error before the record is committed.
-    sys.stdout.buffer.write(b"%s %s\n" % (record.key() or b"", record.value() or b""))
-    sys.stdout.buffer.flush()
+    # Leave nothing in a buffer, so that a closed stdout is an error before the record is committed.
+    with open(sys.stdout.fileno(), "wb", closefd=False) as out:
+        out.write(b"%s %s\n" % (record.key() or b"", record.value() or b""))
 
 
 def main() -> int:
@@ -158,7 +165,7 @@ def main() -> int:
         print(f"orders: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
-        print("orders: interrupted; the rest of the input was not written", file=sys.stderr)
+        print("orders: interrupted", file=sys.stderr)
         return 130
     return 0
 

@@ -10,7 +10,6 @@ import orders
 from conftest import Cluster
 
 KEYS = [f"customer-{n}" for n in range(10)]
-ORDERS = 6000
 
 
 def test_orders_survive_a_killed_leader(cluster: Cluster) -> None:
@@ -32,19 +31,22 @@ def test_orders_survive_a_killed_leader(cluster: Cluster) -> None:
         expected[key].append(value)
         return f"{key} {value}"
 
-    def lines() -> Iterator[str]:
-        for n in range(ORDERS):
-            if n == ORDERS // 4:
-                reading.wait()
-            if n == ORDERS // 2:
-                cluster.kill_leader(orders.TOPIC, 0)
-            yield line(KEYS[n % len(KEYS)], f"order {n}")
+    def lines(start: int, end: int) -> Iterator[str]:
+        return (line(KEYS[n % len(KEYS)], f"order {n}") for n in range(start, end))
+
+    def lines_and_kill() -> Iterator[str]:
+        yield from lines(0, 2000)
+        reading.wait()
+        kill = cluster.kill_leader(orders.TOPIC, 0)
+        yield from lines(2000, 4000)
+        kill.join()
+        yield from lines(4000, 6000)
 
     with ThreadPoolExecutor() as pool:
         reader = pool.submit(orders.read, cluster.bootstrap, handle, stop)
         reader.add_done_callback(lambda _: reading.set())  # Don't wait for a failed reader.
         try:
-            assert orders.write(cluster.bootstrap, lines()) == ORDERS
+            assert orders.write(cluster.bootstrap, lines_and_kill()) == 6000
             # The reader has seen everything once it has seen this last record of each key.
             orders.write(cluster.bootstrap, [line(key, "end") for key in KEYS])
             reader.result()
@@ -60,7 +62,7 @@ def test_write_stops_at_a_line_without_a_value(cluster: Cluster) -> None:
 
 
 def test_a_failed_order_is_delivered_again(cluster: Cluster) -> None:
-    orders.write(cluster.bootstrap, ["ann tea", "ann milk"])
+    orders.write(cluster.bootstrap, ["ann tea"])
     values: list[bytes | None] = []
     stop = Event()
 
@@ -73,5 +75,6 @@ def test_a_failed_order_is_delivered_again(cluster: Cluster) -> None:
 
     with pytest.raises(OSError, match="disk full"):
         orders.read(cluster.bootstrap, fail, stop)
+    orders.write(cluster.bootstrap, ["ann milk"])
     orders.read(cluster.bootstrap, handle, stop)
     assert values == [b"tea"]

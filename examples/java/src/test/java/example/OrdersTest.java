@@ -4,6 +4,7 @@ import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertIterableEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.util.ArrayList;
@@ -28,6 +29,7 @@ class OrdersTest {
 
   private final Map<String, List<String>> expected = new HashMap<>();
   private final AtomicBoolean stop = new AtomicBoolean();
+  private CompletableFuture<Boolean> killed;
 
   /** Returns a line of input, and adds its value to the expected ones. */
   private String line(int n, String value) {
@@ -55,15 +57,17 @@ class OrdersTest {
         };
     var reader =
         CompletableFuture.runAsync(
-            () -> assertDoesNotThrow(() -> Orders.read(cluster.bootstrap(), handler, stop)));
+            () -> assertDoesNotThrow(() -> Orders.read(cluster.bootstrap(), handler, stop)),
+            task -> new Thread(task).start());
     var lines =
         IntStream.range(0, ORDERS)
             .mapToObj(
                 n -> {
-                  if (n == ORDERS / 4) {
+                  if (n == ORDERS / 3) {
                     assertDoesNotThrow(() -> CompletableFuture.anyOf(reading, reader).get());
-                  } else if (n == ORDERS / 2) {
-                    assertDoesNotThrow(() -> cluster.killLeader(Orders.TOPIC, 0));
+                    killed = assertDoesNotThrow(() -> cluster.killLeader(Orders.TOPIC, 0));
+                  } else if (n == ORDERS * 2 / 3) {
+                    assertTrue(killed.join());
                   }
                   return line(n, "order " + n);
                 });
@@ -91,13 +95,14 @@ class OrdersTest {
 
   @Test
   void failedOrderIsDeliveredAgain() throws Exception {
-    Orders.write(cluster.bootstrap(), List.of("ann tea", "ann milk").iterator());
+    Orders.write(cluster.bootstrap(), List.of("ann tea").iterator());
     Orders.Handler fail =
         record -> {
           throw new IOException("disk full");
         };
     var e = assertThrows(IOException.class, () -> Orders.read(cluster.bootstrap(), fail, stop));
     assertEquals("disk full", e.getMessage());
+    Orders.write(cluster.bootstrap(), List.of("ann milk").iterator());
 
     List<String> values = new ArrayList<>();
     Orders.Handler handler =

@@ -6,7 +6,9 @@ import java.io.IOException;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.TopicDescription;
 import org.apache.kafka.common.Node;
@@ -57,16 +59,23 @@ final class VtopCluster implements BeforeEachCallback, AfterEachCallback {
     return bootstrap;
   }
 
-  /** Kills the partition's leader. The node restarts, but can be killed only once. */
-  void killLeader(String topic, int partition) throws ExecutionException, InterruptedException {
+  /**
+   * Freezes the partition's leader, and kills it a moment later. The requests that you send
+   * meanwhile are in flight when the node dies. The node restarts, but can be killed only once.
+   */
+  CompletableFuture<Boolean> killLeader(String topic, int partition)
+      throws ExecutionException, InterruptedException, IOException {
     try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
       TopicDescription description =
           admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic);
       Node leader = description.partitions().get(partition).leader();
       long pid = pids.remove(leader.host() + ":" + leader.port());
-      if (!ProcessHandle.of(pid).orElseThrow().destroyForcibly()) {
-        throw new IllegalStateException("cannot kill process " + pid);
+      if (new ProcessBuilder("sh", "-c", "kill -STOP " + pid).start().waitFor() != 0) {
+        throw new IOException("cannot freeze process " + pid);
       }
+      return CompletableFuture.supplyAsync(
+          ProcessHandle.of(pid).orElseThrow()::destroyForcibly,
+          CompletableFuture.delayedExecutor(500, TimeUnit.MILLISECONDS));
     }
   }
 }
