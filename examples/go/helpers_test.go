@@ -40,7 +40,10 @@ func writeThroughAKill(t *testing.T, cluster *vtoptest.Cluster, at addresses, pr
 		case orderCount / 4:
 			eventually(t, "the application makes progress", func() bool { return progress() > 0 })
 		case orderCount / 2:
-			cluster.Leader(t, ordersTopic, 0).Kill()
+			// The leader hangs before it dies, so the orders that are sent meanwhile die with it, and need a retry.
+			leader := cluster.Leader(t, ordersTopic, 0)
+			leader.Pause()
+			time.AfterFunc(500*time.Millisecond, leader.Kill)
 		}
 		o := order{fmt.Sprint("customer-", i%20), fmt.Sprint("item-", i)}
 		orders = append(orders, o)
