@@ -16,8 +16,8 @@ func (c *Cluster) AdminAddrs() (addrs []string)
 func (c *Cluster) Brokers() (addrs []string)
 func (c *Cluster) CreateTopic(t testing.TB, name string, ranges int, settings ...string)
 func (c *Cluster) CreateUser(t testing.TB, name, password string)
-func (c *Cluster) Leader(t testing.TB, topic string, index int) (leader *Node)
-func (c *Cluster) MoveLease(t testing.TB, topic string, index int) *Node
+func (c *Cluster) Leader(t testing.TB, topic string, index int32) (leader *Node)
+func (c *Cluster) MoveLease(t testing.TB, topic string, index int32) *Node
 func (c *Cluster) Nodes() []*Node
 type Config struct {
 	Nodes int

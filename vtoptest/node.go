@@ -20,6 +20,8 @@ type Node struct {
 
 	// current is nil while the node is down. It changes only under mu.
 	current atomic.Pointer[process]
+	// starting is set during a restart.
+	starting atomic.Bool
 	// ending waits for the goroutines and files of a killed process.
 	ending sync.WaitGroup
 
@@ -98,7 +100,9 @@ func (n *Node) resume() {
 
 // Restart starts the node again, with its data. A node that still runs is first resumed, and stopped as by SIGTERM: it
 // hands over its leases, and sends its clients to the new leaders. Restart returns once the node is ready. While most
-// nodes are killed or paused, none can become ready, so it then does not wait.
+// nodes are killed or paused, it hands nothing over and does not wait, because no node can become ready.
+//
+// Half a minute later, the cluster moves leases back to the node, except those that MoveLease has moved.
 func (n *Node) Restart(t testing.TB) {
 	t.Helper()
 	if err := n.start(); err != nil {
@@ -119,13 +123,9 @@ func (n *Node) start() (err error) {
 	if n.closed {
 		return fmt.Errorf("the test that has started the cluster of node %s is over", n.Name())
 	}
-	n.resume()
-	if p := n.current.Swap(nil); p != nil {
-		if err := p.Stop(); err != nil {
-			return fmt.Errorf("stop node %s: %w", n.Name(), err)
-		}
-	}
-	n.ending.Wait()
+	n.starting.Store(true)
+	defer n.starting.Store(false)
+	n.stop()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	p, settings := &process{network: new(selffault.Network)}, n.settings
@@ -136,6 +136,18 @@ func (n *Node) start() (err error) {
 	}
 	n.current.Store(p)
 	return nil
+}
+
+// stop ends the process, with a handover if the cluster can take one.
+func (n *Node) stop() {
+	n.resume()
+	p := n.current.Load()
+	if _, err := n.cluster.live(); p != nil && err == nil && !p.hasFailed() {
+		n.current.Store(nil)
+		_ = p.Stop() // a step that fails is skipped as in a crash, and the next start checks the files
+	}
+	n.kill()
+	n.ending.Wait()
 }
 
 // close ends the node permanently.

@@ -28,7 +28,10 @@ func Await(ctx context.Context, f func() error) error {
 // types are not exported.
 func (n *Node) Result(future raft.Future) error {
 	if v := reflect.ValueOf(future); v.Kind() == reflect.Pointer { // the others are complete
-		v.Elem().FieldByName("ShutdownCh").Set(reflect.ValueOf(n.stopped))
+		// A module that imports vtoptest may select a version of Raft without the field.
+		if field := v.Elem().FieldByName("ShutdownCh"); field.CanSet() && field.Type() == reflect.TypeOf(n.stopped) {
+			field.Set(reflect.ValueOf(n.stopped))
+		}
 	}
 	return future.Error()
 }

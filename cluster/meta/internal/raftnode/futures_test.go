@@ -34,7 +34,8 @@ func TestResult_EndsWithRaft(t *testing.T) {
 			t.Fatal(err)
 		}
 		n := &Node{Raft: r, stopped: make(chan struct{})}
-		if err := n.Result(r.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: addr}}})); err != nil {
+		alone := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: addr}}}
+		if err := n.Result(r.BootstrapCluster(alone)); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
