@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"os"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -40,6 +41,8 @@ func clientOptions(at addresses, more ...kgo.Opt) []kgo.Opt {
 		kgo.RetryTimeout(patience),
 		kgo.RecordDeliveryTimeout(patience),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		// The client retries silently otherwise, and an outage would look like an empty topic.
+		kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelWarn, nil)),
 	}, more...)
 }
 

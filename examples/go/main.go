@@ -39,13 +39,13 @@ func run(command string) error {
 		kafka: strings.Split(cmp.Or(os.Getenv("BOOTSTRAP"), "127.0.0.1:9092,127.0.0.1:9192,127.0.0.1:9292"), ","),
 		admin: strings.Split(cmp.Or(os.Getenv("ADMIN"), "127.0.0.1:9642,127.0.0.1:9742,127.0.0.1:9842"), ","),
 	}
+	signal.Ignore(syscall.SIGPIPE) // a closed pipe is then an error, after which we leave our group
 	switch command {
 	case "write":
-		written, err := writeOrders(context.Background(), at, os.Stdin)
+		written, err := writeOrders(untilSignal(), at, os.Stdin)
 		fmt.Println("wrote", written, "orders")
 		return err
 	case "read":
-		signal.Ignore(syscall.SIGPIPE) // a closed pipe is then an error, after which we commit and leave the group
 		return readOrders(untilSignal(), at, func(o order) error {
 			_, err := fmt.Println(o.customer, o.item)
 			return err

@@ -78,7 +78,7 @@ func TestShip_RetriesAndGivesUp(t *testing.T) {
 				return errInvalidOrder
 			case o.customer == "doomed", o.customer == "unlucky" && !failedOnce:
 				failedOnce = failedOnce || o.customer == "unlucky"
-				return errors.New("the warehouse does not answer")
+				return errTryAgain
 			}
 			return shipped.add(o)
 		})
@@ -89,6 +89,19 @@ func TestShip_RetriesAndGivesUp(t *testing.T) {
 	eventually(t, "all good orders are shipped", func() bool { return len(distinct(shipped.all())) == len(want) })
 	eventually(t, "two orders are given up", func() bool { return len(distinct(stored(t, at, lettersTopic))) >= 2 })
 	expect(t, "given up", distinct(stored(t, at, lettersTopic)), []order{{"invalid", "pony"}, {"doomed", "lamp"}})
+}
+
+// A broken worker stops, and leaves its orders to the next one.
+func TestShip_GivesNothingUpWhenItIsBroken(t *testing.T) {
+	_, at := start(t)
+	write(t, at, "ann book\nann lamp\nbob book\n")
+	broken := func(order) error { return io.ErrShortWrite }
+	if err := shipOrders(t.Context(), at, broken); !errors.Is(err, io.ErrShortWrite) {
+		t.Fatalf("got %v, want the worker's error", err)
+	}
+	var shipped collector
+	background(t, func(ctx context.Context) error { return shipOrders(ctx, at, shipped.add) })
+	eventually(t, "all orders are shipped", func() bool { return len(distinct(shipped.all())) == 3 })
 }
 
 func TestStatus_AsksAnotherNode(t *testing.T) {

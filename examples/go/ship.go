@@ -15,12 +15,15 @@ import (
 const (
 	shippingGroup = "shipping"
 	lettersTopic  = "dlq.orders"
-	// retryPause keeps a short outage of the warehouse from using up all attempts of an order.
+	// retryPause keeps a short fault from using up all attempts of an order.
 	retryPause = time.Second
 )
 
-// errInvalidOrder marks an order that no retry can ship.
-var errInvalidOrder = errors.New("invalid order")
+// These errors concern one order. Any other stops the worker, which would otherwise give up every order in the queue.
+var (
+	errInvalidOrder = errors.New("invalid order")
+	errTryAgain     = errors.New("not possible now")
+)
 
 // shipOrders works on the orders as a queue, until ctx ends. Any number of workers can share it, and they get the
 // orders in no sequence. An order goes to the dead letters if it is invalid, or after five failed attempts. An order
@@ -48,33 +51,39 @@ func shipOrders(ctx context.Context, at addresses, ship func(order) error) error
 	}
 	defer client.Close() // sends the last outcomes, and releases the orders that have none
 
-	for ctx.Err() == nil {
-		fetches := client.PollFetches(ctx)
-		if err := checkPoll(fetches); err != nil {
-			return err
-		}
-		// Give each record an outcome: the next poll would accept those that have none.
-		pause := time.Duration(0)
-		for r := range fetches.RecordsAll() {
-			result := outcome(r, ship(orderOf(r)))
-			if r.Ack(result); result == kgo.AckRelease {
-				pause = retryPause
-			}
-		}
-		time.Sleep(pause)
+	for err == nil && ctx.Err() == nil {
+		err = shipSome(ctx, client, ship)
 	}
-	return nil
+	return err
 }
 
-func outcome(r *kgo.Record, err error) kgo.AckStatus {
-	if err == nil {
-		return kgo.AckAccept
+// shipSome must give each record an outcome unless it fails, because the next poll accepts those that have none.
+func shipSome(ctx context.Context, client *kgo.Client, ship func(order) error) error {
+	fetches := client.PollFetches(ctx)
+	if err := checkPoll(fetches); err != nil {
+		return err
 	}
-	log.Printf("offset %d of %s/%d, attempt %d: %v", r.Offset, r.Topic, r.Partition, r.DeliveryCount(), err)
-	if errors.Is(err, errInvalidOrder) {
-		return kgo.AckReject
+	pause := time.Duration(0)
+	for r := range fetches.RecordsAll() {
+		err := ship(orderOf(r))
+		if err == nil {
+			r.Ack(kgo.AckAccept)
+			continue
+		}
+		err = fmt.Errorf("offset %d of %s/%d, attempt %d: %w", r.Offset, r.Topic, r.Partition, r.DeliveryCount(), err)
+		switch {
+		case errors.Is(err, errInvalidOrder):
+			r.Ack(kgo.AckReject)
+		case errors.Is(err, errTryAgain):
+			r.Ack(kgo.AckRelease)
+			pause = retryPause
+		default:
+			return err
+		}
+		log.Print(err)
 	}
-	return kgo.AckRelease
+	time.Sleep(pause)
+	return nil
 }
 
 // setUpQueue may run any number of times. In production, an operator does this once, with vtopctl.

@@ -23,38 +23,57 @@ func writeOrders(ctx context.Context, at addresses, in io.Reader) (written int, 
 	}
 	defer client.Close()
 
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	inputErr := forEachOrder(ctx, in, func(line int, o order) {
+	reading, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var writeErr error
+	inputErr := forEachOrder(reading, in, func(line int, o order) {
 		record := &kgo.Record{Topic: ordersTopic, Key: []byte(o.customer), Value: []byte(o.item)}
-		client.Produce(ctx, record, func(_ *kgo.Record, err error) { // the client calls one of these at a time
-			if err != nil {
-				fail(fmt.Errorf("line %d: %w; orders that were not acknowledged may still be stored", line, err))
-				return
+		// Ctrl-C only ends the input. The client calls one of these functions at a time.
+		client.Produce(context.WithoutCancel(ctx), record, func(_ *kgo.Record, err error) {
+			if err == nil {
+				written++
+			} else if writeErr == nil {
+				writeErr = fmt.Errorf("line %d: %w; orders that were not acknowledged may still be stored", line, err)
+				stop(errors.New("an order has failed"))
 			}
-			written++
 		})
 	})
 	flushErr := client.Flush(context.WithoutCancel(ctx)) // returns when every record has its result
-	return written, errors.Join(context.Cause(ctx), inputErr, flushErr)
+	return written, errors.Join(writeErr, inputErr, flushErr)
 }
 
 // forEachOrder parses lines until the input or ctx ends, and skips the empty ones.
 func forEachOrder(ctx context.Context, in io.Reader, f func(line int, o order)) error {
-	lines, number := bufio.NewScanner(in), 1
-	for ; ctx.Err() == nil && lines.Scan(); number++ {
-		text := strings.TrimSpace(strings.TrimPrefix(lines.Text(), "\uFEFF")) // Windows may begin a file with that mark
-		if text == "" {
-			continue
+	scanner, lines := bufio.NewScanner(in), make(chan string)
+	go func() { // nothing can interrupt a read of standard input
+		defer close(lines)
+		for scanner.Scan() {
+			select {
+			case lines <- scanner.Text():
+			case <-ctx.Done():
+				return
+			}
 		}
+	}()
+	for number := 1; ; number++ {
+		text, more := "", false
+		select {
+		case text, more = <-lines:
+		case <-ctx.Done():
+		}
+		text = strings.TrimSpace(strings.TrimPrefix(text, "\uFEFF")) // Windows may begin a file with that mark
 		customer, item, ok := strings.Cut(text, " ")
-		if !ok {
-			return fmt.Errorf("line %d is %q: want CUSTOMER ITEM; no later line was written", number, text)
+		switch {
+		case ctx.Err() != nil:
+			return fmt.Errorf("stopped before line %d: %w", number, context.Cause(ctx))
+		case !more && scanner.Err() != nil:
+			return fmt.Errorf("stopped before line %d: %w", number, scanner.Err())
+		case !more:
+			return nil
+		case ok:
+			f(number, order{customer, item})
+		case text != "":
+			return fmt.Errorf("stopped before line %d: it is %q, want CUSTOMER ITEM", number, text)
 		}
-		f(number, order{customer, item})
 	}
-	if err := lines.Err(); err != nil {
-		return fmt.Errorf("read line %d: %w; no later line was written", number, err)
-	}
-	return nil
 }
