@@ -1,18 +1,23 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/signal"
 	"strings"
 	"syscall"
 
+	"github.com/dustin/go-humanize"
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/vtopd/internal/dev"
+	"github.com/vtop-log/vtop/internal/base/diskreserve"
 	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/node"
+	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 const devHelp = `Starts three nodes on loopback, each in its own process. A node that exits is restarted after two seconds, so you can
@@ -80,6 +85,11 @@ func prepareDev(cmd *cobra.Command, cfg *dev.Config, settings *devSettings) erro
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
+	if cfg.Ephemeral {
+		if err := checkRoom(os.TempDir(), cfg.Nodes, first); err != nil {
+			return fmt.Errorf("%w: %w", errUsage, err)
+		}
+	}
 	listeners, err := first.LoadListeners()
 	if err != nil {
 		return first.sources.explain(err)
@@ -89,6 +99,20 @@ func prepareDev(cmd *cobra.Command, cfg *dev.Config, settings *devSettings) erro
 	}
 	if err := cfg.Client.Open(cmd, listeners[0]); err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
+	}
+	return nil
+}
+
+// checkRoom refuses a temporary directory in which new nodes would become ready, but take no record.
+func checkRoom(dir string, nodes int, c config) error {
+	free, total, err := vfs.OS().Free(dir)
+	if err != nil {
+		return nil // creating the directory fails with a better error
+	}
+	each := uint64(cmp.Or(c.JournalSize, node.MinJournal)) + diskreserve.RaftLog + diskreserve.Start
+	if need := uint64(nodes)*each + cmp.Or(c.DiskReserve, diskreserve.Default(total)); free < need {
+		return fmt.Errorf("--ephemeral: %s has %s free, want at least %s: free some space, set TMPDIR, or lower "+
+			"--disk-reserve", dir, humanize.IBytes(free), humanize.IBytes(need))
 	}
 	return nil
 }

@@ -150,17 +150,24 @@ func (s *devSettings) overrides(cfg dev.Config) (args, ignored []string) {
 	return args, ignored
 }
 
-// defaultLogins returns the flags with which a user can log in as soon as it is created, and need not. It returns none
-// if any setting says who may connect.
+// defaultLogins returns the flags with which a user can log in as soon as it is created. Clients need not log in,
+// unless a flag says so. It returns none if any other setting says who may connect.
 func (s *devSettings) defaultLogins() []string {
-	for _, name := range []string{"kafka-sasl-mechanisms", "kafka-allow-anonymous", "kafka-sasl-plain-without-tls",
-		"kafka-client-auth", "kafka-listener-settings"} {
+	const anonymous = "kafka-allow-anonymous"
+	for _, name := range []string{"kafka-sasl-mechanisms", "kafka-sasl-plain-without-tls", "kafka-client-auth",
+		"kafka-listener-settings"} {
 		if s.flags.Changed(name) || s.origin(name) != "" {
 			return nil
 		}
 	}
-	return []string{"--kafka-sasl-mechanisms=SCRAM-SHA-256,SCRAM-SHA-512,PLAIN", "--kafka-allow-anonymous",
-		"--kafka-sasl-plain-without-tls"}
+	args := []string{"--kafka-sasl-mechanisms=SCRAM-SHA-256,SCRAM-SHA-512,PLAIN", "--kafka-sasl-plain-without-tls"}
+	switch {
+	case s.flags.Changed(anonymous):
+		return args
+	case s.origin(anonymous) != "":
+		return nil
+	}
+	return append(args, "--"+anonymous)
 }
 
 // isOfLaterListener reports whether an item of --kafka-listener-settings is for a listener that local nodes don't have.

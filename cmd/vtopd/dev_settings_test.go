@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -32,12 +33,16 @@ func TestDevSettings_WhatReachesANode(t *testing.T) {
 	store := func(c config) string { return c.Backup.URL }
 	rack := func(c config) string { return c.Rack }
 	transfers := func(c config) string { return strings.Join(c.TransferNodes, ",") }
+	admitted := func(c config) string { return fmt.Sprint(len(c.Logins.Mechanisms), c.Kafka.Logins.AllowAnonymous) }
 	for name, c := range map[string]struct {
 		cfg             dev.Config
 		args, env, file string
 		get             func(config) string
 		want, ignored   string
 	}{
+		"logins are optional":         {three, "", "", "", admitted, "3 true", ""},
+		"or required":                 {three, "--kafka-allow-anonymous=false", "", "", admitted, "3 false", ""},
+		"a mechanism requires them":   {three, "--kafka-sasl-mechanisms SCRAM-SHA-256", "", "", admitted, "1 false", ""},
 		"a flag overrides a variable": {three, "--rack a", "VTOP_RACK=b", "", rack, "a", ""},
 		"a variable applies":          {three, "", "VTOP_RACK=b", "", rack, "b", ""},
 		"VTOP_CONFIG applies":         {three, "", "VTOP_CONFIG=vtopd.toml", "rack = 'c'", rack, "c", ""},
@@ -107,6 +112,7 @@ func TestDevSettings_MistakesStartNothing(t *testing.T) {
 		"--config /dev/stdin":                  "each node reads it",
 		"--lease-tim 1m":                       "did you mean --lease-time?",
 		"--kafka-tls-cert a --kafka-tls-key b": "--kafka-tls-cert",
+		"--ephemeral --disk-reserve 1000TiB":   "set TMPDIR",
 		"--schema-registry-user alice":         "needs --schema-registry URL",
 
 		"--kafka-sasl-mechanisms= --kafka-user alice":                                         "add --kafka-sasl-mechanisms",
