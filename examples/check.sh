@@ -4,6 +4,7 @@ set -euo pipefail
 
 examples=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(dirname "$examples")
+PATH=$root/bin/node/bin:$PATH # .ci/install puts Node.js there if the system's is too old
 
 usage() {
 	echo "usage: examples/check.sh lint|test [go|java|python|javascript]..." >&2
@@ -73,6 +74,9 @@ test_python() { .venv/bin/pytest; }
 
 prepare_javascript() {
 	need node npm
+	local version
+	version=$(node --version)
+	printf '%s\n' v20.19.0 "$version" | sort -CV || fail "the javascript example needs Node.js 20.19 or later, found $version"
 	install_once node_modules/.installed "$(node --version && cksum package.json package-lock.json)" install_javascript
 }
 

@@ -1,6 +1,5 @@
 // The command line of orders.
-import { createInterface } from 'node:readline'
-import { read, write } from './orders.js'
+import { decodeLines, read, write } from './orders.js'
 
 // List at least three nodes, so that a client can start while one is down.
 const bootstrap = process.env.BOOTSTRAP || '127.0.0.1:9092,127.0.0.1:9192,127.0.0.1:9292'
@@ -17,18 +16,15 @@ function print(line) {
 }
 process.stdout.on('error', () => {}) // print reports the error.
 
-// readline drops the lines that arrive before its loop, so it starts only when write is ready.
-async function* input() {
-  yield* createInterface({ input: process.stdin, crlfDelay: Infinity })
-}
+// A second signal ends the program immediately.
+const stop = new AbortController()
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => stop.abort())
 
 try {
   const command = process.argv.slice(2).join(' ')
   if (command === 'write') {
-    await print(`wrote ${await write(bootstrap, input())} orders`)
+    await print(`wrote ${await write(bootstrap, decodeLines(process.stdin), stop.signal)} orders`)
   } else if (command === 'read') {
-    const stop = new AbortController()
-    for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => stop.abort())
     await read(bootstrap, ({ message: m }) => print(`${m.key ?? ''} ${m.value ?? ''}`), stop.signal)
   } else {
     console.error('usage: node main.js write|read')

@@ -1,4 +1,5 @@
 // Writes orders to vtop, and reads them in a consumer group.
+import { isUtf8 } from 'node:buffer'
 import { once } from 'node:events'
 import { setTimeout } from 'node:timers/promises'
 import kafkajs from 'kafkajs'
@@ -9,10 +10,10 @@ import './codecs.js'
 export const TOPIC = 'orders'
 export const GROUP = 'billing'
 
-/** @param {string} bootstrap */
-function client(bootstrap) {
+/** @param {string[]} brokers */
+function client(brokers) {
   return new kafkajs.Kafka({
-    brokers: bootstrap.split(','),
+    brokers,
     // Give up on a silent node after seconds. The default for requests is 30 s.
     requestTimeout: 5000,
     connectionTimeout: 2000,
@@ -40,14 +41,57 @@ async function createTopic(kafka) {
 }
 
 /**
+ * Returns a client that has reached the cluster and created the topic. kafkajs skips a bootstrap
+ * node that refuses connections, but fails on a node that hangs. So try each node as the first.
+ * @param {string} bootstrap
+ */
+async function start(bootstrap) {
+  const brokers = bootstrap.split(',')
+  for (let first = 0; ; first++) {
+    const kafka = client([...brokers.slice(first), ...brokers.slice(0, first)])
+    try {
+      return { kafka, partitionMetadata: await createTopic(kafka) }
+    } catch (error) {
+      const triedAll = error instanceof kafkajs.KafkaJSNumberOfRetriesExceeded
+      if (triedAll || first === brokers.length - 1) throw error
+    }
+  }
+}
+
+/**
+ * Yields the lines of a UTF-8 stream, without line ends and without a byte order mark.
+ * readline would replace invalid bytes, and end a line at a carriage return.
+ * @param {Iterable<Buffer> | AsyncIterable<Buffer>} stream
+ */
+export async function* decodeLines(stream) {
+  let number = 0
+  /** @param {Buffer} bytes */
+  function decode(bytes) {
+    number++
+    if (!isUtf8(bytes)) throw new Error(`line ${number} is not valid UTF-8`)
+    const line = bytes.toString().replace(/\r$/, '')
+    return number === 1 ? line.replace(/^\uFEFF/, '') : line
+  }
+  let rest = Buffer.alloc(0)
+  for await (const chunk of stream) {
+    rest = Buffer.concat([rest, chunk])
+    for (let end; (end = rest.indexOf('\n')) >= 0; rest = rest.subarray(end + 1)) {
+      yield decode(rest.subarray(0, end))
+    }
+  }
+  if (rest.length > 0) yield decode(rest)
+}
+
+/**
  * Writes lines of the form KEY VALUE, and returns their number once all are acknowledged.
+ * If a line fails or stop is aborted, it waits for the orders already queued and throws.
  * @param {string} bootstrap
  * @param {Iterable<string> | AsyncIterable<string>} lines
+ * @param {AbortSignal} [stop]
  * @returns {Promise<number>}
  */
-export async function write(bootstrap, lines) {
-  const kafka = client(bootstrap)
-  const partitionMetadata = await createTopic(kafka)
+export async function write(bootstrap, lines, stop) {
+  const { kafka, partitionMetadata } = await start(bootstrap)
   const partitioner = kafkajs.Partitioners.DefaultPartitioner() // The same as Java's.
   const producer = kafka.producer({
     idempotent: true, // A retry does not store records twice.
@@ -59,7 +103,8 @@ export async function write(bootstrap, lines) {
   /** @type {string[]} */
   const problems = []
   let [number, queuedBytes, accepted, written] = [0, 0, 0, 0]
-  let failed = false
+  const failed = new AbortController()
+  const done = stop ? AbortSignal.any([stop, failed.signal]) : failed.signal
 
   // kafkajs can lose records in a retry if a call has several partitions, and reorder them if
   // calls for one partition overlap. So each call has one partition, and waits for the last.
@@ -68,7 +113,7 @@ export async function write(bootstrap, lines) {
     queuedBytes = 0
     for (const { partitionId } of partitionMetadata) {
       const messages = batch.filter((message) => message.partition === partitionId)
-      if (failed || messages.length === 0) continue
+      if (failed.signal.aborted || messages.length === 0) continue
       try {
         await producer.send({
           topic: TOPIC,
@@ -79,16 +124,16 @@ export async function write(bootstrap, lines) {
         })
         written += messages.length
       } catch (error) {
-        failed = true
+        failed.abort()
         problems.push(`partition ${partitionId}: ${error}`)
       }
     }
   }
 
   let sending = Promise.resolve()
-  try {
-    await producer.connect()
+  async function queueLines() {
     for await (const line of lines) {
+      if (done.aborted) break
       number++
       if (line === '') continue
       const blank = line.indexOf(' ')
@@ -103,14 +148,22 @@ export async function write(bootstrap, lines) {
       accepted++
       queuedBytes += Buffer.byteLength(line)
       if (queuedBytes > 16_384) await sending // Don't read faster than we can write.
-      if (failed) break
     }
+  }
+
+  try {
+    await producer.connect()
+    // Don't wait for another line after a failure or a stop: the input may be idle.
+    if (!done.aborted) await Promise.race([once(done, 'abort'), queueLines()])
   } catch (error) {
-    problems.push(String(error))
+    problems.push(error instanceof Error ? error.message : String(error))
   }
   await sending
   await producer.disconnect()
-  if (failed) problems.push(`${accepted - written} orders were not acknowledged and may be missing`)
+  if (stop?.aborted) problems.push('interrupted')
+  if (written < accepted) {
+    problems.push(`${accepted - written} orders were not acknowledged and may be missing`)
+  }
   if (problems.length > 0) throw new Error(`${problems.join('; ')}; wrote ${written} orders`)
   return written
 }
@@ -123,8 +176,7 @@ export async function write(bootstrap, lines) {
  * @returns {Promise<void>}
  */
 export async function read(bootstrap, handle, stop) {
-  const kafka = client(bootstrap)
-  await createTopic(kafka) // The reader may start before the first writer.
+  const { kafka } = await start(bootstrap) // The reader may start before the first writer.
   const fatal = new AbortController()
   const done = AbortSignal.any([stop, fatal.signal])
   const consumer = kafka.consumer({

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
+import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { startCluster } from './cluster.js'
-import { read, TOPIC, write } from './orders.js'
+import { decodeLines, read, TOPIC, write } from './orders.js'
 
 /** @import { EachMessagePayload } from 'kafkajs' */
 
@@ -73,6 +74,29 @@ test('write stops at a line without a value', { timeout }, async (t) => {
   const { bootstrap } = await startCluster(t)
   const lines = ['ann tea', '', 'bob', 'eve milk']
   await assert.rejects(write(bootstrap, lines), /line 3 has no value.*; wrote 1 orders$/)
+})
+
+test('write stops while the input is idle', { timeout }, async (t) => {
+  const { bootstrap } = await startCluster(t)
+  const stop = new AbortController()
+  async function* lines() {
+    yield 'ann tea'
+    stop.abort()
+    await new Promise(() => {})
+  }
+  await assert.rejects(write(bootstrap, lines(), stop.signal), /interrupted; wrote 1 orders$/)
+})
+
+test('input is unchanged or refused', async () => {
+  /** @param {Buffer} bytes */
+  function decode(bytes) {
+    const chunks = [...bytes].map((byte) => Buffer.of(byte))
+    return Readable.from(decodeLines(chunks)).toArray()
+  }
+  const text = '\uFEFFann café\r\n\nbob a\rb'
+  assert.deepEqual(await decode(Buffer.from(text)), ['ann café', '', 'bob a\rb'])
+  const latin1 = Buffer.from('ann tea\nbob café\n', 'latin1')
+  await assert.rejects(decode(latin1), /line 2 is not valid UTF-8/)
 })
 
 test('a failed order is delivered again', { timeout }, async (t) => {

@@ -4,9 +4,10 @@ import logging
 import os
 import signal
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
-from threading import Event
+from queue import Empty, Queue
+from threading import Event, Thread
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
 from confluent_kafka.admin import AdminClient
@@ -50,8 +51,46 @@ def create_topic(bootstrap: str) -> None:
             raise OSError(f"cannot create topic {TOPIC} at {bootstrap}: {reason}") from error
 
 
-def write(bootstrap: str, lines: Iterable[str]) -> int:
-    """Writes lines of the form KEY VALUE, and returns their number once all are acknowledged."""
+def decode_lines(file: Iterable[bytes]) -> Iterator[str]:
+    """Yields the lines of a UTF-8 file, without line ends and without a byte order mark."""
+    for number, line in enumerate(file, 1):
+        try:
+            text = line.decode("utf-8-sig" if number == 1 else "utf-8")
+        except UnicodeDecodeError:
+            raise ValueError(f"line {number} is not valid UTF-8") from None
+        yield text.removesuffix("\n").removesuffix("\r")
+
+
+def poll_lines(lines: Iterable[str]) -> Iterator[tuple[int, str]]:
+    """Yields numbered lines, and an empty line whenever the input is idle for 0.2 s."""
+    queue: Queue[tuple[int, str] | BaseException | None] = Queue(1000)
+
+    def fill() -> None:
+        try:
+            for item in enumerate(lines, 1):
+                queue.put(item)
+            queue.put(None)
+        except BaseException as error:  # noqa: BLE001 (raised again below)
+            queue.put(error)
+
+    Thread(target=fill, daemon=True).start()  # Nothing can interrupt a read of stdin.
+    while True:
+        try:
+            item = queue.get(timeout=0.2)
+        except Empty:
+            item = (0, "")
+        if item is None:
+            return
+        if isinstance(item, BaseException):
+            raise item
+        yield item
+
+
+def write(bootstrap: str, lines: Iterable[str], stop: Event) -> int:
+    """Writes lines of the form KEY VALUE, and returns their number once all are acknowledged.
+
+    If a line fails or stop is set, it waits for the orders already sent and raises WriteError.
+    """
     create_topic(bootstrap)
     producer = Producer(
         {
@@ -75,10 +114,13 @@ def write(bootstrap: str, lines: Iterable[str]) -> int:
             failures.append(f"line {number}: {error.str()}")
 
     try:
-        for number, line in enumerate(lines, 1):
-            key, _, value = line.rstrip("\r\n").partition(" ")
-            if not key and not value:
+        for number, line in poll_lines(lines):
+            producer.poll(0)  # Calls delivered.
+            if failures or stop.is_set():
+                break
+            if not line:
                 continue
+            key, _, value = line.partition(" ")
             if not value:
                 problems.append(f"line {number} has no value: expected KEY VALUE")
                 break
@@ -86,17 +128,18 @@ def write(bootstrap: str, lines: Iterable[str]) -> int:
                 producer.produce(TOPIC, value, key, on_delivery=partial(delivered, number))
             except BufferError:  # The client's queue is full.
                 producer.flush()
+                if failures or stop.is_set():
+                    break
                 producer.produce(TOPIC, value, key, on_delivery=partial(delivered, number))
             sent += 1
-            producer.poll(0)  # Calls delivered.
-            if failures:
-                break
     except KafkaException as error:
         problems.append(f"line {number}: {error.args[0].str()}")
-    except KeyboardInterrupt:
-        problems.append("interrupted")
+    except (OSError, ValueError) as error:
+        problems.append(str(error))
     finally:
         producer.flush()  # produce only queues a record. Wait for every result.
+    if stop.is_set():
+        problems.append("interrupted")
     if written < sent:
         failures.append(f"{sent - written} orders were not acknowledged and may be missing")
     if problems or failures:
@@ -137,7 +180,9 @@ def read(bootstrap: str, handle: Callable[[Message], None], stop: Event) -> None
                 if lost.args[0].code() != KafkaError._STATE:
                     raise
     finally:
-        consumer.close()  # Commits and leaves, so that the other members take over immediately.
+        # Commits and leaves the group. The other members take over immediately if the coordinator
+        # is reachable, and otherwise after the session timeout.
+        consumer.close()
 
 
 def print_order(record: Message) -> None:
@@ -148,15 +193,23 @@ def print_order(record: Message) -> None:
 
 def main() -> int:
     bootstrap = os.environ.get("BOOTSTRAP") or DEFAULT_BOOTSTRAP
+    stop = Event()
+
+    def interrupt(signum: int, _: object) -> None:
+        stop.set()
+        signal.signal(signum, signal.SIG_DFL)  # A second signal ends the program immediately.
+
+    for signum in signal.SIGINT, signal.SIGTERM:
+        signal.signal(signum, interrupt)
     try:
+        if sys.stdout is None:
+            raise OSError("stdout is closed")
         match sys.argv[1:]:
             case ["write"]:
-                lines = (line.decode(errors="replace") for line in sys.stdin.buffer)
-                print(f"wrote {write(bootstrap, lines)} orders")
+                # Python aborts at exit if a thread still reads sys.stdin, so open it again.
+                stdin = open(0, "rb", closefd=False)  # noqa: SIM115
+                print(f"wrote {write(bootstrap, decode_lines(stdin), stop)} orders")
             case ["read"]:
-                stop = Event()
-                for signum in signal.SIGINT, signal.SIGTERM:
-                    signal.signal(signum, lambda *_: stop.set())
                 read(bootstrap, print_order, stop)
             case _:
                 print("usage: orders.py write|read", file=sys.stderr)
@@ -164,9 +217,6 @@ def main() -> int:
     except (KafkaException, WriteError, OSError) as error:
         print(f"orders: {error}", file=sys.stderr)
         return 1
-    except KeyboardInterrupt:
-        print("orders: interrupted", file=sys.stderr)
-        return 130
     return 0
 
 

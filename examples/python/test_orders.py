@@ -1,6 +1,7 @@
 from collections import defaultdict
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from io import BytesIO
 from threading import Event
 
 import pytest
@@ -46,9 +47,9 @@ def test_orders_survive_a_killed_leader(cluster: Cluster) -> None:
         reader = pool.submit(orders.read, cluster.bootstrap, handle, stop)
         reader.add_done_callback(lambda _: reading.set())  # Don't wait for a failed reader.
         try:
-            assert orders.write(cluster.bootstrap, lines_and_kill()) == 6000
+            assert orders.write(cluster.bootstrap, lines_and_kill(), Event()) == 6000
             # The reader has seen everything once it has seen this last record of each key.
-            orders.write(cluster.bootstrap, [line(key, "end") for key in KEYS])
+            orders.write(cluster.bootstrap, [line(key, "end") for key in KEYS], Event())
             reader.result()
         finally:
             stop.set()
@@ -58,11 +59,31 @@ def test_orders_survive_a_killed_leader(cluster: Cluster) -> None:
 
 def test_write_stops_at_a_line_without_a_value(cluster: Cluster) -> None:
     with pytest.raises(orders.WriteError, match=r"^line 3 has no value.*; wrote 1 orders$"):
-        orders.write(cluster.bootstrap, ["ann tea", "", "bob", "eve milk"])
+        orders.write(cluster.bootstrap, ["ann tea", "", "bob", "eve milk"], Event())
+
+
+def test_write_stops_while_the_input_is_idle(cluster: Cluster) -> None:
+    stop, finished = Event(), Event()
+
+    def lines() -> Iterator[str]:
+        stop.set()
+        finished.wait()
+        yield "ann tea"
+
+    with pytest.raises(orders.WriteError, match=r"^interrupted; wrote 0 orders$"):
+        orders.write(cluster.bootstrap, lines(), stop)
+    finished.set()
+
+
+def test_input_is_unchanged_or_refused() -> None:
+    text = "\ufeffann café\r\n\nbob a\rb"
+    assert list(orders.decode_lines(BytesIO(text.encode()))) == ["ann café", "", "bob a\rb"]
+    with pytest.raises(ValueError, match=r"^line 2 is not valid UTF-8$"):
+        list(orders.decode_lines(BytesIO(b"ann tea\nbob caf\xe9\n")))
 
 
 def test_a_failed_order_is_delivered_again(cluster: Cluster) -> None:
-    orders.write(cluster.bootstrap, ["ann tea"])
+    orders.write(cluster.bootstrap, ["ann tea"], Event())
     values: list[bytes | None] = []
     stop = Event()
 
@@ -75,6 +96,6 @@ def test_a_failed_order_is_delivered_again(cluster: Cluster) -> None:
 
     with pytest.raises(OSError, match="disk full"):
         orders.read(cluster.bootstrap, fail, stop)
-    orders.write(cluster.bootstrap, ["ann milk"])
+    orders.write(cluster.bootstrap, ["ann milk"], Event())
     orders.read(cluster.bootstrap, handle, stop)
     assert values == [b"tea"]

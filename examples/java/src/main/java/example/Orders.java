@@ -2,13 +2,15 @@ package example;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import java.io.BufferedReader;
+import java.io.ByteArrayOutputStream;
 import java.io.FileDescriptor;
 import java.io.FileOutputStream;
 import java.io.IOException;
-import java.io.InputStreamReader;
+import java.io.InputStream;
 import java.io.OutputStream;
 import java.io.UncheckedIOException;
+import java.nio.ByteBuffer;
+import java.nio.charset.CharacterCodingException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -22,6 +24,8 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.BooleanSupplier;
+import java.util.stream.LongStream;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.CreateTopicsOptions;
 import org.apache.kafka.clients.admin.NewTopic;
@@ -75,8 +79,38 @@ public final class Orders {
     }
   }
 
-  /** Writes lines of the form KEY VALUE, and returns their number once all are acknowledged. */
-  static long write(String bootstrap, Iterator<String> lines)
+  /** Returns the lines of a UTF-8 stream, without line ends and without a byte order mark. */
+  static Iterator<String> decodeLines(InputStream in) {
+    var numbers = LongStream.iterate(1, n -> n + 1);
+    return numbers.mapToObj(n -> readLine(in, n)).takeWhile(Objects::nonNull).iterator();
+  }
+
+  // BufferedReader would replace invalid bytes, and end a line at a carriage return.
+  private static String readLine(InputStream in, long number) {
+    try {
+      var bytes = new ByteArrayOutputStream();
+      int b;
+      while ((b = in.read()) != -1 && b != '\n') {
+        bytes.write(b);
+      }
+      if (b == -1 && bytes.size() == 0) {
+        return null;
+      }
+      String line = UTF_8.newDecoder().decode(ByteBuffer.wrap(bytes.toByteArray())).toString();
+      int start = number == 1 && line.startsWith("\uFEFF") ? 1 : 0; // The byte order mark.
+      return line.substring(start, line.length() - (line.endsWith("\r") ? 1 : 0));
+    } catch (CharacterCodingException e) {
+      throw new IllegalArgumentException("line " + number + " is not valid UTF-8", e);
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+  }
+
+  /**
+   * Writes lines of the form KEY VALUE, and returns their number once all are acknowledged. If a
+   * line fails or stop is set, it waits for the orders already sent and throws an exception.
+   */
+  static long write(String bootstrap, Iterator<String> lines, AtomicBoolean stop)
       throws IOException, InterruptedException {
     createTopic(bootstrap);
     Map<String, Object> settings = settings(bootstrap);
@@ -85,41 +119,57 @@ public final class Orders {
     settings.put("delivery.timeout.ms", 60_000); // Retry for much longer than a failover takes.
     settings.put("compression.type", "lz4"); // Cheap for the leader, which validates every batch.
 
-    long sent = 0;
     var written = new AtomicLong();
+    var failed = new AtomicLong();
     var failure = new AtomicReference<String>();
+    var thrown = new AtomicReference<Throwable>();
+    BooleanSupplier done = () -> stop.get() || failure.get() != null;
     List<String> problems = new ArrayList<>();
     // send only queues a record. Closing the producer waits for every result.
     try (var producer =
         new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
-      for (long number = 1; failure.get() == null && lines.hasNext(); number++) {
-        String line = lines.next();
-        if (line.isEmpty()) {
-          continue;
-        }
-        String where = "line " + number;
-        String[] fields = line.split(" ", 2);
-        if (fields.length < 2 || fields[1].isEmpty()) {
-          problems.add(where + " has no value: expected KEY VALUE");
-          break;
-        }
-        producer.send(
-            new ProducerRecord<>(TOPIC, fields[0], fields[1]),
-            (metadata, error) -> {
-              if (error == null) {
-                written.incrementAndGet();
-              } else {
-                failure.compareAndSet(null, where + ": " + error.getMessage());
+      Runnable sendLines =
+          () -> {
+            for (long number = 1; lines.hasNext() && !done.getAsBoolean(); number++) {
+              String line = lines.next();
+              if (line.isEmpty()) {
+                continue;
               }
-            });
-        sent++;
+              String where = "line " + number;
+              String[] fields = line.split(" ", 2);
+              if (fields.length < 2 || fields[1].isEmpty()) {
+                throw new IllegalArgumentException(where + " has no value: expected KEY VALUE");
+              }
+              producer.send(
+                  new ProducerRecord<>(TOPIC, fields[0], fields[1]),
+                  (metadata, error) -> {
+                    if (error == null) {
+                      written.incrementAndGet();
+                    } else {
+                      failed.incrementAndGet();
+                      failure.compareAndSet(null, where + ": " + error.getMessage());
+                    }
+                  });
+            }
+          };
+      // Nothing can interrupt a read of stdin, so read in a thread that we can leave behind.
+      var sender = new Thread(sendLines);
+      sender.setDaemon(true);
+      sender.setUncaughtExceptionHandler((thread, e) -> thrown.set(e));
+      sender.start();
+      while (sender.isAlive() && !done.getAsBoolean()) {
+        sender.join(200);
       }
-    } catch (KafkaException | UncheckedIOException e) {
-      problems.add(e.toString());
+      if (thrown.get() != null) {
+        problems.add(Objects.toString(thrown.get().getMessage(), thrown.get().toString()));
+      }
     }
-    if (written.get() < sent) {
+    if (stop.get()) {
+      problems.add("interrupted");
+    }
+    if (failure.get() != null) {
       problems.add(failure.get());
-      problems.add(sent - written.get() + " orders were not acknowledged and may be missing");
+      problems.add(failed + " orders were not acknowledged and may be missing");
     }
     if (!problems.isEmpty()) {
       throw new IOException(String.join("; ", problems) + "; wrote " + written + " orders");
@@ -137,7 +187,8 @@ public final class Orders {
     settings.put("isolation.level", "read_committed"); // Skip the records of aborted transactions.
     settings.put("enable.auto.commit", false); // Otherwise close commits unhandled records.
 
-    // Closing the consumer leaves the group, so that the other members take over immediately.
+    // Closing the consumer leaves the group. The other members take over immediately if the
+    // coordinator is reachable, and otherwise after the session timeout.
     try (var consumer =
         new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
       consumer.subscribe(List.of(TOPIC));
@@ -176,26 +227,24 @@ public final class Orders {
   public static void main(String[] args) throws InterruptedException {
     String bootstrap = System.getenv().getOrDefault("BOOTSTRAP", DEFAULT_BOOTSTRAP);
     var status = new CompletableFuture<Integer>();
+    // Ctrl-C and SIGTERM run this hook, which waits until the command has finished.
+    var stop = new AtomicBoolean();
+    Runnable hook =
+        () -> {
+          stop.set(true);
+          Runtime.getRuntime().halt(status.join());
+        };
+    Runtime.getRuntime().addShutdownHook(new Thread(hook));
     try {
       switch (String.join(" ", args)) {
         case "write" -> {
-          var in = new BufferedReader(new InputStreamReader(System.in, UTF_8));
-          System.out.println("wrote " + write(bootstrap, in.lines().iterator()) + " orders");
+          long written = write(bootstrap, decodeLines(System.in), stop);
+          System.out.println("wrote " + written + " orders");
         }
-        case "read" -> {
-          // Ctrl-C and SIGTERM run this hook, which waits until the reader has left the group.
-          var stop = new AtomicBoolean();
-          Runnable hook =
-              () -> {
-                stop.set(true);
-                Runtime.getRuntime().halt(status.join());
-              };
-          Runtime.getRuntime().addShutdownHook(new Thread(hook));
-          printOrders(bootstrap, stop);
-        }
+        case "read" -> printOrders(bootstrap, stop);
         default -> {
           System.err.println("usage: orders write|read");
-          System.exit(2);
+          status.complete(2);
         }
       }
       status.complete(0);
@@ -205,7 +254,7 @@ public final class Orders {
         System.err.println("  caused by " + cause);
       }
     } finally {
-      status.complete(1); // Has no effect after a success.
+      status.complete(1); // Only the first status counts.
     }
     System.exit(status.join());
   }

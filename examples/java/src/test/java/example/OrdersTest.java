@@ -1,11 +1,14 @@
 package example;
 
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertIterableEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -16,6 +19,7 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -73,10 +77,10 @@ class OrdersTest {
                 });
 
     try {
-      assertEquals(ORDERS, Orders.write(cluster.bootstrap(), lines.iterator()));
+      assertEquals(ORDERS, Orders.write(cluster.bootstrap(), lines.iterator(), stop));
       // The reader has seen everything once it has seen this last record of each key.
       var ends = IntStream.range(0, KEYS).mapToObj(n -> line(n, "end"));
-      Orders.write(cluster.bootstrap(), ends.iterator());
+      Orders.write(cluster.bootstrap(), ends.iterator(), new AtomicBoolean());
       reader.get();
     } finally {
       stop.set(true);
@@ -89,20 +93,48 @@ class OrdersTest {
   @Test
   void writeStopsAtLineWithoutValue() {
     var lines = List.of("ann tea", "", "bob", "eve milk").iterator();
-    var e = assertThrows(IOException.class, () -> Orders.write(cluster.bootstrap(), lines));
+    var e = assertThrows(IOException.class, () -> Orders.write(cluster.bootstrap(), lines, stop));
     assertEquals("line 3 has no value: expected KEY VALUE; wrote 1 orders", e.getMessage());
   }
 
   @Test
+  void writeStopsWhileInputIsIdle() {
+    var next = new CompletableFuture<String>();
+    var lines =
+        Stream.generate(
+                () -> {
+                  stop.set(true);
+                  return next.join();
+                })
+            .iterator();
+    var e = assertThrows(IOException.class, () -> Orders.write(cluster.bootstrap(), lines, stop));
+    next.complete("ann tea");
+    assertEquals("interrupted; wrote 0 orders", e.getMessage());
+  }
+
+  @Test
+  void inputIsUnchangedOrRefused() {
+    byte[] utf8 = "\uFEFFann café\r\n\nbob a\rb".getBytes(UTF_8); // With a byte order mark.
+    List<String> decoded = new ArrayList<>();
+    Orders.decodeLines(new ByteArrayInputStream(utf8)).forEachRemaining(decoded::add);
+    assertEquals(List.of("ann café", "", "bob a\rb"), decoded);
+
+    byte[] latin1 = "ann tea\nbob café\n".getBytes(ISO_8859_1);
+    var lines = Orders.decodeLines(new ByteArrayInputStream(latin1));
+    var e = assertThrows(IOException.class, () -> Orders.write(cluster.bootstrap(), lines, stop));
+    assertEquals("line 2 is not valid UTF-8; wrote 1 orders", e.getMessage());
+  }
+
+  @Test
   void failedOrderIsDeliveredAgain() throws Exception {
-    Orders.write(cluster.bootstrap(), List.of("ann tea").iterator());
+    Orders.write(cluster.bootstrap(), List.of("ann tea").iterator(), stop);
     Orders.Handler fail =
         record -> {
           throw new IOException("disk full");
         };
     var e = assertThrows(IOException.class, () -> Orders.read(cluster.bootstrap(), fail, stop));
     assertEquals("disk full", e.getMessage());
-    Orders.write(cluster.bootstrap(), List.of("ann milk").iterator());
+    Orders.write(cluster.bootstrap(), List.of("ann milk").iterator(), stop);
 
     List<String> values = new ArrayList<>();
     Orders.Handler handler =
