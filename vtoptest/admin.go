@@ -68,7 +68,8 @@ func create[Req, Resp any](t testing.TB, c *Cluster, goal string, route adminapi
 }
 
 // refusals are the answers that a retry would get again.
-var refusals = []adminapi.Code{adminapi.CodeInvalid, adminapi.CodeExists, adminapi.CodeNotFound, adminapi.CodeNotAllowed}
+var refusals = []adminapi.Code{adminapi.CodeInvalid, adminapi.CodeExists, adminapi.CodeNotFound,
+	adminapi.CodeNotAllowed}
 
 // call makes a call of the admin API on a live node, if the cluster has recovered from the last fault.
 func call[Req, Resp any](c *Cluster, route adminapi.Route[Req, Resp], req Req) error {

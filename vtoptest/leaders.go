@@ -26,7 +26,7 @@ func (c *Cluster) Leader(t testing.TB, topic string, index int32) (leader *Node)
 }
 
 // MoveLease moves the lease of a range to another running node, as vtopctl lease transfer does. It returns that node
-// once it leads. The old leader keeps running, and tells its clients about the new one.
+// once it leads. The old leader keeps running, and sends its clients to the new one.
 func (c *Cluster) MoveLease(t testing.TB, topic string, index int32) *Node {
 	t.Helper()
 	var next *Node

@@ -42,7 +42,7 @@ type process struct {
 // Name returns n1 for the first node, n2 for the second, and so on.
 func (n *Node) Name() string { return string(n.settings.Name) }
 
-// Kill ends the node as kill -9 does: its connections close, its ports refuse new ones, and it hands nothing over.
+// Kill ends the node as kill -9 does: its connections close, its ports refuse new ones, and it transfers no lease.
 // Other nodes then take over its ranges, usually in less than a second. It stays down until Restart.
 func (n *Node) Kill() {
 	n.mu.Lock()
@@ -83,8 +83,8 @@ func (n *Node) Pause() {
 	}
 }
 
-// Resume ends a pause. The node then gets the requests that were sent to it meanwhile, unless the pause was so long that
-// it resets their connections.
+// Resume ends a pause. The node then gets the requests that were sent to it meanwhile, unless the pause was so long
+// that it resets their connections.
 func (n *Node) Resume() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -99,8 +99,8 @@ func (n *Node) resume() {
 }
 
 // Restart starts the node again, with its data. A node that still runs is first resumed, and stopped as by SIGTERM: it
-// hands over its leases, and sends its clients to the new leaders. Restart returns once the node is ready. While most
-// nodes are killed or paused, it hands nothing over and does not wait, because no node can become ready.
+// transfers its leases, and sends its clients to the new leaders. Restart returns once the node is ready. While most
+// nodes are killed or paused, it transfers nothing and does not wait, because no node can become ready.
 //
 // Half a minute later, the cluster moves leases back to the node, except those that MoveLease has moved.
 func (n *Node) Restart(t testing.TB) {

@@ -214,7 +214,7 @@ func (n *Node) Failed() <-chan struct{} { return n.failed }
 func (n *Node) Stop() error { return n.stop(stopLimit) }
 
 // Kill ends a node with a Config.Network as a crash does, for all that its peers and clients can see: its ports and
-// connections close before Kill returns, and nothing is handed over. Call finish instead of Stop, to end its goroutines
+// connections close before Kill returns, and no lease is transferred. Call finish instead of Stop, to end its goroutines
 // and close its files.
 func (n *Node) Kill() (finish func()) {
 	n.endWatch()

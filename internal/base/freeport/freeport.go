@@ -1,8 +1,8 @@
 // Package freeport reserves ports on loopback for nodes that start later, and may restart.
 //
 // A port that was only found free can go to another program before its node listens, or while its node is down. So a
-// reservation is a socket that is bound with SO_REUSEADDR and never listens. Linux then gives the port to nobody who asks
-// for a free one, refuses connections to it, and lets any listener bind it by its number, also in another process.
+// reservation is a socket that is bound with SO_REUSEADDR and never listens. Linux then never offers the port as a free
+// one, refuses connections to it, and lets any listener bind it by its number, also in another process.
 // Other systems allow no such listener, so there a port is only found free.
 package freeport
 
