@@ -14,7 +14,7 @@ PROCESS_TEST = VTOP_BIN=$(or $(VTOP_BIN),$(CURDIR)/bin) $(TEST) -tags=cluster -c
 .PHONY: check-all style smoke-test release-test cluster-disks cluster-failover cluster-features
 .PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-backups bench-quick bench-peers sim-backups sim-silent sim-operator store-test console-test
 .PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
-.PHONY: release artifact-test arm-test platforms import-test kube-test bench-queues
+.PHONY: release artifact-test arm-test platforms import-test kube-test bench-queues examples-short examples-test
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-queues chaos-mixed chaos-long clients bench clean
 
 # Without cgo, as in the packages: see cmd/vtopd/timerslack_linux.go.
@@ -61,7 +61,8 @@ check-all: ## the long suites that .ci/run leaves out, after those that have pas
 		"race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "sim-backups RUNS=20" "metasim RUNS=60" \
 		"sim-silent RUNS=24" "sim-operator RUNS=20" \
 		$(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") store-test console-test \
-		import-test kube-test upgrade-test arm-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=0.2" package-test artifact-test ecosystem-short
+		import-test kube-test upgrade-test arm-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=0.2" package-test artifact-test ecosystem-short \
+		examples-test
 
 # The rules of format 1 are left out: they start no goroutine, and are slow under the detector.
 # The short form also leaves out the other pure packages, and the tests that spend their time in one goroutine.
@@ -233,6 +234,13 @@ ecosystem: build ## test Kafka Streams, Connect, Flink and other programs, and w
 
 ecosystem-short: build ## test only Kafka Streams and Connect (needs Java and Maven)
 	$(PROCESS_TEST) -short ./test/ecosystem
+
+examples-short: ## lint and type-check all examples, and test those in Go (needs Java, Maven, Python and Node.js)
+	./examples/check.sh lint
+	./examples/check.sh test go
+
+examples-test: build ## test the examples in all languages, through a killed leader
+	./examples/check.sh test
 
 bench: build ## measure failover, repair, start and the other costs in docs/performance.md
 	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x -p 1 ./test/bench ./test/backup ./test/console ./test/imports ./test/ecosystem

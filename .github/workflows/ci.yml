@@ -30,6 +30,9 @@ jobs:
             ~/.cache/go-build
             ~/.cache/vtop-tests
           key: ci-${{ hashFiles('**/*.sum') }}
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
       - run: .ci/run
       - if: failure()
         uses: actions/upload-artifact@v4
