@@ -164,7 +164,7 @@ func TestCluster_CreateTopicSetsRangesAndSettings(t *testing.T) {
 	c.CreateTopic(t, "prices", 4, "cleanup.policy=compact,delete")
 	admin := adminapi.NewClient(c.AdminAddrs()[2], nil)
 	defer admin.Close()
-	topic, err := admin.Topic(limited(t), "prices")
+	topic, err := adminapi.GetTopic.Call(limited(t), admin, adminapi.TopicRequest{Topic: "prices"})
 	must(t, err)
 	if topic.Ranges != 4 || topic.Replicas != 3 || topic.Config["cleanup.policy"] != "compact,delete" {
 		t.Errorf("got %+v", topic.Topic)

@@ -113,7 +113,7 @@ func leaseOf(t testing.TB, c *vtoptest.Cluster, at *vtoptest.Node, topic string)
 	t.Helper()
 	client := adminapi.NewClient(c.AdminAddrs()[place(c, at)], nil)
 	defer client.Close()
-	lease, err := client.Lease(limited(t), topic, 0)
+	lease, err := adminapi.GetLease.Call(limited(t), client, adminapi.RangeRequest{Topic: topic})
 	must(t, err)
 	return lease
 }
