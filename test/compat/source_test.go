@@ -103,6 +103,7 @@ var formerHomes = map[string]string{
 	"cmd/internal/deletion": "cmd/vtopctl/internal/deletion",
 	"cmd/internal/display":  "cmd/vtopctl",
 	"cmd/internal/records":  "cmd/vtopctl/internal/records",
+	"cmd/internal/schemas":  "cmd/vtopctl/internal/schemas",
 }
 
 // fields returns the JSON fields of the admin API, the drill report and vtopctl, with the type that has them. Types
