@@ -3,7 +3,6 @@
 package compat
 
 import (
-	"cmp"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -106,12 +105,22 @@ var formerHomes = map[string]string{
 	"cmd/internal/schemas":  "cmd/vtopctl/internal/schemas",
 }
 
+// formerHome applies formerHomes to a package, or to the one that it is below.
+func formerHome(dir string) string {
+	for now, former := range formerHomes {
+		if rest, ok := strings.CutPrefix(dir+"/", now+"/"); ok {
+			return path.Join(former, rest)
+		}
+	}
+	return dir
+}
+
 // fields returns the JSON fields of the admin API, the drill report and vtopctl, with the type that has them. Types
 // that are not exported may be renamed, so their fields are listed under the package.
 func fields(t *testing.T, b, _ *build) set {
 	out, declared := set{}, map[string]ast.Expr{} // by directory and name
 	for name, text := range b.files(t, "transport/adminapi", "drill", "cmd") {
-		dir := cmp.Or(formerHomes[path.Dir(name)], path.Dir(name))
+		dir := formerHome(path.Dir(name))
 		if strings.HasPrefix(dir, "cmd/") && !strings.HasPrefix(dir, "cmd/vtopctl") {
 			continue
 		}
