@@ -120,8 +120,8 @@ A resource's name is literal, unless you set --resource-pattern-type. The exit c
 			"  vtopctl acl remove --principal User:bob",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if !flags.cluster &&
-				len(slices.Concat(flags.allowed, flags.denied, flags.either, flags.topics, flags.groups, flags.ids)) == 0 {
+			if !flags.Cluster && len(slices.Concat(flags.Allowed, flags.Denied, flags.Either, flags.Topics, flags.Groups,
+				flags.TransactionalIDs)) == 0 {
 				return usagef("no principal and no resource: add --principal, --topic or a similar flag")
 			}
 			acls, err := flags.matching(o, cmd)
@@ -161,7 +161,7 @@ no ACL. The exit code is 0 if all operations are allowed, and 1 otherwise.`,
 		Example: "  vtopctl acl check User:bob --consumer --topic orders --group billing",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			flags.allowed = args
+			flags.Allowed = args
 			requests, err := flags.entries(cmd)
 			if err != nil {
 				return err

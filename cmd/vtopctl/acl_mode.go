@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/cmd/internal/access"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/internal/base/plain"
@@ -59,7 +59,7 @@ func aclRelaxCommand(o *options, name string, to acl.Mode, short string) *cobra.
 			if !yes {
 				s, err := call(o, cmd, adminapi.GetACLStatus, adminapi.None{})
 				if err == nil && s.Mode == acl.Enforce.String() {
-					err = confirmMode(cmd, to, "ACLs are enforced, and this gives every Kafka client full access")
+					err = confirmMode(cmd, to, access.RelaxingRisk)
 				}
 				if err != nil {
 					return err
@@ -96,24 +96,13 @@ In a dry run, the exit code is 1 if such requests remain or a node did not answe
 					drawRefusals(w, r)
 				}
 			}, func(r *adminapi.Refusals) error {
-				if risk := refusalsRisk(r); risk != "" && r.Mode == acl.DryRun.String() {
+				if risk := access.RefusalsRisk(r); risk != "" && r.Mode == acl.DryRun.String() {
 					return exitf(exitFailed, "%s", risk)
 				}
 				return nil
 			})
 		},
 	}
-}
-
-// refusalsRisk says why enforcing the ACLs could break clients; empty if no reason is known.
-func refusalsRisk(r *adminapi.Refusals) string {
-	switch {
-	case len(r.Refusals) > 0:
-		return "the ACLs would refuse " + english.Plural(len(r.Refusals), "kind", "") + " of recent requests"
-	case len(r.Unknown) > 0:
-		return "the recent requests of " + english.Plural(len(r.Unknown), "node", "") + " are not all known"
-	}
-	return ""
 }
 
 func aclEnforceCommand(o *options) *cobra.Command {
@@ -144,13 +133,13 @@ func confirmEnforce(o *options, cmd *cobra.Command) error {
 		return err
 	}
 	if r.ACLs == 0 {
-		return confirmMode(cmd, acl.Enforce, "no ACL exists, so every Kafka client but the super users would be refused")
+		return confirmMode(cmd, acl.Enforce, access.NoACLRisk)
 	}
-	if refusalsRisk(r) == "" {
+	if access.RefusalsRisk(r) == "" {
 		return nil
 	}
 	drawRefusals(cmd.ErrOrStderr(), r)
-	return confirmMode(cmd, acl.Enforce, refusalsRisk(r))
+	return confirmMode(cmd, acl.Enforce, access.RefusalsRisk(r))
 }
 
 func drawRefusals(w io.Writer, r *adminapi.Refusals) {

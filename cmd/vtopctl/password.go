@@ -3,15 +3,12 @@ package main
 import (
 	"fmt"
 	"os"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/cmd/internal/access"
 	"github.com/vtop-log/vtop/cmd/internal/clientflags"
-	"github.com/vtop-log/vtop/credential"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -31,26 +28,17 @@ func (s *passwordSource) bind(cmd *cobra.Command) {
 
 // request reads the password of a user, and derives a credential for each mechanism.
 func (s *passwordSource) request(cmd *cobra.Command, name string) (adminapi.PasswordRequest, error) {
-	req := adminapi.PasswordRequest{Name: name}
-	if bare, ok := strings.CutPrefix(name, acl.UserPrefix); ok {
-		return req, usagef("%q is a principal: want the user's name, %s", name, plain.Text(bare))
+	if err := access.CheckUser(name); err != nil {
+		return adminapi.PasswordRequest{}, usagef("%w", err)
 	}
 	password, err := s.read(cmd, name)
 	if err != nil {
-		return req, err
+		return adminapi.PasswordRequest{}, err
 	}
-	if password == "" || len(password) > clientflags.MaxPassword || !utf8.ValidString(password) ||
-		strings.ContainsAny(password, "\x00\r\n") {
-		return req, usagef("invalid password: want one line with 1 to %d bytes of UTF-8", clientflags.MaxPassword)
+	if err := access.CheckPassword(password); err != nil {
+		return adminapi.PasswordRequest{}, usagef("%w", err)
 	}
-	for _, m := range credential.Mechanisms {
-		c, err := credential.New(m, password)
-		if err != nil {
-			return req, err
-		}
-		req.Credentials = append(req.Credentials, c)
-	}
-	return req, nil
+	return access.Credentials(name, password)
 }
 
 func (s *passwordSource) read(cmd *cobra.Command, name string) (string, error) {

@@ -159,6 +159,8 @@ var layers = []struct {
 		"wait"}, "vtopctl and the console of vtopd dev decode with one registry client"},
 	{"cmd/internal/clientflags", []string{"cmd/internal/cli", "cmd/internal/schemas", "internal/service/imports"},
 		"vtopctl and the console of vtopd dev log in with the same flags"},
+	{"cmd/internal/access", []string{"acl", "cmd/internal/clientflags", "credential", "transport/adminapi"},
+		"vtopctl and the console change users and ACLs by the same rules"},
 	{"cmd/internal/deletion", []string{"audit", "internal/service/defaults", "internal/service/retention", "topicconfig",
 		"transport/adminapi"}, "a preview only sends queries"},
 	{"cmd/internal/fleet", []string{"drill", "transport/adminapi", "transport/tlsid"},
