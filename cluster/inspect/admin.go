@@ -16,6 +16,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/traffic"
 	"github.com/vtop-log/vtop/internal/base/volatile"
+	"github.com/vtop-log/vtop/internal/service/loadhistory"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -43,6 +44,8 @@ type Admin struct {
 	kafkaOpen   atomic.Pointer[func() bool]
 	// traffic is nil until the Kafka server exists.
 	traffic atomic.Pointer[traffic.Table]
+	// load is nil until RecordLoad is called.
+	load    atomic.Pointer[loadhistory.History]
 	readers readerWatch
 	filling fillWatch
 	// volatile, certs and drills are not changed once the port is open.

@@ -82,6 +82,7 @@ func (a *Admin) handleTopics(mux *adminapi.Server) {
 func (a *Admin) handleClients(mux *adminapi.Server) {
 	adminapi.ListTopicUsage.Handle(mux, whenReady(a, a.listUsage))
 	adminapi.GetLocalUsage.Handle(mux, whenReady(a, a.localUsage))
+	adminapi.GetLocalLoad.Handle(mux, a.localLoad)
 	adminapi.ListClients.Handle(mux, whenReady(a, a.listClients))
 	adminapi.ListLocalClients.Handle(mux, whenReady(a, a.localClients))
 	adminapi.ListQuotas.Handle(mux, whenReady(a, listQuotas))

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/pprof"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
@@ -66,13 +65,13 @@ func profiles() http.Handler {
 	return mux
 }
 
-// registerFsyncLatency registers the histogram of fsync latency, and returns the function that adds a sample to it.
-func registerFsyncLatency(reg prometheus.Registerer) func(time.Duration) {
+// registerFsyncLatency registers the histogram of fsync latency.
+func registerFsyncLatency(reg prometheus.Registerer) prometheus.Histogram {
 	h := prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name:    "vtop_fsync_seconds",
 		Help:    "Duration of each sync of records on this node, in a segment file or in the write journal.",
 		Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10},
 	})
 	reg.MustRegister(h)
-	return func(took time.Duration) { h.Observe(took.Seconds()) }
+	return h
 }

@@ -55,6 +55,7 @@ type Node struct {
 	flushLog  func()
 	export    *audit.Export // nil without Config.AuditTopic
 	registry  *prometheus.Registry
+	syncs     prometheus.Histogram
 
 	operators *inspect.Admin
 	adminPort *adminapi.Listener
@@ -74,6 +75,7 @@ type Node struct {
 func Start(ctx context.Context, cfg Config, out io.Writer) (*Node, error) {
 	n := &Node{cfg: cfg, names: loadRangeNames(cfg.DataDir), registry: prometheus.NewRegistry(),
 		failed: make(chan struct{})}
+	n.syncs = registerFsyncLatency(n.registry)
 	var err error
 	if n.cfg.TLS, n.listeners, err = cfg.loadFiles(); err != nil {
 		return nil, err
@@ -119,6 +121,9 @@ func (n *Node) start(ctx, watching context.Context) error {
 	n.operators.Attach(n.Cluster)
 	server, err := n.newKafka()
 	if err != nil {
+		return err
+	}
+	if err := n.recordLoad(watching, server); err != nil {
 		return err
 	}
 	if n.export != nil {
@@ -169,7 +174,8 @@ func (n *Node) clusterConfig() cluster.Config {
 	}
 	c.DefaultRanges, c.DefaultReplicas = n.cfg.Kafka.DefaultRanges, n.cfg.Kafka.DefaultReplicas
 	c.TransferAllow = Names(n.cfg.TransferNodes)
-	c.Log, c.OnDiskStall, c.OnSync = n.log, n.onDiskStall, registerFsyncLatency(n.registry)
+	c.Log, c.OnDiskStall = n.log, n.onDiskStall
+	c.OnSync = func(took time.Duration) { n.syncs.Observe(took.Seconds()) }
 	return c
 }
 

@@ -17,7 +17,7 @@ const featureTable = "internal/base/feature"
 // everywhere lists the packages that all others may import.
 var everywhere = []string{featureTable, "internal/base/diskreserve", "internal/base/input", "internal/base/inside",
 	"internal/base/limits", "internal/base/parallel", "internal/base/phrase", "internal/base/plain",
-	"internal/base/rangename",
+	"internal/base/rangename", "internal/base/waiting",
 	"internal/base/bytelimit", "internal/base/kind"}
 
 // layers lists for each package all packages of this module that it may import. A prefix ending in "/..." includes the
@@ -54,6 +54,7 @@ var layers = []struct {
 	{"internal/base/doctest", nil, "tests of any package compare the docs with its tables"},
 	{"internal/base/parallel", nil, "all loops with a limited number of goroutines use one function"},
 	{"internal/base/phrase", nil, "nodes and vtopctl count and list things in the same words"},
+	{"internal/base/waiting", nil, "any code that a command waits for can say so"},
 	{"internal/base/plain", nil, "all that prints a client's text uses one filter"},
 	{"internal/base/rangename", []string{""}, "all ways out of a node name its ranges by one rule"},
 	{"internal/base/bytelimit", nil, "all limits on bytes per second use one token bucket"},
@@ -109,6 +110,8 @@ var layers = []struct {
 		"wait"},
 		"the node runs it, the Kafka API calls it, and the tools read its dead letters"},
 	{"auth", []string{"acl", "credential", "fsm", "wait"}, "logins need the users, but not the Kafka protocol"},
+	{"internal/service/loadhistory", []string{"internal/base/traffic", "transport/adminapi", "wait"},
+		"it reads the counters of a node, and the admin API serves it"},
 	{"internal/service/selffault", []string{"storage/vfs", "transport"}, "drills and vtoptest inject the same faults"},
 	{"internal/service/objstore", []string{"storage/vfs", "wait"},
 		"a bucket or a directory knows nothing of what it keeps"},
@@ -128,7 +131,7 @@ var layers = []struct {
 		"internal/service/imports", "internal/base/registrytopic", "internal/base/share", "internal/base/quiet",
 		"internal/service/queues", "internal/base/asidenote", "internal/service/retention",
 		"internal/service/idle", "internal/base/admit", "internal/base/remains", "internal/service/forward",
-		"internal/service/selffault"},
+		"internal/service/selffault", "internal/service/loadhistory"},
 		"one node put together"},
 	{"kafka/...", []string{"", "batch", "topicconfig", "fsm", "cluster/...", "kafka/...", "loglimit", "wait",
 		"transport/tlsid", "auth", "acl", "credential", "audit", "internal/base/traffic", "internal/base/resend",
@@ -163,7 +166,9 @@ var layers = []struct {
 		"vtopctl and the console change users and ACLs by the same rules"},
 	{"cmd/internal/deletion", []string{"audit", "internal/service/defaults", "internal/service/retention", "topicconfig",
 		"transport/adminapi"}, "a preview only sends queries"},
-	{"cmd/internal/fleet", []string{"drill", "transport/adminapi", "transport/tlsid"},
+	{"cmd/internal/profiles", []string{"cmd/internal/cli", "internal/base/configfile"},
+		"a profile is only settings; vtopd dev must know whether one is current"},
+	{"cmd/internal/fleet", []string{"drill", "internal/base/configfile", "transport/adminapi", "transport/tlsid"},
 		"vtopctl and the console choose a node in the same way"},
 	{"cmd/internal/display", []string{"acl", "cmd/internal/deletion", "cmd/internal/fleet", "cmd/internal/records",
 		"internal/base/share", "transport/adminapi"},

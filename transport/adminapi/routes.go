@@ -38,6 +38,8 @@ var (
 	GetLocalUsage    = Route[OfTopic, *LocalUsage]{"GET", "/v1/local/usage", Viewers | Nodes}
 	ListClients      = Route[ClientsRequest, *Clients]{"GET", "/v1/clients", Viewers}
 	ListLocalClients = Route[ClientsRequest, *Clients]{"GET", "/v1/local/clients", Viewers | Nodes}
+	// GetLocalLoad returns the last hour of the node's load. It also works while the node is not ready.
+	GetLocalLoad = Route[None, *LocalLoad]{"GET", "/v1/local/load", Viewers}
 
 	ListDefaults = Route[None, []Setting]{"GET", "/v1/defaults", Viewers}
 	// AlterDefaults returns all defaults after the change.
