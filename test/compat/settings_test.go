@@ -19,20 +19,24 @@ type flag struct{ short, name, kind string }
 
 var (
 	flagLine    = regexp.MustCompile(`(?m)^ +(?:-(\w), )?--([a-z][\w-]*)(?: (\w+))?  `)
+	commandList = regexp.MustCompile(`(?m)^\w.*ommands:\n(?:.+\n)+`)
 	commandLine = regexp.MustCompile(`(?m)^  ([a-z][\w-]*) `)
 )
 
 // help returns the flags and the subcommands that the help of a command lists.
 func (b *build) help(t *testing.T, command []string) (found []flag, subcommands []string) {
 	text, _ := b.run(t, nil, command[0], append(slices.Clone(command[1:]), "--help")...)
+	if strings.Contains(text, "vtopctl help --all") { // the usual page leaves some flags to help topics
+		text, _ = b.run(t, nil, command[0], append([]string{"help", "--all"}, command[1:]...)...)
+	}
 	_, usage, _ := strings.Cut(text, "\nUsage:\n")
 	for _, m := range flagLine.FindAllStringSubmatch(usage, -1) {
 		found = append(found, flag{m[1], m[2], cmp.Or(m[3], "bool")})
 	}
-	_, list, _ := strings.Cut(usage, "Available Commands:\n")
-	list, _, _ = strings.Cut(list, "\n\n")
-	for _, m := range commandLine.FindAllStringSubmatch(list, -1) {
-		subcommands = append(subcommands, m[1])
+	for _, list := range commandList.FindAllString(usage, -1) {
+		for _, m := range commandLine.FindAllStringSubmatch(list, -1) {
+			subcommands = append(subcommands, m[1])
+		}
 	}
 	return found, subcommands
 }

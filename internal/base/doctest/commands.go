@@ -49,7 +49,7 @@ func blocksIn(text string, languages []string) (blocks []string) {
 func CheckCommands(t *testing.T, program func() *cobra.Command) {
 	name, complete := program().Name(), 0
 	for _, page := range Pages(t) {
-		for _, args := range calls(name, strings.Join(Blocks(t, page, "", "sh", "sh run"), "")) {
+		for _, args := range Calls(name, strings.Join(Blocks(t, page, "", "sh", "sh run"), "")) {
 			complete++
 			if cmd, rest := find(t, page, program(), args); cmd == nil {
 				continue
@@ -60,7 +60,7 @@ func CheckCommands(t *testing.T, program func() *cobra.Command) {
 			}
 		}
 		for _, span := range inline.FindAllString(fenced.ReplaceAllString(Read(t, page), ""), -1) {
-			for _, args := range calls(name, strings.ReplaceAll(strings.Trim(span, "`"), "\n", " ")) {
+			for _, args := range Calls(name, strings.ReplaceAll(strings.Trim(span, "`"), "\n", " ")) {
 				find(t, page, program(), args)
 			}
 		}
@@ -70,8 +70,8 @@ func CheckCommands(t *testing.T, program func() *cobra.Command) {
 	}
 }
 
-// calls returns the arguments of each call of a program in a shell script.
-func calls(program, script string) (all [][]string) {
+// Calls returns the arguments of each call of a program in a shell script.
+func Calls(program, script string) (all [][]string) {
 	for line := range strings.Lines(script) {
 		words := word.FindAllString(line, -1)
 		for i, w := range words {
