@@ -19,6 +19,11 @@ func (v *View) HasKey(r *records.Record, key []byte) (bool, error) {
 	if v.hintAtValue(r); v.Decoder != nil {
 		v.hintAtKey(r)
 	}
+	const longestEscape = len(`\u0041`) // for one byte
+	if v.ShowsReadable && len(r.Key) <= longestEscape*len(key) && r.Key != nil &&
+		bytes.Equal(textsearch.Readable(r.Key, false), key) {
+		return true, nil
+	}
 	d, err := v.decodeKey(r)
 	if d.Problem != "" {
 		return false, records.Unchecked(ProblemOf(d, Decoded{}))

@@ -68,6 +68,8 @@ type Options struct {
 	ShowsOutage bool
 	// ShowsUnchecked selects the records that the filter fails for, with a problem, for an output that has no notes.
 	ShowsUnchecked bool
+	// ShowsReadable makes a key also match in the form of textsearch.Readable, for an output that shows it so.
+	ShowsReadable bool
 	// Hint, unless it is nil, receives one piece of advice for keys and one for values, such as a flag to add.
 	Hint func(string)
 }

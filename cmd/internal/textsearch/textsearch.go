@@ -38,7 +38,8 @@ func Text(text string, anyCase bool) (*Search, error) {
 		return nil, nil
 	}
 	spellings := []string{text}
-	if strings.Contains(text, `\u`) || strings.Contains(text, `\/`) && text != `\/` {
+	// Readable decodes some escapes and keeps others, so a part of its result can differ from the data in both forms.
+	if strings.Contains(text, `\u`) || strings.ContainsFunc(text, isSometimesEscaped) && text != `\/` {
 		if decoded := string(unescape(nil, []byte(text))); decoded != text {
 			spellings = append(spellings, decoded)
 		}
@@ -69,11 +70,13 @@ func Bytes(data []byte) *Search {
 // encoders escape and others don't. Any other expression may be about the escapes themselves.
 func Pattern(p *regexp.Regexp) *Search {
 	s := &Search{tests: []func([]byte) bool{p.Match}, longest: math.MaxInt / 4}
-	if strings.ContainsFunc(p.String(), func(c rune) bool { return c > '~' || strings.ContainsRune(`/&<>'`, c) }) {
+	if strings.ContainsFunc(p.String(), isSometimesEscaped) {
 		s.escape = []byte(`\`)
 	}
 	return s
 }
+
+func isSometimesEscaped(c rune) bool { return c > '~' || strings.ContainsRune(`/&<>'`, c) }
 
 // In reports whether data has a match.
 func (s *Search) In(data []byte) bool {
