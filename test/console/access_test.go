@@ -44,12 +44,20 @@ func TestConsole_TLSAndViewer(t *testing.T) {
 	for _, page := range [][2]string{{"/", "3 of 3"}, {"/topics", "orders"}, {"/topic?topic=orders", "serving"},
 		{"/settings?topic=orders", "retention.ms"}, {"/records?topic=orders&key=b", "1 record"}, {"/drills", "leader-kill"},
 		{"/record?topic=orders&range=0&offset=0", "Key"}, {"/group?group=billing", "orders/0"},
-		{"/range?topic=orders&range=0", "leading"}, {"/repairs", "Balancing"}, {"/access", "User:eve"}} {
+		{"/range?topic=orders&range=0", "leading"}, {"/repairs", "Balancing"}, {"/access", "User:eve"},
+		{"/users", "No user"}, {"/node?node=n2", "Safe to stop"}, {"/", "No data"}} {
 		b.open(page[0])
 		b.see("read-only", page[1])
 		if got := b.value(`location.protocol + document.querySelectorAll("[href^='/change']").length`); got != "https:0" {
 			t.Errorf("%s: got the protocol and the number of changes %s, want https:0", page[0], got)
 		}
+	}
+	for _, change := range []string{"delete-group?group=billing", "create-user", "password?user=eve",
+		"delete-user?user=eve", "add-acls", "remove-acl", "acl-mode"} {
+		if got := b.value(`(await fetch("/change/" + %s, {method: "POST"})).status`, change); got != "403" {
+			t.Errorf("%s: a viewer got the status %s, want 403", change, got)
+		}
+		b.takeFault("403")
 	}
 	b.open("/change/delete?topic=orders")
 	b.inspect("viewer", "Not allowed")

@@ -42,6 +42,8 @@ func TestConsole_DailyWork(t *testing.T) {
 	step("largeRecord", largeRecord)
 	step("resetGroup", resetGroup)
 	step("shortCallsAgree", shortCallsAgree)
+	step("deleteGroup", deleteGroup)
+	step("readableJSON", readableJSON)
 	step("busyPages", busyPages)
 	step("stuckRebalance", stuckRebalance)
 	step("slowRepair", slowRepair)

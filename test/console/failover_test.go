@@ -81,7 +81,9 @@ func loseMajority(b *browser, c *harness.Cluster) {
 		}
 		return nil
 	})
-	b.inspect("no-majority", "To do:")
+	b.inspect("no-majority", "To do:", "without n1 and n2")
+	b.open("/node?node=n3")
+	b.inspect("no-majority-node", "Node n3", "Time of a disk sync")
 	b.open("/topics")
 	b.inspect("no-majority-topics", "Topics", "majority")
 	b.open("/records?topic=orders")

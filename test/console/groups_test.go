@@ -56,3 +56,18 @@ func stuckRebalance(b *browser, c *harness.Cluster) {
 	must(b.t, err)
 	b.until("!" + visibleText + `.includes("rebalancing")`)
 }
+
+func deleteGroup(b *browser, c *harness.Cluster) {
+	member := connect(b.t, c, kgo.ClientID("nightly"), kgo.ConsumerGroup("report"), kgo.ConsumeTopics("orders"))
+	must(b.t, member.CommitRecords(b.t.Context(), member.PollRecords(b.t.Context(), 1).Records()...))
+	b.refuses("delete-group?group=report", "group report has 1 member stop its consumers first: nightly on")
+	member.Close()
+	b.open("/group?group=report")
+	b.click("Delete the group")
+	b.inspect("delete-group", "its offsets in 1 range.", "cannot be undone", "vtopctl group delete report")
+	ctl(b.t, c, "", "group", "describe", "report")
+	b.fill("confirm", "report")
+	b.apply()
+	b.see("billing")
+	b.refuses("delete-group?group=report", "not found")
+}

@@ -30,8 +30,10 @@ func showsRelease(t *testing.T, r release.Release, groups string) {
 	b := newBrowser(t, start(t, c.Nodes[0].CtlCommand("console", "--listen", "127.0.0.1:0")))
 	for path, text := range map[string]string{"/": "1 of 1", "/topics": "orders", "/topic?topic=orders": "serving",
 		"/settings?topic=orders": "retention.ms", "/records?topic=orders": "first", "/groups": "billing 0",
-		"/imports": "No import is running",
-		"/backups": "No backups are taken", "/topic?topic=orders&q=": groups,
+		"/?": "Without n1: it runs an older release", "/node?node=n1": "orders/0 leading",
+		"/change/delete-group?group=billing": "This deletes group billing",
+		"/imports":                           "No import is running",
+		"/backups":                           "No backups are taken", "/topic?topic=orders&q=": groups,
 		"/leases": "epoch 1", "/repairs": "Balancing", "/change/delete?topic=orders": "cannot be undone"} {
 		b.open(path)
 		b.see(text)

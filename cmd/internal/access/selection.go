@@ -223,3 +223,22 @@ func (s *Selection) Matching(stored []acl.Entry) ([]acl.Entry, error) {
 		return !slices.ContainsFunc(filters, func(f acl.Filter) bool { return f.Matches(e) })
 	}), err
 }
+
+// Only returns the selection that matches one ACL and no other.
+func Only(e acl.Entry) Selection {
+	s := Selection{Operations: []string{e.Operation.String()}, Pattern: e.Pattern.String(), Cluster: e.Type == acl.Cluster}
+	if e.Permission == acl.Deny {
+		s.Denied, s.DenyHosts = []string{e.Principal}, []string{e.Host}
+	} else {
+		s.Allowed, s.AllowHosts = []string{e.Principal}, []string{e.Host}
+	}
+	switch e.Type {
+	case acl.Topic:
+		s.Topics = []string{e.Name}
+	case acl.Group:
+		s.Groups = []string{e.Name}
+	case acl.TransactionalID:
+		s.TransactionalIDs = []string{e.Name}
+	}
+	return s
+}

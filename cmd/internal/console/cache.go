@@ -16,6 +16,9 @@ import (
 // cost the cluster no more than one.
 const freshFor = 2 * time.Second
 
+// costlyFactor keeps the cluster busy with a costly answer for only a small part of the time.
+const costlyFactor = 50
+
 // cache shares the answers to queries, including those in progress and those that failed.
 type cache struct {
 	mu      sync.Mutex
@@ -26,13 +29,13 @@ type answer struct {
 	done  chan struct{} // closed once the other fields are set
 	value any
 	err   error
-	at    time.Time
+	until time.Time
 }
 
 func (a *answer) expired() bool {
 	select {
 	case <-a.done:
-		return time.Since(a.at) >= freshFor
+		return !time.Now().Before(a.until)
 	default:
 		return false
 	}
@@ -62,10 +65,17 @@ func (c *cache) forget() {
 
 // shared returns the recent result of fetch. Other requests get the same value, so nobody may change it.
 func shared[T any](c *cache, key string, fetch func() (T, error)) (T, error) {
+	return sharedUpTo(c, freshFor, key, fetch)
+}
+
+// sharedUpTo is shared for a costly answer. It keeps the answer for costlyFactor times as long as fetch took, but at
+// least for freshFor and at most for longest.
+func sharedUpTo[T any](c *cache, longest time.Duration, key string, fetch func() (T, error)) (T, error) {
 	a, isNew := c.entry(key)
 	if isNew {
+		began := time.Now()
 		a.value, a.err = fetch()
-		a.at = time.Now()
+		a.until = time.Now().Add(min(longest, max(freshFor, costlyFactor*time.Since(began))))
 		close(a.done)
 	}
 	<-a.done
@@ -121,7 +131,7 @@ func (s *source) status() (status, error) {
 		if err != nil {
 			return status{}, err
 		}
-		if nodes.Add(got.Nodes); !got.Ready {
+		if nodes.Add(got.ClusterID, got.Nodes); !got.Ready {
 			if other, err := adminapi.GetStatus.Call(s.life, nodes.Ready(s.life), adminapi.None{}); err == nil {
 				got = other
 			}

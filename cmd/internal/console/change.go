@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -81,8 +83,26 @@ type plan struct {
 	Subject string
 	// Basis is what else must be as in the dry run.
 	Basis string
+	// takePassword, if set, receives the password that the confirmation asks for, before apply is called.
+	takePassword func(string) error
 	// apply returns the page that shows the result.
 	apply func(context.Context) (string, error)
+}
+
+// NeedsPassword makes the page ask for a password twice.
+func (p *plan) NeedsPassword() bool { return p.takePassword != nil }
+
+// caveat is the error of a change that was made, but about which the operator must read a warning.
+type caveat string
+
+func (c caveat) Error() string { return string(c) }
+
+// typable returns a name for plan.Confirm, or a word in the place of a name that a page can't show as it is typed.
+func typable(name string) string {
+	if !plain.Safe(name) || name == "" || input.Trim(name) != name || strings.Contains(name, "  ") {
+		return "confirm"
+	}
+	return name
 }
 
 func (p *plan) say(format string, args ...any) {
@@ -119,6 +139,8 @@ type changePage struct {
 	Plan         *plan
 	Problem      *adminapi.Error
 	Offers       []offer
+	// Caveat is set once the change is made. Back then leads to its result.
+	Caveat caveat
 	// cluster is called when the page is rendered, so that the form and the page's header agree.
 	cluster func() clusterName
 }
@@ -153,6 +175,9 @@ func (ch *changer) change(w http.ResponseWriter, r *http.Request) {
 	p := changePage{change: c, Action: r.URL.RequestURI(), Form: r.URL.Query(), cluster: ch.source.identity.clusterName}
 	p.Subject = cmp.Or(p.Form.Get("group"), p.Form.Get("node"),
 		strings.TrimSuffix(p.Form.Get("topic")+"/"+p.Form.Get("range"), "/"))
+	if c.Section == "access" { // the topic and the group of an ACL are only values of its form
+		p.Subject = p.Form.Get("user")
+	}
 	p.Back = pageBefore(r.PathValue("name"), c.Section, p.Form)
 	if r.Method == http.MethodPost || len(c.Fields) == 0 { // the plans without a form only read
 		r.Body = http.MaxBytesReader(w, r.Body, maxForm)
@@ -170,7 +195,9 @@ func (ch *changer) change(w http.ResponseWriter, r *http.Request) {
 		if err == nil {
 			next, err = ch.step(r, &p, confirmed)
 		}
-		if p.Problem, p.Offers = c.inItsWords(problemOf(err)), offersFor(err); err == nil && next != "" {
+		if warning, isMade := errors.AsType[caveat](err); isMade {
+			p.Caveat, p.Back, p.Plan, p.Fields = warning, next, nil, nil
+		} else if p.Problem, p.Offers = c.inItsWords(problemOf(err)), offersFor(err); err == nil && next != "" {
 			http.Redirect(w, r, next, http.StatusSeeOther)
 			return
 		}
@@ -180,8 +207,13 @@ func (ch *changer) change(w http.ResponseWriter, r *http.Request) {
 
 // pageBefore returns the page of the thing that the URL of a change names.
 func pageBefore(name, section string, params url.Values) string {
-	if name == "produce" {
+	switch {
+	case name == "produce":
 		return link("/records", "topic", params.Get("topic"))
+	case name == "create-user", params.Has("user"):
+		return "/users"
+	case section == "access":
+		return "/access"
 	}
 	for _, page := range [][2]string{{"group", "/group"}, {"offset", "/record"}, {"range", "/range"},
 		{"topic", "/topic"}} {
@@ -243,6 +275,13 @@ func (ch *changer) step(r *http.Request, p *changePage, confirmed bool) (next st
 		return "", invalid("the dry run is out of date, so nothing was changed: check this new one")
 	case typed != planned.Confirm:
 		return "", invalid("%q is not %s: nothing was changed", typed, planned.Confirm)
+	}
+	if planned.NeedsPassword() {
+		if r.PostForm.Get("password") != r.PostForm.Get("password-again") {
+			return "", invalid("the passwords differ: nothing was changed")
+		} else if err := planned.takePassword(r.PostForm.Get("password")); err != nil {
+			return "", err
+		}
 	}
 	defer ch.source.cache.forget()
 	return planned.apply(ctx)

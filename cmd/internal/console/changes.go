@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/drill"
 	"github.com/vtop-log/vtop/internal/base/input"
@@ -36,6 +37,16 @@ var changes = map[string]change{
 		{Name: "range", Label: "Range", Hint: "the partition; empty for all"},
 		{Name: "to", Label: "To", Hint: "earliest, latest, an offset, 2026-02-14T08:00:00Z or -1h"},
 	}, (*planner).planReset},
+	"delete-group": {"Delete the group", "groups", nil, (*planner).planDeleteGroup},
+	"create-user": {"Create a user", "access", fields{{Name: "name", Label: "Name", Hint: "the password comes next"},
+		{Name: "admin", Label: "Administrator", Hint: "add ACLs that allow everything", Check: true},
+	}, (*planner).planCreateUser},
+	"password":    {"Change the password", "access", nil, (*planner).planPassword},
+	"delete-user": {"Delete the user", "access", nil, (*planner).planDeleteUser},
+	"add-acls":    {"Add ACLs", "access", aclFields, (*planner).planAddACLs},
+	"remove-acl":  {"Remove the ACL", "access", nil, (*planner).planRemoveACL},
+	"acl-mode": {"Change the ACL mode", "access", fields{{Name: "mode", Label: "Mode",
+		Choices: []string{acl.DryRun.String(), acl.Enforce.String(), acl.Off.String()}}}, (*planner).planACLMode},
 	"backup":  {"Take a backup", "backups", nil, (*planner).planBackup},
 	"drain":   {"Drain the node", "overview", nil, (*planner).planDrain},
 	"undrain": {"Cancel the drain", "overview", nil, (*planner).planUndrain},

@@ -31,7 +31,7 @@ func parseFilter(params url.Values) (*jq.Program, error) {
 // records stay readable while the registry is down.
 func (k *kafkaClient) newView(ctx context.Context, params url.Values, hint func(string)) *recordview.View {
 	filter, _ := parseFilter(params) // parseSearch reports the error
-	o := recordview.Options{Filter: filter, ShowsOutage: true, Hint: hint}
+	o := recordview.Options{Filter: filter, ShowsOutage: true, ShowsReadable: true, Hint: hint}
 	if k.newDecoder != nil {
 		o.Decoder, o.Keys = k.newDecoder(), params.Get("keys") != ""
 	}

@@ -135,8 +135,8 @@ func (pl *planner) planDrill(_ context.Context, form url.Values) (*plan, error) 
 		"duration", cfg.Duration.String(), "interval", cfg.Interval.String())}
 	p.apply = func(context.Context) (string, error) { return "/drills", pl.drills.start(pl.source, cfg) }
 	p.say("Drill: %s.", drill.About(cfg.Kind))
-	p.say("It writes %d records a second to a temporary topic, and injects faults for %s, at least %s apart.",
-		cfg.PerSecond, cfg.Duration, cfg.Interval)
+	p.say("It writes %s a second to a temporary topic, and injects faults for %s, at least %s apart.",
+		display.Counted(int64(cfg.PerSecond), "record"), cfg.Duration, cfg.Interval)
 	p.say("The faults are real, so clients of other topics may pause too.")
 	return p, nil
 }
@@ -157,7 +157,7 @@ type drillsPage struct {
 	drillRun
 	// Kinds has the name and the description of each drill.
 	Kinds    [][2]string
-	Charts   []chart
+	Charts   loadCharts
 	Timeline timeline
 }
 
@@ -166,14 +166,16 @@ func (d *drills) show(s *source, _ *http.Request) (drillsPage, error) {
 	for _, kind := range drill.Kinds() {
 		p.Kinds = append(p.Kinds, [2]string{kind, drill.About(kind)})
 	}
-	var times []time.Time
+	a := axis{step: time.Second, window: time.Minute}
 	var acked, p99 []float64
 	for _, tick := range p.ticks {
-		times, acked = append(times, time.Time{}.Add(tick.Elapsed)), append(acked, float64(tick.Acked))
-		p99 = append(p99, tick.P99MS)
+		a.now = time.Time{}.Add(tick.Elapsed)
+		a.window = (tick.Elapsed - p.ticks[0].Elapsed).Truncate(time.Minute) + time.Minute
+		a.points = append(a.points, point{end: a.now, known: true})
+		acked, p99 = append(acked, float64(tick.Acked)), append(p99, tick.P99MS)
 	}
-	p.Charts = []chart{newChart("Records", times, 125, display.RecordsPerSecond, series{"acknowledged", acked}),
-		newChart("Latency of writes", times, 2, millis, series{"p99", p99})}
+	p.Charts.Charts = []chart{a.chart("Records", 125, display.RecordsPerSecond, series{"acknowledged", acked}),
+		a.chart("Latency of writes", 2, millis, series{"p99", p99})}
 	if p.Running && p.Topic != "" {
 		// While a fault keeps the cluster from answering, the page has no timeline.
 		leases, _ := watchLeases(s, adminapi.GetTopicLeases, adminapi.TopicRequest{Topic: p.Topic}, allLeases)

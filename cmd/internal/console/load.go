@@ -1,11 +1,10 @@
 package console
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -14,142 +13,166 @@ import (
 )
 
 const (
-	producedSeries = "vtop_topic_produced_bytes_total"
-	fetchedSeries  = "vtop_topic_fetched_bytes_total"
-	latencySeries  = `vtop_kafka_request_seconds_bucket{api="Produce",le="`
-
-	// keepLoad is the length of the charts. Readings that are more than maxGap apart leave a gap.
-	keepLoad = 10 * time.Minute
-	maxGap   = 30 * time.Second
+	// The charts have a point for each loadStep of the last loadWindow.
+	loadStep   = 10 * time.Second
+	loadWindow = time.Hour
+	// removedNode stands for the nodes that were members at some time, and whose names the status no longer has.
+	removedNode = "a removed node"
 )
 
-// counters has the series of one node's metrics that the charts need. It is nil if a live node did not respond.
-type counters map[string]float64
+// nodeLoad is the history of one node, or the reason why it is missing.
+type nodeLoad struct {
+	name string
+	load *adminapi.LocalLoad
+	// end is when the last sample ended, by the console's clock. The node's own clock is not used.
+	end time.Time
+	err error
+}
 
-func parseCounters(text string) counters {
-	out := counters{}
-	for row := range strings.Lines(text) {
-		i := strings.LastIndexByte(row, ' ')
-		if i < 0 || !strings.HasPrefix(row, producedSeries) && !strings.HasPrefix(row, fetchedSeries) &&
-			!strings.HasPrefix(row, latencySeries) {
-			continue
+// at returns the sample that ended closest to a time, or nil.
+func (n nodeLoad) at(t time.Time) *adminapi.LoadSample {
+	if n.err != nil || n.load.StepMS <= 0 {
+		return nil
+	}
+	back := math.Floor(n.end.Sub(t).Seconds()*1000/float64(n.load.StepMS) + 0.5)
+	if back < 0 || back >= float64(len(n.load.Samples)) {
+		return nil
+	}
+	return n.load.Samples[len(n.load.Samples)-1-int(back)]
+}
+
+// loadsOf asks the nodes at the same time. It also asks those that count as down, because they may only be cut off.
+func (s *source) loadsOf(now status, nodes []adminapi.Node) []nodeLoad {
+	out := make([]nodeLoad, len(nodes))
+	var asking sync.WaitGroup
+	for i, n := range nodes {
+		asking.Go(func() {
+			out[i], _ = shared(&s.cache, "load "+n.Name, func() (nodeLoad, error) {
+				load, err := askNode(s, now, n, adminapi.GetLocalLoad, adminapi.None{},
+					func(l *adminapi.LocalLoad) string { return l.Node })
+				if err != nil {
+					return nodeLoad{name: n.Name, err: err}, nil
+				}
+				return nodeLoad{n.Name, load, time.Now().Add(-time.Duration(load.AgeMS) * time.Millisecond), nil}, nil
+			})
+		})
+	}
+	asking.Wait()
+	return out
+}
+
+// moment is the load of some nodes during one step.
+type moment struct {
+	point
+	// in and out are in bytes per second. They are negative if no node has a sample.
+	in, out         float64
+	produces, syncs histogram
+}
+
+// momentsOf adds up the nodes. If they stand for the cluster, a moment needs all nodes that were members at its time.
+func momentsOf(nodes []nodeLoad, isCluster bool, now time.Time) (out []moment) {
+	for end := now.Add(loadStep - loadWindow).Round(loadStep); !end.After(lastEnd(nodes, now)); end = end.Add(loadStep) {
+		m := moment{point: point{end: end}, produces: histogram{}, syncs: histogram{}}
+		present, members := 0, 0
+		for _, n := range nodes {
+			s := n.at(end)
+			if s == nil {
+				m.without = append(m.without, n.name)
+				continue
+			}
+			present, members = present+1, max(members, s.Members)
+			m.in, m.out = m.in+s.ProducedBytes, m.out+s.FetchedBytes
+			m.produces.add(n.load.ProduceBounds, s.Produces)
+			m.syncs.add(n.load.SyncBounds, s.Syncs)
 		}
-		if v, err := strconv.ParseFloat(strings.TrimSpace(row[i:]), 64); err == nil && v >= 0 && v <= math.MaxInt64 {
-			out[strings.Clone(row[:i])] = v
+		switch m.known = present > 0; {
+		case present == 0:
+			m.in, m.out, m.without = -1, -1, nil
+		case !isCluster, present >= members: // the others have joined later
+			m.without = nil
+		case len(nodes) < members:
+			m.without = append(m.without, removedNode)
 		}
+		out = append(out, m)
 	}
 	return out
 }
 
-// countsBytes is false for a node with --metrics-max-topics 0.
-func (c counters) countsBytes() bool {
-	for name := range c {
-		if strings.HasPrefix(name, producedSeries) {
-			return true
+// lastEnd returns the end of the last step that every node has had the time to finish.
+func lastEnd(nodes []nodeLoad, now time.Time) time.Time {
+	end, due := now.Round(loadStep), now.Add(-loadStep-2*time.Second).Round(loadStep)
+	for _, n := range nodes {
+		if n.err == nil && n.end.Round(loadStep).Before(end) {
+			end = n.end.Round(loadStep)
 		}
 	}
-	return false
-}
-
-// sample is the load between two readings, in bytes per second and milliseconds. A negative value is unknown.
-type sample struct {
-	at                time.Time
-	in, out, p50, p99 float64
-}
-
-// load keeps the recent load of the cluster. It is measured only while an overview is open.
-type load struct {
-	mu      sync.Mutex
-	reading bool
-	status  *adminapi.Status // of the last reading
-	last    map[string]counters
-	samples []sample
-}
-
-// begin reports whether a reading is due. If so, the caller must call add. Each status has at most one, so open pages
-// share the readings as they share the status.
-func (l *load) begin(now *adminapi.Status) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.reading || l.status == now {
-		return false
+	if end.Before(due) {
+		return due
 	}
-	l.reading, l.status = true, now
-	return true
+	return end
 }
 
-func (l *load) add(at time.Time, nodes map[string]counters) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	next := sample{at, -1, -1, -1, -1}
-	if n := len(l.samples); n > 0 && at.Sub(l.samples[n-1].at) <= maxGap {
-		next = between(l.last, nodes, l.samples[n-1].at, at)
-	}
-	l.samples = slices.DeleteFunc(append(l.samples, next), func(s sample) bool { return at.Sub(s.at) > keepLoad })
-	l.reading, l.last = false, nodes
-}
+// histogram counts durations by the bounds of their bucket, in milliseconds.
+type histogram map[bucket]float64
 
-// between compares the nodes that are in both readings. A counter that has fallen belongs to a new process.
-func between(before, now map[string]counters, from, to time.Time) sample {
-	s, buckets, compared, complete := sample{at: to}, map[float64]float64{}, false, true
-	for node, series := range now {
-		was, wasAlive := before[node]
-		if !wasAlive {
-			continue
+// bucket has no width if it is that of the values above all bounds.
+type bucket struct{ lower, upper float64 }
+
+func (h histogram) add(bounds []float64, counts []uint32) {
+	var b bucket
+	for i, n := range counts {
+		if b.lower = b.upper; i < len(bounds) {
+			b.upper = bounds[i] * 1000
 		}
-		if compared, complete = true, complete && was.countsBytes() && series.countsBytes(); was == nil {
-			continue
-		}
-		for name, v := range series {
-			if v >= was[name] {
-				v -= was[name]
-			}
-			if bound, ok := strings.CutPrefix(name, latencySeries); ok {
-				seconds, _ := strconv.ParseFloat(strings.TrimSuffix(bound, `"}`), 64)
-				buckets[seconds*1000] += v
-			} else if strings.HasPrefix(name, producedSeries) {
-				s.in += v / to.Sub(from).Seconds()
-			} else {
-				s.out += v / to.Sub(from).Seconds()
-			}
+		if n > 0 {
+			h[b] += float64(n)
 		}
 	}
-	if !compared || !complete {
-		s.in, s.out = -1, -1
-	}
-	s.p50, s.p99 = quantile(buckets, 0.5), quantile(buckets, 0.99)
-	return s
 }
 
-// quantile interpolates in cumulative buckets, as Prometheus does. It returns -1 if they are empty.
-func quantile(buckets map[float64]float64, q float64) float64 {
-	rank := q * buckets[math.Inf(1)]
-	if rank == 0 {
-		return -1
+// quantile interpolates in a bucket, as Prometheus does. It returns -1 if the histogram is empty.
+func (h histogram) quantile(q float64) float64 {
+	var rank float64
+	for _, n := range h {
+		rank += n
 	}
-	var lower, below float64
-	for _, bound := range slices.Sorted(maps.Keys(buckets)) {
-		if math.IsInf(bound, 1) {
-			break
-		} else if n := buckets[bound]; n >= rank {
-			return lower + (bound-lower)*(rank-below)/(n-below)
+	rank *= q
+	for _, b := range slices.SortedFunc(maps.Keys(h), func(a, b bucket) int { return cmp.Compare(a.lower, b.lower) }) {
+		if rank <= h[b] {
+			return b.lower + (b.upper-b.lower)*rank/h[b]
 		}
-		lower, below = bound, buckets[bound]
+		rank -= h[b]
 	}
-	return lower
+	return -1
 }
 
-func (l *load) charts() []chart {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var times []time.Time
-	var in, out, p50, p99 []float64
-	for _, s := range l.samples {
-		times, in, out = append(times, s.at), append(in, s.in), append(out, s.out)
-		p50, p99 = append(p50, s.p50), append(p99, s.p99)
+// loadCharts has the charts of a page, and says in words what they lack.
+type loadCharts struct {
+	Charts []chart
+	Notes  []loadNote
+}
+
+// chartsOf draws the load of the cluster, or that of one node with its syncs.
+func chartsOf(nodes []nodeLoad, isCluster bool, now time.Time) loadCharts {
+	a := axis{now: now, step: loadStep, window: loadWindow, hasClock: true}
+	var in, out []float64
+	var produces, syncs []histogram
+	for _, m := range momentsOf(nodes, isCluster, now) {
+		a.points, in, out = append(a.points, m.point), append(in, m.in), append(out, m.out)
+		produces, syncs = append(produces, m.produces), append(syncs, m.syncs)
 	}
-	return []chart{
-		newChart("Throughput", times, 1024, display.BytesPerSecond, series{"in", in}, series{"out", out}),
-		newChart("Latency of writes", times, 2, millis, series{"p50", p50}, series{"p99", p99}),
+	charts := []chart{a.chart("Throughput", 1024, display.BytesPerSecond, series{"in", in}, series{"out", out}),
+		a.chart("Latency of writes", 2, millis, quantiles(produces)...)}
+	if !isCluster {
+		charts = append(charts, a.chart("Time of a disk sync", 2, millis, quantiles(syncs)...))
 	}
+	return loadCharts{charts, loadNotes(nodes, a)}
+}
+
+func quantiles(all []histogram) []series {
+	var p50, p99 []float64
+	for _, h := range all {
+		p50, p99 = append(p50, h.quantile(0.5)), append(p99, h.quantile(0.99))
+	}
+	return []series{{"p50", p50}, {"p99", p99}}
 }

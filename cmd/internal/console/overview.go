@@ -1,52 +1,26 @@
 package console
 
 import (
-	"context"
 	"net/http"
-	"sync"
+	"slices"
 	"time"
 
-	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 type overviewPage struct {
 	status
-	Charts []chart
+	Load loadCharts
 }
 
-func (l *load) overview(s *source, _ *http.Request) (overviewPage, error) {
-	now, err := s.status()
-	if err != nil {
-		return overviewPage{}, err
+func showOverview(s *source, _ *http.Request) (p overviewPage, err error) {
+	if p.status, err = s.status(); err != nil {
+		return p, err
 	}
-	if l.begin(now.Status) { // the page does not wait for the metrics: its next refresh shows them
-		s.work.Go(func() { l.add(time.Now(), s.scrape(now.Nodes)) })
+	if members := slices.DeleteFunc(slices.Clone(p.Nodes), isGone); len(members) > 0 {
+		p.Load = chartsOf(s.loadsOf(p.status, members), true, time.Now())
 	}
-	return overviewPage{now, l.charts()}, nil
+	return p, nil
 }
 
-// scrape returns the counters of the nodes that are alive.
-func (s *source) scrape(nodes []adminapi.Node) map[string]counters {
-	ctx, cancel := context.WithTimeout(s.life, fleet.AskTime)
-	defer cancel()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	out := map[string]counters{}
-	for _, n := range nodes {
-		if !n.Alive || n.AdminAddr == "" {
-			continue
-		}
-		wg.Go(func() {
-			var found counters
-			if text, err := adminapi.MetricsPage.Get(ctx, s.fleet.Client(n.AdminAddr)); err == nil {
-				found = parseCounters(string(text))
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			out[n.Name] = found
-		})
-	}
-	wg.Wait()
-	return out
-}
+func isGone(n adminapi.Node) bool { return n.State == "gone" }

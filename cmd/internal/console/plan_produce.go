@@ -288,8 +288,11 @@ func byteFlag(flag string, data []byte) (variant, text string) {
 // offer is a button that repeats a dry run with other values.
 type offer struct{ Label, Values string }
 
-// offersFor returns the ways to the range of a misplaced key.
+// offersFor returns the ways past a refusal: to the range of a misplaced key, or to a forced deletion.
 func offersFor(err error) (offers []offer) {
+	if _, ok := errors.AsType[backlogLoss](err); ok {
+		return []offer{{"Show a dry run anyway", "force=on"}}
+	}
 	m, ok := errors.AsType[*records.Misplaced](err)
 	if !ok {
 		return nil

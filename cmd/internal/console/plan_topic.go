@@ -84,7 +84,8 @@ func (pl *planner) planRanges(_ context.Context, form url.Values) (*plan, error)
 	if err := cmp.Or(err, numberErr); err != nil {
 		return nil, err
 	} else if int(n) <= t.Ranges {
-		return nil, invalid("%d ranges: want more than the %d that %s has", n, t.Ranges, t.Name)
+		return nil, invalid("%s: want more than the %d that %s has", display.Counted(int64(n), "range"), t.Ranges,
+			t.Name)
 	}
 	req := adminapi.AddRangesRequest{TopicRequest: adminapi.TopicRequest{Topic: t.Name}, Ranges: int(n)}
 	p := &plan{Subject: t.ID, Confirm: t.Name,

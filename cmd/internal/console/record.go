@@ -20,6 +20,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
+	"github.com/vtop-log/vtop/cmd/internal/textsearch"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -56,8 +57,17 @@ func head(data []byte, limit int) (_ []byte, isText bool) {
 	})
 }
 
-// brief returns one line of data.
+// brief returns one line of data, with JSON as people read it.
 func brief(data []byte) content {
+	const enough = 2 * len(`\u0041`) * rowBytes // more than a row, however it is escaped
+	start := data[:min(len(data), enough)]
+	c := briefExact(textsearch.Readable(start, len(start) < len(data)))
+	c.Size = int64(len(data))
+	return c
+}
+
+// briefExact returns one line of data as it is stored.
+func briefExact(data []byte) content {
 	start, isText := head(data, rowBytes)
 	c := content{Kind: "text", Size: int64(len(data))}
 	switch {
@@ -77,7 +87,7 @@ func brief(data []byte) content {
 
 // full formats data for the page of its record.
 func full(data []byte) content {
-	c := brief(data)
+	c := briefExact(data)
 	start, isText := head(data, textBytes)
 	var indented bytes.Buffer
 	switch depth := depthOf(start); {
@@ -139,6 +149,7 @@ func rowOf(r *records.Record, uncommitted, isEvent bool) recordRow {
 	if isEvent && (len(r.Value) > textBytes || json.Unmarshal(r.Value, &row.Event) != nil) {
 		row.Event = audit.Event{Detail: row.Value.Text}
 	}
+	row.Event.Detail = string(textsearch.Readable([]byte(row.Event.Detail), false))
 	return row
 }
 
@@ -187,12 +198,26 @@ func (k *kafkaClient) hidden(ctx context.Context, params url.Values, transaction
 const hiddenText = "Readers of committed records don't get this record: its transaction is aborted or open, or an " +
 	"earlier one is open."
 
+// header has an Exact value only if Value shows it in another form.
+type header struct {
+	Name, Value content
+	Exact       *content
+}
+
+func headerOf(h records.Header) header {
+	out := header{Name: briefExact(append([]byte{}, h.Key...)), Value: brief(h.Value)}
+	if exact := briefExact(h.Value); exact != out.Value {
+		out.Exact = &exact
+	}
+	return out
+}
+
 type recordPage struct {
 	recordRow
 	Warning, Hint string
 	// RawKey and RawValue are set if Key and Value are decoded.
 	RawKey, RawValue *content
-	Headers          [][2]content
+	Headers          []header
 	MoreHeaders      int
 	// TypedKey is the key as a field takes it, and KeyFormat its format. It is empty if the key is too long for a link.
 	TypedKey, KeyFormat string
@@ -214,7 +239,7 @@ func (rp recordPages) record(s *source, r *http.Request) (p recordPage, _ error)
 		p.Value, p.RawValue = bothForms(found.Value, value)
 		p.MoreHeaders = max(0, len(found.Headers)-maxHeaders)
 		for _, h := range found.Headers[:len(found.Headers)-p.MoreHeaders] {
-			p.Headers = append(p.Headers, [2]content{brief(append([]byte{}, h.Key...)), brief(h.Value)})
+			p.Headers = append(p.Headers, headerOf(h))
 		}
 		p.TypedKey, p.KeyFormat = typed(found.Key)
 		p.Letter = letterIn(found)

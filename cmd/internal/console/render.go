@@ -20,6 +20,7 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -48,7 +49,9 @@ func parseTemplates(mayChange bool) map[string]*template.Template {
 		"size": display.Size, "seconds": display.Seconds, "usage": display.OrUnknown,
 		"byteRate": display.BytesPerSecond, "recordRate": display.RecordsPerSecond, "lag": display.TotalLag,
 		"inUnits": inUnits, "restoreProgress": display.RestoreProgress, "leaseState": display.LeaseState,
-		"replicas":    display.ReplicasText,
+		"replica": func(r adminapi.Replica) string { return display.ReplicasText([]adminapi.Replica{r}) },
+		"counted": phrase.Counted, "aclLink": aclLink,
+		"ago":         func(ms int64) string { return ago(time.Duration(ms) * time.Millisecond) },
 		"modeMeaning": func(mode string) string { return display.ModeMeanings[mode] },
 		"progress":    func(j adminapi.Repair) string { return display.ProgressText(&j) },
 		"pair":        func(a, b string) [2]string { return [2]string{a, b} },

@@ -174,7 +174,8 @@ func (s *Server) routes() http.Handler {
 	plans := &planner{s.source, client, &s.drills, shell{s.cfg.AdminFlags, s.cfg.KafkaFlags}}
 	ch := &changer{s.source, s.renderer, plans, s.mayChange, make(chan struct{}, 1)}
 	re, rp, mux := s.renderer, recordPages{client, s.renderer}, http.NewServeMux()
-	mux.Handle("GET /{$}", page(re, "overview", "overview", new(load).overview))
+	mux.Handle("GET /{$}", page(re, "overview", "overview", showOverview))
+	mux.Handle("GET /node", page(re, "overview", "node", showNode))
 	mux.Handle("GET /topics", page(re, "topics", "topics", showTopics))
 	mux.Handle("GET /topic", page(re, "topics", "topic", showTopic))
 	mux.Handle("GET /settings", page(re, "topics", "settings", showSettings))

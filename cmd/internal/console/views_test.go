@@ -1,8 +1,6 @@
 package console
 
 import (
-	"fmt"
-	"math"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -18,33 +16,6 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-func TestLoad_ComparesReadings(t *testing.T) {
-	reading := func(in, fast, all int) counters {
-		return parseCounters(fmt.Sprintf("# HELP text\n%s{topic=\"a\"} %d\n%s0.001\"} %d\n%[3]s0.003\"} %[5]d\n"+
-			"%[3]s+Inf\"} %[5]d\nother 7\n", producedSeries, in, latencySeries, fast, all))
-	}
-	from, to := time.Unix(0, 0), time.Unix(2, 0)
-	got := between(map[string]counters{"n1": reading(1000, 10, 10), "restarted": reading(9000, 90, 90)},
-		map[string]counters{"n1": reading(3000, 35, 110), "restarted": reading(200, 0, 0), "new": reading(5000, 9, 9)},
-		from, to)
-	if got.in != 1100 || got.out != 0 || math.Abs(got.p50-5.0/3) > 1e-9 {
-		t.Errorf("got %+v, want 1100 B/s in, nothing out, and a median of 1.67 ms", got)
-	}
-	if got := between(nil, nil, from, to); got != (sample{to, -1, -1, -1, -1}) {
-		t.Errorf("without readings, got %+v, want unknown values", got)
-	}
-}
-
-func TestLoad_UnknownThroughputIsNotZero(t *testing.T) {
-	known := counters{producedSeries + "{}": 1}
-	for name, other := range map[string]counters{"no topic metrics": {latencySeries + `1"}`: 1}, "no response": nil} {
-		readings := map[string]counters{"n1": known, "n2": other}
-		if got := between(readings, readings, time.Unix(0, 0), time.Unix(2, 0)); got.in != -1 || got.out != -1 {
-			t.Errorf("%s: got %+v, want an unknown throughput", name, got)
-		}
-	}
-}
-
 func TestEpochs_OldestOfACutHistoryMayFollowAFailure(t *testing.T) {
 	var changes []adminapi.LeaseChange
 	for i := range int32(fsm.MaxLeaseChanges) {
@@ -53,16 +24,6 @@ func TestEpochs_OldestOfACutHistoryMayFollowAFailure(t *testing.T) {
 	}
 	if got := epochsOf(changes, &rangeWrites{}); got[len(got)-1].Pause != "unknown" {
 		t.Errorf("got %+v", got[len(got)-1])
-	}
-}
-
-func TestLoad_ReadsOnceForEachStatus(t *testing.T) {
-	var l load
-	first, second := &adminapi.Status{}, &adminapi.Status{}
-	began, during := l.begin(first), l.begin(second)
-	l.add(time.Now(), nil)
-	if again, next := l.begin(first), l.begin(second); !began || during || again || !next {
-		t.Errorf("a reading began first: %t, during another: %t, again: %t, next: %t", began, during, again, next)
 	}
 }
 
@@ -123,15 +84,32 @@ func TestContent_Kinds(t *testing.T) {
 	}
 }
 
-// No record, metric or search makes the console panic, and a record never adds markup or control characters to a row.
+func TestContent_ListsAreReadableAndPagesExact(t *testing.T) {
+	long := []byte(`["` + strings.Repeat(`\u00fc`, 5000) + `"]`)
+	if got := brief(long); got.Text != `["`+strings.Repeat("ü", 99) || !got.Cut || got.Size != int64(len(long)) {
+		t.Errorf("a long value: got %+v", got)
+	}
+	if got := brief([]byte(`"` + strings.Repeat(`\u00fc`, 90) + `"`)); got.Cut {
+		t.Errorf("a value that fits once it is readable: got %+v", got)
+	}
+	if got := full([]byte(`"M\u00fcller"`)); got.Text != `"M\u00fcller"` {
+		t.Errorf("the page of a record has %s", got.Text)
+	}
+	event := &records.Record{Value: []byte(`{"detail":"{\"why\":\"a \\u0026 b\"}"}`)}
+	if got := rowOf(event, false, true).Event.Detail; got != `{"why":"a & b"}` {
+		t.Errorf("the audit trail has %s", got)
+	}
+}
+
+// No record or search makes the console panic, and a record never adds markup or control characters to a row.
 func FuzzInput(f *testing.F) {
-	for _, seed := range []string{"<script>\u202e", `{"detail":"<b>"}`, "topic=a&from=-1h&header==", latencySeries + " 1"} {
+	for _, seed := range []string{"<script>\u202e", `{"detail":"<b>"}`, "topic=a&from=-1h&header==",
+		`["\u003cb\u003e\u202e"]`} {
 		f.Add([]byte(seed))
 	}
 	s := &renderer{templates: parseTemplates(true)}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		full(data)
-		between(map[string]counters{"n": {}}, map[string]counters{"n": parseCounters(string(data))}, time.Time{}, time.Now())
 		params, _ := url.ParseQuery(string(data))
 		recordPages{client: new(kafkaClient)}.newSearchPage(new(source), params)
 		for _, name := range []string{"recordRow", "auditRow"} {

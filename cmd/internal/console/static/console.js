@@ -151,7 +151,7 @@ byId("apply")?.form.addEventListener("submit", () => (byId("apply").disabled = t
 if (location.pathname.startsWith("/change/")) {
   history.replaceState(null, "", location.href);
   // The focus never starts on the button that applies a change, so that a second Enter does nothing.
-  (document.querySelector("[name=confirm]") ?? document.querySelector(".plan, .fields :is(input:not([type]), textarea, select)"))
+  (document.querySelector("[name=password], [name=confirm]") ?? document.querySelector(".plan, .fields :is(input:not([type]), textarea, select)"))
     ?.focus({ preventScroll: true });
 }
 
