@@ -98,9 +98,15 @@ func warnOfStrayVariables(cmd *cobra.Command) {
 
 var variableInHelp = regexp.MustCompile(variablePrefix + `[A-Z_]*[A-Z]`)
 
-// knownVariables returns the variables that the help of cmd, or of a command below it, names.
+// knownVariables returns the variables that the help of cmd, or of a command below it, names. The help topics belong to
+// the root.
 func knownVariables(cmd *cobra.Command) (known []string) {
 	known = variableInHelp.FindAllString(cmd.Long, -1)
+	if !cmd.HasParent() {
+		for _, topic := range helpTopics {
+			known = append(known, variableInHelp.FindAllString(topic.Text, -1)...)
+		}
+	}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { known = append(known, variableInHelp.FindAllString(f.Usage, -1)...) })
 	for _, sub := range cmd.Commands() {
 		known = append(known, knownVariables(sub)...)
