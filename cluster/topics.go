@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // CreateTopic places the replicas on live nodes and creates the topic and all its ranges in one Raft entry. 0 for
@@ -58,7 +59,7 @@ func (n *Node) CreateRanges(ctx context.Context, id vtop.TopicID, from, to int32
 		return fmt.Errorf("topic %s: %w", id, vtop.ErrUnknownRange)
 	}
 	if to <= from {
-		return fmt.Errorf("topic %s has %d ranges: want more than that, got %d", id, from, to)
+		return fmt.Errorf("topic %s has %s: want more than that, got %d", id, phrase.Counted(from, "range"), to)
 	}
 	if placed == nil {
 		var err error

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop/drill/audit"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -55,7 +56,7 @@ func (r *runner) conclude(ctx context.Context) {
 	load.Sent, load.HeldBack = r.ledger.Sent()
 	load.Acked, load.Read, load.GivenUp = int64(r.ledger.Count()), observed-r.readOfDefaultClient(), len(given)
 	if len(given) > 0 {
-		r.note("the producer gave up on %d records; first error: %v", len(given), given[0].Err)
+		r.note("the producer gave up on %s; first error: %v", phrase.Counted(len(given), "record"), given[0].Err)
 	}
 	seen[audit.K1] = coverage{r.countKept(acks, starts), "acknowledged records"}
 	seen[audit.K2] = coverage{observed, "records read twice"}
@@ -170,7 +171,8 @@ func (r *runner) countKept(acks []audit.Ack, starts map[int32]int64) int64 {
 		}
 	}
 	if deleted > 0 {
-		r.note("retention or a trim deleted %d acknowledged records before the checks, which leave them out", deleted)
+		r.note("retention or a trim deleted %s before the checks, which leave %s out",
+			phrase.Counted(deleted, "acknowledged record"), phrase.Plural(deleted, "it", "them"))
 	}
 	return int64(len(acks) - deleted)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop/drill/audit"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -119,9 +120,10 @@ func (c *Config) Check() error {
 	case c.Parallel < 1:
 		return fmt.Errorf("%d simultaneous faults: want 1 or more", c.Parallel)
 	case c.Ranges < 1 || c.Ranges > 100 || c.Replicas < 0:
-		return fmt.Errorf("%d ranges with %d replicas: want 1 to 100 ranges, and at least 1 replica", c.Ranges, c.Replicas)
+		return fmt.Errorf("%s with %s: want 1 to 100 ranges, and at least 1 replica", phrase.Counted(c.Ranges, "range"),
+			phrase.Counted(c.Replicas, "replica"))
 	case c.Size < audit.MinPayload || c.Size > 1<<20:
-		return fmt.Errorf("records of %d bytes: want %d to %d", c.Size, audit.MinPayload, 1<<20)
+		return fmt.Errorf("records of %s: want %d to %d", phrase.Counted(c.Size, "byte"), audit.MinPayload, 1<<20)
 	case c.PerSecond < 1:
 		return fmt.Errorf("%d records per second: want 1 or more", c.PerSecond)
 	case c.Duration.Seconds()*float64(c.PerSecond) > maxRecords:

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -216,7 +217,8 @@ func (r *runner) healthy(ctx context.Context) error {
 			return fmt.Errorf("%s/%d is %s: %s", l.Topic, l.Range, l.State, dash(l.Reason))
 		}
 		if len(l.Replicas) < r.report.Replicas {
-			return fmt.Errorf("%s/%d has %d of %d replicas", l.Topic, l.Range, len(l.Replicas), r.report.Replicas)
+			return fmt.Errorf("%s/%d has %d of %s", l.Topic, l.Range, len(l.Replicas),
+				phrase.Counted(r.report.Replicas, "replica"))
 		}
 		for _, rep := range l.Replicas {
 			if rep.Role != "voter" || rep.State != "leading" && rep.State != "following" {

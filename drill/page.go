@@ -11,13 +11,15 @@ import (
 	"strings"
 
 	"github.com/dustin/go-humanize"
+
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 //go:embed page.html
 var pageText string
 
 var pageTemplate = template.Must(template.New("page").
-	Funcs(template.FuncMap{"span": span, "rounded": rounded, "float": float, "plural": plural,
+	Funcs(template.FuncMap{"span": span, "rounded": rounded, "float": float, "plural": phrase.Counted[int],
 		"thousands": humanize.Comma, "named": named, "waitsTable": waitsTableOf}).
 	Parse(pageText))
 

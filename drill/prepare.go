@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -72,8 +73,8 @@ func (r *runner) prepareTopic(ctx context.Context, nodes int) error {
 			r.cfg.Replicas = max(most, 1)
 		}
 		if r.cfg.Replicas < want || r.cfg.Replicas > nodes || r.cfg.Kind == "repair" && r.cfg.Replicas >= nodes {
-			return adminapi.Errorf(adminapi.CodeConflict, "drill %s does not work with %d replicas on %d nodes", r.cfg.Kind,
-				r.cfg.Replicas, nodes).
+			return adminapi.Errorf(adminapi.CodeConflict, "drill %s does not work with %s on %s", r.cfg.Kind,
+				phrase.Counted(r.cfg.Replicas, "replica"), phrase.Counted(nodes, "node")).
 				WithHint("each replica needs its own node; leader-transfer and repair need at least 2 replicas, " +
 					"wipe-replica needs 3, and repair also needs one spare node")
 		}
@@ -84,7 +85,7 @@ func (r *runner) prepareTopic(ctx context.Context, nodes int) error {
 			return err
 		}
 		r.report.OwnTopic = true
-		r.event("topic %s: %d ranges, %d replicas", t.Name, t.Ranges, t.Replicas)
+		r.event("topic %s: %s, %s", t.Name, phrase.Counted(t.Ranges, "range"), phrase.Counted(t.Replicas, "replica"))
 	}
 	r.report.Topic = r.topic
 	if !r.report.OwnTopic {

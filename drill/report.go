@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/drill/audit"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // Report is the result of a drill. Its JSON field names are a stable interface. Times in milliseconds count from
@@ -130,12 +131,12 @@ func (r *Report) Verdict() string {
 	case len(r.Faults) == 0:
 		return "FAILED: no fault was injected, so nothing was tested"
 	case r.Interrupted:
-		return "interrupted after " + plural(len(r.Faults), "fault") + ", nothing lost"
+		return "interrupted after " + phrase.Counted(len(r.Faults), "fault") + ", nothing lost"
 	case slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.Unconfirmed }):
-		return plural(len(r.Faults), "fault") + " attempted, nothing lost"
+		return phrase.Counted(len(r.Faults), "fault") + " attempted, nothing lost"
 	}
 	k := kindOf(r.Drill)
-	return plural(len(r.Faults), k.noun) + " " + k.verb + ", nothing lost"
+	return phrase.Counted(len(r.Faults), k.noun) + " " + k.verb + ", nothing lost"
 }
 
 // measure computes the overall latency, the figures per second, and the pause after each fault.
@@ -215,11 +216,11 @@ func (r *Report) Draw(w io.Writer) {
 	case r.OwnTopic:
 		topic += " (created by the drill, deleted)"
 	}
-	fmt.Fprintf(w, "drill %s on cluster %s, topic %s: %d ranges, %d replicas\n", r.Drill, r.Cluster, topic, r.Ranges,
-		r.Replicas)
-	fmt.Fprintf(w, "%s in %s: %d records of %d bytes sent, %d acknowledged, %d failed, %d skipped, %d read\n",
-		plural(len(r.Faults), "fault"), span(r.TookMS), r.Load.Sent, r.Load.RecordSize, r.Load.Acked, r.Load.GivenUp,
-		r.Load.HeldBack, r.Load.Read)
+	fmt.Fprintf(w, "drill %s on cluster %s, topic %s: %s, %s\n", r.Drill, r.Cluster, topic,
+		phrase.Counted(r.Ranges, "range"), phrase.Counted(r.Replicas, "replica"))
+	fmt.Fprintf(w, "%s in %s: %s of %d bytes sent, %d acknowledged, %d failed, %d skipped, %d read\n",
+		phrase.Counted(len(r.Faults), "fault"), span(r.TookMS), phrase.Counted(r.Load.Sent, "record"), r.Load.RecordSize,
+		r.Load.Acked, r.Load.GivenUp, r.Load.HeldBack, r.Load.Read)
 	fmt.Fprintf(w, "latency p50 %s, p99 %s, max %s\n", float(r.Load.P50MS), float(r.Load.P99MS), float(r.Load.MaxMS))
 	fmt.Fprintf(w, "pause in writes after a fault: %s typical (median), %s longest\n\n", span(r.Down.MedianMS),
 		span(r.Down.WorstMS))
@@ -274,13 +275,6 @@ func columns(out io.Writer, header []string, rows [][]string) {
 		fmt.Fprintln(w, strings.Join(row, "\t"))
 	}
 	_ = w.Flush()
-}
-
-func plural(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 func dash(s string) string { return cmp.Or(s, "-") }

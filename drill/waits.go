@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/drill/internal/app"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // DefaultClient is the effect of the faults on a franz-go producer and consumer with default settings.
@@ -156,10 +157,10 @@ func waitsTableOf(c *DefaultClient) waitsTable {
 	errors := 0
 	for _, text := range slices.Sorted(maps.Keys(c.Errors)) {
 		errors += c.Errors[text]
-		t.Errors = append(t.Errors, fmt.Sprintf("%s (%s)", text, plural(c.Errors[text], "time")))
+		t.Errors = append(t.Errors, fmt.Sprintf("%s (%s)", text, phrase.Counted(c.Errors[text], "time")))
 	}
-	t.Summary = fmt.Sprintf("%s sent, %d acknowledged, %d delivered, %s", plural(c.Sent, "record"), c.Acked, c.Delivered,
-		plural(errors, "error"))
+	t.Summary = fmt.Sprintf("%s sent, %d acknowledged, %d delivered, %s", phrase.Counted(c.Sent, "record"), c.Acked,
+		c.Delivered, phrase.Counted(errors, "error"))
 	var alone []string
 	var outlasted, unknown bool
 	for _, f := range c.Faults {

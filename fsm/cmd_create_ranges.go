@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/vtop-log/vtop"
+import (
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/phrase"
+)
 
 // CreateRanges adds ranges to a topic.
 //
@@ -34,8 +37,8 @@ func (c *CreateRanges) apply(d *draft) Outcome {
 		return Outcome{Refusal: refusef(CodeProtected, "topic %q is imported: add the ranges at its source", old.Name)}
 	}
 	if old.Ranges != c.Expected {
-		return Outcome{Refusal: refusef(CodeConflict, "topic %q has %d ranges, expected %d", old.Name, old.Ranges,
-			c.Expected)}
+		return Outcome{Refusal: refusef(CodeConflict, "topic %q has %s, expected %d", old.Name,
+			phrase.Counted(old.Ranges, "range"), c.Expected)}
 	}
 	if n := int(old.Ranges) + len(c.Ranges); n > MaxRangesPerTopic {
 		return Outcome{Refusal: refusef(CodeLimit, "topic %q would have %d ranges, at most %d", old.Name, n,

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // RemoveNode permanently removes a node from the cluster.
@@ -69,9 +70,9 @@ func (d *draft) inUse(node vtop.NodeName) *Refusal {
 	if len(voters) == 0 && len(leases) == 0 {
 		return nil
 	}
-	return refusef(CodeInUse, "cannot remove node %q: it holds %d leases (%s) and has %d voters (%s); drain it or "+
-		"rebuild its replicas on other nodes first",
-		node, len(leases), someOf(leases), len(voters), someOf(voters))
+	return refusef(CodeInUse, "cannot remove node %q: it holds %s (%s) and has %s (%s); drain it or rebuild its "+
+		"replicas on other nodes first", node, phrase.Counted(len(leases), "lease"), someOf(leases),
+		phrase.Counted(len(voters), "voter"), someOf(voters))
 }
 
 // someOf lists up to ten names.

@@ -133,7 +133,7 @@ func TestRepairs_AreBounded(t *testing.T) {
 func TestRemoveNode(t *testing.T) {
 	w := ledWorld(t)
 	out := w.refused(&RemoveNode{Name: "n1"}, CodeInUse)
-	if m := out.Refusal.Message; !strings.Contains(m, "holds 1 leases (lines/0)") ||
+	if m := out.Refusal.Message; !strings.Contains(m, "holds 1 lease (lines/0)") ||
 		!strings.Contains(m, "2 voters (lines/0, lines/1)") {
 		t.Errorf("message %q", m)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/imports"
 )
 
@@ -41,8 +42,8 @@ func createPartitions(ctx context.Context, s *Server, t *kmsg.CreatePartitionsRe
 	}
 	if t.Count <= topic.Ranges || t.Count > fsm.MaxRangesPerTopic {
 		return refusef(kerr.InvalidPartitions,
-			"%d partitions: topic %q has %d; the new count must be higher, and at most %d",
-			t.Count, t.Topic, topic.Ranges, fsm.MaxRangesPerTopic)
+			"%s: topic %q has %d; the new count must be higher, and at most %d", phrase.Counted(t.Count, "partition"),
+			t.Topic, topic.Ranges, fsm.MaxRangesPerTopic)
 	}
 	placed, err := viewOf(s.node).addedPlacement(topic, t)
 	if err != nil || validateOnly {

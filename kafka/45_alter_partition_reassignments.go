@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // AlterPartitionReassignments: v0-1
@@ -100,7 +101,7 @@ func (b *reassignBatch) plan(topic string, p *kmsg.AlterPartitionAssignmentsRequ
 	}
 	if want := len(rg.Target); fixed && p.Replicas != nil && len(t.Nodes) != want {
 		return t, refusef(kerr.InvalidReplicationFactor,
-			"got %d replicas, expected %d: allow the replication factor to change", len(t.Nodes), want)
+			"got %s, expected %d: allow the replication factor to change", phrase.Counted(len(t.Nodes), "replica"), want)
 	}
 	if t.Factor = int32(len(t.Nodes)); t.Factor < rg.Factor {
 		return t, b.call.frame.protectAuditTopic(acl.Alter, acl.Topic, topic)

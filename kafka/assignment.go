@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 func badAssignment(format string, args ...any) error {
@@ -15,8 +16,8 @@ func badAssignment(format string, args ...any) error {
 // newPlacement validates the replica assignment of a new topic, and returns the nodes of each range.
 func (v *view) newPlacement(t *kmsg.CreateTopicsRequestTopic) (placed [][]vtop.NodeName, err error) {
 	if t.NumPartitions != -1 || t.ReplicationFactor != -1 {
-		return nil, refusef(kerr.InvalidRequest, "%d partitions and replication factor %d: both must be -1 with a "+
-			"replica assignment", t.NumPartitions, t.ReplicationFactor)
+		return nil, refusef(kerr.InvalidRequest, "%s and replication factor %d: both must be -1 with a replica assignment",
+			phrase.Counted(t.NumPartitions, "partition"), t.ReplicationFactor)
 	}
 	placed = make([][]vtop.NodeName, len(t.ReplicaAssignment))
 	for _, r := range t.ReplicaAssignment {
@@ -33,7 +34,8 @@ func (v *view) newPlacement(t *kmsg.CreateTopicsRequestTopic) (placed [][]vtop.N
 // addedPlacement validates the replica assignment of the ranges that t adds. It returns nil if t has no assignment.
 func (v *view) addedPlacement(topic *fsm.Topic, t *kmsg.CreatePartitionsRequestTopic) ([][]vtop.NodeName, error) {
 	if added := int(t.Count - topic.Ranges); len(t.Assignment) > 0 && len(t.Assignment) != added {
-		return nil, badAssignment("got %d assignments for %d new partitions", len(t.Assignment), added)
+		return nil, badAssignment("got %s for %s", phrase.Counted(len(t.Assignment), "assignment"),
+			phrase.Counted(added, "new partition"))
 	}
 	var placed [][]vtop.NodeName
 	for _, r := range t.Assignment {
@@ -53,7 +55,8 @@ func (v *view) assignedNodes(brokers []int32, replicas int) ([]vtop.NodeName, er
 		return nil, err
 	}
 	if len(nodes) != replicas {
-		return nil, badAssignment("brokers %v: every partition of this topic must have %d replicas", brokers, replicas)
+		return nil, badAssignment("brokers %v: every partition of this topic must have %s", brokers,
+			phrase.Counted(replicas, "replica"))
 	}
 	up := 0
 	for _, name := range nodes {
@@ -66,7 +69,8 @@ func (v *view) assignedNodes(brokers []int32, replicas int) ([]vtop.NodeName, er
 		}
 	}
 	if up <= replicas/2 {
-		return nil, badAssignment("brokers %v: %d are up, but a partition needs a majority", brokers, up)
+		return nil, badAssignment("brokers %v: %d %s up, but a partition needs a majority", brokers, up,
+			phrase.Plural(up, "is", "are"))
 	}
 	return nodes, nil
 }

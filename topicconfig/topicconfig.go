@@ -16,6 +16,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // ErrInvalid: a key is unknown or a value is not allowed. Final; the text lists what is allowed.
@@ -190,8 +191,8 @@ func checkDurability(config map[string]string, replicas int) error {
 			"to accept such a loss for one range, use 'vtopctl range recover'", ErrInvalid, UncleanLeaderElection)
 	}
 	if n, majority := number(config, MinInsyncReplicas), int64(replicas/2+1); replicas > 0 && n > majority {
-		return fmt.Errorf("%w: %s=%d: must not exceed the majority of %d replicas, which is %d, "+
-			"because acks=all waits only for that majority", ErrInvalid, MinInsyncReplicas, n, replicas, majority)
+		return fmt.Errorf("%w: %s=%d: must not exceed the majority of %s, which is %d, because acks=all waits only for "+
+			"that majority", ErrInvalid, MinInsyncReplicas, n, phrase.Counted(replicas, "replica"), majority)
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -43,7 +44,8 @@ func (h *targeter) balancing() Balancing {
 		return Balancing{Blocked: fmt.Sprintf("%s holds replicas, and is down or draining; see vtopctl status", node)}
 	}
 	if h.running >= c.cfg.MaxHeals {
-		return Balancing{Blocked: fmt.Sprintf("at most %d replicas move at a time", c.cfg.MaxHeals)}
+		return Balancing{Blocked: fmt.Sprintf("at most %s at a time",
+			phrase.CountedAs(c.cfg.MaxHeals, "replica moves", "replicas move"))}
 	}
 	if c.even.noRoom {
 		return Balancing{Blocked: "the nodes that hold less have too little room; for an hour after a disk was full, it " +

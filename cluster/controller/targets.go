@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 const (
@@ -228,8 +229,8 @@ func (h *targeter) noMajority(r *fsm.Range) string {
 	if able > len(voters)/2 {
 		return ""
 	}
-	return fmt.Sprintf("only %d of %d voters are alive and healthy, so none can be replaced: start the others, or see "+
-		"'vtopctl range recover'", able, len(voters))
+	return fmt.Sprintf("only %d of %s %s alive and healthy, so none can be replaced: start the others, or see 'vtopctl "+
+		"range recover'", able, phrase.Counted(len(voters), "voter"), phrase.Plural(able, "is", "are"))
 }
 
 // replaceGone replaces a node of the target that is gone, or one that is draining and has no replica yet. If no node
@@ -315,7 +316,8 @@ func (h *targeter) add(r *fsm.Range) (aim, bool) {
 		return aim{}, false
 	}
 	a := aim{origin: fsm.OriginHeal,
-		reason: fmt.Sprintf("the range has %d replicas, but its replication factor is %d", len(r.Target), r.Factor)}
+		reason: fmt.Sprintf("the range has %s, but its replication factor is %d", phrase.Counted(len(r.Target), "replica"),
+			r.Factor)}
 	home, why := h.home(r, "")
 	a.node, a.target, a.stuck = home, append(slices.Clone(r.Target), home), why
 	others := 0

@@ -249,7 +249,7 @@ func TestTargets_NothingIsReplacedWithoutALivingMajority(t *testing.T) {
 		w.hush("n2", "n3")
 		w.pass(healAfter + 5*time.Second)
 		w.noJob("no majority")
-		if why := w.control.Healing().Stuck[w.rangeOf().ID]; !strings.Contains(why, "only 1 of 3 voters are alive") {
+		if why := w.control.Healing().Stuck[w.rangeOf().ID]; !strings.Contains(why, "only 1 of 3 voters is alive") {
 			t.Fatalf("stuck: %q", why)
 		}
 	})

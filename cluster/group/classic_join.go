@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // maxPrefix limits the part of a member id that comes from the client id.
@@ -84,8 +85,8 @@ func (g *classicGroup) fits(r *Join, old *classicMember) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: none of its %d protocols is supported by all %d other members", ErrInconsistentProtocol,
-		len(r.Protocols), others)
+	return fmt.Errorf("%w: it has %s, and none is supported by all other members (%d)", ErrInconsistentProtocol,
+		phrase.Counted(len(r.Protocols), "protocol"), others)
 }
 
 // joinNew handles a member without an id, and returns its new id.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // classicBridge serves members of the classic protocol in a consumer group, while the group migrates. They are
@@ -43,8 +44,8 @@ func (b classicBridge) join(v view, r *Join, newID func(prefix string) string) J
 	}
 	protocol, ok := b.common(r.Protocols, old)
 	if !ok {
-		return refused(fmt.Errorf("%w: none of its %d protocols is supported by all other classic members",
-			ErrInconsistentProtocol, len(r.Protocols)))
+		return refused(fmt.Errorf("%w: it has %s, and none is supported by all other classic members",
+			ErrInconsistentProtocol, phrase.Counted(len(r.Protocols), "protocol")))
 	}
 	h := &ConsumerHeartbeat{
 		MemberID: r.MemberID, InstanceID: r.InstanceID, ClientID: r.ClientID[:min(len(r.ClientID), maxPrefix)],
@@ -75,7 +76,7 @@ func (b classicBridge) joiner(r *Join, report classicSubscription) (*consumerMem
 	case r.MemberID != "" && (g.members[r.MemberID] != nil || r.InstanceID != nil || len(report.owned) > 0):
 		return g.knownAs(true, r.MemberID, r.InstanceID)
 	case len(g.members) >= g.limits.MaxMembers:
-		return nil, fmt.Errorf("%w: group %q has %d members", ErrGroupFull, g.id, len(g.members))
+		return nil, fmt.Errorf("%w: group %q has %s", ErrGroupFull, g.id, phrase.Counted(len(g.members), "member"))
 	}
 	return nil, nil
 }

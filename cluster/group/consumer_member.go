@@ -5,6 +5,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // heartbeatSender returns the member that sent a heartbeat. If the member joins and is new, it returns nil, or
@@ -51,7 +52,7 @@ func (g *consumerGroup) joiner(h *ConsumerHeartbeat) (*consumerMember, error) {
 		}
 	}
 	if m == nil && len(g.members) >= g.limits.MaxMembers {
-		return nil, fmt.Errorf("%w: group %q has %d members", ErrGroupFull, g.id, len(g.members))
+		return nil, fmt.Errorf("%w: group %q has %s", ErrGroupFull, g.id, phrase.Counted(len(g.members), "member"))
 	}
 	return m, nil
 }

@@ -35,7 +35,8 @@ func (a *Admin) connectionProblems() []adminapi.Problem {
 	}
 	return []adminapi.Problem{{
 		Kind: kind.Connections, Subject: "Kafka port",
-		Message: fmt.Sprintf("%d of %d connections are open; the maximum follows from %s", open, c.limit, c.origin),
+		Message: fmt.Sprintf("%d of %s %s open; the maximum follows from %s", open, phrase.Counted(c.limit, "connection"),
+			phrase.Plural(open, "is", "are"), c.origin),
 		Hint: "further clients are refused: raise that limit and restart the node, or restrict a client that leaks " +
 			"connections with --kafka-max-connections-per-ip",
 	}}

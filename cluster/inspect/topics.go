@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -33,8 +34,9 @@ var drillTopic = regexp.MustCompile(`^vtop-drill-[a-z-]+-\d{8}-\d{6}\.\d{3}$`)
 func (a *Admin) createTopic(ctx context.Context, n *cluster.Node,
 	req adminapi.CreateTopicRequest) (*adminapi.TopicDetail, error) {
 	if req.Ranges < 0 || req.Ranges > fsm.MaxRangesPerTopic || req.Replicas < 0 || req.Replicas > fsm.MaxReplicas {
-		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%d ranges with %d replicas: the limits are %d and %d", req.Ranges,
-			req.Replicas, fsm.MaxRangesPerTopic, fsm.MaxReplicas)
+		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%s with %s: the limits are %d and %d",
+			phrase.Counted(req.Ranges, "range"), phrase.Counted(req.Replicas, "replica"), fsm.MaxRangesPerTopic,
+			fsm.MaxReplicas)
 	}
 	level := uint32(n.State().Cluster().Level)
 	if err := topicconfig.ValidateAt(level, req.Config, n.ReplicasFor(req.Replicas)); err != nil {

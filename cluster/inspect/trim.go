@@ -16,6 +16,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/planner"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -29,8 +30,10 @@ func addRanges(ctx context.Context, n *cluster.Node, req adminapi.AddRangesReque
 	case err != nil:
 		return nil, err
 	case req.Ranges < int(t.Ranges):
-		return nil, adminapi.Errorf(adminapi.CodeConflict, "topic %s has %d ranges, and ranges can't be removed", t.Name,
-			t.Ranges).WithHint("create a topic with %d ranges, and copy the records with topic consume and produce", req.Ranges)
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "topic %s has %s, and ranges can't be removed", t.Name,
+			phrase.Counted(t.Ranges, "range")).
+			WithHint("create a topic with %s, and copy the records with topic consume and produce",
+				phrase.Counted(req.Ranges, "range"))
 	case req.Ranges > fsm.MaxRangesPerTopic:
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%d ranges: the limit is %d", req.Ranges, fsm.MaxRangesPerTopic)
 	case req.Ranges > int(t.Ranges):

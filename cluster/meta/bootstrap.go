@@ -12,6 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -395,9 +396,8 @@ func (bs *bootstrapper) handlePledge(_ context.Context, from transport.Caller,
 	case st.Cluster == "" && !bs.isEmpty(st):
 		return refuse(fmt.Sprintf("node %q holds data of a cluster", bs.name())), nil
 	case int(req.GetBootstrapExpect()) != bs.cfg.BootstrapExpect:
-		return refuse(fmt.Sprintf("node %q expects %d nodes, node %q expects %d", bs.name(), bs.cfg.BootstrapExpect,
-			from.Name,
-			req.GetBootstrapExpect())), nil
+		return refuse(fmt.Sprintf("node %q expects %s, node %q expects %d", bs.name(),
+			phrase.Counted(bs.cfg.BootstrapExpect, "node"), from.Name, req.GetBootstrapExpect())), nil
 	}
 	st, err = bs.cluster.pledge(b, bs.asMember())
 	switch {

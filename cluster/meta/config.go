@@ -18,6 +18,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta/internal/gossip"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
 )
@@ -199,5 +200,5 @@ func (c *Config) completeKey() error {
 		c.gossipKey = key
 		return nil
 	}
-	return fmt.Errorf("gossip key: %d bytes, want 16, 24 or 32 in base64", len(key))
+	return fmt.Errorf("gossip key: %s, want 16, 24 or 32 in base64", phrase.Counted(len(key), "byte"))
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // Site is a node on which replicas can be placed.
@@ -29,9 +30,8 @@ type TooFewNodesError struct{ Need, Have int }
 
 // Error implements error.
 func (e *TooFewNodesError) Error() string {
-	return fmt.Sprintf("replication factor %d needs %d live nodes, but there are %d: "+
-		"add nodes or use a lower replication factor",
-		e.Need, e.Need, e.Have)
+	return fmt.Sprintf("replication factor %d needs %s, but there %s %d: add nodes or use a lower replication factor",
+		e.Need, phrase.Counted(e.Need, "live node"), phrase.Plural(e.Have, "is", "are"), e.Have)
 }
 
 // Is implements errors.Is.
@@ -42,7 +42,8 @@ func (e *TooFewNodesError) Is(target error) bool { return target == ErrTooFewNod
 // first ones, which are the preferred leaders. The emptiest nodes come first.
 func Assign(sites []Site, ranges, replicas int) ([][]vtop.NodeName, error) {
 	if replicas < 1 || ranges < 1 {
-		return nil, fmt.Errorf("%d ranges with %d replicas: both must be at least 1", ranges, replicas)
+		return nil, fmt.Errorf("%s with %s: both must be at least 1", phrase.Counted(ranges, "range"),
+			phrase.Counted(replicas, "replica"))
 	}
 	if replicas > len(sites) {
 		return nil, &TooFewNodesError{Need: replicas, Have: len(sites)}

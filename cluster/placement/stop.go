@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // Member is a voter of a range or of the metadata.
@@ -58,8 +59,8 @@ func SafeToStop(node vtop.NodeName, quorums []Quorum) (reasons, unknown []Obstac
 			continue
 		}
 		o := Obstacle{Subject: q.Subject,
-			Message: fmt.Sprintf("needs %d of its %d voters, but without %s only %d would be available",
-				need, len(q.Voters), node, fit)}
+			Message: fmt.Sprintf("needs %d of its %s, but without %s only %d would be available", need,
+				phrase.Counted(len(q.Voters), "voter"), node, fit)}
 		if len(why) > 0 {
 			o.Message += " (" + strings.Join(why, "; ") + ")"
 		}

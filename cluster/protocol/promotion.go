@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // Answer is a voter's answer to a fence: its log end after it fsynced the promise, or its refusal.
@@ -103,8 +104,8 @@ func (p Promotion) Choose(answers []Answer) Choice {
 		c.Step, c.Why = StepGiveUp, fmt.Sprintf("epoch %d was granted or promised to another process", c.Minimum)
 		return c
 	}
-	c.Step, c.Why = StepWait, fmt.Sprintf("%d of %d voters promised, %d needed; own replica promised: %t",
-		len(given), len(p.Voters), p.Voters.Majority(), own)
+	c.Step, c.Why = StepWait, fmt.Sprintf("%d of %s promised, %d needed; own replica promised: %t", len(given),
+		phrase.Counted(len(p.Voters), "voter"), p.Voters.Majority(), own)
 	return c
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/storage"
 )
 
@@ -68,7 +69,8 @@ func (t *task) whyBehind(s jobState, durable vtop.Offset) string {
 	if _, why := t.leader(s); why != "" {
 		return why
 	}
-	text := fmt.Sprintf("%d records are missing up to the floor", max(s.rg.Floor-durable, 0))
+	text := fmt.Sprintf("%s missing up to the floor",
+		phrase.CountedAs(max(s.rg.Floor-durable, 0), "record is", "records are"))
 	if f := t.r.cfg.Follows(t.rng); f.Why != "" {
 		text += ": " + f.Why
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -154,7 +155,7 @@ func (p *reporter) propose(ctx context.Context, updates ...fsm.RepairUpdate) (re
 	out, err := cfg.Propose(ctx, &fsm.UpdateRepairs{Node: cfg.Self, Incarnation: cfg.Incarnation, Items: updates,
 		At: time.Now().UnixMilli()})
 	if err == nil && out.Refusal == nil && len(out.Items) != len(updates) {
-		err = fmt.Errorf("got %d results for %d reports", len(out.Items), len(updates))
+		err = fmt.Errorf("got %s for %s", phrase.Counted(len(out.Items), "result"), phrase.Counted(len(updates), "report"))
 	}
 	if err != nil {
 		p.r.log.Debug("cannot report repair progress: retrying later", "jobs", len(updates), "error", err)

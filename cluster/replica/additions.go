@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // A command with maxAdditions items and maxAddedRanges ranges, plus those of its last item, fits fsm.MaxCommand (I13).
@@ -80,7 +81,8 @@ func (a *adder) commit(all []addition) {
 	}
 	out, err := a.propose(a.ctx, cmd)
 	if err == nil && len(out.Items) != len(all) {
-		err = fmt.Errorf("got %d results for %d additions to transactions", len(out.Items), len(all))
+		err = fmt.Errorf("got %s for %s to transactions", phrase.Counted(len(out.Items), "result"),
+			phrase.Counted(len(all), "addition"))
 	}
 	for i, each := range all {
 		if err != nil {

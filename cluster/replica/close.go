@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -69,7 +70,7 @@ func (e *Engine) releaseAll(ctx context.Context, reason string) error {
 	for part := range slices.Chunk(items, fsm.MaxItems) {
 		out, err := e.cfg.Propose(ctx, &fsm.ReleaseLeases{Items: part, At: e.cfg.Now().UnixMilli()})
 		if err := cmp.Or(err, out.Err()); err != nil {
-			last = fmt.Errorf("release %d leases: %w", len(part), err)
+			last = fmt.Errorf("release %s: %w", phrase.Counted(len(part), "lease"), err)
 		}
 	}
 	return last

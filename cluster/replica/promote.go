@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/wait"
@@ -251,7 +252,7 @@ func (p *promoter) askPeer(ctx context.Context, node vtop.NodeName, asked []*pro
 		return nil, err
 	}
 	if len(resp.Results) != len(asked) {
-		return nil, fmt.Errorf("node %q answered %d of %d ranges", node, len(resp.Results), len(asked))
+		return nil, fmt.Errorf("node %q answered %d of %s", node, len(resp.Results), phrase.Counted(len(asked), "range"))
 	}
 	answers := make([]promised, len(asked))
 	for i, m := range resp.Results {

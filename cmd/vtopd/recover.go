@@ -18,6 +18,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/internal/node"
 	"github.com/vtop-log/vtop/transport/tlsid"
@@ -173,9 +174,12 @@ func drawFound(out io.Writer, dir string, r *cluster.Recovery) {
 			rows = append(rows, []string{f.Name, offsets(f.Start, f.End), loss})
 		}
 	}
-	fmt.Fprintf(out, "ranges    %d: %d keep a majority of their voters, %d continue from this disk alone, %d wait for "+
-		"a choice, %d have no usable replica\n",
-		len(r.Ranges), counts[fsm.FateComplete], counts[fsm.FateTruncated], counts[fsm.FateUndecided], counts[fsm.FateLost])
+	fmt.Fprintf(out, "ranges    %d: %d %s voters, %d %s from this disk alone, %d %s for a choice, %d %s no usable "+
+		"replica\n", len(r.Ranges), counts[fsm.FateComplete],
+		phrase.Plural(counts[fsm.FateComplete], "keeps a majority of its", "keep a majority of their"),
+		counts[fsm.FateTruncated], phrase.Plural(counts[fsm.FateTruncated], "continues", "continue"),
+		counts[fsm.FateUndecided], phrase.Plural(counts[fsm.FateUndecided], "waits", "wait"), counts[fsm.FateLost],
+		phrase.Plural(counts[fsm.FateLost], "has", "have"))
 	if len(rows) == 0 {
 		fmt.Fprintf(out, "          According to this disk, no acknowledged record is lost. Records written after its "+
 			"last entry may be lost.\n")

@@ -6,6 +6,8 @@ import (
 	"maps"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // Read is one record as it was read back.
@@ -37,7 +39,8 @@ func ReadTo(ctx context.Context, client *kgo.Client, ends map[int32]int64, recor
 	for len(left) > 0 {
 		fetches := client.PollFetches(ctx)
 		if err := ctx.Err(); err != nil {
-			return fmt.Errorf("%d ranges were not read to their ends: %w", len(left), err)
+			return fmt.Errorf("%s: %w",
+				phrase.CountedAs(len(left), "range was not read to its end", "ranges were not read to their ends"), err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			end, reading := left[r.Partition]

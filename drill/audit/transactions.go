@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -126,8 +127,8 @@ func CheckTransactions(transactions []Transaction, read []Read, trimmed bool) (o
 		default:
 			continue
 		}
-		out = append(out, Breachf(K7, "the transaction of records %d to %d was %s, but %d of its %d records are visible",
-			t.First, t.End-1, was, seen, size))
+		out = append(out, Breachf(K7, "the transaction of records %d to %d was %s, but %d of its %s %s visible", t.First,
+			t.End-1, was, seen, phrase.Counted(size, "record"), phrase.Plural(seen, "is", "are")))
 	}
 	return out
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect"
 	"github.com/vtop-log/vtop/internal/base/configfile"
 	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/internal/service/selffault"
@@ -224,9 +225,9 @@ func (c *Config) checkSecrets(refuse refuser) {
 	}
 	if key, err := base64.StdEncoding.DecodeString(c.GossipKey); err != nil ||
 		!slices.Contains([]int{0, 16, 24, 32}, len(key)) {
-		refuse("--gossip-key: want base64 of 16, 24 or 32 bytes (openssl rand -base64 32), got %d characters that "+
-			"decode to %d bytes",
-			len(c.GossipKey), len(key))
+		refuse("--gossip-key: want base64 of 16, 24 or 32 bytes (openssl rand -base64 32), got %s to %s",
+			phrase.CountedAs(len(c.GossipKey), "character that decodes", "characters that decode"),
+			phrase.Counted(len(key), "byte"))
 	}
 	if c.TLSFiles.Cert != "" && c.GossipKey == "" && !cluster.KeepsGossipKey(c.DataDir) {
 		refuse("--tls-cert needs --gossip-key (or VTOP_GOSSIP_KEY), because TLS does not protect gossip. Create a key " +

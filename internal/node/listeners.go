@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/kafka"
 )
 
@@ -55,8 +56,9 @@ func (c *Config) Listeners() ([]*Listener, error) {
 	case len(advertised) == 0:
 		advertised = make([]string, len(binds))
 	case len(advertised) != len(binds):
-		return nil, fmt.Errorf("--kafka-advertise %q has %d addresses and --kafka-addr %q has %d: give one for each "+
-			"listener, in the same order", c.Advertise.Kafka, len(advertised), c.KafkaAddr, len(binds))
+		return nil, fmt.Errorf("--kafka-advertise %q has %s and --kafka-addr %q has %d: give one for each listener, in "+
+			"the same order", c.Advertise.Kafka, phrase.CountedAs(len(advertised), "address", "addresses"), c.KafkaAddr,
+			len(binds))
 	}
 	var all []*Listener
 	for i, bind := range binds {

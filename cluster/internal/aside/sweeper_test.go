@@ -98,7 +98,7 @@ func TestSweeper_AppliesTheRule(t *testing.T) {
 		"a recovery has lost the last record": {func(w *world) { recoverFrom(w, 9) }, Stays, "from offset 9", all},
 		"retention has passed what a recovery lost": {func(w *world) { recoverFrom(w, 9); w.trim(20) },
 			Stays, "from offset 9", all},
-		"a recovery has lost nothing": {func(w *world) { recoverFrom(w, 10) }, MayGo, "1 of 1 voters", "gone"},
+		"a recovery has lost nothing": {func(w *world) { recoverFrom(w, 10) }, MayGo, "1 of 1 voter confirms", "gone"},
 		"a recovery has raised the log start": {func(w *world) {
 			w.apply(&fsm.RecoverRange{Range: orders, Empty: "n1", Config: w.rg().ConfigVersion, Epoch: 1, To: 10, Reason: "t"})
 		}, Stays, "from offset 0", all},

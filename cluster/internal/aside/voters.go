@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 const (
@@ -64,7 +65,8 @@ func (p positions) confirm(rg *fsm.Range, v verdict) verdict {
 			have++
 		}
 	}
-	reason := fmt.Sprintf("%d of %d voters confirm that they have its committed records", have, voters)
+	reason := fmt.Sprintf("%d of %s %s its committed records", have, phrase.Counted(voters, "voter"),
+		phrase.Plural(have, "confirms that it has", "confirm that they have"))
 	if have <= voters/2 {
 		return verdict{fate: Waits, reason: "only " + reason}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/limits"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/objstore"
 )
@@ -85,8 +86,8 @@ func checkLockedPoints(count int) error {
 	if count < limits.ExpiredPoints*9/10 {
 		return nil
 	}
-	return fmt.Errorf("the bucket has locked %d expired points, and from %d on nothing is deleted: raise "+
-		"--backup-interval, or shorten the lock", count, limits.ExpiredPoints)
+	return fmt.Errorf("the bucket has locked %s, and from %d on nothing is deleted: raise --backup-interval, or shorten "+
+		"the lock", phrase.Counted(count, "expired point"), limits.ExpiredPoints)
 }
 
 // addBorrowed adds the tiers, and what a running restore may add to them. A restore can have begun from a point just

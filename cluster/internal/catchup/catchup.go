@@ -16,6 +16,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -102,7 +103,7 @@ func (n Node) behind(ranges []vtop.Range) ([]vtop.Range, error) {
 	case 1:
 		return ranges, errors.New(first)
 	}
-	return ranges, fmt.Errorf("%d replicas have not caught up: %s", total, first)
+	return ranges, fmt.Errorf("%s not caught up: %s", phrase.CountedAs(total, "replica has", "replicas have"), first)
 }
 
 // whyBehind returns why the node does not count for the majority of a range yet, or "".
@@ -132,7 +133,7 @@ func (n Node) whyBehind(r *fsm.Range) string {
 		end = cut
 	}
 	if end < r.Floor {
-		return fmt.Sprintf("is %d records behind the floor", r.Floor-end)
+		return fmt.Sprintf("is %s behind the floor", phrase.Counted(r.Floor-end, "record"))
 	}
 	return ""
 }

@@ -118,7 +118,7 @@ func TestWatch_WaitsForEachCondition(t *testing.T) {
 	}{
 		{"at the floor", "n2", func(*world) {}, ""},
 		{"without replicas", "n4", func(*world) {}, ""},
-		{"behind", "n2", func(w *world) { w.durable = 99 }, "orders/0 is 1 records behind"},
+		{"behind", "n2", func(w *world) { w.durable = 99 }, "orders/0 is 1 record behind"},
 		{"long enough, but divergent", "n2", func(w *world) { w.runs = w.runs[:1] }, "60 records behind"},
 		{"not open", "n2", func(w *world) { w.durable = -1 }, "not open"},
 		{"failed", "n2", func(w *world) { w.role = replica.RoleFailed }, "is failed"},

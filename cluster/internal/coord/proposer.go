@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/admit"
 	"github.com/vtop-log/vtop/internal/base/parallel"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -329,7 +330,8 @@ func (p *Proposer) propose(batch []*Change) (again []*Change) {
 	}
 	if refusal == nil && len(out.Items) != len(batch) {
 		refusal = &fsm.Refusal{Code: fsm.CodeInvalid,
-			Message: fmt.Sprintf("got %d results for %d items", len(out.Items), len(batch))}
+			Message: fmt.Sprintf("got %s for %s", phrase.Counted(len(out.Items), "result"),
+				phrase.Counted(len(batch), "item"))}
 	}
 	return p.report(batch, out, refusal)
 }

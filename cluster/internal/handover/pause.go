@@ -20,6 +20,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/wait"
@@ -107,7 +108,8 @@ func (s *Service) Handle(ctx context.Context, _ transport.Caller,
 			return &peerpb.PauseWritesResponse{}, nil
 		}
 		if wait.Sleep(ctx, time.Millisecond) != nil {
-			return nil, fmt.Errorf("%w: %d ranges have records that are not on a majority yet", vtop.ErrTimeout, len(open))
+			return nil, fmt.Errorf("%w: %s records that are not on a majority yet", vtop.ErrTimeout,
+				phrase.CountedAs(len(open), "range has", "ranges have"))
 		}
 	}
 }

@@ -20,10 +20,11 @@ func SimilarCommands(cmd *cobra.Command, word string) []string {
 	return cmd.SuggestionsFor(word)
 }
 
-// UnknownCommand returns the error for a word that is not a subcommand of cmd.
-func UnknownCommand(cmd *cobra.Command, word string) error {
+// UnknownCommand returns the error for a word that is not a subcommand of cmd. It suggests the commands in
+// also, and then the similar subcommands.
+func UnknownCommand(cmd *cobra.Command, word string, also ...string) error {
 	return fmt.Errorf("unknown command %q for %q; %s", word, cmd.CommandPath(),
-		advice(SimilarCommands(cmd, word), "", cmd.CommandPath()))
+		advice(append(also, SimilarCommands(cmd, word)...), "", cmd.CommandPath()))
 }
 
 // FlagError adds a suggestion to an error about an unknown flag. It returns other errors unchanged.

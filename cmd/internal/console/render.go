@@ -50,7 +50,7 @@ func parseTemplates(mayChange bool) map[string]*template.Template {
 		"byteRate": display.BytesPerSecond, "recordRate": display.RecordsPerSecond, "lag": display.TotalLag,
 		"inUnits": inUnits, "restoreProgress": display.RestoreProgress, "leaseState": display.LeaseState,
 		"replica": func(r adminapi.Replica) string { return display.ReplicasText([]adminapi.Replica{r}) },
-		"counted": phrase.Counted, "aclLink": aclLink,
+		"counted": phrase.Counted[int], "aclLink": aclLink,
 		"ago":         func(ms int64) string { return ago(time.Duration(ms) * time.Millisecond) },
 		"modeMeaning": func(mode string) string { return display.ModeMeanings[mode] },
 		"progress":    func(j adminapi.Repair) string { return display.ProgressText(&j) },

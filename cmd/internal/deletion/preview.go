@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/internal/base/parallel"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/retention"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -154,8 +155,8 @@ func (p *Preview) measure(ctx context.Context, node *adminapi.Client, c change, 
 		logs[i] = logs[i].retained()
 		if logs[i].lacksSpace = lacksSpace(l, full); errs[i] != nil {
 			failed++
-			p.LossUnknown = fmt.Sprintf("can't measure %d of %d ranges; %s/%d: %v", failed, len(leases), l.Topic, l.Range,
-				errs[i])
+			p.LossUnknown = fmt.Sprintf("can't measure %d of %s; %s/%d: %v", failed, phrase.Counted(len(leases), "range"),
+				l.Topic, l.Range, errs[i])
 		} else if loss, end := c.estimate(logs[i], time.Now()); end > 0 {
 			p.Expired.add(loss.Expired)
 			p.Oversize.add(loss.Oversize)

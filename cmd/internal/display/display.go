@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -56,10 +57,7 @@ func Seconds(ms int64) string {
 
 // Counted returns "1 record" or "1,200 records".
 func Counted(n int64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return humanize.Comma(n) + " " + noun + "s"
+	return humanize.Comma(n) + " " + phrase.Plural(n, noun, noun+"s")
 }
 
 // RecordCount formats a number of records, which may be only an upper limit.

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/itchyny/gojq"
+
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // moment is a date, a time, or a time of the day. If its text has no offset, it is in UTC.
@@ -80,7 +82,7 @@ func compareText(v any, m moment) (sign int, ok bool) {
 func (m moment) inUnits() string {
 	text := fmt.Sprintf("%d milliseconds or %d microseconds", m.UnixMilli(), m.UnixMicro())
 	if m.form == sinceEpoch && m.Unix()%secondsPerDay == 0 {
-		text = fmt.Sprintf("%d days, %s", m.Unix()/secondsPerDay, text)
+		text = fmt.Sprintf("%s, %s", phrase.Counted(m.Unix()/secondsPerDay, "day"), text)
 	}
 	return text
 }

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -172,9 +173,10 @@ func (c *copier) finish(ctx context.Context, spans []span, read []digest) error 
 	}
 	for index := range read {
 		if read[index] != written[index] {
-			return fmt.Errorf("%w: the %d records of %s/%d are not the %d of %s/%[4]d; if another client has written to it, "+
-				"stop that client, then delete the copy and try again", ErrDiffers, written[index].records, c.target.topic,
-				index, read[index].records, c.source.topic)
+			return fmt.Errorf("%w: the %s of %s/%d %s not the %d of %s/%[4]d; if another client has written to it, "+
+				"stop that client, then delete the copy and try again", ErrDiffers,
+				phrase.Counted(written[index].records, "record"), c.target.topic, index,
+				phrase.Plural(written[index].records, "is", "are"), read[index].records, c.source.topic)
 		}
 	}
 	now, err := c.source.everything(ctx)

@@ -24,10 +24,27 @@ func UpTo(shown int, names []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
 }
 
-func Plural(n int, one, many string) string { return english.PluralWord(n, one, many) }
+type integer interface {
+	~int | ~int16 | ~int32 | ~int64 | ~uint | ~uint32 | ~uint64
+}
+
+// Plural returns the words that agree with n.
+func Plural[N integer](n N, one, many string) string {
+	if n == 1 {
+		return one
+	}
+	return many
+}
 
 // Counted returns "1 range" or "2 ranges".
-func Counted(n int, noun string) string { return english.Plural(n, noun, "") }
+func Counted[N integer](n N, noun string) string {
+	return CountedAs(n, noun, english.PluralWord(2, noun, ""))
+}
+
+// CountedAs is Counted for words that change in other ways: "1 range has" or "2 ranges have".
+func CountedAs[N integer](n N, one, many string) string {
+	return fmt.Sprintf("%d %s", n, Plural(n, one, many))
+}
 
 // WithAction appends an action, which starts with a verb, as a sentence of its own.
 func WithAction(text, action string) string {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/forward"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -42,7 +43,8 @@ func (p Peers) FindStarts(ctx context.Context, node vtop.NodeName, ranges []vtop
 			return starts, err
 		}
 		if len(resp.GetOffsets()) != len(some) {
-			return starts, fmt.Errorf("%w: got %d starts for %d ranges", transport.ErrInvalid, len(resp.GetOffsets()), len(some))
+			return starts, fmt.Errorf("%w: got %s for %s", transport.ErrInvalid,
+				phrase.Counted(len(resp.GetOffsets()), "start"), phrase.Counted(len(some), "range"))
 		}
 		for _, offset := range resp.GetOffsets() {
 			starts = append(starts, vtop.Offset(offset))

@@ -29,8 +29,8 @@ func (d Diagnosis) CheckSlots(s *adminapi.Status) {
 	if slots > 0 {
 		s.Problems = append(s.Problems, adminapi.Problem{
 			Kind: kind.NoCoordinator, Subject: "consumer groups",
-			Message: fmt.Sprintf("%d of %d group coordinator slots have no live node; consumer groups affected: %d", slots,
-				fsm.GroupSlots, groups),
+			Message: fmt.Sprintf("%d of %d group coordinator slots %s no live node; consumer groups affected: %d", slots,
+				fsm.GroupSlots, phrase.Plural(slots, "has", "have"), groups),
 			Hint: "check that there is a Raft leader and a live, active node with free space; the slots are then " +
 				"assigned within seconds",
 		})

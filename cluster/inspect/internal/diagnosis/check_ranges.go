@@ -61,7 +61,8 @@ func (d Diagnosis) rangeProblems(r *fsm.Range, o *outage) (out []adminapi.Proble
 		usable := voters/2 + 1 - d.rangeShortfall(r).count
 		out = append(out, adminapi.Problem{
 			Kind: kind.NoMajority, Subject: name,
-			Message: fmt.Sprintf("takes no writes with %d of its %d voters: %s", usable, voters, o.reason()),
+			Message: fmt.Sprintf("takes no writes with %d of its %s: %s", usable, phrase.Counted(voters, "voter"),
+				o.reason()),
 			Hint: fmt.Sprintf("%s; if the disks are permanently lost, run vtopctl range recover %s --dry-run",
 				o.action, name),
 		})
@@ -113,8 +114,9 @@ func (d Diagnosis) CheckCopies(s *adminapi.Status) {
 	if short > 0 {
 		s.Problems = append(s.Problems, adminapi.Problem{
 			Kind: kind.UnderReplicated, Subject: "replicas",
-			Message: fmt.Sprintf("%d of %d ranges are under-replicated; at worst, %s has %d of %d replicas", short,
-				s.Counts.Ranges, fewest, has, want),
+			Message: fmt.Sprintf("%d of %s %s under-replicated; at worst, %s has %d of %s", short,
+				phrase.Counted(s.Counts.Ranges, "range"), phrase.Plural(short, "is", "are"), fewest, has,
+				phrase.Counted(want, "replica")),
 			Hint: "start the nodes that are down, or add nodes; missing replicas are then rebuilt automatically (see " +
 				"vtopctl heal status)",
 		})

@@ -90,7 +90,7 @@ func DescribeCopies(copies []adminapi.LastCopy) string {
 		names = append(names, fmt.Sprintf("%s [%d, %d)", c.Range, c.From, c.To))
 	}
 	if more := len(copies) - most; more > 0 {
-		names = append(names, fmt.Sprintf("%d more ranges", more))
+		names = append(names, phrase.Counted(more, "more range"))
 	}
 	return strings.Join(names, ", ")
 }
@@ -171,8 +171,9 @@ func (d Diagnosis) whyVoteIsNeeded(node vtop.NodeName, voters []vtop.NodeName) (
 	live, need := d.liveVotersBut(drained...), len(voters)/2+1
 	why = adminapi.Reason{
 		Subject: "metadata",
-		Message: fmt.Sprintf("the Raft vote of %s cannot move to another node. Raft needs %d of its %d voters, but "+
-			"without %s only %d would run", node, need, len(voters), phrase.AllOf(lookup.NodeNames(drained)), live),
+		Message: fmt.Sprintf("the Raft vote of %s cannot move to another node. Raft needs %d of its %s, but without %s "+
+			"only %d would run", node, need, phrase.Counted(len(voters), "voter"), phrase.AllOf(lookup.NodeNames(drained)),
+			live),
 		Hint: "add a node, or start a node that is down",
 	}
 	if i := slices.IndexFunc(drained, func(n vtop.NodeName) bool { return !d.RaftNeeds(n) }); i >= 0 && len(drained) > 1 {

@@ -182,7 +182,7 @@ func (d Diagnosis) voter(r *fsm.Range, rep fsm.Replica, leader *adminapi.LocalRa
 	case f.DurableEnd == adminapi.Unknown:
 		m.Unknown, m.Why = true, "its position is not known"
 	case f.DurableEnd < int64(r.Floor):
-		m.Why = fmt.Sprintf("is %d records behind the floor", int64(r.Floor)-f.DurableEnd)
+		m.Why = fmt.Sprintf("is %s behind the floor", phrase.Counted(int64(r.Floor)-f.DurableEnd, "record"))
 	default:
 		m.Fit = true
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/internal/service/queues"
@@ -113,7 +114,7 @@ func (d Diagnosis) whyChanging(r *fsm.Range, stuck []adminapi.Reason) string {
 		return stuck[i].Message
 	}
 	if nodes := d.ActiveNodes(); nodes < int(r.Factor) {
-		return fmt.Sprintf("the cluster has %d nodes", nodes)
+		return fmt.Sprintf("the cluster has %s", phrase.Counted(nodes, "node"))
 	}
 	if h := d.State.Heal(); h.Paused && len(r.Target) < int(r.Factor) {
 		return fmt.Sprintf("healing is paused: %s", h.Why)

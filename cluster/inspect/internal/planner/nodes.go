@@ -102,8 +102,9 @@ func leftOn(state *fsm.State, node vtop.NodeName) []adminapi.Reason {
 		if !slices.ContainsFunc(voters, func(rep fsm.Replica) bool { return rep.Node == node }) {
 			continue
 		}
+		which := phrase.Plural(len(voters), "its only voter", fmt.Sprintf("one of its %d voters", len(voters)))
 		reason := adminapi.Reason{
-			Subject: state.RangeName(r.ID), Message: fmt.Sprintf("one of its %d voters is here", len(voters)),
+			Subject: state.RangeName(r.ID), Message: which + " is here",
 			Hint: fmt.Sprintf("vtopctl node drain %s; if it is dead: vtopctl repair %s --node OTHER --replace %s", node,
 				state.RangeName(r.ID), node),
 		}

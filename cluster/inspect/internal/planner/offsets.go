@@ -7,6 +7,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -71,7 +72,7 @@ func (p *Planner) resettable(req adminapi.ResetRequest) (*fsm.Topic, []*fsm.Rang
 	}
 	if g.Members > 0 {
 		return nil, nil, adminapi.Errorf(adminapi.CodeConflict,
-			"group %q has %d members, which would overwrite the new offsets", g.ID, g.Members).
+			"group %q has %s, which would overwrite the new offsets", g.ID, phrase.Counted(g.Members, "member")).
 			WithHint("stop its members first; vtopctl group describe shows them")
 	}
 	switch req.To {

@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -147,7 +148,8 @@ func (p *Planner) hasMajority(r *fsm.Range, all measurements) error {
 	}
 	name := p.State.RangeName(r.ID)
 	return adminapi.Errorf(adminapi.CodeConflict,
-		"%d of the %d voters of %s are alive and healthy: the range still has a majority", fit, len(all), name).
+		"%d of the %s of %s %s alive and healthy: the range still has a majority", fit, phrase.Counted(len(all), "voter"),
+		name, phrase.Plural(fit, "is", "are")).
 		WithHint("there is nothing to recover; vtopctl lease show %s shows why it is not serving, and vtopctl "+
 			"repair restores replicas", name)
 }

@@ -188,7 +188,7 @@ func (p *Planner) recoverPlan(r *fsm.Range, all measurements, kept measured) *ad
 			warn(string(m.Node), message, hint)
 		}
 		if more := m.readable(r) - kept.readable(r); more > 0 && m.prefix != nil {
-			warn(string(m.Node), fmt.Sprintf("it has %d more offsets than %s", more, plan.From),
+			warn(string(m.Node), fmt.Sprintf("it has %s than %s", phrase.Counted(more, "more offset"), plan.From),
 				fmt.Sprintf("--from %s loses less", m.Node))
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -57,8 +58,8 @@ func (w request) target(r *fsm.Range, name string) (fsm.RangeTarget, error) {
 	case len(r.Target) < int(r.Factor):
 		out.Nodes = append(out.Nodes, w.node)
 	default:
-		return out, adminapi.Errorf(adminapi.CodeConflict, "%s has its %d replicas assigned to %s, not to %s", name,
-			len(r.Target), strings.Join(lookup.NodeNames(r.Target), ", "), w.node).
+		return out, adminapi.Errorf(adminapi.CodeConflict, "%s has its %s assigned to %s, not to %s", name,
+			phrase.Counted(len(r.Target), "replica"), strings.Join(lookup.NodeNames(r.Target), ", "), w.node).
 			WithHint("use --replace NODE to move a replica, or --add to add one")
 	}
 	return out, nil
@@ -242,9 +243,9 @@ func (w *request) makeRoom(topic, name string) {
 		}
 	}
 	w.add = true
-	w.warning = fmt.Sprintf("%s has its %d replicas on %s, so this repair adds one on %s, as with --add. To undo it, "+
-		"run vtopctl repair cancel ID while it runs, or vtopctl topic alter %s --replicas %d afterwards",
-		name, len(r.Target), strings.Join(lookup.NodeNames(r.Target), ", "), w.node, topic, r.Factor)
+	w.warning = fmt.Sprintf("%s has its %s on %s, so this repair adds one on %s, as with --add. To undo it, run vtopctl "+
+		"repair cancel ID while it runs, or vtopctl topic alter %s --replicas %d afterwards", name,
+		phrase.Counted(len(r.Target), "replica"), strings.Join(lookup.NodeNames(r.Target), ", "), w.node, topic, r.Factor)
 }
 
 // join makes the request wait for a running repair. Options that the request does not set are ignored.

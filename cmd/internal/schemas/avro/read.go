@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/vtop-log/vtop/cmd/internal/schemas/jsontext"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 func (n *node) appendJSON(dst, data []byte) ([]byte, error) {
@@ -62,7 +63,7 @@ func (r *reader) long() int64 {
 
 func (r *reader) take(size int64) (data []byte) {
 	if size < 0 || size > int64(len(r.in)) {
-		r.fail(fmt.Errorf("the length is %d, but the data has only %d more bytes", size, len(r.in)))
+		r.fail(fmt.Errorf("the length is %d, but the data has only %s", size, phrase.Counted(len(r.in), "more byte")))
 		return nil
 	}
 	data, r.in = r.in[:size], r.in[size:]
@@ -145,7 +146,7 @@ func (r *reader) binary(n *node, data []byte) {
 func (r *reader) choice(n *node, depth int) {
 	i := r.long()
 	if i < 0 || i >= int64(len(n.members)) {
-		r.fail(fmt.Errorf("the index is %d, but %s has %d choices", i, n.name, len(n.members)))
+		r.fail(fmt.Errorf("the index is %d, but %s has %s", i, n.name, phrase.Counted(len(n.members), "choice")))
 		return
 	}
 	switch m := &n.members[i]; {

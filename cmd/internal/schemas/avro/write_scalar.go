@@ -84,11 +84,12 @@ func (n *node) description() string {
 	case n.clock != nil:
 		return "a time such as " + n.clock.example()
 	case n.precision > 0:
-		return fmt.Sprintf("a decimal of up to %d digits, %d of them after the point", n.precision, n.scale)
+		return fmt.Sprintf("a decimal of up to %s, %d of them after the point", phrase.Counted(n.precision, "digit"),
+			n.scale)
 	case n.uuid:
 		return "a UUID"
 	case n.kind == kindFixed:
-		return fmt.Sprintf("%d bytes in base64", n.size)
+		return fmt.Sprintf("%s in base64", phrase.Counted(n.size, "byte"))
 	case n.kind == kindEnum:
 		return "one of " + phrase.UpTo(shownNames, n.memberNames())
 	case n.kind == kindRecord:

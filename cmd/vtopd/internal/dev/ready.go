@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/internal/base/freeport"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -105,7 +106,7 @@ func whyMissing(nodes []*member, known []adminapi.Node) error {
 		}
 	}
 	if len(nodes) >= 3 && voters < 3 {
-		return fmt.Errorf("the cluster has %d Raft voters, want at least 3", voters)
+		return fmt.Errorf("the cluster has %s, want at least 3", phrase.Counted(voters, "Raft voter"))
 	}
 	return nil
 }
