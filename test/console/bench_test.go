@@ -82,7 +82,8 @@ func BenchmarkConsolePages(b *testing.B) {
 		{"/group?group=g7", "t7/0"}, {"/leases", "of 10000"}, {"/leases?unavailable=on", "All ranges take writes"},
 		{"/range?topic=t7&range=0", "leading"}, {"/repairs", "Preferred"}, {"/transactions", "No transaction"},
 		{"/access", "no ACLs"}, {"/users", "No user"}, {"/check?type=Topic&user=a&name=t7", "refused"},
-		{"/audit", "--audit-topic"}, {"/drills", "leader-kill"}, {"/leases?q=/99", "of 100"}, {"/", "10000 of 10000"}}
+		{"/audit", "--audit-topic"}, {"/drills", "leader-kill"}, {"/leases?q=/99", "of 100"}, {"/", "10000 of 10000"},
+		{"/node?node=n2", "of 10000"}}
 	var status []time.Duration
 	took := map[string][]time.Duration{}
 	for range 3 {
@@ -100,11 +101,12 @@ func BenchmarkConsolePages(b *testing.B) {
 		fmt.Printf("%-36s %7s, %.2f of status (aim 2)\n", page[0], t, float64(t)/float64(median(status)))
 	}
 	fmt.Printf("CPU time of the nodes in 20 s, with 0, 1 and 10 open overviews: %.2f s, %.2f s, %.2f s\n",
-		costOfOverviews(v, c, 0), costOfOverviews(v, c, 1), costOfOverviews(v, c, 10))
+		costOfPages(v, c, "/", 0), costOfPages(v, c, "/", 1), costOfPages(v, c, "/", 10))
+	fmt.Printf("With an open page of a node: %.2f s\n", costOfPages(v, c, "/node?node=n2", 1))
 }
 
-// costOfOverviews refreshes pages as the console's script does.
-func costOfOverviews(v *visitor, c *harness.Cluster, pages int) float64 {
+// costOfPages refreshes pages as the console's script does.
+func costOfPages(v *visitor, c *harness.Cluster, path string, pages int) float64 {
 	cpu := func() (sum float64) {
 		for _, n := range c.Nodes {
 			seconds, err := n.Metric("process_cpu_seconds_total")
@@ -120,7 +122,7 @@ func costOfOverviews(v *visitor, c *harness.Cluster, pages int) float64 {
 	for i := range pages {
 		open.Go(func() {
 			for pause := time.Duration(i) * 200 * time.Millisecond; wait.Sleep(ctx, pause) == nil; pause = 2 * time.Second {
-				v.get("/", "Nodes")
+				v.get(path, "Throughput")
 			}
 		})
 	}

@@ -37,7 +37,7 @@ func TestConsole_ShowsWhatHappenedBeforeItStarted(t *testing.T) {
 	b.until(`document.querySelectorAll("figure:last-child polyline").length > 0`)
 
 	c.Nodes[2].Kill()
-	b.inspect("node-unsafe", "Not safe to stop.", "orders/0:")
+	b.inspect("node-unsafe", "Not safe to stop.", "metadata, orders/0")
 	b.open("/node?node=n3")
 	b.inspect("node-down", "The clients are not known", "orders/0 offline", "Without n3: it does not respond")
 	b.open("/")

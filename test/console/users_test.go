@@ -72,9 +72,11 @@ func createUser(b *browser) {
 // changeACLs leaves two ACLs of the user shop. write uses its login.
 func changeACLs(b *browser, c *harness.Cluster, write func() error) {
 	b.dryRun("acl-mode", "mode", "enforce")
-	b.inspect("enforce", "no ACL exists", "Client till (User:shop on 127.0.0.1) loses Write on Topic:orders", "Type enforce")
+	b.inspect("enforce", "no ACL exists", "Client till (User:shop on 127.0.0.1) loses Write on Topic:orders",
+		"Type enforce")
 	b.refuses("add-acls", "“consumer” needs “Group”", "principal", "shop", "operation", "consumer", "topic", "orders")
-	b.refuses("add-acls", "add “Exact names”", "principal", "shop", "permission", "Deny", "operation", "Read", "group", "a,b")
+	b.refuses("add-acls", "add “Exact names”", "principal", "shop", "permission", "Deny", "operation", "Read",
+		"group", "a,b")
 	b.open("/access")
 	b.click("Add ACLs")
 	b.fill("principal", " shop", "topic", "orders")

@@ -123,8 +123,8 @@ func (s *Selection) operationsOn(t acl.ResourceType) (ops []acl.Operation, _ err
 	case len(ops) > 0:
 		return slices.Compact(slices.Sorted(slices.Values(ops))), nil
 	case s.Producer || s.Consumer:
-		return nil, fmt.Errorf("--producer applies to --topic and --transactional-id, and --consumer to --topic and --group: "+
-			"use --operation for a resource of type %s", t)
+		return nil, fmt.Errorf("--producer applies to --topic and --transactional-id, and --consumer to --topic and "+
+			"--group: use --operation for a resource of type %s", t)
 	}
 	return []acl.Operation{acl.AnyOperation}, nil
 }

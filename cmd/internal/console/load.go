@@ -154,19 +154,31 @@ type loadCharts struct {
 
 // chartsOf draws the load of the cluster, or that of one node with its syncs.
 func chartsOf(nodes []nodeLoad, isCluster bool, now time.Time) loadCharts {
-	a := axis{now: now, step: loadStep, window: loadWindow, hasClock: true}
+	a := axis{now: now, step: loadStep, hasClock: true}
 	var in, out []float64
 	var produces, syncs []histogram
 	for _, m := range momentsOf(nodes, isCluster, now) {
 		a.points, in, out = append(a.points, m.point), append(in, m.in), append(out, m.out)
 		produces, syncs = append(produces, m.produces), append(syncs, m.syncs)
 	}
+	a.window = windowFor(a.points, now)
 	charts := []chart{a.chart("Throughput", 1024, display.BytesPerSecond, series{"in", in}, series{"out", out}),
 		a.chart("Latency of writes", 2, millis, quantiles(produces)...)}
 	if !isCluster {
 		charts = append(charts, a.chart("Time of a disk sync", 2, millis, quantiles(syncs)...))
 	}
 	return loadCharts{charts, loadNotes(nodes, a)}
+}
+
+// windowFor shortens the axis while all data is recent, which would otherwise be a sliver at its edge.
+func windowFor(points []point, now time.Time) time.Duration {
+	oldest := slices.IndexFunc(points, func(p point) bool { return p.known })
+	for _, window := range []time.Duration{12 * time.Minute, 30 * time.Minute} {
+		if oldest >= 0 && now.Sub(points[oldest].end)+loadStep <= window {
+			return window
+		}
+	}
+	return loadWindow
 }
 
 func quantiles(all []histogram) []series {

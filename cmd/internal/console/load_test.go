@@ -34,7 +34,8 @@ func TestCharts_NameTheNodesThatTheyLack(t *testing.T) {
 		"a node has joined":       {nodes: []nodeLoad{grown, steady("n2", 60, 2)}, now: "200 B/s"},
 		"a node is down": {nodes: []nodeLoad{steady("n1", 360, 2), {name: "n2", err: errors.New("refused")}},
 			now: "100 B/s", without: "n2", incomplete: 1, note: "Without n2: it does not respond to the console."},
-		"a node is old": {nodes: []nodeLoad{steady("n1", 360, 2), {name: "n2", err: adminapi.Errorf(adminapi.CodeNotFound, "")}},
+		"a node is old": {nodes: []nodeLoad{steady("n1", 360, 2),
+			{name: "n2", err: adminapi.Errorf(adminapi.CodeNotFound, "")}},
 			now: "100 B/s", without: "n2", incomplete: 1, note: "Without n2: it runs an older release, which keeps no history."},
 		"a node has restarted": {nodes: []nodeLoad{steady("n1", 360, 2), steady("n2", 60, 2)}, now: "200 B/s", incomplete: 1,
 			note: "Without n2 before 11:50:00: it was not running, or has restarted since."},
@@ -55,6 +56,15 @@ func TestCharts_NameTheNodesThatTheyLack(t *testing.T) {
 			len(ch.Incomplete) != c.incomplete || len(ch.Lines[0].Incomplete) != c.incomplete || len(ch.Unknown) != c.unknown {
 			t.Errorf("%s: got %s without %q, the bands %v and %v, and %q", name, ch.Lines[0].Now, ch.Without, ch.Incomplete,
 				ch.Unknown, notes)
+		}
+	}
+}
+
+func TestCharts_AxisCoversAllData(t *testing.T) {
+	for steps, want := range map[int]string{0: "−60 min", 72: "−12 min", 73: "−30 min", 181: "−60 min", 360: "−60 min"} {
+		ticks := chartsOf([]nodeLoad{steady("n1", steps, 1)}, true, noon).Charts[0].Ticks
+		if ticks[0].Ago != want || !slices.Contains(ticks, tick{"−10 min", "11:50"}) {
+			t.Errorf("%d steps: got %v, want an axis from %s with a label at ten minutes", steps, ticks, want)
 		}
 	}
 }

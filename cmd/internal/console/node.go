@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -113,9 +114,25 @@ func showNode(s *source, r *http.Request) (p nodePage, _ error) {
 		return leaseText(r.Lease) + " " + r.Own.State
 	})
 	if stop := p.Duties.Stop; stop != nil {
-		p.Obstacles = paged(r, "obstacles", slices.Concat(stop.Reasons, stop.Unknown), 5)
+		p.Obstacles = paged(r, "obstacles", grouped(slices.Concat(stop.Reasons, stop.Unknown)), 3)
 	}
 	return p, nil
+}
+
+// grouped joins the reasons that differ only in their subject, because one fault affects many ranges.
+func grouped(reasons []adminapi.Reason) (out []adminapi.Reason) {
+	subjects := map[adminapi.Reason][]string{}
+	for _, r := range reasons {
+		same := adminapi.Reason{Message: r.Message, Hint: r.Hint}
+		if subjects[same] == nil {
+			out = append(out, same)
+		}
+		subjects[same] = append(subjects[same], r.Subject)
+	}
+	for i, r := range out {
+		out[i].Subject = phrase.SomeOf(subjects[r])
+	}
+	return out
 }
 
 func (s *source) clientsOf(now status, n adminapi.Node) ([]adminapi.KafkaClient, error) {

@@ -54,7 +54,8 @@ func (now permissions) sayUnlessEnforced(p *plan) {
 
 // naming returns the ACLs that name a user.
 func (now permissions) naming(user string) []acl.Entry {
-	return slices.DeleteFunc(slices.Clone(now.entries), func(e acl.Entry) bool { return e.Principal != acl.UserPrefix+user })
+	principal := acl.UserPrefix + user
+	return slices.DeleteFunc(slices.Clone(now.entries), func(e acl.Entry) bool { return e.Principal != principal })
 }
 
 func setOf(entries []acl.Entry) *acl.Set {
@@ -139,9 +140,9 @@ func (pl *planner) sayLosses(p *plan, ch aclChange, enforced bool) bool {
 	}
 	switch who := phrase.Counted(len(lines), "client"); {
 	case len(lines) > 0 && enforced:
-		p.say("The nodes will refuse requests of %s of the last hour, except for super users.", who)
+		p.say("The nodes will refuse requests of %s of the last hour. Super users are exempt.", who)
 	case len(lines) > 0:
-		p.say("Once ACLs are enforced, the nodes will refuse requests of %s of the last hour, except for super users.", who)
+		p.say("Once ACLs are enforced, this affects %s of the last hour. Super users are exempt.", who)
 	case complete:
 		p.say("No client of the last hour loses access to a topic that it has written or read.")
 	}

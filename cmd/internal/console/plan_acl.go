@@ -28,8 +28,8 @@ var aclFields = fields{{Name: "principal", Label: "Principal", Hint: "such as Us
 }
 
 // inACLForm words the flags that no field is named after.
-var inACLForm = strings.NewReplacer("--cluster", "“The cluster”", "--producer", "“producer”", "--consumer", "“consumer”",
-	"repeat the flag for each name", "add ACLs for one name at a time")
+var inACLForm = strings.NewReplacer("--cluster", "“The cluster”", "--producer", "“producer”",
+	"--consumer", "“consumer”", "repeat the flag for each name", "add ACLs for one name at a time")
 
 func selectionOf(form url.Values) access.Selection {
 	one := func(name string) []string {

@@ -20,7 +20,8 @@ func TestReadable_DecodesOnlyWhatCanBeSeen(t *testing.T) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
-	for data, want := range map[string]string{`["\u00fc\u00`: `["ü\u00`, `["\u00fc\`: `["ü\`, `[no "\u00fc`: `[no "\u00fc`} {
+	for data, want := range map[string]string{`["\u00fc\u00`: `["ü\u00`, `["\u00fc\`: `["ü\`,
+		`[no "\u00fc`: `[no "\u00fc`} {
 		if got := string(Readable([]byte(data), true)); got != want {
 			t.Errorf("the start of a document: got %s, want %s", got, want)
 		}
