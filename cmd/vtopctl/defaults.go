@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/deletion"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -122,8 +123,8 @@ func (f *configureFlags) confirmDeletions(cmd *cobra.Command, previews []*deleti
 		}
 	}
 	if len(previews) > shown {
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %d topics are affected, with %s counted; --dry-run lists all\n",
-			len(previews), display.Counted(records, "record"))
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s affected, with %s counted; --dry-run lists all\n",
+			phrase.CountedAs(len(previews), "topic is", "topics are"), display.Counted(records, "record"))
 	}
 	switch {
 	case !slices.ContainsFunc(previews, (*deletion.Preview).Deletes) || f.yes:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/drill"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // statusEvery is the interval between status lines when the output is not a terminal.
@@ -39,8 +40,8 @@ func (l *drillLines) Tick(s drill.Snapshot) {
 	if s.P99MS >= 0 {
 		p99 = fmt.Sprintf("%.0fms", s.P99MS)
 	}
-	line := fmt.Sprintf("%s of %s  %d/s  p99 %s  %d acknowledged  %d faults  leases %s  %s",
-		s.Elapsed.Round(time.Second), s.Duration, s.Acked, p99, s.Total, s.Faults, orDash(s.Leases), s.Phase)
+	line := fmt.Sprintf("%s of %s  %d/s  p99 %s  %d acknowledged  %s  leases %s  %s", s.Elapsed.Round(time.Second),
+		s.Duration, s.Acked, p99, s.Total, phrase.Counted(s.Faults, "fault"), orDash(s.Leases), s.Phase)
 	switch {
 	case l.live:
 		l.wipe()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -56,7 +57,7 @@ func (d *groupDeleter) run(ctx context.Context, ids []string) ([]groupResult, er
 	pause, progressed := minDeletePause, time.Now()
 	for len(todo) > 0 {
 		done := len(ids) - len(todo)
-		d.show(fmt.Sprintf("%d of %d groups done", done, len(ids)), int64(done), int64(len(ids)))
+		d.show(fmt.Sprintf("%d of %s done", done, phrase.Counted(len(ids), "group")), int64(done), int64(len(ids)))
 		n := batchLength(todo)
 		again, err := d.attempt(ctx, todo[:n])
 		noNode := !d.answered && fleet.HasCode(err, adminapi.CodeUnreachable, adminapi.CodeCertificate)
@@ -91,7 +92,8 @@ func (d *groupDeleter) attempt(ctx context.Context, batch []*groupResult) (again
 	}
 	answers, err := fleet.Ask(ctx, d.nodes, fleet.AskLong, adminapi.DeleteGroups, req)
 	if err == nil && len(answers) != len(batch) {
-		err = exitf(exitFailed, "got %d results for %d groups", len(answers), len(batch))
+		err = exitf(exitFailed, "got %s for %s", phrase.Counted(len(answers), "result"),
+			phrase.Counted(len(batch), "group"))
 	}
 	if err != nil {
 		for _, r := range batch {

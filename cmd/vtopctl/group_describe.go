@@ -12,6 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -65,7 +66,7 @@ func drawGroups(w io.Writer, groups []adminapi.Group) {
 
 func groupDescribeCommand(o *options) *cobra.Command {
 	return &cobra.Command{
-		Use:   "describe GROUP",
+		Use: "describe GROUP", Example: "  vtopctl group describe billing",
 		Short: "Show a group's members and lag, what a rebalance waits for, and the records that it missed",
 		Long: `Shows a group's members, assignments and lag. During a rebalance, it names the members that the group waits for. It
 also lists the records that retention or a trim deleted before the group had read them.
@@ -139,7 +140,8 @@ func drawRebalance(w io.Writer, r *adminapi.Rebalance) {
 }
 
 func drawUnread(w io.Writer, g *adminapi.GroupDetail) {
-	fmt.Fprintf(w, "\nnever read: %s, deleted before the group reached them\n", display.Counted(g.NeverRead, "record"))
+	fmt.Fprintf(w, "\nnever read: %s, deleted before the group reached %s\n", display.Counted(g.NeverRead, "record"),
+		phrase.Plural(g.NeverRead, "it", "them"))
 	var listed int64
 	table(w, "RANGE OFFSETS RECORDS CAUSE FIRST-DELETED LAST-DELETED", g.Unread, func(u adminapi.UnreadSpan) row {
 		records := u.To - u.From - u.Empty

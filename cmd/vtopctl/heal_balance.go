@@ -58,8 +58,9 @@ func drawBalance(w io.Writer, s *adminapi.BalanceStatus) {
 	case len(s.Repairs)+len(s.Moves)+s.StoppedRanges == 0:
 		fmt.Fprintln(w, "balanced: no replica needs to move")
 	case len(s.Repairs)+len(s.Moves) > 0:
-		fmt.Fprintf(w, "balancing: %d replicas are on their way; %d more moves are planned (vtopctl balance --dry-run "+
-			"lists them)\n", len(s.Repairs), len(s.Moves))
+		fmt.Fprintf(w, "balancing: %s; %s planned (vtopctl balance --dry-run lists them)\n",
+			phrase.CountedAs(len(s.Repairs), "replica is on its way", "replicas are on their way"),
+			phrase.CountedAs(len(s.Moves), "more move is", "more moves are"))
 	}
 	drawStopped(w, s)
 	switch next := s.Waiting; {
@@ -91,7 +92,8 @@ func drawMoves(w io.Writer, s *adminapi.BalanceStatus) {
 	drawStopped(w, s)
 	if len(s.Moves) == 0 {
 		if len(s.Repairs) > 0 {
-			fmt.Fprintf(w, "%d replicas are on their way (vtopctl repair list); no more moves are planned\n", len(s.Repairs))
+			fmt.Fprintf(w, "%s (vtopctl repair list); no more moves are planned\n",
+				phrase.CountedAs(len(s.Repairs), "replica is on its way", "replicas are on their way"))
 		} else if s.StoppedRanges == 0 {
 			fmt.Fprintln(w, "balanced: no replica needs to move")
 		}
@@ -146,7 +148,8 @@ func drawHeal(w io.Writer, s *adminapi.HealStatus) {
 		if g.DiskFull {
 			state = "has a full disk, and is out of service"
 		}
-		fmt.Fprintf(w, "  %s %s for %s with %d replicas: %s\n", g.Node, state, milliseconds(g.GoneMS), g.Replicas, due)
+		fmt.Fprintf(w, "  %s %s for %s with %s: %s\n", g.Node, state, milliseconds(g.GoneMS),
+			phrase.Counted(g.Replicas, "replica"), due)
 	}
 	drawReasons(w, "can't be healed:", s.Stuck)
 	if len(s.Repairs) > 0 {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -25,7 +26,8 @@ func drawClaim(w io.Writer, c *adminapi.StoreClaim) {
 	fmt.Fprintf(w, "claimed %s, and forgot %d that the store lacks\n", display.Counted(int64(c.Claimed), "point"),
 		c.Forgotten)
 	if c.Expired > 0 {
-		fmt.Fprintf(w, "%d of them expire now: they are too many, and later points follow them closely\n", c.Expired)
+		fmt.Fprintf(w, "%d of them %s now: they are too many, and later points follow them closely\n", c.Expired,
+			phrase.Plural(c.Expired, "expires", "expire"))
 	}
 	if c.Ends != nil {
 		drawClaimedEnds(w, c.Ends)

@@ -27,8 +27,6 @@ timestamps. Each range is compared up to the end that the source has when its tu
 Compacted topics may differ in replaced records, but not in the last value of a key.
 
 This machine reads the source itself, so it needs the import's login file. The --kafka flags are for this cluster.
-` + kafkaLoginHelp + `
-
 Exit codes: 0 equal, 1 a range differs, is behind or cannot be read, 2 usage error or no response, 3 the source refused
 or cannot be reached.`
 
@@ -189,7 +187,8 @@ func (v *importVerification) compare(o *options, cmd *cobra.Command,
 	defer parallel.Background(cmd.Context(), func(ctx context.Context) {
 		for range wait.Ticks(ctx, watchEvery) {
 			done := v.Ranges.Load()
-			shown.show(fmt.Sprintf("%d of %d ranges, %s", done, total, display.Counted(v.Records.Load(), "record")), done, total)
+			shown.show(fmt.Sprintf("%d of %s, %s", done, phrase.Counted(total, "range"),
+				display.Counted(v.Records.Load(), "record")), done, total)
 		}
 	})()
 	for _, t := range topics {

@@ -9,11 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 func nodeCommand(o *options) *cobra.Command {
-	return parentCommand("node", "The nodes of the cluster",
+	return parentCommand("node", "List, drain, replace and remove nodes, and check whether one can be stopped",
 		showCommand(o, "list", "List the nodes", adminapi.ListNodes, drawNodes), nodeDrainCommand(o),
 		nodeRemoveCommand(o), nodeReplaceCommand(o), nodeSafeToStopCommand(o), nodeHashCommand(o))
 }
@@ -104,7 +105,8 @@ func drainVerdict(d *adminapi.DrainResult) error {
 	if d.State == "draining" { // a dry run leaves the node active
 		stays = fmt.Sprintf("; it takes no leases until you run vtopctl node drain %s --cancel", d.Node)
 	}
-	return exitf(exitFailed, "%d replicas of %s have nowhere to go%s", len(d.Stuck), d.Node, stays)
+	return exitf(exitFailed, "%s of %s %s nowhere to go%s", phrase.Counted(len(d.Stuck), "replica"), d.Node,
+		phrase.Plural(len(d.Stuck), "has", "have"), stays)
 }
 
 // awaitEmpty waits until a replaced node is empty.
@@ -126,8 +128,8 @@ func drainLine(d *adminapi.DrainResult) string {
 	if d.Done || len(d.Repairs) == 0 && max(d.LeasesLeft, d.ReplicasLeft) <= len(d.Stuck) {
 		return ""
 	}
-	line := fmt.Sprintf("%s: %d leases and %d replicas left, %d repairs under way", d.Node, d.LeasesLeft, d.ReplicasLeft,
-		len(d.Repairs))
+	line := fmt.Sprintf("%s: %s and %s left, %s under way", d.Node, phrase.Counted(d.LeasesLeft, "lease"),
+		phrase.Counted(d.ReplicasLeft, "replica"), phrase.Counted(len(d.Repairs), "repair"))
 	if len(d.Stuck) > 0 {
 		line += fmt.Sprintf(", %d stuck (%s: %s)", len(d.Stuck), d.Stuck[0].Subject, d.Stuck[0].Message)
 	}
@@ -147,8 +149,8 @@ func drawDrain(w io.Writer, d *adminapi.DrainResult) {
 	if d.RaftVote != "" {
 		fmt.Fprintf(w, "%s is %s and empty, but still a Raft voter: don't stop it yet\n", d.Node, d.State)
 	} else {
-		fmt.Fprintf(w, "%s is %s: %d leases and %d replicas left, %d repairs under way\n", d.Node, d.State, d.LeasesLeft,
-			d.ReplicasLeft, len(d.Repairs))
+		fmt.Fprintf(w, "%s is %s: %s and %s left, %s under way\n", d.Node, d.State, phrase.Counted(d.LeasesLeft, "lease"),
+			phrase.Counted(d.ReplicasLeft, "replica"), phrase.Counted(len(d.Repairs), "repair"))
 	}
 	if d.State == "draining" {
 		drawReasons(w, "nowhere to go:", d.Stuck)
@@ -184,8 +186,9 @@ func removalVerdict(r *adminapi.RemoveResult) error {
 	if r.Removed {
 		return nil
 	}
-	return exitf(exitRefused, "%s was not removed: it has %d leases and replicas; vtopctl node drain %s moves them",
-		r.Node, len(r.Left), r.Node)
+	return exitf(exitRefused, "%s was not removed: it has %s; vtopctl node drain %s moves %s", r.Node,
+		phrase.CountedAs(len(r.Left), "lease or replica", "leases and replicas"), r.Node,
+		phrase.Plural(len(r.Left), "it", "them"))
 }
 
 func nodeReplaceCommand(o *options) *cobra.Command {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -164,7 +165,8 @@ func verdictOfJob(j *adminapi.Repair, started bool) error {
 		return fail(exitFailed, "ended, but the replica is not healthy (log end %s, floor %s, gap %s, votes: %t)",
 			display.Number(j.LogEnd), display.Number(j.Floor), display.Number(j.Gap), j.Voter)
 	case adminapi.OutcomeGap:
-		return fail(exitFailed, "ended with a gap of %s offsets", display.Number(j.Gap))
+		return fail(exitFailed, "ended with a gap of %s %s", display.Number(j.Gap),
+			phrase.Plural(j.Gap, "offset", "offsets"))
 	case adminapi.OutcomeRefused:
 		return fail(exitRefused, "was refused")
 	case adminapi.OutcomeCancelled:
@@ -198,8 +200,9 @@ func drawSubmitted(w io.Writer, jobs []adminapi.Repair, destination string) {
 }
 
 func drawPlan(w io.Writer, j *adminapi.Repair) {
-	fmt.Fprintf(w, "%s on %s: would copy %d segments, %s, from %s, at %s\n", j.Range, j.Destination, j.Segments,
-		display.Size(j.BytesTotal), orDash(strings.Join(j.Sources, ",")), rateText(j.MaxRate))
+	fmt.Fprintf(w, "%s on %s: would copy %s, %s, from %s, at %s\n", j.Range, j.Destination,
+		phrase.Counted(j.Segments, "segment"), display.Size(j.BytesTotal), orDash(strings.Join(j.Sources, ",")),
+		rateText(j.MaxRate))
 	if j.SealTail {
 		fmt.Fprintln(w, "  the leader would seal its tail first")
 	}
@@ -235,8 +238,8 @@ func drawOutcome(w io.Writer, j *adminapi.Repair) {
 		display.Number(j.LogEnd),
 		display.Number(j.Floor), display.Number(j.Gap), votes)
 	if j.Bytes > 0 || j.RecordsSealed > 0 {
-		fmt.Fprintf(w, "  copied %d segments, %s, from %s; %d records sealed for it\n", j.Segments, display.Size(j.Bytes),
-			orDash(strings.Join(j.Sources, ",")), j.RecordsSealed)
+		fmt.Fprintf(w, "  copied %s, %s, from %s; %s sealed for it\n", phrase.Counted(j.Segments, "segment"),
+			display.Size(j.Bytes), orDash(strings.Join(j.Sources, ",")), phrase.Counted(j.RecordsSealed, "record"))
 	}
 	for _, d := range j.DroppedSources {
 		fmt.Fprintf(w, "  source %s was dropped: %s\n", d.Node, d.Reason)

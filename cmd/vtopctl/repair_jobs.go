@@ -12,6 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -97,9 +98,9 @@ func drawJob(w io.Writer, j *adminapi.Repair) {
 	for _, d := range j.DroppedSources {
 		line("dropped", "%s: %s", d.Node, d.Reason)
 	}
-	line("sealed", "end %s; %d records sealed for it", display.Number(j.SealedEnd), j.RecordsSealed)
-	line("bytes", "%s of %s in %d segments, at %s", display.Size(j.BytesDone), display.Size(j.BytesTotal), j.Segments,
-		rateText(j.MaxRate))
+	line("sealed", "end %s; %s sealed for it", display.Number(j.SealedEnd), phrase.Counted(j.RecordsSealed, "record"))
+	line("bytes", "%s of %s in %s, at %s", display.Size(j.BytesDone), display.Size(j.BytesTotal),
+		phrase.Counted(j.Segments, "segment"), rateText(j.MaxRate))
 	if !j.Ended() {
 		line("speed", "%s/s %s", display.Size(j.BytesPerSecond), display.Left(j.ETAMS))
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -116,8 +117,9 @@ Exit codes: 0 all are intact, 2 a path could not be read, 3 a segment is damaged
 			}
 			if damaged > 0 {
 				return exitf(exitRefused,
-					"%d of %d segments are damaged: don't copy them; let the cluster replace them from a healthy replica",
-					damaged, len(out))
+					"%d of %s %s from a healthy replica", damaged, phrase.Counted(len(out), "segment"),
+					phrase.Plural(damaged, "is damaged: don't copy it; let the cluster replace it",
+						"are damaged: don't copy them; let the cluster replace them"))
 			}
 			return nil
 		},
@@ -164,8 +166,8 @@ response, 3 refused: the leader changed, or the range was never written.`,
 			}
 			return notStarted(show(o, cmd, adminapi.SealRange, adminapi.SealRequest{RangeRequest: r, Epoch: epoch},
 				func(w io.Writer, s *adminapi.SealResult) {
-					fmt.Fprintf(w, "%s: sealed end %d, %d records sealed, %d sealed segments (by %s under epoch %d)\n", s.Range,
-						s.SealedEnd, s.RecordsSealed, s.Segments, s.Leader, s.Epoch)
+					fmt.Fprintf(w, "%s: sealed end %d, %s sealed, %s (by %s under epoch %d)\n", s.Range, s.SealedEnd,
+						phrase.Counted(s.RecordsSealed, "record"), phrase.Counted(s.Segments, "sealed segment"), s.Leader, s.Epoch)
 				}))
 		},
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -114,7 +115,8 @@ func changingLine(t *adminapi.TopicDetail) string {
 }
 
 func rangesDone(t *adminapi.TopicDetail) string {
-	return fmt.Sprintf("%d of %d ranges have their replicas", t.Ranges-len(t.Changing), t.Ranges)
+	return fmt.Sprintf("%d of %s %s replicas", t.Ranges-len(t.Changing), phrase.Counted(t.Ranges, "range"),
+		phrase.Plural(t.Ranges-len(t.Changing), "has its", "have their"))
 }
 
 func drawChanging(w io.Writer, changing []adminapi.ChangingRange) {

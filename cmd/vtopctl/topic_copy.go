@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 const copyHelp = `Creates TARGET with the ranges, the replication factor and the settings of SOURCE, and copies the committed records
@@ -20,8 +21,6 @@ It waits up to 10 seconds for transactions that are open when it starts.
 
 Until then, TARGET has settings that accept every record and delete none. After a failure, or to add newer records, run
 the command again. It continues if TARGET has the first records of SOURCE, and refuses any other existing topic.
-
-` + kafkaLoginHelp + `
 
 Exit codes: 0 copied and compared, 1 failed, incomplete or SOURCE not found, 2 usage error or no response, 3 TARGET is
 another topic, or refused by a login or an ACL, 130 interrupted.`
@@ -85,7 +84,7 @@ func drawCopied(w io.Writer, c records.Copied) {
 		fmt.Fprintf(w, "compared %s: both sides are equal\n", display.Counted(c.Existing+c.Records, "record"))
 	}
 	if c.Newer > 0 {
-		fmt.Fprintf(w, "%s has %s after these: run the command again to add them\n", c.Source,
-			display.Counted(c.Newer, "offset"))
+		fmt.Fprintf(w, "%s has %s after these: run the command again to add %s\n", c.Source,
+			display.Counted(c.Newer, "offset"), phrase.Plural(c.Newer, "it", "them"))
 	}
 }

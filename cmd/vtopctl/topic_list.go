@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -87,8 +88,8 @@ func drawSilent(w io.Writer, nodes []string) {
 // drawUsage prints the totals of a topic, and those of each range.
 func drawUsage(w io.Writer, t *adminapi.TopicDetail) {
 	u := t.Usage
-	fmt.Fprintf(w, "size %s (%s on all disks), %s records\n", display.Size(u.Bytes), display.Size(u.DiskBytes),
-		display.RecordCount(u.Records, display.UpperLimit(u)))
+	fmt.Fprintf(w, "size %s (%s on all disks), %s %s\n", display.Size(u.Bytes), display.Size(u.DiskBytes),
+		display.RecordCount(u.Records, display.UpperLimit(u)), phrase.Plural(u.Records, "record", "records"))
 	header := "RANGE BYTES RECORDS RECORDS-IN IN OUT"
 	if u.TieredBytes > 0 {
 		header += " TIERED"

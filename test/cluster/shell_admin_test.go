@@ -133,7 +133,7 @@ func TestShell_AlterThatDeletesRecords(t *testing.T) {
 	s.script(2, adminSilent, "shred", alter+"cleanup.policy=shred --dry-run")
 	s.script(2, adminSilent, "--dry-run", "vtopctl topic alter t --ranges 2 --dry-run")
 	s.terminal(2, "new records need a key.*100 records.*Type t", "\n", alter+"cleanup.policy=compact")
-	s.script(0, "1 ranges.*\nconfig -\n", "", "vtopctl topic describe t")
+	s.script(0, "1 range,.*\nconfig -\n", "", "vtopctl topic describe t")
 	for _, harmless := range []string{"retention.ms=-1", "retention.ms=1h", "retention.bytes=1GB", "segment.ms=1d"} {
 		s.terminal(0, `\Atopic t: \S+\s+\z`, "", alter+harmless)
 	}

@@ -163,8 +163,8 @@ func bytesOf(usage *adminapi.LocalUsage) (sum int64) {
 
 func checkCount(staying []adminapi.Node, topics []adminapi.Topic) error {
 	if len(staying) < fewestPods {
-		return blockedf("only %d active nodes would stay, but Raft needs three to survive a failure: see vtopctl node list",
-			len(staying))
+		return blockedf("only %s would stay, but Raft needs three to survive a failure: see vtopctl node list",
+			phrase.Counted(len(staying), "active node"))
 	}
 	var wide []string
 	for _, t := range topics {
@@ -175,8 +175,8 @@ func checkCount(staying []adminapi.Node, topics []adminapi.Topic) error {
 	if len(wide) == 0 {
 		return nil
 	}
-	return blockedf("%d nodes cannot hold the replicas of %s: raise the value replicas, or run 'vtopctl topic alter "+
-		"TOPIC --replicas %[1]d'", len(staying), phrase.UpTo(listedTopics, wide))
+	return blockedf("%s cannot hold the replicas of %s: raise the value replicas, or run 'vtopctl topic alter "+
+		"TOPIC --replicas %d'", phrase.Counted(len(staying), "node"), phrase.UpTo(listedTopics, wide), len(staying))
 }
 
 // checkRacks is needed because Kubernetes spreads all pods over the zones, but not the first ones.

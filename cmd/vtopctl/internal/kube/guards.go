@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // Checks is what the chart leaves to the Job that runs before a change. See _installed.tpl.
@@ -113,8 +115,8 @@ func (d *Drain) guardSteps(set *statefulSet) (wrong error) {
 	}
 	guards := d.Checks.Guards
 	if len(d.Pods) < set.Spec.Replicas && !slices.Contains(guards.Confirmed, "replicas") {
-		wrong = blockedf("replicas: it is %d, but the cluster has %d pods. To drain and remove the last ones, add replicas "+
-			"to confirmChanges", len(d.Pods), set.Spec.Replicas)
+		wrong = blockedf("replicas: it is %d, but the cluster has %s. To drain and remove the last ones, add replicas to "+
+			"confirmChanges", len(d.Pods), phrase.Counted(set.Spec.Replicas, "pod"))
 	}
 	if set.changes("trusts", guards.Trusts) && set.changes("issuer", guards.Issuer) {
 		wrong = errors.Join(wrong, blockedf("tls.certManager.issuerRef: the running pods would not trust the new "+

@@ -81,8 +81,8 @@ func (r *Roll) look(ctx context.Context) ([]pod, error) {
 		return nil, blockedf("the StatefulSet %s was changed during the roll", r.Name)
 	}
 	if set.Spec.Replicas != len(r.Pods) {
-		return nil, blockedf("the StatefulSet %s has %d replicas, but the values have %d", r.Name, set.Spec.Replicas,
-			len(r.Pods))
+		return nil, blockedf("the StatefulSet %s has %s, but the values have %d", r.Name,
+			phrase.Counted(set.Spec.Replicas, "replica"), len(r.Pods))
 	}
 	if set.Status.ObservedGeneration < set.Metadata.Generation {
 		return nil, fmt.Errorf("the controller of Kubernetes has not seen the new StatefulSet %s yet", r.Name)

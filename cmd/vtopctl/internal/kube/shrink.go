@@ -26,8 +26,9 @@ func (s Shrink) Step(ctx context.Context) (string, error) {
 		needed = append(needed, n.Name)
 	}
 	if len(needed) > 0 {
-		return "", blockedf("%d replicas leave no pod for %s, whose volumes may have the only copy of some records: "+
-			"raise the value replicas, or first run 'vtopctl node drain' for each", len(s.Pods), phrase.AllOf(needed))
+		return "", blockedf("%s no pod for %s, whose volumes may have the only copy of some records: raise the value "+
+			"replicas, or first run 'vtopctl node drain' for each",
+			phrase.CountedAs(len(s.Pods), "replica leaves", "replicas leave"), phrase.AllOf(needed))
 	}
 	if err := s.checkEmpty(ctx, leaving); err != nil {
 		return "", err

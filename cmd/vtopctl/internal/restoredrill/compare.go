@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -123,7 +124,8 @@ func (o *observed) checkRange(name string, want *archive.Range, replicas int, r 
 	for _, object := range want.Objects {
 		root, found := hex.EncodeToString(object.Root[:]), o.roots[segmentID{name, int64(object.Base)}]
 		if !slices.Equal(found, slices.Repeat([]string{root}, replicas)) {
-			r.differf("segment %d of %s has the roots %q, want %s on %d replicas", object.Base, name, found, root, replicas)
+			r.differf("segment %d of %s has the roots %q, want %s on %s", object.Base, name, found, root,
+				phrase.Counted(replicas, "replica"))
 		}
 	}
 	shared := o.checkShares(name, want, r)
