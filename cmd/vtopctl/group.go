@@ -15,7 +15,7 @@ import (
 )
 
 func groupCommand(o *options) *cobra.Command {
-	return parentCommand("group", "List, describe and delete groups, and change their offsets and settings",
+	return parentCommand("group", "Inspect and change consumer groups, and the share groups of queues",
 		groupListCommand(o), groupDescribeCommand(o), groupAlterCommand(o), groupDeleteCommand(o), groupOffsetsCommand(o))
 }
 
@@ -127,6 +127,7 @@ values are Kafka's.
 
 Exit codes: 0 success, 2 usage error, invalid setting or no response, 3 refused.`,
 		Example: `  vtopctl group alter workers --config share.auto.offset.reset=earliest
+  vtopctl topic create dlq.jobs --config errors.deadletterqueue.group.enable=true
   vtopctl group alter workers --config errors.deadletterqueue.topic.name=dlq.jobs
   vtopctl group alter workers --delete-config share.delivery.count.limit`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {

@@ -54,6 +54,7 @@ func groupDeleteCommand(o *options) *cobra.Command {
 		},
 	}
 	cmd.Flags().Var(input.DurationFlag(&f.idleFor), "idle-for", "only groups that have been unused this long, such as 24h")
+	cmd.Flag("idle-for").DefValue = "0" // so that the help omits it
 	// The prefix is not cleaned: without a blank at its end, it would select more groups.
 	cmd.Flags().StringVar(&f.prefix, "prefix", "", "with --idle-for: only groups whose id begins with this")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show the groups without deleting them")

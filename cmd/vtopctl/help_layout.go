@@ -43,6 +43,7 @@ var helpLayout = helppage.Layout{
 		"quota":   {{Title: "Commands", Names: "list set delete"}},
 	},
 	Flags: map[string][]helppage.Group{
+		"": {{Title: "Flags", Names: "endpoint profile timeout output version"}},
 		"topic consume": {
 			{Title: "Where to read", Names: "last num follow from until offset range isolation-level"},
 			{Title: "Search", Names: "key header grep regex ignore-case"},

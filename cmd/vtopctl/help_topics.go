@@ -103,7 +103,7 @@ const writingTopic = `topic produce reads its input in one of these formats (--f
         the input is refused until you choose a format
 
   echo '{"key":"k","value":"v"}' | vtopctl topic produce orders --format json
-  vtopctl topic consume orders -o json | jq 'select(.key == "order-17")' | vtopctl topic produce retries
+  vtopctl topic consume orders -o json | jq 'select(.key == "order-17")' | vtopctl topic produce retries --create
   vtopctl topic produce prices --key-hex 00000000000003e8 --tombstone --partitioner librdkafka
   vtopctl topic produce orders --file import.txt --transactional-id import-1
   vtopctl topic produce orders --file import.txt --lines 11-

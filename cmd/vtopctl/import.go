@@ -74,6 +74,7 @@ func importStartCommand(o *options) *cobra.Command {
 	f.BoolVar(&given.resetExclude, "reset-exclude", false, "forget the earlier values of --exclude")
 	f.IntVar(&given.Replicas, "replicas", 0, "replication factor of new topics (default: this cluster's)")
 	f.Var(input.RateFlag(&given.MaxRate), "max-rate", "fixed limit for each node, such as 50MB/s; 0 yields to its clients")
+	f.Lookup("max-rate").DefValue = "0" // so that the help omits it
 	f.BoolVar(&given.SkipMissed, "skip-missed", false, "continue if the source deletes records that a moved group needs")
 	f.BoolVar(&given.dryRun, "dry-run", false, "check the source from every node, and list the topics")
 	f.BoolVar(&given.wait, "wait", false, "show the progress until the copy has caught up")

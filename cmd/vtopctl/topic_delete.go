@@ -21,6 +21,7 @@ func topicDeleteCommand(o *options) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "delete TOPIC", Short: "Delete a topic and all its records", Long: topicDeleteHelp, Args: cobra.ExactArgs(1),
+		Example: "  vtopctl topic delete orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			nodes, err := o.fleet()
 			if err != nil {

@@ -75,6 +75,8 @@ var commands = []command{
 	{parent: "~security", words: "acl acls", to: "acl"},
 	{parent: "~security", words: "user users", to: "user"},
 	{parent: "~security", words: "role", hint: "vtop has no roles for Kafka clients; use vtopctl acl add for each user"},
+	{parent: "acl", words: "create", to: "acl add", flags: aclListFlags},
+	{parent: "acl", words: "delete", to: "acl remove", flags: aclListFlags},
 	{parent: "acl", words: "user", to: "user"},
 	{parent: "acl", words: "describe", to: "acl list"},
 	{parent: "user", words: "update passwd", to: "user password"},

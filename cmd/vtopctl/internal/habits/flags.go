@@ -96,6 +96,10 @@ var clientFlags = []flag{
 		hint: loginHint},
 }
 
+// aclListFlags take a list in rpk, but one name here.
+var aclListFlags = []flag{{names: "--allow-principal --deny-principal --group --transactional-id", value: ".*,.*",
+	clash: always, hint: "repeat the flag for each name; a name with a comma needs vtopctl acl add, or vtopctl acl remove"}}
+
 // entityFlags are those of kafka-configs.
 var entityFlags = []flag{
 	{names: "--entity-type", value: "topics?"},
@@ -141,6 +145,7 @@ var flagsByCommand = []struct {
 	}},
 	{"topic describe|topic delete|topic consume", []flag{{names: "-r --regex", hint: oneTopic}}},
 	{"topic alter", []flag{
+		{names: "-c", value: anything, to: "--config=$1"},
 		{names: "--add-config", value: `[^][]+`, to: "--config", each: true},
 		{names: "--add-config --add-config-file", value: anything, hint: "use one --config NAME=VALUE for each setting"},
 	}},

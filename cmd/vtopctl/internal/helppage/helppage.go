@@ -29,8 +29,8 @@ type Topic struct {
 	Commands string
 }
 
-// Layout arranges the help. Its maps have the path of a command without the program's name as their key. A command's
-// groups of flags also apply to the commands below it.
+// Layout arranges the help. Its maps have the path of a command without the program's name as their key. Except for the
+// root, a command's groups of flags also apply to the commands below it.
 type Layout struct {
 	Commands, Flags map[string][]Group
 	Topics          []Topic
@@ -91,28 +91,46 @@ func (l Layout) page(w io.Writer, cmd *cobra.Command, all bool) {
 	}
 	section(w, "Usage", usage(cmd))
 	l.printCommands(w, cmd)
-	flags := visibleFlags(cmd)
-	var pointers strings.Builder
+	flags, pointers := visibleFlags(cmd), ""
+	if !all {
+		flags, pointers = l.leaveToTopics(cmd, flags)
+	}
+	l.printFlags(w, cmd, flags)
+	if !cmd.HasParent() {
+		var names []string
+		for _, t := range l.Topics {
+			names = append(names, t.Name)
+		}
+		pointers += fmt.Sprintf("  vtopctl help %-12s%s\n", "TOPIC", strings.Join(names, ", "))
+	}
+	section(w, "More help ("+strings.TrimSpace("vtopctl help --all "+pathOf(cmd))+" lists every flag)", pointers)
+}
+
+// leaveToTopics removes the flags that a topic lists, unless a group of the command names them. It returns a line for
+// each topic to which the command points.
+func (l Layout) leaveToTopics(cmd *cobra.Command, flags []*pflag.Flag) (_ []*pflag.Flag, pointers string) {
+	var kept []string
+	for _, g := range l.Flags[pathOf(cmd)] {
+		kept = append(kept, strings.Fields(g.Names)...)
+	}
 	for _, t := range l.Topics {
 		described := t.flags(cmd.Root())
 		inTopic := func(f *pflag.Flag) bool {
-			return slices.ContainsFunc(described, func(d *pflag.Flag) bool { return d.Name == f.Name && d.Usage == f.Usage })
+			return !slices.Contains(kept, f.Name) &&
+				slices.ContainsFunc(described, func(d *pflag.Flag) bool { return d.Name == f.Name && d.Usage == f.Usage })
 		}
-		if !cmd.HasParent() {
-			fmt.Fprintf(&pointers, "  %-12s%s\n", t.Name, t.Short)
-		} else if patterns := t.patterns(flags, inTopic); len(patterns) > 0 && !all {
-			fmt.Fprintf(&pointers, "  vtopctl help %-12s--%s\n", t.Name, strings.Join(patterns, ", --"))
-			flags = slices.DeleteFunc(flags, inTopic)
-		} else if slices.Contains(strings.Split(t.Commands, ", "), pathOf(cmd)) {
-			fmt.Fprintf(&pointers, "  vtopctl help %-12s%s\n", t.Name, t.Short)
+		var about []string
+		if slices.Contains(strings.Split(t.Commands, ", "), pathOf(cmd)) {
+			about = append(about, t.Short)
+		}
+		if patterns := t.patterns(flags, inTopic); len(patterns) > 0 {
+			about, flags = append(about, "--"+strings.Join(patterns, ", --")), slices.DeleteFunc(flags, inTopic)
+		}
+		if len(about) > 0 {
+			pointers += fmt.Sprintf("  vtopctl help %-12s%s\n", t.Name, strings.Join(about, "; "))
 		}
 	}
-	l.printFlags(w, cmd, flags)
-	if cmd.HasParent() {
-		section(w, "More help (vtopctl help --all "+pathOf(cmd)+" lists every flag)", pointers.String())
-	} else {
-		section(w, "More help (vtopctl help COMMAND, or one of these topics)", pointers.String())
-	}
+	return flags, pointers
 }
 
 // split returns the first paragraph of a description, with the list that it may announce, and the rest.
@@ -184,8 +202,8 @@ func (l Layout) printCommands(w io.Writer, cmd *cobra.Command) {
 }
 
 func (l Layout) printFlags(w io.Writer, cmd *cobra.Command, flags []*pflag.Flag) {
-	var groups []Group
-	for c := cmd; c != nil && groups == nil; c = c.Parent() {
+	groups := l.Flags[pathOf(cmd)]
+	for c := cmd.Parent(); c != nil && c.HasParent() && groups == nil; c = c.Parent() {
 		groups = l.Flags[pathOf(c)]
 	}
 	arrange(groups, "flags", flags, func(f *pflag.Flag) string { return f.Name }, func(title string, flags []*pflag.Flag) {
