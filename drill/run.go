@@ -14,6 +14,7 @@ import (
 
 	"github.com/vtop-log/vtop/drill/audit"
 	"github.com/vtop-log/vtop/drill/internal/app"
+	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -63,9 +64,12 @@ func Run(ctx context.Context, cfg Config, admin Admin) (*Report, error) {
 		Failures: []string{},
 	}}
 	r.enter("checking the cluster")
-	if err := r.prepare(ctx); err != nil {
+	ended := waiting.For(ctx, "the cluster to be healthy enough for a drill")
+	err := r.prepare(ctx)
+	if ended(true); err != nil {
 		return nil, err
 	}
+	ctx = waiting.With(ctx, nil) // from here on, the drill causes the waits, and its progress shows them
 	if err := r.load(ctx); err != nil {
 		return nil, errors.Join(err, r.cleanUp(ctx, false))
 	}

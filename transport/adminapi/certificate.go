@@ -31,7 +31,7 @@ func (e *untrustedNodeError) Unwrap() error { return e.err }
 
 // dialTLS connects and performs the handshake. If the node rejects the client's certificate, its alert arrives later.
 func (c *Client) dialTLS(ctx context.Context, network, addr string) (net.Conn, error) {
-	raw, err := c.dialer.DialContext(ctx, network, addr)
+	raw, err := c.dial(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
@@ -26,6 +27,7 @@ type Client struct {
 	dialer         net.Dialer
 	alertTime      time.Duration
 	http           *http.Client
+	hooks          hooks
 }
 
 // NewClient returns a client for the admin port at endpoint (host:port). With an identity it uses TLS, and accepts
@@ -34,7 +36,7 @@ func NewClient(endpoint string, id *tlsid.Identity) *Client {
 	c := &Client{endpoint: endpoint, base: "http://" + endpoint, id: id, dialer: net.Dialer{Timeout: 5 * time.Second},
 		alertTime: alertTime}
 	tr := &http.Transport{
-		DialContext:         c.dialer.DialContext,
+		DialContext:         c.dial,
 		MaxIdleConnsPerHost: 4,
 		IdleConnTimeout:     30 * time.Second,
 		TLSHandshakeTimeout: 5 * time.Second,
@@ -87,8 +89,13 @@ func (c *Client) send(ctx context.Context, method, path string, in any) (io.Read
 	if err != nil {
 		return nil, err
 	}
+	begin := waiting.ForChange
+	if method == http.MethodGet {
+		begin = waiting.For
+	}
+	ended := begin(ctx, fmt.Sprintf("a response from %s (%s %s)", c.endpoint, method, req.URL.Path))
 	resp, err := c.http.Do(req)
-	if err != nil {
+	if ended(err == nil && resp.StatusCode < http.StatusInternalServerError); err != nil {
 		return nil, c.unreachable(ctx, err)
 	}
 	if resp.StatusCode == http.StatusOK {
@@ -111,6 +118,9 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 	var wrapped *url.Error
 	if errors.As(err, &wrapped) {
 		err = wrapped.Err
+	}
+	if refused, ok := errors.AsType[notAdmittedError](err); ok {
+		return refused.error
 	}
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 		return fmt.Errorf("call to %s: %w", c.base, err)

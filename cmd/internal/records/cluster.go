@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -88,7 +89,7 @@ func (c Cluster) open(ctx context.Context, topic string, create *blueprint, o Ob
 		s.large, _ = c.client() // the options have passed above, and it connects only when it is used
 	}
 	var l layout
-	err = s.retry(ctx, func(ctx context.Context) (err error) {
+	err = s.retry(ctx, "the Kafka ports to describe topic "+topic, func(ctx context.Context) (err error) {
 		if l, err = s.layout(ctx); create != nil && errors.Is(err, ErrNotFound) {
 			err = s.create(ctx, create)
 		}
@@ -103,6 +104,14 @@ func (c Cluster) open(ctx context.Context, topic string, create *blueprint, o Ob
 		return nil, l, err
 	}
 	return s, l, nil
+}
+
+// Request is that of the client, with a record of the wait.
+func (s *session) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	ended := waiting.For(ctx, "a response from the Kafka ports ("+kmsg.NameForKey(req.Key())+")")
+	resp, err := s.Client.Request(ctx, req)
+	ended(err == nil)
+	return resp, err
 }
 
 // Close closes the clients.
@@ -133,8 +142,11 @@ func (s *session) create(ctx context.Context, b *blueprint) error {
 	return kerr.LeaderNotAvailable
 }
 
-// retry repeats a step until it succeeds, fails with a final error, or the patience is used up.
-func (s *session) retry(ctx context.Context, step func(context.Context) error) error {
+// retry repeats a step until it succeeds, fails with a final error, or the patience is used up. what completes
+// the phrase "waiting for".
+func (s *session) retry(ctx context.Context, what string, step func(context.Context) error) (result error) {
+	ended := waiting.For(ctx, what)
+	defer func() { ended(result == nil) }()
 	limited, cancel := context.WithTimeout(ctx, s.patience)
 	defer cancel()
 	var last error
@@ -255,7 +267,7 @@ func (s *session) offsetsWith(ctx context.Context, ranges []int32, at int64, com
 // listOffsets asks until found has an offset for each range.
 func (s *session) listOffsets(ctx context.Context, ranges []int32, at int64, committed bool,
 	found map[int32]int64) error {
-	return s.retry(ctx, func(ctx context.Context) error {
+	return s.retry(ctx, "the offsets of topic "+s.topic, func(ctx context.Context) error {
 		req, topic := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopic()
 		topic.Topic, req.IsolationLevel = s.topic, isolation(committed)
 		for _, index := range ranges {

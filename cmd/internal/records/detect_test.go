@@ -81,17 +81,17 @@ func TestDetect_DocumentsStayText(t *testing.T) {
 	}
 }
 
-// waiting is an input that has no further line yet.
-type waiting struct{ t *testing.T }
+// pendingInput is an input that has no further line yet.
+type pendingInput struct{ t *testing.T }
 
-func (w waiting) Read([]byte) (int, error) {
+func (w pendingInput) Read([]byte) (int, error) {
 	w.t.Error("it has waited for more input")
 	return 0, io.EOF
 }
 
 func TestDetect_DoesNotWaitForASecondRecord(t *testing.T) {
 	for _, first := range []string{"a\n", "1\n", "true\n", "\"a\n", "{}\n", "[1]\n", "{\"a\":1}\n", exportLine, indented} {
-		if _, err := (Input{Format: Auto}).Open(io.MultiReader(strings.NewReader(first), waiting{t})).Next(); err != nil {
+		if _, err := (Input{Format: Auto}).Open(io.MultiReader(strings.NewReader(first), pendingInput{t})).Next(); err != nil {
 			t.Errorf("%q: %v", first, err)
 		}
 	}

@@ -255,13 +255,15 @@ func (m *member) reportPassed() {
 	}
 }
 
+func coordinatorOf(group string) string { return fmt.Sprintf("the coordinator of group %q", group) }
+
 // committed returns the offsets that a group has committed for some ranges.
 func (s *scan) committed(ctx context.Context, group string, ranges []int32) (map[int32]int64, error) {
 	found := map[int32]int64{}
 	if len(ranges) == 0 {
 		return found, nil
 	}
-	return found, s.retry(ctx, func(ctx context.Context) error {
+	return found, s.retry(ctx, coordinatorOf(group), func(ctx context.Context) error {
 		req, topic := kmsg.NewPtrOffsetFetchRequest(), kmsg.NewOffsetFetchRequestTopic()
 		topic.Topic, topic.Partitions = s.topic, ranges
 		req.Group, req.Topics, req.RequireStable = group, append(req.Topics, topic), s.onlyCommitted

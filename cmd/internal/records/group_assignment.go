@@ -108,7 +108,7 @@ func (m *member) settle(ctx context.Context) error {
 	case m.joined && waited > shareTime && !m.query.Follow:
 		return fmt.Errorf("group %q has not assigned all ranges of %s within %s; vtopctl group describe shows why", group,
 			m.topic, shareTime)
-	case waited > 2*layoutEvery && !m.waitReported:
+	case waited > layoutEvery && !m.waitReported:
 		m.waitReported = true
 		m.note(fmt.Sprintf("waiting for group %q to assign ranges; vtopctl group describe shows why", group))
 	}

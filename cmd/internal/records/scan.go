@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/internal/base/waiting"
 )
 
 const (
@@ -173,7 +175,10 @@ func (s *scan) dispatch(ctx context.Context) error {
 		}
 		s.fetches.Go(func() {
 			f := &fetched{leader: leader, cursors: cursors, sentAt: now}
+			ended := waiting.For(ctx, fmt.Sprintf("a response from the leader of %s/%d", s.topic,
+				req.Topics[0].Partitions[0].Partition))
 			s.fetch(ctx, req, f, expectLarge)
+			ended(f.err == nil)
 			select {
 			case s.results <- f:
 			case <-ctx.Done():

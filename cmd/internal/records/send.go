@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/base/waiting"
 )
 
 const (
@@ -27,7 +28,7 @@ func (w *writer) identify(ctx context.Context, action string) error {
 	if w.producer != nil {
 		return nil
 	}
-	return w.retry(ctx, func(ctx context.Context) error {
+	return w.retry(ctx, "a producer id, to "+action, func(ctx context.Context) error {
 		req := kmsg.NewPtrInitProducerIDRequest()
 		req.TransactionalID, req.TransactionTimeoutMillis = w.transaction.id(), int32(w.transaction.Timeout.Milliseconds())
 		resp, err := req.RequestWith(ctx, w)
@@ -60,7 +61,9 @@ func (w *writer) send(ctx context.Context, r *round, lanes []*lane) time.Duratio
 	req.TimeoutMillis = int32(produceTime.Milliseconds())
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
+	ended := waiting.For(ctx, fmt.Sprintf("the leader of %s/%d to acknowledge records", w.topic, lanes[0].Range))
 	resp, err := req.RequestWith(ctx, w.Broker(int(w.layout.leader(lanes[0].Range))))
+	ended(err == nil)
 	for _, l := range asked {
 		l.err, l.answeredAt = cmp.Or(err, errNoAnswer), time.Now()
 	}

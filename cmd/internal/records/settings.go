@@ -43,7 +43,7 @@ func (s *session) settings(ctx context.Context, node kmsg.Requestor) (settings, 
 
 // awaitSettings is settings with retries.
 func (s *session) awaitSettings(ctx context.Context) (found settings, err error) {
-	err = s.retry(ctx, func(ctx context.Context) (err error) {
+	err = s.retry(ctx, "the settings of topic "+s.topic, func(ctx context.Context) (err error) {
 		found, err = s.settings(ctx, s)
 		return err
 	})
@@ -70,10 +70,12 @@ func (s *session) alter(ctx context.Context, topic string, values map[string]str
 
 // configure replaces the settings of the topic, and waits until the leaders of its ranges have them.
 func (s *session) configure(ctx context.Context, values map[string]string) error {
-	if err := s.retry(ctx, func(ctx context.Context) error { return s.alter(ctx, s.topic, values, false) }); err != nil {
+	what := "the new settings of topic " + s.topic
+	alter := func(ctx context.Context) error { return s.alter(ctx, s.topic, values, false) }
+	if err := s.retry(ctx, what, alter); err != nil {
 		return err
 	}
-	return s.retry(ctx, func(ctx context.Context) error {
+	return s.retry(ctx, what, func(ctx context.Context) error {
 		l, err := s.layout(ctx)
 		for _, leader := range slices.Compact(slices.Sorted(slices.Values(l.leaders))) {
 			if found, err := s.settings(ctx, s.Broker(int(leader))); err != nil || !maps.Equal(found.own, values) {

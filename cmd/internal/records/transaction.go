@@ -77,7 +77,7 @@ func (w *writer) decide(ctx context.Context, commit bool) error {
 	if !w.sent {
 		return nil
 	}
-	return w.retry(ctx, func(ctx context.Context) error {
+	return w.retry(ctx, "the end of the transaction", func(ctx context.Context) error {
 		req := kmsg.NewPtrEndTxnRequest()
 		req.TransactionalID, req.Commit = w.transaction.ID, commit
 		req.ProducerID, req.ProducerEpoch = w.producer.ID, w.producer.Epoch

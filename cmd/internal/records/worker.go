@@ -13,6 +13,7 @@ import (
 
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/share"
+	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -122,9 +123,10 @@ func (w *worker) round(ctx context.Context, ranges []int32) error {
 			return err
 		}
 		node := w.node(leader)
+		ended := waiting.For(ctx, fmt.Sprintf("a response from the leader of %s/%d", w.topic, byLeader[leader][0]))
 		err := node.fetch(ctx, byLeader[leader], w.appetite(), min(time.Since(w.quietSince), fetchWait)/
 			time.Duration(len(byLeader)))
-		if err != nil {
+		if ended(err == nil); err != nil {
 			failure = explain(err, fmt.Sprintf("read %s as a queue", w.topic))
 		}
 		if err := w.deliver(ctx, node); err != nil {

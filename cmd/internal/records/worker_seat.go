@@ -35,7 +35,7 @@ type seat struct {
 // takeSeat joins a share group. Call leave afterwards.
 func (s *session) takeSeat(ctx context.Context, group string, topic [16]byte) (*seat, error) {
 	m := &seat{session: s, group: group, member: "vtopctl-" + rand.Text(), topic: topic}
-	if err := s.retry(ctx, m.heartbeat); err != nil {
+	if err := s.retry(ctx, coordinatorOf(group), m.heartbeat); err != nil {
 		return nil, err
 	}
 	ctx, m.stop = context.WithCancel(ctx)

@@ -19,6 +19,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/waiting"
 )
 
 const (
@@ -154,7 +155,9 @@ func (r *Registry) schema(ctx context.Context, path string) (entry, error) {
 func get[T any](ctx context.Context, r *Registry, path string, complete func(T) bool) (answer T, err error) {
 	for _, server := range r.servers {
 		answer = *new(T)
-		if err = explain(server.Do(ctx, http.MethodGet, path, nil, &answer)); err == nil && !complete(answer) {
+		ended := waiting.For(ctx, "a response from the schema registry")
+		err = explain(server.Do(ctx, http.MethodGet, path, nil, &answer))
+		if ended(!errors.Is(err, recordview.ErrRegistry)); err == nil && !complete(answer) {
 			err = fmt.Errorf("%w: the answer to GET %s has no schema: is the URL that of a registry?",
 				recordview.ErrRegistry, path)
 		}
