@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -34,11 +35,17 @@ type Fleet struct {
 	clients   map[string]*adminapi.Client
 	// at is the endpoint that answered last.
 	at int
+	// given are the endpoints that the user has named. All other addresses must belong to the cluster clusterID, once
+	// that is known. If pinned is true, so must the given ones.
+	given     []string
+	clusterID string
+	pinned    bool
 }
 
 // New returns a fleet of at least one admin address. id is nil without TLS.
 func New(endpoints []string, id *tlsid.Identity) *Fleet {
-	return &Fleet{id: id, endpoints: endpoints, clients: map[string]*adminapi.Client{}}
+	return &Fleet{id: id, endpoints: slices.Clone(endpoints), given: endpoints,
+		clients: map[string]*adminapi.Client{}}
 }
 
 // MayChange reports whether the certificate has the role admin. Without TLS, every client has it.
@@ -82,29 +89,10 @@ func (f *Fleet) Client(endpoint string) *adminapi.Client {
 	c := f.clients[endpoint]
 	if c == nil {
 		c = adminapi.NewClient(endpoint, f.id)
+		inside.Of(c).Admit = func(ctx context.Context) error { return f.admit(ctx, endpoint) }
 		f.clients[endpoint] = c
 	}
 	return c
-}
-
-// Learn adds the admin ports of all nodes, if one of them answers.
-func (f *Fleet) Learn(ctx context.Context) {
-	nodes, err := Ask(ctx, f, AskTime, adminapi.ListNodes, adminapi.None{})
-	if err != nil {
-		return // the endpoints that were given remain
-	}
-	f.Add(nodes)
-}
-
-// Add adds the admin ports of nodes.
-func (f *Fleet) Add(nodes []adminapi.Node) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, n := range nodes {
-		if n.AdminAddr != "" && n.State != "gone" && !slices.Contains(f.endpoints, n.AdminAddr) {
-			f.endpoints = append(f.endpoints, n.AdminAddr)
-		}
-	}
 }
 
 // order returns the endpoints, and the index of the last one that responded.
@@ -161,7 +149,7 @@ func Try[T any](ctx context.Context, f *Fleet, limit time.Duration,
 
 // RetryElsewhere reports whether the call might succeed on another node.
 func RetryElsewhere(err error) bool {
-	return errors.Is(err, context.DeadlineExceeded) ||
+	return errors.Is(err, context.DeadlineExceeded) || isOtherCluster(err) ||
 		HasCode(err, adminapi.CodeUnreachable, adminapi.CodeCertificate, adminapi.CodeNotReady, adminapi.CodeUnavailable,
 			adminapi.CodeTimeout)
 }
@@ -183,8 +171,9 @@ func (f *Fleet) ProbeUnreachable(ctx context.Context, nodes []adminapi.Node) []s
 		if n.Condition != adminapi.NodeUnreachable {
 			continue
 		}
-		client := f.Client(n.AdminAddr)
 		wg.Go(func() {
+			client := adminapi.NewClient(n.AdminAddr, f.id) // the storage id identifies the node
+			defer client.Close()
 			l, err := adminapi.GetLocal.Call(ctx, client, adminapi.LocalRequest{})
 			if err == nil && l.StorageID == n.StorageID {
 				running[i] = n.Name
