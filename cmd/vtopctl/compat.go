@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -31,10 +32,18 @@ func (o *options) useFormerVariables() {
 	}
 	take("endpoint", &o.endpoint)
 	if len(former) > 0 {
-		o.variables = append(o.variables, former...)
+		o.target.variables = append(o.target.variables, former...)
 		fmt.Fprintf(os.Stderr, "warning: using the deprecated %s; set %s instead\n", strings.Join(former, ", "),
 			strings.Join(current, ", "))
 	}
+}
+
+// withFormerEndpoint is os.Getenv, with VTOP_ENDPOINT in place of a missing VTOPCTL_ENDPOINT.
+func withFormerEndpoint(variable string) string {
+	if variable == variableFor("endpoint") {
+		return cmp.Or(os.Getenv(variable), os.Getenv("VTOP_ENDPOINT"))
+	}
+	return os.Getenv(variable)
 }
 
 func complete(f tlsid.Files) bool { return f.Cert != "" && f.Key != "" && f.CA != "" }

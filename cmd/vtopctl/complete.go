@@ -35,6 +35,9 @@ func (o *options) addCompletion(cmd *cobra.Command) {
 			return o.complete(c.Context(), kind, prefix)
 		})
 	}
+	if cmd.ValidArgsFunction != nil { // the help command offers commands and topics
+		return
+	}
 	cmd.ValidArgsFunction = func(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		return o.complete(c.Context(), placeholder(c.Use, len(args)), prefix)
 	}
@@ -70,6 +73,8 @@ func (o *options) complete(ctx context.Context, kind, prefix string) ([]string, 
 	switch {
 	case kind == "PATH":
 		return nil, cobra.ShellCompDirectiveDefault
+	case kind == "PROFILE":
+		names, _ = completeProfiles(nil, nil, "")
 	case kind == "IMPORT":
 		if all, err := ask(ctx, o, fleet.AskTime, adminapi.ListImports, adminapi.ImportsRequest{}); err == nil {
 			for _, i := range all.Imports {

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"slices"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -14,8 +16,10 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/clientflags"
 	"github.com/vtop-log/vtop/cmd/internal/console"
 	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/internal/profiles"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/waiting"
 )
 
 const consoleHelp = `Serves the console on this machine, and prints a link to it. The link works once; then a new one is printed.
@@ -28,10 +32,6 @@ With --read-only, it changes nothing, and its link works for several browsers. T
 then read the records that your login can read.
 
 With --schema-registry, it shows and searches records in Avro, Protobuf or JSON Schema as JSON.
-
-` + kafkaLoginHelp + `
-
-` + registryHelp + `
 
 Exit codes: 0 stopped with Ctrl-C, 1 failed, 2 usage error.`
 
@@ -65,13 +65,16 @@ func consoleCommand(o *options) *cobra.Command {
 			}
 			signal.Ignore(syscall.SIGPIPE) // a script may read only the first link
 			cfg.Announce = func(link console.Link) { _ = o.print(cmd, link, func(w io.Writer) { fmt.Fprintln(w, link) }) }
-			cfg.AdminFlags, cfg.KafkaFlags = givenFlags(o.flags), givenFlags(&login.Flags)
-			cfg.Endpoint = o.endpoint
+			cfg.AdminFlags, cfg.KafkaFlags = o.connectionFlags(), o.givenFlags(&login.Flags)
+			if cfg.Endpoint = o.endpoint; o.target.Sets(profiles.Endpoint) {
+				cfg.Label = cmp.Or(cfg.Label, o.target.Profile.Name)
+			}
+			cfg.Kafka.ID = o.target.pinned(profiles.Bootstrap)
 			server, err := console.Listen(cfg)
 			if err != nil {
 				return usagef("%w", err)
 			}
-			if err := server.Serve(cmd.Context()); err != nil {
+			if err := server.Serve(waiting.With(cmd.Context(), nil)); err != nil {
 				return &exitError{exitFailed, err}
 			}
 			return nil
@@ -88,11 +91,20 @@ func consoleCommand(o *options) *cobra.Command {
 	return cmd
 }
 
+// connectionFlags returns the flags with which another command reaches the same admin ports.
+func (o *options) connectionFlags() (words []string) {
+	if p := o.target.Profile; p != nil {
+		words = append(words, "--profile="+p.Name)
+	}
+	return append(words, o.givenFlags(o.flags)...)
+}
+
 // givenFlags returns the flags of a connection that are on the command line or in a variable, which another shell may
 // set for another cluster. None of them has a secret as its value.
-func givenFlags(flags *pflag.FlagSet) (words []string) {
+func (o *options) givenFlags(flags *pflag.FlagSet) (words []string) {
 	flags.VisitAll(func(f *pflag.Flag) {
-		if (f.Changed || os.Getenv(variableFor(f.Name)) != "") && f.Name != "output" {
+		inVariable := !o.target.Sets(f.Name) && o.target.Getenv(variableFor(f.Name)) != ""
+		if (f.Changed || inVariable) && slices.Contains(profiles.Settings, f.Name) {
 			words = append(words, "--"+f.Name+"="+display.ShellWord(f.Value.String()))
 		}
 	})

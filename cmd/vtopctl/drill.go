@@ -24,25 +24,13 @@ type drillFlags struct {
 	formerParallel int
 }
 
-const drillHelp = `Injects faults into the cluster under load, and checks that vtop's guarantees hold. The drill creates a temporary topic,
-and produces and consumes continuously. At the end it reads all records again and checks:
+const drillHelp = `Injects faults into the cluster under load. At the end it reads all records again, and checks that
+every acknowledged record is at the offset it was acknowledged at, and that vtop's other guarantees hold.
 
-  K1  every acknowledged record is at the offset it was acknowledged at
-  K2  all readers always see the same record at an offset
-  K3  the start and end offsets that a client sees never decrease
-  K4  the idempotent producer's records appear exactly once and in order
-  K5  all replicas have identical bytes below the floor (checked with seal and scrub)
-  K6  each epoch has one leader, and epochs increase
-  K7  with --transactions: readers get all records of a committed transaction, and none of an aborted one
+` + drillRules
 
-The drill injects a fault only when all replicas of the topic vote and follow their leader. It takes a node down only if
-node safe-to-stop agrees. It injects one fault at a time, unless you set --parallel. After Ctrl-C it injects no more
-faults, waits for the cluster to recover, and prints the report.
-
-leader-pause and cut-off also report how long a client with default settings waited. It fails the drill only if one of
-its acknowledged records is lost.
-
-All drills except leader-transfer and repair require vtopd --allow-drills, which vtopd dev sets.
+const drillRules = `All drills except leader-transfer, repair and restore require vtopd --allow-drills, which vtopd dev sets.
+After Ctrl-C it injects no more faults, waits for the cluster to recover, and prints the report.
 
 Exit codes: 0 faults were injected and all checks passed, 1 a check failed (the topic is kept) or the cluster did not
 recover, 2 usage error or no response, 3 refused, 130 interrupted, but the cluster recovered and all checks passed.`
@@ -50,9 +38,9 @@ recover, 2 usage error or no response, 3 refused, 130 interrupted, but the clust
 func drillCommand(o *options) *cobra.Command {
 	var f drillFlags
 	cmd := &cobra.Command{Use: "drill", Short: "Inject faults under load, and check that no record is lost",
-		Long: drillHelp}
+		Long: drillHelp, Example: "  vtopctl drill leader-kill"}
 	for _, kind := range drill.Kinds() {
-		long := "Drill: " + drill.About(kind) + ".\n\n" + drillHelp
+		long := "Drill: " + drill.About(kind) + ".\nIt runs under load, and checks that no record is lost.\n\n" + drillRules
 		cmd.AddCommand(&cobra.Command{
 			Use: kind, Short: strings.ToUpper(drill.About(kind)[:1]) + drill.About(kind)[1:], Long: long,
 			Example: fmt.Sprintf("  vtopctl drill %[1]s\n  vtopctl drill %[1]s --duration 10m --interval 30s --html report.html",

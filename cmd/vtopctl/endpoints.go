@@ -36,10 +36,12 @@ func (o *options) identity() (*tlsid.Identity, error) {
 }
 
 // endpoints splits --endpoint.
-func (o *options) endpoints() ([]string, error) {
+func (o *options) endpoints() ([]string, error) { return splitEndpoints(o.endpoint, complete(o.tls)) }
+
+func splitEndpoints(list string, withTLS bool) ([]string, error) {
 	var out []string
-	for _, e := range input.Words(o.endpoint) {
-		if scheme, rest, isURL := strings.Cut(e, "://"); isURL && (scheme == "https") == complete(o.tls) &&
+	for _, e := range input.Words(list) {
+		if scheme, rest, isURL := strings.Cut(e, "://"); isURL && (scheme == "https") == withTLS &&
 			strings.HasPrefix(scheme, "http") {
 			e = strings.TrimSuffix(rest, "/")
 		}
@@ -53,7 +55,7 @@ func (o *options) endpoints() ([]string, error) {
 	}
 	if len(out) == 0 {
 		return nil, usagef("--endpoint %q names no endpoint: want HOST or HOST:PORT, or several with commas between them",
-			o.endpoint)
+			list)
 	}
 	return out, nil
 }
@@ -81,19 +83,48 @@ func (o *options) client(ctx context.Context) (*adminapi.Client, error) {
 
 // fleet returns the nodes that the flags name.
 func (o *options) fleet() (*fleet.Fleet, error) {
+	f, err := o.connect()
+	if err == nil {
+		o.usesAdmin.Store(true)
+		o.target.announced.Do(func() { o.nameCluster(f) })
+	}
+	return f, err
+}
+
+// connect is fleet without a word about the cluster.
+func (o *options) connect() (*fleet.Fleet, error) {
 	o.open.Do(func() {
-		o.useFormerVariables()
-		var id *tlsid.Identity
-		var endpoints []string
-		if id, o.openErr = o.identity(); o.openErr == nil {
-			endpoints, o.openErr = o.endpoints()
+		if o.opened, o.openErr = o.openFleet(); o.openErr == nil || o.target.err != nil {
+			return
 		}
-		o.opened = fleet.New(endpoints, id)
-		if o.openErr != nil && len(o.variables) > 0 {
-			o.openErr = fmt.Errorf("%w (set in the environment: %s)", o.openErr, strings.Join(o.variables, ", "))
+		if t := &o.target; len(t.variables) > 0 {
+			o.openErr = fmt.Errorf("%w (set in the environment: %s)", o.openErr, strings.Join(t.variables, ", "))
+		} else if t.Profile != nil {
+			o.openErr = fmt.Errorf("%w (with profile %s)", o.openErr, t.Profile.Name)
 		}
 	})
 	return o.opened, o.openErr
+}
+
+func (o *options) openFleet() (*fleet.Fleet, error) {
+	if err := o.checkTarget(); err != nil {
+		return nil, err
+	}
+	if p := o.target.Profile; p == nil {
+		o.useFormerVariables()
+	} else if o.endpoint == "" && !o.target.named {
+		return nil, usagef("the command needs an admin port, but has only Kafka addresses: add one with vtopctl "+
+			"profile set %s --endpoint HOST", p.Name)
+	}
+	id, err := o.identity()
+	if err != nil {
+		return nil, err
+	}
+	endpoints, err := o.endpoints()
+	if err != nil {
+		return nil, err
+	}
+	return o.newFleet(endpoints, id), nil
 }
 
 // learn adds the admin ports of all nodes, if the flags are valid and a node answers.

@@ -6,7 +6,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// Status reports that n2 is in no cluster, and that n1 is catching up or, after the ready command, healthy.
+// Status reports that n1 is catching up or, after the ready command, healthy. n2 is in no cluster until n1 is killed.
 func (f *fakeNode) Status(context.Context, adminapi.None) (*adminapi.Status, error) {
 	s := &adminapi.Status{ClusterID: "7f0c", Node: "n1", Reason: "catching up with the metadata", Health: "unavailable"}
 	f.mu.Lock()
@@ -14,7 +14,7 @@ func (f *fakeNode) Status(context.Context, adminapi.None) (*adminapi.Status, err
 	if f.ready && f.index == 0 {
 		s.Ready, s.Reason, s.Health = true, "", "ok"
 	}
-	if f.index == 1 {
+	if f.index == 1 && f.ports[0] != nil {
 		s.ClusterID, s.Node, s.Reason = "", "n2", "cluster is not bootstrapped yet: no answer from 10.0.0.3:9640"
 	}
 	return s, nil

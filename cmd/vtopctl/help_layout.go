@@ -72,7 +72,10 @@ var helpLayout = helppage.Layout{
 			{Title: "Backup", Names: "from cluster at point"},
 			{Title: "What to restore", Names: "topic as groups config replicas without-passwords"},
 		},
-		"repair": {{Title: "Replicas", Names: "node replace add all"}, {Title: "Copying", Names: "source max-rate seal-tail"}},
+		"repair": {
+			{Title: "Replicas", Names: "node replace add all"},
+			{Title: "Copying", Names: "source max-rate seal-tail"},
+		},
 		"import start": {
 			{Title: "Source", Names: "from login topics exclude reset-exclude"},
 			{Title: "Copying", Names: "replicas max-rate skip-missed"},

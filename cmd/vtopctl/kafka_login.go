@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/clientflags"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/cmd/internal/jq"
+	"github.com/vtop-log/vtop/cmd/internal/profiles"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -40,17 +40,23 @@ func (k *kafkaLogin) bind(cmd *cobra.Command) {
 
 // cluster returns the addresses and the login for the records package.
 func (k *kafkaLogin) cluster(o *options, cmd *cobra.Command) (records.Cluster, error) {
+	if err := o.checkTarget(); err != nil {
+		return records.Cluster{}, err
+	}
 	options, err := k.ClientOptions(cmd)
 	if err != nil {
 		return records.Cluster{}, err
 	}
 	c := records.Cluster{Bootstrap: k.Bootstrap, Options: append(options, kgo.ClientID(clientID),
 		kgo.SoftwareNameAndVersion("vtopctl", softwareVersion()))}
-	// With --bootstrap, the default endpoint may belong to another cluster.
-	if len(c.Bootstrap) == 0 || o.flags.Changed("endpoint") || os.Getenv(variableFor("endpoint")) != "" {
+	c.Patience = o.timeout // a longer one also replaces the default
+	// With --bootstrap, the default endpoint may belong to another cluster, and so may that of a profile.
+	t := &o.target
+	if len(c.Bootstrap) == 0 || t.named || t.Sets(profiles.Bootstrap) && t.Sets(profiles.Endpoint) {
 		c.Advisor = advisor{o, k.UserName(), clientID}
+		o.usesAdmin.Store(true)
 	}
-	if len(c.Bootstrap) > 0 {
+	if c.ID = t.pinned(profiles.Bootstrap); len(c.Bootstrap) > 0 {
 		return c, nil
 	}
 	nodes, err := ask(cmd.Context(), o, fleet.AskTime, adminapi.ListNodes, adminapi.None{})
@@ -98,6 +104,8 @@ func (k *kafkaLogin) failure(err error) error {
 		code, hint = exitRefused, "set --kafka-tls-ca to the CA that issued the nodes' Kafka certificates"
 	case errors.Is(err, records.ErrLogin):
 		code, hint = exitRefused, "check the login: --kafka-user and its password, the token, or the client certificate"
+	case errors.Is(err, records.ErrUnreachable) && errors.Is(err, context.DeadlineExceeded):
+		code, hint = exitUsage, "see vtopctl status; if the nodes are healthy, a firewall may block their Kafka ports"
 	case errors.Is(err, records.ErrUnreachable):
 		code, hint = exitUsage, k.ConnectionHint()
 	}

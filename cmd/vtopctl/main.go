@@ -11,7 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/cmd/internal/clientflags"
-	"github.com/vtop-log/vtop/internal/base/plain"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/habits"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -44,18 +44,20 @@ func usagef(format string, args ...any) error { return exitf(exitUsage, format, 
 func main() {
 	cli.PreventCoreDumps()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	root := rootCommand()
+	o := new(options)
+	root := newRoot(o)
 	err := cli.CheckDashes(root, os.Args[1:])
+	var args []string
 	if err == nil {
-		err = root.ExecuteContext(ctx)
+		args, err = habits.Rewrite(root, os.Args[1:])
+	}
+	if err == nil {
+		root.SetArgs(args)
+		err = o.finish(root.ExecuteContext(ctx))
 	}
 	stop()
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "vtopctl:", plain.Lines(err.Error()))
-		var refusal *adminapi.Error
-		if errors.As(err, &refusal) && refusal.Hint != "" {
-			fmt.Fprintln(os.Stderr, "hint:", plain.Line(refusal.Hint))
-		}
+		printError(os.Stderr, err)
 	}
 	os.Exit(exitCode(err))
 }

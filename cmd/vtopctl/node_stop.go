@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/kube"
 	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -76,6 +77,7 @@ func (c stopCheck) run(o *options, cmd *cobra.Command, node string) error {
 
 // await returns the last verdict, without the reasons of the topics that may pause, and those topics.
 func (c stopCheck) await(o *options, cmd *cobra.Command, node string) (*adminapi.SafeToStop, []string, error) {
+	defer waiting.For(cmd.Context(), node+" to be safe to stop")(true)
 	giveUp := time.Now().Add(c.wait)
 	for {
 		s, err := call(o, cmd, adminapi.GetSafeToStop, adminapi.NodeRequest{Node: node})
@@ -143,7 +145,8 @@ func stopVerdict(s *adminapi.SafeToStop) error {
 			lasting = append(lasting, "the "+why.Subject)
 		}
 	}
-	text := fmt.Sprintf("not safe to stop %s: %d reasons, %d unknown", s.Node, len(s.Reasons), len(s.Unknown))
+	text := fmt.Sprintf("not safe to stop %s: %s, %d unknown", s.Node, phrase.Counted(len(s.Reasons), "reason"),
+		len(s.Unknown))
 	if len(lasting) > 0 {
 		text += fmt.Sprintf(". Waiting does not help: %s cannot spare it", phrase.SomeOf(slices.Compact(lasting)))
 	}

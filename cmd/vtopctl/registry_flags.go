@@ -13,12 +13,6 @@ import (
 	"github.com/vtop-log/vtop/internal/base/input"
 )
 
-const registryHelp = `These variables set the defaults of the flags for a schema registry:
-  VTOPCTL_SCHEMA_REGISTRY, VTOPCTL_SCHEMA_REGISTRY_USER, VTOPCTL_SCHEMA_REGISTRY_PASSWORD_FILE,
-  VTOPCTL_SCHEMA_REGISTRY_TOKEN_FILE, VTOPCTL_SCHEMA_REGISTRY_TLS_CA, VTOPCTL_SCHEMA_REGISTRY_TLS_CERT,
-  VTOPCTL_SCHEMA_REGISTRY_TLS_KEY
-Instead of a file, you can set ` + clientflags.RegistryPasswordVariable + `.`
-
 // registryFailure returns the exit code and the hint for an error of a registry. The hint is empty for other errors.
 func registryFailure(err error) (code int, hint string) {
 	switch {
@@ -31,14 +25,6 @@ func registryFailure(err error) (code int, hint string) {
 	}
 	return exitUsage, "check the registry and --schema-registry; an empty --schema-registry= reads records as bytes"
 }
-
-const decodeHelp = `With --schema-registry, values in Avro, Protobuf or JSON Schema are shown as JSON, and --grep and --regex search that
-too. -o json keeps the bytes, and adds value_decoded. A record that can't be decoded is shown raw with the reason, even
-in a search, because it may match. That search exits with 1.
-
---filter takes a condition in jq's syntax. Its input is the value, as plain JSON or decoded, and $key is the key. The
-command counts the records that the filter can't check, and fails if those are all, or if it can't compare their
-values. A group stops before such a record.`
 
 // registryPatience is how long a read that does not follow waits for a registry.
 const registryPatience = 3 * time.Second

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/habits"
 )
 
 func rootCommand() *cobra.Command { return newRoot(new(options)) }
@@ -20,25 +21,11 @@ func newRoot(o *options) *cobra.Command {
 		Long: `Inspects and manages a vtop cluster through the admin port of any node.
 A range (orders/0) is a Kafka partition. The node that holds its lease is its leader.
 
-  vtopctl status                           show the cluster's health, and what to do about problems
-  vtopctl console                          see and manage the cluster in a browser
-  vtopctl topic list --sort bytes          list the topics, the largest first
-  vtopctl topic consume orders --key K     find records; topic produce writes them
-  vtopctl client list --topic orders       show who writes and reads a topic
-  vtopctl group describe billing           show a consumer group's lag, and why it is stuck
-  vtopctl lease list                       list the leader and offsets of each range
-  vtopctl lease show orders/0              show the replicas and history of one range
-  vtopctl lease transfer orders/0 --to n2  make n2 the leader
-  vtopctl node safe-to-stop n2             check whether n2 can be restarted now
-  vtopctl repair orders/0 --node n4        rebuild a missing, damaged or lagging replica
-  vtopctl node drain n2                    move everything off a node before you remove it
-  vtopctl user create alice                create a user for Kafka clients
-  vtopctl acl status                       list the requests that the ACLs would refuse
-  vtopctl scrub                            verify all sealed segments
-  vtopctl drill leader-kill                kill leaders under load, and check that no record is lost
-
-VTOPCTL_ENDPOINT, VTOPCTL_TLS_CERT, VTOPCTL_TLS_KEY and VTOPCTL_TLS_CA set the defaults of the corresponding flags.
+--endpoint or VTOPCTL_ENDPOINT names the cluster. To switch between clusters, save each with vtopctl profile create.
 Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data is damaged.`,
+		Example: `  vtopctl status                                    # the cluster's health, and what to do about problems
+  vtopctl topic produce orders --create --value hi  # write a record; topic consume reads and searches
+  vtopctl lease show orders/0                       # the leader, replicas and history of one range`,
 		Version:       cli.Version(),
 		SilenceUsage:  true,
 		SilenceErrors: true,
@@ -48,9 +35,11 @@ Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data
 		defaultsCommand(o), txnCommand(o), clientCommand(o), quotaCommand(o), certCommand(o), userCommand(o), aclCommand(o),
 		sealCommand(o), repairCommand(o), healCommand(o), balanceCommand(o), scrubCommand(o), rangeCommand(o),
 		backupCommand(o), restoreCommand(o), storeCommand(o), gossipCommand(o), drillCommand(o), upgradeCommand(o),
-		asideCommand(o), importCommand(o), consoleCommand(o), kubeCommand(o), versionCommand(o))
+		asideCommand(o), importCommand(o), consoleCommand(o), kubeCommand(o), profileCommand(o),
+		versionCommand(o))
 	cmd.InitDefaultCompletionCmd()
-	acceptKafkaNames(cmd)
+	habits.AcceptFlagNames(cmd)
+	helpLayout.Install(cmd)
 	cli.ReadAllAsTyped(cmd)
 	cli.WatchRepeats(cmd)
 	explainUsageErrors(cmd)
@@ -104,7 +93,19 @@ func unknownSubcommand(cmd *cobra.Command, args []string) error {
 	if placeholder(cmd.Use, 0) != "" && (strings.Contains(args[0], "/") || len(cli.SimilarCommands(cmd, args[0])) == 0) {
 		return nil
 	}
-	return usagef("%w", cli.UnknownCommand(cmd, args[0]))
+	return usagef("%w", cli.UnknownCommand(cmd, args[0], similarRecordCommands(cmd, args[0])...))
+}
+
+// similarRecordCommands suggests topic consume and topic produce for a typo in their short forms.
+func similarRecordCommands(cmd *cobra.Command, word string) (similar []string) {
+	if topic, _, _ := cmd.Find([]string{"topic"}); topic != cmd {
+		for _, name := range cli.SimilarCommands(topic, word) {
+			if name == "consume" || name == "produce" {
+				similar = append(similar, "topic "+name)
+			}
+		}
+	}
+	return similar
 }
 
 // explainArgs adds the usage line and an example to the error for a wrong number of arguments.

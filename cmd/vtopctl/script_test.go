@@ -47,6 +47,7 @@ func TestScripts(t *testing.T) {
 			}
 			env.Defer(free)
 			env.Setenv("NOBODY", nobody)
+			env.Setenv("HOME", env.WorkDir)
 			f, err := startFakeCluster()
 			if err != nil {
 				return err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -42,7 +44,7 @@ disks, 2 usage error or incomplete response, 3 some are bad.`,
 				return err
 			}
 			out := &scrubOut{w: cmd.OutOrStdout(), json: o.output == "json", ranges: map[string]bool{}}
-			sum, err := adminapi.ScrubRanges.Call(cmd.Context(), c, req, out.verdict)
+			sum, err := out.collect(cmd.Context(), c, req)
 			if err := out.end(sum, err); err != nil {
 				return notStarted(err)
 			}
@@ -51,11 +53,11 @@ disks, 2 usage error or incomplete response, 3 some are bad.`,
 				return err
 			case sum.Bad > 0:
 				return exitf(exitRefused,
-					"%d segments are bad: they are not served, and are repaired if an intact copy exists (vtopctl "+
-						"heal status)",
-					sum.Bad)
+					"%s repaired if an intact copy exists (vtopctl heal status)",
+					phrase.CountedAs(sum.Bad, "segment is bad: it is not served, and is",
+						"segments are bad: they are not served, and are"))
 			case sum.Unknown > 0:
-				return exitf(exitFailed, "%d segments could not be compared", sum.Unknown)
+				return exitf(exitFailed, "%s could not be compared", phrase.Counted(sum.Unknown, "segment"))
 			}
 			return reportUnscrubbed(o, cmd, r, out.ranges)
 		},
@@ -90,6 +92,19 @@ type scrubOut struct {
 	count int
 	// ranges has those with a result.
 	ranges map[string]bool
+}
+
+// collect runs the scrub. Each result ends one wait, and begins the next.
+func (s *scrubOut) collect(ctx context.Context, c *adminapi.Client,
+	req adminapi.ScrubRequest) (*adminapi.ScrubSummary, error) {
+	const what = "the nodes to check the next segment"
+	ended := waiting.For(ctx, what)
+	defer func() { ended(true) }()
+	return adminapi.ScrubRanges.Call(ctx, c, req, func(v adminapi.ScrubVerdict) error {
+		ended(true)
+		defer func() { ended = waiting.For(ctx, what) }()
+		return s.verdict(v)
+	})
 }
 
 func (s *scrubOut) verdict(v adminapi.ScrubVerdict) error {

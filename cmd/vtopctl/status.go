@@ -12,6 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -34,14 +35,14 @@ no writes, and what to do. The root causes follow, the most urgent first, each w
 The exit code is 0 if all ranges take writes, and 1 if some range does not or the node is not ready.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := once(o, cmd, adminapi.GetStatus, adminapi.None{}) // a node responds even if it is not ready
-			if err != nil {
-				return err
+			s, silence := o.status()
+			if s == nil {
+				return silence
 			}
-			err = o.print(cmd, s, func(w io.Writer) {
+			err := o.print(cmd, s, func(w io.Writer) {
 				drawStatus(w, s, o.opened.ProbeUnreachable(cmd.Context(), s.Nodes), all)
 			})
-			return cmp.Or(err, statusError(s))
+			return cmp.Or(silence, err, statusError(s))
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "list every problem and every node, even if that takes more than one screen")
@@ -58,9 +59,11 @@ func statusError(s *adminapi.Status) error {
 	case !s.Ready:
 		return exitf(exitFailed, "node %s is not ready: it does not know the state of the cluster", s.Node)
 	case s.Health == "unavailable" && blocked == 0:
-		return exitf(exitFailed, "node %s does not know the state of %d of %d ranges", s.Node, c.RangesUnknown, c.Ranges)
+		return exitf(exitFailed, "node %s does not know the state of %d of %s", s.Node, c.RangesUnknown,
+			phrase.Counted(c.Ranges, "range"))
 	case s.Health == "unavailable":
-		return exitf(exitFailed, "%d of %d ranges take no writes", blocked, c.Ranges)
+		return exitf(exitFailed, "%d of %s %s no writes", blocked, phrase.Counted(c.Ranges, "range"),
+			phrase.Plural(blocked, "takes", "take"))
 	}
 	return nil
 }
@@ -152,7 +155,7 @@ func causeText(c adminapi.Cause, all bool) string {
 	text := "\n" + wrapped("* ", c.Message)
 	for i, symptom := range c.Symptoms {
 		if !all && i == shownSymptoms && len(c.Symptoms) > i+1 {
-			text += fmt.Sprintf("    - and %d more symptoms\n", len(c.Symptoms)-i)
+			text += fmt.Sprintf("    - and %s\n", phrase.Counted(len(c.Symptoms)-i, "more symptom"))
 			break
 		}
 		text += wrapped("    - ", symptom)
@@ -179,7 +182,7 @@ func problemsText(problems []adminapi.Problem) string {
 
 func totalsText(s *adminapi.Status, all bool) string {
 	c := s.Counts
-	text := fmt.Sprintf("health  %s, %d of %d nodes alive\n", s.Health, c.NodesAlive, c.Nodes)
+	text := fmt.Sprintf("health  %s, %d of %s alive\n", s.Health, c.NodesAlive, phrase.Counted(c.Nodes, "node"))
 	text += fmt.Sprintf("ranges  %d in %s: %d serving, %d promoting, %d unavailable", c.Ranges,
 		english.Plural(c.Topics, "topic", ""), c.RangesServing, c.RangesPromoting, c.RangesUnavailable-c.RangesUnknown)
 	if c.RangesUnknown > 0 {
@@ -197,9 +200,9 @@ func totalsText(s *adminapi.Status, all bool) string {
 			if len(r.Lost) > 0 {
 				without = ", without " + strings.Join(r.Lost, ", ")
 			}
-			text += wrapped("        ", fmt.Sprintf("recovered from %s at %s as generation %s%s: %d ranges may "+
-				"lack acknowledged records (vtopctl lease show TOPIC/N), %d had no usable replica",
-				r.Node, display.Moment(r.At), r.Generation, without, r.Truncated, r.Unavailable))
+			text += wrapped("        ", fmt.Sprintf("recovered from %s at %s as generation %s%s: %s may lack acknowledged "+
+				"records (vtopctl lease show TOPIC/N), %d had no usable replica", r.Node, display.Moment(r.At), r.Generation,
+				without, phrase.Counted(r.Truncated, "range"), r.Unavailable))
 		}
 	}
 	return text + accessText(s.Access) + drillsText(s.Nodes, all)

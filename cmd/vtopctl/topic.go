@@ -13,6 +13,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -20,7 +21,7 @@ import (
 )
 
 func topicCommand(o *options) *cobra.Command {
-	return parentCommand("topic", "Create, inspect, change and delete topics, and write and read records",
+	return parentCommand("topic", "Manage topics, and write, read and search records, also with a schema",
 		topicProduceCommand(o), topicConsumeCommand(o), topicCopyCommand(o),
 		topicCreateCommand(o), topicListCommand(o),
 		topicDescribeCommand(o), topicAlterCommand(o), topicTrimCommand(o), topicDeleteCommand(o), topicUndeleteCommand(o))
@@ -41,7 +42,8 @@ func topicCreateCommand(o *options) *cobra.Command {
 				return err
 			}
 			return show(o, cmd, adminapi.CreateTopic, req, func(w io.Writer, t *adminapi.TopicDetail) {
-				fmt.Fprintf(w, "topic %s created: %d ranges, %d replicas, id %s\n", t.Name, t.Ranges, t.Replicas, t.ID)
+				fmt.Fprintf(w, "topic %s created: %s, %s, id %s\n", t.Name, phrase.Counted(t.Ranges, "range"),
+					phrase.Counted(t.Replicas, "replica"), t.ID)
 				settings := defaults.Changed(t.Defaults, t.Config, nil)
 				if err := cmp.Or(topicconfig.CheckTiering(settings), defaults.CheckLocalLimits(t.Config, settings)); err != nil {
 					warnf(cmd, "%v", err)
@@ -79,10 +81,11 @@ func configText(config map[string]string) string {
 func topicDescribeCommand(o *options) *cobra.Command {
 	order, settings := "range", false
 	cmd := &cobra.Command{
-		Use:   "describe TOPIC",
-		Short: "Show a topic with its size, rates and ranges",
-		Long:  "Shows a topic with its size, rates and ranges.\n\n" + usageHelp,
-		Args:  cobra.ExactArgs(1),
+		Use:     "describe TOPIC",
+		Short:   "Show a topic with its size, rates and ranges",
+		Long:    "Shows a topic with its size, rates and ranges.\n\n" + usageHelp,
+		Example: "  vtopctl topic describe orders\n  vtopctl topic describe orders --settings",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, err := call(o, cmd, adminapi.GetTopic, adminapi.TopicRequest{Topic: args[0]})
 			if err != nil {
@@ -111,8 +114,8 @@ func (o *options) printSettings(cmd *cobra.Command, settings []adminapi.Setting)
 }
 
 func drawTopic(w io.Writer, t *adminapi.TopicDetail) {
-	fmt.Fprintf(w, "topic %s, id %s, %d ranges, replication factor %d\nconfig %s\n", t.Name, t.ID, t.Ranges,
-		t.ReplicationFactor, orDash(configText(t.Config)))
+	fmt.Fprintf(w, "topic %s, id %s, %s, replication factor %d\nconfig %s\n", t.Name, t.ID,
+		phrase.Counted(t.Ranges, "range"), t.ReplicationFactor, orDash(configText(t.Config)))
 	if t.SourceCluster != "" {
 		fmt.Fprintf(w, "imported from cluster %s: closed to producers, and without retention of its own\n",
 			cellText(t.SourceCluster))
@@ -159,22 +162,6 @@ func nextPass(c adminapi.Compaction) string {
 		return fmt.Sprintf("%s (%s)", display.Moment(*c.NextPass), c.Reason)
 	}
 	return "when more data is sealed"
-}
-
-// kafkaNames maps the names that flags have in Kafka's tools, rpk and kcat to ours.
-var kafkaNames = map[string]string{
-	"partitions": "ranges", "partition": "range", "keep-partitions": "keep-ranges", "brokers": "bootstrap",
-	"bootstrap-server": "bootstrap", "replication-factor": "replicas", "max-messages": "num", "tail": "last",
-}
-
-// acceptKafkaNames lets cmd and all commands below it take the flags of kafkaNames.
-func acceptKafkaNames(cmd *cobra.Command) {
-	cmd.SetGlobalNormalizationFunc(func(f *pflag.FlagSet, name string) pflag.NormalizedName {
-		if ours, ok := kafkaNames[name]; ok {
-			name = ours
-		}
-		return pflag.NormalizedName(name)
-	})
 }
 
 // aliasFlag returns a hidden flag that sets the same value as another.

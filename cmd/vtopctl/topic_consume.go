@@ -21,39 +21,9 @@ import (
 )
 
 const consumeHelp = `Prints the records of a topic, or searches them. By default it reads from the start to the present end.
-The records of one range are in order.
 
---from and --until take a position, which applies to each range. --until is the first position that is not read.
-  start, end            the oldest record; the next record that will be written
-  1200                  an offset
-  -5                    five offsets before the end
-  2026-02-14T08:00:00Z  the first record with that timestamp or a later one; also -1h, -7d or @1771056000000
-
---last N prints the newest N matching records of the whole topic. So --last 1 --key K finds the present value of a key.
-
---grep finds a text however JSON spells it, so Müller also finds M\u00fcller. --key, --header and --grep also
-take binary data as vtop shows it, if no record has that text itself. Their variants with -hex, -base64 and -escaped,
-such as --header-hex id=00ff, leave no doubt.
-
-` + decodeHelp + `
-
---group joins a consumer group, starts at its offsets and commits what was read, so the group's other members will not
-get those records. That includes records that a filter drops, and all that fit into a pipe: use --num instead of head.
-With --no-commit it only shows what the group would read next, and changes nothing.
-
-` + queueHelp + `
-
-Records of aborted transactions are skipped, and a range ends at the first record of an open transaction.
---isolation-level read_uncommitted prints them all, as Kafka's consumers do by default.
-
-Formats (-o):
-  table  one line for each record; binary data and control characters are escaped
-  json   one object on each line, which topic produce reads back without loss
-  raw    the values, each followed by --delimiter; they are escaped only for a terminal
-
-` + kafkaLoginHelp + `
-
-` + registryHelp + `
+A position is start, end, an offset, -5 (five before the end), or a time such as 2026-02-14T08:00:00Z or -1h.
+--group commits what was read, so the group's other members will not get those records. --no-commit only looks.
 
 Exit codes: 0 success, also without a match, after a closed pipe, and after Ctrl-C with --follow; 1 failed or not found;
 2 usage error or no response; 3 refused by a login or an ACL; 130 interrupted.`
@@ -76,22 +46,21 @@ type consumeFlags struct {
 func topicConsumeCommand(o *options) *cobra.Command {
 	f := &consumeFlags{format: "table", isolation: readCommitted, ack: "accept"}
 	cmd := &cobra.Command{
-		Use: "consume TOPIC[/N]", Short: "Print, follow or search the records of a topic", Long: consumeHelp,
+		Use: "consume TOPIC[/N]", Short: "Print, follow or search the records of a topic, or take them from a queue",
+		Long: consumeHelp,
 		Example: `  vtopctl topic consume orders --last 10
+  vtopctl topic consume orders --from end --follow
   vtopctl topic consume orders --key order-17
   vtopctl topic consume orders --from -1h --grep timeout
-  vtopctl topic consume orders --schema-registry http://registry:8081 --filter '.customer.id == 17'
   vtopctl topic consume orders/2 --from 1200 --until 1300 -o json
-  vtopctl topic consume orders --from end --follow
-  vtopctl topic consume orders --group billing --no-commit -n 1
-  vtopctl topic consume jobs --group workers --queue -n 1 --ack reject`,
+  vtopctl topic consume orders --group billing --no-commit -n 1`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(o, cmd, args[0]) },
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.from, "from", "", "first `position` to read: start, end, an offset or a time (default start)")
 	flags.StringVar(&f.until, "until", "", "first `position` not to read: an offset or a time")
-	flags.StringVar(&f.offset, "offset", "", "`FROM[:UNTIL]`, as in rpk and kcat")
+	flags.StringVar(&f.offset, "offset", "", "--from and --until as `FROM[:UNTIL]`, like rpk's flag")
 	flags.BoolVar(&f.fromBeginning, "from-beginning", false, "the same as --from start")
 	_ = flags.MarkHidden("from-beginning") // fails only for an unknown flag
 	for _, flag := range []string{"from", "until", "offset"} {
@@ -115,7 +84,8 @@ func topicConsumeCommand(o *options) *cobra.Command {
 	addByteFlags(cmd, "key", "header", "grep")
 	addChoice(cmd, &f.format, "output", "o", "output format", "table", "json", "raw")
 	flags.AddFlag(aliasFlag(flags.Lookup("output"), "format"))
-	flags.StringVarP(&f.delimiter, "delimiter", "D", `\n`, "text after each value of -o raw; may be empty")
+	flags.StringVarP(&f.delimiter, "delimiter", "D", `\n`, `text after each value of -o raw; may be empty (default \n)`)
+	flags.Lookup("delimiter").DefValue = "" // the help would double the backslash
 	f.decode.bind(cmd)
 	f.login.bind(cmd)
 	return cmd
@@ -207,7 +177,7 @@ func (f *consumeFlags) read(cmd *cobra.Command, cluster records.Cluster, printer
 	})
 	defer stop()
 	switch err := <-ended; {
-	case errors.Is(err, syscall.EPIPE), errors.Is(err, context.Canceled) && f.query.Follow:
+	case errors.Is(err, syscall.EPIPE), errors.Is(err, context.Canceled) && f.query.Follow && !timedOut(cmd.Context()):
 		return nil
 	case err != nil:
 		return f.login.failure(err)

@@ -12,11 +12,6 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/records"
 )
 
-const queueHelp = `--queue makes --group a share group, and takes records as one of its workers, until it gets no more. --ack says what
-happens to each printed record: accept finishes it, reject gives it up, and release returns it when the command ends.
-A release counts as a delivery, so to look at a queue, read its topic without --group. In a pipe, a record counts as
-printed once the next program has read it. A failed acknowledgement makes the exit code 1.`
-
 var verdicts = map[string]records.Verdict{"accept": records.Accept, "release": records.Release,
 	"reject": records.Reject}
 

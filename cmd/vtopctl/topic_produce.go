@@ -27,32 +27,10 @@ import (
 
 const produceHelp = `Writes records to a topic, from standard input or files. Each record is written once, with acks=all.
 
-Formats of the input:
-  text  each line is the value of a record; line ends (LF or CRLF) and a byte order mark are removed
-  json  objects as topic consume -o json or jq prints them: {"key":"k","value":"v"}, optionally with
-        "headers":[{"key":"name","value":"v"}], "timestamp" in milliseconds and "range". A tombstone has "value":null,
-        and binary data is in "key_base64" and "value_base64"
-  raw   the whole input is the value of one record
-  auto  json for records that topic consume printed, otherwise text; it refuses an input that only resembles either
+Each line is the value of one record, also if it is JSON. Only the output of topic consume -o json is read as records
+with keys and headers. For your own objects, such as {"key":"k","value":"v"}, add --format json.
 
 The key chooses the range, as in Kafka's Java client. Records without a key go to range 0, so they keep their order.
-In a compacted topic, a record replaces a key's value only in the same range, and other clients choose other ranges. So
-the command first looks for the keys, and refuses a record whose key is elsewhere. --range or --partitioner skips that.
-
-For binary data, --key, --value and --header have variants with -hex, -base64 and -escaped, such as --value-hex 00ff.
-
-The command stops at the first line that it can't write. It then lists the lines that are stored, and the value of
---lines that writes the others.
-
-With --transactional-id, the complete input is one transaction: read_committed readers get all of its records or none.
-It is committed at the end of the input, and aborted after an error or Ctrl-C. Use an id of your own, because any other
-producer with the same id is fenced.
-
-` + encodeHelp + `
-
-` + kafkaLoginHelp + `
-
-` + registryHelp + `
 
 Exit codes: 0 all records are written, 1 failed or topic not found, 2 usage error, invalid input or no response,
 3 refused by a login or an ACL, or because the key is in another range, 130 interrupted.`
@@ -75,17 +53,13 @@ type produceFlags struct {
 func topicProduceCommand(o *options) *cobra.Command {
 	f := &produceFlags{in: records.Input{Format: records.Auto}, codec: "none"}
 	cmd := &cobra.Command{
-		Use: "produce TOPIC[/N]", Short: "Write records from standard input or a file", Long: produceHelp,
-		Example: `  vtopctl topic produce greetings --value hello
+		Use: "produce TOPIC[/N]", Short: "Write records from standard input or a file, as bytes or with a schema",
+		Long: produceHelp,
+		Example: `  vtopctl topic produce greetings --create --value hello
   seq 1000 | vtopctl topic produce numbers --create
   vtopctl topic produce orders --key order-17 --header source=manual --value '{"total": 5}'
-  vtopctl topic produce orders --schema-registry http://registry:8081 --schema orders-value --value '{"total": 5}'
   vtopctl topic produce prices --key-separator = --file prices.txt
-  vtopctl topic produce prices --key apples --tombstone
-  vtopctl topic produce prices --key-hex 00000000000003e8 --tombstone --partitioner librdkafka
-  vtopctl topic produce orders --file import.txt --transactional-id import-1
-  vtopctl topic produce orders --file import.txt --lines 11-
-  vtopctl topic consume orders -o json | jq 'select(.key == "order-17")' | vtopctl topic produce retries`,
+  vtopctl topic produce prices --key apples --tombstone`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(o, cmd, args[0]) },
 	}
@@ -111,7 +85,8 @@ func topicProduceCommand(o *options) *cobra.Command {
 	addChoice(cmd, &f.codec, "compression", "z", "compression", "none", "gzip", "snappy", "lz4", "zstd")
 	txn := &f.target.Transaction
 	flags.StringVar(&txn.ID, "transactional-id", "", "write all records in one transaction with this `id`")
-	flags.DurationVar(&txn.Timeout, "transaction-timeout", time.Minute, "time after which the cluster aborts it")
+	flags.DurationVar(&txn.Timeout, "transaction-timeout", time.Minute,
+		"time after which the cluster aborts the transaction")
 	flags.BoolVar(&txn.Abort, "abort", false, "abort the transaction instead of committing it, to test readers")
 	f.encode.bind(cmd)
 	f.login.bind(cmd)
@@ -139,7 +114,7 @@ func (f *produceFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 	if err != nil {
 		return err
 	}
-	if f.encode.knowsRegistry() {
+	if f.encode.knowsRegistry(cmd) {
 		f.in.Warnings = recordview.SampleFramings(cmd.Context(), cluster, f.target.Topic, f.in.EncodeKey != nil).Warnings
 	}
 	meter := newMeter(cmd.ErrOrStderr(), func(p records.Progress) string {

@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -14,11 +13,6 @@ import (
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/internal/base/plain"
 )
-
-const encodeHelp = `With --schema and --schema-registry, each value is JSON, and is written in Avro, Protobuf or JSON Schema. The command
-registers no schema, and stops at a value that does not fit. Of a record that topic consume has decoded, it encodes
-value_decoded if that was edited, or is from another subject; otherwise it writes the original bytes.
---key-schema does the same for keys.`
 
 // encodeFlags are the flags of topic produce that name schemas.
 type encodeFlags struct {
@@ -74,9 +68,9 @@ func (e *encodeFlags) apply(cmd *cobra.Command, in *records.Input) error {
 }
 
 // knowsRegistry reports whether the user works with a registry, even if this command encodes nothing.
-func (e *encodeFlags) knowsRegistry() bool {
+func (e *encodeFlags) knowsRegistry(cmd *cobra.Command) bool {
 	return e.registry.URLs != "" || !e.registry.Flags.Changed("schema-registry") &&
-		os.Getenv(variableFor("schema-registry")) != ""
+		clientflags.Environment(cmd.Context())(variableFor("schema-registry")) != ""
 }
 
 func (s *schemaFlags) check(cmd *cobra.Command) error {

@@ -24,6 +24,13 @@ func regexpFind(t *testing.T, pattern, text string) string {
 // killDevNode finds the process of a node by its data directory and kills it, as a person with ps and kill would.
 func killDevNode(t *testing.T, dir, node string) {
 	t.Helper()
+	if err := syscall.Kill(devNodePID(t, dir, node), syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func devNodePID(t *testing.T, dir, node string) int {
+	t.Helper()
 	procs, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
 		t.Fatal(err)
@@ -38,10 +45,8 @@ func killDevNode(t *testing.T, dir, node string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-			t.Fatal(err)
-		}
-		return
+		return pid
 	}
 	t.Fatalf("no process has --data-dir %s", want)
+	return 0
 }

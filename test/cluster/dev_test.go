@@ -149,7 +149,6 @@ func TestDev_FirstStepsOfTheReadme(t *testing.T) {
 	killDevNode(t, dir, regexpFind(t, `greetings/0 +(n\d)`, shell(list)))
 	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(rest))
 	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(`
-		export VTOPCTL_ENDPOINT=127.0.0.1:9642,127.0.0.1:9742,127.0.0.1:9842 # the killed node can be the default one
 		vtopctl topic delete greetings
 		vtopctl backup now
 		vtopctl topic undelete greetings

@@ -75,7 +75,8 @@ func TestDocs_InstallEndsWithASecuredCluster(t *testing.T) {
 	bash := func(script string) (string, error) {
 		cmd := exec.Command("timeout", "120", "bash", "-euo", "pipefail", "-c", local.Replace(script))
 		cmd.Dir = dir
-		cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(harness.Binary(t, "vtopctl"))+":"+os.Getenv("PATH"))
+		cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(harness.Binary(t, "vtopctl"))+":"+os.Getenv("PATH"),
+			"VTOPCTL_PROFILE_DIR="+filepath.Join(dir, "profiles"))
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
@@ -93,20 +94,21 @@ func TestDocs_InstallEndsWithASecuredCluster(t *testing.T) {
 		n.Bare = []string{"--config", file, "--data-dir", n.Dir}
 		n.Start()
 	}
-	status := block("export VTOPCTL_ENDPOINT")
+	status := block("profile create")
 	c.Eventually(time.Minute, "the status", func() error {
+		_ = os.RemoveAll(filepath.Join(dir, "profiles")) // of the last attempt
 		if out, err := bash(status); err != nil || !strings.Contains(out, "3 of 3 nodes alive") {
 			return errors.New(out)
 		}
 		return nil
 	})
-	if out, err := bash(status + block("user create")); err != nil || !strings.HasSuffix(out, "hello\n") {
+	if out, err := bash(block("user create")); err != nil || !strings.HasSuffix(out, "hello\n") {
 		t.Fatalf("the first user does not get its record (%v):\n%s", err, out)
 	}
 	for flags, lacks := range map[string]string{
 		"--kafka-user admin --kafka-password-file admin.txt": "--kafka-tls", "--kafka-tls-ca certs/ca.crt": "--kafka-user",
 	} {
-		out, err := bash("vtopctl topic consume greetings --bootstrap 10.0.0.1:9092 " + flags)
+		out, err := bash("vtopctl profile use --none; vtopctl topic consume greetings --bootstrap 10.0.0.1:9092 " + flags)
 		if err == nil || !strings.Contains(out, lacks) {
 			t.Errorf("with only %s, want a refusal that names %s, but got %v:\n%s", flags, lacks, err, out)
 		}

@@ -5,7 +5,6 @@ package clientflags
 import (
 	"crypto/tls"
 	"fmt"
-	"os"
 
 	"github.com/spf13/pflag"
 
@@ -17,10 +16,10 @@ import (
 const VariablePrefix = "VTOPCTL_"
 
 // setFromVariables sets each flag that was not given from its variable.
-func setFromVariables(flags *pflag.FlagSet) (err error) {
+func setFromVariables(flags *pflag.FlagSet, getenv func(string) string) (err error) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		variable := cli.Variable(VariablePrefix, f.Name)
-		value := input.Clean(os.Getenv(variable))
+		value := input.Clean(getenv(variable))
 		if f.Changed || value == "" {
 			return
 		}

@@ -41,11 +41,13 @@ type Kafka struct {
 	Flags    pflag.FlagSet
 
 	ca, cert, key, tokenFile string
+	getenv                   func(string) string
 }
 
 // Bind defines the flags, and returns them.
 func (k *Kafka) Bind() *pflag.FlagSet {
 	f := &k.Flags
+	k.getenv = os.Getenv
 	f.Var(input.WordsFlag(&k.Bootstrap), "bootstrap", "Kafka addresses (default: those that the nodes advertise)")
 	f.BoolVar(&k.TLS, "kafka-tls", false, "use TLS for Kafka connections, with the system's CA certificates")
 	f.StringVar(&k.ca, "kafka-tls-ca", "",
@@ -70,7 +72,7 @@ func (k *Kafka) LoginFlags() *pflag.FlagSet {
 }
 
 func (k *Kafka) readVariables() error {
-	err := setFromVariables(&k.Flags)
+	err := setFromVariables(&k.Flags, k.getenv)
 	for i := 0; err == nil && i < len(k.Bootstrap); i++ {
 		if k.Bootstrap[i], err = input.Address(k.Bootstrap[i], "9092"); err != nil {
 			err = fmt.Errorf("--bootstrap: %w", err)
@@ -81,6 +83,7 @@ func (k *Kafka) readVariables() error {
 
 // ClientOptions returns the TLS configuration and the login.
 func (k *Kafka) ClientOptions(cmd *cobra.Command) (options []kgo.Opt, _ error) {
+	k.getenv = Environment(cmd.Context())
 	if err := k.readVariables(); err != nil {
 		return nil, err
 	}
@@ -102,7 +105,7 @@ func (k *Kafka) ClientOptions(cmd *cobra.Command) (options []kgo.Opt, _ error) {
 // LoginOptions returns only the login, for a caller that knows the addresses and the TLS configuration. It ignores the
 // variables of those.
 func (k *Kafka) LoginOptions(cmd *cobra.Command) ([]kgo.Opt, error) {
-	if err := setFromVariables(k.LoginFlags()); err != nil {
+	if err := setFromVariables(k.LoginFlags(), k.getenv); err != nil {
 		return nil, err
 	}
 	return k.login(cmd)
@@ -145,7 +148,7 @@ func (k *Kafka) mechanisms(cmd *cobra.Command) ([]sasl.Mechanism, error) {
 	return imports.WithPassword(k.User, password, k.Mechanism, k.TLS), nil
 }
 
-func (k *Kafka) hasToken() bool { return k.tokenFile != "" || os.Getenv(tokenVariable) != "" }
+func (k *Kafka) hasToken() bool { return k.tokenFile != "" || k.getenv(tokenVariable) != "" }
 
 // UsesToken reports whether the login is a token, and not a password.
 func (k *Kafka) UsesToken() bool {
@@ -155,7 +158,7 @@ func (k *Kafka) UsesToken() bool {
 
 // token reads the file for each login, so that a renewed token is used.
 func (k *Kafka) token(context.Context) (oauth.Auth, error) {
-	text, from := []byte(os.Getenv(tokenVariable)), tokenVariable
+	text, from := []byte(k.getenv(tokenVariable)), tokenVariable
 	if k.tokenFile != "" {
 		var err error
 		if text, err = input.ReadText(k.tokenFile); err != nil {
@@ -172,7 +175,7 @@ func (k *Kafka) password(cmd *cobra.Command) (string, error) {
 	if k.PasswordFile != "" {
 		return ReadPasswordFile(cmd, "kafka-password-file", k.PasswordFile)
 	}
-	if password := os.Getenv(passwordVariable); password != "" {
+	if password := k.getenv(passwordVariable); password != "" {
 		return password, nil
 	}
 	missing := fmt.Errorf("--kafka-user needs a password: add --kafka-password-file FILE or set %s", passwordVariable)
@@ -197,7 +200,7 @@ func (k *Kafka) password(cmd *cobra.Command) (string, error) {
 
 // UserName returns "" if a token or a certificate has the name.
 func (k *Kafka) UserName() string {
-	if k.User+k.cert+k.tokenFile+os.Getenv(tokenVariable) == "" {
+	if k.User+k.cert+k.tokenFile+k.getenv(tokenVariable) == "" {
 		return "ANONYMOUS"
 	}
 	return k.User

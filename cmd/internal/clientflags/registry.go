@@ -3,7 +3,6 @@ package clientflags
 import (
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 
@@ -42,7 +41,7 @@ func (r *Registry) Bind(cmd *cobra.Command) {
 
 // Open returns nil if no registry is named.
 func (r *Registry) Open(cmd *cobra.Command) (_ *schemas.Registry, err error) {
-	if err := setFromVariables(&r.Flags); err != nil {
+	if err := setFromVariables(&r.Flags, Environment(cmd.Context())); err != nil {
 		return nil, err
 	}
 	cfg := schemas.Config{URLs: splitURLs(r.URLs), User: r.user}
@@ -80,7 +79,7 @@ func splitURLs(text string) []string {
 var nextURL = regexp.MustCompile(`[,\s]+(https?://)`)
 
 func (r *Registry) readLogin(cmd *cobra.Command, cfg *schemas.Config) (err error) {
-	switch cfg.Password = os.Getenv(RegistryPasswordVariable); {
+	switch cfg.Password = Environment(cmd.Context())(RegistryPasswordVariable); {
 	case r.tokenFile != "" && r.user != "":
 		return errors.New("--schema-registry-user and --schema-registry-token-file are two logins: choose one")
 	case r.tokenFile != "":

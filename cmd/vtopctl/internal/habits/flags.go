@@ -39,7 +39,7 @@ func isNumber(_ line, value string) bool {
 	return err == nil
 }
 
-// isList tells the ranges 1,2 from the number 1,200.
+// isList distinguishes the ranges 1,2 from the number 1,200.
 func isList(l line, value string) bool { return !isNumber(l, value) }
 
 func isNoFile(_ line, value string) bool {
@@ -47,7 +47,7 @@ func isNoFile(_ line, value string) bool {
 	return err != nil
 }
 
-// hasTwoArguments tells "orders -f json" from "-f json", which follows the topic json.
+// hasTwoArguments distinguishes "orders -f json" from "-f json", which follows the topic json.
 func hasTwoArguments(l line, _ string) bool {
 	n := 0
 	for _, it := range l.items {
@@ -98,7 +98,8 @@ var clientFlags = []flag{
 
 // aclListFlags take a list in rpk, but one name here.
 var aclListFlags = []flag{{names: "--allow-principal --deny-principal --group --transactional-id", value: ".*,.*",
-	clash: always, hint: "repeat the flag for each name; a name with a comma needs vtopctl acl add, or vtopctl acl remove"}}
+	clash: always, hint: "repeat the flag for each name; a name with a comma needs vtopctl acl add, or " +
+		"vtopctl acl remove"}}
 
 // entityFlags are those of kafka-configs.
 var entityFlags = []flag{

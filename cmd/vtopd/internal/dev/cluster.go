@@ -145,6 +145,7 @@ func (c *cluster) run(ctx context.Context) error {
 			return err
 		}
 		c.ready.Store(true)
+		defer c.publish(ctx)()
 		return c.serveConsole(ctx)
 	})
 	err := group.Wait()

@@ -3,24 +3,22 @@ package dev
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/vtop-log/vtop/cmd/internal/console"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
-	"github.com/vtop-log/vtop/internal/base/freeport"
 )
 
 // serveConsole reports that the cluster is ready, and serves the console until ctx ends.
 func (c *cluster) serveConsole(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	var endpoints []string
-	for _, n := range c.nodes {
-		endpoints = append(endpoints, freeport.Addr(n.admin))
-	}
+	endpoints := c.endpoints()
 	cfg := console.Config{Fleet: fleet.New(endpoints, nil), Port: c.consolePort, Out: c.Out, Label: "dev",
-		Endpoint: endpoints[0], AdminFlags: []string{"--endpoint=" + endpoints[0]}, KafkaFlags: c.Client.kafkaFlags(),
-		Explain: func(err error) error { return c.Client.explain(err, c.vtopctl()) }}
+		Endpoint: endpoints[0], AdminFlags: []string{"--endpoint=" + strings.Join(endpoints, ",")},
+		KafkaFlags: c.Client.kafkaFlags(),
+		Explain:    func(err error) error { return c.Client.explain(err, c.vtopctl()) }}
 	cfg.Kafka.Options = c.Client.options
 	if registry := c.Client.registry; registry != nil {
 		cfg.NewDecoder = func() recordview.Decoder { return registry.NewDecoder(console.RegistryPatience) }

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/vtop-log/vtop/cmd/internal/profiles"
 )
 
 // If a node's directory can't be created, vtopd dev reports that instead of retrying.
@@ -46,8 +48,22 @@ func TestDev_PortBaseMovesAllPorts(t *testing.T) {
 	}
 	var out strings.Builder
 	c := &cluster{Config: Config{PortBase: 19092, Out: &out, Client: new(Client)}, nodes: nodes}
-	if c.printTable(); !strings.Contains(out.String(), "vtopctl --endpoint 127.0.0.1:19642 lease list") {
+	const want = "vtopctl --endpoint 127.0.0.1:19642,127.0.0.1:19742,127.0.0.1:19842 lease list"
+	if c.printTable(); !strings.Contains(out.String(), want) {
 		t.Errorf("the suggested commands don't reach the cluster:\n%s", &out)
+	}
+}
+
+// The suggestions include a drill, which must not go to the cluster of a profile.
+func TestDev_SuggestsItsEndpointsIfAProfileIsCurrent(t *testing.T) {
+	dir := profiles.Dir(t.TempDir())
+	t.Setenv(profiles.DirVariable, string(dir))
+	c := &cluster{Config: Config{PortBase: DefaultPortBase}, nodes: membersAt(DefaultPortBase, 1)}
+	if err := dir.Save(&profiles.Profile{Name: "p", Values: map[string]string{"endpoint": "p1"}}); err != nil {
+		t.Fatal(err)
+	}
+	if err := dir.Use("p"); err != nil || !strings.HasSuffix(c.vtopctl(), " --endpoint 127.0.0.1:9642") {
+		t.Errorf("got %q (%v), want the endpoint", c.vtopctl(), err)
 	}
 }
 

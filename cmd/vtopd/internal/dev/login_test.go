@@ -32,6 +32,7 @@ func TestClient_SuggestsALoginThatTheNodesAccept(t *testing.T) {
 				t.Setenv("VTOPCTL_"+name, value)
 			}
 			client, cmd, l := new(Client), new(cobra.Command), new(node.Listener)
+			cmd.SetContext(t.Context())
 			if c.mechanism != "" {
 				l.Kafka.Logins.Mechanisms = []auth.Mechanism{c.mechanism}
 			}

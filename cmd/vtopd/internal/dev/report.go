@@ -3,14 +3,10 @@ package dev
 import (
 	"encoding/json"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/vtop-log/vtop/cmd/internal/console"
-	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/base/freeport"
 	"github.com/vtop-log/vtop/internal/base/volatile"
 )
@@ -77,24 +73,4 @@ func (c *cluster) printTable() {
   %[2]s drill leader-kill%[3]s
 Kafka clients connect to %[1]s. Ctrl-C stops the cluster.
 `, freeport.Addr(c.nodes[0].kafka), ctl, login)
-}
-
-// vtopctl returns the command that reaches this cluster.
-func (c *cluster) vtopctl() string {
-	if c.PortBase == DefaultPortBase {
-		return vtopctlCommand(os.Args[0])
-	}
-	return vtopctlCommand(os.Args[0]) + " --endpoint " + freeport.Addr(c.nodes[0].admin)
-}
-
-// vtopctlCommand returns how the user runs vtopctl, given how they have run vtopd: installed, from an unpacked archive,
-// or from a checkout.
-func vtopctlCommand(vtopd string) string {
-	dir, _ := filepath.Split(vtopd)
-	for _, path := range []string{"vtopctl", dir + "vtopctl"} {
-		if _, err := exec.LookPath(path); err == nil {
-			return display.ShellWord(path)
-		}
-	}
-	return "go run ./cmd/vtopctl"
 }

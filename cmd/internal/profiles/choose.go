@@ -1,0 +1,205 @@
+package profiles
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/internal/base/input"
+	"github.com/vtop-log/vtop/internal/base/phrase"
+)
+
+// Flag selects a profile for one command.
+const Flag = "profile"
+
+const variablePrefix = "VTOPCTL_"
+
+func variableOf(setting string) string { return cli.Variable(variablePrefix, setting) }
+
+// These settings have variables, but no flags and no place in a profile.
+const (
+	kafkaPassword    = "kafka-password"
+	kafkaToken       = "kafka-token"
+	registryPassword = "schema-registry-password"
+)
+
+var (
+	kafkaLogin    = []string{"kafka-user", "kafka-password-file", "kafka-token-file", "kafka-sasl-mechanism"}
+	registryLogin = []string{"schema-registry-user", "schema-registry-password-file", "schema-registry-token-file"}
+)
+
+// displaces has, for a setting that overrides the profile, the settings of the profile that belong to the old value.
+var displaces = map[string][]string{
+	"kafka-user":                 {"kafka-password-file", "kafka-token-file"},
+	"kafka-token-file":           {"kafka-user", "kafka-password-file", "kafka-sasl-mechanism"},
+	kafkaToken:                   kafkaLogin,
+	kafkaPassword:                {"kafka-password-file"},
+	Registry:                     registryLogin,
+	"schema-registry-user":       registryLogin,
+	"schema-registry-token-file": registryLogin,
+	registryPassword:             {"schema-registry-password-file"},
+}
+
+// Command is what a command was started with.
+type Command struct {
+	// Flags has the values of the flags that were given.
+	Flags  map[string]string
+	Getenv func(variable string) string
+	// HasNode reports whether one of the admin addresses in endpoint is a node of the profile's cluster.
+	HasNode func(p *Profile, endpoint string) bool
+}
+
+// Choice is the result of Choose.
+type Choice struct {
+	// Profile is nil if the command uses none. It has only the settings that are in effect.
+	Profile *Profile
+	// Ignored names the current profile, if the command has an endpoint of another cluster.
+	Ignored string
+	// Warning names the variables that aim the command away from the current profile.
+	Warning string
+
+	getenv func(string) string
+}
+
+// Getenv replaces os.Getenv for the defaults of flags.
+func (c Choice) Getenv(variable string) string {
+	for setting, value := range c.values() {
+		if variableOf(setting) == variable {
+			return value
+		}
+	}
+	return c.getenv(variable)
+}
+
+// Sets reports whether the profile provides the setting.
+func (c Choice) Sets(setting string) bool { return c.values()[setting] != "" }
+
+func (c Choice) values() map[string]string {
+	if c.Profile == nil {
+		return nil
+	}
+	return c.Profile.Values
+}
+
+// Choose decides where the settings of a command come from. Flags win over --profile, that over variables, and those
+// over the current profile. Three rules keep the settings of two clusters apart:
+//
+//  1. With --profile, variables don't even fill its gaps. Only a secret may, if the profile has the rest of its login.
+//  2. An endpoint that is not a node of the current profile's cluster turns that profile off.
+//  3. A setting that overrides the profile also removes the settings that depend on it; see displaces.
+//
+// VTOPCTL_PROFILE names the current profile of one shell. If another variable contradicts it, neither wins.
+func (d Dir) Choose(cmd Command) (Choice, error) {
+	if name, given := cmd.Flags[Flag]; given {
+		return d.chooseNamed(cmd, input.Clean(name))
+	}
+	none := Choice{getenv: cmd.Getenv}
+	p, err := d.current(cmd)
+	endpoint, named := cmd.override(Endpoint)
+	switch {
+	case err != nil && named && cmd.Getenv(variableOf(Flag)) == "":
+		none.Warning = "ignoring the current profile: " + err.Error()
+		return none, nil
+	case err != nil || p == nil:
+		return none, err
+	}
+	choice := Choice{Profile: cmd.reduce(p), getenv: cmd.Getenv}
+	if named && !cmd.HasNode(p, endpoint) {
+		choice = Choice{Ignored: p.Name, getenv: cmd.Getenv}
+	}
+	if variables := cmd.contradictions(p); len(variables) > 0 {
+		choice.Warning = fmt.Sprintf("%s %s the current profile %s; unset %s, or add --profile %[3]s",
+			phrase.AllOf(variables), phrase.Plural(len(variables), "overrides", "override"), p.Name,
+			phrase.Plural(len(variables), "it", "them"))
+		if cmd.Getenv(variableOf(Flag)) != "" {
+			return none, fmt.Errorf("%s=%s contradicts %s: unset one, or add --profile %[2]s", variableOf(Flag), p.Name,
+				phrase.AllOf(variables))
+		}
+	}
+	return choice, nil
+}
+
+func (d Dir) chooseNamed(cmd Command, name string) (Choice, error) {
+	if name == "" {
+		return Choice{getenv: cmd.Getenv}, errors.New("--profile is empty: is a variable empty?")
+	}
+	p, err := d.Load(name)
+	if err != nil {
+		return Choice{getenv: cmd.Getenv}, err
+	}
+	getenv := cmd.Getenv
+	cmd.Getenv = func(string) string { return "" }
+	choice := Choice{Profile: cmd.reduce(p)}
+	choice.getenv = func(variable string) string {
+		has := func(setting string) bool { return cmd.Flags[setting]+choice.Profile.Values[setting] != "" }
+		switch setting := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(variable, variablePrefix), "_", "-")); {
+		case slices.Contains(Settings, setting),
+			setting == kafkaToken && !strings.EqualFold(p.Values["kafka-sasl-mechanism"], "OAUTHBEARER"),
+			setting == registryPassword && !has("schema-registry-user"):
+			return ""
+		}
+		return getenv(variable)
+	}
+	return choice, nil
+}
+
+// current returns nil if no profile is current.
+func (d Dir) current(cmd Command) (_ *Profile, err error) {
+	name, remedy := input.Clean(cmd.Getenv(variableOf(Flag))), variableOf(Flag)+" names it"
+	if name == "" {
+		remedy = "it is the current profile: vtopctl profile use selects another one, or --none"
+		if name, err = d.Current(); name == "" {
+			return nil, err
+		}
+	}
+	p, err := d.Load(name)
+	if err != nil {
+		return nil, fmt.Errorf("%w (%s)", err, remedy)
+	}
+	return p, nil
+}
+
+// override returns the value that a flag or a variable gives to a setting.
+func (c Command) override(setting string) (value string, set bool) {
+	if value, set = c.Flags[setting]; set {
+		return value, true
+	}
+	value = input.Clean(c.Getenv(variableOf(setting)))
+	return value, value != ""
+}
+
+// reduce returns the profile without the settings that the command overrides.
+func (c Command) reduce(p *Profile) *Profile {
+	left := &Profile{Name: p.Name, ClusterID: p.ClusterID, Values: maps.Clone(p.Values)}
+	for _, setting := range append([]string{kafkaPassword, kafkaToken, registryPassword}, Settings...) {
+		value, set := c.override(setting)
+		if !set {
+			continue
+		}
+		if delete(left.Values, setting); value != p.Values[setting] {
+			maps.DeleteFunc(left.Values, func(other, _ string) bool { return slices.Contains(displaces[setting], other) })
+		}
+	}
+	if endpoint, set := c.override(Endpoint); set && !c.HasNode(p, endpoint) {
+		delete(left.Values, Bootstrap)
+	}
+	return left
+}
+
+// contradictions returns the variables that name other servers than the profile does.
+func (c Command) contradictions(p *Profile) (variables []string) {
+	if endpoint, given := c.Flags[Endpoint]; given && !c.HasNode(p, endpoint) {
+		return nil // the profile is off
+	}
+	for _, setting := range []string{Endpoint, Bootstrap, Registry} {
+		value, set := c.override(setting)
+		if _, given := c.Flags[setting]; set && !given && value != p.Values[setting] &&
+			!(setting == Endpoint && c.HasNode(p, value)) {
+			variables = append(variables, variableOf(setting))
+		}
+	}
+	return variables
+}
