@@ -50,6 +50,8 @@ type watch struct {
 	// timeout has ended the command, while it waited for last.
 	stalled, expired bool
 	last             waiting.Wait
+	// noted is the cause in the last note.
+	noted string
 }
 
 // startWatch returns the context for the command. A timeout of 0 is none. Call finish afterwards.
@@ -89,10 +91,9 @@ func (w *watch) report(ctx context.Context) {
 		} else {
 			w.note("still waiting for %s, after %s", longest.What, waited.Round(time.Second))
 		}
-		if cause := w.cause(ctx); cause != "" {
-			if _, long := isLong(); long {
-				w.note("%s", cause)
-			}
+		w.noted = w.cause(ctx)
+		if _, long := isLong(); long && w.noted != "" {
+			w.note("%s", w.noted)
 		}
 	}
 }
@@ -119,7 +120,11 @@ func (w *watch) finish(err error) error {
 		return err
 	}
 	out := &advisedError{error: err, hint: hintOf(err)}
-	if !w.expired || w.last.What != "" {
+	switch {
+	case w.expired && w.last.What == "":
+	case w.expired && w.noted != "" && time.Since(w.last.Since) >= noteAfter: // so that the command ends on time
+		out.cause = w.noted
+	default:
 		out.cause = w.cause(w.outer)
 	}
 	if !w.expired {
