@@ -14,6 +14,7 @@ import (
 
 	"github.com/vtop-log/vtop/drill/audit"
 	"github.com/vtop-log/vtop/drill/internal/app"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
@@ -195,7 +196,8 @@ func (r *runner) load(ctx context.Context) error {
 		PerSecond: r.cfg.PerSecond, SkipWhenFull: true, Transactions: r.cfg.Transactions})
 	err = r.await(ctx, endLimit, func(context.Context) error {
 		if acked := r.ledger.Count(); acked < warmUp {
-			return fmt.Errorf("only %d of the first %d records were acknowledged", acked, warmUp)
+			return fmt.Errorf("only %d of the first %d records %s acknowledged", acked, warmUp,
+				phrase.Plural(acked, "was", "were"))
 		}
 		return nil
 	})

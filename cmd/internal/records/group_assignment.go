@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
 // An assignment is not always a member's whole share. In a cooperative group, and with the consumer protocol (KIP-848),
@@ -102,8 +104,8 @@ func (m *member) settle(ctx context.Context) error {
 		m.note(fmt.Sprintf("group %q has assigned all ranges of %s to other members; --no-commit reads them", group,
 			m.topic))
 	case m.settled && others > 0:
-		m.note(fmt.Sprintf("group %q has assigned %d of the %d ranges of %s to other members; --no-commit reads all",
-			group, others, len(m.layout.leaders), m.topic))
+		m.note(fmt.Sprintf("group %q has assigned %d of the %s of %s to other members; --no-commit reads all", group,
+			others, phrase.Counted(len(m.layout.leaders), "range"), m.topic))
 	case m.settled:
 	case m.joined && waited > shareTime && !m.query.Follow:
 		return fmt.Errorf("group %q has not assigned all ranges of %s within %s; vtopctl group describe shows why", group,

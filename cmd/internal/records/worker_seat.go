@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -155,8 +156,8 @@ func (w *worker) drained(ctx context.Context, assigned []int32) bool {
 			"shows why", w.query.Group, lag))
 	}
 	if others := len(w.layout.leaders) - len(assigned); others > 0 {
-		w.note(fmt.Sprintf("group %q has assigned %d of the %d ranges of %s only to other members", w.query.Group, others,
-			len(w.layout.leaders), w.topic))
+		w.note(fmt.Sprintf("group %q has assigned %d of the %s of %s only to other members", w.query.Group, others,
+			phrase.Counted(len(w.layout.leaders), "range"), w.topic))
 	}
 	return true
 }

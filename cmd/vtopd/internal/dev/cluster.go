@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/vtop-log/vtop/internal/base/freeport"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/node"
 )
 
@@ -50,8 +51,8 @@ func (c Config) Validate() error {
 	// Fewer nodes than the cluster was bootstrapped with may not be a majority, and would wait silently for the others.
 	for existing := maxNodes; existing > c.Nodes && !c.Ephemeral; existing-- {
 		if _, err := os.Stat(filepath.Join(c.DataDir, nodeName(existing), "store")); err == nil {
-			return fmt.Errorf("%w: --nodes %d, but %s has the data of %d nodes: use --nodes %d, or another --data-dir",
-				node.ErrUsage, c.Nodes, c.DataDir, existing, existing)
+			return fmt.Errorf("%w: --nodes %d, but %s has the data of %s: use --nodes %d, or another --data-dir",
+				node.ErrUsage, c.Nodes, c.DataDir, phrase.Counted(existing, "node"), existing)
 		}
 	}
 	return nil

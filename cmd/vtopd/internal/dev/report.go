@@ -8,6 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/console"
 	"github.com/vtop-log/vtop/internal/base/freeport"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/volatile"
 )
 
@@ -43,7 +44,7 @@ func (c *cluster) printJSON(link console.Link) error {
 
 // printStart also warns of data in memory, because the nodes log only to files.
 func (c *cluster) printStart() {
-	fmt.Fprintf(c.Out, "starting %d nodes, data under %s\n", len(c.nodes), c.DataDir)
+	fmt.Fprintf(c.Out, "starting %s, data under %s\n", phrase.Counted(len(c.nodes), "node"), c.DataDir)
 	c.Client.printWhatToAdd(c.Out)
 	for _, n := range c.nodes {
 		if dirs := volatile.Find(c.dirOf(n), "", ""); len(dirs) > 0 && !c.Ephemeral {
