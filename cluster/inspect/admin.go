@@ -71,8 +71,14 @@ func (a *Admin) SetStatus(why string) {
 	a.noRoomToStart.Store(nil)
 }
 
+// adminInside has the methods of an Admin that only vtop itself calls.
+type adminInside struct{ *Admin }
+
+// Inside is for vtop's own packages.
+func (a *Admin) Inside(inside.Key) adminInside { return adminInside{a} }
+
 // ReportVolatile sets the node's directories that are in memory. Call it before the port opens.
-func (a *Admin) ReportVolatile(_ inside.Key, dirs []volatile.Dir) {
+func (a adminInside) ReportVolatile(dirs []volatile.Dir) {
 	for _, d := range dirs {
 		a.volatile = append(a.volatile, adminapi.LocalVolatileDir(d))
 	}

@@ -5,13 +5,12 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/loadhistory"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // RecordLoad keeps the history of the node's load until ctx ends. Call it after Attach and WatchTraffic.
-func (a *Admin) RecordLoad(ctx context.Context, _ inside.Key, produces, syncs *loadhistory.Histogram) {
+func (a adminInside) RecordLoad(ctx context.Context, produces, syncs *loadhistory.Histogram) {
 	n := a.node.Load()
 	history := loadhistory.New(string(n.Self()), loadhistory.Sources{Traffic: a.traffic.Load(), Produces: produces,
 		Syncs: syncs, Members: func() int {

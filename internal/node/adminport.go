@@ -22,7 +22,7 @@ func (n *Node) openAdmin() error {
 		n.operators.AddCertificate("peer and admin ports", c.TLS)
 		n.registry.MustRegister(inspect.CertificateMetrics(c.TLS)...)
 	}
-	n.operators.ReportVolatile(inside.Key{}, warnIfVolatile(n.log, *c))
+	inside.Of(n.operators).ReportVolatile(warnIfVolatile(n.log, *c))
 	n.operators.WatchKafkaPort(n.kafkaPortsOpen)
 	if c.Drills != nil {
 		n.operators.AllowDrills(c.Drills)

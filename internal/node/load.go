@@ -17,6 +17,6 @@ func (n *Node) recordLoad(watching context.Context, server *kafka.Server) error 
 	if err := errors.Join(err, syncErr); err != nil {
 		return fmt.Errorf("history of the load: %w", err)
 	}
-	n.watchers.Go(func() { n.operators.RecordLoad(watching, inside.Key{}, produces, syncs) })
+	n.watchers.Go(func() { inside.Of(n.operators).RecordLoad(watching, produces, syncs) })
 	return nil
 }
