@@ -106,7 +106,7 @@ func (f *Fleet) admit(ctx context.Context, addr string) error {
 	switch {
 	case err == nil && got == want:
 		return nil
-	case err != nil && given:
+	case err != nil && given, HasCode(err, adminapi.CodeUnreachable):
 		return err
 	case err != nil: // Try then prefers the error of an address that the user knows
 		return adminapi.Errorf(adminapi.CodeUnreachable, "%v", err)
