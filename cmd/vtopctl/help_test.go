@@ -79,7 +79,7 @@ func TestHelp_PagesAreShort(t *testing.T) {
 	for name, text := range helpPages(t) {
 		most := 62
 		if name == "" {
-			most = 72 // it has a line for each command
+			most = 70 // it has a line for each command
 		}
 		if n := strings.Count(text, "\n"); n > most {
 			t.Errorf("help %s has %d lines, want at most %d: move details to a topic", name, n, most)

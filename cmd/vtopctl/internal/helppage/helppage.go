@@ -120,7 +120,7 @@ func (l Layout) leaveToTopics(cmd *cobra.Command, flags []*pflag.Flag) (_ []*pfl
 				slices.ContainsFunc(described, func(d *pflag.Flag) bool { return d.Name == f.Name && d.Usage == f.Usage })
 		}
 		var about []string
-		if slices.Contains(strings.Split(t.Commands, ", "), pathOf(cmd)) {
+		if cmd.HasParent() && slices.Contains(strings.Split(t.Commands, ", "), pathOf(cmd)) {
 			about = append(about, t.Short)
 		}
 		if patterns := t.patterns(flags, inTopic); len(patterns) > 0 {
