@@ -45,7 +45,7 @@ var fakeNames = []string{"n1", "n2", "n3"}
 
 func newFake(t *testing.T) *fakeAdmin {
 	t.Helper()
-	k, err := kfake.NewCluster(kfake.NumBrokers(1))
+	k, err := kfake.NewCluster(kfake.ClusterID("7f0c"), kfake.NumBrokers(1))
 	if err != nil {
 		t.Fatal(err)
 	}

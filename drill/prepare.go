@@ -1,11 +1,14 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -107,6 +110,26 @@ func (r *runner) prepareTopic(ctx context.Context, nodes int) error {
 			WithHint("run vtopctl status to see the cause")
 	}
 	return errors.Join(err, r.cleanUp(ctx, false))
+}
+
+// endOffsets is the first use of the Kafka addresses. It refuses those of another cluster, which would get the load.
+func (r *runner) endOffsets(ctx context.Context, kafka *kadm.Client) (ends kadm.ListedOffsets, _ error) {
+	seeds := strings.Join(r.seeds, ",")
+	brokers, err := kafka.BrokerMetadata(ctx)
+	if err == nil && brokers.Cluster != r.report.Cluster {
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "cannot start the drill: the Kafka addresses %s belong to "+
+			"cluster %s, but the admin port to %s", seeds, brokers.Cluster, r.report.Cluster).
+			WithHint("check --endpoint, --bootstrap and their variables")
+	}
+	if err == nil {
+		ends, err = kafka.ListEndOffsets(ctx, r.topic)
+	}
+	if err = cmp.Or(err, ends.Error()); err != nil {
+		return nil, adminapi.Errorf(adminapi.CodeUnreachable,
+			"could not query the Kafka addresses %s for the end offsets of topic %s: %v", seeds, r.topic, err).
+			WithHint("pass --bootstrap HOST:PORT if clients use other addresses, and --kafka-tls-ca if the ports use TLS")
+	}
+	return ends, nil
 }
 
 // topicExists returns an error if the given topic does not exist, so that the drill does not wait for it.

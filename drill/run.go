@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -70,8 +69,10 @@ func Run(ctx context.Context, cfg Config, admin Admin) (*Report, error) {
 	if ended(true); err != nil {
 		return nil, err
 	}
-	ctx = waiting.With(ctx, nil) // from here on, the drill causes the waits, and its progress shows them
-	if err := r.load(ctx); err != nil {
+	ended = waiting.For(ctx, "the Kafka ports to take the first records")
+	ctx = waiting.With(ctx, nil) // the drill causes all later waits, and its progress shows them
+	err = r.load(ctx)
+	if ended(true); err != nil {
 		return nil, errors.Join(err, r.cleanUp(ctx, false))
 	}
 	r.injectAll(ctx)
@@ -164,15 +165,9 @@ func (r *runner) load(ctx context.Context) error {
 		return err
 	}
 	defer offsets.Close()
-	ends, err := kadm.NewClient(offsets).ListEndOffsets(ctx, r.topic)
-	if err == nil {
-		err = ends.Error()
-	}
+	ends, err := r.endOffsets(ctx, kadm.NewClient(offsets))
 	if err != nil {
-		return adminapi.Errorf(adminapi.CodeUnreachable,
-			"could not query the Kafka addresses %s for the end offsets of topic %s: %v",
-			strings.Join(r.seeds, ","), r.topic, err).
-			WithHint("pass --bootstrap HOST:PORT if clients use other addresses, and --kafka-tls-ca if the ports use TLS")
+		return err
 	}
 	r.began = map[int32]int64{}
 	from := map[int32]kgo.Offset{}
