@@ -37,11 +37,13 @@ func hintOf(err error) string {
 	return ""
 }
 
-// printError prints the error of a command. It replaces the words of package context, which nodes send too.
+// plainWords replaces the errors of package context, which nodes send as text too.
+var plainWords = strings.NewReplacer(context.DeadlineExceeded.Error(), "no response in time",
+	context.Canceled.Error(), "interrupted")
+
+// printError prints the error of a command.
 func printError(w io.Writer, err error) {
-	words := strings.NewReplacer(context.DeadlineExceeded.Error(), "no response in time", context.Canceled.Error(),
-		"interrupted")
-	fmt.Fprintln(w, "vtopctl:", plain.Lines(words.Replace(err.Error())))
+	fmt.Fprintln(w, "vtopctl:", plain.Lines(plainWords.Replace(err.Error())))
 	if advised, ok := errors.AsType[*advisedError](err); ok && advised.cause != "" {
 		fmt.Fprintln(w, "likely cause:", plain.Line(advised.cause))
 	}

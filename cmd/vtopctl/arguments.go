@@ -115,5 +115,5 @@ func knownVariables(cmd *cobra.Command) (known []string) {
 }
 
 func warnf(cmd *cobra.Command, format string, args ...any) {
-	fmt.Fprintln(cmd.ErrOrStderr(), "warning:", plain.Line(fmt.Sprintf(format, args...)))
+	fmt.Fprintln(cmd.ErrOrStderr(), "warning:", plain.Line(plainWords.Replace(fmt.Sprintf(format, args...))))
 }

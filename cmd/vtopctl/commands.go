@@ -67,6 +67,20 @@ func once[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Re
 	return route.Call(cmd.Context(), c, req)
 }
 
+// abandonable makes a command end with its context, even while its output is blocked. The command must change nothing.
+func abandonable(run func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		ended := make(chan error, 1)
+		go func() { ended <- run(cmd, args) }() // it ends with the process
+		select {
+		case err := <-ended:
+			return err
+		case <-cmd.Context().Done():
+			return exitf(exitInterrupted, "interrupted: the output is incomplete")
+		}
+	}
+}
+
 // notStarted sets the exit code for a request that failed before any work started. Code 1 is reserved for repairs
 // that ran.
 func notStarted(err error) error {

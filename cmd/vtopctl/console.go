@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -76,6 +77,8 @@ func consoleCommand(o *options) *cobra.Command {
 			}
 			if err := server.Serve(waiting.With(cmd.Context(), nil)); err != nil {
 				return &exitError{exitFailed, err}
+			} else if timedOut(cmd.Context()) {
+				return context.Canceled
 			}
 			return nil
 		},

@@ -90,6 +90,8 @@ func (f *configureFlags) alterDefaults(o *options, cmd *cobra.Command) error {
 		return err
 	case f.dryRun:
 		return o.printDeletions(cmd, previews)
+	case slices.ContainsFunc(previews, (*deletion.Preview).Deletes):
+		o.nameCluster(loses)
 	}
 	if err := f.confirmDeletions(cmd, previews); err != nil {
 		return err

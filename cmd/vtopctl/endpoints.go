@@ -84,9 +84,9 @@ func (o *options) client(ctx context.Context) (*adminapi.Client, error) {
 // fleet returns the nodes that the flags name.
 func (o *options) fleet() (*fleet.Fleet, error) {
 	f, err := o.connect()
-	if err == nil {
+	if err == nil && o.cmd != nil {
 		o.usesAdmin.Store(true)
-		o.target.announced.Do(func() { o.nameCluster(f) })
+		o.nameCluster(o.risk)
 	}
 	return f, err
 }

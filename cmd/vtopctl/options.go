@@ -30,6 +30,7 @@ type options struct {
 	// cmd is the command that runs, and watch observes its waits. Both are nil during shell completion.
 	cmd    *cobra.Command
 	watch  *watch
+	risk   risk
 	target target
 
 	open    sync.Once
@@ -73,7 +74,7 @@ func (o *options) prepare(cmd *cobra.Command, args []string) error {
 	if err := cleanFlags(cmd.Flags()); err != nil {
 		return err
 	}
-	o.cmd = cmd
+	o.cmd, o.risk = cmd, riskOf(cmd)
 	if o.chooseTarget(cmd.Flags()); o.target.err != nil && o.flags.Changed(profiles.Flag) {
 		return o.target.err
 	}

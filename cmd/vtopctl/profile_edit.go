@@ -176,6 +176,6 @@ func identifyCluster(ctx context.Context, p *profiles.Profile) error {
 		return fmt.Errorf("node %s is in no cluster yet", s.Node)
 	}
 	p.ClusterID = s.ClusterID
-	fleet.Remember(s.ClusterID, fleet.Known{ClusterID: s.ClusterID, Nodes: fleet.AdminAddrs(s.Nodes)})
+	fleet.Remember(s.ClusterID, fleet.KnownFrom(s))
 	return nil
 }

@@ -40,7 +40,7 @@ func segmentExportCommand() *cobra.Command {
 		Long:    exportHelp,
 		Example: "  vtopctl segment export FILE > lost.jsonl    # FILE is in the hint of 'vtopctl status'",
 		Args:    cobra.MinimumNArgs(1),
-		RunE:    e.run,
+		RunE:    abandonable(e.run),
 	}
 	cmd.Flags().BoolVar(&e.onlyCommitted, "committed", false,
 		"leave out the records of transactions that are not known to be committed")

@@ -18,6 +18,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/internal/base/plain"
+	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/objstore"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -161,6 +162,7 @@ func waitingNote(cmd *cobra.Command) func(error) {
 		defer mu.Unlock()
 		if time.Since(shown) > 10*time.Second {
 			shown = time.Now()
+			waiting.Explained(cmd.Context())
 			fmt.Fprintln(cmd.ErrOrStderr(), "waiting for the store:", plain.Line(err.Error()))
 		}
 	}

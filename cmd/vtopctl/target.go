@@ -35,7 +35,7 @@ func (o *options) chooseTarget(flags *pflag.FlagSet) {
 	t := &o.target
 	t.chosen.Do(func() {
 		t.Choice, t.err = profiles.UserDir().Choose(profiles.Command{Flags: changedFlags(flags),
-			Getenv: withFormerEndpoint, HasNode: profileHasNode})
+			Getenv: withFormerEndpoint, Owns: profileOwns})
 		if t.err != nil {
 			t.err = usagef("%w", t.err)
 		}
@@ -72,12 +72,32 @@ func changedFlags(flags *pflag.FlagSet) map[string]string {
 	return values
 }
 
-// profileHasNode reports whether all addresses in endpoint are known as nodes of a profile's cluster.
-func profileHasNode(p *profiles.Profile, endpoint string) bool {
-	own, _ := splitEndpoints(p.Values[profiles.Endpoint], p.Values["tls-cert"] != "")
-	own = append(own, fleet.Recall(p.ClusterID).Nodes...)
-	asked, err := splitEndpoints(endpoint, p.Values["tls-cert"] != "")
-	return err == nil && !slices.ContainsFunc(asked, func(addr string) bool { return !slices.Contains(own, addr) })
+// profileOwns implements profiles.Command.Owns.
+func profileOwns(p *profiles.Profile, setting, value string) bool {
+	known := fleet.Recall(p.ClusterID)
+	own, split := known.Nodes, func(list string) []string {
+		addrs, _ := splitEndpoints(list, p.Values["tls-cert"] != "") // none after an error
+		return addrs
+	}
+	if setting == profiles.Bootstrap {
+		own, split = known.Kafka, splitBootstrap
+	}
+	own, asked := append(own, split(p.Values[setting])...), split(value)
+	if setting == profiles.Bootstrap && len(asked) == 0 { // the admin port then names them
+		return true
+	}
+	return len(asked) > 0 && !slices.ContainsFunc(asked, func(addr string) bool { return !slices.Contains(own, addr) })
+}
+
+// splitBootstrap leaves an invalid address as it is. The command that uses it reports the error.
+func splitBootstrap(list string) []string {
+	addrs := input.Words(list)
+	for i := range addrs {
+		if addr, err := input.Address(addrs[i], "9092"); err == nil {
+			addrs[i] = addr
+		}
+	}
+	return addrs
 }
 
 // checkTarget runs before a command's first connection to any port.
@@ -130,7 +150,7 @@ func (o *options) notef(format string, args ...any) {
 func (o *options) remember(s *adminapi.Status) {
 	endpoints, _ := o.endpoints()
 	key := cmp.Or(o.target.pinned(profiles.Endpoint), strings.Join(endpoints, ","))
-	fleet.Remember(key, fleet.Known{ClusterID: s.ClusterID, Nodes: fleet.AdminAddrs(s.Nodes)})
+	fleet.Remember(key, fleet.KnownFrom(s))
 }
 
 // status returns the status of the node at the endpoint, which responds even if it is not ready. If the endpoint is
@@ -166,16 +186,14 @@ func (o *options) status() (*adminapi.Status, error) {
 // explain adds to an error what the choice of the cluster has to do with it.
 func (t *target) explain(err error) error {
 	other, isOther := errors.AsType[*fleet.OtherClusterError](err)
-	switch {
+	switch noAdmin := fleet.HasCode(err, adminapi.CodeUnreachable, adminapi.CodeCertificate); {
 	case isOther && t.Profile != nil:
 		return &exitError{exitRefused, withHint(err, fmt.Sprintf("profile %s is for the latter. If that cluster was "+
 			"replaced, run vtopctl profile set %[1]s --endpoint %s", t.Profile.Name, other.Addr))}
-	case !fleet.HasCode(err, adminapi.CodeUnreachable, adminapi.CodeCertificate):
-		return err
-	case t.Ignored != "":
-		return withHint(err, hintOf(err)+fmt.Sprintf(". The current profile does not have this endpoint, so it was "+
-			"not used; --profile %s adds its certificate", t.Ignored))
-	case t.Sets(profiles.Endpoint) && hintOf(err) != "":
+	case t.Ignored != "" && (noAdmin && t.Profile == nil || strings.Contains(hintOf(err), "--kafka-")):
+		return withHint(err, hintOf(err)+fmt.Sprintf(". The current profile does not know this address, so it was "+
+			"not used; --profile %s adds its certificates and its login", t.Ignored))
+	case noAdmin && t.Sets(profiles.Endpoint) && hintOf(err) != "":
 		return withHint(err, hintOf(err)+fmt.Sprintf(". The endpoint is that of profile %s: see vtopctl profile show %[1]s",
 			t.Profile.Name))
 	}

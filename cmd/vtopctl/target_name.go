@@ -7,44 +7,67 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/cmd/internal/profiles"
 	"github.com/vtop-log/vtop/internal/base/plain"
 )
 
-// riskyFlags mark the commands that can lose data, or lock clients out. riskyCommands has those without such a flag,
-// and includes their subcommands.
-var (
-	riskyFlags    = []string{"yes", "force", "accept-data-loss"}
-	riskyCommands = []string{"aside prune", "drill", "group alter", "group offsets reset", "import cancel",
-		"import move-group", "import start", "node remove", "restore cancel", "store claim", "txn abort",
-		"upgrade finalize", "user delete"}
+// risk says whether a command can lose data, or lock clients out.
+type risk int
+
+const (
+	harmless risk = iota
+	// rarelyLoses is for everyday changes, from which scripts expect nothing on standard error.
+	rarelyLoses
+	loses
 )
 
-func isRisky(cmd *cobra.Command) bool {
-	path := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ") + " "
-	return path == "restore " || // it can replace the offsets of groups
-		slices.ContainsFunc(riskyFlags, func(name string) bool { return cmd.Flags().Lookup(name) != nil }) ||
-		slices.ContainsFunc(riskyCommands, func(risky string) bool { return strings.HasPrefix(path, risky+" ") })
+// risks has the commands whose risk does not follow from riskyFlags. A subcommand has the risk of its parent.
+var risks = map[string]risk{
+	"aside prune": loses, "drill": loses, "import cancel": loses, "node remove": loses, "restore": loses,
+	"store claim": loses, "txn abort": loses, "upgrade finalize": loses, "user delete": loses,
+	"defaults alter": rarelyLoses, "group alter": rarelyLoses, "group offsets reset": rarelyLoses,
+	"import move-group": rarelyLoses, "import start": rarelyLoses, "topic alter": rarelyLoses,
+	"restore status": harmless,
 }
 
-// nameCluster says which cluster a risky command is about to change, before its preview and its question. A script that
-// reads JSON may have joined both outputs, so it gets the line only if it uses a profile.
-func (o *options) nameCluster(f *fleet.Fleet) {
+var riskyFlags = []string{"yes", "force", "accept-data-loss"}
+
+func riskOf(cmd *cobra.Command) risk {
+	if dryRun, _ := cmd.Flags().GetBool("dry-run"); dryRun {
+		return harmless
+	}
+	for c := cmd; c.HasParent(); c = c.Parent() {
+		if r, listed := risks[strings.TrimPrefix(c.CommandPath(), cmd.Root().Name()+" ")]; listed {
+			return r
+		}
+	}
+	if slices.ContainsFunc(riskyFlags, func(name string) bool { return cmd.Flags().Lookup(name) != nil }) {
+		return loses
+	}
+	return harmless
+}
+
+// nameCluster says once which cluster a command is about to change. A person, and a script with a profile, get that
+// line for any risk. Other scripts get it before a loss, unless they read JSON, perhaps from both outputs.
+func (o *options) nameCluster(r risk) {
 	t := &o.target
-	if o.cmd == nil || !isRisky(o.cmd) || o.output == "json" && t.Profile == nil && !terminal(o.cmd.ErrOrStderr()) {
+	if r == harmless || t.Profile == nil && !terminal(o.cmd.ErrOrStderr()) && (r != loses || o.output == "json") {
 		return
 	}
-	id, _ := f.ClusterID(o.context()) // the command's own call reports the error
-	from := "the default endpoint"
-	switch {
-	case t.Sets(profiles.Endpoint) || t.Profile != nil && id != "" && id == t.Profile.ClusterID:
-		from = "profile " + t.Profile.Name
-	case o.flags.Changed("endpoint"):
-		from = "from --endpoint"
-	case t.named:
-		from = "from the environment"
-	}
-	fmt.Fprintln(o.cmd.ErrOrStderr(), plain.Line(fmt.Sprintf("%s at %s (%s)", strings.TrimSpace("cluster "+id),
-		f.Endpoint(), from)))
+	t.announced.Do(func() {
+		id, at, from := t.pinned(profiles.Endpoint), o.endpoint, "the default endpoint"
+		if id == "" {
+			id, _ = o.opened.ClusterID(o.context()) // the command's own call reports the error
+			at = o.opened.Endpoint()
+		}
+		switch {
+		case t.Sets(profiles.Endpoint) || t.Profile != nil && id != "" && id == t.Profile.ClusterID:
+			from = "profile " + t.Profile.Name
+		case o.flags.Changed("endpoint"):
+			from = "from --endpoint"
+		case t.named:
+			from = "from the environment"
+		}
+		fmt.Fprintln(o.cmd.ErrOrStderr(), plain.Line(fmt.Sprintf("%s at %s (%s)", strings.TrimSpace("cluster "+id), at, from)))
+	})
 }

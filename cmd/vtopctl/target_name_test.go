@@ -1,23 +1,24 @@
 package main
 
 import (
+	"maps"
 	"strings"
 	"testing"
 )
 
-func TestIsRisky(t *testing.T) {
-	root := rootCommand()
-	want := map[string]bool{"topic delete": true, "topic trim": true, "topic alter": true, "defaults alter": true,
-		"group delete": true, "group offsets delete": true, "range recover": true, "node replace": true,
-		"backup purge": true, "import finish": true, "restore": true, "drill leader-kill": true,
-		"restore status": false, "status": false, "topic create": false, "group describe": false}
-	for _, path := range riskyCommands {
-		want[path] = true
-	}
-	for path, risky := range want {
-		cmd, rest, err := root.Find(strings.Fields(path))
-		if err != nil || len(rest) > 0 || isRisky(cmd) != risky {
-			t.Errorf("%s: found %s (%v), risky %t, want %t", path, cmd.CommandPath(), err, isRisky(cmd), risky)
+func TestRiskOf(t *testing.T) {
+	want := map[string]risk{"topic delete": loses, "topic trim": loses, "group delete": loses,
+		"group offsets delete": loses, "range recover": loses, "node replace": loses, "backup purge": loses,
+		"import finish": loses, "restore cancel": loses, "drill leader-kill": loses,
+		"status": harmless, "topic create": harmless, "group describe": harmless}
+	maps.Copy(want, risks) // each of them must be a command
+	for path, r := range want {
+		cmd, rest, err := rootCommand().Find(strings.Fields(path))
+		if err != nil || len(rest) > 0 || riskOf(cmd) != r {
+			t.Errorf("%s: found %s (%v) with risk %d, want %d", path, cmd.CommandPath(), err, riskOf(cmd), r)
+		}
+		if cmd.Flags().Set("dry-run", "true") == nil && riskOf(cmd) != harmless {
+			t.Errorf("%s --dry-run is not harmless", path)
 		}
 	}
 }

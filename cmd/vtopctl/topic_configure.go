@@ -45,7 +45,11 @@ func (f *configureFlags) run(o *options, cmd *cobra.Command, topic adminapi.Topi
 	}
 	req := adminapi.ConfigureTopicRequest{TopicRequest: topic, Set: settings, Delete: f.unset}
 	preview := deletion.Predict(cmd.Context(), node, req)
-	asks := preview.Deletes() && preview.Refusal == nil && !f.yes && terminal(cmd.InOrStdin())
+	deletes := preview.Deletes() && preview.Refusal == nil && !f.dryRun
+	if deletes {
+		o.nameCluster(loses)
+	}
+	asks := deletes && !f.yes && terminal(cmd.InOrStdin())
 	switch {
 	case cmd.Context().Err() != nil:
 		return exitf(exitInterrupted, "interrupted: nothing was changed")

@@ -190,7 +190,7 @@ func (m *meter) observer() records.Observer {
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			m.erase()
-			fmt.Fprintln(m.out, "note:", plain.Line(text))
+			fmt.Fprintln(m.out, "note:", plain.Line(plainWords.Replace(text)))
 		},
 		Progress: func(p records.Progress) {
 			m.mu.Lock()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/cmd/internal/profiles"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -18,8 +19,9 @@ import (
 )
 
 const (
-	// noteAfter is how long a wait lasts before the command says so, and noteEvery how often it says so again.
-	noteAfter = 3 * time.Second
+	// noteAfter is how long a wait lasts before the command says so, and noteEvery how often it says so again. Package
+	// records knows more about an unavailable range, and says that a little earlier.
+	noteAfter = 3500 * time.Millisecond
 	noteEvery = 30 * time.Second
 	// diagnosisTime limits the search for a cause. The status takes two seconds if nodes are silent.
 	diagnosisTime = 3 * time.Second
@@ -46,7 +48,7 @@ type watch struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
-	// The following are read only after running has ended. stalled says that a note was printed. expired says that the
+	// The following are read only after running has ended. stalled says that a wait was long. expired says that the
 	// timeout has ended the command, while it waited for last.
 	stalled, expired bool
 	last             waiting.Wait
@@ -64,7 +66,7 @@ func startWatch(outer context.Context, out io.Writer, timeout time.Duration,
 	w.running.Go(func() { w.report(own) })
 	w.running.Go(func() {
 		if timeout > 0 && wait.Sleep(own, timeout) == nil {
-			if w.last, _ = w.waits.Longest(); time.Since(w.last.Since) < min(time.Second, timeout/2) {
+			if w.last, _ = w.waits.Unanswered(); time.Since(w.last.Since) < min(time.Second, timeout/2) {
 				w.last.What = "" // the command was making progress
 			}
 			w.expired = true
@@ -82,10 +84,11 @@ func (w *watch) report(ctx context.Context) {
 	}
 	for range wait.Ticks(ctx, noteAfter/30) {
 		longest, long := isLong()
-		if !long || time.Since(notedAt) < noteEvery {
+		w.stalled = w.stalled || long
+		if !long || time.Since(notedAt) < noteEvery || time.Since(w.waits.ExplainedAt()) < noteEvery {
 			continue
 		}
-		notedAt, w.stalled = time.Now(), true
+		notedAt = time.Now()
 		if waited := time.Since(longest.Since); waited < noteEvery {
 			w.note("waiting for %s", longest.What)
 		} else {
@@ -138,13 +141,15 @@ func (w *watch) finish(err error) error {
 		text += " while waiting for " + w.last.What
 	}
 	if w.last.Change {
-		text += "; the request may still take effect"
+		text += "; any change that it has asked for may still take effect"
 	}
 	if out.error = errors.New(text); !saysOnlyThatItStopped(err) {
 		out.error = fmt.Errorf("%s\n%w", text, err)
 	}
-	if out.hint == "" && w.last.What != "" {
-		out.hint = "see vtopctl status, or allow more time"
+	if out.cause != "" {
+		out.hint = cmp.Or(out.hint, "remove that cause, or allow more time with --timeout")
+	} else if w.last.What != "" {
+		out.hint = cmp.Or(out.hint, "check that server, or allow more time with --timeout")
 	}
 	if code := exitCode(err); code == exitRefused { // such as damage that it had found by then
 		return &exitError{code, out}
@@ -171,8 +176,11 @@ func (o *options) diagnose(ctx context.Context) string {
 	s, err := adminapi.GetStatus.Call(ctx, f.Client(f.Endpoint()), adminapi.None{})
 	switch {
 	case errors.Is(err, context.DeadlineExceeded), fleet.HasCode(err, adminapi.CodeUnreachable):
-		return fmt.Sprintf("The admin port %s does not respond. Check that its node runs and can be reached, or "+
-			"name another node with --endpoint", f.Endpoint())
+		advice := "Check that its node runs and can be reached, or name another node with --endpoint"
+		if o.target.pinned(profiles.Endpoint) != "" {
+			advice = "Check that the nodes of profile " + o.target.Profile.Name + " run and can be reached"
+		}
+		return fmt.Sprintf("The admin port %s does not report its status. %s", f.Endpoint(), advice)
 	case err != nil || s.Health == "ok" && s.Ready:
 		return ""
 	}

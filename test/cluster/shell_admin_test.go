@@ -135,11 +135,11 @@ func TestShell_AlterThatDeletesRecords(t *testing.T) {
 	s.terminal(2, "new records need a key.*100 records.*Type t", "\n", alter+"cleanup.policy=compact")
 	s.script(0, "1 range,.*\nconfig -\n", "", "vtopctl topic describe t")
 	for _, harmless := range []string{"retention.ms=-1", "retention.ms=1h", "retention.bytes=1GB", "segment.ms=1d"} {
-		s.terminal(0, `\Atopic t: \S+\s+\z`, "", alter+harmless)
+		s.terminal(0, `\Acluster \S+ at [^\n]*\ntopic t: \S+\s+\z`, "", alter+harmless)
 	}
 	s.terminal(0, "Type t to continue.*topic t: ", "t\n", alter+"retention.ms=50m")
 	s.terminal(0, "warning: .*100 records.*topic t: ", "", alter+"retention.ms=40m -y")
-	s.script(0, `\Atopic t: \S+\n\z`, "warning: "+loss, alter+"retention.ms=7")
+	s.script(0, `\Atopic t: \S+\n\z`, `\Acluster \S+ at .*\nwarning: `+loss, alter+"retention.ms=7")
 
 	s.fill("c", "--config", "cleanup.policy=compact")
 	s.script(0, "", adminSilent, "vtopctl topic alter c --config retention.ms=7")

@@ -52,6 +52,10 @@ func TestShell_Profiles(t *testing.T) {
 	expect(3, `vtopctl --profile moved topic delete in-staging --yes`, "", "is in cluster .*, want cluster .*\nhint: profile")
 	expect(1, `vtopctl --profile mixed topic produce in-production --value x`, "", "belongs to another cluster")
 	expect(0, `vtopctl`+topics, `\Ain-staging\n\z`, adminSilent)
+	expect(0, `vtopctl topic create in-production`, "", "")
+	expect(3, `vtopctl --profile production drill leader-transfer --topic in-production --duration 1s --bootstrap `+
+		other.Kafka, "", "belong to cluster .*, but the admin port to "+status.ClusterID)
+	expect(0, `vtopctl topic consume in-production -o raw`, adminSilent, adminSilent)
 
 	// A profile stands for the cluster, but an endpoint for its node: scripts wait for a node in that way.
 	expect(0, `vtopctl --endpoint $P status`, "3 of 3 nodes alive", "")
@@ -78,7 +82,7 @@ func TestShell_WithoutAMajority(t *testing.T) {
 		"topic produce t --value b":                      "",
 		"topic produce t --value b --transactional-id x": "",
 		"topic consume t --group g":                      "",
-		"topic create u":                                 `.*POST /v1/topics\); the request may still take effect`,
+		"topic create u":                                 `.*POST /v1/topics\); any change .* may still take effect`,
 		"node safe-to-stop n1 --wait 5m":                 "n1 to be safe to stop",
 	} {
 		commands.Go(func() {
@@ -91,7 +95,7 @@ func TestShell_WithoutAMajority(t *testing.T) {
 		})
 	}
 	s.expect(1, "vtopctl --timeout 5s --endpoint "+c.Nodes[1].Admin+" topic list", "",
-		`(?s)note: waiting for a response from .*likely cause: The admin port \S+ does not respond`)
+		`(?s)note: waiting for a response from .*likely cause: The admin port \S+ does not report its status`)
 	commands.Wait()
 	for _, n := range c.Nodes[1:] {
 		n.Resume()

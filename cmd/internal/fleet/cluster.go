@@ -39,7 +39,7 @@ func (f *Fleet) Learn(ctx context.Context) {
 }
 
 // Add adds the admin ports of a cluster's nodes, unless the fleet belongs to another cluster.
-func (f *Fleet) Add(clusterID string, nodes []adminapi.Node) { f.add(clusterID, AdminAddrs(nodes)) }
+func (f *Fleet) Add(clusterID string, nodes []adminapi.Node) { f.add(clusterID, adminAddrs(nodes)) }
 
 func (f *Fleet) add(clusterID string, addrs []string) {
 	f.mu.Lock()
@@ -55,8 +55,8 @@ func (f *Fleet) add(clusterID string, addrs []string) {
 	}
 }
 
-// AdminAddrs returns the admin addresses of the nodes that have not been removed.
-func AdminAddrs(nodes []adminapi.Node) (addrs []string) {
+// adminAddrs returns the admin addresses of the nodes that have not been removed.
+func adminAddrs(nodes []adminapi.Node) (addrs []string) {
 	for _, n := range nodes {
 		if n.AdminAddr != "" && n.State != "gone" {
 			addrs = append(addrs, n.AdminAddr)

@@ -8,9 +8,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 
 	"github.com/vtop-log/vtop/internal/base/configfile"
+	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
@@ -23,10 +25,23 @@ const maxKnown = 100
 // of the cluster or under its endpoint. Each address is checked before it is used, so an entry that is missing,
 // outdated or damaged costs only the addresses. Errors of the cache are therefore ignored.
 type Known struct {
-	ClusterID string   `json:"cluster_id"`
-	Nodes     []string `json:"nodes"`
+	ClusterID string `json:"cluster_id"`
+	// Nodes has the admin addresses, and Kafka those of all Kafka listeners.
+	Nodes []string `json:"nodes"`
+	Kafka []string `json:"kafka,omitempty"`
 	// Dev says that vtopd dev runs the cluster.
 	Dev bool `json:"dev,omitempty"`
+}
+
+// KnownFrom returns what a status says about its cluster.
+func KnownFrom(s *adminapi.Status) Known {
+	k := Known{ClusterID: s.ClusterID, Nodes: adminAddrs(s.Nodes)}
+	for _, n := range s.Nodes {
+		if n.State != "gone" {
+			k.Kafka = append(k.Kafka, input.Words(n.KafkaAddr+","+n.MoreKafkaAddrs)...)
+		}
+	}
+	return k
 }
 
 // knownFile returns "" if the user has no cache directory.
@@ -52,8 +67,7 @@ func Recall(key string) (k Known) {
 func Remember(key string, k Known) {
 	old, path := Recall(key), knownFile(key)
 	k.Dev = k.Dev || old.Dev && old.ClusterID == k.ClusterID
-	same := k.ClusterID == old.ClusterID && k.Dev == old.Dev && slices.Equal(k.Nodes, old.Nodes)
-	if same || path == "" || k.ClusterID == "" || len(k.Nodes) == 0 {
+	if reflect.DeepEqual(k, old) || path == "" || k.ClusterID == "" || len(k.Nodes) == 0 {
 		return
 	}
 	if data, err := json.Marshal(k); err == nil && configfile.Replace(path, data) == nil {

@@ -48,15 +48,15 @@ type Command struct {
 	// Flags has the values of the flags that were given.
 	Flags  map[string]string
 	Getenv func(variable string) string
-	// HasNode reports whether one of the admin addresses in endpoint is a node of the profile's cluster.
-	HasNode func(p *Profile, endpoint string) bool
+	// Owns reports whether all addresses in a value of Endpoint or Bootstrap are known as those of a profile's cluster.
+	Owns func(p *Profile, setting, value string) bool
 }
 
 // Choice is the result of Choose.
 type Choice struct {
 	// Profile is nil if the command uses none. It has only the settings that are in effect.
 	Profile *Profile
-	// Ignored names the current profile, if the command has an endpoint of another cluster.
+	// Ignored names the current profile, if the command has an address that is not known as one of its cluster.
 	Ignored string
 	// Warning names the variables that aim the command away from the current profile.
 	Warning string
@@ -88,7 +88,8 @@ func (c Choice) values() map[string]string {
 // over the current profile. Three rules keep the settings of two clusters apart:
 //
 //  1. With --profile, variables don't even fill its gaps. Only a secret may, if the profile has the rest of its login.
-//  2. An endpoint that is not a node of the current profile's cluster turns that profile off.
+//  2. An endpoint that is not a node of the current profile's cluster turns that profile off. Such Kafka addresses
+//     leave only its settings for the admin port.
 //  3. A setting that overrides the profile also removes the settings that depend on it; see displaces.
 //
 // VTOPCTL_PROFILE names the current profile of one shell. If another variable contradicts it, neither wins.
@@ -98,7 +99,7 @@ func (d Dir) Choose(cmd Command) (Choice, error) {
 	}
 	none := Choice{getenv: cmd.Getenv}
 	p, err := d.current(cmd)
-	endpoint, named := cmd.override(Endpoint)
+	_, named := cmd.override(Endpoint)
 	switch {
 	case err != nil && named && cmd.Getenv(variableOf(Flag)) == "":
 		none.Warning = "ignoring the current profile: " + err.Error()
@@ -107,8 +108,13 @@ func (d Dir) Choose(cmd Command) (Choice, error) {
 		return none, err
 	}
 	choice := Choice{Profile: cmd.reduce(p), getenv: cmd.Getenv}
-	if named && !cmd.HasNode(p, endpoint) {
+	if cmd.foreign(p, Endpoint) {
 		choice = Choice{Ignored: p.Name, getenv: cmd.Getenv}
+	} else if cmd.foreign(p, Bootstrap) {
+		choice.Ignored = p.Name
+		maps.DeleteFunc(choice.Profile.Values, func(setting, _ string) bool {
+			return setting != Endpoint && !strings.HasPrefix(setting, "tls-")
+		})
 	}
 	if variables := cmd.contradictions(p); len(variables) > 0 {
 		choice.Warning = fmt.Sprintf("%s %s the current profile %s; unset %s, or add --profile %[3]s",
@@ -171,6 +177,12 @@ func (c Command) override(setting string) (value string, set bool) {
 	return value, value != ""
 }
 
+// foreign reports whether the command overrides a setting with servers that are not known as those of the profile.
+func (c Command) foreign(p *Profile, setting string) bool {
+	value, set := c.override(setting)
+	return set && value != p.Values[setting] && (setting == Registry || !c.Owns(p, setting, value))
+}
+
 // reduce returns the profile without the settings that the command overrides.
 func (c Command) reduce(p *Profile) *Profile {
 	left := &Profile{Name: p.Name, ClusterID: p.ClusterID, Values: maps.Clone(p.Values)}
@@ -183,7 +195,7 @@ func (c Command) reduce(p *Profile) *Profile {
 			maps.DeleteFunc(left.Values, func(other, _ string) bool { return slices.Contains(displaces[setting], other) })
 		}
 	}
-	if endpoint, set := c.override(Endpoint); set && !c.HasNode(p, endpoint) {
+	if c.foreign(p, Endpoint) {
 		delete(left.Values, Bootstrap)
 	}
 	return left
@@ -191,13 +203,11 @@ func (c Command) reduce(p *Profile) *Profile {
 
 // contradictions returns the variables that name other servers than the profile does.
 func (c Command) contradictions(p *Profile) (variables []string) {
-	if endpoint, given := c.Flags[Endpoint]; given && !c.HasNode(p, endpoint) {
+	if _, given := c.Flags[Endpoint]; given && c.foreign(p, Endpoint) {
 		return nil // the profile is off
 	}
 	for _, setting := range []string{Endpoint, Bootstrap, Registry} {
-		value, set := c.override(setting)
-		if _, given := c.Flags[setting]; set && !given && value != p.Values[setting] &&
-			!(setting == Endpoint && c.HasNode(p, value)) {
+		if _, given := c.Flags[setting]; !given && c.foreign(p, setting) {
 			variables = append(variables, variableOf(setting))
 		}
 	}

@@ -92,6 +92,9 @@ func (d Dir) Load(name string) (*Profile, error) {
 }
 
 func (d Dir) notFound(name string) error {
+	if d == "" {
+		return fmt.Errorf("profile %s %w: neither HOME nor %s is set", name, ErrNotFound, DirVariable)
+	}
 	advice := "vtopctl profile create makes one"
 	if names, _ := d.Names(); len(names) > 0 {
 		advice = "the directory has " + phrase.UpTo(10, names)

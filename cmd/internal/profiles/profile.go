@@ -104,7 +104,7 @@ func decode(name, path string, text []byte) (*Profile, error) {
 		if !ok {
 			err = fmt.Errorf("%s: want a text in quotes", key)
 		} else if key == clusterIDKey {
-			p.ClusterID = input.Clean(value)
+			p.ClusterID = strings.ToLower(input.Clean(value))
 		} else {
 			err = p.Set(key, value, filepath.Dir(path))
 		}

@@ -36,7 +36,7 @@ func command(line string) Command {
 		}
 	}
 	return Command{Flags: flags, Getenv: func(name string) string { return variables[name] },
-		HasNode: func(p *Profile, endpoint string) bool { return strings.HasPrefix(endpoint, p.Name[:1]) }}
+		Owns: func(p *Profile, _, value string) bool { return strings.HasPrefix(value, p.Name[:1]) }}
 }
 
 // effective returns the values that a command gets: those of its flags, and their defaults.
@@ -73,6 +73,8 @@ func TestChoose(t *testing.T) {
 			warning: "VTOPCTL_ENDPOINT overrides the current profile prod"},
 		"so does one for the Kafka ports": {current: "dev", line: "BOOTSTRAP=p1:9092", want: "d1 p1:9092",
 			warning: "VTOPCTL_BOOTSTRAP overrides the current profile dev"},
+		"other Kafka ports don't get the password": {current: "prod", line: "--bootstrap=d1:9092", want: "p1 /p.crt d1:9092"},
+		"those of the cluster do":                  {current: "prod", line: "BOOTSTRAP=p2:9092", want: strings.Replace(prod, "p1:", "p2:", 1)},
 		"another user does not get the password": {current: "prod", line: "--kafka-user=bob",
 			want: "p1 /p.crt p1:9092 bob http://p /token"},
 		"the same user does": {current: "prod", line: "KAFKA_USER=admin", want: prod},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -69,6 +70,7 @@ func (s *session) awaitRanges(ctx context.Context, ranges []int32, work func()) 
 	}()
 	for time.Since(s.outageAt) > s.patience && wait.Sleep(ctx, noteAfter) == nil {
 		if cause := s.outage(ctx, ranges...); cause != "" {
+			waiting.Explained(ctx)
 			s.observer.note(fmt.Sprintf("waiting up to %s: %s", s.patience, cause))
 			s.outageAt = time.Now()
 		}
@@ -88,6 +90,7 @@ func (s *session) throttled(ctx context.Context, writes bool, pause time.Duratio
 	if s.advisor != nil {
 		quota = cmp.Or(s.advisor.Quota(ctx, writes), quota)
 	}
+	waiting.Explained(ctx)
 	s.observer.note(fmt.Sprintf("%s slows this command down, so it pauses, now for %s; see vtopctl quota list", quota,
 		pause.Round(time.Millisecond)))
 }

@@ -310,6 +310,7 @@ func (s *scan) failed(ctx context.Context, c *cursor, cause error) error {
 	case final(err), failing > s.patience && !s.follow:
 		return s.withOutage(ctx, err, "read", c.index)
 	case failing > noteAfter && !c.reported && now.Sub(s.outageAt) > noteAfter:
+		waiting.Explained(ctx)
 		s.note(s.withOutage(ctx, err, "read", c.index).Error() + "; retrying")
 		c.reported, s.outageAt = true, time.Now()
 	}

@@ -154,6 +154,7 @@ func (w *worker) afterRound(ctx context.Context, failure error, progress bool, r
 		return w.withOutage(ctx, failure, "read", ranges...)
 	case failing > noteAfter && !w.failureNoted:
 		w.failureNoted = true
+		waiting.Explained(ctx)
 		w.note(w.withOutage(ctx, failure, "read", ranges...).Error() + "; retrying")
 	}
 	if progress {

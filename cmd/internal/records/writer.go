@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cmd/internal/partitioner"
 	"github.com/vtop-log/vtop/internal/base/parallel"
+	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -145,6 +146,7 @@ func (w *writer) deliver(ctx context.Context, items []item) error {
 			return fmt.Errorf("no record was acknowledged for %s: %w", w.patience, w.whyStuck(ctx, stuck))
 		case waited > noteAfter && time.Since(w.outageAt) > w.patience:
 			w.outageAt = time.Now()
+			waiting.Explained(ctx)
 			w.observer.note(w.whyStuck(ctx, stuck).Error() + "; retrying")
 		}
 		_ = wait.Sleep(ctx, retryPause) // the next turn checks the context

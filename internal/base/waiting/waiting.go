@@ -26,8 +26,11 @@ type Wait struct {
 type List struct {
 	mu   sync.Mutex
 	open []*Wait
-	// failedSince is when the last wait began, if that has failed, and failedAt when it ended.
-	failedSince, failedAt time.Time
+	// last is the wait that has ended last. failedAt is when it did, unless it was answered.
+	last     Wait
+	failedAt time.Time
+	// explainedAt is the time of the last call of Explained.
+	explainedAt time.Time
 }
 
 type listKey struct{}
@@ -53,7 +56,7 @@ func begin(ctx context.Context, w Wait) func(bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if w.Since = time.Now(); w.Since.Sub(l.failedAt) < retryGap {
-		w.Since = l.failedSince
+		w.Since = l.last.Since
 	}
 	l.open = append(l.open, &w)
 	return func(answered bool) { l.end(&w, answered) }
@@ -63,7 +66,7 @@ func (l *List) end(w *Wait, answered bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.open = slices.DeleteFunc(l.open, func(other *Wait) bool { return other == w })
-	if l.failedSince, l.failedAt = w.Since, time.Now(); answered {
+	if l.last, l.failedAt = *w, time.Now(); answered {
 		l.failedAt = time.Time{}
 	}
 }
@@ -78,4 +81,33 @@ func (l *List) Longest() (longest Wait, found bool) {
 	longest = *slices.MinFunc(l.open, func(a, b *Wait) int { return a.Since.Compare(b.Since) })
 	longest.Change = slices.ContainsFunc(l.open, func(w *Wait) bool { return w.Change })
 	return longest, true
+}
+
+// Unanswered is Longest, but between two attempts it returns the one that has just failed.
+func (l *List) Unanswered() (w Wait, found bool) {
+	if w, found = l.Longest(); found {
+		return w, true
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if time.Since(l.failedAt) < retryGap {
+		return l.last, true
+	}
+	return Wait{}, false
+}
+
+// Explained records that the caller has just said why the command waits, so that the command need not.
+func Explained(ctx context.Context) {
+	if l, _ := ctx.Value(listKey{}).(*List); l != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.explainedAt = time.Now()
+	}
+}
+
+// ExplainedAt returns the time of the last call of Explained.
+func (l *List) ExplainedAt() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.explainedAt
 }

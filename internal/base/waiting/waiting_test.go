@@ -27,6 +27,9 @@ func TestList_AddsUpAttemptsUntilOneIsAnswered(t *testing.T) {
 					t.Fatalf("%+v is still open", w)
 				}
 				time.Sleep(c.pause)
+				if w, found := l.Unanswered(); found != (c.want > 0) || found && w.What != "n1" {
+					t.Errorf("between the waits, %+v is unanswered: %t", w, found)
+				}
 				defer For(ctx, "n2")(true)
 				if w, _ := l.Longest(); w.What != "n2" || time.Since(w.Since) != c.want {
 					t.Errorf("waiting for %s since %s, want n2 since %s", w.What, time.Since(w.Since), c.want)

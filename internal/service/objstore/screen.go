@@ -9,6 +9,8 @@ import (
 	"path"
 	"regexp"
 	"strings"
+
+	"github.com/vtop-log/vtop/internal/base/waiting"
 )
 
 // A proxy, a load balancer or a firewall can answer in the store's place, with any status. The library would take their
@@ -47,7 +49,9 @@ type screen struct{ network http.RoundTripper }
 func (s screen) RoundTrip(req *http.Request) (*http.Response, error) {
 	seen := req.Context().Value(answerKey{}).(*answer)
 	*seen = answer{} // a list makes one request for each page
+	ended := waiting.For(req.Context(), "a response from the store at "+req.URL.Host)
 	resp, err := s.network.RoundTrip(req)
+	ended(err == nil)
 	if err != nil {
 		return nil, err
 	}
