@@ -65,7 +65,12 @@ These differ:
   topic consume                  stops at the end unless you add --follow, and skips aborted transactions
   -o                             is the output format; an offset is --offset, --from or --before
   -f                             is --follow for topic consume, and --file for topic produce
-  group offsets reset            acts unless you add --dry-run; Kafka's --reset-offsets still needs --execute`
+  group offsets reset            acts unless you add --dry-run; Kafka's --reset-offsets still needs --execute
+  group seek                     needs one topic, and also accepts one that the group has not read
+
+These keep the defaults of the other tool:
+  acl delete                     also removes the prefixed ACLs with the name; acl remove only the literal ones
+  console-consumer               follows from the end, prints only values, and includes aborted transactions`
 
 const readingTopic = `topic consume prints the records of each range in order.
 

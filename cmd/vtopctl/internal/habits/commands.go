@@ -21,7 +21,7 @@ var commands = []command{
 	{words: "consume", to: "topic consume"},
 	{words: "produce", to: "topic produce"},
 	{words: "topics", to: "topic"},
-	{words: "groups g consumer-groups consumer-group share-groups", to: "group"},
+	{words: "groups g consumer-groups consumer-group", to: "group"},
 	{words: "acls", to: "acl"},
 	{words: "users", to: "user"},
 	{words: "quotas", to: "quota"},
@@ -76,7 +76,8 @@ var commands = []command{
 	{parent: "~security", words: "user users", to: "user"},
 	{parent: "~security", words: "role", hint: "vtop has no roles for Kafka clients; use vtopctl acl add for each user"},
 	{parent: "acl", words: "create", to: "acl add", flags: aclListFlags},
-	{parent: "acl", words: "delete", to: "acl remove", flags: aclListFlags},
+	{parent: "acl", words: "delete", to: "acl remove", flags: aclListFlags,
+		defaults: []defaultFlag{{"--resource-pattern-type=any", ""}}},
 	{parent: "acl", words: "user", to: "user"},
 	{parent: "acl", words: "describe", to: "acl list"},
 	{parent: "user", words: "update passwd", to: "user password"},
@@ -88,6 +89,7 @@ var commands = []command{
 	{parent: "~cluster", words: "quotas quota", to: "quota"},
 	{parent: "~cluster", words: "txn transaction transactions", to: "txn"},
 	{parent: "~cluster", words: "config", hint: defaultsHint},
+	{parent: "~cluster", words: "cluster-id", hint: "use vtopctl status --output json, which has cluster_id"},
 	{parent: "~cluster", words: "logdirs", hint: sizesHint},
 	{parent: "~cluster", words: "connections", hint: "use vtopctl client list"},
 	{parent: "~cluster", words: "maintenance", hint: "a node needs no maintenance mode: run vtopctl node safe-to-stop " +
@@ -105,6 +107,7 @@ var commands = []command{
 	{parent: "~admin", words: "config", hint: defaultsHint},
 	{parent: "node", words: "decommission decommission-status", hint: drainHint},
 	{parent: "node", words: "recommission", hint: "use vtopctl node drain NODE --cancel"},
+	{words: "debug", hint: "use vtopctl status --output json, and the logs of the nodes"},
 	{words: "container", hint: "vtopd dev starts a cluster on this machine"},
 
 	// Kafka's tools, with or without kafka- and .sh.
@@ -125,6 +128,11 @@ var commands = []command{
 	{parent: "group", words: "--delete-offsets", to: "group offsets delete"},
 	{parent: "group", words: "--reset-offsets", to: "group offsets reset",
 		defaults: []defaultFlag{{"--dry-run", "--execute"}}},
+	{words: "share-groups", to: "~share"},
+	{parent: "~share", words: "--list", to: "group list"},
+	{parent: "~share", words: "--describe", to: "group describe"},
+	{parent: "~share", words: "--delete --delete-offsets --reset-offsets", hint: "use vtopctl group delete, " +
+		"vtopctl group offsets delete or vtopctl group offsets reset, which also change consumer groups"},
 	{words: "configs", to: "~configs"},
 	{parent: "~configs", words: "--describe", to: "topic describe", defaults: []defaultFlag{{"--settings", ""}},
 		flags: append([]flag{{names: "--all"}}, entityFlags...)},
@@ -142,12 +150,15 @@ var commands = []command{
 	{words: "metadata-quorum broker-api-versions", hint: "use vtopctl node list, or vtopctl status"},
 	{words: "features", hint: "use vtopctl upgrade status, and then vtopctl upgrade finalize"},
 	{words: "replica-verification", hint: "use vtopctl scrub"},
+	{words: "producer-perf-test consumer-perf-test", hint: "run Kafka's own tool against the Kafka port of a node"},
 	{words: "mirror-maker", hint: "use vtopctl import start, which keeps the offsets"},
 
 	// Profiles, and the contexts of kubectl.
 	{words: "profiles context contexts", to: "profile"},
 	{parent: "profile", words: "current print", to: "profile show"},
 	{parent: "profile", words: "edit", hint: "use vtopctl profile set PROFILE with the flags to change"},
+	{parent: "profile", words: "clear", hint: "use vtopctl profile use --none"},
+	{parent: "profile", words: "rename-to rename", hint: "use vtopctl profile create NAME, and vtopctl profile delete"},
 	{words: "config", to: "~config"},
 	{parent: "~config", words: "use-context", to: "profile use"},
 	{parent: "~config", words: "get-contexts", to: "profile list"},

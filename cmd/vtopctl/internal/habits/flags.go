@@ -30,6 +30,10 @@ const (
 	adminHint  = "this command uses the admin port of a node, not its Kafka port; use --endpoint HOST[:PORT] instead"
 	outputHint = "choose a format with --output table, json or raw; the table and JSON have keys, offsets and headers"
 	inputHint  = "lines are values by default; use --key-separator TEXT for keys, or --format json"
+	tuningHint = "this command has no such setting; omit this flag"
+	// settingFlags names the flags that a profile can save.
+	settingFlags = "flags such as --endpoint, --bootstrap, --kafka-user and --kafka-password-file; see " +
+		"vtopctl help connection"
 )
 
 func always(line, string) bool { return true }
@@ -45,6 +49,11 @@ func isList(l line, value string) bool { return !isNumber(l, value) }
 func isNoFile(_ line, value string) bool {
 	_, err := os.Stat(input.Path(value))
 	return err != nil
+}
+
+// isSetting finds the KEY=VALUE of rpk profile set. The name of a profile has no equals sign.
+func isSetting(it item) bool {
+	return it.isArgument() && strings.Contains(strings.Join(it.typed, ""), "=")
 }
 
 // hasTwoArguments distinguishes "orders -f json" from "-f json", which follows the topic json.
@@ -71,7 +80,8 @@ var commonFlags = []flag{
 	{names: "-X", value: `brokers=.*`, hint: adminHint},
 	{names: "--bootstrap-server --brokers --bootstrap --broker-list --bootstrap-controller --zookeeper",
 		value: anything, hint: adminHint},
-	{names: "-X --command-config --command-property --sasl-mechanism --tls-truststore", value: anything, hint: loginHint},
+	{names: "-X --command-config --command-property --password --sasl-mechanism --tls-truststore", value: anything,
+		hint: loginHint},
 	{names: "--tls-enabled", hint: loginHint},
 }
 
@@ -122,24 +132,27 @@ var flagsByCommand = []struct {
 	{"topic create|topic describe|topic alter|topic delete|topic trim|topic consume|topic produce", []flag{
 		{names: "--topic", value: oneName, argument: 1},
 		{names: "--topic", value: anything, hint: oneTopic},
+		{names: "--if-exists --if-not-exists",
+			hint: "check with vtopctl topic describe TOPIC, which exits with 1 if it is not found"},
 	}},
 	{"topic create", []flag{
 		{names: "-p -r", value: "-1"},
 		{names: "-p", value: anything, to: "--ranges=$1"},
 		{names: "-r", value: anything, to: "--replicas=$1"},
 		{names: "-c --topic-config", value: anything, to: "--config=$1"},
-		{names: "--if-not-exists", hint: "check with vtopctl topic describe TOPIC, which exits with 1 if it is not found"},
 		{names: "-d --dry --dry-run", hint: "this command has no dry run; vtopctl defaults describe shows the defaults"},
 		{names: "--replica-assignment", value: anything, hint: "the cluster places replicas; use --ranges and --replicas"},
 	}},
 	{"topic list", []flag{
 		{names: "-d --detailed", hint: "use vtopctl lease list for the ranges of all topics"},
-		{names: "-r --regex", hint: "this command lists all topics; use vtopctl topic describe TOPIC for one"},
+		{names: "-r --regex -i --internal --exclude-internal",
+			hint: "this command lists all topics; use vtopctl topic describe TOPIC for one"},
 	}},
 	{"topic describe", []flag{
 		{names: "-p --print-partitions -s --print-summary"},
 		{names: "-c --print-configs", to: "--settings"},
 		{names: "-a --print-all", hint: "run the command once without flags, and once with --settings"},
+		{names: "--topics-with-overrides", hint: "use vtopctl topic describe TOPIC --settings for each topic"},
 		{names: "--unavailable-partitions", hint: "use vtopctl lease list --unavailable"},
 		{names: "--under-replicated-partitions --under-min-isr-partitions --at-min-isr-partitions",
 			hint: "use vtopctl status, or vtopctl lease list for the replicas of each range"},
@@ -171,6 +184,9 @@ var flagsByCommand = []struct {
 		{names: "--read-committed", to: "--isolation-level=read_committed"},
 		{names: "--include --whitelist", value: anything, hint: oneTopic},
 		{names: "--timeout-ms", value: anything, hint: "vtopctl topic consume stops at the end, unless you add --follow"},
+		{names: "--fetch-max-bytes --fetch-max-wait --fetch-max-partition-bytes --balancer", value: anything,
+			hint: tuningHint},
+		{names: "--skip-message-on-error --print-control-records", hint: tuningHint},
 		{names: "--use-schema-registry", value: ".*", hint: "use --schema-registry URL, and --decode-keys for keys"},
 	}},
 	{"topic produce", []flag{
@@ -180,6 +196,8 @@ var flagsByCommand = []struct {
 		{names: "-o --output-format", value: template, clash: always, hint: "--output json reports the offsets"},
 		{names: "--acks --request-required-acks", value: "-1|all"},
 		{names: "--acks --request-required-acks", value: anything, hint: "every record is written with acks=all"},
+		{names: "--sync"},
+		{names: "--batch-size --max-message-bytes --delivery-timeout", value: anything, hint: tuningHint},
 		{names: "--compression-codec", value: "(none|gzip|snappy|lz4|zstd)", to: "--compression=$1"},
 		{names: "--allow-auto-topic-creation", to: "--create"},
 		{names: "--schema-id --schema-key-id", value: anything,
@@ -193,6 +211,7 @@ var flagsByCommand = []struct {
 	}},
 	{"group describe", []flag{
 		{names: "-s --print-summary -c --print-commits --members --offsets --state --verbose"},
+		{names: "-r --regex", hint: "name one group; vtopctl group list shows all with their lag"},
 		{names: "-t --print-lag-per-topic", hint: "use vtopctl group list --topic TOPIC"},
 	}},
 	{"group list", []flag{{names: "-s --states --state --type", value: ".*", hint: "the list has all groups; " +
@@ -213,6 +232,11 @@ var flagsByCommand = []struct {
 		{names: "--shift-by --from-file", value: anything, hint: eachRange},
 		{names: "--to-current --export", hint: eachRange},
 	}},
+	{"acl add|acl list|acl remove", []flag{
+		{names: "--allow-role --deny-role", value: anything,
+			hint: "vtop has no roles for Kafka clients; name each user with --allow-principal or --deny-principal"},
+		{names: "--idempotent", hint: "omit this flag, or use --operation IdempotentWrite --cluster in another command"},
+	}},
 	{"acl remove", []flag{{names: "-d --dry --dry-run", hint: "vtopctl acl list shows what the flags match"}}},
 	{"user create|user password", []flag{
 		{names: "-p --password --new-password", value: anything,
@@ -225,6 +249,12 @@ var flagsByCommand = []struct {
 		{names: "-d --print-detailed-topics", hint: "use vtopctl lease list"},
 		{names: "-w --watch -e --exit-when-healthy", hint: "repeat vtopctl status, which exits with 0 if all ranges " +
 			"take writes"},
+	}},
+	{"quota list", []flag{{names: "--name --default --any", value: anything, hint: "this command lists all quotas"}}},
+	{"profile create", []flag{
+		{names: "-s --set", value: anything, hint: "use " + settingFlags},
+		{names: "--from-profile --from-redpanda", value: ".*",
+			hint: "name the settings as flags; vtopctl profile show PROFILE prints those of another profile"},
 	}},
 	{"lease list", []flag{{names: "-a --all"}}},
 	{"txn describe|txn abort", []flag{{names: "--transactional-id", value: `[^-].*`, argument: 1}}},

@@ -22,7 +22,7 @@ type flag struct {
 	to string
 	// each repeats to for each item of a value with commas.
 	each bool
-	// argument makes the value an argument, at that position among those that come from flags.
+	// argument makes the value the first argument (1), or the last one (2).
 	argument int
 	hint     string
 	// clash lets the rule apply although our command has a flag of that name. It must hold only for lines that fail.
@@ -110,8 +110,7 @@ func (l line) rules(name string) []flag {
 		all = append(all, clientFlags...)
 	}
 	return slices.DeleteFunc(append(all, commonFlags...), func(f flag) bool {
-		target, _, _ := strings.Cut(f.to, "=")
-		return !listed(f.names, name) || target != "" && ownFlag(l.cmd, target) == nil
+		return !listed(f.names, name) || f.to != "" && ownFlag(l.cmd, f.target()) == nil
 	})
 }
 
@@ -129,6 +128,12 @@ func (l line) ruleFor(i int) *flag {
 	return nil
 }
 
+// target returns the name of our flag, if the rule leads to one.
+func (f flag) target() string {
+	name, _, _ := strings.Cut(f.to, "=")
+	return name
+}
+
 func (f flag) pattern() *regexp.Regexp { return regexp.MustCompile(`(?s)^(?:` + f.value + `)$`) }
 
 // has reports whether the line has one of the flags.
@@ -136,24 +141,36 @@ func (l line) has(names string) bool {
 	return slices.ContainsFunc(l.items, func(it item) bool { return listed(names, it.name) })
 }
 
-// translate returns the arguments of our command. Its error has one line for each refused flag. That line never has
-// the value, which may be a password.
+// isArgument is also true for -- with all that follows it.
+func (it item) isArgument() bool { return it.typed[0] == "--" || !strings.HasPrefix(it.typed[0], "-") }
+
+// translate returns the arguments of our command. Its error has one line for each refusal. That line never has a value,
+// which may be a password.
 func (l line) translate() (args []string, changed bool, err error) {
+	if l.path() == "profile set" && slices.ContainsFunc(l.items, isSetting) {
+		return nil, false, fmt.Errorf("profile set KEY=VALUE: use vtopctl profile set PROFILE with %s", settingFlags)
+	}
 	for _, d := range l.habit.defaults {
 		if name, _, _ := strings.Cut(d.flag, "="); !l.has(name + " " + d.unless) {
 			args = append(args, d.flag)
 		}
 	}
-	var moved []item
-	for _, it := range l.items {
+	var moved [2][]string
+	firstArgument := -1
+	for i, it := range l.items {
+		if it.isArgument() && firstArgument < 0 {
+			firstArgument = len(args)
+		}
 		changed = changed || it.rule != nil
 		switch rule := it.rule; {
 		case rule == nil:
 			args = append(args, it.typed...)
 		case rule.hint != "":
-			err = errors.Join(err, fmt.Errorf("%s %s: %s", l.path(), it.name, rule.hint))
+			err = errors.Join(err, l.refusal(it, rule.hint))
+		case l.isOneTooMany(i):
+			err = errors.Join(err, l.refusal(it, "only one is possible here; repeat the command for others"))
 		case rule.argument > 0:
-			moved = append(moved, it)
+			moved[rule.argument-1] = append(moved[rule.argument-1], it.value)
 		case rule.each:
 			for part := range strings.SplitSeq(it.value, ",") {
 				args = append(args, rule.to+"="+part)
@@ -162,9 +179,28 @@ func (l line) translate() (args []string, changed bool, err error) {
 			args = append(args, rule.pattern().ReplaceAllString(it.value, rule.to))
 		}
 	}
-	slices.SortStableFunc(moved, func(a, b item) int { return a.rule.argument - b.rule.argument })
-	for _, it := range moved {
-		args = append(args, it.value)
+	if firstArgument < 0 {
+		firstArgument = len(args)
 	}
-	return args, changed, err
+	return append(slices.Insert(args, firstArgument, moved[0]...), moved[1]...), changed, err
+}
+
+func (l line) refusal(it item, hint string) error {
+	return fmt.Errorf("%s: %s", strings.TrimSpace(l.path()+" "+it.name), hint)
+}
+
+// isOneTooMany reports whether an earlier flag has become the same argument or flag as item i, and our command takes
+// only one. Otherwise a second group would be taken for the topic, or a second range would replace the first.
+func (l line) isOneTooMany(i int) bool {
+	argument, target := l.items[i].rule.argument, l.items[i].rule.target()
+	if own := ownFlag(l.cmd, target); own != nil {
+		if _, isList := own.Value.(pflag.SliceValue); isList || own.NoOptDefVal != "" {
+			return false
+		}
+	} else if argument == 0 || strings.Contains(l.cmd.Use, "...") {
+		return false
+	}
+	return slices.ContainsFunc(l.items[:i], func(it item) bool {
+		return it.rule != nil && it.rule.argument == argument && it.rule.target() == target
+	})
 }
