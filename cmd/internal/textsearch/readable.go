@@ -18,7 +18,10 @@ func Readable(data []byte, isCut bool) []byte {
 	if bytes.IndexByte(data, '\\') < 0 || !isJSON(data, isCut) {
 		return data
 	}
-	out := make([]byte, 0, len(data))
+	return appendReadable(make([]byte, 0, len(data)), data)
+}
+
+func appendReadable(out, data []byte) []byte {
 	for {
 		i := bytes.IndexByte(data, '\\')
 		if i < 0 || i == len(data)-1 {

@@ -29,7 +29,9 @@ type Search struct {
 	escape []byte
 	// longest limits the length of a match.
 	longest int
-	decoded []byte
+	// mayBeReadable is set if the text may be a part of a result of Readable, which decodes only some escapes.
+	mayBeReadable bool
+	decoded       []byte
 }
 
 // Text returns nil for an empty text. With anyCase, characters are equal as in strings.EqualFold.
@@ -38,13 +40,13 @@ func Text(text string, anyCase bool) (*Search, error) {
 		return nil, nil
 	}
 	spellings := []string{text}
-	// Readable decodes some escapes and keeps others, so a part of its result can differ from the data in both forms.
-	if strings.Contains(text, `\u`) || strings.ContainsFunc(text, isSometimesEscaped) && text != `\/` {
+	if strings.Contains(text, `\u`) || strings.Contains(text, `\/`) && text != `\/` {
 		if decoded := string(unescape(nil, []byte(text))); decoded != text {
 			spellings = append(spellings, decoded)
 		}
 	}
 	s := &Search{escape: []byte(`\u`), longest: maxSpelling*len(text) + maxBlanks}
+	s.mayBeReadable = strings.Contains(text, `\`) && strings.ContainsFunc(text, isSometimesEscaped)
 	for _, spelling := range spellings {
 		test, err := newTest(spelling, anyCase)
 		if err != nil {
@@ -120,6 +122,11 @@ func (s *Search) passes(data []byte) bool {
 }
 
 func (s *Search) inDecoded(data []byte, levels int) bool {
+	if s.mayBeReadable && levels > 0 {
+		if s.decoded = appendReadable(s.decoded[:0], data); s.passes(s.decoded) {
+			return true
+		}
+	}
 	for level := 0; level < levels && bytes.Contains(data, s.escape); level++ {
 		if s.decoded = unescape(s.decoded[:0], data); len(s.decoded) == len(data) {
 			break

@@ -46,6 +46,8 @@ func TestText_MatchesEachSpelling(t *testing.T) {
 		"a typed escape of a slash":     {`a\/b`, `"a/b"`, true},
 		"a path has no tab":             {"\t", `C:\temp`, false},
 		"nor has a path in JSON":        {"\t", `"C:\\temp"`, false},
+		"typed quotes stay escaped":     {`\"Müller\"`, `{"a":"Müller"}`, false},
+		"typed backslashes all count":   {`/a\\b`, `/tmp/a\b`, false},
 		"another letter":                {"Müller", `"M\u00f6ller"`, false},
 		"half a pair is no character":   {"\ufffd", `"\ud83d"`, false},
 		"a short escape is not decoded": {`\n`, "two\nlines", false},
