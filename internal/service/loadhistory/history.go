@@ -20,6 +20,8 @@ const (
 	step = traffic.Window
 	// length is the number of samples.
 	length = int64(time.Hour / step)
+	// maxDelay is how long after its end a step can be measured. The counters forget one of its seconds each second.
+	maxDelay = 2 * time.Second
 )
 
 // Sources are the counters of a node.
@@ -59,11 +61,19 @@ func New(node string, sources Sources) *History {
 // Run records samples until ctx ends.
 func (h *History) Run(ctx context.Context) {
 	for wait.Sleep(ctx, step-time.Since(h.origin)%step) == nil {
-		now := time.Now()
-		rates := h.sources.Traffic.TotalRates(now)
-		h.record(int64(now.Sub(h.origin)/step), sample{h.sources.Members(), rates.ProducedBytes, rates.FetchedBytes,
-			h.sources.Produces.increase(), h.sources.Syncs.increase()})
+		h.measure(time.Now())
 	}
+}
+
+// measure records the last step that has ended. After a pause of the process, it records the step as not measured.
+func (h *History) measure(now time.Time) {
+	var s sample
+	if now.Sub(h.origin)%step <= maxDelay {
+		rates := h.sources.Traffic.TotalRates(now)
+		s = sample{h.sources.Members(), rates.ProducedBytes, rates.FetchedBytes,
+			h.sources.Produces.increase(), h.sources.Syncs.increase()}
+	}
+	h.record(int64(now.Sub(h.origin)/step), s)
 }
 
 // record leaves the steps empty that a paused process has missed. It also leaves out step 1, which began before the

@@ -68,6 +68,18 @@ func TestHistory_APauseLeavesAGapAndNoOldSamples(t *testing.T) {
 	}
 }
 
+// The traffic of the step's first seconds is forgotten by then, so the sample would be too low.
+func TestHistory_AStepThatEndedDuringAPauseIsMissing(t *testing.T) {
+	sources, _ := newSources(t, func() int { return 3 })
+	h := New("n1", sources)
+	h.measure(h.origin.Add(2*step + 100*time.Millisecond))
+	h.measure(h.origin.Add(3*step + 8*time.Second))
+	h.measure(h.origin.Add(4 * step))
+	if s := h.Read().Samples; len(s) != 4 || s[1] == nil || s[2] != nil || s[3] == nil {
+		t.Errorf("got %v, want one missing sample between two others", s)
+	}
+}
+
 // docs/console.md states this size. A sample has no pointer, so nothing else grows.
 func TestHistory_NeedsAtMost64KiB(t *testing.T) {
 	if size := reflect.TypeFor[History]().Size(); size > 64<<10 {
