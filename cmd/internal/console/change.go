@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
@@ -103,6 +104,11 @@ func typable(name string) string {
 		return "confirm"
 	}
 	return name
+}
+
+// basisOf returns a short plan.Basis for values that may be long.
+func basisOf(values ...any) string {
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%#v", values)))
 }
 
 func (p *plan) say(format string, args ...any) {

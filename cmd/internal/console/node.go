@@ -146,14 +146,21 @@ func (s *source) clientsOf(now status, n adminapi.Node) ([]adminapi.KafkaClient,
 	})
 }
 
-// dutiesOf costs the cluster more with each range, so its answer is kept longer. It is asked again as soon as the
-// status changes, so that a node is not called safe to stop after another one has failed.
-func (s *source) dutiesOf(now status, name string) nodeDuties {
+// dutiesKey changes with the status, so that a node is not called safe to stop after another one has failed, or after
+// it has got the only replica of a range.
+func dutiesKey(now status, name string) string {
 	key := fmt.Sprintf("duties %q %s %d %s", name, now.Health, len(now.Problems), now.RaftLeader)
 	for _, n := range now.Nodes {
-		key += fmt.Sprintln(n.Name, n.State, n.Condition, n.Incarnation)
+		if key += fmt.Sprintln(n.Name, n.State, n.Condition, n.Incarnation); n.Name == name {
+			key += fmt.Sprintln(n.Replicas)
+		}
 	}
-	duties, _ := sharedUpTo(&s.cache, keepDuties, key, func() (d nodeDuties, _ error) {
+	return key
+}
+
+// dutiesOf costs the cluster more with each range, so its answer is kept longer.
+func (s *source) dutiesOf(now status, name string) nodeDuties {
+	duties, _ := sharedUpTo(&s.cache, keepDuties, dutiesKey(now, name), func() (d nodeDuties, _ error) {
 		var asking sync.WaitGroup
 		asking.Go(func() {
 			stop, err := fleet.Ask(s.life, s.fleet, fleet.AskTime, adminapi.GetSafeToStop, adminapi.NodeRequest{Node: name})

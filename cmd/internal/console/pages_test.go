@@ -1,10 +1,14 @@
 package console
 
 import (
+	"encoding/json"
 	"net/http"
+	"net/url"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 var nodeLink = regexp.MustCompile(`<a href="/node\?node=\w+">(\w+)</a>`)
@@ -51,6 +55,9 @@ func TestPages_SayWhatTheNodeSays(t *testing.T) {
 			form: "planned=topic%3D%26user%3Dann&confirm=ann", want: "n2 has not confirmed it", not: "Dry run",
 			answers: map[string]string{"/v1/users": `[{"name":"ann"}]`, "/v1/acls": "[]",
 				"/v1/user": `{"unconfirmed":{"nodes":["n2"]}}`}},
+		"a denial of all groups": {path: "/change/add-acls", want: "loses Read on Group:billing",
+			form: "principal=ann&permission=Deny&operation=All&group=*", answers: map[string]string{"/v1/users": "[]",
+				"/v1/clients": `{"clients":[{"principal":"User:ann"}]}`, "/v1/acls": annMay("Read", "Group", "billing")}},
 		"a queue with a backlog": {path: "/change/delete-group?group=jobs", want: "Show a dry run anyway", not: "Dry run",
 			answers: map[string]string{"/v1/groups/delete": "[{}]",
 				"/v1/group": `{"kind":"share","offset_list":[{"topic":"jobs","lag":5}]}`}},
@@ -73,5 +80,54 @@ func TestPages_SayWhatTheNodeSays(t *testing.T) {
 				t.Errorf("want %q and not %q, got: %s", c.want, c.not, got[strings.Index(got, "<main"):])
 			}
 		})
+	}
+}
+
+// annMay returns a list with one ACL.
+func annMay(operation, resourceType, name string) string {
+	list, _ := json.Marshal([]adminapi.ACL{{Principal: "User:ann", Host: "*", Permission: "Allow", Operation: operation,
+		ResourceType: resourceType, Name: name, PatternType: "Literal"}})
+	return string(list)
+}
+
+var hiddenField = regexp.MustCompile(`type="hidden" name="(planned|basis)" value="([^"]*)"`)
+
+func TestChange_DoesNoMoreThanItsDryRunSaid(t *testing.T) {
+	for name, c := range map[string]struct{ path, form, typed, changed, before, after string }{
+		"an ACL that existed is gone": {path: "/change/add-acls", form: "&principal=ann&operation=producer&topic=orders",
+			changed: "/v1/acls", before: annMay("Write", "Topic", "orders"), after: "[]"},
+		"a new user would inherit an ACL": {path: "/change/create-user", form: "&name=ann",
+			typed: "&password=a&password-again=a", changed: "/v1/acls", before: "[]", after: annMay("All", "Topic", "*")},
+		"a group has offsets of another topic": {path: "/change/delete-group?group=g", typed: "&confirm=g",
+			changed: "/v1/group", before: `{"offset_list":[{"topic":"a"}]}`,
+			after: `{"offset_list":[{"topic":"a"},{"topic":"b"}]}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, Config{})
+			answer := func(text string) {
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				w.answers = map[string]string{"/v1/users": "[]", "/v1/groups/delete": "[{}]", c.changed: text}
+			}
+			answer(c.before)
+			w.want(http.StatusOK, <-w.links, "")
+			form := url.Values{}
+			for _, field := range hiddenField.FindAllStringSubmatch(w.want(http.StatusOK, c.path, c.form), -1) {
+				form.Set(field[1], field[2])
+			}
+			answer(c.after)
+			if got := w.want(http.StatusOK, c.path, form.Encode()+c.typed); !strings.Contains(got, "dry run is out of date") {
+				t.Errorf("got: %s", got[strings.Index(got, "<main"):])
+			}
+		})
+	}
+}
+
+func TestDuties_AreRenewedWhenANodeGetsAReplica(t *testing.T) {
+	with := func(replicas int) string {
+		return dutiesKey(status{Status: &adminapi.Status{Nodes: []adminapi.Node{{Name: "n1", Replicas: replicas}}}}, "n1")
+	}
+	if with(1) == with(2) {
+		t.Error("the node would stay safe to stop, although it may have the only replica of a new range")
 	}
 }

@@ -96,7 +96,8 @@ func (pl *planner) recentClients(p *plan) (_ []adminapi.KafkaClient, complete bo
 // aclChange replaces one set of ACLs with another. Without before, everything was allowed.
 type aclChange struct {
 	before, after *acl.Set
-	changed       []acl.Entry
+	// changed are the ACLs that are added or removed, and stored those that exist before.
+	changed, stored []acl.Entry
 }
 
 // losses names what a client may no longer do. The nodes know which topics a client uses, but not its groups or
@@ -119,13 +120,32 @@ func (ch aclChange) losses(c adminapi.KafkaClient) (out []string) {
 		check(acl.Describe, acl.Topic, t.Topic, "")
 	}
 	for _, e := range ch.changed {
-		for _, op := range e.Type.Operations() {
-			if e.Type != acl.Topic {
-				check(op, e.Type, e.Name, " (if it needs that)")
+		if e.Type == acl.Topic {
+			continue
+		}
+		for _, name := range ch.namesUnder(e, c.Principal) {
+			for _, op := range e.Type.Operations() {
+				check(op, e.Type, name, " (if it needs that)")
 			}
 		}
 	}
 	return slices.Compact(out)
+}
+
+// namesUnder returns the name of a changed ACL. If that denies a prefix or all names, it adds the names that the stored
+// ACLs of a principal have.
+func (ch aclChange) namesUnder(changed acl.Entry, principal string) []string {
+	names := []string{changed.Name}
+	if changed.Permission != acl.Deny || changed.Pattern != acl.Prefixed && changed.Name != acl.Wildcard {
+		return names
+	}
+	for _, e := range ch.stored {
+		if e.Type == changed.Type && (e.Principal == principal || e.Principal == acl.Everyone) {
+			names = append(names, e.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // sayLosses names the recent clients that a change refuses, and reports whether it has found one.

@@ -104,8 +104,8 @@ func (pl *planner) planAddACLs(_ context.Context, form url.Values) (*plan, error
 	if entries = slices.DeleteFunc(entries, before.Has); len(entries) == 0 {
 		return nil, invalid("nothing to change: these ACLs already exist")
 	}
-	p := &plan{Table: aclTable(entries), Command: pl.shell.aclCommand("acl add", s), Basis: now.mode,
-		apply: pl.changingACLs(adminapi.AddACLs, entries)}
+	p := &plan{Table: aclTable(entries), Command: pl.shell.aclCommand("acl add", s),
+		Basis: basisOf(now.mode, entries), apply: pl.changingACLs(adminapi.AddACLs, entries)}
 	p.say("This adds %s.", phrase.Counted(len(entries), "ACL"))
 	for _, warning := range warnings {
 		p.say("Warning: %s.", inACLForm.Replace(warning))
@@ -113,7 +113,7 @@ func (pl *planner) planAddACLs(_ context.Context, form url.Values) (*plan, error
 	if now.sayUnlessEnforced(p); len(s.Denied) > 0 {
 		p.Confirm = typable(entries[0].Principal)
 		p.say("An ACL that denies overrides all that allow.")
-		pl.sayLosses(p, aclChange{before, setOf(slices.Concat(now.entries, entries)), entries}, now.enforced())
+		pl.sayLosses(p, aclChange{before, setOf(slices.Concat(now.entries, entries)), entries, now.entries}, now.enforced())
 	}
 	return p, nil
 }
@@ -146,7 +146,7 @@ func (pl *planner) planRemoveACL(_ context.Context, form url.Values) (*plan, err
 	if now.sayUnlessEnforced(p); e.Permission == acl.Deny {
 		p.say("%s may then do what this ACL has denied, if another one allows it.", e.Principal)
 	} else {
-		pl.sayLosses(p, aclChange{before, after, entries}, now.enforced())
+		pl.sayLosses(p, aclChange{before, after, entries, now.entries}, now.enforced())
 	}
 	return p, nil
 }

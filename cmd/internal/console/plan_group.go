@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"net/url"
+	"slices"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
@@ -44,9 +45,13 @@ func (pl *planner) planDeleteGroup(ctx context.Context, form url.Values) (*plan,
 		p.say("A consumer that joins it later starts where its auto.offset.reset says, so it may skip records or read " +
 			"them again.")
 	}
+	var ranges []string
 	for _, o := range g.CommittedDetail {
-		p.Table = append(p.Table, []string{display.RangeName(o.Topic, o.Range), count(o.Offset), count(o.Lag)})
+		name := display.RangeName(o.Topic, o.Range)
+		p.Table, ranges = append(p.Table, []string{name, count(o.Offset), count(o.Lag)}), append(ranges, name)
 	}
+	slices.Sort(ranges)
+	p.Basis = basisOf(ranges)
 	return p, nil
 }
 

@@ -26,7 +26,7 @@ func (pl *planner) planCreateUser(_ context.Context, form url.Values) (*plan, er
 	} else if now.isUser(name) {
 		return nil, invalid("user %q already exists", name)
 	}
-	p := &plan{Table: aclTable(now.naming(name))}
+	p := &plan{Table: aclTable(now.naming(name)), Basis: basisOf(now.naming(name))}
 	p.say("User %s is created. Its principal is %s.", name, acl.UserPrefix+name)
 	if admin {
 		verb, p.Confirm = verb+" --admin", typable(name)

@@ -62,6 +62,9 @@ func brief(data []byte) content {
 	const enough = 2 * len(`\u0041`) * rowBytes // more than a row, however it is escaped
 	start := data[:min(len(data), enough)]
 	c := briefExact(textsearch.Readable(start, len(start) < len(data)))
+	if c.Kind == "binary" { // hexadecimal digits are always the stored bytes
+		return briefExact(data)
+	}
 	c.Size = int64(len(data))
 	return c
 }

@@ -92,6 +92,9 @@ func TestContent_ListsAreReadableAndPagesExact(t *testing.T) {
 	if got := brief([]byte(`"` + strings.Repeat(`\u00fc`, 90) + `"`)); got.Cut {
 		t.Errorf("a value that fits once it is readable: got %+v", got)
 	}
+	if got := brief([]byte(`"\/` + "\xfc\"")); got.Text != "22 5c 2f fc 22" {
+		t.Errorf("JSON that is not UTF-8: got %+v, want its stored bytes", got)
+	}
 	if got := full([]byte(`"M\u00fcller"`)); got.Text != `"M\u00fcller"` {
 		t.Errorf("the page of a record has %s", got.Text)
 	}
