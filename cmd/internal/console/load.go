@@ -67,35 +67,57 @@ type moment struct {
 	// in and out are in bytes per second. They are negative if no node has a sample.
 	in, out         float64
 	produces, syncs histogram
+	// present is the number of nodes with a sample, and members that of the nodes that the cluster had.
+	present, members int
 }
 
 // momentsOf adds up the nodes. If they stand for the cluster, a moment needs all nodes that were members at its time.
 func momentsOf(nodes []nodeLoad, isCluster bool, now time.Time) (out []moment) {
 	for end := now.Add(loadStep - loadWindow).Round(loadStep); !end.After(lastEnd(nodes, now)); end = end.Add(loadStep) {
 		m := moment{point: point{end: end}, produces: histogram{}, syncs: histogram{}}
-		present, members := 0, 0
 		for _, n := range nodes {
 			s := n.at(end)
 			if s == nil {
 				m.without = append(m.without, n.name)
 				continue
 			}
-			present, members = present+1, max(members, s.Members)
+			m.present, m.members = m.present+1, max(m.members, s.Members)
 			m.in, m.out = m.in+s.ProducedBytes, m.out+s.FetchedBytes
 			m.produces.add(n.load.ProduceBounds, s.Produces)
 			m.syncs.add(n.load.SyncBounds, s.Syncs)
 		}
-		switch m.known = present > 0; {
-		case present == 0:
-			m.in, m.out, m.without = -1, -1, nil
-		case !isCluster, present >= members: // the others have joined later
-			m.without = nil
-		case len(nodes) < members:
-			m.without = append(m.without, removedNode)
-		}
 		out = append(out, m)
 	}
+	joined := map[string]int{}
+	for _, n := range nodes {
+		joined[n.name] = joinOf(n.name, out)
+	}
+	for i := range out {
+		m := &out[i]
+		m.without = slices.DeleteFunc(m.without, func(name string) bool { return i < joined[name] })
+		switch m.known = m.present > 0; {
+		case m.present == 0:
+			m.in, m.out, m.without = -1, -1, nil
+		case !isCluster, m.present >= m.members: // the others have joined later
+			m.without = nil
+		case m.present+len(m.without) < m.members:
+			m.without = append(m.without, removedNode)
+		}
+	}
 	return out
+}
+
+// joinOf returns the index of the moment at which a node has joined: the cluster has grown, and the node's history
+// begins directly after that. It returns 0 if there is no such moment.
+func joinOf(name string, all []moment) int {
+	const startup = 2 // steps until the first complete sample
+	first := slices.IndexFunc(all, func(m moment) bool { return !slices.Contains(m.without, name) })
+	for i := first; i > 0 && i >= first-startup; i-- {
+		if before := all[i-1].members; before > 0 && all[i].members > before {
+			return i
+		}
+	}
+	return 0
 }
 
 // lastEnd returns the end of the last step that every node has had the time to finish.

@@ -25,6 +25,9 @@ func TestCharts_NameTheNodesThatTheyLack(t *testing.T) {
 	copy(grown.load.Samples[300:], steady("n1", 60, 2).load.Samples)
 	shrunk := steady("n1", 360, 2)
 	copy(shrunk.load.Samples[300:], steady("n1", 60, 1).load.Samples)
+	replaced, successor := steady("n1", 360, 2), steady("n3", 59, 2)
+	copy(replaced.load.Samples[300:], steady("n1", 6, 3).load.Samples)
+	copy(successor.load.Samples, steady("n3", 5, 3).load.Samples)
 	for name, c := range map[string]struct {
 		nodes               []nodeLoad
 		now, without, note  string
@@ -43,6 +46,9 @@ func TestCharts_NameTheNodesThatTheyLack(t *testing.T) {
 			note: "Without n2 from 11:49:50 to 11:50:00: it was not running, or has restarted since."},
 		"a node was removed": {nodes: []nodeLoad{shrunk}, now: "100 B/s", incomplete: 1,
 			note: "Without a removed node before 11:50:00."},
+		"a node was replaced": {nodes: []nodeLoad{replaced, successor}, now: "200 B/s", incomplete: 1,
+			note: "Without n3 from 11:50:00 to 11:50:10: it was not running, or has restarted since." +
+				"Without a removed node before 11:51:00."},
 		"the cluster is new": {nodes: []nodeLoad{steady("n1", 6, 2), steady("n2", 6, 2)}, now: "200 B/s", unknown: 1,
 			note: "No data before 11:59:00. A node has only the time in which its process has run."},
 		"no node responds": {nodes: []nodeLoad{{name: "n1", err: errors.New("refused")}}, now: "–", unknown: 1,
