@@ -93,7 +93,7 @@ func aclListCommand(o *options) *cobra.Command {
 		Use:   "list",
 		Short: "List all ACLs, or those that match the flags",
 		Example: `  vtopctl acl list --principal User:alice
-  vtopctl acl list --topic orders --resource-pattern-type match    includes the prefixes and '*' that apply to orders`,
+  vtopctl acl list --topic orders --resource-pattern-type match  # also the prefixes and '*' that apply to orders`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			acls, err := flags.matching(o, cmd)
