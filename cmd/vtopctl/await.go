@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
-	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -52,9 +51,6 @@ type task struct {
 // responded for --patience.
 func (w *waiter) await(ctx context.Context, t task) error {
 	w.learn(ctx)
-	if w.output == "json" { // otherwise the progress says it
-		defer waiting.For(ctx, "the cluster to finish the work")(true)
-	}
 	pause := watchEvery
 	var silent time.Time
 	for !t.show() {

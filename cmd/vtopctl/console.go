@@ -70,7 +70,7 @@ func consoleCommand(o *options) *cobra.Command {
 			if cfg.Endpoint = o.endpoint; o.target.Sets(profiles.Endpoint) {
 				cfg.Label = cmp.Or(cfg.Label, o.target.Profile.Name)
 			}
-			cfg.Kafka.ID = o.target.pinned(profiles.Bootstrap)
+			cfg.Kafka.ID = o.target.ClusterID(profiles.Bootstrap)
 			server, err := console.Listen(cfg)
 			if err != nil {
 				return usagef("%w", err)

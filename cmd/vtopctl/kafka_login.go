@@ -56,7 +56,7 @@ func (k *kafkaLogin) cluster(o *options, cmd *cobra.Command) (records.Cluster, e
 		c.Advisor = advisor{o, k.UserName(), clientID}
 		o.usesAdmin.Store(true)
 	}
-	if c.ID = t.pinned(profiles.Bootstrap); len(c.Bootstrap) > 0 {
+	if c.ID = t.ClusterID(profiles.Bootstrap); len(c.Bootstrap) > 0 {
 		return c, nil
 	}
 	nodes, err := ask(cmd.Context(), o, fleet.AskTime, adminapi.ListNodes, adminapi.None{})

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/clientflags"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/cmd/internal/profiles"
+	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -76,7 +78,7 @@ func completeSettings(cmd *cobra.Command, values map[string]string, fromVariable
 
 func profileSetCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{Use: "set PROFILE", Short: "Change the settings of a profile",
-		Long: `Saves the connection flags of this command in a profile. An empty value removes a setting. With --endpoint, or if
+		Long: `Saves the connection flags of this command in a profile. An empty value removes a setting. With a new address, or if
 the profile has no cluster id yet, it takes the id of the cluster that responds.`,
 		Example: `  vtopctl profile set production --kafka-user admin --kafka-password-file admin.txt
   vtopctl profile set production --schema-registry=`,
@@ -96,12 +98,15 @@ func saveProfile(o *options, cmd *cobra.Command, p *profiles.Profile, values map
 	if err := applySettings(p, values); err != nil {
 		return usagef("profile %s: %w", p.Name, err)
 	}
-	if p.Values[profiles.Endpoint] != "" && (p.ClusterID == "" || values[profiles.Endpoint] != "") {
-		former := p.ClusterID
-		if err := identifyCluster(cmd.Context(), p); cmd.Context().Err() != nil {
+	identify, address := identifyCluster, profiles.Endpoint
+	if p.Values[profiles.Endpoint] == "" {
+		identify, address = identifyByKafka, profiles.Bootstrap
+	}
+	if former := p.ClusterID; former == "" || values[address] != "" {
+		if err := identify(cmd.Context(), p); cmd.Context().Err() != nil {
 			return exitf(exitInterrupted, "interrupted: nothing was saved")
 		} else if err != nil && former == "" {
-			warnf(cmd, "the profile has no cluster id, so it accepts any cluster at its endpoint: %v. When a node "+
+			warnf(cmd, "the profile has no cluster id, so it accepts any cluster at its addresses: %v. When a node "+
 				"responds, run vtopctl profile set %s", err, p.Name)
 		} else if err != nil {
 			warnf(cmd, "the profile keeps its cluster id: %v", err)
@@ -155,6 +160,22 @@ func applySettings(p *profiles.Profile, values map[string]string) error {
 		}
 	}
 	return p.Validate()
+}
+
+// identifyByKafka sets the cluster id of a profile that has no admin endpoint.
+func identifyByKafka(ctx context.Context, p *profiles.Profile) error {
+	ctx, cancel := context.WithTimeout(ctx, fleet.AskTime)
+	defer cancel()
+	choice, cmd, login := p.Alone(os.Getenv), new(cobra.Command), clientflags.Kafka{NoPrompt: true}
+	cmd.SetContext(clientflags.WithEnvironment(ctx, choice.Getenv))
+	login.Bind()
+	options, err := login.ClientOptions(cmd)
+	if err != nil {
+		return err
+	}
+	id, err := records.Cluster{Bootstrap: login.Bootstrap, Options: options}.Identify(ctx)
+	p.ClusterID = cmp.Or(id, p.ClusterID)
+	return err
 }
 
 // identifyCluster sets the profile's cluster id, and remembers the nodes of that cluster.

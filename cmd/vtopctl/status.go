@@ -39,6 +39,9 @@ The exit code is 0 if all ranges take writes, and 1 if some range does not or th
 			if s == nil {
 				return silence
 			}
+			if silence != nil && !terminal(cmd.OutOrStdout()) { // a script may search the output to check that node
+				cmd.SetOut(cmd.ErrOrStderr())
+			}
 			err := o.print(cmd, s, func(w io.Writer) {
 				drawStatus(w, s, o.opened.ProbeUnreachable(cmd.Context(), s.Nodes), all)
 			})

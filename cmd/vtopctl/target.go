@@ -113,20 +113,23 @@ func (o *options) checkTarget() error {
 	return o.target.err
 }
 
-// pinned returns the cluster that an address of the profile must lead to. It is empty if the profile does not provide
-// that setting.
-func (t *target) pinned(setting string) string {
-	if !t.Sets(setting) {
+// profileCluster returns the id of the cluster for which the endpoint stands, if that is the endpoint of a profile.
+func (t *target) profileCluster() string {
+	if t.named {
 		return ""
 	}
-	return t.Profile.ClusterID
+	return t.ClusterID(profiles.Endpoint)
 }
 
 // newFleet chooses the nodes that may get the command's calls. A profile and the default endpoint of vtopd dev stand
 // for a cluster. Any other endpoint stands for its node, because scripts use it to wait for that node.
 func (o *options) newFleet(endpoints []string, id *tlsid.Identity) *fleet.Fleet {
 	t := &o.target
-	if clusterID := t.pinned(profiles.Endpoint); clusterID != "" {
+	switch clusterID := t.ClusterID(profiles.Endpoint); {
+	case clusterID == "", t.named && o.cmd != nil && o.cmd.CommandPath() == "vtopctl status": // it shows any node
+	case t.named:
+		return fleet.Pinned(clusterID, endpoints, nil, id)
+	default:
 		return fleet.Pinned(clusterID, endpoints, fleet.Recall(clusterID).Nodes, id)
 	}
 	if !t.named && t.Profile == nil && slices.Equal(endpoints, []string{defaultEndpoint}) {
@@ -149,7 +152,7 @@ func (o *options) notef(format string, args ...any) {
 // remember stores the nodes of the cluster that has responded, for the time when the endpoint does not.
 func (o *options) remember(s *adminapi.Status) {
 	endpoints, _ := o.endpoints()
-	key := cmp.Or(o.target.pinned(profiles.Endpoint), strings.Join(endpoints, ","))
+	key := cmp.Or(o.target.profileCluster(), strings.Join(endpoints, ","))
 	fleet.Remember(key, fleet.KnownFrom(s))
 }
 
@@ -166,7 +169,7 @@ func (o *options) status() (*adminapi.Status, error) {
 	id, _ := o.identity()
 	known := fleet.Recall(strings.Join(endpoints, ","))
 	responds := func(endpoint string) bool { return !fleet.Silent(ctx, endpoint, id) }
-	if o.output == "json" || known.ClusterID == "" || o.target.pinned(profiles.Endpoint) != "" ||
+	if o.output == "json" || known.ClusterID == "" || o.target.profileCluster() != "" ||
 		!fleet.RetryElsewhere(err) || slices.ContainsFunc(endpoints, responds) {
 		return nil, err
 	}

@@ -25,6 +25,7 @@ const (
 var risks = map[string]risk{
 	"aside prune": loses, "drill": loses, "import cancel": loses, "node remove": loses, "restore": loses,
 	"store claim": loses, "txn abort": loses, "upgrade finalize": loses, "user delete": loses,
+	"acl add": rarelyLoses, "user password": rarelyLoses,
 	"defaults alter": rarelyLoses, "group alter": rarelyLoses, "group offsets reset": rarelyLoses,
 	"import move-group": rarelyLoses, "import start": rarelyLoses, "topic alter": rarelyLoses,
 	"restore status": harmless,
@@ -35,6 +36,9 @@ var riskyFlags = []string{"yes", "force", "accept-data-loss"}
 func riskOf(cmd *cobra.Command) risk {
 	if dryRun, _ := cmd.Flags().GetBool("dry-run"); dryRun {
 		return harmless
+	}
+	if tombstone, _ := cmd.Flags().GetBool("tombstone"); tombstone {
+		return rarelyLoses
 	}
 	for c := cmd; c.HasParent(); c = c.Parent() {
 		if r, listed := risks[strings.TrimPrefix(c.CommandPath(), cmd.Root().Name()+" ")]; listed {
@@ -55,7 +59,7 @@ func (o *options) nameCluster(r risk) {
 		return
 	}
 	t.announced.Do(func() {
-		id, at, from := t.pinned(profiles.Endpoint), o.endpoint, "the default endpoint"
+		id, at, from := t.profileCluster(), o.endpoint, "the default endpoint"
 		if id == "" {
 			id, _ = o.opened.ClusterID(o.context()) // the command's own call reports the error
 			at = o.opened.Endpoint()

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
-	"github.com/vtop-log/vtop/cmd/internal/profiles"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -177,12 +176,14 @@ func (o *options) diagnose(ctx context.Context) string {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded), fleet.HasCode(err, adminapi.CodeUnreachable):
 		advice := "Check that its node runs and can be reached, or name another node with --endpoint"
-		if o.target.pinned(profiles.Endpoint) != "" {
+		if o.target.profileCluster() != "" {
 			advice = "Check that the nodes of profile " + o.target.Profile.Name + " run and can be reached"
 		}
 		return fmt.Sprintf("The admin port %s does not report its status. %s", f.Endpoint(), advice)
 	case err != nil || s.Health == "ok" && s.Ready:
 		return ""
+	case s.Health == "degraded" && len(s.Causes) > 0: // the summary would only refer to it
+		return "All ranges take writes, but " + s.Causes[0].Message
 	}
 	return s.Summary
 }

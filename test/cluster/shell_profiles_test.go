@@ -50,6 +50,8 @@ func TestShell_Profiles(t *testing.T) {
 	expect(0, `cd .config/vtop/profiles; sed "s/^endpoint.*/endpoint = '$S'/; s/^cluster-id = ./&0/" production.toml \
 		> moved.toml; { cat staging.toml; echo "bootstrap = '$K'"; } > mixed.toml`, "", "")
 	expect(3, `vtopctl --profile moved topic delete in-staging --yes`, "", "is in cluster .*, want cluster .*\nhint: profile")
+	expect(3, `VTOPCTL_PROFILE=moved VTOPCTL_ENDPOINT=$S vtopctl topic delete in-staging --yes`, "", "want cluster")
+	expect(0, `vtopctl profile create application --bootstrap $K`, "cluster "+status.ClusterID, adminSilent)
 	expect(1, `vtopctl --profile mixed topic produce in-production --value x`, "", "belongs to another cluster")
 	expect(0, `vtopctl`+topics, `\Ain-staging\n\z`, adminSilent)
 	expect(0, `vtopctl topic create in-production`, "", "")
@@ -61,7 +63,8 @@ func TestShell_Profiles(t *testing.T) {
 	expect(0, `vtopctl --endpoint $P status`, "3 of 3 nodes alive", "")
 	first.Kill()
 	expect(0, `vtopctl --profile production topic consume in-production -o raw`, `\Ap\n\z`, "")
-	expect(2, `vtopctl --endpoint $P status`, "of 3 nodes alive", "connection refused\nhint: the status above is from n[23]")
+	expect(2, `vtopctl --endpoint $P status`, adminSilent,
+		"(?s)of 3 nodes alive.*connection refused\nhint: the status above is from n[23]")
 	expect(2, `vtopctl --endpoint $P status -o json`, adminSilent, "connection refused")
 	expect(2, `vtopctl --endpoint $P node list`, adminSilent, "connection refused")
 	first.Start()

@@ -62,6 +62,17 @@ type Choice struct {
 	Warning string
 
 	getenv func(string) string
+	// pinned has the settings whose addresses must lead to the profile's cluster.
+	pinned []string
+}
+
+// ClusterID returns the cluster that the addresses of Endpoint or Bootstrap must lead to, or "" for any. That includes
+// the addresses in a flag or a variable, if they have kept the profile in effect.
+func (c Choice) ClusterID(setting string) string {
+	if !slices.Contains(c.pinned, setting) {
+		return ""
+	}
+	return c.Profile.ClusterID
 }
 
 // Getenv replaces os.Getenv for the defaults of flags.
@@ -107,7 +118,7 @@ func (d Dir) Choose(cmd Command) (Choice, error) {
 	case err != nil || p == nil:
 		return none, err
 	}
-	choice := Choice{Profile: cmd.reduce(p), getenv: cmd.Getenv}
+	choice := Choice{Profile: cmd.reduce(p), getenv: cmd.Getenv, pinned: cmd.pinned(p)}
 	if cmd.foreign(p, Endpoint) {
 		choice = Choice{Ignored: p.Name, getenv: cmd.Getenv}
 	} else if cmd.foreign(p, Bootstrap) {
@@ -136,11 +147,19 @@ func (d Dir) chooseNamed(cmd Command, name string) (Choice, error) {
 	if err != nil {
 		return Choice{getenv: cmd.Getenv}, err
 	}
-	getenv := cmd.Getenv
-	cmd.Getenv = func(string) string { return "" }
-	choice := Choice{Profile: cmd.reduce(p)}
+	return cmd.only(p), nil
+}
+
+// Alone returns the choice of a command that has only the flag --profile.
+func (p *Profile) Alone(getenv func(string) string) Choice { return Command{Getenv: getenv}.only(p) }
+
+// only applies rule 1 of Choose.
+func (c Command) only(p *Profile) Choice {
+	getenv := c.Getenv
+	c.Getenv = func(string) string { return "" }
+	choice := Choice{Profile: c.reduce(p), pinned: c.pinned(p)}
 	choice.getenv = func(variable string) string {
-		has := func(setting string) bool { return cmd.Flags[setting]+choice.Profile.Values[setting] != "" }
+		has := func(setting string) bool { return c.Flags[setting]+choice.Profile.Values[setting] != "" }
 		switch setting := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(variable, variablePrefix), "_", "-")); {
 		case slices.Contains(Settings, setting),
 			setting == kafkaToken && !strings.EqualFold(p.Values["kafka-sasl-mechanism"], "OAUTHBEARER"),
@@ -149,7 +168,7 @@ func (d Dir) chooseNamed(cmd Command, name string) (Choice, error) {
 		}
 		return getenv(variable)
 	}
-	return choice, nil
+	return choice
 }
 
 // current returns nil if no profile is current.
@@ -181,6 +200,15 @@ func (c Command) override(setting string) (value string, set bool) {
 func (c Command) foreign(p *Profile, setting string) bool {
 	value, set := c.override(setting)
 	return set && value != p.Values[setting] && (setting == Registry || !c.Owns(p, setting, value))
+}
+
+func (c Command) pinned(p *Profile) []string {
+	if c.foreign(p, Endpoint) {
+		return nil
+	} else if c.foreign(p, Bootstrap) {
+		return []string{Endpoint}
+	}
+	return []string{Endpoint, Bootstrap}
 }
 
 // reduce returns the profile without the settings that the command overrides.

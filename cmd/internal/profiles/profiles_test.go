@@ -103,6 +103,16 @@ func TestChoose(t *testing.T) {
 	}
 }
 
+func TestChoose_AnAddressThatKeepsTheProfileMustLeadToItsCluster(t *testing.T) {
+	for line, want := range map[string]string{"": "P,P", "ENDPOINT=p1": "P,P", "--endpoint=p2 --bootstrap=p2:9092": "P,P",
+		"--bootstrap=x": "P,", "--endpoint=x": ",", "--profile=prod --endpoint=x": ","} {
+		c, err := twoClusters(t, "prod").Choose(command(line))
+		if got := c.ClusterID(Endpoint) + "," + c.ClusterID(Bootstrap); err != nil || got != want {
+			t.Errorf("%q: got %q (%v), want %q", line, got, err, want)
+		}
+	}
+}
+
 // A current profile that is gone must not aim commands at the default endpoint.
 func TestChoose_RefusesAMissingCurrentProfileUnlessAnEndpointIsNamed(t *testing.T) {
 	d := twoClusters(t, "prod")

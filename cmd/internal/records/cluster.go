@@ -69,6 +69,26 @@ func (c Cluster) client(more ...kgo.Opt) (*kgo.Client, error) {
 	return client, nil
 }
 
+// Identify returns the id of the cluster that the ports belong to.
+func (c Cluster) Identify(ctx context.Context) (string, error) {
+	client, err := c.client()
+	if err != nil {
+		return "", err
+	}
+	s := &session{Client: client}
+	defer s.Close()
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{} // nil would be all
+	resp, err := req.RequestWith(ctx, s)
+	if err == nil && resp.ClusterID == nil {
+		err = errors.New("the response has none")
+	}
+	if err != nil {
+		return "", explain(err, "get the cluster's id from "+strings.Join(c.Bootstrap, ", "))
+	}
+	return *resp.ClusterID, nil
+}
+
 // blueprint describes a topic to create.
 type blueprint struct {
 	// ranges and replicas are -1 for the cluster's defaults.
