@@ -72,6 +72,7 @@ func (o *options) nameCluster(r risk) {
 		case t.named:
 			from = "from the environment"
 		}
-		fmt.Fprintln(o.cmd.ErrOrStderr(), plain.Line(fmt.Sprintf("%s at %s (%s)", strings.TrimSpace("cluster "+id), at, from)))
+		line := fmt.Sprintf("%s at %s (%s)", strings.TrimSpace("cluster "+id), at, from)
+		fmt.Fprintln(o.cmd.ErrOrStderr(), plain.Line(line))
 	})
 }

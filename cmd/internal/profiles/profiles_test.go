@@ -14,7 +14,7 @@ import (
 // twoClusters has a secure profile prod, and a plain one dev.
 func twoClusters(t *testing.T, current string) Dir {
 	d := Dir(t.TempDir())
-	prod := &Profile{Name: "prod", ClusterID: "P", Values: map[string]string{Endpoint: "p1", "tls-cert": "/p.crt",
+	prod := &Profile{Name: "prod", ClusterID: "7f", Values: map[string]string{Endpoint: "p1", "tls-cert": "/p.crt",
 		Bootstrap: "p1:9092", "kafka-user": "admin", "kafka-password-file": "/admin.txt", Registry: "http://p",
 		"schema-registry-token-file": "/token"}}
 	dev := &Profile{Name: "dev", ClusterID: "D", Values: map[string]string{Endpoint: "d1"}}
@@ -74,7 +74,8 @@ func TestChoose(t *testing.T) {
 		"so does one for the Kafka ports": {current: "dev", line: "BOOTSTRAP=p1:9092", want: "d1 p1:9092",
 			warning: "VTOPCTL_BOOTSTRAP overrides the current profile dev"},
 		"other Kafka ports don't get the password": {current: "prod", line: "--bootstrap=d1:9092", want: "p1 /p.crt d1:9092"},
-		"those of the cluster do":                  {current: "prod", line: "BOOTSTRAP=p2:9092", want: strings.Replace(prod, "p1:", "p2:", 1)},
+		"those of the cluster do": {current: "prod", line: "BOOTSTRAP=p2:9092",
+			want: strings.Replace(prod, "p1:", "p2:", 1)},
 		"another user does not get the password": {current: "prod", line: "--kafka-user=bob",
 			want: "p1 /p.crt p1:9092 bob http://p /token"},
 		"the same user does": {current: "prod", line: "KAFKA_USER=admin", want: prod},
@@ -104,8 +105,9 @@ func TestChoose(t *testing.T) {
 }
 
 func TestChoose_AnAddressThatKeepsTheProfileMustLeadToItsCluster(t *testing.T) {
-	for line, want := range map[string]string{"": "P,P", "ENDPOINT=p1": "P,P", "--endpoint=p2 --bootstrap=p2:9092": "P,P",
-		"--bootstrap=x": "P,", "--endpoint=x": ",", "--profile=prod --endpoint=x": ","} {
+	for line, want := range map[string]string{"": "7f,7f", "ENDPOINT=p1": "7f,7f",
+		"--endpoint=p2 --bootstrap=p2:9092": "7f,7f",
+		"--bootstrap=x":                     "7f,", "--endpoint=x": ",", "--profile=prod --endpoint=x": ","} {
 		c, err := twoClusters(t, "prod").Choose(command(line))
 		if got := c.ClusterID(Endpoint) + "," + c.ClusterID(Bootstrap); err != nil || got != want {
 			t.Errorf("%q: got %q (%v), want %q", line, got, err, want)

@@ -91,7 +91,8 @@ func (w pendingInput) Read([]byte) (int, error) {
 
 func TestDetect_DoesNotWaitForASecondRecord(t *testing.T) {
 	for _, first := range []string{"a\n", "1\n", "true\n", "\"a\n", "{}\n", "[1]\n", "{\"a\":1}\n", exportLine, indented} {
-		if _, err := (Input{Format: Auto}).Open(io.MultiReader(strings.NewReader(first), pendingInput{t})).Next(); err != nil {
+		in := io.MultiReader(strings.NewReader(first), pendingInput{t})
+		if _, err := (Input{Format: Auto}).Open(in).Next(); err != nil {
 			t.Errorf("%q: %v", first, err)
 		}
 	}
