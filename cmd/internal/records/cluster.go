@@ -126,14 +126,6 @@ func (c Cluster) open(ctx context.Context, topic string, create *blueprint, o Ob
 	return s, l, nil
 }
 
-// Request is that of the client, with a record of the wait.
-func (s *session) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	ended := waiting.For(ctx, "a response from the Kafka ports ("+kmsg.NameForKey(req.Key())+")")
-	resp, err := s.Client.Request(ctx, req)
-	ended(err == nil)
-	return resp, err
-}
-
 // Close closes the clients.
 func (s *session) Close() {
 	if s.Client.Close(); s.large != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/wait"
@@ -26,6 +27,22 @@ type Advisor interface {
 
 // noteAfter is how long a call waits for a range before it says so.
 const noteAfter = 3 * time.Second
+
+// watched records each request as a wait.
+type watched struct{ kmsg.Requestor }
+
+// Request implements kmsg.Requestor.
+func (w watched) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	ended := waiting.For(ctx, "a response from the Kafka ports ("+kmsg.NameForKey(req.Key())+")")
+	resp, err := w.Requestor.Request(ctx, req)
+	ended(err == nil)
+	return resp, err
+}
+
+// Request is that of the client, but watched.
+func (s *session) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return watched{s.Client}.Request(ctx, req)
+}
 
 // outage says why any of the ranges is unavailable, or returns "".
 func (s *session) outage(ctx context.Context, ranges ...int32) string {

@@ -60,14 +60,14 @@ func (c Cluster) groupSettings(ctx context.Context, id string) map[string]string
 	defer client.Close()
 	describe := kmsg.NewPtrDescribeGroupsRequest()
 	describe.Groups, describe.IncludeAuthorizedOperations = []string{id}, true
-	if d, err := describe.RequestWith(ctx, client); err != nil || len(d.Groups) != 1 ||
+	if d, err := describe.RequestWith(ctx, watched{client}); err != nil || len(d.Groups) != 1 ||
 		d.Groups[0].AuthorizedOperations&(1<<kmsg.ACLOperationDescribeConfigs) == 0 {
 		return nil
 	}
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig,
 		ResourceName: id}}
-	resp, err := req.RequestWith(ctx, client)
+	resp, err := req.RequestWith(ctx, watched{client})
 	if err != nil || len(resp.Resources) != 1 || resp.Resources[0].ErrorCode != 0 {
 		return nil
 	}

@@ -40,7 +40,7 @@ func (s *session) layout(ctx context.Context) (layout, error) {
 		nodes = seeds
 	}
 	answers := make([]error, len(nodes))
-	parallel.ForPeers(len(nodes), func(i int) { _, answers[i] = s.layoutFrom(ctx, nodes[i]) })
+	parallel.ForPeers(len(nodes), func(i int) { _, answers[i] = s.layoutFrom(ctx, watched{nodes[i]}) })
 	if slices.Contains(answers, nil) {
 		return l, fmt.Errorf("only some nodes know topic %q: %w", s.topic, kerr.UnknownTopicOrPartition)
 	}

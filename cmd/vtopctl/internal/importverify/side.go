@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -59,6 +60,7 @@ func (s *side) topic(ctx context.Context) (imports.SourceTopic, error) {
 
 // atLeader repeats a request through a change of the leader.
 func (s *side) atLeader(ctx context.Context, index int32, ask func(imports.SourcePartition) error) error {
+	defer waiting.For(ctx, "a range's leader, in the source or in this cluster")(true)
 	for began := time.Now(); ; {
 		t, err := s.topic(ctx)
 		p, noLeader := t.Partition(index)
