@@ -80,8 +80,7 @@ func TestDocs_InstallEndsWithASecuredCluster(t *testing.T) {
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
-	const otherNodes = "for i in 2 3; do vtopctl cert issue n$i --host 10.0.0.$i; done"
-	if out, err := bash(block("cert init") + otherNodes); err != nil {
+	if out, err := bash(block("cert init")); err != nil {
 		t.Fatalf("%v:\n%s", err, out)
 	}
 	c := harness.New(t, harness.Options{Nodes: 3})
