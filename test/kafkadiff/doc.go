@@ -12,7 +12,7 @@
 //	worker_test.go              a member of a share group
 //	side_test.go                what a script knows about one server: its names, epochs, producers and logs
 //	answer_test.go              turns a response into fields that can be compared
-//	intended_test.go            the table of intended differences, also the list in docs/kafka.md
+//	intended_test.go            the table of intended differences, and so of docs/kafka-differences.md
 //	run_test.go                 runs many scripts at the same time, so that they share the restarts
 //	shrink_test.go              removes the steps that a difference does not need
 //

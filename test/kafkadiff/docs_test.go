@@ -4,36 +4,37 @@ package kafkadiff
 
 import (
 	"flag"
-	"fmt"
-	"os"
-	"strings"
 	"testing"
+
+	"github.com/vtop-log/vtop/internal/base/doctest"
 )
 
-var update = flag.Bool("update", false, "regenerate the table in docs/kafka.md")
+var update = flag.Bool("update", false, "regenerate the tables in docs/kafka.md and docs/kafka-differences.md")
 
-// docs/kafka.md must list exactly the intended differences.
+// docs/kafka-differences.md must list exactly the intended differences, with a table for each rank. docs/kafka.md
+// repeats the risky ones.
 func TestDocs_Differences(t *testing.T) {
-	const page, command = root + "/docs/kafka.md", "go test -tags cluster ./test/kafkadiff -run TestDocs -update"
-	const begin, end = "<!-- differences: " + command + " -->\n", "<!-- end -->"
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, _ := strings.Cut(string(text), begin)
-	have, after, ok := strings.Cut(rest, end)
-	if !ok {
-		t.Fatalf("%s lacks the lines %q and %q", page, begin, end)
-	}
-	want := "| when | Kafka | vtop |\n| --- | --- | --- |\n"
-	for _, row := range intendedDifferences {
-		want += fmt.Sprintf("| %s | %s | %s |\n", row.when, row.kafka, row.vtop)
-	}
 	if *update {
-		if err := os.WriteFile(page, []byte(before+begin+want+end+after), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	} else if have != want {
-		t.Errorf("the differences in docs/kafka.md are outdated; run: %s", command)
+		t.Setenv("VTOP_UPDATE_DOCS", "1")
 	}
+	names := map[rank]string{risky: "risky", needsChange: "needs a change", safer: "safer", detail: "details"}
+	for _, row := range intendedDifferences {
+		if names[row.rank] == "" {
+			t.Errorf("the difference %q has no rank: choose one by its consequence for a user", row.when)
+		}
+	}
+	for r, name := range names {
+		doctest.Table(t, "docs/kafka-differences.md", "differences: "+name, rowsOfRank(r))
+	}
+	doctest.Table(t, "docs/kafka.md", "differences: "+names[risky], rowsOfRank(risky))
+}
+
+func rowsOfRank(r rank) [][]string {
+	rows := [][]string{{"when", "Kafka", "vtop"}}
+	for _, row := range intendedDifferences {
+		if row.rank == r {
+			rows = append(rows, []string{row.when, row.kafka, row.vtop})
+		}
+	}
+	return rows
 }

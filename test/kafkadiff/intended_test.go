@@ -15,8 +15,24 @@ import (
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
-// intended is a difference between Kafka and vtop that is not a bug. The texts are a row in docs/kafka.md.
+// rank is the consequence of a difference for someone who comes from Kafka. Zero is not a rank, so that
+// TestDocs_Differences fails for a row without one.
+type rank int
+
+const (
+	// risky can lose, skip or repeat records, or stop an application that works with Kafka.
+	risky rank = iota + 1
+	// needsChange needs a changed setting or script.
+	needsChange
+	// safer keeps or delivers records, or lets a client continue, where Kafka may not.
+	safer
+	// detail is only another error code or detail.
+	detail
+)
+
+// intended is a difference between Kafka and vtop that is not a bug. The texts are a row in docs/kafka-differences.md.
 type intended struct {
+	rank              rank
 	when, kafka, vtop string
 	// matches recognizes the difference, and nothing else. It is nil if no script can cause the difference. A match of
 	// an error code also covers the other fields of the part that has that code.
@@ -27,12 +43,14 @@ type intended struct {
 
 var intendedDifferences = append([]intended{
 	// Produce
-	{when: "A batch cannot be decoded, or has an unknown codec",
+	{rank: detail,
+		when:  "A batch cannot be decoded, or has an unknown codec",
 		kafka: "often UNKNOWN_SERVER_ERROR", vtop: "INVALID_RECORD, with the reason",
 		matches: func(d *difference) bool {
 			return d.codes("UNKNOWN_SERVER_ERROR", "INVALID_RECORD") && d.hasFlaw(undecodable...)
 		}},
-	{when: "A batch has wrong offset deltas, more records than its header says, or the LogAppendTime attribute",
+	{rank: risky,
+		when:  "A batch has wrong offset deltas, more records than its header says, or the LogAppendTime attribute",
 		kafka: "stores some such batches", vtop: "INVALID_RECORD",
 		matches: func(d *difference) bool {
 			return (d.codes("NONE", "INVALID_RECORD") || d.codes("OUT_OF_ORDER_SEQUENCE_NUMBER", "INVALID_RECORD") ||
@@ -40,30 +58,37 @@ var intendedDifferences = append([]intended{
 				d.hasFlaw("offset delta 1000", "count too low", "append time set")
 		},
 		diverges: func(d *difference) bool { return d.kafkaAnswer["Appended"] != "0" }},
-	{when: "A request has two faults",
-		kafka: "reports one of them", vtop: "may report the other one", matches: twoFaults},
-	{when: "A batch is refused",
+	{rank: detail,
+		when:  "A request is invalid in two ways",
+		kafka: "reports one of the two errors", vtop: "may report the other one", matches: twoFaults},
+	{rank: detail,
+		when:  "A batch is refused",
 		kafka: "may add the log start and the indexes of the invalid records", vtop: "returns only the code and a message",
 		matches: func(d *difference) bool {
 			return (is[produce](d) || is[write](d)) && !d.vtopAnswer.succeeded() &&
 				(d.field() == "Topics.Partitions.LogStartOffset" && d.vtop == "-1" ||
 					strings.Contains(d.path, ".ErrorRecords[") && d.vtop == absent)
 		}},
-	{when: "An idempotent producer repeats a stored batch",
+	{rank: detail,
+		when:  "An idempotent producer repeats a stored batch",
 		kafka: "returns the batch's greatest timestamp as the append time",
 		vtop:  "returns none, or the current time with LogAppendTime",
 		matches: func(d *difference) bool {
 			return d.field() == "Topics.Partitions.LogAppendTime" && d.vtopAnswer.isDuplicate() &&
 				(d.vtop == "-1" || d.vtop == "now")
 		}},
-	{when: "An idempotent producer continues after a restart",
+	{rank: safer,
+		when:  "An idempotent producer continues after a restart",
 		kafka: "remembers only its last batch, or nothing if all records were deleted",
 		vtop:  "remembers its last five batches", matches: forgottenByKafka,
 		diverges: func(d *difference) bool { return d.kafkaAnswer["Appended"] != d.vtopAnswer["Appended"] }},
-	{when: "An unknown producer begins with a sequence above 0",
+	{rank: risky,
+		when:  "An idempotent producer that the range does not know begins with a sequence above 0",
 		kafka: "stores the batch, even if an earlier one is missing",
-		vtop:  "NOT_ENOUGH_REPLICAS, and [stores the client's retry](guarantees.md#idempotent-producers)"},
-	{when: "A batch has the sequence number of a recent one, but other records",
+		vtop: "NOT_ENOUGH_REPLICAS, and [stores the batch when the client retries](guarantees.md#idempotent-producers). " +
+			"So the producer needs retries"},
+	{rank: safer,
+		when:  "A batch has the sequence number of a recent one, but other records",
 		kafka: "acknowledges it without storing it, or returns OUT_OF_ORDER_SEQUENCE_NUMBER if the count differs",
 		vtop:  "NOT_ENOUGH_REPLICAS for two seconds, and then [stores it](guarantees.md#idempotent-producers)",
 		matches: func(d *difference) bool {
@@ -73,51 +98,65 @@ var intendedDifferences = append([]intended{
 				d.codes("OUT_OF_ORDER_SEQUENCE_NUMBER", "NOT_ENOUGH_REPLICAS"))
 		},
 		diverges: func(d *difference) bool { return d.kafkaAnswer["Appended"] != d.vtopAnswer["Appended"] }},
-	{when: "The leader changes after it has appended a batch",
+	{rank: detail,
+		when:  "The leader changes after it has appended a batch",
 		kafka: "NOT_LEADER_OR_FOLLOWER", vtop: "REQUEST_TIMED_OUT, because the batch may be stored"},
-	{when: "A batch decompresses to more than [the limits](#validation-of-batches)",
+	{rank: risky,
+		when:  "A batch decompresses to more than [the limits](kafka-differences.md#validation-of-batches)",
 		kafka: "stores it", vtop: "MESSAGE_TOO_LARGE"},
 
 	// Transactions
-	{when: "A transaction's timeout exceeds 15 minutes",
+	{rank: detail,
+		when:  "A transaction's timeout exceeds 15 minutes",
 		kafka: "INVALID_TRANSACTION_TIMEOUT by default",
 		vtop:  "accepts up to 1 hour by default"},
-	{when: "A producer starts while its transactional id has an open transaction",
+	{rank: detail,
+		when:  "A producer starts while its transactional id has an open transaction",
 		kafka: "CONCURRENT_TRANSACTIONS until the abort is complete",
 		vtop:  "aborts it and answers immediately",
 		matches: func(d *difference) bool {
 			return d.path == "First.ErrorCode" && d.codes("CONCURRENT_TRANSACTIONS", "NONE")
 		}},
-	{when: "InitProducerId does not name the current epoch",
+	{rank: safer,
+		when: "InitProducerId does not name the current epoch",
 		kafka: "may abort the open transaction, or forget how the last one ended. After a restart, it also fences " +
 			"the previous epoch",
 		vtop: "changes nothing, because the request may be delayed", matches: staleInit, diverges: always},
-	{when: "EndTxn repeats the last ending in the other generation of the protocol, or aborts after a timeout",
+	{rank: safer,
+		when:  "EndTxn repeats the last ending in the other generation of the protocol, or aborts after a timeout",
 		kafka: "a fatal error, except in version 5 after a timeout", vtop: "succeeds", matches: repeatedEnding},
-	{when: "EndTxn 5 commits after a timeout", kafka: "INVALID_TXN_STATE", vtop: "PRODUCER_FENCED, as in older versions",
+	{rank: detail,
+		when: "EndTxn 5 commits after a timeout", kafka: "INVALID_TXN_STATE", vtop: "PRODUCER_FENCED, as in older versions",
 		matches: func(d *difference) bool {
 			e, _ := d.step.action.(end)
 			return e.Commit && d.kafkaAnswer["Repeat"] == "true" && d.codes("INVALID_TXN_STATE", "PRODUCER_FENCED") &&
 				strings.HasPrefix(d.kafkaAnswer["Transaction"], "CompleteAbort")
 		}},
-	{when: "EndTxn 4 or older ends a transaction that the client has opened only by writing (KIP-890)",
+	{rank: safer,
+		when:  "EndTxn 4 or older ends a transaction that the client has opened only by writing (KIP-890)",
 		kafka: "keeps the epoch, so that a delayed write can open the next transaction",
 		vtop: "raises the epoch. If an earlier transaction had the same epoch, the request may be its delayed ending, " +
 			"and gets CONCURRENT_TRANSACTIONS", matches: oldEndingOfImplicit, diverges: always},
-	{when: "EndTxn 4 or older comes over an older connection than the transaction's other requests, or one " +
-		"from the node's earlier time as coordinator",
+	{rank: risky,
+		when: "A commit or abort (EndTxn 4 or older) comes over an older connection than the transaction's other " +
+			"requests, or over one from before the coordinator moved away and back",
 		kafka: "ends the transaction",
-		vtop:  "[closes the connection](transactions.md#what-the-older-protocol-cannot-guarantee), and the client retries"},
-	{when: "A write is not part of an open transaction",
+		vtop: "[closes the connection](transactions.md#what-the-older-protocol-cannot-guarantee), because the request " +
+			"may be delayed. Clients retry, except kafkajs, which reports an error"},
+	{rank: detail,
+		when:  "A write is not part of an open transaction",
 		kafka: "INVALID_TXN_STATE or TRANSACTION_ABORTABLE; under load, not always the one for the request's version",
 		vtop:  "TRANSACTION_ABORTABLE from Produce 11 and TxnOffsetCommit 4 on", matches: codeOfTheVersion},
-	{when: "A transaction's later write to a partition names a wrong transactional id",
+	{rank: detail,
+		when:  "A transaction's later write to a partition names a wrong transactional id",
 		kafka: "stores it", vtop: "refuses it, like the first write",
 		matches: checksEveryWrite, diverges: always},
-	{when: "From Produce 12 and TxnOffsetCommit 5 on, a batch, member or metadata is invalid",
+	{rank: detail,
+		when:  "From Produce 12 and TxnOffsetCommit 5 on, a batch, member or metadata is invalid",
 		kafka: "still adds the partition or the group, which may open a transaction", vtop: "changes nothing",
 		matches: refusalAddsNothing, diverges: always},
-	{when: "A KIP-890 transaction begins in a partition with a sequence above 0",
+	{rank: safer,
+		when:  "A KIP-890 transaction begins in a partition with a sequence above 0",
 		kafka: "usually refuses it too, but may store it",
 		vtop:  "OUT_OF_ORDER_SEQUENCE_NUMBER, because an earlier batch is missing",
 		matches: func(d *difference) bool {
@@ -125,7 +164,9 @@ var intendedDifferences = append([]intended{
 			return w.Mistake == "gap" && d.kafkaAnswer["FirstOfEpoch"] == "true" &&
 				d.codes("NONE", "OUT_OF_ORDER_SEQUENCE_NUMBER")
 		}, diverges: always},
-	{when: "Such a batch comes in Produce 12 or later, but the older protocol opened the transaction",
+	{rank: safer,
+		when: "The older protocol has opened a transaction, and its first batch in a partition has a sequence above 0 " +
+			"and comes in Produce 12 or later",
 		kafka: "OUT_OF_ORDER_SEQUENCE_NUMBER",
 		vtop:  "stores the client's retry, because such producers keep their sequence across transactions",
 		matches: func(d *difference) bool {
@@ -133,76 +174,101 @@ var intendedDifferences = append([]intended{
 			return w.Mistake == "gap" && d.step.version >= 12 && d.kafkaAnswer["FirstOfEpoch"] == "true" &&
 				d.kafkaAnswer["HasAdded"] == "true" && d.codes("OUT_OF_ORDER_SEQUENCE_NUMBER", "NONE")
 		}, diverges: always},
-	{when: "A producer continues after its batch of another transaction or epoch was refused",
-		kafka: "may return OUT_OF_ORDER_SEQUENCE_NUMBER", vtop: "answers as without that batch",
+	{rank: detail,
+		when:  "A producer continues after its batch of another transaction or epoch was refused",
+		kafka: "may return OUT_OF_ORDER_SEQUENCE_NUMBER", vtop: "answers as if that batch had never been sent",
 		matches: func(d *difference) bool {
 			w, _ := d.step.action.(write)
 			return d.kafkaAnswer["AfterStray"] == "true" && w.Mistake != "gap" && d.kafka == "OUT_OF_ORDER_SEQUENCE_NUMBER"
 		}, diverges: always},
-	{when: "A transactional id has no open transaction",
+	{rank: detail,
+		when:  "A transactional id has no open transaction",
 		kafka: "describes it with the start time of the last one, and lists it for a filter by duration",
-		vtop:  "does neither", matches: idleID},
-	{when: "DescribeProducers",
+		vtop:  "returns no start time, and leaves it out of such a list", matches: idleID},
+	{rank: detail,
+		when:  "A client calls DescribeProducers",
 		kafka: "returns the coordinator's epoch, and the greatest timestamp of the producer's last batch",
 		vtop: "returns the number of the producer's last transaction, and the range's greatest timestamp " +
 			"at that batch", matches: otherProducerFields},
-	{when: "DeleteRecords or retention reaches an open transaction",
+	{rank: safer,
+		when:    "DeleteRecords or retention reaches an open transaction",
 		kafka:   "deletes its records, and may report a last stable offset below the log start",
 		vtop:    "retention stops there. After DeleteRecords, the last stable offset is at least the log start",
 		matches: stableBelowStart},
-	{when: "A `read_committed` response has no record of an aborted transaction",
+	{rank: detail,
+		when:  "A `read_committed` response has no record of an aborted transaction",
 		kafka: "may still list that transaction", vtop: "may leave it out"},
-	{when: "AddPartitionsToTxn has version 4 or 5", kafka: "serves it for brokers", vtop: "INVALID_REQUEST"},
-	{when: "WriteTxnMarkers comes from a client",
+	{rank: detail,
+		when: "AddPartitionsToTxn has version 4 or 5", kafka: "serves it for brokers", vtop: "INVALID_REQUEST"},
+	{rank: risky,
+		when:  "A client sends WriteTxnMarkers, as `kafka-transactions abort` does",
 		kafka: "writes the marker into the named partitions",
-		vtop:  "aborts the complete transaction, and refuses a commit marker"},
+		vtop:  "aborts the transaction in all its partitions. It refuses a commit marker"},
 
 	// Fetch, ListOffsets and OffsetForLeaderEpoch
-	{when: "A fetch continues the session of another connection", kafka: "serves it",
-		vtop: "FETCH_SESSION_ID_NOT_FOUND, so the client [opens a new one](#requests)"},
-	{when: "A range's next batch exceeds the response's size limit",
+	{rank: detail,
+		when: "A fetch continues the session of another connection", kafka: "serves it",
+		vtop: "FETCH_SESSION_ID_NOT_FOUND, so the client [opens a new one](kafka-differences.md#requests)"},
+	{rank: detail,
+		when:    "A range's next batch exceeds the response's size limit",
 		kafka:   "returns a part of it",
 		vtop:    "uses the room for the next range",
 		matches: roomForNextRange},
-	{when: "A client has read from an epoch above the leader's, and the leader cannot confirm its lease",
+	{rank: safer,
+		when:  "A client has read from an epoch above the leader's, and the leader cannot confirm its lease",
 		kafka: "OFFSET_OUT_OF_RANGE for Fetch, and the offset -1 for OffsetForLeaderEpoch",
 		vtop:  "UNKNOWN_LEADER_EPOCH, so that the client keeps its position"},
-	{when: "A search by time, or for the greatest timestamp, follows DeleteRecords or compaction",
+	{rank: safer,
+		when:    "A search by time, or for the greatest timestamp, follows DeleteRecords or compaction",
 		kafka:   "may return a deleted record, or miss one that is left",
 		vtop:    "returns the first remaining match",
 		matches: exactSearch},
-	{when: "ListOffsets has version 0", kafka: "closes the connection", vtop: "returns the start or the end of a range"},
-	{when: "A client sets `client.rack`", kafka: "needs `replica.selector.class` to refer it to a follower",
-		vtop: "needs only `--rack`, and [differs in three details](#reading-from-followers)"},
-	{when: "A request repeats a group, topic or partition", kafka: "answers most of them repeatedly",
+	{rank: detail,
+		when: "ListOffsets has version 0", kafka: "closes the connection", vtop: "returns the start or the end of a range"},
+	{rank: risky,
+		when: "A client sets `client.rack`", kafka: "refers it to a follower only with `replica.selector.class`",
+		vtop: "refers it to a replica in that rack if the nodes have `--rack`. Some clients then " +
+			"[stall while that node is down](kafka.md#read-from-a-nearby-replica)"},
+	{rank: detail,
+		when: "A request repeats a group, topic or partition", kafka: "answers most of them repeatedly",
 		vtop: "answers once, wherever the answer can be large"},
 
 	// Compaction
-	{when: "Compaction has removed records", kafka: "keeps the offsets of each batch, and returns some empty batches",
+	{rank: detail,
+		when: "Compaction has removed records", kafka: "keeps the offsets of each batch, and returns some empty batches",
 		vtop: "extends the remaining batches over the gaps, and leaves out empty ones. So a size limit may hold " +
 			"more or fewer records", matches: compactedBatches},
-	{when: "A compacted range ends with batches without records, as older releases left it",
+	{rank: detail,
+		when:  "Fetch 11 or older reaches the end of a range whose last batches have no records",
 		kafka: "returns an empty batch",
-		vtop:  "stretches the last nonempty batch to the end, and clients skip its records. Without one, the fetch waits"},
-	{when: "Compaction finds a record without a key", kafka: "removes it", vtop: "keeps it",
+		vtop: "extends the last batch that has records to the end of the range, and a client that is past those records " +
+			"skips them. If there is no such batch, the fetch waits"},
+	{rank: safer,
+		when: "Compaction finds a record without a key", kafka: "removes it", vtop: "keeps it",
 		matches: keepsKeyless, diverges: always},
-	{when: "Retention or compaction needs the age of a segment", kafka: "uses the timestamps of the records",
-		vtop: "uses the time of its seal, and also seals idle ranges"},
+	{rank: risky,
+		when: "Retention or compaction needs the age of a segment", kafka: "uses the timestamps of the records",
+		vtop: "uses the time at which it sealed (closed) the segment, and also seals idle ranges. So a record with an " +
+			"old timestamp stays longer, and one with a future timestamp is deleted sooner"},
 
 	// Groups
-	{when: "A group has neither members nor offsets", kafka: "keeps it until the next cleanup",
+	{rank: detail,
+		when: "A group has neither members nor offsets", kafka: "keeps it until the next cleanup",
 		vtop: "may report that it does not exist", matches: emptyGroup},
-	{when: "A committed offset has a leader epoch that its range has not reached, " +
-		"or a non-member commits one below those of all records",
+	{rank: safer,
+		when: "A committed offset has a leader epoch that its range has not reached, " +
+			"or a non-member commits one below those of all records",
 		kafka: "returns that epoch", vtop: "returns no epoch, so that clients continue at the offset", matches: foreignEpoch},
-	{when: "A static member of a classic group restarts with other topics",
+	{rank: safer,
+		when:  "A static member of a classic group restarts with other topics",
 		kafka: "gives it its old assignment until the next rebalance", vtop: "starts a rebalance",
 		matches: func(d *difference) bool {
 			right := func(a answer) bool { return a["Unread"] == "[]" && a["Unwanted"] == "[]" }
 			return d.kafkaAnswer["OtherTopics"] == "true" && d.kafkaAnswer["Type"] == "classic" && right(d.vtopAnswer) &&
 				!right(d.kafkaAnswer) && d.path != failedPath
 		}, diverges: always},
-	{when: "A group returns to the classic protocol",
+	{rank: detail,
+		when:  "A group returns to the classic protocol",
 		kafka: "may answer its members with ILLEGAL_GENERATION", vtop: "asks them to join again",
 		matches: func(d *difference) bool {
 			return (is[startMember](d) || is[stopMember](d) || is[restartMember](d)) && d.field() == "Members.Errors" &&
@@ -210,15 +276,21 @@ var intendedDifferences = append([]intended{
 		}},
 
 	// Settings, ACLs and quotas
-	{when: "A topic does not set `min.insync.replicas`",
-		kafka: "always has a cluster default for it", vtop: "describes the [majority of its replicas](#restart-scripts)",
+	{rank: needsChange,
+		when:    "A topic does not set `min.insync.replicas`",
+		kafka:   "always has a cluster default for it",
+		vtop:    "describes the [majority of its replicas](kafka.md#restart-scripts)",
 		matches: noDefaultMinimum},
-	{when: "A broker has a duration in several units, such as `log.retention.ms` and `log.retention.hours`",
+	{rank: detail,
+		when:  "A broker has a duration in several units, such as `log.retention.ms` and `log.retention.hours`",
 		kafka: "describes each as it was set, or as null", vtop: "describes the value in effect in each, rounded down",
 		matches: valueInEffect},
-	{when: "A cluster default has an unknown name, or a value that no topic may have",
+	{rank: needsChange,
+		when:  "A cluster default has an unknown name, or a value that no topic may have",
 		kafka: "stores some of them", vtop: "INVALID_REQUEST", matches: strictDefault},
-	{when: "A cluster default repeats an item of `log.cleanup.policy`, or a limit of tiered storage exceeds the retention",
+	{rank: detail,
+		when: "A cluster default repeats an item of `log.cleanup.policy`, " +
+			"or a limit of tiered storage exceeds the retention",
 		kafka: "INVALID_REQUEST", vtop: "accepts it, as for a topic",
 		matches: func(d *difference) bool {
 			set := d.setting()
@@ -226,9 +298,11 @@ var intendedDifferences = append([]intended{
 			return is[alterDefault](d) && d.codes("INVALID_REQUEST", "NONE") && key.Check(set.value) == nil &&
 				(set.value == "delete,delete" || hasAnyPrefix(set.name, []string{"local.retention.", "remote.copy.lag."}))
 		}},
-	{when: "A request changes any broker setting but a cluster default for topics",
+	{rank: needsChange,
+		when:  "A request changes any broker setting but a cluster default for topics",
 		kafka: "changes many of them", vtop: "INVALID_REQUEST, with the flag of `vtopd` if there is one"},
-	{when: "`min.insync.replicas` exceeds the majority of the replicas, or `unclean.leader.election.enable` is true",
+	{rank: needsChange,
+		when:  "`min.insync.replicas` exceeds the majority of the replicas, or `unclean.leader.election.enable` is true",
 		kafka: "accepts it", vtop: "refuses it: [`acks=all`](guarantees.md#the-promises) always means a majority",
 		matches: func(d *difference) bool {
 			set := d.setting()
@@ -236,7 +310,8 @@ var intendedDifferences = append([]intended{
 			return d.codes("NONE", d.invalidValue()) && (set.name == "min.insync.replicas" && n > 1 ||
 				set == setting{"unclean.leader.election.enable", "true"})
 		}},
-	{when: "`cleanup.policy` has an empty item", kafka: "INVALID_CONFIG", vtop: "ignores the item",
+	{rank: detail,
+		when: "`cleanup.policy` has an empty item", kafka: "INVALID_CONFIG", vtop: "ignores the item",
 		matches: func(d *difference) bool {
 			a, _ := d.step.action.(alterSetting)
 			b, _ := d.step.action.(alterDefault)
@@ -244,20 +319,23 @@ var intendedDifferences = append([]intended{
 			return d.codes(d.invalidValue(), "NONE") && set.name == "cleanup.policy" &&
 				(strings.HasSuffix(set.value, ",") || set.value == "" && cmp.Or(a.Op, b.Op) == kmsg.IncrementalAlterConfigOpAppend)
 		}, diverges: func(d *difference) bool { return is[alterDefault](d) }},
-	{when: "An ACL has a host name, or a principal that is not `User:`, so that no client would match it",
+	{rank: needsChange,
+		when:  "An ACL has a host name, or a principal that is not `User:`, so that no client would match it",
 		kafka: "stores it", vtop: "INVALID_REQUEST",
 		matches: func(d *difference) bool {
 			c, _ := d.step.action.(createACL)
 			return (c.Host == "client.example" || c.Principal == "Group:staff") && d.codes("NONE", "INVALID_REQUEST")
 		}, diverges: always},
-	{when: "An ACL has an operation or a pattern type that only filters may have",
+	{rank: detail,
+		when:  "An ACL has an operation or a pattern type that only filters may have",
 		kafka: "UNKNOWN_SERVER_ERROR", vtop: "INVALID_REQUEST, with the reason",
 		matches: func(d *difference) bool {
 			c, _ := d.step.action.(createACL)
 			return (c.Operation == kmsg.ACLOperationAny || c.Pattern == kmsg.ACLResourcePatternTypeMatch) &&
 				d.codes("UNKNOWN_SERVER_ERROR", "INVALID_REQUEST")
 		}},
-	{when: "A quota is for an IP address, or is `request_percentage` or `controller_mutation_rate`",
+	{rank: needsChange,
+		when:  "A quota is for an IP address, or is `request_percentage` or `controller_mutation_rate`",
 		kafka: "enforces it", vtop: "INVALID_REQUEST",
 		matches: func(d *difference) bool {
 			a, _ := d.step.action.(alterQuota)

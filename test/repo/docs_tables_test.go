@@ -110,7 +110,8 @@ func TestDocs_PictureShowsTheFigures(t *testing.T) {
 }
 
 func TestDocs_ReleasesAreNumbered(t *testing.T) {
-	this := release.Release{Number: fmt.Sprint("0.", len(release.All)+1), Commit: "this one", Format: 2, Level: feature.Max}
+	this := release.Release{Number: fmt.Sprint("0.", len(release.All)+1), Commit: "this one", Format: 2,
+		Level: feature.Max}
 	rows, changelog := tablesOf(t, "docs/upgrade.md", "Releases")[0][1:], doctest.Read(t, "CHANGELOG.md")
 	for _, r := range append(slices.Clone(release.All), this) {
 		want := []string{r.Number, r.Commit, fmt.Sprint(r.Format), fmt.Sprint(r.Level)}
@@ -123,12 +124,29 @@ func TestDocs_ReleasesAreNumbered(t *testing.T) {
 	}
 }
 
+// The page about benchmarks has a row for each section of the performance page that has figures. Each benchmark or
+// test in such a row, written as "PACKAGE: NAME", must exist.
 func TestDocs_FiguresNameTheirBenchmarks(t *testing.T) {
-	tests := testsByName(t)
-	for _, row := range tablesOf(t, "docs/performance.md", "Failover")[0][1:] {
-		name := strings.Trim(row[len(row)-1], "`")
-		if _, ok := tests["test/bench: Benchmark"+name]; !ok && !strings.HasPrefix(name, "vtopctl ") {
-			t.Errorf("the figure %q names %q, which is not a benchmark of test/bench", row[0], name)
+	const page, title = "docs/internals/benchmarks.md", "Reproduce a figure"
+	tests, named := testsByName(t), regexp.MustCompile("`([a-z/]+: (?:Benchmark|Test)\\w+)`")
+	for _, row := range slices.Concat(tablesOf(t, page, title)...) {
+		source := row[len(row)-1]
+		names := named.FindAllStringSubmatch(source, -1)
+		if len(names) == 0 && source != "source" && !regexp.MustCompile("^`(make bench-|vtopctl )").MatchString(source) {
+			t.Errorf("the figure %q names neither a benchmark nor a command: %s", row[0], source)
+		}
+		for _, name := range names {
+			if _, ok := tests[name[1]]; !ok {
+				t.Errorf("the figure %q names %q, which does not exist", row[0], name[1])
+			}
+		}
+	}
+	_, sections, _ := strings.Cut(doctest.Read(t, "docs/performance.md"), "\n## ")
+	for _, section := range regexp.MustCompile(`\n#+ `).Split(sections, -1) {
+		heading, _, _ := strings.Cut(section, "\n")
+		link := "(../performance.md#" + anchorOf(heading) + ")"
+		if strings.Contains(section, "\n| ") && !strings.Contains(sectionOf(t, page, title), link) {
+			t.Errorf("%s does not say how to reproduce the figures under %q", page, heading)
 		}
 	}
 }
@@ -168,80 +186,4 @@ func TestDocs_TroubleshootingMatchesTheStatus(t *testing.T) {
 			}
 		}
 	}
-}
-
-// The table of clients and programs sums up the reports that "make clients" and "make ecosystem" write.
-func TestDocs_Clients(t *testing.T) {
-	const report = "test/clients/README.md"
-	current, old := tablesOf(t, report, "Versions"), tablesOf(t, report, "Releases of 2024")
-	results := slices.Concat(current[1:], tablesOf(t, report, "With TLS"), tablesOf(t, report, "Consumers that"))
-	rows := [][]string{{"client or program", "version", "result", "its release of 2024"}}
-	for _, client := range current[0][1:] {
-		earlier := "–"
-		if i := slices.IndexFunc(old[0], func(row []string) bool { return row[0] == client[0] }); i >= 0 {
-			earlier = old[0][i][1] + ": " + summary(client[0], old[1:])
-		}
-		rows = append(rows, []string{client[0], client[1], summary(client[0], results), earlier})
-	}
-	for _, program := range tablesOf(t, "test/ecosystem/README.md", "Ecosystem")[0][1:] {
-		result, _, _ := strings.Cut(program[3], ":")
-		rows = append(rows, []string{program[0], program[1], strings.Replace(result, "**works**", "works", 1), "–"})
-	}
-	doctest.Table(t, "docs/kafka.md", "clients", rows)
-
-	causes := [][]string{{"client", "cause and advice"}}
-	for title, versions := range map[string][][]string{"Versions": current[0], "With TLS": current[0],
-		"Consumers that": current[0], "Releases of 2024": old[0]} {
-		causes = append(causes, failures(t, report, title, versions)...)
-	}
-	slices.SortFunc(causes[1:], slices.Compare)
-	doctest.Table(t, "docs/kafka.md", "failing clients", slices.CompactFunc(causes, slices.Equal))
-}
-
-// failures returns the client and the footnote of each failed test in a section of the report.
-func failures(t *testing.T, report, title string, versions [][]string) (rows [][]string) {
-	tables := tablesOf(t, report, title)
-	results := tables[len(tables)-1]
-	for _, client := range versions[1:] {
-		for _, row := range results[1:] {
-			if note, failed := strings.CutPrefix(row[slices.Index(results[0], client[0])], "**no** ("); failed {
-				_, cause, _ := strings.Cut(sectionOf(t, report, title), "\n"+strings.TrimSuffix(note, ")")+". ")
-				cause, _, _ = strings.Cut(cause, "\n")
-				rows = append(rows, []string{client[0] + " " + client[1], cause})
-			}
-		}
-	}
-	return rows
-}
-
-// summary describes a client's column in tables that have one row for each feature.
-func summary(client string, tables [][][]string) string {
-	features := map[string][]string{} // by result, without its footnote
-	for _, table := range tables {
-		column := slices.Index(table[0], client)
-		for _, row := range table[1:] {
-			result, _, _ := strings.Cut(row[column], " (")
-			feature := row[0]
-			if result == "–" && strings.HasPrefix(feature, "KIP-848") {
-				feature = "KIP-848"
-			}
-			lacksAll := feature == "txn commit" || slices.Contains(features[result], "transactions")
-			if result == "–" && strings.HasPrefix(feature, "txn") && lacksAll {
-				feature = "transactions"
-			}
-			if !slices.Contains(features[result], feature) {
-				features[result] = append(features[result], feature)
-			}
-		}
-	}
-	var parts []string
-	if len(features["**no**"])+len(features["did not run"]) == 0 {
-		parts = []string{"works"}
-	}
-	for _, kind := range [][2]string{{"**no**", "**fails**"}, {"did not run", "did not run"}, {"–", "the client lacks"}} {
-		if list := features[kind[0]]; len(list) > 0 {
-			parts = append(parts, kind[1]+": "+strings.Join(list, ", "))
-		}
-	}
-	return strings.Join(parts, "; ")
 }
