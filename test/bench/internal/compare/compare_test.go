@@ -96,9 +96,9 @@ func TestDocs_TablesHaveTheRowsOfTheirCommands(t *testing.T) {
 		page, heading string
 		rows          []Row
 	}{
-		{"docs/performance.md", "Next to Kafka", KafkaRows()},
-		{"docs/performance.md", "Next to the machine's limit", Rows},
-		{"docs/performance.md", "Next to NATS JetStream", ProducerRows()},
+		{"docs/internals/benchmarks.md", "Rows with Kafka", KafkaRows()},
+		{"docs/internals/benchmarks.md", "Rows with the relay", Rows},
+		{"docs/internals/benchmarks.md", "Rows with JetStream", ProducerRows()},
 		{"docs/internals/benchmarks.md", "Rows", Rows},
 	} {
 		_, section, _ := strings.Cut(doctest.Read(t, c.page), "## "+c.heading+"\n")
