@@ -13,7 +13,7 @@ PROCESS_TEST = VTOP_BIN=$(or $(VTOP_BIN),$(CURDIR)/bin) $(TEST) -tags=cluster -c
 
 .PHONY: check-all style smoke-test release-test cluster-disks cluster-failover cluster-features
 .PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-backups bench-quick bench-peers sim-backups sim-silent sim-operator store-test console-test
-.PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
+.PHONY: help docs site site-test install static package package-test quick ecosystem ecosystem-short upgrade-test
 .PHONY: release artifact-test arm-test platforms import-test kube-test bench-queues examples-short examples-test
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-queues chaos-mixed chaos-long clients bench clean
 
@@ -101,11 +101,18 @@ generated:
 	./tools/generate.sh --check
 
 # One package at a time, because several write to the same page.
-docs: ## regenerate the tables in the docs, the sample configuration, and the chart's schema and files
-	VTOP_UPDATE_DOCS=1 $(GO) test -count=1 -p 1 -run '^TestDocs_|^TestRoutes_RolesAreAsDocumented$$' \
-		./test/repo ./cluster/inspect/... ./cmd/vtopd ./kafka ./topicconfig
+docs: ## regenerate the tables and the reference in the docs, the sample configuration, and the chart's schema and files
+	VTOP_UPDATE_DOCS=1 $(GO) test -count=1 -p 1 -run '^TestDocs_' \
+		./test/repo ./cluster/inspect/... ./cmd/vtopd ./cmd/vtopctl ./kafka ./topicconfig ./transport/adminapi
 	$(GO) test -count=1 -run '^TestSample_IsUpToDate$$' ./cmd/vtopd -update
 	$(GO) test -count=1 -tags cluster -run '^TestDocs_' ./test/kafkadiff -update
+
+site: ## build the manual in bin/site, with navigation and search; fails on a broken link (needs Python and npm)
+	./tools/site/build.sh
+
+site-test: site ## lint the site's build, and test its diagrams and its search in Chromium, without a network
+	./tools/site/build.sh lint
+	$(PROCESS_TEST) ./test/site
 
 tidy:
 	$(GO) mod tidy -diff

@@ -59,11 +59,14 @@ var ErrInvalid = errors.New("invalid SCRAM credential")
 
 // Credential verifies one password with one mechanism. Treat it as a secret: it allows guessing the password offline.
 type Credential struct {
-	Mechanism  Mechanism `cbor:"1,keyasint,omitempty" json:"mechanism"`
-	Iterations int32     `cbor:"2,keyasint,omitempty" json:"iterations"`
-	Salt       []byte    `cbor:"3,keyasint,omitempty" json:"salt"`
-	StoredKey  []byte    `cbor:"4,keyasint,omitempty" json:"stored_key"`
-	ServerKey  []byte    `cbor:"5,keyasint,omitempty" json:"server_key"`
+	// Mechanism is 1 for SCRAM-SHA-256, or 2 for SCRAM-SHA-512.
+	Mechanism Mechanism `cbor:"1,keyasint,omitempty" json:"mechanism"`
+	// Iterations is from MinIterations to MaxIterations.
+	Iterations int32 `cbor:"2,keyasint,omitempty" json:"iterations"`
+	// Salt, StoredKey and ServerKey are those of RFC 5802.
+	Salt      []byte `cbor:"3,keyasint,omitempty" json:"salt"`
+	StoredKey []byte `cbor:"4,keyasint,omitempty" json:"stored_key"`
+	ServerKey []byte `cbor:"5,keyasint,omitempty" json:"server_key"`
 }
 
 // New returns the credential of a password, with a random salt.

@@ -26,7 +26,6 @@ import (
 
 var (
 	pathParameter = regexp.MustCompile(`\{\w+\}`)
-	pathInRow     = regexp.MustCompile("/[^`]*")
 )
 
 // served makes a call with a certificate that has the role, or none, and reports whether the call reached its handler.
@@ -107,33 +106,30 @@ func TestRoutes_OnlyHealthChecksNeedNoCertificate(t *testing.T) {
 	}
 }
 
-// Every call of the admin port is made with every role, and the results are the table in docs/reference.md.
+// Every call of the admin port is made with every role, and must be in docs/admin-api.md with those that it serves.
 func TestRoutes_RolesAreAsDocumented(t *testing.T) {
-	words := map[bool]string{true: "yes", false: "no"}
-	var rows [][]string
+	documented := map[string]string{}
+	section := regexp.MustCompile("(?s)\n### `(.*?)`\n.*?\nRoles: (.*?)\\.")
+	for _, m := range section.FindAllStringSubmatch(doctest.Read(t, "docs/admin-api.md"), -1) {
+		documented[m[1]] = m[2]
+	}
+	actual := map[string]string{}
 	for _, c := range New(nil, nil, hclog.NewNullLogger()).Handler(nil, http.NotFoundHandler(), http.NotFoundHandler()).
 		Calls() {
 		if served(t, c, "") || served(t, c, "guest") {
 			t.Errorf("%v is served to a certificate without a valid role", c)
 		}
-		viewer := served(t, c, "viewer")
-		if viewer && c.Method != "" && c.Method != http.MethodGet {
+		roles := slices.DeleteFunc([]string{"viewer", "operator", "node"}, func(r string) bool { return !served(t, c, r) })
+		if slices.Contains(roles, "viewer") && c.Method != "" && c.Method != http.MethodGet {
 			t.Errorf("a viewer may make the change %v", c)
 		}
-		rows = append(rows, []string{"`" + strings.TrimSpace(c.Method+" "+c.Path) + "`", words[viewer],
-			words[served(t, c, "operator")], words[served(t, c, "node")]})
-	}
-	slices.SortFunc(rows, func(a, b []string) int {
-		return cmp.Or(slices.Compare(b[1:], a[1:]), cmp.Compare(pathInRow.FindString(a[0]), pathInRow.FindString(b[0])),
-			cmp.Compare(a[0], b[0]))
-	})
-	table := [][]string{{"calls", "viewer", "admin", "node"}}
-	for _, row := range rows { // calls with the same roles share a row, four at most
-		if last := table[len(table)-1]; slices.Equal(last[1:], row[1:]) && strings.Count(last[0], ", ") < 3 {
-			last[0] += ", " + row[0]
-		} else {
-			table = append(table, row)
+		call := cmp.Or(c.Method, http.MethodGet) + " " + c.Path
+		actual[call] = strings.Replace(strings.Join(roles, ", "), "operator", "admin", 1)
+		if actual[call] != documented[call] {
+			t.Errorf("%s is served to the roles %q, but documented for %q. Run make docs", call, actual[call], documented[call])
 		}
 	}
-	doctest.Table(t, doctest.Reference, "roles", table)
+	if len(actual) != len(documented) {
+		t.Errorf("the node serves %d calls, but %d are documented", len(actual), len(documented))
+	}
 }

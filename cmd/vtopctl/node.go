@@ -217,6 +217,10 @@ The exit codes are the same as for vtopctl repair.`,
 			}
 			waits := !req.DryRun && !w.noWait
 			if waits && len(r.Repairs) > 0 {
+				if r.Admitted {
+					fmt.Fprintf(cmd.ErrOrStderr(), "note: the new disk of %s is admitted. The node counts as not alive until it "+
+						"has joined, which takes a few seconds\n", r.With)
+				}
 				if err := w.awaitRepairs(cmd, r.Repairs); err != nil {
 					return err
 				}

@@ -105,6 +105,10 @@ func (w *waiter) repair(cmd *cobra.Command, req adminapi.RepairRequest) error {
 			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", job.Warning)
 		}
 	}
+	if len(jobs) == 0 || jobs[0].Outcome == adminapi.OutcomeNothingToRepair {
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: a repair acts on damage that the node has noticed. To search its files for",
+			"more, run vtopctl scrub")
+	}
 	if req.DryRun || w.noWait || len(jobs) == 0 {
 		draw := func(out io.Writer) { drawSubmitted(out, jobs, req.Destination) }
 		return w.printJobs(cmd, jobs, req.All, draw, repairVerdict(jobs, true))

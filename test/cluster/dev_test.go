@@ -73,8 +73,8 @@ func kcat(t *testing.T, args ...string) []byte {
 	return out.Bytes()
 }
 
-// startDev runs `vtopd dev` and returns when it has printed that it is ready.
-func startDev(t *testing.T, dir string) *exec.Cmd {
+// needsDevPorts skips the test if the default ports of `vtopd dev` are in use.
+func needsDevPorts(t *testing.T) {
 	t.Helper()
 	for _, port := range []string{"9092", "9192", "9292", "9642"} {
 		l, err := net.Listen("tcp", "127.0.0.1:"+port)
@@ -83,6 +83,12 @@ func startDev(t *testing.T, dir string) *exec.Cmd {
 		}
 		_ = l.Close()
 	}
+}
+
+// startDev runs `vtopd dev` and returns when it has printed that it is ready.
+func startDev(t *testing.T, dir string) *exec.Cmd {
+	t.Helper()
+	needsDevPorts(t)
 	cmd := exec.Command(harness.Binary(t, "vtopd"), "dev", "--data-dir", dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	out, err := cmd.StdoutPipe()
@@ -129,13 +135,14 @@ func stopDev(t *testing.T, cmd *exec.Cmd) {
 	}
 }
 
-// The README's first steps: vtopd dev, a record, a killed leader, and the record again.
+// The README's first steps: vtopd dev, a record, a seal and a repair, a killed leader, and the record again.
 func TestDev_FirstStepsOfTheReadme(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "vtop-data")
 	defer stopDev(t, startDev(t, dir))
 	shell := func(script string) string {
 		t.Helper()
 		cmd := exec.Command("bash", "-eo", "pipefail", "-c", script)
+		cmd.Dir = filepath.Dir(dir)
 		cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(harness.Binary(t, "vtopctl"))+":"+os.Getenv("PATH"))
 		out, err := cmd.CombinedOutput()
 		if err != nil {
@@ -144,8 +151,12 @@ func TestDev_FirstStepsOfTheReadme(t *testing.T) {
 		return string(out)
 	}
 	blocks := doctest.Blocks(t, "README.md", "sh run", "sh")
-	list, rest, _ := strings.Cut(blocks[1], "kill -9 PID")
+	list, rest, _ := strings.Cut(blocks[2], "kill -9 PID")
 	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(blocks[0]))
+	// The scrub must fail, because it finds the loss.
+	repaired := shell(strings.Replace(blocks[1], "vtopctl scrub", "vtopctl scrub && exit 1 ||:", 1))
+	regexpFind(t, `(?s)(1 record sealed).* n2 .*may have lost.*greetings/0 on n2: (healthy|nothing-to-repair)`, repaired)
+	shell("for try in $(seq 120); do vtopctl scrub && exit; sleep 0.5; done; exit 1")
 	killDevNode(t, dir, regexpFind(t, `greetings/0 +(n\d)`, shell(list)))
 	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(rest))
 	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(`

@@ -36,12 +36,15 @@ type Unconfirmed struct {
 
 // UserRequest names a user. The name is a query parameter, since it may be "..".
 type UserRequest struct {
+	// Name is the name with which the user logs in.
 	Name string `query:"name"`
 }
 
 // PasswordRequest replaces all credentials of a user.
 type PasswordRequest struct {
-	Name        string                  `json:"name"`
+	// Name is the name with which the user logs in.
+	Name string `json:"name"`
+	// Credentials has one entry for each SCRAM mechanism with which the user may log in.
 	Credentials []credential.Credential `json:"credentials"`
 }
 
@@ -59,15 +62,21 @@ type CreateUserRequest struct {
 	Admin bool `json:"admin,omitempty"`
 }
 
-// ACL is an acl.Entry with names instead of numbers.
+// ACL allows or denies one operation, as in Kafka.
 type ACL struct {
-	Principal    string `json:"principal"`
-	Host         string `json:"host"`
-	Permission   string `json:"permission"`
-	Operation    string `json:"operation"`
+	// Principal names the client, such as User:alice, or is User:* for all.
+	Principal string `json:"principal"`
+	// Host is the IP address of the client, or * for all.
+	Host string `json:"host"`
+	// Permission is Allow or Deny.
+	Permission string `json:"permission"`
+	// Operation is one of Kafka's, such as Read, Write, Describe or All.
+	Operation string `json:"operation"`
+	// ResourceType is one of Kafka's, such as Topic, Group or Cluster. Name is that of the resource.
 	ResourceType string `json:"resource_type"`
 	Name         string `json:"name"`
-	PatternType  string `json:"pattern_type"`
+	// PatternType is Literal, or Prefixed if the name is a prefix.
+	PatternType string `json:"pattern_type"`
 }
 
 // ACLsOf converts entries. The result is never nil.
@@ -118,6 +127,7 @@ func CheckACLNames(entries []acl.Entry, isUser func(name string) bool) error {
 
 // ACLsRequest lists the ACLs to add or to remove in one step.
 type ACLsRequest struct {
+	// ACLs needs at least one entry.
 	ACLs []ACL `json:"acls"`
 }
 
@@ -148,6 +158,7 @@ type ACLStatus struct {
 
 // ACLModeRequest sets the ACL mode.
 type ACLModeRequest struct {
+	// Mode is off, dry-run or enforce.
 	Mode string `json:"mode"`
 	// From is the mode that the operator has seen. If it is not empty, the request is refused in any other mode.
 	From string `json:"from,omitempty"`
@@ -189,8 +200,10 @@ type Refusals struct {
 // QuotaEntity selects clients by user, by client id, or by both. A default stands for each name without a quota of its
 // own.
 type QuotaEntity struct {
-	User            *string `json:"user,omitempty"`
-	DefaultUser     bool    `json:"default_user,omitempty"`
+	// User selects the clients of one user. DefaultUser selects each user without a quota of its own.
+	User        *string `json:"user,omitempty"`
+	DefaultUser bool    `json:"default_user,omitempty"`
+	// ClientID selects one client id. DefaultClientID selects each client id without a quota of its own.
 	ClientID        *string `json:"client_id,omitempty"`
 	DefaultClientID bool    `json:"default_client_id,omitempty"`
 }
@@ -198,6 +211,7 @@ type QuotaEntity struct {
 // Quota limits the bytes per second of an entity on each node. A rate is nil if it is not limited.
 type Quota struct {
 	QuotaEntity
+	// Produce limits the bytes per second that are written, and Consume those that are read.
 	Produce *int64 `json:"producer_byte_rate,omitempty"`
 	Consume *int64 `json:"consumer_byte_rate,omitempty"`
 }

@@ -277,6 +277,12 @@ func TestServer_RejectsInvalidRequests(t *testing.T) {
 		{"POST", "/v1/leases/t/1/transfer", "{", 400},
 		{"POST", "/v1/topics", "[]", 400},
 		{"POST", "/v1/topics", `{"name":"` + strings.Repeat("x", maxBody) + `"}`, 400},
+		// A dry run that the call would not read must not become a real change.
+		{"DELETE", "/v1/topics/t?dry_run=true", "", 400},
+		{"DELETE", "/v1/topics/t?dryRun=All", "", 400},
+		{"DELETE", "/v1/topics/t", `{"dry_run":true}`, 400},
+		{"POST", "/v1/leases/t/1/transfer", `{"to":"b","dry_run":true}`, 400},
+		{"POST", "/v1/topics", `{"name":"t","dry-run":true}`, 400},
 		{"GET", "/v1/nothing", "", 404},
 		{"PUT", "/v1/status", "", 404},
 		{"GET", "/other", "", 404},

@@ -25,6 +25,7 @@ type SetAside struct {
 
 // SetAsideRequest limits a call to one node, if Node is not empty.
 type SetAsideRequest struct {
+	// Node is the name of a node.
 	Node string `query:"node"`
 }
 

@@ -12,6 +12,7 @@ type Setting struct {
 
 // DefaultsRequest changes cluster defaults, under the names of the topic settings. Others keep their values.
 type DefaultsRequest struct {
+	// Set has the new defaults.
 	Set map[string]string `json:"set,omitempty"`
 	// Delete lists the defaults to reset to their built-in values.
 	Delete []string `json:"delete,omitempty"`

@@ -32,9 +32,9 @@ type DrillRequest struct {
 	Node string `json:"node"`
 	// Fault is kill, pause, restart, wipe, slow-disk or cut-off.
 	Fault string `json:"fault"`
-	// PauseMS is the length of a pause, a slow disk or a cut in milliseconds, from 1 to MaxDrillPause.
+	// PauseMS is the length of a pause, a slow disk or a cut in milliseconds, from 1 to a minute (MaxDrillPause).
 	PauseMS int64 `json:"pause_ms,omitempty"`
-	// SyncDelayMS is how much longer each sync of a slow disk takes, from 1 to MaxDrillSyncDelay.
+	// SyncDelayMS is how much longer each sync of a slow disk takes, from 1 to two seconds (MaxDrillSyncDelay).
 	SyncDelayMS int64 `json:"sync_delay_ms,omitempty"`
 	// Topic and Range identify the replica to wipe.
 	Topic string `json:"topic,omitempty"`

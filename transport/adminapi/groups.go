@@ -160,6 +160,7 @@ const AllRanges = -1
 
 // GroupRequest names a group, whose id may be any bytes.
 type GroupRequest struct {
+	// ID is the group id.
 	ID string `query:"id"`
 	// At names the expected coordinator in a forwarded request. Any other node refuses the request instead of forwarding
 	// it again.
@@ -175,11 +176,14 @@ func (req *GroupRequest) check() error {
 
 // ResetRequest sets committed offsets. The group must have no members.
 type ResetRequest struct {
-	// At has the same meaning as in GroupRequest.
-	At    string `query:"at" json:"-"`
+	// At is set only in a request that a node forwards.
+	At string `query:"at" json:"-"`
+	// Group is the group id.
 	Group string `json:"group"`
+	// Topic is the name of the topic.
 	Topic string `json:"topic"`
-	Range int32  `json:"range"`
+	// Range is a range number, or AllRanges for all ranges of the topic.
+	Range int32 `json:"range"`
 	// To is earliest, latest, offset or time. "offset" uses Offset, clamped to the log. "time" selects the first record
 	// with a timestamp at or after Time, in milliseconds, or the end if no such record exists.
 	To     string    `json:"to"`
@@ -195,13 +199,16 @@ func (req *ResetRequest) check() error {
 	return nil
 }
 
-// DeleteOffsetsRequest deletes committed offsets of a topic to which no member of the group subscribes. The fields are
-// those of ResetRequest.
+// DeleteOffsetsRequest deletes committed offsets of a topic to which no member of the group subscribes.
 type DeleteOffsetsRequest struct {
-	At    string `query:"at" json:"-"`
+	// At is set only in a request that a node forwards.
+	At string `query:"at" json:"-"`
+	// Group is the group id.
 	Group string `json:"group"`
+	// Topic is the name of the topic.
 	Topic string `json:"topic"`
-	Range int32  `json:"range"`
+	// Range is a range number, or AllRanges for all ranges of the topic.
+	Range int32 `json:"range"`
 }
 
 func (r *DeleteOffsetsRequest) check() error {
@@ -247,7 +254,7 @@ const maxDeletedGroups = 10_000
 // DeleteGroupsRequest deletes groups, each independently. Without Groups, it must be a dry run with IdleMS. It then
 // lists the groups that are idle according to the metadata, without asking their coordinators.
 type DeleteGroupsRequest struct {
-	// At has the same meaning as in GroupRequest.
+	// At is set only in a request that a node forwards.
 	At string `query:"at" json:"-"`
 	// Groups has at most 10,000 distinct ids. JSON has them in base64, because an id may be any bytes.
 	Groups [][]byte `json:"groups"`

@@ -6,6 +6,7 @@ import (
 
 // PauseRequest says why healing or balancing is paused.
 type PauseRequest struct {
+	// Why is shown with the pause, for other operators.
 	Why string `json:"why,omitempty"`
 }
 

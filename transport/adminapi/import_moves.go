@@ -8,6 +8,7 @@ const KeepHere, KeepSource = "here", "source"
 // MoveGroupsRequest moves groups from the source of an import. Either all of them move, or none.
 type MoveGroupsRequest struct {
 	ImportName
+	// Groups has the ids of the groups.
 	Groups []string `json:"groups"`
 	// New accepts groups that the source lacks. Keep chooses the offsets of a group that has some in both clusters.
 	New  bool   `json:"new,omitempty"`

@@ -29,9 +29,12 @@ type LocalUnfinished struct {
 
 // ConfigureGroupRequest changes all given settings of a group id, or none. The group need not exist.
 type ConfigureGroupRequest struct {
-	Group  string            `json:"group"`
-	Set    map[string]string `json:"set,omitempty"`
-	Delete []string          `json:"delete,omitempty"`
+	// Group is the group id.
+	Group string `json:"group"`
+	// Set has the new values, under Kafka's names, such as share.auto.offset.reset.
+	Set map[string]string `json:"set,omitempty"`
+	// Delete lists the settings to reset to their defaults.
+	Delete []string `json:"delete,omitempty"`
 }
 
 func (req *ConfigureGroupRequest) check() error { return (&GroupRequest{ID: req.Group}).check() }

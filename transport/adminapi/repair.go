@@ -134,6 +134,7 @@ func (req *RepairID) check() error {
 
 // RepairsRequest lists the unfinished jobs, or all jobs if All is set.
 type RepairsRequest struct {
+	// All includes the jobs that have ended.
 	All bool `query:"all"`
 }
 
@@ -149,7 +150,8 @@ type RepairRequest struct {
 	Replaces string `json:"replaces,omitempty"`
 	// Add adds a replica and increases the replication factor. If the range has no room for Destination, and neither
 	// Add nor Replaces is set, Destination replaces a lost replica or else is added, with a Repair.Warning.
-	Add      bool `json:"add,omitempty"`
+	Add bool `json:"add,omitempty"`
+	// SealTail makes the leader seal its tail first, so that fewer records come from the leader.
 	SealTail bool `json:"seal_tail,omitempty"`
 	// Sources restricts the nodes to copy from. If it is empty, any healthy replica may be used.
 	Sources []string `json:"sources,omitempty"`

@@ -43,7 +43,8 @@ func (r RestoreRequest) check() error {
 type UndeleteRequest struct {
 	Topic string `path:"topic" json:"-"`
 	// ID selects one of several deleted topics of that name. Empty means the one that was deleted last.
-	ID     string `json:"id,omitempty"`
+	ID string `json:"id,omitempty"`
+	// As gives the topic another name.
 	As     string `json:"as,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
 }

@@ -145,8 +145,14 @@ func decode[Req any](r *http.Request, req *Req) error {
 		}
 		return setField(field, query, params.Get(query))
 	})
+	var text []byte
 	if err == nil && body {
-		err = decodeBody(r, req)
+		text, err = decodeBody(r, req)
+	} else if r.Method != http.MethodGet {
+		text, _ = io.ReadAll(io.LimitReader(r.Body, maxBody)) // the call needs no body, so a broken one does no harm
+	}
+	if err == nil && r.Method != http.MethodGet {
+		err = checkDryRun(reflect.ValueOf(req).Elem(), params, text)
 	}
 	if checked, ok := any(req).(interface{ check() error }); ok && err == nil {
 		err = checked.check()
@@ -181,16 +187,16 @@ func setField(field reflect.Value, name, text string) (err error) {
 	return nil
 }
 
-func decodeBody(r *http.Request, into any) error {
+func decodeBody(r *http.Request, into any) ([]byte, error) {
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxBody+1))
 	if err != nil {
-		return Errorf(CodeInvalid, "request body: %v", err)
+		return nil, Errorf(CodeInvalid, "request body: %v", err)
 	}
 	if len(body) > maxBody {
-		return Errorf(CodeInvalid, "request body is above %d bytes", maxBody)
+		return nil, Errorf(CodeInvalid, "request body is above %d bytes", maxBody)
 	}
 	if err := json.Unmarshal(body, into); err != nil {
-		return Errorf(CodeInvalid, "request body: %v", err)
+		return nil, Errorf(CodeInvalid, "request body: %v", err)
 	}
-	return nil
+	return body, nil
 }

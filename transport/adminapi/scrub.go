@@ -23,6 +23,7 @@ const (
 
 // ScrubRequest selects the ranges to verify. An empty topic selects all ranges.
 type ScrubRequest struct {
+	// Topic is the name of a topic.
 	Topic string `json:"topic,omitempty"`
 	// Range is a range number, or -1 for all ranges of the topic.
 	Range int32 `json:"range"`

@@ -68,6 +68,7 @@ type TransactionsRequest struct {
 
 // TransactionRequest names a transactional id, which may be any bytes.
 type TransactionRequest struct {
+	// ID is the transactional id.
 	ID string `query:"id"`
 	// Number, unless it is 0, makes AbortTransaction refuse any other transaction of the id.
 	Number uint64 `query:"number"`

@@ -22,12 +22,15 @@ const ToOffsets = "offsets"
 // TrimRequest deletes the records before a position.
 type TrimRequest struct {
 	TopicRequest
-	// Range is one range or AllRanges.
+	// Range is a range number, or AllRanges for all ranges of the topic.
 	Range int32 `json:"range"`
-	// To is latest, offset, time or offsets; see ResetRequest. An offset beyond the end of a range is refused.
-	To      string          `json:"to"`
-	Offset  int64           `json:"offset"`
-	Time    time.Time       `json:"time,omitzero"`
+	// To is latest (all records), offset, time or offsets. An offset beyond the end of a range is refused.
+	To string `json:"to"`
+	// Offset is the first offset to keep, if To is offset.
+	Offset int64 `json:"offset"`
+	// Time selects the first record to keep by its timestamp, if To is time.
+	Time time.Time `json:"time,omitzero"`
+	// Offsets has the first offset to keep for each range number, if To is offsets.
 	Offsets map[int32]int64 `json:"offsets,omitempty"`
 	// TopicID, if set, must be the id of the topic, so that offsets from a dry run don't apply to a new topic.
 	TopicID string `json:"topic_id,omitempty"`

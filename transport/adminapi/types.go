@@ -258,6 +258,7 @@ type AlterTopicRequest struct {
 // ConfigureTopicRequest changes settings of a topic. Settings that it does not name keep their values.
 type ConfigureTopicRequest struct {
 	TopicRequest
+	// Set has the new values, under Kafka's names, such as retention.ms.
 	Set map[string]string `json:"set,omitempty"`
 	// Delete lists the settings to reset to their defaults.
 	Delete []string `json:"delete,omitempty"`
@@ -274,14 +275,19 @@ func (req *ConfigureTopicRequest) check() error {
 
 // CreateTopicRequest describes a new topic. Ranges and Replicas 0 mean the cluster's defaults.
 type CreateTopicRequest struct {
-	Name     string            `json:"name"`
-	Ranges   int               `json:"ranges"`
-	Replicas int               `json:"replicas"`
-	Config   map[string]string `json:"config,omitempty"`
+	// Name is the name of the new topic.
+	Name string `json:"name"`
+	// Ranges is the number of its ranges (Kafka's partitions).
+	Ranges int `json:"ranges"`
+	// Replicas is the number of replicas of each range.
+	Replicas int `json:"replicas"`
+	// Config has the topic's own settings, under Kafka's names, such as retention.ms.
+	Config map[string]string `json:"config,omitempty"`
 }
 
 // LeasesRequest names up to 25 ranges: TOPIC/N with commas between them.
 type LeasesRequest struct {
+	// Ranges is a list such as orders/0,orders/1.
 	Ranges string `query:"ranges"`
 }
 
@@ -305,14 +311,19 @@ type Lease struct {
 	Range int32  `json:"range"`
 	// Holder is empty while nobody holds the lease.
 	Holder string `json:"holder"`
-	Epoch  int32  `json:"epoch"`
+	// Epoch is the number of the lease: Kafka's leader epoch.
+	Epoch int32 `json:"epoch"`
 	// State is serving, promoting, unavailable or none.
-	State         string `json:"state"`
-	Reason        string `json:"reason,omitempty"`
-	Floor         int64  `json:"floor"`
-	HighWatermark int64  `json:"high_watermark"`
-	LogEnd        int64  `json:"log_end"`
-	LogStart      int64  `json:"log_start"`
+	State  string `json:"state"`
+	Reason string `json:"reason,omitempty"`
+	// Floor is the high watermark as last recorded in the metadata.
+	Floor int64 `json:"floor"`
+	// HighWatermark is the offset below which a majority has synced all records.
+	HighWatermark int64 `json:"high_watermark"`
+	// LogEnd is the next offset that the leader will write.
+	LogEnd int64 `json:"log_end"`
+	// LogStart is the oldest offset that the range still has.
+	LogStart int64 `json:"log_start"`
 	// Needs says what the range needs to take writes again, for example "n2 or n4"; empty if it takes writes. A range
 	// whose leader still serves reads has the state serving.
 	Needs string `json:"needs,omitempty"`
@@ -329,10 +340,12 @@ type Replica struct {
 	Role string `json:"role"`
 	// State is leading, following, catching-up, receiving (a repair is copying its segments), damaged (a sealed segment
 	// is unusable), lost, offline or unknown.
-	State      string `json:"state"`
-	LogEnd     int64  `json:"log_end"`
-	Lag        int64  `json:"lag"`
-	ReplicaID  uint64 `json:"replica_id"`
+	State string `json:"state"`
+	// LogEnd is the next offset that the replica will write.
+	LogEnd    int64  `json:"log_end"`
+	Lag       int64  `json:"lag"`
+	ReplicaID uint64 `json:"replica_id"`
+	// DurableEnd is the offset below which the replica has synced all records.
 	DurableEnd int64  `json:"durable_end"`
 	Reason     string `json:"reason,omitempty"`
 }
@@ -387,6 +400,7 @@ type LeaseChange struct {
 // TransferRequest names the new holder of a lease.
 type TransferRequest struct {
 	RangeRequest
+	// To is the name of a node that has a voting replica of the range.
 	To string `json:"to"`
 }
 
@@ -400,6 +414,7 @@ func (req *TransferRequest) check() error {
 // SegmentsRequest asks for the segments of a range on a node, or on the holder of the lease if Node is empty.
 type SegmentsRequest struct {
 	RangeRequest
+	// Node is the name of a node that has a replica of the range.
 	Node string `query:"node"`
 }
 
