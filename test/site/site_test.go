@@ -110,13 +110,13 @@ func TestSite_SearchesOffline(t *testing.T) {
 	for words, section := range map[string]string{
 		"replace a disk":            "docs/operations.html",
 		"when a record can be lost": "docs/guarantees.html",
-		"undelete":                  "docs/backup.html",
+		"--accept-data-loss":        "docs/",
 	} {
 		b.open("index.html")
 		must(t, chromedp.Do(b.ctx, chromedp.Click(".md-search__input"))) // loads the index
 		b.until(`document.querySelector(".md-search-result__meta").textContent.includes("Type to start")`)
 		must(t, chromedp.Do(b.ctx, chromedp.SendKeys(".md-search__input", words)))
-		b.until(fmt.Sprintf(`[...document.querySelectorAll(".md-search-result__item > a")].slice(0, 3).
+		b.until(fmt.Sprintf(`[...document.querySelectorAll(".md-search-result__item > a")].slice(0, 1).
 			some(a => a.href.includes(%q))`, section))
 		b.save("search " + words)
 	}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the manual in bin/site, or with the argument "lint" checks hooks.py. The first run downloads the tools into
-# bin/site-tools. Later runs, and the site itself, need no network.
+# Builds the manual in bin/site, or with the argument "lint" checks its scripts. The first run downloads the tools
+# into bin/site-tools. Later runs, and the site itself, need no network.
 set -euo pipefail
 cd "$(dirname "$0")"
 root=$(cd ../.. && pwd)
@@ -56,7 +56,13 @@ if [[ ${1:-} == lint ]]; then
   once linters "$(cksum requirements-dev.txt)" pip_install requirements-dev.txt
   "$tools/venv/bin/ruff" check
   "$tools/venv/bin/ruff" format --check
-  exec "$tools/venv/bin/mypy"
+  "$tools/venv/bin/mypy"
+  # The JavaScript example has the tools for site.js.
+  eslint=$root/examples/javascript/node_modules/.bin/eslint
+  [[ -x $eslint ]] || "$root/examples/check.sh" lint javascript
+  "${eslint%/*}/tsc" --noEmit --allowJs --checkJs --strict --target es2022 theme/site.js
+  (cd "$root/examples/javascript" && "$eslint" --stdin --stdin-filename main.js) <theme/site.js
+  exit
 fi
 
 script mermaid 11.17.2 6ad2f42c3fc26bbf9e45cbb6d11898972573ea52b33a5f4ff51952899f950ffd dist/mermaid.min.js

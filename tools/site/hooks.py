@@ -16,6 +16,8 @@ LINK = re.compile(r"\]\(([^):#\s]+)[^):]*\)")
 CODE = re.compile(r"<(pre|code)\b.*?</\1>", re.DOTALL)
 # Markdown that is left in a page's HTML, because GitHub accepts more than Python-Markdown does.
 UNRENDERED = re.compile(r".*(\| --- |```|\]\(|\*\*).*|^ *(-|\d\.) .*", re.MULTILINE)
+# The search lists these pages after the guides. They are long, so they mention almost everything.
+LOOKED_UP = ("CHANGELOG", "CONTRIBUTING", "test/", "docs/internals/", "docs/admin-api", "docs/kafka-differences")
 
 log = logging.getLogger("mkdocs.hooks")
 
@@ -43,6 +45,12 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
             path = script.relative_to(SCRIPTS).as_posix()
             files.append(File(path, str(SCRIPTS), config.site_dir, False))
     return files
+
+
+def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:
+    if page.file.src_uri.startswith(LOOKED_UP):
+        page.meta["search"] = {"boost": 0.1}
+    return markdown
 
 
 def on_page_content(html: str, page: Page, config: MkDocsConfig, files: Files) -> str:

@@ -84,6 +84,7 @@ theme:
       primary: blue grey
       accent: blue
 extra_css: [site.css]
+extra_javascript: [site.js]
 
 # The site works from the file system, without a server. Its search then needs this script in place of a worker.
 plugins: [search, offline]
