@@ -1,5 +1,3 @@
-/* global document, HTMLInputElement */
-
 /**
  * The search reads a leading dash as "without this word", so a flag such as --heal-after would find nothing.
  * @param {Event} event
@@ -7,8 +5,8 @@
  */
 function dropLeadingDashes({ target }) {
   if (target instanceof HTMLInputElement && /(^|\s)-/.test(target.value)) {
-    target.value = target.value.replace(/(^|\s)-+/g, "$1");
+    target.value = target.value.replace(/(^|\s)-+/g, '$1')
   }
 }
 
-document.querySelector(".md-search__input")?.addEventListener("input", dropLeadingDashes);
+document.querySelector('.md-search__input')?.addEventListener('input', dropLeadingDashes)
