@@ -87,10 +87,12 @@ var intendedDifferences = append([]intended{
 		kafka: "stores the batch, even if an earlier one is missing",
 		vtop: "NOT_ENOUGH_REPLICAS, and [stores the batch when the client retries](guarantees.md#idempotent-producers). " +
 			"So the producer needs retries"},
-	{rank: safer,
+	{rank: risky,
 		when:  "A batch has the sequence number of a recent one, but other records",
 		kafka: "acknowledges it without storing it, or returns OUT_OF_ORDER_SEQUENCE_NUMBER if the count differs",
-		vtop:  "NOT_ENOUGH_REPLICAS for two seconds, and then [stores it](guarantees.md#idempotent-producers)",
+		vtop: "NOT_ENOUGH_REPLICAS for two seconds, and then [stores it](guarantees.md#idempotent-producers). That " +
+			"saves records that Kafka loses. But a producer that changes its records in a retry can get an error for " +
+			"stored records, or store them twice",
 		matches: func(d *difference) bool {
 			p, _ := d.step.action.(produce)
 			stored := d.kafkaAnswer["Appended"] == "0" && d.vtopAnswer["Appended"] != "0"
@@ -147,7 +149,7 @@ var intendedDifferences = append([]intended{
 		when:  "A write is not part of an open transaction",
 		kafka: "INVALID_TXN_STATE or TRANSACTION_ABORTABLE; under load, not always the one for the request's version",
 		vtop:  "TRANSACTION_ABORTABLE from Produce 11 and TxnOffsetCommit 4 on", matches: codeOfTheVersion},
-	{rank: detail,
+	{rank: risky,
 		when:  "A transaction's later write to a partition names a wrong transactional id",
 		kafka: "stores it", vtop: "refuses it, like the first write",
 		matches: checksEveryWrite, diverges: always},
