@@ -249,7 +249,7 @@ examples-short: ## lint and type-check all examples, and test those in Go (needs
 examples-test: build ## test the examples in all languages, through a killed leader
 	./examples/check.sh test
 
-bench: build ## measure failover, repair, start and the other costs in docs/performance.md
+bench: build ## measure failover, repair, start and the other costs in docs/internals/benchmarks.md
 	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x -p 1 ./test/bench ./test/backup ./test/console ./test/imports ./test/ecosystem
 
 bench-backups: ## count the requests and bytes of a week of backups, in virtual time: DAYS=8

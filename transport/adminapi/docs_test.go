@@ -49,7 +49,7 @@ var codeMeanings = map[Code]string{
 	CodeNotReady:     "this node cannot answer yet; try another one",
 	CodeUnavailable:  "a leader or a majority is missing; try again",
 	CodeNotCommitted: "a tail was closed, but a majority does not have all of it yet; try again",
-	CodeTimeout:      "the call took too long. **A change may still take effect,** so look at the state before you repeat it",
+	CodeTimeout:      "the call took too long. **A change may still take effect,** so check before you repeat it",
 }
 
 func TestDocs_ErrorCodes(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 )
 
 // checkDryRun refuses a change that asks for a dry run in a way that its call does not read. Other unknown parameters
-// are ignored, but ignoring this one would delete records that the caller only wanted to count.
+// are ignored, but ignoring this one would delete records that the caller only meant to count.
 func checkDryRun(request reflect.Value, params url.Values, body []byte) error {
 	field := request.FieldByName("DryRun")
 	offered := field.IsValid()

@@ -44,17 +44,19 @@ var (
 	CreateTopic = Route[CreateTopicRequest, *TopicDetail]{"POST", "/v1/topics", Admins}
 	// AlterTopic changes the number of replicas. It returns once the metadata has the change, and the replicas follow.
 	AlterTopic = Route[AlterTopicRequest, *TopicDetail]{"PATCH", "/v1/topics/{topic}", Admins}
-	// ConfigureTopic sets and resets settings, and returns the topic with its new ones.
+	// ConfigureTopic sets and resets settings, and returns the topic with its new ones. A lower retention deletes
+	// records without a warning.
 	ConfigureTopic = Route[ConfigureTopicRequest, *Topic]{"PATCH", "/v1/topics/{topic}/config", Admins}
 	// AddRanges raises the number of ranges, and returns the topic with its new number.
 	AddRanges = Route[AddRangesRequest, *Topic]{"PATCH", "/v1/topics/{topic}/ranges", Admins}
 	// TrimTopic deletes the oldest records, and reports for each range whether its records were deleted.
 	TrimTopic = Route[TrimRequest, *Trimmed]{"POST", "/v1/topics/{topic}/trim", Admins}
-	// DeleteTopic deletes a topic.
+	// DeleteTopic deletes a topic with all its records. Without a store, that cannot be undone.
 	DeleteTopic = Route[TopicRequest, None]{"DELETE", "/v1/topics/{topic}", Admins}
-	// ListDefaults returns the cluster's defaults for the settings of topics.
+	// ListDefaults returns the default of every topic setting, and whether it is built in or set for the cluster.
 	ListDefaults = Route[None, []Setting]{"GET", "/v1/defaults", Viewers}
-	// AlterDefaults sets and resets such defaults, and returns all of them after the change.
+	// AlterDefaults sets and resets such defaults, and returns all of them after the change. A lower retention deletes
+	// records without a warning.
 	AlterDefaults = Route[DefaultsRequest, []Setting]{"PATCH", "/v1/defaults", Admins}
 )
 
@@ -90,9 +92,9 @@ var (
 	ResetOffsets = Route[ResetRequest, []OffsetReset]{"POST", "/v1/group/reset", Admins | Nodes}
 	// DeleteOffsets deletes the offsets of a group in one topic, and returns them. Their new value is -1.
 	DeleteOffsets = Route[DeleteOffsetsRequest, []OffsetReset]{"POST", "/v1/group/delete-offsets", Admins | Nodes}
-	// DeleteGroup deletes one group.
+	// DeleteGroup deletes one group that has no members, with its offsets.
 	DeleteGroup = Route[GroupRequest, None]{"DELETE", "/v1/group", Admins | Nodes}
-	// DeleteGroups deletes many groups, and may be repeated.
+	// DeleteGroups deletes many such groups, and may be repeated.
 	DeleteGroups = Route[DeleteGroupsRequest, GroupDeletions]{"POST", "/v1/groups/delete", Admins | Nodes}
 	// ListTransactions returns the open transactions, or all transactional ids.
 	ListTransactions = Route[TransactionsRequest, []Transaction]{"GET", "/v1/transactions", Viewers}
@@ -142,7 +144,8 @@ var (
 	DrainNode = Route[DrainRequest, *DrainResult]{"POST", "/v1/nodes/{node}/drain", Admins}
 	// GetDrain reports what is still on a draining node.
 	GetDrain = Route[NodeRequest, *DrainResult]{"GET", "/v1/nodes/{node}/drain", Viewers}
-	// ReplaceNode rebuilds the replicas of a node on another one, or admits its new disk.
+	// ReplaceNode rebuilds the replicas of a node on another one, or admits its new disk. With accept_data_loss, it can
+	// lose acknowledged records.
 	ReplaceNode = Route[ReplaceRequest, *ReplaceResult]{"POST", "/v1/nodes/{node}/replace", Admins}
 	// RemoveNode removes a node from the cluster. While the node has leases or replicas, it stays, and the response
 	// lists them.
@@ -199,11 +202,12 @@ var (
 	GetBackups = Route[None, *Backups]{"GET", "/v1/backups", Viewers}
 	// RequestPoint asks for a backup. It returns before the backup is taken.
 	RequestPoint = Route[None, *PointRequested]{"POST", "/v1/backups", Admins}
-	// PurgeTopic removes the deleted topics with that name from all backups.
+	// PurgeTopic permanently removes the deleted topics with that name from all backups.
 	PurgeTopic = Route[TopicRequest, *Purged]{"DELETE", "/v1/backups/topics/{topic}", Admins}
 	// CheckStore tests the store.
 	CheckStore = Route[None, *StoreCheck]{"POST", "/v1/store/check", Admins}
-	// ClaimStore makes this cluster the owner of its store.
+	// ClaimStore makes the cluster accept its store as it is: it adopts the unknown backups, and forgets those that are
+	// missing.
 	ClaimStore = Route[None, *StoreClaim]{"POST", "/v1/store/claim", Admins}
 	// BeginRestore restores a cluster or some topics. It returns once the restore has begun.
 	BeginRestore = Route[RestoreRequest, *RestorePlan]{"POST", "/v1/restore", Admins}
@@ -222,7 +226,8 @@ var (
 	// PlanImport says what an import would do, and changes nothing. It watches the source for five seconds, and may be
 	// repeated.
 	PlanImport = Route[ImportSettings, *ImportPlan]{"POST", "/v1/import-plans", Admins}
-	// StartImport begins to copy topics from another cluster. It returns before the topics exist.
+	// StartImport begins to copy topics from another cluster, or replaces all settings of the running import with that
+	// name. It returns before the topics exist.
 	StartImport = Route[ImportRequest, *ImportStart]{"POST", "/v1/imports/{name}", Admins}
 	// CopyACLs copies the ACLs of an import's source.
 	CopyACLs = Route[CopyRulesRequest, *ImportedRules]{"POST", "/v1/imports/{name}/acls", Admins}
@@ -231,8 +236,8 @@ var (
 	// MoveGroups takes over the offsets of groups from the source. It watches the source for five seconds, and may be
 	// repeated.
 	MoveGroups = Route[MoveGroupsRequest, *ImportMove]{"POST", "/v1/imports/{name}/groups", Admins}
-	// FinishImport ends the copy of topics, and opens them for writes. It watches the source for five seconds, and may
-	// be repeated.
+	// FinishImport ends the copy of topics, and opens them for writes. That cannot be undone, and with force, records
+	// and commits may be missing. It watches the source for five seconds, and may be repeated.
 	FinishImport = Route[FinishRequest, *ImportMove]{"POST", "/v1/cutovers", Admins}
 	// CancelImport ends an import, and returns the names of its topics, which stay closed.
 	CancelImport = Route[ImportName, []string]{"DELETE", "/v1/imports/{name}", Admins}
@@ -263,7 +268,7 @@ var (
 	ListLocalSetAside = Route[SetAsideRequest, []SetAside]{"GET", "/v1/local/aside", Viewers | Nodes}
 	// PruneLocalSetAside checks those files too, and deletes all that may go.
 	PruneLocalSetAside = Route[SetAsideRequest, []SetAside]{"DELETE", "/v1/local/aside", Admins | Nodes}
-	// CountLocalUnread returns the records that a trim would take from each group.
+	// CountLocalUnread returns, for each group, the number of unread records that a trim would delete.
 	CountLocalUnread = Route[LocalUnreadRequest, map[string]int64]{"GET", "/v1/local/unread/{topic}/{range}",
 		Viewers | Nodes}
 	// TrimLocal deletes the oldest records of the ranges that the node leads.

@@ -87,7 +87,7 @@ func unindent(text string) string {
 	return regexp.MustCompile(`(?m)^  `).ReplaceAllString(strings.TrimRight(text, "\n"), "")
 }
 
-// FlagTable returns a table of the visible flags, or nothing if there is none.
+// FlagTable returns a table of the visible flags, or nothing without such flags.
 func FlagTable(flags *pflag.FlagSet) string {
 	rows := [][]string{{"flag", "default", "meaning"}}
 	flags.VisitAll(func(f *pflag.Flag) {

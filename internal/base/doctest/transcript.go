@@ -29,11 +29,12 @@ func Transcript(t *testing.T, page string) (all []Exchange) {
 	return all
 }
 
-// varying matches what differs between two runs: a backup's name, a time, an id, a size, and the node that took over.
-var varying = regexp.MustCompile(`\d{8}T\S+|\d{4}-\d\d-\d\dT\S+Z|[0-9a-f]{8}-[0-9a-f-]{27}|\d+ B\b|by n\d under epoch \d+`)
+// varying matches what differs between two runs: a backup's name, a time, an id, a size, and a new leader.
+var varying = regexp.MustCompile(
+	`\d{8}T\S+|\d{4}-\d\d-\d\dT\S+Z|[0-9a-f]{8}-[0-9a-f-]{27}|\d+ B\b|by n\d under epoch \d+`)
 
-// Check compares the shown output with a real one, line by line. The order of the lines, their blanks and the parts that
-// vary don't count. The real output may have further lines only if the shown one has the line "...".
+// Check compares the shown output with a real one, line by line. The order of the lines, their blanks and the parts
+// that vary don't count. The real output may have further lines only if the shown one has the line "...".
 func (e Exchange) Check(output string) error {
 	rest, shortened := plainLines(output), false
 	for _, line := range plainLines(e.Shown) {

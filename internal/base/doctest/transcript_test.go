@@ -8,10 +8,10 @@ func TestExchange_Check(t *testing.T) {
 		shown, output string
 		same          bool
 	}{
-		"another order, time and width": {two, "orders/1 0 2028-02-02T01:02:03Z gus\norders/0 0 2028-02-02T01:02:03Z bob", true},
-		"a record is missing":           {two, "orders/1 0 2028-02-02T01:02:03Z gus", false},
-		"a record has another offset":   {two, "orders/1 1 2028-02-02T01:02:03Z gus\norders/0 0 2028-02-02T01:02:03Z bob", false},
-		"a record comes twice":          {two, two + "orders/1 0 2028-02-02T01:02:03Z gus", false},
+		"another order, time and width": {two, "orders/1 0 2028-02-02T01:02Z gus\norders/0 0 2028-02-02T01:02Z bob", true},
+		"a record is missing":           {two, "orders/1 0 2028-02-02T01:02Z gus", false},
+		"a record has another offset":   {two, "orders/1 1 2028-02-02T01:02Z gus\norders/0 0 2028-02-02T01:02Z bob", false},
+		"a record comes twice":          {two, two + "orders/1 0 2028-02-02T01:02Z gus", false},
 		"lines are left out":            {"...\nhealth ok\n", "first\nhealth ok\nlast\n", true},
 		"dots hide no missing line":     {"...\nhealth ok\n", "health degraded\n", false},
 		"output that is not shown":      {"", "an error\n", false},
