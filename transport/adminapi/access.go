@@ -127,7 +127,7 @@ func CheckACLNames(entries []acl.Entry, isUser func(name string) bool) error {
 
 // ACLsRequest lists the ACLs to add or to remove in one step.
 type ACLsRequest struct {
-	// ACLs needs at least one entry.
+	// ACLs is a list with at least one entry.
 	ACLs []ACL `json:"acls"`
 }
 

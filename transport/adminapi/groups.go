@@ -115,8 +115,8 @@ type GroupMember struct {
 	RebalanceMS int64    `json:"rebalance_ms"`
 	Topics      []string `json:"topics,omitempty"`
 	Regex       string   `json:"regex,omitempty"`
-	// Assigned lists the member's ranges as TOPIC/N. With the consumer protocol, Revoking lists the ranges that it still
-	// has to release, and Target is its future assignment.
+	// Assigned lists the member's ranges as TOPIC/N. With the consumer protocol, Revoking lists the ranges that it
+	// still has to release, and Target is its future assignment.
 	Assigned []string `json:"assigned"`
 	Revoking []string `json:"revoking,omitempty"`
 	Target   []string `json:"target,omitempty"`
@@ -132,18 +132,19 @@ type GroupOffset struct {
 	Metadata    string    `json:"metadata,omitempty"`
 	CommittedAt time.Time `json:"committed_at"`
 	LogStart    int64     `json:"log_start"`
-	// Lag counts the offsets from Offset, or from LogStart if that is higher, to HighWatermark. Lag and HighWatermark are
-	// -1 if the range's leader does not answer.
+	// Lag counts the offsets from Offset, or from LogStart if that is higher, to HighWatermark. Lag and HighWatermark
+	// are -1 if the range's leader does not answer.
 	HighWatermark int64 `json:"high_watermark"`
 	Lag           int64 `json:"lag"`
 	// Member is the id of the member that reads the range; empty for none.
 	Member string `json:"member,omitempty"`
-	// Finished counts the offsets above Offset that a share group has finished. Lag leaves them out. The Offset of such a
-	// group is that of its oldest unfinished record.
+	// Finished counts the offsets above Offset that a share group has finished. Lag leaves them out. The Offset of such
+	// a group is that of its oldest unfinished record.
 	Finished int64 `json:"finished,omitempty"`
 	// Oldest describes that record. It is nil without one, or if the range's leader does not answer.
 	Oldest *Unfinished `json:"oldest,omitempty"`
-	// DueLetters counts the records that it has given up, and whose dead letters are not written yet. Lag includes them.
+	// DueLetters counts the records that it has given up, and whose dead letters are not written yet. Lag includes
+	// them.
 	DueLetters int64 `json:"due_letters,omitempty"`
 }
 
@@ -162,8 +163,8 @@ const AllRanges = -1
 type GroupRequest struct {
 	// ID is the group id.
 	ID string `query:"id"`
-	// At names the expected coordinator in a forwarded request. Any other node refuses the request instead of forwarding
-	// it again.
+	// At names the expected coordinator in a forwarded request. Any other node refuses the request instead of
+	// forwarding it again.
 	At string `query:"at"`
 }
 
@@ -182,10 +183,10 @@ type ResetRequest struct {
 	Group string `json:"group"`
 	// Topic is the name of the topic.
 	Topic string `json:"topic"`
-	// Range is a range number, or AllRanges for all ranges of the topic.
+	// Range is a range number, or AllRanges for all ranges of the topic. A body without it selects only range 0.
 	Range int32 `json:"range"`
 	// To is earliest, latest, offset or time. "offset" uses Offset, clamped to the log. "time" selects the first record
-	// with a timestamp at or after Time, in milliseconds, or the end if no such record exists.
+	// with a timestamp at or after Time, or the end if no such record exists.
 	To     string    `json:"to"`
 	Offset int64     `json:"offset"`
 	Time   time.Time `json:"time,omitzero"`
@@ -207,7 +208,7 @@ type DeleteOffsetsRequest struct {
 	Group string `json:"group"`
 	// Topic is the name of the topic.
 	Topic string `json:"topic"`
-	// Range is a range number, or AllRanges for all ranges of the topic.
+	// Range is a range number, or AllRanges for all ranges of the topic. A body without it selects only range 0.
 	Range int32 `json:"range"`
 }
 

@@ -2,7 +2,7 @@ package adminapi
 
 import "github.com/vtop-log/vtop"
 
-// LocalRequest selects the ranges that a node reports. The zero value selects none.
+// LocalRequest selects the ranges that a node reports. Without parameters, it selects none.
 type LocalRequest struct {
 	// Topics asks for Local.Ranges of some topics: their names with commas between them, or AllTopics.
 	Topics string `query:"topics"`
@@ -49,7 +49,8 @@ type Local struct {
 	// MovesDrainedVotes is false in the response of an older vtopd, which as the Raft leader leaves a drained node its
 	// vote.
 	MovesDrainedVotes bool `json:"moves_drained_votes,omitempty"`
-	// BootstrapExpect is the node's --bootstrap-expect, or 0 with --bootstrap-permit. An older vtopd does not report it.
+	// BootstrapExpect is the node's --bootstrap-expect, or 0 with --bootstrap-permit. An older vtopd does not report
+	// it.
 	BootstrapExpect int `json:"bootstrap_expect,omitempty"`
 	// Stuck says why ranges have no holder.
 	Stuck RangeGroups[string] `json:"stuck"`

@@ -23,7 +23,8 @@ type RestoreRequest struct {
 	WithoutPasswords bool `json:"without_passwords,omitempty"`
 	DryRun           bool `json:"dry_run,omitempty"`
 	// JoinSlices makes one segment of a range's small uploads, which is faster. Otherwise, and below feature level 16,
-	// every segment has a root of the point. The restore drill of a vtopctl before 0.6 relies on that.
+	// every restored segment has the hash that the backup lists. The restore drill of a vtopctl before 0.6 relies on
+	// that.
 	JoinSlices bool `json:"join_slices,omitempty"`
 }
 

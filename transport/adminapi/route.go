@@ -138,6 +138,9 @@ func address(path string, req any) (target string, body bool) {
 
 // decode reads a request, and refuses one that does not pass its own check.
 func decode[Req any](r *http.Request, req *Req) error {
+	if preset, ok := any(req).(interface{ setDefaults() }); ok {
+		preset.setDefaults()
+	}
 	params := r.URL.Query()
 	body, err := urlFields(reflect.ValueOf(req).Elem(), func(field reflect.Value, path, query string) error {
 		if path != "" {
@@ -152,7 +155,7 @@ func decode[Req any](r *http.Request, req *Req) error {
 		text, _ = io.ReadAll(io.LimitReader(r.Body, maxBody)) // the call needs no body, so a broken one does no harm
 	}
 	if err == nil && r.Method != http.MethodGet {
-		err = checkDryRun(reflect.ValueOf(req).Elem(), params, text)
+		err = checkUnread(r.Method, req, params, text)
 	}
 	if checked, ok := any(req).(interface{ check() error }); ok && err == nil {
 		err = checked.check()

@@ -8,10 +8,10 @@ package adminapi
 
 // Probes, metrics and profiles. A probe on the node's machine may use the node's certificate.
 var (
-	// HealthPage succeeds while the process runs.
+	// HealthPage succeeds while the process runs. It needs no certificate.
 	HealthPage = Page{"/healthz", Viewers | Nodes}
 	// ReadyPage succeeds while the node serves clients and knows a Raft leader. With the parameter caught-up, the node
-	// must also have caught up once since its start.
+	// must also have caught up once since its start. It needs no certificate.
 	ReadyPage = Page{"/readyz", Viewers | Nodes}
 	// MetricsPage has the metrics in the text format of Prometheus.
 	MetricsPage = Page{"/metrics", Viewers}
@@ -138,7 +138,8 @@ var (
 var (
 	// ListNodes returns all nodes.
 	ListNodes = Route[None, []Node]{"GET", "/v1/nodes", Viewers}
-	// GetSafeToStop says whether Raft and every range keep a healthy majority without this node.
+	// GetSafeToStop says whether Raft and every range keep a healthy majority without this node. The status is 200
+	// either way, so test the field "safe".
 	GetSafeToStop = Route[NodeRequest, *SafeToStop]{"GET", "/v1/nodes/{node}/safe-to-stop", Viewers}
 	// DrainNode begins or cancels the move of a node's leases and replicas to other nodes.
 	DrainNode = Route[DrainRequest, *DrainResult]{"POST", "/v1/nodes/{node}/drain", Admins}
@@ -179,17 +180,17 @@ var (
 	GetHeal = Route[None, *HealStatus]{"GET", "/v1/heal", Viewers}
 	// PauseHeal stops the cluster from rebuilding the replicas of missing nodes.
 	PauseHeal = Route[PauseRequest, *HealStatus]{"POST", "/v1/heal/pause", Admins}
-	// ResumeHeal ends that pause.
+	// ResumeHeal ends the pause of healing.
 	ResumeHeal = Route[None, *HealStatus]{"POST", "/v1/heal/resume", Admins}
 	// GetBalance returns what each node holds, and the planned moves.
 	GetBalance = Route[None, *BalanceStatus]{"GET", "/v1/balance", Viewers}
 	// PauseBalance stops the cluster from beginning moves that even out the load.
 	PauseBalance = Route[PauseRequest, *BalanceStatus]{"POST", "/v1/balance/pause", Admins}
-	// ResumeBalance ends that pause.
+	// ResumeBalance ends the pause of balancing.
 	ResumeBalance = Route[None, *BalanceStatus]{"POST", "/v1/balance/resume", Admins}
 	// ListSetAside checks the files that the nodes have set aside.
 	ListSetAside = Route[SetAsideRequest, *SetAsideList]{"GET", "/v1/aside", Viewers}
-	// PruneSetAside checks those files too, and deletes all that may go.
+	// PruneSetAside checks the files that the nodes have set aside, and deletes all that may go.
 	PruneSetAside = Route[SetAsideRequest, *SetAsideList]{"DELETE", "/v1/aside", Admins}
 	// ListPins is for scripts of release 0.1. The list is empty, because a repair holds no segments open: retention
 	// waits for it instead.
@@ -266,7 +267,7 @@ var (
 	ListLocalImports = Route[ImportsRequest, map[string]LocalImport]{"GET", "/v1/local/imports", Viewers | Nodes}
 	// ListLocalSetAside checks the files that the node has set aside.
 	ListLocalSetAside = Route[SetAsideRequest, []SetAside]{"GET", "/v1/local/aside", Viewers | Nodes}
-	// PruneLocalSetAside checks those files too, and deletes all that may go.
+	// PruneLocalSetAside checks the files that the node has set aside, and deletes all that may go.
 	PruneLocalSetAside = Route[SetAsideRequest, []SetAside]{"DELETE", "/v1/local/aside", Admins | Nodes}
 	// CountLocalUnread returns, for each group, the number of unread records that a trim would delete.
 	CountLocalUnread = Route[LocalUnreadRequest, map[string]int64]{"GET", "/v1/local/unread/{topic}/{range}",

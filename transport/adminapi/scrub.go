@@ -25,7 +25,7 @@ const (
 type ScrubRequest struct {
 	// Topic is the name of a topic.
 	Topic string `json:"topic,omitempty"`
-	// Range is a range number, or -1 for all ranges of the topic.
+	// Range is a range number, or -1 for all ranges of the topic. A body without it selects all ranges too.
 	Range int32 `json:"range"`
 	// MaxRate is in bytes per second for each node; 0 lets the node choose.
 	MaxRate int64 `json:"max_rate,omitempty"`
@@ -102,6 +102,9 @@ func (s ScrubRoute) Handle(server *Server, run scrub) {
 			serveScrub(w, r, req, run, done)
 		})
 }
+
+// setDefaults keeps a request without a range from reporting on range 0 as if that were the topic.
+func (req *ScrubRequest) setDefaults() { req.Range = AllRanges }
 
 func (req *ScrubRequest) check() error {
 	if req.Range < -1 || req.MaxRate < 0 || req.Topic == "" && req.Range > -1 {

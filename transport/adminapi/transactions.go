@@ -58,7 +58,7 @@ type PendingOffset struct {
 	Offset int64  `json:"offset"`
 }
 
-// TransactionsRequest selects transactional ids. The zero value selects those with an open transaction.
+// TransactionsRequest selects transactional ids. Without parameters, it selects those with an open transaction.
 type TransactionsRequest struct {
 	// All includes the idle ids.
 	All bool `query:"all"`

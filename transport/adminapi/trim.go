@@ -22,7 +22,7 @@ const ToOffsets = "offsets"
 // TrimRequest deletes the records before a position.
 type TrimRequest struct {
 	TopicRequest
-	// Range is a range number, or AllRanges for all ranges of the topic.
+	// Range is a range number, or AllRanges for all ranges of the topic. A body without it selects only range 0.
 	Range int32 `json:"range"`
 	// To is latest (all records), offset, time or offsets. An offset beyond the end of a range is refused.
 	To string `json:"to"`
@@ -30,7 +30,8 @@ type TrimRequest struct {
 	Offset int64 `json:"offset"`
 	// Time selects the first record to keep by its timestamp, if To is time.
 	Time time.Time `json:"time,omitzero"`
-	// Offsets has the first offset to keep for each range number, if To is offsets.
+	// Offsets has the first offset to keep for each range number, if To is offsets. Only the ranges that Range selects
+	// are trimmed, so set that to AllRanges.
 	Offsets map[int32]int64 `json:"offsets,omitempty"`
 	// TopicID, if set, must be the id of the topic, so that offsets from a dry run don't apply to a new topic.
 	TopicID string `json:"topic_id,omitempty"`
@@ -42,7 +43,7 @@ func (r TrimRequest) changes() []change {
 		"offsets": r.Offsets, "dry_run": r.DryRun})
 }
 
-// Trimmed is the result of a TrimRequest.
+// Trimmed is the result of a trim.
 type Trimmed struct {
 	Topic   string         `json:"topic"`
 	TopicID string         `json:"topic_id"`
@@ -50,7 +51,7 @@ type Trimmed struct {
 	Ranges  []TrimmedRange `json:"ranges"`
 	// Unread has the number of deleted records that each group had not read.
 	Unread map[string]int64 `json:"unread_by_group"`
-	// Gaps is as in Usage. The numbers of records are then upper limits.
+	// Gaps is set if some offsets may have no record. The numbers of records are then upper limits.
 	Gaps bool `json:"gaps,omitempty"`
 }
 
