@@ -82,6 +82,10 @@ func (v *verdict) keepStrangers(it *item) {
 	}
 }
 
+// orEarlier follows an offset in the reason for an old copy. The epochs show where the two histories differ at the
+// latest, because the cluster may have used the same epoch for other records.
+const orEarlier = ". It may lack earlier records too, and have others at their offsets, so compare before you delete"
+
 // judgeRecords judges the directory of a range whose topic was not deleted.
 func (f facts) judgeRecords(it *item) verdict {
 	rg, known := f.state.Range(it.rng)
@@ -95,13 +99,16 @@ func (f facts) judgeRecords(it *item) verdict {
 	case it.cause == WriteJournal && slices.ContainsFunc(rg.Replicas, f.isLostHere):
 		return verdict{fate: Waits, reason: "it completes this node's lost replica, which is not replaced yet"}
 	}
+	doubted := it.note.OldCopy || f.wasOldCopy(rg, it.content.replica)
 	for _, seg := range it.content.segments {
 		if why := f.whyLost(rg, seg); why != "" {
+			if doubted {
+				why += orEarlier
+			}
 			return verdict{fate: Stays, reason: why, lasting: true}
 		}
 	}
 	v := verdict{fate: MayGo, reason: "its records were deleted or moved to the store, or were never committed"}
-	doubted := it.note.OldCopy || f.wasOldCopy(rg, it.content.replica)
 	for _, seg := range it.content.segments {
 		switch why, final := f.whyUnproven(rg, seg, doubted); {
 		case !final:
@@ -201,7 +208,7 @@ func (f facts) whyUnproven(rg *fsm.Range, seg *segment, doubted bool) (why strin
 	}
 	const cause = "the disk counted as an old copy, and "
 	if cut := validEnd(rg, seg); cut < seg.end {
-		return fmt.Sprintf(cause+"the cluster lacks the records of %s from offset %d on", seg.file, cut), true
+		return fmt.Sprintf(cause+"the cluster lacks the records of %s from offset %d on"+orEarlier, seg.file, cut), true
 	}
 	switch f.compare(seg, rg) {
 	case same:

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -208,6 +209,25 @@ func TestSweeper_ComparesTheRecordsOfAnOldCopy(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The cluster may have used the offsets before the divergence again, so the reason must not vouch for them.
+func TestSweeper_AnOldCopyMayDifferBeforeItsDivergence(t *testing.T) {
+	for _, committed := range []bool{false, true} {
+		w := newCluster(t, "n4")
+		w.write(99, "v", 14)
+		w.history.OldCopy = func() bool { return true }
+		w.history.WasCommitted = func(vtop.Range, vtop.Offset, []vtop.EpochRun) bool { return committed }
+		w.restart()
+		w.setAside()
+		w.lead(10)
+		w.commit(20)
+		w.trim(6) // leaves only the segment that diverges
+		const want = "from offset 10 on"
+		if got := w.sweep()[0].Reason; !strings.Contains(got, want) || !strings.Contains(got, "earlier records too") {
+			t.Errorf("the reason is %q, want %q and a warning about earlier records", got, want)
+		}
 	}
 }
 
