@@ -120,6 +120,7 @@ func drawSafeToStop(w io.Writer, s *adminapi.SafeToStop, pausing []string) {
 	switch {
 	case s.Safe && len(pausing) > 0:
 		fmt.Fprintf(w, "%s may be stopped: only %s will pause\n", s.Node, phrase.SomeOf(pausing))
+		fmt.Fprintln(w, "keep its disk: the other nodes may lack acknowledged records of what pauses")
 	case s.Safe:
 		fmt.Fprintf(w, "%s may be stopped: every range and the metadata keep their majority\n", s.Node)
 	}

@@ -102,6 +102,7 @@ type restoreResult struct {
 	Restore *adminapi.Restore `json:"restore,omitempty"`
 	// NextSteps is empty for an undelete and for a new name, which take nothing from an application.
 	NextSteps []string `json:"next_steps,omitempty"`
+	undelete  bool
 }
 
 // applicationSteps reset what applications remember from after the point. The cluster cannot see that state.
@@ -154,6 +155,9 @@ func (r restoreResult) drawEnd(w io.Writer) {
 		drawNextSteps(w, r.NextSteps)
 	case r.Restore.State == adminapi.RestoreDone:
 		fmt.Fprintln(w, restoreSummary(r.Restore))
+		if r.undelete {
+			fmt.Fprintf(w, "topic %s is back\n", r.Topics[0].Name)
+		}
 		if r.Cluster != nil {
 			fmt.Fprintln(w, "keep the old backups until vtopctl backup safe-to-delete agrees")
 		}

@@ -75,7 +75,7 @@ func topicUndeleteCommand(o *options) *cobra.Command {
 			}
 			req.Topic = args[0]
 			plan, err := call(o, cmd, adminapi.UndeleteTopic, req)
-			return followRestore(w, cmd, restoreResult{RestorePlan: plan, DryRun: req.DryRun}, err)
+			return followRestore(w, cmd, restoreResult{RestorePlan: plan, DryRun: req.DryRun, undelete: true}, err)
 		},
 	}
 	cmd.Flags().Var(input.TextFlag(&req.As), "as", "give the topic another name")

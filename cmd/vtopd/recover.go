@@ -58,10 +58,11 @@ Exit codes: 0 recovered, plan shown or nothing to recover, 1 failed and nothing 
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
 			log := hclog.New(&hclog.LoggerOptions{Name: "vtopd", Level: hclog.Error, Output: cmd.ErrOrStderr()})
-			switch {
-			case len(dirs) > 0:
+			if len(dirs) > 0 {
 				return compareMetadata(cmd.OutOrStdout(), dirs, log)
-			case o.joinGeneration != "":
+			}
+			warnOfOtherOwner(cmd.ErrOrStderr(), o.node.DataDir, os.Geteuid())
+			if o.joinGeneration != "" {
 				return o.follow(cmd.OutOrStdout(), log)
 			}
 			return o.run(cmd.Context(), cmd.OutOrStdout(), log)

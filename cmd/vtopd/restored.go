@@ -37,6 +37,7 @@ Exit codes: 0 marked, 1 failed, 2 usage error.`,
 			} else if err != nil {
 				return err
 			}
+			warnOfOtherOwner(cmd.ErrOrStderr(), dataDir, os.Geteuid())
 			if err := cluster.MarkRestored(dataDir, "an operator restored it from a snapshot or a backup"); err != nil {
 				return err
 			}

@@ -281,7 +281,7 @@ func TestUndelete_HasEveryAcknowledgedRecord(t *testing.T) {
 	awaitBackups(c, "the last point", func(b adminapi.Backups) bool { return len(b.DeletedTopics) == 0 && !b.Running })
 	stop()
 	producers.Wait()
-	contains(t, ctl(c, 0, "topic", "undelete", "orders"), "restored 1 topic")
+	contains(t, ctl(c, 0, "topic", "undelete", "orders"), "restored 1 topic", "topic orders is back")
 	leader.Start()
 	leader.WaitReady()
 	for _, r := range readAll(c, "orders") {

@@ -20,7 +20,7 @@ func TestSafeToStop_NamesTheTopicAndTheChoice(t *testing.T) {
 		wantCtl(t, n1, 1, text, check...)
 	}
 	wantCtl(t, n1, 1, "singles cannot spare it", append(check, "--pause-topics", "pa*")...)
-	wantCtl(t, n1, 0, "will pause", append(check, "--pause-topics", "pairs,singles")...)
+	wantCtl(t, n1, 0, "will pause\nkeep its disk", append(check, "--pause-topics", "pairs,singles")...)
 
 	c.MustCtl("topic", "alter", "pairs", "--replicas", "3", "--no-wait")
 	wantCtl(t, n1, 0, "only singles will pause", append(check, "--pause-topics", "singles")...)

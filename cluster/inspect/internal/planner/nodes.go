@@ -158,7 +158,8 @@ func (p *Planner) ReplaceNode(ctx context.Context, req adminapi.ReplaceRequest) 
 func (p *Planner) admit(ctx context.Context, old *fsm.Node, req adminapi.ReplaceRequest) error {
 	if old.Pending == nil {
 		return adminapi.Errorf(adminapi.CodeConflict, "no other data directory claims the name %s", old.Name).
-			WithHint("start vtopd on the new machine under that name, and look for it in vtopctl status; or name another "+
+			WithHint("start vtopd on the new machine under that name, and look for it in vtopctl status. If it runs, it is "+
+				"either admitted already, or waits for a Raft majority: start the nodes that are down. Or name another "+
 				"node: vtopctl node replace %s NEW", old.Name)
 	}
 	if p.Alive(old.Name) { // the Raft leader decides, because the new process responds at the node's address
