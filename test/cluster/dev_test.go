@@ -153,10 +153,11 @@ func TestDev_FirstStepsOfTheReadme(t *testing.T) {
 	blocks := doctest.Blocks(t, "README.md", "sh run", "sh")
 	list, rest, _ := strings.Cut(blocks[2], "kill -9 PID")
 	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(blocks[0]))
-	// The scrub must fail, because it finds the loss.
-	repaired := shell(strings.Replace(blocks[1], "vtopctl scrub", "vtopctl scrub && exit 1 ||:", 1))
-	regexpFind(t, `(?s)(1 record sealed).* n2 .*may have lost.*greetings/0 on n2: (healthy|nothing-to-repair)`, repaired)
-	shell("for try in $(seq 120); do vtopctl scrub && exit; sleep 0.5; done; exit 1")
+	// The scrub fails unless the cluster has already repaired the loss. Either way, a repair must have copied the file.
+	regexpFind(t, `(?s)(1 record sealed).*greetings/0 on n2: (healthy|nothing-to-repair)`,
+		shell(strings.Replace(blocks[1], "vtopctl scrub", "vtopctl scrub ||:", 1)))
+	regexpFind(t, `(3 ok, 0 bad, 0 unknown)`, shell("for try in $(seq 120); do vtopctl scrub && exit; sleep 0.5; done"))
+	regexpFind(t, `greetings/0 +n2 +(healthy)`, shell("vtopctl repair list --all"))
 	killDevNode(t, dir, regexpFind(t, `greetings/0 +(n\d)`, shell(list)))
 	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(rest))
 	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(`
