@@ -99,7 +99,9 @@ markdown_extensions:
       permalink: true
       toc_depth: 3
       slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
-  - pymdownx.highlight
+  - pymdownx.highlight:
+      default_lang: sh
+      pygments_lang_class: true
   - pymdownx.superfences:
       relaxed_headers: true # for "sh run"
       custom_fences:
