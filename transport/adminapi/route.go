@@ -152,10 +152,10 @@ func decode[Req any](r *http.Request, req *Req) error {
 	if err == nil && body {
 		text, err = decodeBody(r, req)
 	} else if r.Method != http.MethodGet {
-		text, _ = io.ReadAll(io.LimitReader(r.Body, maxBody)) // the call needs no body, so a broken one does no harm
+		text, _ = io.ReadAll(io.LimitReader(r.Body, maxBody)) // only checkUnread looks at it
 	}
 	if err == nil && r.Method != http.MethodGet {
-		err = checkUnread(r.Method, req, params, text)
+		err = checkUnread(r, req, text)
 	}
 	if checked, ok := any(req).(interface{ check() error }); ok && err == nil {
 		err = checked.check()

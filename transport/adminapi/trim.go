@@ -38,6 +38,10 @@ type TrimRequest struct {
 	DryRun  bool   `json:"dry_run"`
 }
 
+func (r TrimRequest) check() error {
+	return checkPosition(r.To, r.Offset > 0 || len(r.Offsets) > 0, r.Time)
+}
+
 func (r TrimRequest) changes() []change {
 	return changeOf(topicResource(r.Topic, r.Range), fields{"to": r.To, "offset": r.Offset, "time": r.Time,
 		"offsets": r.Offsets, "dry_run": r.DryRun})

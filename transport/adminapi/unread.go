@@ -1,54 +1,60 @@
 package adminapi
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"maps"
 	"net/http"
 	"net/url"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // checkUnread refuses a change whose request has a parameter that the call does not read, if ignoring it could do harm.
 // Most calls ignore such parameters, so that a newer client can call an older node. These are the exceptions:
 //
 //   - No call ignores a request for a dry run.
-//   - A call that can delete or skip records ignores nothing. With "partition": 2, a trim would empty range 0.
+//   - A call that can delete or skip records ignores nothing. With "partition": 2, a trim would empty range 0. So a new
+//     field of such a request needs omitempty.
 //
-// A parameter that is zero, false or empty asks for nothing, and is always ignored. request points to the decoded one.
-func checkUnread(method string, request any, query url.Values, body []byte) error {
+// request points to the decoded request.
+func checkUnread(r *http.Request, request any, body []byte) error {
 	value := reflect.ValueOf(request).Elem()
 	dryRun := value.FieldByName("DryRun")
 	if dryRun.IsValid() && dryRun.Bool() {
 		return nil
 	}
-	for _, place := range []struct {
-		name, tag string
-		sent      map[string]string
-	}{{"URL", "query", firstValues(query)}, {"body", "json", parametersIn(body)}} {
-		known := tagged(value.Type(), place.tag)
-		for _, name := range slices.Sorted(maps.Keys(place.sent)) {
-			switch {
-			case slices.Contains(zeroValues, strings.ToLower(place.sent[name])):
-			case slices.Contains(known, name), place.tag == "json" && slices.Contains(known, strings.ToLower(name)):
-			case meansDryRun(name) && dryRun.IsValid():
-				return Errorf(CodeInvalid, "%q in the %s does not ask for a dry run, so nothing was changed", name, place.name).
+	strict := isDestructive(r.Method, request)
+	for _, p := range []parameters{inURL(r.URL.RawQuery), inBody(body)} {
+		if p.unreadable != "" && (strict || dryRunWord.MatchString(p.unreadable)) {
+			return Errorf(CodeInvalid, "the %s cannot be read, so nothing was changed", p.place).WithHint("%s", p.form)
+		}
+		known := tagged(value.Type(), p.tag)
+		for _, name := range slices.Sorted(maps.Keys(p.values)) {
+			switch meansDryRun := name != "" && dryRunWord.FindString(name) == name; {
+			case slices.Contains(known, name), p.tag == "json" && slices.Contains(known, strings.ToLower(name)):
+			case meansDryRun && slices.Contains([]string{"false", "0", "null"}, strings.ToLower(p.values[name])):
+			case meansDryRun && dryRun.IsValid():
+				return Errorf(CodeInvalid, "%q in the %s does not ask for a dry run, so nothing was changed", name, p.place).
 					WithHint(`send "dry_run": true in the body`)
-			case meansDryRun(name):
-				return Errorf(CodeInvalid, "%q in the %s: this call has no dry run, so nothing was changed", name, place.name).
+			case meansDryRun:
+				return Errorf(CodeInvalid, "%q in the %s: this call has no dry run, so nothing was changed", name, p.place).
 					WithHint("leave it out to make the real change")
-			case isDestructive(method, request):
-				return Errorf(CodeInvalid, "%q in the %s is unknown to this call, so nothing was changed", name, place.name).
-					WithHint("the %s may have: %s", place.name, cmp.Or(strings.Join(known, ", "), "nothing"))
+			case strict:
+				return Errorf(CodeInvalid, "%q in the %s is unknown to this call, so nothing was changed", name, p.place).
+					WithHint("the %s may have: %s", p.place, cmp.Or(strings.Join(known, ", "), "nothing"))
 			}
 		}
 	}
 	return nil
 }
 
-var zeroValues = []string{"false", "0", "null", `""`, "[]", "{}"}
+// dryRunWord matches our word and Kafka's, in all spellings.
+var dryRunWord = regexp.MustCompile(`(?i)dry[-_]?run|validate[-_]?only`)
 
 func isDestructive(method string, request any) bool {
 	switch request.(type) {
@@ -59,10 +65,13 @@ func isDestructive(method string, request any) bool {
 	return method == http.MethodDelete
 }
 
-// meansDryRun knows our word and Kafka's, in all spellings.
-func meansDryRun(name string) bool {
-	word := strings.ToLower(strings.NewReplacer("_", "", "-", "").Replace(name))
-	return word == "dryrun" || word == "validateonly"
+// checkPosition refuses a position that the end or the start of the log would override.
+func checkPosition(to string, hasOffset bool, at time.Time) error {
+	if (to == ToLatest || to == ToEarliest) && (hasOffset || !at.IsZero()) {
+		return Errorf(CodeInvalid, `"to": %q ignores the request's offset or time, so nothing was changed`, to).
+			WithHint(`leave that field out, or name it in "to"`)
+	}
+	return nil
 }
 
 // tagged returns the names that a tag gives to the fields of a request.
@@ -75,24 +84,35 @@ func tagged(request reflect.Type, tag string) (names []string) {
 	return names
 }
 
-// parametersIn reads a JSON object, or else a form, as curl -d sends it.
-func parametersIn(body []byte) map[string]string {
-	var fields map[string]json.RawMessage
-	if json.Unmarshal(body, &fields) != nil {
-		form, _ := url.ParseQuery(strings.TrimSpace(string(body))) // it returns the valid pairs
-		return firstValues(form)
-	}
-	sent := map[string]string{}
-	for name, value := range fields {
-		sent[name] = string(value)
-	}
-	return sent
+// parameters are those that were sent in one place. tag marks the fields that read them.
+type parameters struct {
+	place, tag string
+	values     map[string]string
+	// unreadable is the text of the place if that lacks the expected form.
+	unreadable, form string
 }
 
-func firstValues(values url.Values) map[string]string {
-	first := map[string]string{}
-	for name := range values {
-		first[name] = values.Get(name)
+func inURL(query string) parameters {
+	p := parameters{place: "URL", tag: "query", values: map[string]string{},
+		form: "separate its parameters with &, and escape their values"}
+	values, err := url.ParseQuery(query)
+	if err != nil {
+		p.unreadable = query
 	}
-	return first
+	for name := range values {
+		p.values[name] = values.Get(name)
+	}
+	return p
+}
+
+func inBody(body []byte) parameters {
+	p := parameters{place: "body", tag: "json", values: map[string]string{}, form: "send a JSON object, or no body"}
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(body, &fields) != nil {
+		p.unreadable = string(bytes.TrimSpace(body))
+	}
+	for name, value := range fields {
+		p.values[name] = string(value)
+	}
+	return p
 }

@@ -32,13 +32,16 @@ func TestDecode_DryRunIsNeverIgnored(t *testing.T) {
 			t.Errorf("%s %s: got the error %v and the dry run %v", c.query, c.body, err, req.DryRun)
 		}
 	}
-	if _, err := decoded[None]("POST", "", "dry_run=true"); err == nil {
-		t.Error("a dry run in the form of curl -d was ignored")
+	for _, form := range []string{"dry_run=true", "--x\r\nContent-Disposition: form-data; name=\"dryRun\"\r\n\r\ntrue"} {
+		if _, err := decoded[None]("POST", "", form); err == nil {
+			t.Errorf("the dry run in the form %q was ignored", form)
+		}
 	}
 }
 
 func TestDecode_DeletionsRefuseWhatTheyDoNotRead(t *testing.T) {
 	trim := func(query, body string) error { _, err := decoded[TrimRequest]("POST", query, body); return err }
+	reset := func(query, body string) error { _, err := decoded[ResetRequest]("POST", query, body); return err }
 	remove := func(query, body string) error { _, err := decoded[GroupRequest]("DELETE", query, body); return err }
 	settings := func(query, body string) error {
 		_, err := decoded[ConfigureTopicRequest]("PATCH", query, body)
@@ -49,7 +52,14 @@ func TestDecode_DeletionsRefuseWhatTheyDoNotRead(t *testing.T) {
 		query, body, refusal string
 	}{
 		{trim, "", `{"Range":2,"to":"latest"}`, ""},
-		{trim, "", `{"range":2,"to":"latest","of_a_later_release":false,"list":[],"text":""}`, ""},
+		{trim, "", `{"range":2,"to":"latest","offset":0,"dry_run":false}`, ""},
+		{trim, "", `{"range":2,"to":"offsets","offset":5,"offsets":{"2":5}}`, ""},
+		{trim, "", `{"range":-1,"to":"latest","partition":0}`, `"partition"`},
+		{trim, "", `{"range":2,"to":"latest","offset":5}`, "ignores"},
+		{trim, "", `{"range":2,"to":"latest","offsets":{"2":5}}`, "ignores"},
+		{trim, "?dry_run=true;range=1", `{"to":"latest"}`, "URL cannot be read"},
+		{reset, "", `{"group":"g","topic":"t","to":"latest","execute":false}`, `"execute"`},
+		{reset, "", `{"group":"g","topic":"t","to":"latest","time":"2020-01-01T00:00:00Z"}`, "ignores"},
 		{trim, "", `{"partition":2,"to":"latest"}`, `"partition" in the body`},
 		{trim, "?range=2", `{"to":"latest"}`, `"range" in the URL`},
 		{trim, "", `{"to":"latest","options":{"dry_run":true}}`, `"options"`},
@@ -58,7 +68,9 @@ func TestDecode_DeletionsRefuseWhatTheyDoNotRead(t *testing.T) {
 		{remove, "?id=g&at=n1", "", ""},
 		{remove, "?id=g", "{}\n", ""},
 		{remove, "?id=g&preview=1", "", `"preview"`},
-		{remove, "?id=g", "preview=true", `"preview"`},
+		{remove, "?id=g&range=0", "", `"range"`},
+		{remove, "?id=g&dry_run=false", "", ""},
+		{remove, "?id=g", "preview=true", "body cannot be read"},
 	} {
 		err := c.call(c.query, c.body)
 		if (err != nil) != (c.refusal != "") || err != nil && !strings.Contains(err.Error(), c.refusal) {

@@ -110,6 +110,8 @@ func RestoreProgress(r *adminapi.Restore) string {
 		return ""
 	case r.Waiting != "":
 		return fmt.Sprintf("copied %s of %s; retrying: %s", Size(r.CopiedBytes), Size(r.Bytes), plain.Line(r.Waiting))
+	case r.CopiedBytes == 0: // a short restore shows no other line
+		return "copying " + Size(r.Bytes)
 	}
 	return fmt.Sprintf("copied %s of %s", Size(r.CopiedBytes), Size(r.Bytes))
 }

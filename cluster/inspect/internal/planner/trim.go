@@ -32,7 +32,7 @@ func (p *Planner) PlanTrim(t *fsm.Topic, ranges []*fsm.Range, req adminapi.TrimR
 			if at, ok := input.LooksLikeTime(to, time.Now()); ok {
 				return nil, err.WithHint("%s", input.TimeAdvice(to, at))
 			}
-			return nil, err.WithHint("each range has its own offsets: name one range, or use a time or end")
+			return nil, err.WithHint("each range has its own offsets: name one range, or use a time or end (latest in the API)")
 		}
 		out.Ranges = append(out.Ranges, adminapi.TrimmedRange{Range: r.ID.Index, Before: start, After: max(start, to)})
 	}
