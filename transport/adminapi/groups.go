@@ -197,7 +197,7 @@ func (req *ResetRequest) check() error {
 	if req.Group == "" || req.Topic == "" {
 		return Errorf(CodeInvalid, "no group or no topic is named")
 	}
-	return checkPosition(req.To, req.Offset > 0, req.Time)
+	return nil
 }
 
 // DeleteOffsetsRequest deletes committed offsets of a topic to which no member of the group subscribes.

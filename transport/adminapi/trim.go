@@ -24,7 +24,8 @@ type TrimRequest struct {
 	TopicRequest
 	// Range is a range number, or AllRanges for all ranges of the topic. A body without it selects only range 0.
 	Range int32 `json:"range"`
-	// To is latest (all records), offset, time or offsets. An offset beyond the end of a range is refused.
+	// To is offset, time or offsets, to use that field. With latest, all records are deleted, whatever those fields
+	// say. An offset beyond the end of a range is refused.
 	To string `json:"to"`
 	// Offset is the first offset to keep, if To is offset.
 	Offset int64 `json:"offset"`
@@ -36,10 +37,6 @@ type TrimRequest struct {
 	// TopicID, if set, must be the id of the topic, so that offsets from a dry run don't apply to a new topic.
 	TopicID string `json:"topic_id,omitempty"`
 	DryRun  bool   `json:"dry_run"`
-}
-
-func (r TrimRequest) check() error {
-	return checkPosition(r.To, r.Offset > 0 || len(r.Offsets) > 0, r.Time)
 }
 
 func (r TrimRequest) changes() []change {

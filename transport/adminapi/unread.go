@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 )
 
 // checkUnread refuses a change whose request has a parameter that the call does not read, if ignoring it could do harm.
@@ -63,15 +62,6 @@ func isDestructive(method string, request any) bool {
 		return true
 	}
 	return method == http.MethodDelete
-}
-
-// checkPosition refuses a position that the end or the start of the log would override.
-func checkPosition(to string, hasOffset bool, at time.Time) error {
-	if (to == ToLatest || to == ToEarliest) && (hasOffset || !at.IsZero()) {
-		return Errorf(CodeInvalid, `"to": %q ignores the request's offset or time, so nothing was changed`, to).
-			WithHint(`leave that field out, or name it in "to"`)
-	}
-	return nil
 }
 
 // tagged returns the names that a tag gives to the fields of a request.
