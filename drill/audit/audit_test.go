@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -83,10 +84,10 @@ func TestObserver_MissesOnlyRecordsAboveTheLatestStart(t *testing.T) {
 	o := newObserver(ObserverConfig{Topic: "t"})
 	o.sawRecord(&kgo.Record{Offset: 0})
 	o.sawRecord(&kgo.Record{Offset: 1})
-	wantBreach(t, "both are deleted", o.CheckFrom(nil, map[int32]int64{0: 2}), "", "")
-	wantBreach(t, "one is deleted", o.CheckFrom(nil, map[int32]int64{0: 1}), K2, "offset 1 of t/0 is missing")
+	wantBreach(t, "both are deleted", o.CheckFrom(inside.Key{}, nil, map[int32]int64{0: 2}), "", "")
+	wantBreach(t, "one is deleted", o.CheckFrom(inside.Key{}, nil, map[int32]int64{0: 1}), K2, "offset 1 of t/0 is missing")
 	o.sawStart(kadm.ListedOffset{Offset: 2}, time.Now())
-	wantBreach(t, "the observer knows a later start", o.CheckFrom(nil, map[int32]int64{0: 1}), "", "")
+	wantBreach(t, "the observer knows a later start", o.CheckFrom(inside.Key{}, nil, map[int32]int64{0: 1}), "", "")
 }
 
 func TestObserver_FindsDecreasingOffsets(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/apps"
@@ -57,7 +58,8 @@ func (f machineFault) run(b *injection) error {
 	defer release()
 	what, begin, end := "frozen", n.Pause, n.Resume
 	if !f.freeze {
-		what, begin, end = "loses all packets", func() { b.w.net.Silence(n.Index) }, func() { b.w.net.Unsilence(n.Index) }
+		net := inside.Of(b.w.net)
+		what, begin, end = "loses all packets", func() { net.Silence(n.Index) }, func() { net.Unsilence(n.Index) }
 	}
 	length, stalled := f.least+time.Duration(b.rng.Int64N(int64(f.most-f.least))), harness.Stalled()
 	outcomes := apps.Silence{Server: n.Kafka, Length: length, End: end, Begin: func() {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/test/harness"
 )
@@ -17,14 +18,14 @@ func (w *world) awaitWell() error {
 	for _, n := range w.c.Nodes {
 		keepOldCopies(n)
 		if n.Bin != "" {
-			n.KeepsAside("*", "it runs a release, which deletes nothing there")
+			inside.Of(n).KeepsAside("*", "it runs a release, which deletes nothing there")
 		} else if w.release != "" {
 			if err := keepEarlierAside(n); err != nil {
 				return err
 			}
 		}
 	}
-	return w.c.AwaitWell(waitLimit)
+	return inside.Of(w.c).AwaitWell(waitLimit)
 }
 
 // keepOldCopies lets a node keep the replicas from a rollback of its disk that it could not match with the cluster's
@@ -33,7 +34,7 @@ func keepOldCopies(n *harness.Node) {
 	notes, _ := filepath.Glob(filepath.Join(n.Dir, "store", layout.AsideDir, "*"+layout.Why))
 	for _, name := range notes {
 		if note, _ := os.ReadFile(name); strings.Contains(string(note), "keep: the disk counted as an old copy") {
-			n.KeepsAside(strings.TrimSuffix(filepath.Base(name), layout.Why), "its disk was rolled back")
+			inside.Of(n).KeepsAside(strings.TrimSuffix(filepath.Base(name), layout.Why), "its disk was rolled back")
 		}
 	}
 }
@@ -47,7 +48,7 @@ func keepEarlierAside(n *harness.Node) error {
 	for _, name := range names {
 		note, missing := os.Stat(strings.TrimSuffix(name, layout.Why) + layout.Why)
 		if missing != nil || note.ModTime().Before(started) {
-			n.KeepsAside(filepath.Base(name), "an earlier process of a mixed run has set it aside")
+			inside.Of(n).KeepsAside(filepath.Base(name), "an earlier process of a mixed run has set it aside")
 		}
 	}
 	return err

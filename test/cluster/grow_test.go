@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -52,7 +53,7 @@ func (f *fullCluster) writeUntilFull(ranges int, config ...string) {
 	bulk := harness.StartLedger(f.t, f.Bootstrap(), "bulk",
 		harness.LedgerOptions{Ranges: int32(ranges), Size: 64 << 10, InFlight: 32, PerSecond: 300})
 	f.awaitFull(f.Nodes[0], f.Nodes[1])
-	bulk.Abandon()
+	bulk.Abandon(inside.Key{})
 }
 
 // fillInTurn fills the disks of the nodes with a foreign file, one after another. So their logs end at different
@@ -118,7 +119,7 @@ func (f *fullCluster) awaitWrites() {
 		ledger.WaitMore(200, growLimit)
 		f.VerifyReadable(name, ledger.Stop(growLimit))
 	}
-	if err := f.AwaitWell(growLimit); err != nil {
+	if err := inside.Of(f).AwaitWell(growLimit); err != nil {
 		f.t.Error(err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -158,7 +159,7 @@ func TestDamage_RecordsBeyondThePrefixAreSetAside(t *testing.T) {
 	}
 	recoverAndCheck(t, c, "ledger", plan, acks)
 
-	n.KeepsAside("*", "it has the records that the recovery gave up")
+	inside.Of(n).KeepsAside("*", "it has the records that the recovery gave up")
 	files, _ := filepath.Glob(filepath.Join(n.Dir, "store", layout.AsideDir, "*", "*"+layout.Log))
 	out, errOut, code := n.Ctl(append([]string{"segment", "export", "--from", fmt.Sprint(plan.KeepEnd), "--skip-damage"},
 		files...)...)

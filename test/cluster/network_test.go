@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -87,8 +88,8 @@ func isolateWithClients(net *harness.Network, c *harness.Cluster, group ...*harn
 			}
 		}
 	}
-	across(net.Cut, net.Refuse)
-	return func() { across(net.HealRefusal, net.Heal) }
+	across(net.Cut, inside.Of(net).Refuse)
+	return func() { across(inside.Of(net).HealRefusal, net.Heal) }
 }
 
 // untilRefused queries only the holder until it refuses both writes and ListOffsets, and checks that it keeps

@@ -60,16 +60,16 @@ func ReadAll(t testing.TB, seeds []string, topic string, ends map[int32]int64, o
 // CheckLedger compares the records read back with the acknowledgements. It checks K1 at or above the log starts, K2,
 // K4 including the order within each range, and the epochs of K6.
 func CheckLedger(acks []Ack, read []Read, leases ...Lease) error {
-	return Joined(audit.CheckLedger("TOPIC", acks, read, Starts(leases)))
+	return Joined(audit.CheckLedger("TOPIC", acks, read, Starts(inside.Key{}, leases)))
 }
 
 // CheckPlainLedger is CheckLedger for a producer that isn't idempotent. It allows duplicates and reordering.
 func CheckPlainLedger(acks []Ack, read []Read, leases ...Lease) error {
-	return Joined(audit.CheckPlainLedger("TOPIC", acks, read, Starts(leases)))
+	return Joined(audit.CheckPlainLedger("TOPIC", acks, read, Starts(inside.Key{}, leases)))
 }
 
 // Starts returns the log start of each range.
-func Starts(leases []Lease) map[int32]int64 {
+func Starts(_ inside.Key, leases []Lease) map[int32]int64 {
 	out := map[int32]int64{}
 	for _, l := range leases {
 		out[l.Range] = l.LogStart

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/tlsid"
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
@@ -59,6 +60,12 @@ type Cluster struct {
 	// unwell is the reason that EndsUnwell was given.
 	unwell string
 }
+
+// clusterInside has the methods that only vtop's own tests call.
+type clusterInside struct{ *Cluster }
+
+// Inside is closed to other modules.
+func (c *Cluster) Inside(inside.Key) clusterInside { return clusterInside{c} }
 
 // binaries builds the programs once per test binary, unless VTOP_BIN names a directory that contains them.
 var binaries = sync.OnceValues(func() (string, error) {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop/drill/audit"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Ack is one acknowledged record.
@@ -75,12 +76,13 @@ func StartLedger(t testing.TB, seeds []string, topic string, opt LedgerOptions) 
 		cfg.PerSecond = 0
 	}
 	l := &Ledger{Ledger: audit.StartLedger(client, cfg), t: t}
-	t.Cleanup(l.Abandon) // a test that needs the last acknowledgements has already called Stop
+	// A test that needs the last acknowledgements has already called Stop.
+	t.Cleanup(func() { l.Abandon(inside.Key{}) })
 	return l
 }
 
 // Abandon stops writing, and does not wait for the records in flight.
-func (l *Ledger) Abandon() {
+func (l *Ledger) Abandon(inside.Key) {
 	now, cancel := context.WithCancel(context.Background())
 	cancel()
 	_ = l.Ledger.Stop(now)

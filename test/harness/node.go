@@ -257,8 +257,14 @@ func (n *Node) Get(path string, v any) error {
 	return json.Unmarshal(body, v)
 }
 
+// nodeInside has the methods that only vtop's own tests call.
+type nodeInside struct{ *Node }
+
+// Inside is closed to other modules.
+func (n *Node) Inside(inside.Key) nodeInside { return nodeInside{n} }
+
 // Download reads a page from the admin port without a time limit, such as a profile.
-func (n *Node) Download(_ inside.Key, path string) ([]byte, error) {
+func (n nodeInside) Download(path string) ([]byte, error) {
 	return n.read(&http.Client{Transport: n.client().Transport}, path)
 }
 

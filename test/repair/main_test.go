@@ -5,10 +5,11 @@ package repair
 import (
 	"testing"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
 func TestMain(m *testing.M) {
-	harness.EveryClusterEndsWell()
+	harness.EveryClusterEndsWell(inside.Key{})
 	m.Run()
 }

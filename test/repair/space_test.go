@@ -16,6 +16,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/release"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -198,7 +199,7 @@ func TestSpace_ARestoredDiskKeepsOnlyWhatTheClusterLacks(t *testing.T) {
 	run(harness.Binary(t, "vtopd"), "mark-restored", "--data-dir", good.Dir)
 	good.Start()
 	kept := awaitAside(c, good, "stays", "old copy")
-	good.KeepsAside(filepath.Base(kept.Path), "it has the records of the lost history")
+	inside.Of(good).KeepsAside(filepath.Base(kept.Path), "it has the records of the lost history")
 	healthy(t, c, "ledger", 1, 3)
 	c.MustCtl("aside", "prune")
 	if files, bytes := segmentsAside(good); bytes < int64(len(lost))<<10 {
@@ -299,5 +300,5 @@ func TestSpace_AReplicaInUseStaysUnderAnyName(t *testing.T) {
 		t.Fatalf("%d of %d segments are left:\n%s", len(after), len(before), out)
 	}
 	c.VerifyLedger("ledger", acks)
-	n.KeepsAside(filepath.Base(aside), "it is the replica")
+	inside.Of(n).KeepsAside(filepath.Base(aside), "it is the replica")
 }

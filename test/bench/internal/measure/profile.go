@@ -35,7 +35,7 @@ func (r Recording) Start(t testing.TB, c *harness.Cluster, prefix string, second
 }
 
 func download(n *harness.Node, page, path string) error {
-	body, err := n.Download(inside.Key{}, page)
+	body, err := inside.Of(n).Download(page)
 	if err != nil {
 		return err
 	}
