@@ -112,7 +112,7 @@ site: ## build the manual in bin/site, with navigation and search; fails on a br
 
 site-test: site ## lint the site's build, and test its diagrams and its search in Chromium, without a network
 	./tools/site/build.sh lint
-	$(PROCESS_TEST) ./test/site
+	$(PROCESS_TEST) ./test/internal/site
 
 tidy:
 	$(GO) mod tidy -diff
