@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // ChangeKind says how the replicas change.
@@ -45,22 +46,28 @@ type Settlement struct {
 	// Quorum is the highest quorum position reported for the present epoch and configuration version. A new epoch
 	// and a change of voters set it back to NoOffset.
 	Quorum vtop.Offset
-	// OrCovered lets a change begin before the last one has settled, if Leading.Covers allows it. The state machine
+	// orCovered lets a change begin before the last one has settled, if Leading.covers allows it. The state machine
 	// must then accept it without a settlement too.
-	OrCovered bool
+	orCovered bool
+}
+
+// OrCovered returns s with orCovered set to allowed.
+func (s Settlement) OrCovered(_ inside.Key, allowed bool) Settlement {
+	s.orCovered = allowed
+	return s
 }
 
 // Settled reports whether the voters may change again: in this epoch, a majority of the present voters has
 // acknowledged everything that any earlier set of voters can have committed.
 func (s Settlement) Settled() bool { return s.Quorum != NoOffset && s.Quorum >= s.Mark }
 
-// Covers reports whether a change is safe even if the last one has not settled. A range whose followers have full disks
+// covers reports whether a change is safe even if the last one has not settled. A range whose followers have full disks
 // may never settle, because its log can end with records that no majority can store.
 //
 // A promotion needs one thing: every majority of the voters has a replica with all committed records. That stays true
 // if the new voter has them, or if a majority of the remaining voters has them. This epoch has committed nothing above
 // the high watermark, and earlier epochs nothing above its start.
-func (l *Leading) Covers(c Change) bool {
+func (l *Leading) covers(c Change) bool {
 	committed := max(l.high, l.start)
 	if c.Kind == AddVoter {
 		return l.marks.Of(c.Replica) >= committed
@@ -87,7 +94,7 @@ func (l *Leading) Begin(c Change, logEnd vtop.Offset,
 	case c.Kind == AddVoter && l.marks.Of(c.Replica) < l.high:
 		return 0, 0, fmt.Errorf("replica %d has acknowledged offset %d, the high watermark is %d: %w",
 			c.Replica, l.marks.Of(c.Replica), l.high, ErrChange)
-	case !applied.Settled() && !(applied.OrCovered && l.Covers(c)):
+	case !applied.Settled() && !(applied.orCovered && l.covers(c)):
 		return 0, 0, fmt.Errorf("quorum position %d, settle mark %d: %w", applied.Quorum, applied.Mark, ErrNotSettled)
 	}
 	next, err := c.Of(l.voters.Present)
