@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -112,13 +113,15 @@ func (h *targeter) disks() (disks []placement.Disk) {
 		}
 		verdict := h.verdicts[n.Name]
 		_, wasFull := h.c.full[n.Name]
-		disks = append(disks, placement.Disk{Name: n.Name, Rack: n.Rack, Room: coarse(verdict.Health.RoomBytes),
-			WasFull: wasFull, Full: !verdict.HasRoom || h.now-h.c.fitSince[n.Name] < h.c.cfg.HomeAfter})
+		disk := placement.Disk{Name: n.Name, Rack: n.Rack,
+			Full: !verdict.HasRoom || h.now-h.c.fitSince[n.Name] < h.c.cfg.HomeAfter}
+		inside.Of(&disk).SetRoom(coarse(verdict.Health.RoomBytes), wasFull)
+		disks = append(disks, disk)
 	}
 	for job := range h.state.Repairs() {
 		i := slices.IndexFunc(disks, func(d placement.Disk) bool { return d.Name == job.Destination })
 		if i >= 0 && job.Active() && job.Step <= fsm.RepairTransferring {
-			disks[i].Reserve(placement.Holding{Bytes: max(SealedBytes(h.state, job.Range)-job.BytesDone, 0)})
+			inside.Of(&disks[i]).Reserve(placement.Holding{Bytes: max(SealedBytes(h.state, job.Range)-job.BytesDone, 0)})
 		}
 	}
 	return disks
@@ -174,7 +177,7 @@ func holding(state *fsm.State, r *fsm.Range) placement.Holding {
 	out := placement.Holding{Range: r.ID, Bytes: SealedBytes(state, r.ID), Target: r.Target,
 		Fixed: !r.Started || len(r.Replicas) != len(r.Target) || !targetVotes(r)}
 	if topic, ok := state.Topic(r.ID.Topic); ok && unsealed(r) > 0 {
-		out.Tail = topicconfig.Parse(topic.Settings()).RollBytes()
+		out.SetTail(inside.Key{}, topicconfig.Parse(topic.Settings()).RollBytes())
 	}
 	return out
 }

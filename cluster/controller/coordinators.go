@@ -32,7 +32,7 @@ type site struct {
 }
 
 // relieves reports whether the node's disk is neither full nor slow.
-func (n *site) relieves() bool { return n.HasRoom && !n.Slow }
+func (n *site) relieves() bool { return n.HasRoom && !inside.Of(n).Slow }
 
 // slotHolder is a slot and its holder.
 type slotHolder struct {
@@ -60,7 +60,7 @@ func (c *Controller) coordinate(ctx context.Context, v view, nodes []placement.N
 	now := c.now()
 	sites := make([]*site, 0, len(nodes))
 	for _, n := range nodes {
-		sites = append(sites, &site{Node: n, home: n.HasRoom && !n.Slow && c.fitLongEnough(n.Name, now)})
+		sites = append(sites, &site{Node: n, home: n.HasRoom && !inside.Of(&n).Slow && c.fitLongEnough(n.Name, now)})
 	}
 	s := &spread{sites: sites, slots: v.slots(sites)}
 	s.place()

@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/handover"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // proposeTimeout limits a proposal. After a timeout the outcome is unknown, and the next round looks at the state
@@ -67,8 +68,9 @@ func (c *Controller) nodes(v view) []placement.Node {
 		} else if _, ok := c.fitSince[n.Name]; !ok {
 			c.fitSince[n.Name] = now
 		}
-		out = append(out, placement.Node{Name: n.Name, Incarnation: n.Incarnation, Fit: fit, HasRoom: v.hasRoom(n.Name),
-			Slow: v.disks[n.Name].Avoided()})
+		node := placement.Node{Name: n.Name, Incarnation: n.Incarnation, Fit: fit, HasRoom: v.hasRoom(n.Name)}
+		inside.Of(&node).Slow = v.disks[n.Name].Avoided()
+		out = append(out, node)
 	}
 	return out
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // balance returns a few leases to their preferred nodes, if these have been fit for a while.
@@ -18,7 +19,7 @@ func (c *Controller) balance(ctx context.Context, nodes []placement.Node) {
 	v, now := c.take(&c.away), c.now()
 	home := map[vtop.NodeName]bool{}
 	for i, n := range nodes {
-		home[n.Name] = n.HasRoom && !n.Slow && c.fitLongEnough(n.Name, now)
+		home[n.Name] = n.HasRoom && !inside.Of(&n).Slow && c.fitLongEnough(n.Name, now)
 		nodes[i].HasRoom = home[n.Name] // any other node keeps its leases, but gets none back yet
 	}
 	limit := min(max(1, v.state.RangeCount()/20), grantChunk)
