@@ -37,17 +37,17 @@ func (c *Core) extend(sent time.Duration) {
 // health returns the status that this node reports in its heartbeats.
 func (c *Core) health() liveness.Health {
 	stalled, failing := c.env.Disk()
-	return liveness.Health{
+	h := liveness.Health{
 		Incarnation: c.env.Self().Incarnation,
 		FreeBytes:   c.env.FreeBytes(),
-		RoomBytes:   c.roomBytes(),
 		DiskStalled: stalled,
-		SyncTime:    c.reportedSyncTime(),
 		DiskFailing: failing,
 		NoSpace:     errors.Is(c.store.Admits(), vtop.ErrNoSpace),
 		Leaving:     c.leaving.Load(),
 		Applied:     c.machine.Applied(),
 	}
+	inside.Of(&h).RoomBytes, inside.Of(&h).SyncTime = c.roomBytes(), c.reportedSyncTime()
+	return h
 }
 
 // roomBytes returns the free space above the reserve, or 0 below the feature level that reports it.
@@ -64,17 +64,17 @@ func (c *Core) reportedSyncTime() time.Duration {
 	if !feature.Enabled(feature.SlowDisks, c.machine.State().Cluster().Level) {
 		return 0
 	}
-	return c.env.SyncTime()
+	return c.env.syncTime()
 }
 
 func (c *Core) beat() *peerpb.Beat {
 	h := c.health()
 	return &peerpb.Beat{
 		FreeBytes:     h.FreeBytes,
-		RoomBytes:     h.RoomBytes,
+		RoomBytes:     inside.Of(&h).RoomBytes,
 		DiskOk:        !h.DiskFailing,
 		DiskStalledMs: uint32(min(h.DiskStalled, time.Hour) / time.Millisecond),
-		SyncUs:        uint64(h.SyncTime.Microseconds()),
+		SyncUs:        uint64(inside.Of(&h).SyncTime.Microseconds()),
 		NoSpace:       h.NoSpace,
 		Draining:      h.Leaving,
 		AppliedIndex:  h.Applied,

@@ -100,14 +100,20 @@ type Env struct {
 	// if that is unknown.
 	Disk      func() (stalled time.Duration, failing bool)
 	FreeBytes func() uint64
-	// SyncTime returns how long a small sync takes at present. Without it, this node's disk never counts as slow.
-	SyncTime func() time.Duration
+	// syncTime returns how long a small sync takes at present. Without it, this node's disk never counts as slow.
+	syncTime func() time.Duration
 	// Diverged is replica.Config.Diverged. Optional.
 	Diverged func(r vtop.Range, log *storage.Log, from, known vtop.Offset) error
 	// BeforeMarkers is replica.Config.BeforeMarkers. Optional.
 	BeforeMarkers func()
 
 	Tuning Tuning
+}
+
+// WithSyncTime returns e with syncTime set.
+func (e Env) WithSyncTime(_ inside.Key, syncTime func() time.Duration) Env {
+	e.syncTime = syncTime
+	return e
 }
 
 // Tuning has the values that operators cannot set, but that a simulation changes. Zero selects the value of a Node.
@@ -132,8 +138,8 @@ func StartCore(cfg Config, machine *fsm.Machine, store *storage.Store, mux *tran
 
 func (c *Core) start(env Env) (err error) {
 	env.Tuning.BeatInterval = cmp.Or(env.Tuning.BeatInterval, beatInterval)
-	if env.SyncTime == nil {
-		env.SyncTime = func() time.Duration { return 0 }
+	if env.syncTime == nil {
+		env.syncTime = func() time.Duration { return 0 }
 	}
 	c.env = env
 	c.clock = wallclock.New(wallclock.Config{Self: c.cfg.Name, Voters: env.Voters, Wall: time.Now, Monotonic: env.Clock})

@@ -48,7 +48,7 @@ func (d *diskGauge) hung() (stalled time.Duration, failing bool) {
 }
 
 // diskLate reports whether this node's disk is slow at this moment. It needs no verdict.
-func (c *Core) diskLate() bool { return c.env.SyncTime() > slowdisk.Long }
+func (c *Core) diskLate() bool { return c.env.syncTime() > slowdisk.Long }
 
 // DiskVerdict returns this node's view of the speed of a node's disk. Only a Raft voter gets the heartbeats for that.
 func (c coreInside) DiskVerdict(name vtop.NodeName) slowdisk.Verdict {
@@ -64,8 +64,9 @@ func (c coreInside) DiskAvoided(name vtop.NodeName) bool {
 // syncTimeOf returns the sync time in a node's heartbeats; 0 if the node may have ended. A slow node counts even if it
 // is unfit to lead, because it still votes.
 func (n *Node) syncTimeOf(name vtop.NodeName) time.Duration {
-	if v := n.Verdict(name); v.SilentFor < recentBeat && (v.Alive || v.Health.SyncTime > slowdisk.Long) {
-		return v.Health.SyncTime
+	v := n.Verdict(name)
+	if syncTime := inside.Of(&v.Health).SyncTime; v.SilentFor < recentBeat && (v.Alive || syncTime > slowdisk.Long) {
+		return syncTime
 	}
 	return 0
 }

@@ -163,7 +163,7 @@ func (n *Node) startCore() error {
 		Quorum: n.meta, Voters: n.voterNames, CaughtUp: n.meta.CaughtUp, CatchUp: n.meta.CatchUp,
 		VoterGone: n.meta.HintLeaderDead,
 		Network:   n.port.nodes(), Address: n.port.address, DialHeartbeat: n.port.dialHeartbeat,
-		Disk: n.disk.hung, SyncTime: n.disk.syncTime, FreeBytes: n.disk.freeBytes, Diverged: n.keeper.KeepRecords,
+		Disk: n.disk.hung, syncTime: n.disk.syncTime, FreeBytes: n.disk.freeBytes, Diverged: n.keeper.KeepRecords,
 	}); err != nil {
 		return err
 	}

@@ -115,7 +115,7 @@ func (h *targeter) disks() (disks []placement.Disk) {
 		_, wasFull := h.c.full[n.Name]
 		disk := placement.Disk{Name: n.Name, Rack: n.Rack,
 			Full: !verdict.HasRoom || h.now-h.c.fitSince[n.Name] < h.c.cfg.HomeAfter}
-		inside.Of(&disk).SetRoom(coarse(verdict.Health.RoomBytes), wasFull)
+		inside.Of(&disk).SetRoom(coarse(inside.Of(&verdict.Health).RoomBytes), wasFull)
 		disks = append(disks, disk)
 	}
 	for job := range h.state.Repairs() {

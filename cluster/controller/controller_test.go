@@ -16,6 +16,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // maxAsks is the number of ranges that a node accepts in one request for log ends.
@@ -195,8 +196,9 @@ func (w *world) beat() {
 func (w *world) health(n vtop.NodeName, inc vtop.Incarnation) liveness.Health {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return liveness.Health{Incarnation: inc, NoSpace: w.room[n] < 0, RoomBytes: uint64(max(w.room[n], 0)),
-		SyncTime: w.syncs[n]}
+	h := liveness.Health{Incarnation: inc, NoSpace: w.room[n] < 0}
+	inside.Of(&h).RoomBytes, inside.Of(&h).SyncTime = uint64(max(w.room[n], 0)), w.syncs[n]
+	return h
 }
 
 // pass lets time pass, with beats from all nodes that are not silent. When it returns, the controller is idle.

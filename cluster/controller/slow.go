@@ -31,7 +31,7 @@ func (c *Controller) judgeDisks() {
 		}
 		syncs[n.Name] = 0
 		if v := c.cfg.Tracker.Verdict(n.Name); v.SilentFor < recentSync {
-			syncs[n.Name] = v.Health.SyncTime
+			syncs[n.Name] = inside.Of(&v.Health).SyncTime
 		}
 	}
 	before := c.disks.Demoted()
@@ -96,10 +96,11 @@ const syncsPerPromotion = 16
 func (v view) slowPromotion(r *fsm.Range) time.Duration {
 	voters, quick, slowest := r.Voters(), 0, time.Duration(0)
 	for _, rep := range voters {
-		switch node := v.verdicts[rep.Node]; {
+		node := v.verdicts[rep.Node]
+		switch syncTime := inside.Of(&node.Health).SyncTime; {
 		case !rep.CanVote():
-		case node.Health.SyncTime > slowdisk.Long && node.SilentFor < recentSync:
-			slowest = max(slowest, node.Health.SyncTime)
+		case syncTime > slowdisk.Long && node.SilentFor < recentSync:
+			slowest = max(slowest, syncTime)
 		case node.Alive:
 			quick++
 		}

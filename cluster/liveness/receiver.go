@@ -142,14 +142,16 @@ func healthOf(b *peerpb.Beat, peer transport.Caller) Health {
 		Storage:     peer.Storage,
 		Incarnation: peer.Incarnation,
 		DiskStalled: time.Duration(b.GetDiskStalledMs()) * time.Millisecond,
-		SyncTime:    time.Duration(min(b.GetSyncUs(), uint64(time.Hour.Microseconds()))) * time.Microsecond,
 		DiskFailing: !b.GetDiskOk(),
 		NoSpace:     b.GetNoSpace(),
 		Leaving:     b.GetDraining(),
 		FreeBytes:   b.GetFreeBytes(),
-		RoomBytes:   b.GetRoomBytes(),
 		Applied:     b.GetAppliedIndex(),
 		unreached:   b.GetUnreached(),
+		hidden: healthInside{
+			SyncTime:  time.Duration(min(b.GetSyncUs(), uint64(time.Hour.Microseconds()))) * time.Microsecond,
+			RoomBytes: b.GetRoomBytes(),
+		},
 	}
 }
 

@@ -16,23 +16,31 @@ type Health struct {
 	Incarnation vtop.Incarnation
 	// DiskStalled is how long the disk has not responded to a write; 0 if it responds.
 	DiskStalled time.Duration
-	// SyncTime is how long a sync takes at present, or 0 if it is unknown.
-	SyncTime time.Duration
 	// DiskFailing: the last test write failed.
 	DiskFailing bool
 	// NoSpace: the free space of the data disk is below its reserve, so the node can't accept writes.
 	NoSpace bool
 	// FreeBytes is only displayed.
 	FreeBytes uint64
-	// RoomBytes is the free space above the reserve, or 0 if it is unknown.
-	RoomBytes uint64
 	// Applied is the metadata index that the node has applied.
 	Applied uint64
 	// Leaving: the node is shutting down and wants to transfer its leases.
 	Leaving bool
 	// unreached: the node receives no Raft messages, so it cannot learn of changes of the metadata.
 	unreached bool
+	hidden    healthInside
 }
+
+// healthInside has the part of a Health that only vtop itself reports and reads.
+type healthInside struct {
+	// SyncTime is how long a sync takes at present, or 0 if it is unknown.
+	SyncTime time.Duration
+	// RoomBytes is the free space above the reserve, or 0 if it is unknown.
+	RoomBytes uint64
+}
+
+// Inside is closed to other modules.
+func (h *Health) Inside(inside.Key) *healthInside { return &h.hidden }
 
 // Limits are the times after which a problem makes a node unfit.
 type Limits struct {

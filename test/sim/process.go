@@ -177,12 +177,12 @@ func (p *process) startCore() error {
 			return p.dialer.DialStream(ctx, to, transport.Heartbeat)
 		},
 		Disk: func() (time.Duration, bool) { return 0, false }, FreeBytes: func() uint64 { return 0 },
-		SyncTime: p.disk.syncTime, BeforeMarkers: p.markerDelay(),
+		BeforeMarkers: p.markerDelay(),
 		Tuning: cluster.Tuning{
 			BeatInterval: 400 * time.Millisecond, PromotionDeadline: 4 * time.Second, BalanceEvery: 5 * time.Second,
 			HomeAfter: 6 * time.Second, TargetInterval: 2 * time.Second, RepairChunks: 4,
 		},
-	})
+	}.WithSyncTime(inside.Key{}, p.disk.syncTime))
 	if err == nil {
 		p.core.Store(core)
 	}

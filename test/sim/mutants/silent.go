@@ -4,7 +4,8 @@ package mutants
 var silent = []Mutant{
 	{"leases are renewed behind the writes of the Raft log", 24, []Edit{{
 		"cluster/controller/controller.go", "		err := c.cfg.Quorum.VerifyLeader(verify)",
-		`		_ = wait.Sleep(verify, 4*c.cfg.SelfHealth().SyncTime)
+		`		health := c.cfg.SelfHealth()
+		_ = wait.Sleep(verify, 4*inside.Of(&health).SyncTime)
 		err := c.cfg.Quorum.VerifyLeader(verify)`,
 	}}},
 	{"a slow disk keeps its leases", 8, []Edit{{
