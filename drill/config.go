@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop/drill/audit"
+	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -115,8 +116,8 @@ func (c *Config) Check() error {
 		return fmt.Errorf("duration %s, interval %s, patience %s: all must be positive", c.Duration, c.Interval, c.Patience)
 	case c.Pause < time.Millisecond || c.Pause > adminapi.MaxDrillPause:
 		return fmt.Errorf("pause of %s: want up to %s", c.Pause, adminapi.MaxDrillPause)
-	case c.SyncDelay < time.Millisecond || c.SyncDelay > adminapi.MaxDrillSyncDelay:
-		return fmt.Errorf("sync delay of %s: want 1ms to %s", c.SyncDelay, adminapi.MaxDrillSyncDelay)
+	case c.SyncDelay < time.Millisecond || c.SyncDelay > limits.DrillSyncDelay:
+		return fmt.Errorf("sync delay of %s: want 1ms to %s", c.SyncDelay, limits.DrillSyncDelay)
 	case c.Parallel < 1:
 		return fmt.Errorf("%d simultaneous faults: want 1 or more", c.Parallel)
 	case c.Ranges < 1 || c.Ranges > 100 || c.Replicas < 0:

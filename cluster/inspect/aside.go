@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/internal/aside"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/service/nodeapi"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -30,10 +31,10 @@ type localSetAsideRoute = adminapi.Route[adminapi.SetAsideRequest, []adminapi.Se
 
 func (a *Admin) handleSetAside(mux *adminapi.Server) {
 	list, prune := whenReady(a, sweepHere(false)), whenReady(a, sweepHere(true))
-	adminapi.ListLocalSetAside.Handle(mux, list)
-	adminapi.PruneLocalSetAside.Handle(mux, prune)
-	adminapi.ListSetAside.Handle(mux, a.sweepNodes(adminapi.ListLocalSetAside, list))
-	adminapi.PruneSetAside.Handle(mux, a.sweepNodes(adminapi.PruneLocalSetAside, prune))
+	nodeapi.ListLocalSetAside.Handle(mux, list)
+	nodeapi.PruneLocalSetAside.Handle(mux, prune)
+	adminapi.ListSetAside.Handle(mux, a.sweepNodes(nodeapi.ListLocalSetAside, list))
+	adminapi.PruneSetAside.Handle(mux, a.sweepNodes(nodeapi.PruneLocalSetAside, prune))
 }
 
 // sweepNodes returns a handler that passes a call on to the nodes.

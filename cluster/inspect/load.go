@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/internal/service/loadhistory"
+	"github.com/vtop-log/vtop/internal/service/nodeapi"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -24,7 +25,7 @@ func (a adminInside) RecordLoad(ctx context.Context, produces, syncs *loadhistor
 }
 
 // localLoad does not need a node that is ready, because the history matters most during an outage.
-func (a *Admin) localLoad(context.Context, adminapi.None) (*adminapi.LocalLoad, error) {
+func (a *Admin) localLoad(context.Context, adminapi.None) (*nodeapi.LocalLoad, error) {
 	if history := a.load.Load(); history != nil {
 		return history.Read(), nil
 	}

@@ -10,15 +10,16 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/service/nodeapi"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-type prefixes map[vtop.NodeName]adminapi.LocalPrefix
+type prefixes map[vtop.NodeName]nodeapi.LocalPrefix
 
 // planWith plans a recovery of a range whose floor is 100. The voters without a prefix have no files.
 func (w *world) planWith(found prefixes, req adminapi.RecoverRequest) (*adminapi.RecoverPlan, error) {
 	p := w.survey()
-	p.AskPrefix = func(_ context.Context, rep fsm.Replica) (*adminapi.LocalPrefix, error) {
+	p.AskPrefix = func(_ context.Context, rep fsm.Replica) (*nodeapi.LocalPrefix, error) {
 		if prefix, ok := found[rep.Node]; ok {
 			prefix.LastEpoch, prefix.Reached = 1, max(prefix.Reached, prefix.End)
 			return &prefix, nil
@@ -70,7 +71,7 @@ func TestRecover_NamesAReplicaThatHasFiles(t *testing.T) {
 
 // An acknowledged record is on a majority, so the bounded logs must include one of every majority, or the leader's.
 func TestRecover_ClaimsNoLossOnlyWithProof(t *testing.T) {
-	bounded := adminapi.LocalPrefix{End: 100, Bounded: true}
+	bounded := nodeapi.LocalPrefix{End: 100, Bounded: true}
 	for name, c := range map[string]struct {
 		lost  []vtop.NodeName
 		found prefixes
@@ -113,7 +114,7 @@ func TestRecover_WarnsOfAReplicaThatWasNotMeasured(t *testing.T) {
 				t.Errorf("%s, from %q: the hint is %q", want, from, hint)
 			}
 		}
-		short := adminapi.LocalPrefix{End: 50, Reached: 100, Bounded: true}
+		short := nodeapi.LocalPrefix{End: 50, Reached: 100, Bounded: true}
 		for _, empty := range []bool{false, true} {
 			plan, err := w.planWith(prefixes{"n1": short, "n3": short}, adminapi.RecoverRequest{From: "n1", Empty: empty})
 			must(t, err)

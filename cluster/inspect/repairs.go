@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/remains"
+	"github.com/vtop-log/vtop/internal/service/nodeapi"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
@@ -144,17 +145,17 @@ const prefixTimeout = changeTimeout * 3 / 4
 
 func (a *Admin) recoverRange(p *planner.Planner, ctx context.Context,
 	req adminapi.RecoverRequest) (*adminapi.RecoverPlan, error) {
-	p.AskPrefix = func(ctx context.Context, rep fsm.Replica) (*adminapi.LocalPrefix, error) {
+	p.AskPrefix = func(ctx context.Context, rep fsm.Replica) (*nodeapi.LocalPrefix, error) {
 		ctx, cancel := context.WithTimeout(ctx, prefixTimeout)
 		defer cancel()
-		return callNode(ctx, a, rep.Node, adminapi.GetLocalPrefix, whenReady(a, localPrefix),
-			adminapi.LocalPrefixRequest{RangeRequest: req.RangeRequest, ReplicaID: int64(rep.ID)})
+		return callNode(ctx, a, rep.Node, nodeapi.GetLocalPrefix, whenReady(a, localPrefix),
+			nodeapi.LocalPrefixRequest{RangeRequest: req.RangeRequest, ReplicaID: int64(rep.ID)})
 	}
 	return p.RecoverRange(ctx, req)
 }
 
 // localPrefix answers with CodeConflict if the replica has no usable files. CodeNotFound is left to earlier releases.
-func localPrefix(ctx context.Context, n *cluster.Node, req adminapi.LocalPrefixRequest) (*adminapi.LocalPrefix, error) {
+func localPrefix(ctx context.Context, n *cluster.Node, req nodeapi.LocalPrefixRequest) (*nodeapi.LocalPrefix, error) {
 	var p remains.Prefix
 	_, r, err := lookup.RangeNamed(n.State(), req.RangeRequest)
 	if err == nil {
@@ -165,7 +166,7 @@ func localPrefix(ctx context.Context, n *cluster.Node, req adminapi.LocalPrefixR
 	} else if err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeUnavailable, "%v", err)
 	}
-	out := &adminapi.LocalPrefix{End: int64(p.End), LastEpoch: int32(p.LastEpoch), Reached: int64(p.Reached),
+	out := &nodeapi.LocalPrefix{End: int64(p.End), LastEpoch: int32(p.LastEpoch), Reached: int64(p.Reached),
 		Synced: int64(p.Synced), Bounded: p.Bounded, HasMore: p.HasMore, ForgetsProducers: p.ForgetsProducers}
 	for _, hole := range p.Holes {
 		out.Holes = append(out.Holes, adminapi.OffsetSpan{From: int64(hole.From), To: int64(hole.To)})

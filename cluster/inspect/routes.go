@@ -8,6 +8,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/planner"
+	"github.com/vtop-log/vtop/internal/service/nodeapi"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -82,7 +83,7 @@ func (a *Admin) handleTopics(mux *adminapi.Server) {
 func (a *Admin) handleClients(mux *adminapi.Server) {
 	adminapi.ListTopicUsage.Handle(mux, whenReady(a, a.listUsage))
 	adminapi.GetLocalUsage.Handle(mux, whenReady(a, a.localUsage))
-	adminapi.GetLocalLoad.Handle(mux, a.localLoad)
+	nodeapi.GetLocalLoad.Handle(mux, a.localLoad)
 	adminapi.ListClients.Handle(mux, whenReady(a, a.listClients))
 	adminapi.ListLocalClients.Handle(mux, whenReady(a, a.localClients))
 	adminapi.ListQuotas.Handle(mux, whenReady(a, listQuotas))
@@ -104,7 +105,7 @@ func (a *Admin) handleRepairs(mux *adminapi.Server) {
 			return seal(ctx, n, req)
 		}))
 	adminapi.RecoverRange.Handle(mux, namingBackup(a, planning(a, ofTopic, a.recoverRange)))
-	adminapi.GetLocalPrefix.Handle(mux, whenReady(a, localPrefix))
+	nodeapi.GetLocalPrefix.Handle(mux, whenReady(a, localPrefix))
 	adminapi.SubmitRepairs.Handle(mux, whenReady(a, a.submitRepairs))
 	adminapi.ListRepairs.Handle(mux, whenReady(a, listRepairs))
 	adminapi.GetRepair.Handle(mux, whenReady(a, getRepair))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/vtop-log/vtop/internal/service/nodeapi"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -20,13 +21,13 @@ func TestConsole_ShowsWhatHappenedBeforeItStarted(t *testing.T) {
 	browserPath(t)
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--metrics-max-topics", "0"}})
 	ctl(t, c, "", "topic", "create", "orders", "--ranges", "3")
-	awaitLoad(c, "the first sample", func(s *adminapi.LoadSample) bool { return s != nil })
+	awaitLoad(c, "the first sample", func(s *nodeapi.LoadSample) bool { return s != nil })
 	client := connect(t, c, kgo.ClientID("checkout"), kgo.DefaultProduceTopic("orders"),
 		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	for range 9 {
 		must(t, client.ProduceSync(t.Context(), kgo.StringRecord(strings.Repeat("x", 100<<10))).FirstErr())
 	}
-	awaitLoad(c, "the burst", func(s *adminapi.LoadSample) bool { return s != nil && s.ProducedBytes > 0 })
+	awaitLoad(c, "the burst", func(s *nodeapi.LoadSample) bool { return s != nil && s.ProducedBytes > 0 })
 
 	b := newBrowser(t, start(t, c.Nodes[0].CtlCommand("console", "--listen", "127.0.0.1:0")))
 	// 900 KiB in one or two steps of ten seconds need one of these scales.
@@ -51,12 +52,12 @@ func TestConsole_ShowsWhatHappenedBeforeItStarted(t *testing.T) {
 }
 
 // awaitLoad waits until each node has a sample that meets a condition.
-func awaitLoad(c *harness.Cluster, what string, met func(*adminapi.LoadSample) bool) {
+func awaitLoad(c *harness.Cluster, what string, met func(*nodeapi.LoadSample) bool) {
 	for _, n := range c.Nodes {
 		node := adminapi.NewClient(n.Admin, nil)
 		defer node.Close()
 		c.Eventually(time.Minute, what, func() error {
-			load, err := adminapi.GetLocalLoad.Call(c.T.Context(), node, adminapi.None{})
+			load, err := nodeapi.GetLocalLoad.Call(c.T.Context(), node, adminapi.None{})
 			if err != nil || !slices.ContainsFunc(load.Samples, met) {
 				return fmt.Errorf("%s has %+v (%v)", n.Name, load, err)
 			}

@@ -5,8 +5,10 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -43,20 +45,26 @@ type fieldDecl struct {
 	expr                     ast.Expr
 }
 
-// readSource parses this package, and the one whose types are part of its bodies.
+// readSource parses this package, package nodeapi, and the package whose types are part of the bodies.
 func readSource(t *testing.T) *source {
 	s := &source{types: map[string]typeDecl{}, constants: map[string]string{}}
-	own, _ := filepath.Glob("*.go") // the pattern is valid
-	for _, path := range append(own, "../../credential/credential.go") {
+	own, _ := filepath.Glob("*.go") // the patterns are valid
+	hidden, _ := filepath.Glob("../../internal/service/nodeapi/*.go")
+	for _, path := range slices.Concat(own, hidden, []string{"../../credential/credential.go"}) {
 		if strings.HasSuffix(path, "_test.go") {
 			continue
 		}
-		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		unqualified := strings.ReplaceAll(string(text), "adminapi.", "")
+		file, err := parser.ParseFile(token.NewFileSet(), path, unqualified, parser.ParseComments)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, decl := range file.Decls {
-			if decl, ok := decl.(*ast.GenDecl); ok && decl.Tok == token.VAR && path == "routes.go" {
+			if decl, ok := decl.(*ast.GenDecl); ok && decl.Tok == token.VAR && filepath.Base(path) == "routes.go" {
 				s.addRoutes(decl)
 			} else if ok {
 				s.addNames(decl)
@@ -82,12 +90,22 @@ func (s *source) addNames(decl *ast.GenDecl) {
 	}
 }
 
+// addRoutes begins a group, or continues the last one if the declaration has no comment.
 func (s *source) addRoutes(decl *ast.GenDecl) {
-	group := routeGroup{doc: decl.Doc.Text()}
+	if decl.Doc != nil {
+		s.groups = append(s.groups, routeGroup{doc: decl.Doc.Text()})
+	}
+	group := &s.groups[len(s.groups)-1]
 	for _, spec := range decl.Specs {
 		spec := spec.(*ast.ValueSpec)
 		literal := spec.Values[0].(*ast.CompositeLit)
-		fromEnd := func(n int) string { return strings.Trim(types.ExprString(literal.Elts[len(literal.Elts)-n]), `"`) }
+		fromEnd := func(n int) string {
+			value := literal.Elts[len(literal.Elts)-n]
+			if keyed, ok := value.(*ast.KeyValueExpr); ok {
+				value = keyed.Value
+			}
+			return strings.Trim(types.ExprString(value), `"`)
+		}
 		r := routeDecl{name: spec.Names[0].Name, doc: spec.Doc.Text(), method: "GET", path: fromEnd(2), callers: fromEnd(1)}
 		if generic, ok := literal.Type.(*ast.IndexListExpr); ok {
 			r.method, r.request, r.response = fromEnd(3), generic.Indices[0], generic.Indices[1]
@@ -96,7 +114,6 @@ func (s *source) addRoutes(decl *ast.GenDecl) {
 		}
 		group.routes = append(group.routes, r)
 	}
-	s.groups = append(s.groups, group)
 }
 
 // fields returns the fields that are sent, with those of embedded types.

@@ -2,6 +2,8 @@ package adminapi
 
 import (
 	"time"
+
+	"github.com/vtop-log/vtop/internal/base/limits"
 )
 
 // Faults that a node injects into its own process during a drill.
@@ -23,9 +25,6 @@ const (
 // MaxDrillPause bounds DrillPause, DrillSlowDisk and DrillCutOff.
 const MaxDrillPause = time.Minute
 
-// MaxDrillSyncDelay bounds the delay of DrillSlowDisk.
-const MaxDrillSyncDelay = 2 * time.Second
-
 // DrillRequest asks a node to inject a fault into its own process.
 type DrillRequest struct {
 	// Node is the target. Any other node refuses the request.
@@ -34,7 +33,7 @@ type DrillRequest struct {
 	Fault string `json:"fault"`
 	// PauseMS is the length of a pause, a slow disk or a cut in milliseconds, from 1 to a minute (MaxDrillPause).
 	PauseMS int64 `json:"pause_ms,omitempty"`
-	// SyncDelayMS is how much longer each sync of a slow disk takes, from 1 to two seconds (MaxDrillSyncDelay).
+	// SyncDelayMS is how much longer each sync of a slow disk takes, from 1 to two seconds.
 	SyncDelayMS int64 `json:"sync_delay_ms,omitempty"`
 	// Topic and Range identify the replica to wipe.
 	Topic string `json:"topic,omitempty"`
@@ -65,7 +64,7 @@ func (req *DrillRequest) check() error {
 	switch req.Fault {
 	case DrillKill, DrillRestart:
 	case DrillSlowDisk:
-		if most := MaxDrillSyncDelay.Milliseconds(); req.SyncDelayMS < 1 || req.SyncDelayMS > most {
+		if most := limits.DrillSyncDelay.Milliseconds(); req.SyncDelayMS < 1 || req.SyncDelayMS > most {
 			return Errorf(CodeInvalid, "sync delay of %d ms: want 1 to %d", req.SyncDelayMS, most)
 		}
 		fallthrough

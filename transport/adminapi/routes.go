@@ -249,8 +249,6 @@ var (
 var (
 	// GetLocal returns the state of the node and of its replicas.
 	GetLocal = Route[LocalRequest, *Local]{"GET", "/v1/local", Viewers | Nodes}
-	// GetLocalLoad returns the last hour of the node's load. It also works while the node is not ready.
-	GetLocalLoad = Route[None, *LocalLoad]{"GET", "/v1/local/load", Viewers}
 	// GetLocalUsage returns the sizes and rates of the node's ranges.
 	GetLocalUsage = Route[OfTopic, *LocalUsage]{"GET", "/v1/local/usage", Viewers | Nodes}
 	// ListLocalClients returns the node's Kafka clients.
@@ -265,17 +263,11 @@ var (
 	ListLocalRefusals = Route[None, *LocalRefusals]{"GET", "/v1/local/refusals", Viewers | Nodes}
 	// ListLocalImports returns the node's progress in each import.
 	ListLocalImports = Route[ImportsRequest, map[string]LocalImport]{"GET", "/v1/local/imports", Viewers | Nodes}
-	// ListLocalSetAside checks the files that the node has set aside.
-	ListLocalSetAside = Route[SetAsideRequest, []SetAside]{"GET", "/v1/local/aside", Viewers | Nodes}
-	// PruneLocalSetAside checks the files that the node has set aside, and deletes all that may go.
-	PruneLocalSetAside = Route[SetAsideRequest, []SetAside]{"DELETE", "/v1/local/aside", Admins | Nodes}
 	// CountLocalUnread returns, for each group, the number of unread records that a trim would delete.
 	CountLocalUnread = Route[LocalUnreadRequest, map[string]int64]{"GET", "/v1/local/unread/{topic}/{range}",
 		Viewers | Nodes}
 	// TrimLocal deletes the oldest records of the ranges that the node leads.
 	TrimLocal = Route[LocalTrimRequest, *Trimmed]{"POST", "/v1/local/trim/{topic}", Admins | Nodes}
-	// GetLocalPrefix measures the node's replica for a recovery. It reads the unsealed segments of a lost one.
-	GetLocalPrefix = Route[LocalPrefixRequest, *LocalPrefix]{"GET", "/v1/local/prefix/{topic}/{range}", Admins | Nodes}
 	// ScrubLocal reads the node's sealed segments, and compares them with the catalogue.
 	ScrubLocal = ScrubRoute{"/v1/local/scrub", Admins | Nodes}
 	// HashState returns the hash of the node's metadata at a Raft index.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/internal/service/nodeapi"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -23,14 +24,14 @@ const (
 // nodeLoad is the history of one node, or the reason why it is missing.
 type nodeLoad struct {
 	name string
-	load *adminapi.LocalLoad
+	load *nodeapi.LocalLoad
 	// end is when the last sample ended, by the console's clock. The node's own clock is not used.
 	end time.Time
 	err error
 }
 
 // at returns the sample that ended closest to a time, or nil.
-func (n nodeLoad) at(t time.Time) *adminapi.LoadSample {
+func (n nodeLoad) at(t time.Time) *nodeapi.LoadSample {
 	if n.err != nil || n.load.StepMS <= 0 {
 		return nil
 	}
@@ -48,8 +49,8 @@ func (s *source) loadsOf(now status, nodes []adminapi.Node) []nodeLoad {
 	for i, n := range nodes {
 		asking.Go(func() {
 			out[i], _ = shared(&s.cache, "load "+n.Name, func() (nodeLoad, error) {
-				load, err := askNode(s, now, n, adminapi.GetLocalLoad, adminapi.None{},
-					func(l *adminapi.LocalLoad) string { return l.Node })
+				load, err := askNode(s, now, n, nodeapi.GetLocalLoad, adminapi.None{},
+					func(l *nodeapi.LocalLoad) string { return l.Node })
 				if err != nil {
 					return nodeLoad{name: n.Name, err: err}, nil
 				}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/service/nodeapi"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -14,9 +15,9 @@ var noon = time.Date(2026, 2, 14, 12, 0, 0, 0, time.UTC)
 
 // steady is a node that has written 100 B/s for some steps until noon, in a cluster of some members.
 func steady(name string, steps, members int) nodeLoad {
-	sample := &adminapi.LoadSample{Members: members, ProducedBytes: 100}
+	sample := &nodeapi.LoadSample{Members: members, ProducedBytes: 100}
 	return nodeLoad{name: name, end: noon,
-		load: &adminapi.LocalLoad{StepMS: 10_000, Samples: slices.Repeat([]*adminapi.LoadSample{sample}, steps)}}
+		load: &nodeapi.LocalLoad{StepMS: 10_000, Samples: slices.Repeat([]*nodeapi.LoadSample{sample}, steps)}}
 }
 
 func TestCharts_NameTheNodesThatTheyLack(t *testing.T) {
@@ -79,7 +80,7 @@ func TestCharts_AxisCoversAllData(t *testing.T) {
 func TestCharts_CountEachSampleOnceWhateverTheClocks(t *testing.T) {
 	for shift := time.Duration(0); shift < loadStep; shift += loadStep / 20 {
 		other := steady("n2", 360, 2)
-		other.end, other.load.Samples[299] = noon.Add(shift), &adminapi.LoadSample{Members: 2, ProducedBytes: 5000}
+		other.end, other.load.Samples[299] = noon.Add(shift), &nodeapi.LoadSample{Members: 2, ProducedBytes: 5000}
 		var peaks []time.Duration
 		for _, m := range momentsOf([]nodeLoad{steady("n1", 360, 2), other}, true, other.end)[1:] {
 			if m.without != nil {

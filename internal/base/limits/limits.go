@@ -29,6 +29,8 @@ const GroupsRemedy = `delete unused groups with "vtopctl group delete --idle-for
 const (
 	// BackupKeep is the highest value of --backup-keep. It keeps the number of points below Points.
 	BackupKeep = 400 * 24 * time.Hour
+	// DrillSyncDelay limits how much longer a drill makes each sync of a slow disk.
+	DrillSyncDelay = 2 * time.Second
 	// LongCall limits the calls between nodes that can move gigabytes to or from a store.
 	LongCall = 12 * time.Hour
 	// ProducerExpiry is how long a range remembers an idempotent producer that sends nothing.

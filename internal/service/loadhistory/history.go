@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/internal/base/traffic"
-	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/internal/service/nodeapi"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -90,10 +90,10 @@ func (h *History) record(n int64, s sample) {
 }
 
 // Read returns a copy of the samples.
-func (h *History) Read() *adminapi.LocalLoad {
+func (h *History) Read() *nodeapi.LocalLoad {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	out := &adminapi.LocalLoad{Node: h.node, StepMS: step.Milliseconds(),
+	out := &nodeapi.LocalLoad{Node: h.node, StepMS: step.Milliseconds(),
 		AgeMS:         (time.Since(h.origin) - time.Duration(h.newest)*step).Milliseconds(),
 		ProduceBounds: h.sources.Produces.bounds, SyncBounds: h.sources.Syncs.bounds}
 	for n := max(1, h.newest-length+1); n <= h.newest; n++ {
@@ -102,11 +102,11 @@ func (h *History) Read() *adminapi.LocalLoad {
 	return out
 }
 
-func (s *sample) export() *adminapi.LoadSample {
+func (s *sample) export() *nodeapi.LoadSample {
 	if s.members == 0 {
 		return nil
 	}
-	return &adminapi.LoadSample{Members: s.members, ProducedBytes: s.produced, FetchedBytes: s.fetched,
+	return &nodeapi.LoadSample{Members: s.members, ProducedBytes: s.produced, FetchedBytes: s.fetched,
 		Produces: s.produces.trimmed(), Syncs: s.syncs.trimmed()}
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/internal/service/nodeapi"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
@@ -27,7 +27,7 @@ type Node interface {
 type Planner struct {
 	diagnosis.Diagnosis
 	// AskPrefix, if set, has a node measure its replica for a recovery.
-	AskPrefix func(ctx context.Context, rep fsm.Replica) (*adminapi.LocalPrefix, error)
+	AskPrefix func(ctx context.Context, rep fsm.Replica) (*nodeapi.LocalPrefix, error)
 
 	node   Node
 	dryRun bool

@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/internal/service/nodeapi"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -19,7 +20,7 @@ import (
 type measured struct {
 	fsm.Replica
 	// prefix is nil if the voter was not measured. err then says why, unless its node is down.
-	prefix *adminapi.LocalPrefix
+	prefix *nodeapi.LocalPrefix
 	err    error
 }
 
@@ -71,7 +72,7 @@ func (p *Planner) measure(ctx context.Context, r *fsm.Range, from vtop.NodeName)
 }
 
 // prefixOf falls back on the log end for a node of an earlier release, which reports it only for a usable replica.
-func (p *Planner) prefixOf(ctx context.Context, r *fsm.Range, rep fsm.Replica) (out *adminapi.LocalPrefix, err error) {
+func (p *Planner) prefixOf(ctx context.Context, r *fsm.Range, rep fsm.Replica) (out *nodeapi.LocalPrefix, err error) {
 	if p.AskPrefix != nil {
 		out, err = p.AskPrefix(ctx, rep)
 	}
@@ -80,7 +81,7 @@ func (p *Planner) prefixOf(ctx context.Context, r *fsm.Range, rep fsm.Replica) (
 		if endErr != nil {
 			return nil, cmp.Or(err, endErr)
 		}
-		out = &adminapi.LocalPrefix{End: int64(end), Reached: int64(end), LastEpoch: int32(last)}
+		out = &nodeapi.LocalPrefix{End: int64(end), Reached: int64(end), LastEpoch: int32(last)}
 	}
 	// The node's epoch table may be older than this one.
 	if end := int64(r.ProvenEnd(vtop.Offset(out.End), vtop.Epoch(out.LastEpoch))); end < out.End {

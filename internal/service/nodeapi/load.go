@@ -1,4 +1,4 @@
-package adminapi
+package nodeapi
 
 // LocalLoad is the recent load of one node, which the node keeps in memory since its process started. It has no time of
 // day, so the clocks of the nodes need not agree. It is not a stable interface for scripts.
