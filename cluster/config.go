@@ -27,8 +27,8 @@ type Config struct {
 	JournalInterval time.Duration
 	// JournalSize is the size of the write journal's two files together. Optional.
 	JournalSize int64
-	// MaxJournalSize is the size up to which the two files together grow while many ranges are busy. Optional.
-	MaxJournalSize int64
+	// maxJournalSize is the size up to which the two files together grow while many ranges are busy. Optional.
+	maxJournalSize int64
 	// OpenFiles and FlushParallel limit the file descriptors of the store; see storage.Options. Optional.
 	OpenFiles, FlushParallel int
 
@@ -139,3 +139,6 @@ type configInside struct{ *Config }
 
 // Inside is closed to other modules.
 func (c *Config) Inside(inside.Key) configInside { return configInside{c} }
+
+// SetMaxJournalSize lets the write journal grow.
+func (c configInside) SetMaxJournalSize(bytes int64) { c.maxJournalSize = bytes }

@@ -107,8 +107,7 @@ func (n *Node) openStore() (err error) {
 		Fence: n.machine.Leases(), Log: n.cfg.Log, Reserve: n.cfg.DiskReserve, OnDamage: n.onDamage,
 		OnSync: n.cfg.OnSync, JournalDir: n.cfg.JournalDir, JournalInterval: n.cfg.JournalInterval, OpenLazily: true,
 		OpenFiles: n.cfg.OpenFiles, FlushParallel: n.cfg.FlushParallel, JournalBytes: n.cfg.JournalSize / 2,
-		MaxJournalBytes: n.cfg.MaxJournalSize / 2,
-	})
+	}.WithJournalGrowth(inside.Key{}, n.cfg.maxJournalSize/2))
 	if err != nil {
 		return fmt.Errorf("open store: %w", err)
 	}

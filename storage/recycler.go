@@ -15,7 +15,7 @@ type recycler struct {
 }
 
 func newRecycler(s *Store) *recycler {
-	return &recycler{s, journalSizer{least: s.opt.JournalBytes, most: s.opt.MaxJournalBytes}}
+	return &recycler{s, journalSizer{least: s.opt.JournalBytes, most: s.opt.maxJournalBytes}}
 }
 
 // run recycles the write journal when it asks for a new file and at regular times, until Close.
@@ -42,7 +42,7 @@ func (r *recycler) run() {
 func (r *recycler) recycle(now time.Time, spread time.Duration) error {
 	s := r.store
 	syncTails := func() error { return s.syncTails(spread) }
-	if s.opt.MaxJournalBytes <= s.opt.JournalBytes || !feature.Enabled(feature.GrowingJournal, s.Identity().Level) {
+	if s.opt.maxJournalBytes <= s.opt.JournalBytes || !feature.Enabled(feature.GrowingJournal, s.Identity().Level) {
 		return s.writes.Recycle(syncTails)
 	}
 	use := journalUse{ranges: len(unsyncedRounds(s.table.all()))}

@@ -104,9 +104,9 @@ func (w *world) do() {
 		if w.flush(tw, l); w.rng.IntN(3) == 0 {
 			w.step = "recycle"
 			ok(w.t, w.s.recycle())
-			if opt := w.s.opt; opt.MaxJournalBytes > 0 { // see resizing
+			if opt := w.s.opt; opt.maxJournalBytes > 0 { // see resizing
 				w.step = "resize"
-				ok(w.t, inside.Of(w.s.writes).Resize(bg, opt.JournalBytes+w.rng.Int64N(opt.MaxJournalBytes-opt.JournalBytes)))
+				ok(w.t, inside.Of(w.s.writes).Resize(bg, opt.JournalBytes+w.rng.Int64N(opt.maxJournalBytes-opt.JournalBytes)))
 			}
 		}
 		return

@@ -35,6 +35,8 @@ type Config struct {
 	cluster.Config
 	Kafka  kafka.Config
 	Backup archive.Settings
+	// MaxJournalSize is the size up to which the write journal's two files together grow while many ranges are busy.
+	MaxJournalSize int64
 
 	// KafkaAddr and Advertise.Kafka are lists: see Listeners. Start opens no port for an empty address.
 	KafkaAddr, AdminAddr string

@@ -153,6 +153,7 @@ func (n *Node) clusterConfig() cluster.Config {
 	}
 	hidden := inside.Of(&c)
 	hidden.SetBackup(backup)
+	hidden.SetMaxJournalSize(n.cfg.MaxJournalSize)
 	if n.cfg.ImportLogins != "" {
 		hidden.SetImportLogins(imports.LoginsIn(n.cfg.ImportLogins))
 	}
