@@ -1,0 +1,71 @@
+//go:build cluster
+
+package compat
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vtop-log/vtop/test/internal/release"
+)
+
+// newNames lists the names that the next release will make permanent. A name matches if it starts with the package and
+// one of the prefixes. A new package or type stands for all that it contains.
+var newNames = []struct {
+	pkg      string
+	prefixes []string
+	reason   string
+}{
+	{"package " + module + "/", []string{"vtoptest:"}, "applications run a cluster inside their tests"},
+	{"./transport/adminapi.", []string{"DeleteGroups", "GroupDeletion", "ListSetAside", "PruneSetAside", "SetAside"},
+		"calls for users' scripts, and their types"},
+	{"./transport/adminapi.", []string{
+		"BalanceStatus.", "DrillRequest.", "Lease.", "LeaseDetail.", "Local.", "LocalRequest.", "LocalVerdict.", "Reason.",
+		"RecoverPlan.", "RestoreRequest.", "Status.", "Topic.", "TopicDetail.", "TopicUsage.",
+	}, "JSON fields and parameters of public types"},
+	{"./transport/adminapi.", []string{"LocalDisk:", "LocalKafkaProbe:", "LocalVolatileDir:", "OffsetSpan:"},
+		"those fields lead to these types, which would be permanent in an internal package too"},
+	{"./transport/adminapi.", []string{"CauseRecovery:", "DrillCutOff:", "DrillSlowDisk:"},
+		"values that a response or an implementation of drill.Admin receives"},
+	{"./drill.", []string{"Config.SyncDelay:", "DefaultClient", "Fault.NamedMS:", "Report.DefaultClient:", "Waits:"},
+		"a setting of a drill, and the JSON of its report"},
+	{"./fsm.", []string{
+		"BeginRestore.", "ChangeReplicas.", "Restore.", "RestorePlan.", "RestoredRange.", "UnreadSpan.",
+	}, "fields of public commands and stored types"},
+	{"./internal/base/share.", []string{"Progress."}, "a stored type to which package fsm leads"},
+	{"./fsm.", []string{"BeginShares:", "TopicStart:"},
+		"a command must be in fsm, other packages propose it, and Op.String prints the name of its type"},
+	{"./transport/peerpb.", []string{
+		"Beat.", "(*Beat).", "ReadIndexRequest.", "(*ReadIndexRequest).", "RestoreResponse.", "(*RestoreResponse).",
+	}, "generated fields of public messages"},
+	{"./transport/peerpb.", []string{"AnnounceGrants", "AnnouncedGrant:", "FindStarts"},
+		"PeerService names these messages and they name its Range, so another package would be an import cycle"},
+	{"./transport.", []string{"AnnounceGrants:", "FindStarts:"}, "one table has all calls of PeerService"},
+}
+
+// TestCompat_NewNamesHaveAReason makes each new exported name a decision, because a release makes it permanent.
+func TestCompat_NewNamesHaveAReason(t *testing.T) {
+	latest := release.Latest()
+	old, current := &build{owner: t, commit: latest.Commit, source: latest.Source(t)}, &build{owner: t, source: root(t)}
+	var added []string
+	for line := range strings.Lines(mustRun(t, root(t), nil, apidiff(t), "-m", old.goAPI(t), current.goAPI(t))) {
+		change := strings.TrimPrefix(strings.TrimSpace(line), "- ")
+		if strings.HasSuffix(change, ": added") && !current.tookKey(t, change) {
+			added = append(added, change)
+		}
+	}
+	for _, row := range newNames {
+		for _, prefix := range row.prefixes {
+			before := len(added)
+			added = slices.DeleteFunc(added, func(name string) bool { return strings.HasPrefix(name, row.pkg+prefix) })
+			if len(added) == before {
+				t.Errorf("%q matches no name that is new since release %s: remove it from newNames", row.pkg+prefix, latest)
+			}
+		}
+	}
+	if len(added) > 0 {
+		t.Errorf("these names are exported since release %s. Unexport them, move them to an internal package, or use an "+
+			"inside.Key. If outside programs need them, add them to newNames:\n%s", latest, strings.Join(added, "\n"))
+	}
+}
