@@ -237,3 +237,30 @@ func TestStatus_RangeWithoutAMajority(t *testing.T) {
 		}
 	}
 }
+
+// A disk may wait for a long time before it is admitted. Only then does its node send heartbeats, and get them once it
+// has a vote.
+func TestStatus_AdmittedNodeIsNoNetworkCut(t *testing.T) {
+	for name, miss := range map[string]func(*planner.Planner){
+		"its first heartbeat is due": func(p *planner.Planner) {
+			p.Locals["n2"].Verdicts = []adminapi.LocalVerdict{{Node: "n3", Incarnation: 1, SilentMS: 300_000}}
+		},
+		"it has had no heartbeat as a voter": func(p *planner.Planner) {
+			p.Locals["n3"].Verdicts = []adminapi.LocalVerdict{{Node: "n2", SilentMS: 300_000}}
+		},
+	} {
+		for ago, want := range map[time.Duration]bool{time.Second: false, 2 * survey.StartTime: true} {
+			w := newWorld(t)
+			n, _ := w.state.Node("n3")
+			id := n.Identity
+			id.Incarnation, id.BootNonce = id.Incarnation+1, uuid(901)
+			w.apply(&fsm.RegisterNode{Name: "n3", Identity: id, At: time.Now().Add(-ago).UnixMilli()})
+			p := w.without()
+			p.Uptimes["n3"] = 4 * time.Minute
+			miss(p)
+			if got := p.CutBetween("n2", "n3"); got != want {
+				t.Errorf("%s, %s after its admission: the network counts as cut: %t, want %t", name, ago, got, want)
+			}
+		}
+	}
+}

@@ -3,10 +3,12 @@ package survey
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // missedBeatsMS is the silence above which a node that is not alive counts as cut off. A node that is not alive for
@@ -38,7 +40,7 @@ func (sv *Survey) ReachOf(name vtop.NodeName) reach {
 			case v.Node != string(name):
 			case v.Alive && v.Incarnation != 0 && v.SilentMS <= missedBeatsMS:
 				out.ReceivedBy = append(out.ReceivedBy, string(voter))
-			case sv.starting(name) && v.SilentMS >= sv.Uptimes[name].Milliseconds(): // its first heartbeat is still due
+			case sv.firstBeatIsDue(name, v):
 			case !v.Alive && v.SilentMS > missedBeatsMS:
 				out.MissedBy = append(out.MissedBy, string(voter))
 			}
@@ -49,6 +51,21 @@ func (sv *Survey) ReachOf(name vtop.NodeName) reach {
 	}
 	sv.reaches[name] = out
 	return out
+}
+
+// firstBeatIsDue reports whether a voter cannot be expected to have heard from a node yet. Either the node has just
+// started or registered, or the voter may have just got its vote, which happens soon after a node has joined.
+func (sv *Survey) firstBeatIsDue(name vtop.NodeName, v adminapi.LocalVerdict) bool {
+	if sv.starting(name) && v.SilentMS >= sv.Uptimes[name].Milliseconds() {
+		return true
+	}
+	for n := range sv.State.Nodes() {
+		ago := time.Since(time.UnixMilli(n.RegisteredAt)) // by another clock, so it may be negative
+		if ago.Abs() < StartTime && (v.Incarnation == 0 || n.Name == name && v.SilentMS >= ago.Milliseconds()) {
+			return true
+		}
+	}
+	return false
 }
 
 // CutBetween reports whether heartbeats between two running nodes are lost in either direction.
