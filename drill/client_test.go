@@ -12,6 +12,7 @@ import (
 // A leader rejects records, and the nodes close the connection on the following metadata requests. The producer must
 // retry instead of failing records.
 func TestRun_UnansweredMetadataRequestsFailNoRecord(t *testing.T) {
+	t.Parallel()
 	var unanswered atomic.Int32
 	edit := func(f *fakeAdmin, _ *Config) {
 		var refused atomic.Bool

@@ -12,6 +12,7 @@ import (
 
 // Retention may delete records after the drill has asked for the start offsets, and before it has read them.
 func TestRun_RetentionDuringTheReadIsNoLoss(t *testing.T) {
+	t.Parallel()
 	const deleted = 5
 	f := newFake(t)
 	f.trimWhenReadAgain(deleted)

@@ -12,6 +12,7 @@ import (
 )
 
 func TestRun_MeasuresTheDefaultClient(t *testing.T) {
+	t.Parallel()
 	for _, transactions := range []bool{false, true} {
 		_, r := drillUntil(t, "leader-pause", func(_ *fakeAdmin, cfg *Config) { cfg.Transactions = transactions }, faults(1))
 		c := r.DefaultClient
@@ -39,6 +40,7 @@ func (f *fakeAdmin) answerFirstProduce(code int16) {
 }
 
 func TestRun_ErrorOfTheDefaultClientFailsNothing(t *testing.T) {
+	t.Parallel()
 	f, r := drillUntil(t, "leader-pause", func(f *fakeAdmin, _ *Config) { f.answerFirstProduce(kerr.InvalidRecord.Code) },
 		faults(1))
 	if c := r.DefaultClient; c.Errors["producer: "+kerr.InvalidRecord.Error()] == 0 || c.Acked >= c.Sent {
@@ -50,6 +52,7 @@ func TestRun_ErrorOfTheDefaultClientFailsNothing(t *testing.T) {
 }
 
 func TestRun_LostRecordOfTheDefaultClientFailsK1(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("did not run: waits for a record that is lost")
 	}

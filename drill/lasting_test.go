@@ -12,6 +12,7 @@ import (
 
 // The first slow disk is the Raft leader's. The status names only that one, and has another problem on the second node.
 func TestRun_SlowDiskReportsWhetherTheStatusNamedTheNode(t *testing.T) {
+	t.Parallel()
 	_, r := drillUntil(t, "slow-disk", func(f *fakeAdmin, cfg *Config) {
 		f.problems = []adminapi.Problem{{Kind: "slow_disk", Node: "n3"}, {Kind: "disk_full", Node: "n1"}}
 		cfg.Pause, cfg.Duration = cfg.Duration, cfg.Duration*3/2
@@ -33,6 +34,7 @@ func TestRun_SlowDiskReportsWhetherTheStatusNamedTheNode(t *testing.T) {
 }
 
 func TestRun_LeavesOutNodesThatDoNotKnowTheFault(t *testing.T) {
+	t.Parallel()
 	_, r := drillUntil(t, "cut-off", func(f *fakeAdmin, _ *Config) { f.old = []string{"n3"} }, faults(1))
 	if !r.Held() || slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.Node == "n3" || f.Unconfirmed }) ||
 		!strings.Contains(strings.Join(r.Notes, "\n"), "n3: its vtopd (-) does not know the fault cut-off: upgrade it") {

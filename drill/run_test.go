@@ -49,6 +49,7 @@ func checkNamed(r *Report, name string) Check {
 }
 
 func TestRun_PassesAndLeavesNothingBehind(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []string{"leader-kill", "leader-transfer", "node-restart", "leader-pause", "cut-off"} {
 		t.Run(kind, func(t *testing.T) {
 			f, r := drillUntil(t, kind, nil, faults(2))
@@ -73,6 +74,7 @@ func TestRun_PassesAndLeavesNothingBehind(t *testing.T) {
 }
 
 func TestRun_RefusedWhereNoNodeAllowsIt(t *testing.T) {
+	t.Parallel()
 	f := newFake(t)
 	f.allow = false
 	_, err := Run(context.Background(), f.config("leader-kill"), f)
@@ -91,6 +93,7 @@ func TestRun_RefusedWhereNoNodeAllowsIt(t *testing.T) {
 
 // A missing topic or too few nodes are refused immediately, because waiting would not help.
 func TestRun_RefusesMissingTopicOrNodes(t *testing.T) {
+	t.Parallel()
 	for name, ask := range map[string]func(*Config){
 		"no topic":      func(c *Config) { c.Topic = "nope" },
 		"too few nodes": func(c *Config) { c.Replicas = len(fakeNames) + 1 },
@@ -111,6 +114,7 @@ func TestRun_RefusesMissingTopicOrNodes(t *testing.T) {
 }
 
 func TestRun_InjectsNothingWhereItIsNotSafe(t *testing.T) {
+	t.Parallel()
 	f, r := drillUntil(t, "leader-kill", func(f *fakeAdmin, cfg *Config) {
 		f.unsafe = true
 		cfg.Patience = 100 * time.Millisecond
@@ -125,6 +129,7 @@ func TestRun_InjectsNothingWhereItIsNotSafe(t *testing.T) {
 
 // By default, the patience is as long as the drill.
 func TestRun_SaysWhyNothingWasInjectedWhenTheTimeEnds(t *testing.T) {
+	t.Parallel()
 	_, r := drillUntil(t, "leader-kill", func(f *fakeAdmin, cfg *Config) { f.unsafe, cfg.Patience = true, time.Hour },
 		func(f *fakeAdmin, _ *Report) bool { return f.count("safe") > 1 })
 	if !slices.ContainsFunc(r.Notes, func(n string) bool { return strings.Contains(n, "orders/0: n3 is behind") }) {
@@ -133,6 +138,7 @@ func TestRun_SaysWhyNothingWasInjectedWhenTheTimeEnds(t *testing.T) {
 }
 
 func TestRun_InjectsSimultaneousFaultsOnRequest(t *testing.T) {
+	t.Parallel()
 	f, r := drillUntil(t, "leader-kill", func(_ *fakeAdmin, cfg *Config) { cfg.Parallel = 2 }, faults(2))
 	if f.most != 2 || !r.Held() {
 		t.Errorf("%d simultaneous faults, want 2: %s", f.most, r.Verdict())
@@ -141,6 +147,7 @@ func TestRun_InjectsSimultaneousFaultsOnRequest(t *testing.T) {
 
 // Cancelling the context acts as Ctrl-C: the drill injects no more faults, waits for recovery, and runs the checks.
 func TestRun_InterruptHealsAndChecks(t *testing.T) {
+	t.Parallel()
 	f := newFake(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -161,6 +168,7 @@ func TestRun_InterruptHealsAndChecks(t *testing.T) {
 
 // A node may still respond because its pause has not begun. The next fault must wait until the pause is over.
 func TestRun_WaitsForTheEndOfAPause(t *testing.T) {
+	t.Parallel()
 	_, r := drillUntil(t, "leader-pause", func(f *fakeAdmin, cfg *Config) {
 		f.absent = 0
 		cfg.Pause = 300 * time.Millisecond
@@ -176,6 +184,7 @@ func TestRun_WaitsForTheEndOfAPause(t *testing.T) {
 }
 
 func TestRun_NodeThatStaysAwayFailsTheDrill(t *testing.T) {
+	t.Parallel()
 	_, r := drillUntil(t, "leader-kill", func(f *fakeAdmin, cfg *Config) {
 		f.absent = 1 << 30
 		cfg.Patience, cfg.Pause = 300*time.Millisecond, time.Millisecond
@@ -187,6 +196,7 @@ func TestRun_NodeThatStaysAwayFailsTheDrill(t *testing.T) {
 
 // The drill detects a cluster that violates a guarantee, and keeps the topic.
 func TestRun_FindsPlantedBreaches(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		plant func(*fakeAdmin)
 		check string
@@ -258,6 +268,7 @@ func TestConfig_RejectsInvalidValues(t *testing.T) {
 }
 
 func TestRun_WithTransactions(t *testing.T) {
+	t.Parallel()
 	_, r := drillUntil(t, "leader-transfer", func(_ *fakeAdmin, cfg *Config) { cfg.Transactions = true },
 		func(_ *fakeAdmin, r *Report) bool { return len(r.Faults) > 0 && r.Load.Sent > r.Load.Acked })
 	if !r.Held() || checkNamed(r, audit.K7).Looked < 5 || r.Load.Read != r.Load.Acked || r.Load.GivenUp > 0 {

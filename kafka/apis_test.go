@@ -15,6 +15,7 @@ import (
 
 // Every supported version of every API gets a response of the same version.
 func TestApis_EveryVersionIsAnswered(t *testing.T) {
+	t.Parallel()
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.LeaderWait, cfg.MaxTimeout = 0, 10*time.Millisecond })
 	rng := rand.New(rand.NewPCG(5, 6))
 	for _, a := range apiTable {

@@ -154,6 +154,7 @@ func TestPermissions_AuthorizedOperations(t *testing.T) {
 
 // A connection that has used a topic loses that right with the ACL, also in the middle of a long poll.
 func TestPermissions_RevokedOnAnOpenConnection(t *testing.T) {
+	t.Parallel()
 	for _, recordArrives := range []bool{false, true} {
 		c := newFakeCluster(t, 1, nil)
 		c.topic("t", 1)

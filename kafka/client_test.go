@@ -262,6 +262,7 @@ func kcat(t *testing.T, stdin []byte, args ...string) []byte {
 }
 
 func TestKcat_FileRoundTrip(t *testing.T) {
+	t.Parallel()
 	c := newFakeCluster(t, 3, nil)
 	var lines bytes.Buffer
 	for i := range 5000 {

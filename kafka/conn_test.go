@@ -107,6 +107,7 @@ func TestConn_TooManyAreRefused(t *testing.T) {
 }
 
 func TestConn_SilentConnectionMakesRoom(t *testing.T) {
+	t.Parallel()
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.MaxConnections = 2 })
 	active := dial(t, c.nodes[0])
 	active.ask(t, noTopics(9))

@@ -113,8 +113,10 @@ func (k *setClient) advance() {
 
 // Whatever happens between its fetches, a client must know what a new connection would receive.
 func TestFetchSet_AgreesWithANewConnection(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
 			random := rand.New(rand.NewPCG(seed, 0))
 			c := newFakeCluster(t, 2, func(cfg *Config) { cfg.LeaderWait = 1 })
 			c.topic("a", 3)

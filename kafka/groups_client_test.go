@@ -130,6 +130,7 @@ func produceNumbered(t testing.TB, seeds []string, topic string, from, to int) {
 
 // Two members consume while the coordinator moves. One dies, and a third resumes from the committed offsets.
 func TestGroups_MembersShareCommitDieAndResume(t *testing.T) {
+	t.Parallel()
 	cases := []struct {
 		name string
 		opts []kgo.Opt

@@ -31,6 +31,7 @@ func (c *rawConn) closedWithoutResponse(t testing.TB) {
 }
 
 func TestHostileLogin_NoRequestIsServedBeforeTheLogin(t *testing.T) {
+	t.Parallel()
 	c := newLoginCluster(t, nil)
 	before := c.nodes[0].State()
 	steps := []kmsg.Request{handshakeRequest(1, "SCRAM-SHA-256"), authenticateRequest("n,,n=ann,r=x")}
@@ -181,6 +182,7 @@ func TestHostileLogin_SessionsEndWithTheUser(t *testing.T) {
 }
 
 func TestHostileLogin_SessionEndsWithTheToken(t *testing.T) {
+	t.Parallel()
 	c := newLoginCluster(t, nil)
 	lasting := oauth.Auth{Token: c.token("ann")}.AsMechanism()
 	c.loggedIn(t, lasting) // loads the keys
@@ -209,6 +211,7 @@ func TestHostileLogin_SessionEndsWithTheToken(t *testing.T) {
 
 // A client must not be able to keep unused connections for the time after its certificate has expired.
 func TestHostileLogin_ConnectionEndsWithTheCertificate(t *testing.T) {
+	t.Parallel()
 	ca := newTestCA(t)
 	c := newLoginCluster(t, func(cfg *Config) { cfg.TLS = serverTLS(t, ca, ClientAuthRequire) })
 	pair, err := tls.X509KeyPair(ca.issue("client", 4*time.Second))

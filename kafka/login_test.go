@@ -327,6 +327,7 @@ func TestLogin_Reauthentication(t *testing.T) {
 }
 
 func TestLogin_ClientRenewsItsSession(t *testing.T) {
+	t.Parallel()
 	c := newLoginCluster(t, func(cfg *Config) { cfg.Logins.MaxReauth = 2 * time.Second })
 	var tokens atomic.Int64
 	token := c.token("ann")
@@ -347,6 +348,7 @@ func (h connectHook) OnBrokerConnect(kgo.BrokerMetadata, time.Duration, net.Conn
 
 // A client takes any error code as permanent, so it must get none.
 func TestLogin_NodeThatIsNotReadyRefusesNobody(t *testing.T) {
+	t.Parallel()
 	c := newLoginCluster(t, nil)
 	c.set(func(c *fakeCluster) { c.notReady = true })
 	for mechanism, message := range map[string]string{"PLAIN": "\x00new\x00x", "SCRAM-SHA-256": "n,,n=new,r=x"} {

@@ -162,6 +162,7 @@ func TestMetadata_DeadLeaderThatIsReplaced(t *testing.T) {
 
 // Without a new leader, Metadata returns LEADER_NOT_AVAILABLE and the epoch does not decrease.
 func TestMetadata_DeadLeaderThatIsNotReplaced(t *testing.T) {
+	t.Parallel()
 	c := newFakeCluster(t, 3, nil)
 	r := c.topic("t", 1)[0]
 	before, _ := c.state.Range(r)
@@ -202,6 +203,7 @@ func TestMetadata_LeaseOfAnEarlierProcessIsNoLeader(t *testing.T) {
 }
 
 func TestMetadata_NodeThatHasNotCaughtUp(t *testing.T) {
+	t.Parallel()
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.MaxTimeout = 300 * time.Millisecond })
 	c.topic("t", 1)
 	c.set(func(c *fakeCluster) { c.notReady = true })

@@ -123,6 +123,7 @@ func askDuringPromotion(t *testing.T, ask func(*testing.T, *fakeNode, string) in
 // A node that was paused finds thousands of requests in a connection. If each refusal waited for the delays of the
 // others, the client would time out.
 func TestNotLeader_ABacklogOfRequestsIsAnswered(t *testing.T) {
+	t.Parallel()
 	const backlog = 2000
 	c := newFakeCluster(t, 2, patientServer)
 	c.topic("t", 1)

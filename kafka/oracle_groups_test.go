@@ -255,4 +255,7 @@ var groupScenarios = []scenario{
 	}},
 }
 
-func TestOracle_ClassicGroups(t *testing.T) { runScenarios(t, groupScenarios) }
+func TestOracle_ClassicGroups(t *testing.T) {
+	t.Parallel()
+	runScenarios(t, groupScenarios)
+}

@@ -70,7 +70,10 @@ func idempotentID(ctx context.Context, cl *kgo.Client) (int64, int16, error) {
 	return resp.ProducerID, resp.ProducerEpoch, kerr.ErrorForCode(resp.ErrorCode)
 }
 
-func TestOracle_SameAsKfake(t *testing.T) { runScenarios(t, scenarios) }
+func TestOracle_SameAsKfake(t *testing.T) {
+	t.Parallel()
+	runScenarios(t, scenarios)
+}
 
 // runScenarios compares vtop with kfake; both serve Kafka 4.4. It uses a current client, and one limited to Kafka
 // 2.4, which has no topic ids.

@@ -12,7 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-func TestOracle_TopicsByID(t *testing.T) { runScenarios(t, topicScenarios) }
+func TestOracle_TopicsByID(t *testing.T) {
+	t.Parallel()
+	runScenarios(t, topicScenarios)
+}
 
 var topicScenarios = []scenario{
 	{"a topic is deleted and recreated", func(s *side) {

@@ -78,6 +78,7 @@ func framings(plain []byte) map[string]framing {
 }
 
 func TestProduce_ClientsReadEveryAcceptedFraming(t *testing.T) {
+	t.Parallel()
 	first, second := strings.Repeat("a", 40), strings.Repeat("b", 40)
 	records := []batch.Record{{Value: []byte(first)}, {Value: []byte(second)}}
 	for name, tc := range framings(batch.Build(batch.Spec{Records: records})[batch.HeaderSize:]) {

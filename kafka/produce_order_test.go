@@ -93,6 +93,7 @@ func TestProduce_BatchThatIsRefusedForGoodHoldsNoneBack(t *testing.T) {
 
 // A gap would make librdkafka start a new epoch, in which it repeats batches whose outcome is unknown.
 func TestProduce_QuotaLeavesNoGap(t *testing.T) {
+	t.Parallel()
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.ProduceQuota = 10_000 })
 	c.topic("t", 1)
 	expectProduced(t, c.nodes[0], sequenced("t", 0), nil)

@@ -109,6 +109,7 @@ func TestProduce_NoBatchOvertakesInARecreatedTopic(t *testing.T) {
 }
 
 func TestProduce_ReusedSequenceIsNoRetry(t *testing.T) {
+	t.Parallel()
 	n := startRealNode(t)
 	for name, c := range map[string]struct {
 		codec        batch.Codec

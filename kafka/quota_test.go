@@ -84,6 +84,7 @@ func (n *fakeNode) muted() bool {
 }
 
 func TestQuota_ProduceRespondsThenMutesTheClient(t *testing.T) {
+	t.Parallel()
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.ProduceQuota = 500 << 10 })
 	c.topic("t", 1)
 	conn := dial(t, c.nodes[0])
@@ -137,6 +138,7 @@ func TestQuota_LargeRequestsDoNotExceedIt(t *testing.T) {
 }
 
 func TestQuota_ThrottledFetchGetsNoRecords(t *testing.T) {
+	t.Parallel()
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)
 	n := c.nodes[0]
@@ -245,6 +247,7 @@ func TestQuota_UserIsThrottledUnderAnyClientID(t *testing.T) {
 
 // A real client handles throttling: all records arrive, in order.
 func TestQuota_ClientGetsThrough(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.ProduceQuota, cfg.FetchQuota = 400<<10, 400<<10 })
 	metrics := c.nodes[0].server.metrics

@@ -12,6 +12,7 @@ import (
 
 // The followers have room for only one output until a round has freed space.
 func TestCompaction_NearlyFullDisksGetSmallerRounds(t *testing.T) {
+	t.Parallel()
 	c := newTable(t)
 	c.set("cleanup.policy", "compact,delete") // segments of different ages are then not merged
 	c.segments("x=1 x=2")

@@ -46,6 +46,7 @@ func (c *table) elect(name vtop.NodeName) {
 
 // The metadata loses a segment and two rounds. Nodes a and b have their results, and c has none of them.
 func TestCompaction_RecoveredMetadataIsOlderThanTheDisks(t *testing.T) {
+	t.Parallel()
 	for name, survivors := range map[string][]vtop.NodeName{ // the first one leads
 		"the only survivor is ahead": {"a"},
 		"all survivors are ahead":    {"a", "b"},

@@ -71,6 +71,7 @@ func TestCompaction_FollowerWithAnotherRootCopies(t *testing.T) {
 
 // I1: the catalogue never lists a segment that only a minority has.
 func TestCompaction_WaitsForAMajorityAndReportsIt(t *testing.T) {
+	t.Parallel()
 	c := newTable(t, func(cfg *Config) { cfg.RepairHold = time.Millisecond })
 	c.onAsk(func(vtop.NodeName, *fsm.CompactSegments) error { return vtop.ErrNoSpace })
 	c.segments("x=1", "x=2")
@@ -151,6 +152,7 @@ func TestCompaction_InterruptedRoundLeavesNoFiles(t *testing.T) {
 }
 
 func TestCompaction_LongPassTakesSeveralRounds(t *testing.T) {
+	t.Parallel()
 	c := newTable(t)
 	c.kill("c")
 	c.segments("y=1")

@@ -10,6 +10,7 @@ import (
 
 // A holder is cut off from the other nodes, but not from its clients, and has not learned that its lease is over (I7).
 func TestConfirm_HolderThatWasReplaced(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
 	c.lead("a", r)

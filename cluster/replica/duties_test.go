@@ -138,6 +138,7 @@ func TestDuties_RetentionByTimeCountsFromSealing(t *testing.T) {
 
 // The leader's clock is 8 days ahead. The leader must neither delete new records nor store that time.
 func TestDuties_NothingExpiresWithAnUntrustedClock(t *testing.T) {
+	t.Parallel()
 	right := time.UnixMilli(1_000_000_000)
 	var doubt error = wallclock.ErrNotCompared
 	clock := wallclock.Reading{Now: right}
@@ -168,6 +169,7 @@ func TestDuties_NothingExpiresWithAnUntrustedClock(t *testing.T) {
 
 // Segments that were sealed while the clock was a year ahead still expire, once the clock is verified.
 func TestDuties_SealTimesInTheFutureAreCorrected(t *testing.T) {
+	t.Parallel()
 	now := time.UnixMilli(1_000_000_000)
 	sealing, clock := now.Add(365*24*time.Hour), wallclock.Reading{Now: now}
 	c := newCluster(t, 3, 1, withConfig(func(_ vtop.NodeName, cfg *Config) {
@@ -218,6 +220,7 @@ func TestDuties_RetentionByBytesKeepsAtLeastWhatIsConfigured(t *testing.T) {
 // F6: a topic that retains 1 MiB rolls its segments by that size, not by the default of 1 GiB. Otherwise nothing could
 // be deleted. This includes data from before the setting, even if nothing is written afterwards.
 func TestDuties_SmallRetentionClosesLargeSegments(t *testing.T) {
+	t.Parallel()
 	const kept = 1 << 20
 	c := newCluster(t, 3, 1)
 	bounded := map[string]string{topicconfig.RetentionBytes: fmt.Sprint(kept)}

@@ -41,6 +41,7 @@ func (e *vfsError) Is(target error) bool { return target == syscall.EIO }
 // A leader whose disk fails ends its epoch. It acknowledges no waiting batch, releases the lease, reopens the log, and
 // follows the next leader without a restart.
 func TestFaults_LeaderWithAFailedSyncStepsDown(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, 1, withCrashFS())
 	r := c.r(0)
 	epoch := c.lead("a", r)

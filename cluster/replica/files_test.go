@@ -55,6 +55,7 @@ func TestFiles_DirectoryRemovedWhileTheNodeRuns(t *testing.T) {
 
 // While a disk keeps failing, the attempts to reopen a log back off, however often the range is queued.
 func TestFiles_ReopeningBacksOff(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, 1, withCrashFS())
 	r := c.r(0)
 	c.lead("a", r)

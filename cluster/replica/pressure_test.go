@@ -9,6 +9,7 @@ import (
 
 // L3: a node reports pressure while it writes records as leader or follower, and none soon after the last write.
 func TestPressure_FollowsClientActivity(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
 	c.lead("a", r)
@@ -26,6 +27,7 @@ func TestPressure_FollowsClientActivity(t *testing.T) {
 
 // Backups and repairs yield to the pressure, and a write that waits for full followers may be waiting for them.
 func TestPressure_IgnoresWritesThatWaitForSpace(t *testing.T) {
+	t.Parallel()
 	var full atomic.Bool
 	c := newCluster(t, 3, 1, withCrashFS(), withConfig(func(_ vtop.NodeName, cfg *Config) {
 		cfg.DiskFull = func(vtop.NodeName) bool { return full.Load() }

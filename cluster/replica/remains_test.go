@@ -183,6 +183,7 @@ func TestTransactions_PrefixEndsBeforeAMarker(t *testing.T) {
 
 // I12: a recovery that waits for its disk is a problem of that replica, until a retry succeeds.
 func TestRecover_ReportsACutThatFails(t *testing.T) {
+	t.Parallel()
 	c, r, a := tornCluster(t)
 	cmd := a.recoveryFrom(r)
 	crashFS(c, "a").SetHook(func(op vfs.Op) error {

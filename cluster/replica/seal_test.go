@@ -183,6 +183,7 @@ func (c *cluster) wantListing(name vtop.NodeName, want map[string]file) {
 // and its directory is unchanged. After the close, nothing is published or catalogued in the old epoch, unless the
 // entry was accepted before the lease moved. The new leader's log decides what happens to the closed segment.
 func TestSealTail_LeaseMovesBetweenAnyTwoSteps(t *testing.T) {
+	t.Parallel()
 	for _, step := range []SealStep{SealAsked, SealClosed, SealCommitted, SealCatalogued, SealPublished} {
 		t.Run(string(step), func(t *testing.T) {
 			var at atomic.Pointer[func()]

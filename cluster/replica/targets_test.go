@@ -132,6 +132,7 @@ func (c *cluster) wantSegments(r vtop.Range, a, b vtop.NodeName) {
 
 // A range moves to other nodes. It keeps its records and segments, and the new node can lead.
 func TestFollowTargets_Replace(t *testing.T) {
+	t.Parallel()
 	for _, tc := range []struct {
 		name   string
 		on, to []vtop.NodeName

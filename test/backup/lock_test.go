@@ -28,6 +28,7 @@ func (n node) awaitSweep() {
 
 // The lock ends for all objects of the topic old. Of the topic young, it ends for the slice, but not for all points.
 func TestLock_ALockedPointKeepsOnlyItsOwnObjects(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		refusal faultys3.Fault
 		stuck   bool

@@ -21,6 +21,7 @@ import (
 
 // The outage begins at one step of the point, and lasts until the status has it.
 func TestOutage_APointKeepsItsSlices(t *testing.T) {
+	t.Parallel()
 	for name, step := range map[string]string{"the second slice": "PUT .*/0*1-.*-slice", "the list": "GET .*/segments/$",
 		"the point": "PUT .*/points/", "reading it back": "GET .*/points/."} {
 		t.Run(name, func(t *testing.T) {

@@ -25,6 +25,7 @@ func (s store) wantValues(topic, want string) {
 }
 
 func TestPoints_UploadOnlyWhatIsNew(t *testing.T) {
+	t.Parallel()
 	for name, url := range map[string]string{"directory": t.TempDir(), "bucket": faultys3.Start(t).URL} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -143,6 +144,7 @@ func TestPoints_HoldCompactionBack(t *testing.T) {
 
 // Each fault lasts from before the node's start (O7, O8).
 func TestStore_FaultsStopOnlyTheBackups(t *testing.T) {
+	t.Parallel()
 	for want, fault := range map[string]faultys3.Fault{
 		`HTTP 503: "SlowDown"`:           faultys3.Refuse(http.StatusServiceUnavailable, "SlowDown"),
 		`HTTP 403: "InvalidAccessKeyId"`: faultys3.Refuse(http.StatusForbidden, "InvalidAccessKeyId"),

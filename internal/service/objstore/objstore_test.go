@@ -111,6 +111,7 @@ func TestStore_Contract(t *testing.T) {
 }
 
 func TestBucket_RefusesAnotherRangeThanItAskedFor(t *testing.T) {
+	t.Parallel()
 	s := serve(t, 0, func(_ http.ResponseWriter, r *http.Request) bool {
 		if r.Method == http.MethodGet {
 			r.Header.Set("Range", "bytes=0-0")
@@ -152,6 +153,7 @@ func TestBucket_SendsOnlyPlainRequests(t *testing.T) {
 }
 
 func TestBucket_AListContinuesAfterFailedPages(t *testing.T) {
+	t.Parallel()
 	var pages atomic.Int64
 	s := serve(t, 0, func(w http.ResponseWriter, r *http.Request) bool {
 		r.URL.RawQuery += "&max-keys=1"
@@ -172,6 +174,7 @@ func TestBucket_AListContinuesAfterFailedPages(t *testing.T) {
 }
 
 func TestBucket_RetriesOnlyTemporaryFailures(t *testing.T) {
+	t.Parallel()
 	var requests atomic.Int64
 	s := serve(t, time.Second, func(w http.ResponseWriter, r *http.Request) bool {
 		switch n := requests.Add(1); {
