@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -28,6 +29,8 @@ func TestMain(m *testing.M) {
 
 // The scripts run vtopctl as a user would, and check its output and exit codes.
 func TestScripts(t *testing.T) {
+	// A script keeps a processor busy with its processes, so more of them would only starve other tests.
+	running := make(chan struct{}, runtime.GOMAXPROCS(0))
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/script",
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
@@ -41,6 +44,8 @@ func TestScripts(t *testing.T) {
 			"ready":       cmdReady,
 		},
 		Setup: func(env *testscript.Env) error {
+			running <- struct{}{}
+			env.Defer(func() { <-running })
 			nobody, free, err := transporttest.Refuse()
 			if err != nil {
 				return err
