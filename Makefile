@@ -10,8 +10,15 @@ SHORTEN      = $(if $(SHORT),-short)
 # TESTFLAGS has more flags for go test, each as one word: TESTFLAGS="-count=1 -failfast".
 TEST         = $(GO) run ./test/internal/runtests $(TESTFLAGS)
 PROCESS_TEST = VTOP_BIN=$(or $(VTOP_BIN),$(CURDIR)/bin) $(TEST) -tags=cluster -count=1 -p=1 -timeout=30m
+# Most parallel tests wait for timers, so more of them run at a time than a small machine has processors.
+UNIT_TEST    = $(TEST) -parallel=8 -timeout=20m
+# The tests that call sweeptest.Size: "test" runs a sample of each, and "sweep-test" the complete form. A test that
+# calls it and is missing here fails.
+SWEEPS      := ^(TestCrashSweep|TestExplore_Exhaustive|TestExplore_Swarm|TestExplore_PromiseOrBarrier
+SWEEPS      := $(SWEEPS)|TestState_InvariantsHoldOnLong|TestRuns|TestTransactionRuns|TestSilentRuns
+SWEEPS      := $(SWEEPS)|TestTargets_AreReached|TestStoreSteps_|TestStart_Twenty)
 
-.PHONY: check-all style smoke-test release-test cluster-disks cluster-failover cluster-features
+.PHONY: check-all style sweep-test smoke-test release-test cluster-disks cluster-failover cluster-features
 .PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-backups bench-quick bench-peers sim-backups sim-silent sim-operator store-test console-test
 .PHONY: help docs site site-test install static package package-test quick ecosystem ecosystem-short upgrade-test
 .PHONY: release artifact-test arm-test platforms import-test kube-test bench-queues examples-short examples-test
@@ -48,10 +55,14 @@ package-test: package ## lint, install, run and remove the packages in a sandbox
 	./packaging/test.sh
 
 quick: fmt vet tidy ## run before every commit: format, vet and the short tests (needs only Go, no root)
-	$(TEST) -short -timeout=20m ./...
+	VTOP_SAMPLE='$(SWEEPS)' $(UNIT_TEST) -short ./...
 
-test: ## run the unit, property and protocol tests of all packages (no root, loopback only)
-	$(TEST) -timeout=20m ./...
+test: ## run the tests of all packages, with a sample of each long sweep (no root, loopback only)
+	VTOP_SAMPLE='$(SWEEPS)' $(UNIT_TEST) ./...
+
+sweep-test: ## run the complete form of the sweeps that "make test" samples
+	VTOP_SAMPLE= $(TEST) -timeout=20m -run='$(SWEEPS)' \
+		$$($(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | awk '/ .*\/sweeptest/ { print $$1 }')
 
 style: ## advice on words, and on the lengths of lines and functions
 	$(TEST) -tags=style -count=1 -run='^(TestWords_|TestLines_|TestFunctions_)' ./test/repo

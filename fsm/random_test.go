@@ -12,6 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/sweeptest"
 )
 
 // Every invariant holds after every command, and so do the rules between states.
@@ -29,7 +30,7 @@ func TestState_InvariantsHoldUnderRandomCommands(t *testing.T) {
 // The same with a plain random source: longer runs, cheaper choices, and each command is accepted at least once.
 func TestState_InvariantsHoldOnLongWalks(t *testing.T) {
 	taken := map[Op]int{}
-	walks, steps := 60, 600
+	walks, steps := sweeptest.Size(t, 10, 60), 600
 	if testing.Short() {
 		walks = 10
 	}

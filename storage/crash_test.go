@@ -6,9 +6,11 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/sweeptest"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -83,6 +85,12 @@ func cutsAtEachCall() int {
 		return 1
 	}
 	return 2
+}
+
+// sampledCalls returns a function that reports whether a sweep checks its next call. A sample skips ten of eleven.
+func sampledCalls(t testing.TB) func() bool {
+	every, calls := sweeptest.Size[int64](t, 11, 1), new(atomic.Int64)
+	return func() bool { return calls.Add(1)%every == 0 }
 }
 
 // This is the main durability test. It cuts the power before every modifying call of every kind of operation, and
@@ -190,9 +198,9 @@ func sweepWith(t *testing.T, seed uint64, check func(*world, map[vtop.Range]*twi
 func (w *world) sweep(seed uint64, check func(*world, map[vtop.Range]*twin, *rand.Rand) error) {
 	t, cuts := w.t, newRand(seed+1000)
 	var failed error
-	count := 0
+	count, checksNext := 0, sampledCalls(t)
 	w.fs.SetHook(func(op vfs.Op) error {
-		if !op.Kind.Changes() {
+		if !op.Kind.Changes() || !checksNext() {
 			return nil
 		}
 		w.mu.Lock()

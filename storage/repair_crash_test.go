@@ -272,9 +272,9 @@ func sweepRepair(t *testing.T, seed uint64) {
 	cuts := newRand(seed + 2000)
 	var hookMu sync.Mutex
 	var failed error
-	count := 0
+	count, checksNext := 0, sampledCalls(t)
 	w.fs.SetHook(func(op vfs.Op) error {
-		if !op.Kind.Changes() {
+		if !op.Kind.Changes() || !checksNext() {
 			return nil
 		}
 		hookMu.Lock()

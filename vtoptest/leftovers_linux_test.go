@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/vtop-log/vtop/internal/base/sweeptest"
 	"github.com/vtop-log/vtop/vtoptest"
 )
 
@@ -30,7 +31,7 @@ func openFiles(t *testing.T) (targets []string) {
 
 // Twenty clusters of three nodes run at the same time. Each ends after another fault, while a client writes.
 func TestStart_TwentyClustersLeaveNothingBehind(t *testing.T) {
-	clusters := 20
+	clusters := sweeptest.Size(t, 4, 20) // one for each fault, or five
 	if testing.Short() {
 		clusters = 4
 	}

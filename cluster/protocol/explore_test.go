@@ -3,6 +3,8 @@ package protocol
 import (
 	"os"
 	"testing"
+
+	"github.com/vtop-log/vtop/internal/base/sweeptest"
 )
 
 // scale multiplies the number of walks: 20 with VTOP_EXPLORE=long, otherwise 1.
@@ -49,12 +51,14 @@ var (
 
 // TestExplore_Exhaustive visits every possible state of three nodes, two epochs, one record and one crash, with every
 // order, delay, repetition and loss of messages and metadata. I1, I2, I5, I7 and the floor hold in all states.
+// The sample has no crash.
 func TestExplore_Exhaustive(t *testing.T) {
 	if raceEnabled || testing.Short() {
 		t.Skip("the exhaustive search takes about a minute")
 	}
 	t.Parallel()
-	lim := limits{nodes: 3, voters: 3, epochs: 2, values: 1, retries: 1, bounces: 1, firstHolder: true, quiet: true}
+	lim := limits{nodes: 3, voters: 3, epochs: 2, values: 1, retries: 1, bounces: sweeptest.Size(t, 0, 1),
+		firstHolder: true, quiet: true}
 	f, complete := explore(&rules{}, &lim, 4_000_000)
 	if f.bad != "" {
 		t.Fatalf("counter-example: %s", f)
@@ -102,23 +106,23 @@ func TestExplore_SwarmKeepsInvariants(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			steps := 0
-			for seed := range c.budget() {
+			for seed := range c.budget(t) {
 				f := walk(&c.rules, &c.lim, c.from, seed, c.steps)
 				steps += f.states
 				if f.bad != "" {
 					t.Fatalf("seed %d: %s", seed, shrink(&c.rules, &c.lim, f))
 				}
 			}
-			t.Logf("%d walks, %d steps", c.budget(), steps)
+			t.Logf("%d walks, %d steps", c.budget(t), steps)
 		})
 	}
 }
 
-func (c *row) budget() uint64 {
+func (c *row) budget(t *testing.T) uint64 {
 	if raceEnabled {
 		return c.walks / 50
 	}
-	return c.walks * scale()
+	return sweeptest.Size(t, c.walks/10, c.walks) * scale()
 }
 
 // TestExplore_EveryRuleIsNeeded turns off one rule at a time. The explorer must then find a violation. This proves that
@@ -182,7 +186,7 @@ func TestExplore_PromiseOrBarrierIsEnough(t *testing.T) {
 		{"no barrier", rules{staleRestart: true}, inRestart, sceneRivals, 2000, 90},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			for seed := range c.budget() {
+			for seed := range c.budget(t) {
 				if f := walk(&c.rules, &c.lim, c.from, seed, c.steps); f.bad != "" {
 					t.Fatalf("seed %d: %s", seed, shrink(&c.rules, &c.lim, f))
 				}

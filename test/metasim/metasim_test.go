@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/vtop-log/vtop/internal/base/sweeptest"
 )
 
 func envInt(name string, def int) int {
@@ -81,7 +83,7 @@ func onlyWaited(res result) bool {
 
 // TestRuns plays a few dozen runs; make metasim plays hundreds.
 func TestRuns(t *testing.T) {
-	first, runs, failed := envInt("VTOP_METASIM_SEED", 1), envInt("VTOP_METASIM_RUNS", 30), 0
+	first, runs, failed := envInt("VTOP_METASIM_SEED", 1), envInt("VTOP_METASIM_RUNS", sweeptest.Size(t, 5, 30)), 0
 	if testing.Short() {
 		runs = min(runs, 5)
 	}

@@ -52,6 +52,7 @@ var layers = []struct {
 		"the status, restores and imports guard that topic by one list"},
 	{"internal/base/configfile", nil, "vtopd's settings and the logins of imports have one format"},
 	{"internal/base/doctest", nil, "tests of any package compare the docs with its tables"},
+	{"internal/base/sweeptest", nil, "tests of any package choose the size of a sweep by one rule"},
 	{"internal/base/parallel", nil, "all loops with a limited number of goroutines use one function"},
 	{"internal/base/phrase", nil, "nodes and vtopctl count and list things in the same words"},
 	{"internal/base/waiting", nil, "any code that a command waits for can say so"},

@@ -12,6 +12,8 @@ import (
 	"testing/cryptotest"
 	"testing/synctest"
 	"time"
+
+	"github.com/vtop-log/vtop/internal/base/sweeptest"
 )
 
 // envInt reads a number from the environment. These variables configure the simulation:
@@ -104,11 +106,11 @@ func runInChild(t *testing.T, seed int) (c counts) {
 }
 
 // TestRuns is the simulation: many short runs of a cluster, with consecutive seeds.
-func TestRuns(t *testing.T) { plain.runSeeds(t, 40) }
+func TestRuns(t *testing.T) { plain.runSeeds(t, sweeptest.Size(t, 8, 40)) }
 
 // TestTransactionRuns is the simulation with transactions.
 func TestTransactionRuns(t *testing.T) {
-	total, ran := transactional.runSeeds(t, 15)
+	total, ran := transactional.runSeeds(t, sweeptest.Size(t, 4, 15))
 	if min(total.transactions, total.aborts, total.readCommitted) < 5*ran && !t.Failed() && ran > 1 {
 		t.Fatalf("%d runs have too few transactions to test anything: %+v", ran, total)
 	}
@@ -122,7 +124,9 @@ func TestBackupRuns(t *testing.T) {
 }
 
 // TestSilentRuns is the simulation with one long fault: a slow disk or a one-way cut.
-func TestSilentRuns(t *testing.T) { scenario{runSilent, "sim-silent"}.runSeeds(t, 8) }
+func TestSilentRuns(t *testing.T) {
+	scenario{runSilent, "sim-silent"}.runSeeds(t, sweeptest.Size(t, 2, 8))
+}
 
 func (s scenario) runSeeds(t *testing.T, defaultRuns int) (total counts, ran int) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))

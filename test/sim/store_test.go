@@ -17,6 +17,7 @@ import (
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/sweeptest"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/test/simnet"
 )
@@ -179,9 +180,10 @@ func TestStoreSteps_SurviveEveryFault(t *testing.T) {
 			t.Fatalf("the run has no step %q, only:\n%s", want, strings.Join(steps, "\n"))
 		}
 	}
+	sample := testing.Short() || sweeptest.Size(t, true, false)
 	for i, step := range steps {
 		for k, fault := range stepFaults {
-			if testing.Short() && (k != i%len(stepFaults) || i%5 != 0) {
+			if sample && (k != i%len(stepFaults) || i%5 != 0) {
 				continue
 			}
 			t.Run(step+", and "+fault.name, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/sweeptest"
 	"github.com/vtop-log/vtop/test/simnet"
 )
 
@@ -63,11 +64,11 @@ var (
 // healthy voter on each target node and no other replicas. No repair may remain, and no record may be lost.
 func TestTargets_AreReached(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	seed := uint64(0)
+	seed, sample := uint64(0), testing.Short() || sweeptest.Size(t, true, false)
 	for _, move := range moves {
 		for _, trouble := range troubles {
 			seed++
-			if testing.Short() && seed%8 != 0 {
+			if sample && seed%8 != 0 {
 				continue
 			}
 			t.Run(strings.ReplaceAll(move.name+", and "+trouble.name, " ", "-"), func(t *testing.T) {
