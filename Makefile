@@ -10,17 +10,18 @@ SHORTEN      = $(if $(SHORT),-short)
 # TESTFLAGS has more flags for go test, each as one word: TESTFLAGS="-count=1 -failfast".
 TEST         = $(GO) run ./test/internal/runtests $(TESTFLAGS)
 PROCESS_TEST = VTOP_BIN=$(or $(VTOP_BIN),$(CURDIR)/bin) $(TEST) -tags=cluster -count=1 -p=1 -timeout=30m
-# Most parallel tests wait for timers, so more of them run at a time than a small machine has processors.
-UNIT_TEST    = $(TEST) -parallel=8 -timeout=20m
+# Most parallel tests wait for timers, so more tests and packages run at a time than a small machine has processors.
+UNIT_TEST    = $(TEST) -p=$$(($$(getconf _NPROCESSORS_ONLN) + 1)) -parallel=8 -timeout=20m
 # The tests that call sweeptest.Size: "test" runs a sample of each, and "sweep-test" the complete form. A test that
 # calls it and is missing here fails.
 SWEEPS      := ^(TestCrashSweep|TestExplore_Exhaustive|TestExplore_Swarm|TestExplore_PromiseOrBarrier
 SWEEPS      := $(SWEEPS)|TestState_InvariantsHoldOnLong|TestRuns|TestTransactionRuns|TestSilentRuns
-SWEEPS      := $(SWEEPS)|TestTargets_AreReached|TestStoreSteps_|TestStart_Twenty)
+SWEEPS      := $(SWEEPS)|TestTargets_AreReached|TestStoreSteps_|TestStart_Twenty
+SWEEPS      := $(SWEEPS)|TestHostile_ManyElements|TestHostileLogin_TenThousand)
 
 .PHONY: check-all style sweep-test smoke-test release-test cluster-disks cluster-failover cluster-features
 .PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-backups bench-quick bench-peers sim-backups sim-silent sim-operator store-test console-test
-.PHONY: help docs site site-test install static package package-test quick ecosystem ecosystem-short upgrade-test
+.PHONY: help docs site site-test install static package package-test quick ecosystem ecosystem-short upgrade-test bad-day
 .PHONY: release artifact-test arm-test platforms import-test kube-test bench-queues examples-short examples-test
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-queues chaos-mixed chaos-long clients bench clean
 
@@ -72,8 +73,8 @@ check-all: ## the long suites that .ci/run leaves out, after those that have pas
 		"race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "sim-backups RUNS=20" "metasim RUNS=60" \
 		"sim-silent RUNS=24" "sim-operator RUNS=20" \
 		$(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") store-test console-test \
-		import-test kube-test upgrade-test arm-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=0.2" package-test artifact-test ecosystem-short \
-		examples-test
+		import-test kube-test upgrade-test arm-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=0.2" "bad-day MINUTES=0" \
+		package-test artifact-test ecosystem-short examples-test
 
 # The rules of format 1 are left out: they start no goroutine, and are slow under the detector.
 # The short form also leaves out the other pure packages, and the tests that spend their time in one goroutine.

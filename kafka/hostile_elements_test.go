@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/internal/base/sweeptest"
 )
 
 // patientConn sends one request and stays open until the response arrives or the server closes it.
@@ -64,11 +66,11 @@ func manyElements(a *api, at, n int) []byte {
 // allows. The server must not allocate more than it reserves for them (I13), and must reject requests above the
 // limit.
 func TestHostile_ManyElementsOfEveryAPI(t *testing.T) {
-	s := hostileServer(t)
+	s, elements := hostileServer(t), sweeptest.Size(t, 2000, 20_000)
 	for _, a := range advertised(t, s) {
 		flexible := a.newRequest(a.max).IsFlexible()
 		for at := 0; ; at++ {
-			n := min(a.elementLimit()-16, 20_000) // some are for the other arrays
+			n := min(a.elementLimit()-16, elements) // some are for the other arrays
 			body := manyElements(a, at, n)
 			if body == nil {
 				break

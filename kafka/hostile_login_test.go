@@ -21,6 +21,7 @@ import (
 
 	"github.com/vtop-log/vtop/credential"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/sweeptest"
 )
 
 func (c *rawConn) closedWithoutResponse(t testing.TB) {
@@ -109,7 +110,8 @@ func TestHostileLogin_TenThousandWrongPasswords(t *testing.T) {
 		return int64(m.HeapAlloc)
 	}
 	before := heap()
-	for wave := range 25 {
+	waves := sweeptest.Size(t, 5, 25)
+	for wave := range waves {
 		conns := make([]*rawConn, 400)
 		for i := range conns {
 			conns[i] = guessFrom(t, c, net.IPv4(127, byte(1+wave), byte(i/200), byte(1+i%200)), []string{"ann", "eve"}[i%2])
@@ -130,8 +132,9 @@ func TestHostileLogin_TenThousandWrongPasswords(t *testing.T) {
 	lines := strings.Count(c.audited.text.String(), "\n")
 	c.audited.mu.Unlock()
 	t.Logf("the heap grew by %d KiB, and the audit trail has %d lines", grown>>10, lines)
-	if failed := c.logins("SCRAM-SHA-256", "plaintext", "failed"); failed != 10_000 || grown > 32<<20 || lines > 5000 {
-		t.Errorf("counted %.0f failures; want 10000, at most 32 MiB and at most 5000 lines", failed)
+	if failed := c.logins("SCRAM-SHA-256", "plaintext", "failed"); int(failed) != 400*waves || grown > 32<<20 ||
+		lines > 5000 {
+		t.Errorf("counted %.0f failures; want %d, at most 32 MiB and at most 5000 lines", failed, 400*waves)
 	}
 }
 
