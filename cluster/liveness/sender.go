@@ -182,21 +182,23 @@ func (s *Sender) beat(ctx context.Context, l *link) error {
 	return err
 }
 
-// errSilent ends a stream that is open but gets no acknowledgements.
-var errSilent = errors.New("no voter acknowledges beats")
+// errSilent ends a stream that is open but gets no answers.
+var errSilent = errors.New("beats get no answer")
 
-// silent reports whether the streams should be opened again, because this one is old enough and no voter has
-// acknowledged a beat for AckTimeout. Only the leader acknowledges beats, so a single stream without
-// acknowledgements proves nothing. But if there are none on any stream, the stream to the leader must be broken.
+// silent reports whether a stream should be opened again, because TCP may take minutes to resume it. That is the case
+// for all streams if no voter has acknowledged a beat for AckTimeout, since the one to the Raft leader must be broken.
+// Only the leader acknowledges beats, so a single stream is judged by the rarer answers with the time of day.
 //
-// The Raft leader itself gets no acknowledgements. It judges each stream by the answers with the time of day.
+// The Raft leader itself gets no acknowledgements, so it also gives up a stream that has never had an answer.
 func (s *Sender) silent(l *link, opened time.Duration) bool {
-	now, last, limit := s.cfg.Clock(), s.acked.Load(), s.cfg.AckTimeout
-	if s.cfg.Leads != nil && s.cfg.Leads() {
+	now, answered, limit := s.cfg.Clock(), time.Duration(l.answered.Load()), s.cfg.AckTimeout
+	leads := s.cfg.Leads != nil && s.cfg.Leads()
+	if leads {
 		s.acked.Store(int64(now)) // the next leader gets the full timeout
-		last, limit = l.answered.Load(), limit+timeEvery*s.cfg.Interval
 	}
-	return s.cfg.AckTimeout > 0 && now-max(opened, time.Duration(last)) > limit
+	unacknowledged := now-max(opened, time.Duration(s.acked.Load())) > limit
+	unanswered := (leads || answered >= opened) && now-max(opened, answered) > limit+timeEvery*s.cfg.Interval
+	return limit > 0 && (unacknowledged || unanswered)
 }
 
 func (s *Sender) send(ctx context.Context, stream *transport.Stream, l *link, ring *sentRing,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -80,6 +81,8 @@ type answering struct {
 	answers func(stream int) bool
 	// sendsTime makes it answer with the time of day, as every reachable voter does.
 	sendsTime bool
+	// silent ends those answers.
+	silent atomic.Bool
 }
 
 func (a *answering) opened() int {
@@ -104,7 +107,7 @@ func (a *answering) serve(_ context.Context, s *transport.Stream) {
 		if err != nil || !ok {
 			return
 		}
-		if a.sendsTime && beat.GetSeq()%timeEvery == 1 {
+		if a.sendsTime && !a.silent.Load() && beat.GetSeq()%timeEvery == 1 {
 			_ = (&inbound{stream: s}).sendTime(beat.GetSeq(), wallclock.Report{}) // after an error, Recv fails too
 		}
 		if answer && (s.SendControl(&peerpb.BeatAck{Seq: beat.GetSeq(), Leader: true, QuorumVerified: true,
@@ -205,6 +208,24 @@ func TestSender_KeepsStreamsToRaftFollowers(t *testing.T) {
 			time.Sleep(time.Hour)
 			if n := follower.opened(); n != 1 || extended() < 59*time.Minute {
 				t.Fatalf("%d streams to a voter that does not lead; extended from %s", n, extended())
+			}
+		})
+}
+
+// After a long silence, TCP repeats its packets only every two minutes. A voter that has returned would miss the beats
+// for that long, while the Raft leader acknowledges them.
+func TestSender_ReplacesTheStreamToASilentFollower(t *testing.T) {
+	follower := &answering{answers: func(int) bool { return false }, sendsTime: true}
+	beating(t, map[vtop.NodeName]*answering{"v": {answers: func(int) bool { return true }}, "w": follower},
+		func(func() time.Duration) {
+			time.Sleep(time.Minute)
+			if n := follower.opened(); n != 1 {
+				t.Fatalf("%d streams to a voter that answers, want 1", n)
+			}
+			follower.silent.Store(true)
+			time.Sleep(20 * time.Second)
+			if n := follower.opened(); n != 2 {
+				t.Fatalf("%d streams to a voter that has stopped answering, want 2", n)
 			}
 		})
 }
