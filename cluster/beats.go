@@ -46,7 +46,7 @@ func (c *Core) health() liveness.Health {
 		Leaving:     c.leaving.Load(),
 		Applied:     c.machine.Applied(),
 	}
-	inside.Of(&h).RoomBytes, inside.Of(&h).SyncTime = c.roomBytes(), c.reportedSyncTime()
+	inside.Of(&h).RoomBytes, inside.Of(&h).SyncTime = c.roomBytes(), c.env.syncTime()
 	return h
 }
 
@@ -59,12 +59,13 @@ func (c *Core) roomBytes() uint64 {
 	return max(free, reserve+1) - reserve
 }
 
-// reportedSyncTime returns 0 below the feature level that reports it.
-func (c *Core) reportedSyncTime() time.Duration {
+// sharedSyncTime returns 0 below the feature level at which the nodes know each other's sync times. A node then
+// judges only its own disk, for the status.
+func (c *Core) sharedSyncTime(h liveness.Health) time.Duration {
 	if !feature.Enabled(feature.SlowDisks, c.machine.State().Cluster().Level) {
 		return 0
 	}
-	return c.env.syncTime()
+	return inside.Of(&h).SyncTime
 }
 
 func (c *Core) beat() *peerpb.Beat {
@@ -74,7 +75,7 @@ func (c *Core) beat() *peerpb.Beat {
 		RoomBytes:     inside.Of(&h).RoomBytes,
 		DiskOk:        !h.DiskFailing,
 		DiskStalledMs: uint32(min(h.DiskStalled, time.Hour) / time.Millisecond),
-		SyncUs:        uint64(inside.Of(&h).SyncTime.Microseconds()),
+		SyncUs:        uint64(c.sharedSyncTime(h).Microseconds()),
 		NoSpace:       h.NoSpace,
 		Draining:      h.Leaving,
 		AppliedIndex:  h.Applied,

@@ -65,7 +65,7 @@ func (c coreInside) DiskAvoided(name vtop.NodeName) bool {
 // is unfit to lead, because it still votes.
 func (n *Node) syncTimeOf(name vtop.NodeName) time.Duration {
 	v := n.Verdict(name)
-	if syncTime := inside.Of(&v.Health).SyncTime; v.SilentFor < recentBeat && (v.Alive || syncTime > slowdisk.Long) {
+	if syncTime := n.sharedSyncTime(v.Health); v.SilentFor < recentBeat && (v.Alive || syncTime > slowdisk.Long) {
 		return syncTime
 	}
 	return 0

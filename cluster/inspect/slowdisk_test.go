@@ -43,6 +43,19 @@ func TestStatus_SlowDisks(t *testing.T) {
 	}
 }
 
+// Before an upgrade is finalized, heartbeats have no sync times. Only the node itself knows that its disk is slow.
+func TestStatus_SlowDiskBelowItsFeatureLevel(t *testing.T) {
+	w := newWorld(t)
+	p := w.without()
+	p.Locals["n2"].Verdicts = []adminapi.LocalVerdict{
+		{Node: "n2", Alive: true, Disk: adminapi.LocalDisk{SyncUS: 503_000, Long: true}}}
+	s := w.status(p)
+	if kinds, text := about(s, "n2"); fmt.Sprint(kinds) != "[slow_disk]" || !strings.Contains(text, "503ms") ||
+		!strings.Contains(text, "vtopctl upgrade finalize") || len(s.Notes) > 0 {
+		t.Errorf("%v: %s, notes %q", kinds, text, s.Notes)
+	}
+}
+
 // Syncs of over a second look like a short stall, and the node can fall behind with the metadata.
 func TestStatus_VerySlowDisks(t *testing.T) {
 	long := adminapi.LocalDisk{SyncUS: 1_500_000, OthersUS: 800, Long: true}

@@ -76,6 +76,10 @@ func (d Diagnosis) CheckNodes(s *adminapi.Status) {
 			continue
 		case judged && v.NoSpace:
 			problem.Kind, problem.Hint = kind.FullDisk, fullDiskHint
+		case n.Alive && d.slowByItsOwnWord(name) > 0:
+			problem.Kind = kind.SlowDisk
+			problem.Message = fmt.Sprintf("a sync takes %s, and the node keeps its leases", d.slowByItsOwnWord(name))
+			problem.Hint = slowDiskHint + ". Leases leave a slow disk only after vtopctl upgrade finalize"
 		case !n.Alive && other != "":
 			problem.Kind, problem.Message = kind.NodeUnfit, other
 			problem.Hint = "check the vtopd log on that machine"

@@ -8,6 +8,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -19,12 +20,14 @@ func diskStalled(v adminapi.LocalVerdict) bool {
 	return v.DiskFailing || v.DiskStalledMS > 2000 || v.DiskStalledMS > 1000 && !v.Disk.Long
 }
 
+const slowDiskHint = "check the disk, the limits of its volume, and what else uses it"
+
 // slowDiskProblem describes a disk that is much slower than the others, and says who still waits for it.
 func (d Diagnosis) slowDiskProblem(name vtop.NodeName, v adminapi.LocalVerdict) adminapi.Problem {
 	disk := v.Disk
 	p := adminapi.Problem{Kind: kind.SlowDisk, Subject: string(name), Node: string(name),
 		Message: fmt.Sprintf("a sync takes %s, and %s on the other nodes", syncTime(disk.SyncUS), syncTime(disk.OthersUS)),
-		Hint:    "check the disk, the limits of its volume, and what else uses it"}
+		Hint:    slowDiskHint}
 	switch {
 	case disk.Demoted:
 		p.Message += ". Its leases and groups go to other nodes, and it keeps its replicas"
@@ -43,6 +46,19 @@ func (d Diagnosis) slowDiskProblem(name vtop.NodeName, v adminapi.LocalVerdict) 
 		p.Message += ". The node counts as unfit: " + v.Reason
 	}
 	return p
+}
+
+// slowByItsOwnWord returns the sync time of a node whose syncs are long, below the feature level at which the nodes
+// compare their disks. Otherwise it returns 0.
+func (d Diagnosis) slowByItsOwnWord(name vtop.NodeName) time.Duration {
+	if own := d.Locals[name]; own != nil && !feature.Enabled(feature.SlowDisks, d.State.Cluster().Level) {
+		for _, v := range own.Verdicts {
+			if v.Node == string(name) && v.Disk.Long && v.Disk.OthersUS == 0 {
+				return syncTime(v.Disk.SyncUS)
+			}
+		}
+	}
+	return 0
 }
 
 // rangesThatNeed counts the ranges whose other voters are no majority of running nodes with quick disks.
@@ -69,7 +85,7 @@ func (d Diagnosis) slowDiskNotes() (out []string) {
 	var longest int64
 	for _, name := range lookup.Members(d.State) {
 		switch v, _ := d.Verdict(name); {
-		case v.Disk.Slow || !v.Alive:
+		case v.Disk.Slow || !v.Alive || d.slowByItsOwnWord(name) > 0:
 		case v.Disk.Long:
 			long, longest = append(long, string(name)), max(longest, v.Disk.SyncUS)
 		case v.Disk.Demoted:
