@@ -7,11 +7,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/tlsid"
@@ -57,6 +60,8 @@ type Cluster struct {
 	base  string
 	certs string // directory of the certificates; empty without TLS
 	http  *http.Client
+	// login has the options with which the cluster's own checks reach the Kafka port.
+	login []kgo.Opt
 	// unwell is the reason that EndsUnwell was given.
 	unwell string
 }
@@ -182,6 +187,14 @@ func (c *Cluster) cert(args ...string) {
 
 // CertDir returns the certificate directory of a cluster with TLS.
 func (c *Cluster) CertDir() string { return c.certs }
+
+// LogInWith sets the options with which AwaitWell and ReadCompacted reach a Kafka port that needs a login.
+func (c clusterInside) LogInWith(options ...kgo.Opt) { c.login = options }
+
+// connect returns a Kafka client for the cluster's own checks.
+func (c *Cluster) connect(seeds []string, options ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(slices.Concat(ClientOptions(seeds), c.login, options)...)
+}
 
 // Move assigns new addresses to the node. They take effect at its next start.
 func (n *Node) Move() {

@@ -42,7 +42,7 @@ const EndKey = "end"
 // ReadCompacted reads range 0 of a topic from the beginning. The last offsets of a compacted log may have no records,
 // so it first appends a record with EndKey, and reads up to that. Such records are not returned.
 func (c *Cluster) ReadCompacted(topic string) (read []*kgo.Record, err error) {
-	client, err := kgo.NewClient(append(ClientOptions(c.Bootstrap()), audit.ProducerOptions(topic, 1)...)...)
+	client, err := c.connect(c.Bootstrap(), audit.ProducerOptions(topic, 1)...)
 	if err != nil {
 		return nil, err
 	}

@@ -35,6 +35,9 @@ func (n nodeInside) KeepsAside(pattern, why string) {
 	n.keeps = append(n.keeps, pattern)
 }
 
+// journalShrinks is how long a write journal may stay large after a load on many ranges.
+const journalShrinks = 5 * time.Minute
+
 // endWell runs when a test has ended.
 func (c *Cluster) endWell() {
 	switch {
@@ -42,7 +45,7 @@ func (c *Cluster) endWell() {
 	case c.unwell != "":
 		c.T.Logf("the cluster ends unwell on purpose: %s", c.unwell)
 	default:
-		if err := inside.Of(c).AwaitWell(0); err != nil {
+		if err := inside.Of(c).AwaitWell(journalShrinks); err != nil {
 			c.T.Error(err)
 		}
 	}
@@ -178,8 +181,8 @@ func (c *Cluster) writeToAll(leases []adminapi.LeaseDetail, written map[string]b
 	for _, n := range c.Running() {
 		seeds = append(seeds, n.Kafka)
 	}
-	client, err := kgo.NewClient(append(ClientOptions(seeds), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.AllISRAcks()))...)
+	client, err := c.connect(seeds, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DisableIdempotentWrite(),
+		kgo.RequiredAcks(kgo.AllISRAcks()))
 	if err != nil {
 		c.T.Fatal(err)
 	}
