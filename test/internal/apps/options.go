@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/vtop-log/vtop/test/harness"
@@ -104,17 +105,22 @@ type Servers struct {
 	CA, User, Password string
 }
 
+// Login returns what a client in Go needs to log in. User must be set.
+func (s Servers) Login() (*tls.Config, sasl.Mechanism, error) {
+	ca, err := os.ReadFile(s.CA)
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AppendCertsFromPEM(ca)
+	return config, scram.Auth{User: s.User, Pass: s.Password}.AsSha512Mechanism(), err
+}
+
 // connect returns a client for the test itself.
 func (s Servers) connect(options ...kgo.Opt) (*kgo.Client, error) {
 	if s.User != "" {
-		ca, err := os.ReadFile(s.CA)
+		config, mechanism, err := s.Login()
 		if err != nil {
 			return nil, err
 		}
-		config := &tls.Config{RootCAs: x509.NewCertPool()}
-		config.RootCAs.AppendCertsFromPEM(ca)
-		options = append(options, kgo.DialTLSConfig(config),
-			kgo.SASL(scram.Auth{User: s.User, Pass: s.Password}.AsSha512Mechanism()))
+		options = append(options, kgo.DialTLSConfig(config), kgo.SASL(mechanism))
 	}
 	return kgo.NewClient(append(harness.ClientOptions(s.Seeds), options...)...)
 }

@@ -35,10 +35,14 @@ type client struct {
 func (c *client) connect(ctx context.Context, addr string) (err error) {
 	c.disconnect()
 	conn, err := (&net.Dialer{Timeout: requestTimeout}).DialContext(ctx, "tcp", addr)
-	if err == nil {
-		c.conn, c.keep = conn, context.AfterFunc(ctx, func() { _ = conn.Close() })
+	if err != nil {
+		return err
 	}
-	return err
+	c.conn, c.keep = conn, context.AfterFunc(ctx, func() { _ = conn.Close() })
+	if c.TLS == nil {
+		return nil
+	}
+	return c.logIn(ctx, addr)
 }
 
 func (c *client) disconnect() {

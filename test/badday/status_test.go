@@ -1,0 +1,92 @@
+//go:build cluster
+
+package badday
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// nameWithin is how soon the status must name a cause. An operator who was paged asks no earlier.
+const nameWithin = time.Minute
+
+// status runs the command as an operator does. A node that has exited without a fault ends the day.
+func (d *day) status() (s adminapi.Status, _ error) {
+	for _, n := range d.members {
+		if code, ended := n.Exited(); ended && code != -1 {
+			d.t.Fatalf("%s exited with %d", n.Name, code)
+		}
+	}
+	stdout, stderr, code := d.witness().Ctl("status", "-o", "json")
+	if err := json.Unmarshal([]byte(stdout), &s); err != nil {
+		return s, fmt.Errorf("vtopctl status: exit %d: %s", code, stderr)
+	}
+	return s, nil
+}
+
+// watchStatus asks once a second until check passes, and logs each new first line.
+func (d *day) watchStatus(limit time.Duration, check func(adminapi.Status) error) error {
+	said := ""
+	return harness.Within(limit, func() error {
+		s, err := d.status()
+		if line := fmt.Sprint(s.Summary, errorText(err)); line != said {
+			said = line
+			d.note("    status: %s", line)
+		}
+		if err == nil {
+			err = check(s)
+		}
+		if err != nil {
+			time.Sleep(time.Second)
+		}
+		return err
+	})
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+// awaitNamed waits for one status that has all the faults among its root causes.
+func (d *day) awaitNamed(faults ...fault) {
+	d.t.Helper()
+	err := d.watchStatus(nameWithin, func(s adminapi.Status) error {
+		for _, f := range faults {
+			if !slices.ContainsFunc(s.Causes, func(c adminapi.Cause) bool {
+				return c.Kind == f.kind && strings.Contains(c.Message, f.culprit)
+			}) {
+				return fmt.Errorf("no cause of the kind %s names %s: %+v", f.kind, f.culprit, s.Causes)
+			}
+		}
+		for _, c := range s.Causes {
+			d.note("    cause: %s: %s; %s", c.Kind, c.Message, c.Hint)
+		}
+		return nil
+	})
+	if err != nil {
+		d.t.Errorf("the status after %s: %v", nameWithin, err)
+	}
+}
+
+// awaitNoProblems waits until the cluster has healed by itself.
+func (d *day) awaitNoProblems() {
+	d.t.Helper()
+	err := d.watchStatus(patience, func(s adminapi.Status) error {
+		if s.Health != "ok" {
+			return fmt.Errorf("it is %s: %+v", s.Health, s.Problems)
+		}
+		return nil
+	})
+	if err != nil {
+		d.t.Fatalf("the cluster has had no fault for %s: %v", patience, err)
+	}
+}
