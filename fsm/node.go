@@ -64,7 +64,7 @@ type Node struct {
 	// Pending is another data directory that claims the name while the process of its owner is not alive; otherwise
 	// nil. For how long a claim exists, see RegisterNode and DropClaim.
 	Pending *Claim `cbor:"5,keyasint,omitempty"`
-	// RegisteredAt is for display only: Unix milliseconds.
+	// RegisteredAt is for display and the status only: Unix milliseconds.
 	RegisteredAt int64 `cbor:"6,keyasint,omitempty"`
 	// SilentSince is the time since which no Raft leader has had a heartbeat from this start of the node, in Unix
 	// milliseconds. It is 0 unless a leader has recorded a silence.

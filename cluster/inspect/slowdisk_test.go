@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -45,14 +46,22 @@ func TestStatus_SlowDisks(t *testing.T) {
 
 // Before an upgrade is finalized, heartbeats have no sync times. Only the node itself knows that its disk is slow.
 func TestStatus_SlowDiskBelowItsFeatureLevel(t *testing.T) {
-	w := newWorld(t)
-	p := w.without()
-	p.Locals["n2"].Verdicts = []adminapi.LocalVerdict{
-		{Node: "n2", Alive: true, Disk: adminapi.LocalDisk{SyncUS: 503_000, Long: true}}}
-	s := w.status(p)
+	status := func(slow ...vtop.NodeName) *adminapi.Status {
+		w := newWorld(t)
+		p := w.without()
+		for _, name := range slow {
+			p.Locals[name].Verdicts = append(p.Locals[name].Verdicts,
+				adminapi.LocalVerdict{Node: string(name), Alive: true, Disk: adminapi.LocalDisk{SyncUS: 503_000, Long: true}})
+		}
+		return w.status(p)
+	}
+	s := status("n2")
 	if kinds, text := about(s, "n2"); fmt.Sprint(kinds) != "[slow_disk]" || !strings.Contains(text, "503ms") ||
-		!strings.Contains(text, "vtopctl upgrade finalize") || len(s.Notes) > 0 {
-		t.Errorf("%v: %s, notes %q", kinds, text, s.Notes)
+		len(s.Notes) > 0 {
+		t.Errorf("one disk: %v: %s, notes %q", kinds, text, s.Notes)
+	}
+	if s := status("n2", "n3", "n4"); len(s.Problems) > 0 || !strings.Contains(fmt.Sprint(s.Notes), "n2, n3 and n4") {
+		t.Errorf("most disks: %+v, notes %q", s.Problems, s.Notes)
 	}
 }
 

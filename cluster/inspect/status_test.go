@@ -239,27 +239,25 @@ func TestStatus_RangeWithoutAMajority(t *testing.T) {
 }
 
 // A disk may wait for a long time before it is admitted. Only then does its node send heartbeats, and get them once it
-// has a vote.
+// has a vote. An ordinary restart excuses nothing.
 func TestStatus_AdmittedNodeIsNoNetworkCut(t *testing.T) {
-	for name, miss := range map[string]func(*planner.Planner){
-		"its first heartbeat is due": func(p *planner.Planner) {
-			p.Locals["n2"].Verdicts = []adminapi.LocalVerdict{{Node: "n3", Incarnation: 1, SilentMS: 300_000}}
-		},
-		"it has had no heartbeat as a voter": func(p *planner.Planner) {
-			p.Locals["n3"].Verdicts = []adminapi.LocalVerdict{{Node: "n2", SilentMS: 300_000}}
-		},
+	for name, verdict := range map[string]adminapi.LocalVerdict{
+		"its first heartbeat is due":       {Node: "n5", Incarnation: 7, SilentMS: 300_000},
+		"a new voter has had no heartbeat": {Node: "n3", SilentMS: 300_000},
 	} {
-		for ago, want := range map[time.Duration]bool{time.Second: false, 2 * survey.StartTime: true} {
+		for _, c := range []struct {
+			start vtop.Incarnation
+			ago   time.Duration
+			cut   bool
+		}{{1, time.Second, false}, {1, 2 * survey.StartTime, true}, {2, time.Second, true}} {
 			w := newWorld(t)
-			n, _ := w.state.Node("n3")
-			id := n.Identity
-			id.Incarnation, id.BootNonce = id.Incarnation+1, uuid(901)
-			w.apply(&fsm.RegisterNode{Name: "n3", Identity: id, At: time.Now().Add(-ago).UnixMilli()})
+			w.apply(&fsm.RegisterNode{Name: "n5", At: time.Now().Add(-c.ago).UnixMilli(), Identity: fsm.Identity{
+				Storage: uuid(900), RaftID: "raft-n5", Incarnation: c.start, BootNonce: uuid(901), MaxLevel: fsm.LevelFirst}})
 			p := w.without()
-			p.Uptimes["n3"] = 4 * time.Minute
-			miss(p)
-			if got := p.CutBetween("n2", "n3"); got != want {
-				t.Errorf("%s, %s after its admission: the network counts as cut: %t, want %t", name, ago, got, want)
+			p.Locals["n5"], p.Uptimes["n5"] = w.answer("n5", 4*time.Minute), 4*time.Minute
+			p.Locals["n2"].Verdicts = []adminapi.LocalVerdict{verdict}
+			if got := p.CutBetween("n2", vtop.NodeName(verdict.Node)); got != c.cut {
+				t.Errorf("%s, %s after start %d of n5: the network counts as cut: %t", name, c.ago, c.start, got)
 			}
 		}
 	}

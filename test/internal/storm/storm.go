@@ -5,7 +5,6 @@ package storm
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,12 +14,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/vtop-log/vtop/wait"
 )
 
-// Config describes a storm. All fields but TLS and SASL are required.
+// Config describes a storm. All fields are required.
 type Config struct {
 	Seeds []string
 	Way   Way
@@ -30,9 +28,6 @@ type Config struct {
 	// Topic has at least Ranges ranges, and that is the size of a request.
 	Topic  string
 	Ranges int32
-	// TLS and SASL are set together, for a cluster with logins.
-	TLS  *tls.Config
-	SASL sasl.Mechanism
 }
 
 // Storm is safe for concurrent use.

@@ -57,6 +57,7 @@ func (d Diagnosis) CheckNodes(s *adminapi.Status) {
 		}
 		name := vtop.NodeName(n.Name)
 		v, judged := d.Verdict(name)
+		v.Disk.Long = v.Disk.Long || d.ownLongSync(name) > 0
 		local, other := d.Locals[name], d.OtherProcesses[name]
 		problem := adminapi.Problem{Subject: n.Name, Node: n.Name, Message: v.Reason}
 		switch {
@@ -76,10 +77,10 @@ func (d Diagnosis) CheckNodes(s *adminapi.Status) {
 			continue
 		case judged && v.NoSpace:
 			problem.Kind, problem.Hint = kind.FullDisk, fullDiskHint
-		case n.Alive && d.slowByItsOwnWord(name) > 0:
-			problem.Kind = kind.SlowDisk
-			problem.Message = fmt.Sprintf("a sync takes %s, and the node keeps its leases", d.slowByItsOwnWord(name))
-			problem.Hint = slowDiskHint + ". Leases leave a slow disk only after vtopctl upgrade finalize"
+		case n.Alive && d.slowByItsOwnWord(name):
+			problem.Kind, problem.Hint = kind.SlowDisk, slowDiskHint
+			problem.Message = fmt.Sprintf("a sync takes %s. Leases don't leave a slow disk at this feature level",
+				d.ownLongSync(name))
 		case !n.Alive && other != "":
 			problem.Kind, problem.Message = kind.NodeUnfit, other
 			problem.Hint = "check the vtopd log on that machine"

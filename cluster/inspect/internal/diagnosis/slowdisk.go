@@ -48,9 +48,9 @@ func (d Diagnosis) slowDiskProblem(name vtop.NodeName, v adminapi.LocalVerdict) 
 	return p
 }
 
-// slowByItsOwnWord returns the sync time of a node whose syncs are long, below the feature level at which the nodes
+// ownLongSync returns the sync time of a node that finds its own syncs long, below the feature level at which the nodes
 // compare their disks. Otherwise it returns 0.
-func (d Diagnosis) slowByItsOwnWord(name vtop.NodeName) time.Duration {
+func (d Diagnosis) ownLongSync(name vtop.NodeName) time.Duration {
 	if own := d.Locals[name]; own != nil && !feature.Enabled(feature.SlowDisks, d.State.Cluster().Level) {
 		for _, v := range own.Verdicts {
 			if v.Node == string(name) && v.Disk.Long && v.Disk.OthersUS == 0 {
@@ -59,6 +59,16 @@ func (d Diagnosis) slowByItsOwnWord(name vtop.NodeName) time.Duration {
 		}
 	}
 	return 0
+}
+
+// slowByItsOwnWord reports whether a node has an ownLongSync, and most others don't.
+func (d Diagnosis) slowByItsOwnWord(name vtop.NodeName) bool {
+	if d.ownLongSync(name) == 0 {
+		return false
+	}
+	members := lookup.Members(d.State)
+	half := len(members) / 2
+	return len(slices.DeleteFunc(members, func(n vtop.NodeName) bool { return d.ownLongSync(n) == 0 })) <= half
 }
 
 // rangesThatNeed counts the ranges whose other voters are no majority of running nodes with quick disks.
@@ -84,10 +94,11 @@ func (d Diagnosis) slowDiskNotes() (out []string) {
 	var long []string
 	var longest int64
 	for _, name := range lookup.Members(d.State) {
-		switch v, _ := d.Verdict(name); {
-		case v.Disk.Slow || !v.Alive || d.slowByItsOwnWord(name) > 0:
-		case v.Disk.Long:
-			long, longest = append(long, string(name)), max(longest, v.Disk.SyncUS)
+		v, _ := d.Verdict(name)
+		switch own := d.ownLongSync(name); {
+		case v.Disk.Slow || !v.Alive || d.slowByItsOwnWord(name):
+		case v.Disk.Long || own > 0:
+			long, longest = append(long, string(name)), max(longest, v.Disk.SyncUS, own.Microseconds())
 		case v.Disk.Demoted:
 			out = append(out, fmt.Sprintf("The disk of %s was slow. If it stays normal, its leases return in %s", name,
 				returnsIn(v.Disk)))

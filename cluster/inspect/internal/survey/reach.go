@@ -54,14 +54,15 @@ func (sv *Survey) ReachOf(name vtop.NodeName) reach {
 }
 
 // firstBeatIsDue reports whether a voter cannot be expected to have heard from a node yet. Either the node has just
-// started or registered, or the voter may have just got its vote, which happens soon after a node has joined.
+// started or joined with a new disk, or the voter may have just got its vote, which happens soon after such a join.
 func (sv *Survey) firstBeatIsDue(name vtop.NodeName, v adminapi.LocalVerdict) bool {
 	if sv.starting(name) && v.SilentMS >= sv.Uptimes[name].Milliseconds() {
 		return true
 	}
 	for n := range sv.State.Nodes() {
 		ago := time.Since(time.UnixMilli(n.RegisteredAt)) // by another clock, so it may be negative
-		if ago.Abs() < StartTime && (v.Incarnation == 0 || n.Name == name && v.SilentMS >= ago.Milliseconds()) {
+		joined := n.Incarnation == 1 && ago.Abs() < StartTime
+		if joined && (v.Incarnation == 0 || n.Name == name && v.SilentMS >= ago.Milliseconds()) {
 			return true
 		}
 	}
