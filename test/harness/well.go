@@ -35,9 +35,6 @@ func (n nodeInside) KeepsAside(pattern, why string) {
 	n.keeps = append(n.keeps, pattern)
 }
 
-// journalShrinks is how long a write journal may stay large after a load on many ranges.
-const journalShrinks = 5 * time.Minute
-
 // endWell runs when a test has ended.
 func (c *Cluster) endWell() {
 	switch {
@@ -45,7 +42,7 @@ func (c *Cluster) endWell() {
 	case c.unwell != "":
 		c.T.Logf("the cluster ends unwell on purpose: %s", c.unwell)
 	default:
-		if err := inside.Of(c).AwaitWell(journalShrinks); err != nil {
+		if err := inside.Of(c).AwaitWell(0); err != nil {
 			c.T.Error(err)
 		}
 	}

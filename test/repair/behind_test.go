@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -151,6 +152,10 @@ func TestBehind_ThousandsOfRangesWithBoundedMemory(t *testing.T) {
 	}
 	if len(behind) < rangesBehind*9/10 {
 		t.Errorf("only %d ranges were behind", len(behind))
+	}
+	// The write journals have grown, and shrink within five minutes.
+	if err := inside.Of(c).AwaitWell(5 * time.Minute); err != nil {
+		t.Error(err)
 	}
 }
 
