@@ -50,7 +50,9 @@ type world struct {
 	// room is what the nodes report. A negative value is a full disk.
 	room map[vtop.NodeName]int64
 	// syncs are the sync times that the nodes report. announced has "node:holder" for each announced grant.
-	syncs     map[vtop.NodeName]time.Duration
+	syncs map[vtop.NodeName]time.Duration
+	// applied has the indexes in the beats of nodes.
+	applied   map[vtop.NodeName]uint64
 	announced []string
 }
 
@@ -196,7 +198,7 @@ func (w *world) beat() {
 func (w *world) health(n vtop.NodeName, inc vtop.Incarnation) liveness.Health {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	h := liveness.Health{Incarnation: inc, NoSpace: w.room[n] < 0}
+	h := liveness.Health{Incarnation: inc, NoSpace: w.room[n] < 0, Applied: w.applied[n]}
 	inside.Of(&h).RoomBytes, inside.Of(&h).SyncTime = uint64(max(w.room[n], 0)), w.syncs[n]
 	return h
 }

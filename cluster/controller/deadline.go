@@ -25,6 +25,9 @@ type attempt struct {
 	deadline time.Duration // time to start the epoch, without credit
 	before   int           // the holder's progress.starts when the attempt began
 	failed   bool          // this holder or an earlier one was late
+	// slow is the node with a slow disk that the majority needs, if any. It has the grant once it has applied granted.
+	slow    vtop.NodeName
+	granted uint64
 }
 
 // progress counts the epochs that a node has started. last is the time of the latest one.
@@ -44,12 +47,13 @@ func (c *Controller) noteAttempts(v view, now time.Duration) {
 				c.progress[a.lease.Holder] = progress{starts: c.progress[a.lease.Holder].starts + 1, last: now}
 			}
 		case !r.Started && r.Lease != a.lease:
-			deadline := min(c.cfg.PromotionDeadline+v.slowPromotion(r), maxDeadline)
+			extra, slow := v.slowPromotion(r)
+			deadline := min(c.cfg.PromotionDeadline+extra, maxDeadline)
 			if a.failed {
 				deadline = min(2*a.deadline, maxDeadline)
 			}
 			c.attempts[r.ID] = attempt{lease: r.Lease, since: now, deadline: deadline,
-				before: c.progress[r.Lease.Holder].starts, failed: a.failed}
+				before: c.progress[r.Lease.Holder].starts, failed: a.failed, slow: slow, granted: c.cfg.Machine.Applied()}
 		}
 	}
 }
@@ -66,6 +70,10 @@ func (c *Controller) listLate() {
 		c.backlog[a.lease.Holder]++
 	}
 	for id, a := range c.attempts {
+		if c.awaitsSlowVoter(a) {
+			a.since = now
+			c.attempts[id] = a
+		}
 		if !c.late(a, now) {
 			continue
 		}

@@ -91,24 +91,36 @@ func (v view) holderSlow(r *fsm.Range) string {
 // promise and the start of the epoch, each behind other writes.
 const syncsPerPromotion = 16
 
-// slowPromotion returns the additional time for a promotion whose majority needs a slow disk. Another holder would wait
-// for that disk too.
-func (v view) slowPromotion(r *fsm.Range) time.Duration {
+// slowPromotion returns the additional time for a promotion whose majority needs a slow disk, and the node of that disk.
+// Another holder would wait for it too.
+func (v view) slowPromotion(r *fsm.Range) (extra time.Duration, slow vtop.NodeName) {
 	voters, quick, slowest := r.Voters(), 0, time.Duration(0)
 	for _, rep := range voters {
 		node := v.verdicts[rep.Node]
 		switch syncTime := inside.Of(&node.Health).SyncTime; {
 		case !rep.CanVote():
 		case syncTime > slowdisk.Long && node.SilentFor < recentSync:
-			slowest = max(slowest, syncTime)
+			if syncTime > slowest {
+				slowest, slow = syncTime, rep.Node
+			}
 		case node.Alive:
 			quick++
 		}
 	}
 	if quick > len(voters)/2 {
-		return 0
+		return 0, ""
 	}
-	return syncsPerPromotion * slowest
+	return syncsPerPromotion * slowest, slow
+}
+
+// awaitsSlowVoter reports whether the slow voter that an attempt needs is still catching up with its grant. It cannot
+// promise before that, and would have to catch up with a further grant too.
+func (c *Controller) awaitsSlowVoter(a attempt) bool {
+	if a.slow == "" {
+		return false
+	}
+	v := c.cfg.Tracker.Verdict(a.slow)
+	return v.SilentFor < recentSync && v.Health.Applied > 0 && v.Health.Applied < a.granted
 }
 
 func slowReason(node vtop.NodeName) string { return fmt.Sprintf("%s: its disk is slow", node) }

@@ -160,3 +160,23 @@ func TestSlowDisk_PromotionThatNeedsItsVoteGetsMoreTime(t *testing.T) {
 		w.wantHolder("n3", 3)
 	})
 }
+
+// In a storm of commits, a slow disk falls far behind with the metadata. It can promise only after it has applied the
+// grant, so a further grant would make the range wait for that long again.
+func TestSlowDisk_PromotionWaitsUntilItHasTheGrant(t *testing.T) {
+	run(t, func(w *world) {
+		w.pass(time.Second)
+		w.started(0)
+		w.slowDown("n3")
+		w.pass(6 * time.Second)
+		w.set(func() { w.applied = map[vtop.NodeName]uint64{"n3": w.machine.Applied()} })
+		w.hush("n2")
+		w.pass(40 * time.Second)
+		w.wantHolder("n1", 2)
+		w.set(func() { w.applied["n3"] = w.machine.Applied() })
+		w.pass(12 * time.Second)
+		w.wantHolder("n1", 2)
+		w.pass(14 * time.Second)
+		w.wantHolder("n3", 3)
+	})
+}
