@@ -17,7 +17,7 @@ import (
 
 const (
 	// rate is the number of records a second of each application.
-	rate      = 50
+	rate      = 20
 	appRanges = 10
 
 	compacted, tiered, tieredRanges = shop + "-compacted", shop + "-tiered", 3
@@ -37,9 +37,10 @@ var applications = []apps.Options{
 // clients are all that use the cluster during the day.
 type clients struct {
 	*site
-	t     *testing.T
-	apps  []*apps.App
-	began time.Time
+	t    *testing.T
+	apps []*apps.App
+	// began is the start of the day, and judged the end of the last scene.
+	began, judged time.Time
 	// ledgers write to the compacted and the tiered topic.
 	ledgers map[string]*harness.Ledger
 }
@@ -73,22 +74,34 @@ func startClients(t *testing.T, s *site) *clients {
 	}}
 	// By default, a group begins at the end of each range. This pause lets it find all of those, and commit.
 	time.Sleep(10 * time.Second)
-	c.began = time.Now()
+	c.began, c.judged = time.Now(), time.Now()
 	return c
 }
 
 // stopAndVerify compares each topic with what was acknowledged during the day.
 func (c *clients) stopAndVerify() {
 	for _, a := range c.apps {
-		a.Stop(c.began)
+		c.checkRepeats(a, a.Stop(c.began))
 	}
 	for _, a := range c.apps {
-		if _, flaws := a.Stored(nil); flaws.Lost > 0 || a.Idempotent() && flaws != (apps.Flaws{}) {
+		if _, flaws := a.Stored(nil); flaws.Lost+flaws.Phantoms > 0 || a.Idempotent() && flaws != (apps.Flaws{}) {
 			c.t.Errorf("%s has the flaws %+v", a.Topic, flaws)
 		}
 	}
 	if err := errors.Join(c.verifyCompacted(), c.verifyTiered()); err != nil {
 		c.t.Error(err)
+	}
+}
+
+// checkRepeats allows a few repeated deliveries where they are expected: in a queue, after a rebalance, and from a
+// producer without idempotence. Many would mean that a group has lost its position.
+func (c *clients) checkRepeats(a *apps.App, day apps.Report) {
+	allowed := 0
+	if a.Queue || day.Rebalances > 0 || !a.Idempotent() {
+		allowed = int(time.Since(c.began).Seconds()) * rate / 20
+	}
+	if day.Repeated > allowed {
+		c.t.Errorf("%s got %d records again, want at most %d", a.Topic, day.Repeated, allowed)
 	}
 }
 

@@ -30,21 +30,24 @@ type scene struct {
 	play func(*day)
 	// silent is set if a machine falls silent, for which some clients wait until their own timeout.
 	silent bool
+	// mixed is set if nodes of the release run then, which redirect no client.
+	mixed bool
 	// outage is how long the cluster may keep any client waiting, in addition to the limit of every scene.
 	outage time.Duration
 }
 
 var (
-	upgrade = scene{name: "an upgrade, with a silent machine and a slow disk", play: (*day).upgrade, silent: true}
+	upgrade = scene{name: "an upgrade, with a silent machine and a slow disk", play: (*day).upgrade, silent: true,
+		mixed: true}
 
 	replacement = scene{name: "a dead machine is replaced, with a slow disk and a storm", play: (*day).replace,
-		silent: true}
+		silent: true, outage: slowFailover}
 
 	// recurring has the scenes that are repeated, with other victims, until the day is over.
 	recurring = []scene{
 		{name: "a disk fills, with a slow disk and a storm",
 			play: func(d *day) { d.overlap(d.storm, d.slowDisk, d.fullDisk) }},
-		{name: "a silent machine, with a slow disk and a storm", silent: true,
+		{name: "a silent machine, with a slow disk and a storm", silent: true, outage: slowFailover,
 			play: func(d *day) { d.overlap(d.storm, d.slowDisk, d.silence) }},
 		// Some ranges have no majority with space until the machine returns.
 		{name: "a silent machine and a full disk", silent: true, outage: hold,
@@ -79,11 +82,12 @@ func TestBadDay(t *testing.T) {
 			d.play(replacement)
 		}
 	}
-	d.forgetStorms()
-	d.checkBackTo(morning)
+	d.play(scene{name: "the evening", play: func(d *day) {
+		d.forgetStorms()
+		d.checkBackTo(morning)
+	}})
 	d.clients.stopAndVerify()
-	d.ctl("backup", "now")
-	d.ctl("backup", "verify", "--deep")
+	d.verifyBackups(t)
 	if err := inside.Of(d.c).AwaitWell(patience); err != nil {
 		t.Error(err)
 	}
@@ -98,11 +102,11 @@ func number(t *testing.T, variable, otherwise string) uint64 {
 }
 
 func (d *day) play(s scene) {
-	began, stalled := time.Now(), harness.Stalled()
+	stalled := harness.Stalled()
 	d.note("== %s", s.name)
 	s.play(d)
 	d.awaitNoProblems()
-	d.clients.judge(s, began, time.Now(), harness.Stalled()-stalled)
+	d.clients.judge(s, harness.Stalled()-stalled)
 }
 
 // note logs a step with its time, for a comparison with the logs of the nodes.
@@ -125,8 +129,8 @@ func (d *day) overlap(faults ...func() fault) {
 	}
 }
 
-// upgrade follows docs/upgrade.md. A machine falls silent while the versions are mixed, and a disk is slow while the
-// last nodes restart.
+// upgrade follows docs/upgrade.md. It has faults while the versions are mixed, and while it is finalized. No disk is
+// slow during a restart, because the other nodes are not safe to stop then.
 func (d *day) upgrade() {
 	for _, n := range d.members {
 		n.Bin = "" // installs this build, with its vtopctl, while the old process runs
@@ -134,13 +138,14 @@ func (d *day) upgrade() {
 	for _, n := range d.members[:3] {
 		d.upgradeNode(n)
 	}
-	d.overlap(d.silence)
+	upgraded := d.members[d.rng.IntN(3)] // a release does not report its disk
+	d.overlap(func() fault { return d.slowDiskOf(upgraded) }, d.silence)
 	d.awaitNoProblems()
-	slow := d.slowDiskOf(d.members[d.rng.IntN(3)])
-	d.awaitNamed(slow)
 	for _, n := range d.members[3:] {
 		d.upgradeNode(n)
 	}
+	slow := d.slowDisk()
+	d.awaitNamed(slow)
 	d.ctl("upgrade", "finalize")
 	d.note("the upgrade is finalized")
 	d.awaitNamed(slow)

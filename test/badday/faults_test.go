@@ -102,17 +102,20 @@ const stormTopic, stormRanges, stormGroups = nightly + "-input", 100, 1500
 // storm lets many groups commit as fast as they can.
 func (d *day) storm() fault {
 	to := d.servers(nightly)
-	config, mechanism, err := to.Login()
+	config, _, err := to.Login()
 	if err != nil {
 		d.t.Fatal(err)
 	}
 	d.note("%d groups commit without a pause", stormGroups)
-	s := storm.Start(d.t, storm.Config{Seeds: to.Seeds, TLS: config, SASL: mechanism, Way: storm.Commits, Name: nightly,
-		Clients: stormGroups, Topic: stormTopic, Ranges: stormRanges})
+	s := storm.Start(d.t, storm.Config{Seeds: to.Seeds, Way: storm.Commits, Name: nightly, Clients: stormGroups,
+		Topic: stormTopic, Ranges: stormRanges, Login: &storm.Login{TLS: config, User: nightly, Password: password}})
 	return fault{kind: kind.Backlog, culprit: "User:" + nightly, began: time.Now(), end: func() {
 		s.Stop()
 		d.note("the storm has ended: %d commits of %d groups, %d refusals, other errors: %v", s.Passed(), s.Served(),
 			s.Refused(), s.Failures())
+		if s.Served() < stormGroups/2 {
+			d.t.Fatal("most groups of the storm have never committed")
+		}
 	}}
 }
 

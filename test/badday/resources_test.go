@@ -5,8 +5,11 @@ package badday
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -18,11 +21,15 @@ func (r resources) String() string {
 		r.resident/(1<<20), r.goroutines, r.files)
 }
 
+// keptDeletions is the heap that all nodes need for the last deletions of offsets, which `__consumer_offsets` shows.
+// fsm.MaxGroupLogDeletions limits it, and the offsets of the storms reach that limit.
+const keptDeletions = founders * 10 << 20
+
 // within reports whether nothing is much above an earlier value. The metadata and the logs have grown meanwhile, and
 // Go's runtime keeps some of the memory that it has needed once.
 func (r resources) within(before resources) bool {
-	return r.heap <= 1.5*before.heap && r.resident <= 2*before.resident && r.goroutines <= 1.2*before.goroutines &&
-		r.files <= 1.2*before.files
+	return r.heap <= 1.5*before.heap+keptDeletions && r.resident <= 2*before.resident &&
+		r.goroutines <= 1.2*before.goroutines && r.files <= 1.2*before.files
 }
 
 // measure returns the lowest values of some seconds, so that a backup or a full write journal does not count.
@@ -66,5 +73,18 @@ func (d *day) checkBackTo(morning resources) {
 	})
 	if err != nil {
 		d.t.Error(err)
+		d.saveHeapProfiles()
+	}
+}
+
+// saveHeapProfiles writes next to the logs, which a failed test keeps.
+func (d *day) saveHeapProfiles() {
+	for _, n := range d.members {
+		file := filepath.Join(filepath.Dir(d.c.CertDir()), n.Name+".heap")
+		profile, err := inside.Of(n).Download("/debug/pprof/heap?gc=1")
+		if err = errors.Join(err, os.WriteFile(file, profile, 0o600)); err != nil {
+			d.t.Error(err)
+		}
+		d.t.Logf("go tool pprof -top %s", file)
 	}
 }

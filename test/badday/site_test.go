@@ -35,6 +35,8 @@ type site struct {
 	disks []*harness.Disk
 	// members are the nodes that have not been removed.
 	members []*harness.Node
+	// storeEnv is the environment with which a program reaches the store.
+	storeEnv []string
 }
 
 // install starts the nodes of a release. Only the times of backups differ from the defaults, so that points expire
@@ -45,8 +47,9 @@ func install(t *testing.T, r release.Release) *site {
 		s.disks = append(s.disks, harness.NewDisk(t, diskSize))
 	}
 	store, storeCert := faultys3.Start(t).ListenTLS(t, s.net.TestHost())
+	s.storeEnv = []string{"SSL_CERT_FILE=" + storeCert, "AWS_ACCESS_KEY_ID=test", "AWS_SECRET_ACCESS_KEY=test"}
 	s.c = harness.New(t, harness.Options{
-		Nodes: founders, Bin: r.Binaries(t), TLS: true, Host: s.net.Host, Wrap: s.net.Wrap,
+		Nodes: founders, Bin: r.Binaries(t), TLS: true, Host: s.net.Host, Wrap: s.net.Wrap, Env: s.storeEnv,
 		Dir: func(i int) string { return filepath.Join(s.disks[i].Dir, "data") },
 		Flags: []string{"--kafka-sasl-mechanisms", "SCRAM-SHA-512", "--store", store, "--backup-interval", "1m",
 			"--backup-keep", "5m"},
@@ -54,7 +57,6 @@ func install(t *testing.T, r release.Release) *site {
 			files := filepath.Join(s.c.CertDir(), s.c.Nodes[i].Name)
 			return []string{"--kafka-tls-cert", files + ".crt", "--kafka-tls-key", files + ".key"}
 		},
-		Env: []string{"SSL_CERT_FILE=" + storeCert, "AWS_ACCESS_KEY_ID=test", "AWS_SECRET_ACCESS_KEY=test"},
 	})
 	for _, n := range s.c.Nodes {
 		n.Start()
@@ -109,6 +111,16 @@ func (s *site) addNode() *harness.Node {
 
 func (s *site) forget(removed *harness.Node) {
 	s.members = slices.DeleteFunc(s.members, func(n *harness.Node) bool { return n == removed })
+}
+
+// verifyBackups takes a last point, and reads every byte of the store.
+func (s *site) verifyBackups(t *testing.T) {
+	mustCtl(t, s.members[0], "backup", "now")
+	verify := s.members[0].CtlCommand("backup", "verify", "--deep")
+	verify.Env = append(verify.Environ(), s.storeEnv...)
+	if out, err := verify.CombinedOutput(); err != nil {
+		t.Errorf("vtopctl backup verify: %v: %s", err, out)
+	}
 }
 
 func mustCtl(t *testing.T, n *harness.Node, args ...string) {

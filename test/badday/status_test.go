@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -56,15 +57,31 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// awaitNamed waits for one status that has all the faults among its root causes.
+// isNamed reports whether the fault is among the root causes, and the right node or user gets the blame.
+func (f fault) isNamed(s adminapi.Status) bool {
+	return slices.ContainsFunc(s.Causes, func(c adminapi.Cause) bool {
+		return c.Kind == f.kind && strings.Contains(c.Message, f.culprit)
+	}) && (f.node == nil || slices.ContainsFunc(s.Problems, func(p adminapi.Problem) bool {
+		return p.Kind == f.kind && p.Subject == f.node.Name
+	}))
+}
+
+// accusations are the kinds of problems that send an operator to a machine.
+var accusations = []string{kind.NodeDown, kind.NetworkCut, kind.SlowDisk, kind.DiskStalled, kind.FullDisk}
+
+// awaitNamed waits for one status that names all the faults, and accuses no healthy node.
 func (d *day) awaitNamed(faults ...fault) {
 	d.t.Helper()
 	err := d.watchStatus(nameWithin, func(s adminapi.Status) error {
 		for _, f := range faults {
-			if !slices.ContainsFunc(s.Causes, func(c adminapi.Cause) bool {
-				return c.Kind == f.kind && strings.Contains(c.Message, f.culprit)
-			}) {
+			if !f.isNamed(s) {
 				return fmt.Errorf("no cause of the kind %s names %s: %+v", f.kind, f.culprit, s.Causes)
+			}
+		}
+		for _, p := range s.Problems {
+			healthy := slices.ContainsFunc(d.healthy(), func(n *harness.Node) bool { return n.Name == p.Subject })
+			if healthy && slices.Contains(accusations, p.Kind) {
+				return fmt.Errorf("it accuses a healthy node: %+v", p)
 			}
 		}
 		for _, c := range s.Causes {

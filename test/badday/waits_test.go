@@ -9,9 +9,14 @@ import (
 	"github.com/vtop-log/vtop/test/internal/apps"
 )
 
-// briefly is how long any client may wait. A slow disk keeps its work for five seconds, a silent machine for three, and
-// elections and new leaders then wait for the slow disk. A storm also leaves the clients little processor time.
-const briefly = 25 * time.Second
+const (
+	// briefly is how long any client may wait. A slow disk keeps its work for five seconds, the ranges of a full disk may
+	// then wait for the slow one, and a storm leaves the clients little processor time.
+	briefly = 25 * time.Second
+	// slowFailover is the pause of a range that loses its leader, and needs a slow disk for its majority: see "A disk is
+	// slow" in docs/troubleshooting.md.
+	slowFailover = 20 * time.Second
+)
 
 // The timeouts of clients that cannot be redirected from a silent machine. They are the same with Kafka: see "When a
 // node falls silent" in docs/kafka.md.
@@ -23,12 +28,14 @@ const (
 )
 
 // timeoutOf returns how long an application may wait for a silent machine.
-func timeoutOf(o apps.Options) time.Duration {
+func (s scene) timeoutOf(o apps.Options) time.Duration {
 	switch {
 	case o.Client == apps.Java:
 		return javaTimeout
-	case o.Client == apps.Librdkafka && o.Transactions:
+	case o.Client == apps.Librdkafka && (o.Transactions || s.mixed):
 		return librdkafkaTimeout
+	case s.mixed:
+		return franzTimeout
 	}
 	return 0
 }
@@ -44,11 +51,13 @@ func (s scene) limit(timeout time.Duration) time.Duration {
 // excuses reports whether an application may get an error. Only the transactions of librdkafka may, because their
 // timeout is no longer than that of a request. The application aborts them.
 func (s scene) excuses(o apps.Options, message string) bool {
-	return s.silent && timeoutOf(o) == librdkafkaTimeout && strings.Contains(message, "TIMED_OUT")
+	return s.silent && o.Client == apps.Librdkafka && o.Transactions && strings.Contains(message, "TIMED_OUT")
 }
 
-// judge checks what the applications have noticed of a scene. For stalled, the machine has not run at all.
-func (c *clients) judge(s scene, from, to time.Time, stalled time.Duration) {
+// judge checks what the applications have noticed since the last call. For stalled, the machine has not run at all.
+func (c *clients) judge(s scene, stalled time.Duration) {
+	from, to := c.judged, time.Now()
+	c.judged = to
 	checkWait := func(topic string, waited, timeout time.Duration) {
 		if limit := s.limit(timeout) + stalled; waited > limit {
 			c.t.Errorf("%s: %s waited for %s, want at most %s", s.name, topic, waited, limit)
@@ -60,7 +69,10 @@ func (c *clients) judge(s scene, from, to time.Time, stalled time.Duration) {
 		r := a.Between(from, to)
 		c.t.Logf("%-28s %6.1f %9.1f %7.1f %7d %9d %11d %9d", a.Topic, r.Acknowledgement.Seconds(), r.Delivery.Seconds(),
 			r.Commit.Seconds(), len(r.Errors), len(r.Warnings), r.Rebalances, r.Repeated)
-		checkWait(a.Topic, max(r.Longest(), r.Commit), timeoutOf(a.Options))
+		checkWait(a.Topic, max(r.Longest(), r.Commit), s.timeoutOf(a.Options))
+		if len(r.Errors) > 0 {
+			c.t.Logf("    its first error: %s", r.Errors[0])
+		}
 		for _, message := range r.Errors {
 			if !s.excuses(a.Options, message) {
 				c.t.Errorf("%s: %s got %d errors, such as %q", s.name, a.Topic, len(r.Errors), message)

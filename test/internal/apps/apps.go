@@ -117,6 +117,7 @@ func (a *App) Between(from, to time.Time) (r Report) {
 	harness.Eventually(a.t, patience, "the application of "+a.Topic, func() (err error) {
 		if r, err = a.history.report(from, to); err != nil {
 			time.Sleep(100 * time.Millisecond) // each attempt reads all events
+			err = fmt.Errorf("%w; its last errors are %q", err, r.Errors[max(len(r.Errors)-3, 0):])
 		}
 		return err
 	})

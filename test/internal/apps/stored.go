@@ -19,7 +19,12 @@ type Flaws struct {
 	// Lost records were acknowledged, and are not in their range. Duplicates are further copies of a record. Reordered
 	// records come after one that was sent later.
 	Lost, Duplicates, Reordered int
+	// Phantoms were delivered, and are not in the topic. Torn records are missing from a failed transaction that has
+	// others in the topic.
+	Phantoms, Torn int
 }
+
+func (f Flaws) missing() int { return f.Lost + f.Phantoms + f.Torn }
 
 // Stored compares the topic with what the application has written, on the given ranges and on all others. Call it
 // after Stop.
@@ -32,7 +37,7 @@ func (a *App) Stored(ranges []int32) (given, others Flaws) {
 			log, err = a.readTopic()
 			return err
 		})
-		if given, others = findFlaws(a.history.all(), log, ranges); given.Lost+others.Lost > 0 {
+		if given, others = findFlaws(a.history.all(), log, ranges, a.Transactions); given.missing()+others.missing() > 0 {
 			return errors.New("records are missing")
 		}
 		return nil
@@ -40,7 +45,7 @@ func (a *App) Stored(ranges []int32) (given, others Flaws) {
 	return given, others
 }
 
-func findFlaws(events []event, log map[int32][]int64, ranges []int32) (given, others Flaws) {
+func findFlaws(events []event, log map[int32][]int64, ranges []int32, transactions bool) (given, others Flaws) {
 	of := func(index int32) *Flaws {
 		if slices.Contains(ranges, index) {
 			return &given
@@ -60,11 +65,40 @@ func findFlaws(events []event, log map[int32][]int64, ranges []int32) (given, ot
 		}
 	}
 	for _, e := range events {
-		if index, found := storedIn[e.start]; e.kind == "ack" && (!found || index != e.index) {
+		switch index, found := storedIn[e.start]; {
+		case e.kind == "ack" && (!found || index != e.index):
 			of(e.index).Lost++
+		case e.kind == "got" && !found:
+			of(e.index).Phantoms++
+		}
+	}
+	if transactions {
+		for _, e := range torn(events, storedIn) {
+			of(e.index).Torn++
 		}
 	}
 	return given, others
+}
+
+// torn returns the records that are missing from failed transactions of which a part is stored. A failed transaction
+// may be stored completely, because a commit can take place after its timeout.
+func torn(events []event, storedIn map[int64]int32) (out []event) {
+	var missing []event
+	partly := false
+	for _, e := range append(slices.Clip(events), event{kind: "sent"}) {
+		switch _, found := storedIn[e.start]; {
+		case e.kind == "failed" && found:
+			partly = true
+		case e.kind == "failed":
+			missing = append(missing, e)
+		case e.kind == "sent": // a record of the next transaction
+			if partly {
+				out = append(out, missing...)
+			}
+			missing, partly = nil, false
+		}
+	}
+	return out
 }
 
 // readTopic returns the committed records of each range.

@@ -39,10 +39,10 @@ func (c *client) connect(ctx context.Context, addr string) (err error) {
 		return err
 	}
 	c.conn, c.keep = conn, context.AfterFunc(ctx, func() { _ = conn.Close() })
-	if c.TLS == nil {
+	if c.Login == nil {
 		return nil
 	}
-	return c.logIn(ctx, addr)
+	return c.logIn(addr)
 }
 
 func (c *client) disconnect() {

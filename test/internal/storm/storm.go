@@ -18,7 +18,7 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// Config describes a storm. All fields are required.
+// Config describes a storm. All fields but Login are required.
 type Config struct {
 	Seeds []string
 	Way   Way
@@ -28,6 +28,7 @@ type Config struct {
 	// Topic has at least Ranges ranges, and that is the size of a request.
 	Topic  string
 	Ranges int32
+	Login  *Login
 }
 
 // Storm is safe for concurrent use.

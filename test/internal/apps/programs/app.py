@@ -85,16 +85,28 @@ class Writer:
         began = now()
         while now() - began < 100_000:
             self.send(lambda start, index, _: records.update({start: index}))  # an error also fails the commit
+            records.setdefault(self.last, NO_RANGE)
         committing, failure = now(), None
         try:
-            self.producer.commit_transaction()
+            persist(self.producer.commit_transaction)
             note("commit", committing)
         except KafkaException as e:
             failure = e
             note("error", committing, error=e)
-            self.producer.abort_transaction()
+            persist(self.producer.abort_transaction)
         for start, index in records.items():
             note("failed" if failure else "ack", start, index, failure)
+
+
+def persist(end_transaction: Callable[[], None]) -> None:
+    """After a retriable error, the library allows only the same call again."""
+    while True:
+        try:
+            return end_transaction()
+        except KafkaException as e:
+            if not e.args[0].retriable():
+                raise
+            note("error", now(), error=e)
 
 
 def range_of(message: Message) -> int:
