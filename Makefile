@@ -235,7 +235,7 @@ chaos-long: build ## repeat chaos on new clusters for MINUTES=60, starting at SE
 
 bad-day: build ## upgrade a secured cluster, and overlap faults under default clients: MINUTES=30, SEED=1 (docs/internals/testing.md)
 	VTOP_BIN=$(CURDIR)/bin VTOP_BAD_DAY_SEED=$(SEED) VTOP_BAD_DAY_MINUTES=$(or $(MINUTES),30) \
-	$(GO) test -tags cluster -count=1 -timeout 0 -v ./test/badday
+	$(GO) test -tags cluster -count=1 -timeout 0 -v ./test/internal/badday
 
 clients: build ## test Kafka clients and write the results into the docs: PARTS="vtop secure paused old migrate queue tools franz kfake", also apache
 	./tools/clients.sh $(PARTS)

@@ -91,8 +91,8 @@ func (v view) holderSlow(r *fsm.Range) string {
 // promise and the start of the epoch, each behind other writes.
 const syncsPerPromotion = 16
 
-// slowPromotion returns the additional time for a promotion whose majority needs a slow disk, and the node of that disk.
-// Another holder would wait for it too.
+// slowPromotion returns the additional time for a promotion whose majority needs a slow disk, and the node of that
+// disk. Another holder would wait for it too.
 func (v view) slowPromotion(r *fsm.Range) (extra time.Duration, slow vtop.NodeName) {
 	voters, quick, slowest := r.Voters(), 0, time.Duration(0)
 	for _, rep := range voters {
