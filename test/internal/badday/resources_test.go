@@ -21,14 +21,15 @@ func (r resources) String() string {
 		r.resident/(1<<20), r.goroutines, r.files)
 }
 
-// keptDeletions is the heap that all nodes need for the last deletions of offsets, which `__consumer_offsets` shows.
-// fsm.MaxGroupLogDeletions limits it, and the offsets of the storms reach that limit.
-const keptDeletions = founders * 10 << 20
+// filledCaches is the heap that all nodes keep once a storm has filled their bounded caches. On each node, the last
+// deletions of offsets (fsm.MaxGroupLogDeletions) take 10 MiB. Raft's pools of connections and the descriptors of ended
+// goroutines take 4 MiB.
+const filledCaches = founders * 14 << 20
 
 // within reports whether nothing is much above an earlier value. The metadata and the logs have grown meanwhile, and
 // Go's runtime keeps some of the memory that it has needed once.
 func (r resources) within(before resources) bool {
-	return r.heap <= 1.5*before.heap+keptDeletions && r.resident <= 2*before.resident &&
+	return r.heap <= 1.5*before.heap+filledCaches && r.resident <= 2*before.resident &&
 		r.goroutines <= 1.2*before.goroutines && r.files <= 1.2*before.files
 }
 
@@ -51,7 +52,7 @@ func (d *day) measure() (lowest resources) {
 func (d *day) sample() (sum resources) {
 	for _, n := range d.members {
 		err := n.Get("/debug/pprof/heap?gc=1", nil)
-		for series, total := range map[string]*float64{"go_memstats_heap_alloc_bytes": &sum.heap,
+		for series, total := range map[string]*float64{"go_memstats_next_gc_bytes": &sum.heap,
 			"process_resident_memory_bytes": &sum.resident, "go_goroutines": &sum.goroutines, "process_open_fds": &sum.files} {
 			value, missing := n.Metric(series)
 			*total, err = *total+value, errors.Join(err, missing)
@@ -60,6 +61,8 @@ func (d *day) sample() (sum resources) {
 			d.t.Fatal(err)
 		}
 	}
+	// The next collection is due at twice the live heap. The present size would include the garbage of the profile.
+	sum.heap /= 2
 	return sum
 }
 
