@@ -17,9 +17,10 @@ import (
 )
 
 const (
-	// hold is how long the faults of a scene overlap at least. It is longer than a lease, and than the timeout of a
-	// request in Java.
-	hold = 35 * time.Second
+	// silence is how long a machine stays silent. That is longer than a lease, and than the timeout of a request in Java.
+	silence = 35 * time.Second
+	// fullness is how long a disk stays full. That is longer than a client may wait, so the cluster must work around it.
+	fullness = briefly + slowFailover + 10*time.Second
 	// patience is the timeout of everything that has no goal of its own.
 	patience = 5 * time.Minute
 )
@@ -45,13 +46,13 @@ var (
 
 	// recurring has the scenes that are repeated, with other victims, until the day is over.
 	recurring = []scene{
-		{name: "a disk fills, with a slow disk and a storm",
-			play: func(d *day) { d.overlap(d.storm, d.slowDisk, d.fullDisk) }},
+		{name: "a disk fills, with a slow disk and a storm", outage: slowFailover,
+			play: func(d *day) { d.overlap(fullness, d.storm, d.slowDisk, d.fullDisk) }},
 		{name: "a silent machine, with a slow disk and a storm", silent: true, outage: slowFailover,
-			play: func(d *day) { d.overlap(d.storm, d.slowDisk, d.silence) }},
+			play: func(d *day) { d.overlap(silence, d.storm, d.slowDisk, d.silence) }},
 		// Some ranges have no majority with space until the machine returns.
-		{name: "a silent machine and a full disk", silent: true, outage: hold,
-			play: func(d *day) { d.overlap(d.fullDisk, d.silence) }},
+		{name: "a silent machine and a full disk", silent: true, outage: silence,
+			play: func(d *day) { d.overlap(silence, d.fullDisk, d.silence) }},
 	}
 )
 
@@ -115,8 +116,9 @@ func (d *day) note(format string, args ...any) {
 	d.t.Logf(time.Now().Format(apps.LogTime)+" "+format, args...)
 }
 
-// overlap begins one fault after the other, expects the status to name them all, and then ends them.
-func (d *day) overlap(faults ...func() fault) {
+// overlap begins one fault after the other, and expects the status to name them all. It ends them when the last one has
+// lasted for hold.
+func (d *day) overlap(hold time.Duration, faults ...func() fault) {
 	var active []fault
 	for _, begin := range faults {
 		active = append(active, begin())
@@ -139,7 +141,7 @@ func (d *day) upgrade() {
 		d.upgradeNode(n)
 	}
 	upgraded := d.members[d.rng.IntN(3)] // a release does not report its disk
-	d.overlap(func() fault { return d.slowDiskOf(upgraded) }, d.silence)
+	d.overlap(silence, func() fault { return d.slowDiskOf(upgraded) }, d.silence)
 	d.awaitNoProblems()
 	for _, n := range d.members[3:] {
 		d.upgradeNode(n)

@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	// briefly is how long any client may wait. A slow disk keeps its work for five seconds, the ranges of a full disk may
-	// then wait for the slow one, and a storm leaves the clients little processor time.
+	// briefly is how long any client may wait. A slow disk keeps its work for five seconds, a silent machine for three,
+	// and a storm leaves the clients little processor time.
 	briefly = 25 * time.Second
-	// slowFailover is the pause of a range that loses its leader, and needs a slow disk for its majority: see "A disk is
-	// slow" in docs/troubleshooting.md.
+	// slowFailover is the pause of a range that needs a slow disk for its majority, because another node is silent or
+	// full: see "A disk is slow" in docs/troubleshooting.md.
 	slowFailover = 20 * time.Second
 )
 
