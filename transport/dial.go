@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/socket"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -96,6 +97,8 @@ func (d *Dialer) dial(ctx context.Context, to Target, alpn string) (*conn, error
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
+	// The other side sets no such limit, because it would also end the copy of a segment that is read slowly on purpose.
+	socket.LimitUnacknowledged(raw, WriteTimeout)
 	c := d.conns.add(raw)
 	if c == nil {
 		return nil, fmt.Errorf("dial: %w", vtop.ErrClosed)

@@ -5,6 +5,8 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -337,4 +339,56 @@ func TestNetwork_RaftLeaderThatNobodyReachesIsReplaced(t *testing.T) {
 	}
 	c.WaitInSync("ledger", 90*time.Second)
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
+}
+
+// TCP repeats lost packets ever more slowly, up to every two minutes. If a node kept its connections through a silence,
+// the ranges that it leads after its return would wait for them.
+func TestNetwork_SilenceEndsThePeerConnections(t *testing.T) {
+	net := harness.NewNetwork(t, 3)
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--allow-plaintext"}, Host: net.Host, Wrap: net.Wrap})
+	createTopic(t, c, "ledger", 1, 3)
+	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 1, InFlight: 16,
+		PerSecond: 5})
+	ledger.WaitMore(5, time.Minute)
+	holder, lease := c.Holder("ledger", 0)
+	inside.Of(net).Silence(holder.Index)
+	c.Eventually(time.Minute, "a repeated packet", func() error {
+		if repeating(t, c, holder) == 0 {
+			return errors.New("all connections are quiet")
+		}
+		return nil
+	})
+	waitNotHolder(t, c.Nodes[(holder.Index+1)%3], holder, lease.Epoch)
+	c.Eventually(time.Minute, "the end of the old connections", func() error {
+		for _, n := range c.Nodes {
+			if count := repeating(t, c, n); count > 0 {
+				return fmt.Errorf("%s still repeats packets on %d connections", n.Name, count)
+			}
+		}
+		return nil
+	})
+	inside.Of(net).Unsilence(holder.Index)
+	c.WaitInSync("ledger", time.Minute)
+	c.LeadAt("ledger", 0, holder)
+	ledger.WaitMore(5, time.Minute)
+	c.VerifyLedger("ledger", ledger.Stop(time.Minute))
+}
+
+// repeating counts the established connections from a node to its peers on which TCP is repeating a packet.
+func repeating(t *testing.T, c *harness.Cluster, n *harness.Node) (count int) {
+	table, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/tcp", n.PID()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const remote, state, repeats, established = 2, 3, 6, "01"
+	for line := range strings.Lines(string(table)) {
+		row := strings.Fields(line)
+		toPeer := slices.ContainsFunc(c.Nodes, func(peer *harness.Node) bool {
+			return strings.HasSuffix(row[remote], fmt.Sprintf(":%04X", netip.MustParseAddrPort(peer.Peer).Port()))
+		})
+		if toPeer && row[state] == established && strings.Trim(row[repeats], "0") != "" {
+			count++
+		}
+	}
+	return count
 }
