@@ -102,6 +102,9 @@ func (s *DB) init(name vtop.NodeName, log hclog.Logger) error {
 		return err
 	}
 	s.Snapshots = snaps
+	if err := snaps.removeUnfinished(""); err != nil {
+		log.Warn("failed to remove an unfinished snapshot", "error", err)
+	}
 	if s.Votes, err = openVoteRecord(s.Bolt); err != nil {
 		return DamageError(s.Path(), err)
 	}

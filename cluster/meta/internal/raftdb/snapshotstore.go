@@ -49,14 +49,46 @@ func snapshotHeader(index, term, configurationIndex uint64, c raft.Configuration
 // Create implements raft.SnapshotStore.
 func (s SnapshotStore) Create(version raft.SnapshotVersion, index, term uint64, c raft.Configuration,
 	configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
-	sink, err := s.FileSnapshotStore.Create(version, index, term, c, configurationIndex, trans)
+	files, err := s.FileSnapshotStore.Create(version, index, term, c, configurationIndex, trans)
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, s.removeUnfinished(fmt.Sprintf("%d-%d-", term, index)))
 	}
+	sink := tidySink{files, s}
 	if _, err := sink.Write(snapshotHeader(index, term, configurationIndex, c)); err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
 	return sink, nil
+}
+
+// unfinishedSuffix ends the name of a snapshot that is being written.
+const unfinishedSuffix = ".tmp"
+
+// removeUnfinished removes the unfinished snapshots whose names have a prefix. Raft's file store never does that after
+// a failed write or a crash, so each attempt on a full disk would keep the space that had been freed for it.
+func (s SnapshotStore) removeUnfinished(prefix string) error {
+	entries, err := os.ReadDir(s.dir)
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), prefix) && strings.HasSuffix(e.Name(), unfinishedSuffix) {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(s.dir, e.Name())))
+		}
+	}
+	return err
+}
+
+// tidySink leaves no files behind when it fails.
+type tidySink struct {
+	raft.SnapshotSink
+	store SnapshotStore
+}
+
+func (t tidySink) Close() error  { return t.tidy(t.SnapshotSink.Close()) }
+func (t tidySink) Cancel() error { return t.tidy(t.SnapshotSink.Cancel()) }
+
+func (t tidySink) tidy(err error) error {
+	if err == nil {
+		return nil
+	}
+	return errors.Join(err, t.store.removeUnfinished(t.ID()))
 }
 
 // Open implements raft.SnapshotStore. The reader returns only the state, without the header.
@@ -108,7 +140,7 @@ func (s SnapshotStore) verify() (newest raft.SnapshotMeta, bad []string, lost ui
 		return newest, nil, 0, err
 	}
 	for _, e := range entries {
-		if !e.IsDir() || strings.HasSuffix(e.Name(), ".tmp") {
+		if !e.IsDir() || strings.HasSuffix(e.Name(), unfinishedSuffix) {
 			continue
 		}
 		meta, source, err := s.Open(e.Name())
