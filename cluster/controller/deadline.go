@@ -26,8 +26,10 @@ type attempt struct {
 	before   int           // the holder's progress.starts when the attempt began
 	failed   bool          // this holder or an earlier one was late
 	// slow is the node with a slow disk that the majority needs, if any. It has the grant once it has applied granted.
-	slow    vtop.NodeName
-	granted uint64
+	// The attempt waits for that until lastWait at most.
+	slow     vtop.NodeName
+	granted  uint64
+	lastWait time.Duration
 }
 
 // progress counts the epochs that a node has started. last is the time of the latest one.
@@ -53,7 +55,8 @@ func (c *Controller) noteAttempts(v view, now time.Duration) {
 				deadline = min(2*a.deadline, maxDeadline)
 			}
 			c.attempts[r.ID] = attempt{lease: r.Lease, since: now, deadline: deadline,
-				before: c.progress[r.Lease.Holder].starts, failed: a.failed, slow: slow, granted: c.cfg.Machine.Applied()}
+				before: c.progress[r.Lease.Holder].starts, failed: a.failed,
+				slow: slow, granted: r.GrantIndex, lastWait: now + maxDeadline}
 		}
 	}
 }
@@ -70,7 +73,7 @@ func (c *Controller) listLate() {
 		c.backlog[a.lease.Holder]++
 	}
 	for id, a := range c.attempts {
-		if c.awaitsSlowVoter(a) {
+		if now < a.lastWait && c.awaitsSlowVoter(a) {
 			a.since = now
 			c.attempts[id] = a
 		}

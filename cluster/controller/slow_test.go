@@ -165,12 +165,7 @@ func TestSlowDisk_PromotionThatNeedsItsVoteGetsMoreTime(t *testing.T) {
 // grant, so a further grant would make the range wait for that long again.
 func TestSlowDisk_PromotionWaitsUntilItHasTheGrant(t *testing.T) {
 	run(t, func(w *world) {
-		w.pass(time.Second)
-		w.started(0)
-		w.slowDown("n3")
-		w.pass(6 * time.Second)
-		w.set(func() { w.applied = map[vtop.NodeName]uint64{"n3": w.machine.Applied()} })
-		w.hush("n2")
+		w.failOverWithSlowN3()
 		w.pass(40 * time.Second)
 		w.wantHolder("n1", 2)
 		w.set(func() { w.applied["n3"] = w.machine.Applied() })
@@ -179,4 +174,22 @@ func TestSlowDisk_PromotionWaitsUntilItHasTheGrant(t *testing.T) {
 		w.pass(14 * time.Second)
 		w.wantHolder("n3", 3)
 	})
+}
+
+func TestSlowDisk_PromotionDoesNotWaitForEver(t *testing.T) {
+	run(t, func(w *world) {
+		w.failOverWithSlowN3()
+		w.pass(maxDeadline + 30*time.Second)
+		w.wantHolder("n3", 3)
+	})
+}
+
+// failOverWithSlowN3 silences the holder n2, so that its range needs n3, which applies no more metadata.
+func (w *world) failOverWithSlowN3() {
+	w.pass(time.Second)
+	w.started(0)
+	w.slowDown("n3")
+	w.pass(6 * time.Second)
+	w.set(func() { w.applied = map[vtop.NodeName]uint64{"n3": w.machine.Applied()} })
+	w.hush("n2")
 }
