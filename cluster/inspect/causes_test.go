@@ -166,6 +166,15 @@ var situations = map[string]struct {
 		},
 		"Writes stop within 10s: Raft is electing a leader. Check again in a few seconds", "no_raft_leader", nil,
 	},
+	"Raft holds an election, which does not need a full voter": {
+		func(w *world) *planner.Planner {
+			w.noRaft = true
+			p := w.without()
+			p.Locals["n3"].FullDisk = &adminapi.LocalFullDisk{Path: "/data", NeededBytes: 64 << 20}
+			return p
+		},
+		"Writes stop within 10s: Raft is electing a leader. Check again in a few seconds", "disk_full no_raft_leader", nil,
+	},
 	"a node restarts": {
 		func(w *world) *planner.Planner {
 			p := w.without("n3")
@@ -247,7 +256,7 @@ var situations = map[string]struct {
 			return p
 		},
 		"All ranges take writes. Degraded: n3 cannot reach n1. Repair the network between the nodes", "network_cut",
-		[]string{"n3 reaches n2 but not n1", "n3:9640"},
+		[]string{"n3 reaches n2 but not n1", "n3:9640", "n1:9640"},
 	},
 	"a node responds only on its admin port": {
 		func(w *world) *planner.Planner {

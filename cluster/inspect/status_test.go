@@ -246,15 +246,18 @@ func TestStatus_AdmittedNodeIsNoNetworkCut(t *testing.T) {
 		"a new voter has had no heartbeat": {Node: "n3", SilentMS: 300_000},
 	} {
 		for _, c := range []struct {
-			start vtop.Incarnation
-			ago   time.Duration
-			cut   bool
-		}{{1, time.Second, false}, {1, 2 * survey.StartTime, true}, {2, time.Second, true}} {
+			start   vtop.Incarnation
+			ago, up time.Duration
+			cut     bool
+		}{
+			{1, time.Second, 4 * time.Minute, false}, {2, time.Second, 4 * time.Minute, false},
+			{1, time.Minute, 4 * time.Minute, true}, {2, 29 * time.Second, 31 * time.Second, true},
+		} {
 			w := newWorld(t)
 			w.apply(&fsm.RegisterNode{Name: "n5", At: time.Now().Add(-c.ago).UnixMilli(), Identity: fsm.Identity{
 				Storage: uuid(900), RaftID: "raft-n5", Incarnation: c.start, BootNonce: uuid(901), MaxLevel: fsm.LevelFirst}})
 			p := w.without()
-			p.Locals["n5"], p.Uptimes["n5"] = w.answer("n5", 4*time.Minute), 4*time.Minute
+			p.Locals["n5"], p.Uptimes["n5"] = w.answer("n5", c.up), c.up
 			p.Locals["n2"].Verdicts = []adminapi.LocalVerdict{verdict}
 			if got := p.CutBetween("n2", vtop.NodeName(verdict.Node)); got != c.cut {
 				t.Errorf("%s, %s after start %d of n5: the network counts as cut: %t", name, c.ago, c.start, got)

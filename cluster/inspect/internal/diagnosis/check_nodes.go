@@ -164,9 +164,11 @@ func (d Diagnosis) CheckNetwork(s *adminapi.Status) {
 		}
 	}
 	worst, _ := d.State.Node(cut[0])
-	s.Problems = append(s.Problems, adminapi.Problem{
-		Kind: kind.NetworkCut, Subject: "network", Message: strings.Join(parts, "; "),
-		Hint: fmt.Sprintf("check firewalls, routes and --peer-advertise; the peer address of %s is %s", worst.Name,
-			worst.Addresses.Peer),
-	})
+	hint := fmt.Sprintf("check firewalls, routes and --peer-advertise; the peer address of %s is %s", worst.Name,
+		worst.Addresses.Peer)
+	if missed, ok := d.State.Node(vtop.NodeName(d.ReachOf(worst.Name).MissedBy[0])); ok {
+		hint += fmt.Sprintf(", and that of %s is %s", missed.Name, missed.Addresses.Peer)
+	}
+	s.Problems = append(s.Problems,
+		adminapi.Problem{Kind: kind.NetworkCut, Subject: "network", Message: strings.Join(parts, "; "), Hint: hint})
 }

@@ -276,9 +276,10 @@ func (d Diagnosis) whyNoRaftLeader() (reason, action string) {
 		}
 		return fmt.Sprintf("Raft has no majority without %s", short), d.remedy(short)
 	}
-	if full := raftShortfall(d.Node, func(n vtop.NodeName) bool { return !d.NoSpace(n) }); len(full.from) > 0 {
-		full.count = max(full.count, 1)
-		return "Raft has no leader", "free disk space on " + full.String()
+	lacking := raftShortfall(d.Node, func(n vtop.NodeName) bool { return d.Present(n) && !d.NoSpace(n) })
+	lacking.from = slices.DeleteFunc(lacking.from, func(n vtop.NodeName) bool { return !d.NoSpace(n) })
+	if lacking.count > 0 && len(lacking.from) > 0 {
+		return "Raft has no leader", "free disk space on " + lacking.String()
 	}
 	return "Raft is electing a leader", checkAgain
 }

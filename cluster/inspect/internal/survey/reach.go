@@ -53,6 +53,10 @@ func (sv *Survey) ReachOf(name vtop.NodeName) reach {
 	return out
 }
 
+// usualRegistration is how soon after its start a known node registers. One that took longer has waited for its
+// admission.
+const usualRegistration = 5 * time.Second
+
 // firstBeatIsDue reports whether a voter cannot be expected to have heard from a node yet. Either the node has just
 // started or joined with a new disk, or the voter may have just got its vote, which happens soon after such a join.
 func (sv *Survey) firstBeatIsDue(name vtop.NodeName, v adminapi.LocalVerdict) bool {
@@ -61,7 +65,7 @@ func (sv *Survey) firstBeatIsDue(name vtop.NodeName, v adminapi.LocalVerdict) bo
 	}
 	for n := range sv.State.Nodes() {
 		ago := time.Since(time.UnixMilli(n.RegisteredAt)) // by another clock, so it may be negative
-		joined := n.Incarnation == 1 && ago.Abs() < StartTime
+		joined := ago.Abs() < StartTime && (n.Incarnation == 1 || sv.Uptimes[n.Name]-ago > usualRegistration)
 		if joined && (v.Incarnation == 0 || n.Name == name && v.SilentMS >= ago.Milliseconds()) {
 			return true
 		}
