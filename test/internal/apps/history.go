@@ -26,6 +26,8 @@ type Report struct {
 	Slowest
 	// Commit is the longest blocking commit, of offsets or of a transaction.
 	Commit time.Duration
+	// Failure is the longest time from sending a record until it failed.
+	Failure time.Duration
 	// Errors has the exceptions, the errors of polls and the failed records. Warnings has the errors that a library
 	// only logs, unless the application registers a callback: a failed automatic commit, or a lost connection.
 	Errors, Warnings []string
@@ -149,6 +151,7 @@ func (h *history) report(from, to time.Time) (r Report, _ error) {
 			r.Warnings = append(r.Warnings, e.line)
 		case "failed":
 			unanswered--
+			r.Failure = max(r.Failure, e.took())
 			fallthrough
 		default:
 			r.Errors = append(r.Errors, e.line)

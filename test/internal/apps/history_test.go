@@ -19,9 +19,9 @@ func TestHistory_ReportsOnlyItsTime(t *testing.T) {
 	got, err := reportOf("rebalance 1 1 -1;sent 2 2 -1;ack 2 900 0;sent 11 11 -1;ack 11 14 0;got 11 16 0;got 11 99 0;" +
 		"sent 12 12 -1;failed 12 13 1 refused;rebalance 15 15 -1;warning 15 15 -1 lost;commit 16 23 -1;sent 21 21 -1;" +
 		"commit 30 31 -1;commit 40 90 -1")
-	want := Report{Slowest: Slowest{3 * µs, 5 * µs}, Commit: 7 * µs, Errors: []string{"failed 12 13 1 refused"},
-		Warnings: []string{"warning 15 15 -1 lost"}, Rebalances: 1, Repeated: 1,
-		byRange: map[int32]Slowest{0: {3 * µs, 5 * µs}}}
+	want := Report{Slowest: Slowest{3 * µs, 5 * µs}, Commit: 7 * µs, Failure: µs,
+		Errors: []string{"failed 12 13 1 refused"}, Warnings: []string{"warning 15 15 -1 lost"}, Rebalances: 1,
+		Repeated: 1, byRange: map[int32]Slowest{0: {3 * µs, 5 * µs}}}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v, want %+v", got, err, want)
 	}

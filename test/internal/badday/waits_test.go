@@ -49,9 +49,11 @@ func (s scene) limit(timeout time.Duration) time.Duration {
 }
 
 // excuses reports whether an application may get an error. Only the transactions of librdkafka may, because their
-// timeout is no longer than that of a request. The application aborts them.
-func (s scene) excuses(o apps.Options, message string) bool {
-	return s.silent && o.Client == apps.Librdkafka && o.Transactions && strings.Contains(message, "TIMED_OUT")
+// timeout is no longer than that of a request. The application aborts them, or replaces its producer if the cluster has
+// done that first. A fence must have come after such a wait, in the same report.
+func (s scene) excuses(o apps.Options, r apps.Report, message string) bool {
+	return s.silent && o.Client == apps.Librdkafka && o.Transactions && (strings.Contains(message, "TIMED_OUT") ||
+		strings.Contains(message, "FENCED") && r.Failure > librdkafkaTimeout-time.Second)
 }
 
 // judge checks what the applications have noticed since the last call. For stalled, the machine has not run at all.
@@ -69,12 +71,12 @@ func (c *clients) judge(s scene, stalled time.Duration) {
 		r := a.Between(from, to)
 		c.t.Logf("%-28s %6.1f %9.1f %7.1f %7d %9d %11d %9d", a.Topic, r.Acknowledgement.Seconds(), r.Delivery.Seconds(),
 			r.Commit.Seconds(), len(r.Errors), len(r.Warnings), r.Rebalances, r.Repeated)
-		checkWait(a.Topic, max(r.Longest(), r.Commit), s.timeoutOf(a.Options))
+		checkWait(a.Topic, max(r.Longest(), r.Commit, r.Failure), s.timeoutOf(a.Options))
 		if len(r.Errors) > 0 {
 			c.t.Logf("    its first error: %s", r.Errors[0])
 		}
 		for _, message := range r.Errors {
-			if !s.excuses(a.Options, message) {
+			if !s.excuses(a.Options, r, message) {
 				c.t.Errorf("%s: %s got %d errors, such as %q", s.name, a.Topic, len(r.Errors), message)
 				break
 			}

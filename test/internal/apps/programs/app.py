@@ -52,11 +52,14 @@ def config(role: str) -> dict[str, Any]:
 
 class Writer:
     def __init__(self) -> None:
+        self.connect()
+        self.due, self.last, self.sent = time.monotonic(), 0, 0
+
+    def connect(self) -> None:
         chosen = {"enable.idempotence": settings["idempotence"], "transactional.id": settings["transaction"]}
         self.producer = Producer(config("writer") | {name: value for name, value in chosen.items() if value})
         if settings["transaction"]:
-            self.producer.init_transactions()
-        self.due, self.last, self.sent = time.monotonic(), 0, 0
+            persist(self.producer.init_transactions)
 
     def run(self) -> None:
         while True:
@@ -93,16 +96,27 @@ class Writer:
         except KafkaException as e:
             failure = e
             note("error", committing, error=e)
-            persist(self.producer.abort_transaction)
+            self.abort()
         for start, index in records.items():
             note("failed" if failure else "ack", start, index, failure)
 
+    def abort(self) -> None:
+        """A producer whose transaction has timed out is fenced, and only a new one can go on."""
+        began = now()
+        try:
+            persist(self.producer.abort_transaction)
+        except KafkaException as e:
+            if not e.args[0].fatal():
+                raise
+            note("warning", began, error=e)
+            self.connect()
 
-def persist(end_transaction: Callable[[], None]) -> None:
+
+def persist(step: Callable[[], None]) -> None:
     """After a retriable error, the library allows only the same call again."""
     while True:
         try:
-            return end_transaction()
+            return step()
         except KafkaException as e:
             if not e.args[0].retriable():
                 raise
