@@ -53,8 +53,12 @@ func (s SnapshotStore) Create(version raft.SnapshotVersion, index, term uint64, 
 	if err != nil {
 		return nil, errors.Join(err, s.removeUnfinished(fmt.Sprintf("%d-%d-", term, index)))
 	}
-	sink := tidySink{files, s}
-	if _, err := sink.Write(snapshotHeader(index, term, configurationIndex, c)); err != nil {
+	sink := tidySink{SnapshotSink: files, store: s}
+	sink.state, err = os.OpenFile(filepath.Join(s.dir, files.ID()+unfinishedSuffix, "state.bin"), os.O_WRONLY, 0)
+	if err == nil {
+		_, err = sink.Write(snapshotHeader(index, term, configurationIndex, c))
+	}
+	if err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
 	return sink, nil
@@ -79,14 +83,22 @@ func (s SnapshotStore) removeUnfinished(prefix string) error {
 type tidySink struct {
 	raft.SnapshotSink
 	store SnapshotStore
+	// state is opened a second time, to empty it after a failure. Raft does not close it then, so removing it would free
+	// no space until the next garbage collection.
+	state *os.File
 }
 
 func (t tidySink) Close() error  { return t.tidy(t.SnapshotSink.Close()) }
 func (t tidySink) Cancel() error { return t.tidy(t.SnapshotSink.Cancel()) }
 
 func (t tidySink) tidy(err error) error {
+	defer t.state.Close() // nothing was written through it
 	if err == nil {
 		return nil
+	}
+	// Close can also fail after the snapshot has got its final name. It is complete then.
+	if _, missing := os.Stat(filepath.Join(t.store.dir, t.ID())); errors.Is(missing, os.ErrNotExist) {
+		err = errors.Join(err, t.state.Truncate(0))
 	}
 	return errors.Join(err, t.store.removeUnfinished(t.ID()))
 }
