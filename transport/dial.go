@@ -42,6 +42,9 @@ func (d *Dialer) DialStream(ctx context.Context, to Target, p Purpose) (*Stream,
 	if err != nil {
 		return nil, fmt.Errorf("stream to %s: %w", to, err)
 	}
+	// Calls and Raft have their own deadlines. This limit would end them early: after one lost keep-alive probe, or while
+	// the other side reads nothing.
+	socket.LimitUnacknowledged(c.raw, WriteTimeout)
 	d.conns.setKind(c, kindStream)
 	return newStream(c, peer), nil
 }
@@ -97,8 +100,6 @@ func (d *Dialer) dial(ctx context.Context, to Target, alpn string) (*conn, error
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
-	// The other side sets no such limit, because it would also end the copy of a segment that is read slowly on purpose.
-	socket.LimitUnacknowledged(raw, WriteTimeout)
 	c := d.conns.add(raw)
 	if c == nil {
 		return nil, fmt.Errorf("dial: %w", vtop.ErrClosed)

@@ -18,7 +18,7 @@ const (
 	// HandshakeTimeout is the time within which a new connection must identify itself.
 	HandshakeTimeout = 5 * time.Second
 	// WriteTimeout limits one write to a connection. If a peer reads nothing for that long, the connection is closed.
-	// So is one whose packets are lost for that long, because TCP would be slow to notice the network's return.
+	// So is a stream whose packets are lost for that long, because TCP would be slow to notice the network's return.
 	WriteTimeout = 10 * time.Second
 	// bodyTimeout limits the time for the rest of a frame or request after its beginning has arrived.
 	bodyTimeout = 30 * time.Second

@@ -239,7 +239,7 @@ func (s *Stream) peerText() string { return Target{Name: s.peer.Name, Addr: s.pe
 // Recv returns the next frame. The error is io.EOF after an orderly end; the reason that the peer passed to End;
 // ErrCut if the connection broke; ErrFrameTooLarge if a length exceeds the limit of its type, which closes the stream;
 // os.ErrDeadlineExceeded if the rest of a frame does not arrive; or vtop.ErrClosed after Close. The time between two
-// frames has no limit. TCP keep-alive detects a broken connection after about two and a half minutes.
+// frames has no limit. TCP keep-alive detects a broken connection within two and a half minutes.
 func (s *Stream) Recv() (Frame, error) {
 	if err := s.await(s.in.Buffered() >= frameHead, 0); err != nil {
 		return Frame{}, s.recvError(err)
