@@ -175,6 +175,16 @@ var situations = map[string]struct {
 		},
 		"Writes stop within 10s: Raft is electing a leader. Check again in a few seconds", "disk_full no_raft_leader", nil,
 	},
+	"Raft needs a full voter, because another has lost its Raft data": {
+		func(w *world) *planner.Planner {
+			w.noRaft = true
+			p := w.without()
+			p.Locals["n2"].RaftServerID = "another server"
+			p.Locals["n3"].FullDisk = &adminapi.LocalFullDisk{Path: "/data", NeededBytes: 64 << 20}
+			return p
+		},
+		"Writes stop within 10s: Raft has no leader. Free disk space on n3", "disk_full no_raft_leader", nil,
+	},
 	"a node restarts": {
 		func(w *world) *planner.Planner {
 			p := w.without("n3")

@@ -276,9 +276,11 @@ func (d Diagnosis) whyNoRaftLeader() (reason, action string) {
 		}
 		return fmt.Sprintf("Raft has no majority without %s", short), d.remedy(short)
 	}
-	lacking := raftShortfall(d.Node, func(n vtop.NodeName) bool { return d.Present(n) && !d.NoSpace(n) })
+	lacking := raftShortfall(d.Node, func(n vtop.NodeName) bool {
+		return d.Present(n) && !d.NoSpace(n) && !slices.Contains(lost, n) && !d.CutBetween(d.Node.Self(), n)
+	})
 	lacking.from = slices.DeleteFunc(lacking.from, func(n vtop.NodeName) bool { return !d.NoSpace(n) })
-	if lacking.count > 0 && len(lacking.from) > 0 {
+	if lacking.count = min(lacking.count, len(lacking.from)); lacking.count > 0 {
 		return "Raft has no leader", "free disk space on " + lacking.String()
 	}
 	return "Raft is electing a leader", checkAgain
