@@ -67,7 +67,10 @@ func (d *day) slowDisk() fault { return d.slowDiskOf(d.victim()) }
 func (d *day) slowDiskOf(n *harness.Node) fault {
 	var in *harness.Injection
 	f := d.strike(n, kind.SlowDisk, "each sync takes 500 ms", func() { in.Stop() })
-	in = n.Inject("trace=fdatasync,fsync", "inject=fdatasync,fsync:delay_enter=500ms")
+	in, err := n.TryInject("trace=fdatasync,fsync", "inject=fdatasync,fsync:delay_enter=500ms")
+	if err != nil {
+		d.t.Fatalf("slow down the disk of %s with strace: %v", n.Name, err)
+	}
 	return f
 }
 

@@ -3,7 +3,10 @@
 package badday
 
 import (
+	"context"
+	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -125,7 +128,10 @@ func (s *site) verifyBackups(t *testing.T) {
 
 func mustCtl(t *testing.T, n *harness.Node, args ...string) {
 	t.Helper()
-	if stdout, stderr, code := n.Ctl(args...); code != 0 {
-		t.Fatalf("vtopctl %q at %s: exit %d:\n%s%s", args, n.Name, code, stdout, stderr)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	defer cancel()
+	ctl := n.CtlCommand(args...)
+	if out, err := exec.CommandContext(ctx, ctl.Path, ctl.Args[1:]...).CombinedOutput(); err != nil {
+		t.Fatalf("vtopctl %q at %s: %v:\n%s", args, n.Name, errors.Join(err, ctx.Err()), out)
 	}
 }

@@ -31,14 +31,26 @@ func (d *day) status() (s adminapi.Status, _ error) {
 	return s, nil
 }
 
+// mistakenCut is how long the status may report a cut, while the nodes notice that a machine is silent or has returned.
+// No scene has a real one.
+const mistakenCut = 15 * time.Second
+
+func isCut(p adminapi.Problem) bool { return p.Kind == kind.NetworkCut }
+
 // watchStatus asks once a second until check passes, and logs each new first line.
 func (d *day) watchStatus(limit time.Duration, check func(adminapi.Status) error) error {
-	said := ""
+	said, uncut := "", time.Now()
 	return harness.Within(limit, func() error {
 		s, err := d.status()
 		if line := fmt.Sprint(s.Summary, errorText(err)); line != said {
 			said = line
 			d.note("    status: %s", line)
+		}
+		if i := slices.IndexFunc(s.Problems, isCut); i < 0 {
+			uncut = time.Now()
+		} else if time.Since(uncut) > mistakenCut {
+			d.t.Errorf("for %s, the status has blamed the network between running nodes: %+v", mistakenCut, s.Problems[i])
+			uncut = time.Now()
 		}
 		if err == nil {
 			err = check(s)
@@ -67,7 +79,7 @@ func (f fault) isNamed(s adminapi.Status) bool {
 }
 
 // accusations are the kinds of problems that send an operator to a machine.
-var accusations = []string{kind.NodeDown, kind.NetworkCut, kind.SlowDisk, kind.DiskStalled, kind.FullDisk}
+var accusations = []string{kind.NodeDown, kind.SlowDisk, kind.DiskStalled, kind.FullDisk}
 
 // awaitNamed waits for one status that names all the faults, and accuses no healthy node.
 func (d *day) awaitNamed(faults ...fault) {

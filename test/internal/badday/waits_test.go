@@ -58,6 +58,7 @@ func (s scene) excuses(o apps.Options, r apps.Report, message string) bool {
 
 // judge checks what the applications have noticed since the last call. For stalled, the machine has not run at all.
 func (c *clients) judge(s scene, stalled time.Duration) {
+	c.awaitAnswers()
 	from, to := c.judged, time.Now()
 	c.judged = to
 	checkWait := func(topic string, waited, timeout time.Duration) {
@@ -86,6 +87,21 @@ func (c *clients) judge(s scene, stalled time.Duration) {
 		longest := c.longestAck(topic, from)
 		c.t.Logf("%-28s %6.1f", topic, longest.Seconds())
 		checkWait(topic, longest, franzTimeout)
+	}
+}
+
+// awaitAnswers waits for all that the clients have sent. The cluster can be healthy while a client still waits for its
+// timeout, and that wait belongs to the scene that has caused it.
+func (c *clients) awaitAnswers() {
+	now := time.Now()
+	for _, a := range c.apps {
+		a.Between(c.judged, now)
+	}
+	for topic, l := range c.ledgers {
+		if err := l.Pause(patience); err != nil {
+			c.t.Fatalf("the producer of %s: %v", topic, err)
+		}
+		l.Resume()
 	}
 }
 
