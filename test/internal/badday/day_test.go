@@ -64,6 +64,8 @@ type day struct {
 	clients *clients
 	// busy has the nodes that have a fault.
 	busy map[*harness.Node]bool
+	// mixed is set during a scene in which nodes of the release run.
+	mixed bool
 }
 
 // TestBadDay plays every scene once, and repeats some until VTOP_BAD_DAY_MINUTES are over. VTOP_BAD_DAY_SEED chooses
@@ -105,6 +107,7 @@ func number(t *testing.T, variable, otherwise string) uint64 {
 func (d *day) play(s scene) {
 	stalled := harness.Stalled()
 	d.note("== %s", s.name)
+	d.mixed = s.mixed
 	s.play(d)
 	d.awaitNoProblems()
 	d.clients.judge(s, harness.Stalled()-stalled)

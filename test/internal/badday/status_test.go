@@ -32,7 +32,7 @@ func (d *day) status() (s adminapi.Status, _ error) {
 }
 
 // mistakenCut is how long the status may report a cut, while the nodes notice that a machine is silent or has returned.
-// No scene has a real one.
+// No scene has a real one. A node of the release has no limit, because it keeps its old connections after a silence.
 const mistakenCut = 15 * time.Second
 
 func isCut(p adminapi.Problem) bool { return p.Kind == kind.NetworkCut }
@@ -46,7 +46,7 @@ func (d *day) watchStatus(limit time.Duration, check func(adminapi.Status) error
 			said = line
 			d.note("    status: %s", line)
 		}
-		if i := slices.IndexFunc(s.Problems, isCut); i < 0 {
+		if i := slices.IndexFunc(s.Problems, isCut); i < 0 || d.mixed {
 			uncut = time.Now()
 		} else if time.Since(uncut) > mistakenCut {
 			d.t.Errorf("for %s, the status has blamed the network between running nodes: %+v", mistakenCut, s.Problems[i])
