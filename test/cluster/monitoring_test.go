@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/storm"
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
 
@@ -111,9 +112,16 @@ func TestMonitoring_LagAlertFiresAndClears(t *testing.T) {
 	ctl.ok(err)
 	p.await(`vtop_share_group_oldest_record_offset{group="workers",topic="orders",range="1"} == 7`)
 
+	// So has the client that overloads the metadata.
+	createTopic(t, c, "busy", 300, 3)
+	s := storm.Start(t, storm.Config{Seeds: c.Bootstrap(), Way: storm.Commits, Name: "nightly-sync", Clients: 1000,
+		Topic: "busy", Ranges: 300, Login: &storm.Login{TLS: trusting(t, c)}})
+	p.await(`ALERTS{alertname="VtopMetadataBacklog",alertstate="firing",way="commits",user="User:ANONYMOUS"}`)
+	s.Stop()
+
 	all := monitoringFile(t, "rules.yml") + monitoringFile(t, "dashboard.json") + monitoringFile(t, "README.md")
 	for _, name := range regexp.MustCompile(`\bvtop_\w+`).FindAllString(all, -1) {
-		p.await(name + " or " + name + "_bucket")
+		p.await("last_over_time(" + name + "[5m]) or " + name + "_bucket")
 	}
 	p.checkRulesEvaluate()
 
@@ -134,13 +142,7 @@ func startMonitoredCluster(t *testing.T) (*harness.Cluster, *kgo.Client) {
 	}
 	c.WaitReady()
 	createTopic(t, c, "orders", 3, 3)
-	ca, err := os.ReadFile(filepath.Join(c.CertDir(), "ca.crt"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(ca)
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap()...), kgo.DialTLSConfig(&tls.Config{RootCAs: roots}),
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap()...), kgo.DialTLSConfig(trusting(t, c)),
 		kgo.WithContext(t.Context()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.FetchMaxWait(time.Second),
 		kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
 	if err != nil {
@@ -148,6 +150,17 @@ func startMonitoredCluster(t *testing.T) (*harness.Cluster, *kgo.Client) {
 	}
 	t.Cleanup(client.Close)
 	return c, client
+}
+
+// trusting returns the TLS settings of a client without a certificate.
+func trusting(t *testing.T, c *harness.Cluster) *tls.Config {
+	ca, err := os.ReadFile(filepath.Join(c.CertDir(), "ca.crt"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(ca)
+	return &tls.Config{RootCAs: roots}
 }
 
 func needPrometheus(t *testing.T) {

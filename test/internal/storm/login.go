@@ -17,7 +17,8 @@ import (
 )
 
 // Login is a user of SCRAM-SHA-512. Its clients derive their key from the password only once. A library does that for
-// each connection, which for thousands of them would take the processors that the nodes need.
+// each connection, which for thousands of them would take the processors that the nodes need. Without a user, the
+// clients use only TLS.
 type Login struct {
 	TLS            *tls.Config
 	User, Password string
@@ -33,7 +34,9 @@ func (c *client) logIn(addr string) (err error) {
 	if config.ServerName, _, err = net.SplitHostPort(addr); err != nil {
 		return err
 	}
-	c.conn = tls.Client(c.conn, config)
+	if c.conn = tls.Client(c.conn, config); c.Login.User == "" {
+		return nil
+	}
 	if _, err := ask(c, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "SCRAM-SHA-512"},
 		func(r *kmsg.SASLHandshakeResponse) int16 { return r.ErrorCode }); err != nil {
 		return err
