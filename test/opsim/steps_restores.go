@@ -20,7 +20,7 @@ func (s *site) restoreTopic() error {
 		As: s.world.newName("r"), Groups: true}
 	action := fmt.Sprintf("restore --from %s --point %s --topic %s --as %s (own history: %t)", from.url, p.name, t.name,
 		req.As, s.isOwn(p))
-	return s.act(action, func() error {
+	err := s.act(action, func() error {
 		err := s.node.restore(req)
 		if isRefusal(err) && (!s.isOwn(p) || !from.bucket.has(p.key)) {
 			s.note("refused: " + err.Error())
@@ -35,6 +35,24 @@ func (s *site) restoreTopic() error {
 		}
 		return s.addTopic(t)
 	})
+	if err != nil || s.isOwn(p) || !slices.Contains(s.model.live(), t) {
+		return err
+	}
+	return s.tryProducers(t)
+}
+
+// tryProducers runs a transaction of each producer in a topic. If the topic is of another history, in which the same
+// producer was further, only its next transactions would fail.
+func (s *site) tryProducers(t *topic) error {
+	for _, p := range s.model.producers {
+		if err := s.transact(p, t); err != nil {
+			return err
+		}
+		if err := s.end(p); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // choosePoint prefers a point of another history. It returns nil if the chosen store has none.
