@@ -237,6 +237,23 @@ func TestDetour_Fetch(t *testing.T) {
 	}
 }
 
+func TestDetour_OnlyLibrdkafkaGetsAFollowUp(t *testing.T) {
+	for software, want := range map[string]string{rdkafka: notLeader, java: "", franz: ""} {
+		c := newDetourCluster(t)
+		conn := c.connect(software)
+		c.silence()
+		c.observe(time.Minute) // the pause counts from the step
+		c.fetch(conn)
+		c.observe(time.Second / 2)
+		c.want(software+", too early", c.fetch(conn), "")
+		c.observe(time.Second / 2)
+		c.want(software+", a write", c.produce(conn, 10, nil), "")
+		c.want(software, c.fetch(conn), want)
+		c.observe(time.Second)
+		c.want(software+", afterwards", c.fetch(conn), "")
+	}
+}
+
 func TestDetour_EndsAWaitingFetch(t *testing.T) {
 	c := newDetourCluster(t)
 	conn, req := c.connect(franz), c.fetchOf(16, 0, 0, 1)
@@ -403,6 +420,7 @@ func TestDetour_BeginsWhenTheWorkHasMoved(t *testing.T) {
 	check("before the lease has moved", 0, "")
 	check("a second later", time.Second, "")
 	check("once the lease seems to stay", time.Second, standsIn)
+	check("the follow-up", time.Second, notLeader)
 	check("in the same detour", time.Second, "")
 
 	c.setDown("n2", false)

@@ -73,6 +73,9 @@ func TestSilent_Applications(t *testing.T) {
 		{name: "frozen Raft leader", fault: "freeze", victim: "raft-leader", clients: redirected, limit: beforeTimeouts},
 		{name: "coordinator", fault: "drop", victim: "coordinator", variants: "kip848", clients: redirected,
 			limit: beforeTimeouts},
+		// A copy may still have a connection to that node from its start, whose end alone would redirect it.
+		{name: "coordinator without their ranges", fault: "drop", victim: "coordinator", variants: "healthy+commit",
+			clients: "librdkafka", copies: 6, rate: 20, limit: beforeTimeouts},
 		// The other share consumers sometimes stop all fetches while one request waits for the silent node.
 		{name: "queues", fault: "drop", variants: "queue", clients: "franz-go", limit: beforeTimeouts},
 		{name: "releases of 2024", fault: "drop", variants: "old", clients: redirected, limit: beforeTimeouts},

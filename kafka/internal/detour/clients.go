@@ -1,8 +1,8 @@
 // Package detour leads the clients of a silent node to the nodes that have taken over its ranges.
 //
 // A machine that loses its power or its network closes no connection, and no client looks for new leaders while a
-// request is merely unanswered. But most clients also talk to a survivor. Once the leases have moved, that one uses a
-// single response on each of its older connections to end the client's wait. Which response does that depends on the
+// request is merely unanswered. But most clients also talk to a survivor. Once the leases have moved, that one uses one
+// or two responses on each of its older connections to end the client's wait. Which response does that depends on the
 // library: see table.
 //
 // A detour changes nothing in the cluster, and each survivor decides alone. It never delays or advances an
@@ -30,6 +30,8 @@ type Measure struct {
 	// Stall: for a moment, new connections of the client get no answer, because one of them is that to the stand-in. The
 	// client would send its batches there, drop it with the next metadata, and then send them once more.
 	Stall bool
+	// FollowUp: a moment later, a range of another fetch is refused without a hint, so that the client asks for metadata.
+	FollowUp bool
 }
 
 // library is a row of the table.
@@ -51,8 +53,12 @@ var table = []library{
 	// librdkafka takes addresses from any hint, even without an error. When an address changes, it repeats the requests
 	// that were sent there, and asks for metadata (rdkafka_broker.c). Its share consumer reads no hint of a fetch, but
 	// asks the node that it has used last after an error.
-	{is: (*traffic.Conn).IsRdkafka, produce: Measure{StandIn: true, Stall: true}, fetch: Measure{StandIn: true},
-		shareFetch: refusal},
+	//
+	// Its connection to a coordinator has an address of its own, which no hint changes. If that is the only connection to
+	// the silent node, the stand-in ends none, and the consumer would lose its session. It leaves the coordinator when a
+	// Metadata response lacks that node.
+	{is: (*traffic.Conn).IsRdkafka, produce: Measure{StandIn: true, Stall: true},
+		fetch: Measure{StandIn: true, FollowUp: true}, shareFetch: refusal},
 
 	// franz-go asks a random broker for metadata, so an error alone would often make it wait for the silent one. It takes
 	// addresses only from a hint with an error and a higher epoch (topics_and_partitions.go). It returns to the true

@@ -20,6 +20,8 @@ type Detour struct {
 	began time.Time
 	// writers has the producers that the replicas on this node know in the ranges that have moved.
 	writers map[int64]struct{}
+	// age is the time from began until the last round of the watch.
+	age atomic.Int64
 
 	mu sync.Mutex
 	// stalls has the end of each client's stall. Each older connection adds at most one.
@@ -28,6 +30,10 @@ type Detour struct {
 
 // stallTime is long enough for a client to get metadata from a busy node.
 const stallTime = time.Second
+
+// followUpTime lets the client finish with the hints of all survivors. They are about the same topic, so one that came
+// after the error could count as its answer.
+const followUpTime = time.Second
 
 // Concerns reports whether an idempotent producer has written to a range that has moved. No other batch may be refused:
 // without idempotence it could be overtaken, and an unconcerned producer has nothing to gain.
@@ -43,6 +49,8 @@ type Conn struct {
 	opened time.Time
 	// taken is the start of the last detour that the connection has had, counted from opened.
 	taken atomic.Int64
+	// followUp is the age of that detour at which a follow-up is due, or 0.
+	followUp atomic.Int64
 }
 
 // Open returns the state of a new connection.
@@ -60,7 +68,13 @@ type Step struct {
 // makes clients reconnect. Without a detour, Due costs one atomic load.
 func (c *Conn) Due(key kmsg.Key, version int16) Step {
 	d := c.watch.current.Load()
-	if d == nil || int64(d.began.Sub(c.opened)) <= c.taken.Load() {
+	if d == nil {
+		return Step{}
+	}
+	if int64(d.began.Sub(c.opened)) <= c.taken.Load() {
+		if at := c.followUp.Load(); key == kmsg.Fetch && at != 0 && d.age.Load() >= at {
+			return Step{d, refusal}
+		}
 		return Step{}
 	}
 	if m := measureFor(c.client, key, version); m != (Measure{}) {
@@ -80,8 +94,11 @@ func (c *Conn) Silent(s Step) (brokers []vtop.BrokerID) {
 	return brokers
 }
 
-// Take notes that the connection needs no further step of this detour.
+// Take notes that the connection has had a step.
 func (c *Conn) Take(s Step) {
+	if c.followUp.Store(0); s.FollowUp {
+		c.followUp.Store(s.age.Load() + int64(followUpTime))
+	}
 	c.taken.Store(int64(s.began.Sub(c.opened)))
 	if !s.Stall {
 		return

@@ -175,7 +175,7 @@ func (d *Detour) addWriters(node Node, ranges []vtop.Range) {
 	}
 }
 
-// expire ends the current detour when it is old or all its nodes are back, and later forgets it.
+// expire ages the current detour, ends it when it is old or all its nodes are back, and later forgets it.
 func (w *Watch) expire(now time.Time) {
 	d, needed := w.current.Load(), false
 	for _, s := range w.silences {
@@ -185,7 +185,9 @@ func (w *Watch) expire(now time.Time) {
 	case d != nil && (!needed || now.Sub(d.began) >= lifetime):
 		w.current.Store(nil)
 		w.ended = now
-	case d == nil && now.Sub(w.ended) >= grace:
+	case d != nil:
+		d.age.Store(int64(now.Sub(d.began)))
+	case now.Sub(w.ended) >= grace:
 		w.recent.Store(nil)
 	}
 }
