@@ -44,6 +44,17 @@ func (n node) createRanges(topic string, count int32) (ranges []vtop.Range) {
 	return ranges
 }
 
+// createForPacks is createRanges for a test that needs the first records in a pack. A node takes a point by itself as
+// soon as it has a topic, and that gives each range that has not started yet an object of its own.
+func (n node) createForPacks(topic string, count int32) []vtop.Range {
+	ranges := n.createRanges(topic, count)
+	for _, r := range ranges {
+		n.awaitRange(r, "the start of the range", func(rg *fsm.Range) bool { return rg.Started })
+	}
+	n.backUp()
+	return ranges
+}
+
 func (n node) writeEach(ranges []vtop.Range, value string) {
 	for _, r := range ranges {
 		n.write(r, fmt.Sprint(r.Index, value))
@@ -101,7 +112,7 @@ func TestPacks_ARoutinePointCostsOneObjectForEachTopic(t *testing.T) {
 
 func TestPacks_AreSplitMergedAndRestored(t *testing.T) {
 	n, _, s := startLarge(t, archive.Settings{Interval: rarely, Keep: rarely, Shrink: 1 << 12, MergeAfter: 3})
-	ranges, want := n.createRanges("orders", 40), map[int32][]string{}
+	ranges, want := n.createForPacks("orders", 40), map[int32][]string{}
 	for i := range 15 {
 		for _, r := range ranges {
 			want[r.Index] = append(want[r.Index], fmt.Sprint(r.Index, "-", i))
@@ -152,7 +163,7 @@ func TestPacks_TheStoreHasEachRecordAtMostTwice(t *testing.T) {
 
 func TestPacks_VerifyFindsDamageInEverySlice(t *testing.T) {
 	n, _, s := startLarge(t, onlyOnRequest)
-	n.writeEach(n.createRanges("orders", 3), "a")
+	n.writeEach(n.createForPacks("orders", 3), "a")
 	n.backUp()
 	key := s.lastKey("orders")
 	pack := s.bytes(key)
@@ -176,7 +187,7 @@ func TestPacks_VerifyFindsDamageInEverySlice(t *testing.T) {
 // One range must not keep the records in the store that were trimmed from another.
 func TestPacks_TrimmedRecordsLeaveTheStore(t *testing.T) {
 	n, _, s := startLarge(t, archive.Settings{Interval: often, Keep: often, MergeAfter: 2})
-	ranges := n.createRanges("orders", 2)
+	ranges := n.createForPacks("orders", 2)
 	n.writeEach(ranges, "private")
 	n.backUp()
 	pack := s.lastKey("orders")

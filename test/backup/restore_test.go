@@ -193,7 +193,7 @@ func TestRestore_WaitsForTheStoreUntilItIsCancelled(t *testing.T) {
 	source.backUp()
 	target := startTarget(t, openStore(t, s3.URL, limit), "")
 	begin := func() *adminapi.RestorePlan {
-		s3.Inject(faultys3.On("GET .*"+stuck.Topic.String()+"/packs/", faultys3.Refuse(http.StatusForbidden, "AccessDenied")))
+		s3.Inject(faultys3.On("GET .*"+stuck.Topic.String()+"/", faultys3.Refuse(http.StatusForbidden, "AccessDenied")))
 		plan := must(inside.Of(target).Restores.Begin(t.Context(), adminapi.RestoreRequest{From: "/source"}))
 		target.await("a report", func(fsm.Backups) bool {
 			job := target.State().Restore()
