@@ -56,7 +56,7 @@ var table = []library{
 	//
 	// Its connection to a coordinator has an address of its own, which no hint changes. If that is the only connection to
 	// the silent node, the stand-in ends none, and the consumer would lose its session. It leaves the coordinator when a
-	// Metadata response lacks that node.
+	// Metadata response lacks that node, but not before release 2.10.
 	{is: (*traffic.Conn).IsRdkafka, produce: Measure{StandIn: true, Stall: true},
 		fetch: Measure{StandIn: true, FollowUp: true}, shareFetch: refusal},
 
