@@ -39,7 +39,7 @@ func TestQueue_FailingJobsDoNotHoldBackNewOnes(t *testing.T) {
 	})
 }
 
-// Prints the figures of docs/performance.md.
+// Prints how long failing jobs hold back new ones, on vtop and on Kafka.
 func TestApache_FailingJobs(t *testing.T) {
 	for _, server := range []struct {
 		name  string

@@ -95,7 +95,7 @@ func TestDocs_ReadmeRepeatsTheFailoverTimes(t *testing.T) {
 
 // A test cannot read the picture. So it has the picture's figures here, and notices another picture by its hash.
 func TestDocs_PictureShowsTheFigures(t *testing.T) {
-	const hash, typical, longest = "29ac717daa2e6aab", "308 ms", "510 ms"
+	const hash, typical, longest = "1b1357e336f7ac59", "305 ms", "318 ms"
 	if got := fmt.Sprintf("%.8x", sha256.Sum256([]byte(doctest.Read(t, "docs/drill-report.png")))); got != hash {
 		t.Errorf("the picture has the hash %s, want %s: copy its new figures into this test and the docs", got, hash)
 	}
