@@ -368,8 +368,11 @@ var differences = []struct{ cells, failure, why string }{
 	{`old/sarama/(lease transfer|holder killed)`, `out of order sequence number|message out of sequence`,
 		"The idempotent producer sends batches out of sequence when it retries after a leader change, and reports " +
 			"them as failed. Upgrade sarama"},
-	{`old/franz-go/(coordinator killed|txn failover)`, `reached the application: (commit: )?unable to dial`,
-		"The client does not retry a commit if it cannot connect to the dead coordinator, and returns the error to " +
+	// After the first failed dial, its cached coordinator is still the same, so it gives up (retryable.Request). That
+	// meets whichever request comes first: a commit, a heartbeat or a join.
+	{`old/franz-go/(coordinator killed|txn failover)`,
+		`reached the application: (commit: |/0: unable to join group session: )?unable to dial`,
+		"The client does not retry a request if it cannot connect to the dead coordinator, and returns the error to " +
 			"the application. Upgrade franz-go"},
 	{`.*/kafka-python/txn failover`, `(?s)the end of the operation: timed out.*ECONNREFUSED`,
 		"The client drops a request if it cannot connect to the transaction coordinator, so its commit never " +
