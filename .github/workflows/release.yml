@@ -1,4 +1,4 @@
-# A tag such as v0.6.0 pushes the image, and drafts a release with the files of "make release".
+# A tag such as v0.7.0 pushes the image, and drafts a release with the files of "make release".
 name: Release
 
 on:

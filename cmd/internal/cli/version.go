@@ -15,15 +15,15 @@ import (
 )
 
 // The number of the release that this source belongs to. docs/upgrade.md lists the earlier ones.
-const major, minor = 0, 6
+const major, minor = 0, 7
 
 // Version returns one word that identifies this build. It is a Git tag, or the number of the release with the time and
 // the hash of the commit. If no commit describes the source, it ends with a fingerprint of the executable:
 //
-//	v0.6.0                                                   a tag
-//	v0.6.0-20260102150405-0123456789ab                       another commit
-//	v0.6.0-20260102150405-0123456789ab+dirty.5f0c2a91d3e7    a commit with changes
-//	v0.6.0-devel+5f0c2a91d3e7                                no Git information
+//	v0.7.0                                                   a tag
+//	v0.7.0-20260102150405-0123456789ab                       another commit
+//	v0.7.0-20260102150405-0123456789ab+dirty.5f0c2a91d3e7    a commit with changes
+//	v0.7.0-devel+5f0c2a91d3e7                                no Git information
 func Version() string { return version() }
 
 var version = sync.OnceValue(func() string {

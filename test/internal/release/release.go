@@ -38,6 +38,7 @@ var All = []Release{
 	{Number: "0.3", Commit: "62ba44a", Format: 2, Level: 3},
 	{Number: "0.4", Commit: "81a6100", Format: 2, Level: 9},
 	{Number: "0.5", Commit: "f77250d", Format: 2, Level: 15},
+	{Number: "0.6", Commit: "539a683", Format: 2, Level: 16},
 }
 
 // modules has COMMIT.mod and COMMIT.sum for each release. They replace its go.mod and go.sum, which may require
