@@ -111,6 +111,8 @@ const (
 	CutOverPoints
 	// GrowingJournal is version 2 of the write journal's state, with a size for each file.
 	GrowingJournal
+	// OffsetGaps are the gaps in a range's offsets after a recovery or a restore, and version 9 of a point.
+	OffsetGaps
 )
 
 // The levels of this build.
@@ -118,7 +120,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 16
+	Max = 17
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -188,6 +190,8 @@ var table = [...]struct {
 	FixedStarts:        {16, "fixed-starts", "a share group begins in all its topics together, and at 0 in a new one"},
 	CutOverPoints:      {16, "cut-over-points", "a backup keeps the offsets at which an import had its cut-over"},
 	GrowingJournal:     {16, "growing-journal", "the write journal grows with the number of busy ranges"},
+
+	OffsetGaps: {17, "offset-gaps", "after a recovery or a restore, new records begin after a gap in the offsets"},
 }
 
 // All returns the features, ordered by level.
