@@ -16,33 +16,7 @@ var newNames = []struct {
 	pkg      string
 	prefixes []string
 	reason   string
-}{
-	{"package " + module + "/", []string{"vtoptest:"}, "applications run a cluster inside their tests"},
-	{"./transport/adminapi.", []string{"DeleteGroups", "GroupDeletion", "ListSetAside", "PruneSetAside", "SetAside"},
-		"calls for users' scripts, and their types"},
-	{"./transport/adminapi.", []string{
-		"BalanceStatus.", "DrillRequest.", "Lease.", "LeaseDetail.", "Local.", "LocalRequest.", "LocalVerdict.", "Reason.",
-		"RecoverPlan.", "RestoreRequest.", "Status.", "Topic.", "TopicDetail.", "TopicUsage.",
-	}, "JSON fields and parameters of public types"},
-	{"./transport/adminapi.", []string{"LocalDisk:", "LocalKafkaProbe:", "LocalVolatileDir:", "OffsetSpan:"},
-		"those fields lead to these types, which would be permanent in an internal package too"},
-	{"./transport/adminapi.", []string{"CauseRecovery:", "DrillCutOff:", "DrillSlowDisk:"},
-		"values that a response or an implementation of drill.Admin receives"},
-	{"./drill.", []string{"Config.SyncDelay:", "DefaultClient", "Fault.NamedMS:", "Report.DefaultClient:", "Waits:"},
-		"a setting of a drill, and the JSON of its report"},
-	{"./fsm.", []string{
-		"BeginRestore.", "ChangeReplicas.", "Restore.", "RestorePlan.", "RestoredRange.", "UnreadSpan.",
-	}, "fields of public commands and stored types"},
-	{"./internal/base/share.", []string{"Progress."}, "a stored type to which package fsm leads"},
-	{"./fsm.", []string{"BeginShares:", "TopicStart:"},
-		"a command must be in fsm, other packages propose it, and Op.String prints the name of its type"},
-	{"./transport/peerpb.", []string{
-		"Beat.", "(*Beat).", "ReadIndexRequest.", "(*ReadIndexRequest).", "RestoreResponse.", "(*RestoreResponse).",
-	}, "generated fields of public messages"},
-	{"./transport/peerpb.", []string{"AnnounceGrants", "AnnouncedGrant:", "FindStarts"},
-		"PeerService names these messages and they name its Range, so another package would be an import cycle"},
-	{"./transport.", []string{"AnnounceGrants:", "FindStarts:"}, "one table has all calls of PeerService"},
-}
+}{}
 
 // TestCompat_NewNamesHaveAReason makes each new exported name a decision, because a release makes it permanent.
 func TestCompat_NewNamesHaveAReason(t *testing.T) {
