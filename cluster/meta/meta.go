@@ -177,7 +177,19 @@ func (m *Meta) close(ctx context.Context) error {
 	if errors.Is(err, raftnode.ErrStopping) {
 		return err
 	}
-	return errors.Join(err, m.db().Close())
+	return errors.Join(err, m.unreportedFailure(), m.db().Close())
+}
+
+// unreportedFailure returns a failed write that nobody has received from Fatal, because the node was stopping already.
+func (m *Meta) unreportedFailure() error {
+	select {
+	case err := <-m.fatal:
+		if errors.Is(err, raftdb.ErrWriteFailed) {
+			return err
+		}
+	default:
+	}
+	return nil
 }
 
 // Fatal returns an error if the node can't continue, for example because it belongs to another cluster. The

@@ -18,8 +18,8 @@ type Injection struct {
 }
 
 // Inject attaches strace to a running node with the given -e expressions, such as "trace=fdatasync,fsync" and
-// "inject=fdatasync,fsync:delay_enter=60s". It returns when every thread is traced, and skips the test if strace is
-// missing or may not attach. strace is stopped when the test ends.
+// "inject=fdatasync,fsync:delay_enter=60s", or with long options, such as "--trace-path=FILE". It returns when every
+// thread is traced, and skips the test if strace is missing or may not attach. strace is stopped when the test ends.
 func (n *Node) Inject(expressions ...string) *Injection {
 	n.cluster.T.Helper()
 	in, err := n.TryInject(expressions...)
@@ -39,7 +39,10 @@ func (n *Node) TryInject(expressions ...string) (*Injection, error) {
 	in := &Injection{done: make(chan struct{}), out: filepath.Join(n.cluster.base, n.Name+".strace")}
 	args := []string{"-f", "-qq", "-o", in.out, "-p", fmt.Sprint(n.PID())}
 	for _, e := range expressions {
-		args = append(args, "-e", e)
+		if !strings.HasPrefix(e, "--") {
+			args = append(args, "-e")
+		}
+		args = append(args, e)
 	}
 	in.cmd = exec.Command(strace, args...)
 	in.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}

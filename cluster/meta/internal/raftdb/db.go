@@ -10,6 +10,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -54,7 +55,7 @@ var CurrentTermKey = []byte("CurrentTerm")
 // server id is stored in raft.db and is part of a pledge.
 type DB struct {
 	Dir       string
-	Bolt      *raftboltdb.BoltStore
+	Bolt      *File
 	Log       *TimedLog
 	Votes     *VoteRecord
 	Snapshots SnapshotStore
@@ -74,14 +75,16 @@ func Open(dir string, name vtop.NodeName, log hclog.Logger) (*DB, error) {
 	if err := vfs.MkdirAllSync(vfs.OS(), dir); err != nil {
 		return nil, fmt.Errorf("raft directory: %w", err)
 	}
-	bolt, err := openBolt(filepath.Join(dir, FileName))
+	path := filepath.Join(dir, FileName)
+	bolt, err := openBolt(path)
 	if err != nil {
 		return nil, err
 	}
-	s := &DB{Dir: dir, Bolt: bolt, Log: newTimedLog(bolt), Reserve: Reserve{path: filepath.Join(dir, FileName)}}
+	file := &File{path: path, bolt: bolt}
+	s := &DB{Dir: dir, Bolt: file, Log: newTimedLog(file), Reserve: Reserve{path: path}}
 	s.RefillReserve(log)
 	if err := s.init(name, log); err != nil {
-		return nil, errors.Join(err, bolt.Close())
+		return nil, errors.Join(err, file.Close())
 	}
 	return s, nil
 }
@@ -101,7 +104,12 @@ func (s *DB) init(name vtop.NodeName, log hclog.Logger) error {
 	if err != nil {
 		return err
 	}
+	// The previous process may have ended between the rename of a snapshot and its sync.
+	if err := vfs.OS().SyncDir(snaps.dir); err != nil && !diskreserve.IsFull(err) {
+		return writeError(snaps.dir, err)
+	}
 	s.Snapshots = snaps
+	s.Snapshots.fail = s.Bolt.fail
 	if err := snaps.removeUnfinished(""); err != nil {
 		log.Warn("failed to remove an unfinished snapshot", "error", err)
 	}
@@ -169,7 +177,9 @@ func (s *DB) checkState(log hclog.Logger) error {
 	}
 	// Raft keeps the end of the old log when it installs a snapshot from the leader. Nothing needs those entries.
 	if gapEnd > 0 {
-		if err := s.Bolt.DeleteRange(first, gapEnd); err != nil {
+		if err := s.Bolt.DeleteRange(first, gapEnd); errors.Is(err, ErrWriteFailed) {
+			return err
+		} else if err != nil {
 			log.Warn("failed to delete the log entries that a snapshot has replaced", "error", err)
 		}
 	}
@@ -269,10 +279,19 @@ func openBolt(path string) (*raftboltdb.BoltStore, error) {
 		store, err = raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: options()})
 		return err
 	})
-	if err != nil {
-		return nil, boltError(path, err)
+	switch {
+	case err == nil:
+		return store, nil
+	case isDiskError(err): // the pages were intact, so the first transaction has failed
+		return nil, writeError(path, err)
 	}
-	return store, nil
+	return nil, boltError(path, err)
+}
+
+// isDiskError reports whether a system call has failed for another reason than a full disk or a permission.
+func isDiskError(err error) bool {
+	_, fromKernel := errors.AsType[syscall.Errno](err)
+	return fromKernel && !diskreserve.IsFull(err) && !errors.Is(err, os.ErrPermission)
 }
 
 // checkBolt verifies the file without writing to it, while bbolt has it open read-only and holds the lock. It
@@ -320,9 +339,12 @@ func boltError(path string, err error) error {
 	return DamageError(path, err)
 }
 
-// DamageError returns an error of one line that matches ErrDamaged, unless the cause is a full disk.
+// DamageError returns an error of one line that matches ErrDamaged, unless the cause is a full disk or a failed write.
 func DamageError(path string, cause error) error {
-	if diskreserve.IsFull(cause) {
+	if errors.Is(cause, ErrWriteFailed) {
+		return cause
+	}
+	if diskreserve.MentionsFull(cause) {
 		return fmt.Errorf("%s: %w: the file is not damaged; free space and restart", path, cause)
 	}
 	text, _, _ := strings.Cut(cause.Error(), "\n")

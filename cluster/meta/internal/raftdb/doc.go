@@ -8,6 +8,8 @@
 //   - the id, term and vote (voterecord.go);
 //   - each snapshot, with its index and configuration (snapshotstore.go).
 //
-// Open (db.go) checks all of them, and that no entry is missing. Tools read the files of a stopped server with
+// All writes go through File (file.go), which decides what a failed one means.
+//
+// Open (db.go) checks all files, and that no entry is missing. Tools read the files of a stopped server with
 // OpenStopped, and those of a running one with CopyLive and OpenCopy.
 package raftdb

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/vtop-log/vtop/internal/base/diskreserve"
 )
 
 // SnapshotStore is Raft's file store with an additional header. The file store verifies the checksum of a
@@ -24,6 +26,8 @@ import (
 type SnapshotStore struct {
 	*raft.FileSnapshotStore
 	dir string
+	// fail, if set, receives an error after which the node must stop.
+	fail func(error)
 }
 
 const maxSnapshotHeader = 1 << 20
@@ -99,8 +103,16 @@ func (t tidySink) tidy(err error) error {
 	// Close can also fail after the snapshot has got its final name. It is complete then.
 	if _, missing := os.Stat(filepath.Join(t.store.dir, t.ID())); errors.Is(missing, os.ErrNotExist) {
 		err = errors.Join(err, t.state.Truncate(0))
+	} else if isFailedSync(err) && t.store.fail != nil {
+		// An unfinished snapshot is simply discarded. This one is in use, although a power cut may undo its name.
+		t.store.fail(writeError(t.store.dir, err))
 	}
 	return errors.Join(err, t.store.removeUnfinished(t.ID()))
+}
+
+func isFailedSync(err error) bool {
+	op, ok := errors.AsType[*os.PathError](err)
+	return ok && op.Op == "sync" && !diskreserve.IsFull(err)
 }
 
 // Open implements raft.SnapshotStore. The reader returns only the state, without the header.

@@ -21,7 +21,7 @@ const voteRecordKey = "vtop-vote-record"
 // term. They are stored as one value with one checksum, so that a changed or missing term can't make the server
 // vote twice. It implements raft.StableStore.
 type VoteRecord struct {
-	bolt *raftboltdb.BoltStore
+	bolt valueStore
 	// writing is held during a write. Readers get the last durable values.
 	writing sync.Mutex
 	values  atomic.Pointer[map[string][]byte]
@@ -29,8 +29,14 @@ type VoteRecord struct {
 	beforeCommit func()
 }
 
+// valueStore is a File, or a raft.db that a tool has opened for reading.
+type valueStore interface {
+	Get(key []byte) ([]byte, error)
+	Set(key, value []byte) error
+}
+
 // openVoteRecord reads the record. A new raft.db has none.
-func openVoteRecord(bolt *raftboltdb.BoltStore) (*VoteRecord, error) {
+func openVoteRecord(bolt valueStore) (*VoteRecord, error) {
 	r := &VoteRecord{bolt: bolt}
 	values := map[string][]byte{}
 	raw, err := bolt.Get([]byte(voteRecordKey))

@@ -24,4 +24,5 @@
 //  17. Every proposal waits for the leader's disk. A leader whose disk alone is slow resigns (slowleader.go).
 //  18. A new term is stored several times. The repeats are skipped (stablestore.go).
 //  19. A future that is queued at the shutdown is never completed. The wait for it ends with Raft (futures.go).
+//  20. Raft keeps writing to its log after a failed sync. The node stops (file.go in package raftdb).
 package raftnode

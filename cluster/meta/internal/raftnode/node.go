@@ -77,6 +77,7 @@ type Node struct {
 func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{cfg: cfg, ctx: ctx, id: cfg.DB.ServerID, log: cfg.Log, machine: format1.NewMachine(cfg.Machine, cfg.Log),
 		hints: make(chan vtop.NodeName, 8), transfer: transferWatch{fail: cfg.Fail}, stopped: make(chan struct{})}
+	cfg.DB.Bolt.StopOnFailure(cfg.Fail)
 	kept := keptLog{cfg: &n.cfg,
 		LogStore: &raftdb.CheckedLog{LogStore: cfg.DB.Log, Damaged: n.damagedWhileRunning, Closed: ctx.Done()}}
 	cache, err := raft.NewLogCache(logCacheEntries, kept)
@@ -90,7 +91,9 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		Logger: n.log.Named("raft.net"), Stream: &layer{node: n, accepted: map[vtop.NodeName]int{}}})
 	n.trans.progress, n.trans.idle, n.trans.beforeSnapshot = cfg.Progress, idle, kept.beforeSnapshot
 	stable := &stableStore{StableStore: cfg.DB.Votes, log: n.log, closed: ctx.Done(), fatal: func(err error) {
-		cfg.Fail(fmt.Errorf("%s: store Raft's term: %w", cfg.DB.Path(), err))
+		if !errors.Is(err, raftdb.ErrWriteFailed) { // the file has reported that
+			cfg.Fail(fmt.Errorf("%s: store Raft's term: %w", cfg.DB.Path(), err))
+		}
 	}}
 	err = raftdb.Guard(func() (err error) {
 		if len(cfg.Founders) > 0 {

@@ -61,7 +61,7 @@ func (s *stableStore) keep(write func() error) {
 			return
 		case err == nil:
 			return
-		case !diskreserve.IsFull(err):
+		case !diskreserve.MentionsFull(err):
 			s.fatal(err)
 			<-s.closed
 			runtime.Goexit()
