@@ -22,7 +22,7 @@ type Node struct {
 	current atomic.Pointer[process]
 	// starting is set during a restart.
 	starting atomic.Bool
-	// ending waits for the goroutines and files of a killed process.
+	// ending waits for the goroutines and files of a process that was killed, or has failed.
 	ending sync.WaitGroup
 
 	// mu is held during a start, a stop and a fault.
@@ -37,6 +37,29 @@ type process struct {
 	*node.Node
 	network *selffault.Network
 	paused  atomic.Bool
+
+	// ended is closed, and result set, when the one call of end that counts has returned.
+	once   sync.Once
+	ended  chan struct{}
+	result error
+}
+
+// end calls stop, unless the process is ending already. It returns the result of the first call.
+func (p *process) end(stop func() error) error {
+	p.once.Do(func() {
+		defer close(p.ended)
+		p.result = stop()
+	})
+	return p.result
+}
+
+// stopOnFailure stops a node that cannot continue, where vtopd would exit. It returns when the process has ended.
+func (p *process) stopOnFailure() {
+	select {
+	case <-p.Failed():
+		_ = p.end(p.Stop) // kill reports it
+	case <-p.ended:
+	}
 }
 
 // Name returns n1 for the first node, n2 for the second, and so on.
@@ -56,10 +79,11 @@ func (n *Node) kill() {
 		return
 	}
 	if p.hasFailed() {
-		n.failure = errors.Join(n.failure, fmt.Errorf("node %s has failed: %w", n.Name(), p.Stop()))
+		n.failure = errors.Join(n.failure, fmt.Errorf("node %s has failed: %w", n.Name(), p.end(p.Stop)))
 		return
 	}
-	n.ending.Go(p.Kill())
+	finish := p.Kill()
+	n.ending.Go(func() { _ = p.end(func() error { finish(); return nil }) })
 }
 
 func (p *process) hasFailed() bool {
@@ -128,12 +152,13 @@ func (n *Node) start() (err error) {
 	n.stop()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	p, settings := &process{network: new(selffault.Network)}, n.settings
+	p, settings := &process{network: new(selffault.Network), ended: make(chan struct{})}, n.settings
 	settings.Network = p.network
 	n.cluster.owner.run(func() { p.Node, err = node.Start(ctx, settings, n.cluster.log.of(n.Name())) })
 	if err != nil {
 		return fmt.Errorf("start node %s: %w", n.Name(), err)
 	}
+	n.cluster.owner.run(func() { n.ending.Go(p.stopOnFailure) })
 	n.current.Store(p)
 	return nil
 }
@@ -144,7 +169,7 @@ func (n *Node) stop() {
 	p := n.current.Load()
 	if _, err := n.cluster.live(); p != nil && err == nil && !p.hasFailed() {
 		n.current.Store(nil)
-		_ = p.Stop() // a step that fails is skipped as in a crash, and the next start checks the files
+		_ = p.end(p.Stop) // a step that fails is skipped as in a crash, and the next start checks the files
 	}
 	n.kill()
 	n.ending.Wait()
