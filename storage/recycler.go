@@ -38,9 +38,10 @@ func (r *recycler) run() {
 	}
 }
 
-// recycle changes the active file, and resizes the one that it has released. See syncTails for spread.
+// recycle changes the active file, and resizes and erases the one that it has released. See syncTails for spread.
 func (r *recycler) recycle(now time.Time, spread time.Duration) error {
 	s := r.store
+	defer r.erase()
 	syncTails := func() error { return s.syncTails(spread) }
 	if s.opt.maxJournalBytes <= s.opt.JournalBytes || !feature.Enabled(feature.GrowingJournal, s.Identity().Level) {
 		return s.writes.Recycle(syncTails)
@@ -62,6 +63,14 @@ func (r *recycler) resize(size int64) {
 	s := r.store
 	if err := inside.Of(s.writes).Resize(s.stopped, size); err != nil {
 		s.log.Warn("failed to resize the write journal; it continues with its smallest size", "error", err)
+	}
+}
+
+// erase removes old records from the released files.
+func (r *recycler) erase() {
+	s := r.store
+	if err := inside.Of(s.writes).Erase(s.stopped); err != nil {
+		s.log.Warn("failed to erase old records in the write journal", "error", err)
 	}
 }
 

@@ -96,7 +96,11 @@ func isIOError(err error) bool {
 // fails, the next start retries it.
 func (s *Store) Delete(r vtop.Range) error {
 	defer func() {
-		if err := errors.Join(s.salvage.Delete(r), s.notes.Remove(salvage.Name(r))); err != nil {
+		err := s.salvage.Delete(r)
+		if err == nil { // without its note, the node would never delete the rest by itself
+			err = s.notes.Remove(salvage.Name(r))
+		}
+		if err != nil {
 			s.log.Warn("failed to remove the records that were set aside for a deleted range", "error", err)
 		}
 	}()

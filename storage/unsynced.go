@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -161,12 +162,15 @@ func (f *flusher) waitSynced(rounds uint64) error {
 	return nil
 }
 
-// closeWrites leaves the write journal empty, unless a failed log needs it. All flushers must have exited.
+// closeWrites removes the files of the write journal, unless a failed log needs it. All flushers must have exited.
 func (s *Store) closeWrites() (err error) {
 	if s.writes.InUse() {
 		if err = s.syncTails(0); err == nil {
 			err = s.writes.Clear()
 		}
+	}
+	if err := inside.Of(s.writes).RemoveReleased(); err != nil {
+		s.log.Warn("failed to remove the write journal; its old records stay until the next start", "error", err)
 	}
 	return errors.Join(err, s.writes.Close())
 }

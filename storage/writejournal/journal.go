@@ -78,6 +78,8 @@ type Journal struct {
 	sizes [2]int64
 	// files are opened on first use. The active one belongs to the holder of writeMu.
 	files [2]vfs.File
+	// remains says where each file still has blocks of its finished uses (erase.go).
+	remains [2]remains
 
 	// writeMu is held across a round's write and sync. Meanwhile, the next round forms.
 	writeMu iolock.Mutex
@@ -131,9 +133,15 @@ func (j *Journal) Load() ([]Block, error) {
 		return nil, err
 	}
 	j.salts, j.sizes = st.salts, st.sizes
+	for i, s := range st.salts {
+		if s.inUse() {
+			j.remains[i].add(st.sizes[i])
+		}
+	}
 	blocks, skipped, err := j.cfg.readBlocks(st.salts, st.sizes)
 	if err == nil {
 		j.removeEarlier()
+		j.removeFromDataDir(st)
 	}
 	if skipped != nil && err == nil {
 		j.cfg.Log.Error("treating unreadable pages of the write journal as damaged; check the disk", "error", skipped)

@@ -118,6 +118,9 @@ func (j *Journal) Failure() error {
 func (j *Journal) activate(file int) {
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()
+	if j.active != none {
+		j.remains[j.active].add(j.pos)
+	}
 	j.active, j.pos, j.used = file, headerSize, false
 	select {
 	case <-j.due:
@@ -177,7 +180,7 @@ func (j *Journal) create(file int) error {
 	if err != nil {
 		return err
 	}
-	j.files[file] = f
+	j.files[file], j.remains[file] = f, remains{}
 	j.setSize(file, j.cfg.FileBytes)
 	if err := j.fill(f, 0, j.cfg.FileBytes); err != nil {
 		return err

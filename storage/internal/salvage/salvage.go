@@ -86,7 +86,7 @@ func (a *Area) Flush() error {
 	return nil
 }
 
-// Delete removes the blocks of a deleted range.
+// Delete durably removes the blocks of a deleted range.
 func (a *Area) Delete(r vtop.Range) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -94,7 +94,10 @@ func (a *Area) Delete(r vtop.Range) error {
 	if _, err := a.fs.Stat(a.dir(r)); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return a.fs.RemoveAll(a.dir(r))
+	if err := a.fs.RemoveAll(a.dir(r)); err != nil {
+		return err
+	}
+	return a.fs.SyncDir(a.root())
 }
 
 func (a *Area) writeLocked(r vtop.Range) error {
