@@ -106,6 +106,9 @@ func (c topicCreation) create(t *kmsg.CreateTopicsRequestTopic, rt *kmsg.CreateT
 	if err := topicconfig.ValidateAt(level, config, int(t.ReplicationFactor)); err != nil {
 		return err
 	}
+	if err := defaults.CheckNewTopic(c.node.State().DefaultsOf(t.Topic), config, whyNoTiering(c.server)); err != nil {
+		return err
+	}
 	var id vtop.TopicID
 	switch {
 	case c.validateOnly: // nothing is created, and the id stays zero

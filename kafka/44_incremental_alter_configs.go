@@ -142,8 +142,8 @@ func (c configEditor) alterTopic(change configChange) error {
 	after := defaults.Changed(t.Config, set, unset)
 	replicas := defaults.ReplicasToCheck(t.Config, after, viewOf(c.node).replicaCount(t))
 	err = topicconfig.ValidateAt(uint32(c.node.State().Cluster().Level), after, replicas)
-	if state := c.node.State(); err == nil && state.TieredBytes(t.ID) > 0 {
-		err = topicconfig.ValidateTiered(t.Settings(), defaults.Changed(state.DefaultsOf(t.Name), after, nil))
+	if err == nil {
+		err = defaults.CheckTopic(c.node.State(), t, after, whyNoTiering(c.server))
 	}
 	if err != nil || c.validateOnly {
 		return err

@@ -54,8 +54,8 @@ func (c configEditor) alterDefaults(change configChange) error {
 	}
 	err = defaults.Validate(uint32(v.state.Cluster().Level), v.state.Defaults(), set, unset,
 		int(c.server.defaultReplicas(v)))
-	if err == nil && c.server.tiers != nil {
-		err = defaults.ValidateTiers(v.state, set, unset, c.server.tiers.whyNoTiering())
+	if err == nil {
+		err = defaults.ValidateTiers(v.state, set, unset, whyNoTiering(c.server))
 	}
 	if err != nil {
 		return refusef(kerr.InvalidRequest, "%v", err)

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"errors"
 	"sync"
 	"time"
 
@@ -23,6 +24,14 @@ func (n onCluster) tierOffsets(r vtop.Range, clientEpoch vtop.Epoch) (local, tie
 }
 
 func (n onCluster) whyNoTiering() error { return inside.Of(n).Tiering.WhyOff() }
+
+// whyNoTiering returns nil if the server's node can tier.
+func whyNoTiering(s *Server) error {
+	if s.tiers == nil {
+		return errors.New("this node has no store")
+	}
+	return s.tiers.whyNoTiering()
+}
 
 func (n onCluster) tierPause(bytes int) time.Duration { return inside.Of(n).Tiering.Pause(bytes) }
 

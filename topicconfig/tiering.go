@@ -42,8 +42,8 @@ func ParseTiering(config map[string]string) Tiering {
 	return t
 }
 
-// CheckTiering returns why the tiering that valid settings ask for cannot work, by Kafka's rules. Release 0.3
-// accepts such settings, so only a topic with tiered records refuses them: see ValidateTiered.
+// CheckTiering returns why the tiering that valid settings ask for cannot work, by Kafka's rules. Validate
+// accepts such settings, because a topic may keep those that it has.
 func CheckTiering(config map[string]string) error {
 	if !isTrue(config, RemoteStorageEnable) {
 		return nil

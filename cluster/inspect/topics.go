@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"regexp"
@@ -39,7 +40,8 @@ func (a *Admin) createTopic(ctx context.Context, n *cluster.Node,
 			fsm.MaxReplicas)
 	}
 	level := uint32(n.State().Cluster().Level)
-	if err := topicconfig.ValidateAt(level, req.Config, n.ReplicasFor(req.Replicas)); err != nil {
+	if err := cmp.Or(topicconfig.ValidateAt(level, req.Config, n.ReplicasFor(req.Replicas)),
+		defaults.CheckNewTopic(n.State().DefaultsOf(req.Name), req.Config, inside.Of(n).Tiering.WhyOff())); err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
 	}
 	// A standby selects all names. That of a drill has the time, so no source needs it.
@@ -102,8 +104,8 @@ func configureTopic(ctx context.Context, n *cluster.Node, req adminapi.Configure
 	level := uint32(state.Cluster().Level)
 	replicas := defaults.ReplicasToCheck(t.Config, after.Config, min(after.Replicas, after.ReplicationFactor))
 	err = topicconfig.ValidateAt(level, after.Config, replicas)
-	if err == nil && state.TieredBytes(t.ID) > 0 {
-		err = topicconfig.ValidateTiered(t.Settings(), defaults.Changed(state.DefaultsOf(t.Name), after.Config, nil))
+	if err == nil {
+		err = defaults.CheckTopic(state, t, after.Config, inside.Of(n).Tiering.WhyOff())
 	}
 	if err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)

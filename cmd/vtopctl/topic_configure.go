@@ -53,6 +53,8 @@ func (f *configureFlags) run(o *options, cmd *cobra.Command, topic adminapi.Topi
 	switch {
 	case cmd.Context().Err() != nil:
 		return exitf(exitInterrupted, "interrupted: nothing was changed")
+	case preview.Conflicts:
+		return usagef("%w", preview.Refusal)
 	case f.dryRun:
 		return o.printDeletion(cmd, preview)
 	case asks:

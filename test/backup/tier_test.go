@@ -177,19 +177,13 @@ func TestTier_ClientsSeeOneLog(t *testing.T) {
 		t.TempDir()), "tiered records were not read")
 }
 
-// Release 0.3 accepts every setting for tiering, so only a topic with tiered records refuses some.
+// Tiered records are neither compacted nor deleted by accident. TestTopicSettings_Conflicts has the other refusals.
 func TestTier_Settings(t *testing.T) {
 	t.Parallel()
 	plain := harness.Start(t, harness.Options{Nodes: 1})
-	createTopic(plain, "old", 1, tiered()...)
-	contains(t, ctl(plain, 0, "status"), "tiering of old cannot work", "has no store")
 	contains(t, ctl(plain, 2, "defaults", "alter", "--config", "remote.storage.enable=true"), "has no store")
 
 	c := startTiering(t, 1, t.TempDir())
-	contains(t, ctl(c, 0, "topic", "create", "keyed", "--config", "remote.storage.enable=true", "--config",
-		"cleanup.policy=compact"), "warning: a compacted topic cannot be tiered")
-	createTopic(c, "large", 1, tiered("retention.bytes=4", "local.retention.bytes=5")...)
-	contains(t, ctl(c, 0, "status"), "keyed cannot work: a compacted topic", "large cannot work: local.retention.bytes=5")
 	contains(t, ctl(c, 0, "topic", "create", "forgot", "--config", "local.retention.ms=1h"),
 		"warning: local.retention.ms has no effect without remote.storage.enable=true")
 	contains(t, ctl(c, 0, "status"), "forgot cannot work: local.retention.ms has no effect")
@@ -198,7 +192,7 @@ func TestTier_Settings(t *testing.T) {
 	produceNumbered(t, cl, "old", 0, 150)
 	awaitTier(c, "old")
 	produceNumbered(t, cl, "old", 150, 160)
-	contains(t, ctl(c, 2, "topic", "alter", "old", "--config", "cleanup.policy=compact", "--yes"), "cannot be compacted")
+	contains(t, ctl(c, 2, "topic", "alter", "old", "--config", "cleanup.policy=compact", "--yes"), "cannot be tiered")
 	contains(t, ctl(c, 2, "defaults", "alter", "--config", "cleanup.policy=compact", "--yes"), "topic old")
 	altered := must(kadm.NewClient(cl).AlterTopicConfigs(t.Context(),
 		[]kadm.AlterConfig{{Name: "remote.storage.enable", Value: new("false")}}, "old"))

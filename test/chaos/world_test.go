@@ -219,6 +219,11 @@ func ctl(n *harness.Node, limit time.Duration, args ...string) error {
 
 func (w *world) createTopic(name string, ranges int32, config map[string]*string) {
 	w.t.Helper()
+	if w.store == nil {
+		delete(config, "remote.storage.enable")
+		delete(config, "local.retention.ms")
+		delete(config, "local.retention.bytes")
+	}
 	w.c.Eventually(waitLimit, "topic "+name, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()

@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -178,6 +179,7 @@ func (m match) command(st *fsm.State, i *fsm.Import) *fsm.ImportTopic {
 	if m.here != nil {
 		cmd.ID, cmd.Expected = m.here.ID, m.here.Ranges
 		cmd.Set = imports.ChangedSettings(m.here.Source.Settings, m.settings)
+		cmd.Set = defaults.Fitted(st.DefaultsOf(m.here.Name), m.here.Config, cmd.Set)
 		if first, ok := st.Range(vtop.Range{Topic: cmd.ID}); ok {
 			cmd.Factor = first.Factor
 		}
@@ -187,5 +189,6 @@ func (m match) command(st *fsm.State, i *fsm.Import) *fsm.ImportTopic {
 		cmd.ID = vtop.NewUUID()
 	}
 	cmd.Set = imports.InitialSettings(m.settings, st.DefaultsOf(m.Name))
+	cmd.Set = defaults.Fitted(st.DefaultsOf(m.Name), nil, cmd.Set)
 	return cmd
 }

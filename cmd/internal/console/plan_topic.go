@@ -22,7 +22,7 @@ import (
 
 // The calls that change a topic have no dry run, so these plans use the limits and checks that the nodes use.
 
-func (pl *planner) planCreate(_ context.Context, form url.Values) (*plan, error) {
+func (pl *planner) planCreate(ctx context.Context, form url.Values) (*plan, error) {
 	r, err := rangeOf(form)
 	ranges, rangesErr := number("ranges", form.Get("ranges"), 0, fsm.MaxRangesPerTopic)
 	replicas, replicasErr := number("replicas", form.Get("replicas"), 0, fsm.MaxReplicas)
@@ -36,6 +36,8 @@ func (pl *planner) planCreate(_ context.Context, form url.Values) (*plan, error)
 		return nil, invalid("%s is an internal topic: choose another name", r.Topic)
 	} else if _, err := pl.source.topicOf(form); !fleet.HasCode(err, adminapi.CodeNotFound) {
 		return nil, cmp.Or(err, invalid("topic %s already exists", r.Topic))
+	} else if err := pl.source.checkConflicts(ctx, config); err != nil {
+		return nil, err
 	}
 	req := adminapi.CreateTopicRequest{Name: r.Topic, Ranges: int(ranges), Replicas: int(replicas), Config: config}
 	flags := append([]string{"ranges", countFlag(ranges), "replicas", countFlag(replicas)}, settingFlags(config)...)
@@ -178,6 +180,25 @@ func (s *source) validate(config map[string]string, replicas int) error {
 		return err
 	}
 	return topicconfig.ValidateAt(uint32(now.FeatureLevel), config, replicas)
+}
+
+// checkConflicts refuses the settings of a new topic as the cluster will. If the node does not return its defaults,
+// the creation itself decides.
+func (s *source) checkConflicts(ctx context.Context, config map[string]string) error {
+	if len(config) == 0 {
+		return nil
+	}
+	settings, err := once(ctx, s, adminapi.ListDefaults, adminapi.None{})
+	if err != nil {
+		return nil
+	}
+	inherited := map[string]string{}
+	for _, setting := range settings {
+		if setting.Source == string(defaults.FromCluster) {
+			inherited[setting.Name] = setting.Value
+		}
+	}
+	return defaults.CheckNewTopic(inherited, config, deletion.WhyNoTiering(ctx, s.fleet.Ready(ctx), config))
 }
 
 func (s *source) warnOfNodes(p *plan, replicas int64) {

@@ -36,6 +36,9 @@ type Preview struct {
 	FullDisks *Space `json:"full_disks,omitempty"`
 	// Refusal is why the node is expected to refuse the change.
 	Refusal error `json:"-"`
+	// Conflicts is true if the refusal is for settings that cannot be obeyed together. Don't send such a change, because
+	// a node of an older release would accept it.
+	Conflicts bool `json:"-"`
 }
 
 // Deletes reports whether the change deletes stored records, or may do so.
@@ -67,6 +70,10 @@ func Predict(ctx context.Context, node *adminapi.Client, req adminapi.ConfigureT
 		return p
 	}
 	p.Refusal, p.BacklogOf = validate(topics[at], req), topics[at].BacklogOf
+	if p.Refusal == nil {
+		p.Refusal = conflictOf(ctx, node, topics[at], req)
+		p.Conflicts = p.Refusal != nil
+	}
 	p.predict(ctx, node, newChange(topics[at], req), fullNodes(ctx, node))
 	return p
 }

@@ -194,18 +194,22 @@ func (l Layers) MinimumBelowMajority() bool {
 const MajorityApplies = "has no effect: a write always needs a majority of the replicas. Remove the setting, because " +
 	"it makes kafka-topics --at-min-isr-partitions miss ranges that cannot lose another replica"
 
-// ValidateTiers checks a valid change of the defaults against the topics that have tiered records. off says why the
-// cluster cannot tier, or is nil.
+// ValidateTiers checks a valid change of the defaults for new conflicts, also with the settings of each topic. off says
+// why the cluster cannot tier, or is nil.
 func ValidateTiers(st *fsm.State, set map[string]string, unset []string, off error) error {
-	if topicconfig.ParseTiering(set).Enabled && off != nil {
-		return fmt.Errorf("%w: %s=true: %w", topicconfig.ErrInvalid, topicconfig.RemoteStorageEnable, off)
+	before, after := st.Defaults(), Changed(st.Defaults(), set, unset)
+	if err := checkDefaults(before, after, off); err != nil {
+		return err
 	}
-	after := Changed(st.Defaults(), set, unset)
 	for t := range st.Topics() {
-		if st.TieredBytes(t.ID) == 0 || t.Name == audit.Topic {
+		if t.Name == audit.Topic {
 			continue
 		}
-		if err := topicconfig.ValidateTiered(t.Settings(), Changed(after, t.Config, nil)); err != nil {
+		var err error
+		if st.TieredBytes(t.ID) > 0 {
+			err = topicconfig.ValidateTiered(t.Settings(), Changed(after, t.Config, nil))
+		}
+		if err = cmp.Or(err, checkInheritance(t.Config, before, after, off)); err != nil {
 			return fmt.Errorf("topic %s: %w", t.Name, err)
 		}
 	}
