@@ -293,7 +293,7 @@ var intendedDifferences = append([]intended{
 	{rank: detail,
 		when: "A cluster default repeats an item of `log.cleanup.policy`, " +
 			"or a limit of tiered storage exceeds the retention",
-		kafka: "INVALID_REQUEST", vtop: "accepts it, as for a topic",
+		kafka: "INVALID_REQUEST", vtop: "accepts the item, and without `--store` the limit",
 		matches: func(d *difference) bool {
 			set := d.setting()
 			key, _ := topicconfig.Lookup(set.name)
