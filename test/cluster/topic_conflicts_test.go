@@ -117,3 +117,13 @@ func TestTopicSettings_StoredConflictsStay(t *testing.T) {
 	ctlWith(t, n, "defaults alter --yes", "segment.ms=2h", 0, "")
 	ctlWith(t, n, "topic alter tiered", "remote.storage.enable=false", 0, "remote.storage.enable=false")
 }
+
+// An import cannot refuse the retention of its source, so the local limit yields.
+func TestTopicSettings_AnImportLowersTheLocalLimit(t *testing.T) {
+	source := harness.Start(t, harness.Options{Nodes: 1})
+	ctlWith(t, source.Nodes[0], "topic create short", "retention.ms=1h", 0, "created")
+	c := harness.Start(t, harness.Options{Nodes: 1, Flags: []string{"--store", t.TempDir()}})
+	ctlWith(t, c.Nodes[0], "defaults alter --yes", tieringOn+"local.retention.ms=1d", 0, "")
+	c.MustCtl("import", "start", "old", "--wait", "--from", source.Nodes[0].Kafka, "--topics", "short")
+	ctlPrints(t, c.Nodes[0], `"local.retention.ms": "3600000"`, "topic", "describe", "short", "-o", "json")
+}

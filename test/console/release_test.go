@@ -28,9 +28,12 @@ func showsRelease(t *testing.T, r release.Release, groups string) {
 	ctl(t, c, "first\n", "topic", "produce", "orders", "--create")
 	ctl(t, c, "", "topic", "consume", "orders", "--group", "billing")
 	b := newBrowser(t, start(t, c.Nodes[0].CtlCommand("console", "--listen", "127.0.0.1:0")))
+	if b.open("/"); !r.Has(feature.SlowDisks) { // the history of the load came with the same release
+		b.see("Without n1: it runs an older release")
+	}
 	for path, text := range map[string]string{"/": "1 of 1", "/topics": "orders", "/topic?topic=orders": "serving",
 		"/settings?topic=orders": "retention.ms", "/records?topic=orders": "first", "/groups": "billing 0",
-		"/?": "Without n1: it runs an older release", "/node?node=n1": "orders/0 leading",
+		"/node?node=n1":                      "orders/0 leading",
 		"/change/delete-group?group=billing": "This deletes group billing",
 		"/imports":                           "No import is running",
 		"/backups":                           "No backups are taken", "/topic?topic=orders&q=": groups,

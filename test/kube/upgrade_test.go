@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/test/internal/release"
 )
 
@@ -26,9 +27,9 @@ func TestUpgrade_FromTheChartOfTheLastRelease(t *testing.T) {
 	})
 }
 
-// Its vtopd cannot check settings without the certificates, which a first sync creates only after the check.
-func TestUpgrade_TheImageOfTheLastReleaseCanSync(t *testing.T) {
-	programs := release.Latest().Binaries(t)
+// The vtopd of 0.5 cannot check settings without the certificates, which a first sync creates only after the check.
+func TestUpgrade_TheImageOfAnOldReleaseCanSync(t *testing.T) {
+	programs := release.LastWithout(feature.SlowDisks).Binaries(t)
 	onPlane(t, planeOptions{addOns: true, quickDNS: true}, func(k *plane) {
 		k.sh(fmt.Sprintf("install -D -t images/last %q/vtop*", programs))
 		k.write("production.yaml",
