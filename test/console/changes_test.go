@@ -56,6 +56,8 @@ func dryRunsRefuse(b *browser, c *harness.Cluster) {
 	b.refuses("create?topic=..", `is not "." or ".."`)
 	b.refuses("create?topic="+fsm.OffsetsTopic.Name, "internal topic")
 	b.refuses("create?topic=new", fmt.Sprint("0 to ", fsm.MaxRangesPerTopic, " "), "ranges", "99999999")
+	b.refuses("create?topic=new", "has no store", "config", "remote.storage.enable=true")
+	b.refuses("configure?topic=vault", "has no store", "config", "remote.storage.enable=true")
 	b.refuses("replicas?topic=vault", fmt.Sprint("0 to ", fsm.MaxReplicas, " "), "replicas", "99")
 	b.refuses("configure?topic=vault", `unknown key "retention.mss"`, "unset", "retention.mss")
 	b.refuses("configure?topic=vault", "both set and delete", "config", "retention.ms=1h", "unset", "retention.ms")

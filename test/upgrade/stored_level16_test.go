@@ -99,7 +99,8 @@ func TestStored_UnfinishedSetAside(t *testing.T) {
 		c.startAll("")
 		after := c.setAside("given-up/0 stays automatic", "waiting/0 waits automatic")
 		if !slices.Equal(after, before) || c.notes() != notes {
-			t.Errorf("release %s had %q with the notes\n%s\nand this build has %q with\n%s", r, before, notes, after, c.notes())
+			t.Errorf("release %s had %q with the notes\n%s\nand this build has %q with\n%s", r, before, notes,
+				after, c.notes())
 		}
 		c.MustCtl("topic", "delete", "waiting", "--yes")
 		c.MustCtl("topic", "delete", "given-up", "--yes")

@@ -64,9 +64,10 @@ func TestCheckChange(t *testing.T) {
 		before, set, unset, refusal string
 		off                         error
 	}{
-		"a lower total":          {before: fits, set: "retention.ms=4", refusal: "retention.ms=4"},
-		"both limits":            {before: fits, set: "retention.ms=4 local.retention.ms=4"},
-		"the default returns":    {before: on + "local.retention.ms=-1 retention.ms=-1", unset: "retention.ms", refusal: "-1"},
+		"a lower total": {before: fits, set: "retention.ms=4", refusal: "retention.ms=4"},
+		"both limits":   {before: fits, set: "retention.ms=4 local.retention.ms=4"},
+		"the default returns": {before: on + "local.retention.ms=-1 retention.ms=-1", unset: "retention.ms",
+			refusal: "local.retention.ms=-1"},
 		"tiering begins":         {before: "local.retention.ms=9 retention.ms=5", set: on, refusal: "exceeds"},
 		"an unrelated change":    {before: broken, set: "segment.ms=5 retention.bytes=7", off: errNoStore},
 		"the same values again":  {before: broken, set: broken},
@@ -78,7 +79,8 @@ func TestCheckChange(t *testing.T) {
 		"the store is not there": {set: on, off: errNoStore, refusal: "no store"},
 	} {
 		before := parsed(c.before)
-		wantRefusal(t, name, CheckChange(nil, before, Changed(before, parsed(c.set), strings.Fields(c.unset)), c.off), c.refusal)
+		after := Changed(before, parsed(c.set), strings.Fields(c.unset))
+		wantRefusal(t, name, CheckChange(nil, before, after, c.off), c.refusal)
 	}
 }
 
@@ -104,11 +106,12 @@ func TestCheckDefaults(t *testing.T) {
 
 func TestFitted(t *testing.T) {
 	for name, c := range map[string]struct{ cluster, own, set, added string }{
-		"no tiering":    {set: "retention.ms=5"},
-		"it fits":       {cluster: on + "local.retention.ms=5", set: "retention.ms=5"},
-		"a short time":  {cluster: on + "local.retention.ms=6", set: "retention.ms=5", added: "local.retention.ms=5"},
-		"a changelog":   {cluster: on + "local.retention.ms=6", set: "cleanup.policy=compact retention.ms=5"},
-		"now compacted": {own: on + "local.retention.ms=6", set: "cleanup.policy=compact retention.ms=5", added: enable + "=false"},
+		"no tiering":   {set: "retention.ms=5"},
+		"it fits":      {cluster: on + "local.retention.ms=5", set: "retention.ms=5"},
+		"a short time": {cluster: on + "local.retention.ms=6", set: "retention.ms=5", added: "local.retention.ms=5"},
+		"a changelog":  {cluster: on + "local.retention.ms=6", set: "cleanup.policy=compact retention.ms=5"},
+		"now compacted": {own: on + "local.retention.ms=6", set: "cleanup.policy=compact retention.ms=5",
+			added: enable + "=false"},
 		"a lag": {own: on + "local.retention.bytes=9 remote.copy.lag.bytes=7", set: "retention.bytes=5",
 			added: "local.retention.bytes=5 remote.copy.lag.bytes=0"},
 		"no copies, no limit": {own: on + "remote.log.copy.disable=true local.retention.ms=5 retention.ms=5",
