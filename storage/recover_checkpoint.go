@@ -1,10 +1,7 @@
 package storage
 
 import (
-	"errors"
-	"fmt"
 	"io"
-	"io/fs"
 	"path/filepath"
 	"slices"
 
@@ -12,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/layout"
-	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/pace"
 	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -79,7 +75,7 @@ func (p *prefix) endsIn(f io.ReaderAt) bool {
 func (s *Store) verifySkipped() {
 	pacer := pace.New(verifyRate)
 	for _, l := range s.table.all() {
-		c := scrubber{ctx: s.stopped, log: l, pacer: pacer}
+		c := scrubber{ctx: s.stopped, log: l, take: pacer.Take}
 		for s.stopped.Err() == nil && c.verifyNextSkipped() {
 		}
 	}
@@ -91,20 +87,10 @@ func (c *scrubber) verifyNextSkipped() bool {
 	if plan.seg == nil {
 		return false
 	}
-	walked := manifest.Walked{End: plan.seg.base}
 	if err == nil {
 		defer f.Close()
-		walked, err = manifest.Walk(c.pacer.Reader(c.ctx, f), plan.fileEnd, plan.seg.base,
-			func(_ int64, b batch.Batch) error { return verifyEpoch(b, plan.runs) })
 	}
-	switch {
-	case err == nil || c.ctx.Err() != nil || c.log.Err() != nil:
-	case errors.Is(err, vtop.ErrDamaged), errors.Is(err, vtop.ErrCorruptBatch), errors.Is(err, io.ErrUnexpectedEOF),
-		errors.Is(err, fs.ErrNotExist):
-		_ = plan.damaged(walked.End, err.Error())
-	default:
-		c.log.exclusive.failUnreadable(fmt.Errorf("verify %s: %w", plan.seg.path, err))
-	}
+	_ = c.walkUnsealed(&plan, f, err) // the log has recorded what went wrong
 	return true
 }
 

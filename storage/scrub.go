@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -59,7 +60,7 @@ func (s *Store) Scrub(ctx context.Context, r vtop.Range, bytesPerSecond int64,
 	if err := errors.Join(l.CheckNames(), l.Err()); err != nil && !errors.Is(err, vtop.ErrStorage) {
 		return fmt.Errorf("scrub: %w", err)
 	}
-	c := scrubber{ctx: ctx, log: l, pacer: pace.New(bytesPerSecond)}
+	c := scrubber{ctx: ctx, log: l, take: pace.New(bytesPerSecond).Take}
 	for _, seg := range l.Segments() {
 		if seg.State == SegmentTail {
 			continue
@@ -82,15 +83,21 @@ func (l *Log) VerifySegment(ctx context.Context, base vtop.Offset) error {
 	l.mu.Lock()
 	root := l.segs.at(base).root
 	l.mu.Unlock()
-	c := scrubber{ctx: ctx, log: l, pacer: pace.New(0)}
+	c := scrubber{ctx: ctx, log: l, take: pace.New(0).Take}
 	return c.compare(&Verdict{Segment: SegmentInfo{Base: base, Root: root}}, false)
 }
 
 // scrubber verifies the segments of one log at a limited rate.
 type scrubber struct {
-	ctx   context.Context
-	log   *Log
-	pacer *pace.Pacer
+	ctx context.Context
+	log *Log
+	// take waits until that many more bytes may be read.
+	take func(ctx context.Context, bytes int) error
+}
+
+// reader reads a file within the rate limit.
+func (c *scrubber) reader(f io.ReaderAt) io.ReaderAt {
+	return yielding{f, func(bytes int) error { return c.take(c.ctx, bytes) }}
 }
 
 // check fills in the verdict for one segment. known means that the catalogue lists it, with root v.Want.
@@ -137,7 +144,7 @@ func (c *scrubber) recheck(v *Verdict) bool {
 	m, err := l.readManifest(name)
 	rebuilt := err != nil
 	if rebuilt {
-		if m, err = l.manifestOf(name, c.pacer.Reader(c.ctx, f), size); err == nil {
+		if m, err = l.manifestOf(name, c.reader(f), size); err == nil {
 			m = m.ForRoot(v.Want)
 		}
 	}
@@ -217,7 +224,7 @@ func (c *scrubber) readChunks(m *manifest.Manifest, v *Verdict, read func(i int,
 	defer c.log.store.pieces.Put(buf)
 	for i := range m.Chunks {
 		_, length := m.ChunkRange(i)
-		if err := c.pacer.Take(c.ctx, length); err != nil {
+		if err := c.take(c.ctx, length); err != nil {
 			return fmt.Errorf("stopped after %d of %d bytes: %w", v.Read, m.Size, err)
 		}
 		if err := read(i, buf[:length]); err != nil {

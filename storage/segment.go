@@ -27,6 +27,8 @@ type segment struct {
 	state     SegmentState
 	// root is set when the segment is sealed.
 	root [32]byte
+	// manifestSize is the size of the manifest when CheckSealedFiles last read it, or 0.
+	manifestSize int64
 	// hole says why a sealed segment is not served.
 	hole string
 	// finished is true once the flusher has synced the closed segment and trimmed its file.
