@@ -55,6 +55,9 @@ removed only when the new replica votes, so no range ever has fewer copies. The 
 you interrupt this command. The empty node then gives up its Raft vote, unless fewer than three voters would remain.
 When the command has succeeded, you can stop and remove the node. --cancel makes it active again.
 
+Repairs that add or move a replica to the node are cancelled. The drain waits for those that replace a missing copy, and
+for a restore that writes to the node.
+
 To stop a node temporarily, don't drain it: check node safe-to-stop, then stop it.
 
 Exit codes: 0 the node may be stopped (with --no-wait: it is marked), 1 no other node can take a replica, or a vote that

@@ -14,9 +14,10 @@ type DrainRequest struct {
 type DrainResult struct {
 	Node string `json:"node"`
 	// State is active, draining or gone.
-	State        string `json:"state"`
-	LeasesLeft   int    `json:"leases_left"`
-	ReplicasLeft int    `json:"replicas_left"`
+	State      string `json:"state"`
+	LeasesLeft int    `json:"leases_left"`
+	// ReplicasLeft includes the replicas that a repair or a restore is about to give the node.
+	ReplicasLeft int `json:"replicas_left"`
 	// Repairs are the jobs that move its replicas away.
 	Repairs []uint64 `json:"repairs"`
 	// Stuck lists the replicas that can't be moved, with the reasons. The subject "metadata" is the node's Raft vote.

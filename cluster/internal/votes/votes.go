@@ -3,6 +3,7 @@
 package votes
 
 import (
+	"github.com/vtop-log/vtop/cluster/internal/arriving"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -13,8 +14,8 @@ const (
 	Min = 3
 )
 
-// Drained reports whether a node is draining and has no replica left. Until then it must keep running, so its vote is
-// as good as any other.
+// Drained reports whether a node is draining, has no replica left, and is not about to get one. Until then it must
+// keep running, so its vote is as good as any other.
 func Drained(st *fsm.State, n *fsm.Node) bool {
 	if n.State != fsm.NodeDraining {
 		return false
@@ -22,7 +23,7 @@ func Drained(st *fsm.State, n *fsm.Node) bool {
 	for range st.RangesOf(n.Name) {
 		return false
 	}
-	return true
+	return arriving.Count(st, n.Name) == 0
 }
 
 // Group describes the Raft group of a drained voter.

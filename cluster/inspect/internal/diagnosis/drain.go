@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
+	"github.com/vtop-log/vtop/cluster/internal/arriving"
 	"github.com/vtop-log/vtop/cluster/internal/votes"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
@@ -22,8 +23,14 @@ func (d Diagnosis) whyUnmovable(node vtop.NodeName) []adminapi.Reason {
 	out := []adminapi.Reason{}
 	sites, racks := d.Sites()
 	full := d.exceptFull()
-	for r := range d.State.RangesOf(node) {
-		if !slices.Contains(r.Target, node) || len(r.Target) > int(r.Factor) {
+	cancelled := map[vtop.Range]bool{}
+	if n, _ := d.State.Node(node); n.State == fsm.NodeActive {
+		for _, j := range d.CancelledByDrain(node) {
+			cancelled[j.Range] = true
+		}
+	}
+	for _, r := range append(slices.Collect(d.State.RangesOf(node)), arriving.Ranges(d.State, node)...) {
+		if !slices.Contains(r.Target, node) || len(r.Target) > int(r.Factor) || cancelled[r.ID] {
 			continue // the replica is removed without a replacement
 		}
 		if _, why := placement.Home(sites, racks, r.Target, node); why != "" {
@@ -34,6 +41,23 @@ func (d Diagnosis) whyUnmovable(node vtop.NodeName) []adminapi.Reason {
 		}
 	}
 	return out
+}
+
+// CancelledByDrain returns the repairs to a node that its drain cancels: those that add a replica at an operator's
+// request, or move one from a running voter. The others restore a missing copy, so they go on until the controller has
+// found another node.
+func (d Diagnosis) CancelledByDrain(node vtop.NodeName) (jobs []*fsm.RepairJob) {
+	for j := range d.State.RepairsTo(node) {
+		r, ok := d.State.Range(j.Range)
+		if !ok || j.Holes {
+			continue
+		}
+		_, arrived := r.VoterOn(node)
+		if _, votes := r.VoterOn(j.Replace); !arrived && (j.RaisedFactor || votes && d.Alive(j.Replace)) {
+			jobs = append(jobs, j)
+		}
+	}
+	return jobs
 }
 
 func (d Diagnosis) GetDrain(_ context.Context, req adminapi.NodeRequest) (*adminapi.DrainResult, error) {
@@ -51,6 +75,9 @@ func (d Diagnosis) GetDrain(_ context.Context, req adminapi.NodeRequest) (*admin
 				out.Repairs = append(out.Repairs, uint64(j.ID))
 			}
 		}
+	}
+	if n.State != fsm.NodeGone {
+		out.ReplicasLeft += arriving.Count(d.State, name)
 	}
 	out.Done = n.State != fsm.NodeActive && out.LeasesLeft == 0 && out.ReplicasLeft == 0
 	d.addVote(n, out)

@@ -33,6 +33,7 @@ func (d Diagnosis) GetSafeToStop(_ context.Context, req adminapi.NodeRequest) (*
 		q := d.quorumOf(r)
 		addObstacles(out, q, cmp.Or(d.tooFewReplicas(name, r, active), d.cannotCatchUp(name, r, q)))
 	}
+	out.Reasons = append(out.Reasons, d.neededSoon(name)...)
 	out.Safe = len(out.Reasons)+len(out.Unknown) == 0
 	if _, ok := d.Node.RaftLeader(); !ok {
 		out.Safe = false
@@ -41,6 +42,29 @@ func (d Diagnosis) GetSafeToStop(_ context.Context, req adminapi.NodeRequest) (*
 				Hint: "a majority of the Raft voters must run and reach one another"})
 	}
 	return out, nil
+}
+
+// neededSoon returns a reason for each range in which a repair is about to make the node a voter, and which would then
+// have no majority without it. A learner can become a voter between the answer and the stop.
+func (d Diagnosis) neededSoon(name vtop.NodeName) (out []adminapi.Reason) {
+	for j := range d.State.RepairsTo(name) {
+		r, ok := d.State.Range(j.Range)
+		if !ok || slices.ContainsFunc(r.Voters(), func(rep fsm.Replica) bool { return rep.Node == name }) {
+			continue
+		}
+		others := 0
+		for _, node := range r.Target {
+			if node != name && d.Alive(node) {
+				others++
+			}
+		}
+		if others <= len(r.Target)/2 && d.Alive(name) {
+			out = append(out, adminapi.Reason{Subject: j.Name,
+				Message: fmt.Sprintf("repair %d is about to make %s a voter, and the range then needs it", j.ID, name),
+				Hint:    fmt.Sprintf("wait for the repair and check again, or run vtopctl repair cancel %d", j.ID)})
+		}
+	}
+	return out
 }
 
 // fewestToSpare is the smallest number of voters that keeps a majority without one of them.

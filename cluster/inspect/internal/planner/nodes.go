@@ -38,12 +38,26 @@ func (p *Planner) DrainNode(ctx context.Context, req adminapi.DrainRequest) (*ad
 			return nil, lookup.Refusal(err)
 		}
 	}
+	cancel := p.cancelRepairsTo
 	if req.Cancel {
-		if err := p.stopDrain(ctx, n.Name); err != nil {
-			return nil, err
-		}
+		cancel = p.stopDrain
+	}
+	if err := cancel(ctx, n.Name); err != nil {
+		return nil, err
 	}
 	return p.GetDrain(ctx, req.NodeRequest)
+}
+
+// cancelRepairsTo cancels the repairs that would only give a draining node another replica to move.
+func (p *Planner) cancelRepairsTo(ctx context.Context, node vtop.NodeName) error {
+	ids := lookup.Convert(p.CancelledByDrain(node), func(j *fsm.RepairJob) fsm.RepairID { return j.ID })
+	for some := range slices.Chunk(ids, fsm.MaxItems) {
+		cmd := &fsm.CancelRepairs{IDs: some, Reason: fmt.Sprintf("%s is draining", node), At: time.Now().UnixMilli()}
+		if _, err := p.propose(ctx, cmd); err != nil {
+			return lookup.Refusal(err)
+		}
+	}
+	return nil
 }
 
 // stopDrain cancels the repairs that the drain of a node started. Other repairs continue.
