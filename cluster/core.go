@@ -243,7 +243,8 @@ func (c *Core) follows(r vtop.Range) repair.Following {
 	if err != nil {
 		return repair.Following{HighWatermark: -1, Why: err.Error()}
 	}
-	return repair.Following{HighWatermark: d.HighWatermark, Why: d.Why}
+	return repair.Following{HighWatermark: d.HighWatermark, Why: d.Why}.
+		WithAwaitsReads(inside.Key{}, inside.Of(c.engine).Verifier().Awaited(r))
 }
 
 // Stop closes the parts in reverse start order, and releases the node's leases and coordinator slots. The metadata and

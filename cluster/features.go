@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/importer"
 	"github.com/vtop-log/vtop/cluster/internal/restore"
 	"github.com/vtop-log/vtop/cluster/internal/tiering"
+	"github.com/vtop-log/vtop/cluster/internal/verify"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/archive"
@@ -73,10 +74,13 @@ func (n *Node) startShares() {
 		Assigned:   func(m *fsm.GroupMember) []vtop.Range { return group.AssignedRanges(inside.Key{}, m) }})
 }
 
+// NewAsker returns an asker that has voters check their files and records.
+func (n nodeInside) NewAsker() *verify.Asker { return verify.NewAsker(n.askLogEnds) }
+
 // startSweeper starts to delete what this node has set aside, once the other nodes have its records.
 func (c *Core) startSweeper() {
 	c.features.Sweeper = aside.Start(aside.Config{
 		Self: c.cfg.Name, Store: c.store, State: c.machine.State, Ready: c.engine.Active, History: c.history,
-		LogEnds: c.logEnds, Log: c.log.Named("aside"),
+		LogEnds: c.askLogEnds, Log: c.log.Named("aside"),
 	})
 }

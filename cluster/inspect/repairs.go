@@ -75,13 +75,25 @@ const (
 )
 
 // submitRepairs first waits for a node that has just started. Its replicas would otherwise be refused as unusable, or
-// skipped although they are about to be marked lost.
+// skipped although they are about to be marked lost. The node then checks its voters, so that none is called healthy
+// only because its damage is unknown.
 func (a *Admin) submitRepairs(ctx context.Context, n *cluster.Node,
 	req adminapi.RepairRequest) ([]adminapi.Repair, error) {
 	local, giveUp := adminapi.LocalRequest{Topics: ofTopic(req)}, time.Now().Add(settleTime)
-	p := a.plan(ctx, n, local)
-	for !p.Settled(req) && time.Now().Before(giveUp) && wait.Sleep(ctx, settlePause) == nil {
-		p = a.plan(ctx, n, local)
+	settled := func() *planner.Planner {
+		p := a.plan(ctx, n, local)
+		for !p.Settled(req) && time.Now().Before(giveUp) && wait.Sleep(ctx, settlePause) == nil {
+			p = a.plan(ctx, n, local)
+		}
+		return p
+	}
+	p := settled()
+	if ranges := p.Voted(req); len(ranges) > 0 {
+		left := time.Until(giveUp)
+		reading := verifyVoters(ctx, n, vtop.NodeName(req.Destination), ranges)
+		giveUp = time.Now().Add(left)
+		p = settled()
+		p.Unverified = reading
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()

@@ -96,7 +96,7 @@ func (a *Admin) handleNodes(mux *adminapi.Server) {
 	adminapi.DrainNode.Handle(mux, planning(a, noRanges, (*planner.Planner).DrainNode))
 	adminapi.RemoveNode.Handle(mux, planning(a, noRanges, (*planner.Planner).RemoveNode))
 	adminapi.ReplaceNode.Handle(mux, planning(a, allRanges, (*planner.Planner).ReplaceNode))
-	adminapi.GetSafeToStop.Handle(mux, diagnosing(a, allRanges, diagnosis.Diagnosis.GetSafeToStop))
+	adminapi.GetSafeToStop.Handle(mux, whenReady(a, a.getSafeToStop))
 }
 
 func (a *Admin) handleRepairs(mux *adminapi.Server) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/repairwait"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/storage"
@@ -121,10 +122,15 @@ func (t *task) whyNotVoter(s jobState, rep fsm.Replica) string {
 		return ""
 	}
 	for _, v := range s.rg.Voters() {
-		if v.Node == s.job.Replace && !slices.Contains(s.rg.Target, v.Node) {
-			return cmp.Or(noLeader, fmt.Sprintf("the replaced replica %d on node %q is still a voter", v.ID,
-				v.Node))
+		if v.Node != s.job.Replace || slices.Contains(s.rg.Target, v.Node) {
+			continue
 		}
+		if t.r.cfg.Follows(t.rng).awaitsReads {
+			t.moved = time.Now()
+			return fmt.Sprintf("%s: the replicas that stay verify their records before the one on node %q goes",
+				repairwait.Turn, v.Node)
+		}
+		return cmp.Or(noLeader, fmt.Sprintf("the replaced replica %d on node %q is still a voter", v.ID, v.Node))
 	}
 	return ""
 }

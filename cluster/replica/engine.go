@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/compaction"
 	"github.com/vtop-log/vtop/cluster/internal/handover"
 	"github.com/vtop-log/vtop/cluster/internal/tierread"
+	"github.com/vtop-log/vtop/cluster/internal/verify"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
@@ -45,6 +46,9 @@ type Engine struct {
 	reporter *reporter
 	holes    *holeFiller
 	adder    *adder
+	verifier *verify.Verifier
+	// stayers has the other voters verify their records before a leader removes one.
+	stayers *verify.Asker
 
 	cancel      context.CancelCauseFunc
 	dirty       *work       // ranges that changed in the metadata, for loop
@@ -84,6 +88,7 @@ func New(cfg Config) (*Engine, error) {
 	e.Compactor = newCompactor(e)
 	e.FollowerReads = &FollowerReads{env: e.env, compactor: e.Compactor}
 	e.holes = &holeFiller{env: e.env, found: wait.NewSignal()}
+	e.verifier, e.stayers = newVerifier(e), verify.NewAsker(e.askLogEnds)
 	e.admitting.Store(true)
 	e.machine.Observe(e.observe)
 	e.goroutine(e.loop)

@@ -202,7 +202,7 @@ func (e *Engine) position(ctx context.Context, ask protocol.Ask, log *storage.Lo
 }
 
 // LogEnds returns the positions of this node's replicas. It changes nothing.
-func (e *Engine) LogEnds(_ context.Context, _ transport.Caller,
+func (e *Engine) LogEnds(ctx context.Context, from transport.Caller,
 	req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error) {
 	if !e.caughtUp() {
 		return nil, e.errBehind()
@@ -211,15 +211,7 @@ func (e *Engine) LogEnds(_ context.Context, _ transport.Caller,
 		return nil, fmt.Errorf("%w: %d ranges in one LogEnds request, at most %d", vtop.ErrOverloaded, len(req.Items),
 			maxFenceItems)
 	}
-	resp := &peerpb.LogEndsResponse{Results: make([]*peerpb.LogEndsResult, len(req.Items))}
-	for i, item := range req.Items {
-		r, err := transport.RangeFrom(item.Range)
-		if err != nil {
-			return nil, err
-		}
-		resp.Results[i] = e.logEnd(r, vtop.ReplicaID(item.ReplicaId))
-	}
-	return resp, nil
+	return e.verifier.Answer(ctx, from.Name, req, e.logEnd)
 }
 
 func (e *Engine) logEnd(r vtop.Range, id vtop.ReplicaID) *peerpb.LogEndsResult {

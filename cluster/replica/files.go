@@ -13,15 +13,40 @@ const (
 	// patrolSlots is the number of slots that are activated in turn in each of these intervals. The patrol finds the
 	// changes that no event announces: files that were removed from an idle replica, and a wall clock that was set back.
 	patrolSlots = 128
+	// patrolSegments is the average number of sealed segments whose files are checked in each of these intervals.
+	patrolSegments = 4096
 )
 
 // runFileChecks periodically checks that the open files of the replicas were not removed or replaced. It has its own
 // goroutine, because it may block on the disk and must still notice a loss within seconds.
 func (e *Engine) runFileChecks() {
 	var patrol []*slot
+	sealed := sealedPatrol{engine: e}
 	for range wait.Ticks(e.ctx, fileCheckRounds*e.cfg.DutyInterval) {
 		patrol = e.patrol(patrol)
 		e.checkFiles()
+		sealed.step()
+	}
+}
+
+// sealedPatrol looks for missing and short sealed files. It visits busy and idle replicas alike, because its cost
+// depends on the number of segments.
+type sealedPatrol struct {
+	engine *Engine
+	tour   []*slot
+	// owed is the number of segments by which the steps so far have exceeded their share.
+	owed int
+}
+
+// step checks the next replicas of a tour. After the last one, it begins a new tour.
+func (p *sealedPatrol) step() {
+	if len(p.tour) == 0 {
+		p.tour = p.engine.slots.all()
+	}
+	for p.owed = max(p.owed-patrolSegments, 0); p.owed < patrolSegments && len(p.tour) > 0; p.tour = p.tour[1:] {
+		if log := p.tour[0].opened(); log != nil && p.engine.ctx.Err() == nil {
+			p.owed += p.engine.verifier.CheckSealed(log)
+		}
 	}
 }
 

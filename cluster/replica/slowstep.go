@@ -104,6 +104,7 @@ func (e *Engine) clear(s *slot, st *fsm.State) {
 	}
 	e.slots.remove(s.r)
 	e.Compactor.Forget(s.r)
+	e.verifier.Forget(s.r)
 	if _, _, back := e.mine(e.machine.State(), s.r); back {
 		e.dirty.add(s.r)
 	}

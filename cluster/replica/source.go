@@ -9,8 +9,10 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/verify"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/transport"
 )
 
@@ -39,10 +41,10 @@ const maxServed = 64
 func (src *Source) OpenSegment(_ context.Context, _ transport.Caller,
 	seg transport.SegmentRef) (*transport.SegmentBytes, error) {
 	if err := src.mayServe(seg); err != nil {
-		return nil, err
+		return src.openSetAside(seg, layout.Log, err)
 	}
 	if !src.served.TryAcquire(1) {
-		return nil, fmt.Errorf("%w: node %q is already serving %d segments", vtop.ErrOverloaded, src.self, maxServed)
+		return nil, src.errTooMany()
 	}
 	reader, err := src.store.OpenSealed(seg.Range, seg.Base, seg.Root)
 	if err != nil {
@@ -61,13 +63,39 @@ func (src *Source) OpenSegment(_ context.Context, _ transport.Caller,
 func (src *Source) OpenManifest(_ context.Context, _ transport.Caller,
 	seg transport.SegmentRef) (*transport.SegmentBytes, error) {
 	if err := src.mayServe(seg); err != nil {
-		return nil, err
+		return src.openSetAside(seg, layout.Manifest, err)
 	}
 	raw, err := src.store.ReadManifest(seg.Range, seg.Base, seg.Root)
 	if err != nil {
 		return nil, onWire(err)
 	}
 	return &transport.SegmentBytes{Bytes: bytes.NewReader(raw), Size: int64(len(raw)), Pressure: src.pressure.Level()}, nil
+}
+
+// openSetAside opens a file of a catalogued segment in a replica that this node has set aside. That is only for a
+// caller that accepts any replica, and only if the node has no present one. Otherwise it returns mayServe's refusal.
+func (src *Source) openSetAside(seg transport.SegmentRef, suffix string,
+	refusal error) (*transport.SegmentBytes, error) {
+	listed, ok := src.machine.State().Segment(seg.Range, seg.Base)
+	if !errors.Is(refusal, vtop.ErrUnknownRange) || seg.Replica != 0 || !ok || listed.Root != seg.Root {
+		return nil, refusal
+	}
+	if !src.served.TryAcquire(1) {
+		return nil, src.errTooMany()
+	}
+	f, size, found := verify.OpenSetAside(src.store, listed, suffix)
+	if !found {
+		src.served.Release(1)
+		return nil, refusal
+	}
+	return &transport.SegmentBytes{Bytes: f, Size: size, Pressure: src.pressure.Level(), Release: func() {
+		_ = f.Close()
+		src.served.Release(1)
+	}}, nil
+}
+
+func (src *Source) errTooMany() error {
+	return fmt.Errorf("%w: node %q is already serving %d segments", vtop.ErrOverloaded, src.self, maxServed)
 }
 
 // mayServe checks that this node may serve the requested range, replica and epoch.

@@ -35,6 +35,7 @@ func (e *Engine) FollowTargets(ctx context.Context) (busy bool) {
 		return false
 	}
 	st := e.machine.State()
+	var removals []removal
 	for ld := range e.activeLeaderships {
 		rg, ok := st.Range(ld.r)
 		if !ok || rg.Lease.Epoch != ld.epoch || ctx.Err() != nil || onTarget(rg) {
@@ -45,7 +46,10 @@ func (e *Engine) FollowTargets(ctx context.Context) (busy bool) {
 			e.changeReplica(ctx, rg, fsm.AddLearner, node, 0)
 			continue
 		}
-		if change, ok := planFor(rg, ld).Next(); ok {
+		change, ok := planFor(rg, ld).Next()
+		if rep, _ := rg.Replica(change.Replica); ok && rep.CanVote() { // a lost voter is no source, so it need not wait
+			removals = append(removals, removal{rg, ld, change})
+		} else if ok {
 			kind := map[protocol.ChangeKind]fsm.ReplicaChange{
 				protocol.AddVoter: fsm.PromoteLearner, protocol.RemoveVoter: fsm.RemoveVoter,
 				protocol.RemoveLearner: fsm.RemoveLearner,
@@ -53,6 +57,7 @@ func (e *Engine) FollowTargets(ctx context.Context) (busy bool) {
 			e.changeReplica(ctx, rg, kind, "", change.Replica)
 		}
 	}
+	e.removeVerified(ctx, removals)
 	return busy
 }
 

@@ -29,7 +29,8 @@ have to stop anything or delete files. Intact data on the destination is not cop
 A repair is a job in the cluster. It survives a crash of vtopctl, the destination, a source or the leader. vtopctl waits
 for it, and switches to another node if its endpoint fails. Ctrl-C stops the waiting, never the job: use repair cancel.
 If you repeat the command, it waits for the running job. It also waits for a job that the cluster has started, which
-continues without --seal-tail, --source and --max-rate. On a healthy replica it does nothing.
+continues without --seal-tail, --source and --max-rate. It first checks the files of an existing replica, and waits up
+to ten seconds while the node verifies its records. On a healthy replica it does nothing.
 
 The result shows the offsets that were read back from the destination. Exit codes:
   0    the replica has all records up to the floor and votes (outcome "healthy"), or needed no repair
@@ -106,8 +107,8 @@ func (w *waiter) repair(cmd *cobra.Command, req adminapi.RepairRequest) error {
 		}
 	}
 	if len(jobs) == 0 || jobs[0].Outcome == adminapi.OutcomeNothingToRepair {
-		fmt.Fprintln(cmd.ErrOrStderr(), "note: a repair acts on damage that the node has noticed. To search its files for",
-			"more, run vtopctl scrub")
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: a repair searches the node's records for damage for up to ten seconds. To",
+			"wait for a longer search, run vtopctl scrub")
 	}
 	if req.DryRun || w.noWait || len(jobs) == 0 {
 		draw := func(out io.Writer) { drawSubmitted(out, jobs, req.Destination) }

@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // awaitWell is the last check of a run.
@@ -23,6 +24,7 @@ func (w *world) awaitWell() error {
 			if err := keepEarlierAside(n); err != nil {
 				return err
 			}
+			keepUnverifiable(n)
 		}
 	}
 	return inside.Of(w.c).AwaitWell(waitLimit)
@@ -35,6 +37,17 @@ func keepOldCopies(n *harness.Node) {
 	for _, name := range notes {
 		if note, _ := os.ReadFile(name); strings.Contains(string(note), "keep: the disk counted as an old copy") {
 			inside.Of(n).KeepsAside(strings.TrimSuffix(filepath.Base(name), layout.Why), "its disk was rolled back")
+		}
+	}
+}
+
+// keepUnverifiable lets a node keep the old replicas of ranges whose voters all run a release that verifies nothing.
+func keepUnverifiable(n *harness.Node) {
+	var list adminapi.SetAsideList
+	n.CtlJSON(&list, "aside", "list", "--node", n.Name)
+	for _, item := range list.Items {
+		if strings.Contains(item.Reason, "a release that cannot verify") {
+			inside.Of(n).KeepsAside(filepath.Base(item.Path), item.Reason)
 		}
 	}
 }

@@ -139,17 +139,7 @@ func stopDev(t *testing.T, cmd *exec.Cmd) {
 func TestDev_FirstStepsOfTheReadme(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "vtop-data")
 	defer stopDev(t, startDev(t, dir))
-	shell := func(script string) string {
-		t.Helper()
-		cmd := exec.Command("bash", "-eo", "pipefail", "-c", script)
-		cmd.Dir = filepath.Dir(dir)
-		cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(harness.Binary(t, "vtopctl"))+":"+os.Getenv("PATH"))
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			t.Fatalf("%s: %v\n%s", script, err, out)
-		}
-		return string(out)
-	}
+	shell := readmeShell(t, dir)
 	blocks := doctest.Blocks(t, "README.md", "sh run", "sh")
 	list, rest, _ := strings.Cut(blocks[2], "kill -9 PID")
 	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(blocks[0]))
@@ -165,6 +155,38 @@ func TestDev_FirstStepsOfTheReadme(t *testing.T) {
 		vtopctl backup now
 		vtopctl topic undelete greetings
 		vtopctl topic consume greetings --bootstrap 127.0.0.1:9092,127.0.0.1:9192,127.0.0.1:9292`))
+}
+
+// The README promises that the cluster notices and repairs the loss by itself, and that repair needs no scrub.
+func TestDev_FirstStepsOfTheReadmeWithoutTheScrub(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "vtop-data")
+	defer stopDev(t, startDev(t, dir))
+	shell, blocks := readmeShell(t, dir), doctest.Blocks(t, "README.md", "sh run", "sh")
+	steps := strings.Split(strings.TrimSpace(blocks[1]), "\n")
+	if len(steps) != 4 || !strings.HasPrefix(steps[1], "rm ") || !strings.Contains(steps[2], "scrub") {
+		t.Fatalf("the README has the steps %q, want seal, rm, scrub and repair", steps)
+	}
+	const restored = "ls vtop-data/n2/store/ranges/*/00000000000000000000.log"
+	shell(blocks[0] + "\n" + steps[0] + "\n" + steps[1])
+	regexpFind(t, `greetings/0 +n2 +(healthy)`, shell(
+		"for try in $(seq 120); do vtopctl repair list --all | grep healthy && exit; sleep 0.5; done; exit 1"))
+	shell(restored)
+	shell(steps[1] + "\n" + steps[3] + "\n" + restored)
+}
+
+// readmeShell runs scripts next to the data directory of vtopd dev.
+func readmeShell(t *testing.T, dir string) func(script string) string {
+	return func(script string) string {
+		t.Helper()
+		cmd := exec.Command("bash", "-eo", "pipefail", "-c", script)
+		cmd.Dir = filepath.Dir(dir)
+		cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(harness.Binary(t, "vtopctl"))+":"+os.Getenv("PATH"))
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", script, err, out)
+		}
+		return string(out)
+	}
 }
 
 // The basic use case: a real file is produced with kcat and consumed byte for byte, also after the leader was killed

@@ -16,7 +16,10 @@ var newNames = []struct {
 	pkg      string
 	prefixes []string
 	reason   string
-}{}
+}{
+	{"./transport/peerpb.", []string{"LogEndsItem.", "(*LogEndsItem).", "LogEndsResult.", "(*LogEndsResult)."},
+		"generated fields of public messages"},
+}
 
 // TestCompat_NewNamesHaveAReason makes each new exported name a decision, because a release makes it permanent.
 func TestCompat_NewNamesHaveAReason(t *testing.T) {

@@ -2541,7 +2541,16 @@ type LogEndsItem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Range *Range                 `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
 	// replica_id 0 asks for whatever replica the node has.
-	ReplicaId     uint64 `protobuf:"varint,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	ReplicaId uint64 `protobuf:"varint,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	// check_files has the node look for missing and short files before it answers. A node that ignores this field or
+	// the next ones answers as if nothing had been checked.
+	CheckFiles bool `protobuf:"varint,3,opt,name=check_files,json=checkFiles,proto3" json:"check_files,omitempty"`
+	// check_records has the node read and verify all records of the replica. The caller repeats the request while the
+	// result says reading, and waited_ms is the time since its first one.
+	CheckRecords bool  `protobuf:"varint,4,opt,name=check_records,json=checkRecords,proto3" json:"check_records,omitempty"`
+	WaitedMs     int64 `protobuf:"varint,5,opt,name=waited_ms,json=waitedMs,proto3" json:"waited_ms,omitempty"`
+	// has_copy says that the caller has set aside a replica of the range, from which damaged segments can be fetched.
+	HasCopy       bool `protobuf:"varint,6,opt,name=has_copy,json=hasCopy,proto3" json:"has_copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2588,6 +2597,34 @@ func (x *LogEndsItem) GetReplicaId() uint64 {
 		return x.ReplicaId
 	}
 	return 0
+}
+
+func (x *LogEndsItem) GetCheckFiles() bool {
+	if x != nil {
+		return x.CheckFiles
+	}
+	return false
+}
+
+func (x *LogEndsItem) GetCheckRecords() bool {
+	if x != nil {
+		return x.CheckRecords
+	}
+	return false
+}
+
+func (x *LogEndsItem) GetWaitedMs() int64 {
+	if x != nil {
+		return x.WaitedMs
+	}
+	return 0
+}
+
+func (x *LogEndsItem) GetHasCopy() bool {
+	if x != nil {
+		return x.HasCopy
+	}
+	return false
 }
 
 type LogEndsResponse struct {
@@ -2646,7 +2683,12 @@ type LogEndsResult struct {
 	HighWatermark int64                  `protobuf:"varint,8,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
 	Promised      int32                  `protobuf:"varint,9,opt,name=promised,proto3" json:"promised,omitempty"`
 	// state is the state that the replica reports: leading, following, promoting, lost, …
-	State         string `protobuf:"bytes,10,opt,name=state,proto3" json:"state,omitempty"`
+	State string `protobuf:"bytes,10,opt,name=state,proto3" json:"state,omitempty"`
+	// reading and verified answer check_records. verified says that all records were read, and that none is damaged.
+	Reading  bool `protobuf:"varint,11,opt,name=reading,proto3" json:"reading,omitempty"`
+	Verified bool `protobuf:"varint,12,opt,name=verified,proto3" json:"verified,omitempty"`
+	// disk_full says that the node has no room to replace a damaged segment.
+	DiskFull      bool `protobuf:"varint,13,opt,name=disk_full,json=diskFull,proto3" json:"disk_full,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2749,6 +2791,27 @@ func (x *LogEndsResult) GetState() string {
 		return x.State
 	}
 	return ""
+}
+
+func (x *LogEndsResult) GetReading() bool {
+	if x != nil {
+		return x.Reading
+	}
+	return false
+}
+
+func (x *LogEndsResult) GetVerified() bool {
+	if x != nil {
+		return x.Verified
+	}
+	return false
+}
+
+func (x *LogEndsResult) GetDiskFull() bool {
+	if x != nil {
+		return x.DiskFull
+	}
+	return false
 }
 
 type PrepareCompactionRequest struct {
@@ -4155,13 +4218,18 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x0ehigh_watermark\x18\a \x01(\x03R\rhighWatermark\x12\x1a\n" +
 	"\bpromised\x18\b \x01(\x05R\bpromised\"A\n" +
 	"\x0eLogEndsRequest\x12/\n" +
-	"\x05items\x18\x01 \x03(\v2\x19.vtop.peer.v1.LogEndsItemR\x05items\"W\n" +
+	"\x05items\x18\x01 \x03(\v2\x19.vtop.peer.v1.LogEndsItemR\x05items\"\xd5\x01\n" +
 	"\vLogEndsItem\x12)\n" +
 	"\x05range\x18\x01 \x01(\v2\x13.vtop.peer.v1.RangeR\x05range\x12\x1d\n" +
 	"\n" +
-	"replica_id\x18\x02 \x01(\x04R\treplicaId\"H\n" +
+	"replica_id\x18\x02 \x01(\x04R\treplicaId\x12\x1f\n" +
+	"\vcheck_files\x18\x03 \x01(\bR\n" +
+	"checkFiles\x12#\n" +
+	"\rcheck_records\x18\x04 \x01(\bR\fcheckRecords\x12\x1b\n" +
+	"\twaited_ms\x18\x05 \x01(\x03R\bwaitedMs\x12\x19\n" +
+	"\bhas_copy\x18\x06 \x01(\bR\ahasCopy\"H\n" +
 	"\x0fLogEndsResponse\x125\n" +
-	"\aresults\x18\x01 \x03(\v2\x1b.vtop.peer.v1.LogEndsResultR\aresults\"\xbf\x02\n" +
+	"\aresults\x18\x01 \x03(\v2\x1b.vtop.peer.v1.LogEndsResultR\aresults\"\x92\x03\n" +
 	"\rLogEndsResult\x12&\n" +
 	"\x04code\x18\x01 \x01(\x0e2\x12.vtop.peer.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x1d\n" +
@@ -4176,7 +4244,10 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x0ehigh_watermark\x18\b \x01(\x03R\rhighWatermark\x12\x1a\n" +
 	"\bpromised\x18\t \x01(\x05R\bpromised\x12\x14\n" +
 	"\x05state\x18\n" +
-	" \x01(\tR\x05state\"i\n" +
+	" \x01(\tR\x05state\x12\x18\n" +
+	"\areading\x18\v \x01(\bR\areading\x12\x1a\n" +
+	"\bverified\x18\f \x01(\bR\bverified\x12\x1b\n" +
+	"\tdisk_full\x18\r \x01(\bR\bdiskFull\"i\n" +
 	"\x18PrepareCompactionRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\x12\x1d\n" +
 	"\n" +

@@ -63,6 +63,8 @@ type Report struct {
 	// Deleted is true if this round has deleted the deletable files. Failure says why it could not.
 	Deleted bool
 	Failure string
+	// verifying is that of the verdict.
+	verifying bool
 }
 
 // item is one file or directory that was set aside.
@@ -79,6 +81,8 @@ type item struct {
 	failure error
 	// inUse is true if the files are also those of the node's present replica.
 	inUse bool
+	// pruned is true if a prune has left the item because the voters were still verifying. It then counts as automatic.
+	pruned bool
 	// content is nil until the item was read.
 	content *content
 }

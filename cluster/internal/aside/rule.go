@@ -23,6 +23,8 @@ type verdict struct {
 	keepReason string
 	// lasting is true if the reason to stay must be remembered, because the metadata will forget it.
 	lasting bool
+	// verifying is true if the item waits for voters that are reading their records, or must be repaired.
+	verifying bool
 }
 
 // facts has all that the rule knows in addition to an item.

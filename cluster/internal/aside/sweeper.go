@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/controller"
+	"github.com/vtop-log/vtop/cluster/internal/verify"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
@@ -25,6 +25,8 @@ const (
 	gatherPause = 200 * time.Millisecond
 	// readTime is how long a round begins to read further items. The others stay Unchecked until the next one.
 	readTime = 5 * time.Second
+	// pruneWait is how long a prune begins further rounds while voters verify their records.
+	pruneWait = 5 * time.Second
 )
 
 // Config configures a Sweeper. All fields but History are required.
@@ -33,9 +35,8 @@ type Config struct {
 	Store *storage.Store
 	State func() *fsm.State
 	// Ready reports whether the node has caught up with the metadata.
-	Ready func() bool
-	// LogEnds asks a node, possibly this one, for the positions of its replicas, and omits the unusable ones.
-	LogEnds func(ctx context.Context, node vtop.NodeName, asks []controller.Ask) ([]controller.LogEnd, error)
+	Ready   func() bool
+	LogEnds verify.Call
 	History History
 	Log     hclog.Logger
 }
@@ -50,8 +51,9 @@ type History struct {
 
 // Sweeper lists and deletes what one node has set aside. It is safe for concurrent use.
 type Sweeper struct {
-	cfg  Config
-	disk disk
+	cfg   Config
+	disk  disk
+	asker *verify.Asker
 	// last has the items that the last round has left.
 	last atomic.Pointer[[]Report]
 
@@ -78,7 +80,7 @@ func newSweeper(cfg Config) *Sweeper {
 	if cfg.History.WasCommitted == nil {
 		cfg.History.WasCommitted = func(vtop.Range, vtop.Offset, []vtop.EpochRun) bool { return false }
 	}
-	s := &Sweeper{cfg: cfg, turn: make(chan struct{}, 1), done: make(chan struct{})}
+	s := &Sweeper{cfg: cfg, asker: verify.NewAsker(cfg.LogEnds), turn: make(chan struct{}, 1), done: make(chan struct{})}
 	s.disk.fs, s.disk.store, s.disk.notes = inside.Of(cfg.Store).Aside()
 	s.disk.replicaIn = inside.Of(cfg.Store).ReplicaIn
 	s.stopped, s.stop = context.WithCancel(context.Background())
@@ -128,14 +130,31 @@ func (s *Sweeper) Check(ctx context.Context) ([]Report, error) {
 	return s.round(ctx, func(*item) bool { return false })
 }
 
-// Prune is Check, but deletes all that may go.
+// Prune is Check, but deletes all that may go. If the voters of an item take long to verify their records, the node
+// deletes it when they have finished.
 func (s *Sweeper) Prune(ctx context.Context) ([]Report, error) {
-	return s.round(ctx, func(*item) bool { return true })
+	var deleted []Report
+	for began := time.Now(); ; {
+		reports, err := s.round(ctx, func(*item) bool { return true })
+		if err != nil {
+			return nil, err
+		}
+		reports = slices.DeleteFunc(reports, func(r Report) bool { // a part of it was deleted in an earlier round
+			return slices.ContainsFunc(deleted, func(d Report) bool { return d.Path == r.Path })
+		})
+		if !slices.ContainsFunc(reports, func(r Report) bool { return r.verifying }) || time.Since(began) > pruneWait ||
+			wait.Sleep(ctx, gatherPause) != nil {
+			return append(deleted, reports...), nil
+		}
+		deleted = append(deleted, slices.DeleteFunc(reports, func(r Report) bool { return !r.Deleted })...)
+	}
 }
 
 // automatic reports whether the node deletes an item without being asked. A crash during a deletion can leave an empty
 // directory without its note.
-func automatic(it *item) bool { return it.note.Automatic || it.hasSegments() && len(it.files) == 0 }
+func automatic(it *item) bool {
+	return it.note.Automatic || it.pruned || it.hasSegments() && len(it.files) == 0
+}
 
 // round judges all items, and deletes the due ones that may go.
 func (s *Sweeper) round(ctx context.Context, due func(*item) bool) ([]Report, error) {
@@ -157,7 +176,7 @@ func (s *Sweeper) round(ctx context.Context, due func(*item) bool) ([]Report, er
 	}
 	s.readNew(ctx, items)
 	var all, left []Report
-	for i, v := range s.judgeAll(ctx, items) {
+	for i, v := range s.judgeAll(ctx, items, due) {
 		r := s.act(ctx, items[i], v, due(items[i]))
 		if all = append(all, r); !r.Deleted {
 			left = append(left, r)
@@ -182,7 +201,7 @@ func (s *Sweeper) readNew(ctx context.Context, items []*item) {
 			}
 			s.known[it.path] = it
 			if old := before[it.path]; old != nil && old.content != nil && slices.Equal(old.files, it.files) {
-				it.content = old.content
+				it.content, it.pruned = old.content, old.pruned
 			} else if time.Since(began) < readTime && ctx.Err() == nil {
 				if content, err := s.disk.read(ctx, it); err == nil {
 					it.content = content
@@ -194,10 +213,11 @@ func (s *Sweeper) readNew(ctx context.Context, items []*item) {
 	}
 }
 
-// judgeAll returns the verdicts in the order of the items. It asks each voter once about all of them.
-func (s *Sweeper) judgeAll(ctx context.Context, items []*item) []verdict {
+// judgeAll returns the verdicts in the order of the items. It asks each voter about all of them together.
+func (s *Sweeper) judgeAll(ctx context.Context, items []*item, due func(*item) bool) []verdict {
 	f := facts{self: s.cfg.Self, state: s.cfg.State(), wasCommitted: s.cfg.History.WasCommitted}
-	verdicts, ranges := make([]verdict, len(items)), map[vtop.Range]*fsm.Range{}
+	verdicts, claims := make([]verdict, len(items)), map[vtop.Range]claim{}
+	goes := func(it *item) bool { return due(it) || automatic(it) }
 	for i, it := range items {
 		if it.note.Inherited && !it.note.OldCopy && s.cfg.History.OldCopy() {
 			it.note.OldCopy = true
@@ -205,14 +225,19 @@ func (s *Sweeper) judgeAll(ctx context.Context, items []*item) []verdict {
 		}
 		f.compare = func(seg *segment, rg *fsm.Range) likeness { return s.compare(ctx, it.path, seg, rg) }
 		if verdicts[i] = f.judge(it); verdicts[i].need > 0 {
-			ranges[it.rng], _ = f.state.Range(it.rng)
+			c, need := claims[it.rng], verdicts[i].need
+			if c.rg, _ = f.state.Range(it.rng); goes(it) && (c.due == 0 || need < c.due) {
+				c.due = need
+			}
+			claims[it.rng] = c
 		}
 	}
-	found := s.askVoters(ctx, ranges)
-	for i, v := range verdicts {
-		if v.need > 0 {
-			verdicts[i] = found.confirm(ranges[items[i].rng], v)
+	found := s.askVoters(ctx, claims)
+	for i, it := range items {
+		if verdicts[i].need > 0 {
+			verdicts[i] = confirm(claims[it.rng].rg, found[it.rng], verdicts[i], goes(it))
 		}
+		it.pruned = goes(it) && (verdicts[i].verifying || it.pruned && verdicts[i].fate == MayGo)
 	}
 	return verdicts
 }
@@ -226,7 +251,7 @@ func (s *Sweeper) rewriteNote(it *item) {
 // act carries out a verdict.
 func (s *Sweeper) act(ctx context.Context, it *item, v verdict, due bool) Report {
 	r := Report{Path: it.path, Range: it.rng, Cause: it.cause, Detail: it.note.Cause, Bytes: sizeOf(it.files),
-		Fate: v.fate, Reason: v.reason, Automatic: it.note.Automatic}
+		Fate: v.fate, Reason: v.reason, Automatic: it.note.Automatic || it.pruned, verifying: v.verifying}
 	files := it.deletable(v)
 	if v.fate == MayGo && len(v.keep) > 0 {
 		r.Reason += "; a part stays, because " + v.keepReason

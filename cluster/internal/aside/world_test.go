@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
 var orders = vtop.Range{Topic: vtop.UUID{1, 15: 1}}
@@ -42,7 +44,10 @@ type world struct {
 	store *storage.Store
 	state *fsm.State
 	// ends has the answers of the voters. The others don't answer.
-	ends    map[vtop.NodeName]controller.LogEnd
+	ends map[vtop.NodeName]controller.LogEnd
+	// read has the voters that do not verify their records immediately. reads counts the requests to read.
+	read    map[vtop.NodeName]func(*peerpb.LogEndsResult)
+	reads   atomic.Int32
 	history History
 	sweeper *Sweeper
 }
@@ -89,11 +94,25 @@ func (w *world) start(fsys *vfs.CrashFS) {
 
 func (w *world) restart() { w.start(w.fs.KillClone()) }
 
-func (w *world) logEnds(_ context.Context, node vtop.NodeName, _ []controller.Ask) ([]controller.LogEnd, error) {
-	if end, ok := w.ends[node]; ok {
-		return []controller.LogEnd{end}, nil
+func (w *world) logEnds(_ context.Context, node vtop.NodeName,
+	req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error) {
+	end, ok := w.ends[node]
+	if !ok {
+		return nil, errors.New("down")
 	}
-	return nil, errors.New("down")
+	r := &peerpb.LogEndsResult{DurableEnd: int64(end.End), LastEpoch: int32(end.LastEpoch)}
+	if end.Damaged {
+		r.State = "damaged"
+	}
+	if req.Items[0].CheckRecords {
+		w.reads.Add(1)
+		r.Verified = !end.Damaged
+		if read := w.read[node]; read != nil {
+			r.Verified = false
+			read(r)
+		}
+	}
+	return &peerpb.LogEndsResponse{Results: []*peerpb.LogEndsResult{r}}, nil
 }
 
 func (w *world) apply(cmd fsm.Command) fsm.Outcome {

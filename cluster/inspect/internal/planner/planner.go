@@ -28,6 +28,8 @@ type Planner struct {
 	diagnosis.Diagnosis
 	// AskPrefix, if set, has a node measure its replica for a recovery.
 	AskPrefix func(ctx context.Context, rep fsm.Replica) (*nodeapi.LocalPrefix, error)
+	// Unverified has the ranges whose records the destination of a repair has not finished reading.
+	Unverified map[vtop.Range]bool
 
 	node   Node
 	dryRun bool

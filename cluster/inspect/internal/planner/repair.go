@@ -138,20 +138,26 @@ func (p *Planner) rebuildsElsewhere(r *fsm.Range, node vtop.NodeName, req admina
 // moment after the node has started, and while the metadata has yet to record a lost or a new replica.
 func (p *Planner) Settled(req adminapi.RepairRequest) bool {
 	dest := vtop.NodeName(req.Destination)
+	return !slices.ContainsFunc(p.Voted(req), func(r *fsm.Range) bool {
+		rep, _ := r.VoterOn(dest)
+		return p.OwnReport(r, rep) == nil || p.WhyUnusable(dest, r) != ""
+	})
+}
+
+// Voted returns the ranges of a request that have a voter on its destination. It returns none if that node does not
+// respond: the request is then refused, or its job waits for the node.
+func (p *Planner) Voted(req adminapi.RepairRequest) (out []*fsm.Range) {
+	dest := vtop.NodeName(req.Destination)
 	if p.Locals[dest] == nil {
-		return true // the request is refused, or its job waits for the node
+		return nil
 	}
 	_, named, _ := lookup.RangeNamed(p.State, adminapi.RangeRequest{Topic: req.Topic, Range: req.Range})
 	for r := range p.State.RangesOf(dest) {
-		rep, votes := r.VoterOn(dest)
-		if !votes || !req.All && (named == nil || named.ID != r.ID) {
-			continue
-		}
-		if p.OwnReport(r, rep) == nil || p.WhyUnusable(dest, r) != "" {
-			return false
+		if _, votes := r.VoterOn(dest); votes && (req.All || named != nil && named.ID == r.ID) {
+			out = append(out, r)
 		}
 	}
-	return true
+	return out
 }
 
 // request finds out what the replica of a range on the destination needs.
@@ -199,6 +205,9 @@ func (p *Planner) request(r *fsm.Range, req adminapi.RepairRequest) request {
 		w.err = adminapi.Errorf(adminapi.CodeConflict,
 			"replica %d of %s on %s is a voter but is currently unusable: %s", rep.ID, name, rep.Node, unusable).
 			WithHint("see vtopctl status, or move it: vtopctl repair %s --node OTHER --replace %s", name, rep.Node)
+	case votes && p.Unverified[r.ID]:
+		w.nothing = fmt.Sprintf("replica %d of %s on %s has all its files, but is still verifying its records. It reports "+
+			"any damage in vtopctl status", rep.ID, name, rep.Node)
 	case votes:
 		w.nothing = fmt.Sprintf("replica %d of %s on %s is a healthy voter: nothing to repair", rep.ID, name, rep.Node)
 	case p.empty(r) && req.All && slices.Contains(r.Target, w.node):
