@@ -3,6 +3,7 @@
 package repair
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -76,4 +77,24 @@ func TestSafeToStop_CountsAnArrivingReplica(t *testing.T) {
 	c.MustCtl("repair", "cancel", "1")
 	run.Wait(60 * time.Second)
 	c.MustCtl("node", "safe-to-stop", to.Name)
+}
+
+// A recovery without records puts a new replica on any node, but not on one that was called empty.
+func TestDrain_ARecoveryAvoidsTheEmptyNode(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: base})
+	createTopic(t, c, "ledger", 1, 1, smallSegments...)
+	fill(t, c, 1, 3*mib, 16<<10, 1)
+	owner := replicasOf(t, c, 0)[0]
+	damageTail(t, c, owner)
+	drained := running(t, c, owner)
+	c.MustCtl("node", "drain", drained.Name)
+	c.Eventually(time.Minute, "the refusal", func() error {
+		_, errOut, code := drained.Ctl("range", "recover", "ledger/0", "--empty", "--from", drained.Name, "--dry-run")
+		if code == 0 || !strings.Contains(errOut, "is draining") {
+			return fmt.Errorf("exit %d: %s", code, errOut)
+		}
+		return nil
+	})
+	c.MustCtl("node", "drain", drained.Name, "--cancel")
+	c.MustCtl("topic", "delete", "ledger", "--yes")
 }

@@ -43,6 +43,12 @@ func (d Diagnosis) whyUnmovable(node vtop.NodeName) []adminapi.Reason {
 	return out
 }
 
+// Drained reports whether a node is draining and empty, so that an operator may be about to stop it.
+func (d Diagnosis) Drained(node vtop.NodeName) bool {
+	n, ok := d.State.Node(node)
+	return ok && votes.Drained(d.State, n)
+}
+
 // CancelledByDrain returns the repairs to a node that its drain cancels: those that add a replica at an operator's
 // request, or move one from a running voter. The others restore a missing copy, so they go on until the controller has
 // found another node.

@@ -70,6 +70,9 @@ func (p *Planner) startEmpty(ctx context.Context, r *fsm.Range, all measurements
 					"it with an empty one", rep.Node, name, rep.Node)
 		}
 	}
+	if from := vtop.NodeName(req.From); p.Drained(from) {
+		return nil, repairRefusal(p.State.TakesNewReplica(from))
+	}
 	_, to := all.bounds(r)
 	if r.Tiered() { // only a gap tells readers that the new log lacks the markers of the tier's open spans
 		to = max(to, r.LogStart+1)
