@@ -17,6 +17,11 @@ var newNames = []struct {
 	prefixes []string
 	reason   string
 }{
+	{"./", []string{
+		"cluster.nodeInside.NewAsker:", "cluster/replica.engineInside.Verifier:", "storage.logInside.CheckSealedFiles:",
+		"storage.logInside.ReadBack:", "storage/writejournal.journalInside.Erase:",
+		"storage/writejournal.journalInside.RemoveReleased:",
+	}, "methods of types that only an inside.Key leads to"},
 	{"./transport/peerpb.", []string{"LogEndsItem.", "(*LogEndsItem).", "LogEndsResult.", "(*LogEndsResult)."},
 		"generated fields of public messages"},
 }
