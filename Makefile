@@ -237,7 +237,7 @@ bad-day: build ## upgrade a secured cluster, and overlap faults under default cl
 	VTOP_BIN=$(CURDIR)/bin VTOP_BAD_DAY_SEED=$(SEED) VTOP_BAD_DAY_MINUTES=$(or $(MINUTES),30) \
 	$(GO) test -tags cluster -count=1 -timeout 0 -v ./test/internal/badday
 
-clients: build ## test Kafka clients and write the results into the docs: PARTS="vtop secure paused old migrate queue tools franz kfake", also apache
+clients: build ## test Kafka clients and write the results into the docs: PARTS="vtop secure paused old migrate queue gaps tools franz kfake", also apache
 	./tools/clients.sh $(PARTS)
 
 kafka-diff: build ## compare vtop with Apache Kafka on generated scripts: RUNS=1000, starting at SEED=1 (needs Java and Maven)

@@ -79,7 +79,11 @@ func (b Batch) BaseOffset() vtop.Offset {
 
 // LastOffset is the last offset that the batch covers. The next batch of the log begins one above it.
 func (b Batch) LastOffset() vtop.Offset {
-	return b.BaseOffset() + vtop.Offset(b.LastOffsetDelta())
+	delta := b.LastOffsetDelta()
+	if delta == wideDelta && b.Count() == 0 {
+		return b.BaseOffset() + vtop.Offset(b.BaseTimestamp())
+	}
+	return b.BaseOffset() + vtop.Offset(delta)
 }
 
 // Size is the size of the batch in bytes according to its header. For a complete batch, it equals len(b).
@@ -107,7 +111,7 @@ func (b Batch) Attributes() uint16 { return binary.BigEndian.Uint16(b[offAttribu
 // Codec is the compression of the records.
 func (b Batch) Codec() Codec { return Codec(b.Attributes() & maskCodec) }
 
-// LastOffsetDelta is the difference between LastOffset and BaseOffset.
+// LastOffsetDelta is the difference between LastOffset and BaseOffset, except in a wide batch: see Empty.
 func (b Batch) LastOffsetDelta() int32 { return int32(binary.BigEndian.Uint32(b[offLastDelta:])) }
 
 // HasAppendTime reports whether all records have the time at which the leader appended them, which is MaxTimestamp.

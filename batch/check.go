@@ -2,6 +2,7 @@ package batch
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/vtop-log/vtop"
 )
@@ -67,6 +68,9 @@ func (b Batch) checkCount() error {
 	count, delta := int64(b.Count()), int64(b.LastOffsetDelta())
 	if count < 0 || delta < 0 || count > delta+1 {
 		return b.wrongCount()
+	}
+	if wide := b.BaseTimestamp(); count == 0 && delta == wideDelta && (wide < wideDelta || wide > math.MaxInt64/2) {
+		return fmt.Errorf("%w: a wide batch cannot have the last offset delta %d", vtop.ErrCorruptBatch, wide)
 	}
 	body := int64(len(b) - HeaderSize)
 	if b.Codec() == CodecNone && count*minRecordSize > body || (body == 0) != (count == 0) {

@@ -17,6 +17,8 @@ const (
 	MaxPlainBytes = 60 << 20
 	// MaxOffsets is the largest number of offsets that compaction lets one batch cover.
 	MaxOffsets = math.MaxInt32
+	// wideDelta is the last offset delta of a wide batch, which has the real one in its base timestamp.
+	wideDelta = math.MaxInt32
 	// noTimestamp is Kafka's value for a missing timestamp.
 	noTimestamp = -1
 )
@@ -150,9 +152,14 @@ func (b Batch) SetLastOffset(last vtop.Offset) {
 	b.Reseal()
 }
 
-// Empty returns a batch without records that covers the offsets from base to last, at most MaxOffsets.
+// Empty returns a batch without records that covers the offsets from base to last. With more than MaxOffsets, the batch
+// is wide. Only vtop reads that form, from feature level 17 on, so it must not reach a client.
 func Empty(base, last vtop.Offset, epoch vtop.Epoch) Batch {
 	b := Build(Spec{Base: base, Epoch: epoch})
+	if last-base >= MaxOffsets {
+		binary.BigEndian.PutUint64(b[offBaseTimestamp:], uint64(last-base))
+		last = base + wideDelta
+	}
 	b.SetLastOffset(last)
 	return b
 }

@@ -75,7 +75,7 @@ func (n *Node) LogDir() LogDir {
 			continue
 		}
 		if rep, ok := rg.On(n.Self()); ok && rep.ID == info.ReplicaID { // else the replica was replaced or removed
-			dir.Replicas = append(dir.Replicas, LogDirReplica{info.Range, info.Bytes, int64(max(rg.Floor-info.End, 0))})
+			dir.Replicas = append(dir.Replicas, LogDirReplica{info.Range, info.Bytes, rg.AllGaps().Count(info.End, rg.Floor)})
 		}
 	}
 	switch stalled, failing := n.Disk(); {

@@ -18,7 +18,7 @@ import (
 //	              neither absent nor gone. If tiered segments borrow from the cluster's own folder, the point is kept
 //	effect        creates the topics with their tiers, catalogues, epoch tables, due markers, offsets and progress. Adds
 //	              those settings, users and quotas that don't exist by now, and all ACLs; the ACL mode never becomes
-//	              weaker. The time from the point until At counts for no retention
+//	              weaker. The time from the point until At counts for no retention. Topics with Gap get one
 //	refused       CodeConflict for other parts; CodeNoMajority; CodeInvalid if the parts contradict one another;
 //	              CodeLimit
 //	a repeat      changes nothing and succeeds
@@ -121,7 +121,7 @@ func (r *restoring) addRange(in RestoredRange) *Refusal {
 	}
 	rg := &Range{ID: in.ID, ConfigVersion: 1, QuorumPosition: NoOffset, LastEpoch: max(last.Epoch, r.s.firstEpoch),
 		LogStart: in.LogStart, CatalogueEnd: in.LogStart, RestoredIndex: r.index, Tier: in.Tier, Copy: in.Copy,
-		CutOver: in.CutOver}
+		CutOver: in.CutOver, Gaps: in.Gaps}
 	rg.Epochs, rg.RestoredEpoch, rg.Compaction.Progress = in.Epochs.Trim(rg.Start()), rg.LastEpoch, in.Progress
 	marks := slices.Clone(in.Progress.Marks)
 	for i := range marks {
@@ -194,7 +194,9 @@ func (r *restoring) addTopic(t RestoreTopic, in RestoredTopic) *Refusal {
 			return refusef(CodeInvalid, "range %s: %v", r.s.RangeName(id), err)
 		}
 		rg.Target, rg.Factor = t.Ranges[id.Index], max(t.Factor, int32(len(replicas)))
-		rg.Floor, rg.LogEnd = rg.CatalogueEnd, rg.CatalogueEnd
+		if rg.Floor, rg.LogEnd = rg.CatalogueEnd, rg.CatalogueEnd; t.Gap {
+			planGap(r.draft, rg, rg.LogEnd, r.At)
+		}
 		if refusal := r.addReplicas(rg, replicas); refusal != nil {
 			return refusal
 		}

@@ -92,7 +92,7 @@ func (c *DropTopic) apply(d *draft) Outcome {
 //	proposed by   any node for an operator
 //	precondition  the topic was hidden at the Raft index Deletion, and still is; the name is free
 //	effect        the topic has the name, and the groups have their offsets. Its leases end, and
-//	              Range.RestoredEnd moves
+//	              Range.RestoredEnd moves. With Gap, new records begin after a gap
 //	refused       CodeUnknownRange; CodeTopicExists; CodeLimit
 //	a repeat      changes nothing and succeeds
 type UndeleteTopic struct {
@@ -101,6 +101,8 @@ type UndeleteTopic struct {
 	Name     string       `cbor:"3,keyasint,omitempty"`
 	// At is the time from which the offsets expire, in Unix milliseconds.
 	At int64 `cbor:"4,keyasint,omitempty"`
+	// Gap is set if another topic has had the name, and so clients may have seen later offsets.
+	Gap bool `cbor:"5,keyasint,omitempty" since:"offset-gaps"`
 }
 
 func (c *UndeleteTopic) check(s *shape) {
@@ -125,7 +127,9 @@ func (c *UndeleteTopic) apply(d *draft) Outcome {
 	joinImport(d, &topic)
 	d.rename(old, &topic, "the topic was undeleted", c.At, func(r *Range) {
 		r.LastEpoch = max(r.LastEpoch, d.s.firstEpoch) // another topic may have had the name meanwhile
-		r.RestoredIndex, r.RestoredEpoch = 0, r.LastEpoch
+		if r.RestoredIndex, r.RestoredEpoch = 0, r.LastEpoch; c.Gap {
+			planGap(d, r, r.LogEnd, c.At)
+		}
 	})
 	refusal = firstRefused(d.unhide(old), func(o *RestoredOffset) *Refusal { return d.bringBack(o, c.At) })
 	if refusal != nil {

@@ -8,7 +8,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/inside"
-	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
@@ -195,11 +194,17 @@ func (c *FinishImport) check(s *shape) {
 }
 
 func (s *shape) cutOver(r RangeCutOver) {
-	s.must(r.Copied >= 0 && r.Copied <= r.Next && r.Next-r.Copied <= limits.CutOverGap,
-		"invalid gap from offset %d to %d", r.Copied, r.Next)
+	s.must(r.Copied >= 0 && r.Copied <= r.Next, "invalid gap from offset %d to %d", r.Copied, r.Next)
 }
 
 func (c *FinishImport) checkValues(level Level) error {
+	for _, t := range c.Topics {
+		for _, cut := range t.Ranges {
+			if err := checkCutOver(cut, level); err != nil {
+				return err
+			}
+		}
+	}
 	return checkGroupCount(max(len(c.Groups), len(c.Ignored)), level)
 }
 
@@ -232,7 +237,7 @@ func (c *FinishImport) apply(d *draft) Outcome {
 			open := *old
 			open.Source, open.ImportIndex = nil, 0
 			d.rename(old, &open, "the import has finished", c.At,
-				func(r *Range) { r.Copy, r.CutOver = RangeCopy{}, cut.Ranges[r.ID.Index] })
+				func(r *Range) { cutOver(d, r, cut.Ranges[r.ID.Index]) })
 		}
 	}
 	d.s.moves.forget("") // nothing watches the source of such topics

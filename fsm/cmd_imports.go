@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
@@ -192,7 +193,7 @@ func (c *ImportTopic) target(d *draft) (*Topic, *Refusal) {
 //	proposed by   the lease holder, before it appends the records that depend on the change
 //	precondition  per item: Epoch is the lease's and has started; the topic is imported; the copy is not stopped, and
 //	              has a lower version
-//	effect        per item: replaces Range.Copy
+//	effect        per item: replaces Range.Copy, and adds Gaps
 //	refused       per item: CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeConflict
 //	a repeat      changes nothing and succeeds
 type UpdateCopies struct {
@@ -204,6 +205,8 @@ type CopyUpdate struct {
 	Range vtop.Range `cbor:"1,keyasint,omitempty"`
 	Epoch vtop.Epoch `cbor:"2,keyasint,omitempty"`
 	Copy  RangeCopy  `cbor:"3,keyasint,omitempty"`
+	// Gaps are those of the source among the next offsets. It is nil if there are none.
+	Gaps *gap.List `cbor:"4,keyasint,omitempty" since:"offset-gaps"`
 }
 
 func (c *UpdateCopies) check(s *shape) {
@@ -212,6 +215,9 @@ func (c *UpdateCopies) check(s *shape) {
 		s.rangeID(u.Range)
 		s.epoch(u.Epoch)
 		s.text("reason", u.Copy.Stopped)
+		if u.Gaps != nil {
+			s.valid(u.Gaps.Check())
+		}
 	}
 }
 
@@ -229,7 +235,11 @@ func (u CopyUpdate) apply(d *draft) *Refusal {
 			u.Copy.Version)
 	}
 	r := old.clone()
-	r.Copy = u.Copy
+	if r.Copy = u.Copy; u.Gaps != nil {
+		for _, g := range *u.Gaps {
+			r.Gaps = r.Gaps.With(g)
+		}
+	}
 	d.putRange(r)
 	return nil
 }

@@ -65,13 +65,14 @@ func (c *MoveLogStart) apply(d *draft) Outcome {
 	r := old.clone()
 	r.LogStart = max(r.LogStart, c.Start)
 	d.trimTier(r, c.Start)
-	r.Epochs = r.Epochs.Trim(r.Start())
+	r.Epochs, r.Gaps = r.Epochs.Trim(r.Start()), r.Gaps.Trim(r.Start())
 	d.putRange(r)
 	d.dropSegments(c.Range, c.Start)
+	empty := emptyFrom(d, old, c)
 	if feature.Enabled(feature.UnreadRecords, d.s.cluster.Level) {
-		d.noteUnread(c, old.Start())
+		d.noteUnread(c, old.Start(), empty)
 	}
-	trimShares(d, c)
+	trimShares(d, c, empty)
 	return Outcome{}
 }
 

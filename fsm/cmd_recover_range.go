@@ -26,7 +26,8 @@ import (
 //	              above From are removed, and the catalogue continues where the first of them began. [From, To) is added
 //	              to LostOffsets. The configuration version rises. Repair jobs whose replica was removed fail.
 //	              Open transactions with the range are aborted. If the floor falls, its earlier due markers are dropped.
-//	              From level 10, the last points are held. From level 16, groups note the lost records as never read
+//	              From level 10, the last points are held. From level 16, groups note the lost records as never read.
+//	              From level 17, new records begin after a gap, unless the topic is imported
 //	refused       CodeUnknownRange; CodeStaleConfig; CodeStaleEpoch; CodeUnknownReplica; CodeBelowFloor (From is below
 //	              the log start: the replica has no record of the range); CodeConflict (the floor is above To: the range
 //	              still gets records, so measure again)
@@ -43,7 +44,7 @@ import (
 // may be lost. So the catalogue is emptied, no learner stays, and the next leader registers the segments that it has.
 //
 // With Empty instead of Keep, no replica is left to continue from, so all records are lost. The range continues with a
-// new, empty replica on that node. Its first offset is To, so that no offset is used twice. Tiered segments stay.
+// new, empty replica on that node. Its log begins at To. Tiered segments stay.
 type RecoverRange struct {
 	Range vtop.Range `cbor:"1,keyasint,omitempty"`
 	// Keep is the replica to continue from.
@@ -58,7 +59,8 @@ type RecoverRange struct {
 	To   vtop.Offset `cbor:"7,keyasint,omitempty"`
 	// Reason is required. It is displayed to operators.
 	Reason string `cbor:"8,keyasint,omitempty"`
-	// At is in Unix milliseconds by the proposer's clock. The hold of the last points counts from it.
+	// At is in Unix milliseconds by the proposer's clock. The hold of the last points counts from it, and it gives
+	// the end of the gap.
 	At int64 `cbor:"9,keyasint,omitempty"`
 }
 
@@ -100,6 +102,7 @@ func (c *RecoverRange) apply(d *draft) Outcome {
 	}
 	r.LostOffsets = appendCapped(r.LostOffsets, lost, MaxLostOffsets)
 	noteLostUnread(d, r, lost)
+	planGap(d, r, c.To, c.At)
 	r.Floor = min(old.Floor, c.From)
 	r.LogEnd = c.From
 	r.noteAcked()
@@ -171,6 +174,7 @@ func (c *RecoverRange) startEmpty(d *draft, r *Range) {
 	if t, _ := d.s.Topic(r.ID.Topic); t.Source != nil && c.To > r.LogStart { // an import cannot fill in earlier offsets
 		r.Copy.Stopped = fmt.Sprintf("a recovery has given up the records below offset %d", c.To)
 	}
+	giveUpAsGap(d, r, lost)
 	r.LogStart, r.Floor, r.LogEnd, r.SettleMark = c.To, c.To, c.To, c.To
 	r.Epochs, r.Acked = r.Epochs.Trim(r.Start()), nil
 	r.ConfigVersion++

@@ -174,12 +174,22 @@ func (s *shape) restoredRange(r RestoredRange) {
 	s.offset("log start", r.LogStart)
 	s.text("reason", r.Copy.Stopped)
 	s.cutOver(r.CutOver)
+	s.valid(r.Gaps.Check())
 	s.atMost("marks", len(r.Progress.Marks), MaxCompactionMarks)
 	previous := vtop.EpochStart{Start: -1}
 	for _, e := range r.Epochs {
 		s.must(e.Epoch > previous.Epoch && e.Start > previous.Start, "epoch %+v cannot follow %+v", e, previous)
 		previous = e
 	}
+}
+
+func (c *LoadRestore) checkValues(level Level) error {
+	for _, r := range c.Part.Ranges {
+		if err := checkCutOver(r.CutOver, level); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *LoadRestore) apply(d *draft) Outcome {

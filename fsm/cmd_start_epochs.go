@@ -14,7 +14,8 @@ import (
 //	              Start is at or above the floor
 //	effect        per item: adds (Epoch, Start) to the epoch table and removes every older entry that starts at or above
 //	              Start; the lease is started; Start is the new settle mark, and the quorum position is unknown until
-//	              the next report. Share groups forget their progress from Start on
+//	              the next report. Share groups forget their progress from Start on. A gap that the log lacks
+//	              begins at Start
 //	refused       per item: CodeUnknownRange; CodeStaleEpoch; CodeStaleIncarnation; CodeBelowFloor (I8); CodeConflict if
 //	              the epoch has already started at another offset; CodeLimit
 //	a repeat      changes nothing and succeeds
@@ -81,6 +82,7 @@ func (e EpochStart) apply(d *draft, at int64) *Refusal {
 	r.SettleMark = e.Start // the quorum position has been unknown since the grant
 	r.LogEnd = e.Start
 	r.noteAcked()
+	startGap(d, r, e.Start)
 	r.note(d, LeaseStarted, fmt.Sprintf(startedFrom, e.Start), at)
 	d.putRange(r)
 	fitShares(d, r, e.Start)

@@ -17,6 +17,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/credential"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
@@ -111,7 +112,7 @@ func samples() []Command {
 		&CancelImport{Name: "old"},
 		&ImportTopic{ID: uuid(3), Source: TopicSource{"old", "kafka", "lines", uuid(4), map[string]string{"a": "1"}},
 			Set: map[string]string{"b": "2"}, Expected: 1, Ranges: places, Factor: 3, At: 4, SourceEpoch: 5},
-		&UpdateCopies{[]CopyUpdate{{rangeID(3, 1), 2, RangeCopy{1, 2, 3, 4, 5, 6, 7, "why"}}}},
+		&UpdateCopies{[]CopyUpdate{{rangeID(3, 1), 2, RangeCopy{1, 2, 3, 4, 5, 6, 7, "why"}, nil}}},
 		&StageOffsets{"old", moved, &SourceReport{1, "h", []SourceFinding{{"a", "b", "c"}}, "d"}},
 		&MoveGroups{"old", 1, moved, true, 2, true},
 		&FinishImport{"old", []TopicCutOver{{uuid(3), []RangeCutOver{{1, 2}}}}, moved, []string{"h"}, 3},
@@ -137,7 +138,7 @@ func everyPart() RestorePart {
 	return RestorePart{
 		Topics: []RestoredTopic{{uuid(3), map[string]string{"a": "1"}, nil}},
 		Ranges: []RestoredRange{{r, 2, vtop.EpochTable{{Epoch: 3, Start: 1}},
-			CompactionProgress{9, 2, []CompactionMark{{9, 10}}}, Tier{}, RangeCopy{}, RangeCutOver{}}},
+			CompactionProgress{9, 2, []CompactionMark{{9, 10}}}, Tier{}, RangeCopy{}, RangeCutOver{}, nil}},
 		Segments: []Segment{{r, 1, 9, 70, [32]byte{3}, 2, 3, 4}}, Markers: []DueMarker{{r, 1, 2, 3, true, 4}},
 		Offsets:  []RestoredOffset{{"g", GroupOffset{r, 5, 3, "m", 6, false}}},
 		Defaults: map[string]string{"b": "2"}, ACLs: []acl.Entry{mayRead("a")}, ACLMode: acl.Enforce,
@@ -249,8 +250,22 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 			c.Part.Offsets, c.Part.Shares = []RestoredOffset{{"g", moved[0].Offsets[0]}}, slices.Clone(c.Part.Shares)
 			c.Part.Shares[0].Runs = []share.Run{{First: 1, End: 2, Done: true, Deliveries: 3, Letter: share.AtLimit}}
 			c.Part.Ranges = slices.Clone(c.Part.Ranges)
-			c.Part.Ranges[0].CutOver = RangeCutOver{1, 2}
+			c.Part.Ranges[0].CutOver, c.Part.Ranges[0].Gaps = RangeCutOver{1, 2}, gap.List{{From: 1, To: 2}}
 			noZero(t, "LoadRestore", reflect.ValueOf(c))
+		case *BeginRestore: // the samples of this and the next two are from before level 17
+			c := *typed
+			c.Topics = slices.Clone(c.Topics)
+			c.Topics[0].Gap = true
+			noZero(t, "BeginRestore", reflect.ValueOf(c))
+			cmd = &c
+		case *UndeleteTopic:
+			c := *typed
+			c.Gap = true
+			noZero(t, "UndeleteTopic", reflect.ValueOf(c))
+			cmd = &c
+		case *UpdateCopies:
+			typed.Items[0].Gaps = &gap.List{{From: 1, To: 2}}
+			noZero(t, "UpdateCopies", reflect.ValueOf(cmd))
 		case *ShowOffsetsTopic: // it has no field
 		default:
 			noZero(t, OpOf(cmd).String(), reflect.ValueOf(cmd))

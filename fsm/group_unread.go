@@ -28,7 +28,7 @@ type UnreadSpan struct {
 	LastAt  int64 `cbor:"7,keyasint,omitempty"`
 	// Empty is the number of offsets that are known to have held nothing for a reader.
 	Empty int64 `cbor:"8,keyasint,omitempty" since:"empty-offsets"`
-	// Recovery is true if a recovery gave the records up. Other records may have their offsets by now.
+	// Recovery is true if a recovery gave the records up.
 	Recovery bool `cbor:"9,keyasint,omitempty" since:"unread-in-recoveries"`
 }
 
@@ -42,27 +42,25 @@ type UnreadTotal struct {
 
 // noteUnread adds a span to each group that has committed an offset below the new log start of a range. from is the old
 // log start. A group without an offset for the range has no position, so it misses nothing.
-func (d *draft) noteUnread(c *MoveLogStart, from vtop.Offset) {
+func (d *draft) noteUnread(c *MoveLogStart, from vtop.Offset, emptyFrom func(vtop.Offset) int64) {
 	topic, _ := d.s.Topic(c.Range.Topic)
 	for id, o := range d.s.OffsetsOn(c.Range) {
 		span := UnreadSpan{Topic: topic.Name, Index: c.Range.Index, From: max(from, o.Offset), To: c.Start,
 			Retention: c.Retention, FirstAt: c.At, LastAt: c.At}
-		if span.Empty = c.Empty.From(span.From); o.Offset >= 0 && span.records() > 0 {
+		if span.Empty = emptyFrom(span.From); o.Offset >= 0 && span.records() > 0 {
 			d.addUnread(id, span)
 		}
 	}
 }
 
 // noteLostUnread adds a span to each consumer group and share group that has not read all that a recovery gives up.
-// The records are gone, so of their empty offsets only the gap of a forced cut-over is known.
+// The records are gone, so of their empty offsets only the gaps are known.
 func noteLostUnread(d *draft, r *Range, lost LostOffsets) {
 	topic, _ := d.s.Topic(r.ID.Topic)
 	if !feature.Enabled(feature.UnreadInRecoveries, d.s.cluster.Level) || topic.Hidden() {
 		return
 	}
-	emptyFrom := func(from vtop.Offset) int64 {
-		return int64(max(min(r.CutOver.Next, lost.To)-max(r.CutOver.Copied, from), 0))
-	}
+	emptyFrom := func(from vtop.Offset) int64 { return r.AllGaps().Skipped(from, lost.To) }
 	note := func(group string, from vtop.Offset, unread int64) {
 		if unread > 0 {
 			d.addUnread(group, UnreadSpan{Topic: topic.Name, Index: r.ID.Index, From: from, To: lost.To, Recovery: true,

@@ -25,7 +25,7 @@ func importTopic(has int32) *ImportTopic {
 const firstImportEpoch = 7 + skippedEpochs + 1
 
 func updateCopy(c RangeCopy) *UpdateCopies {
-	return &UpdateCopies{[]CopyUpdate{{imported, firstImportEpoch, c}}}
+	return &UpdateCopies{[]CopyUpdate{{imported, firstImportEpoch, c, nil}}}
 }
 
 // importWorld has an imported topic, which n1 leads.

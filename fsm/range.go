@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/vtop-log/vtop"
+import (
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/gap"
+)
 
 // NoOffset means that an offset is not known.
 const NoOffset vtop.Offset = -1
@@ -166,6 +169,8 @@ type Range struct {
 	Tier    Tier         `cbor:"28,keyasint,omitempty,omitzero" since:"tiering"`
 	Copy    RangeCopy    `cbor:"29,keyasint,omitempty,omitzero" since:"imports"`
 	CutOver RangeCutOver `cbor:"30,keyasint,omitempty,omitzero" since:"import-moves"`
+	// Gaps are the offsets that the range has skipped after losses: see AllGaps.
+	Gaps gap.List `cbor:"31,keyasint,omitempty" since:"offset-gaps"`
 }
 
 // ReplicaEnd is an offset of one replica's log.

@@ -132,6 +132,9 @@ func checkOffsets(r *Range) error {
 				l.Floor, r.LastEpoch)
 		}
 	}
+	if err := r.Gaps.Check(); err != nil {
+		return err
+	}
 	for i, a := range r.Acked {
 		rep, ok := r.Replica(a.ID)
 		if !ok || rep.Role != Voter || a.End <= 0 || a.End > r.LogEnd || i > 0 && a.ID <= r.Acked[i-1].ID {

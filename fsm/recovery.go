@@ -111,7 +111,8 @@ type RangeRecovery struct {
 // become gone, and their replicas are lost. All leases end. All counters skip ahead, so that no number is used twice.
 // A range without a majority continues from the survivor's replica if no other surviving node has one; the loss is
 // recorded as RecoverRange does. Open transactions commit if Survivor.Committed says so, and abort otherwise. Every
-// transactional id gets a new producer id. The last points are held.
+// transactional id gets a new producer id. The last points are held. From level 17, every range that continues gets
+// a gap.
 //
 // index is the index of the new state. It must be higher than that of every entry that led to s.
 func (s *State) Recover(index uint64, from Survivor) (*State, []RangeRecovery, error) {
@@ -226,6 +227,9 @@ func (r recovering) rangeOf(id vtop.Range) RangeRecovery {
 	default:
 		out.Fate = FateLost
 	}
+	if out.Fate == FateComplete {
+		r.leaveGap(id, out.End)
+	}
 	r.endLeaseOf(id)
 	r.allowAdoption(id)
 	return out
@@ -298,6 +302,14 @@ func withEpochsOf(runs []vtop.EpochRun, table vtop.EpochTable) vtop.EpochTable {
 		}
 	}
 	return table
+}
+
+// leaveGap is for a range that seems to have lost nothing. The disk may be older than the range's last voters.
+func (r recovering) leaveGap(id vtop.Range, end vtop.Offset) {
+	old, _ := r.s.Range(id)
+	rg := old.clone()
+	planGap(r.draft, rg, end, r.from.At)
+	r.putRange(rg)
 }
 
 func (r recovering) endLeaseOf(id vtop.Range) {

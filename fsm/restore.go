@@ -7,6 +7,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/internal/base/gap"
 )
 
 // RestorePlan says what a restore takes from a point, and where it puts the replicas.
@@ -46,6 +47,8 @@ type RestoreTopic struct {
 	Factor int32             `cbor:"5,keyasint,omitempty"`
 	// FirstReplica is the id of the first replica in Ranges, and the others follow. BeginRestore sets it.
 	FirstReplica vtop.ReplicaID `cbor:"6,keyasint,omitempty"`
+	// Gap makes new records begin after a gap, unless the topic is imported.
+	Gap bool `cbor:"7,keyasint,omitempty" since:"offset-gaps"`
 }
 
 // replicas iterates over the topic's ranges with their replicas.
@@ -159,6 +162,7 @@ type RestoredRange struct {
 	Tier     Tier               `cbor:"5,keyasint,omitempty,omitzero" since:"tiering"`
 	Copy     RangeCopy          `cbor:"6,keyasint,omitempty,omitzero" since:"imports"`
 	CutOver  RangeCutOver       `cbor:"7,keyasint,omitempty,omitzero" since:"cut-over-points"`
+	Gaps     gap.List           `cbor:"8,keyasint,omitempty" since:"offset-gaps"`
 }
 
 // RestoredOffset is an offset of a group.

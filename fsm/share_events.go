@@ -87,7 +87,7 @@ func shareEmptyRanges(d *draft, groups []string, id vtop.TopicID, first int32, a
 }
 
 // fitShares runs when an epoch starts at the offset end. After a recovery or a restore, that can be below what a group
-// has finished, and new records then get those offsets. No record is written before this rule has run.
+// has finished. Without a gap, new records then get those offsets. No record is written before this rule has run.
 func fitShares(d *draft, r *Range, end vtop.Offset) {
 	for _, p := range slices.Collect(d.s.shares.On(r.ID)) {
 		if p.End() > end || p.Start < r.Start() {
@@ -97,13 +97,13 @@ func fitShares(d *draft, r *Range, end vtop.Offset) {
 }
 
 // trimShares moves the progress past deleted records, and notes those that were not finished.
-func trimShares(d *draft, c *MoveLogStart) {
+func trimShares(d *draft, c *MoveLogStart, emptyFrom func(vtop.Offset) int64) {
 	topic, _ := d.s.Topic(c.Range.Topic)
 	for _, p := range slices.Collect(d.s.shares.On(c.Range)) {
 		if p.Start >= c.Start {
 			continue
 		}
-		if unread := p.Unread(c.Start, c.Empty.From); unread > 0 && !topic.Hidden() {
+		if unread := p.Unread(c.Start, emptyFrom); unread > 0 && !topic.Hidden() {
 			d.addUnread(p.Group, UnreadSpan{Topic: topic.Name, Index: c.Range.Index, From: p.Start, To: c.Start,
 				Retention: c.Retention, FirstAt: c.At, LastAt: c.At, Empty: int64(c.Start-p.Start) - unread})
 		}

@@ -437,8 +437,8 @@ func (w *fetch) part(e *fetchEncoder, v *view, r vtop.Range, t *kmsg.FetchReques
 	if w.bytes += n; tiered {
 		w.tier.bytes += n
 	}
-	if b := batch.Batch(e.b[e.records:]); n > 0 && b.Size() == n && !b.HasRecordFrom(spec.Offset) {
-		w.gapBytes += n // readPastGaps returns such a batch only alone
+	if b := batch.Batch(e.b[e.records:]); n > 0 && !b[:b.Size()].HasRecordFrom(spec.Offset) {
+		w.gapBytes += n // readPastGaps begins with such a batch only if no record follows
 	}
 	if next, behind := w.noteAvailable(r, spec.Offset, e.b[e.records:], visibleEnd(spec, result)); behind {
 		w.noteBehind(position{t, p.Partition, next}, n, !atLeastOne && room < int(p.PartitionMaxBytes))

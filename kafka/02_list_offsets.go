@@ -31,6 +31,7 @@ import (
 //     and waits up to Config.LeaderWait for a range that is about to get a leader.
 //   - Tiered ranges are searched in parallel, because each may wait for the store.
 //   - From v4 the client's leader epoch is checked.
+//   - vtop's own tools ask for the gaps of the ranges, with a tagged field (v6).
 
 // offsetLookup is a ListOffsets request in progress.
 type offsetLookup struct {
@@ -65,6 +66,7 @@ func runListOffsets(call *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOff
 				rp.ErrorCode = c.readCode(err)
 			default:
 				c.listOffset(&rp, r, p, confirmed[r], searched[r])
+				addGaps(&rp, p, c.node.State(), r)
 			}
 			rt.Partitions = append(rt.Partitions, rp)
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/service/imports"
 )
 
 // OffsetFetch: v1-10
@@ -209,7 +208,7 @@ func committed(state *fsm.State, o *fsm.GroupOffset) kmsg.OffsetFetchResponseGro
 	rp := kmsg.NewOffsetFetchResponseGroupTopicPartition()
 	rp.Partition, rp.Offset, rp.LeaderEpoch, rp.Metadata = o.Range.Index, int64(o.Offset), -1, &o.Metadata
 	if o.Offset >= 0 {
-		rp.Offset = int64(imports.PastGap(state, o))
+		rp.Offset = int64(pastGap(state, o))
 	}
 	if rp.Offset == int64(o.Offset) && o.LeaderEpoch != vtop.NoEpoch && !epochAfterRange(state, o) {
 		rp.LeaderEpoch = int32(o.LeaderEpoch)

@@ -81,7 +81,7 @@ func shareStart(state *fsm.State, group string, id vtop.Range) rangeStart {
 	if p, ok := inside.Of(state).Shares().Get(group, id); ok {
 		r, _ := state.Range(id)
 		end := max(r.Floor, p.End())
-		rp.StartOffset, rp.LeaderEpoch, rp.Lag = int64(p.Start), int32(r.LastEpoch), int64(end-p.Start)-p.Finished(end)
+		rp.StartOffset, rp.LeaderEpoch, rp.Lag = int64(p.Start), int32(r.LastEpoch), p.Lag(end, r.AllGaps())
 	}
 	return rp
 }

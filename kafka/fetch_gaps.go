@@ -32,7 +32,7 @@ func readPastGaps(version int16, spec vtop.FetchSpec, dst []byte, read rangeRead
 		}
 		if end := visibleEnd(spec, result); end >= 0 && last.LastOffset()+1 >= end {
 			if version >= plainGapVersion {
-				last = batch.Empty(last.BaseOffset(), last.LastOffset(), last.Epoch())
+				last = emptyForClient(last)
 			} else if last.Count() == 0 {
 				return readFinalGap(spec, result, last, read)
 			}
@@ -49,10 +49,12 @@ func readPastGaps(version int16, spec vtop.FetchSpec, dst []byte, read rangeRead
 //
 // kafka-go takes a response without any record for one that ends at offset 0, and reads the range again. So the result
 // is the last batch that has records, stretched to the end of the gap. Clients skip its records, because they are below
-// the offset that they asked for. Only a range without any record returns the gap itself.
+// the offset that they asked for. If that batch cannot be stretched, the gap follows it. Only a range without any record
+// returns the gap alone.
 func readFinalGap(spec vtop.FetchSpec, result vtop.FetchResult, gap batch.Batch,
 	read rangeReader) (vtop.FetchResult, error) {
-	dst, base, last, epoch := result.Dst, gap.BaseOffset(), gap.LastOffset(), gap.Epoch() // the reads overwrite gap
+	dst, base, last := result.Dst, gap.BaseOffset(), gap.LastOffset()
+	gap = emptyForClient(gap) // a copy, because the reads overwrite the original
 	room, mayExceed := spec.MaxBytes, spec.AtLeastOne
 	spec.MaxBytes, spec.AtLeastOne, spec.LastFetchedEpoch = 1, true, -1
 	for spec.Offset = base - 1; spec.Offset >= max(result.LogStart, 0); {
@@ -65,22 +67,29 @@ func readFinalGap(spec vtop.FetchSpec, result vtop.FetchResult, gap batch.Batch,
 		}
 		b := batch.Batch(before.Dst[len(dst):])
 		b = b[:b.Size()]
-		if last-b.BaseOffset() >= batch.MaxOffsets || b.IsTransactional() { // a marker is never stretched
-			break
-		}
 		if b.Count() == 0 {
 			spec.Offset = b.BaseOffset() - 1
 			continue
 		}
-		if len(b) <= room || mayExceed {
-			b.Stamp(b.BaseOffset(), epoch) // the client's position gets the epoch of the gap
+		out := before.Dst[:len(dst)+len(b)]
+		if last-b.BaseOffset() >= batch.MaxOffsets || b.IsTransactional() { // a marker is never stretched
+			out = append(out, gap...)
+		} else {
+			b.Stamp(b.BaseOffset(), gap.Epoch()) // the client's position gets the epoch of the gap
 			b.SetLastOffset(last)
-			result.Dst = before.Dst[:len(dst)+len(b)]
+		}
+		if len(out)-len(dst) <= room || mayExceed {
+			result.Dst = out
 		}
 		return result, nil
 	}
-	result.Dst = append(dst, batch.Empty(base, last, epoch)...)
+	result.Dst = append(dst, gap...)
 	return result, nil
+}
+
+// emptyForClient returns a batch without records that ends where b ends, and is not wide.
+func emptyForClient(b batch.Batch) batch.Batch {
+	return batch.Empty(max(b.BaseOffset(), b.LastOffset()+1-batch.MaxOffsets), b.LastOffset(), b.Epoch())
 }
 
 // dropGaps moves the batches with a record at or above from to the front, and returns their size. If that is 0, last

@@ -72,6 +72,25 @@ func TestFetch_RangeThatEndsWithoutARecord(t *testing.T) {
 	}
 }
 
+// No client gets a wide batch, and kafka-go always gets a record.
+func TestFetch_RangeThatEndsWithAWideGap(t *testing.T) {
+	const end = 1 << 50
+	log := []batch.Batch{batch.Build(batch.Spec{Epoch: 1, Records: []batch.Record{{}}}), batch.Empty(1, end-1, 2)}
+	read := func(spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error) {
+		return vtop.FetchResult{Dst: append(dst, log[min(spec.Offset, 1)]...), HighWatermark: end}, nil
+	}
+	narrow := batch.Empty(end-batch.MaxOffsets, end-1, 2)
+	for version, want := range map[int16]batch.Batch{10: slices.Concat(log[0], narrow), 12: narrow} {
+		got, err := readPastGaps(version, vtop.FetchSpec{Offset: 200, AtLeastOne: true}, nil, read)
+		if err != nil || !bytes.Equal(got.Dst, want) {
+			t.Errorf("version %d: got %x (%v), want %x", version, got.Dst, err, want)
+		}
+	}
+	if last := narrow.BaseOffset() + vtop.Offset(narrow.LastOffsetDelta()); last != end-1 {
+		t.Errorf("a client continues after offset %d, want %d", last, end-1)
+	}
+}
+
 // kafka-go does not move past a batch without records, so an immediate response would make it fetch without a pause.
 func TestFetch_WaitsIfNoRecordIsLeft(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)

@@ -203,8 +203,8 @@ func TestReadPastGaps_AfterAMarker(t *testing.T) {
 			return vtop.FetchResult{Dst: append(dst, map[vtop.Offset]batch.Batch{0: marker, 1: gap}[spec.Offset]...),
 				HighWatermark: 9, Unstable: 4}, nil
 		})
-	if err != nil || string(result.Dst) != string(gap) {
-		t.Errorf("got %x, want %x: %v", result.Dst, gap, err)
+	if want := string(marker) + string(gap); err != nil || string(result.Dst) != want {
+		t.Errorf("got %x, want %x: %v", result.Dst, want, err)
 	}
 }
 

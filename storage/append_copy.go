@@ -5,6 +5,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // AppendCopy is like Log.AppendLead for an imported batch, which keeps its offsets. The batch must pass
@@ -15,6 +16,12 @@ import (
 func (l logInside) AppendCopy(e vtop.Epoch, b batch.Batch, allowed func() error) error {
 	if err := l.store.checkLeadSize(len(b)); err != nil {
 		return fmt.Errorf("range %s: %w: %w", l.rng, vtop.ErrBatchTooLarge, err)
+	}
+	if offsets := b.LastOffset() - b.BaseOffset() + 1; offsets > batch.MaxOffsets {
+		what := fmt.Sprintf("a gap of %d offsets", offsets)
+		if err := feature.Require(feature.OffsetGaps, max(l.store.Identity().Level, feature.First), what); err != nil {
+			return fmt.Errorf("range %s: %w: %w", l.rng, vtop.ErrUnsupportedBatch, err)
+		}
 	}
 	if b.ProducerID() != batch.NoProducer {
 		return fmt.Errorf("range %s: %w: a copy has producer %d, want none", l.rng, vtop.ErrUnsupportedBatch,
@@ -38,13 +45,17 @@ func (l logInside) AppendCopy(e vtop.Epoch, b batch.Batch, allowed func() error)
 	})
 }
 
-// AppendGap appends batches without records until the log reaches end. Like markers, they are few and small, so full
-// buffers and disks don't refuse them.
-func (l logInside) AppendGap(e vtop.Epoch, end vtop.Offset) error {
+// AppendGap appends batches without records until the log reaches end; with wide, only one. Like markers, they are few
+// and small, so full buffers and disks don't refuse them.
+func (l logInside) AppendGap(e vtop.Epoch, end vtop.Offset, wide bool) error {
 	return l.underLease(e, vtop.FenceLead, func() error {
 		err := l.leadableLocked(e)
 		for err == nil && l.end < end {
-			b := batch.Empty(l.end, min(end, l.end+batch.MaxOffsets)-1, vtop.NoEpoch)
+			next := end
+			if !wide {
+				next = min(end, l.end+batch.MaxOffsets)
+			}
+			b := batch.Empty(l.end, next-1, vtop.NoEpoch)
 			l.buffer.force(len(b))
 			l.assignLocked(e, b)
 		}

@@ -7,6 +7,7 @@
 #   old      the releases of 2024 against vtop, with the tests of vtop and paused
 #   migrate  all clients in a group that changes its protocol
 #   queue    the share consumers, while members and nodes are killed
+#   gaps     all consumers across recoveries and a restore
 #   tools    Kafka's command-line tools
 #   franz    franz-go's own tests
 #   kfake    all clients against franz-go's fake broker
@@ -18,7 +19,7 @@
 set -uo pipefail
 cd "$(dirname "$0")/.."
 export VTOP_BIN=${VTOP_BIN:-$PWD/bin}
-[ $# -gt 0 ] || set -- vtop secure paused old migrate queue tools franz kfake
+[ $# -gt 0 ] || set -- vtop secure paused old migrate queue gaps tools franz kfake
 export VTOP_CLIENTS_OUT=${VTOP_CLIENTS_OUT:-$PWD/bin/clients}
 export VTOP_CLIENTS_DOC=${VTOP_CLIENTS_DOC:-$PWD/test/clients/README.md}
 mkdir -p "$VTOP_CLIENTS_OUT"
@@ -35,11 +36,12 @@ for part in "$@"; do
   case $part in
     migrate) test=TestGroups_EveryClientMigrates ;;
     queue) test='TestQueue_.*' ;;
+    gaps) test='TestGaps_.*' ;;
     tools) test=TestTools_Vtop ;;
     same) test='TestApache_.*' ;;
     franz) test=TestFranzGo_OwnTests ;;
     vtop | secure | paused | old | kfake | apache) test=TestClients_${part^} ;;
-    *) echo "clients: unknown part $part: want vtop, secure, paused, old, migrate, queue, tools, franz, kfake, apache or same" >&2; exit 2 ;;
+    *) echo "clients: unknown part $part: want vtop, secure, paused, old, migrate, queue, gaps, tools, franz, kfake, apache or same" >&2; exit 2 ;;
   esac
   began=$SECONDS
   if ! run 60m "$test"; then
@@ -49,7 +51,8 @@ for part in "$@"; do
   echo "clients: $part took $((SECONDS - began)) s"
 done
 # Write the page unless VTOP_CLIENTS or VTOP_FEATURES selected a subset.
-if [ -z "${VTOP_CLIENTS:-}${VTOP_FEATURES:-}" ] && [ "$*" != same ] && [ "$*" != migrate ] && [ "$*" != queue ]; then
+if [ -z "${VTOP_CLIENTS:-}${VTOP_FEATURES:-}" ] && [ "$*" != same ] && [ "$*" != migrate ] && [ "$*" != queue ] &&
+  [ "$*" != gaps ]; then
   run 1m TestDocument || status=1
   VTOP_UPDATE_DOCS=1 go test -count=1 -run '^TestDocs_Clients$' ./test/repo || status=1 # its summary in docs/kafka.md
 fi

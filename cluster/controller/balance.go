@@ -183,7 +183,7 @@ func holding(state *fsm.State, r *fsm.Range) placement.Holding {
 }
 
 // unsealed returns the number of committed records that are in no sealed segment.
-func unsealed(r *fsm.Range) vtop.Offset { return r.Floor - max(r.CatalogueEnd, r.LogStart) }
+func unsealed(r *fsm.Range) int64 { return r.AllGaps().Count(max(r.CatalogueEnd, r.LogStart), r.Floor) }
 
 // SealedBytes returns the size of a range's sealed segments. The open segment does not count, because its size
 // differs between the replicas.

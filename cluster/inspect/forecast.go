@@ -7,6 +7,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -32,8 +33,9 @@ type retained struct {
 	segments []storage.SegmentInfo
 	// sealedAt returns when a segment was sealed, or when it will be at the latest.
 	sealedAt func(storage.SegmentInfo) time.Time
-	// growth is in offsets per second.
+	// growth is in offsets per second, without the gaps.
 	growth float64
+	gaps   gap.List
 	// copied is the end of the imported records while retention spares an imports.Backlog, and otherwise 0.
 	copied vtop.Offset
 }
@@ -77,7 +79,8 @@ func (l *retained) expiryAfter(offset vtop.Offset, more int64, now time.Time) (o
 		return out, false
 	}
 	segment, seconds := l.segments[at], math.Inf(1)
-	perSecond := l.growth * float64(bytes) / float64(l.segments[len(l.segments)-1].End-l.segments[0].Base)
+	offsets := l.gaps.Count(l.segments[0].Base, l.segments[len(l.segments)-1].End)
+	perSecond := l.growth * float64(bytes) / float64(max(offsets, 1))
 	untilSealed, toFill := l.sealedAt(segment).Sub(now).Seconds(), 0.0
 	if segment.State == storage.SegmentTail && perSecond > 0 {
 		toFill = float64(max(0, l.config.RollBytes()-segment.Bytes))

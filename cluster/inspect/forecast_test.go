@@ -41,7 +41,7 @@ func TestRetained_ExpiryFollowsTheRulesOfRetention(t *testing.T) {
 		"a range that does not grow": {-1, 4 * mb, 0, 0, expiry{}},
 	} {
 		log := retained{topicconfig.Config{RetentionTime: c.time, RetentionBytes: c.bytes, SegmentBytes: 2 * mb}, segments,
-			func(s storage.SegmentInfo) time.Time { return now.Add(sealedAt[s.Base]) }, c.growth, 0}
+			func(s storage.SegmentInfo) time.Time { return now.Add(sealedAt[s.Base]) }, c.growth, nil, 0}
 		if got, ok := log.expiryOf(c.offset, now); ok != (c.want != expiry{}) || ok && got != c.want {
 			t.Errorf("%s: %+v, %t, want %+v", name, got, ok, c.want)
 		}

@@ -121,7 +121,7 @@ func consumedTopics(state *fsm.State, groupID string) map[vtop.TopicID]consumedT
 	for _, p := range survey.PositionsOf(state, groupID, members) {
 		if r, ok := state.Range(p.Range); ok {
 			// The floor trails the high watermark, so a fast consumer can be ahead of it.
-			lag := max(survey.LagOf(int64(p.Offset), int64(r.Start()), int64(r.Floor))-p.Finished, 0)
+			lag := max(survey.LagOf(int64(p.Offset), int64(r.Start()), int64(r.Floor), r.AllGaps())-p.Finished, 0)
 			topics[r.ID.Topic] = consumedTopic{lag: topics[r.ID.Topic].lag + lag}
 		}
 	}

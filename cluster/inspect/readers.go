@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/storage"
@@ -88,7 +89,7 @@ func (a *Admin) lookAtReaders(n *cluster.Node, maxAge time.Duration) {
 			}
 			if offsets := offsetsOn(state, r.ID); offsets != nil {
 				w.ranges[r.ID] = cmp.Or(before[r.ID], new(watchedRange))
-				w.ranges[r.ID].observe(offsets, r.Start(), end, now)
+				w.ranges[r.ID].observe(offsets, r.Start(), end, r.AllGaps(), now)
 				found = append(found, w.ranges[r.ID].forecasts(n, state, r, offsets, &w.search, now)...)
 			}
 		}
@@ -116,7 +117,9 @@ func offsetsOn(state *fsm.State, r vtop.Range) (out map[string]*fsm.GroupOffset)
 	return out
 }
 
-func (w *watchedRange) observe(offsets map[string]*fsm.GroupOffset, start, end vtop.Offset, now time.Time) {
+func (w *watchedRange) observe(offsets map[string]*fsm.GroupOffset, start, end vtop.Offset, gaps gap.List,
+	now time.Time) {
+	w.end.last += gaps.Skipped(vtop.Offset(w.end.last), end) // a gap is no growth
 	w.end.observe(int64(end), now)
 	before := w.readers
 	w.readers = make(map[string]*reader, len(offsets))
@@ -125,7 +128,7 @@ func (w *watchedRange) observe(offsets map[string]*fsm.GroupOffset, start, end v
 		if r.offset != o.Offset || r.position.next < start || r.position.next > end {
 			r.position = position{next: max(o.Offset, start)}
 		}
-		r.observe(o.Offset, survey.LagOf(int64(o.Offset), int64(start), int64(end)), now)
+		r.observe(o.Offset, survey.LagOf(int64(o.Offset), int64(start), int64(end), gaps), now)
 		w.readers[id] = r
 	}
 }
@@ -153,7 +156,7 @@ func (w *watchedRange) forecasts(n *cluster.Node, state *fsm.State, r *fsm.Range
 }
 
 func retainedOf(n *cluster.Node, state *fsm.State, t *fsm.Topic, r *fsm.Range, now time.Time) *retained {
-	log := new(retained)
+	log := &retained{gaps: r.AllGaps()}
 	log.config, _ = imports.Deletion(t)
 	if r.Start() < r.CutOver.Copied {
 		log.copied = r.CutOver.Copied

@@ -21,7 +21,7 @@ func TestReader_DoesNotStallAtAMarker(t *testing.T) {
 		now, end := start.Add(passed), 2+vtop.Offset(passed/arrival)
 		log := &retained{config: topicconfig.Config{RetentionTime: time.Hour, RetentionBytes: -1},
 			segments: []storage.SegmentInfo{{End: end}}, sealedAt: func(storage.SegmentInfo) time.Time { return start }}
-		w.observe(map[string]*fsm.GroupOffset{"g": o}, 0, end, now)
+		w.observe(map[string]*fsm.GroupOffset{"g": o}, 0, end, nil, now)
 		advance := func(position) position { return position{2, end > 2} }
 		_, why := w.readers["g"].forecast(&fsm.Group{Members: 1}, o, log, advance, now)
 		if (why != "") != (passed >= arrival+stallTime) {

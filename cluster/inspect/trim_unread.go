@@ -66,14 +66,15 @@ func localUnread(ctx context.Context, n *cluster.Node, req adminapi.LocalUnreadR
 
 func unreadBefore(state *fsm.State, r *fsm.Range, end vtop.Offset, empty *fsm.EmptyOffsets) map[string]int64 {
 	out := map[string]int64{}
+	emptyFrom := func(from vtop.Offset) int64 { return max(empty.From(from), r.AllGaps().Skipped(from, end)) }
 	for id, o := range state.OffsetsOn(r.ID) {
 		from := max(r.Start(), o.Offset)
-		if records := int64(end-from) - empty.From(from); o.Offset >= 0 && records > 0 {
+		if records := int64(end-from) - emptyFrom(from); o.Offset >= 0 && records > 0 {
 			out[id] = records
 		}
 	}
 	for p := range inside.Of(state).Shares().On(r.ID) {
-		if records := p.Unread(end, empty.From); records > 0 {
+		if records := p.Unread(end, emptyFrom); records > 0 {
 			out[p.Group] = records
 		}
 	}

@@ -126,7 +126,7 @@ func usageOf(state *fsm.State, t *fsm.Topic,
 			rates.Add(replica.Rates)
 			size.DiskBytes += replica.Bytes
 			if replica.End != adminapi.Unknown {
-				size.Bytes, size.Records = replica.Bytes, max(0, replica.End-int64(r.Start()))
+				size.Bytes, size.Records = replica.Bytes, r.AllGaps().Count(r.Start(), vtop.Offset(replica.End))
 			} else if size.Records == adminapi.Unknown {
 				size.Bytes = max(size.Bytes, replica.Bytes)
 			}

@@ -71,7 +71,7 @@ func (t *task) whyBehind(s jobState, durable vtop.Offset) string {
 		return why
 	}
 	text := fmt.Sprintf("%s missing up to the floor",
-		phrase.CountedAs(max(s.rg.Floor-durable, 0), "record is", "records are"))
+		phrase.CountedAs(s.rg.AllGaps().Count(durable, s.rg.Floor), "record is", "records are"))
 	if f := t.r.cfg.Follows(t.rng); f.Why != "" {
 		text += ": " + f.Why
 	}
@@ -144,7 +144,7 @@ func (t *task) readBack(s jobState, log *storage.Log) decision {
 	if now, ok := t.r.cfg.Machine.State().Range(t.rng); ok { // the log may already have a newer log start
 		logStart = now.LogStart
 	}
-	if missing := int64(info.Start - logStart); missing > 0 {
+	if missing := s.rg.AllGaps().Count(logStart, info.Start); missing > 0 {
 		gap += missing
 		cause = joined(cause, fmt.Sprintf("the replica begins at %d, the range at %d", info.Start, logStart))
 	}
@@ -152,7 +152,7 @@ func (t *task) readBack(s jobState, log *storage.Log) decision {
 		if hole.End <= logStart {
 			continue // retention is about to delete it
 		}
-		gap += int64(hole.End - max(hole.Base, logStart))
+		gap += max(s.rg.AllGaps().Count(max(hole.Base, logStart), hole.End), 1)
 		cause = joined(cause, fmt.Sprintf("segment %d to %d is damaged: %s", hole.Base, hole.End, hole.Hole))
 	}
 	if gap > 0 {

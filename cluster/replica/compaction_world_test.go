@@ -195,7 +195,8 @@ func (c *table) want(want string) {
 		for b := range batch.All(c.fetch(at)) {
 			if err := b.Records(1<<20, func(rec batch.Record) error {
 				if rec.Offset >= at {
-					got = append(got, strings.TrimSuffix(fmt.Sprintf("%d:%s=%s", rec.Offset, rec.Key, rec.Value), "="))
+					offset := c.rangeOf(c.id).AllGaps().Count(0, rec.Offset) // without the gaps of recoveries
+					got = append(got, strings.TrimSuffix(fmt.Sprintf("%d:%s=%s", offset, rec.Key, rec.Value), "="))
 				}
 				return nil
 			}); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/gap"
 )
 
 // I9: a leader with a damaged segment releases its lease for a healthy voter, and a job fetches only that segment.
@@ -104,11 +105,11 @@ func TestRecover_IgnoresHighWatermarkOfLostOffsets(t *testing.T) {
 	c.mustPropose(&fsm.RecoverRange{Range: r, Keep: own.ID, Config: rg.ConfigVersion, Epoch: rg.LastEpoch, From: 1, To: 3,
 		Reason: "test"})
 	c.lead("a", r)
-	if o := a.mustProduce(r, "goes on"); o != 1 {
+	if o := a.mustProduce(r, "goes on"); o != 3+gap.Fallback {
 		t.Fatalf("appended at %d", o)
 	}
 	c.duties("a")
-	if f := c.rangeOf(r).Floor; f != 2 {
+	if f := c.rangeOf(r).Floor; f != 4+gap.Fallback {
 		t.Fatalf("floor %d", f)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/storage"
 )
 
@@ -68,13 +69,13 @@ func (e *Engine) Describe(r vtop.Range) (Description, error) {
 		d.HighWatermark, own.Lag = ld.highWatermark(), 0
 	}
 	for _, rep := range rg.Replicas {
-		d.Replicas = append(d.Replicas, e.describeReplica(rep, own, ld, d.LogEnd))
+		d.Replicas = append(d.Replicas, e.describeReplica(rep, own, ld, d.LogEnd, rg.AllGaps()))
 	}
 	return d, nil
 }
 
 func (e *Engine) describeReplica(rep fsm.Replica, own ReplicaDescription, ld *leadership,
-	end vtop.Offset) ReplicaDescription {
+	end vtop.Offset, gaps gap.List) ReplicaDescription {
 	out := ReplicaDescription{LogEnd: -1, Durable: -1, Lag: -1, State: "unknown"}
 	switch {
 	case rep.Lost != "":
@@ -84,7 +85,7 @@ func (e *Engine) describeReplica(rep fsm.Replica, own ReplicaDescription, ld *le
 	case ld != nil:
 		for _, f := range *ld.flows.Load() {
 			if f.replica == rep.ID {
-				out = f.describe(end)
+				out = f.describe(end, gaps)
 			}
 		}
 	}
@@ -92,7 +93,7 @@ func (e *Engine) describeReplica(rep fsm.Replica, own ReplicaDescription, ld *le
 	return out
 }
 
-func (f *flow) describe(end vtop.Offset) ReplicaDescription {
+func (f *flow) describe(end vtop.Offset, gaps gap.List) ReplicaDescription {
 	f.peer.mu.Lock()
 	defer f.peer.mu.Unlock()
 	out := ReplicaDescription{LogEnd: -1, Durable: -1, Lag: -1, State: f.state.String()}
@@ -100,7 +101,7 @@ func (f *flow) describe(end vtop.Offset) ReplicaDescription {
 		out.Why = f.why.Error()
 	}
 	if f.durable > 0 || f.state == flowLive {
-		out.LogEnd, out.Durable, out.Lag = max(f.end, f.durable), f.durable, max(end-f.durable, 0)
+		out.LogEnd, out.Durable, out.Lag = max(f.end, f.durable), f.durable, vtop.Offset(gaps.Count(f.durable, end))
 	}
 	return out
 }

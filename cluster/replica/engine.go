@@ -290,8 +290,8 @@ func (e *Engine) ensureLeading(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.R
 		topic, _ := st.Topic(s.r.Topic)
 		ld.hidden, ld.closed = !visible, imports.CheckOpen(topic, "write to")
 		log.SetRestoredEnd(rg.RestoredEnd())
-		if err = ld.markInherited(); err == nil {
-			err = ld.skipLostOffsets(rg.CutOver)
+		if err = ld.appendGap(st, rg); err == nil {
+			err = ld.markInherited()
 		}
 		if err != nil {
 			ld.end(err)

@@ -6,7 +6,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/internal/importer"
-	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/storage/producers"
@@ -51,14 +50,4 @@ func (l *importedLog) DeleteBefore(ctx context.Context, offset vtop.Offset) erro
 	}
 	_, err := l.engine.DeleteRecords(ctx, l.ld.r, offset)
 	return err
-}
-
-// skipLostOffsets appends the gap of a forced cut-over, unless the log has it. It runs before the leadership serves.
-// Clients learn no end below the gap's, because a group whose offset is inside it would reset its position.
-func (l *leadership) skipLostOffsets(cut fsm.RangeCutOver) error {
-	if cut.Next == cut.Copied || l.start >= cut.Next {
-		return nil
-	}
-	l.start = cut.Next
-	return inside.Of(l.log).AppendGap(l.epoch, cut.Next)
 }

@@ -86,7 +86,12 @@ func (e *Engine) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fetc
 	}
 	end := ld.log.End()
 	if spec.Offset < start {
-		return res, outside(end)
+		gap := deletedGap(e.machine.State(), r, spec.Offset, start)
+		if gap == nil {
+			return res, outside(end)
+		}
+		res.Dst = append(dst, gap...)
+		return res, nil
 	}
 	// Check for divergence before checking the log end: a client that learns where it diverged need not reset its
 	// offset.

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/journal"
@@ -102,7 +104,8 @@ func TestRecover_ALaterLossNeedsAnotherRecovery(t *testing.T) {
 
 	c.mustPropose(a.recoveryFrom(r))
 	c.lead("a", r)
-	if got, want := a.readLog(r), []string{"0@1=old", "1@1=old", "2@2=new"}; !slices.Equal(got, want) {
+	want := []string{"0@1=old", "1@1=old", fmt.Sprint(3+gap.Fallback, "@2=new")}
+	if got := a.readLog(r); !slices.Equal(got, want) {
 		t.Errorf("the log has %v, want %v", got, want)
 	}
 }
@@ -158,8 +161,8 @@ func TestRecover_AnEmptyReplicaTakesNoOldFiles(t *testing.T) {
 	cmd.Keep, cmd.Empty = 0, "a"
 	c.mustPropose(cmd)
 	c.lead("a", r)
-	if log := a.store.Get(r); log.Base() != 1 || log.End() != 1 {
-		t.Errorf("the new replica has the offsets [%d, %d), want [1, 1)", log.Base(), log.End())
+	if log := a.store.Get(r); log.Base() != 1 || log.End() != 1+gap.Fallback {
+		t.Errorf("the new replica has the offsets [%d, %d), want only the gap from 1 on", log.Base(), log.End())
 	}
 }
 

@@ -148,7 +148,7 @@ func (e *Engine) watchLimit(st *fsm.State, rg *fsm.Range, s *slot, log *storage.
 		lowered = oversize < retention.NoOversize
 		deleting = lowered &&
 			slices.ContainsFunc(log.Segments(), func(seg storage.SegmentInfo) bool {
-				return sizeAtLeader(seg, rg.LogEnd) > oversize
+				return sizeAtLeader(seg, rg) > oversize
 			})
 	}
 	_, votes := rg.VoterOn(e.self)
@@ -156,13 +156,14 @@ func (e *Engine) watchLimit(st *fsm.State, rg *fsm.Range, s *slot, log *storage.
 	return lowered
 }
 
-// sizeAtLeader estimates a segment's size in the leader's log, which ends at leaderEnd. The records that a follower's
-// tail lacks count twice its average, because too low an estimate would keep the disks full.
-func sizeAtLeader(seg storage.SegmentInfo, leaderEnd vtop.Offset) int64 {
-	if seg.State != storage.SegmentTail || seg.End <= seg.Base || seg.End >= leaderEnd {
+// sizeAtLeader estimates a segment's size in the leader's log. The records that a follower's tail lacks count twice
+// its average, because too low an estimate would keep the disks full.
+func sizeAtLeader(seg storage.SegmentInfo, rg *fsm.Range) int64 {
+	has := rg.AllGaps().Count(seg.Base, seg.End)
+	if seg.State != storage.SegmentTail || has == 0 {
 		return seg.Bytes
 	}
-	return seg.Bytes + 2*int64(leaderEnd-seg.End)*(seg.Bytes/int64(seg.End-seg.Base))
+	return seg.Bytes + 2*rg.AllGaps().Count(seg.End, rg.LogEnd)*(seg.Bytes/has)
 }
 
 // lacksSpace reports whether full disks would keep a range from taking writes while this node leads it.

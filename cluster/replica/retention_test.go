@@ -169,10 +169,10 @@ func TestLimitWatch_NeedsALowerLimitOnFullDisks(t *testing.T) {
 func TestSizeAtLeader_CountsTheRecordsThatAFollowerLacks(t *testing.T) {
 	const record, oversize = 65_600, 18_400_000
 	tail := storage.SegmentInfo{State: storage.SegmentTail, Base: 100, End: 380, Bytes: 280 * record}
-	if size := sizeAtLeader(tail, 382); size <= oversize {
+	if size := sizeAtLeader(tail, &fsm.Range{LogEnd: 382}); size <= oversize {
 		t.Errorf("two records behind: %d bytes, want more than %d", size, oversize)
 	}
-	if size := sizeAtLeader(tail, 380); size != tail.Bytes {
+	if size := sizeAtLeader(tail, &fsm.Range{LogEnd: 380}); size != tail.Bytes {
 		t.Errorf("up to date: %d bytes, want %d", size, tail.Bytes)
 	}
 }

@@ -124,9 +124,14 @@ func (n *node) fetchLeader(spec vtop.FetchSpec) (vtop.FetchResult, error) {
 	return n.engine.Fetch(n.c.r(0), spec, nil)
 }
 
-// wantCommitted waits for a last stable offset, and checks the records below it.
+// wantCommitted waits for a last stable offset, and checks the records below it. stable does not count gaps.
 func (c *cluster) wantCommitted(fetch fetchFunc, stable vtop.Offset, want string) {
 	c.t.Helper()
+	for _, g := range c.rangeOf(c.r(0)).AllGaps() {
+		if stable >= g.From {
+			stable += g.To - g.From
+		}
+	}
 	var got string
 	c.await(fmt.Sprintf("the last stable offset %d", stable), func() bool {
 		_, reached, _ := consume(fetch, stable) // first, so that the read below misses nothing

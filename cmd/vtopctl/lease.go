@@ -125,6 +125,9 @@ func drawLease(w io.Writer, l *adminapi.LeaseDetail) {
 			loss.From, loss.To, display.Moment(loss.At), loss.From, max(loss.From, loss.Floor), loss.Kept, loss.Epoch,
 			loss.Reason)
 	}
+	for _, g := range l.Gaps {
+		fmt.Fprintf(w, "\nGAP [%d, %d): these offsets have no records\n", g.From, g.To)
+	}
 	fmt.Fprintln(w, "\nepoch table:")
 	table(w, "EPOCH START", l.Epochs, func(e adminapi.EpochStart) row { return row{e.Epoch, e.Start} })
 	fmt.Fprintln(w, "\nlast changes, newest first:")

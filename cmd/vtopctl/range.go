@@ -19,7 +19,7 @@ const rangeRecoverHelp = `Makes one replica the only voter of a range that has p
 lost, even if they were acknowledged. The command lists their offsets first, and stores them in the range's history.
 
 The replica may be a lost one. The range then continues with its records up to the first missing or damaged one, at
-their offsets. The node sets the rest aside.
+their offsets. The node sets the rest aside. New records begin after a gap, so that no offset gets a second record.
 
 If you can bring the other replicas back, do that instead: a range loses nothing while it waits.
 
@@ -125,6 +125,9 @@ func drawRecover(w io.Writer, p *adminapi.RecoverPlan) {
 	for _, hole := range p.Unreadable {
 		fmt.Fprintf(w, "  unreadable: [%s, %s), a sealed segment that is damaged or missing\n", display.Number(hole.From),
 			display.Number(hole.To))
+	}
+	if p.Gap {
+		fmt.Fprintln(w, "  new records begin after a gap in the offsets, so no consumer skips them")
 	}
 	if p.Longest != "" && !p.Applied {
 		fmt.Fprintf(w, "  the longest replica is on %s\n", p.Longest)

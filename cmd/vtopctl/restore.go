@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +23,9 @@ overwritten. The topics appear together, once all their records are on the disks
 
 It takes the last complete point; with --topic, the last one in which those topics are complete. Its notes say what
 other points have in addition, so begin with --dry-run.
+
+A topic that keeps its name gets the offsets of its groups back. Its new records begin after a gap, so that no offset
+that a client has seen gets another record.
 
 The nodes read the store with their own credentials and --backup-key-file, so all must see a directory. They
 continue after a crash, and without vtopctl. To wait again, repeat the command, or run restore status --wait.
@@ -47,6 +51,7 @@ func restoreCommand(o *options) *cobra.Command {
 			if err := checkRestoreFlags(cmd, &req); err != nil {
 				return err
 			}
+			req.WithoutGroups = req.WithoutGroups || cmd.Flags().Changed("groups") && !req.Groups
 			plan, err := call(o, cmd, adminapi.BeginRestore, req)
 			result := restoreResult{RestorePlan: plan, DryRun: req.DryRun}
 			if req.As == "" {
@@ -62,7 +67,9 @@ func restoreCommand(o *options) *cobra.Command {
 	f.Var(input.TextFlag(&req.Point), "point", "take the point with this name, even if it is partial")
 	f.StringSliceVar(&req.Topics, "topic", nil, "restore only these topics, and no users, ACLs, quotas or defaults")
 	f.Var(input.TextFlag(&req.As), "as", "with one --topic: its new name")
-	f.BoolVar(&req.Groups, "groups", false, "with --topic: also restore the groups' offsets for it")
+	f.BoolVar(&req.Groups, "groups", false, "with --as: also restore the groups' offsets, as under the topic's own name")
+	f.BoolVar(&req.WithoutGroups, "without-groups", false, "leave out the groups' offsets")
+	f.BoolVar(&req.WithoutGap, "without-gap", false, "give new records the next offsets, which clients may have seen")
 	f.StringArrayVar(&config, "config", nil, "replace a setting of every restored topic, as NAME=VALUE; may be repeated")
 	f.IntVar(&req.Replicas, "replicas", 0, "replication factor of every restored topic (default: as in the backup)")
 	f.BoolVar(&req.WithoutPasswords, "without-passwords", false, "leave out the users, if their key is lost")
@@ -178,6 +185,9 @@ func drawRestorePlan(w io.Writer, plan *adminapi.RestorePlan) {
 		fmt.Fprintf(w, "%s, %s (mode %s), %s, %s\n", display.Counted(int64(c.Users), "user"),
 			display.Counted(int64(c.ACLs), "ACL"),
 			c.ACLMode, display.Counted(int64(c.Quotas), "quota"), display.Counted(int64(c.Defaults), "cluster default"))
+	}
+	if slices.ContainsFunc(plan.Topics, func(t adminapi.RestoredTopic) bool { return t.Gap }) {
+		fmt.Fprintln(w, "new records begin after a gap in the offsets")
 	}
 	for _, note := range plan.Notes {
 		fmt.Fprintln(w, "note:", plain.Line(note))

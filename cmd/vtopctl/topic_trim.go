@@ -105,7 +105,7 @@ func confirmTrim(o *options, cmd *cobra.Command, req *adminapi.TrimRequest) erro
 
 func trimmedRecords(t *adminapi.Trimmed) (n int64) {
 	for _, r := range t.Ranges {
-		n += max(0, r.After-r.Before)
+		n += max(0, r.After-r.Before-r.InGaps)
 	}
 	return n
 }
@@ -120,7 +120,7 @@ func drawTrimmed(w io.Writer, t *adminapi.Trimmed) {
 
 func drawTrim(w io.Writer, t *adminapi.Trimmed, summary string) {
 	table(w, "RANGE OLD-START NEW-START RECORDS", t.Ranges, func(r adminapi.TrimmedRange) row {
-		return row{display.RangeName(t.Topic, r.Range), r.Before, r.After, max(adminapi.Unknown, r.After-r.Before)}
+		return row{display.RangeName(t.Topic, r.Range), r.Before, r.After, max(adminapi.Unknown, r.After-r.Before-r.InGaps)}
 	})
 	fmt.Fprintf(w, summary, display.UpTo(trimmedRecords(t), t.Gaps)+display.Counted(trimmedRecords(t), "record"))
 	for _, id := range slices.Sorted(maps.Keys(t.Unread)) {

@@ -63,6 +63,10 @@ func (r *rewriter) add(b batch.Batch, aborted bool) error {
 	}
 	r.epoch, r.read = b.Epoch(), b.LastOffset()+1
 	switch {
+	case r.read-b.BaseOffset() > batch.MaxOffsets: // cover would split a wide batch into thousands
+		r.cover(b.BaseOffset())
+		r.write(b)
+		return r.err
 	case aborted, b.IsControl() && b.BaseOffset() < r.keys.pass.Horizon:
 		r.result.Removed += int64(b.Count())
 		return r.err

@@ -26,11 +26,17 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
+// wantRecords compares offsets and values. The end of a gap depends on the time, so the offsets after it count from
+// there, as in "0:a gap 0:b".
 func wantRecords(c *harness.Cluster, topic, want string) {
 	c.T.Helper()
 	var got []string
+	var base, last int64
 	for _, r := range readAll(c, topic) {
-		got = append(got, fmt.Sprintf("%d:%s", r.Offset, r.Value))
+		if r.Offset-last > 1000 {
+			got, base = append(got, "gap"), r.Offset
+		}
+		got, last = append(got, fmt.Sprintf("%d:%s", r.Offset-base, r.Value)), r.Offset
 	}
 	if strings.Join(got, " ") != want {
 		c.T.Errorf("%s has %q, want %q", topic, got, want)
@@ -75,7 +81,12 @@ func TestStored_EveryVersionIsRestored(t *testing.T) {
 		}
 		if name >= "store-8" {
 			produce(c, "opened", "new")
-			wantRecords(c, "opened", "0:copied 1073741825:new")
+			wantRecords(c, "opened", "0:copied gap 0:new")
+		}
+		if name >= "store-9" {
+			produce(c, "restored", "new")
+			wantRecords(c, "restored", "0:before gap 0:after gap 0:new")
+			wantCount(c, "restored", 3)
 		}
 		destroy(c)
 	}

@@ -17,9 +17,10 @@ const storedDir = "../../internal/service/archive/testdata"
 
 // storedStores are named by their version. Since feature level 7, a point can have a deleted topic. Version 2 has a
 // tiered one, version 3 one that has outlived its purge, version 4 an imported one, version 5 packs, version 6 a
-// share group, version 7 a record that waits for its dead letter, and version 8 a topic after its cut-over.
+// share group, version 7 a record that waits for its dead letter, version 8 a topic after its cut-over, and
+// version 9 one with a gap.
 var storedStores = []string{"store-1", "store-1-level-7", "store-2", "store-3", "store-4", "store-5", "store-6",
-	"store-7", "store-8"}
+	"store-7", "store-8", "store-9"}
 
 // checkStored compares the last point of a store with what TestStored_ThisBuild has done.
 func checkStored(t *testing.T, s store) {

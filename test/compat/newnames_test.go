@@ -24,6 +24,14 @@ var newNames = []struct {
 	}, "methods of types that only an inside.Key leads to"},
 	{"./transport/peerpb.", []string{"LogEndsItem.", "(*LogEndsItem).", "LogEndsResult.", "(*LogEndsResult)."},
 		"generated fields of public messages"},
+	{"./fsm.", []string{
+		"Range.Gaps:", "(*Range).AllGaps:", "RangeCutOver.OrGaps:", "RestoreTopic.Gap:", "RestoredRange.Gaps:",
+		"UndeleteTopic.Gap:", "CopyUpdate.Gaps:",
+	}, "gaps are fields of public commands and stored types"},
+	{"./transport/adminapi.", []string{
+		"Lease.Gaps:", "OffsetReset.InGaps:", "TrimmedRange.InGaps:", "RecoverPlan.Gap:", "RestoredTopic.Gap:",
+		"RestoreRequest.Without",
+	}, "JSON fields about gaps, and about the groups of a restore"},
 }
 
 // TestCompat_NewNamesHaveAReason makes each new exported name a decision, because a release makes it permanent.

@@ -27,6 +27,11 @@ type topic struct {
 	name   string
 	tiered bool
 
+	// lineage is shared by the topics that clients take for the same one. lostAt is above all offsets that it had when
+	// this topic last lost records.
+	lineage *lineage
+	lostAt  vtop.Offset
+
 	records []record
 	offsets map[string]vtop.Offset
 

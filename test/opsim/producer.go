@@ -31,15 +31,17 @@ func buildBatch(value string, by *batch.Producer) batch.Batch {
 
 // produce repeats an append until it is acknowledged, and adds its record to a topic.
 func produce(t *topic, r record, send func(done func(vtop.AppendResult))) error {
-	return await("write to "+t.name, func() error {
+	err := await("write to "+t.name, func() error {
 		done := make(chan vtop.AppendResult, 1)
 		send(func(res vtop.AppendResult) { done <- res })
 		res := <-done
-		if r.offset = res.Base; res.Err == nil {
-			t.records = append(t.records, r)
-		}
+		r.offset = res.Base
 		return res.Err
 	})
+	if err != nil {
+		return err
+	}
+	return t.acknowledge(r)
 }
 
 // write appends a record without a transaction.

@@ -39,6 +39,9 @@ func (s *site) rollBack() error {
 	s.world.counts["a disk is rolled back"]++
 	if err := s.whileStopped(func() error {
 		s.model, s.settled = s.snapshot.resume(), s.snapshot.resume()
+		if !withRecover {
+			s.model.endLineages()
+		}
 		if err := replaceDir(s.snapshot.dir, s.dir); err != nil || !withRecover {
 			return err
 		}
@@ -63,6 +66,9 @@ func (s *site) runRecover() error {
 	for _, p := range s.model.producers {
 		s.model.fence(p)
 	}
+	for _, t := range s.model.live() {
+		t.noteLoss()
+	}
 	return errors.Join(recovery.Apply(), recovery.Close())
 }
 
@@ -77,6 +83,7 @@ func (s *site) clone() error {
 		return err
 	}
 	st, kind := s.storeForClone(disk)
+	disk.model.endLineages()
 	c := w.newSite(st, disk.model)
 	s.note(fmt.Sprintf("clone to %s, with %s (%s)", c.name, kind, st.url))
 	w.counts["a clone starts"]++

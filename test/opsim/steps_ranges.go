@@ -126,6 +126,7 @@ func (s *site) recoverRange(t *topic, empty bool, damage func() error) (*adminap
 	} else {
 		t.lose(vtop.Offset(plan.KeepEnd), markers)
 	}
+	t.noteLoss()
 	s.noteAborts(t)
 	return plan, s.restartProducersOf(t)
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// restoreTopic restores a topic under a new name, from this cluster's store or from that of the other one. Only a point
-// of another history may be refused, or one that has expired meanwhile.
+// restoreTopic restores a topic from this cluster's store or from that of the other one, often under its own name
+// if that is free. Only a point of another history may be refused, or one that has expired meanwhile.
 func (s *site) restoreTopic() error {
 	from, p := s.choosePoint()
 	if p == nil || len(p.restorable()) == 0 || len(s.model.live()) >= maxTopics {
@@ -18,6 +18,13 @@ func (s *site) restoreTopic() error {
 	t := pick(s.world.rng, p.restorable()).restored()
 	req := adminapi.RestoreRequest{From: from.url, Point: p.key.Name(), Topics: []string{t.name},
 		As: s.world.newName("r"), Groups: true}
+	if !s.model.isTaken(t.name) && !s.chance(4) {
+		req.As, req.Groups = t.name, false
+		t.noteLoss()
+		s.world.counts["a topic is restored under its own name"]++
+	} else {
+		t.lineage, t.lostAt = newLineage(), 0
+	}
 	action := fmt.Sprintf("restore --from %s --point %s --topic %s --as %s (own history: %t)", from.url, p.name, t.name,
 		req.As, s.isOwn(p))
 	err := s.act(action, func() error {
@@ -68,7 +75,7 @@ func (s *site) choosePoint() (*store, *point) {
 
 func (s *site) isOwn(p *point) bool { return slices.Contains(s.model.points, p.key) }
 
-// drill restores all of a point into a new cluster, and reads it there. No history may be refused.
+// drill restores all of a point into a new cluster, and reads and writes there. No history may be refused.
 func (s *site) drill() (err error) {
 	p := pick(s.world.rng, s.store.kept())
 	if p == nil || len(p.restorable()) == 0 {
@@ -93,7 +100,12 @@ func (s *site) restoreAll(from *store, p *point) error {
 		return fmt.Errorf("restore %s: %w", p.name, err)
 	}
 	for _, t := range p.restorable() {
-		if err := s.addTopic(t.restored()); err != nil {
+		t = t.restored()
+		t.noteLoss()
+		if err := s.addTopic(t); err != nil {
+			return err
+		}
+		if err := s.node.write(t, s.world.newName("v")); err != nil {
 			return err
 		}
 	}

@@ -14,7 +14,8 @@ const maxTopics = 6
 
 // createTopic often uses the name of a deleted topic.
 func (s *site) createTopic() error {
-	t := &topic{name: string(rune('a' + s.world.rng.IntN(2))), tiered: s.chance(2), offsets: map[string]vtop.Offset{}}
+	t := &topic{name: string(rune('a' + s.world.rng.IntN(2))), tiered: s.chance(2), offsets: map[string]vtop.Offset{},
+		lineage: newLineage()}
 	if s.model.isTaken(t.name) || len(s.model.live()) >= maxTopics {
 		return errSkipped
 	}

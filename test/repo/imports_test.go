@@ -18,7 +18,7 @@ const featureTable = "internal/base/feature"
 var everywhere = []string{featureTable, "internal/base/diskreserve", "internal/base/input", "internal/base/inside",
 	"internal/base/limits", "internal/base/parallel", "internal/base/phrase", "internal/base/plain",
 	"internal/base/rangename", "internal/base/waiting",
-	"internal/base/bytelimit", "internal/base/kind"}
+	"internal/base/bytelimit", "internal/base/kind", "internal/base/gap"}
 
 // layers lists for each package all packages of this module that it may import. A prefix ending in "/..." includes the
 // packages below it. All other imports are forbidden: packages import only lower layers, never siblings, and nothing
@@ -42,6 +42,7 @@ var layers = []struct {
 	{featureTable, nil, "the table of feature levels is below everything that has a format, so all may import it"},
 	{"internal/base/diskreserve", nil, "the store, Raft and the daemon each keep one of the reserves of a disk"},
 	{"internal/base/freeport", nil, "vtopd dev and vtoptest reserve the ports of their nodes in one way"},
+	{"internal/base/gap", []string{""}, "all that counts offsets leaves out the gaps by one rule"},
 	{"internal/base/input", nil, "all that reads what people type or save uses one set of parsers"},
 	{"internal/base/inside", nil, "any package may close a method to other modules"},
 	{"internal/base/kind", nil, "each feature describes its own problems, and one list has their names"},
@@ -167,8 +168,8 @@ var layers = []struct {
 		"vtopctl and the console of vtopd dev log in with the same flags"},
 	{"cmd/internal/access", []string{"acl", "cmd/internal/clientflags", "credential", "transport/adminapi"},
 		"vtopctl and the console change users and ACLs by the same rules"},
-	{"cmd/internal/deletion", []string{"audit", "internal/service/defaults", "internal/service/retention", "topicconfig",
-		"transport/adminapi"}, "a preview only sends queries"},
+	{"cmd/internal/deletion", []string{"", "audit", "internal/service/defaults", "internal/service/retention",
+		"topicconfig", "transport/adminapi"}, "a preview only sends queries"},
 	{"cmd/internal/profiles", []string{"cmd/internal/cli", "internal/base/configfile"},
 		"a profile is only settings; vtopd dev must know whether one is current"},
 	{"cmd/internal/fleet", []string{"drill", "internal/base/configfile", "transport/adminapi", "transport/tlsid"},

@@ -132,8 +132,8 @@ type GroupOffset struct {
 	Metadata    string    `json:"metadata,omitempty"`
 	CommittedAt time.Time `json:"committed_at"`
 	LogStart    int64     `json:"log_start"`
-	// Lag counts the offsets from Offset, or from LogStart if that is higher, to HighWatermark. Lag and HighWatermark
-	// are -1 if the range's leader does not answer.
+	// Lag counts the offsets from Offset, or from LogStart if that is higher, to HighWatermark. It leaves out gaps. Lag and
+	// HighWatermark are -1 if the range's leader does not answer.
 	HighWatermark int64 `json:"high_watermark"`
 	Lag           int64 `json:"lag"`
 	// Member is the id of the member that reads the range; empty for none.
@@ -226,6 +226,8 @@ type OffsetReset struct {
 	// Of the offsets from Before to After, a share group has finished Finished, and DueLetters wait for a dead letter.
 	Finished   int64 `json:"finished,omitempty"`
 	DueLetters int64 `json:"due_letters,omitempty"`
+	// InGaps counts the offsets of the log between Before and After that are in gaps.
+	InGaps int64 `json:"in_gaps,omitempty"`
 }
 
 // LocalGroup is the in-memory state of a group on its coordinator. Only other nodes request it.

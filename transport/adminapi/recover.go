@@ -44,6 +44,8 @@ type RecoverPlan struct {
 	Unreadable []OffsetSpan `json:"unreadable,omitempty"`
 	// NothingLost is true only if it is proven that the replica has every acknowledged record. An empty Lost is no proof.
 	NothingLost bool `json:"nothing_lost"`
+	// Gap says that new records begin after a gap in the offsets. Otherwise they begin at KeepEnd.
+	Gap bool `json:"gap,omitempty"`
 	// Longest is the node whose replica has the most readable offsets, among those that have answered.
 	Longest string `json:"longest,omitempty"`
 	// Transactions are the transactional ids whose open transaction includes the range. The recovery aborts them.

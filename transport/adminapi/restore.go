@@ -12,10 +12,15 @@ type RestoreRequest struct {
 	// last complete one. With Topics, only those must be complete. At must not be in the future.
 	At    time.Time `json:"at,omitzero"`
 	Point string    `json:"point,omitempty"`
-	// Topics is empty for the complete cluster. As is another name for a single topic. Groups adds the topics' offsets.
+	// Topics is empty for the complete cluster. As is another name for a single topic.
 	Topics []string `json:"topics,omitempty"`
 	As     string   `json:"as,omitempty"`
-	Groups bool     `json:"groups,omitempty"`
+	// Topics that keep their names get the offsets of their groups back, unless WithoutGroups is set. Groups brings them
+	// for another name too.
+	Groups        bool `json:"groups,omitempty"`
+	WithoutGroups bool `json:"without_groups,omitempty"`
+	// WithoutGap lets new records follow the restored ones directly. They then get offsets that clients may have seen.
+	WithoutGap bool `json:"without_gap,omitempty"`
 	// Config and Replicas replace settings and the replication factor of every topic.
 	Config   map[string]string `json:"config,omitempty"`
 	Replicas int               `json:"replicas,omitempty"`
@@ -34,6 +39,8 @@ func (r RestoreRequest) check() error {
 		return Errorf(CodeInvalid, "give either --at or --point")
 	case r.As != "" && len(r.Topics) != 1:
 		return Errorf(CodeInvalid, "--as needs exactly one --topic")
+	case r.Groups && r.WithoutGroups:
+		return Errorf(CodeInvalid, "give either --groups or --without-groups")
 	case r.Replicas < 0 || r.Replicas > 16:
 		return Errorf(CodeInvalid, "--replicas %d: want 1 to 16", r.Replicas)
 	}
@@ -74,13 +81,16 @@ type RestoredTopic struct {
 	From     string `json:"from"`
 	Ranges   int    `json:"ranges"`
 	Replicas int    `json:"replicas"`
-	// Offsets counts the offsets of all ranges, and Bytes is the size of one replica of each. Both may be Unknown.
+	// Offsets counts the offsets of all ranges without their gaps, and Bytes is the size of one replica of each. Both may
+	// be Unknown.
 	Offsets int64 `json:"offsets"`
 	Bytes   int64 `json:"bytes"`
 	// TieredBytes is the size of the segments that are not downloaded, because only the store is to have them.
 	TieredBytes int64 `json:"tiered_bytes,omitempty"`
 	// Groups counts the groups that get their offsets back.
 	Groups int `json:"groups"`
+	// Gap says that new records begin after a gap in the offsets.
+	Gap bool `json:"gap,omitempty"`
 }
 
 // RestoredCluster counts what a restore brings besides the topics.

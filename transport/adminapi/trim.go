@@ -61,6 +61,8 @@ type TrimmedRange struct {
 	Range  int32 `json:"range"`
 	Before int64 `json:"start_before"`
 	After  int64 `json:"start_after"`
+	// InGaps counts the offsets from Before to After that are in gaps, and so had no records.
+	InGaps int64 `json:"in_gaps,omitempty"`
 	// Error says why the range may not be trimmed.
 	Error string `json:"error,omitempty"`
 }

@@ -324,6 +324,8 @@ type Lease struct {
 	LogEnd int64 `json:"log_end"`
 	// LogStart is the oldest offset that the range still has.
 	LogStart int64 `json:"log_start"`
+	// Gaps are the offsets that the range has skipped after a loss. They are neither records nor lag.
+	Gaps []OffsetSpan `json:"gaps,omitempty"`
 	// Needs says what the range needs to take writes again, for example "n2 or n4"; empty if it takes writes. A range
 	// whose leader still serves reads has the state serving.
 	Needs string `json:"needs,omitempty"`

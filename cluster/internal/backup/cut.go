@@ -93,7 +93,8 @@ func (u *uploader) newSlicer(ctx context.Context, o *order) (*slicer, error) {
 	if o.Cut.End > 0 { // otherwise the tries would chase the producers, and retention would chase the tries
 		end = min(end, o.Cut.End)
 	}
-	return &slicer{uploader: u, order: o, log: log, epochs: rg.Epochs, next: o.Cut.From, end: end}, nil
+	return &slicer{uploader: u, order: o, log: log, epochs: rg.Epochs, gaps: rg.AllGaps(), next: o.Cut.From,
+		end: end}, nil
 }
 
 // committedEnd returns the end of the log that this node leads in rg's epoch, once it is committed. rg is not older

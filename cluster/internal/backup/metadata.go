@@ -43,7 +43,7 @@ func topicOf(st *fsm.State, t *fsm.Topic) archive.Topic {
 	}
 	for rg := range st.RangesOfTopic(t.ID) {
 		out.Factor, out.Ranges[rg.ID.Index].Copy = max(out.Factor, rg.Factor), rg.Copy
-		out.Ranges[rg.ID.Index].Due = slices.Collect(st.DueMarkers(rg.ID))
+		out.Ranges[rg.ID.Index].Due, out.Ranges[rg.ID.Index].Gaps = slices.Collect(st.DueMarkers(rg.ID)), rg.Gaps
 		if feature.Enabled(feature.CutOverPoints, st.Cluster().Level) {
 			out.Ranges[rg.ID.Index].CutOver = rg.CutOver
 		}
@@ -72,7 +72,9 @@ func summarize(p *archive.Point, now *fsm.State) {
 	p.Topics = int32(len(p.Contents))
 	for id, r := range p.Ranges() {
 		if rg, exists := now.Range(id); exists {
-			r.Copy = rg.Copy
+			if r.Copy = rg.Copy; r.Stale == "" { // a gap may have got its beginning since the point's state
+				r.Gaps = rg.Gaps
+			}
 		}
 		if r.Stale != "" {
 			p.Stale++

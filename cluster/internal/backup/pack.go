@@ -109,8 +109,9 @@ func (c *slicer) resumeForPack(ctx context.Context) bool {
 // unreadBytes estimates the size of the batches from next to end, without a read.
 func (c *slicer) unreadBytes() (sum int64) {
 	for _, seg := range c.log.Segments() {
-		if offsets := min(seg.End, c.end) - max(seg.Base, c.next); offsets > 0 {
-			sum += 1 + int64(float64(seg.Bytes)*float64(offsets)/float64(seg.End-seg.Base))
+		if from, end := max(seg.Base, c.next), min(seg.End, c.end); from < end {
+			part := float64(c.gaps.Count(from, end)) / float64(max(c.gaps.Count(seg.Base, seg.End), 1))
+			sum += 1 + int64(float64(seg.Bytes)*part)
 		}
 	}
 	return sum

@@ -127,7 +127,7 @@ func (b *rangeBackup) sealedCopy() (r archive.Range) {
 		}
 		r.Objects = append(r.Objects, o)
 	}
-	r.Epochs = epochsUpTo(b.rg.Epochs, nil, r.End())
+	r.Epochs, r.Gaps = epochsUpTo(b.rg.Epochs, nil, r.End()), b.rg.Gaps
 	return r
 }
 

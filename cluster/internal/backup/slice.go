@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/manifest"
@@ -42,6 +43,7 @@ type slicer struct {
 	log   *storage.Log
 	// epochs is the range's table.
 	epochs vtop.EpochTable
+	gaps   gap.List
 	chain  []archive.Object
 	// next is the first offset that the chain lacks, and before the producer state there. end is where to stop.
 	next, end vtop.Offset

@@ -133,7 +133,7 @@ func (n Node) whyBehind(r *fsm.Range) string {
 		end = cut
 	}
 	if end < r.Floor {
-		return fmt.Sprintf("is %s behind the floor", phrase.Counted(r.Floor-end, "record"))
+		return fmt.Sprintf("is %s behind the floor", phrase.Counted(r.AllGaps().Count(end, r.Floor), "record"))
 	}
 	return ""
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/wait"
@@ -183,13 +185,23 @@ func (f *fetcher) checkUnread(s *step, start vtop.Offset) error {
 
 // store changes the metadata for all steps. A step whose change is not known to be stored appends nothing.
 func (f *fetcher) store(ctx context.Context, steps []*step) {
-	changed := slices.DeleteFunc(slices.Clone(steps), func(s *step) bool { return s.after == s.before })
-	const perCommand = fsm.MaxCommand / (2 * fsm.MaxText)
+	for _, s := range steps {
+		if s.run.Gaps != nil && !feature.Enabled(feature.OffsetGaps, f.service.cfg.Machine.State().Cluster().Level) {
+			s.run.Gaps = nil
+		}
+	}
+	unchanged := func(s *step) bool { return s.after == s.before && len(s.run.Gaps) == 0 }
+	changed := slices.DeleteFunc(slices.Clone(steps), unchanged)
+	const perCommand = fsm.MaxCommand / (2*fsm.MaxText + 24*gap.MaxGaps)
 	for part := range slices.Chunk(changed, perCommand) {
 		cmd := &fsm.UpdateCopies{}
 		for _, s := range part {
 			s.after.Version++
-			cmd.Items = append(cmd.Items, fsm.CopyUpdate{Range: s.cursor.id, Epoch: s.cursor.epoch, Copy: s.after})
+			item := fsm.CopyUpdate{Range: s.cursor.id, Epoch: s.cursor.epoch, Copy: s.after}
+			if len(s.run.Gaps) > 0 {
+				item.Gaps = &s.run.Gaps
+			}
+			cmd.Items = append(cmd.Items, item)
 		}
 		out, err := f.service.propose(ctx, cmd)
 		for i, s := range part {

@@ -100,13 +100,13 @@ func (s *search) wants(name string) bool {
 }
 
 // growth counts the offsets that a topic has beyond its ends in an earlier point.
-func growth(before, after *archive.Topic) (offsets vtop.Offset) {
+func growth(before, after *archive.Topic) (offsets int64) {
 	for i, r := range after.Ranges {
 		from := r.Start()
 		if i < len(before.Ranges) {
 			from = max(from, before.Ranges[i].End())
 		}
-		offsets += max(r.End()-from, 0)
+		offsets += r.Count(from, r.End())
 	}
 	return offsets
 }

@@ -78,17 +78,17 @@ func cutOverOf(r *archive.Range) fsm.RangeCutOver {
 	if cut.Next == cut.Copied {
 		return fsm.RangeCutOver{Copied: min(cut.Copied, r.End()), Next: min(cut.Next, r.End())}
 	}
-	cut.Copied = max(min(cut.Copied, r.End()), cut.Next-limits.CutOverGap)
+	cut.Copied = min(cut.Copied, max(r.End(), cut.Next-limits.CutOverGap))
 	return cut
 }
 
 func (p *parts) addRange(id vtop.Range, r *archive.Range) {
-	part := p.next(24*(len(r.Epochs)+len(r.Progress.Marks)) + len(r.Copy.Stopped))
+	part := p.next(24*(len(r.Epochs)+len(r.Progress.Marks)+len(r.Gaps)) + len(r.Copy.Stopped))
 	tier := r.TierSums()
 	tier.Borrowed = tier.Bytes
 	part.Ranges = append(part.Ranges,
 		fsm.RestoredRange{ID: id, LogStart: r.LogStart, Epochs: r.Epochs, Progress: r.Progress, Tier: tier, Copy: r.Copy,
-			CutOver: cutOverOf(r)})
+			CutOver: cutOverOf(r), Gaps: r.Gaps})
 	for _, o := range r.Objects { // a slice becomes an ordinary segment
 		part = p.next(0)
 		part.Segments = append(part.Segments, fsm.Segment{Range: id, Base: o.Base, End: o.End, Bytes: o.Bytes, Root: o.Root,

@@ -100,6 +100,9 @@ type planner struct {
 	// topics are those to restore, in the order of out.Topics.
 	topics []*archive.Topic
 	out    *adminapi.RestorePlan
+	// undeleted is the topic of an undelete, or nil. lacksGaps is set once the notes say that the level has no gaps.
+	undeleted *fsm.Tombstone
+	lacksGaps bool
 }
 
 func (s *Service) newPlanner(ctx context.Context, needs feature.Feature,
@@ -146,10 +149,11 @@ func (p *planner) notef(format string, args ...any) {
 }
 
 func (p *planner) add(t *archive.Topic, name string) {
-	described := adminapi.RestoredTopic{Name: name, From: t.Name, Ranges: len(t.Ranges)}
+	described := adminapi.RestoredTopic{Name: name, From: t.Name, Ranges: len(t.Ranges),
+		Gap: p.getsGap(name, t.Source)}
 	groups := map[string]bool{}
 	for _, r := range t.Ranges {
-		described.Offsets += int64(r.End() - r.Start())
+		described.Offsets += r.Count(r.Start(), r.End())
 		for _, o := range r.Objects {
 			described.Bytes += o.Bytes
 		}
@@ -160,7 +164,7 @@ func (p *planner) add(t *archive.Topic, name string) {
 			groups[s.Group] = true
 		}
 	}
-	if p.req.Groups || len(p.req.Topics) == 0 {
+	if bringsGroups(p.req) {
 		described.Groups = len(groups)
 	} else if len(groups) > 0 {
 		p.notef("the groups' offsets for %s are left out; --groups restores them", t.Name)
@@ -197,7 +201,7 @@ func (p *planner) begin(ctx context.Context) (*adminapi.RestorePlan, error) {
 	whole := len(p.req.Topics) == 0
 	cmd := &fsm.BeginRestore{At: p.Clock.Now().UnixMilli(), RestorePlan: fsm.RestorePlan{
 		ID: rand.Uint64() | 1, Store: p.out.Store, Source: p.point.Cluster, Point: p.point.Point, Cluster: whole,
-		Offsets: whole || p.req.Groups, Set: p.req.Config, NextProducerID: p.point.NextProducerID,
+		Offsets: bringsGroups(p.req), Set: p.req.Config, NextProducerID: p.point.NextProducerID,
 		JoinSlices: p.req.JoinSlices && feature.Enabled(feature.JoinedSlices, p.st.Cluster().Level),
 	}}
 	if p.isOtherHistory() {
@@ -260,10 +264,14 @@ func (p *planner) noteUnknownPoint() {
 func idText(id uint64) string { return fmt.Sprintf("%016x", id) }
 
 func sameRestore(a, b fsm.RestorePlan) bool {
-	names := func(plan fsm.RestorePlan) map[string]vtop.TopicID {
-		from := map[string]vtop.TopicID{}
+	type origin struct {
+		id  vtop.TopicID
+		gap bool
+	}
+	names := func(plan fsm.RestorePlan) map[string]origin {
+		from := map[string]origin{}
 		for _, t := range plan.Topics {
-			from[t.Name] = t.From
+			from[t.Name] = origin{t.From, t.Gap}
 		}
 		return from
 	}
@@ -307,7 +315,7 @@ func (p *planner) place(cmd *fsm.BeginRestore) error {
 			id = vtop.NewUUID()
 		}
 		cmd.Topics = append(cmd.Topics, fsm.RestoreTopic{From: t.ID, ID: id, Name: described.Name, Ranges: nodes,
-			Factor: int32(factor)})
+			Factor: int32(factor), Gap: described.Gap})
 		if cmd.Bytes += described.Bytes * int64(described.Replicas); described.Replicas < factor {
 			short = max(short, factor)
 		}

@@ -33,6 +33,7 @@ func (s *Service) Undelete(ctx context.Context, req adminapi.UndeleteRequest) (*
 	if err != nil {
 		return nil, err
 	}
+	p.undeleted = deleted
 	if _, taken := p.st.TopicByName(name); taken {
 		return nil, refusef("topic %q already exists. Choose another name with --as. Or if a client has created it "+
 			"again: stop the clients, delete the new topic, and undelete with --id %s", name, deleted.Topic)
@@ -83,7 +84,8 @@ func (p *planner) chooseDeleted(req adminapi.UndeleteRequest) (*fsm.Tombstone, e
 }
 
 func (p *planner) unhide(ctx context.Context, t *fsm.Topic, name string) error {
-	cmd := &fsm.UndeleteTopic{ID: t.ID, Deletion: t.Deletion.Index, Name: name, At: p.Clock.Now().UnixMilli()}
+	cmd := &fsm.UndeleteTopic{ID: t.ID, Deletion: t.Deletion.Index, Name: name, At: p.Clock.Now().UnixMilli(),
+		Gap: p.getsGap(name, t.Source)}
 	if _, trial := p.st.Apply(p.st.Index()+1, cmd); trial[0].Refusal != nil {
 		return p.explain(trial[0].Refusal)
 	}
@@ -100,6 +102,7 @@ func (p *planner) unhide(ctx context.Context, t *fsm.Topic, name string) error {
 	for r := range p.st.RangesOfTopic(t.ID) {
 		described.Replicas = len(r.Voters())
 	}
+	described.Gap = cmd.Gap
 	described.Groups, described.Offsets, described.Bytes = len(groups), adminapi.Unknown, adminapi.Unknown
 	if p.out.Topics = append(p.out.Topics, described); p.req.DryRun {
 		return nil
@@ -127,7 +130,7 @@ func (p *planner) findFinal(ctx context.Context, deleted *fsm.Tombstone) (_ *arc
 		}
 	}
 	return nil, refusef("no backup has all records of the deleted topic %q: it has expired, was purged, or was never "+
-		"taken. vtopctl restore --topic %[1]s --groups looks for an earlier one", deleted.Name)
+		"taken. vtopctl restore --topic %[1]s looks for an earlier one", deleted.Name)
 }
 
 // finalPoint returns the kept point that a tombstone names, or zero. One from below level 10 names none, and gets the
@@ -150,7 +153,7 @@ func (p *planner) checkDecided(ctx context.Context, t *archive.Topic, name strin
 		end, err := p.endOf(ctx, p.store, p.point.Cluster, id, &t.Ranges[id.Index])
 		if err == nil && end.hasUndecided() {
 			return refusef("no backup has all records of the deleted topic %q: a transaction was open in its last point. "+
-				"To count that as aborted, run vtopctl restore --topic %s --as %[1]s --groups --point %[3]s", name, t.Name,
+				"To count that as aborted, run vtopctl restore --topic %s --as %[1]s --point %[3]s", name, t.Name,
 				p.point.Key().Name())
 		}
 		return classify(err)

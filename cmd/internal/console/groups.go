@@ -118,7 +118,7 @@ func (pl *planner) planReset(ctx context.Context, form url.Values) (*plan, error
 	for _, r := range resets {
 		before := "none"
 		if r.Before >= 0 {
-			before, again = count(r.Before), again+max(0, r.Before-r.After)
+			before, again = count(r.Before), again+max(0, r.Before-r.After-r.InGaps)
 		}
 		p.Table = append(p.Table, []string{display.RangeName(r.Topic, r.Range), before, count(r.After)})
 	}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/service/retention"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -40,6 +42,7 @@ type rangeLog struct {
 	// since is the earliest time at which the range is known to have existed.
 	since    time.Time
 	segments []adminapi.Segment
+	gaps     gap.List
 	// lacksSpace says that full disks have stopped the range. committed is then its high watermark.
 	lacksSpace bool
 	committed  int64
@@ -104,7 +107,7 @@ func (c change) estimate(log rangeLog, now time.Time) (loss Loss, end int64) {
 			age = now.Sub(s.SealedAt)
 		}
 		if part := c.fate(&loss, log, s, age, left); part != nil {
-			part.add(Amount{s.End - max(s.Base, log.start), s.SizeBytes})
+			part.add(Amount{log.gaps.Count(vtop.Offset(max(s.Base, log.start)), vtop.Offset(s.End)), s.SizeBytes})
 			end = s.End
 		}
 		left -= s.SizeBytes

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/retention"
@@ -183,6 +185,9 @@ func (p *Preview) measure(ctx context.Context, node *adminapi.Client, c change, 
 
 func readLog(ctx context.Context, node *adminapi.Client, l *adminapi.LeaseDetail) (log rangeLog, err error) {
 	log = rangeLog{start: l.LogStart, since: l.Since, committed: l.HighWatermark}
+	for _, g := range l.Gaps {
+		log.gaps = append(log.gaps, gap.Gap{From: vtop.Offset(g.From), To: vtop.Offset(g.To)})
+	}
 	if l.HighWatermark == adminapi.Unknown {
 		log.committed = math.MaxInt64
 	}

@@ -77,7 +77,7 @@ func skippedOffsets(resets []adminapi.OffsetReset, leases []adminapi.Lease) (n i
 		starts[l.Range] = l.LogStart
 	}
 	for _, r := range resets {
-		n += max(0, r.After-max(0, r.Before, starts[r.Range])-r.Finished-r.DueLetters)
+		n += max(0, r.After-max(0, r.Before, starts[r.Range])-r.Finished-r.DueLetters-r.InGaps)
 	}
 	return n
 }

@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -56,6 +58,8 @@ type session struct {
 	outageAt time.Time
 	// created says that open has created the topic.
 	created bool
+	// gaps has a gap.List for each range, by its index.
+	gaps sync.Map
 }
 
 func (c Cluster) client(more ...kgo.Opt) (*kgo.Client, error) {
@@ -286,6 +290,7 @@ func (s *session) listOffsets(ctx context.Context, ranges []int32, at int64, com
 			if _, ok := found[index]; !ok {
 				p := kmsg.NewListOffsetsRequestTopicPartition()
 				p.Partition, p.Timestamp = index, at
+				p.UnknownTags.Set(gap.Tag, nil)
 				topic.Partitions = append(topic.Partitions, p)
 			}
 		}
@@ -301,6 +306,7 @@ func (s *session) listOffsets(ctx context.Context, ranges []int32, at int64, com
 			for _, p := range t.Partitions {
 				if p.ErrorCode == 0 {
 					found[p.Partition] = p.Offset
+					s.noteGaps(p)
 				} else {
 					err = explain(kerr.ErrorForCode(p.ErrorCode), fmt.Sprintf("read %s/%d", s.topic, p.Partition))
 				}

@@ -188,7 +188,7 @@ func (c *copier) finish(ctx context.Context, spans []span, read []digest) error 
 	}
 	c.result.Verified = true
 	for i, sp := range spans {
-		if c.result.Newer += max(0, now[i].end-sp.stop); sp.held {
+		if c.result.Newer += now[i].count(sp.stop, now[i].end); sp.held {
 			err = fmt.Errorf("the copy is incomplete: an open transaction has held back %s/%d from offset %d on; run the "+
 				"command again when it has ended (see vtopctl txn list)", c.source.topic, sp.index, sp.stable)
 		}

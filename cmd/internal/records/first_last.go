@@ -3,6 +3,8 @@ package records
 import (
 	"context"
 	"slices"
+
+	"github.com/vtop-log/vtop"
 )
 
 // writeLast writes the newest Query.Last matching records, and moves each span past them. Offsets can't be subtracted
@@ -58,8 +60,8 @@ func (c *consumer) searchBackwards(ctx context.Context, spans []span) (map[int32
 		for i := range unread {
 			sp := unread[i]
 			if sp.stop = min(sp.stop, sp.stable); len(found[sp.index]) < want && sp.stop > sp.start {
-				sp.next = max(sp.start, sp.stop-size)
-				unread[i].stop, earlier = sp.next, earlier+sp.next-sp.start
+				sp.next = max(sp.start, int64(sp.gaps.Back(vtop.Offset(sp.stop), size)))
+				unread[i].stop, earlier = sp.next, earlier+sp.count(sp.start, sp.next)
 				c.add(sp)
 			}
 		}

@@ -228,7 +228,7 @@ func (m *member) count(c *cursor) {
 	m.commits.Written += c.matched - before.matched
 	m.commits.Filtered += c.read - c.matched - (before.read - before.matched)
 	if !again && !c.resumed {
-		m.commits.Skipped += max(0, m.began[c.index]-c.start)
+		m.commits.Skipped += c.count(c.start, m.began[c.index])
 	}
 	if _, known := m.undo[c.index]; !known && c.read > 0 {
 		m.undo[c.index] = m.began[c.index]

@@ -6,6 +6,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/base/input"
 )
 
@@ -87,10 +89,17 @@ type span struct {
 	start, end int64
 	// stable is end, or with Query.Committed the last stable offset, when the span was made.
 	stable int64
+	// gaps are the offsets that the range has skipped.
+	gaps gap.List
 	// held says that an open transaction has lowered stop.
 	held bool
 	// resumed says that the span begins at the offset of a group.
 	resumed bool
+}
+
+// count counts the offsets from from to before end that are in no gap.
+func (sp *span) count(from, end int64) int64 {
+	return sp.gaps.Count(vtop.Offset(from), vtop.Offset(end))
 }
 
 // spans finds the offsets of a query in some ranges.
@@ -122,7 +131,8 @@ func (s *session) spans(ctx context.Context, ranges []int32, q *Query) ([]span, 
 	}
 	var out []span
 	for _, i := range ranges {
-		sp := span{index: i, next: from[i], stop: until[i], start: starts[i], end: ends[i], stable: stable[i]}
+		sp := span{index: i, next: from[i], stop: until[i], start: starts[i], end: ends[i], stable: stable[i],
+			gaps: s.gapsOf(i)}
 		future := q.Until.kind == byTime && sp.stop >= sp.end && q.Until.n > time.Now().UnixMilli()
 		if q.Until.kind == fromStart || future {
 			sp.stop = endless
@@ -164,7 +174,7 @@ func (s *session) locate(ctx context.Context, ranges []int32, p Position,
 		case p.kind == fromStart:
 			at[i] = starts[i]
 		case p.kind == fromEnd:
-			at[i] = max(starts[i], stable[i]-p.n)
+			at[i] = max(starts[i], int64(s.gapsOf(i).Back(vtop.Offset(stable[i]), p.n)))
 		case p.kind == byOffset:
 			at[i] = p.n
 		case at[i] < 0:

@@ -94,7 +94,7 @@ func (s *scan) skipDeleted(c *cursor) {
 	if c.next >= c.start {
 		return
 	}
-	if c.next < c.stop {
+	if c.next < c.stop && c.count(c.next, c.start) > 0 {
 		s.note(fmt.Sprintf("%s/%d: offsets %d to %d are deleted; continuing at offset %d", s.topic, c.index, c.next,
 			c.start-1, c.start))
 	}
@@ -105,7 +105,7 @@ func (s *scan) skipDeleted(c *cursor) {
 func (s *scan) remaining() (offsets int64, done bool) {
 	done = true
 	for _, c := range s.cursors {
-		offsets += max(0, min(c.stop, c.end)-c.next)
+		offsets += c.count(c.next, min(c.stop, c.end))
 		done = done && c.next >= c.stop
 	}
 	return offsets, done
@@ -264,7 +264,7 @@ func (s *scan) advance(ctx context.Context, c *cursor, p *kmsg.FetchResponseTopi
 	c.failingSince, c.reported, c.end = time.Time{}, false, max(c.end, p.HighWatermark)
 	from := c.next
 	err := s.visitBatches(ctx, c, p)
-	s.passed += c.next - from
+	s.passed += c.count(from, c.next)
 	if s.timed(c) && c.next >= c.end && sentAt.UnixMilli() >= s.stopAt {
 		c.stop = c.next
 	}

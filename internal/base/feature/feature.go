@@ -111,7 +111,7 @@ const (
 	CutOverPoints
 	// GrowingJournal is version 2 of the write journal's state, with a size for each file.
 	GrowingJournal
-	// OffsetGaps are the gaps in a range's offsets after a recovery or a restore, and version 9 of a point.
+	// OffsetGaps are the gaps in a range's offsets after a recovery or a restore, wide batches, and version 9 of a point.
 	OffsetGaps
 )
 

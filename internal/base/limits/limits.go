@@ -37,5 +37,5 @@ const (
 	ProducerExpiry = 7 * 24 * time.Hour
 )
 
-// CutOverGap is the largest gap of a forced cut-over, in offsets. It takes a few hundred batches without records.
+// CutOverGap is the largest gap of a forced cut-over below level 17, in offsets. It takes a few hundred batches.
 const CutOverGap = 1 << 40

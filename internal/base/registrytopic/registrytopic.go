@@ -16,7 +16,9 @@ const Name = "_schemas"
 // The notes for a restore and an import of the topic. Both can make one id stand for two schemas.
 const (
 	AfterRestore = Name + " lacks any schema from after the point, and its registry gives out such ids again, so newer " +
-		"records would be misread: restore it with the topics that use it, and restart the registry and its clients"
+		"records would be misread: restore it with the topics that use it, and restart the registry and its clients. " +
+		"Karapace then waits for a record after the gap: vtopctl topic produce " + Name +
+		` --key '{"keytype":"NOOP","magic":0}' --tombstone`
 	DuringImport = Name + " belongs to a schema registry, and two that take writes give out the same ids: stop the old " +
 		"one, finish the import, and only then start the new one"
 )

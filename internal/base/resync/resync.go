@@ -12,8 +12,8 @@ import (
 const (
 	// window is how much of the file is searched at a time.
 	window = 1 << 20
-	// maxSkip is more than the offsets that a segment can have between two of its batches.
-	maxSkip = 1 << 40
+	// maxSkip is more than the offsets that a segment can have between two of its batches, even with a gap.
+	maxSkip = 1 << 53
 	// allowance limits the bytes that are read for headers without a valid batch, as a multiple of the file's size.
 	// Without it, records that are full of such headers would make the search quadratic.
 	allowance = 8

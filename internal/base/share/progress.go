@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/gap"
 )
 
 // MaxRuns limits the runs of one Progress (I13). A Queue stays below it: it has at most MaxLocks open records, and one
@@ -98,7 +99,7 @@ func (p Progress) From(start vtop.Offset) Progress {
 	return Progress{Start: start}.With(p.Runs)
 }
 
-// Below forgets the offsets from end on, because other records will get them.
+// Below forgets the offsets from end on, because the log has lost them.
 func (p Progress) Below(end vtop.Offset) Progress {
 	out := Progress{Start: min(p.Start, end)}
 	for _, r := range p.Runs {
@@ -117,10 +118,18 @@ func (p Progress) End() vtop.Offset {
 }
 
 // Finished counts the finished offsets from Start to before end.
-func (p Progress) Finished(end vtop.Offset) (count int64) {
+func (p Progress) Finished(end vtop.Offset) int64 { return p.FinishedOutside(end, nil) }
+
+// Lag counts the offsets below end that are neither finished nor in a gap.
+func (p Progress) Lag(end vtop.Offset, gaps gap.List) int64 {
+	return gaps.Count(p.Start, end) - p.FinishedOutside(end, gaps)
+}
+
+// FinishedOutside is like Finished, but does not count the gaps.
+func (p Progress) FinishedOutside(end vtop.Offset, gaps gap.List) (count int64) {
 	for _, r := range p.Runs {
-		if r.Done && r.First < end {
-			count += int64(min(r.End, end) - r.First)
+		if r.Done {
+			count += gaps.Count(r.First, min(r.End, end))
 		}
 	}
 	return count

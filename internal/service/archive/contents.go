@@ -22,10 +22,10 @@ func (r *Range) Segments() iter.Seq[Object] {
 	}
 }
 
-// Length counts the offsets that the segments of a range have from its start on.
+// Length counts the offsets that the segments of a range have from its start on, without its gaps.
 func (r *Range) Length() (offsets int64) {
 	for o := range r.Segments() {
-		offsets += int64(o.End - max(o.Base, r.Start()))
+		offsets += r.Count(max(o.Base, r.Start()), o.End)
 	}
 	return offsets
 }

@@ -154,23 +154,22 @@ func divergence(epochs vtop.EpochTable, r *Range) vtop.Offset {
 	return r.End()
 }
 
-func (c *Coverage) missingIn(r *present, old oldRange, equalTo vtop.Offset) int64 {
-	var missing vtop.Offset
+func (c *Coverage) missingIn(r *present, old oldRange, equalTo vtop.Offset) (missing int64) {
 	for o := range old.Segments() {
 		from := max(o.Base, old.Start())
 		if old.transient || c.expired(o, r, old.settings) && (o.End <= c.oldStart[old.id] || c.expired(o, r, r.settings)) {
 			from = max(from, r.Start())
 		}
-		missing += max(o.End-from, 0)
+		missing += old.Count(from, o.End)
 		mayCompact := old.settings.Compact && (c.age(o) >= old.settings.MinCompactionLag || o.Generation > 0)
 		if !mayCompact && !slices.Contains(c.byRoot[root{old.id.Index, o.Root}], r) {
 			from = max(from, r.compactedEnd)
 		}
 		for _, s := range r.spans {
-			missing -= max(min(o.End, s.to, equalTo)-max(from, s.from), 0)
+			missing -= old.Count(max(from, s.from), min(o.End, s.to, equalTo))
 		}
 	}
-	return int64(missing)
+	return missing
 }
 
 // expired reports whether retention would delete an old segment, if it were in front of a range. A compacted range may

@@ -33,7 +33,8 @@ const (
 	// letterVersion has records that wait for their dead letter.
 	letterVersion  = 7
 	cutOverVersion = 8
-	lastVersion    = cutOverVersion
+	gapsVersion    = 9
+	lastVersion    = gapsVersion
 )
 
 func appendFrame(b []byte, magic string, version uint32, body []byte) []byte {

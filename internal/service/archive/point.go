@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
@@ -74,6 +75,8 @@ type Range struct {
 	Shares []Share `cbor:"11,keyasint,omitempty"`
 	// CutOver is set for a range that was imported. It may reach above End.
 	CutOver fsm.RangeCutOver `cbor:"12,keyasint,omitempty,omitzero"`
+	// Gaps may reach above End too.
+	Gaps gap.List `cbor:"13,keyasint,omitempty"`
 }
 
 // Share is the progress of one share group in a range.
@@ -132,6 +135,9 @@ func (r *Range) End() vtop.Offset {
 	return r.LogStart
 }
 
+// Count counts the offsets from from to before end that are in no gap.
+func (r *Range) Count(from, end vtop.Offset) int64 { return r.CutOver.OrGaps(r.Gaps).Count(from, end) }
+
 // Key returns the point's key.
 func (p *Point) Key() PointKey { return KeyOf(p.Cluster, p.Point) }
 
@@ -168,7 +174,7 @@ func (p *Point) Objects() iter.Seq2[string, Object] {
 // check returns an error unless the objects of each range continue one another from its log start.
 func (p *Point) check() error {
 	for id, r := range p.Ranges() {
-		if err := r.checkTier(); err != nil {
+		if err := cmp.Or(r.checkTier(), r.Gaps.Check()); err != nil {
 			return fmt.Errorf("range %s: %w", id, err)
 		}
 		for _, s := range r.Shares {
@@ -203,14 +209,17 @@ func (p *Point) shareVersion() (version uint32) {
 	return version
 }
 
-// hasCutOvers reports whether a range was imported and opened.
-func (p *Point) hasCutOvers() bool {
+// gapVersion returns the version that cut-overs and gaps need, or 0.
+func (p *Point) gapVersion() (version uint32) {
 	for _, r := range p.Ranges() {
+		if len(r.Gaps) > 0 {
+			return gapsVersion
+		}
 		if r.CutOver != (fsm.RangeCutOver{}) {
-			return true
+			version = cutOverVersion
 		}
 	}
-	return false
+	return version
 }
 
 // Complete reports whether no range of the topic is stale.

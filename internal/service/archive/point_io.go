@@ -48,10 +48,7 @@ func (p *Point) Encode() ([]byte, error) {
 	if p.hasPacks() {
 		version = packedVersion
 	}
-	if p.hasCutOvers() {
-		version = cutOverVersion
-	}
-	if version = max(version, p.shareVersion()); version >= packedVersion {
+	if version = max(version, p.shareVersion(), p.gapVersion()); version >= packedVersion {
 		body = compress(body)
 	}
 	return appendFrame(appendFrame(nil, summaryMagic, firstVersion, head), pointMagic, version, body), err

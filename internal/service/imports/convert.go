@@ -10,12 +10,17 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/internal/base/aborted"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
-// maxGap limits the offsets without records between two batches. Covering that many takes 8 MB (I13).
-const maxGap = 1 << 48
+const (
+	// maxGap limits the offsets without records between two batches. It is far above the end of any gap of package gap.
+	maxGap = 1 << 61
+	// maxNarrow limits the offsets that ordinary batches cover, which takes 8 MB (I13). More need a wide batch.
+	maxNarrow = 1 << 48
+)
 
 // Run is a part of a source's log in the form that vtop stores. It looks as after compaction: it has only committed
 // records, and nothing of their producers.
@@ -29,6 +34,9 @@ type Run struct {
 	Compacted bool
 	// Converted says that some of them had a format from before Kafka 0.11.
 	Converted bool
+
+	// Gaps has the long stretches without records, which are likely to be gaps of the source.
+	Gaps gap.List
 
 	// covered is the end of Batches.
 	covered vtop.Offset
@@ -140,8 +148,14 @@ func cut(b batch.Batch, from vtop.Offset) (batch.Batch, error) {
 
 // cover adds batches without records up to end.
 func (r *Run) cover(end vtop.Offset) {
+	if end-r.covered >= gap.Fallback {
+		r.Gaps = r.Gaps.With(gap.Gap{From: r.covered, To: end})
+	}
 	for r.covered < end {
-		next := r.covered + min(end-r.covered, batch.MaxOffsets)
+		next := end
+		if end-r.covered <= maxNarrow {
+			next = min(end, r.covered+batch.MaxOffsets)
+		}
 		r.Batches, r.covered = append(r.Batches, batch.Empty(r.covered, next-1, vtop.NoEpoch)), next
 	}
 }

@@ -15,13 +15,20 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// forcedGap is far more than the clients of a source write after its last answer.
-const forcedGap = 1 << 30
+// forcedEnd returns where a range continues after a forced cut-over. known is the highest offset that the source is
+// known to have reached.
+func (c *Cutover) forcedEnd(copied, known vtop.Offset, now time.Time) vtop.Offset {
+	if !feature.Enabled(feature.OffsetGaps, c.state.Cluster().Level) {
+		return min(known+gap.Fallback, copied+limits.CutOverGap)
+	}
+	return gap.End(known, now.UnixMilli())
+}
 
 const seeStatus = "wait for the copy; if this lasts, look for the import's problems in vtopctl status"
 
@@ -47,7 +54,7 @@ func (c *Cutover) Finish(req adminapi.FinishRequest, progress []adminapi.Importe
 	for _, name := range slices.Sorted(maps.Keys(c.topics)) {
 		t := c.topics[name]
 		c.checkTopic(t, reported[name])
-		cut, opened := c.cutOver(t, reported[name], req.Force)
+		cut, opened := c.cutOver(t, reported[name], req.Force, at)
 		cmd.Topics, topics = append(cmd.Topics, cut), append(topics, opened)
 	}
 	var groups []adminapi.MovedGroup
@@ -159,7 +166,7 @@ func (c *Cutover) checkRange(topic string, rg *fsm.Range, reported adminapi.Impo
 
 // cutOver chooses the first offset for clients in each range. A forced one is above all that the source may have used.
 func (c *Cutover) cutOver(t *fsm.Topic, reported []adminapi.ImportedRange,
-	force bool) (fsm.TopicCutOver, adminapi.OpenedTopic) {
+	force bool, now time.Time) (fsm.TopicCutOver, adminapi.OpenedTopic) {
 	cut, out := fsm.TopicCutOver{ID: t.ID}, adminapi.OpenedTopic{Name: t.Name}
 	known := map[int32]vtop.Offset{}
 	for o := range inside.Of(c.state).Moves().Staged(t.ID) {
@@ -179,7 +186,7 @@ func (c *Cutover) cutOver(t *fsm.Topic, reported []adminapi.ImportedRange,
 		}
 		if force {
 			at.Copied = max(at.Copied, vtop.Offset(report.End))
-			at.Next = min(max(at.Copied, rg.LogEnd, end), at.Copied+limits.CutOverGap-forcedGap) + forcedGap
+			at.Next = c.forcedEnd(at.Copied, max(at.Copied, rg.LogEnd, end), now)
 		}
 		if one.Copied, one.Next = int64(at.Copied), int64(at.Next); end >= 0 {
 			one.Lag = int64(max(end-at.Copied, 0))

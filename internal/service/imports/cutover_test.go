@@ -238,7 +238,7 @@ func TestFinish_ForcedNeverCapsAnOffset(t *testing.T) {
 	cmd, out := s.check().Finish(adminapi.FinishRequest{Force: true}, nil, noon)
 	s.apply(cmd)
 	r := out.Topics[0].Ranges[0]
-	if o, _ := s.st.Offset("g", own); o.Offset != 3<<30 || r.Next != 4<<30 || r.Lag != 3<<30-10 {
+	if o, _ := s.st.Offset("g", own); o.Offset != 3<<30 || r.Next != noon.UnixMicro() || r.Lag != 3<<30-10 {
 		t.Errorf("the group has %+v, and the range %+v", o, r)
 	}
 }

@@ -85,15 +85,6 @@ func CheckStreams(st *fsm.State, group string, inputs []string) error {
 	return nil
 }
 
-// PastGap returns where a group continues. Some clients commit nothing for the gap of a forced cut-over. Once retention
-// has deleted it, their offset would be out of range, and they would skip all new records.
-func PastGap(st *fsm.State, o *fsm.GroupOffset) vtop.Offset {
-	if rg, ok := st.Range(o.Range); ok && o.Offset >= rg.CutOver.Copied {
-		return max(o.Offset, min(rg.Start(), rg.CutOver.Next))
-	}
-	return o.Offset
-}
-
 // Slowest returns the group with the lowest offset for a range in this cluster. Without one, the offset is above all.
 func Slowest(st *fsm.State, r vtop.Range) (group string, offset vtop.Offset) {
 	offset = math.MaxInt64

@@ -15,6 +15,15 @@ var operator = []Mutant{
 	{"a recovery drops the tail of a lost replica", 20, []Edit{{
 		"storage/prefix.go", "		err = m.readTail()", "		_ = m.readTail",
 	}}},
+	{"gaps: a recovery leaves none", 20, []Edit{{
+		"fsm/cmd_recover_range.go", "	planGap(d, r, c.To, c.At)\n", "",
+	}}},
+	{"gaps: a restore leaves none", 20, []Edit{{
+		"fsm/cmd_finish_restore.go", "rg.CatalogueEnd; t.Gap {", "rg.CatalogueEnd; false {",
+	}}},
+	{"gaps: only known offsets count", 20, []Edit{{
+		"internal/base/gap/gap.go", "clock > known {", "clock < 0 {",
+	}}},
 	{"a deletion drops the pending offsets", 20, []Edit{{
 		"fsm/cmd_hidden_topics.go", "if !d.s.hidesPending() {", "if true {",
 	}}},

@@ -40,6 +40,11 @@ func (d Diagnosis) Lease(t *fsm.Topic, r *fsm.Range) adminapi.Lease {
 		Topic: t.Name, Range: r.ID.Index, Holder: string(r.Lease.Holder), Epoch: int32(r.LastEpoch),
 		Floor: int64(r.Floor), LogStart: int64(r.Start()), HighWatermark: adminapi.Unknown, LogEnd: adminapi.Unknown,
 	}
+	for _, g := range r.AllGaps() {
+		if g.From < g.To {
+			out.Gaps = append(out.Gaps, adminapi.OffsetSpan{From: int64(g.From), To: int64(g.To)})
+		}
+	}
 	leader := d.LeaderReport(r)
 	out.State, out.Reason = d.StateOf(r, leader)
 	if o := d.outageOf(r); o != nil {

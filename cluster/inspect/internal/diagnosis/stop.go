@@ -206,7 +206,8 @@ func (d Diagnosis) voter(r *fsm.Range, rep fsm.Replica, leader *adminapi.LocalRa
 	case f.DurableEnd == adminapi.Unknown:
 		m.Unknown, m.Why = true, "its position is not known"
 	case f.DurableEnd < int64(r.Floor):
-		m.Why = fmt.Sprintf("is %s behind the floor", phrase.Counted(int64(r.Floor)-f.DurableEnd, "record"))
+		m.Why = fmt.Sprintf("is %s behind the floor",
+			phrase.Counted(r.AllGaps().Count(vtop.Offset(f.DurableEnd), r.Floor), "record"))
 	default:
 		m.Fit = true
 	}

@@ -52,8 +52,10 @@ func (p *Planner) Resets(req adminapi.ResetRequest, times func([]*fsm.Range) map
 		} else if progress, ok := inside.Of(p.State).Shares().Get(req.Group, r.ID); ok {
 			passed := progress.Below(vtop.Offset(to))
 			reset.Before = int64(progress.Start)
-			reset.Finished, reset.DueLetters = passed.Finished(passed.End()), passed.Letters()
+			reset.Finished, reset.DueLetters = passed.FinishedOutside(passed.End(), r.AllGaps()), passed.Letters()
 		}
+		from := max(vtop.Offset(reset.Before), r.Start())
+		reset.InGaps = r.AllGaps().Skipped(min(from, vtop.Offset(to)), max(from, vtop.Offset(to)))
 		resets = append(resets, reset)
 		offsets = append(offsets, fsm.GroupOffset{Range: r.ID, Offset: vtop.Offset(to), LeaderEpoch: vtop.NoEpoch})
 	}

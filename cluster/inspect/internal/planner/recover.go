@@ -79,9 +79,12 @@ func (p *Planner) startEmpty(ctx context.Context, r *fsm.Range, all measurements
 	}
 	plan := &adminapi.RecoverPlan{
 		Range: name, From: req.From, ConfigVersion: r.ConfigVersion, Floor: int64(r.Floor), LogStart: int64(to),
-		KeepEnd: int64(to),
-		Lost:    []adminapi.LostOffsets{{From: int64(r.LogStart), To: int64(to), Promised: true}},
-		Voters:  []adminapi.RecoverVoter{}, Warnings: []adminapi.Reason{},
+		KeepEnd: int64(to), Gap: p.leavesGap(r),
+		Lost:   []adminapi.LostOffsets{{From: int64(r.LogStart), To: int64(to), Promised: true}},
+		Voters: []adminapi.RecoverVoter{}, Warnings: []adminapi.Reason{},
+	}
+	if lost := lostBetween(r, r.LogStart, to, true); len(lost) > 0 {
+		plan.Lost = lost
 	}
 	if r.Tiered() {
 		plan.LogStart = int64(r.Start())

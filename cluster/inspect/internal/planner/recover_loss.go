@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/nodeapi"
@@ -36,9 +37,9 @@ func (m measured) readable(r *fsm.Range) int64 {
 	if m.prefix == nil || m.end() < r.LogStart {
 		return -1
 	}
-	count := m.prefix.End - int64(r.LogStart)
+	count := r.AllGaps().Count(r.LogStart, m.end())
 	for _, hole := range m.holes(r) {
-		count -= hole.To - hole.From
+		count -= r.AllGaps().Count(vtop.Offset(hole.From), vtop.Offset(hole.To))
 	}
 	return count
 }
@@ -122,11 +123,14 @@ func (all measurements) bounds(r *fsm.Range) (committed, reached vtop.Offset) {
 func (all measurements) lostFrom(r *fsm.Range, end vtop.Offset) []adminapi.LostOffsets {
 	lost := []adminapi.LostOffsets{}
 	committed, reached := all.bounds(r)
-	if end < committed {
-		lost = append(lost, adminapi.LostOffsets{From: int64(end), To: int64(committed), Promised: true})
-	}
-	if from := max(end, committed); from < reached {
-		lost = append(lost, adminapi.LostOffsets{From: int64(from), To: int64(reached)})
+	lost = append(lost, lostBetween(r, end, committed, true)...)
+	return append(lost, lostBetween(r, max(end, committed), reached, false)...)
+}
+
+// lostBetween lists the offsets from from to before end, without the gaps of earlier losses.
+func lostBetween(r *fsm.Range, from, end vtop.Offset, promised bool) (lost []adminapi.LostOffsets) {
+	for first, next := range r.AllGaps().Outside(from, end) {
+		lost = append(lost, adminapi.LostOffsets{From: int64(first), To: int64(next), Promised: promised})
 	}
 	return lost
 }
@@ -160,7 +164,7 @@ func (p *Planner) recoverPlan(r *fsm.Range, all measurements, kept measured) *ad
 		Range: name, From: string(kept.Node), ReplicaID: uint64(kept.ID), ConfigVersion: r.ConfigVersion,
 		Floor: int64(r.Floor), LogStart: int64(r.Start()), KeepEnd: kept.prefix.End, Longest: string(longest.Node),
 		Lost: all.lostFrom(r, kept.end()), Unreadable: kept.holes(r),
-		Voters: []adminapi.RecoverVoter{}, Warnings: []adminapi.Reason{},
+		Gap: p.leavesGap(r), Voters: []adminapi.RecoverVoter{}, Warnings: []adminapi.Reason{},
 	}
 	certain := p.seesAllAcknowledged(r, all)
 	plan.NothingLost = certain && len(plan.Lost)+len(plan.Unreadable) == 0
@@ -197,12 +201,18 @@ func (p *Planner) recoverPlan(r *fsm.Range, all measurements, kept measured) *ad
 		warn(name, fmt.Sprintf("the lost voters were a majority, and may have acknowledged records from offset %d on",
 			reached), "the last second of writes leaves no trace, so they cannot be listed; check with the producers")
 	}
-	if ahead := p.groupsBeyond(r, kept.end()); len(ahead) > 0 {
+	if ahead := p.groupsBeyond(r, kept.end()); len(ahead) > 0 && !p.leavesGap(r) {
 		warn(name, fmt.Sprintf("%s had read beyond the kept records, and may skip the new ones that get those offsets",
 			phrase.SomeOf(ahead)), fmt.Sprintf("afterwards, stop each such group, and run vtopctl group offsets reset %s %s "+
 			"--to %d", phrase.GroupArgument(ahead[0]), name, plan.KeepEnd))
 	}
 	return plan
+}
+
+// leavesGap reports whether the new records of a recovered range begin after a gap.
+func (p *Planner) leavesGap(r *fsm.Range) bool {
+	t, _ := p.State.Topic(r.ID.Topic)
+	return t.Source == nil && feature.Enabled(feature.OffsetGaps, p.State.Cluster().Level)
 }
 
 // groupsBeyond lists the consumer groups whose committed offset is above end. Share groups go back by themselves.

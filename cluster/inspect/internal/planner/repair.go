@@ -476,7 +476,7 @@ func (p *Planner) alreadyHealthy(w request) adminapi.Repair {
 	if rep, ok := w.r.VoterOn(w.node); ok {
 		out.ReplicaID, out.Voter = uint64(rep.ID), true
 		if own := p.OwnReport(w.r, rep); own != nil {
-			out.LogEnd, out.Gap = own.DurableEnd, max(0, out.Floor-own.DurableEnd)
+			out.LogEnd, out.Gap = own.DurableEnd, w.r.AllGaps().Count(vtop.Offset(own.DurableEnd), w.r.Floor)
 		}
 	}
 	if out.Gap > 0 {

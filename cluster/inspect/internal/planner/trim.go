@@ -3,6 +3,7 @@ package planner
 import (
 	"time"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -34,7 +35,8 @@ func (p *Planner) PlanTrim(t *fsm.Topic, ranges []*fsm.Range, req adminapi.TrimR
 			}
 			return nil, err.WithHint("each range has its own offsets: name one range, or use a time or end (latest in the API)")
 		}
-		out.Ranges = append(out.Ranges, adminapi.TrimmedRange{Range: r.ID.Index, Before: start, After: max(start, to)})
+		out.Ranges = append(out.Ranges, adminapi.TrimmedRange{Range: r.ID.Index, Before: start, After: max(start, to),
+			InGaps: r.AllGaps().Skipped(vtop.Offset(start), vtop.Offset(to))})
 	}
 	return out, nil
 }

@@ -9,13 +9,24 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// LagOf returns the number of offsets that a group can still read in a range. Deleted records are no lag, and without a
-// committed offset, which is then negative, the whole log is.
-func LagOf(committed, start, end int64) int64 { return max(0, end-max(committed, start)) }
+// LagOf returns the number of offsets that a group can still read in a range. Deleted records and gaps are no lag.
+// Without a committed offset, which is then negative, the whole log is.
+func LagOf(committed, start, end int64, gaps gap.List) int64 {
+	return gaps.Count(vtop.Offset(max(committed, start)), vtop.Offset(end))
+}
+
+// gapsOf returns the gaps of a range, which need not exist.
+func gapsOf(state *fsm.State, id vtop.Range) gap.List {
+	if r, ok := state.Range(id); ok {
+		return r.AllGaps()
+	}
+	return nil
+}
 
 // position is a range that a group reads.
 type position struct {
@@ -36,8 +47,8 @@ func PositionsOf(state *fsm.State, id string, members []group.ConsumerMemberDesc
 	}
 	queues := map[vtop.TopicID]bool{}
 	for p := range inside.Of(state).Shares().Of(id) {
-		found[p.Range] = position{GroupOffset: *p.Position(inside.Key{}), Finished: p.Finished(p.End()),
-			dueLetters: p.Letters()}
+		found[p.Range] = position{GroupOffset: *p.Position(inside.Key{}),
+			Finished: p.FinishedOutside(p.End(), gapsOf(state, p.Range)), dueLetters: p.Letters()}
 		queues[p.Range.Topic] = true
 	}
 	add := func(ranges []vtop.Range, member string) {
@@ -108,7 +119,7 @@ func (sv *Survey) groupOffsets(positions []position) (out []adminapi.GroupOffset
 			LeaderEpoch: int32(at.LeaderEpoch), Member: at.member, CommittedAt: lookup.TimeOf(at.CommittedAt),
 			Lag: adminapi.Unknown, Finished: at.Finished, DueLetters: at.dueLetters}
 		if o.LogStart, o.HighWatermark = sv.Bounds(at.Range); o.HighWatermark != adminapi.Unknown {
-			o.Lag = max(LagOf(o.Offset, o.LogStart, o.HighWatermark)-o.Finished, 0)
+			o.Lag = max(LagOf(o.Offset, o.LogStart, o.HighWatermark, gapsOf(sv.State, at.Range))-o.Finished, 0)
 		}
 		out, total = append(out, o), lookup.SumKnown(total, o.Lag)
 	}

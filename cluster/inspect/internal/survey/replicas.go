@@ -143,7 +143,7 @@ func (sv *Survey) replica(r *fsm.Range, rep fsm.Replica, leader *adminapi.LocalR
 		return out
 	}
 	if logEnd != adminapi.Unknown && out.LogEnd != adminapi.Unknown {
-		out.Lag = max(0, logEnd-out.LogEnd)
+		out.Lag = r.AllGaps().Count(vtop.Offset(out.LogEnd), vtop.Offset(logEnd))
 	}
 	if j, ok := sv.State.ActiveRepair(r.ID, rep.Node); ok && j.Replica == rep.ID && !j.Holes {
 		out.Reason = RepairReason(j)
