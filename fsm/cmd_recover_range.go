@@ -27,7 +27,7 @@ import (
 //	              to LostOffsets. The configuration version rises. Repair jobs whose replica was removed fail.
 //	              Open transactions with the range are aborted. If the floor falls, its earlier due markers are dropped.
 //	              From level 10, the last points are held. From level 16, groups note the lost records as never read.
-//	              From level 17, new records begin after a gap, unless the topic is imported
+//	              From level 17, new records begin after a gap, unless the topic is imported or Keep is Complete
 //	refused       CodeUnknownRange; CodeStaleConfig; CodeStaleEpoch; CodeUnknownReplica; CodeBelowFloor (From is below
 //	              the log start: the replica has no record of the range); CodeConflict (the floor is above To: the range
 //	              still gets records, so measure again)
@@ -62,6 +62,8 @@ type RecoverRange struct {
 	// At is in Unix milliseconds by the proposer's clock. The hold of the last points counts from it, and it gives
 	// the end of the gap.
 	At int64 `cbor:"9,keyasint,omitempty"`
+	// Complete says that Keep had to acknowledge every record, as one of two voters. Nothing is lost, so no gap follows.
+	Complete bool `cbor:"10,keyasint,omitempty" since:"offset-gaps"`
 }
 
 func (c *RecoverRange) check(s *shape) {
@@ -102,7 +104,9 @@ func (c *RecoverRange) apply(d *draft) Outcome {
 	}
 	r.LostOffsets = appendCapped(r.LostOffsets, lost, MaxLostOffsets)
 	noteLostUnread(d, r, lost)
-	planGap(d, r, c.To, c.At)
+	if !c.Complete {
+		planGap(d, r, c.To, c.At)
+	}
 	r.Floor = min(old.Floor, c.From)
 	r.LogEnd = c.From
 	r.noteAcked()

@@ -222,7 +222,7 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 		case *ChangeReplicas: // node and replica id exclude each other
 		case *RecoverRange: // so do the kept replica and the node for an empty one
 			c := *typed
-			c.Keep, c.Empty, c.From, c.At = 1, "n4", 1, 1
+			c.Keep, c.Empty, c.From, c.At, c.Complete = 1, "n4", 1, 1, true
 			noZero(t, "RecoverRange", reflect.ValueOf(c))
 		case *AlterClientQuotas: // only the first item has every field
 			noZero(t, "AlterClientQuotas.Items[0]", reflect.ValueOf(typed.Items[0]))

@@ -51,6 +51,15 @@ func TestRecoverRange_LeavesNoGapBelowItsLevel(t *testing.T) {
 	w.wantGaps(r0)
 }
 
+func TestRecoverRange_LeavesNoGapAfterACompleteReplica(t *testing.T) {
+	w := gapWorld(t)
+	cmd := w.recoverOf("n3", 200, 200)
+	cmd.Complete = true
+	w.ok(cmd)
+	w.lead("n3", 200)
+	w.wantGaps(r0)
+}
+
 func TestRecoverRange_WhatEmptyGivesUpIsAGap(t *testing.T) {
 	w := gapWorld(t)
 	cmd := w.recoverOf("n3", 0, 200)

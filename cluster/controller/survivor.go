@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 )
@@ -30,7 +31,7 @@ func (h *targeter) keepSurvivors(ctx context.Context) {
 		if err == nil {
 			_, err = h.c.command(ctx, &fsm.RecoverRange{
 				Range: r.ID, Keep: kept.ID, Config: r.ConfigVersion, Epoch: r.LastEpoch, From: end, To: end,
-				At: time.Now().UnixMilli(),
+				At: time.Now().UnixMilli(), Complete: feature.Enabled(feature.OffsetGaps, h.state.Cluster().Level),
 				Reason: fsm.Clip(fmt.Sprintf("%s; %s has every acknowledged record, because both voters had to acknowledge it",
 					why, kept.Node)),
 			})

@@ -114,8 +114,9 @@ func TestMove_KillsInsideFinish(t *testing.T) {
 	c.ctl("import start old --wait --topics .* --from "+from.address(), 0)
 	for _, topic := range topics {
 		leader, flags, end := c.RaftLeader(), "old --topics "+topic, int64(3)
-		if strings.HasSuffix(topic, "forced") {
-			flags, end = flags+" --force --yes", end+1<<30
+		forced := strings.HasSuffix(topic, "forced")
+		if forced {
+			flags += " --force --yes"
 		}
 		after, limit := strings.HasPrefix(topic, "after"), harness.NewLimit(time.Minute)
 		out := finishWhile(t, leader, flags, func() {
@@ -129,6 +130,12 @@ func TestMove_KillsInsideFinish(t *testing.T) {
 			t.Errorf("%s: the kill has missed its moment", topic)
 		}
 		c.write(topic, "c")
+		lease, err := c.Running()[0].LeaseDetail(topic, 0)
+		if must(t, err); forced != (len(lease.Gaps) == 1) {
+			t.Fatalf("%s has the gaps %v", topic, lease.Gaps)
+		} else if forced {
+			end = lease.Gaps[0].To + 1
+		}
 		if got := c.ends(topic)[0]; got != end {
 			t.Errorf("%s ends at %d, want %d", topic, got, end)
 		}
@@ -171,8 +178,9 @@ func TestMove_AGroupOutlastsChangesOfTheSource(t *testing.T) {
 	c.mustHaveOffset("idle", "later", 1)
 	c.commit("later", 3, "billing")
 	c.write("later", "new")
-	must(t, c.trim("later", 0, 3+1<<30)) // as retention does
-	c.mustHaveOffset("billing", "later", 3+1<<30)
+	next := c.ends("later")[0] - 1
+	must(t, c.trim("later", 0, next)) // as retention does
+	c.mustHaveOffset("billing", "later", next)
 }
 
 // A consumer with a position and an epoch of the source keeps its position after the cut-over.

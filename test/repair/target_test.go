@@ -154,4 +154,7 @@ func TestTarget_OneOfTwoReplicasIsLost(t *testing.T) {
 	healthy(t, c, "ledger", 3, 2)
 	acks = append(acks, fill(t, c, 3, mib, 4096, after(acks))...)
 	c.VerifyLedger("ledger", acks)
+	if out := c.MustCtl("lease", "list", "-o", "json"); strings.Contains(out, `"gaps"`) {
+		t.Errorf("a range has a gap, although nothing was lost: %s", out)
+	}
 }

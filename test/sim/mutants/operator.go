@@ -16,7 +16,7 @@ var operator = []Mutant{
 		"storage/prefix.go", "		err = m.readTail()", "		_ = m.readTail",
 	}}},
 	{"gaps: a recovery leaves none", 20, []Edit{{
-		"fsm/cmd_recover_range.go", "	planGap(d, r, c.To, c.At)\n", "",
+		"fsm/cmd_recover_range.go", "if !c.Complete {", "if false {",
 	}}},
 	{"gaps: a restore leaves none", 20, []Edit{{
 		"fsm/cmd_finish_restore.go", "rg.CatalogueEnd; t.Gap {", "rg.CatalogueEnd; false {",
