@@ -20,6 +20,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/gaps"
 )
 
 // readAll returns the committed records of a topic, as an application gets them.
@@ -37,7 +38,7 @@ func readAll(c *harness.Cluster, topic string) (records []*kgo.Record) {
 				ends[end.Partition] = end.Offset
 			}
 		})
-		return cmp.Or(err, listed.Error(), starts.Error())
+		return cmp.Or(err, listed.Error(), starts.Error(), gaps.LowerEnds(ctx, cl, topic, ends))
 	})
 	for len(ends) > 0 {
 		if ctx.Err() != nil {

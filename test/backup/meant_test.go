@@ -127,7 +127,7 @@ func TestMeant_AClientHasCreatedTheTopicInTheNewCluster(t *testing.T) {
 	produce(c, "orders", "c")
 	takePoints(c, 1)
 	ctl(c, 0, "restore", "--from", dir, "--topic", "orders", "--as", "copy") // the own topic continues the old one
-	wantRecords(c, "copy", "0:a 1:b 2:c")
+	wantRecords(c, "copy", "0:a 1:b gap 0:c")
 
 	deleteTopic(c, "orders")
 	writeTopic(c, "orders", "stray")

@@ -63,20 +63,33 @@ func planRecovery(c *harness.Cluster, topic string, args ...string) (plan admina
 	return plan
 }
 
-// recoverAndCheck carries out a plan. The range must then have the records below its end, and take new ones there.
+// recoverAndCheck carries out a plan. The range must then have the records below its end, and take new ones
+// above all earlier offsets.
 func recoverAndCheck(t *testing.T, c *harness.Cluster, topic string, plan adminapi.RecoverPlan,
 	acks []harness.Ack) []harness.Ack {
 	t.Helper()
 	c.MustCtl("range", "recover", plan.Range, "--from", plan.From, "--accept-data-loss", "--confirm", plan.Range)
 	kept := slices.DeleteFunc(slices.Clone(acks), func(a harness.Ack) bool { return a.Offset >= plan.KeepEnd })
 	more := writeLedger(t, c, topic, 20, acks[len(acks)-1].ID+1_000_000)
-	if more[0].Offset != plan.KeepEnd || len(kept) != int(plan.KeepEnd) || plan.NothingLost && len(kept) < len(acks) {
+	if more[0].Offset <= acks[len(acks)-1].Offset+1 || !plan.Gap || plan.NothingLost && len(kept) < len(acks) {
 		t.Fatalf("%d of %d records are kept, and new ones begin at %d; the plan was %+v", len(kept), len(acks),
 			more[0].Offset, plan)
 	}
 	c.WaitInSync(topic, 2*time.Minute)
 	c.VerifyLedger(topic, append(kept, more...))
 	return append(kept, more...)
+}
+
+// lostFrom lists the acknowledged offsets from end on.
+func lostFrom(acks []harness.Ack, end int64) (lost []adminapi.LostOffsets) {
+	for _, a := range acks {
+		if last := len(lost) - 1; last >= 0 && lost[last].To == a.Offset {
+			lost[last].To++
+		} else if a.Offset >= end {
+			lost = append(lost, adminapi.LostOffsets{From: a.Offset, To: a.Offset + 1, Promised: true})
+		}
+	}
+	return lost
 }
 
 // All nodes lose their write journals, twice. Sealed records keep their offsets, and the loss is reported exactly.
@@ -99,10 +112,7 @@ func TestDamage_JournalLossKeepsIntactRecords(t *testing.T) {
 				loseJournals(t, c, journals)
 
 				idle, busy := planRecovery(c, "idle"), planRecovery(c, "busy")
-				want := []adminapi.LostOffsets{{From: busy.KeepEnd, To: int64(len(acks["busy"])), Promised: true}}
-				if busy.KeepEnd == want[0].To { // the journal was recycled just in time
-					want = nil
-				}
+				want := lostFrom(acks["busy"], busy.KeepEnd) // none if the journal was recycled just in time
 				if busy.KeepEnd <= sealed || busy.NothingLost || !slices.Equal(busy.Lost, want) {
 					t.Errorf("the plan for the busy range is %+v, want the loss %+v", busy, want)
 				}
@@ -153,11 +163,14 @@ func TestDamage_RecordsBeyondThePrefixAreSetAside(t *testing.T) {
 		plan.KeepEnd < end/3 {
 		t.Fatalf("the plan is %+v, want the loss %+v", plan, want)
 	}
-	if text := fmt.Sprint(plan.Warnings); !strings.Contains(text, "offsets reset ahead ledger/0") ||
-		strings.Contains(text, "billing") {
-		t.Errorf("the warnings must name only the group that would skip new records: %s", text)
+	if text := fmt.Sprint(plan.Warnings); strings.Contains(text, "offsets reset") {
+		t.Errorf("no group needs a reset, but the warnings are %s", text)
 	}
-	recoverAndCheck(t, c, "ledger", plan, acks)
+	written := int64(len(recoverAndCheck(t, c, "ledger", plan, acks))) - plan.KeepEnd
+	var ahead adminapi.GroupDetail
+	if n.CtlJSON(&ahead, "group", "describe", "ahead"); ahead.Lag != written {
+		t.Errorf("the group that had read the lost records has the lag %d, want %d", ahead.Lag, written)
+	}
 
 	inside.Of(n).KeepsAside("*", "it has the records that the recovery gave up")
 	files, _ := filepath.Glob(filepath.Join(n.Dir, "store", layout.AsideDir, "*", "*"+layout.Log))
@@ -194,7 +207,7 @@ func TestDamage_JournalLossKeepsARangeWithoutLocalRecords(t *testing.T) {
 		t.Fatalf("the plan is %+v, want no loss below %d", plan, end)
 	}
 	c.MustCtl("range", "recover", plan.Range, "--from", plan.From, "--accept-data-loss", "--confirm", plan.Range)
-	if more := writeLedger(t, c, "ledger", 20, 1_000_000); more[0].Offset != end {
-		t.Errorf("new records begin at %d, want %d", more[0].Offset, end)
+	if more := writeLedger(t, c, "ledger", 20, 1_000_000); more[0].Offset <= end {
+		t.Errorf("new records begin at %d, want a gap from %d on", more[0].Offset, end)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +20,7 @@ import (
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/test/internal/gaps"
 )
 
 // Read is one record read back.
@@ -43,6 +45,8 @@ func ReadAll(t testing.TB, seeds []string, topic string, ends map[int32]int64, o
 	defer client.Close()
 	ctx, cancel := WithLimit(context.Background(), 2*time.Minute)
 	defer cancel()
+	ends = maps.Clone(ends)
+	Eventually(t, time.Minute, "the gaps of "+topic, func() error { return gaps.LowerEnds(ctx, client, topic, ends) })
 	var out []Read
 	err = audit.ReadTo(ctx, client, ends, func(r *kgo.Record) {
 		one, err := audit.ReadOf(r)
