@@ -86,7 +86,7 @@ func TestProof_TieredRecords(t *testing.T) {
 	contains(t, ctl(storeless, 1, "backup", "safe-to-delete", "--stopped"), "no --store")
 
 	c, s3 := startOnHeldS3(t)
-	_, release := hold(t, s3, "PUT .*/segments/")
+	_, release := hold(t, s3, "PUT .*/segments/[^/]+/0/") // not the pack with the gap
 	ctl(c, 0, "restore", "--from", dir)
 	takePoints(c, 1)
 	contains(t, ctl(c, 1, "backup", "safe-to-delete", "--stopped"), "tiered records of orders")
@@ -105,7 +105,7 @@ func TestProof_ReasonsToKeepOldBackups(t *testing.T) {
 	ctl(old, 0, "topic", "consume", "orders", "--group", "billing", "--num", "1")
 	takePoints(old, 1)
 	c := startOn(t, dir)
-	ctl(c, 0, "restore", "--topic", "orders")
+	ctl(c, 0, "restore", "--topic", "orders", "--without-groups")
 	takePoints(c, 1)
 	contains(t, ctl(c, 3, "backup", "safe-to-delete", "--stopped"), "1 offset of other", "billing")
 	contains(t, ctl(c, 2, "backup", "safe-to-delete", "--cluster", clusterID(c)), "this cluster")

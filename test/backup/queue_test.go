@@ -185,7 +185,7 @@ func TestQueue_APartialPointHasTheProgressOfItsRecords(t *testing.T) {
 	}
 }
 
-func TestQueue_GetsTheRecordsAtOffsetsThatARecoveryUsesAgain(t *testing.T) {
+func TestQueue_GetsTheRecordsThatFollowARecovery(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	startQueue(c, "jobs")
 	c.WaitInSync("jobs", limit)
@@ -202,7 +202,7 @@ func TestQueue_GetsTheRecordsAtOffsetsThatARecoveryUsesAgain(t *testing.T) {
 	}
 	eventuallyCtl(c, c.Nodes[0], "range", "recover", "jobs/0", "--from", "n3", "--accept-data-loss", "--confirm", "jobs/0")
 	produce(c, "jobs", "new")
-	wantRecords(c, "jobs", "0:a 1:b 2:c 3:d 4:new")
+	wantRecords(c, "jobs", "0:a 1:b 2:c 3:d gap 0:new")
 	wantWork(c, "jobs", "b new")
 }
 

@@ -176,7 +176,7 @@ func TestRestore_FinishesWithoutANodeThatIsDown(t *testing.T) {
 	absent.WaitReady()
 	c.WaitInSync("orders", limit)
 	c.LeadAt("orders", 0, absent)
-	wantRecords(c, "orders", sixRecords+" 6:g")
+	wantRecords(c, "orders", sixRecords+" gap 0:g")
 	c.Eventually(limit, "three equal replicas", func() error {
 		out, _, _ := absent.Ctl("scrub")
 		return unless(strings.Contains(out, "18 ok, 0 bad, 0 unknown"), out)
