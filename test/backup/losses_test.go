@@ -95,7 +95,7 @@ func TestLoss_RecoveriesFromAnOldDisk(t *testing.T) {
 	followAdvice(c, first, "old", "first")
 	wantNumbered(t, readAll(c, "first"), 0, 1000)
 	followAdvice(c, second, "old", "second")
-	wantRecords(c, "second", "0:second")
+	wantRecords(c, "second", "gap 0:second")
 	contains(t, ctl(c, 0, "store", "status"), "before the store was claimed at ")
 }
 

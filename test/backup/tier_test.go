@@ -348,7 +348,7 @@ func TestTier_OutlivesAllReplicas(t *testing.T) {
 	produce(c, "old", "later")
 	awaitTier(c, "old")
 	got := readAll(c, "old")
-	if wantNumbered(t, got[:len(got)-1], 0, 250); got[250].Offset != 255 {
-		t.Errorf("the next record has offset %d, want 255", got[250].Offset)
+	if wantNumbered(t, got[:len(got)-1], 0, 250); got[250].Offset <= 255 {
+		t.Errorf("the next record has offset %d, want a gap from 255 on", got[250].Offset)
 	}
 }

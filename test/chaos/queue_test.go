@@ -368,7 +368,7 @@ func (q *queueRun) takePoint(stopMembers func()) (p takenPoint) {
 }
 
 // restore loses the cluster, restores a point into a new one from the failing store, and lets the group finish there.
-// New records get the offsets of those that were written after the point.
+// The offsets of the records that were written after the point are in a gap.
 func (q *queueRun) restore(p takenPoint, seed uint64) {
 	(&injection{w: q.world}).claimAll() // permanently, so that the supervisor ignores them
 	for _, n := range q.c.Nodes {
@@ -382,7 +382,7 @@ func (q *queueRun) restore(p takenPoint, seed uint64) {
 	q.must("the restore", err)
 	has := func(at position) bool {
 		return slices.ContainsFunc(leases[at.topic], func(l harness.Lease) bool {
-			return l.Range == at.index && at.offset < l.HighWatermark
+			return l.Range == at.index && len(l.Gaps) == 1 && at.offset < l.Gaps[0].From
 		})
 	}
 	for _, topic := range queueTopics {

@@ -39,7 +39,7 @@ func TestRestore_StreamsCountsOnFromThePoint(t *testing.T) {
 			restore := []string{"restore", "--point", point.Name}
 			if c.onlyInput {
 				r.cluster.MustCtl("topic", "delete", "words")
-				restore = append(restore, "--topic", "words", "--groups")
+				restore = append(restore, "--topic", "words")
 			} else {
 				r.cluster.Nodes[0].Kill()
 				r.cluster = harness.Start(t, opt)

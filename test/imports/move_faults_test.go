@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // mustHaveOffset checks the offset that kafkaSide.commit has set, in each range.
@@ -139,7 +141,13 @@ func TestMove_KillsInsideFinish(t *testing.T) {
 		if got := c.ends(topic)[0]; got != end {
 			t.Errorf("%s ends at %d, want %d", topic, got, end)
 		}
-		c.mustHaveOffset(topic, topic, 0)
+		var group adminapi.GroupDetail // OffsetFetch would return the end of the gap for an empty range
+		c.Running()[0].CtlJSON(&group, "group", "describe", topic)
+		moved := func(o adminapi.GroupOffset) bool { return o.Offset == 0 && o.Metadata == "by a tool" }
+		if rest := slices.DeleteFunc(slices.Clone(group.CommittedDetail), moved); len(group.CommittedDetail) != 200 ||
+			len(rest) > 0 {
+			t.Errorf("group %s has %d offsets, of which these are wrong: %+v", topic, len(group.CommittedDetail), rest)
+		}
 		c.ctl("topic consume -o raw "+topic, 0, "a b c")
 		leader.Start()
 		c.WaitReady()
