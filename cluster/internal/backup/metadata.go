@@ -72,9 +72,8 @@ func summarize(p *archive.Point, now *fsm.State) {
 	p.Topics = int32(len(p.Contents))
 	for id, r := range p.Ranges() {
 		if rg, exists := now.Range(id); exists {
-			if r.Copy = rg.Copy; r.Stale == "" { // a gap may have got its beginning since the point's state
-				r.Gaps = rg.Gaps
-			}
+			r.Copy = rg.Copy
+			addLaterGaps(r, rg, p.Index)
 		}
 		if r.Stale != "" {
 			p.Stale++
@@ -82,6 +81,16 @@ func summarize(p *archive.Point, now *fsm.State) {
 		p.Bytes += r.TierSums().Bytes
 		for _, o := range r.Objects {
 			p.Bytes += o.Bytes
+		}
+	}
+}
+
+// addLaterGaps adds the gaps that have got their beginning since the point's state at a Raft index. The point keeps the
+// gaps that a trim has dropped since. It gets none from a later recovery, because those can cover its records.
+func addLaterGaps(r *archive.Range, now *fsm.Range, index uint64) {
+	if r.Stale == "" && !recoveredAfter(now, index) {
+		for _, g := range now.Gaps {
+			r.Gaps = r.Gaps.With(g)
 		}
 	}
 }
