@@ -73,6 +73,9 @@ func (src *Source) SealTail(ctx context.Context, _ transport.Caller,
 	if err != nil {
 		return nil, err
 	}
+	if rg, ok := src.machine.State().Range(r); ok {
+		closed.Records = rg.AllGaps().Count(closed.Base, closed.End)
+	}
 	src.log.Info("tail sealed", "range", src.name(r), "epoch", ld.epoch, "end", closed.End, "records", closed.Records)
 	return &peerpb.SealTailResponse{SealedEnd: int64(closed.End), RecordsSealed: closed.Records, Snapshot: snapshot}, nil
 }

@@ -30,7 +30,7 @@ var newNames = []struct {
 	}, "gaps are fields of public commands and stored types"},
 	{"./transport/adminapi.", []string{
 		"Lease.Gaps:", "OffsetReset.InGaps:", "TrimmedRange.InGaps:", "RecoverPlan.Gap:", "RestoredTopic.Gap:",
-		"RestoreRequest.Without",
+		"RestoreRequest.Without", "ImportedRange.Gaps:",
 	}, "JSON fields about gaps, and about the groups of a restore"},
 }
 

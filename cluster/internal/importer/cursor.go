@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/wait"
@@ -42,6 +43,13 @@ func (g *goal) renew(m moment, sourceStart vtop.Offset) {
 	}
 }
 
+// sourceGaps are the gaps that the source has named. A loss there begins an epoch, so the cursor asks again whenever it
+// is routed.
+type sourceGaps struct {
+	gap.List
+	current bool
+}
+
 // cursor copies one range during one epoch. Its position is the end of its log. While it is routed, only the fetcher of
 // that broker appends or fails it.
 type cursor struct {
@@ -68,6 +76,7 @@ type cursor struct {
 
 	// The source's bounds, from its last answer. sourceEnd is -1 before the first.
 	sourceStart, sourceStable, sourceEnd vtop.Offset
+	gaps                                 sourceGaps
 	// moved is when the copy last advanced, or had nothing to wait for.
 	moved time.Time
 	// reached is the last moment whose end is committed here. goal becomes the next one, and freshGoal the next fresh.
@@ -152,7 +161,7 @@ func (c *cursor) routeTo(t imports.SourceTopic, err error) (broker int32, ok boo
 		c.failLocked(err)
 		return 0, false
 	}
-	c.routed, c.compared, c.leader = true, false, p
+	c.routed, c.compared, c.gaps.current, c.leader = true, false, false, p
 	return p.Leader.Broker, true
 }
 
@@ -181,7 +190,7 @@ func (c *cursor) next(broker int32) *step {
 	if c.stuck = c.stuck && c.log.Committed() < end; c.stuck {
 		return nil
 	}
-	return &step{cursor: c, served: c.served, compared: c.compared, before: c.stored, after: c.stored,
+	return &step{cursor: c, served: c.served, compared: c.compared, gaps: c.gaps, before: c.stored, after: c.stored,
 		at: imports.FetchPosition{SourcePartition: c.leader, Offset: end, LastEpoch: c.stored.NextEpoch - 1}}
 }
 
@@ -235,7 +244,7 @@ func (c *cursor) admit(s *step, sent, now time.Time) {
 func (c *cursor) answered(s *step, p *kmsg.FetchResponseTopicPartition, sent time.Time, crowded bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.err, c.retry, c.compared = nil, wait.Retry{}, s.compared
+	c.err, c.retry, c.compared, c.gaps = nil, wait.Retry{}, s.compared, s.gaps
 	if s.run.End > s.at.Offset {
 		c.served, c.moved = sent, sent
 	}
@@ -300,6 +309,7 @@ type step struct {
 	at     imports.FetchPosition
 	// oldSource says that the source may be older than Kafka 3.1. compared is that of the cursor, after the step.
 	oldSource, compared bool
+	gaps                sourceGaps
 	// run is appended once the metadata has changed from before to after.
 	run           imports.Run
 	before, after fsm.RangeCopy

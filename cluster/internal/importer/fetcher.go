@@ -148,8 +148,19 @@ func (f *fetcher) decide(ctx context.Context, s *step, p *kmsg.FetchResponseTopi
 		if s.run, s.err = imports.Convert(ctx, s.at.Offset, p); s.err != nil {
 			s.err = unstorable(s.run.End, s.err)
 		}
+		f.findGaps(ctx, s, vtop.Offset(p.HighWatermark))
 		s.cursor.admit(s, sent, time.Now())
 	}
+}
+
+// findGaps asks for the gaps of a source that ends at end. They only correct counts, so an error does not stop the copy.
+func (f *fetcher) findGaps(ctx context.Context, s *step, end vtop.Offset) {
+	if !s.gaps.current && end >= 0 { // a new leader may not know its end yet
+		if gaps, err := f.client.Gaps(ctx, s.at.SourcePartition, end); err == nil {
+			s.gaps = sourceGaps{gaps, true}
+		}
+	}
+	s.run.AddGaps(s.gaps.List)
 }
 
 // outOfRange finds out on which side of the source's log the position is.

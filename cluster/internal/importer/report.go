@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/plain"
@@ -56,7 +57,13 @@ func (c *cursor) report(now time.Time) (adminapi.ImportedRange, error) {
 	out := adminapi.ImportedRange{Range: c.id.Index, End: int64(c.log.Committed()), Lag: adminapi.Unknown,
 		AgeMS: adminapi.Unknown, Missed: c.stored.Missed, Stopped: c.stored.Stopped != "", SourceEnd: int64(c.sourceEnd)}
 	if c.sourceEnd >= 0 && c.err == nil && c.stored.Stopped == "" { // otherwise the source's end is out of date (I12)
-		out.Lag, out.Undecided = max(int64(c.sourceEnd)-out.End, 0), int64(c.sourceEnd-c.sourceStable)
+		out.Lag = c.gaps.Count(vtop.Offset(out.End), c.sourceEnd)
+		out.Undecided = c.gaps.Count(c.sourceStable, c.sourceEnd)
+	}
+	for _, g := range c.gaps.List {
+		if int64(g.To) > out.End {
+			out.Gaps = append(out.Gaps, adminapi.OffsetSpan{From: int64(g.From), To: int64(g.To)})
+		}
 	}
 	if !c.reached.at.IsZero() {
 		out.AgeMS = max(now.Sub(c.reached.at).Milliseconds(), 0)

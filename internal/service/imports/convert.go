@@ -1,9 +1,11 @@
 package imports
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -144,6 +146,23 @@ func cut(b batch.Batch, from vtop.Offset) (batch.Batch, error) {
 			b.BaseOffset())
 	}
 	return rest, nil
+}
+
+// AddGaps lists the short stretches without records too, if they have a gap of the source. Two losses in quick
+// succession leave such a gap.
+func (r *Run) AddGaps(source gap.List) {
+	all := slices.Clone(r.Gaps)
+	for _, b := range r.Batches {
+		from, end := b.BaseOffset(), b.LastOffset()+1
+		if b.Count() == 0 && source.Skipped(from, end) > 0 && r.Gaps.Skipped(from, end) == 0 {
+			all = append(all, gap.Gap{From: from, To: end})
+		}
+	}
+	slices.SortFunc(all, func(a, b gap.Gap) int { return cmp.Compare(a.From, b.From) })
+	r.Gaps = nil
+	for _, g := range all {
+		r.Gaps = r.Gaps.With(g)
+	}
 }
 
 // cover adds batches without records up to end.

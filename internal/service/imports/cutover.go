@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -29,6 +31,8 @@ type Cutover struct {
 	stateNames []string
 	// before and now are empty if the source did not answer.
 	before, now *View
+	// gaps has those of the source that the copy has not passed. Only Finish knows them.
+	gaps map[vtop.Range]gap.List
 
 	obstacles, notes reasons
 }
@@ -36,7 +40,7 @@ type Cutover struct {
 // NewCutover returns a check of some topics of an import. The views are nil if the source did not answer.
 func NewCutover(st *fsm.State, i *fsm.Import, topics []*fsm.Topic, before, now *View) *Cutover {
 	c := &Cutover{state: st, imported: i, move: inside.Of(st).Moves().Of(i.Name), topics: map[string]*fsm.Topic{},
-		before: cmp.Or(before, &View{}), now: cmp.Or(now, &View{})}
+		before: cmp.Or(before, &View{}), now: cmp.Or(now, &View{}), gaps: map[vtop.Range]gap.List{}}
 	for _, t := range topics {
 		if c.topics[t.Name] = t; IsState(t.Name) {
 			c.stateNames = append(c.stateNames, t.Name)

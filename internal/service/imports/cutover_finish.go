@@ -188,8 +188,11 @@ func (c *Cutover) cutOver(t *fsm.Topic, reported []adminapi.ImportedRange,
 			at.Copied = max(at.Copied, vtop.Offset(report.End))
 			at.Next = c.forcedEnd(at.Copied, max(at.Copied, rg.LogEnd, end), now)
 		}
+		for _, g := range report.Gaps {
+			c.gaps[rg.ID] = append(c.gaps[rg.ID], gap.Gap{From: vtop.Offset(g.From), To: vtop.Offset(g.To)})
+		}
 		if one.Copied, one.Next = int64(at.Copied), int64(at.Next); end >= 0 {
-			one.Lag = int64(max(end-at.Copied, 0))
+			one.Lag = c.gaps[rg.ID].Count(at.Copied, end)
 		}
 		cut.Ranges, out.Ranges = append(cut.Ranges, at), append(out.Ranges, one)
 	}

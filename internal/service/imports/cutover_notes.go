@@ -26,7 +26,7 @@ func (c *Cutover) describe(id string, fromSource offsets, replace bool) adminapi
 			missing[t.Name] = cmp.Or(missing[t.Name], t.Ranges) - 1
 		}
 		out.Lag += rg.AllGaps().Count(max(o.Offset, rg.Start()), rg.Floor)
-		if out.Ahead += int64(max(o.Offset-rg.Floor, 0)); o.Offset >= 0 && o.Offset < rg.Start() {
+		if out.Ahead += c.gaps[o.Range].Count(rg.Floor, o.Offset); o.Offset >= 0 && o.Offset < rg.Start() {
 			c.notes.add("group "+id, "the source has deleted records of "+t.Name+" that the group has not read", startsAtReset)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/gap"
 )
 
 const (
@@ -131,6 +132,29 @@ var errOmitted = errors.New("the response lacks the partition")
 func (c *Source) Offset(ctx context.Context, of SourcePartition, bound Bound) (vtop.Offset, error) {
 	answer := c.offsets(ctx, []SourcePartition{of}, bound)[SourceRange{of.Topic, of.Index}]
 	return answer.offset, answer.err
+}
+
+// Gaps asks the leader for the gaps of a partition that ends at end. Only a vtop has any, and only in a long log.
+func (c *Source) Gaps(ctx context.Context, of SourcePartition, end vtop.Offset) (gaps gap.List, err error) {
+	if end < gap.Fallback {
+		return nil, nil
+	}
+	req := offsetsRequest([]SourcePartition{of}, LogStart)
+	req.Topics[0].Partitions[0].UnknownTags.Set(gap.Tag, nil)
+	resp, err := req.RequestWith(ctx, c.kafka.Broker(int(of.Leader.Broker)))
+	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
+		err = errOmitted
+	}
+	if err != nil {
+		return nil, fmt.Errorf("ask broker %d for the gaps: %w", of.Leader.Broker, err)
+	}
+	p := &resp.Topics[0].Partitions[0]
+	p.UnknownTags.Each(func(tag uint32, value []byte) {
+		if decoded, err := gap.Decode(value); tag == gap.Tag && err == nil {
+			gaps = decoded
+		}
+	})
+	return gaps, kerr.ErrorForCode(p.ErrorCode)
 }
 
 type listedOffset struct {

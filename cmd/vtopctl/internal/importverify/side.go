@@ -14,6 +14,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/base/gap"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/internal/service/imports"
@@ -84,6 +85,18 @@ func (s *side) bound(ctx context.Context, index int32, which imports.Bound) (off
 		return err
 	})
 	return offset, err
+}
+
+// count counts the offsets from from to before end that are in no gap. If the server does not answer, all count.
+func (s *side) count(ctx context.Context, index int32, from, end int64) int64 {
+	var gaps gap.List
+	if from < end {
+		_ = s.atLeader(ctx, index, func(p imports.SourcePartition) (err error) {
+			gaps, err = s.Gaps(ctx, p, vtop.Offset(end))
+			return err
+		})
+	}
+	return gaps.Count(vtop.Offset(from), vtop.Offset(end))
 }
 
 // records iterates over the committed records in [from, end) that are not deleted meanwhile.

@@ -151,7 +151,7 @@ func (c *comparison) findEnd(ctx context.Context) error {
 	if err != nil {
 		return c.on(c.there, err)
 	}
-	if c.out.Undecided = max(high-end, 0); copied > end {
+	if c.out.Undecided = c.there.count(ctx, c.index, end, high); copied > end {
 		c.note(end, fmt.Sprintf("the source ends here, but the copy at offset %d", copied))
 	}
 	const leastPatience, pause = time.Second, 20 * time.Millisecond
@@ -159,7 +159,7 @@ func (c *comparison) findEnd(ctx context.Context) error {
 		waited := time.Since(began)
 		if waited > c.Patience || waited > leastPatience && c.impatient.Load() || wait.Sleep(ctx, pause) != nil {
 			c.impatient.Store(true)
-			c.out.Behind = end - copied
+			c.out.Behind = max(c.there.count(ctx, c.index, copied, end), 1) // even a gap is yet to be copied
 			break
 		}
 	}
