@@ -101,6 +101,10 @@ func TestTopicSettings_StoredConflictsStay(t *testing.T) {
 
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	n := c.Nodes[0]
+	out, said, code := n.Ctl("restore", "--from", store, "--config", "retention.ms=1h")
+	if code != 3 || !strings.Contains(said, "exceeds retention.ms") {
+		t.Errorf("a restore with a new conflict: exit %d: %s%s", code, out, said)
+	}
 	c.MustCtl("restore", "--from", store)
 	createTopic(t, c, "plain", 1, 1)
 	refusedEverywhere(t, c, tieringOn, "has no store")

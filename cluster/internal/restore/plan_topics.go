@@ -2,6 +2,7 @@ package restore
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -72,10 +73,22 @@ func (s *Service) target(plan *fsm.RestorePlan, st *fsm.State) target {
 	return target{plan: plan, defaults: st.Defaults(), hasStore: s.Store != nil}
 }
 
+// whyNoTiering says why this node cannot tier, or returns nil.
+func (s *Service) whyNoTiering() error {
+	if s.Store == nil {
+		return fmt.Errorf("node %s has no store: start every vtopd with --store", s.Self)
+	}
+	return nil
+}
+
 // checkSettings refuses a --config that does not fit a topic.
 func (p *planner) checkSettings(t *archive.Topic, as fsm.RestoreTopic, s *topicSettings) error {
 	if err := topicconfig.Validate(s.own, int(as.Factor)); err != nil && topicconfig.Validate(t.Config, 0) == nil {
 		return refusef("%s would have an %w. Change that with --config", as.Name, err)
+	}
+	stored := defaults.Changed(t.Config, s.kept, nil)
+	if err := defaults.CheckChange(s.inherited, stored, s.own, p.whyNoTiering()); err != nil {
+		return refusef("--config would give %s an %w", as.Name, err)
 	}
 	tiered := slices.ContainsFunc(t.Ranges, func(r archive.Range) bool { return len(r.Tier) > 0 })
 	if err := checkTierSettings(s.then, s.now()); err != nil && tiered {
