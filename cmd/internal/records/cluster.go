@@ -59,7 +59,7 @@ type session struct {
 	// created says that open has created the topic.
 	created bool
 	// gaps has a gap.List for each range, by its index.
-	gaps sync.Map
+	gaps *sync.Map
 }
 
 func (c Cluster) client(more ...kgo.Opt) (*kgo.Client, error) {
@@ -79,7 +79,7 @@ func (c Cluster) Identify(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s := &session{Client: client}
+	s := &session{Client: client, gaps: new(sync.Map)}
 	defer s.Close()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{} // nil would be all
@@ -108,6 +108,7 @@ func (c Cluster) open(ctx context.Context, topic string, create *blueprint, o Ob
 		return nil, layout{}, err
 	}
 	s := &session{Client: client, topic: topic, patience: cmp.Or(c.Patience, defaultPatience), advisor: c.Advisor,
+		gaps:     new(sync.Map),
 		observer: o, clusterID: c.ID, budget: c.Budget}
 	if c.Budget != nil {
 		s.large, _ = c.client() // the options have passed above, and it connects only when it is used
