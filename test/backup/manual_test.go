@@ -56,7 +56,7 @@ func TestManual_BadRecordsWereWritten(t *testing.T) {
 	_, point, _ := strings.Cut("\n"+checked, "\npoint ")
 	m.Next(0, examplePoint, strings.Fields(point)[0])
 	m.Next(0, "1000", "2")
-	wantRecords(c, "orders", "0:first 1:good")
+	wantRecords(c, "orders", "0:first gap 0:good")
 	contains(t, readAsBilling(c), "good")
 }
 
@@ -92,8 +92,7 @@ func TestManual_ARangeIsLost(t *testing.T) {
 	m := manual.Open(t, c.Nodes[0], "backup.md", "A range is lost")
 	m.Next(0, examplePoint, namedPoint(t, m.Next(0)))
 	m.Next(0, "1000", "1")
-	m.Next(0, "1000", "1")
-	wantRecords(c, "orders", "0:a 1:b")
+	wantRecords(c, "orders", "0:a gap 0:b")
 	contains(t, readAsBilling(c), " b\n")
 }
 
@@ -107,7 +106,7 @@ func TestManual_TheMajorityIsLost(t *testing.T) {
 	m.Next(0)
 	contains(t, ctl(c, 0, "lease", "show", "orders/0"), "LOST [1, ")
 	m.Next(0, examplePoint, point, "1000", "1")
-	wantRecords(c, "orders", "0:a 1:b")
+	wantRecords(c, "orders", "0:a gap 0:b")
 }
 
 func TestManual_TheClusterIsLost(t *testing.T) {

@@ -378,11 +378,13 @@ func (q *queueRun) restore(p takenPoint, seed uint64) {
 		Flags: append([]string{"--log-level", "debug", "--store", q.store.url}, queueFlags...)})
 	q.must("the restore", ctl(c.Nodes[0], waitLimit, "restore", "--from", q.store.url, "--point", p.name))
 	next := newQueueRun(&world{t: q.t, c: c, topics: q.topics, ranges: q.ranges}, seed)
-	leases, err := next.healthy()
+	_, err := next.healthy()
 	q.must("the restore", err)
+	var leases []adminapi.Lease
+	c.Nodes[0].CtlJSON(&leases, "lease", "list")
 	has := func(at position) bool {
-		return slices.ContainsFunc(leases[at.topic], func(l harness.Lease) bool {
-			return l.Range == at.index && len(l.Gaps) == 1 && at.offset < l.Gaps[0].From
+		return slices.ContainsFunc(leases, func(l adminapi.Lease) bool {
+			return l.Topic == at.topic && l.Range == at.index && len(l.Gaps) == 1 && at.offset < l.Gaps[0].From
 		})
 	}
 	for _, topic := range queueTopics {

@@ -26,12 +26,13 @@ var newNames = []struct {
 		"generated fields of public messages"},
 	{"./fsm.", []string{
 		"Range.Gaps:", "(*Range).AllGaps:", "RangeCutOver.OrGaps:", "RestoreTopic.Gap:", "RestoredRange.Gaps:",
-		"UndeleteTopic.Gap:", "CopyUpdate.Gaps:",
+		"UndeleteTopic.Gap:", "CopyUpdate.Gaps:", "RecoverRange.Complete:",
 	}, "gaps are fields of public commands and stored types"},
 	{"./transport/adminapi.", []string{
 		"Lease.Gaps:", "OffsetReset.InGaps:", "TrimmedRange.InGaps:", "RecoverPlan.Gap:", "RestoredTopic.Gap:",
-		"RestoreRequest.Without", "ImportedRange.Gaps:",
+		"RestoreRequest.Without", "ImportedRange.Gaps:", "LeaseDetail.Gaps:",
 	}, "JSON fields about gaps, and about the groups of a restore"},
+	{"./internal/base/share.", []string{"Progress."}, "methods of a stored type to which package fsm leads"},
 }
 
 // TestCompat_NewNamesHaveAReason makes each new exported name a decision, because a release makes it permanent.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/vtop-log/vtop/drill/audit"
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/gaps"
 )
 
 // ranges is the number of ranges in most topics: one leader on each node.
@@ -122,6 +123,9 @@ func (c *client) readTo(topic string, ends map[int32]int64, opts ...kgo.Opt) ([]
 	defer cl.Close()
 	ctx, cancel := harness.WithLimit(c.r.t.Context(), time.Minute)
 	defer cancel()
+	if err := gaps.LowerEnds(ctx, cl, topic, ends); err != nil {
+		return nil, err
+	}
 	var records []*kgo.Record
 	err = audit.ReadTo(ctx, cl, ends, func(rec *kgo.Record) { records = append(records, rec) })
 	return records, err

@@ -146,6 +146,8 @@ func TestMixed_ARestoredTopicKeepsItsRetention(t *testing.T) {
 // groupOffsets returns the offsets of a rollout's groups, for each of the three ranges.
 func groupOffsets(t *testing.T, c *harness.Cluster) map[string][]int64 {
 	t.Helper()
+	var leases []adminapi.Lease
+	c.Running()[0].CtlJSON(&leases, "lease", "list", "orders")
 	client, err := kgo.NewClient(harness.ClientOptions(c.Bootstrap())...)
 	if err != nil {
 		t.Fatal(err)
@@ -158,6 +160,11 @@ func groupOffsets(t *testing.T, c *harness.Cluster) map[string][]int64 {
 			offset, ok := fetched.Lookup("orders", index)
 			if !ok || offset.At <= 0 {
 				t.Fatalf("group %s has no offset for orders/%d: %v, %v", group, index, fetched, err)
+			}
+			for _, g := range leases[index].Gaps { // OffsetFetch moves a group past a gap
+				if offset.At == g.To {
+					offset.At = g.From
+				}
 			}
 			out[group] = append(out[group], offset.At)
 		}
