@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // keepSurvivors lets ranges continue that had two voters and lost one. One of two voters is not a majority. But

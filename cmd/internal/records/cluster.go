@@ -108,8 +108,7 @@ func (c Cluster) open(ctx context.Context, topic string, create *blueprint, o Ob
 		return nil, layout{}, err
 	}
 	s := &session{Client: client, topic: topic, patience: cmp.Or(c.Patience, defaultPatience), advisor: c.Advisor,
-		gaps:     new(sync.Map),
-		observer: o, clusterID: c.ID, budget: c.Budget}
+		observer: o, clusterID: c.ID, budget: c.Budget, gaps: new(sync.Map)}
 	if c.Budget != nil {
 		s.large, _ = c.client() // the options have passed above, and it connects only when it is used
 	}
