@@ -19,6 +19,17 @@ type removal struct {
 	change protocol.Change
 }
 
+// fewestToSpare is the smallest number of voters that keeps a majority if one of them is found to be lost.
+const fewestToSpare = 3
+
+// mustWait reports whether the voters that stay must verify their records first. A voter that is down is no source, and
+// its vote would cost the range its majority if the reads found another voter to be lost. So it goes immediately if
+// enough voters stay. Its node still has them verify their records before it deletes the files.
+func (rm removal) mustWait() bool {
+	id := rm.change.Replica
+	return rm.ld.live(false)[id] || rm.ld.fullFollowers().Has(id) || len(rm.stayers()) < fewestToSpare
+}
+
 // removeVerified carries out the removals whose staying voters have verified their records (I15). A voter that finds
 // damage is repaired as usual, while the leaving one is still a source.
 func (e *Engine) removeVerified(ctx context.Context, removals []removal) {

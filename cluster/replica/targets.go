@@ -47,8 +47,9 @@ func (e *Engine) FollowTargets(ctx context.Context) (busy bool) {
 			continue
 		}
 		change, ok := planFor(rg, ld).Next()
-		if rep, _ := rg.Replica(change.Replica); ok && rep.CanVote() { // a lost voter is no source, so it need not wait
-			removals = append(removals, removal{rg, ld, change})
+		rm := removal{rg, ld, change}
+		if rep, _ := rg.Replica(change.Replica); ok && rep.CanVote() && rm.mustWait() { // a lost voter is no source
+			removals = append(removals, rm)
 		} else if ok {
 			kind := map[protocol.ChangeKind]fsm.ReplicaChange{
 				protocol.AddVoter: fsm.PromoteLearner, protocol.RemoveVoter: fsm.RemoveVoter,

@@ -219,6 +219,39 @@ func TestIntact_Move(t *testing.T) {
 	w.wantIntact()
 }
 
+// A replica moves away from a dead node while a follower's tail is damaged. If the follower were found to be lost while
+// the dead node still had its vote, two of four voters would be left, and the range would take no writes.
+// The damage is found before the dead node's files are deleted.
+func TestIntact_MoveFromADeadNode(t *testing.T) {
+	w := startUnscrubbed(t, 3, "")
+	spare := w.AddNode()
+	spare.Start()
+	spare.WaitReady()
+	waitAlive(t, w.Cluster, 4)
+	damaged, err := w.ReplicaOn("ledger", 0, w.others[0])
+	w.must(err)
+	w.others[1].Kill()
+	flip(t, w.file(w.others[0], 2))
+	job, stderr, code := w.stays.Repair(40*time.Second, "ledger/0", "--node", spare.Name, "--replace", w.others[1].Name,
+		"--source", w.stays.Name)
+	mustBeRepaired(t, job, stderr, code)
+	if rep, err := w.ReplicaOn("ledger", 0, w.others[0]); err != nil || rep.ReplicaID != damaged.ReplicaID ||
+		rep.State != "following" {
+		t.Fatalf("the follower lost its vote before the dead node did: %+v, %v", rep, err)
+	}
+	w.others[1].Start()
+	w.others[1].WaitReady()
+	w.Eventually(60*time.Second, "the follower to be rebuilt", func() error {
+		rep, err := w.ReplicaOn("ledger", 0, w.others[0])
+		if err == nil && (rep.ReplicaID == damaged.ReplicaID || rep.State != "following") {
+			err = fmt.Errorf("the replica is %+v", rep)
+		}
+		return err
+	})
+	w.awaitCopies(3)
+	w.wantIntact()
+}
+
 // Missing and short files are found and replaced without a scrub, a reader or an operator.
 func TestIntact_BadFilesAreNoticed(t *testing.T) {
 	w := startUnscrubbed(t, 3, "")
