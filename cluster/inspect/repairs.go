@@ -87,13 +87,20 @@ func (a *Admin) submitRepairs(ctx context.Context, n *cluster.Node,
 		}
 		return p
 	}
-	p := settled()
-	if ranges := p.Voted(req); len(ranges) > 0 {
+	p, dest := settled(), vtop.NodeName(req.Destination)
+	usable := slices.DeleteFunc(p.Voted(req), func(r *fsm.Range) bool { return p.WhyUnusable(dest, r) != "" })
+	if len(usable) > 0 {
 		left := time.Until(giveUp)
-		reading := verifyVoters(ctx, n, vtop.NodeName(req.Destination), ranges)
+		unfinished := verifyVoters(ctx, inside.Of(n).NewAsker(), dest, usable, func(id vtop.Range) bool {
+			r, ok := n.State().Range(id)
+			if ok {
+				_, ok = r.VoterOn(dest)
+			}
+			return ok
+		})
 		giveUp = time.Now().Add(left)
 		p = settled()
-		p.Unverified = reading
+		p.Unverified = unfinished
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()

@@ -18,29 +18,28 @@ import (
 const verifyTime = 10 * time.Second
 
 // verifyVoters has a node check its voters of some ranges, so that the next survey shows their damage. It returns the
-// ranges whose records the node is still reading.
-func verifyVoters(ctx context.Context, n *cluster.Node, node vtop.NodeName,
-	ranges []*fsm.Range) (reading map[vtop.Range]bool) {
+// ranges for which the node has not finished. A voter that gives no answer is asked again while votes is true for its
+// range: it may have found a damaged tail, which the survey shows only a moment later.
+func verifyVoters(ctx context.Context, asker *verify.Asker, node vtop.NodeName, ranges []*fsm.Range,
+	votes func(vtop.Range) bool) (unfinished map[vtop.Range]bool) {
 	var questions []verify.Question
 	for _, r := range ranges {
 		rep, _ := r.VoterOn(node)
 		questions = append(questions, verify.Question{Range: r, Voters: []fsm.Replica{rep}, Files: true,
 			Read: func(answers verify.Answers) bool { return len(answers) > 0 }})
 	}
-	asker, giveUp := inside.Of(n).NewAsker(), time.Now().Add(verifyTime)
-	for {
-		reading = map[vtop.Range]bool{}
+	for giveUp := time.Now().Add(verifyTime); ; {
+		unfinished = map[vtop.Range]bool{}
 		for i, answers := range asker.Ask(ctx, questions) {
-			if len(answers) > 0 && answers[0].Reading && !answers[0].Damaged {
-				reading[questions[i].Range.ID] = true
+			r, silent := questions[i].Range.ID, len(answers) == 0
+			if silent && votes(r) || !silent && answers[0].Reading && !answers[0].Damaged {
+				unfinished[r] = true
 			}
+			questions[i].Files = questions[i].Files && silent
 		}
-		questions = slices.DeleteFunc(questions, func(q verify.Question) bool { return !reading[q.Range.ID] })
+		questions = slices.DeleteFunc(questions, func(q verify.Question) bool { return !unfinished[q.Range.ID] })
 		if len(questions) == 0 || time.Now().After(giveUp) || wait.Sleep(ctx, settlePause) != nil {
-			return reading
-		}
-		for i := range questions {
-			questions[i].Files = false
+			return unfinished
 		}
 	}
 }

@@ -206,8 +206,8 @@ func (p *Planner) request(r *fsm.Range, req adminapi.RepairRequest) request {
 			"replica %d of %s on %s is a voter but is currently unusable: %s", rep.ID, name, rep.Node, unusable).
 			WithHint("see vtopctl status, or move it: vtopctl repair %s --node OTHER --replace %s", name, rep.Node)
 	case votes && p.Unverified[r.ID]:
-		w.nothing = fmt.Sprintf("replica %d of %s on %s has all its files, but is still verifying its records. It reports "+
-			"any damage in vtopctl status", rep.ID, name, rep.Node)
+		w.nothing = fmt.Sprintf("replica %d of %s on %s has no known damage, but is still verifying its records. It "+
+			"reports any damage in vtopctl status", rep.ID, name, rep.Node)
 	case votes:
 		w.nothing = fmt.Sprintf("replica %d of %s on %s is a healthy voter: nothing to repair", rep.ID, name, rep.Node)
 	case p.empty(r) && req.All && slices.Contains(r.Target, w.node):
