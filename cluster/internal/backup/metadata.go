@@ -43,7 +43,8 @@ func topicOf(st *fsm.State, t *fsm.Topic) archive.Topic {
 	}
 	for rg := range st.RangesOfTopic(t.ID) {
 		out.Factor, out.Ranges[rg.ID.Index].Copy = max(out.Factor, rg.Factor), rg.Copy
-		out.Ranges[rg.ID.Index].Due, out.Ranges[rg.ID.Index].Gaps = slices.Collect(st.DueMarkers(rg.ID)), rg.Gaps
+		out.Ranges[rg.ID.Index].Due = slices.Collect(st.DueMarkers(rg.ID))
+		out.Ranges[rg.ID.Index].Gaps = rg.Gaps
 		if feature.Enabled(feature.CutOverPoints, st.Cluster().Level) {
 			out.Ranges[rg.ID.Index].CutOver = rg.CutOver
 		}

@@ -86,13 +86,13 @@ func (p *planner) checkSettings(t *archive.Topic, as fsm.RestoreTopic, s *topicS
 	if err := topicconfig.Validate(s.own, int(as.Factor)); err != nil && topicconfig.Validate(t.Config, 0) == nil {
 		return refusef("%s would have an %w. Change that with --config", as.Name, err)
 	}
-	stored := defaults.Changed(t.Config, s.kept, nil)
-	if err := defaults.CheckChange(s.inherited, stored, s.own, p.whyNoTiering()); err != nil {
-		return refusef("--config would give %s an %w", as.Name, err)
-	}
 	tiered := slices.ContainsFunc(t.Ranges, func(r archive.Range) bool { return len(r.Tier) > 0 })
 	if err := checkTierSettings(s.then, s.now()); err != nil && tiered {
 		return refusef("%s has tiered records, but %w: change that with --config", t.Name, err)
+	}
+	stored := defaults.Changed(t.Config, s.kept, nil)
+	if err := defaults.CheckChange(s.inherited, stored, s.own, p.whyNoTiering()); err != nil {
+		return refusef("--config would give %s an %w", as.Name, err)
 	}
 	if err := defaults.BreaksTiering(s.then, s.now()); err != nil {
 		p.notef("tiering of %s cannot work: %v", as.Name, err)
