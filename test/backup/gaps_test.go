@@ -123,6 +123,18 @@ func TestGaps_AreNeitherRecordsNorLag(t *testing.T) {
 	contains(t, ctl(c, 0, "restore", "--topic", "orders", "--as", "copy", "--dry-run", "-o", "json"), `"offsets": 6,`)
 }
 
+// A node limits the tagged fields of a request, with which vtopctl asks for gaps.
+func TestGaps_InManyRanges(t *testing.T) {
+	c := startOn(t, t.TempDir())
+	createTopic(c, "orders", 300)
+	produce(c, "orders", "last")
+	contains(t, ctl(c, 0, "topic", "consume", "orders", "--from", "-1"), "last")
+	takePoints(c, 1)
+	deleteTopic(c, "orders")
+	ctl(c, 0, "restore", "--topic", "orders")
+	contains(t, ctl(c, 0, "topic", "consume", "orders", "--from", "-1"), "last")
+}
+
 func TestGaps_FlagsAndOtherNames(t *testing.T) {
 	c, _, point := ordersInAPoint(t, 1)
 	ctl(c, 0, "topic", "delete", "orders")

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -58,8 +57,6 @@ type session struct {
 	outageAt time.Time
 	// created says that open has created the topic.
 	created bool
-	// gaps has a gap.List for each range, by its index.
-	gaps *sync.Map
 }
 
 func (c Cluster) client(more ...kgo.Opt) (*kgo.Client, error) {
@@ -79,7 +76,7 @@ func (c Cluster) Identify(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s := &session{Client: client, gaps: new(sync.Map)}
+	s := &session{Client: client}
 	defer s.Close()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{} // nil would be all
@@ -108,7 +105,7 @@ func (c Cluster) open(ctx context.Context, topic string, create *blueprint, o Ob
 		return nil, layout{}, err
 	}
 	s := &session{Client: client, topic: topic, patience: cmp.Or(c.Patience, defaultPatience), advisor: c.Advisor,
-		observer: o, clusterID: c.ID, budget: c.Budget, gaps: new(sync.Map)}
+		observer: o, clusterID: c.ID, budget: c.Budget}
 	if c.Budget != nil {
 		s.large, _ = c.client() // the options have passed above, and it connects only when it is used
 	}
@@ -276,21 +273,22 @@ func isolation(committed bool) int8 {
 func (s *session) offsetsWith(ctx context.Context, ranges []int32, at int64, committed bool) (map[int32]int64, error) {
 	found := map[int32]int64{}
 	var err error
-	s.awaitRanges(ctx, ranges, func() { err = s.listOffsets(ctx, ranges, at, committed, found) })
+	s.awaitRanges(ctx, ranges, func() { err = s.listOffsets(ctx, ranges, at, committed, found, nil) })
 	return found, s.withOutage(ctx, err, "read", ranges...)
 }
 
-// listOffsets asks until found has an offset for each range.
+// listOffsets asks until found has an offset for each range. It also fills gaps, unless that is nil.
 func (s *session) listOffsets(ctx context.Context, ranges []int32, at int64, committed bool,
-	found map[int32]int64) error {
+	found map[int32]int64, gaps map[int32]gap.List) error {
 	return s.retry(ctx, "the offsets of topic "+s.topic, func(ctx context.Context) error {
 		req, topic := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopic()
 		topic.Topic, req.IsolationLevel = s.topic, isolation(committed)
 		for _, index := range ranges {
 			if _, ok := found[index]; !ok {
 				p := kmsg.NewListOffsetsRequestTopicPartition()
-				p.Partition, p.Timestamp = index, at
-				p.UnknownTags.Set(gap.Tag, nil)
+				if p.Partition, p.Timestamp = index, at; gaps != nil {
+					p.UnknownTags.Set(gap.Tag, nil)
+				}
 				topic.Partitions = append(topic.Partitions, p)
 			}
 		}
@@ -306,7 +304,7 @@ func (s *session) listOffsets(ctx context.Context, ranges []int32, at int64, com
 			for _, p := range t.Partitions {
 				if p.ErrorCode == 0 {
 					found[p.Partition] = p.Offset
-					s.noteGaps(p)
+					noteGaps(gaps, p)
 				} else {
 					err = explain(kerr.ErrorForCode(p.ErrorCode), fmt.Sprintf("read %s/%d", s.topic, p.Partition))
 				}

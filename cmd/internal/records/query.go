@@ -121,18 +121,22 @@ func (s *session) spans(ctx context.Context, ranges []int32, q *Query) ([]span, 
 	if err != nil {
 		return nil, err
 	}
-	from, err := s.locate(ctx, ranges, q.From, starts, stable, ends)
+	gaps, err := s.findGaps(ctx, ranges, ends)
 	if err != nil {
 		return nil, err
 	}
-	until, err := s.locate(ctx, ranges, q.Until, starts, stable, ends)
+	from, err := s.locate(ctx, ranges, q.From, starts, stable, ends, gaps)
+	if err != nil {
+		return nil, err
+	}
+	until, err := s.locate(ctx, ranges, q.Until, starts, stable, ends, gaps)
 	if err != nil {
 		return nil, err
 	}
 	var out []span
 	for _, i := range ranges {
 		sp := span{index: i, next: from[i], stop: until[i], start: starts[i], end: ends[i], stable: stable[i],
-			gaps: s.gapsOf(i)}
+			gaps: gaps[i]}
 		future := q.Until.kind == byTime && sp.stop >= sp.end && q.Until.n > time.Now().UnixMilli()
 		if q.Until.kind == fromStart || future {
 			sp.stop = endless
@@ -162,7 +166,7 @@ func (q *Query) turnPage(sp *span) {
 
 // locate returns the offset of a position in each range. Only an exact offset can be outside of the log.
 func (s *session) locate(ctx context.Context, ranges []int32, p Position,
-	starts, stable, ends map[int32]int64) (at map[int32]int64, err error) {
+	starts, stable, ends map[int32]int64, gaps map[int32]gap.List) (at map[int32]int64, err error) {
 	at = map[int32]int64{}
 	if p.kind == byTime {
 		if at, err = s.offsetsAt(ctx, ranges, p.n); err != nil {
@@ -174,7 +178,7 @@ func (s *session) locate(ctx context.Context, ranges []int32, p Position,
 		case p.kind == fromStart:
 			at[i] = starts[i]
 		case p.kind == fromEnd:
-			at[i] = max(starts[i], int64(s.gapsOf(i).Back(vtop.Offset(stable[i]), p.n)))
+			at[i] = max(starts[i], int64(gaps[i].Back(vtop.Offset(stable[i]), p.n)))
 		case p.kind == byOffset:
 			at[i] = p.n
 		case at[i] < 0:
