@@ -6,6 +6,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/internal/base/feature"
+	"github.com/vtop-log/vtop/internal/base/limits"
 )
 
 // AppendCopy is like Log.AppendLead for an imported batch, which keeps its offsets. The batch must pass
@@ -45,9 +46,13 @@ func (l logInside) AppendCopy(e vtop.Epoch, b batch.Batch, allowed func() error)
 	})
 }
 
-// AppendGap appends batches without records until the log reaches end; with wide, only one. Like markers, they are few
-// and small, so full buffers and disks don't refuse them.
-func (l logInside) AppendGap(e vtop.Epoch, end vtop.Offset, wide bool) error {
+// AppendGap appends batches without records until the log reaches end. Like markers, they are few and small, so full
+// buffers and disks don't refuse them.
+//
+// From level 17, one wide batch covers the gap. The store may record that level a moment after the cluster has it, but
+// no earlier level has a gap of twice limits.CutOverGap.
+func (l logInside) AppendGap(e vtop.Epoch, end vtop.Offset) error {
+	wide := feature.Enabled(feature.OffsetGaps, l.store.Identity().Level) || end-l.End() > 2*limits.CutOverGap
 	return l.underLease(e, vtop.FenceLead, func() error {
 		err := l.leadableLocked(e)
 		for err == nil && l.end < end {

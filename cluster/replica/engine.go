@@ -290,7 +290,7 @@ func (e *Engine) ensureLeading(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.R
 		topic, _ := st.Topic(s.r.Topic)
 		ld.hidden, ld.closed = !visible, imports.CheckOpen(topic, "write to")
 		log.SetRestoredEnd(rg.RestoredEnd())
-		if err = ld.appendGap(st, rg); err == nil {
+		if err = ld.appendGap(rg); err == nil {
 			err = ld.markInherited()
 		}
 		if err != nil {

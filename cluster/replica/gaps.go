@@ -4,19 +4,18 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // appendGap appends the range's last gap, unless the log has it. It runs before the leadership appends anything else.
 // Clients learn no end below the gap's, because a group whose offset is inside it would reset its position.
-func (l *leadership) appendGap(st *fsm.State, rg *fsm.Range) error {
+func (l *leadership) appendGap(rg *fsm.Range) error {
 	next := rg.AllGaps().Next()
 	if l.closed != nil || l.start >= next {
 		return nil
 	}
 	l.start = next
-	return inside.Of(l.log).AppendGap(l.epoch, next, feature.Enabled(feature.OffsetGaps, st.Cluster().Level))
+	return inside.Of(l.log).AppendGap(l.epoch, next)
 }
 
 // deletedGap returns an empty batch that leads a reader to the log start, or nil if records were deleted in between.

@@ -105,7 +105,7 @@ type ImportedRange struct {
 	// SourceEnd is the last end that the source has reported to this leader.
 	SourceEnd int64 `json:"source_end"`
 	// Gaps are those of the source that the copy has not passed. They are no lag.
-	Gaps []OffsetSpan `json:"gaps,omitempty"`
+	Gaps *[]OffsetSpan `json:"gaps,omitempty"`
 	// Undecided is the part of Lag from the first open transaction on.
 	Undecided int64 `json:"undecided"`
 	// AgeMS says that the copy has all that a read_committed consumer could read at the source so long ago.

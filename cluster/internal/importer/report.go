@@ -60,9 +60,10 @@ func (c *cursor) report(now time.Time) (adminapi.ImportedRange, error) {
 		out.Lag = c.gaps.Count(vtop.Offset(out.End), c.sourceEnd)
 		out.Undecided = c.gaps.Count(c.sourceStable, c.sourceEnd)
 	}
+	var ahead []adminapi.OffsetSpan
 	for _, g := range c.gaps.List {
 		if int64(g.To) > out.End {
-			out.Gaps = append(out.Gaps, adminapi.OffsetSpan{From: int64(g.From), To: int64(g.To)})
+			ahead, out.Gaps = append(ahead, adminapi.OffsetSpan{From: int64(g.From), To: int64(g.To)}), &ahead
 		}
 	}
 	if !c.reached.at.IsZero() {

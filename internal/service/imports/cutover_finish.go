@@ -188,7 +188,7 @@ func (c *Cutover) cutOver(t *fsm.Topic, reported []adminapi.ImportedRange,
 			at.Copied = max(at.Copied, vtop.Offset(report.End))
 			at.Next = c.forcedEnd(at.Copied, max(at.Copied, rg.LogEnd, end), now)
 		}
-		for _, g := range report.Gaps {
+		for _, g := range *cmp.Or(report.Gaps, new([]adminapi.OffsetSpan)) {
 			c.gaps[rg.ID] = append(c.gaps[rg.ID], gap.Gap{From: vtop.Offset(g.From), To: vtop.Offset(g.To)})
 		}
 		if one.Copied, one.Next = int64(at.Copied), int64(at.Next); end >= 0 {
