@@ -57,3 +57,12 @@ func strictDefault(d *difference) bool {
 	least, unchecked := map[string]int64{"log.retention.ms": -1, "log.flush.interval.ms": 0}[a.Setting.name]
 	return a.Setting.name == "retention.ms" || a.Setting.name == "no.such.setting" || err == nil && unchecked && n < least
 }
+
+// conflictingDefault matches a default for the longest compaction lag that is below the shortest one of the topic.
+func conflictingDefault(d *difference) bool {
+	a, ok := d.step.action.(alterDefault)
+	longest, err := strconv.ParseInt(strings.TrimSpace(a.Setting.value), 10, 64)
+	shortest, _ := strconv.ParseInt(noCompaction.value, 10, 64)
+	return ok && d.codes("NONE", "INVALID_REQUEST") && a.Setting.name == "log.cleaner.max.compaction.lag.ms" &&
+		err == nil && longest < shortest
+}

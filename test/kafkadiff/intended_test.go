@@ -290,6 +290,9 @@ var intendedDifferences = append([]intended{
 	{rank: needsChange,
 		when:  "A cluster default has an unknown name, or a value that no topic may have",
 		kafka: "stores some of them", vtop: "INVALID_REQUEST", matches: strictDefault},
+	{rank: needsChange,
+		when:  "A cluster default conflicts with a topic's own setting, as a maximum of the compaction lag below its minimum",
+		kafka: "stores the default", vtop: "INVALID_REQUEST, with the topic's name", matches: conflictingDefault},
 	{rank: detail,
 		when: "A cluster default repeats an item of `log.cleanup.policy`, " +
 			"or a limit of tiered storage exceeds the retention",
