@@ -3,11 +3,17 @@
 package repair
 
 import (
+	"crypto/sha256"
 	"fmt"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -104,21 +110,36 @@ func killLeadersUntilItLeads(t *testing.T, c *harness.Cluster, ledger *harness.L
 func repairOfHealthyDoesNothing(t *testing.T, c *harness.Cluster, node *harness.Node) {
 	t.Helper()
 	dir := c.RangeDir("ledger", 0, node)
-	before, err := harness.Listing(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	before := filesAsReplayed(t, dir)
 	job, stderr, code := running(t, c).Repair(30*time.Second, "ledger/0", "--node", node.Name)
 	if code != 0 || job.Outcome != adminapi.OutcomeNothingToRepair || job.ID != 0 || job.Cause == "" {
 		t.Errorf("repair of a healthy replica: exit %d, %q, %+v", code, stderr, job)
 	}
-	if now, err := harness.Listing(dir); err != nil || now != before {
-		t.Errorf("repair of a healthy replica changed its files (%v):\n%s\nbefore:\n%s", err, now, before)
+	if now := filesAsReplayed(t, dir); now != before {
+		t.Errorf("repair of a healthy replica changed its files:\n%s\nbefore:\n%s", now, before)
 	}
 	out, _, code := running(t, c).Ctl("repair", "ledger/0", "--node", node.Name)
 	if code != 0 || !strings.Contains(out, "nothing to repair") {
 		t.Errorf("repair of a healthy replica as text: exit %d: %q", code, out)
 	}
+}
+
+// filesAsReplayed lists the files of a replica. The last segment has the hash of its records in place of its size and
+// time, because records move from the write journal to that file at any moment.
+func filesAsReplayed(t *testing.T, dir string) string {
+	t.Helper()
+	listing, err := harness.Listing(dir)
+	segments, _ := filepath.Glob(filepath.Join(dir, "*.log"))
+	if err != nil || len(segments) == 0 {
+		t.Fatalf("%d segments in %s: %v", len(segments), dir, err)
+	}
+	tail := segments[len(segments)-1]
+	records, err := vfs.ReadFile(storage.AsReplayed(inside.Key{}, vfs.OS(), func(err error) { t.Error(err) }), tail, 1<<30)
+	if err != nil {
+		t.Fatal(err)
+	}
+	line := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(filepath.Base(tail)) + ` .*$`)
+	return line.ReplaceAllString(listing, fmt.Sprintf("%s %x", filepath.Base(tail), sha256.Sum256(records)))
 }
 
 // Resubmitting a repair joins the running job, and every node reports the same state for it. --dry-run starts
