@@ -379,3 +379,26 @@ func TestDamage_ManifestGoneWithoutASnapshot(t *testing.T) {
 	checkLog(t, l)
 	mustRead(t, l, 0, 95)
 }
+
+// The CRC of a batch does not cover its epoch. A root over a wrong epoch would make the intact copies count as damaged.
+func TestDamage_WrongEpochGetsNoRoot(t *testing.T) {
+	const epoch = 0x21 // a flip makes it higher, or lower than the next one, so that the epochs still ascend
+	last := plainBatch(1, 10, 1)
+	for name, c := range map[string]struct {
+		epoch vtop.Epoch
+		at    int
+	}{"lower in the first batch": {epoch | 0x10, inEpoch}, "higher in the last batch": {epoch, inEpoch - len(last)}} {
+		t.Run(name, func(t *testing.T) {
+			fsys, _, l := newDiskLog(t)
+			mustLead(t, l, c.epoch, plainBatch(1, 10, 1))
+			mustLead(t, l, c.epoch, plainBatch(1, 10, 1))
+			_, err := l.CloseTail(c.epoch)
+			ok(t, err)
+			settle(t, l)
+			flipInPlace(t, fsys, l.path(0, layout.Log), int64(c.at))
+			_, _, err = l.IndexedRoot(0)
+			wantErr(t, err, vtop.ErrDamaged)
+			wantErr(t, l.Err(), vtop.ErrReplicaLost)
+		})
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -143,6 +144,10 @@ func (z *sealer) compute(base vtop.Offset) (m *manifest.Manifest, sealed bool, e
 	m, err = manifest.ComputeIndexed(h.file, plan.fileEnd, base, state)
 	if err != nil {
 		return nil, false, plan.failed(err)
+	}
+	// No CRC covers the epoch of a batch. A root over a wrong one would make the intact copies count as damaged (I9).
+	if want := plan.runs.between(base, plan.limit); !slices.Equal(want, m.Runs) {
+		return nil, false, plan.damaged(base, fmt.Sprintf("its batches have the epochs %v, want %v", m.Runs, want))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
