@@ -122,6 +122,9 @@ func (job *flushJob) writeSegment(seg *segment, chunks []extent) error {
 	defer job.files.release(h)
 	created := !seg.exists
 	seg.exists = true
+	if size, err := h.file.Size(); err == nil && size < seg.synced {
+		seg.truncated.Store(true) // CheckNames reports it
+	}
 	if err := job.writeDurably(seg, h, chunks); err != nil {
 		return err
 	}
@@ -156,6 +159,9 @@ func (job *flushJob) finishSegment(seg *segment) error {
 	was, err := h.file.Size()
 	if err != nil {
 		return fmt.Errorf("size of %s: %w", seg.path, err)
+	}
+	if was < seg.size {
+		seg.truncated.Store(true)
 	}
 	if err := h.file.Truncate(seg.size); err != nil { // this also frees the space that was allocated in advance
 		return fmt.Errorf("truncate %s: %w", seg.path, err)

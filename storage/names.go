@@ -16,9 +16,9 @@ import (
 // accepting writes through its descriptor, but those writes are gone after a restart. The check reads no records and
 // is cheap enough to run every few seconds.
 //
-// If the directory, the file `replica` or an unsealed segment is missing, CheckNames durably marks the replica as
-// lost (I10), calls OnDamage and returns vtop.ErrReplicaLost. An I/O error during the check does not count as a loss.
-// Logs that are already unusable are skipped.
+// If the directory, the file `replica` or an unsealed segment is missing, or such a segment was truncated, CheckNames
+// durably marks the replica as lost (I10), calls OnDamage and returns vtop.ErrReplicaLost. An I/O error during the
+// check does not count as a loss. Logs that are already unusable are skipped.
 func (l *Log) CheckNames() error {
 	if !l.opMu.TryLock() {
 		return nil // an operation is changing the files; check next time
@@ -52,7 +52,7 @@ func (c *nameCheck) run() error {
 	return c.log.markLost(missing)
 }
 
-// missingSegment describes an unsealed segment whose file is missing, or returns "".
+// missingSegment describes an unsealed segment whose file is missing or short, or returns "".
 func (c *nameCheck) missingSegment() (why string, err error) {
 	l := c.log
 	l.mu.Lock()
@@ -62,6 +62,9 @@ func (c *nameCheck) missingSegment() (why string, err error) {
 	l.mu.Unlock()
 	for _, s := range segs {
 		why, err := l.store.files.missing(s)
+		if why == "" && err == nil {
+			why, err = c.truncated(s)
+		}
 		if err != nil {
 			return "", err
 		}
@@ -73,6 +76,18 @@ func (c *nameCheck) missingSegment() (why string, err error) {
 		}
 	}
 	return "", nil
+}
+
+// truncated describes an unsealed segment whose file has lost synced bytes, or returns "".
+func (c *nameCheck) truncated(s *segment) (why string, err error) {
+	c.log.mu.Lock()
+	synced := s.synced // before the size, because both grow
+	c.log.mu.Unlock()
+	info, err := c.log.fs.Stat(s.path)
+	if err == nil && info.Size < synced || s.truncated.Load() {
+		return "its file was truncated", nil
+	}
+	return "", err
 }
 
 // missingIdentity checks the file `replica`. It reads the file only if it has changed since the last check.

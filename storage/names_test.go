@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -12,8 +13,8 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// I10: removing or replacing files of an open replica makes it lost. The next check reports that once, and the state
-// survives a restart.
+// I10: removing, replacing or truncating files of an open replica makes it lost. The next check reports that once, and
+// the state survives a restart.
 func TestNames_RemovedUnderALiveLog(t *testing.T) {
 	tail := func(l *Log) string { return l.path(l.tailBase(), layout.Log) }
 	cases := map[string]struct {
@@ -26,6 +27,16 @@ func TestNames_RemovedUnderALiveLog(t *testing.T) {
 		"tail": {func(t *testing.T, fsys vfs.FS, l *Log) { ok(t, fsys.Remove(tail(l))) }, "its file is missing"},
 		"closed": {func(t *testing.T, fsys vfs.FS, l *Log) { ok(t, fsys.Remove(l.path(l.Closed()[0].Base, layout.Log))) },
 			"its file is missing"},
+		"short tail": {func(t *testing.T, fsys vfs.FS, l *Log) { cutInPlace(t, fsys, tail(l)) }, "was truncated"},
+		"short tail, written again": {func(t *testing.T, fsys vfs.FS, l *Log) {
+			cutInPlace(t, fsys, tail(l))
+			mustLead(t, l, 1, plainBatch(1, 10, 1))
+			mustFlush(t, l)
+			ok(t, (&scrubber{ctx: bg, log: l}).awaitJournaled(l.End()))
+		}, "was truncated"},
+		"short closed": {func(t *testing.T, fsys vfs.FS, l *Log) {
+			cutInPlace(t, fsys, l.path(l.Closed()[0].Base, layout.Log))
+		}, "was truncated"},
 		"other tail":  {replaceFile(tail), "another file"},
 		"other owner": {otherOwner, "now belongs to replica 99"},
 	}
@@ -65,6 +76,13 @@ func replaceFile(name func(*Log) string) func(*testing.T, vfs.FS, *Log) {
 		ok(t, err)
 		ok(t, f.Close())
 	}
+}
+
+// cutInPlace truncates a file that the log has open.
+func cutInPlace(t *testing.T, fsys vfs.FS, name string) {
+	f, err := fsys.OpenRW(name)
+	ok(t, err)
+	ok(t, errors.Join(f.Truncate(10), f.Sync(), f.Close()))
 }
 
 func otherOwner(t *testing.T, fsys vfs.FS, l *Log) {

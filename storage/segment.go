@@ -2,6 +2,7 @@ package storage
 
 import (
 	"sort"
+	"sync/atomic"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
@@ -35,6 +36,8 @@ type segment struct {
 	finished bool
 	// exists is true once the file has been created. While the flusher runs, only the flusher uses it.
 	exists bool
+	// truncated is true once the flusher has found the file shorter than synced. Its next write hides that.
+	truncated atomic.Bool
 	// sealing is true while the manifest is being written. The segment must not be reopened then.
 	sealing bool
 	// gone is true once the segment is no longer part of the log. A reader that still has it must not report damage.

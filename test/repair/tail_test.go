@@ -62,3 +62,16 @@ func TestTail_WrongEpochIsNotSealed(t *testing.T) {
 	}
 	w.wantIntact()
 }
+
+// Nobody reads a follower's tail, and a write after the truncation gives the file its full size again.
+func TestTail_TruncationIsNoticed(t *testing.T) {
+	w := startUnscrubbed(t, 3, "")
+	idle, busy := w.others[0], w.others[1]
+	w.rebuiltAfter(idle, func() { w.must(os.Truncate(w.file(idle, 2), 0)) })
+	inside.Of(busy).KeepsAside("*", "its tail is damaged")
+	w.rebuiltAfter(busy, func() {
+		w.must(os.Truncate(w.file(busy, 2), 0))
+		w.acks = append(w.acks, fill(t, w.Cluster, 1, 1000*4096, 4096, after(w.acks))...)
+	})
+	w.wantIntact()
+}
