@@ -103,3 +103,19 @@ func fillHoles(t *testing.T, fsys *vfs.CrashFS, ld *leader, table vtop.EpochTabl
 	}
 	return l
 }
+
+// A hole that retention has deleted cannot be filled, so it must not count as damage any longer.
+func TestHoles_EndWhenRetentionDeletesThem(t *testing.T) {
+	ld := newLeader(t, 330)
+	settle(t, ld.l)
+	for _, seg := range ld.all[:2] {
+		ok(t, ld.fs.Remove(ld.l.path(seg.Base, layout.Log)))
+	}
+	logInside{ld.l}.CheckSealedFiles()
+	for i, want := range []State{StateHoles, StateHealthy} {
+		ok(t, ld.l.SetLogStart(ld.all[i].End))
+		if info := ld.l.Info(); info.State != want {
+			t.Errorf("after %d of 2 holes were deleted, the log is %s, want %s: %s", i+1, info.State, want, info.Reason)
+		}
+	}
+}

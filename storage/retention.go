@@ -75,6 +75,7 @@ func (l *Log) reclaim() error {
 	l.bytes -= victims.bytes()
 	l.segs = slices.Clone(l.segs[len(victims):])
 	l.runs = l.runs.between(last.end, l.end)
+	l.updateHoles(l.segs)
 	l.store.table.changes.note(l.rng)
 	l.mu.Unlock()
 	l.store.files.retire(victims...)

@@ -252,6 +252,25 @@ func TestIntact_MoveFromADeadNode(t *testing.T) {
 	w.wantIntact()
 }
 
+// All copies of a segment are damaged, so no replica goes. Once a trim has deleted that segment, nothing is damaged.
+func TestIntact_DeletedDamageHoldsNothingUp(t *testing.T) {
+	w := startUnscrubbed(t, 3, "")
+	for _, n := range w.Nodes {
+		flip(t, w.file(n, 0))
+	}
+	second := harness.SegmentBase(w.file(w.stays, 1))
+	w.alter(2)
+	waitStep(t, w.Cluster, 60*time.Second, func(adminapi.Repair) bool { return true })
+	w.MustCtl("topic", "trim", "ledger", "--before", fmt.Sprint(second), "--yes")
+	w.Eventually(60*time.Second, "two replicas", func() error {
+		leases, err := w.Leases("ledger")
+		if err == nil && len(leases[0].Replicas) != 2 {
+			err = fmt.Errorf("the replicas are %+v", leases[0].Replicas)
+		}
+		return err
+	})
+}
+
 // Missing and short files are found and replaced without a scrub, a reader or an operator.
 func TestIntact_BadFilesAreNoticed(t *testing.T) {
 	w := startUnscrubbed(t, 3, "")
