@@ -35,6 +35,17 @@ func TestSetFactor(t *testing.T) {
 	}
 }
 
+func TestChanging_SaysWhyASurplusVoterStays(t *testing.T) {
+	w := newWorld(t)
+	w.apply(&fsm.SetTargets{Items: []fsm.RangeTarget{{
+		Range: lines, Nodes: []vtop.NodeName{"n1", "n2"}, Factor: 2, Transfer: fsm.Transfer{Origin: fsm.OriginOperator},
+	}}})
+	got := w.survey().Changing(must2(w.state.TopicByName("lines")))
+	if len(got) != 1 || !strings.Contains(got[0].Reason, "verified their records") {
+		t.Fatalf("changing %+v", got)
+	}
+}
+
 func TestSetFactor_Refusals(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
 	w.apply(&fsm.CreateTopic{

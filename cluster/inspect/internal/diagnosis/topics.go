@@ -124,5 +124,9 @@ func (d Diagnosis) whyChanging(r *fsm.Range, stuck []adminapi.Reason) string {
 			return fmt.Sprintf("%s is in the target but is not alive", node)
 		}
 	}
+	lacksVoter := func(node vtop.NodeName) bool { _, ok := r.VoterOn(node); return !ok }
+	if len(r.Target) == int(r.Factor) && !slices.ContainsFunc(r.Target, lacksVoter) {
+		return `a replica goes once those that stay have verified their records; "vtopctl status" names any damage`
+	}
 	return "waiting for other repairs to finish"
 }
