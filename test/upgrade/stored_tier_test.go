@@ -16,6 +16,7 @@ import (
 
 	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/gaps"
 	"github.com/vtop-log/vtop/test/internal/release"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -95,8 +96,8 @@ func TestStored_BackupAndTiersOfARelease(t *testing.T) {
 
 // restorable returns the answers that a restore keeps. They name topics without their ids.
 func (c *storedCluster) restorable() answers {
-	admin, ctx := c.admin()
-	found := answers{}
+	client, ctx := c.connect()
+	admin, found := kadm.NewClient(client), answers{}
 	c.must(found.addQuotas(ctx, admin))
 	c.must(c.addUsers(ctx, found, admin))
 	starts, err := admin.ListStartOffsets(ctx, "tiered", "orders", "trimmed", "compacted", "single")
@@ -108,7 +109,9 @@ func (c *storedCluster) restorable() answers {
 	starts.Each(func(start kadm.ListedOffset) {
 		c.must(start.Err)
 		topic, index := start.Topic, start.Partition
-		records, err := c.read(topic, index, start.Offset, ends[topic][index].Offset, kgo.ReadCommitted())
+		end := map[int32]int64{index: ends[topic][index].Offset}
+		c.must(gaps.LowerEnds(ctx, client, topic, end))
+		records, err := c.read(topic, index, start.Offset, end[index], kgo.ReadCommitted())
 		c.must(err)
 		found[fmt.Sprint(topic, "/", index)] = fmt.Sprint(digest(records), ", committed offset ", offsets[topic][index].At)
 	})
