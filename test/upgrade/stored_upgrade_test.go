@@ -5,6 +5,7 @@ package upgrade
 import (
 	"bytes"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -259,22 +260,25 @@ func (c *storedCluster) killWithDifferentLogs(ledger *harness.Ledger) (ahead *ha
 	ledger.WaitMore(200, storedLimit)
 	ahead = c.RaftLeader()
 	other := c.Nodes[3-ahead.Index-behind.Index]
-	raw := harness.DialRaw(c.t, ahead.Kafka)
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.TimeoutMillis = 4, 60_000
 	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "never-committed", NumPartitions: 1, ReplicationFactor: 1}}
 	// The leader appends the entry only if it has not noticed yet that it is alone. Otherwise, try again.
 	c.Eventually(storedLimit, "an entry that only the Raft leader has", func() error {
-		other.Pause()
-		c.must(raw.Send(req))
-		err := harness.Within(2*time.Second, func() error { return logHas(ahead, "never-committed") })
+		conn, err := net.DialTimeout("tcp", ahead.Kafka, storedLimit)
 		if err != nil {
-			_ = raw.Conn.Close()
+			return err // after a failed attempt, the node can be cut off for a moment, and resets connections
+		}
+		defer conn.Close()
+		other.Pause()
+		if _, err = conn.Write(new(kmsg.RequestFormatter).AppendRequest(nil, req, 1)); err == nil {
+			err = harness.Within(2*time.Second, func() error { return logHas(ahead, "never-committed") })
+		}
+		if err != nil {
 			other.Resume()
 			if leader := c.RaftLeader(); leader != ahead {
 				ahead, other = other, ahead
 			}
-			raw = harness.DialRaw(c.t, ahead.Kafka)
 		}
 		return err
 	})
