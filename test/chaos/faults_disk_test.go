@@ -115,7 +115,7 @@ func diskFullAll(b *injection) error {
 	return err
 }
 
-// fsyncError makes one fdatasync of a node fail.
+// fsyncError makes one fdatasync of a node fail. The node must exit if the file is raft.db, and otherwise continue.
 func fsyncError(b *injection) error {
 	as := role(b.rng.IntN(int(raftLeader)))
 	n, release, err := b.claim(as)
@@ -124,7 +124,8 @@ func fsyncError(b *injection) error {
 	}
 	defer release()
 	b.inject("one fdatasync of %s, %s, fails", n.Name, as)
-	in, err := n.TryInject("trace=fdatasync", fmt.Sprintf("inject=fdatasync:error=EIO:when=%d", 1+b.rng.IntN(30)))
+	in, err := n.TryInject("--decode-fds=path", "status=failed", "trace=fdatasync",
+		fmt.Sprintf("inject=fdatasync:error=EIO:when=%d", 1+b.rng.IntN(30)))
 	if err != nil {
 		return didNotRun(err)
 	}
@@ -139,7 +140,16 @@ func fsyncError(b *injection) error {
 	if err != nil {
 		return err
 	}
-	return b.ready(n)
+	if !strings.Contains(in.Calls(), "/raft.db>") {
+		return b.ready(n)
+	}
+	b.w.t.Logf("%s: the file was raft.db, so %s is started again", b.name, n.Name)
+	if b.w.release != "" && n.Bin == b.w.release {
+		n.Kill() // a release may leave the restart to its operator
+	} else if code := n.WaitEnd(waitLimit); code != 1 {
+		return fmt.Errorf("a sync of its raft.db failed, and %s ended with code %d, want 1", n.Name, code)
+	}
+	return b.start(n)
 }
 
 // fsyncHang hangs the disk of a Raft leader that also leads a range. It waits until the watchdog ends the process,
