@@ -61,9 +61,12 @@ quick: fmt vet tidy ## run before every commit: format, vet and the short tests 
 test: ## run the tests of all packages, with a sample of each long sweep (no root, loopback only)
 	VTOP_SAMPLE='$(SWEEPS)' $(UNIT_TEST) ./...
 
+# vtoptest runs last and alone. Its sixty nodes have real timeouts, which they miss if a sweep takes their processor.
 sweep-test: ## run the complete form of the sweeps that "make test" samples
 	VTOP_SAMPLE= $(TEST) -timeout=20m -run='$(SWEEPS)' \
-		$$($(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | awk '/ .*\/sweeptest/ { print $$1 }')
+		$$($(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | \
+		awk '/ .*\/sweeptest/ && $$1 !~ /\/vtoptest$$/ { print $$1 }')
+	VTOP_SAMPLE= $(TEST) -timeout=20m -run='$(SWEEPS)' ./vtoptest
 
 style: ## advice on words, and on the lengths of lines and functions
 	$(TEST) -tags=style -count=1 -run='^(TestWords_|TestLines_|TestFunctions_)' ./test/repo
