@@ -10,8 +10,9 @@ import (
 	"github.com/itchyny/gojq"
 )
 
-// jq puts every text after every number, and every object after those. It also compares times as texts, so 08:00:00.1Z
-// comes before 08:00:00Z. Both make a search return wrong records. So each comparison becomes a call of ours.
+// jq puts null before every number, every text after every number, and every object after those. It also compares times
+// as texts, so 08:00:00.1Z comes before 08:00:00Z. That makes a search return wrong records. So each comparison becomes
+// a call of ours. docs/schemas.md has the rules.
 
 // compareName takes two values, the operator, and whether the second value is a literal.
 const compareName = "_compare"
@@ -72,12 +73,31 @@ func replaceComparison(q *gojq.Query) {
 }
 
 func compare(a, b any, op string, toLiteral bool) (bool, error) {
-	if op == "==" || op == "!=" {
+	sign, areNumbers := compareSpelled(a, b)
+	var err error
+	switch {
+	case areNumbers:
+	case op == "==" || op == "!=":
 		same, err := equal(a, b, toLiteral)
 		return same == (op == "=="), err
+	case isMissing(a, b) || isMissing(b, a):
+		return false, nil
+	default:
+		sign, err = rank(a, b, toLiteral)
 	}
-	sign, err := rank(a, b, toLiteral)
+	if op == "!=" {
+		return sign != 0, nil
+	}
 	return sign < 0 && op[0] == '<' || sign > 0 && op[0] == '>' || sign == 0 && len(op) == 2, err
+}
+
+// isMissing reports whether v is neither less nor more than other: it is null, or an empty text in place of a time.
+func isMissing(v, other any) bool {
+	if v == "" {
+		_, isTime := timeIn(other)
+		return isTime
+	}
+	return v == nil
 }
 
 // mismatchStart begins the failure of a comparison, also after it has passed through the filter's process.
@@ -114,15 +134,15 @@ func equal(a, b any, toLiteral bool) (bool, error) {
 	return equalDecimals(a, b), nil
 }
 
-// rank fails for values without a natural order. As in jq, null and false are less than all others. An empty text and
-// the infinities of PostgreSQL have their right places among times.
+// rank fails for values without a natural order. The infinities of PostgreSQL have their right places among
+// times.
 func rank(a, b any, toLiteral bool) (int, error) {
 	a, b = asDecimal(a), asDecimal(b)
 	x, firstIsTime := timeIn(a)
 	y, secondIsTime := timeIn(b)
 	toClock := y.hasClock && y.form == sinceEpoch && toLiteral
 	switch kind := gojq.TypeOf(a); {
-	case a == nil, b == nil, a == false, secondIsTime && (a == "" || a == "infinity" || a == "-infinity"):
+	case secondIsTime && (a == "infinity" || a == "-infinity"):
 	case firstIsTime && x.form == y.form && (toClock || x.hasClock && y.hasClock):
 		if sign, ok := x.compare(y, toLiteral); ok {
 			return sign, nil

@@ -74,7 +74,7 @@ func digitsOf(number any) string {
 	return digits
 }
 
-// equalsNumber takes a text for a number only if it has a decimal point, as 17 and "17" differ in jq.
+// equalsNumber fails for a value that may be that number in the form of Debezium.
 func equalsNumber(v, number any) (bool, error) {
 	text, _ := v.(string)
 	if o, _ := v.(map[string]any); isDecimal(o) && !isNumber(asDecimal(o)) &&
@@ -82,22 +82,40 @@ func equalsNumber(v, number any) (bool, error) {
 		return false, mismatch(v, "a number", "")
 	} else if hasDigitsOf(text, number) {
 		return false, mismatch(v, "a number", decimalAdvice)
-	} else if strings.Contains(text, ".") && len(text) <= maxDecimal && decimalText.MatchString(text) {
-		return equalDecimals(json.Number(text), number), nil
 	}
 	return gojq.Compare(asDecimal(v), number) == 0, nil
 }
 
-var decimalText = regexp.MustCompile(`^-?\d+(\.\d+)?$`)
+// decimalText matches a text that spells a number. The exponent is short, because exact arithmetic writes it out.
+var decimalText = regexp.MustCompile(`^[-+]?\d+(\.\d+)?([eE][-+]?\d{1,3})?$`)
+
+// compareSpelled compares a number with a text that spells one, on either side. ok is false for all other pairs.
+func compareSpelled(a, b any) (sign int, ok bool) {
+	sign = 1
+	if _, isText := b.(string); isText {
+		a, b, sign = b, a, -1
+	}
+	text, isText := a.(string)
+	if !isText || !isNumber(asDecimal(b)) || len(text) > maxDecimal || !decimalText.MatchString(text) {
+		return 0, false
+	}
+	return sign * compareExactly(json.Number(text), asDecimal(b)), true
+}
+
+// compareExactly takes two numbers.
+func compareExactly(a, b any) int {
+	x, okX := new(big.Rat).SetString(fmt.Sprint(a))
+	y, okY := new(big.Rat).SetString(fmt.Sprint(b))
+	if !okX || !okY { // such as an infinity
+		return gojq.Compare(a, b)
+	}
+	return x.Cmp(y)
+}
 
 // equalDecimals is exact, and false unless both are numbers or objects of Debezium.
 func equalDecimals(a, b any) bool {
-	if a, b = asDecimal(a), asDecimal(b); !isNumber(a) || !isNumber(b) {
-		return false
-	}
-	x, okX := new(big.Rat).SetString(fmt.Sprint(a))
-	y, okY := new(big.Rat).SetString(fmt.Sprint(b))
-	return okX && okY && x.Cmp(y) == 0
+	a, b = asDecimal(a), asDecimal(b)
+	return isNumber(a) && isNumber(b) && compareExactly(a, b) == 0
 }
 
 // word matches a text such as "None", which is base64 only by chance.
@@ -106,9 +124,7 @@ var word = regexp.MustCompile(`^([A-Z]?[a-z]+|[A-Z]+)$`)
 // textAndNumber explains why a text has no order among numbers.
 func textAndNumber(v any) error {
 	text, _ := v.(string)
-	if decimalText.MatchString(text) {
-		return mismatch(v, "a number", "; convert it, as in (.total | tonumber) > 5")
-	} else if _, ok := unscaled(text); ok && !word.MatchString(text) {
+	if _, ok := unscaled(text); ok && !word.MatchString(text) {
 		return mismatch(v, "a number", decimalAdvice)
 	}
 	return errors.New(describe(v) + " is compared with a number")
