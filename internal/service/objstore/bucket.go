@@ -47,6 +47,9 @@ func openBucket(at Location, opt Options) (Store, error) {
 }
 
 func newBucket(at Location, opt Options, network http.RoundTripper) (_ Store, err error) {
+	if err := checkVariables(opt.Variable); err != nil {
+		return nil, err
+	}
 	var keys Keys
 	if opt.Identity == nil {
 		if keys, err = opt.Credentials(); err != nil {

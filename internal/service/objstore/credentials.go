@@ -54,10 +54,13 @@ func Access(file string, identity bool, variable func(name string) string) (opt 
 func CredentialsFrom(file string, variable func(name string) string) Credentials {
 	given, file := file != "", CredentialsFile(file, variable)
 	return func() (Keys, error) {
-		if file == "" {
-			if keys, ok := keysOf(variable); ok {
-				return withConfig(keys, variable), nil
-			}
+		switch keys, ok := keysOf(variable); {
+		case given:
+		case ok:
+			return withConfig(keys, variable)
+		case keys.ID+keys.Secret != "" && file != "":
+			return Keys{}, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set: set both, or neither")
+		case file == "":
 			return Keys{}, errors.New("a bucket needs credentials: give --store-credentials or --store-identity, or set " +
 				"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 		}
@@ -69,23 +72,27 @@ func CredentialsFrom(file string, variable func(name string) string) Credentials
 		if err != nil {
 			return Keys{}, fmt.Errorf("the store's credentials in %s: %w", file, err)
 		}
-		return withConfig(keys, variable), nil
+		return withConfig(keys, variable)
 	}
 }
 
 // withConfig adds the profile in AWS's config file, where its tools save the region. As for the keys, a variable must
 // ask for that file. It has only a guess, so it may be missing.
-func withConfig(keys Keys, variable func(name string) string) Keys {
+func withConfig(keys Keys, variable func(name string) string) (Keys, error) {
 	file := variable("AWS_CONFIG_FILE")
 	if home := variable("HOME"); file == "" && home != "" && profileOf(variable) != "" {
 		file = filepath.Join(home, ".aws", "config")
 	}
-	if file == "" || keys.region != "" {
-		return keys
+	where := "the file with the keys"
+	if file != "" && keys.region == "" {
+		text, _ := input.ReadText(input.Path(file))
+		_, profiles := splitProfiles(string(text))
+		keys, where = keys.with(profiles[cmp.Or(keys.profile, profileOf(variable), defaultProfile)]), file
 	}
-	text, _ := input.ReadText(input.Path(file))
-	_, profiles := splitProfiles(string(text))
-	return keys.with(profiles[cmp.Or(keys.profile, profileOf(variable), defaultProfile)])
+	if keys.region != "" && !regionName.MatchString(keys.region) { // it may be a misplaced secret
+		return Keys{}, fmt.Errorf("invalid region in %s: want a name such as eu-west-1, or remove the line", where)
+	}
+	return keys, nil
 }
 
 // CredentialsFile returns the given file. If that is empty and the variables have no keys either, it returns AWS's

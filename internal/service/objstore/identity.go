@@ -49,14 +49,17 @@ func NewIdentity(variable func(name string) string) (*Identity, error) {
 		v, err := iam.RetrieveWithCredContext(&credentials.CredContext{Context: ctx})
 		return Keys{ID: v.AccessKeyID, Secret: v.SecretAccessKey, Token: v.SessionToken}, v.Expiration, err
 	}}
+	disabled, invalid := input.Bool(cmp.Or(input.Clean(variable("AWS_EC2_METADATA_DISABLED")), "false"))
 	switch {
+	case invalid != nil:
+		return nil, fmt.Errorf("AWS_EC2_METADATA_DISABLED: %w", invalid)
 	case variable("AWS_WEB_IDENTITY_TOKEN_FILE") != "":
 		id.source, iam.Endpoint = "STS (AWS_WEB_IDENTITY_TOKEN_FILE)", input.Clean(variable("AWS_ENDPOINT_URL_STS"))
 	case variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != "":
 		id.source = "the agent of ECS (AWS_CONTAINER_CREDENTIALS_RELATIVE_URI)"
 	case variable("AWS_CONTAINER_CREDENTIALS_FULL_URI") != "":
 		id.source = "the container's agent (AWS_CONTAINER_CREDENTIALS_FULL_URI)"
-	case strings.EqualFold(input.Clean(variable("AWS_EC2_METADATA_DISABLED")), "true"):
+	case disabled:
 		return nil, errors.New("no variable names the identity of a pod or a task, and AWS_EC2_METADATA_DISABLED forbids " +
 			"that of the instance: attach a role, or use --store-credentials")
 	default:

@@ -12,8 +12,6 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
-
-	"github.com/vtop-log/vtop/internal/base/input"
 )
 
 const (
@@ -80,15 +78,6 @@ func newRouter(at Location, ofVariable, ofProfile string, options minio.Options)
 		r.guesses = append(r.guesses, guess)
 	}
 	return r, nil
-}
-
-// regionOf returns the region that AWS's variables name, or "".
-func regionOf(variable func(string) string) string {
-	region := cmp.Or(input.Clean(variable("AWS_REGION")), input.Clean(variable("AWS_DEFAULT_REGION")))
-	if !regionName.MatchString(region) {
-		return ""
-	}
-	return region
 }
 
 func (r *router) routeTo(to target) (*route, error) {
