@@ -57,6 +57,10 @@ func (c *config) readFile(path string) error {
 	var errs []error
 	var p unstable.Parser // only the parser knows the line of a key
 	for p.Reset(text); p.NextExpression(); {
+		if len(errs) == cli.MaxMistakes {
+			errs = append(errs, fmt.Errorf("%s: stopped after %d mistakes: is it the right file?", path, len(errs)))
+			break
+		}
 		key := p.Expression().Key()
 		key.Next()
 		name, source := string(key.Node().Data), fmt.Sprintf("%s:%d", path, p.Shape(key.Node().Raw).Start.Line)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/pflag"
@@ -26,10 +27,12 @@ func warnOfStrayVariables(log hclog.Logger, environ []string) {
 			known = append(known, cli.Variable(variablePrefix, f.Name))
 		}
 	})
+	environ = slices.DeleteFunc(slices.Clone(environ), func(entry string) bool {
+		name, _, _ := strings.Cut(entry, "=")
+		return slices.Contains(otherVariables, name)
+	})
 	for _, v := range cli.StrayVariables(environ, known, variablePrefix, "VTOPD_") {
-		if !slices.Contains(otherVariables, v.Name) {
-			log.Warn("ignoring an environment variable that is not a setting", "variable", v.Name, "hint", v.Advice("vtopd"))
-		}
+		log.Warn("ignoring an environment variable that is not a setting", "variable", v.Name, "hint", v.Advice("vtopd"))
 	}
 }
 

@@ -14,8 +14,17 @@ import (
 // maxTypos is the largest edit distance at which a name is suggested.
 const maxTypos = 2
 
+// maxName is more than the length of any known name. The time for a suggestion grows with the length of the word.
+const maxName = 100
+
+// MaxMistakes is how many mistakes of one file or environment are reported.
+const MaxMistakes = 10
+
 // SimilarCommands returns the subcommands of cmd whose names are close to word.
 func SimilarCommands(cmd *cobra.Command, word string) []string {
+	if len(word) > maxName {
+		return nil
+	}
 	cmd.SuggestionsMinimumDistance = maxTypos
 	return cmd.SuggestionsFor(word)
 }
@@ -42,7 +51,7 @@ func FlagError(cmd *cobra.Command, err error) error {
 
 // UnknownSetting returns the error for a name in a configuration file that is not one of the flags.
 func UnknownSetting(flags *pflag.FlagSet, name string) error {
-	return fmt.Errorf("unknown setting %q; %s", name, advice(similarFlags(flags, name), "", "vtopd"))
+	return fmt.Errorf("unknown setting %.100q; %s", name, advice(similarFlags(flags, name), "", "vtopd"))
 }
 
 // similarFlags presents the flags to cobra as commands, because cobra makes suggestions only for commands.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,16 +21,23 @@ type StrayVariable struct {
 	Name string
 	// Similar has the variables that may have been meant.
 	Similar []string
+	// more counts the variables that are left out after this one.
+	more int
 }
 
 // Advice suggests the right name, or the help of the command.
-func (v StrayVariable) Advice(command string) string { return advice(v.Similar, "", command) }
+func (v StrayVariable) Advice(command string) string {
+	if v.more > 0 {
+		return fmt.Sprintf("%s (and %d more of this kind)", advice(v.Similar, "", command), v.more)
+	}
+	return advice(v.Similar, "", command)
+}
 
 // serviceLink matches the variables that Kubernetes and Docker set for a service whose name begins with vtop.
 var serviceLink = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)\w*)=|_PORT=\w+://`)
 
 // StrayVariables returns the variables in environ that begin with one of the prefixes, in any case, but are not known.
-// The known variables begin with the first prefix.
+// The known variables begin with the first prefix. It returns at most MaxMistakes.
 func StrayVariables(environ, known []string, prefixes ...string) (strays []StrayVariable) {
 	for _, entry := range environ {
 		name, _, _ := strings.Cut(entry, "=")
@@ -37,8 +45,10 @@ func StrayVariables(environ, known []string, prefixes ...string) (strays []Stray
 			continue
 		}
 		for _, prefix := range prefixes {
-			if rest, ok := strings.CutPrefix(Variable("", input.Trim(name)), prefix); ok {
-				strays = append(strays, StrayVariable{name, similarVariables(known, prefixes[0], rest)})
+			if rest, ok := strings.CutPrefix(Variable("", input.Trim(name)), prefix); ok && len(strays) == MaxMistakes {
+				strays[MaxMistakes-1].more++
+			} else if ok {
+				strays = append(strays, StrayVariable{Name: name, Similar: similarVariables(known, prefixes[0], rest)})
 			}
 		}
 	}

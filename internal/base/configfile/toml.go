@@ -2,6 +2,7 @@
 package configfile
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pelletier/go-toml/v2"
+	"github.com/pelletier/go-toml/v2/unstable"
 )
 
 // typography undoes what word processors and web pages do to a line.
@@ -18,10 +20,12 @@ var typography = strings.NewReplacer("“", `"`, "”", `"`, "„", `"`, "‘", 
 
 // DecodeTOML returns the values in text, and the text that they were decoded from. That differs in the lines that are
 // valid only with plain quotes and spaces. An error names the line, its cause and the remedy, but never a value.
+//
+// The caller must refuse unknown names. It gets only the first maxSettings of a longer file, which include such a name.
 func DecodeTOML(path string, text []byte) (values map[string]any, _ []byte, _ error) {
 	lines := strings.Split(string(text), "\n")
-	for {
-		values, text = nil, []byte(strings.Join(lines, "\n"))
+	for repaired := 0; ; repaired++ {
+		values, text = nil, firstSettings([]byte(strings.Join(lines, "\n")))
 		err := toml.Unmarshal(text, &values)
 		if err == nil {
 			return values, text, nil
@@ -33,11 +37,26 @@ func DecodeTOML(path string, text []byte) (values map[string]any, _ []byte, _ er
 		}
 		n, _ := invalid.Position()
 		line := &lines[min(max(n, 1), len(lines))-1]
-		if typography.Replace(*line) == *line {
+		if typography.Replace(*line) == *line || repaired > maxSettings {
 			return nil, nil, fmt.Errorf("%s:%d: %s", path, n, whyNotTOML(*line, message))
 		}
 		*line = typography.Replace(*line)
 	}
+}
+
+// maxSettings is more than any kind of file has names. The library's time grows with the square of their number.
+const maxSettings = 300
+
+// firstSettings cuts a text before the line of the first setting or table that exceeds maxSettings.
+func firstSettings(text []byte) []byte {
+	var p unstable.Parser
+	p.Reset(text)
+	for n := 0; p.NextExpression(); n++ {
+		if key := p.Expression().Key(); n == maxSettings && key.Next() {
+			return text[:bytes.LastIndexByte(text[:key.Node().Raw.Offset], '\n')+1]
+		}
+	}
+	return text
 }
 
 // tomlMistakes explains the lines that people write who know other formats. $1 is the name of the setting.
