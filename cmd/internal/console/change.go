@@ -238,8 +238,12 @@ func (p *changePage) readForm(r *http.Request) (confirmed bool, err error) {
 	switch confirmed = r.PostForm.Has("planned"); {
 	case confirmed:
 		p.Form, err = url.ParseQuery(r.PostForm.Get("planned"))
-	case r.PostForm.Has("offer"): // of two values with one name, the first counts
-		p.Form, err = url.ParseQuery(r.PostForm.Get("offer") + "&" + r.PostForm.Get("values"))
+	case r.PostForm.Has("offer"):
+		var offered url.Values
+		if p.Form, err = url.ParseQuery(r.PostForm.Get("values")); err == nil {
+			offered, err = url.ParseQuery(r.PostForm.Get("offer"))
+			maps.Copy(p.Form, offered)
+		}
 	case r.Method == http.MethodPost:
 		for _, f := range p.Fields {
 			if f.Check { // a browser sends nothing for a box that is not ticked
@@ -256,7 +260,11 @@ func (p *changePage) readForm(r *http.Request) (confirmed bool, err error) {
 
 // step makes the plan. If the request confirms it, step applies it and returns the next page.
 func (ch *changer) step(r *http.Request, p *changePage, confirmed bool) (next string, err error) {
-	if name := r.PathValue("name"); name == "resend" || name == "redeliver" { // see maxResend
+	name := r.PathValue("name")
+	if err := cmp.Or(p.Fields.checkForm(name, r.URL.Query()), p.Fields.checkForm(name, p.Form)); err != nil {
+		return "", err
+	}
+	if name == "resend" || name == "redeliver" { // see maxResend
 		select {
 		case ch.alone <- struct{}{}:
 			defer func() { <-ch.alone }()
