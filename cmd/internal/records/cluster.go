@@ -111,7 +111,14 @@ func (c Cluster) open(ctx context.Context, topic string, create *blueprint, o Ob
 	}
 	var l layout
 	err = s.retry(ctx, "the Kafka ports to describe topic "+topic, func(ctx context.Context) (err error) {
-		if l, err = s.layout(ctx); create != nil && errors.Is(err, ErrNotFound) {
+		l, err = s.layout(ctx)
+		creates := create != nil && errors.Is(err, ErrNotFound)
+		if creates || !final(err) {
+			if err := s.checkAdvertised(ctx, c.Bootstrap, l.answer); err != nil {
+				return err
+			}
+		}
+		if creates {
 			err = s.create(ctx, create)
 		}
 		var refusal *kerr.Error

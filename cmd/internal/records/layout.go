@@ -24,6 +24,8 @@ type layout struct {
 	replicas int
 	// allowed has a bit for each kmsg.ACLOperation that the login may perform. It is negative if that is unknown.
 	allowed int32
+	// answer has the nodes of the cluster. It is set whenever a node has answered, also with an error.
+	answer *kmsg.MetadataResponse
 }
 
 // layout asks any node. It believes that the topic does not exist only if no other node knows it, because a node can
@@ -52,7 +54,7 @@ func (s *session) layoutFrom(ctx context.Context, node kmsg.Requestor) (l layout
 	topic.Topic = &s.topic
 	req.Topics, req.IncludeTopicAuthorizedOperations = append(req.Topics, topic), true
 	resp, err := req.RequestWith(ctx, node)
-	if err == nil && s.clusterID != "" && resp.ClusterID != nil && *resp.ClusterID != s.clusterID {
+	if l.answer = resp; err == nil && s.clusterID != "" && resp.ClusterID != nil && *resp.ClusterID != s.clusterID {
 		return l, fmt.Errorf("%w than the admin port: %s instead of %s; check --endpoint and --bootstrap",
 			ErrOtherCluster, *resp.ClusterID, s.clusterID)
 	}
@@ -70,7 +72,7 @@ func (s *session) layoutFrom(ctx context.Context, node kmsg.Requestor) (l layout
 	}
 	t := resp.Topics[0]
 	l = layout{id: t.TopicID, leaders: make([]int32, len(t.Partitions)), allowed: t.AuthorizedOperations,
-		down: map[int32][]int32{}, replicas: math.MaxInt16}
+		down: map[int32][]int32{}, replicas: math.MaxInt16, answer: resp}
 	for _, p := range t.Partitions {
 		if l.has(p.Partition) {
 			l.leaders[p.Partition] = p.Leader
