@@ -35,6 +35,10 @@ func (a *Admin) stepGossipKey(_ context.Context, req adminapi.GossipKey) (*admin
 
 func (a *Admin) rotateGossipKey(ctx context.Context, n *cluster.Node,
 	req adminapi.GossipKey) (*adminapi.GossipRotation, error) {
+	if req.Step != "" {
+		return nil, adminapi.Errorf(adminapi.CodeInvalid, `"step" would be ignored, because this call takes all steps`).
+			WithHint("nothing was changed; leave it out")
+	}
 	if _, err := a.stepGossipKey(ctx, adminapi.GossipKey{Key: req.Key, Step: string(meta.KeyAdd)}); err != nil {
 		return nil, err // the key is invalid, or gossip is not encrypted: the other nodes would fail too
 	}

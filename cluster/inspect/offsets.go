@@ -23,6 +23,9 @@ import (
 // resetOffsets changes all offsets or none, and returns once they are committed to the metadata.
 func (a *Admin) resetOffsets(ctx context.Context, n *cluster.Node,
 	req adminapi.ResetRequest) ([]adminapi.OffsetReset, error) {
+	if err := checkRangeGiven(ctx, n.State(), req.Topic, orAllRanges); err != nil {
+		return nil, err
+	}
 	if g, err := lookup.GroupNamed(n.State(), req.Group); err == nil { // the plan reports an error
 		req.Group = g.ID
 	}
@@ -132,7 +135,7 @@ func (a *Admin) deleteOffsets(ctx context.Context, n *cluster.Node,
 	req adminapi.DeleteOffsetsRequest) (deleted []adminapi.OffsetReset, _ error) {
 	state := n.State()
 	g, err := lookup.GroupNamed(state, req.Group)
-	if err != nil {
+	if err := cmp.Or(err, checkRangeGiven(ctx, state, req.Topic, orAllRanges)); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)

@@ -79,6 +79,11 @@ const (
 // only because its damage is unknown.
 func (a *Admin) submitRepairs(ctx context.Context, n *cluster.Node,
 	req adminapi.RepairRequest) ([]adminapi.Repair, error) {
+	if !req.All {
+		if err := checkRangeGiven(ctx, n.State(), req.Topic, ""); err != nil {
+			return nil, err
+		}
+	}
 	local, giveUp := adminapi.LocalRequest{Topics: ofTopic(req)}, time.Now().Add(settleTime)
 	settled := func() *planner.Planner {
 		p := a.plan(ctx, n, local)

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,8 +62,14 @@ func (a *Admin) trimTopic(ctx context.Context, n *cluster.Node, req adminapi.Tri
 		return nil, err
 	}
 	ranges, err := lookup.RangesNamed(p.State, t.Name, req.Range)
-	if err != nil {
+	if err := cmp.Or(err, checkRangeGiven(ctx, p.State, t.Name, orAllRanges)); err != nil {
 		return nil, err
+	}
+	for _, index := range slices.Sorted(maps.Keys(req.Offsets)) {
+		if index < 0 || index >= t.Ranges {
+			return nil, adminapi.Errorf(adminapi.CodeInvalid, `"offsets" has range %d, but topic %s has the ranges 0 to %d`,
+				index, t.Name, t.Ranges-1).WithHint("nothing was changed; leave that range out")
+		}
 	}
 	if req.To == adminapi.ToTime && req.Time.UnixMilli() >= 0 {
 		req.To, req.Offsets = adminapi.ToOffsets, map[int32]int64{}

@@ -35,7 +35,7 @@ type DrillRequest struct {
 	PauseMS int64 `json:"pause_ms,omitempty"`
 	// SyncDelayMS is how much longer each sync of a slow disk takes, from 1 to two seconds.
 	SyncDelayMS int64 `json:"sync_delay_ms,omitempty"`
-	// Topic and Range identify the replica to wipe.
+	// Topic and Range identify the replica to wipe. A body without Range selects range 0.
 	Topic string `json:"topic,omitempty"`
 	Range int32  `json:"range,omitempty"`
 }

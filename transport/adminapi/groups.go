@@ -183,10 +183,10 @@ type ResetRequest struct {
 	Group string `json:"group"`
 	// Topic is the name of the topic.
 	Topic string `json:"topic"`
-	// Range is a range number, or AllRanges for all ranges of the topic. A body without it selects only range 0.
+	// Range is a range number, or AllRanges for all ranges of the topic. It is required if the topic has several.
 	Range int32 `json:"range"`
 	// To is earliest, latest, offset or time. "offset" uses Offset, clamped to the log. "time" selects the first record
-	// with a timestamp at or after Time, or the end if no such record exists.
+	// with a timestamp at or after Time, or the end if no such record exists. A field that To does not name is refused.
 	To     string    `json:"to"`
 	Offset int64     `json:"offset"`
 	Time   time.Time `json:"time,omitzero"`
@@ -208,7 +208,7 @@ type DeleteOffsetsRequest struct {
 	Group string `json:"group"`
 	// Topic is the name of the topic.
 	Topic string `json:"topic"`
-	// Range is a range number, or AllRanges for all ranges of the topic. A body without it selects only range 0.
+	// Range is a range number, or AllRanges for all ranges of the topic. It is required if the topic has several.
 	Range int32 `json:"range"`
 }
 

@@ -141,6 +141,7 @@ type RepairsRequest struct {
 // RepairRequest asks for repairs.
 type RepairRequest struct {
 	// Topic and Range identify one range. Omit them and set All to repair every unhealthy replica on Destination.
+	// Range is required if the topic has several.
 	Topic string `json:"topic,omitempty"`
 	Range int32  `json:"range"`
 	All   bool   `json:"all,omitempty"`

@@ -136,8 +136,9 @@ func address(path string, req any) (target string, body bool) {
 	return path, body
 }
 
-// decode reads a request, and refuses one that does not pass its own check.
-func decode[Req any](r *http.Request, req *Req) error {
+// decode reads a request, and refuses one that does not pass its own checks. It returns the fields in the body of a
+// change.
+func decode[Req any](r *http.Request, req *Req) (fields sent, _ error) {
 	if preset, ok := any(req).(interface{ setDefaults() }); ok {
 		preset.setDefaults()
 	}
@@ -155,12 +156,15 @@ func decode[Req any](r *http.Request, req *Req) error {
 		text, _ = io.ReadAll(io.LimitReader(r.Body, maxBody)) // only checkUnread looks at it
 	}
 	if err == nil && r.Method != http.MethodGet {
-		err = checkUnread(r, req, text)
+		fields, err = checkUnread(r.URL.RawQuery, req, text)
 	}
 	if checked, ok := any(req).(interface{ check() error }); ok && err == nil {
 		err = checked.check()
 	}
-	return err
+	if checked, ok := any(req).(interface{ checkSent(sent) error }); ok && err == nil {
+		err = checked.checkSent(fields)
+	}
+	return fields, err
 }
 
 // setField reads a parameter of the URL. None of the numbers sent there are negative.

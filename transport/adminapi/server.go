@@ -123,7 +123,9 @@ func handle[Req any](s *Server, method, path string, callers Callers,
 	}
 	resourceOf := func(r *http.Request) string {
 		var req Req
-		if !changing || decode(r, &req) != nil {
+		if !changing {
+			return pathOf(r)
+		} else if _, err := decode(r, &req); err != nil {
 			return pathOf(r)
 		}
 		return any(req).(changer).changes()[0].resource
@@ -131,8 +133,9 @@ func handle[Req any](s *Server, method, path string, callers Callers,
 	s.register(c, resourceOf, func(w http.ResponseWriter, r *http.Request) {
 		var req Req
 		var changes []change
-		err := decode(r, &req)
+		fields, err := decode(r, &req)
 		if changing && err == nil {
+			r = r.WithContext(context.WithValue(r.Context(), sentKey{}, fields))
 			changes = any(req).(changer).changes()
 		} else if changing {
 			changes = []change{{resource: pathOf(r)}}

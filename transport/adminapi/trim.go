@@ -22,17 +22,17 @@ const ToOffsets = "offsets"
 // TrimRequest deletes the records before a position.
 type TrimRequest struct {
 	TopicRequest
-	// Range is a range number, or AllRanges for all ranges of the topic. A body without it selects only range 0.
+	// Range is a range number, or AllRanges for all ranges of the topic. It is required if the topic has several.
 	Range int32 `json:"range"`
-	// To is offset, time or offsets, to use that field. With latest, all records are deleted, whatever those fields
-	// say. An offset beyond the end of a range is refused.
+	// To is offset, time or offsets, to use that field. With latest, all records are deleted. A field that To does not
+	// name is refused, and so is an offset beyond the end of a range.
 	To string `json:"to"`
 	// Offset is the first offset to keep, if To is offset.
 	Offset int64 `json:"offset"`
 	// Time selects the first record to keep by its timestamp, if To is time.
 	Time time.Time `json:"time,omitzero"`
-	// Offsets has the first offset to keep for each range number, if To is offsets. Only the ranges that Range selects
-	// are trimmed, so set that to AllRanges.
+	// Offsets has the first offset to keep for each range number, if To is offsets. Range must select all of these
+	// ranges. Other ranges keep their records.
 	Offsets map[int32]int64 `json:"offsets,omitempty"`
 	// TopicID, if set, must be the id of the topic, so that offsets from a dry run don't apply to a new topic.
 	TopicID string `json:"topic_id,omitempty"`

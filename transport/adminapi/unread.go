@@ -5,104 +5,147 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
-	"net/http"
 	"net/url"
 	"reflect"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
-// checkUnread refuses a change whose request has a parameter that the call does not read, if ignoring it could do harm.
-// Most calls ignore such parameters, so that a newer client can call an older node. These are the exceptions:
-//
-//   - No call ignores a request for a dry run.
-//   - A call that can delete or skip records ignores nothing. With "partition": 2, a trim would empty range 0. So a new
-//     field of such a request needs omitempty.
-//
-// request points to the decoded request.
-func checkUnread(r *http.Request, request any, body []byte) error {
+// A change ignores no part of its request: with "partition": 2, a trim would empty another range. So a new field of a
+// request needs omitempty, or older nodes refuse every such request.
+
+// sent has the fields of a body by their names, as JSON.
+type sent map[string]json.RawMessage
+
+// checkUnread refuses a change with a parameter or a field that is unknown, repeated or null. request points to the
+// decoded request.
+func checkUnread(query string, request any, body []byte) (sent, error) {
 	value := reflect.ValueOf(request).Elem()
-	dryRun := value.FieldByName("DryRun")
-	if dryRun.IsValid() && dryRun.Bool() {
-		return nil
+	r := reading{dryRun: value.FieldByName("DryRun")}
+	if err := r.checkURL(query, value.Type()); err != nil {
+		return nil, err
 	}
-	strict := isDestructive(r.Method, request)
-	for _, p := range []parameters{inURL(r.URL.RawQuery), inBody(body)} {
-		if p.unreadable != "" && (strict || dryRunWord.MatchString(p.unreadable)) {
-			return Errorf(CodeInvalid, "the %s cannot be read, so nothing was changed", p.place).WithHint("%s", p.form)
-		}
-		known := tagged(value.Type(), p.tag)
-		for _, name := range slices.Sorted(maps.Keys(p.values)) {
-			switch meansDryRun := name != "" && dryRunWord.FindString(name) == name; {
-			case slices.Contains(known, name), p.tag == "json" && slices.Contains(known, strings.ToLower(name)):
-			case meansDryRun && slices.Contains([]string{"false", "0", "null"}, strings.ToLower(p.values[name])):
-			case meansDryRun && dryRun.IsValid():
-				return Errorf(CodeInvalid, "%q in the %s does not ask for a dry run, so nothing was changed", name, p.place).
-					WithHint(`send "dry_run": true in the body`)
-			case meansDryRun:
-				return Errorf(CodeInvalid, "%q in the %s: this call has no dry run, so nothing was changed", name, p.place).
-					WithHint("leave it out to make the real change")
-			case strict:
-				return Errorf(CodeInvalid, "%q in the %s is unknown to this call, so nothing was changed", name, p.place).
-					WithHint("the %s may have: %s", p.place, cmp.Or(strings.Join(known, ", "), "nothing"))
+	body = bytes.TrimSpace(body)
+	if len(body) == 0 || string(body) == "null" && len(tagged(value.Type(), "json")) == 0 {
+		return nil, nil
+	} else if body[0] != '{' || !json.Valid(body) {
+		return nil, unclear("the body cannot be read").WithHint("send a JSON object")
+	}
+	return r.checkObject(body, value.Type())
+}
+
+func unclear(format string, args ...any) *Error {
+	return Errorf(CodeInvalid, format+", so nothing was changed", args...)
+}
+
+// reading checks the parts of one request. dryRun is invalid if the call has no dry run.
+type reading struct{ dryRun reflect.Value }
+
+func (r reading) checkURL(query string, request reflect.Type) error {
+	params, err := url.ParseQuery(query)
+	if err != nil {
+		return unclear("the URL cannot be read").WithHint("separate its parameters with &, and escape their values")
+	}
+	known := tagged(request, "query")
+	for _, name := range slices.Sorted(maps.Keys(params)) {
+		switch _, isKnown := known[name]; {
+		case len(params[name]) > 1:
+			return unclear("%.80q is in the URL twice", name).WithHint("make one call for each value")
+		case !isKnown:
+			if err := r.checkUnknown("URL", name, params.Get(name), known); err != nil {
+				return err
 			}
+		case params.Get(name) == "":
+			return unclear("%q in the URL is empty", name).WithHint("give it a value; is a variable empty?")
 		}
 	}
 	return nil
 }
 
-// dryRunWord matches our word and Kafka's, in all spellings.
-var dryRunWord = regexp.MustCompile(`(?i)dry[-_]?run|validate[-_]?only`)
-
-func isDestructive(method string, request any) bool {
-	switch request.(type) {
-	case *TrimRequest, *ConfigureTopicRequest, *DefaultsRequest, *ResetRequest, *DeleteOffsetsRequest,
-		*DeleteGroupsRequest, *RecoverRequest, *FinishRequest:
-		return true
+// checkObject returns the members of a JSON object that was decoded into a struct or a map.
+func (r reading) checkObject(object []byte, into reflect.Type) (sent, error) {
+	var known map[string]reflect.StructField
+	if into.Kind() == reflect.Struct {
+		known = tagged(into, "json")
 	}
-	return method == http.MethodDelete
-}
-
-// tagged returns the names that a tag gives to the fields of a request.
-func tagged(request reflect.Type, tag string) (names []string) {
-	for _, field := range reflect.VisibleFields(request) {
-		if name, _, _ := strings.Cut(field.Tag.Get(tag), ","); name != "" && name != "-" {
-			names = append(names, name)
+	members, dec := sent{}, json.NewDecoder(bytes.NewReader(object))
+	for _, err := dec.Token(); err == nil && dec.More(); {
+		token, _ := dec.Token() // the object is valid
+		name, _ := token.(string)
+		var value json.RawMessage
+		if err = dec.Decode(&value); err != nil {
+			return nil, err
+		}
+		key, field := memberOf(into, known, name)
+		if _, twice := members[key]; twice {
+			return nil, unclear("%.80q is in the body twice", name).WithHint("give it once")
+		} else if members[key] = value; field.Type == nil {
+			err = r.checkUnknown("body", name, string(value), known)
+		} else {
+			err = r.checkValue(name, value, field)
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
-	return names
+	return members, nil
 }
 
-// parameters are those that were sent in one place. tag marks the fields that read them.
-type parameters struct {
-	place, tag string
-	values     map[string]string
-	// unreadable is the text of the place if that lacks the expected form.
-	unreadable, form string
+// memberOf finds the place of a member as package json does. The field has no type if the member is unknown.
+func memberOf(into reflect.Type, known map[string]reflect.StructField, name string) (string, reflect.StructField) {
+	if into.Kind() == reflect.Struct {
+		return strings.ToLower(name), known[strings.ToLower(name)]
+	} else if n, err := strconv.Atoi(name); err == nil && into.Key().Kind() != reflect.String {
+		name = strconv.Itoa(n)
+	}
+	return name, reflect.StructField{Type: into.Elem()}
 }
 
-func inURL(query string) parameters {
-	p := parameters{place: "URL", tag: "query", values: map[string]string{},
-		form: "separate its parameters with &, and escape their values"}
-	values, err := url.ParseQuery(query)
-	if err != nil {
-		p.unreadable = query
+// checkValue accepts null only for a list or a map that is always sent, because Go writes an empty one in that way.
+func (r reading) checkValue(name string, value json.RawMessage, field reflect.StructField) (err error) {
+	switch kind, tag := field.Type.Kind(), field.Tag.Get("json"); {
+	case string(value) == "null":
+		if kind != reflect.Slice && kind != reflect.Map || tag == "" || strings.Contains(tag, ",omit") {
+			return unclear("%.80q in the body has a null", name).WithHint("give a value, or leave it out")
+		}
+	case value[0] == '{' && (kind == reflect.Struct || kind == reflect.Map):
+		_, err = r.checkObject(value, field.Type)
+	case value[0] == '[' && kind == reflect.Slice:
+		var items []json.RawMessage
+		err = json.Unmarshal(value, &items)
+		for i := 0; err == nil && i < len(items); i++ {
+			err = r.checkValue(name, items[i], reflect.StructField{Type: field.Type.Elem()})
+		}
 	}
-	for name := range values {
-		p.values[name] = values.Get(name)
-	}
-	return p
+	return err
 }
 
-func inBody(body []byte) parameters {
-	p := parameters{place: "body", tag: "json", values: map[string]string{}, form: "send a JSON object, or no body"}
-	var fields map[string]json.RawMessage
-	if json.Unmarshal(body, &fields) != nil {
-		p.unreadable = string(bytes.TrimSpace(body))
+// dryRunWord matches our word and Kafka's, in all spellings.
+var dryRunWord = regexp.MustCompile(`(?i)^(dry[-_]?run|validate[-_]?only)$`)
+
+// checkUnknown accepts only a word for a dry run that agrees with what the call does anyway.
+func (r reading) checkUnknown(place, name, value string, known map[string]reflect.StructField) error {
+	switch {
+	case !dryRunWord.MatchString(name):
+		return unclear("%.80q in the %s is unknown to this call", name, place).
+			WithHint("the %s may have: %s", place, cmp.Or(strings.Join(slices.Sorted(maps.Keys(known)), ", "), "nothing"))
+	case strings.EqualFold(value, "false"), value == "0", r.dryRun.IsValid() && r.dryRun.Bool():
+		return nil
+	case r.dryRun.IsValid():
+		return unclear("%q in the %s does not ask for a dry run", name, place).WithHint(`send "dry_run": true in the body`)
 	}
-	for name, value := range fields {
-		p.values[name] = string(value)
+	return unclear("%q in the %s: this call has no dry run", name, place).WithHint("leave it out to make the real change")
+}
+
+// tagged returns the fields of a request by the names that a tag gives them.
+func tagged(request reflect.Type, tag string) map[string]reflect.StructField {
+	fields := map[string]reflect.StructField{}
+	for _, field := range reflect.VisibleFields(request) {
+		if name, _, _ := strings.Cut(field.Tag.Get(tag), ","); name != "" && name != "-" {
+			fields[name] = field
+		}
 	}
-	return p
+	return fields
 }

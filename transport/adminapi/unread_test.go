@@ -7,7 +7,8 @@ import (
 )
 
 func decoded[Req any](method, query, body string) (req Req, err error) {
-	return req, decode(httptest.NewRequest(method, "/"+query, strings.NewReader(body)), &req)
+	_, err = decode(httptest.NewRequest(method, "/"+query, strings.NewReader(body)), &req)
+	return req, err
 }
 
 func TestDecode_DryRunIsNeverIgnored(t *testing.T) {
@@ -21,7 +22,9 @@ func TestDecode_DryRunIsNeverIgnored(t *testing.T) {
 		{body: `{"dry-run":"true"}`, refused: true},
 		{body: `{"validate_only":true}`, refused: true},
 		{body: `{"dryRun":false}`},
-		{body: `{"a_field_of_a_later_release":true}`},
+		{body: `{"a_field_of_a_later_release":true}`, refused: true},
+		{body: `{"dry_run":null}`, refused: true},
+		{body: `{"dry_run":true,"dry_run":false}`, refused: true},
 		{query: "?dry_run=true", body: `{}`, refused: true},
 		{query: "?dry-run", body: `{}`, refused: true},
 		{query: "?dry_run=False", body: `{}`},
@@ -53,13 +56,12 @@ func TestDecode_DeletionsRefuseWhatTheyDoNotRead(t *testing.T) {
 	}{
 		{trim, "", `{"Range":2,"to":"latest"}`, ""},
 		{trim, "", `{"range":2,"to":"latest","offset":0,"dry_run":false}`, ""},
-		{trim, "", `{"range":2,"to":"offsets","offset":5,"offsets":{"2":5}}`, ""},
+		{trim, "", `{"range":2,"to":"offsets","offset":5,"offsets":{"2":5}}`, `"offset"`},
 		{trim, "", `{"range":-1,"to":"latest","partition":0}`, `"partition"`},
-		// Every release lets "to" choose among the positions, so a program may fill in all of them.
-		{trim, "", `{"range":2,"to":"latest","offset":5,"offsets":{"2":5}}`, ""},
+		{trim, "", `{"range":2,"to":"latest","offset":5,"offsets":{"2":5}}`, `"offset"`},
 		{trim, "?dry_run=true;range=1", `{"to":"latest"}`, "URL cannot be read"},
 		{reset, "", `{"group":"g","topic":"t","to":"latest","execute":false}`, `"execute"`},
-		{reset, "", `{"group":"g","topic":"t","to":"latest","time":"1970-01-01T00:00:00Z"}`, ""},
+		{reset, "", `{"group":"g","topic":"t","to":"latest","time":"1970-01-01T00:00:00Z"}`, `"time"`},
 		{trim, "", `{"partition":2,"to":"latest"}`, `"partition" in the body`},
 		{trim, "?range=2", `{"to":"latest"}`, `"range" in the URL`},
 		{trim, "", `{"to":"latest","options":{"dry_run":true}}`, `"options"`},
