@@ -114,7 +114,8 @@ func aclRemoveCommand(o *options) *cobra.Command {
 		Use:   "remove",
 		Short: "Remove the ACLs that match the flags",
 		Long: `Removes the ACLs that match the flags. A flag that you omit matches everything, but a principal or a resource is
-required. If standard input is a terminal, the command shows the ACLs and asks for confirmation, unless you pass --yes.
+required. On a terminal, the command shows the ACLs and asks for confirmation, unless you pass --yes. Elsewhere it needs
+--yes, unless you name both a principal and a resource, and the pattern type is literal or prefixed.
 A resource's name is literal, unless you set --resource-pattern-type. The exit code is 1 if no ACL matches.`,
 		Example: "  vtopctl acl remove --allow-principal User:alice --topic orders\n" +
 			"  vtopctl acl remove --principal User:bob",
@@ -132,10 +133,10 @@ A resource's name is literal, unless you set --resource-pattern-type. The exit c
 				return exitf(exitFailed, "no ACL matches, so nothing was removed: vtopctl acl list shows the ACLs; for a "+
 					"prefix, add --resource-pattern-type prefixed")
 			}
-			if !yes && terminal(cmd.InOrStdin()) {
+			if !yes && (terminal(cmd.InOrStdin()) || !flags.IsNarrow()) {
 				fmt.Fprintf(cmd.ErrOrStderr(), "This removes %s:\n", english.Plural(len(acls), "ACL", "ACLs"))
 				drawACLs(cmd.ErrOrStderr(), acls)
-				if err := confirmByName(cmd, "remove"); err != nil {
+				if err := requireConsent(cmd, "remove"); err != nil {
 					return err
 				}
 			}

@@ -111,6 +111,14 @@ func topicArg(arg string) (adminapi.RangeRequest, error) {
 	return adminapi.RangeRequest{Topic: arg, Range: adminapi.AllRanges}, nil
 }
 
+// requireConsent is confirmByName for a command that chooses what it deletes. Without a terminal, it fails.
+func requireConsent(cmd *cobra.Command, name string) error {
+	if !terminal(cmd.InOrStdin()) {
+		return usagef("nothing was changed: without a terminal, add --yes to confirm this")
+	}
+	return confirmByName(cmd, name)
+}
+
 // confirmByName asks the operator to type a name, such as that of a topic before its records are destroyed.
 func confirmByName(cmd *cobra.Command, name string) error {
 	fmt.Fprintf(cmd.ErrOrStderr(), "Type %s to continue: ", plain.Text(name))

@@ -51,7 +51,7 @@ func consoleCommand(o *options) *cobra.Command {
 			if cfg.Fleet, err = o.fleet(); err != nil {
 				return err
 			}
-			if cfg.Kafka.Options, err = login.ClientOptions(cmd); err != nil {
+			if cfg.Kafka.Options, err = login.options(o, cmd); err != nil {
 				return err
 			}
 			cfg.Kafka.Bootstrap, cfg.Kafka.Advisor = login.Bootstrap, advisor{o, login.UserName(), console.ClientID}

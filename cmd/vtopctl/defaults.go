@@ -128,13 +128,10 @@ func (f *configureFlags) confirmDeletions(cmd *cobra.Command, previews []*deleti
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s affected, with %s counted; --dry-run lists all\n",
 			phrase.CountedAs(len(previews), "topic is", "topics are"), display.Counted(records, "record"))
 	}
-	switch {
-	case !slices.ContainsFunc(previews, (*deletion.Preview).Deletes) || f.yes:
+	if !slices.ContainsFunc(previews, (*deletion.Preview).Deletes) || f.yes {
 		return nil
-	case terminal(cmd.InOrStdin()):
-		return confirmByName(cmd, "defaults")
 	}
-	return usagef("nothing was changed: add --yes to delete these records")
+	return requireConsent(cmd, "defaults")
 }
 
 // printDeletions is printDeletion for the topics that lose records.

@@ -87,7 +87,7 @@ func (o *options) drill(cmd *cobra.Command, f *drillFlags) error {
 	if err := f.cfg.Check(); err != nil {
 		return usagef("%w", err)
 	}
-	login, err := f.login.ClientOptions(cmd)
+	login, err := f.login.options(o, cmd)
 	if err != nil {
 		return err
 	}

@@ -55,6 +55,7 @@ auto.offset.reset says. A share group must have no members.`,
 
 func groupOffsetsResetCommand(o *options) *cobra.Command {
 	var to string
+	var force bool
 	var req adminapi.ResetRequest
 	cmd := &cobra.Command{
 		Use:   "reset GROUP TOPIC[/N]",
@@ -66,8 +67,8 @@ A time selects the first record whose timestamp is that time or later, or the en
 Write it with a time zone (RFC 3339), as @ and milliseconds since 1970, or relative to this machine's clock: -90s,
 -1h30m, -7d. Producers set the timestamps, unless the topic has message.timestamp.type=LogAppendTime.
 
-An offset beyond the end of a range selects the end, with a warning. A number that looks like a date, such as 20260214,
-is refused unless a range has reached that offset. A warning says how many unread offsets the group skips.`,
+An offset is refused unless one of the ranges has reached it. In a shorter range, it selects the end. A warning says how
+many unread offsets the group skips.`,
 		Example: `  vtopctl group offsets reset billing orders --to earliest --dry-run
   vtopctl group offsets reset billing orders/3 --to 1200
   vtopctl group offsets reset billing orders --to 2026-02-14T08:00:00Z
@@ -86,10 +87,14 @@ is refused unless a range has reached that offset. A warning says how many unrea
 			if err != nil {
 				return err
 			}
-			if err := display.RefuseTimeAsOffset(cmd.Context(), nodes, req, to); err != nil {
-				return err
+			resets, err := display.DryReset(cmd.Context(), nodes, req, to)
+			if err == nil && !req.DryRun {
+				if loss := display.DroppingLetters(adminapi.ResetRequest{DryRun: true}, resets); loss != "" && !force {
+					return exitf(exitRefused, "%s: nothing was changed. vtopctl group describe says what the letters wait "+
+						"for, and --force drops them", loss)
+				}
+				resets, err = call(o, cmd, adminapi.ResetOffsets, req)
 			}
-			resets, err := call(o, cmd, adminapi.ResetOffsets, req)
 			if err != nil {
 				return err
 			}
@@ -110,10 +115,11 @@ is refused unless a range has reached that offset. A warning says how many unrea
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "",
-		"earliest, latest, an offset (clamped to the log), a time (2026-02-14T08:00:00Z), or a relative time (-1h)")
+		"earliest, latest, an offset, a time (2026-02-14T08:00:00Z), or a relative time (-1h)")
 	completeFlag(cmd, "to", cobra.FixedCompletions([]string{adminapi.ToEarliest, adminapi.ToLatest},
 		cobra.ShellCompDirectiveNoFileComp))
 	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show the new offsets without changing them")
+	cmd.Flags().BoolVar(&force, "force", false, "reset a share group although dead letters are not written yet")
 	return cmd
 }
 

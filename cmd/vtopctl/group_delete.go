@@ -21,7 +21,7 @@ const groupDeleteHelp = `Deletes groups that have no members, with their offsets
 
 --idle-for selects the groups that have had no member and no commit for that long, and have no open transaction. Each
 coordinator checks that again as it deletes a group. With names, it selects only among those. Without names, you must
-type the number of groups to confirm if standard input is a terminal, unless you pass --yes.
+type the number of groups on a terminal, or pass --yes.
 
 Exit codes: 0 success, also if --idle-for without names finds no group or keeps some; 1 a named group was not found, or
 a deletion failed; 2 usage error or no response; 3 a named group was kept. --dry-run has the same codes.`
@@ -134,12 +134,12 @@ func selectIdleGroups(cmd *cobra.Command, nodes *fleet.Fleet, f groupDeleteFlags
 	if len(ids) == 0 && f.prefix != input.Clean(f.prefix) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "no idle group begins with %q: blanks and quotes are part of --prefix\n", f.prefix)
 	}
-	if len(ids) == 0 || f.yes || f.dryRun || !terminal(cmd.InOrStdin()) {
+	if len(ids) == 0 || f.yes || f.dryRun {
 		return ids, nil
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "This permanently deletes up to %s, with all offsets. --dry-run lists them.\n",
 		display.Counted(int64(len(ids)), "group"))
-	return ids, confirmByName(cmd, strconv.Itoa(len(ids)))
+	return ids, requireConsent(cmd, strconv.Itoa(len(ids)))
 }
 
 // explainOldNode replaces the error of a node that does not have the call DeleteGroups.

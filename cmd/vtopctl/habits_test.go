@@ -66,7 +66,7 @@ func TestHabits_RefusedWithOurName(t *testing.T) {
 // Lines of our own stay as they are, also where a name or a value looks like a habit.
 func TestHabits_OwnLinesAreUnchanged(t *testing.T) {
 	for _, line := range []string{
-		"topic consume -f json", "topic consume -f ls -o json", "topic consume t -fn 5 -p 1,200", "topic delete rm",
+		"topic consume -f json", "topic consume -f ls -o json", "topic consume t -fn 5 --range 1,200", "topic delete rm",
 		"topic consume t --grep -o -k -X", "topic consume t -ik --topic", "topic consume t --regex a --format json",
 		"topic produce t --value --dry -f habits_test.go", "topic produce t --key=--topic --value '%v'",
 		"topic trim t -o=1 --help", "topic trim-prefix t -p 1 --before 5 -o json", "group delete -- --group",

@@ -65,6 +65,8 @@ These differ:
   topic consume                  stops at the end unless you add --follow, and skips aborted transactions
   -o                             is the output format; an offset is --offset, --from or --before
   -f                             is --follow for topic consume, and --file for topic produce
+  --regex                        searches the records, and comes after the topic
+  -k KEY -Z                      needs --file - to read values from a pipe, or --value '' to delete the key
   group offsets reset            acts unless you add --dry-run; Kafka's --reset-offsets still needs --execute
   group seek                     needs one topic, and also accepts one that the group has not read
 
@@ -85,9 +87,9 @@ const readingTopic = `topic consume prints the records of each range in order.
 
 --last N prints the newest N matching records of the whole topic. So --last 1 --key K finds the present value of a key.
 
---group joins a consumer group, starts at its offsets and commits what was read, so the group's other members will not
-get those records. That includes records that a filter drops, and all that fit into a pipe: use --num instead of head.
-With --no-commit it only shows what the group would read next, and changes nothing.
+--group joins a consumer group, starts at its offsets and commits what was printed, so the group's other members will
+not get those records. If the reader of a pipe ends early, as head does, the group gets the last records again. With
+--no-commit it only shows what the group would read next. A search needs that flag, or --commit-unmatched.
 
 Records of aborted transactions are skipped, and a range ends at the first record of an open transaction.
 --isolation-level read_uncommitted prints them all, as Kafka's consumers do by default.
@@ -104,12 +106,12 @@ const writingTopic = `topic produce reads its input in one of these formats (--f
         and binary data is in "key_base64" and "value_base64"
   raw   the whole input is the value of one record
   auto  json if the first object has a topic, a range, an offset and a value, as topic consume prints them; otherwise
-        text. A line with only a key and a value is text, with a warning. If it also has headers, a range or an offset,
-        the input is refused until you choose a format
+        text. Dumps of rpk and of kcat -J count as json. If the first object only resembles a record, as one with just a
+        key and a value does, the input is refused until you choose a format
 
   echo '{"key":"k","value":"v"}' | vtopctl topic produce orders --format json
   vtopctl topic consume orders -o json | jq 'select(.key == "order-17")' | vtopctl topic produce retries --create
-  vtopctl topic produce prices --key-hex 00000000000003e8 --tombstone --partitioner librdkafka
+  vtopctl topic produce prices --key-hex 00000000000003e8 --tombstone --value '' --partitioner librdkafka
   vtopctl topic produce orders --file import.txt --transactional-id import-1
   vtopctl topic produce orders --file import.txt --lines 11-
 

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -38,12 +39,29 @@ func (k *kafkaLogin) bind(cmd *cobra.Command) {
 	completeWords(cmd, "kafka-sasl-mechanism", clientflags.Mechanisms...)
 }
 
+// options returns the TLS configuration and the login. A client logs in before it learns which cluster it has reached.
+// So the login of a profile goes only to addresses that the profile or its cluster has named.
+func (k *kafkaLogin) options(o *options, cmd *cobra.Command) ([]kgo.Opt, error) {
+	if err := o.checkTarget(); err != nil {
+		return nil, err
+	} else if t := &o.target; !t.HasKafkaLogin() || !slices.Contains(t.Unknown, profiles.Bootstrap) {
+		return k.ClientOptions(cmd)
+	}
+	nodes, _ := ask(cmd.Context(), o, adviceTime, adminapi.ListNodes, adminapi.None{}) // none after an error
+	advertised := fleet.KnownFrom(&adminapi.Status{Nodes: nodes}).Kafka
+	for _, addr := range splitBootstrap(strings.Join(k.Bootstrap, ",")) {
+		if !slices.Contains(advertised, addr) {
+			return nil, exitf(exitRefused, "--bootstrap %s is not known as an address of profile %s, so its login was not "+
+				"sent there: leave out one of the two flags, give the whole login with --kafka-* flags, or save the address "+
+				"with vtopctl profile set %[2]s --bootstrap", addr, o.target.Profile.Name)
+		}
+	}
+	return k.ClientOptions(cmd)
+}
+
 // cluster returns the addresses and the login for the records package.
 func (k *kafkaLogin) cluster(o *options, cmd *cobra.Command) (records.Cluster, error) {
-	if err := o.checkTarget(); err != nil {
-		return records.Cluster{}, err
-	}
-	options, err := k.ClientOptions(cmd)
+	options, err := k.options(o, cmd)
 	if err != nil {
 		return records.Cluster{}, err
 	}

@@ -63,6 +63,9 @@ func (o *options) prepare(cmd *cobra.Command, args []string) error {
 		return nil
 	}
 	for _, repeat := range cli.Repeats(cmd.Flags()) {
+		if repeat.Flag != "output" && repeat.Flag != "timeout" { // a wrapper may set these, and they select nothing
+			return usagef("%s", repeat.Refusal())
+		}
 		warnf(cmd, "%s", repeat)
 	}
 	if o.output != "table" && o.output != "json" {

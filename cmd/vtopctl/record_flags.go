@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -21,11 +20,14 @@ func headerArg(cmd *cobra.Command, text string) (records.Header, error) {
 	if warning != "" {
 		warnf(cmd, "--header %s; for another meaning, write one --header NAME=VALUE for each header", warning)
 	}
-	return h, err
+	if err != nil {
+		return h, usagef("%w", err)
+	}
+	return h, nil
 }
 
 // checkSwallowedFlags finds a flag that has become the value of another, as in --key $k --tombstone with an empty
-// variable. Only a record's value and the text of a search are likely to be meant that way.
+// variable.
 func checkSwallowedFlags(cmd *cobra.Command, args []string) error {
 	lookup := func(arg string) *pflag.Flag {
 		if name, long := strings.CutPrefix(arg, "--"); long {
@@ -41,12 +43,8 @@ func checkSwallowedFlags(cmd *cobra.Command, args []string) error {
 			continue
 		}
 		if name, _, _ := strings.Cut(args[i], "="); lookup(name) != nil {
-			text := fmt.Sprintf("the value of --%s is the flag %s: is a variable empty? If you mean it, write --%[1]s=%[2]s",
+			return usagef("the value of --%s is the flag %s: is a variable empty? If you mean it, write --%[1]s=%[2]s",
 				f.Name, args[i])
-			if !slices.Contains([]string{"value", "grep", "regex"}, f.Name) {
-				return usagef("%s", text)
-			}
-			warnf(cmd, "%s", text)
 		}
 		i++
 	}

@@ -161,7 +161,10 @@ func (o *options) remember(s *adminapi.Status) {
 func (o *options) status() (*adminapi.Status, error) {
 	ctx := o.context()
 	s, err := once(o, o.cmd, adminapi.GetStatus, adminapi.None{})
-	if err == nil {
+	if t := &o.target; err == nil && o.flags.Changed(profiles.Flag) && t.named && s.ClusterID != "" &&
+		t.Profile.ClusterID != "" && s.ClusterID != t.Profile.ClusterID {
+		return nil, &fleet.OtherClusterError{Addr: o.opened.Endpoint(), Got: s.ClusterID, Want: t.Profile.ClusterID}
+	} else if err == nil {
 		o.remember(s)
 		return s, nil
 	}
@@ -190,12 +193,15 @@ func (o *options) status() (*adminapi.Status, error) {
 func (t *target) explain(err error) error {
 	other, isOther := errors.AsType[*fleet.OtherClusterError](err)
 	switch noAdmin := fleet.HasCode(err, adminapi.CodeUnreachable, adminapi.CodeCertificate); {
+	case isOther && len(t.Unknown) > 0:
+		return &exitError{exitRefused, withHint(err, fmt.Sprintf("profile %s is for the latter: leave out --profile or "+
+			"--endpoint", t.Profile.Name))}
 	case isOther && t.Profile != nil:
 		return &exitError{exitRefused, withHint(err, fmt.Sprintf("profile %s is for the latter. If that cluster was "+
 			"replaced, run vtopctl profile set %[1]s --endpoint %s", t.Profile.Name, other.Addr))}
 	case t.Ignored != "" && (noAdmin && t.Profile == nil || strings.Contains(hintOf(err), "--kafka-")):
 		return withHint(err, hintOf(err)+fmt.Sprintf(". The current profile does not know this address, so it was "+
-			"not used; --profile %s adds its certificates and its login", t.Ignored))
+			"not used; if it is one of that cluster, add --profile %s", t.Ignored))
 	case noAdmin && t.Sets(profiles.Endpoint) && hintOf(err) != "":
 		return withHint(err, hintOf(err)+fmt.Sprintf(". The endpoint is that of profile %s: see vtopctl profile show %[1]s",
 			t.Profile.Name))

@@ -22,8 +22,8 @@ func topicAlterCommand(o *options) *cobra.Command {
 		Use:   "alter TOPIC",
 		Short: "Change the settings, the number of ranges or the replication factor of a topic",
 		Long: `With --config and --delete-config, changes settings such as retention.ms. Either all changes are applied or none.
-If the change deletes stored records, the command says how many, and which groups have not read them. If standard input
-is a terminal, you must type the topic's name to confirm. Otherwise, or with --yes, it only warns.
+If the change deletes stored records, the command says how many, and which groups have not read them. You must then
+type the topic's name on a terminal, or pass --yes.
 
 With --ranges N, adds ranges until the topic has N. Records stay where they are, but new records of a key may go to
 another range, so consumers may see them before the older ones. Ranges can't be removed.

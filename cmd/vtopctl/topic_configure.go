@@ -49,7 +49,7 @@ func (f *configureFlags) run(o *options, cmd *cobra.Command, topic adminapi.Topi
 	if deletes {
 		o.nameCluster(loses)
 	}
-	asks := deletes && !f.yes && terminal(cmd.InOrStdin())
+	asks := deletes && !f.yes
 	switch {
 	case cmd.Context().Err() != nil:
 		return exitf(exitInterrupted, "interrupted: nothing was changed")
@@ -59,7 +59,7 @@ func (f *configureFlags) run(o *options, cmd *cobra.Command, topic adminapi.Topi
 		return o.printDeletion(cmd, preview)
 	case asks:
 		drawDeletion(cmd.ErrOrStderr(), "", preview)
-		if err := confirmByName(cmd, req.Topic); err != nil {
+		if err := requireConsent(cmd, req.Topic); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ import (
 const consumeHelp = `Prints the records of a topic, or searches them. By default it reads from the start to the present end.
 
 A position is start, end, an offset, -5 (five before the end), or a time such as 2026-02-14T08:00:00Z or -1h.
---group commits what was read, so the group's other members will not get those records. --no-commit only looks.
+--group commits what was printed, so the group's other members will not get those records. --no-commit only looks.
 
 Exit codes: 0 success, also without a match, after a closed pipe, and after Ctrl-C with --follow; 1 failed or not found;
 2 usage error or no response; 3 refused by a login or an ACL; 130 interrupted.`
@@ -39,7 +40,7 @@ type consumeFlags struct {
 	headers                        []string
 	ignoreCase, fromBeginning      bool
 	format, delimiter, isolation   string
-	queue                          bool
+	queue, commitUnmatched         bool
 	ack                            string
 }
 
@@ -72,6 +73,8 @@ func topicConsumeCommand(o *options) *cobra.Command {
 	addRangeFlag(cmd, "read only this range")
 	flags.StringVarP(&f.query.Group, "group", "g", "", "read as a member of this consumer group, and commit offsets")
 	flags.BoolVar(&f.query.Peek, "no-commit", false, "start at the offsets of --group, but don't join it or commit")
+	flags.BoolVar(&f.commitUnmatched, "commit-unmatched", false,
+		"let a search with --group also commit the records that it does not print")
 	flags.BoolVar(&f.queue, "queue", false, "read as a member of the share group that --group names")
 	addChoice(cmd, &f.ack, "ack", "", "what --queue does with a printed record", "accept", "release", "reject")
 	addChoice(cmd, &f.isolation, "isolation-level", "", "records of transactions", readCommitted, "read_uncommitted")
@@ -95,7 +98,7 @@ func topicConsumeCommand(o *options) *cobra.Command {
 const abandonAfter = 5 * time.Second
 
 func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err error) {
-	if err := checkSwallowedFlags(cmd, os.Args); err != nil {
+	if err := cmp.Or(checkSwallowedFlags(cmd, os.Args), checkNotEmpty(cmd)); err != nil {
 		return err
 	}
 	if f.query.Topic, f.query.Range, err = topicAndRange(cmd, arg); err != nil {
@@ -105,7 +108,7 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 	if err := f.checkQueue(cmd); err != nil {
 		return err
 	}
-	if err := errors.Join(f.parsePositions(cmd, time.Now()), filterErr, f.checkGroup()); err != nil {
+	if err := errors.Join(f.parsePositions(cmd, time.Now()), filterErr, f.checkGroup(cmd)); err != nil {
 		return err
 	}
 	f.query.Committed = f.isolation == readCommitted
@@ -124,47 +127,43 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 	}
 	view := recordview.New(cmd.Context(), options)
 	view.Attach(&f.query.Filter)
-	f.warn(cmd)
-	printer := newRecordPrinter(cmd.OutOrStdout(), f.format, delimiter, view, meter)
-	return f.read(cmd, cluster, printer)
-}
-
-// warn names the flags that may not do what was meant.
-func (f *consumeFlags) warn(cmd *cobra.Command) {
-	for _, name := range []string{"group", "from", "until", "grep", "regex"} {
-		if flag := cmd.Flag(name); flag.Changed && flag.Value.String() == "" {
-			warnf(cmd, "--%s is empty, and has no effect", name)
-		}
-	}
-	if f.commits() && f.query.Filter.Selects() {
-		warnf(cmd, "group %q also moves past the records that don't match; --no-commit searches without moving it",
-			f.query.Group)
-	}
 	if f.format == "raw" && cmd.Flags().Changed("schema-registry") && f.decode.registry.URLs != "" {
 		warnf(cmd, "-o raw prints the bytes of each value; -o json has the decoded form in value_decoded")
 	}
+	printer := newRecordPrinter(cmd.OutOrStdout(), f.format, delimiter, view, meter)
+	if f.commits() || f.queue {
+		printer.awaitReader(cmd.Context(), os.Stdout, f.queue)
+	}
+	return f.read(cmd, cluster, printer)
+}
+
+// checkNotEmpty refuses the flags without which the command would read more than was meant.
+func checkNotEmpty(cmd *cobra.Command) error {
+	for _, name := range []string{"group", "from", "until", "offset", "grep", "regex"} {
+		if flag := cmd.Flag(name); flag.Changed && flag.Value.String() == "" {
+			return usagef("--%s is empty: is a variable empty? Give it a value, or leave the flag out", name)
+		}
+	}
+	return nil
 }
 
 func (f *consumeFlags) read(cmd *cobra.Command, cluster records.Cluster, printer *recordPrinter) error {
 	signal.Ignore(syscall.SIGPIPE) // so that the command can leave its group when the reader of its output ends
 	meter := printer.meter
-	observer := meter.observer()
-	observer.Warn = func(text string) { warnf(cmd, "%s", text) }
-	var sink records.Sink = printer
-	if out := statOf(os.Stdout); f.queue && out != nil && out.Mode()&os.ModeNamedPipe != 0 {
-		sink, printer.headless = &pipeSink{Sink: printer, ctx: cmd.Context(), pipe: os.Stdout}, true
-	}
 	var done records.Progress
 	ended := make(chan error, 1)
 	go func() {
 		var err error
-		done, err = records.Consume(cmd.Context(), cluster, f.query, sink, observer)
+		done, err = records.Consume(cmd.Context(), cluster, f.query, printer, meter.observer())
 		printer.view.Close()
 		meter.clear()
 		for _, text := range printer.view.Caveats(done, printer.undecoded) {
 			meter.observer().Note(text)
 		}
-		f.reportPipe(cmd, done.Committed, errors.Is(err, syscall.EPIPE))
+		if f.commits() && errors.Is(err, syscall.EPIPE) && done.Committed < done.Matched {
+			meter.observer().Note(fmt.Sprintf("the reader of the output has ended early, so group %q has committed only "+
+				"%s; --num N takes an exact number", f.query.Group, display.Counted(done.Committed, "record")))
+		}
 		ended <- err
 	}()
 	stop := context.AfterFunc(cmd.Context(), func() {
@@ -194,21 +193,6 @@ func (f *consumeFlags) read(cmd *cobra.Command, cluster records.Cluster, printer
 
 func (f *consumeFlags) commits() bool { return f.query.Group != "" && !f.query.Peek && !f.queue }
 
-// reportPipe says how many records a group has committed, if the reader of a pipe may have dropped some. A writer can't
-// see that: head reads all that is in the pipe. The note stays out of a pipe that has the records too.
-func (f *consumeFlags) reportPipe(cmd *cobra.Command, c records.Commits, broken bool) {
-	const advice = "--num N limits them to the number that it takes"
-	text := fmt.Sprintf("note: group %q has committed %s", f.query.Group, display.Counted(c.Written, "record"))
-	switch out := statOf(os.Stdout); {
-	case !f.commits() || !isPipe(out) || os.SameFile(out, statOf(os.Stderr)):
-	case c.Written == 0 && (!broken || f.query.Follow):
-	case c.Written > 0 && (broken || c.Written > 1 && readerLeft(os.Stdout)):
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s, and the reader of the pipe has left; %s\nnote: %s\n", text, advice, c.Undo)
-	case broken || f.query.Limit == 0:
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s, however many the reader of the pipe has used; %s\n", text, advice)
-	}
-}
-
 func (f *consumeFlags) parsePositions(cmd *cobra.Command, now time.Time) (err error) {
 	starts := 0
 	for _, flag := range []string{"from", "offset", "last", "from-beginning"} {
@@ -220,8 +204,8 @@ func (f *consumeFlags) parsePositions(cmd *cobra.Command, now time.Time) (err er
 		return usagef("--from, --offset and --last each say where to start: choose one")
 	}
 	if starts > 0 && f.query.Group != "" && !cmd.Flags().Changed("last") {
-		fmt.Fprintln(cmd.ErrOrStderr(), "note: the group's committed offsets come first, so this start applies only to "+
-			"ranges without one; 'vtopctl group offsets reset' moves them")
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: the group's committed offsets come first, so this start applies only if "+
+			"it has none; 'vtopctl group offsets reset' moves them")
 	}
 	fromFlag, untilFlag := "from", "until"
 	if f.offset != "" {
@@ -334,7 +318,8 @@ func (f *consumeFlags) parseText(cmd *cobra.Command) error {
 	return nil
 }
 
-func (f *consumeFlags) checkGroup() error {
+func (f *consumeFlags) checkGroup(cmd *cobra.Command) error {
+	searches := f.query.Filter.Selects() || cmd.Flags().Changed("filter")
 	switch q := &f.query; {
 	case q.Group == "" && q.Peek:
 		return usagef("--no-commit needs --group: without a group, nothing is committed")
@@ -342,6 +327,11 @@ func (f *consumeFlags) checkGroup() error {
 		return usagef("--group and --last each say where to start: choose one")
 	case q.Group != "" && !q.Peek && q.Range != records.AnyRange:
 		return usagef("a group assigns the ranges to its members: name only the topic, or add --no-commit")
+	case f.commitUnmatched && !f.commits():
+		return usagef("--commit-unmatched needs --group, and neither --no-commit nor --queue")
+	case searches && f.commits() && !f.commitUnmatched:
+		return usagef("a search would move group %q past the records that don't match: add --no-commit to leave the "+
+			"group where it is, or --commit-unmatched to move it", q.Group)
 	}
 	return nil
 }

@@ -27,8 +27,8 @@ import (
 
 const produceHelp = `Writes records to a topic, from standard input or files. Each record is written once, with acks=all.
 
-Each line is the value of one record, also if it is JSON. Only the output of topic consume -o json is read as records
-with keys and headers. For your own objects, such as {"key":"k","value":"v"}, add --format json.
+Each line is the value of one record, also if it is JSON. The output of topic consume -o json, rpk or kcat -J is read as
+records with keys and headers. For your own objects, such as {"key":"k","value":"v"}, add --format json.
 
 The key chooses the range, as in Kafka's Java client. Records without a key go to range 0, so they keep their order.
 
@@ -73,7 +73,7 @@ func topicProduceCommand(o *options) *cobra.Command {
 	flags.StringVarP(&f.delimiter, "delimiter", "D", "", `end each record at this text instead of a line end, such as \0`)
 	flags.StringArrayVarP(&f.headers, "header", "H", nil, "add a header NAME=VALUE to each record; may be repeated")
 	flags.BoolVarP(&f.in.Tombstones, "tombstone", "Z", false,
-		"write empty values as tombstones, which delete their keys; with --key and no input of its own, write one")
+		"write empty values as tombstones, which delete their keys; with --key and no input, write one")
 	addByteFlags(cmd, "key", "value", "header")
 	addRangeFlag(cmd, "write all records to this range")
 	flags.StringVar(&f.chooser, "partitioner", "",
@@ -198,7 +198,7 @@ func (f *produceFlags) parseRecord(cmd *cobra.Command) (err error) {
 	} else if cmd.Flags().Changed("key") {
 		f.in.Key, f.in.OtherKey = []byte(f.key), byteform.Guess(f.key)
 		if _, err := byteform.Hex.Decode(f.key); err != nil && byteform.SaysHex(f.key) {
-			warnf(cmd, "--key is written as text, because it is not complete as bytes: %v", err)
+			return usagef("--key is not complete as bytes: %w; for that text itself, use --key-escaped", err)
 		}
 	}
 	warnOfShownBytes(cmd, "value", f.value)
@@ -210,7 +210,9 @@ func (f *produceFlags) parseRecord(cmd *cobra.Command) (err error) {
 	}
 	for _, text := range f.headers {
 		h, err := headerArg(cmd, text)
-		if err != nil || h.Value == nil {
+		if err != nil {
+			return err
+		} else if h.Value == nil {
 			return usagef("--header %q: want NAME=VALUE", text)
 		}
 		warnOfShownBytes(cmd, "header", string(h.Value))
@@ -261,9 +263,8 @@ func (f *produceFlags) open(cmd *cobra.Command) (files []records.File, err error
 			continue
 		}
 		if name == "" {
-			warnf(cmd, "--file is empty, so the command reads standard input")
-		}
-		if name == "" || name == "-" {
+			return nil, usagef("--file is empty: is a variable empty? For standard input, write --file -")
+		} else if name == "-" {
 			files = append(files, stdin)
 			continue
 		}
@@ -279,32 +280,17 @@ func (f *produceFlags) open(cmd *cobra.Command) (files []records.File, err error
 	return files, nil
 }
 
-// oneTombstone reports whether --key and --tombstone stand for one record. In a loop, standard input has the keys for
-// the next turns, and must not be read. But a pipe into this command alone has the values of the key.
+// oneTombstone reports whether --key and --tombstone stand for one record. They do if nothing provides an input. A pipe
+// or a file may have the values of the key, or belong to a loop around this command, so it needs a flag.
 func (f *produceFlags) oneTombstone(cmd *cobra.Command) (bool, error) {
-	in := statOf(os.Stdin)
-	switch {
-	case f.in.Key == nil || len(f.files) > 0:
+	if !f.in.Tombstones || f.in.Key == nil || slices.ContainsFunc([]string{"file", "format", "delimiter", "lines"},
+		cmd.Flags().Changed) {
 		return false, nil
-	case in == nil || in.Mode()&fs.ModeCharDevice != 0: // a terminal, or /dev/null
-		return f.in.Tombstones, nil
+	} else if in, err := os.Stdin.Stat(); err != nil || in.Mode()&fs.ModeCharDevice != 0 { // a terminal, or /dev/null
+		return true, nil
 	}
-	onlyTombstone := f.in.Tombstones && f.in.Format == records.Auto && f.in.Delimiter == nil && f.in.Lines == nil
-	switch {
-	case ownInput(in):
-		f.in.ExpectsEmpty = onlyTombstone
-		return false, nil
-	case onlyTombstone && !seesParents: // a wrong guess would delete a key instead of writing its value
-		return false, usagef("this system does not show whether standard input has the values of --key, or belongs to a " +
-			"loop: add --value '' to write one tombstone, or --file - to read values")
-	case onlyTombstone:
-		fmt.Fprintln(cmd.ErrOrStderr(), "note: writing one tombstone without reading standard input; --file - reads "+
-			"values from it, and --value '' avoids this note")
-	default:
-		fmt.Fprintln(cmd.ErrOrStderr(), "note: reading the values of --key from an input that may belong to a loop; "+
-			"--value writes one record, and --file - avoids this note")
-	}
-	return onlyTombstone, nil
+	return false, usagef("standard input may have values for the key: add --value '' to delete the key without reading " +
+		"it, or --file - to write each line, and an empty one as a tombstone")
 }
 
 func drawProduced(w io.Writer, p records.Produced) {
@@ -319,6 +305,10 @@ func drawProduced(w io.Writer, p records.Produced) {
 	default:
 		fmt.Fprintf(w, "%s at offsets %d to %d\n", display.RangeName(p.Topic, p.Ranges[0].Range), p.Ranges[0].First,
 			p.Ranges[0].Last)
+	}
+	if p.Replaced > 0 {
+		fmt.Fprintf(w, "left out, because the key has a newer one from another range: %s\n",
+			display.Counted(p.Replaced, "record"))
 	}
 	switch p.Transaction {
 	case records.Committed:

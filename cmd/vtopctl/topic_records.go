@@ -3,8 +3,10 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"fmt"
 	"io"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -14,12 +16,15 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/cmd/internal/recordview"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/pipe"
 	"github.com/vtop-log/vtop/internal/base/plain"
 )
 
 // recordPrinter is the records.Sink of topic consume.
 type recordPrinter struct {
-	out       *bufio.Writer
+	out *bufio.Writer
+	// pipe, unless it is nil, is what out writes to.
+	pipe      *pipe.Writer
 	format    string
 	delimiter []byte
 	terminal  bool
@@ -41,6 +46,19 @@ func newRecordPrinter(out io.Writer, format string, delimiter []byte, view *reco
 	}
 	return &recordPrinter{out: bufio.NewWriterSize(out, 64<<10), format: format, delimiter: delimiter,
 		terminal: terminal(out), view: view, meter: m}
+}
+
+// awaitReader makes Flush wait until the reader has got to the last record, if the output is a pipe. A table in that
+// pipe can be headless.
+func (p *recordPrinter) awaitReader(ctx context.Context, out *os.File, headless bool) {
+	delimiter := []byte("\n")
+	if p.format == "raw" {
+		delimiter = p.delimiter
+	}
+	if p.pipe = pipe.NewWriter(ctx, out, delimiter); p.pipe != nil {
+		p.out.Reset(p.pipe)
+		p.headless = headless
+	}
 }
 
 // Write implements records.Sink.
@@ -76,7 +94,12 @@ func (p *recordPrinter) Write(r *records.Record) (err error) {
 }
 
 // Flush implements records.Sink.
-func (p *recordPrinter) Flush() error { return p.out.Flush() }
+func (p *recordPrinter) Flush() error {
+	if err := p.out.Flush(); err != nil || p.pipe == nil {
+		return err
+	}
+	return p.pipe.Flush()
+}
 
 const (
 	recordTime  = "2006-01-02T15:04:05.000Z"

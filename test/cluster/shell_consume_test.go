@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,14 +21,26 @@ func (s shell) commits() {
 	s.topic("bills", 1)
 	s.do(`seq 1000 | sed 's/.*/k&=&/' | vtopctl topic produce bills -K =`)
 	const consume = "vtopctl topic consume bills -o raw --group "
-	s.expect(0, consume+`billing --key k17`, `\A17\n\z`, `(?s)--no-commit.*not printed \(999\).*bills/0 --to 0`)
-	s.expect(0, consume+`search --grep 17 -n 1`, `\A17\n\z`, `not printed \(16\)`)
+	for _, search := range []string{"--key k17", "--grep 17", "--regex 17", "-H a", "--filter '. == 17'"} {
+		s.expect(2, consume+"billing "+search, `\A\z`, `--no-commit.*--commit-unmatched`)
+	}
+	s.expect(2, consume+`billing --grep ''`, `\A\z`, `--grep is empty`)
+	s.prints(consume+`billing --key k17 --no-commit; `+consume+`billing -n 1`, "17\n1\n")
+	s.expect(0, consume+`search --grep 17 -n 1 --commit-unmatched`, `\A17\n\z`, `\A\z`)
 	s.expect(0, consume+`search -n 2 | cat`, `\A18\n19\n\z`, `\A\z`)
-	s.expect(0, consume+`late --from -1`, `\A1000\n\z`, `not printed \(999\)`)
+	s.expect(0, consume+`late --from -1`, `\A1000\n\z`, `only if it has none`)
 	s.expect(2, consume+`dated --from $(date +%Y%m%d)`, `\A\z`, `T00:00:00Z`)
 	s.expect(0, consume+`bounded --until $(date +%y%m%d) | wc -l`, `\A1000\n\z`, `T00:00:00Z`)
-	s.expect(0, consume+`head | head -1`, `\A1\n\z`, `committed 1,000 records.*--num`)
-	s.expect(0, consume+`chain | cat | { head -1; sleep 1; }`, `\A1\n\z`, `committed 1,000 records.*--num`)
+	for i, reader := range []string{"| head -1", "| head -999", "-n 5 | head -1", "--follow | head -1", "| grep -m1 777",
+		"-o json | sed 1q", "-o table -n 1 | head -1", "| true", "| { read a; read b; }"} {
+		group := fmt.Sprint("early-", i)
+		s.expect(0, consume+group+" "+reader+" >/dev/null; "+consume+group+" | wc -l", `\A1000\n\z`, "")
+	}
+	s.expect(0, consume+`head | head -1`, `\A1\n\z`, `ended early.*committed only 0 records.*--num`)
+	s.prints(consume+`exact -n 2 | head -2; `+consume+`exact -n 1 | head -1`, "1\n2\n3\n")
+	s.prints(`vtopctl topic alter bills --ranges 2 >/dev/null; vtopctl topic produce bills/1 --value new >/dev/null; `+
+		consume+`late --from end --no-commit; `+consume+`late --from end; vtopctl topic trim bills/1 --before end >&2`,
+		"new\nnew\n")
 	s.expect(0, consume+`typo --no-commit -n 1`, `\A1\n\z`, `has no offsets`)
 	s.expect(1, consume+`full >/dev/full`, "", "no space")
 	s.expect(0, consume+`full >all; wc -l <all`, `\A1000\n\z`, `\A\z`)

@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"fmt"
+	"net"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -38,7 +39,26 @@ func TestShell_Profiles(t *testing.T) {
 	expect(0, `vtopctl`+topics, `\Ain-staging\n\z`, adminSilent)
 	expect(0, `VTOPCTL_ENDPOINT=$P vtopctl`+topics, `\Ain-production\n\z`, "VTOPCTL_ENDPOINT overrides .* staging")
 	expect(0, `VTOPCTL_ENDPOINT=$P vtopctl --profile staging`+topics, `\Ain-staging\n\z`, adminSilent)
-	expect(0, `vtopctl --profile staging --endpoint $P`+topics, `\Ain-production\n\z`, adminSilent)
+	for _, command := range []string{"topic delete in-production", "topic produce in-production --value x", "status"} {
+		expect(3, `vtopctl --profile staging --endpoint $P `+command, adminSilent, "want cluster(?s:.*)leave out --profile")
+	}
+	expect(1, `vtopctl --profile staging --bootstrap $K topic produce in-production --value x`, "", "another cluster")
+	expect(0, `vtopctl --profile production --endpoint `+strings.Replace(first.Admin, "127.0.0.1", "localhost", 1)+topics,
+		`\Ain-production\n\z`, adminSilent)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	s.ok(err)
+	defer listener.Close()
+	go func() {
+		if _, err := listener.Accept(); err == nil {
+			t.Error("a profile with a login has connected to a Kafka port that is not its cluster's")
+		}
+	}()
+	expect(0, `echo secret > secret; vtopctl profile create login --endpoint $S --kafka-user u --kafka-password-file secret
+		grep -v cluster-id .config/vtop/profiles/staging.toml > .config/vtop/profiles/unchecked.toml`, "", "")
+	for _, command := range []string{"topic consume t", "topic copy t u", "console", "drill leader-transfer"} {
+		expect(3, "vtopctl --profile login "+command+" --bootstrap "+listener.Addr().String(), "", "login was not sent")
+	}
+	expect(2, `vtopctl --profile unchecked --endpoint $P topic delete in-production`, "", "has no cluster id")
 	expect(0, `VTOPCTL_BOOTSTRAP=$K VTOPCTL_KAFKA_USER=admin VTOPCTL_TLS_CA=/absent \
 		vtopctl --profile staging topic consume in-staging -o raw`, `\As\n\z`, adminSilent)
 

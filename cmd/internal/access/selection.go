@@ -142,6 +142,14 @@ func (s *Selection) check() error {
 	return nil
 }
 
+// IsNarrow reports whether a valid selection names its principals and its resources, so that it can match no others.
+func (s *Selection) IsNarrow() bool {
+	filters, _ := s.Filters()
+	return !slices.ContainsFunc(filters, func(f acl.Filter) bool {
+		return f.Principal == nil || f.Name == nil || f.Pattern != acl.Literal && f.Pattern != acl.Prefixed
+	})
+}
+
 // Filters returns all combinations that are selected. A field that is not set matches everything.
 func (s *Selection) Filters() (out []acl.Filter, _ error) {
 	if err := s.check(); err != nil {

@@ -19,11 +19,20 @@ type Repeat struct {
 }
 
 func (r Repeat) String() string {
-	cause := "--" + r.Flag + " is given more than once"
+	return fmt.Sprintf("%s: ignoring %q and using %q", r.cause(), r.Ignored, r.Used)
+}
+
+// Refusal is the text for a program that does not choose between the two values.
+func (r Repeat) Refusal() string {
+	return fmt.Sprintf("%s, with %q and %q: it takes one value, so choose one, or run the command once for each",
+		r.cause(), r.Ignored, r.Used)
+}
+
+func (r Repeat) cause() string {
 	if r.Flag != r.UsedFlag {
-		cause = "--" + r.Flag + " and --" + r.UsedFlag + " are the same flag"
+		return "--" + r.Flag + " and --" + r.UsedFlag + " are the same flag"
 	}
-	return fmt.Sprintf("%s: ignoring %q and using %q", cause, r.Ignored, r.Used)
+	return "--" + r.Flag + " is given more than once"
 }
 
 // flagUse is one occurrence of a flag, with its value as typed and as parsed.

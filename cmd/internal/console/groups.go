@@ -103,17 +103,18 @@ func (pl *planner) planReset(ctx context.Context, form url.Values) (*plan, error
 	if err := cmp.Or(err, records.ParseReset(&req, to, time.Now())); err != nil {
 		return nil, err
 	}
-	if err := display.RefuseTimeAsOffset(ctx, pl.source.fleet, req, to); err != nil {
-		return nil, err
-	}
-	p := &plan{Table: [][]string{{"Range (partition)", "Before", "After"}},
-		Command: pl.shell.command("group offsets reset", []string{req.Group, rangeArg(r)}, "to", input.Clean(to)),
-		apply:   calling(pl.source, adminapi.ResetOffsets, req, link("/group", "group", req.Group))}
-	req.DryRun = true
-	resets, err := once(ctx, pl.source, adminapi.ResetOffsets, req)
+	resets, err := display.DryReset(ctx, pl.source.fleet, req, to)
 	if err != nil {
 		return nil, err
 	}
+	verb := "group offsets reset"
+	if display.DroppingLetters(req, resets) != "" {
+		verb += " --force"
+	}
+	p := &plan{Table: [][]string{{"Range (partition)", "Before", "After"}},
+		Command: pl.shell.command(verb, []string{req.Group, rangeArg(r)}, "to", input.Clean(to)),
+		apply:   calling(pl.source, adminapi.ResetOffsets, req, link("/group", "group", req.Group))}
+	req.DryRun = true
 	var again int64
 	for _, r := range resets {
 		before := "none"

@@ -88,7 +88,7 @@ func (pl *planner) planProduce(ctx context.Context, form url.Values) (*plan, err
 		return nil, err
 	}
 	compacted, to := display.OrUnknown(t.Usage).Compacted, d.Target
-	found := records.KeyReport{Key: d.key.Bytes, Range: d.Range}
+	found := records.KeyReport{Range: d.Range}
 	if d.key.Bytes != nil && (compacted || d.key.Other.Likely) {
 		found, err = records.LookUpKey(ctx, cluster, to, d.key, compacted, d.value == nil)
 		if errors.Is(err, records.ErrInput) {
@@ -98,8 +98,8 @@ func (pl *planner) planProduce(ctx context.Context, form url.Values) (*plan, err
 		} else if err != nil {
 			return nil, pl.client.explain(err)
 		}
-		d.key.Bytes, to.Range = found.Key, found.Range
-		p.Basis = fmt.Sprintf("%d %x", found.Range, found.Key)
+		to.Range = found.Range
+		p.Basis = fmt.Sprintf("%d %x", found.Range, d.key.Bytes)
 		if d.value == nil && found.Known && found.Replaces != nil { // a tombstone must not delete a value unseen
 			p.Basis += fmt.Sprint(" ", found.Replaces.Offset)
 		}
@@ -145,7 +145,9 @@ func (p *plan) readDraft(form url.Values) (d draft, _ error) {
 func (p *plan) readHeaders(form url.Values) (headers []records.Header, _ error) {
 	for _, text := range linesOf(form.Get("headers")) {
 		h, warning, err := records.ParseHeader(text)
-		if err != nil || h.Value == nil {
+		if err != nil {
+			return nil, invalid("%v", strings.TrimPrefix(err.Error(), "--"))
+		} else if h.Value == nil {
 			return nil, invalid("header %q: want NAME=VALUE", text)
 		}
 		if warning != "" {
@@ -260,7 +262,7 @@ func (sh shell) produceCommand(d draft) string {
 	// Headers keep their order only if they all have the same flag.
 	escaped := slices.ContainsFunc(d.headers, func(h records.Header) bool {
 		name, _ := byteFlag("header", h.Value)
-		return name != "header"
+		return name != "header" || strings.Contains(h.Key, ":")
 	})
 	for _, h := range d.headers {
 		if escaped {

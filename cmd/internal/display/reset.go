@@ -2,7 +2,6 @@ package display
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -15,24 +14,27 @@ import (
 
 // This file keeps a reset of offsets from skipping records unnoticed.
 
-// RefuseTimeAsOffset refuses an offset that is also a date or a Unix time, unless a dry run shows that a range has
-// reached it. The reset would otherwise skip all unread records.
-func RefuseTimeAsOffset(ctx context.Context, nodes *fleet.Fleet, req adminapi.ResetRequest, typed string) error {
-	at, suspect := input.TextLooksLikeTime(typed, time.Now())
-	if !suspect {
-		return nil
-	}
+// DryReset returns what a reset would do. It refuses an offset that no range has reached, because the group would skip
+// all unread records for a mistyped number or a date.
+func DryReset(ctx context.Context, nodes *fleet.Fleet, req adminapi.ResetRequest,
+	typed string) ([]adminapi.OffsetReset, error) {
 	req.DryRun = true
 	resets, err := adminapi.ResetOffsets.Call(ctx, nodes.Ready(ctx), req)
-	if slices.ContainsFunc(resets, func(r adminapi.OffsetReset) bool { return r.After >= req.Offset }) {
-		return nil
+	if err != nil || req.To != adminapi.ToOffset {
+		return resets, err
 	}
-	refusal := adminapi.Errorf(adminapi.CodeInvalid, "--to %s looks like a time or a date, not an offset: write "+
-		"--to %s for that time, or --to latest for the end", input.Clean(typed), at.Format(time.RFC3339Nano))
-	if cause, ok := errors.AsType[*adminapi.Error](err); ok {
-		refusal.Hint = cause.Hint
+	var end int64
+	for _, r := range resets {
+		end = max(end, r.After)
 	}
-	return errors.Join(refusal, err)
+	if end >= req.Offset {
+		return resets, nil
+	} else if at, suspect := input.TextLooksLikeTime(typed, time.Now()); suspect {
+		return nil, adminapi.Errorf(adminapi.CodeInvalid, "--to %s looks like a time or a date, not an offset: write "+
+			"--to %s for that time, or --to latest for the end", input.Clean(typed), at.Format(time.RFC3339Nano))
+	}
+	return nil, adminapi.Errorf(adminapi.CodeInvalid, "--to %s is beyond the end, which is at offset %d: write "+
+		"--to latest to skip all unread records", input.Clean(typed), end)
 }
 
 // Clamping names the ranges that end before the requested offset. It is empty if none does.

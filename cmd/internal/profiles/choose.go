@@ -60,6 +60,8 @@ type Choice struct {
 	Ignored string
 	// Warning names the variables that aim the command away from the current profile.
 	Warning string
+	// Unknown has Endpoint or Bootstrap, if --profile comes with such addresses that are not known as its cluster's.
+	Unknown []string
 
 	getenv func(string) string
 	// pinned has the settings whose addresses must lead to the profile's cluster.
@@ -85,6 +87,9 @@ func (c Choice) Getenv(variable string) string {
 	return c.getenv(variable)
 }
 
+// HasKafkaLogin reports whether the profile provides a part of a login for the Kafka ports.
+func (c Choice) HasKafkaLogin() bool { return slices.ContainsFunc(kafkaLogin, c.Sets) }
+
 // Sets reports whether the profile provides the setting.
 func (c Choice) Sets(setting string) bool { return c.values()[setting] != "" }
 
@@ -99,6 +104,7 @@ func (c Choice) values() map[string]string {
 // over the current profile. Three rules keep the settings of two clusters apart:
 //
 //  1. With --profile, variables don't even fill its gaps. Only a secret may, if the profile has the rest of its login.
+//     Addresses in flags must lead to its cluster.
 //  2. An endpoint that is not a node of the current profile's cluster turns that profile off. Such Kafka addresses
 //     leave only its settings for the admin port.
 //  3. A setting that overrides the profile also removes the settings that depend on it; see displaces.
@@ -147,7 +153,12 @@ func (d Dir) chooseNamed(cmd Command, name string) (Choice, error) {
 	if err != nil {
 		return Choice{getenv: cmd.Getenv}, err
 	}
-	return cmd.only(p), nil
+	choice := cmd.only(p)
+	if p.ClusterID == "" && len(choice.Unknown) > 0 {
+		return Choice{getenv: cmd.Getenv}, fmt.Errorf("profile %s has no cluster id, so --%s may lead to another cluster: "+
+			"leave out one of the two flags, or record the id with vtopctl profile set %[1]s", p.Name, choice.Unknown[0])
+	}
+	return choice, nil
 }
 
 // Alone returns the choice of a command that has only the flag --profile.
@@ -157,7 +168,12 @@ func (p *Profile) Alone(getenv func(string) string) Choice { return Command{Gete
 func (c Command) only(p *Profile) Choice {
 	getenv := c.Getenv
 	c.Getenv = func(string) string { return "" }
-	choice := Choice{Profile: c.reduce(p), pinned: c.pinned(p)}
+	choice := Choice{Profile: c.reduce(p), pinned: []string{Endpoint, Bootstrap}}
+	for _, setting := range choice.pinned {
+		if c.foreign(p, setting) {
+			choice.Unknown = append(choice.Unknown, setting)
+		}
+	}
 	choice.getenv = func(variable string) string {
 		has := func(setting string) bool { return c.Flags[setting]+choice.Profile.Values[setting] != "" }
 		switch setting := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(variable, variablePrefix), "_", "-")); {

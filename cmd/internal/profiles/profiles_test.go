@@ -107,7 +107,8 @@ func TestChoose(t *testing.T) {
 func TestChoose_AnAddressThatKeepsTheProfileMustLeadToItsCluster(t *testing.T) {
 	for line, want := range map[string]string{"": "7f,7f", "ENDPOINT=p1": "7f,7f",
 		"--endpoint=p2 --bootstrap=p2:9092": "7f,7f",
-		"--bootstrap=x":                     "7f,", "--endpoint=x": ",", "--profile=prod --endpoint=x": ","} {
+		"--bootstrap=x":                     "7f,", "--endpoint=x": ",",
+		"--profile=prod --endpoint=x": "7f,7f", "--profile=prod --bootstrap=x": "7f,7f"} {
 		c, err := twoClusters(t, "prod").Choose(command(line))
 		if got := c.ClusterID(Endpoint) + "," + c.ClusterID(Bootstrap); err != nil || got != want {
 			t.Errorf("%q: got %q (%v), want %q", line, got, err, want)

@@ -71,30 +71,32 @@ func ParsePosition(flag, text string, now time.Time) (Position, error) {
 	return AtTime(at), nil
 }
 
-var (
-	// valueAfterColon matches a header whose first = belongs to a value: that of a URL, of other text, or of base64.
-	valueAfterColon = regexp.MustCompile(`^[^=:]*:([^=]*([?&;,"{ ]|://)[^=]*=|[\w+/-]+==$|[\w+/-]{15,}=$)`)
-	secondHeader    = regexp.MustCompile(`^[^=,"{]*, ?[\w.-]+=`)
-)
+var secondHeader = regexp.MustCompile(`^[^=,"{]*, ?[\w.-]+=`)
 
-// ParseHeader reads NAME=VALUE, rpk's NAME:VALUE, or NAME, which has a nil value. If the text has another meaning too,
-// the warning says how it was read.
+// ParseHeader reads NAME=VALUE, rpk's NAME:VALUE, or NAME, which has a nil value. In a name, \: is a colon. It refuses a
+// text that both forms fit, and warns of a value that looks like a second header.
 func ParseHeader(text string) (h Header, warning string, _ error) {
-	name, value, found := strings.Cut(text, "=")
-	ambiguous := found && strings.Contains(name, ":") || secondHeader.MatchString(value)
-	if !found || valueAfterColon.MatchString(text) {
-		name, value, found = strings.Cut(text, ":")
-		ambiguous = ambiguous || strings.HasPrefix(value, " ")
+	at := 0
+	for at < len(text) && text[at] != '=' && (text[at] != ':' || at > 0 && text[at-1] == '\\') {
+		at++
 	}
-	if h.Key = input.Trim(name); h.Key == "" {
+	if h.Key = strings.ReplaceAll(input.Trim(text[:at]), `\:`, ":"); h.Key == "" {
 		return h, "", fmt.Errorf("--header %q has no name: want NAME=VALUE", text)
+	} else if at == len(text) {
+		return h, "", nil
 	}
-	if found {
-		h.Value = []byte(value)
-	}
-	if ambiguous {
+	name, value, colon := text[:at], text[at+1:], text[at] == ':'
+	switch {
+	case colon && strings.Contains(value, "="):
+		return h, "", fmt.Errorf(`--header %q has two meanings: write = for its first colon if that ends the name %q, `+
+			`or \: if it is part of the name`, text, name)
+	case colon && strings.HasPrefix(value, " "):
+		return h, "", fmt.Errorf("--header %q has a blank after its colon: write %q, with the blank only if it is part of "+
+			"the value", text, name+"="+strings.TrimSpace(value))
+	case secondHeader.MatchString(value):
 		warning = fmt.Sprintf("is read as the name %q with the value %q", h.Key, value)
 	}
+	h.Value = []byte(value)
 	return h, warning, nil
 }
 

@@ -31,30 +31,18 @@ type Progress struct {
 	Read, Matched int64
 	// Unchecked records are among those that were read, and did not match for the reason of an Unchecked.
 	Unchecked int64
-	// Committed counts what a group has moved past.
-	Committed Commits
+	// Committed records are among the Matched ones, and a consumer group has moved past them.
+	Committed int64
 	// Comparing says that Copy reads records only to compare them.
 	Comparing bool
 	// Held says that an open transaction has lowered the end of the read in some range.
 	Held bool
 }
 
-// Commits counts what lies between a group's old offsets and its new ones.
-type Commits struct {
-	// Written records reached the sink, and Filtered ones did not match.
-	Written, Filtered int64
-	// Skipped offsets are before Query.From, in ranges for which the group had no offset.
-	Skipped int64
-	// Undo says how to move the group back. It is empty if no record was committed.
-	Undo string
-}
-
 // Observer receives news from Consume, Produce or Copy. Each function may be nil, and must be safe for concurrent use.
 type Observer struct {
 	// Note reports what a user should know, such as offsets that were deleted before they could be read.
 	Note func(string)
-	// Warn reports that the call is about to do what the user probably does not want.
-	Warn func(string)
 	// Progress is called a few times a second or more often.
 	Progress func(Progress)
 	// Candidate receives the matches that a search for Query.First or Query.Last meets, before it knows which it
@@ -70,22 +58,16 @@ func (o Observer) note(text string) {
 	}
 }
 
-func (o Observer) warn(text string) {
-	if o.Warn != nil {
-		o.Warn(text)
-	}
-}
-
 // errEnough ends a scan that has reached Query.Limit.
 var errEnough = errors.New("enough records")
 
 // consumer is one call of Consume.
 type consumer struct {
 	*scan
-	query   Query
-	sink    Sink
-	matched int64
-	commits Commits
+	query Query
+	sink  Sink
+	// Of the matched records, the sink has flushed some, and a group has committed some of those.
+	matched, flushed, commits int64
 	// known is the number of ranges for which a span was added.
 	known int
 	// unshown counts the records that match only with Query.Shown.
@@ -111,6 +93,8 @@ func Consume(ctx context.Context, cluster Cluster, q Query, sink Sink, observer 
 	if q.Group != "" && q.Ack == 0 {
 		if err := c.checkNoQueue(ctx, cluster); err != nil {
 			return Progress{}, err
+		} else if err := c.preferOffsets(ctx); err != nil {
+			return Progress{}, err
 		}
 	}
 	if q.Ack != 0 {
@@ -118,8 +102,8 @@ func Consume(ctx context.Context, cluster Cluster, q Query, sink Sink, observer 
 	} else if commits {
 		err = c.readInGroup(ctx, cluster)
 	} else if err = c.readAlone(ctx); err == nil && c.matched == 0 && c.unshown > 0 {
-		q.Shown = true
-		c = s.newConsumer(c.layout, q, sink)
+		c.query.Shown, q.Shown = true, true
+		c = s.newConsumer(c.layout, c.query, sink)
 		err = c.readAlone(ctx)
 	}
 	if !q.Shown && c.unshown > 0 {
@@ -273,7 +257,7 @@ func (c *consumer) step() error {
 	if err := c.sink.Flush(); err != nil {
 		return err
 	}
-	if c.observer.Progress != nil {
+	if c.flushed = c.matched; c.observer.Progress != nil {
 		c.observer.Progress(c.progress())
 	}
 	if c.enough() {

@@ -108,7 +108,6 @@ func (s *scan) visitRecord(c *cursor, r *Record) error {
 		return err
 	}
 	s.read++
-	c.read++
 	if c.next = r.Offset + 1; c.next >= c.stop {
 		return errSpanEnds
 	}

@@ -90,7 +90,8 @@ const (
 func (s *Source) detect(file io.Reader) (Format, io.Reader, error) {
 	var seen bytes.Buffer
 	from := bufio.NewReaderSize(&endOnce{from: file}, headBytes)
-	like, inArray := firstObject(io.TeeReader(io.LimitReader(from, maxDetect), &seen))
+	limit := min(maxDetect, 7*s.topic.largestBatch+textOverhead) // see maxJSON
+	like, inArray := firstObject(io.TeeReader(io.LimitReader(from, int64(limit)), &seen))
 	_, _ = io.CopyN(&seen, from, int64(from.Buffered())) // this neither waits nor fails
 	all, problem := io.MultiReader(&seen, from), ""
 	first, _, _ := bytes.Cut(bytes.TrimSpace(seen.Bytes()), []byte("\n"))
@@ -102,19 +103,17 @@ func (s *Source) detect(file io.Reader) (Format, io.Reader, error) {
 		problem = "looks like records from topic consume -o json: remove --key-separator and --delimiter"
 	case like == exported:
 		return JSON, all, nil
-	case like == similar, like == faint && indented:
+	case like == similar, like == faint && !inArray && len(s.Delimiter)+len(s.KeySeparator) == 0:
 		problem = "looks like records from topic consume -o json, but lacks their topic, range, offset or value: to " +
 			"read it as records, add --format json"
-	case like == faint:
-		s.warn("the line has fields of a record, but is stored as text; add --format json to use them, or --format text")
 	case len(s.Delimiter) == 0:
 		problem = whyNotText(seen.Bytes()[:min(seen.Len(), headBytes)])
 	}
+	if problem == "" && indented && !s.encodesLines() {
+		problem = "is a JSON document in several lines: pass it through jq -c, or add --format raw to store it as one record"
+	}
 	if problem != "" {
 		return Text, all, fmt.Errorf("%w: it %s%s", ErrInput, problem, asText)
-	}
-	if indented && !s.encodesLines() {
-		s.warn("each line of this JSON document becomes a record; jq -c or --format raw keeps it in one")
 	}
 	return Text, all, nil
 }

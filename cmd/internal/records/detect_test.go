@@ -47,7 +47,10 @@ func TestDetect_WhatResemblesAnExportIsNotText(t *testing.T) {
 		"grep -n":              {"7:" + exportLine, refused},
 		"jq tojson":            {strconv.Quote(exportLine), refused},
 		"jq -C":                {"\x1b[1;39m{\n  \x1b[0m", refused},
-		"kcat -J":              {`{"topic":"t","partition":0,"offset":1,"ts":5,"key":"k","payload":"v"}`, refused},
+		"kcat -J":              {`{"topic":"t","partition":0,"offset":1,"ts":5,"key":"k","payload":"v"}`, "k=v"},
+		"only key and value":   {`{"key":"k","value":"v"}`, refused},
+		"an indented document": {"{\n  \"id\": 1\n}\n", refused},
+		"a zero byte":          {"a\x00b\n", refused},
 		"the table":            {"RANGE  OFFSET  TIME    KEY  VALUE  [HEADERS]\n", refused},
 		"CR as the line end":   {strings.ReplaceAll(exportLine+exportLine, "\n", "\r"), refused},
 		"gzip":                 {"\x1f\x8b\x08\x00", refused},
@@ -67,11 +70,9 @@ func TestDetect_DocumentsStayText(t *testing.T) {
 		`{"topic":"room/1","timestamp":5,"value":21}`:        false,
 		`{"topic":"t","partition":1,"offset":5,"error":"x"}`: false,
 		`{"failed":` + strings.TrimSpace(exportLine) + `}`:   false,
-		`[INFO] started`:          false,
-		`[1,2]`:                   false,
-		`{"key":"k","value":"v"}`: true,
-		"a\rb":                    true,
-		"a\x00b":                  true,
+		`[INFO] started`: false,
+		`[1,2]`:          false,
+		"a\rb":           true,
 	} {
 		noted := false
 		r, err := Input{Format: Auto, Note: func(string) { noted = true }}.Open(strings.NewReader(line + "\n")).Next()

@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -31,12 +28,9 @@ type member struct {
 	// joined is false until the first assignment, and during a rebalance. settled says that the member has its share.
 	joined, settled, waitReported bool
 	changedAt, describedAt        time.Time
-	// saved has each cursor as it was at its last commit, and began where it began.
+	// saved has each cursor as it was at its last commit.
 	saved   map[int32]cursor
-	began   map[int32]int64
 	savedAt time.Time
-	// undo has the offsets from before this call, for the ranges in which it has committed records.
-	undo map[int32]int64
 	// from has Query.From in each range that the topic had when the call began. It is nil for the start.
 	from map[int32]int64
 }
@@ -48,12 +42,23 @@ type change struct {
 	handled                 chan struct{}
 }
 
-func (c *consumer) readInGroup(ctx context.Context, cluster Cluster) (err error) {
-	if _, err := c.committed(ctx, c.query.Group, []int32{0}); err != nil { // so that a refusal is reported immediately
-		return err
+// preferOffsets drops Query.From if the group has read the topic before. A range without an offset may then be new, and
+// nobody has asked to skip its records. A login that may not use the group fails here.
+func (c *consumer) preferOffsets(ctx context.Context) error {
+	ranges := make([]int32, len(c.layout.leaders))
+	for i := range ranges {
+		ranges[i] = int32(i)
 	}
+	offsets, err := c.committed(ctx, c.query.Group, ranges)
+	if len(offsets) > 0 {
+		c.query.From = Position{}
+	}
+	return err
+}
+
+func (c *consumer) readInGroup(ctx context.Context, cluster Cluster) (err error) {
 	m := &member{consumer: c, changes: make(chan change), left: make(chan struct{}), saved: map[int32]cursor{},
-		began: map[int32]int64{}, undo: map[int32]int64{}, changedAt: time.Now()}
+		changedAt: time.Now()}
 	if err := m.locateStart(ctx); err != nil {
 		return err
 	}
@@ -66,7 +71,8 @@ func (c *consumer) readInGroup(ctx context.Context, cluster Cluster) (err error)
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTime)
 	defer cancel()
-	if c.sink.Flush() == nil {
+	// After a complete read, it does not matter that the sink's reader has left.
+	if (err == nil || errors.Is(err, errEnough)) && c.flushed == c.matched || c.sink.Flush() == nil {
 		if commitErr := m.commit(ctx); commitErr != nil && (err == nil || c.enough()) {
 			err = commitErr
 		}
@@ -74,7 +80,6 @@ func (c *consumer) readInGroup(ctx context.Context, cluster Cluster) (err error)
 	close(m.left)
 	_ = m.client.LeaveGroupContext(ctx) // otherwise the session expires
 	m.client.Close()
-	m.reportPassed()
 	return err
 }
 
@@ -166,20 +171,12 @@ func (m *member) handle(ctx context.Context, c change) error {
 	if err != nil {
 		return err
 	}
-	known := slices.ContainsFunc(spans, func(sp span) bool { return sp.resumed })
 	for i, sp := range spans {
-		if m.from == nil || sp.resumed {
-			continue
-		}
-		if spans[i].next = m.from[sp.index]; known && spans[i].next > sp.start {
-			m.note(fmt.Sprintf("group %q has no offset for %s/%d, which may be new, so --from skips its offsets %d to %d; "+
-				"without --from, it would read them", m.query.Group, m.topic, sp.index, sp.start, spans[i].next-1))
+		if m.from != nil && !sp.resumed {
+			spans[i].next = m.from[sp.index]
 		}
 	}
 	m.start(spans)
-	for _, index := range c.assigned {
-		m.began[index] = m.cursors[index].next
-	}
 	m.joined, m.settled, m.changedAt, m.describedAt = true, false, time.Now(), time.Time{}
 	return nil
 }
@@ -208,7 +205,8 @@ func (m *member) commit(ctx context.Context) error {
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				if c := m.cursors[p.Partition]; p.ErrorCode == 0 && c != nil {
-					m.count(c)
+					m.commits += c.matched - m.saved[c.index].matched
+					m.saved[c.index] = *c
 				} else {
 					err = kerr.ErrorForCode(p.ErrorCode)
 				}
@@ -219,40 +217,6 @@ func (m *member) commit(ctx context.Context) error {
 		return explain(err, fmt.Sprintf("commit the offsets of group %q", m.query.Group))
 	}
 	return nil
-}
-
-// count records the commit of a cursor.
-func (m *member) count(c *cursor) {
-	before, again := m.saved[c.index]
-	m.saved[c.index] = *c
-	m.commits.Written += c.matched - before.matched
-	m.commits.Filtered += c.read - c.matched - (before.read - before.matched)
-	if !again && !c.resumed {
-		m.commits.Skipped += c.count(c.start, m.began[c.index])
-	}
-	if _, known := m.undo[c.index]; !known && c.read > 0 {
-		m.undo[c.index] = m.began[c.index]
-	}
-}
-
-// reportPassed names what the group has moved past although the sink did not get it.
-func (m *member) reportPassed() {
-	if n := m.commits.Skipped; n > 0 {
-		m.note(fmt.Sprintf("group %q has committed past offsets before --from that were not printed (%d); vtopctl group "+
-			"offsets reset moves it back", m.query.Group, n))
-	}
-	var places []string
-	for _, index := range slices.Sorted(maps.Keys(m.undo)) {
-		places = append(places, fmt.Sprintf("%s/%d --to %d", m.topic, index, m.undo[index]))
-	}
-	if len(places) > 0 {
-		m.commits.Undo = "to undo it, run vtopctl group offsets reset with the group and each of: " +
-			strings.Join(places, ", ")
-	}
-	if n := m.commits.Filtered; n > 0 {
-		m.note(fmt.Sprintf("group %q has committed records that did not match and were not printed (%d); %s",
-			m.query.Group, n, m.commits.Undo))
-	}
 }
 
 func coordinatorOf(group string) string { return fmt.Sprintf("the coordinator of group %q", group) }

@@ -15,24 +15,24 @@ import (
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
-// An id belongs to a consumer group or to a share group, and its first member decides that. These questions only lead
-// to advice, so a node that does not answer them changes nothing.
+// An id belongs to a consumer group or to a share group, and its first member decides that. A node that does not answer
+// the questions in this file stops nothing.
 
-// checkNoQueue warns before a consumer group takes an id that is meant for a queue. It refuses to join a share group.
+// checkNoQueue refuses to read a share group as a consumer group, and to take an id that is meant for one.
 func (c *consumer) checkNoQueue(ctx context.Context, cluster Cluster) error {
 	id := c.query.Group
 	switch shared := c.isShareGroup(ctx, id); {
 	case shared && c.query.Peek:
-		c.note(fmt.Sprintf("group %q is a share group, whose progress --no-commit does not follow; vtopctl group "+
-			"describe shows its oldest unfinished records", id))
+		return fmt.Errorf("group %q is a share group, whose progress --no-commit can't follow: vtopctl group describe "+
+			"shows its oldest unfinished records, which you can read without --group", id)
 	case shared:
 		return fmt.Errorf("can't join group %q as a consumer: it is a share group; add --queue to take its records, or "+
 			"read without --group", id)
 	case c.query.Peek:
 	case slices.ContainsFunc(slices.Collect(maps.Keys(cluster.groupSettings(ctx, id))), share.IsSetting):
-		c.observer.warn(fmt.Sprintf("group %q has the settings of a queue, but without --queue it is read as a consumer "+
-			"group, which refuses share consumers; to undo that, run vtopctl group delete %s, which keeps the settings",
-			id, phrase.GroupArgument(id)))
+		return fmt.Errorf("group %q has the settings of a queue, and would refuse its workers after a consumer has joined "+
+			"it: add --queue, or remove those settings with vtopctl group alter %s --delete-config NAME", id,
+			phrase.GroupArgument(id))
 	}
 	return nil
 }

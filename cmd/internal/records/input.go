@@ -2,10 +2,12 @@ package records
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/vtop-log/vtop/cmd/internal/byteform"
 	"github.com/vtop-log/vtop/internal/base/input"
@@ -44,10 +46,8 @@ type Input struct {
 	EncodeKey, EncodeValue Encoder
 	// Warnings, unless it is nil, looks at each finished record.
 	Warnings func(*Record) []string
-	// Tombstones makes empty values null. With Key, an empty input is then one tombstone.
+	// Tombstones makes empty values null.
 	Tombstones bool
-	// ExpectsEmpty warns of a value, because the caller may have meant that one tombstone.
-	ExpectsEmpty bool
 	// KeepRanges writes a record that was read from a topic to the range with the same number. Otherwise its key chooses
 	// the range, because the topics may differ in their number of ranges.
 	KeepRanges bool
@@ -61,6 +61,15 @@ type Input struct {
 type File struct {
 	Name string
 	io.Reader
+}
+
+// topicRules says how the records of a Source will be stored.
+type topicRules struct {
+	// largestBatch is in bytes, after compression.
+	largestBatch int
+	compressed   bool
+	// Neither of these is true if the topic's settings are unknown.
+	compacted, keepsAll bool
 }
 
 // Source provides the records of an Input.
@@ -77,7 +86,10 @@ type Source struct {
 	read, inFile int64
 	ahead        Lines
 	warned       map[string]bool
-	keys         splitKeys
+	topic        topicRules
+	// keys is nil before the first exported record with a key. replaced counts the records that it has left out.
+	keys     *keyOrder
+	replaced atomic.Int64
 	// decodedKey and decodedValue are the decoded forms in the last line.
 	decodedKey, decodedValue []byte
 
@@ -95,7 +107,8 @@ func (in Input) OpenAll(files []File) *Source {
 		in.Lines = AllLines()
 	}
 	in.Note = Observer{Note: in.Note}.note
-	return &Source{Input: in, files: files, ahead: in.Lines, warned: map[string]bool{}}
+	return &Source{Input: in, files: files, ahead: in.Lines, warned: map[string]bool{},
+		topic: topicRules{largestBatch: maxText}}
 }
 
 // Unit returns the word for what Lines counts.
@@ -159,12 +172,18 @@ func (s *Source) Next() (*Record, error) {
 			return nil, err
 		case s.line < s.ahead[0].First:
 			s.span.Last = s.read
+			s.noteSkipped(text)
 		case s.format == Text && s.hasObjects() && len(bytes.TrimSpace(text)) == 0:
 			s.warn(`blank lines are skipped; an empty string is ""`)
 		case s.format == JSON && len(bytes.TrimSpace(text)) == 0, len(s.KeySeparator) > 0 && len(text) == 0:
 		default:
+			r, err := s.parse(text)
+			if errors.Is(err, errReplaced) {
+				s.replaced.Add(1)
+				continue // its lines belong to the next record, as blank ones do
+			}
 			s.span = LineSpan{s.span.Last + 1, s.read}
-			return s.parse(text)
+			return r, err
 		}
 	}
 }
@@ -186,22 +205,21 @@ func (s *Source) begin() (err error) {
 	if s.format == JSON {
 		limit = maxJSON
 	}
-	s.parts, s.inFile = newSplitter(from, delimiter, limit), 0
+	shrinks := s.format == JSON || s.topic.compressed || s.EncodeKey != nil || s.EncodeValue != nil
+	s.parts, s.inFile = newSplitter(from, delimiter, limit, fit{batch: s.topic.largestBatch, shrinks: shrinks}), 0
 	return err
 }
 
-// nextText returns the text of the next record, or io.EOF at the end of a file. An empty file is a record if it is raw,
-// or asks for the tombstone of a key.
+// nextText returns the text of the next record, or io.EOF at the end of a file. An empty file is a record if it is raw.
 func (s *Source) nextText() ([]byte, error) {
 	if s.parts == nil {
 		if err := s.begin(); err != nil {
 			return nil, err
 		}
 	}
+	s.parts.unwanted = s.line < s.ahead[0].First
 	text, err := s.parts.next()
-	if err == io.EOF && s.inFile == 0 && (s.Format == Raw || s.Tombstones && s.Key != nil) {
-		s.format = Raw
-	} else if err != nil {
+	if err != nil && (err != io.EOF || s.inFile > 0 || s.Format != Raw) {
 		return nil, err
 	}
 	s.read++

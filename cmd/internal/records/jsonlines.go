@@ -120,9 +120,9 @@ type jsonRecord struct {
 	Transaction Outcome `json:"transaction"`
 }
 
-// parseJSONWith reads what AppendJSON writes. Only the value is required. The record has the range AnyRange and the
-// offset -1 if the object has none. An unknown field is an error, so that no other document is taken for a record.
-// adjust may change the fields before they become a record.
+// parseJSONWith reads what AppendJSON, rpk or kcat writes. Only the value is required. The record has the range
+// AnyRange and the offset -1 if the object has none. An unknown field is an error, so that no other document is taken
+// for a record. adjust may change the fields before they become a record.
 func parseJSONWith(line []byte, adjust func(*jsonRecord)) (*Record, error) {
 	r, err := parseJSON(line, adjust)
 	if errors.Is(err, errUncommitted) {
@@ -137,14 +137,9 @@ func parseJSONWith(line []byte, adjust func(*jsonRecord)) (*Record, error) {
 }
 
 func parseJSON(line []byte, adjust func(*jsonRecord)) (r *Record, err error) {
-	if !utf8.Valid(line) {
-		return nil, errors.New("the line is not UTF-8 (binary data belongs in key_base64 and value_base64)")
-	}
-	in, ok := decodePrinted(line)
-	if !ok {
-		if in, err = decodeAny(line); err != nil {
-			return nil, err
-		}
+	in, err := decodeLine(line)
+	if err != nil {
+		return nil, err
 	}
 	switch t := in.Transaction; {
 	case t == "":
@@ -202,16 +197,30 @@ func checkTimestamp(n int64) error {
 
 var errTimeUnit = errors.New("is not in milliseconds since 1970")
 
-func decodeAny(line []byte) (in jsonRecord, _ error) {
+func decodeLine(line []byte) (in jsonRecord, _ error) {
+	valid := utf8.Valid(line)
+	if in, ok := decodePrinted(line); ok && valid {
+		return in, nil
+	} else if fromKcat(line) {
+		return decodeKcat(line)
+	} else if !valid {
+		return in, errors.New("the line is not UTF-8 (binary data belongs in key_base64 and value_base64)")
+	}
+	err := decodeStrictly(line, &in)
+	return in, err
+}
+
+// decodeStrictly reads one object that has no unknown field.
+func decodeStrictly(line []byte, object any) error {
 	dec := json.NewDecoder(bytes.NewReader(line))
 	dec.DisallowUnknownFields()
-	if err := dec.Decode(&in); err != nil {
-		return in, err
+	if err := dec.Decode(object); err != nil {
+		return err
 	}
 	if len(bytes.TrimSpace(line[dec.InputOffset():])) > 0 {
-		return in, errors.New("more text follows the object")
+		return errors.New("more text follows the object")
 	}
-	return in, nil
+	return nil
 }
 
 func (p *jsonPair) decode() (key, value []byte, err error) {

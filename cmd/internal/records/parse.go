@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/vtop-log/vtop/cmd/internal/byteform"
 )
@@ -25,8 +26,6 @@ func (s *Source) parse(text []byte) (r *Record, err error) {
 	}
 	if s.Tombstones && len(r.Value) == 0 {
 		r.Value = nil
-	} else if s.ExpectsEmpty {
-		s.warn("it is written as a value, because only an empty one is a tombstone; to delete the key, add --value ''")
 	}
 	r.Headers = append(r.Headers, s.Headers...)
 	if err := s.encode(s.EncodeValue, encodedValue, r, &r.Value, s.decodedValue); err != nil {
@@ -54,7 +53,8 @@ func (s *Source) parseObject(text []byte) (*Record, error) {
 	case err != nil && s.endsLinesWithCR(text):
 		return nil, errCarriageReturns
 	case err != nil && s.Format == Auto && !errors.Is(err, errUncommitted):
-		return nil, fmt.Errorf("%w; the input looks like records from topic consume -o json%s", err, asText)
+		return nil, fmt.Errorf("%w; the input looks like exported records, so correct the line; only if the lines "+
+			"themselves are the values, add --format text", err)
 	case err != nil:
 		return nil, err
 	}
@@ -64,16 +64,50 @@ func (s *Source) parseObject(text []byte) (*Record, error) {
 	if s.Key != nil && r.Key != nil {
 		s.warn("the record keeps its own key; --key is only for records without one")
 	}
-	if r.Offset >= 0 && r.Partition != AnyRange && !s.KeepRanges {
-		if r.Key != nil && s.keys.add(r) {
-			s.warn("the key was read from several ranges, so an older value may now follow a newer one; --keep-ranges " +
-				"and vtopctl topic copy avoid that")
+	if s.leavesItsRange(r) {
+		if err := s.checkOrder(r); err != nil {
+			return nil, err
 		}
 		if r.Partition = sameRangeAs(r.Partition); r.Key != nil || s.Key != nil {
 			r.Partition = AnyRange
 		}
 	}
 	return r, nil
+}
+
+func (s *Source) leavesItsRange(r *Record) bool {
+	return r.Offset >= 0 && r.Partition != AnyRange && !s.KeepRanges
+}
+
+// errReplaced says that a record is left out, because compaction would have to keep the one before it.
+var errReplaced = errors.New("a newer record of the key is written")
+
+// checkOrder refuses a record that would follow a newer one of its key. In a topic that is not compacted, no record
+// replaces another, so two of the same time may have any order.
+func (s *Source) checkOrder(r *Record) error {
+	if r.Key == nil {
+		return nil
+	} else if s.keys == nil {
+		s.keys = newKeyOrder(orderedKeys)
+	}
+	err := s.keys.add(r)
+	switch late, _ := errors.AsType[*lateKey](err); {
+	case late == nil:
+	case late.tied && s.topic.keepsAll:
+		return nil
+	case !late.tied && s.topic.compacted && slices.Equal(s.Lines, AllLines()): // else the newer one may not be stored
+		return errReplaced
+	}
+	return err
+}
+
+// noteSkipped looks at a line that Lines leaves out, because an earlier command has probably written it.
+func (s *Source) noteSkipped(text []byte) {
+	if s.format != JSON || s.KeepRanges {
+		return
+	} else if r, err := parseJSONWith(text, s.takeDecoded); err == nil && s.leavesItsRange(r) {
+		_ = s.checkOrder(r) // this record is not written
+	}
 }
 
 // guessedLines is how many keys of a file are checked for being the text of a binary key.
@@ -91,7 +125,8 @@ func (s *Source) parseText(text []byte) (*Record, error) {
 	case auto && holdsExport(text):
 		return nil, fmt.Errorf("%w: it has a record from topic consume -o json after other text%s", ErrInput, asText)
 	case auto && bytes.IndexByte(text, 0) >= 0:
-		s.warn(`a zero byte stays in the record; for binary data, see --format raw and --delimiter '\0'`)
+		return nil, fmt.Errorf(`%w: it has a zero byte: for one binary record, add --format raw, and for records that end `+
+			`with that byte, --delimiter '\0'%s`, ErrInput, asText)
 	case bytes.IndexByte(text, '\r') >= 0:
 		s.warn(`a CR stays in the record; if it ends a line, use --delimiter '\r'`)
 	}

@@ -41,12 +41,12 @@ func (m *Misplaced) Error() string {
 		return fmt.Sprintf("key %s has values in %s/%d and in %s, and a record replaces only one: write it once for each "+
 			"range, with --key and --range", byteform.Show(m.Key), m.Topic, m.To, m.rangeNames())
 	}
-	where := "has its value in"
+	where, result := "has its value in", "that value would stay"
 	if m.Presumed {
-		where = "probably belongs in"
+		where, result = "probably belongs in", "the key could end up with two values"
 	}
-	return fmt.Sprintf("key %s %s %s, but this record would go to %s/%d, so that value would stay: %s; "+
-		"--partitioner java writes it there anyway", byteform.Show(m.Key), where, m.rangeNames(), m.Topic, m.To, m.remedy())
+	return fmt.Sprintf("key %s %s %s, but this record would go to %s/%d, so %s: %s; --partitioner java writes it there "+
+		"anyway", byteform.Show(m.Key), where, m.rangeNames(), m.Topic, m.To, result, m.remedy())
 }
 
 func (m *Misplaced) rangeNames() string {
@@ -110,14 +110,8 @@ func (c *census) judge(key []byte, to int32, tombstone bool) (warning string, re
 		return m.leftBehind() + ", perhaps because ranges were added", nil
 	}
 	usual := c.usual()
-	theirs, known := usual.Range(key, c.ranges), c.cut == nil && (!c.full || c.isAsked(key))
-	switch {
-	case theirs == to || len(c.placesOf(key)) > 0:
-	case !known:
+	if theirs := usual.Range(key, c.ranges); theirs != to && len(c.placesOf(key)) == 0 {
 		return "", &Misplaced{Topic: c.topic, Key: key, Ranges: []int32{theirs}, To: to, Partitioner: usual, Presumed: true}
-	default:
-		return fmt.Sprintf("the new key %s goes to %s/%d, but the topic's other keys are where --partitioner %s puts "+
-			"them, which chooses %[2]s/%[5]d", byteform.Show(key), c.topic, to, usual, theirs), nil
 	}
 	return "", nil
 }
@@ -140,42 +134,41 @@ func (c *census) gap() string {
 	return ""
 }
 
-// TypedKey is a key with its second meaning, if it has one. The topic decides between them.
+// TypedKey is a key with its second meaning, if it has one. It is refused if the topic speaks for that meaning.
 type TypedKey struct {
 	Bytes []byte
 	Other byteform.Reading
 }
 
-// resolve returns the key that is meant, and a note. That is the text, unless the topic has only the other key, and
-// vtop can't show that as it is. It fails where a guess could replace the value of the wrong key.
-func (c *census) resolve(k TypedKey, tombstone bool) (key []byte, note string, _ error) {
+// checkMeaning fails unless the text of a key is what is meant. It returns a note if the text is unusual.
+func (c *census) checkMeaning(k TypedKey, tombstone bool) (note string, _ error) {
 	other := k.Other
 	if other.Bytes == nil {
-		return k.Bytes, "", nil
+		return "", nil
 	}
 	shown, mostlyBinary := byteform.Show(other.Bytes), 2*c.binary > c.sampled
-	refuse := func(why string) ([]byte, string, error) {
-		return nil, "", fmt.Errorf("%w: the key may stand for the bytes %s, and %s; use --key-%s for those, or "+
+	refuse := func(why string) (string, error) {
+		return "", fmt.Errorf("%w: the key may stand for the bytes %s, and %s; use --key-%s for those, or "+
 			"--key-hex %x for the text", ErrInput, shown, why, other.Form, k.Bytes)
 	}
 	hasText, hasOther := len(c.placesOf(k.Bytes)) > 0, len(c.placesOf(other.Bytes)) > 0
 	encoded := other.Likely || !plain.Safe(string(other.Bytes))
 	switch {
 	case hasText && !c.hasValue(other.Bytes):
-		return k.Bytes, "", nil
+		return "", nil
 	case c.hasValue(k.Bytes), !encoded && hasOther && (hasText || !tombstone):
 	case hasText, !encoded && c.hasValue(other.Bytes):
 		return refuse(c.topic + " has a value for those, but none for the text")
-	case hasOther && encoded && (c.cut == nil || mostlyBinary):
-		return other.Bytes, fmt.Sprintf("the key is read as %s, which %s has; --key-%s says so without a search", shown,
-			c.topic, other.Form), nil
-	case c.cut != nil && encoded && (hasOther || mostlyBinary || other.Likely && tombstone):
+	case hasOther && encoded:
+		return refuse(c.topic + " has that key")
+	case mostlyBinary && encoded:
+		return refuse("most keys of " + c.topic + " are binary")
+	case c.cut != nil && other.Likely && tombstone:
 		return refuse(fmt.Sprintf("%s can't settle that, because %v", c.topic, c.cut))
 	case !other.Likely && !mostlyBinary && (c.sampled > 0 || c.cut == nil || !tombstone):
-		return k.Bytes, "", nil
+		return "", nil
 	}
-	return k.Bytes, fmt.Sprintf("the key is written as the text that it is; for the bytes %s, use --key-%s", shown,
-		other.Form), nil
+	return fmt.Sprintf("the key is written as the text that it is; for the bytes %s, use --key-%s", shown, other.Form), nil
 }
 
 // checksPlacement reports whether nothing but the default chooses the ranges of keys.
@@ -195,9 +188,9 @@ func (w *writer) compacted(ctx context.Context, otherwise bool) bool {
 	return otherwise
 }
 
-// inspectKeys settles the meaning of the source's key, and makes the writer check where the keys of a compacted topic
+// inspectKeys checks the meaning of the source's key, and makes the writer check where the keys of a compacted topic
 // go.
-func (w *writer) inspectKeys(ctx context.Context, t Target, source *Source) (err error) {
+func (w *writer) inspectKeys(ctx context.Context, t Target, source *Source) error {
 	key, checks := TypedKey{source.Key, source.OtherKey}, t.checksPlacement(w.layout) && !source.KeepRanges
 	if !checks && key.Other.Bytes == nil {
 		return nil
@@ -209,8 +202,8 @@ func (w *writer) inspectKeys(ctx context.Context, t Target, source *Source) (err
 	}
 	c := w.takeCensus(ctx, w.layout, inquiry{asked: [][]byte{key.Bytes, key.Other.Bytes}, others: checks,
 		brief: source.Format == Raw && key.Other.Bytes == nil && !source.Tombstones})
-	var note string
-	if source.Key, note, err = c.resolve(key, source.Tombstones); note != "" {
+	note, err := c.checkMeaning(key, source.Tombstones)
+	if note != "" {
 		w.observer.note(note)
 	}
 	if !checks || err != nil {
@@ -244,8 +237,7 @@ func (w *writer) checkPlace(it *item) error {
 
 // KeyReport is the dry run of a record's key.
 type KeyReport struct {
-	// Key is the one that is meant, and Range where the record goes.
-	Key   []byte
+	// Range is where the record goes.
 	Range int32
 	// Replaces is the key's latest record in that range. It is nil if none was found, and Known says if none exists.
 	Replaces *Place
@@ -266,21 +258,22 @@ func LookUpKey(ctx context.Context, cluster Cluster, t Target, key TypedKey,
 	}
 	defer s.Close()
 	c := s.takeCensus(ctx, l, inquiry{asked: [][]byte{key.Bytes, key.Other.Bytes}})
-	var meaning, warning string
-	if out.Key, meaning, err = c.resolve(key, tombstone); err != nil {
+	meaning, err := c.checkMeaning(key, tombstone)
+	if err != nil {
 		return out, err
 	}
+	var warning string
 	if out.Range, out.Known = t.Range, c.cut == nil; t.Range == AnyRange {
-		out.Range = t.Partitioner.Range(out.Key, c.ranges)
+		out.Range = t.Partitioner.Range(key.Bytes, c.ranges)
 	}
-	for _, p := range c.placesOf(out.Key) {
+	for _, p := range c.placesOf(key.Bytes) {
 		if p.Range == out.Range {
 			out.Replaces = &p
 		}
 	}
-	m := c.elsewhere(out.Key, out.Range)
+	m := c.elsewhere(key.Bytes, out.Range)
 	if out.Elsewhere = m != nil; compacted && t.checksPlacement(l) {
-		if warning, m = c.judge(out.Key, out.Range, tombstone); m != nil {
+		if warning, m = c.judge(key.Bytes, out.Range, tombstone); m != nil {
 			return out, m
 		}
 	} else if compacted && m != nil {

@@ -53,8 +53,8 @@ func TestJudge_AKeyThatWasNotFound(t *testing.T) {
 	key := []byte("apples")
 	theirs, to := partitioner.Librdkafka.Range(key, censusRanges), partitioner.Java.Range(key, censusRanges)
 	c := censusOf(partitioner.Librdkafka, censusRanges)
-	if warning, refusal := c.judge(key, to, false); refusal != nil || !strings.Contains(warning, "new key") {
-		t.Errorf("in the whole topic: got %q and %v", warning, refusal)
+	if _, refusal := c.judge(key, to, false); refusal == nil || refusal.Partitioner != partitioner.Librdkafka {
+		t.Errorf("in the whole topic: got %v", refusal)
 	}
 	c.cut = errors.New("too large")
 	if _, refusal := c.judge(key, to, false); refusal == nil || !refusal.Presumed || refusal.Ranges[0] != theirs {
@@ -97,7 +97,7 @@ func TestJudge_NamesEachValueAndDoubtsTransactions(t *testing.T) {
 	}
 }
 
-func TestResolve_ReplacesNoOtherKeyByAGuess(t *testing.T) {
+func TestCheckMeaning_ReplacesNoOtherKeyByAGuess(t *testing.T) {
 	const long, text, other, refused = "AAAAAAAAA+g=", "text", "other", "refused"
 	for name, c := range map[string]struct {
 		typed string
@@ -107,7 +107,7 @@ func TestResolve_ReplacesNoOtherKeyByAGuess(t *testing.T) {
 		value, tombstone string
 	}{
 		"neither key":                      {long, "", false, text, text},
-		"only the bytes":                   {long, "other", false, other, other},
+		"only the bytes":                   {long, "other", false, refused, refused},
 		"both keys":                        {long, "other text", false, text, text},
 		"the text was deleted":             {long, "other -text", false, refused, refused},
 		"both were deleted":                {long, "-other -text", false, text, text},
@@ -130,9 +130,8 @@ func TestResolve_ReplacesNoOtherKeyByAGuess(t *testing.T) {
 			topic.cut = errCensusTime
 		}
 		for tombstone, want := range map[bool]string{false: c.value, true: c.tombstone} {
-			if got, _, err := topic.resolve(key, tombstone); string(got) != string(keys[want]) ||
-				errors.Is(err, ErrInput) != (want == refused) {
-				t.Errorf("%s, tombstone %t: got %q and %v, want: %s", name, tombstone, got, err, want)
+			if _, err := topic.checkMeaning(key, tombstone); errors.Is(err, ErrInput) != (want == refused) {
+				t.Errorf("%s, tombstone %t: got %v, want: %s", name, tombstone, err, want)
 			}
 		}
 	}

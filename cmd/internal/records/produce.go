@@ -31,6 +31,8 @@ type Produced struct {
 	Records     int64 `json:"records"`
 	Bytes       int64 `json:"bytes"`
 	Unconfirmed int64 `json:"unconfirmed"`
+	// Replaced records of an export were left out of a compacted topic, because a newer one of their key came first.
+	Replaced int64 `json:"replaced,omitempty"`
 	// Ranges lists the ranges that got records.
 	Ranges []Written `json:"ranges"`
 	// Transaction is the outcome of Target.Transaction, or empty without one.
@@ -72,6 +74,8 @@ func Produce(ctx context.Context, cluster Cluster, target Target, source *Source
 	}
 	w := s.newWriter(ctx, l, func(it *item) string { return source.place(it.lines.Last) })
 	w.partitioner = target.Partitioner
+	source.topic = topicRules{largestBatch: w.largest, compressed: target.Compression != batch.CodecNone,
+		compacted: w.known && w.rules.Keyed, keepsAll: w.known && !w.rules.Keyed}
 	if err := w.inspectKeys(ctx, target, source); err != nil {
 		return Produced{}, err
 	}
@@ -87,6 +91,7 @@ func Produce(ctx context.Context, cluster Cluster, target Target, source *Source
 		observer.note(fmt.Sprintf("in all, %d records have such a key", w.warnings))
 	}
 	result := w.summary()
+	result.Replaced = source.replaced.Load()
 	if result.Transaction, err = w.end(ctx, err); err != nil && result.Transaction == "" {
 		report.Remaining, result.Lines = source.Lines.Without(report.Stored), &report
 	}

@@ -16,7 +16,7 @@ type Query struct {
 	Topic string
 	// Range is the number of one range, or AnyRange.
 	Range int32
-	// From is the first position to read. In a group, it applies to the ranges without a committed offset.
+	// From is the first position to read. It is ignored if Group has an offset in any range of the topic.
 	From Position
 	// Last, if positive, replaces From: the read starts with the newest Last matching records of the topic.
 	Last int

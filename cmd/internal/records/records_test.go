@@ -48,6 +48,8 @@ func FuzzParseJSON(f *testing.F) {
 	f.Add([]byte(`{"key":"\u001b","value":{"a":1},"headers":[{"key_base64":"/w==","value":null}],"timestamp":5}`))
 	f.Add(AppendJSON(nil, &Record{Topic: "t", Offset: 10, Timestamp: time.UnixMilli(-1), Key: []byte("\x1b\"é"),
 		Value: []byte{0xff}, Headers: []Header{{Key: "a"}, {Key: "\xfe", Value: []byte{}}}}))
+	f.Add([]byte(`{"topic":"t","partition":0,"offset":1,"tstype":"create","ts":5,"broker":1,"headers":["a",null],` +
+		"\"key\":null,\"payload\":\"\xff\\u0000\"}"))
 	f.Fuzz(func(t *testing.T, line []byte) {
 		r, err := parseLine(line)
 		// A leading blank leaves the line to encoding/json.
@@ -106,7 +108,8 @@ func TestInput_Forms(t *testing.T) {
 		"a document is a value":        {auto, `{"value":1}`, `null={\"value\":1}`},
 		"keys and tombstones":          {keyed, "a::1::2\nb::\n::c\n", "a=1::2 b=null =c"},
 		"a line without its separator": {keyed, "a::1\nb\nc::3\n", "a=1 invalid line 2"},
-		"one tombstone":                {Input{Format: Auto, Key: []byte("k"), Tombstones: true}, "", "k=null"},
+		"one tombstone":                {Input{Format: Raw, Key: []byte("k"), Tombstones: true}, "", "k=null"},
+		"no line, no tombstone":        {Input{Format: Auto, Key: []byte("k"), Tombstones: true}, "", ""},
 		"a delimiter keeps all bytes": {Input{Format: Auto, Delimiter: []byte("--")}, "\xff\xfe\r\n--b-c--",
 			`null=\xff\xfe\r\n null=b-c`},
 		"raw":                        {Input{Format: Raw}, "\xef\xbb\xbfa\r\n", `null=\ufeffa\r\n`},

@@ -56,9 +56,9 @@ type scan struct {
 // cursor is the position of a scan in one range.
 type cursor struct {
 	span
-	// read counts the visited records, and matched those that were written to a sink.
-	read, matched int64
-	fetching      bool
+	// matched counts the records that were written to a sink.
+	matched  int64
+	fetching bool
 	// failingSince is zero unless the last attempt failed. The next one waits for retryAt.
 	failingSince, retryAt time.Time
 	reported              bool

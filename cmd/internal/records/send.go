@@ -94,7 +94,7 @@ func (w *writer) pack(r *round, l *lane) error {
 		b = squeeze(spec, w.rules.MaxBatch)
 	}
 	if len(b) > w.largest {
-		advice := "raise the topic's max.message.bytes, up to 64MiB"
+		advice := raiseLimit
 		if !first.squeeze {
 			advice += ", or try --compression zstd"
 		}

@@ -4,8 +4,8 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"hash/maphash"
 	"io"
 )
 
@@ -22,13 +22,16 @@ type splitter struct {
 	// delimiter is nil if the whole file is one part.
 	delimiter []byte
 	limit     int
+	fit       fit
+	// unwanted says that the next part is not written. It may be too large, and then only its end is returned.
+	unwanted bool
 	// searched bytes have no delimiter. unended says that the last part had none after it.
 	searched int
 	unended  bool
 }
 
-func newSplitter(from io.Reader, delimiter []byte, limit int) *splitter {
-	s := &splitter{scanner: bufio.NewScanner(from), delimiter: delimiter, limit: limit}
+func newSplitter(from io.Reader, delimiter []byte, limit int, f fit) *splitter {
+	s := &splitter{scanner: bufio.NewScanner(from), delimiter: delimiter, limit: limit, fit: f}
 	s.scanner.Buffer(make([]byte, 64<<10), limit)
 	s.scanner.Split(s.split)
 	return s
@@ -45,7 +48,14 @@ func (s *splitter) split(data []byte, atEOF bool) (int, []byte, error) {
 		return at + len(s.delimiter), data[:at], nil
 	case !atEOF || len(data) == 0:
 		s.searched = max(0, len(data)-len(s.delimiter))
-		return 0, nil, nil
+		err := s.fit.check(data)
+		if err == nil || !s.unwanted {
+			return 0, nil, err
+		}
+		dropped := s.searched - 1 // a part that the file ends must not become empty
+		s.searched = 0
+		s.fit.reset()
+		return dropped, nil, nil
 	case s.scanner.Err() != nil: // the read failed, so the rest is not a complete record
 		return 0, nil, s.scanner.Err()
 	}
@@ -55,12 +65,14 @@ func (s *splitter) split(data []byte, atEOF bool) (int, []byte, error) {
 
 // next returns a part that is valid until the next call, or io.EOF.
 func (s *splitter) next() ([]byte, error) {
-	if s.scanner.Scan() {
+	if s.fit.reset(); s.scanner.Scan() {
 		return s.scanner.Bytes(), nil
 	}
 	switch err := s.scanner.Err(); {
 	case err == bufio.ErrTooLong:
 		return nil, s.tooLong()
+	case errors.Is(err, ErrInput):
+		return nil, err
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrInput, err)
 	}
@@ -76,7 +88,7 @@ func opensObject(line []byte) bool { return string(bytes.TrimSpace(line)) == "{"
 
 // restOfObject reads the lines after one that opensObject. It returns the whole object, and the number of these lines.
 func (s *splitter) restOfObject() (object []byte, lines int64, _ error) {
-	object = []byte("{")
+	object, whole := []byte("{"), fit{batch: s.fit.batch, shrinks: true}
 	for depth := 1; depth > 0; lines++ {
 		line, err := s.next()
 		if err == io.EOF {
@@ -86,6 +98,11 @@ func (s *splitter) restOfObject() (object []byte, lines int64, _ error) {
 		}
 		if object = append(append(object, '\n'), line...); len(object) > s.limit {
 			return nil, lines, s.tooLong()
+		} else if err := whole.check(object); err != nil && !s.unwanted {
+			return nil, lines, err
+		} else if err != nil {
+			object = object[:0]
+			whole.reset()
 		}
 		if depth += braces(line); bytes.HasPrefix(line, []byte("{")) {
 			return object, lines + 1, nil // an inner object would be indented, so this one is cut off
@@ -114,30 +131,4 @@ func braces(line []byte) (depth int) {
 		}
 	}
 	return depth
-}
-
-// splitKeys finds a key that an export has in two ranges, as after ranges were added. An export has no order across
-// ranges, so an older record of that key can follow a newer one. The table has a fixed size, and may miss a rare key.
-type splitKeys struct {
-	slots []keySlot
-}
-
-type keySlot struct {
-	hash  uint64
-	index int32
-}
-
-// add reports whether the record's key was seen in another range. The first key keeps a slot, because the records of
-// the other range may come much later.
-func (k *splitKeys) add(r *Record) bool {
-	const slots = 1 << 14
-	if k.slots == nil {
-		k.slots = make([]keySlot, slots)
-	}
-	hash := maphash.Bytes(digestSeed, r.Key)
-	slot := &k.slots[hash%slots]
-	if slot.hash == 0 {
-		*slot = keySlot{hash, r.Partition}
-	}
-	return slot.hash == hash && slot.index != r.Partition
 }

@@ -2,6 +2,7 @@ package habits
 
 import (
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/vtop-log/vtop/internal/base/input"
@@ -43,9 +44,6 @@ func isNumber(_ line, value string) bool {
 	return err == nil
 }
 
-// isList distinguishes the ranges 1,2 from the number 1,200.
-func isList(l line, value string) bool { return !isNumber(l, value) }
-
 func isNoFile(_ line, value string) bool {
 	_, err := os.Stat(input.Path(value))
 	return err != nil
@@ -65,6 +63,12 @@ func hasTwoArguments(l line, _ string) bool {
 		}
 	}
 	return n > 1
+}
+
+// precedesTopic finds rpk's "--regex orders payments", in which both words are patterns for topics.
+func precedesTopic(l line, _ string) bool {
+	at := slices.IndexFunc(l.items, func(it item) bool { return it.name == "--regex" })
+	return len(l.items[at].typed) == 2 && !slices.ContainsFunc(l.items[:at], item.isArgument) && !l.has("--topic")
 }
 
 // commonFlags apply to every command.
@@ -157,6 +161,8 @@ var flagsByCommand = []struct {
 		{names: "--under-replicated-partitions --under-min-isr-partitions --at-min-isr-partitions",
 			hint: "use vtopctl status, or vtopctl lease list for the replicas of each range"},
 	}},
+	{"topic consume", []flag{{names: "--regex", value: ".*", clash: precedesTopic, hint: "this flag searches the " +
+		"records here, so write it after the topic. For rpk's patterns, " + oneTopic}}},
 	{"topic describe|topic delete|topic consume", []flag{{names: "-r --regex", hint: oneTopic}}},
 	{"topic alter", []flag{
 		{names: "-c", value: anything, to: "--config=$1"},
@@ -166,7 +172,7 @@ var flagsByCommand = []struct {
 	{"topic trim|topic consume", []flag{
 		{names: "--partitions", value: number, to: "--range=$1"},
 		{names: "--partitions", value: anything, hint: oneTopic},
-		{names: "-p", value: `\d+(,\d+)+`, clash: isList, hint: oneTopic},
+		{names: "-p", value: `\d+(,\d+)+`, clash: always, hint: oneTopic},
 	}},
 	{"topic trim", []flag{
 		{names: "-o", value: position, clash: always, hint: "-o is the output format here; use --before POSITION"},

@@ -1,8 +1,8 @@
 // Package habits translates what people type from rpk, Kafka's tools and kubectl into commands of vtopctl.
 //
 // A form is translated only if it means the same here. Any other known form is refused with a hint that names our
-// command or flag. A command line that vtopctl accepts by itself never changes. The vocabulary is in commands.go and
-// flags.go.
+// command or flag. A command line that vtopctl accepts by itself is never changed, only refused. The vocabulary is in
+// commands.go and flags.go.
 package habits
 
 import (

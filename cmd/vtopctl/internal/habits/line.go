@@ -25,7 +25,8 @@ type flag struct {
 	// argument makes the value the first argument (1), or the last one (2).
 	argument int
 	hint     string
-	// clash lets the rule apply although our command has a flag of that name. It must hold only for lines that fail.
+	// clash lets the rule apply although our command has a flag of that name. It must hold only for lines that fail,
+	// or that mean something else in the other tool.
 	clash func(l line, value string) bool
 }
 
