@@ -73,10 +73,18 @@ func (s *session) whyUnusable(ctx context.Context, node int32, clusterID *string
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{} // nil would be all
 	resp, err := req.RequestWith(ctx, s.Broker(int(node)))
-	if network, ok := errors.AsType[*net.OpError](err); ok && network.Op == "dial" && ctx.Err() == nil {
-		return network
+	if failure := dialFailure(err); failure != nil && ctx.Err() == nil {
+		return failure
 	} else if err == nil && clusterID != nil && resp.ClusterID != nil && *resp.ClusterID != *clusterID {
 		return ErrOtherCluster
+	}
+	return nil
+}
+
+// dialFailure returns the part of err that says why no connection was made, or nil.
+func dialFailure(err error) error {
+	if network, ok := errors.AsType[*net.OpError](err); ok && network.Op == "dial" {
+		return network
 	}
 	return nil
 }

@@ -64,3 +64,28 @@ func TestOpen_ThroughAForwardedPort(t *testing.T) {
 		}
 	}
 }
+
+// A leader that alone can't be reached may have failed, so the client waits for another one.
+func TestOffsets_NameTheSettingOfAnUnreachableLeader(t *testing.T) {
+	t.Parallel()
+	fake, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(1, "t"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer fake.Close()
+	if err := fake.MoveTopicPartition("t", 0, 1); err != nil {
+		t.Fatal(err)
+	}
+	nodes := fake.ListenAddrs()
+	cluster := tunnel(nodes, nodes[1:], func(context.Context) error { return syscall.ECONNREFUSED })
+	cluster.Patience = 3 * time.Second
+	s, _, err := cluster.open(t.Context(), "t", nil, Observer{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if _, err := s.offsetsAt(t.Context(), []int32{0}, atEnd); err == nil ||
+		!strings.Contains(err.Error(), "--kafka-advertise") {
+		t.Errorf("got %v", err)
+	}
+}

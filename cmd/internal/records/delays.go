@@ -69,6 +69,10 @@ func (s *session) withOutage(ctx context.Context, err error, verb string, ranges
 	if cause := s.outage(ctx, ranges...); cause != "" {
 		return fmt.Errorf("can't %s %s: %s", verb, s.topic, cause)
 	}
+	if dialFailure(err) != nil {
+		return fmt.Errorf("%w (a node advertises that address: if the node runs, set its --kafka-advertise to an address "+
+			"that reaches it from here)", err)
+	}
 	if errors.Is(err, kerr.KafkaStorageError) && verb == "read" {
 		return fmt.Errorf("%w (a disk or the store of tiered records fails: see vtopctl status)", err)
 	}
