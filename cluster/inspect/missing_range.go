@@ -6,6 +6,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/inside"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -20,6 +21,7 @@ func checkRangeGiven(ctx context.Context, state *fsm.State, topic, orElse string
 	if err != nil || t.Ranges == 1 {
 		return err
 	}
-	return adminapi.Errorf(adminapi.CodeInvalid, `the body lacks "range", and topic %s has %d ranges`, t.Name, t.Ranges).
+	return adminapi.Errorf(adminapi.CodeInvalid, `the body lacks "range", and topic %s has %s`, t.Name,
+		phrase.Counted(t.Ranges, "range")).
 		WithHint(`nothing was changed; add "range" with a number from 0 to %d%s`, t.Ranges-1, orElse)
 }
