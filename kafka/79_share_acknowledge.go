@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
@@ -15,6 +16,8 @@ import (
 //     INVALID_RECORD_STATE.
 //   - A gap releases its record. Kafka finishes it, but vtop never locks an offset without a record.
 //   - v2 can renew locks (KIP-1222).
+//   - A request with share.HandBackTag and no topics belongs to no session. The deliveries of the records that are still
+//     held when the sessions of its connection end then don't count.
 
 func runShareAcknowledge(call *call, req *kmsg.ShareAcknowledgeRequest, resp *kmsg.ShareAcknowledgeResponse) {
 	c := &shareCall{call: call}
@@ -26,7 +29,10 @@ func runShareAcknowledge(call *call, req *kmsg.ShareAcknowledgeRequest, resp *km
 		}
 	}
 	err := c.admit(req.GroupID, req.MemberID)
-	if err == nil {
+	if err == nil && handsBack(req) {
+		c.server.shares.HandBack(&c.frame.conn.shares)
+		return
+	} else if err == nil {
 		c.request, err = c.server.shares.Enter(&c.frame.conn.shares,
 			queues.Step{Group: c.group, Member: *req.MemberID, Epoch: req.ShareSessionEpoch})
 	}
@@ -56,4 +62,9 @@ func runShareAcknowledge(call *call, req *kmsg.ShareAcknowledgeRequest, resp *km
 		resp.NodeEndpoints = append(resp.NodeEndpoints,
 			kmsg.ShareAcknowledgeResponseNodeEndpoint{NodeID: b.id, Host: b.host, Port: b.port, Rack: b.rack})
 	}
+}
+
+func handsBack(req *kmsg.ShareAcknowledgeRequest) (tagged bool) {
+	req.UnknownTags.Each(func(tag uint32, _ []byte) { tagged = tagged || tag == share.HandBackTag })
+	return tagged && len(req.Topics) == 0
 }

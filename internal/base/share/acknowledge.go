@@ -25,9 +25,14 @@ const (
 	Release
 	Reject
 	Renew
-	// abandon is no verdict. Only Closing returns it.
+	// abandon and handBack are no verdicts. Only Closing returns them.
 	abandon
+	handBack
 )
+
+// HandBackTag is a tagged field of Kafka's ShareAcknowledge, far above those that Kafka assigns. With it, a member says
+// that it is about to stop, and that none of the records that it holds is the cause. Other servers ignore the field.
+const HandBackTag = 0x7674
 
 // Ack acknowledges the offsets from First to Last. It has one verdict for all of them, or one for each.
 type Ack struct {
@@ -57,14 +62,18 @@ func CheckAcks(acks []Ack, renews bool) error {
 }
 
 // Closing returns the meaning of checked acknowledgements that come with the end of their session. A client that closes
-// after an exception releases all that it holds, so such a release counts as a crash does.
-func Closing(acks []Ack) []Ack {
-	acks = slices.Clone(acks)
+// after an exception releases all that it holds, so such a release counts as a crash does. It does not count at all if
+// the member hands its records back.
+func Closing(acks []Ack, handsBack bool) []Ack {
+	acks, meaning := slices.Clone(acks), abandon
+	if handsBack {
+		meaning = handBack
+	}
 	for i := range acks {
 		verdicts := slices.Clone(acks[i].Verdicts)
 		for j, v := range verdicts {
 			if v == Release {
-				verdicts[j] = abandon
+				verdicts[j] = meaning
 			}
 		}
 		acks[i].Verdicts = verdicts
@@ -90,6 +99,8 @@ func (q *Queue) Acknowledge(h Holder, acks []Ack, now time.Time, settings Settin
 				s.state = state{done: true, change: q.nextChange()}
 			case run.verdict == Renew:
 				s.expires, s.renewed = now.Add(settings.LockTime), true
+			case run.verdict == handBack:
+				undo(s)
 			case run.verdict == abandon:
 				s.sent = true // the member has it, even if the leader has not yet noted that
 				q.unlock(s, true, settings)
@@ -167,7 +178,7 @@ func (q *Queue) checkHolder(h Holder, acks []Ack, settings Settings) error {
 		case a.First == last:
 			return fmt.Errorf("%w: offset %d is acknowledged twice", ErrNotLocked, last)
 		case !settings.Renew && a.renews():
-			return fmt.Errorf("%w any longer than its lock lasts: the group has %s=false", ErrNotLocked, settingRenew)
+			return fmt.Errorf("%w any longer than its lock lasts: the group has %s=false", ErrNotLocked, SettingRenew)
 		}
 		for i := q.find(a.First); i < len(q.spans) && q.spans[i].First <= a.Last; i++ {
 			if s := q.spans[i]; s.holder != h {

@@ -28,6 +28,9 @@ const (
 	letterPrefix       = "errors.deadletterqueue."
 )
 
+// SettingRenew says whether members may renew their locks.
+const SettingRenew = "share.renew.acknowledge.enable"
+
 // LetterTopicPrefix begins the name of every topic for dead letters.
 const LetterTopicPrefix = "dlq."
 
@@ -38,7 +41,6 @@ const (
 	settingIsolation   = "share.isolation.level"
 	settingLocks       = "share.partition.max.record.locks"
 	settingLockTime    = "share.record.lock.duration.ms"
-	settingRenew       = "share.renew.acknowledge.enable"
 )
 
 // Settings are those of one group.
@@ -97,7 +99,7 @@ var table = [...]Setting{
 	{settingLocks, "2000", "Records of one range that may be in progress or wait for another delivery.", Number, 100,
 		MaxLocks},
 	{settingLockTime, "30000", "Time after which an unacknowledged record is delivered again.", Number, 1000, 3_600_000},
-	{settingRenew, "true", "Whether a member may extend the time for a record.", Bool, 0, 0},
+	{SettingRenew, "true", "Whether a member may extend the time for a record.", Bool, 0, 0},
 	{SettingSession, "45000", "Time without heartbeats after which a member is removed.", Number, 6000, 1_800_000},
 }
 
@@ -191,7 +193,7 @@ func (s *Settings) assign(row Setting, value string) (want string) {
 		s.Deliveries = int16(n)
 	case settingLocks:
 		s.Locks = n
-	case settingRenew:
+	case SettingRenew:
 		s.Renew = on
 	case SettingLetterCopy:
 		s.LetterCopy = on

@@ -21,11 +21,11 @@ func TestParse_HasKafkasDefaults(t *testing.T) {
 func TestCheck_NamesTheValueAndWhatIsAllowed(t *testing.T) {
 	for _, tc := range []struct{ name, value, want string }{
 		{settingLocks, " 100 ", ""},
-		{settingRenew, "FALSE", ""},
+		{SettingRenew, "FALSE", ""},
 		{settingLocks, "10001", `"10001": want 100 to 10000`},
 		{settingLockTime, "30s", `"30s": want 1000 to 3600000`},
 		{settingDeliveries, "1", "want 2 to"},
-		{settingRenew, "no", "true or false"},
+		{SettingRenew, "no", "true or false"},
 		{settingIsolation, "committed", "read_committed or"},
 		{SettingReset, "by_duration:1h", "PT1H30M"},
 		{SettingHeartbeat, "45000", "must be less than"},

@@ -60,7 +60,7 @@ func (r *Request) apply(a *Acks) (saving, error) {
 	}
 	w, list := saving{queue: q}, a.List
 	if r.closes {
-		list = share.Closing(list)
+		list = share.Closing(list, r.handsBack)
 	}
 	err = q.use(func(rules *share.Queue) error {
 		rules.Trim(start)
@@ -69,6 +69,9 @@ func (r *Request) apply(a *Acks) (saving, error) {
 		err := rules.Acknowledge(r.session.holder, list, now, r.Settings)
 		if after, _ := rules.Changes(); after > before {
 			w.change = after
+		}
+		if r.handsBack { // the records are available without a change to save
+			q.wakeFetchesLocked()
 		}
 		q.wakeByLocked(now.Add(r.Settings.LockTime))
 		return err

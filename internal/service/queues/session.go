@@ -58,8 +58,9 @@ type session struct {
 
 // Connection has the sessions that end with one connection of a client. The zero value is ready to use.
 type Connection struct {
-	// Service.mu guards it.
-	sessions map[*session]struct{}
+	// Service.mu guards these. handsBack is set by HandBack.
+	sessions  map[*session]struct{}
+	handsBack bool
 }
 
 // Step is what a request says about its session.
@@ -85,8 +86,8 @@ type Request struct {
 	unsent []*queue
 	// blocks says that a pass has found other records waiting for an acknowledgement of this member.
 	blocks bool
-	// closes says that the request ends its session.
-	closes bool
+	// closes says that the request ends its session, and handsBack that the deliveries of its records then don't count.
+	closes, handsBack bool
 }
 
 // Enter checks the epoch of a request, and updates its session.
@@ -126,7 +127,7 @@ func (s *Service) advance(conn *Connection, step Step) (*Request, error) {
 		s.lastHolder++
 		se = &session{sessionKey: key, holder: s.lastHolder, queues: map[vtop.Range]*queue{}}
 	case step.Epoch == Closes:
-		return &Request{service: s, session: se, closes: true}, nil
+		return &Request{service: s, session: se, closes: true, handsBack: se.conn.handsBack}, nil
 	case !opens && step.Epoch != se.epoch:
 		return nil, fmt.Errorf("%w: got %d, want %d", ErrSessionEpoch, step.Epoch, se.epoch)
 	}
@@ -174,12 +175,20 @@ func (se *session) attach(conn *Connection) {
 	conn.sessions[se] = struct{}{}
 }
 
-// Close ends the session. The deliveries of the records that the member still holds count.
+// HandBack says that the members of a connection stop for a reason of their own. When their sessions end, the
+// deliveries of the records that they still hold don't count.
+func (s *Service) HandBack(conn *Connection) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	conn.handsBack = true
+}
+
+// Close ends the session. The deliveries of the records that the member still holds count, except after HandBack.
 func (r *Request) Close() {
 	r.service.mu.Lock()
 	r.service.removeLocked(r.session)
 	r.service.mu.Unlock()
-	r.service.release(r.session, true)
+	r.service.release(r.session, !r.handsBack)
 }
 
 // Disconnect ends the sessions of a connection. Their deliveries count only if the client has ended it. Otherwise a few
@@ -191,9 +200,10 @@ func (s *Service) Disconnect(conn *Connection, byClient bool) {
 		ended = append(ended, se)
 		s.removeLocked(se)
 	}
+	counts := byClient && !conn.handsBack
 	s.mu.Unlock()
 	for _, se := range ended {
-		s.release(se, byClient)
+		s.release(se, counts)
 	}
 }
 
