@@ -24,7 +24,8 @@ func TestShell_Queue(t *testing.T) {
 		run  func(shell)
 	}{{"accept", shell.queueAccepts}, {"release and reject", shell.queueVerdicts}, {"pipes", shell.queuePipes},
 		{"flags", shell.queueFlags}, {"wrong type", shell.queueWrongType}, {"full", shell.queueFull},
-		{"old jobs", shell.queueOldJobs}, {"failover", shell.queueFailover}} {
+		{"old jobs", shell.queueOldJobs}, {"slow jobs", shell.queueSlowJobs}, {"no renewals", shell.queueWithoutRenewals},
+		{"broken output", shell.queueBrokenOutput}, {"failover", shell.queueFailover}} {
 		d.run(job.name, func(d daily) { job.run(shell{d, d.t.TempDir()}) })
 	}
 }
@@ -65,6 +66,7 @@ func (s shell) queuePipes() {
 	s.expect(0, member+`--follow | { read -r job; echo $job; sleep 0.5; }`, `\A4\n\z`, `released 1 record`)
 	s.expect(0, `timeout --preserve-status -s INT 1 `+member+`--follow | sleep 3`, `\A\z`, `released 1 record`)
 	s.expect(1, member+`>/dev/full`, "", `(?s)released 1 record.*no space`)
+	s.do(`vtopctl group alter piped --config share.renew.acknowledge.enable=false`)
 	s.expect(1, member+`-n 1 | { sleep 3; cat; }`, `\A5\n\z`, `(?s)share.record.lock.duration.ms.*not acknowledged`)
 	s.expect(0, member+`-o table | head -1`, `\Apiped/0 .* 5\n\z`, "")
 	s.expect(0, member+`| sort -n | cmp - <(seq 6 40)`, "", "")
@@ -102,7 +104,9 @@ func (s shell) queueFlags() {
 func (s shell) queueWrongType() {
 	member := s.queue("mixed", 1, "3", "")
 	const classic = "vtopctl topic consume mixed --group mixed -o raw "
-	s.expect(0, classic+`-n 1`, `\A1\n\z`, `settings of a queue.*--queue.*group delete mixed`)
+	s.expect(1, classic+`-n 1`, `\A\z`, `settings of a queue.*--queue.*--delete-config`)
+	s.do(`vtopctl group alter mixed --delete-config share.auto.offset.reset`)
+	s.prints(classic+`-n 1`, "1\n")
 	s.expect(0, `vtopctl group alter mixed --config share.delivery.count.limit=9 2>&1`, `is a consumer group`, "")
 	s.expect(1, member, `\A\z`, `is a consumer group`)
 	worker := s.client(kgo.ShareGroup("mixed"), kgo.ConsumeTopics("mixed"), kgo.ClientID("worker\x1b[2J"))

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/internal/base/waiting"
@@ -25,14 +23,15 @@ const (
 	Accept  = Verdict(share.Accept)
 	Release = Verdict(share.Release)
 	Reject  = Verdict(share.Reject)
+	renew   = Verdict(share.Renew)
 )
 
 // maxJobs limits the records of one response.
 const maxJobs = 500
 
-// worker reads as a member of a share group. Every record that it fetches uses up one of its deliveries. So it does not
-// use the share consumer of the Kafka library, which fetches in advance and from all nodes. It asks one leader at a
-// time, and acknowledges a response before it asks for the next.
+// worker reads as a member of a share group. No other member can get a record that it has fetched. So it does not use
+// the share consumer of the Kafka library, which fetches in advance and from all nodes. It asks one leader at a time,
+// and acknowledges a response before it asks for the next.
 //
 // With Release it holds its records until it ends. Otherwise it would get them again, until they are given up.
 type worker struct {
@@ -52,8 +51,10 @@ type worker struct {
 	// quietSince is the time of the last record or failure. failingSince is zero unless the last round has failed.
 	quietSince, failingSince time.Time
 	failureNoted             bool
-	// unacknowledged counts the written records whose acknowledgement has failed, and unwritten the other fetched ones.
-	unacknowledged, unwritten int64
+	// unacknowledged counts the written records whose acknowledgement has failed, and spent the unwritten ones that have
+	// used up a delivery.
+	unacknowledged, spent int64
+	finished              bool
 }
 
 func (c *consumer) readQueue(ctx context.Context, cluster Cluster) (err error) {
@@ -122,10 +123,13 @@ func (w *worker) round(ctx context.Context, ranges []int32) error {
 		if err := cmp.Or(ctx.Err(), w.step()); err != nil { // so that it fetches nothing for a reader that has left
 			return err
 		}
+		if err := w.keepLocks(ctx); err != nil {
+			return err
+		}
 		node := w.node(leader)
 		ended := waiting.For(ctx, fmt.Sprintf("a response from the leader of %s/%d", w.topic, byLeader[leader][0]))
-		err := node.fetch(ctx, byLeader[leader], w.appetite(), min(time.Since(w.quietSince), fetchWait)/
-			time.Duration(len(byLeader)))
+		err := node.fetch(ctx, byLeader[leader], w.appetite(), min(time.Since(w.quietSince), fetchWait,
+			w.untilRenewal())/time.Duration(len(byLeader)))
 		if ended(err == nil); err != nil {
 			failure = explain(err, fmt.Sprintf("read %s as a queue", w.topic))
 		}
@@ -185,12 +189,11 @@ func (w *worker) appetite() int32 {
 func (w *worker) deliver(ctx context.Context, node *shareSession) error {
 	began := time.Now()
 	err := node.each(&w.decoder, w.topic, func(r *Record) (Verdict, error) {
-		if w.enough() || w.locksEnding() {
-			return 0, errEnough
-		}
-		if err := w.sink.Write(r); err != nil {
+		if err := w.keepLocks(ctx); err != nil {
 			return 0, err
-		} else if err := w.sink.Flush(); err != nil {
+		} else if w.enough() || node.losesLocks() {
+			return 0, errEnough
+		} else if err := w.print(ctx, r); err != nil {
 			return 0, err
 		}
 		w.read, w.matched, w.streak = w.read+1, w.matched+1, w.streak+1
@@ -209,58 +212,62 @@ func (w *worker) deliver(ctx context.Context, node *shareSession) error {
 		w.streak = 0
 	}
 	if w.query.Ack != Release {
-		return cmp.Or(err, w.acknowledge(ctx, node))
+		err = cmp.Or(err, w.acknowledge(ctx, node))
 	}
-	if err == nil && w.locksEnding() {
-		w.note("stopping, because the locks of the first records end soon")
-		return errEnough
+	if Malformed(err) { // the record is at fault, and must not stop the queue permanently
+		_ = w.acknowledge(ctx, node) // the read ends anyway
+		w.spent += node.release(ctx)
 	}
-	return err
+	return cmp.Or(err, w.afterLostLocks(ctx, node))
 }
 
-// locksEnding reports whether half of the time for a record that the worker holds is over.
-func (w *worker) locksEnding() bool {
-	for _, node := range w.nodes {
-		if len(node.held) > 0 && time.Since(node.heldSince) > node.lockTime/2 {
-			return true
-		}
-	}
-	return false
-}
-
-// acknowledge sends the verdicts on all records that a session holds. It returns an error only if the next
+// acknowledge sends the verdicts on the written records of a session. It returns an error only if the next
 // acknowledgement would fail too.
 func (w *worker) acknowledge(ctx context.Context, node *shareSession) (fatal error) {
 	for _, r := range node.acknowledge(ctx) {
-		if w.unwritten += r.unwritten; r.err == nil || r.written == 0 {
+		if r.err == nil {
 			continue
 		}
-		w.unacknowledged += r.written
+		w.unacknowledged += r.records
 		err := explain(r.err, fmt.Sprintf("acknowledge records of %s/%d", w.topic, r.index))
-		if errors.Is(err, kerr.InvalidRecordState) {
-			err = fmt.Errorf("%w; if the reader of the output is slow, raise share.record.lock.duration.ms", err)
-		} else if errors.Is(err, ErrDenied) {
+		switch {
+		case errors.Is(err, ErrDenied):
 			fatal = err
-			continue
+		case forbidsRenewal(node.unrenewed) && time.Since(node.lockedAt) >= node.lockTime:
+			fatal = errSlowReader
+		default:
+			w.note(err.Error())
 		}
-		w.note(err.Error())
 	}
 	return fatal
 }
 
-// finish releases what the worker holds, and leaves the group.
+// finish ends the locks of the worker, and leaves the group. A second call does nothing.
 func (w *worker) finish(ctx context.Context) {
+	if w.finished {
+		return
+	}
+	w.finished = true
+	var undone int64
 	for _, node := range w.nodes {
 		if err := w.acknowledge(ctx, node); err != nil {
 			w.note(err.Error())
 		}
+		if unwritten := node.holds(); unwritten > 0 && node.handBack(ctx) {
+			undone += unwritten
+		}
+		w.spent += node.release(ctx)
 	}
 	w.seat.leave(ctx) // the sessions end with their connections
 	const counts = "which counts as a delivery towards share.delivery.count.limit"
 	if n := w.matched - w.unacknowledged; w.query.Ack == Release && n > 0 {
 		w.note(fmt.Sprintf("released %s, %s", phrase.Counted(int(n), "record"), counts))
 	}
-	if w.unwritten > 0 {
-		w.note(fmt.Sprintf("released %s unprinted, %s", phrase.Counted(int(w.unwritten), "record"), counts))
+	if undone > 0 {
+		w.note(fmt.Sprintf("released %s unprinted, which does not count as a delivery",
+			phrase.Counted(int(undone), "record")))
+	}
+	if w.spent > 0 {
+		w.note(fmt.Sprintf("released %s unprinted, %s", phrase.Counted(int(w.spent), "record"), counts))
 	}
 }
