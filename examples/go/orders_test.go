@@ -6,6 +6,9 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 const orderCount = 2000
@@ -91,17 +94,50 @@ func TestShip_RetriesAndGivesUp(t *testing.T) {
 	expect(t, "given up", distinct(stored(t, at, lettersTopic)), []order{{"invalid", "pony"}, {"doomed", "lamp"}})
 }
 
-// A broken worker stops, and leaves its orders to the next one.
+// A broken worker stops, and leaves its orders to the next one, however often it is restarted.
 func TestShip_GivesNothingUpWhenItIsBroken(t *testing.T) {
 	_, at := start(t)
 	write(t, at, "ann book\nann lamp\nbob book\n")
 	broken := func(order) error { return io.ErrShortWrite }
-	if err := shipOrders(t.Context(), at, broken); !errors.Is(err, io.ErrShortWrite) {
-		t.Fatalf("got %v, want the worker's error", err)
+	for restart := range 3 {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		err := shipOrders(ctx, at, broken)
+		if cancel(); !errors.Is(err, io.ErrShortWrite) {
+			t.Fatalf("got %v after %d restarts, want the worker's error", err, restart)
+		}
 	}
-	var shipped collector
-	background(t, func(ctx context.Context) error { return shipOrders(ctx, at, shipped.add) })
-	eventually(t, "all orders are shipped", func() bool { return len(distinct(shipped.all())) == 3 })
+	expectUnspent(t, at, 3)
+}
+
+func TestShip_GivesNothingUpWhenItIsStuck(t *testing.T) {
+	_, at := start(t)
+	write(t, at, "ann book\nann lamp\nbob book\n")
+	stuck := func(order) error { <-t.Context().Done(); return nil }
+	if err := shipOrders(t.Context(), at, stuck); err == nil {
+		t.Fatal("the worker has ended without an error")
+	}
+	expectUnspent(t, at, 3)
+}
+
+// expectUnspent checks that the queue has some orders, and that each gets its first delivery.
+func expectUnspent(t *testing.T, at addresses, orders int) {
+	client, err := kgo.NewClient(clientOptions(at, kgo.ShareGroup(shippingGroup), kgo.ConsumeTopics(ordersTopic))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for orders > 0 && ctx.Err() == nil {
+		for r := range client.PollFetches(ctx).RecordsAll() {
+			if orders--; r.DeliveryCount() != 1 {
+				t.Errorf("%v comes for delivery %d, want 1", orderOf(r), r.DeliveryCount())
+			}
+		}
+	}
+	if orders > 0 {
+		t.Errorf("%d orders are missing", orders)
+	}
 }
 
 func TestStatus_AsksAnotherNode(t *testing.T) {

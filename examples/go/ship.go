@@ -17,6 +17,8 @@ const (
 	lettersTopic  = "dlq.orders"
 	// retryPause keeps a short fault from using up all attempts of an order.
 	retryPause = time.Second
+	// pollTime limits the work on the orders of one poll. Those of the next poll are locked already, and wait meanwhile.
+	pollTime = 12 * time.Second
 )
 
 // These errors concern one order. Any other stops the worker, which would otherwise give up every order in the queue.
@@ -54,6 +56,7 @@ func shipOrders(ctx context.Context, at addresses, ship func(order) error) error
 	for err == nil && ctx.Err() == nil {
 		err = shipSome(ctx, client, ship)
 	}
+	handBack(ctx, client) // not deferred: after a panic, an order may be to blame
 	return err
 }
 
@@ -63,9 +66,9 @@ func shipSome(ctx context.Context, client *kgo.Client, ship func(order) error) e
 	if err := checkPoll(fetches); err != nil {
 		return err
 	}
-	pause := time.Duration(0)
+	pause, deadline := time.Duration(0), time.Now().Add(pollTime)
 	for r := range fetches.RecordsAll() {
-		err := ship(orderOf(r))
+		err := shipBefore(deadline, ship, orderOf(r))
 		if err == nil {
 			r.Ack(kgo.AckAccept)
 			continue
@@ -84,6 +87,18 @@ func shipSome(ctx context.Context, client *kgo.Client, ship func(order) error) e
 	}
 	time.Sleep(pause)
 	return nil
+}
+
+// shipBefore notices that the worker is stuck, for example at a full pipe, before the locks of its orders expire.
+func shipBefore(deadline time.Time, ship func(order) error, o order) error {
+	done := make(chan error, 1)
+	go func() { done <- ship(o) }()
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(time.Until(deadline)):
+		return fmt.Errorf("the worker is stuck: the orders of one poll have taken more than %s", pollTime)
+	}
 }
 
 // setUpQueue may run any number of times. In production, an operator does this once, with vtopctl.
