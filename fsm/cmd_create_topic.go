@@ -14,7 +14,8 @@ import (
 //	precondition  neither the name nor the id is in use; every node of the placement is registered and not gone
 //	effect        creates ranges 0 to n-1 with one voter on each of their nodes, which are also the target. Replica ids
 //	              are assigned here. Epochs begin above the highest one that any deleted topic has used. From
-//	              level 16, the share groups that subscribe to the name begin at offset 0
+//	              level 16, the share groups that subscribe to the name begin at offset 0, and from level 18 those
+//	              that await it
 //	refused       CodeTopicExists; CodeUnknownNode; CodeNodeGone; CodeLimit; CodeConflict if the id was used before
 //	a repeat      with the same id and name changes nothing and succeeds
 type CreateTopic struct {

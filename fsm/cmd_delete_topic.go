@@ -18,7 +18,8 @@ import (
 //	              lease view refuses its ranges from now on. Open transactions lose its ranges and their pending offsets
 //	              for it, and can still commit. Its due markers are removed.
 //	              With Keep, the topic is hidden instead: it loses only its name, its offsets and its leases. From
-//	              level 10, pending offsets stay. DropTopic does the rest
+//	              level 10, pending offsets stay. DropTopic does the rest. From level 18, the share groups with progress
+//	              on it await its name
 //	refused       CodeUnknownRange; CodeProtected
 //	a repeat      changes nothing and succeeds while the topic is hidden, or the tombstone exists
 type DeleteTopic struct {
@@ -46,8 +47,10 @@ func (c *DeleteTopic) apply(d *draft) Outcome {
 		return Outcome{Refusal: refusef(CodeProtected, "topic %q is protected from deletion: first run vtopctl topic alter "+
 			"%[1]s --config %s=false", topic.Name, vtop.DeletionProtection)}
 	case c.Keep:
+		awaitTopic(d, topic)
 		d.hide(topic, c.At)
 	default:
+		awaitTopic(d, topic)
 		d.removeTopic(topic, c.At, 0)
 	}
 	return Outcome{}

@@ -125,6 +125,7 @@ func (c *UndeleteTopic) apply(d *draft) Outcome {
 	before, topic := d.s, *old
 	d.s, topic.Name, topic.Deletion = before.fork(), c.Name, nil
 	joinImport(d, &topic)
+	d.s.shares.endAwaiting(d.s.shares.awaiting(c.Name))
 	d.rename(old, &topic, "the topic was undeleted", c.At, func(r *Range) {
 		r.LastEpoch = max(r.LastEpoch, d.s.firstEpoch) // another topic may have had the name meanwhile
 		if r.RestoredIndex, r.RestoredEpoch = 0, r.LastEpoch; c.Gap {

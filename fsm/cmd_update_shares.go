@@ -11,9 +11,9 @@ import (
 //	proposed by   the leader of the ranges, with the waiting changes of all of them
 //	precondition  per item: Epoch is the lease's and has started. With ShareEpoch, it is that of the group's progress.
 //	              Without it, the group is a share group
-//	effect        per item: merges Runs into the progress. Without ShareEpoch, the group begins at Start, unless it has
-//	              begun in the range, and the topic's other ranges get a provisional start. The limit on the memory of
-//	              groups refuses only such a beginning
+//	effect        per item: merges Runs into the progress, and finishes and lists the unfinished records of GivenUp.
+//	              Without ShareEpoch, the group begins at Start, unless it has begun in the range, and the topic's other
+//	              ranges get a provisional start. The limit on the memory of groups refuses only such a beginning
 //	refused       per item: CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeUnknownGroup; CodeLimit
 //	a repeat      changes nothing and succeeds, also after later commands
 type UpdateShares struct {
@@ -33,6 +33,8 @@ type ShareUpdate struct {
 	// the first start in Unix milliseconds, by the proposer's clock.
 	Latest bool  `cbor:"7,keyasint,omitempty"`
 	At     int64 `cbor:"8,keyasint,omitempty"`
+	// GivenUp has those records of Runs that were given up without a dead letter.
+	GivenUp share.Losses `cbor:"9,keyasint,omitempty" since:"given-up-records"`
 }
 
 func (c *UpdateShares) check(s *shape) {
@@ -41,9 +43,10 @@ func (c *UpdateShares) check(s *shape) {
 		s.groupItem(&GroupItem{Group: u.Group, Epoch: u.Epoch})
 		s.rangeID(u.Range)
 		s.offset("start", u.Start)
-		s.must(u.ShareEpoch == 0 && len(u.Runs) == 0 || u.ShareEpoch != 0 && u.Start == 0,
+		s.must(u.ShareEpoch == 0 && len(u.Runs)+len(u.GivenUp) == 0 || u.ShareEpoch != 0 && u.Start == 0,
 			"group %q: an item has either a first start or runs", u.Group)
 		s.valid(share.CheckRuns(u.Runs))
+		s.valid(u.GivenUp.Check(share.MaxRuns))
 	}
 }
 
@@ -69,7 +72,11 @@ func (u ShareUpdate) apply(d *draft) *Refusal {
 		return refusef(CodeStaleEpoch, "the progress of group %q for %s was deleted or replaced since index %d", u.Group,
 			d.s.RangeName(u.Range), u.ShareEpoch)
 	}
-	next := &ShareProgress{Group: old.Group, Range: old.Range, Epoch: old.Epoch, Progress: old.With(u.Runs)}
+	next := &ShareProgress{Group: old.Group, Range: old.Range, Epoch: old.Epoch, Progress: old.With(u.Runs),
+		GivenUp: old.GivenUp.With(u.GivenUp, old.Progress)}
+	if len(u.GivenUp) > 0 {
+		next.Progress = next.With(u.GivenUp.Runs())
+	}
 	if len(next.Runs) > share.MaxRuns {
 		return refusef(CodeLimit, "the progress of group %q for %s would have %d runs, at most %d", u.Group,
 			d.s.RangeName(u.Range), len(next.Runs), share.MaxRuns)

@@ -116,8 +116,8 @@ func samples() []Command {
 		&StageOffsets{"old", moved, &SourceReport{1, "h", []SourceFinding{{"a", "b", "c"}}, "d"}},
 		&MoveGroups{"old", 1, moved, true, 2, true},
 		&FinishImport{"old", []TopicCutOver{{uuid(3), []RangeCutOver{{1, 2}}}}, moved, []string{"h"}, 3},
-		&UpdateShares{[]ShareUpdate{{"g", rangeID(3, 1), 2, 0, 4, nil, false, 0},
-			{"h", rangeID(3, 1), 2, 3, 0, everyRun, true, 5}}},
+		&UpdateShares{[]ShareUpdate{{"g", rangeID(3, 1), 2, 0, 4, nil, false, 0, nil},
+			{"h", rangeID(3, 1), 2, 3, 0, everyRun, true, 5, nil}}},
 		&BeginShares{"g", []TopicStart{{uuid(3), []vtop.Offset{1, 2}}}, 4},
 	}
 }
@@ -127,7 +127,7 @@ func everyTieredPart() RestorePart {
 	part.Ranges[0].Tier, part.Tiered = Tier{1, 2, 3, 4}, []TieredSegment{{rangeID(3, 1), borrowed(1, 2)}}
 	part.Topics[0].Source = &TopicSource{"old", "kafka", "lines", uuid(4), map[string]string{"a": "1"}}
 	part.Ranges[0].Copy = RangeCopy{1, 2, 3, 4, 5, 6, 7, "why"}
-	part.Shares = []ShareProgress{{"h", rangeID(3, 1), 2, share.Progress{Start: 3, Runs: everyRun}, 4}}
+	part.Shares = []ShareProgress{{"h", rangeID(3, 1), 2, share.Progress{Start: 3, Runs: everyRun}, 4, nil}}
 	return part
 }
 
@@ -244,11 +244,13 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 		case *UpdateShares: // a first start and runs exclude each other, and so do the two states of a run
 			item := typed.Items[1]
 			item.Start, item.Runs = 1, []share.Run{{First: 1, End: 2, Done: true, Deliveries: 3, Letter: share.AtLimit}}
+			item.GivenUp = share.Losses{{First: 1, End: 3, Cause: share.AtLimit, Others: 1}}
 			noZero(t, "UpdateShares.Items[1]", reflect.ValueOf(item))
 		case *LoadRestore: // only an import may have the start offset of a share group
 			c := *typed
 			c.Part.Offsets, c.Part.Shares = []RestoredOffset{{"g", moved[0].Offsets[0]}}, slices.Clone(c.Part.Shares)
 			c.Part.Shares[0].Runs = []share.Run{{First: 1, End: 2, Done: true, Deliveries: 3, Letter: share.AtLimit}}
+			c.Part.Shares[0].GivenUp = share.Losses{{First: 1, End: 3, Cause: share.AtLimit, Others: 1}}
 			c.Part.Ranges = slices.Clone(c.Part.Ranges)
 			c.Part.Ranges[0].CutOver, c.Part.Ranges[0].Gaps = RangeCutOver{1, 2}, gap.List{{From: 1, To: 2}}
 			noZero(t, "LoadRestore", reflect.ValueOf(c))

@@ -304,6 +304,7 @@ func (d *draft) deleteGroup(id string, at int64) {
 	d.s.groups.unreadBytes -= old.unreadBytes()
 	d.s.groups.slotMembers[old.Slot] -= int32(old.Members)
 	d.s.shares.drop(d.s.shares.Of(id))
+	d.s.shares.endAwaiting(slices.Collect(d.s.shares.awaitedBy(id)))
 	for _, m := range slices.Collect(d.s.groups.storedMembers(id)) {
 		d.s.groups.members.Delete(groupMember{id, m})
 	}

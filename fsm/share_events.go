@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/vtop-log/vtop"
@@ -53,15 +54,23 @@ func shareNewRanges(d *draft, id vtop.TopicID, first int32, added int) *Refusal 
 	return shareEmptyRanges(d, slices.Sorted(maps.Keys(groups)), id, first, added)
 }
 
-// shareNewTopic starts a topic that is created empty at offset 0, for every share group that subscribes to its name.
-// The members learn of the topic only with a later heartbeat.
+// shareNewTopic starts a topic that is created empty at offset 0, for every share group that subscribes to its name
+// or awaits it. The members learn of the topic only with a later heartbeat.
 func shareNewTopic(d *draft, id vtop.TopicID, name string, ranges int) *Refusal {
 	if !feature.Enabled(feature.FixedStarts, d.s.cluster.Level) {
 		return nil
 	}
 	var groups []string
+	awaiting, awaits := d.s.shares.awaiting(name), map[string]bool{}
+	for _, a := range awaiting {
+		awaits[a.Group] = true
+	}
 	for g := range d.s.Groups() {
 		if g.Kind != GroupShare {
+			continue
+		}
+		if awaits[g.ID] {
+			groups = append(groups, g.ID)
 			continue
 		}
 		for subscribed := range inside.Of(d.s).SubscribedTopics(g.ID) {
@@ -71,7 +80,11 @@ func shareNewTopic(d *draft, id vtop.TopicID, name string, ranges int) *Refusal 
 			}
 		}
 	}
-	return shareEmptyRanges(d, groups, id, 0, ranges)
+	refusal := shareEmptyRanges(d, groups, id, 0, ranges)
+	if refusal == nil {
+		d.s.shares.endAwaiting(awaiting)
+	}
+	return refusal
 }
 
 func shareEmptyRanges(d *draft, groups []string, id vtop.TopicID, first int32, added int) *Refusal {
@@ -91,7 +104,8 @@ func shareEmptyRanges(d *draft, groups []string, id vtop.TopicID, first int32, a
 func fitShares(d *draft, r *Range, end vtop.Offset) {
 	for _, p := range slices.Collect(d.s.shares.On(r.ID)) {
 		if p.End() > end || p.Start < r.Start() {
-			d.s.shares.put(&ShareProgress{p.Group, p.Range, d.index, p.From(r.Start()).Below(end), p.Provisional})
+			d.s.shares.put(&ShareProgress{p.Group, p.Range, d.index, p.From(r.Start()).Below(end), p.Provisional,
+				p.GivenUp.Within(r.Start(), end)})
 		}
 	}
 }
@@ -100,14 +114,15 @@ func fitShares(d *draft, r *Range, end vtop.Offset) {
 func trimShares(d *draft, c *MoveLogStart, emptyFrom func(vtop.Offset) int64) {
 	topic, _ := d.s.Topic(c.Range.Topic)
 	for _, p := range slices.Collect(d.s.shares.On(c.Range)) {
-		if p.Start >= c.Start {
+		if p.Start >= c.Start && (len(p.GivenUp) == 0 || p.GivenUp[0].First >= c.Start) {
 			continue
 		}
 		if unread := p.Unread(c.Start, emptyFrom); unread > 0 && !topic.Hidden() {
 			d.addUnread(p.Group, UnreadSpan{Topic: topic.Name, Index: c.Range.Index, From: p.Start, To: c.Start,
 				Retention: c.Retention, FirstAt: c.At, LastAt: c.At, Empty: int64(c.Start-p.Start) - unread})
 		}
-		d.s.shares.put(&ShareProgress{p.Group, p.Range, p.Epoch, p.From(c.Start), p.Provisional})
+		d.s.shares.put(&ShareProgress{p.Group, p.Range, p.Epoch, p.From(c.Start), p.Provisional,
+			p.GivenUp.Within(c.Start, math.MaxInt64)})
 	}
 }
 

@@ -23,6 +23,8 @@ type ShareProgress struct {
 	// Provisional is set until the range's leader has stored its own first start. It is the time at which the group began
 	// in another range of the topic, in Unix milliseconds. Nodes cause such starts only below level 16: see BeginShares.
 	Provisional int64 `cbor:"5,keyasint,omitempty"`
+	// GivenUp lists the records that were given up without a dead letter, until they are deleted or the group is reset.
+	GivenUp share.Losses `cbor:"6,keyasint,omitempty" since:"given-up-records"`
 }
 
 // Position returns the start offset in the form of a committed one.
@@ -51,16 +53,17 @@ func (s stateInside) SubscribedTopics(group string) iter.Seq[[]byte] {
 	}
 }
 
-// runCost is the memory of one run in bytes.
+// runCost is the memory of one run or loss in bytes.
 const runCost = 32
 
-func (p *ShareProgress) bytes() int64 { return offsetCost + runCost*int64(len(p.Runs)) }
+func (p *ShareProgress) bytes() int64 { return offsetCost + runCost*int64(len(p.Runs)+len(p.GivenUp)) }
 
 // shareTable is the part of a State for the progress of share groups. Its results are shared: do not write to them.
 type shareTable struct {
 	byRange tree[*ShareProgress]
 	// byGroup has only the keys, so that an update need not touch it.
 	byGroup tree[shareKey]
+	awaited tree[*awaitedTopic]
 	bytes   int64
 }
 
@@ -76,9 +79,11 @@ var shareDomain = domain{
 		s.shares = shareTable{byRange: newTree(func(a, b *ShareProgress) bool {
 			return cmp.Or(a.Range.Compare(b.Range), cmp.Compare(a.Group, b.Group)) < 0
 		}), byGroup: newTree(func(a, b shareKey) bool { return cmp.Or(cmp.Compare(a.group, b.group), a.r.Compare(b.r)) < 0 })}
+		s.shares.awaited = newTree((*awaitedTopic).before)
 	},
 	fork: func(from, to *State) {
-		to.shares = shareTable{from.shares.byRange.Copy(), from.shares.byGroup.Copy(), from.shares.bytes}
+		to.shares = shareTable{from.shares.byRange.Copy(), from.shares.byGroup.Copy(), from.shares.awaited.Copy(),
+			from.shares.bytes}
 	},
 	check: checkShares,
 	records: []recordKind{newRecordKind(recordShareProgress,
@@ -88,7 +93,7 @@ var shareDomain = domain{
 				return fmt.Errorf("duplicate progress of group %q for range %s", p.Group, p.Range)
 			}
 			return nil
-		})},
+		}), awaitedRecords},
 }
 
 // Shares returns the progress of all share groups.
@@ -127,8 +132,11 @@ func (t *shareTable) Of(group string) iter.Seq[*ShareProgress] {
 	}
 }
 
-// Has reports whether a group has any progress.
+// Has reports whether a group has any progress, or awaits a topic.
 func (t *shareTable) Has(group string) bool {
+	for range t.awaitedBy(group) {
+		return true
+	}
 	for range t.Of(group) {
 		return true
 	}
@@ -163,7 +171,10 @@ func (t *shareTable) drop(all iter.Seq[*ShareProgress]) {
 }
 
 func checkShares(s *State) error {
-	var bytes int64
+	bytes, err := checkAwaited(s)
+	if err != nil {
+		return err
+	}
 	for p := range all(s.shares.byRange) {
 		_, hasGroup := s.Group(p.Group)
 		_, hasRange := s.Range(p.Range)
@@ -172,7 +183,7 @@ func checkShares(s *State) error {
 			return fmt.Errorf("progress of group %q for range %s in epoch %d: group exists: %t, range exists: %t, indexed: %t",
 				p.Group, p.Range, p.Epoch, hasGroup, hasRange, indexed)
 		}
-		if err := p.Check(); err != nil {
+		if err := cmp.Or(p.Check(), p.GivenUp.Check(share.MaxLosses)); err != nil {
 			return fmt.Errorf("progress of group %q for range %s: %w", p.Group, p.Range, err)
 		}
 		bytes += p.bytes()

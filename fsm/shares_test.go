@@ -183,10 +183,11 @@ func TestShares_SurviveTheSweepAndAnUndelete(t *testing.T) {
 	w.refused(w.updateOf(GroupItem{Group: "q", Delete: true, Unused: true}), CodeConflict)
 	w.ok(undelete)
 	w.wantProgress("q", r0, someProgress)
-	if w.ok(&DeleteTopic{ID: r0.Topic}); inside.Of(w.s).Shares().Has("q") {
+	if w.ok(&DeleteTopic{ID: r0.Topic}); len(slices.Collect(w.s.shares.Of("q"))) > 0 {
 		t.Error("the progress has outlived its topic")
 	}
-	if w.ok(w.updateOf(GroupItem{Group: "q", Delete: true, Unused: true})); w.s.GroupBytes() != 0 {
+	w.refused(w.updateOf(GroupItem{Group: "q", Delete: true, Unused: true}), CodeConflict) // it awaits the topic
+	if w.ok(w.updateOf(GroupItem{Group: "q", Delete: true})); w.s.GroupBytes() != 0 {
 		t.Errorf("no group is left, but they take %d bytes", w.s.GroupBytes())
 	}
 }

@@ -72,7 +72,7 @@ func groupDescribeCommand(o *options) *cobra.Command {
 also lists the records that retention or a trim deleted before the group had read them.
 
 For a share group, it shows the oldest unfinished record of each range: its offset, its age by its timestamp, how often it
-was delivered, and the member that holds it.
+was delivered, and the member that holds it. It also lists the records that were given up without a dead letter.
 
 ` + lagHelp,
 		Args: cobra.ExactArgs(1),
@@ -97,6 +97,9 @@ func drawGroup(w io.Writer, g *adminapi.GroupDetail) {
 	}
 	if g.Members == 0 {
 		fmt.Fprintf(w, "empty since %s\n", display.Moment(g.EmptySince))
+	}
+	if len(g.AwaitedTopics) > 0 {
+		fmt.Fprint(w, wrapped("", "begins at offset 0 if a deleted topic is created again: "+phrase.SomeOf(g.AwaitedTopics)))
 	}
 	for _, f := range g.Forecasts {
 		fmt.Fprintf(w, "will lose unread records of %s in about %s (%s): %s\n", f.Topic, display.Seconds(f.LeftMS),
@@ -128,6 +131,18 @@ func drawGroup(w io.Writer, g *adminapi.GroupDetail) {
 	if len(g.Unread) > 0 {
 		drawUnread(w, g)
 	}
+	if len(g.GivenUpDetail) > 0 {
+		drawGivenUp(w, g)
+	}
+}
+
+func drawGivenUp(w io.Writer, g *adminapi.GroupDetail) {
+	fmt.Fprintf(w, "\ngiven up without a dead letter: %s\n", display.Counted(g.GivenUp, "record"))
+	table(w, "RANGE OFFSETS RECORDS CAUSE", g.GivenUpDetail, func(s adminapi.GivenUpSpan) row {
+		return row{display.RangeName(s.Topic, s.Range), queues.OffsetsOf(s), s.Records, s.Cause}
+	})
+	fmt.Fprint(w, wrapped("", "They are listed until they are deleted, or until vtopctl group offsets reset moves the "+
+		"group in their range. A reset to an offset delivers all records from there on again."))
 }
 
 func drawRebalance(w io.Writer, r *adminapi.Rebalance) {

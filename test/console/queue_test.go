@@ -62,6 +62,10 @@ func operateQueue(b *browser, c *harness.Cluster) {
 	b.see("at offset 5", "refused")
 	member.Close()
 	recreateQueue(b, c, producer, jobs)
+	ctl(b.t, c, "", "group", "alter", "workers", "--delete-config", "errors.deadletterqueue.topic.name")
+	ctl(b.t, c, "", "topic", "consume", "jobs", "--group", "workers", "--queue", "--ack", "reject")
+	b.open("/group?group=workers")
+	b.see("Given up without a dead letter", "0-3", "rejected")
 	ctl(b.t, c, "", "group", "delete", "workers")
 }
 

@@ -31,6 +31,9 @@ type Group struct {
 	LagKnown bool  `json:"lag_known"`
 	// NeverRead counts the records that were deleted before the group had read them.
 	NeverRead int64 `json:"never_read"`
+	// GivenUp counts the records that a share group has given up without a dead letter. A record counts until it is
+	// deleted, or the group's offset in its range is reset.
+	GivenUp int64 `json:"given_up,omitempty"`
 	// Rebalance is nil unless the coordinator reports one.
 	Rebalance *Rebalance `json:"rebalance,omitempty"`
 }
@@ -98,6 +101,10 @@ type GroupDetail struct {
 	// Unread has the latest 100 spans of NeverRead, the newest first.
 	Unread    []UnreadSpan `json:"never_read_list"`
 	Forecasts []Forecast   `json:"forecasts,omitempty"`
+	// GivenUpDetail has the offsets of GivenUp, in at most 100 spans for each range.
+	GivenUpDetail []GivenUpSpan `json:"given_up_list,omitempty"`
+	// AwaitedTopics are the deleted topics of a share group. It begins at offset 0 if one is created again.
+	AwaitedTopics []string `json:"awaited_topics,omitempty"`
 	// Config has the settings that were changed from their defaults.
 	Config map[string]string `json:"config,omitempty"`
 }

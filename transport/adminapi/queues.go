@@ -27,6 +27,26 @@ type LocalUnfinished struct {
 	Offset int64  `json:"offset"`
 }
 
+// Values of GivenUpSpan.Cause. CauseMixed stands for both others.
+const (
+	CauseRejected      = "rejected"
+	CauseDeliveryLimit = "delivery_limit"
+	CauseMixed         = "mixed"
+)
+
+// GivenUpSpan says that a share group has given up records at the offsets in [From, To) without a dead letter.
+type GivenUpSpan struct {
+	Topic string `json:"topic"`
+	Range int32  `json:"range"`
+	From  int64  `json:"from"`
+	To    int64  `json:"to"`
+	// Records is less than To - From in a span that sums up older ones. It is an upper bound if a part of such a span
+	// has been deleted.
+	Records int64 `json:"records"`
+	// Cause is rejected, delivery_limit or mixed.
+	Cause string `json:"cause"`
+}
+
 // ConfigureGroupRequest changes all given settings of a group id, or none. The group need not exist.
 type ConfigureGroupRequest struct {
 	// Group is the group id.

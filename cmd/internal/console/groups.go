@@ -70,6 +70,7 @@ type groupPage struct {
 	Detail  *adminapi.GroupDetail
 	Offsets list[adminapi.GroupOffset]
 	Members list[adminapi.GroupMember]
+	GivenUp list[adminapi.GivenUpSpan]
 	Most    int64
 	// Topic is the topic that a reset proposes.
 	Topic string
@@ -89,6 +90,9 @@ func showGroup(s *source, r *http.Request) (p groupPage, err error) {
 		return display.RangeName(o.Topic, o.Range)
 	})
 	p.Members, p.Most = searchedAt(r, "members", p.Detail.MembersDetail, 20, memberText), 1
+	p.GivenUp = searchedAt(r, "given-up", p.Detail.GivenUpDetail, pageSize, func(s adminapi.GivenUpSpan) string {
+		return display.RangeName(s.Topic, s.Range)
+	})
 	p.IsQueue, p.Letters = p.Detail.Kind == adminapi.KindShare, share.Parse(p.Detail.Config).LetterTopic
 	for _, o := range p.Detail.CommittedDetail {
 		p.Most, p.Topic = max(p.Most, o.Lag), cmp.Or(p.Topic, o.Topic)

@@ -22,6 +22,7 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/plain"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -59,8 +60,8 @@ func parseTemplates(mayChange bool) map[string]*template.Template {
 		"writable":    func(topic string) bool { return mayChange && topic != audit.Topic },
 		"instant":     instant, "span": span, "upperLimit": display.UpperLimit,
 		"age":    func(u *adminapi.Unfinished) string { return display.Age(u, time.Now()) },
-		"heldBy": display.HeldBy,
-		"last":   func(end int64) int64 { return end - 1 },
+		"heldBy": display.HeldBy, "offsetsOf": queues.OffsetsOf,
+		"last": func(end int64) int64 { return end - 1 },
 	}).ParseFS(pages, "pages/layout.html", "pages/parts.html"))
 	files, _ := fs.Glob(pages, "pages/*.html") // fails only for a bad pattern
 	out := map[string]*template.Template{}

@@ -113,6 +113,10 @@ const (
 	GrowingJournal
 	// OffsetGaps are the gaps in a range's offsets after a recovery or a restore, wide batches, and version 9 of a point.
 	OffsetGaps
+	// GivenUpRecords are the offsets that a share group has given up without a dead letter, in its progress.
+	GivenUpRecords
+	// AwaitedTopics are the names of a share group's deleted topics, and the rule that it begins at 0 if they return.
+	AwaitedTopics
 )
 
 // The levels of this build.
@@ -120,7 +124,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 17
+	Max = 18
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -192,6 +196,9 @@ var table = [...]struct {
 	GrowingJournal:     {16, "growing-journal", "the write journal grows with the number of busy ranges"},
 
 	OffsetGaps: {17, "offset-gaps", "after a recovery or a restore, new records begin after a gap in the offsets"},
+
+	GivenUpRecords: {18, "given-up-records", "a share group lists the records that it gave up without a dead letter"},
+	AwaitedTopics:  {18, "awaited-topics", "a share group without members begins at 0 in a topic that is created again"},
 }
 
 // All returns the features, ordered by level.

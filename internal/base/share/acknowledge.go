@@ -95,7 +95,9 @@ func (q *Queue) Acknowledge(h Holder, acks []Ack, now time.Time, settings Settin
 			switch {
 			case run.verdict == Reject && settings.LetterTopic != "":
 				s.state = state{deliveries: s.deliveries, letter: Rejected, change: q.nextChange()}
-			case run.finishes():
+			case run.verdict == Reject:
+				s.state = state{done: true, lost: Rejected, change: q.nextChange()}
+			case run.verdict == Accept:
 				s.state = state{done: true, change: q.nextChange()}
 			case run.verdict == Renew:
 				s.expires, s.renewed = now.Add(settings.LockTime), true
@@ -222,7 +224,7 @@ func (q *Queue) FinishLetters(runs []Run, written bool) {
 			if written {
 				s.state = state{done: true, change: q.nextChange()}
 			} else {
-				q.giveUp(s)
+				q.giveUp(s, s.letter)
 			}
 		})
 	}

@@ -195,11 +195,11 @@ func (q *Queue) fail(s *span, how failure, settings Settings) {
 	case settings.LetterTopic != "":
 		s.state = state{deliveries: s.deliveries, letter: AtLimit, change: q.nextChange()}
 	default:
-		q.giveUp(s)
+		q.giveUp(s, AtLimit)
 	}
 }
 
 // giveUp finishes a record without a letter.
-func (q *Queue) giveUp(s *span) {
-	s.state, q.givenUp = state{done: true, change: q.nextChange()}, append(q.givenUp, s.Offsets)
+func (q *Queue) giveUp(s *span, cause Cause) {
+	s.state, q.givenUp = state{done: true, lost: cause, change: q.nextChange()}, append(q.givenUp, s.Offsets)
 }

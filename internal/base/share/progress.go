@@ -30,7 +30,7 @@ type Run struct {
 	Letter     Cause       `cbor:"5,keyasint,omitempty" since:"dead-letters"`
 }
 
-// Cause says why a record gets a dead letter. It is 0 for one that gets none.
+// Cause says why a record is given up. It is 0 for one that is not.
 type Cause uint8
 
 // The causes.

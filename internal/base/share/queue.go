@@ -48,6 +48,8 @@ type state struct {
 	failure    failure
 	// letter is set while the record waits for its dead letter.
 	letter Cause
+	// lost is set from when the record is given up without a letter until that is saved.
+	lost Cause
 	// holder has a lock until expires. sent says that the response with the record was written completely.
 	holder        Holder
 	expires       time.Time
@@ -174,7 +176,7 @@ func (q *Queue) Saved(change uint64) {
 	q.saved = max(q.saved, change)
 	q.editAll(func(s *span) {
 		if s.change <= change {
-			s.change, s.empty = 0, false
+			s.change, s.empty, s.lost = 0, false, 0
 		}
 	})
 }

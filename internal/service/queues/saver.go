@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -129,10 +130,12 @@ func (s *Service) take() (queues []saving, items []fsm.ShareUpdate) {
 		q.mu.Lock()
 		runs, change := q.rules.Unsaved()
 		if _, saved := q.rules.Changes(); q.gone == nil && change > saved {
-			bytes += itemBytes + len(q.group) + runBytes*len(runs)
-			queues = append(queues, saving{q, change})
-			items = append(items, fsm.ShareUpdate{Group: q.group, Range: q.r, Epoch: q.epoch, ShareEpoch: q.shareEpoch,
-				Runs: runs})
+			item := fsm.ShareUpdate{Group: q.group, Range: q.r, Epoch: q.epoch, ShareEpoch: q.shareEpoch, Runs: runs}
+			if feature.Enabled(feature.GivenUpRecords, st.Cluster().Level) {
+				item.GivenUp = q.rules.UnsavedLosses()
+			}
+			bytes += itemBytes + len(q.group) + runBytes*(len(runs)+len(item.GivenUp))
+			queues, items = append(queues, saving{q, change}), append(items, item)
 		}
 		q.mu.Unlock()
 	}

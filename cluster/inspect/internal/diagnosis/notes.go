@@ -36,7 +36,7 @@ func (d Diagnosis) notes() (out []string) {
 			b.Since.Format(time.RFC3339), b.Why))
 	}
 	return slices.Concat(d.volatileNotes(), out, d.roomNotes(), d.slowDiskNotes(), queues.LetterNotes(d.State),
-		d.registryNotes())
+		queues.GivenUpNotes(d.State), d.registryNotes())
 }
 
 func (d Diagnosis) registryNotes() []string {

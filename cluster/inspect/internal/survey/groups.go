@@ -9,7 +9,9 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/plain"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -46,9 +48,9 @@ func (sv *Survey) describeGroup(g *fsm.Group, positions []position,
 	c := sv.State.Coordinator(g.Slot)
 	local := states[c.Holder][plain.Valid(g.ID)]
 	offsets, lag := sv.groupOffsets(positions)
-	started := 0
+	started, givenUp := 0, int64(0)
 	for _, p := range positions {
-		if p.Share {
+		if givenUp += p.givenUp; p.Share {
 			started++
 		}
 	}
@@ -56,7 +58,7 @@ func (sv *Survey) describeGroup(g *fsm.Group, positions []position,
 		Group: g.ID, Kind: g.Kind.String(), State: cmp.Or(local.State, StateUnknown), Epoch: g.Epoch,
 		Members: g.Members, Offsets: g.Offsets + started, EmptySince: lookup.TimeOf(g.EmptySince),
 		Coordinator: string(c.Holder), Slot: int32(g.Slot), CoordinatorEpoch: int32(c.Epoch),
-		Lag: lag, LagKnown: lag != adminapi.Unknown, NeverRead: neverRead(g), Rebalance: local.Rebalance,
+		Lag: lag, LagKnown: lag != adminapi.Unknown, NeverRead: neverRead(g), GivenUp: givenUp, Rebalance: local.Rebalance,
 	}, offsets
 }
 
@@ -70,6 +72,11 @@ func (sv *Survey) Group(g *fsm.Group, states GroupStates) *adminapi.GroupDetail 
 	out.Group, out.CommittedDetail = sv.DescribeGroup(g, members, states)
 	if g.Kind == fsm.GroupShare {
 		sv.addUnfinished(out.CommittedDetail)
+		out.GivenUpDetail = queues.GivenUp(sv.State, g.ID)
+		out.AwaitedTopics = slices.DeleteFunc(inside.Of(sv.State).Shares().Awaited(g.ID), func(name string) bool {
+			_, restored := sv.State.TopicByName(name)
+			return restored
+		})
 	}
 	for _, m := range members {
 		out.MembersDetail = append(out.MembersDetail, adminapi.GroupMember{

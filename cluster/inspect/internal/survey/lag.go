@@ -36,6 +36,7 @@ type position struct {
 	// Finished counts the offsets above Offset that a share group has finished.
 	Finished   int64
 	dueLetters int64
+	givenUp    int64
 }
 
 // PositionsOf returns the ranges for which a group has committed an offset or that it has assigned to a member, by
@@ -48,7 +49,8 @@ func PositionsOf(state *fsm.State, id string, members []group.ConsumerMemberDesc
 	queues := map[vtop.TopicID]bool{}
 	for p := range inside.Of(state).Shares().Of(id) {
 		found[p.Range] = position{GroupOffset: *p.Position(inside.Key{}),
-			Finished: p.FinishedOutside(p.End(), gapsOf(state, p.Range)), dueLetters: p.Letters()}
+			Finished: p.FinishedOutside(p.End(), gapsOf(state, p.Range)), dueLetters: p.Letters(),
+			givenUp: p.GivenUp.Records()}
 		queues[p.Range.Topic] = true
 	}
 	add := func(ranges []vtop.Range, member string) {
