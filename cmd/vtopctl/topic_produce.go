@@ -185,8 +185,6 @@ func (f *produceFlags) parse(cmd *cobra.Command) (err error) {
 		return usagef("a tombstone has no value: remove --value or --tombstone")
 	case f.in.KeepRanges && f.target.Range != records.AnyRange:
 		return usagef("--keep-ranges and a range both choose the range: choose one")
-	case one:
-		f.in.Format = records.Raw
 	}
 	return f.checkTransaction(cmd)
 }
@@ -254,6 +252,7 @@ func (f *produceFlags) open(cmd *cobra.Command) (files []records.File, err error
 		}
 	}
 	if f.single {
+		f.in.Format = records.Raw
 		return []records.File{{Reader: strings.NewReader(f.value)}}, nil
 	}
 	stdin := records.File{Name: "standard input", Reader: cmd.InOrStdin()}

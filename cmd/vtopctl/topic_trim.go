@@ -92,7 +92,8 @@ func confirmTrim(o *options, cmd *cobra.Command, req *adminapi.TrimRequest) erro
 	if err != nil {
 		return err
 	}
-	req.To, req.TopicID, req.Offsets = adminapi.ToOffsets, plan.TopicID, map[int32]int64{}
+	*req = adminapi.TrimRequest{TopicRequest: req.TopicRequest, Range: req.Range, To: adminapi.ToOffsets,
+		TopicID: plan.TopicID, Offsets: map[int32]int64{}}
 	for _, r := range plan.Ranges {
 		req.Offsets[r.Range] = r.After
 	}

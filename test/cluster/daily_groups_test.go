@@ -167,7 +167,7 @@ func (d daily) neverRead() {
 	d.metric(`vtop_consumer_group_lag_records{group="billing",topic="orders"}`, 5)
 	d.want(0, `offsets 2 to 4 are deleted.*\n5\n\z`, "", "topic consume orders --group billing --no-commit -n 1 -o raw")
 
-	d.want(0, "", "", "topic alter orders --config retention.ms=1,segment.ms=1s")
+	d.want(0, "", "", "topic alter orders --config retention.ms=1,segment.ms=1s --yes")
 	d.eventually(billingMissed, "group describe billing")
 	d.metric(`vtop_consumer_group_never_read_records_total{group="billing",topic="orders"}`, 8)
 	if out := d.want(0, "", "", "status --all"); strings.Contains(out, "billing") {

@@ -27,7 +27,7 @@ func (d daily) produce() {
 	file := filepath.Join(d.t.TempDir(), "prices.txt")
 	d.ok(os.WriteFile(file, []byte("\xef\xbb\xbfapple\t3\r\npear\t\r\n"), 0o600))
 	d.want(0, `"records": 2`, "", `topic produce text -K \t --tombstone -H from=file -z zstd -o json --file `+file)
-	d.want(0, "", "", "topic produce text --key apple --tombstone")
+	d.want(0, "", "", "topic produce text --key apple --tombstone --value=")
 	d.want(0, "", "\xff\r\n", "topic produce text --format raw")
 	d.want(2, "wrote 1 record .*\nvtopctl: line 2: .*does not fit", "b\n"+strings.Repeat("x", 2<<20)+"\nnever\n",
 		"topic produce text")
@@ -117,7 +117,7 @@ func (d daily) compactedRanges() {
 	d.topic("state", 1, "--config",
 		"cleanup.policy=compact,min.cleanable.dirty.ratio=0,delete.retention.ms=0,segment.ms=1s")
 	d.want(0, "", "a=1\nb=2\nc=3\na=4\nc=\n", "topic produce state -K = --tombstone")
-	d.want(0, "", "", "topic produce state --key d --tombstone")
+	d.want(0, "", "", "topic produce state --key d --tombstone --value=")
 	d.eventually(`\A2\n4\n\n\z`, "topic consume state -o raw")
 	d.values("2 4", "state --last 3")
 	d.values("", "state --from 2 --until 3")

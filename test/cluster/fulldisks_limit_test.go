@@ -58,7 +58,7 @@ func fillDisks(t *testing.T, nodes, full, bytes int, flags []string, settings ..
 // alter returns all that topic alter prints.
 func (c filledDisks) alter(flags ...string) string {
 	c.t.Helper()
-	out, errOut, code := c.Nodes[0].Ctl(append([]string{"topic", "alter", "bulk", "--config"}, flags...)...)
+	out, errOut, code := c.Nodes[0].Ctl(append([]string{"topic", "alter", "bulk", "--yes", "--config"}, flags...)...)
 	if c.t.Logf("topic alter %v:\n%s%s", flags, out, errOut); code != 0 {
 		c.t.Fatalf("exit code %d", code)
 	}

@@ -48,7 +48,7 @@ func TestDisk_AllFullAndTheAdviceWorks(t *testing.T) {
 	saysSoon(t, n1, "status", `Delete topics, or add space on `, `Largest topics there: bulk \(\d+ MiB\), ledger`)
 
 	// All records of bulk are in its open segment.
-	saysSoon(t, n1, "topic alter bulk --config retention.bytes=1MiB", "retention.bytes")
+	saysSoon(t, n1, "topic alter bulk --config retention.bytes=1MiB --yes", "retention.bytes")
 	ledger.WaitMore(200, 90*time.Second)
 	bulk.Stop(60 * time.Second)
 	saysSoon(t, n1, "status", "No problems")

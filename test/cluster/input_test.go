@@ -50,9 +50,9 @@ func TestInput_MeansWhatWasTyped(t *testing.T) {
 		commit := kmsg.NewPtrOffsetCommitRequest() // creates the group
 		commit.Group, commit.Topics = "g", []kmsg.OffsetCommitRequestTopic{{Topic: "orders",
 			Partitions: []kmsg.OffsetCommitRequestTopicPartition{{LeaderEpoch: -1}}}}
-		harness.Eventually(t, 30*time.Second, "a reset beyond the end", func() error {
+		harness.Eventually(t, 30*time.Second, "a reset", func() error {
 			_, err := commit.RequestWith(t.Context(), client)
-			return errors.Join(err, n.CtlCommand(append(reset, "999999")...).Run())
+			return errors.Join(err, n.CtlCommand(append(reset, "0")...).Run())
 		})
 		at := time.Now().Truncate(time.Second).UTC()
 		for _, number := range []int64{at.UnixMilli(), at.Unix()} {
@@ -104,7 +104,7 @@ func namesInACLs(t *testing.T, c *harness.Cluster) {
 	if resp, err := req.RequestWith(t.Context(), client); err != nil || resp.Results[0].ErrorCode != 0 {
 		t.Fatalf("CreateAcls: %+v, %v", resp, err)
 	}
-	wantCtl(t, n, 0, "Topic: salaries", "acl", "remove", "--topic", odd.Name)
+	wantCtl(t, n, 0, "Topic: salaries", "acl", "remove", "--yes", "--topic", odd.Name)
 	wantCtl(t, n, 1, "an ACL denies it", "acl", "check", "bob", "--operation", "read", "--topic", "salaries")
 }
 

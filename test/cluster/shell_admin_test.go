@@ -66,16 +66,18 @@ func (s adminShell) fill(topic string, flags ...string) {
 func TestShell_RepeatedFlags(t *testing.T) {
 	s := adminStart(t, 1)
 	s.fill("t")
-	s.script(0, `\nb `, `\Awarning: --user is given more than once: ignoring "a" and using "b"\nwarning: user "b"`,
+	s.script(2, adminSilent, `--user is given more than once, with "a" and "b"`,
 		"vtopctl quota set --user a --user b --produce 1MB/s")
-	s.script(0, "2 ranges", `--ranges .*"3" and using "2"`, "vtopctl topic create u --partitions 3 --ranges 2")
-	s.script(0, "would delete 2 ", `--before and --to .*"1" and using "2"`,
-		"vtopctl topic trim t --before 1 --to 2 --dry-run")
+	s.script(2, adminSilent, `--ranges .*"3" and "2"`, "vtopctl topic create u --partitions 3 --ranges 2")
+	s.script(2, adminSilent, `--before and --to .*"1" and "2"`, "vtopctl topic trim t --before 1 --to 2")
+	for _, command := range []string{"consume t", "trim-prefix t --offset end"} {
+		s.script(2, adminSilent, `--range .*"1" and "0"`, "vtopctl topic "+command+" -p 1 -p 0")
+	}
 	s.script(0, `\A1\n\z`, `--output and --format .*"json" and using "raw"`,
 		"vtopctl -o json topic consume t -n 1 --format raw")
 	s.script(0, `\A\[`, `--output .*"table" and using "json"`, "vtopctl -o table topic list -ojson")
 	s.script(0, `\A\[`, adminSilent, "vtopctl -o JSON topic list --output json")
-	s.script(0, "", `ignoring "\\x1b\[2J"`, `vtopctl topic consume t -k $'\e[2J' -k k`)
+	s.script(2, "", `with "\\x1b\[2J"`, `vtopctl topic consume t -k $'\e[2J' -k k`)
 	s.script(2, adminSilent, "given twice", "vtopctl topic alter t --config segment.ms=1d --config segment.ms=2d")
 	s.script(2, adminSilent, "both set and delete",
 		"vtopctl topic alter t --config segment.ms=1d --delete-config segment.ms")
@@ -111,7 +113,8 @@ func TestShell_DatesAsOffsets(t *testing.T) {
 	s.script(2, adminSilent, form, reset+"0112"+day.Format("06"))
 	s.script(0, `t/0 +10 +100\n`, "would skip 90 offsets", reset+"2099-01-01T00:00:00Z --dry-run")
 	s.script(0, `t/0 +10 +30\n\z`, `\Awarning: group t-readers skips 20 offsets [^\n]*\n\z`, reset+"30")
-	s.script(0, `t/0 +30 +100\n\z`, `(?s)999999 is beyond the end of t/0.*skips 70 offsets`, reset+"999999")
+	s.script(2, adminSilent, `101 is beyond the end, which is at offset 100`, reset+"101")
+	s.script(0, `t/0 +30 +100\n\z`, `skips 70 offsets`, reset+"100")
 	s.script(0, `t/0 +100 +5\n\z`, adminSilent, reset+"5")
 	s.script(0, "", "skip 50 offsets", "vtopctl topic trim t --before 50; "+reset+"latest --dry-run")
 	s.script(0, `t/0 +5 +50\n\z`, adminSilent, reset+"earliest")
@@ -139,7 +142,9 @@ func TestShell_AlterThatDeletesRecords(t *testing.T) {
 	}
 	s.terminal(0, "Type t to continue.*topic t: ", "t\n", alter+"retention.ms=50m")
 	s.terminal(0, "warning: .*100 records.*topic t: ", "", alter+"retention.ms=40m -y")
-	s.script(0, `\Atopic t: \S+\n\z`, `\Acluster \S+ at .*\nwarning: `+loss, alter+"retention.ms=7")
+	s.script(2, adminSilent, loss+".*nothing was changed.*--yes", alter+"retention.ms=7")
+	s.script(0, "retention.ms=2400000", "", "vtopctl topic describe t")
+	s.script(0, `\Atopic t: \S+\n\z`, `\Acluster \S+ at .*\nwarning: `+loss, alter+"retention.ms=7 --yes")
 
 	s.fill("c", "--config", "cleanup.policy=compact")
 	s.script(0, "", adminSilent, "vtopctl topic alter c --config retention.ms=7")
@@ -150,7 +155,7 @@ func TestShell_AlterThatDeletesRecords(t *testing.T) {
 
 	s.fill("b")
 	s.script(0, "", "", "vtopctl seal b/0; seq 1000 | vtopctl topic produce b")
-	s.script(0, "", "deletes 100 records", "vtopctl topic alter b --config retention.bytes=10")
+	s.script(0, "", "deletes 100 records", "vtopctl topic alter b --config retention.bytes=10 --yes")
 	s.eventually(`"log_start": 100,`, "topic describe b -o json")
 	s.eventually(`"log_start": 100,`, "topic describe t -o json")
 	s.script(0, "", adminSilent, alter+"retention.ms=1")
@@ -171,5 +176,6 @@ func TestShell_AlterWhileARangeIsDown(t *testing.T) {
 	const alter = "vtopctl topic alter t --config retention.ms="
 	s.script(0, "topic t: ", adminSilent, alter+"30d")
 	s.terminal(2, `may delete.*t/\d.*Type t`, "\n", "vtopctl topic alter t --delete-config retention.ms")
-	s.script(0, `\Atopic t: retention.ms=86400000\n\z`, `warning: .*may delete.*t/\d`, alter+"1d")
+	s.script(2, adminSilent, `(?s)may delete.*t/\d.*--yes`, alter+"1d")
+	s.script(0, `\Atopic t: retention.ms=86400000\n\z`, `warning: .*may delete.*t/\d`, alter+"1d --yes")
 }

@@ -22,7 +22,7 @@ func (s shell) same(a, b string) {
 func (s shell) copy() {
 	createTopic(s.t, s.c, "prices", 6, 2)
 	s.do(`vtopctl topic produce prices/4 --value 'no key'
-		vtopctl topic alter prices --config cleanup.policy=compact,message.timestamp.type=LogAppendTime
+		vtopctl topic alter prices --config cleanup.policy=compact,message.timestamp.type=LogAppendTime --yes
 		seq 3000 | sed 's/.*/k&:&/; s/:.*0$/:/' | kcat -b $BROKERS -P -t prices -K : -Z -z gzip -H a=1 -H b
 		vtopctl topic produce prices -k aborted --value x --transactional-id t --abort
 		vtopctl topic produce prices -k aborted --value y --transactional-id t`)

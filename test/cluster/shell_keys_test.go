@@ -3,6 +3,8 @@
 package cluster
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/vtop-log/vtop/test/harness"
@@ -32,8 +34,12 @@ func (s shell) binaryKeys() {
 		`--key '00000000  00 00 00 00 00 00 03 e8   |........|'`, `--key-base64 AAAAAAAAA+g=`,
 		`--key-escaped '"\x00\x00\x00\x00\x00\x00\x03\xe8"'`} {
 		s.prints(write+`vtopctl topic consume longs --last 1 -o raw `+key+`
-			vtopctl topic consume longs --from -1 --follow -n 1 -o raw `+key+`
-			vtopctl topic produce longs --tombstone `+key+` >/dev/null; stored longs '%K %S\n' | tail -1`, "v\nv\n8 -1\n")
+			vtopctl topic consume longs --from -1 --follow -n 1 -o raw `+key, "v\nv\n")
+		if remove := "vtopctl topic produce longs --tombstone " + key; strings.HasPrefix(key, "--key ") {
+			s.expect(2, remove, "wrote 0|^$", "longs has that key; use --key-")
+		} else {
+			s.prints(remove+` >/dev/null; stored longs '%K %S\n' | tail -1`, "8 -1\n")
+		}
 	}
 	s.expect(2, `vtopctl topic produce longs --key-hex 3e8 --tombstone`, `\A\z`, "two hexadecimal digits")
 	s.expect(2, `vtopctl topic produce longs --key-hex '' --tombstone`, `\A\z`, "variable empty")
@@ -89,7 +95,7 @@ func (s shell) keysOfKcat() {
 				vtopctl topic produce stock --key $k --tombstone --partitioner librdkafka
 		done >/dev/null; present stock; stored stock '%k %p\n' | sort -u | wc -l`, `\A6\n\z`,
 		refusal+`--range \d, or --partitioner librdkafka`)
-	s.expect(0, `printf 'k%s=v\n' 1 2 3 4 5 6 | vtopctl topic produce stock -K =`, "wrote 6", "new key.*librdkafka")
+	s.expect(3, `printf 'k%s=v\n' 1 2 3 4 5 6 | vtopctl topic produce stock -K =`, "wrote 0", "belongs in.*librdkafka")
 }
 
 // apples belongs in range 5 for librdkafka, and in range 0 for Java's client.
@@ -127,6 +133,17 @@ func (s shell) keysAfterGrowth() {
 		`\Anote: line \d+: key .* keeps its value in grown/\d.*ranges were added\nnote: in all, \d+ records.*\n\z`)
 	s.expect(3, `seq -f 'k%g=' 30 | vtopctl topic produce grown -K = --tombstone`, "", "this key alone")
 	s.expect(3, `vtopctl topic produce grown --key k1 --tombstone`, "", "grown/5 and in grown/2.*once for each range")
+	const latest = `stored $to '%k %s\n' | awk '{v[$1]=$2} END {for (k in v) print v[k]}' | sort | uniq -c | xargs`
+	for i, export := range []string{"vtopctl topic consume grown -o json", "kcat -b $BROKERS -C -e -q -J -t grown",
+		"for r in 5 4 3 2 1 0; do vtopctl topic consume grown/$r -o json; done"} {
+		to := fmt.Sprint("regrown-", i)
+		s.topic(to, 2, "--config", compact)
+		s.prints("to="+to+"; "+export+" | tee export | vtopctl topic produce $to >&2; "+latest, "30 new\n")
+	}
+	s.topic("history", 2)
+	s.expect(2, `vtopctl topic produce history <export`, "", "a newer one in range .* sort the input")
+	s.prints(`to=history; jq -cs 'sort_by(.timestamp // .ts)[]' export | vtopctl topic produce $to >&2; `+latest,
+		"30 new\n")
 }
 
 func (s shell) escapedJSON() {

@@ -6,22 +6,60 @@ import (
 	"fmt"
 	"regexp"
 	"testing"
+	"time"
 
+	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
 func (s shell) tombstones() {
 	s.topic("keys", 1)
-	s.do(`printf 'a\nb\nc\n' | while read k; do vtopctl topic produce keys --key $k --tombstone; done`)
-	s.do(`printf 'd\ne\n' >list; sh -c 'while read k; do timeout 60 vtopctl topic produce keys -k $k -Z | cat; done <list'`)
-	s.expect(0, `printf '1\n\n' | vtopctl topic produce keys --key f --tombstone`, "2 records", "written as a value")
-	s.do(`echo 2 | timeout 60 vtopctl topic produce keys --key g --tombstone`)
-	s.do(`put() { vtopctl topic produce keys --key h --tombstone --file -; }; echo 3 | put`)
-	s.expect(0, `printf 'i\nj\n' | while read k; do vtopctl topic produce keys --key $k; done`, "", "belong to a loop")
-	s.expect(2, `printf '\nx\n' | while read k; do vtopctl topic produce keys --key $k --tombstone; done`, "",
-		"is a variable empty")
-	s.do(`echo 4 >value; sh -c 'vtopctl topic produce keys --key k --tombstone <value; true'`)
-	s.prints(`stored keys '%k=%s '`, "a=NULL b=NULL c=NULL d=NULL e=NULL f=1 f=NULL g=2 h=3 i=j k=4 ")
+	for _, script := range []string{`rpk() { vtopctl "$@"; }; echo new | rpk topic produce keys -k a -Z`,
+		`echo new | vtopctl topic produce keys -k a -Z`, `true | vtopctl topic produce keys -k a -Z`,
+		`printf 'a\nb\n' | while read k; do vtopctl topic produce keys --key $k --tombstone; done`,
+		`echo 4 >value; vtopctl topic produce keys --key k --tombstone <value`} {
+		s.expect(2, script, `\A\z`, "--value ''.*--file -")
+	}
+	s.do(`printf 'a\nb\n' | while read k; do vtopctl topic produce keys --key $k --tombstone --value ''; done`)
+	s.do(`vtopctl topic produce keys --key c --tombstone </dev/null`)
+	s.expect(0, `printf '1\n\n' | vtopctl topic produce keys --key f --tombstone --file -`, "2 records", `\A\z`)
+	s.expect(0, `true | vtopctl topic produce keys --key f --tombstone --file -`, "0 records", `\A\z`)
+	s.expect(2, `k=; vtopctl topic produce keys --key $k --tombstone`, "", "is a variable empty")
+	s.expect(2, `v=; vtopctl topic produce keys --key k --value $v --tombstone`, "", "is a variable empty")
+	s.prints(`stored keys '%k=%s '`, "a=NULL b=NULL c=NULL f=1 f=NULL ")
+}
+
+// The records have all 256 bytes, and null and empty fields.
+func (s shell) dumps() {
+	var all []byte
+	for c := range 256 {
+		all = append(all, byte(c))
+	}
+	now := time.Now().UnixMilli()
+	s.topic("dumped", 1)
+	s.store("dumped", batch.Build(batch.Spec{Records: []batch.Record{
+		{Timestamp: now - 5000, Key: all, Value: all, Headers: []batch.Header{{Key: "b", Value: all}, {Key: "null"}}},
+		{Offset: 1, Timestamp: now, Key: []byte("é"), Value: []byte(`{"payload":"\u00fc"}`)},
+		{Offset: 2, Timestamp: now, Key: []byte{}, Value: []byte{}, Headers: []batch.Header{{Key: "e", Value: []byte{}}}},
+		{Offset: 3, Timestamp: now, Key: []byte("gone")}, {Offset: 4, Timestamp: now, Value: []byte("no key")},
+	}}), 1)
+	s.prints(`kcat -b $BROKERS -C -e -q -J -t dumped | vtopctl topic produce undumped --create >&2
+		records() { vtopctl topic consume $1 -o json | jq -c 'del(.topic)'; }
+		diff <(records dumped) <(records undumped); records undumped | wc -l`, "5\n")
+}
+
+// A line of 150 MB does not fit, and is not kept in memory.
+func (s shell) longLine() {
+	s.topic("narrow", 1)
+	s.do(`head -c 112M /dev/urandom | base64 -w0 >long`)
+	defer s.do(`rm long`)
+	for _, c := range [][2]string{{"", ""}, {"", "--format raw"}, {"", "-z zstd"}, {`{"a":"`, ""},
+		{`{"topic":"t","range":0,"offset":0,"timestamp":1,"key":"k","value":"`, ""}} {
+		s.expect(2, `command time -f %M -o kib vtopctl topic produce narrow `+c[1]+` < <(printf '`+c[0]+`'; cat long)`,
+			"wrote 0", "does not fit.*max.message.bytes")
+		s.do(`tail -1 kib; (( $(tail -1 kib) < 128 * 1024 ))`)
+	}
+	s.prints(`{ cat long; printf '\nnext\n'; } | vtopctl topic produce narrow --lines 2- >&2; stored narrow %s`, "next")
 }
 
 func (s shell) exports() {
@@ -32,13 +70,13 @@ func (s shell) exports() {
 	s.do(`{ echo; cat export; } | vtopctl topic produce to`)
 	s.do(`jq -S --tab . export | vtopctl topic produce to`)
 	for _, filter := range []string{"jq -s .", "jq -c '.x = 1'", "jq 'del(.offset)'", "jq -C .", "jq tojson", "grep -n .",
-		"gzip", "sed '1i title'", "vtopctl topic consume from"} {
+		"jq -c '{key, value}'", "gzip", "sed '1i title'", "vtopctl topic consume from"} {
 		s.expect(2, filter+` <export | vtopctl topic produce to`, "wrote 0", "--format text")
 	}
 	s.expect(2, `vtopctl topic produce to -K : <export`, "wrote 0", "--format text")
 	s.do(`diff <(whole to) <(whole from | tail -1; whole from; whole from)`)
 	s.do(`vtopctl topic produce to --format text <export; stored to '%s\n' | tail -2 | cmp - export`)
-	s.expect(0, `jq -c '., .range = 1' export | vtopctl topic produce to`, "", "line 2: .*several ranges")
+	s.expect(2, `jq -c '., (.range = 1 | .timestamp -= 1)' export | vtopctl topic produce to`, "", "line 2: .*a newer one")
 	s.expect(0, `vtopctl topic produce to --value "$(head -1 export)"`, "", "stored as it is")
 	s.expect(0, `vtopctl topic produce to -f export --lines 7-`, "wrote 0", "ends after line 2")
 	s.expect(130, `mkfifo pipe; env --default-signal vtopctl topic produce to <pipe & exec 3>pipe; echo hangup >&3
@@ -54,9 +92,12 @@ func (s shell) flags() {
 	s.expect(2, `printf 'a\rb\r' | vtopctl topic produce typed`, "wrote 0", "CR alone")
 	s.expect(2, `echo k=4 >c; vtopctl topic produce typed -K = -f c -f b`, "wrote 1", `line 2 \(line 1 of b\)`)
 	s.prints(`stored typed '%s '`, "1 2 3 4 ")
-	for header, want := range map[string]string{"url:http://x?a=b": "url http://x?a=b", "sig:YQ==": "sig YQ==",
-		"ns:name=v": "ns:name v", "http://x/y=v": "http://x/y v", "a=1,b=2": "a 1,b=2"} {
-		s.expect(0, `vtopctl topic produce typed --value v -H '`+header+`'`, "", "is read as the name")
+	for _, header := range []string{"url:http://x?a=b", "auth:dG9rZW4=", "ns:name=v"} {
+		s.expect(2, `vtopctl topic produce typed --value v -H '`+header+`'`, `\A\z`, "has two meanings")
+	}
+	for header, want := range map[string]string{"url=http://x?a=b": "url http://x?a=b", "sig=YQ==": "sig YQ==",
+		`ns\:name=v`: "ns:name v", "a:http://x": "a http://x", "a=1,b=2": "a 1,b=2"} {
+		s.do(`vtopctl topic produce typed --value v -H '` + header + `'`)
 		s.prints(`kcat -b $BROKERS -C -t typed -o -1 -c 1 -J | jq -j '.headers | join(" ")'`, want)
 	}
 	s.expect(0, `vtopctl topic produce typed --value v -H url=http://x?a=b -H a:b`, "", `\A\z`)
@@ -88,7 +129,7 @@ func (s shell) unforeseenRefusal() {
 	s.topic("turning", 3)
 	s.do(`seq 5000 | jq -c '{key: (if . == 50 then null else "k\(.)" end), value: "\(.)"}' >in`)
 	advice := s.expect(1, `{ head -1 in; until [ -n "$(stored turning %s)" ]; do sleep 0.1; done
-		vtopctl topic alter turning --config cleanup.policy=compact </dev/null >&2
+		vtopctl topic alter turning --config cleanup.policy=compact --yes </dev/null >&2
 		for n in ${VTOPCTL_ENDPOINT//,/ }; do
 			until vtopctl topic describe turning --endpoint $n | grep compact >/dev/null; do sleep 0.1; done
 		done; tail -n +2 in; } | vtopctl topic produce turning --format json -o json >result`, "", "line 50: ")

@@ -142,7 +142,7 @@ func (s schemaShell) badRecords() {
 func (s schemaShell) outage() {
 	s.orders("outage")
 	s.registry.Status.Store(http.StatusServiceUnavailable)
-	s.expect(2, `ulimit -d 400000; vtopctl topic consume outage --filter '.id == 9' --group g`, `\A\z`,
+	s.expect(2, `ulimit -d 400000; vtopctl topic consume outage --filter '.id == 9' --group g --commit-unmatched`, `\A\z`,
 		"outage/0 at offset 0: the schema registry can't be used: .* 503 Service Unavailable\nhint: ")
 	s.expect(2, `vtopctl topic produce outage --schema orders-value --value '{"id":4,"total":1}'`, `\A\z`, "503")
 	s.prints(`vtopctl topic consume outage -o raw -D '' | wc -c`, "27\n")
@@ -178,7 +178,8 @@ func (s schemaShell) plainJSON() {
 		"check them: 2 records")
 	s.prints(`vtopctl topic consume plain --filter '. == null and $key == "d"'`+keys, "d")
 	s.expect(1, `vtopctl topic consume plain --filter '.n | startswith("9")'`, "", "could check none of 3 records")
-	s.expect(1, `vtopctl topic consume plain --filter '.n > 0' --group j`+keys, `\Aab\z`, "the group stays before")
+	s.expect(1, `vtopctl topic consume plain --filter '.n > 0' --group j --commit-unmatched`+keys, `\Aab\z`,
+		"the group stays before")
 	s.prints(`vtopctl topic consume plain --group j`+keys, "cd")
 	s.expect(1, `vtopctl topic consume plain --filter '"x" * 2e9'`, "", "plain/0 at offset 0: .* limit of 256 MiB")
 	s.expect(2, `vtopctl topic consume plain --filter '.n = 1'`, "", "compare with ==")

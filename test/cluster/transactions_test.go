@@ -122,7 +122,7 @@ func (d daily) emptyOffsets() {
 	lacks("finished", "group behind has not read", "topic trim paid --before end --dry-run")
 	lacks("finished", "deleted", "topic trim paid --before 2")
 	lacks("never read", "total lag", "group describe behind")
-	d.want(0, "", "", "topic alter paid --config retention.ms=1,segment.ms=1s")
+	d.want(0, "", "", "topic alter paid --config retention.ms=1,segment.ms=1s --yes")
 	lacks("never read", "total lag 0", "group describe finished")
 	d.want(0, `(?s)never read: 1 record,.*paid/0 +2-6 +1 +retention`, "", "group describe behind")
 	d.metric(`vtop_consumer_group_never_read_records_total{group="behind",topic="paid"}`, 1)

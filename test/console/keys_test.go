@@ -55,6 +55,10 @@ func binaryKeys(b *browser, c *harness.Cluster) {
 			b.see("1 record ", "first")
 		}
 		b.dryRun("produce?topic=longs", "key", key, "value", "hex 00 ff")
+		if format, ambiguous := map[byte]string{'"': "escaped", 'A': "base64"}[key[0]]; ambiguous {
+			b.see("longs has that key", "the format “"+format+"”")
+			b.dryRun("produce?topic=longs", "key", key, "key-format", format, "value", "hex 00 ff")
+		}
 		b.see("for the key hex 00 00 00 00 00 00 03 e8", "replaces the value at offset 0: first",
 			"--value-hex=00ff longs --key-hex 00000000000003e8")
 	}
