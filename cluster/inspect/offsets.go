@@ -23,7 +23,7 @@ import (
 // resetOffsets changes all offsets or none, and returns once they are committed to the metadata.
 func (a *Admin) resetOffsets(ctx context.Context, n *cluster.Node,
 	req adminapi.ResetRequest) ([]adminapi.OffsetReset, error) {
-	if err := checkRangeGiven(ctx, n.State(), req.Topic, orAllRanges); err != nil {
+	if err := cmp.Or(checkRangeGiven(ctx, n.State(), req.Topic, orAllRanges), refuseFuture(req.Time)); err != nil {
 		return nil, err
 	}
 	if g, err := lookup.GroupNamed(n.State(), req.Group); err == nil { // the plan reports an error
@@ -50,6 +50,17 @@ func (a *Admin) resetOffsets(ctx context.Context, n *cluster.Node,
 		return nil, groupRefusal(err)
 	}
 	return resets, nil
+}
+
+// refuseFuture refuses a time that would select the end of each range, although it was probably mistyped.
+func refuseFuture(at time.Time) error {
+	const skew = time.Minute // between the clocks of the caller and this node
+	if now := time.Now(); at.After(now.Add(skew)) {
+		return adminapi.Errorf(adminapi.CodeInvalid, "the time %s is in the future: this node has %s",
+			at.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339)).
+			WithHint("nothing was changed; check the time and its zone, or name an offset, or latest for the end")
+	}
+	return nil
 }
 
 // setOffsets commits offsets, or makes them the starts of a share group. A consumer group without offsets becomes one

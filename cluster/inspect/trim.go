@@ -62,7 +62,7 @@ func (a *Admin) trimTopic(ctx context.Context, n *cluster.Node, req adminapi.Tri
 		return nil, err
 	}
 	ranges, err := lookup.RangesNamed(p.State, t.Name, req.Range)
-	if err := cmp.Or(err, checkRangeGiven(ctx, p.State, t.Name, orAllRanges)); err != nil {
+	if err := cmp.Or(err, checkRangeGiven(ctx, p.State, t.Name, orAllRanges), refuseFuture(req.Time)); err != nil {
 		return nil, err
 	}
 	for _, index := range slices.Sorted(maps.Keys(req.Offsets)) {

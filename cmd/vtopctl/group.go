@@ -67,8 +67,8 @@ A time selects the first record whose timestamp is that time or later, or the en
 Write it with a time zone (RFC 3339), as @ and milliseconds since 1970, or relative to this machine's clock: -90s,
 -1h30m, -7d. Producers set the timestamps, unless the topic has message.timestamp.type=LogAppendTime.
 
-An offset is refused unless one of the ranges has reached it. In a shorter range, it selects the end. A warning says how
-many unread offsets the group skips.`,
+A time in the future is refused, and so is an offset that none of the ranges has reached. In a shorter range, an offset
+selects the end. A warning says how many unread offsets the group skips.`,
 		Example: `  vtopctl group offsets reset billing orders --to earliest --dry-run
   vtopctl group offsets reset billing orders/3 --to 1200
   vtopctl group offsets reset billing orders --to 2026-02-14T08:00:00Z

@@ -133,6 +133,7 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 	printer := newRecordPrinter(cmd.OutOrStdout(), f.format, delimiter, view, meter)
 	if f.commits() || f.queue {
 		printer.awaitReader(cmd.Context(), os.Stdout, f.queue)
+		f.query.Piped = printer.pipe != nil
 	}
 	return f.read(cmd, cluster, printer)
 }

@@ -200,7 +200,7 @@ func TestTier_Settings(t *testing.T) {
 		t.Errorf("turning tiering off gives %v, want INVALID_CONFIG", altered[0].Err)
 	}
 	off := []string{"topic", "alter", "old", "--config", "remote.storage.enable=false", "--config",
-		"remote.log.delete.on.disable=true"}
+		"remote.log.delete.on.disable=true", "--yes"}
 	contains(t, ctl(c, 0, off...), "permanently deletes 150 records")
 	c.Eventually(limit, "the tier is deleted", func() error { return unless(listOffset(c, cl, "old", -2) > 0, "no") })
 	wantNumbered(t, readAll(c, "old"), 150, 160)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // adminShell runs lines of bash, in which vtopctl connects to the first node of a cluster.
@@ -111,7 +112,14 @@ func TestShell_DatesAsOffsets(t *testing.T) {
 		}
 	}
 	s.script(2, adminSilent, form, reset+"0112"+day.Format("06"))
-	s.script(0, `t/0 +10 +100\n`, "would skip 90 offsets", reset+"2099-01-01T00:00:00Z --dry-run")
+	s.script(2, adminSilent, "2099-01-01T00:00:00Z is in the future", reset+"2099-01-01T00:00:00Z")
+	s.script(0, `t/0 +10 +100\n`, "would skip 90 offsets", reset+time.Now().Add(2*time.Second).Format(time.RFC3339)+
+		" --dry-run")
+	_, err := adminapi.TrimTopic.Call(t.Context(), adminapi.NewClient(s.c.Nodes[0].Admin, nil), adminapi.TrimRequest{
+		TopicRequest: adminapi.TopicRequest{Topic: "t"}, To: adminapi.ToTime, Time: time.Now().Add(time.Hour)})
+	if !strings.Contains(fmt.Sprint(err), "is in the future") {
+		t.Errorf("a trim to a time in the future: %v", err)
+	}
 	s.script(0, `t/0 +10 +30\n\z`, `\Awarning: group t-readers skips 20 offsets [^\n]*\n\z`, reset+"30")
 	s.script(2, adminSilent, `101 is beyond the end, which is at offset 100`, reset+"101")
 	s.script(0, `t/0 +30 +100\n\z`, `skips 70 offsets`, reset+"100")

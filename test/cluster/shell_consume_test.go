@@ -32,7 +32,8 @@ func (s shell) commits() {
 	s.expect(2, consume+`dated --from $(date +%Y%m%d)`, `\A\z`, `T00:00:00Z`)
 	s.expect(0, consume+`bounded --until $(date +%y%m%d) | wc -l`, `\A1000\n\z`, `T00:00:00Z`)
 	for i, reader := range []string{"| head -1", "| head -999", "-n 5 | head -1", "--follow | head -1", "| grep -m1 777",
-		"-o json | sed 1q", "-o table -n 1 | head -1", "| true", "| { read a; read b; }"} {
+		"-o json | sed 1q", "-o table -n 1 | head -1", "| true", "| { read a; read b; }", "| cat | head -1",
+		"| { head -c 3000; exit 0; }"} {
 		group := fmt.Sprint("early-", i)
 		s.expect(0, consume+group+" "+reader+" >/dev/null; "+consume+group+" | wc -l", `\A1000\n\z`, "")
 	}
@@ -44,6 +45,19 @@ func (s shell) commits() {
 	s.expect(0, consume+`typo --no-commit -n 1`, `\A1\n\z`, `has no offsets`)
 	s.expect(1, consume+`full >/dev/full`, "", "no space")
 	s.expect(0, consume+`full >all; wc -l <all`, `\A1000\n\z`, `\A\z`)
+}
+
+// A reader that takes a tenth of a second for each record delays no rebalance, and gets few records twice.
+func (s shell) slowReader() {
+	s.topic("crawl", 2)
+	s.expect(0, `seq 1000 | vtopctl topic produce crawl/0; seq 1001 2000 | vtopctl topic produce crawl/1
+		mkfifo lines; while read line; do echo $line; sleep 0.1; done <lines >slow &
+		env --default-signal vtopctl topic consume crawl -o raw --group crawl >lines & first=$!
+		until [ $(wc -l <slow) -ge 20 ]; do sleep 0.1; done
+		vtopctl topic consume crawl -o raw --group crawl >fast; (( $(wc -l <slow) < 400 ))
+		kill -INT $first; wait
+		vtopctl topic consume crawl -o raw --group crawl >rest
+		sort -nu slow fast rest | cmp - <(seq 2000); (( $(cat slow fast rest | wc -l) <= 2005 ))`, "", "")
 }
 
 // The other member has all ranges at first, and reads none.

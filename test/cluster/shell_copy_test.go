@@ -24,8 +24,8 @@ func (s shell) copy() {
 	s.do(`vtopctl topic produce prices/4 --value 'no key'
 		vtopctl topic alter prices --config cleanup.policy=compact,message.timestamp.type=LogAppendTime --yes
 		seq 3000 | sed 's/.*/k&:&/; s/:.*0$/:/' | kcat -b $BROKERS -P -t prices -K : -Z -z gzip -H a=1 -H b
-		vtopctl topic produce prices -k aborted --value x --transactional-id t --abort
-		vtopctl topic produce prices -k aborted --value y --transactional-id t`)
+		vtopctl topic produce prices -k aborted --value x --partitioner java --transactional-id t --abort
+		vtopctl topic produce prices -k aborted --value y --partitioner java --transactional-id t`)
 	s.awaitValues("y", "prices --key aborted")
 	s.expect(0, `vtopctl topic copy prices prices2`, "(?s)copied 3,002 records.*6 ranges.*both sides are equal", "")
 	s.same("prices", "prices2")

@@ -141,9 +141,12 @@ func (s shell) keysAfterGrowth() {
 		s.prints("to="+to+"; "+export+" | tee export | vtopctl topic produce $to >&2; "+latest, "30 new\n")
 	}
 	s.topic("history", 2)
-	s.expect(2, `vtopctl topic produce history <export`, "", "a newer one in range .* sort the input")
-	s.prints(`to=history; jq -cs 'sort_by(.timestamp // .ts)[]' export | vtopctl topic produce $to >&2; `+latest,
-		"30 new\n")
+	if got := s.expect(2, `vtopctl topic produce history <export`, "", "a newer one .*--keep-ranges"); strings.Contains(got,
+		"--lines") {
+		s.t.Errorf("it offers to go on: %s", got)
+	}
+	s.expect(2, `jq -c '{key, value, timestamp}' export | vtopctl topic produce regrown-0 --format json`, "",
+		"newer timestamp in an earlier line")
 }
 
 func (s shell) escapedJSON() {

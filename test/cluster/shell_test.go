@@ -36,7 +36,7 @@ func TestShell_Records(t *testing.T) {
 		name string
 		run  func(shell)
 	}{{"tombstones", shell.tombstones}, {"exports", shell.exports}, {"flags", shell.flags},
-		{"dumps", shell.dumps}, {"long line", shell.longLine},
+		{"dumps", shell.dumps}, {"long line", shell.longLine}, {"slow reader", shell.slowReader},
 		{"refused line", shell.refusedLine}, {"commits", shell.commits}, {"shares", shell.shares},
 		{"malformed", shell.malformed}, {"memory", shell.memory},
 		{"copy", shell.copy}, {"copy of odd records", shell.copyOddRecords}, {"copy again", shell.copyAgain},

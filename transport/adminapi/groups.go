@@ -192,8 +192,9 @@ type ResetRequest struct {
 	Topic string `json:"topic"`
 	// Range is a range number, or AllRanges for all ranges of the topic. It is required if the topic has several.
 	Range int32 `json:"range"`
-	// To is earliest, latest, offset or time. "offset" uses Offset, clamped to the log. "time" selects the first record
-	// with a timestamp at or after Time, or the end if no such record exists. A field that To does not name is refused.
+	// To is earliest, latest, offset or time. "offset" uses Offset, clamped to each log, and is refused if no range has
+	// reached it. "time" selects the first record with a timestamp at or after Time, or the end if no such record exists.
+	// A time in the future is refused, and so is a field that To does not name.
 	To     string    `json:"to"`
 	Offset int64     `json:"offset"`
 	Time   time.Time `json:"time,omitzero"`

@@ -25,7 +25,7 @@ type TrimRequest struct {
 	// Range is a range number, or AllRanges for all ranges of the topic. It is required if the topic has several.
 	Range int32 `json:"range"`
 	// To is offset, time or offsets, to use that field. With latest, all records are deleted. A field that To does not
-	// name is refused, and so is an offset beyond the end of a range.
+	// name is refused, and so are a time in the future and an offset beyond the end of a range.
 	To string `json:"to"`
 	// Offset is the first offset to keep, if To is offset.
 	Offset int64 `json:"offset"`

@@ -14,27 +14,19 @@ import (
 
 // This file keeps a reset of offsets from skipping records unnoticed.
 
-// DryReset returns what a reset would do. It refuses an offset that no range has reached, because the group would skip
-// all unread records for a mistyped number or a date.
+// DryReset returns what a reset would do. If no range has reached the offset, and that is also a date or a Unix time, the
+// error says how to write that time.
 func DryReset(ctx context.Context, nodes *fleet.Fleet, req adminapi.ResetRequest,
 	typed string) ([]adminapi.OffsetReset, error) {
 	req.DryRun = true
 	resets, err := adminapi.ResetOffsets.Call(ctx, nodes.Ready(ctx), req)
-	if err != nil || req.To != adminapi.ToOffset {
+	at, suspect := input.TextLooksLikeTime(typed, time.Now())
+	if !suspect || err != nil && !fleet.HasCode(err, adminapi.CodeInvalid) ||
+		slices.ContainsFunc(resets, func(r adminapi.OffsetReset) bool { return r.After >= req.Offset }) {
 		return resets, err
 	}
-	var end int64
-	for _, r := range resets {
-		end = max(end, r.After)
-	}
-	if end >= req.Offset {
-		return resets, nil
-	} else if at, suspect := input.TextLooksLikeTime(typed, time.Now()); suspect {
-		return nil, adminapi.Errorf(adminapi.CodeInvalid, "--to %s looks like a time or a date, not an offset: write "+
-			"--to %s for that time, or --to latest for the end", input.Clean(typed), at.Format(time.RFC3339Nano))
-	}
-	return nil, adminapi.Errorf(adminapi.CodeInvalid, "--to %s is beyond the end, which is at offset %d: write "+
-		"--to latest to skip all unread records", input.Clean(typed), end)
+	return nil, adminapi.Errorf(adminapi.CodeInvalid, "--to %s looks like a time or a date, not an offset: write "+
+		"--to %s for that time, or --to latest for the end", input.Clean(typed), at.Format(time.RFC3339Nano))
 }
 
 // Clamping names the ranges that end before the requested offset. It is empty if none does.

@@ -13,13 +13,12 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-func TestDryReset_RefusesAnOffsetThatNoRangeHasReached(t *testing.T) {
+func TestDryReset_RefusesADateThatNoRangeHasReached(t *testing.T) {
 	for _, c := range []struct {
 		offset     int64
 		ends, want string
 	}{
 		{50, `[{"after":50},{"after":7}]`, ""},
-		{51, `[{"after":50},{"after":7}]`, "beyond the end, which is at offset 50"},
 		{20260214, `[{"after":50}]`, "a date"},
 		{20260214, `[{"after":20260214}]`, ""},
 	} {

@@ -66,8 +66,8 @@ type consumer struct {
 	*scan
 	query Query
 	sink  Sink
-	// Of the matched records, the sink has flushed some, and a group has committed some of those.
-	matched, flushed, commits int64
+	// Of the matched records, a group has committed some.
+	matched, commits int64
 	// known is the number of ranges for which a span was added.
 	known int
 	// unshown counts the records that match only with Query.Shown.
@@ -257,7 +257,12 @@ func (c *consumer) step() error {
 	if err := c.sink.Flush(); err != nil {
 		return err
 	}
-	if c.flushed = c.matched; c.observer.Progress != nil {
+	return c.report()
+}
+
+// report returns errEnough if the read is complete.
+func (c *consumer) report() error {
+	if c.observer.Progress != nil {
 		c.observer.Progress(c.progress())
 	}
 	if c.enough() {

@@ -1,6 +1,7 @@
 package records
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/klauspost/compress/zstd"
@@ -14,8 +15,9 @@ type fit struct {
 	// batch is the size of the topic's largest batch.
 	batch int
 	// shrinks says that the record may be compressed or encoded. Its text is then compressed too, for an estimate.
-	shrinks bool
-	encoder *zstd.Encoder
+	// With escaped, the text is JSON, and the record is compressed if it is from a topic.
+	shrinks, escaped bool
+	encoder          *zstd.Encoder
 	// The first fed bytes of the text have become packed bytes.
 	fed, packed int
 }
@@ -26,11 +28,11 @@ func (f *fit) check(text []byte) error {
 	const margin, step = 8, 256 << 10
 	room := f.batch + textOverhead
 	switch {
-	case len(text) <= room, f.shrinks && len(text) <= margin*room:
+	case len(text) <= room, (f.shrinks || f.escaped) && len(text) <= margin*room:
 		return nil
-	case !f.shrinks:
-		return fmt.Errorf("%w: a record of more than %d bytes does not fit into a batch of %d; %s, or try --compression "+
-			"zstd", ErrInput, room, f.batch, raiseLimit)
+	case !f.shrinks && f.fed == 0 && !(f.escaped && bytes.Contains(text, []byte(`"topic"`))):
+		return fmt.Errorf("%w: the record does not fit into a batch of %d; %s, or try --compression zstd", ErrInput,
+			f.batch, raiseLimit)
 	case f.encoder == nil:
 		f.encoder, _ = zstd.NewWriter(f, zstd.WithEncoderConcurrency(1)) // the option is valid
 	}

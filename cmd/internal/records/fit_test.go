@@ -52,6 +52,17 @@ func TestFit_ReadingStopsNearTheLimitOfTheTopic(t *testing.T) {
 	}
 }
 
+func TestFit_OnlyAnExportIsCompressedUnasked(t *testing.T) {
+	for start, fits := range map[string]bool{`{"value":"`: false, exportLine[:strings.Index(exportLine, `v"`)]: true} {
+		text := strings.NewReader(start + strings.Repeat("a", 4<<20) + `"}`)
+		source := Input{Format: JSON}.Open(text)
+		source.topic = topicRules{largestBatch: 1 << 10}
+		if _, err := source.Next(); (err == nil) != fits || !fits && text.Len() < 2<<20 {
+			t.Errorf("%s: got %v, with %d bytes unread", start, err, text.Len())
+		}
+	}
+}
+
 func TestFit_ARecordThatCompressesIsRead(t *testing.T) {
 	line := strings.Repeat("abc", 1<<20)
 	source := Input{Format: Text}.Open(strings.NewReader(line + "\n" + line))

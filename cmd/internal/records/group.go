@@ -28,9 +28,14 @@ type member struct {
 	// joined is false until the first assignment, and during a rebalance. settled says that the member has its share.
 	joined, settled, waitReported bool
 	changedAt, describedAt        time.Time
-	// saved has each cursor as it was at its last commit.
-	saved   map[int32]cursor
+	// saved has the position of each cursor's last commit.
+	saved   map[int32]position
 	savedAt time.Time
+	// flushed records have left the sink. At most window more are written before the next flush, from writingSince on.
+	flushed, window         int64
+	writingSince, steppedAt time.Time
+	// yielding says that no record is written before the next step.
+	yielding bool
 	// from has Query.From in each range that the topic had when the call began. It is nil for the start.
 	from map[int32]int64
 }
@@ -57,8 +62,11 @@ func (c *consumer) preferOffsets(ctx context.Context) error {
 }
 
 func (c *consumer) readInGroup(ctx context.Context, cluster Cluster) (err error) {
-	m := &member{consumer: c, changes: make(chan change), left: make(chan struct{}), saved: map[int32]cursor{},
-		changedAt: time.Now()}
+	m := &member{consumer: c, changes: make(chan change), left: make(chan struct{}), saved: map[int32]position{},
+		changedAt: time.Now(), window: 1}
+	if c.query.Piped {
+		c.visit = m.writePaced
+	}
 	if err := m.locateStart(ctx); err != nil {
 		return err
 	}
@@ -69,11 +77,11 @@ func (c *consumer) readInGroup(ctx context.Context, cluster Cluster) (err error)
 	c.follow = c.query.Follow // so that the scan looks for new ranges
 	err = c.run(ctx, func() (bool, error) { return m.step(ctx) })
 
+	commits := m.mayCommitRest(err)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTime)
 	defer cancel()
-	// After a complete read, it does not matter that the sink's reader has left.
-	if (err == nil || errors.Is(err, errEnough)) && c.flushed == c.matched || c.sink.Flush() == nil {
-		if commitErr := m.commit(ctx); commitErr != nil && (err == nil || c.enough()) {
+	if commits {
+		if commitErr := m.commit(ctx, allFlushed); commitErr != nil && (err == nil || c.enough()) {
 			err = commitErr
 		}
 	}
@@ -128,9 +136,12 @@ func (m *member) report(c change) {
 }
 
 func (m *member) step(ctx context.Context) (more bool, err error) {
-	if err := m.consumer.step(); err != nil {
+	if err := m.flush(); err != nil {
+		return false, err
+	} else if err := m.consumer.report(); err != nil {
 		return false, err
 	}
+	defer func() { m.steppedAt, m.yielding = time.Now(), false }()
 	select {
 	case c := <-m.changes:
 		err = m.handle(ctx, c)
@@ -138,7 +149,7 @@ func (m *member) step(ctx context.Context) (more bool, err error) {
 	default:
 	}
 	if err == nil && time.Since(m.savedAt) > commitEvery {
-		if err = m.commit(ctx); !errors.Is(err, ErrDenied) {
+		if err = m.commit(ctx, m.age); !errors.Is(err, ErrDenied) {
 			err = nil // the next commit includes these offsets
 		}
 	}
@@ -155,7 +166,7 @@ func (m *member) handle(ctx context.Context, c change) error {
 		return err
 	}
 	if len(c.revoked) > 0 {
-		if err := m.commit(ctx); err != nil {
+		if err := m.commit(ctx, allFlushed); err != nil {
 			m.note(err.Error() + "; the group will read some records again")
 		}
 	}
@@ -177,19 +188,37 @@ func (m *member) handle(ctx context.Context, c change) error {
 		}
 	}
 	m.start(spans)
+	for _, index := range c.assigned {
+		at := m.cursors[index]
+		at.flushed.next, at.aged.next = at.next, at.next
+	}
 	m.joined, m.settled, m.changedAt, m.describedAt = true, false, time.Now(), time.Time{}
 	return nil
 }
 
-// commit stores the positions that have changed. The sink must be flushed.
-func (m *member) commit(ctx context.Context) error {
+func allFlushed(c *cursor) position { return c.flushed }
+
+// age returns the position for a periodic commit. With a pipe, that is one period old, because a reader that has taken
+// records may fail before it has dealt with them.
+func (m *member) age(c *cursor) position {
+	aged := c.aged
+	if c.aged = c.flushed; !m.query.Piped {
+		return c.flushed
+	}
+	return aged
+}
+
+// commit stores the positions that have changed.
+func (m *member) commit(ctx context.Context, positionOf func(*cursor) position) error {
 	m.savedAt = time.Now()
 	req, topic := kmsg.NewPtrOffsetCommitRequest(), kmsg.NewOffsetCommitRequestTopic()
 	topic.Topic, topic.TopicID = m.topic, m.layout.id
+	positions := map[int32]position{}
 	for index, c := range m.cursors {
-		if saved, ok := m.saved[index]; !ok || saved.next != c.next {
+		at := positionOf(c)
+		if saved, ok := m.saved[index]; !ok || saved.next < at.next {
 			p := kmsg.NewOffsetCommitRequestTopicPartition()
-			p.Partition, p.Offset = index, c.next
+			p.Partition, p.Offset, positions[index] = index, at.next, at
 			topic.Partitions = append(topic.Partitions, p)
 		}
 	}
@@ -204,9 +233,9 @@ func (m *member) commit(ctx context.Context) error {
 	if err == nil {
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				if c := m.cursors[p.Partition]; p.ErrorCode == 0 && c != nil {
-					m.commits += c.matched - m.saved[c.index].matched
-					m.saved[c.index] = *c
+				if at, asked := positions[p.Partition]; p.ErrorCode == 0 && asked {
+					m.commits += at.matched - m.saved[p.Partition].matched
+					m.saved[p.Partition] = at
 				} else {
 					err = kerr.ErrorForCode(p.ErrorCode)
 				}

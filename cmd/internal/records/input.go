@@ -205,8 +205,8 @@ func (s *Source) begin() (err error) {
 	if s.format == JSON {
 		limit = maxJSON
 	}
-	shrinks := s.format == JSON || s.topic.compressed || s.EncodeKey != nil || s.EncodeValue != nil
-	s.parts, s.inFile = newSplitter(from, delimiter, limit, fit{batch: s.topic.largestBatch, shrinks: shrinks}), 0
+	s.parts, s.inFile = newSplitter(from, delimiter, limit, fit{batch: s.topic.largestBatch, escaped: s.format == JSON,
+		shrinks: s.topic.compressed || s.EncodeKey != nil || s.EncodeValue != nil}), 0
 	return err
 }
 

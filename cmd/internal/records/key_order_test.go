@@ -75,6 +75,7 @@ func TestKeyOrder_WhatTimesCannotSettle(t *testing.T) {
 	line := func(topic string, index, ms int) string {
 		return fmt.Sprintf(`{"topic":%q,"range":%d,"offset":0,"timestamp":%d,"key":"k","value":"v"}`+"\n", topic, index, ms)
 	}
+	bare := func(ms int) string { return fmt.Sprintf(`{"timestamp":%d,"key":"k","value":"v"}`+"\n", ms) }
 	compacted, second := topicRules{compacted: true}, Lines{{2, 2}}
 	for name, c := range map[string]struct {
 		in           Input
@@ -87,9 +88,11 @@ func TestKeyOrder_WhatTimesCannotSettle(t *testing.T) {
 		"an older time, one range": {Input{}, topicRules{}, line("t", 0, 6) + line("t", 0, 5), "<nil>"},
 		"two topics":               {Input{}, topicRules{}, line("t", 0, 6) + line("u", 1, 5), "<nil>"},
 		"with their ranges":        {Input{KeepRanges: true}, topicRules{}, line("t", 0, 6) + line("t", 1, 5), "<nil>"},
+		"without ranges":           {Input{}, compacted, bare(6) + bare(5), "an earlier line"},
+		"without ranges, in order": {Input{}, compacted, bare(5) + bare(5) + bare(6), "<nil>"},
 		"resumed":                  {Input{Lines: second}, compacted, line("t", 0, 6) + line("t", 1, 5), "a newer one"},
 	} {
-		c.in.Format = Auto
+		c.in.Format = JSON
 		if err := replay(c.in, c.topic, c.export, map[string]string{}); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: got %v, want %s", name, err, c.want)
 		}
@@ -112,6 +115,12 @@ func TestKeyOrder_BeyondItsLimitItTakesOnlyOneHashing(t *testing.T) {
 		}
 		if even != nil || !errors.Is(grown, ErrInput) || len(order.last) != 10 {
 			t.Errorf("%s: got %v, then %v, with %d keys in memory", client, even, grown, len(order.last))
+		}
+		order = newKeyOrder(10)
+		for i := range 100 {
+			if err := add(i, 5+i%4); err != nil {
+				t.Fatalf("%s, with several hashings from the start: %v", client, err)
+			}
 		}
 	}
 }

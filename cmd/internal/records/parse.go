@@ -64,10 +64,9 @@ func (s *Source) parseObject(text []byte) (*Record, error) {
 	if s.Key != nil && r.Key != nil {
 		s.warn("the record keeps its own key; --key is only for records without one")
 	}
-	if s.leavesItsRange(r) {
-		if err := s.checkOrder(r); err != nil {
-			return nil, err
-		}
+	if err := s.checkOrder(r); err != nil {
+		return nil, err
+	} else if s.leavesItsRange(r) {
 		if r.Partition = sameRangeAs(r.Partition); r.Key != nil || s.Key != nil {
 			r.Partition = AnyRange
 		}
@@ -85,14 +84,16 @@ var errReplaced = errors.New("a newer record of the key is written")
 // checkOrder refuses a record that would follow a newer one of its key. In a topic that is not compacted, no record
 // replaces another, so two of the same time may have any order.
 func (s *Source) checkOrder(r *Record) error {
-	if r.Key == nil {
+	// Without its range, a line may still be from an export. That matters only if its time can mislead compaction.
+	timed := r.Partition == AnyRange && s.topic.compacted && r.Timestamp.UnixMilli() > 0
+	if r.Key == nil || !timed && !s.leavesItsRange(r) {
 		return nil
 	} else if s.keys == nil {
 		s.keys = newKeyOrder(orderedKeys)
 	}
 	err := s.keys.add(r)
 	switch late, _ := errors.AsType[*lateKey](err); {
-	case late == nil:
+	case late == nil, timed:
 	case late.tied && s.topic.keepsAll:
 		return nil
 	case !late.tied && s.topic.compacted && slices.Equal(s.Lines, AllLines()): // else the newer one may not be stored
@@ -105,7 +106,7 @@ func (s *Source) checkOrder(r *Record) error {
 func (s *Source) noteSkipped(text []byte) {
 	if s.format != JSON || s.KeepRanges {
 		return
-	} else if r, err := parseJSONWith(text, s.takeDecoded); err == nil && s.leavesItsRange(r) {
+	} else if r, err := parseJSONWith(text, s.takeDecoded); err == nil {
 		_ = s.checkOrder(r) // this record is not written
 	}
 }

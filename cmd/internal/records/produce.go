@@ -2,6 +2,7 @@ package records
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -41,7 +42,8 @@ type Produced struct {
 	Lines *LineReport `json:"lines,omitempty"`
 }
 
-// LineReport says what has become of the selected lines of an input. Remaining includes the Unconfirmed ones.
+// LineReport says what has become of the selected lines of an input. Remaining includes the Unconfirmed ones. It
+// is empty if the rest can't be written.
 type LineReport struct {
 	Stored      Lines `json:"stored"`
 	Unconfirmed Lines `json:"unconfirmed"`
@@ -93,7 +95,9 @@ func Produce(ctx context.Context, cluster Cluster, target Target, source *Source
 	result := w.summary()
 	result.Replaced = source.replaced.Load()
 	if result.Transaction, err = w.end(ctx, err); err != nil && result.Transaction == "" {
-		report.Remaining, result.Lines = source.Lines.Without(report.Stored), &report
+		if result.Lines = &report; !errors.Is(err, errOrder) {
+			report.Remaining = source.Lines.Without(report.Stored)
+		}
 	}
 	return result, err
 }

@@ -39,6 +39,8 @@ type Query struct {
 	// Group joins a consumer group, starts at its offsets and commits new ones. With Peek, the read only starts at them.
 	Group string
 	Peek  bool
+	// Piped says that the sink's Flush waits for a reader, and returns syscall.EPIPE once that has left.
+	Piped bool
 	// Ack, unless it is zero, makes Group a share group, and is the verdict on each record that the sink has taken. Such
 	// a query has only Topic, Follow and Limit in addition.
 	Ack Verdict

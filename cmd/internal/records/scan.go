@@ -57,8 +57,10 @@ type scan struct {
 type cursor struct {
 	span
 	// matched counts the records that were written to a sink.
-	matched  int64
-	fetching bool
+	matched int64
+	// flushed is the position at the last flush of a group's sink, and aged what that was at the last periodic commit.
+	flushed, aged position
+	fetching      bool
 	// failingSince is zero unless the last attempt failed. The next one waits for retryAt.
 	failingSince, retryAt time.Time
 	reported              bool
@@ -273,7 +275,9 @@ func (s *scan) advance(ctx context.Context, c *cursor, p *kmsg.FetchResponseTopi
 
 // postpone lets a scan that follows return to a record later. Meanwhile it flushes its sink, and stays in its group.
 func (s *scan) postpone(c *cursor, err error) error {
-	if err == nil || !s.follow || !errors.As(err, new(Postponed)) {
+	if errors.Is(err, errYield) {
+		return nil
+	} else if err == nil || !s.follow || !errors.As(err, new(Postponed)) {
 		return err
 	}
 	if c.retryAt = time.Now().Add(time.Second); time.Since(s.postponedAt) > time.Minute {

@@ -88,7 +88,7 @@ func opensObject(line []byte) bool { return string(bytes.TrimSpace(line)) == "{"
 
 // restOfObject reads the lines after one that opensObject. It returns the whole object, and the number of these lines.
 func (s *splitter) restOfObject() (object []byte, lines int64, _ error) {
-	object, whole := []byte("{"), fit{batch: s.fit.batch, shrinks: true}
+	object, whole := []byte("{"), fit{batch: s.fit.batch, shrinks: s.fit.shrinks, escaped: true}
 	for depth := 1; depth > 0; lines++ {
 		line, err := s.next()
 		if err == io.EOF {

@@ -1,6 +1,8 @@
 package planner
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -36,6 +38,9 @@ func (p *Planner) Resets(req adminapi.ResetRequest, times func([]*fsm.Range) map
 	}
 	if req.To == adminapi.ToTime {
 		at = times(ranges)
+	} else if end := slices.Max(slices.Collect(maps.Values(at))); req.To == adminapi.ToOffset && end < req.Offset {
+		return nil, nil, adminapi.Errorf(adminapi.CodeInvalid, "offset %d is beyond the end, which is at offset %d",
+			req.Offset, end).WithHint("nothing was changed; to skip all unread records, reset the group to latest")
 	}
 	for _, r := range ranges {
 		to, ok := at[r.ID]

@@ -2,7 +2,7 @@
 //
 // A successful write does not say that, and neither does an empty pipe: head reads all that it finds, prints one line
 // and exits. But a reader that returns for the last line has dealt with all lines before it. So a Writer holds the last
-// lines back until the pipe is empty.
+// line back until the pipe is empty.
 package pipe
 
 import (
@@ -17,14 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const (
-	// heldBytes is how much a Writer holds back. A longer last line is split.
-	heldBytes = 8 << 10
-	// A program such as tee passes lines on, and ends only when it writes to a reader that has left. During the first
-	// pausedBytes, each of the last lines waits for pause, so that this can happen.
-	pausedBytes = 256 << 10
-	pause       = 10 * time.Millisecond
-)
+// heldBytes is how much a Writer holds back. A longer last line is split.
+const heldBytes = 8 << 10
 
 // Writer writes lines to a pipe or a socket.
 type Writer struct {
@@ -33,7 +27,6 @@ type Writer struct {
 	socket    bool
 	delimiter []byte
 	held      []byte
-	sent      int64
 	// err is the first failure. All later calls return it.
 	err error
 }
@@ -64,20 +57,15 @@ func (w *Writer) Write(data []byte) (int, error) {
 // if it has left and nothing was written since the last call.
 func (w *Writer) Flush() error {
 	if len(w.held) == 0 {
-		if w.err == nil && w.poll(0) != 0 {
+		if w.err == nil && w.poll() != 0 {
 			w.err = syscall.EPIPE
 		}
 		return w.err
 	}
 	rest, last := w.cutLastLine(w.held)
-	rest, previous := w.cutLastLine(rest)
 	w.send(rest)
-	for _, line := range [][]byte{previous, last} {
-		if w.drain(); len(rest) > 0 && w.sent < pausedBytes {
-			w.poll(pause)
-		}
-		w.send(line)
-	}
+	w.drain()
+	w.send(last)
 	w.drain()
 	w.held = w.held[:0]
 	return w.err
@@ -98,7 +86,6 @@ func (w *Writer) send(data []byte) {
 		if _, w.err = w.file.Write(data); errors.Is(w.err, syscall.ECONNRESET) {
 			w.err = syscall.EPIPE
 		}
-		w.sent += int64(len(data))
 	}
 }
 
@@ -106,9 +93,9 @@ func (w *Writer) send(data []byte) {
 func (w *Writer) drain() {
 	const shortest, longest = 10 * time.Microsecond, 20 * time.Millisecond
 	for wait := shortest; w.err == nil; wait = min(wait+wait/2, longest) {
-		left := w.poll(0) != 0 // first, because the reader may take the rest and leave
+		left := w.poll() != 0 // first, because the reader may take the rest and leave
 		switch unread := unreadBytes(w.file, w.socket); {
-		case left && unread > 0, w.socket && w.poll(0)&unix.POLLERR != 0: // a closed socket drops what is unread
+		case left && unread > 0, w.socket && w.poll()&unix.POLLERR != 0: // a closed socket drops what is unread
 			w.err = syscall.EPIPE
 		case unread == 0:
 			return
@@ -120,10 +107,10 @@ func (w *Writer) drain() {
 	}
 }
 
-// poll returns the events of a reader that has left, or does so within some time. Otherwise it returns 0.
-func (w *Writer) poll(within time.Duration) int16 {
+// poll returns the events of a reader that has left, or else 0.
+func (w *Writer) poll() int16 {
 	// Linux reports a closed pipe in any case, but macOS watches only descriptors that have an event.
 	fds := []unix.PollFd{{Fd: int32(w.file.Fd()), Events: unix.POLLHUP}}
-	_, _ = unix.Poll(fds, int(within.Milliseconds())) // a signal only shortens the wait
+	_, _ = unix.Poll(fds, 0) // an error leaves no event
 	return fds[0].Revents
 }

@@ -84,7 +84,6 @@ func TestWriter_PassesEveryByteInOrder(t *testing.T) {
 			got <- data
 		}()
 		w := NewWriter(t.Context(), file, []byte(delimiter))
-		w.sent = pausedBytes
 		var want bytes.Buffer
 		for i := range 500 {
 			line := strings.Repeat(fmt.Sprint(i), random.IntN(1<<random.IntN(15))) + delimiter
