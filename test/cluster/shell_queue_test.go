@@ -118,7 +118,7 @@ func (s shell) queueWrongType() {
 	s.prints(member, "2\n3\n")
 	s.expect(1, `grep group_type_conflict <(vtopctl status --all)`, `\A\z`, "")
 	s.expect(1, classic, `\A\z`, `share group.*--queue`)
-	s.expect(0, classic+`--no-commit -n 1`, `\A1\n\z`, `share group`)
+	s.expect(1, classic+`--no-commit -n 1`, `\A\z`, `share group`)
 	for id, protocol := range map[string]kgo.Opt{"old": kgo.Balancers(kgo.RangeBalancer()),
 		"new": kgo.ServerSideBalancer()} {
 		consumer := s.client(kgo.ConsumerGroup("mixed"), kgo.ConsumeTopics("mixed"), kgo.ClientID(id), protocol)

@@ -35,7 +35,7 @@ var newNames = []struct {
 	{"./fsm.", []string{"(*shareTable).Awaited:", "ShareProgress.GivenUp:", "ShareUpdate.GivenUp:"},
 		"what a share group remembers is in public commands and stored types"},
 	{"./transport/adminapi.", []string{
-		"Group.GivenUp:", "GroupDetail.GivenUpDetail:", "GroupDetail.AwaitedTopics:", "GivenUpSpan:", "CauseRejected:",
+		"Group.GivenUp:", "GroupDetail.GivenUp", "GroupDetail.AwaitedTopics:", "GivenUpSpan:", "CauseRejected:",
 		"CauseDeliveryLimit:", "CauseMixed:",
 	}, "JSON fields about the records that a share group has given up, and about its deleted topics"},
 	{"./internal/base/share.", []string{"Progress."}, "methods of a stored type to which package fsm leads"},
