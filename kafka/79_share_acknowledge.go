@@ -16,8 +16,8 @@ import (
 //     INVALID_RECORD_STATE.
 //   - A gap releases its record. Kafka finishes it, but vtop never locks an offset without a record.
 //   - v2 can renew locks (KIP-1222).
-//   - A request with share.HandBackTag and no topics belongs to no session. The deliveries of the records that are still
-//     held when the sessions of its connection end then don't count.
+//   - A request with share.HandBackTag and no topics belongs to no session. The deliveries of the records that are
+//     still held when the sessions of its connection end then don't count.
 
 func runShareAcknowledge(call *call, req *kmsg.ShareAcknowledgeRequest, resp *kmsg.ShareAcknowledgeResponse) {
 	c := &shareCall{call: call}
