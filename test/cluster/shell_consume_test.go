@@ -35,7 +35,7 @@ func (s shell) commits() {
 		"-o json | sed 1q", "-o table -n 1 | head -1", "| true", "| { read a; read b; }", "| cat | head -1",
 		"| { head -c 3000; exit 0; }"} {
 		group := fmt.Sprint("early-", i)
-		s.expect(0, consume+group+" "+reader+" >/dev/null; "+consume+group+" | wc -l", `\A1000\n\z`, "")
+		s.expect(0, consume+group+" "+reader+" >/dev/null || true; "+consume+group+" | wc -l", `\A1000\n\z`, "")
 	}
 	s.expect(0, consume+`head | head -1`, `\A1\n\z`, `ended early.*committed only 0 records.*--num`)
 	s.prints(consume+`exact -n 2 | head -2; `+consume+`exact -n 1 | head -1`, "1\n2\n3\n")

@@ -50,16 +50,16 @@ func (s shell) dumps() {
 
 // A line of 150 MB does not fit, and is not kept in memory.
 func (s shell) longLine() {
-	s.topic("narrow", 1)
+	s.topic("slim", 1)
 	s.do(`head -c 112M /dev/urandom | base64 -w0 >long`)
 	defer s.do(`rm long`)
 	for _, c := range [][2]string{{"", ""}, {"", "--format raw"}, {"", "-z zstd"}, {`{"a":"`, ""},
 		{`{"topic":"t","range":0,"offset":0,"timestamp":1,"key":"k","value":"`, ""}} {
-		s.expect(2, `command time -f %M -o kib vtopctl topic produce narrow `+c[1]+` < <(printf '`+c[0]+`'; cat long)`,
+		s.expect(2, `command time -f %M -o kib vtopctl topic produce slim `+c[1]+` < <(printf '`+c[0]+`'; cat long)`,
 			"wrote 0", "does not fit.*max.message.bytes")
 		s.do(`tail -1 kib; (( $(tail -1 kib) < 128 * 1024 ))`)
 	}
-	s.prints(`{ cat long; printf '\nnext\n'; } | vtopctl topic produce narrow --lines 2- >&2; stored narrow %s`, "next")
+	s.prints(`{ cat long; printf '\nnext\n'; } | vtopctl topic produce slim --lines 2- >&2; stored slim %s`, "next")
 }
 
 func (s shell) exports() {

@@ -33,7 +33,7 @@ func findRecords(b *browser, c *harness.Cluster) {
 	b.see("1 record ", "order-1234")
 	b.open("/records?topic=orders&text=nowhere")
 	b.see("no match in 3,000 records")
-	b.open("/records?topic=orders&key=order-17+&header=shop:+s17")
+	b.open("/records?topic=orders&key=order-17+&header=shop%3D+s17")
 	b.see("no match", `The key "order-17 " is compared exactly`, `The header's value " s17" is compared exactly`)
 	b.open("/records?topic=orders&key=" + url.QueryEscape(fmt.Sprintf("hex % x", "order-17")))
 	b.see("1 record ", "order-17 ")
