@@ -90,15 +90,22 @@ func (p *recordPrinter) Write(r *records.Record) (err error) {
 		p.line = append(p.line[:0], p.delimiter...)
 	}
 	_, err = p.out.Write(p.line)
+	return p.explain(err)
+}
+
+func (p *recordPrinter) explain(err error) error {
+	if err != nil && p.pipe != nil && p.pipe.PartlyRead() {
+		return fmt.Errorf("%w: %w", records.ErrPartlyRead, err)
+	}
 	return err
 }
 
 // Flush implements records.Sink.
 func (p *recordPrinter) Flush() error {
 	if err := p.out.Flush(); err != nil || p.pipe == nil {
-		return err
+		return p.explain(err)
 	}
-	return p.pipe.Flush()
+	return p.explain(p.pipe.Flush())
 }
 
 const (

@@ -22,6 +22,7 @@ const (
 )
 
 // These errors concern one order. Any other stops the worker, which would otherwise give up every order in the queue.
+// So does a hang. If one order can cause that, limit its time in ship and return errTryAgain, or it blocks the queue.
 var (
 	errInvalidOrder = errors.New("invalid order")
 	errTryAgain     = errors.New("not possible now")

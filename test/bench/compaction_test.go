@@ -109,7 +109,7 @@ func (t *keyedTable) update(n int) {
 // startPass resumes compaction. running reports true until every replica has the result.
 func (t *keyedTable) startPass() (running func() bool) {
 	size, began := t.onDisk(t.c.Nodes[0]), time.Now()
-	t.c.MustCtl("topic", "alter", "table", "--config", "min.compaction.lag.ms=0")
+	t.c.MustCtl("topic", "alter", "table", "--config", "min.compaction.lag.ms=0", "--yes")
 	polled := began
 	return func() bool {
 		if time.Since(polled) < 500*time.Millisecond {

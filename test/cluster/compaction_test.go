@@ -188,7 +188,7 @@ func TestCompaction_ConsumersSeekAndDeleteRecords(t *testing.T) {
 	c.acks = slices.DeleteFunc(c.acks, func(a harness.Ack) bool { return a.Offset < gap })
 	c.verify(true)
 
-	c.MustCtl("topic", "alter", "ledger", "--config", "delete.retention.ms=1") // no segment is dirty
+	c.MustCtl("topic", "alter", "ledger", "--config", "delete.retention.ms=1", "--yes") // no segment is dirty
 	c.kcatReads("beginning", c.verify(false))
 	c.equalReplicas()
 }
@@ -197,7 +197,7 @@ func TestCompaction_ConsumersSeekAndDeleteRecords(t *testing.T) {
 // loses its files, is repaired, and leads.
 func TestCompaction_FailoverAbsenceAndWipe(t *testing.T) {
 	c := startCompacted(t)
-	c.MustCtl("topic", "alter", "ledger", "--config", "delete.retention.ms=1")
+	c.MustCtl("topic", "alter", "ledger", "--config", "delete.retention.ms=1", "--yes")
 	c.write(kgo.NoCompression())
 	c.compact()
 	c.write(kgo.Lz4Compression())

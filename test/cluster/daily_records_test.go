@@ -105,7 +105,7 @@ func (d daily) follow() {
 	_, err = bufio.NewReader(out).ReadString('\n')
 	d.ok(err)
 	d.ok(out.Close())
-	if text := head.ends(0); text != "" {
+	if text := head.ends(0); !strings.Contains(text, "committed only 0 records") {
 		d.t.Errorf("after the pipe was closed: %s", text)
 	}
 	d.want(0, "Empty", "", "group describe head")

@@ -57,7 +57,17 @@ func (s shell) slowReader() {
 		vtopctl topic consume crawl -o raw --group crawl >fast; (( $(wc -l <slow) < 400 ))
 		kill -INT $first; wait
 		vtopctl topic consume crawl -o raw --group crawl >rest
-		sort -nu slow fast rest | cmp - <(seq 2000); (( $(cat slow fast rest | wc -l) <= 2005 ))`, "", "")
+		sort -nu slow fast rest | cmp - <(seq 2000); (( $(cat slow fast rest | wc -l) <= 2025 ))`, "", "")
+
+	// The ranges of one leader take turns, and Ctrl-C does not commit the record whose reader it ends.
+	s.topic("turns", 4)
+	s.do(`for r in 0 1 2 3; do seq -f "$r %g" 1000 | vtopctl topic produce turns/$r; done
+		vtopctl topic consume turns -o raw --group turns | {
+			for ((n = 0; ${#seen[@]} < 4; n++)); do read range _; seen[range]=1; sleep 0.05; done; (( n < 900 )); }`)
+	s.prints(`mkfifo jobs; { read a; read b; touch busy; exec sleep 60; } <jobs & reader=$!
+		env --default-signal vtopctl topic consume crawl -o raw --group ended >jobs & first=$!
+		until [ -e busy ]; do sleep 0.01; done; kill -INT $first; kill $reader; wait
+		(( $(vtopctl topic consume crawl -o raw --group ended | wc -l) >= 1999 ))`, "")
 }
 
 // The other member has all ranges at first, and reads none.

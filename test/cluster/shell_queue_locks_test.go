@@ -46,3 +46,11 @@ func (s shell) queueBrokenOutput() {
 	s.do(`timeout -s INT 2 ` + member + `| sleep 8 || true`)
 	s.expect(0, `vtopctl group describe broken`, `(?s)empty since.* 0 +\(no member\)`, "")
 }
+
+// The reader gives up at a long line, which must not block the records after it permanently.
+func (s shell) queuePoison() {
+	member := s.queue("poison", 1, "1", "--config share.delivery.count.limit=2")
+	s.prints(`{ head -c 200000 /dev/zero | tr '\0' x; printf '\nlast\n'; } | vtopctl topic produce poison >&2
+		for run in 1 2 3; do `+member+`| while read -n 100 line && (( ${#line} < 100 )); do echo $line; done; done`,
+		"1\nlast\n")
+}

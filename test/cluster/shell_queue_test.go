@@ -25,7 +25,7 @@ func TestShell_Queue(t *testing.T) {
 	}{{"accept", shell.queueAccepts}, {"release and reject", shell.queueVerdicts}, {"pipes", shell.queuePipes},
 		{"flags", shell.queueFlags}, {"wrong type", shell.queueWrongType}, {"full", shell.queueFull},
 		{"old jobs", shell.queueOldJobs}, {"slow jobs", shell.queueSlowJobs}, {"no renewals", shell.queueWithoutRenewals},
-		{"broken output", shell.queueBrokenOutput}, {"failover", shell.queueFailover}} {
+		{"broken output", shell.queueBrokenOutput}, {"poison", shell.queuePoison}, {"failover", shell.queueFailover}} {
 		d.run(job.name, func(d daily) { job.run(shell{d, d.t.TempDir()}) })
 	}
 }

@@ -15,6 +15,9 @@ type Sink interface {
 	Flush() error
 }
 
+// ErrPartlyRead is among the errors of a Sink whose reader has left after it had taken a part of the unflushed records.
+var ErrPartlyRead = errors.New("the reader has left in the middle of the output")
+
 // Keeper is a Sink that needs only a little of each record. Query.First and Query.Last then keep that until it is the
 // record's turn, instead of a copy.
 type Keeper interface {

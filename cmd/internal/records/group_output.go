@@ -12,8 +12,8 @@ import (
 const (
 	// quickFlush is how long the records of one flush should keep a slow reader busy.
 	quickFlush = 100 * time.Millisecond
-	// lingerTime is how long a reader must stay after the last record. One that fails, or whose own reader has left, is
-	// usually gone by then.
+	// lingerTime is how long a reader must stay after the last record. One that fails, that Ctrl-C has ended too, or
+	// whose own reader has left, is usually gone by then.
 	lingerTime = 250 * time.Millisecond
 	// unreadAfter is how long the first record may stay unread before a note says so.
 	unreadAfter = 5 * time.Second
@@ -70,9 +70,9 @@ func (m *member) flush() error {
 // then have dropped records that it had taken.
 func (m *member) mayCommitRest(err error) bool {
 	switch {
-	case errors.Is(err, errEnough) && m.flushed == m.matched: // a reader may leave once it has what was asked for
-		return true
-	case err == nil && m.query.Piped && m.matched > 0:
+	case errors.Is(err, errEnough): // a reader may leave once it has what was asked for
+		return m.flushed == m.matched || !errors.Is(m.flush(), syscall.EPIPE)
+	case m.query.Piped && m.matched > 0 && !errors.Is(err, syscall.EPIPE):
 		time.Sleep(lingerTime)
 	}
 	return !errors.Is(m.flush(), syscall.EPIPE)

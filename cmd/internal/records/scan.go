@@ -48,6 +48,8 @@ type scan struct {
 	busy    map[int32]bool // by leader
 	fetches sync.WaitGroup
 	rounds  int
+	// turns has, by leader, the range with which the visit of a response begins. It moves on with each errYield.
+	turns map[int32]int32
 	// postponedAt is when a note last named a Postponed.
 	postponedAt time.Time
 	decoder     Decoder
@@ -79,7 +81,8 @@ type fetched struct {
 
 func (s *session) newScan(l layout, visit func(*Record) error, note func(string)) *scan {
 	return &scan{tracker: s.track(l, "read"), visit: visit, note: note, cursors: map[int32]*cursor{},
-		results: make(chan *fetched), busy: map[int32]bool{}, portion: portion{hasLarge: map[int32]bool{}}}
+		results: make(chan *fetched), busy: map[int32]bool{}, turns: map[int32]int32{},
+		portion: portion{hasLarge: map[int32]bool{}}}
 }
 
 // add starts to read spans. One that begins beyond the end of its range begins at the end.
@@ -233,12 +236,14 @@ func (s *scan) advanceAll(ctx context.Context, f *fetched) error {
 			}
 		}
 	}
-	for _, index := range slices.Sorted(maps.Keys(f.cursors)) {
+	indexes, yielded := slices.Sorted(maps.Keys(f.cursors)), false
+	first, _ := slices.BinarySearch(indexes, s.turns[f.leader])
+	for _, index := range slices.Concat(indexes[first:], indexes[:first]) {
 		c, p := f.cursors[index], parts[index]
 		c.fetching = false
 		var err error
 		switch {
-		case s.cursors[index] != c: // the group has taken the range away
+		case s.cursors[index] != c, yielded: // in the first case, the group has taken the range away
 		case f.err != nil:
 			err = s.failed(ctx, c, f.err)
 		case p == nil:
@@ -251,7 +256,9 @@ func (s *scan) advanceAll(ctx context.Context, f *fetched) error {
 		default:
 			err = s.postpone(c, s.advance(ctx, c, p, f.sentAt))
 		}
-		if err != nil {
+		if errors.Is(err, errYield) {
+			s.turns[f.leader], yielded = index+1, true
+		} else if err != nil {
 			return err
 		}
 	}
@@ -275,9 +282,7 @@ func (s *scan) advance(ctx context.Context, c *cursor, p *kmsg.FetchResponseTopi
 
 // postpone lets a scan that follows return to a record later. Meanwhile it flushes its sink, and stays in its group.
 func (s *scan) postpone(c *cursor, err error) error {
-	if errors.Is(err, errYield) {
-		return nil
-	} else if err == nil || !s.follow || !errors.As(err, new(Postponed)) {
+	if err == nil || !s.follow || !errors.As(err, new(Postponed)) {
 		return err
 	}
 	if c.retryAt = time.Now().Add(time.Second); time.Since(s.postponedAt) > time.Minute {

@@ -188,12 +188,16 @@ func (w *worker) appetite() int32 {
 // because their deliveries already count.
 func (w *worker) deliver(ctx context.Context, node *shareSession) error {
 	began := time.Now()
+	var cut error
 	err := node.each(&w.decoder, w.topic, func(r *Record) (Verdict, error) {
-		if err := w.keepLocks(ctx); err != nil {
+		if err := cmp.Or(cut, w.keepLocks(ctx)); err != nil {
 			return 0, err
 		} else if w.enough() || node.losesLocks() {
 			return 0, errEnough
-		} else if err := w.print(ctx, r); err != nil {
+		} else if err := w.print(ctx, r); errors.Is(err, ErrPartlyRead) { // the record may have ended the reader
+			cut, w.spent = err, w.spent+1
+			return Release, nil
+		} else if err != nil {
 			return 0, err
 		}
 		w.read, w.matched, w.streak = w.read+1, w.matched+1, w.streak+1
@@ -205,8 +209,8 @@ func (w *worker) deliver(ctx context.Context, node *shareSession) error {
 		}
 		return w.query.Ack, nil
 	})
-	if errors.Is(err, errEnough) {
-		err = nil
+	if err == nil || errors.Is(err, errEnough) {
+		err = cut
 	}
 	if time.Since(began) > fetchWait {
 		w.streak = 0

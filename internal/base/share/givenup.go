@@ -76,12 +76,14 @@ func (all Losses) add(l Loss) Losses {
 	return all
 }
 
-// Within forgets the offsets below first and from end on. A sum that is cut keeps as many records as fit.
+// Within forgets the offsets below first and from end on. A sum that is cut keeps as many records as fit, but stays a
+// sum: nothing says which of its offsets were given up.
 func (all Losses) Within(first, end vtop.Offset) (out Losses) {
 	for _, l := range all {
 		cut := Loss{First: max(l.First, first), End: min(l.End, end), Cause: l.Cause}
 		if cut.First < cut.End {
-			cut.Others = max(int64(cut.End-cut.First)-l.Records(), 0)
+			offsets := int64(cut.End - cut.First)
+			cut.Others = max(offsets-l.Records(), min(l.Others, offsets-1, 1))
 			out = append(out, cut)
 		}
 	}

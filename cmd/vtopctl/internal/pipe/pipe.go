@@ -27,6 +27,8 @@ type Writer struct {
 	socket    bool
 	delimiter []byte
 	held      []byte
+	// sent counts the bytes that have gone into the pipe since the last successful Flush.
+	sent int64
 	// err is the first failure. All later calls return it.
 	err error
 }
@@ -56,19 +58,29 @@ func (w *Writer) Write(data []byte) (int, error) {
 // Flush waits until the reader has taken the last line. It returns syscall.EPIPE if the reader leaves before that, or
 // if it has left and nothing was written since the last call.
 func (w *Writer) Flush() error {
-	if len(w.held) == 0 {
-		if w.err == nil && w.poll() != 0 {
+	if len(w.held) == 0 || w.err != nil {
+		if w.poll() != 0 {
 			w.err = syscall.EPIPE
 		}
 		return w.err
 	}
 	rest, last := w.cutLastLine(w.held)
 	w.send(rest)
-	w.drain()
+	if w.drain(); len(rest) == 0 && w.sent > 0 && w.err != nil && w.ctx.Err() != nil {
+		_, _ = w.file.Write(last) // the reader has the start of this line, and must not take that for all of it
+	}
 	w.send(last)
-	w.drain()
+	if w.drain(); w.err == nil {
+		w.sent = 0
+	}
 	w.held = w.held[:0]
 	return w.err
+}
+
+// PartlyRead reports whether the reader has left, and had taken some of what was written since the last successful
+// Flush. A closed socket does not show that, so there it counts only for a long output.
+func (w *Writer) PartlyRead() bool {
+	return errors.Is(w.err, syscall.EPIPE) && w.sent > unreadBytes(w.file, w.socket) && (!w.socket || w.sent > heldBytes)
 }
 
 // cutLastLine splits at the end of a line, so that the short lines of several writers to one pipe stay whole. Without a
@@ -83,7 +95,8 @@ func (w *Writer) cutLastLine(data []byte) (rest, line []byte) {
 
 func (w *Writer) send(data []byte) {
 	if w.err == nil && len(data) > 0 {
-		if _, w.err = w.file.Write(data); errors.Is(w.err, syscall.ECONNRESET) {
+		n, err := w.file.Write(data)
+		if w.sent, w.err = w.sent+int64(n), err; errors.Is(err, syscall.ECONNRESET) {
 			w.err = syscall.EPIPE
 		}
 	}

@@ -123,6 +123,20 @@ func TestWriter_ContextEndsTheWait(t *testing.T) {
 	}
 }
 
+func TestWriter_AnInterruptedLineIsCompleted(t *testing.T) {
+	r, file := connect(t, false)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	w, line := NewWriter(ctx, file, []byte("\n")), strings.Repeat("x", heldBytes+100)+"\n"
+	if fmt.Fprint(w, line); w.Flush() == nil {
+		t.Error("the line counts as read")
+	}
+	file.Close()
+	if got, _ := io.ReadAll(r); string(got) != line {
+		t.Errorf("the reader got %d of %d bytes", len(got), len(line))
+	}
+}
+
 func TestNewWriter_NilForAFile(t *testing.T) {
 	file, err := os.Create(t.TempDir() + "/out")
 	if err != nil {
