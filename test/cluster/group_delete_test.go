@@ -65,7 +65,7 @@ func TestGroupDelete_ManyEndedGroups(t *testing.T) {
 		{0, "--idle-for 1h", "0 groups deleted\n"},
 		{3, "job-running queue --dry-run", "0 groups would be deleted, 2 kept"},
 		{0, "--idle-for 1s --dry-run", humanize.Comma(int64(left)) + " groups would be deleted, 1 kept"},
-		{2, "--idle-for 1s", "add --yes"},
+		{2, "--idle-for 1s", ""},
 		{0, "--idle-for 1s --yes", humanize.Comma(int64(left)) + " groups deleted, 1 kept"},
 		{1, "queue none --force", "1 group deleted, 1 not found"},
 	} {

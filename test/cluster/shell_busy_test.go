@@ -81,8 +81,8 @@ func (s shell) copyUnderTransactions() {
 }
 
 func (s shell) followsNewRanges() {
-	for i, start := range []string{"--from end --group a", "--from -1 --group b", "--from end",
-		"--from end --until @$(($(date +%s) + 600))"} {
+	for i, start := range []string{"--from end --group a --commit-unmatched", "--from -1 --group b --commit-unmatched",
+		"--from end", "--from end --until @$(($(date +%s) + 600))"} {
 		topic := "grows" + strconv.Itoa(i)
 		s.topic(topic, 1)
 		s.prints(`timeout 60 vtopctl topic consume `+topic+` --follow -o raw --grep new -n 4 `+start+` >got &
