@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,13 +58,17 @@ func (o *options) bind(cmd *cobra.Command) {
 	cmd.PersistentPreRunE = o.prepare
 }
 
+// overridable are the flags that an alias or a wrapper sets, and its caller may set again. For any other flag, two
+// values may both be meant.
+var overridable = append([]string{"output", "timeout", profiles.Flag}, profiles.Settings...)
+
 // prepare runs before every command.
 func (o *options) prepare(cmd *cobra.Command, args []string) error {
 	if cmd.Name() == cobra.ShellCompRequestCmd { // its flags are not parsed yet
 		return nil
 	}
 	for _, repeat := range cli.Repeats(cmd.Flags()) {
-		if repeat.Flag != "output" && repeat.Flag != "timeout" { // a wrapper may set these, and they select nothing
+		if !slices.Contains(overridable, repeat.Flag) {
 			return usagef("%s", repeat.Refusal())
 		}
 		warnf(cmd, "%s", repeat)

@@ -77,6 +77,7 @@ func TestShell_RepeatedFlags(t *testing.T) {
 	s.script(0, `\A1\n\z`, `--output and --format .*"json" and using "raw"`,
 		"vtopctl -o json topic consume t -n 1 --format raw")
 	s.script(0, `\A\[`, `--output .*"table" and using "json"`, "vtopctl -o table topic list -ojson")
+	s.script(0, "", `--endpoint .*ignoring "first"`, "vtopctl --endpoint first topic list --endpoint $VTOPCTL_ENDPOINT")
 	s.script(0, `\A\[`, adminSilent, "vtopctl -o JSON topic list --output json")
 	s.script(2, "", `with "\\x1b\[2J"`, `vtopctl topic consume t -k $'\e[2J' -k k`)
 	s.script(2, adminSilent, "given twice", "vtopctl topic alter t --config segment.ms=1d --config segment.ms=2d")
