@@ -18,7 +18,7 @@ const (
 	handBackTime = 10 * time.Second
 )
 
-// handBack tells the nodes that the worker stops for a reason of its own. Call it before Close. Otherwise each order
+// handBack informs the nodes that the worker stops for a reason of its own. Call it before Close. Otherwise each order
 // that the client has fetched would use up an attempt, and a few restarts would turn valid orders into dead letters.
 func handBack(ctx context.Context, client *kgo.Client) {
 	ctx = context.WithoutCancel(ctx)

@@ -89,6 +89,7 @@ func TestQueue_CommandsSayWhatHappensToDueLetters(t *testing.T) {
 	contains(t, ctl(c, 3, "group", "offsets", "delete", "jobs", "jobs"), "1 given-up record of jobs/0")
 	contains(t, ctl(c, 0, "group", "offsets", "reset", "jobs", "jobs", "--to", "latest", "--dry-run"),
 		"would skip 1 offset of jobs", "1 given-up record would get no dead letter")
+	contains(t, ctl(c, 3, "group", "offsets", "reset", "jobs", "jobs", "--to", "latest"), "no dead letter", "--force")
 
 	deleteTopic(c, "jobs")
 	createTopic(c, "dlq.jobs", 1, acceptsLetters)

@@ -14,8 +14,8 @@ import (
 
 // This file keeps a reset of offsets from skipping records unnoticed.
 
-// DryReset returns what a reset would do. If no range has reached the offset, and that is also a date or a Unix time, the
-// error says how to write that time.
+// DryReset returns what a reset would do. If no range has reached the offset, and that is also a date or a Unix time,
+// the error says how to write that time.
 func DryReset(ctx context.Context, nodes *fleet.Fleet, req adminapi.ResetRequest,
 	typed string) ([]adminapi.OffsetReset, error) {
 	req.DryRun = true

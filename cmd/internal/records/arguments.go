@@ -73,8 +73,8 @@ func ParsePosition(flag, text string, now time.Time) (Position, error) {
 
 var secondHeader = regexp.MustCompile(`^[^=,"{]*, ?[\w.-]+=`)
 
-// ParseHeader reads NAME=VALUE, rpk's NAME:VALUE, or NAME, which has a nil value. In a name, \: is a colon. It refuses a
-// text that both forms fit, and warns of a value that looks like a second header.
+// ParseHeader reads NAME=VALUE, rpk's NAME:VALUE, or NAME, which has a nil value. In a name, \: is a colon. It refuses
+// a text that both forms fit, and warns of a value that looks like a second header.
 func ParseHeader(text string) (h Header, warning string, _ error) {
 	at := 0
 	for at < len(text) && text[at] != '=' && (text[at] != ':' || at > 0 && text[at-1] == '\\') {

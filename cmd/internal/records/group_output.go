@@ -66,8 +66,8 @@ func (m *member) flush() error {
 	return nil
 }
 
-// mayCommitRest ends the output of a read that has ended with err. It reports false if the reader has left early. It may
-// then have dropped records that it had taken.
+// mayCommitRest ends the output of a read that has ended with err. It reports false if the reader has left early. It
+// may then have dropped records that it had taken.
 func (m *member) mayCommitRest(err error) bool {
 	switch {
 	case errors.Is(err, errEnough): // a reader may leave once it has what was asked for

@@ -1,4 +1,4 @@
-// Package pipe tells the writer of a pipe whether its reader has got to the end of what was written.
+// Package pipe finds out whether the reader of a pipe has got to the end of what was written.
 //
 // A successful write does not say that, and neither does an empty pipe: head reads all that it finds, prints one line
 // and exits. But a reader that returns for the last line has dealt with all lines before it. So a Writer holds the last
@@ -33,7 +33,7 @@ type Writer struct {
 	err error
 }
 
-// NewWriter returns nil if the file is no pipe or socket. The delimiter ends a line, and ctx ends the wait for a reader.
+// NewWriter returns nil if the file is no pipe or socket. delimiter ends a line, and ctx ends the wait for a reader.
 func NewWriter(ctx context.Context, file *os.File, delimiter []byte) *Writer {
 	info, err := file.Stat()
 	if err != nil || info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) == 0 {
