@@ -42,7 +42,7 @@ func TestLosses_Within(t *testing.T) {
 	all := Losses{{First: 0, End: 10, Others: 6}, {First: 20, End: 30, Cause: AtLimit}}
 	for first, want := range map[vtop.Offset]Losses{
 		2: {{First: 2, End: 10, Others: 4}, all[1]}, 8: {{First: 8, End: 10, Others: 1}, all[1]},
-		9: {{First: 9, End: 10}, all[1]},
+		9:  {{First: 9, End: 10}, all[1]},
 		25: {{First: 25, End: 30, Cause: AtLimit}}, 30: nil,
 	} {
 		if got := all.Within(first, math.MaxInt64); !slices.Equal(got, want) {
