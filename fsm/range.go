@@ -105,7 +105,7 @@ type LostOffsets struct {
 // Range is the metadata of one range.
 type Range struct {
 	ID vtop.Range `cbor:"1,keyasint,omitempty"`
-	// Replicas are in order of their ids.
+	// Replicas are in order of their ids, except that RecoverRange puts the one that it keeps first.
 	Replicas []Replica `cbor:"2,keyasint,omitempty"`
 	// Target lists the nodes that should have a replica; the first one is the preferred leader. Only SetTargets changes
 	// it. The leader of the range then changes Replicas, one at a time, until each node of the target has a voter and no

@@ -56,13 +56,11 @@ func (r *Range) checkReplicas(s *State) error {
 		}
 	}
 	present := make(map[vtop.NodeName]bool)
-	last := vtop.ReplicaID(0)
-	for _, rep := range r.Replicas {
-		if rep.ID <= last || rep.ID > s.lastReplica {
-			return fmt.Errorf("replica id %d after %d: out of order, or above the last one assigned (%d)", rep.ID, last,
-				s.lastReplica)
+	for i, rep := range r.Replicas {
+		repeated := slices.ContainsFunc(r.Replicas[:i], func(other Replica) bool { return other.ID == rep.ID })
+		if repeated || rep.ID <= 0 || rep.ID > s.lastReplica {
+			return fmt.Errorf("replica id %d is a duplicate, 0, or above the last one assigned (%d)", rep.ID, s.lastReplica)
 		}
-		last = rep.ID
 		if rep.Role != Voter && rep.Role != Learner {
 			return fmt.Errorf("replica %d has unknown role %d", rep.ID, rep.Role)
 		}

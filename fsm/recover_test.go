@@ -158,6 +158,20 @@ func TestRecoverRange_LearnersStayIfNothingIsLost(t *testing.T) {
 	w.lead("n1", 10)
 }
 
+// The kept replica then comes before a learner with a lower id, in every release.
+func TestRecoverRange_FromANewerReplicaLeavesAStateThatLoads(t *testing.T) {
+	w := ledWorld(t)
+	w.report(10, 10)
+	older := w.ok(w.changeOf(AddLearner, "n4", 0)).ReplicaID
+	w.ok(w.changeOf(AddLearner, "n5", 0))
+	w.ok(w.recoverOf("n5", 10, 10))
+	r, _ := mustLoad(t, save(t, w.s)).Range(r0)
+	if rep, ok := r.Replica(older); !ok || rep.Role != Learner {
+		t.Errorf("range %+v: want the learner on n4", r)
+	}
+	w.lead("n5", 10)
+}
+
 func TestRecoverRange_Refused(t *testing.T) {
 	w := newWorld(t)
 	e := w.lead("n1", 0)
