@@ -56,7 +56,7 @@ func TestState_CheckSeesEveryBreach(t *testing.T) {
 			s.setRange(r)
 		}, "I10: ranges"},
 		"a replica id never issued": {edit(func(r *Range) { r.Replicas[3].ID = 999 }), "above the last one assigned"},
-		"a replica id twice here":   {edit(func(r *Range) { r.Replicas[3].ID = r.Replicas[0].ID }), "is a duplicate"},
+		"a replica id twice here":   {edit(func(r *Range) { r.Replicas[3].ID = r.Replicas[0].ID }), "share replica id"},
 		"no voter":                  {edit(func(r *Range) { r.Replicas = r.Replicas[3:] }), "invalid configuration"},
 		"no target":                 {edit(func(r *Range) { r.Target = nil }), "I13: invalid target"},
 		"no replication factor":     {edit(func(r *Range) { r.Factor = 0 }), "I13: invalid target"},
