@@ -85,7 +85,7 @@ func (c *Cluster) addNodes(cfg Config, dir string) error {
 // nodeSettings has all differences from the defaults of vtopd, except for names and addresses.
 func nodeSettings(cfg Config) node.Config {
 	c := node.Defaults()
-	c.Version, c.BootstrapExpect, c.BootstrapWait = "vtoptest", cfg.Nodes, 0
+	c.Version, c.Throwaway, c.BootstrapExpect, c.BootstrapWait = "vtoptest", true, cfg.Nodes, 0
 	c.Kafka.DefaultReplicas = min(c.Kafka.DefaultReplicas, int16(cfg.Nodes)) // or one node would report itself degraded
 	c.JournalSize, c.DiskReserve = 4<<20, 1<<20                              // the temporary directory may be small
 	c.DiskStallLimit = 24 * time.Hour                                        // a breakpoint looks like a disk that hangs

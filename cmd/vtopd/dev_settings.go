@@ -41,7 +41,7 @@ var ownedSettings = []struct {
 	{assigned, []string{"node-id"}, "it names its nodes n1, n2 and so on"},
 	{assigned, []string{"kafka-addr", "peer-addr", "gossip-addr", "admin-addr"},
 		"its nodes listen on loopback; choose their ports with --port-base"},
-	{assigned, []string{"join", "bootstrap-expect", "bootstrap-wait"}, reasonOwnCluster},
+	{assigned, []string{"join", "throwaway", "bootstrap-expect", "bootstrap-wait"}, reasonOwnCluster},
 	{assigned, []string{"allow-drills", "supervised"}, "its nodes always allow drills, and it restarts them"},
 	{cleared, []string{"tls-cert", "tls-key", "tls-ca"},
 		"its peer and admin ports have no TLS; for the Kafka ports, use --kafka-tls-cert"},

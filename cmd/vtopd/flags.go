@@ -79,10 +79,12 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 func bindJoinFlags(f *pflag.FlagSet, c *config) {
 	f.Var(input.WordsFlag(&c.Join), "join",
 		"peer addresses (HOST:PORT) of the initial nodes; use the same list on every node")
+	f.BoolVar(&c.Throwaway, "throwaway", c.Throwaway,
+		"for data that nobody needs: empty nodes form a cluster without vtopctl cluster init, also in memory")
 	f.IntVar(&c.BootstrapExpect, "bootstrap-expect", c.BootstrapExpect,
-		"number of empty nodes that bootstrap a new cluster together; 0 never does, so set it once the cluster exists")
+		"with --throwaway, the number of empty nodes that form a cluster together; 0 only joins one")
 	f.Var(input.PathFlag(&c.BootstrapPermit), "bootstrap-permit",
-		"bootstrap only if this file exists at the start; the node deletes it once it belongs to a cluster")
+		"with --throwaway, form a cluster only if this file exists; the node deletes it once it belongs to one")
 	f.Var(input.DurationFlag(&c.BootstrapWait), "bootstrap-wait",
 		"how long empty nodes wait for an existing cluster to contact them before they bootstrap a new one")
 	f.Var(input.DurationFlag(&c.DNSCacheTime), "dns-cache-time",

@@ -48,6 +48,10 @@ type Config struct {
 	TransferNodes    []string
 	ImportLogins     string
 
+	// Throwaway declares that nobody needs the cluster's data. Only then do BootstrapExpect empty nodes form a cluster by
+	// themselves.
+	Throwaway bool
+
 	TLSFiles        tlsid.Files
 	KafkaTLS        kafka.TLSFiles
 	KafkaClientAuth kafka.ClientAuth

@@ -48,6 +48,10 @@ type Node struct {
 	result error
 }
 
+// throwaway lets the nodes form their cluster by themselves. It is a variable, because earlier releases would refuse
+// the flag. Options.Env can set it to false.
+const throwaway = "VTOP_THROWAWAY=true"
+
 // GossipKey is the default gossip key of a cluster with TLS.
 const GossipKey = "dGhlIGdvc3NpcCBrZXkgb2YgdGhlIHRlc3RzIDAwMDE="
 
@@ -106,7 +110,7 @@ func (n *Node) Start() {
 	}
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdout, cmd.Stderr = logFile, logFile
-	cmd.Env = slices.Concat(os.Environ(), traceable(), n.cluster.opt.Env, n.Env)
+	cmd.Env = slices.Concat(os.Environ(), traceable(), []string{throwaway}, n.cluster.opt.Env, n.Env)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

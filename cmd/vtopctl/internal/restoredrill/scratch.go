@@ -77,7 +77,7 @@ func freeAddresses(reserved *freeport.Ports, count int) (addresses []string, _ e
 
 // startNode starts a process that ends with ctx. If it ends earlier, it ends all others.
 func (s *scratch) startNode(ctx context.Context, cfg Config, name string, addresses, peers []string) error {
-	cmd := exec.CommandContext(ctx, cfg.Vtopd, "--node-id", name, "--data-dir", filepath.Join(s.dir, name),
+	cmd := exec.CommandContext(ctx, cfg.Vtopd, "--node-id", name, "--data-dir", filepath.Join(s.dir, name), "--throwaway",
 		"--join", strings.Join(peers, ","), "--bootstrap-expect", strconv.Itoa(len(peers)), "--bootstrap-wait", "0s")
 	for i, flag := range ports {
 		cmd.Args = append(cmd.Args, flag, addresses[i])
