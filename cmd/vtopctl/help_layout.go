@@ -13,7 +13,7 @@ var helpLayout = helppage.Layout{
 			{Title: "Cluster commands", Names: "node lease balance upgrade drill kube"},
 			{Title: "Backup and migration commands", Names: "backup restore store import"},
 			{Title: "Repair commands", Names: "heal repair scrub seal segment range aside"},
-			{Title: "Setup commands", Names: "profile completion version"},
+			{Title: "Setup commands", Names: "cluster profile completion version"},
 		},
 		"topic": {
 			{Title: "Record commands", Names: "produce consume"},

@@ -36,7 +36,7 @@ Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data
 		sealCommand(o), repairCommand(o), healCommand(o), balanceCommand(o), scrubCommand(o), rangeCommand(o),
 		backupCommand(o), restoreCommand(o), storeCommand(o), gossipCommand(o), drillCommand(o), upgradeCommand(o),
 		asideCommand(o), importCommand(o), consoleCommand(o), kubeCommand(o), profileCommand(o),
-		versionCommand(o))
+		clusterCommand(o), versionCommand(o))
 	cmd.InitDefaultCompletionCmd()
 	habits.AcceptFlagNames(cmd)
 	helpLayout.Install(cmd)

@@ -10,7 +10,7 @@ import (
 
 // command is a command of another tool.
 type command struct {
-	// parent is the path of one of our commands, or of a foreign one such as "~cluster". It is empty for the root.
+	// parent is the path of one of our commands, or of a foreign one such as "~security". It is empty for the root.
 	parent string
 	// words are the names of the command. Kafka's tools choose a command with a flag, such as --create.
 	words string
