@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
@@ -44,7 +45,8 @@ type Config struct {
 	Join            []string
 	BootstrapExpect int
 	BootstrapWait   time.Duration
-	// DNSCacheTime and BootstrapPermit are those of meta.Config.
+	// InitialACLMode, DNSCacheTime and BootstrapPermit are those of meta.Config.
+	InitialACLMode  acl.Mode
 	BootstrapPermit string
 	DNSCacheTime    time.Duration
 

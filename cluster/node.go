@@ -135,7 +135,7 @@ func (n *Node) openMeta() (err error) {
 		Addresses: n.cfg.Advertise, GossipBind: n.cfg.GossipBind, GossipKey: n.cfg.GossipKey,
 		Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, BootstrapWait: n.cfg.BootstrapWait,
 		BootstrapPermit: n.cfg.BootstrapPermit, DNSCacheTime: n.cfg.DNSCacheTime, Rack: n.cfg.Rack, Version: n.cfg.Version,
-		HeartbeatTimeout: n.cfg.RaftHeartbeat, HealAfter: n.cfg.HealAfter,
+		HeartbeatTimeout: n.cfg.RaftHeartbeat, HealAfter: n.cfg.HealAfter, InitialACLMode: n.cfg.InitialACLMode,
 		Level: fsm.Level(id.Level), Keeper: n.keeper,
 		Machine: n.machine, Peers: n.port.client, Raft: n.port.mux.Raft(), Log: n.cfg.Log,
 	}

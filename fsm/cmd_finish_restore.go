@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
@@ -17,8 +18,9 @@ import (
 //	precondition  the restore is running, and has this many parts of Load; a majority of each range is on nodes that are
 //	              neither absent nor gone. If tiered segments borrow from the cluster's own folder, the point is kept
 //	effect        creates the topics with their tiers, catalogues, epoch tables, due markers, offsets and progress. Adds
-//	              those settings, users and quotas that don't exist by now, and all ACLs; the ACL mode never becomes
-//	              weaker. The time from the point until At counts for no retention. Topics with Gap get one
+//	              those settings, users and quotas that don't exist by now, and all ACLs. A whole cluster gets the
+//	              point's ACL mode, but keeps a stricter one if it has ACLs by now, or is below level 19. The time from
+//	              the point until At counts for no retention. Topics with Gap get one
 //	refused       CodeConflict for other parts; CodeNoMajority; CodeInvalid if the parts contradict one another;
 //	              CodeLimit
 //	a repeat      changes nothing and succeeds
@@ -75,6 +77,9 @@ func (r *restoring) run() *Refusal {
 	r.owners = map[int64]*Transaction{}
 	for t := range r.s.Transactions() {
 		r.owners[t.Producer.ID] = t
+	}
+	if r.job.Cluster && r.s.access.acls.Len() == 0 && feature.Enabled(feature.InitialACLMode, r.s.cluster.Level) {
+		r.changeAccess().mode = acl.Off // addSettings raises it to the point's
 	}
 	loaded := map[vtop.TopicID]RestoredTopic{}
 	for _, part := range r.s.parts {

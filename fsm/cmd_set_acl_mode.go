@@ -7,7 +7,7 @@ import "github.com/vtop-log/vtop/acl"
 //	op            38, since level 1
 //	proposed by   any node for an operator
 //	precondition  none
-//	effect        Access.Mode reports it until the next SetACLMode; a new cluster has acl.Off
+//	effect        Access.Mode reports it until the next SetACLMode
 //	refused       never
 //	a repeat      changes nothing
 type SetACLMode struct {

@@ -49,6 +49,7 @@ func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminap
 	adminapi.GetLocal.Handle(mux, a.local)
 	adminapi.CompareStates.Handle(mux, whenReady(a, a.compareStates))
 	adminapi.HashState.Handle(mux, a.hashState)
+	adminapi.InitCluster.Handle(mux, a.initCluster)
 	adminapi.GetUpgrade.Handle(mux, whenReady(a, getUpgrade))
 	adminapi.FinalizeUpgrade.Handle(mux, whenReady(a, finalizeUpgrade))
 	adminapi.RotateGossipKey.Handle(mux, whenReady(a, a.rotateGossipKey))

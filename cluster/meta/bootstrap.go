@@ -20,9 +20,9 @@ import (
 
 // How empty nodes bootstrap a cluster, and why there is never a second one:
 //
-//  1. One node, the coordinator, asks all members for a pledge. The members are the nodes at all addresses of
-//     --join, and others until there are as many as --bootstrap-expect. So two attempts by nodes with the same
-//     --join have common members.
+//  1. One node, the coordinator, asks all members for a pledge. It is the node that an operator has asked
+//     (bootstrap_init.go), or in a cluster to throw away the one with the lowest name. The members include the nodes at
+//     all addresses of --join. So two attempts by nodes with the same --join have common members.
 //  2. A node gives only one pledge, and writes it to disk before it answers. So only one of two attempts can get
 //     the pledges of all its members.
 //  3. When all members have pledged, the coordinator decides, and the cluster exists. The members learn this from
@@ -47,26 +47,31 @@ type bootstrapper struct {
 	// began is when the node started to listen for calls of an existing cluster. lastCall is the latest of them.
 	began    time.Time
 	lastCall atomic.Pointer[foreignCall]
-	// met are the members of a possible bootstrap, which have all been known since metAt. Only the run loop uses them.
-	met   []member
-	metAt time.Time
+	// met has the time since which each member of a possible bootstrap has been known, and listensUntil is the end of
+	// the last wait that was logged. Only the run loop uses them.
+	met          map[member]time.Time
+	listensUntil time.Time
+	// inits carries requests to the run loop, which closes found when it takes no more of them.
+	inits chan *initRequest
+	found chan struct{}
 }
 
 // findCluster returns when the node belongs to a cluster.
 func (bs *bootstrapper) findCluster() (clusterState, error) {
+	defer close(bs.found)
 	err := bs.retry(func(log *loglimit.Repeats) (bool, error) {
 		if bs.cluster.get().Cluster != "" {
 			return true, nil
 		}
-		err := bs.bootstrapStep(bs.addrs.identifyAll(bs.ctx), log)
+		err := bs.round(log)
 		return bs.cluster.get().Cluster != "", err
 	})
 	return bs.cluster.get(), err
 }
 
-// bootstrapStep evaluates one round of answers, and takes at most one step. An error comes from the node's own
-// disk.
-func (bs *bootstrapper) bootstrapStep(answers []answer, log *loglimit.Repeats) error {
+// bootstrapStep evaluates one round of answers, and takes at most one step. asked is nil unless an operator
+// asks for a cluster. An error comes from the node's own disk.
+func (bs *bootstrapper) bootstrapStep(answers []answer, asked *initRequest, log *loglimit.Repeats) error {
 	st := bs.cluster.get()
 	if st.Pledge != nil {
 		joined, err := bs.resolvePledge(st.Pledge, answers)
@@ -76,6 +81,9 @@ func (bs *bootstrapper) bootstrapStep(answers []answer, log *loglimit.Repeats) e
 		st = bs.cluster.get()
 	}
 	clusters := clustersOf(answers)
+	if len(clusters) > 0 || bs.cfg.HoldsData || bs.lastCall.Load() != nil {
+		asked.refuse()
+	}
 	switch {
 	case len(clusters) > 1:
 		bs.waitFor(log, "found more than one cluster and can't choose: use --join with addresses of only one", "clusters",
@@ -86,16 +94,28 @@ func (bs *bootstrapper) bootstrapStep(answers []answer, log *loglimit.Repeats) e
 	case bs.cfg.HoldsData:
 		bs.waitFor(log, "waiting for the cluster of this data directory to answer", "asked", addressesOf(answers))
 		return nil
-	case bs.cfg.BootstrapExpect == 0 && !bs.calledRecently():
-		bs.waitToJoin(answers, log)
-		return nil
+	case bs.cfg.BootstrapExpect == 0 && asked == nil && !bs.calledRecently():
+		return bs.waitForInit(st, answers, log)
 	case bs.lastCall.Load() != nil:
 		return bs.waitForCaller(st, log)
 	case st.Pledge != nil && st.Pledge.Coordinator != bs.name():
 		bs.waitFor(log, "waiting for the coordinator of the bootstrap to decide", "bootstrap", st.Pledge.String())
 		return nil
+	case bs.cfg.BootstrapExpect > 0:
+		return bs.coordinate(st, answers, nil, log)
 	}
-	return bs.coordinate(st, answers, log)
+	if err := bs.coordinate(st, answers, asked, log); err != nil {
+		return err
+	}
+	return bs.giveUp(bs.cluster.get())
+}
+
+// giveUp ends an undecided attempt that this node coordinates, so that its members are free.
+func (bs *bootstrapper) giveUp(st clusterState) error {
+	if st.Cluster == "" && st.Pledge != nil && st.Pledge.Coordinator == bs.name() {
+		return bs.cluster.void(st.Pledge.Cluster)
+	}
+	return nil
 }
 
 // resolvePledge checks whether the bootstrap to which this node is pledged has become a cluster, or was given up
@@ -167,18 +187,25 @@ func bootstrapOf(cluster string, answers []answer) *bootstrap {
 	return nil
 }
 
-// coordinate does the work of the coordinator, if this node is the coordinator: the node with the lowest name.
-func (bs *bootstrapper) coordinate(st clusterState, answers []answer, log *loglimit.Repeats) error {
+// coordinate does the work of the coordinator, if this node is the coordinator: the node with a request, or without one
+// the node with the lowest name.
+func (bs *bootstrapper) coordinate(st clusterState, answers []answer, asked *initRequest, log *loglimit.Repeats) error {
 	members, joined, reason := bs.emptyNodes(answers)
+	if reason == "" && asked != nil {
+		var requested []vtop.NodeName
+		requested, reason = asked.requested(bs.name(), members)
+		joined = append(joined, requested...)
+	}
 	if reason != "" {
 		bs.waitFor(log, "cluster is not bootstrapped yet: "+reason)
 		return nil
 	}
+	bs.meet(members)
 	members = choose(members, joined, bs.name(), bs.cfg.BootstrapExpect)
 	if !bs.hasListened(members) {
 		return nil
 	}
-	if first := slices.Min(joined); first < bs.name() {
+	if first := slices.Min(joined); asked == nil && first < bs.name() {
 		bs.waitFor(log, "waiting for the coordinator to bootstrap the cluster", "coordinator", string(first))
 		return nil
 	}
@@ -189,7 +216,7 @@ func (bs *bootstrapper) coordinate(st clusterState, answers []answer, log *logli
 			return err
 		}
 	}
-	if !bs.collectPledges(attempt, log) || bs.lastCall.Load() != nil {
+	if !bs.collectPledges(attempt, asked, log) || bs.lastCall.Load() != nil {
 		return nil
 	}
 	if _, err := bs.cluster.decide(attempt.Cluster); err != nil {
@@ -253,11 +280,12 @@ func (bs *bootstrapper) whyUnfit(a answer, byName map[vtop.NodeName]member) stri
 	case !a.resp.GetEmpty():
 		return fmt.Sprintf("node %q at %s has data of an unknown cluster: empty its data directory or remove it "+
 			"from --join", f.Name, a.addr)
-	case a.resp.GetBootstrapExpect() == 0 && bs.cfg.BootstrapPermit != "":
-		return fmt.Sprintf("node %q at %s has no permit to bootstrap: its log says what to do", f.Name, a.addr)
-	case a.resp.GetBootstrapExpect() == 0:
-		return fmt.Sprintf("node %q at %s has --bootstrap-expect 0, so it waits for an existing cluster: add a running "+
-			"node of that cluster to --join, or give all nodes of a new cluster the same value", f.Name, a.addr)
+	case a.resp.GetBootstrapExpect() == 0 && bs.cfg.BootstrapExpect > 0:
+		return fmt.Sprintf("node %q at %s forms no cluster by itself: give it --throwaway and this node's "+
+			"--bootstrap-expect, or add a running node of its cluster to --join", f.Name, a.addr)
+	case a.resp.GetBootstrapExpect() > 0 && bs.cfg.BootstrapExpect == 0:
+		return fmt.Sprintf("node %q at %s has --throwaway, or is of an earlier version: give all nodes of a new cluster "+
+			"the same version and settings", f.Name, a.addr)
 	case int(a.resp.GetBootstrapExpect()) != bs.cfg.BootstrapExpect:
 		return fmt.Sprintf("node %q at %s has --bootstrap-expect %d, but this node has %d: use the same value",
 			f.Name, a.addr, a.resp.GetBootstrapExpect(), bs.cfg.BootstrapExpect)
@@ -294,7 +322,7 @@ func choose(all []member, joined []vtop.NodeName, self vtop.NodeName, expect int
 
 // collectPledges asks every member for its pledge, in the order of names. If there are two coordinators, the second one
 // is refused by the first common member and gives up.
-func (bs *bootstrapper) collectPledges(b *bootstrap, log *loglimit.Repeats) bool {
+func (bs *bootstrapper) collectPledges(b *bootstrap, asked *initRequest, log *loglimit.Repeats) bool {
 	state := b.pb()
 	coordinator, _ := b.member(b.Coordinator)
 	req := &peerpb.PledgeRequest{ClusterId: state.GetClusterId(), Coordinator: coordinator.pb(),
@@ -314,6 +342,9 @@ func (bs *bootstrapper) collectPledges(b *bootstrap, log *loglimit.Repeats) bool
 		case !resp.GetGranted():
 			bs.waitFor(log, "cluster is not bootstrapped yet: a member refuses", "node", string(f.Name), "reason",
 				resp.GetReason())
+			if resp.GetReason() == wasCalled { // all members have the same feature level
+				asked.refuse()
+			}
 			if other := resp.GetPledge().GetCoordinator(); other != "" && vtop.NodeName(other) != bs.name() {
 				if err := bs.cluster.void(b.Cluster); err != nil {
 					bs.log.Error("failed to give up this node's own pledge", "error", err)

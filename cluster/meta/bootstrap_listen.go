@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -57,33 +58,40 @@ func (bs *bootstrapper) waitForCaller(st clusterState, log *loglimit.Repeats) er
 		"; to use this address for a new cluster, remove it from that one and from its --join"
 	if !bs.calledRecently() {
 		verb, remedy = "has called", "add a node of that cluster to --join, and restart this node when that one runs; "+
-			"if that cluster is gone for good, restart this node to bootstrap a new one"
+			"if that cluster is gone for good, restart this node before you create a new one"
 	}
 	bs.waitFor(log, "not bootstrapping a cluster, because an existing cluster "+verb+" this address: this node's disk "+
 		"may have been emptied", "cluster", c.Cluster.String(), "node", string(c.Name), "at", host, "remedy", remedy)
-	if st.Pledge != nil && st.Pledge.Coordinator == bs.name() {
-		return bs.cluster.void(st.Pledge.Cluster)
+	return bs.giveUp(st)
+}
+
+// meet records since when the empty nodes have been known, and forgets all others. Only the run loop calls it.
+func (bs *bootstrapper) meet(empty []member) {
+	met := map[member]time.Time{}
+	for _, f := range empty {
+		met[f] = cmp.Or(bs.met[f], time.Now())
 	}
-	return nil
+	bs.met = met
 }
 
 // hasListened reports whether this node has known the members for the listening time. Otherwise it says what it waits
-// for. Only the run loop calls it.
+// for.
 func (bs *bootstrapper) hasListened(members []member) bool {
-	total := bs.listeningTime(members)
 	const text = "listening for nodes of an existing cluster before bootstrapping a new one"
-	if !slices.EqualFunc(members, bs.met, member.sameDisk) {
-		bs.met, bs.metAt = members, time.Now()
-		if total > 0 {
-			time.AfterFunc(total, bs.retryNow.Send)
-			bs.log.Info(text, "wait", total.String(), "reason", bs.whyListening(total))
-		}
+	total := bs.listeningTime(members)
+	last := slices.MaxFunc(members, func(a, b member) int { return bs.met[a].Compare(bs.met[b]) })
+	until := bs.met[last].Add(total)
+	left := time.Until(until)
+	if left <= 0 {
+		return true
 	}
-	left := total - time.Since(bs.metAt)
-	if left > 0 {
-		bs.setStatus(text + "; " + max(left.Round(time.Second), time.Second).String() + " left: " + bs.whyListening(total))
+	if !until.Equal(bs.listensUntil) {
+		bs.listensUntil = until
+		time.AfterFunc(left, bs.retryNow.Send)
+		bs.log.Info(text, "wait", total.String(), "reason", bs.whyListening(total))
 	}
-	return left <= 0
+	bs.setStatus(text + "; " + max(left.Round(time.Second), time.Second).String() + " left: " + bs.whyListening(total))
+	return false
 }
 
 func (bs *bootstrapper) whyListening(total time.Duration) string {
@@ -110,10 +118,13 @@ func hasHostName(addr string) bool {
 	return err != nil && !strings.EqualFold(host, "localhost")
 }
 
+// wasCalled is the reason of a member that a cluster has called.
+const wasCalled = "an existing cluster has called it: see the status of that node"
+
 // whyNoPledge returns why an existing cluster keeps this node from pledging, or "".
 func (bs *bootstrapper) whyNoPledge(b *bootstrap) string {
 	if bs.lastCall.Load() != nil {
-		return "an existing cluster has called it: see the status of that node"
+		return wasCalled
 	}
 	if time.Since(bs.began) < bs.listeningTime(b.Members) {
 		return "it is still listening for nodes of an existing cluster"
@@ -152,16 +163,4 @@ func (c *Config) spendPermit() error {
 			"and start the node again", err)
 	}
 	return nil
-}
-
-// waitToJoin says why a node that has found no cluster does not bootstrap one.
-func (bs *bootstrapper) waitToJoin(answers []answer, log *loglimit.Repeats) {
-	cause, remedy := "--bootstrap-expect is 0", "set --bootstrap-expect to the number of its first nodes"
-	if bs.cfg.BootstrapPermit != "" {
-		cause = "the file of --bootstrap-permit is missing or --bootstrap-expect is 0"
-		remedy = "create " + bs.cfg.BootstrapPermit + " and restart the node (on Kubernetes, read the log of the " +
-			"container permit instead)"
-	}
-	bs.waitFor(log, "waiting for a cluster to join: "+cause+", so this node never bootstraps one",
-		"asked", addressesOf(answers), "remedy", "add a running node of the cluster to --join; for a new cluster, "+remedy)
 }

@@ -38,6 +38,8 @@ type bootstrapSim struct {
 	// anyDisk: disks of nodes outside join may be lost, too, and every node may become a founder.
 	anyDisk bool
 	nested  bool
+	// asks returns an operator's request for a node's next step, or nil.
+	asks func(*simNode) *initRequest
 }
 
 type simNode struct {
@@ -228,7 +230,11 @@ func (k *simNode) step() {
 		if m.addrs.markSelf(answers); k.meta != m {
 			return // lost power meanwhile
 		}
-		if err := m.bootstrapper.bootstrapStep(answers, loglimit.NewRepeats(m.log)); err != nil {
+		var asked *initRequest
+		if k.n.asks != nil {
+			asked = k.n.asks(k)
+		}
+		if err := m.bootstrapper.bootstrapStep(answers, asked, loglimit.NewRepeats(m.log)); err != nil {
 			if !errors.Is(err, vtop.ErrStorage) && !errors.Is(err, errPledged) {
 				k.n.fail("%s: %v", k.name, err)
 			}

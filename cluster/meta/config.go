@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/internal/rollback"
 	"github.com/vtop-log/vtop/cluster/meta/internal/gossip"
 	"github.com/vtop-log/vtop/fsm"
@@ -65,8 +66,8 @@ type Config struct {
 	// Join are the peer addresses of the cluster, or of the nodes that bootstrap it. This node's own may be among
 	// them.
 	Join []string
-	// BootstrapExpect is the number of nodes that bootstrap a cluster together. With 0, this node never
-	// bootstraps a cluster. With 1 and without Join, it does so immediately.
+	// BootstrapExpect is the number of nodes that bootstrap a cluster by themselves, which is safe only for data that
+	// nobody needs. With 0, this node waits for an operator. With 1 and without Join, it bootstraps immediately.
 	BootstrapExpect int
 	// BootstrapPermit is optional, and names a file. If that does not exist, BootstrapExpect counts as 0. The node deletes
 	// it once it belongs to a cluster.
@@ -77,8 +78,10 @@ type Config struct {
 	// DNSCacheTime is how long other nodes may resolve a host name to its old address. Nodes with names add it to
 	// BootstrapWait, unless that is 0. It has no default.
 	DNSCacheTime time.Duration
-	Rack         string
-	Version      string
+	// InitialACLMode is the mode of a new cluster whose first Raft leader is this node.
+	InitialACLMode acl.Mode
+	Rack           string
+	Version        string
 
 	// HeartbeatTimeout is also Raft's election timeout; default 1 s.
 	HeartbeatTimeout time.Duration

@@ -64,7 +64,8 @@ func (m *Meta) updateReadyTerm(s *raftnode.Node) {
 // writeClusterID writes the cluster id into the replicated state. It is the first command of a cluster.
 func (m *Meta) writeClusterID(ctx context.Context, s *raftnode.Node) bool {
 	id, _ := m.ClusterID()
-	raw, err := fsm.Encode(&fsm.BootstrapCluster{ID: id, Level: fsm.LevelMax, At: time.Now().UnixMilli()})
+	raw, err := fsm.Encode(&fsm.BootstrapCluster{ID: id, Level: fsm.LevelMax, At: time.Now().UnixMilli(),
+		ACLMode: m.cfg.InitialACLMode})
 	if err == nil {
 		var out fsm.Outcome
 		if out, err = m.apply(ctx, s, raw); err == nil {

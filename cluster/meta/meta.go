@@ -101,7 +101,8 @@ func newMeta(cfg Config) *Meta {
 	addrs := &addresses{process: p, candidates: newCandidates()}
 	m := &Meta{process: p, addrs: addrs, proposals: semaphore.NewWeighted(maxProposals),
 		removals: semaphore.NewWeighted(1)}
-	m.bootstrapper = &bootstrapper{process: p, addrs: addrs, began: time.Now()}
+	m.bootstrapper = &bootstrapper{process: p, addrs: addrs, began: time.Now(), inits: make(chan *initRequest),
+		found: make(chan struct{})}
 	m.admission = &admission{process: p, addrs: addrs, leader: m, refused: newLatch()}
 	return m
 }

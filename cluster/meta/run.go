@@ -42,14 +42,7 @@ func (m *Meta) bringUp() error {
 	if err := m.start(st); err != nil {
 		return err
 	}
-	if err := m.admission.register(); err != nil {
-		return err
-	}
-	if m.cfg.BootstrapExpect > 0 && m.cfg.BootstrapPermit == "" {
-		m.log.Info("the cluster exists: set --bootstrap-expect 0, so that this node never bootstraps another one after "+
-			"it loses its disk", "bootstrap_expect", m.cfg.BootstrapExpect)
-	}
-	return nil
+	return m.admission.register()
 }
 
 // start starts Raft, gossip and their loops.

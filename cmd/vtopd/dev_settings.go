@@ -86,7 +86,7 @@ func (s *devSettings) apply(cfg *dev.Config, notes io.Writer) (config, error) {
 			cfg.NodeArgs = append(cfg.NodeArgs, "--"+f.Name+"="+flagText(f))
 		}
 	})
-	cfg.NodeArgs = slices.Concat(cfg.NodeArgs, overrides, s.defaultLogins())
+	cfg.NodeArgs = slices.Concat(cfg.NodeArgs, overrides, s.defaultLogins(), s.defaultACLMode())
 	if len(ignored) > 0 {
 		fmt.Fprintf(notes, "ignoring settings that vtopd dev chooses itself: %s\n", strings.Join(ignored, ", "))
 	}
@@ -97,6 +97,15 @@ func (s *devSettings) apply(cfg *dev.Config, notes io.Writer) (config, error) {
 	}
 	err := load(flags, &first, os.LookupEnv)
 	return first, err
+}
+
+// defaultACLMode lets every user work without ACLs, unless a setting asks for another mode.
+func (s *devSettings) defaultACLMode() []string {
+	const name = "initial-acl-mode"
+	if s.flags.Changed(name) || s.origin(name) != "" {
+		return nil
+	}
+	return []string{"--" + name + "=off"}
 }
 
 func (s *devSettings) readFile() error {

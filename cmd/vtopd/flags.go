@@ -169,6 +169,8 @@ func bindLoginFlags(f *pflag.FlagSet, c *config) {
 		"audiences (aud), of which a token must have at least one")
 	f.Var(input.TextFlag(&given.OAuth.PrincipalClaim), "oauth-principal-claim",
 		"claim of a token that has the user's name")
+	f.Var(input.KeywordFlag(&c.NewACLMode), "initial-acl-mode",
+		"ACL mode of a new cluster: off, dry-run or enforce (default: enforce if Kafka clients can log in, or else off)")
 	f.Var(input.TextFlag(&given.SuperUsers), "super-users",
 		"principals that need no ACLs, separated by semicolons: User:admin;User:CN=ops,O=Example")
 }

@@ -66,8 +66,8 @@ func rootCommand() *cobra.Command {
 		Long: `Runs one node of a vtop cluster: a replicated commit log for any Kafka client.
 
 Run the same command on every machine, with that machine's name and addresses:
-  vtopd --node-id n1 --peer-addr 10.0.0.1:9640 ... --join 10.0.0.1:9640,10.0.0.2:9640,10.0.0.3:9640 --bootstrap-expect 3
-Once the cluster exists, change the last value to 0. Nodes that lose their disks then never bootstrap another one.
+  vtopd --node-id n1 --peer-addr 10.0.0.1:9640 ... --join 10.0.0.1:9640,10.0.0.2:9640,10.0.0.3:9640
+Empty nodes wait until you create the cluster with vtopctl cluster init. vtopctl cluster plan writes their settings.
 
 Flags override environment variables (--node-id is VTOP_NODE_ID), which override the file given by --config.
 On SIGTERM the node transfers its leases and exits without losing data, normally within ten seconds.

@@ -51,6 +51,8 @@ type Config struct {
 	// Throwaway declares that nobody needs the cluster's data. Only then do BootstrapExpect empty nodes form a cluster by
 	// themselves.
 	Throwaway bool
+	// NewACLMode names the ACL mode of a new cluster. If it is empty, a cluster with logins enforces ACLs.
+	NewACLMode string
 
 	TLSFiles        tlsid.Files
 	KafkaTLS        kafka.TLSFiles
@@ -143,15 +145,6 @@ func (c *Config) Validate() (errs []error) {
 			refuse("--join: %w", err)
 		}
 	}
-	if c.BootstrapExpect < 0 {
-		refuse("--bootstrap-expect %d: want the number of initial nodes, or 0 to never bootstrap", c.BootstrapExpect)
-	}
-	if c.DNSCacheTime < 0 {
-		refuse("--dns-cache-time %s: want 0s or more", c.DNSCacheTime)
-	}
-	if c.BootstrapExpect > 1 && len(c.Join) == 0 {
-		refuse("--bootstrap-expect %d needs --join with the peer addresses of the initial nodes", c.BootstrapExpect)
-	}
 	for _, name := range c.TransferNodes {
 		if err := tlsid.CheckName(vtop.NodeName(name)); err != nil {
 			refuse("--transfer-allow: %w", err)
@@ -181,6 +174,7 @@ func (c *Config) Validate() (errs []error) {
 	if c.Kafka.DefaultRanges < 1 || c.Kafka.DefaultReplicas < 1 {
 		refuse("--default-ranges %d, --default-replicas %d: want 1 or more", c.Kafka.DefaultRanges, c.Kafka.DefaultReplicas)
 	}
+	c.checkFirstStart(refuse)
 	c.checkRack(refuse)
 	c.checkJournal(refuse)
 	c.checkSecrets(refuse)

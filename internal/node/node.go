@@ -151,6 +151,8 @@ func (n *Node) clusterConfig() cluster.Config {
 	if backup.Open == nil {
 		backup.Open = n.cfg.storeAt
 	}
+	c.BootstrapExpect, c.BootstrapPermit = n.cfg.bootstrapSettings()
+	c.InitialACLMode = n.cfg.initialACLMode(n.listeners)
 	hidden := inside.Of(&c)
 	hidden.SetBackup(backup)
 	hidden.SetMaxJournalSize(n.cfg.MaxJournalSize)

@@ -48,9 +48,9 @@ type Node struct {
 	result error
 }
 
-// throwaway lets the nodes form their cluster by themselves. It is a variable, because earlier releases would refuse
-// the flag. Options.Env can set it to false.
-const throwaway = "VTOP_THROWAWAY=true"
+// testDefaults let the nodes form their cluster by themselves, with the ACL mode that clusters of earlier releases have.
+// They are variables, because those releases would refuse the flags. Options.Env overrides them.
+var testDefaults = []string{"VTOP_THROWAWAY=true", "VTOP_INITIAL_ACL_MODE=off"}
 
 // GossipKey is the default gossip key of a cluster with TLS.
 const GossipKey = "dGhlIGdvc3NpcCBrZXkgb2YgdGhlIHRlc3RzIDAwMDE="
@@ -110,7 +110,7 @@ func (n *Node) Start() {
 	}
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdout, cmd.Stderr = logFile, logFile
-	cmd.Env = slices.Concat(os.Environ(), traceable(), []string{throwaway}, n.cluster.opt.Env, n.Env)
+	cmd.Env = slices.Concat(os.Environ(), traceable(), testDefaults, n.cluster.opt.Env, n.Env)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

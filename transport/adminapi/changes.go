@@ -61,6 +61,8 @@ func topicResource(topic string, index int32) string {
 
 func (None) changes() []change { return changeOf(clusterResource, nil) }
 
+func (r InitRequest) changes() []change { return changeOf(clusterResource, fields{"nodes": r.Nodes}) }
+
 func (r PauseRequest) changes() []change { return changeOf(clusterResource, fields{"why": r.Why}) }
 
 func (r GossipKey) changes() []change { return changeOf(clusterResource, fields{"step": r.Step}) }

@@ -49,8 +49,7 @@ type Local struct {
 	// MovesDrainedVotes is false in the response of an older vtopd, which as the Raft leader leaves a drained node its
 	// vote.
 	MovesDrainedVotes bool `json:"moves_drained_votes,omitempty"`
-	// BootstrapExpect is the node's --bootstrap-expect, or 0 with --bootstrap-permit. An older vtopd does not report
-	// it.
+	// BootstrapExpect is the node's --bootstrap-expect if it has --throwaway and no --bootstrap-permit, or else 0.
 	BootstrapExpect int `json:"bootstrap_expect,omitempty"`
 	// Stuck says why ranges have no holder.
 	Stuck RangeGroups[string] `json:"stuck"`

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -24,6 +25,10 @@ func (p *planner) addSettings(cmd *fsm.BeginRestore) error {
 	pt := p.point
 	p.out.Cluster = &adminapi.RestoredCluster{ACLs: len(pt.ACLs), ACLMode: pt.ACLMode.String(), Quotas: len(pt.Quotas),
 		Defaults: len(pt.Defaults), MissingUsers: []string{}}
+	if now := p.st.Access().Mode(); pt.ACLMode < now && feature.Enabled(feature.InitialACLMode, p.st.Cluster().Level) {
+		p.notef("the ACL mode changes from %s to %s, as in the backup, so every client that can connect has full access",
+			now, pt.ACLMode)
+	}
 	if cmd.Users = len(pt.Credentials) > 0 && !p.req.WithoutPasswords; cmd.Users {
 		users, err := p.users(pt)
 		p.out.Cluster.Users = len(users)

@@ -117,6 +117,8 @@ const (
 	GivenUpRecords
 	// AwaitedTopics are the names of a share group's deleted topics, and the rule that it begins at 0 if they return.
 	AwaitedTopics
+	// InitialACLMode is the mode in the first command of a cluster, and the rule that a restore of the cluster replaces it.
+	InitialACLMode
 )
 
 // The levels of this build.
@@ -124,7 +126,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 18
+	Max = 19
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -199,6 +201,8 @@ var table = [...]struct {
 
 	GivenUpRecords: {18, "given-up-records", "a share group lists the records that it gave up without a dead letter"},
 	AwaitedTopics:  {18, "awaited-topics", "a share group without members begins at 0 in a topic that is created again"},
+
+	InitialACLMode: {19, "initial-acl-mode", "a new cluster can enforce ACLs, and a full restore sets the backup's mode"},
 }
 
 // All returns the features, ordered by level.

@@ -40,8 +40,8 @@ func WarnOfOtherCluster(s *adminapi.Status) {
 	}
 }
 
-// bootstrapNote advises --bootstrap-expect 0 if some nodes could bootstrap a cluster without all the others. It is
-// silent during an upgrade, because earlier releases refuse that value.
+// bootstrapNote names the nodes with --throwaway, if they could bootstrap a cluster without all the others. It is
+// silent during an upgrade, because earlier releases have no such flag.
 func (d Diagnosis) bootstrapNote() string {
 	if d.upgradeNote() != "" {
 		return ""
@@ -56,6 +56,6 @@ func (d Diagnosis) bootstrapNote() string {
 	if len(able) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("Set --bootstrap-expect 0 on %s, or emptied nodes can bootstrap a second cluster",
+	return fmt.Sprintf("Remove --throwaway from %s, or emptied nodes can bootstrap a second cluster",
 		phrase.SomeOf(able))
 }

@@ -1,0 +1,94 @@
+package meta
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/loglimit"
+)
+
+// An empty node cannot know whether it is new, or has lost its disk. So unless Config.BootstrapExpect says that the
+// data may be thrown away, it coordinates a bootstrap only when an operator asks it to.
+//
+// A request is good for one round of bootstrapStep, and nothing of it is stored. An attempt that does not succeed in
+// its round is given up, so no cluster appears after the operator has stopped asking.
+
+// initRequest is one request of vtopctl cluster init.
+type initRequest struct {
+	// nodes must be members, with these storage ids.
+	nodes map[vtop.NodeName]string
+	// refused: there are signs of an existing cluster, so asking again does not help.
+	refused bool
+	// done is closed after the round. status is the node's status at that time.
+	done   chan struct{}
+	status string
+}
+
+// refuse marks the request, if the round has one.
+func (r *initRequest) refuse() {
+	if r != nil {
+		r.refused = true
+	}
+}
+
+// Init tries once to create a cluster of this node, those at the addresses of Config.Join, and the given nodes, whose
+// values are their storage ids. It returns the id of the node's cluster, whoever has created that. If there is none, it
+// returns the reason, which is final if an existing cluster is in the way.
+func (m metaInside) Init(ctx context.Context, nodes map[vtop.NodeName]string) (id, reason string, final bool) {
+	req := &initRequest{nodes: nodes, done: make(chan struct{})}
+	m.retryNow.Send()
+	select {
+	case m.bootstrapper.inits <- req:
+	case <-m.bootstrapper.found:
+	case <-ctx.Done():
+	}
+	select {
+	case <-req.done:
+		reason, final = req.status, req.refused
+	case <-m.bootstrapper.found:
+		reason = m.Status()
+	case <-ctx.Done():
+		reason = m.Status()
+	}
+	return m.cluster.get().Cluster, reason, final
+}
+
+// round runs bootstrapStep with the request that is waiting, if there is one.
+func (bs *bootstrapper) round(log *loglimit.Repeats) error {
+	var req *initRequest
+	select {
+	case req = <-bs.inits:
+		defer func() { req.status = *bs.status.Load(); close(req.done) }()
+	default:
+	}
+	return bs.bootstrapStep(bs.addrs.identifyAll(bs.ctx), req, log)
+}
+
+// waitForInit gives up the node's own attempt, and says why the node does not bootstrap a cluster.
+func (bs *bootstrapper) waitForInit(st clusterState, answers []answer, log *loglimit.Repeats) error {
+	if members, _, reason := bs.emptyNodes(answers); reason == "" {
+		bs.meet(members)
+	}
+	bs.waitFor(log, "this node is empty, and waits for vtopctl cluster init or for a cluster to join",
+		"asked", addressesOf(answers), "remedy", "for a new cluster, run vtopctl cluster init; if this node has had data, "+
+			"stop it and mount its disk; to join a cluster, add a running node of it to --join")
+	return bs.giveUp(st)
+}
+
+// requested returns the names of the request's nodes, or why one of them cannot be a member.
+func (r *initRequest) requested(self vtop.NodeName, empty []member) (names []vtop.NodeName, reason string) {
+	names = slices.Sorted(maps.Keys(r.nodes))
+	for _, name := range names {
+		switch at := slices.IndexFunc(empty, func(f member) bool { return f.Name == name }); {
+		case at < 0:
+			return nil, fmt.Sprintf("node %q has not found an empty node %q: give all nodes the same --join, and open the "+
+				"peer ports between them", self, name)
+		case empty[at].Storage != r.nodes[name]:
+			return nil, fmt.Sprintf("node %q has the storage %s, want %s", name, empty[at].Storage, r.nodes[name])
+		}
+	}
+	return names, ""
+}

@@ -1,0 +1,112 @@
+// Package founding creates a cluster from empty nodes, at most once. vtopctl cluster init and the chart use it.
+//
+// Nothing on an empty node shows whether it has had data. So the caller keeps a record outside the nodes, such as the
+// cluster id in a profile, and decides by that whether a Survey of empty nodes may lead to Create.
+package founding
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// Node is what one admin port has answered.
+type Node struct {
+	Endpoint string
+	// Local and Status are nil after an error.
+	Local  *adminapi.Local
+	Status *adminapi.Status
+	Err    error
+}
+
+// Survey has the nodes in the order of their endpoints.
+type Survey []Node
+
+// Look asks all endpoints. The fleet must not be pinned to a cluster.
+func Look(ctx context.Context, f *fleet.Fleet, endpoints []string) Survey {
+	ctx, cancel := context.WithTimeout(ctx, fleet.AskTime)
+	defer cancel()
+	s := make(Survey, len(endpoints))
+	var all sync.WaitGroup
+	for i, endpoint := range endpoints {
+		all.Go(func() {
+			s[i].Endpoint = endpoint
+			status, err := adminapi.GetStatus.Call(ctx, f.Client(endpoint), adminapi.None{})
+			if err == nil {
+				s[i].Local, err = adminapi.GetLocal.Call(ctx, f.Client(endpoint), adminapi.LocalRequest{})
+			}
+			if s[i].Err = err; err == nil {
+				s[i].Status = status
+			}
+		})
+	}
+	all.Wait()
+	return s
+}
+
+// Answered returns the nodes without an error.
+func (s Survey) Answered() Survey {
+	return slices.DeleteFunc(slices.Clone(s), func(n Node) bool { return n.Err != nil })
+}
+
+// Cluster returns the cluster that some of the nodes belong to, or "". It fails if they belong to several.
+func (s Survey) Cluster() (string, error) {
+	members := slices.DeleteFunc(s.Answered(), func(n Node) bool { return n.Status.ClusterID == "" })
+	if len(members) == 0 {
+		return "", nil
+	}
+	first := members[0]
+	for _, n := range members {
+		if n.Status.ClusterID != first.Status.ClusterID {
+			return "", &fleet.OtherClusterError{Addr: n.Endpoint, Got: n.Status.ClusterID, Want: first.Status.ClusterID}
+		}
+	}
+	return first.Status.ClusterID, nil
+}
+
+// Silence returns the errors of all nodes, or nil.
+func (s Survey) Silence() (all error) {
+	for _, n := range s {
+		all = errors.Join(all, n.Err)
+	}
+	return all
+}
+
+// Unready returns why nodes don't serve clients, or nil if all do.
+func (s Survey) Unready() error {
+	all := s.Silence()
+	for _, n := range s.Answered() {
+		if !n.Status.Ready {
+			all = errors.Join(all, fmt.Errorf("node %s reports: %s", n.Status.Node, n.Status.Reason))
+		}
+	}
+	return all
+}
+
+// Create asks the first node for a cluster that has exactly these disks of all surveyed nodes among its founders. An
+// error with adminapi.CodeConflict is final. After any other, look again: the cluster may exist all the same.
+func (s Survey) Create(ctx context.Context, f *fleet.Fleet) (id string, _ error) {
+	if err := s.Silence(); err != nil {
+		return "", err
+	}
+	req := adminapi.InitRequest{Nodes: map[string]string{}}
+	for _, n := range s {
+		if other, seen := req.Nodes[n.Local.Node]; seen && other != n.Local.StorageID {
+			return "", adminapi.Errorf(adminapi.CodeConflict, "no cluster was created: two nodes have the name %q, one of "+
+				"them at %s", n.Local.Node, n.Endpoint).WithHint("give each node its own --node-id")
+		}
+		req.Nodes[n.Local.Node] = n.Local.StorageID
+	}
+	ctx, cancel := context.WithTimeout(ctx, fleet.AskLong)
+	defer cancel()
+	created, err := adminapi.InitCluster.Call(ctx, f.Client(s[0].Endpoint), req)
+	if err != nil {
+		return "", err
+	}
+	return created.ClusterID, nil
+}
