@@ -48,10 +48,11 @@ type Admin struct {
 	load    atomic.Pointer[loadhistory.History]
 	readers readerWatch
 	filling fillWatch
-	// volatile, certs and drills are not changed once the port is open.
-	volatile []adminapi.LocalVolatileDir
-	certs    []portCertificate
-	drills   Drills
+	// volatile, passwords, certs and drills are not changed once the port is open.
+	volatile  []adminapi.LocalVolatileDir
+	passwords *adminapi.LocalPasswords
+	certs     []portCertificate
+	drills    Drills
 
 	mu      sync.Mutex
 	clients map[string]*adminapi.Client
@@ -83,6 +84,9 @@ func (a adminInside) ReportVolatile(dirs []volatile.Dir) {
 		a.volatile = append(a.volatile, adminapi.LocalVolatileDir(d))
 	}
 }
+
+// ReportPasswords sets what the node does with passwords. Call it before the port opens.
+func (a adminInside) ReportPasswords(p adminapi.LocalPasswords) { a.passwords = &p }
 
 // Attach sets the node.
 func (a *Admin) Attach(n *cluster.Node) { a.node.Store(n) }

@@ -25,7 +25,8 @@ func (a *Admin) local(ctx context.Context, req adminapi.LocalRequest) (*adminapi
 	uptime := time.Since(a.began).Milliseconds()
 	n, err := a.attached()
 	if err != nil {
-		return &adminapi.Local{UptimeMS: uptime, Reason: err.Error(), FullDisk: a.noRoomToStart.Load()}, nil
+		return &adminapi.Local{UptimeMS: uptime, Reason: err.Error(), FullDisk: a.noRoomToStart.Load(),
+			Passwords: a.passwords}, nil
 	}
 	self, kafkaProbes := n.Identity(), a.startKafkaProbes(ctx, n, req)
 	_, knowsLeader := n.Meta().LeaderName()
@@ -38,6 +39,7 @@ func (a *Admin) local(ctx context.Context, req adminapi.LocalRequest) (*adminapi
 		Stuck:             adminapi.GroupRanges(n.Stuck()),
 		MovesDrainedVotes: true,
 		VolatileDirs:      a.volatile,
+		Passwords:         a.passwords,
 		BootstrapExpect:   inside.Of(n).BootstrapExpect(),
 	}
 	if err := n.Ready(); err != nil {

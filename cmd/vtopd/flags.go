@@ -191,5 +191,7 @@ func bindStoreFlags(f *pflag.FlagSet, c *config) {
 	f.Var(input.DurationFlag(&c.Backup.Keep), "backup-keep",
 		"how long to keep backups, including the records of deleted topics; the last complete one never expires")
 	f.Var(input.PathFlag(&c.BackupKeyFile), "backup-key-file",
-		"file with 32 bytes in base64 that encrypt users' password hashes; without it, backups omit them")
+		"file with 32 bytes in base64 that encrypt users' password hashes in backups; the same on all nodes")
+	f.BoolVar(&c.BackupWithoutPasswords, "backup-without-passwords", c.BackupWithoutPasswords,
+		"without --backup-key-file, accept that backups lack the passwords, so that a restore brings back no user")
 }

@@ -23,6 +23,8 @@ func (n *Node) openAdmin() error {
 		n.registry.MustRegister(inspect.CertificateMetrics(c.TLS)...)
 	}
 	inside.Of(n.operators).ReportVolatile(warnIfVolatile(n.log, *c))
+	inside.Of(n.operators).ReportPasswords(c.passwords(n.listeners))
+	c.warnIfNoBackupKey(n.log, n.listeners)
 	n.operators.WatchKafkaPort(n.kafkaPortsOpen)
 	if c.Drills != nil {
 		n.operators.AllowDrills(c.Drills)

@@ -48,6 +48,9 @@ type Config struct {
 	TransferNodes    []string
 	ImportLogins     string
 
+	// BackupWithoutPasswords accepts that backups lack the users' passwords if there is no BackupKeyFile.
+	BackupWithoutPasswords bool
+
 	// Throwaway declares that nobody needs the cluster's data. Only then do BootstrapExpect empty nodes form a cluster by
 	// themselves.
 	Throwaway bool

@@ -43,10 +43,11 @@ func (c *Config) checkStore(refuse refuser) {
 			limits.BackupKeep/(24*time.Hour))
 	}
 	if c.BackupKeyFile != "" && !c.WithoutSecrets {
-		var err error
-		if b.Key, err = archive.ReadKey(c.BackupKeyFile); err != nil {
+		key, err := archive.ReadKey(c.BackupKeyFile)
+		if err != nil {
 			refuse("--backup-key-file: %w", err)
 		}
+		b.Key, b.KeyID = key.AEAD, key.ID
 		checkPrivateKey(refuse, "--backup-key-file", c.BackupKeyFile)
 	}
 }

@@ -67,5 +67,6 @@ func (c *Config) CheckFiles(log hclog.Logger) error {
 		warnIfOpen(log, l.KafkaAddr, l.Kafka)
 	}
 	warnIfVolatile(log, *c)
+	c.warnIfNoBackupKey(log, listeners)
 	return nil
 }

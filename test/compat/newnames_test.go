@@ -38,6 +38,8 @@ var newNames = []struct {
 		"Group.GivenUp:", "GroupDetail.GivenUp", "GroupDetail.AwaitedTopics:", "GivenUpSpan:", "CauseRejected:",
 		"CauseDeliveryLimit:", "CauseMixed:",
 	}, "JSON fields about the records that a share group has given up, and about its deleted topics"},
+	{"./transport/adminapi.", []string{"Local.Passwords:", "LocalPasswords:"},
+		"nodes tell each other and vtopctl whether they take passwords, and back them up"},
 	{"./internal/base/share.", []string{"Progress."}, "methods of a stored type to which package fsm leads"},
 }
 

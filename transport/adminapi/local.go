@@ -30,8 +30,8 @@ const AllTopics = "*"
 // Local is the state that only one node knows. Nodes request it from each other, so that any node can report on the
 // cluster. It is not a stable interface for scripts.
 type Local struct {
-	// Node is empty while the process has not opened its data directory; then only UptimeMS, Reason and
-	// FullDisk are set.
+	// Node is empty while the process has not opened its data directory; then only UptimeMS, Reason, FullDisk and
+	// Passwords are set.
 	Node string `json:"node"`
 	// StorageID and Generation identify the node's disk and its cluster generation.
 	StorageID  string `json:"storage_id"`
@@ -73,6 +73,8 @@ type Local struct {
 	FullDisk *LocalFullDisk `json:"full_disk,omitempty"`
 	// VolatileDirs were in memory when the process started. An older vtopd does not report them.
 	VolatileDirs []LocalVolatileDir `json:"volatile_dirs,omitempty"`
+	// Passwords is nil in the response of an older vtopd.
+	Passwords *LocalPasswords `json:"passwords,omitempty"`
 	// LargestTopics use the most space on this node, the largest first. It is set only with FullDisk.
 	LargestTopics []LocalTopicSize `json:"largest_topics,omitempty"`
 	// SetAside is set if it was asked for, and the node has set something aside.
@@ -89,6 +91,18 @@ type Local struct {
 	Unfinished []LocalUnfinished `json:"unfinished,omitempty"`
 	// Deprecated: Pins is always empty. See ListPins.
 	Pins []Pin `json:"pins,omitempty"`
+}
+
+// LocalPasswords says what the settings of a node mean for users with passwords.
+type LocalPasswords struct {
+	// Accepted is true if a Kafka listener takes SCRAM or PLAIN.
+	Accepted bool `json:"accepted"`
+	// Omitted is true if the node has a store but no backup key, so that its backups lack the passwords.
+	Omitted bool `json:"omitted,omitempty"`
+	// NeedsKey is true if they are omitted, and the node does not have --backup-without-passwords.
+	NeedsKey bool `json:"needs_key,omitempty"`
+	// KeyID is a fingerprint of the backup key, if the node has a key and a store.
+	KeyID string `json:"key_id,omitempty"`
 }
 
 // LocalBounds has the number of a range, its log start and its high watermark.

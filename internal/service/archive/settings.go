@@ -14,8 +14,9 @@ type Settings struct {
 	URL   string
 	// Interval is the time between two points, and Keep the age at which a point expires. A store needs both.
 	Interval, Keep time.Duration
-	// Key encrypts the credentials of users. Without one, a point does not have them.
-	Key cipher.AEAD
+	// Key encrypts the credentials of users. Without one, a point does not have them. KeyID is Key.ID.
+	Key   cipher.AEAD
+	KeyID string
 	// Open returns the store at another URL, for a restore. If it is nil, only Store can be read.
 	Open func(url string) (objstore.Store, error)
 

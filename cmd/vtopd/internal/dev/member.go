@@ -46,7 +46,7 @@ func (c *cluster) argsOf(n *member) []string {
 		"--kafka-addr", freeport.Addr(n.kafka), "--peer-addr", freeport.Addr(n.peer),
 		"--gossip-addr", freeport.Addr(n.gossip), "--admin-addr", freeport.Addr(n.admin),
 		"--join", strings.Join(peers, ","), "--bootstrap-expect", strconv.Itoa(len(peers)), "--bootstrap-wait", "0s",
-		"--throwaway", "--allow-drills", "--supervised", "--store", c.store(),
+		"--throwaway", "--allow-drills", "--supervised", "--store", c.store(), "--backup-without-passwords",
 	}, c.NodeArgs...)
 }
 
