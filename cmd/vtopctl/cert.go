@@ -4,9 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -14,14 +11,10 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cmd/internal/display"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/certdir"
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/tlsid"
-)
-
-const (
-	caCertFile = "ca.crt"
-	caKeyFile  = "ca.key"
 )
 
 // certFiles names the files that a command has written.
@@ -64,24 +57,15 @@ func certInitCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			ca, err := tlsid.NewAuthority(name, valid, time.Now())
+			ca, pair, err := certdir.NewAuthority(dir, name, valid)
 			if err != nil {
 				return err
 			}
-			key, err := ca.KeyPEM()
-			if err != nil {
+			if err := certdir.Create(pair); err != nil {
 				return err
 			}
-			if err := os.MkdirAll(dir, 0o700); err != nil {
-				return err
-			}
-			files := certFiles{Cert: filepath.Join(dir, caCertFile), Key: filepath.Join(dir, caKeyFile)}
-			if err := writeNew(files.Key, key, 0o600); err != nil {
-				return err
-			}
-			if err := writeNew(files.Cert, ca.CertPEM(), 0o644); err != nil {
-				return err
-			}
+			var files certFiles
+			files.Cert, files.Key = certdir.Paths(dir, certdir.CA)
 			return o.print(cmd, files, func(w io.Writer) {
 				fmt.Fprintf(w, "%s and %s made, valid until %s\n", files.Cert, files.Key, display.Moment(ca.NotAfter()))
 			})
@@ -89,7 +73,7 @@ func certInitCommand(o *options) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&dir, "dir", "certs", "directory to write to")
 	cmd.Flags().StringVar(&name, "name", "vtop", "common name of the authority")
-	cmd.Flags().IntVar(&days, "days", 3650, "days of validity")
+	cmd.Flags().IntVar(&days, "days", certdir.AuthorityDays, "days of validity")
 	return cmd
 }
 
@@ -122,15 +106,11 @@ func certIssueCommand(o *options) *cobra.Command {
 			if err != nil {
 				return usagef("%w", err)
 			}
-			base := filepath.Join(f.dir, args[0])
-			files := certFiles{Cert: base + ".crt", Key: base + ".key"}
-			// The key first: a certificate without its key would look like a finished pair.
-			if err := writeNew(files.Key, key, 0o600); err != nil {
+			if err := certdir.Create(certdir.Pair(f.dir, args[0], cert, key)); err != nil {
 				return err
 			}
-			if err := writeNew(files.Cert, cert, 0o644); err != nil {
-				return err
-			}
+			var files certFiles
+			files.Cert, files.Key = certdir.Paths(f.dir, args[0])
 			if !f.operator && !f.client && !f.server {
 				fmt.Fprintln(cmd.ErrOrStderr(), "note: a node's certificate gives full access to the cluster, so keep it on "+
 					"that node; for a console, issue one with --server")
@@ -143,7 +123,7 @@ func certIssueCommand(o *options) *cobra.Command {
 	cmd.Flags().StringVar(&f.dir, "dir", "certs", "directory of the authority; the certificate is written there")
 	cmd.Flags().StringSliceVar(&f.hosts, "host", nil,
 		"DNS name or IP address of the node or server, for Kafka clients and browsers; may be repeated")
-	cmd.Flags().IntVar(&f.days, "days", 397, "days of validity")
+	cmd.Flags().IntVar(&f.days, "days", certdir.CertificateDays, "days of validity")
 	cmd.Flags().BoolVar(&f.operator, "operator", false, "issue the certificate for a user of vtopctl instead of a node")
 	cmd.Flags().BoolVar(&f.client, "client", false,
 		"issue the certificate for a Kafka client; it gives no access to the admin and peer ports")
@@ -157,7 +137,7 @@ func certIssueCommand(o *options) *cobra.Command {
 
 // issue returns a certificate, its key, and a description of its holder.
 func (f *issueFlags) issue(cmd *cobra.Command, name string) (cert, key []byte, holder string, _ error) {
-	ca, err := readAuthority(f.dir)
+	ca, err := certdir.ReadAuthority(f.dir)
 	if err != nil {
 		return nil, nil, "", err
 	}
@@ -205,31 +185,4 @@ func (f *issueFlags) request(cmd *cobra.Command, name string) (req tlsid.Request
 	}
 	req.Valid, err = validity(f.days)
 	return req, err
-}
-
-func readAuthority(dir string) (*tlsid.Authority, error) {
-	cert, err := input.ReadCertificates(filepath.Join(dir, caCertFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: make an authority first with vtopctl cert init --dir %s", err, dir)
-	} else if err != nil {
-		return nil, err
-	}
-	key, err := input.ReadKey(filepath.Join(dir, caKeyFile))
-	if err != nil {
-		return nil, err
-	}
-	return tlsid.ParseAuthority(cert, key)
-}
-
-// writeNew never overwrites: a key that is replaced by mistake takes a cluster down.
-func writeNew(path string, data []byte, mode fs.FileMode) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
-	if errors.Is(err, fs.ErrExist) {
-		return usagef("%s exists: remove it yourself to replace it", path)
-	}
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	return errors.Join(err, f.Sync(), f.Close())
 }

@@ -136,11 +136,18 @@ func profileUseCommand(o *options) *cobra.Command {
 	return cmd
 }
 
-// useProfile refuses if the change would have no effect in this shell.
-func useProfile(o *options, cmd *cobra.Command, name string) error {
+// checkUsable refuses to make a profile the current one if that would have no effect in this shell.
+func checkUsable(name string) error {
 	variable := variableFor(profiles.Flag)
 	if other := input.Clean(os.Getenv(variable)); other != "" && other != name {
 		return usagef("%s=%s would still choose the profile in this shell: unset it first", variable, other)
+	}
+	return nil
+}
+
+func useProfile(o *options, cmd *cobra.Command, name string) error {
+	if err := checkUsable(name); err != nil {
+		return err
 	}
 	if err := profiles.UserDir().Use(name); err != nil {
 		return profileFailure(err)
