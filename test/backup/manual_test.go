@@ -113,8 +113,10 @@ func TestManual_TheClusterIsLost(t *testing.T) {
 	dir, old := lostCluster(t)
 	c := startTiering(t, 1, dir)
 	m := manual.Open(t, c.Nodes[0], "backup.md", "The cluster is lost")
+	m.Skip() // the installation, which TestDocs_Install in test/cluster runs
 	m.Next(0, "/mnt/backups", dir)
 	m.Next(0, "/mnt/backups", dir)
+	m.Skip() // and the password
 	eventuallyCtl(c, c.Nodes[0], "backup", "safe-to-delete") // until the old cluster has missed its points
 	contains(t, m.Next(0), "you may delete the folder "+old)
 	must(0, os.RemoveAll(filepath.Join(dir, old)))

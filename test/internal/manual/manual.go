@@ -33,6 +33,9 @@ func Open(t *testing.T, n *harness.Node, page, heading string) *Section {
 	return m
 }
 
+// Skip leaves out a block that another test runs.
+func (m *Section) Skip() { m.steps = m.steps[1:] }
+
 // Next runs a block, which must end with the code. values are pairs of an example and its replacement. systemctl does
 // nothing.
 func (m *Section) Next(code int, values ...string) string {
