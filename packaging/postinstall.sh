@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs after an installation or upgrade, for both deb and rpm. It never starts or restarts vtopd: with the default
-# settings a node would bootstrap a cluster of its own, and nodes must be restarted one at a time.
+# Runs after an installation or upgrade, for both deb and rpm. It never starts or restarts vtopd: a new node has
+# no settings yet, and nodes must be restarted one at a time.
 set -e
 
 getent group vtop >/dev/null || groupadd --system vtop

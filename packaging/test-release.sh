@@ -133,7 +133,7 @@ trap 'rm -rf "$work"' EXIT
 
 step "the workflows, the scripts and the compose file"
 "$tools/bin/actionlint" -shellcheck "$tools/bin/shellcheck"
-"$tools/bin/shellcheck" packaging/{static,build,release,test-release}.sh
+"$tools/bin/shellcheck" packaging/{static,build,release,test-release}.sh cmd/vtopctl/internal/plan/install.sh
 "$tools/bin/docker-compose" --file packaging/compose.yaml config --format json >"$work/compose.json"
 
 step "the checksums, and the programs in each file"

@@ -12,11 +12,13 @@ step() { echo "package-test: $*"; }
 fail() { echo "package-test: FAIL: $*" >&2; exit 1; }
 setting() { sed -n "s/^$1=//p" "$unit"; }
 
+# start_node [init] starts the service. With "init", it also creates the cluster.
 start_node() {
   # shellcheck disable=SC2046 # ExecStart is a command with arguments
   setpriv --reuid "$(setting User)" --regid "$(setting Group)" --clear-groups --no-new-privs --bounding-set -all \
     $(setting ExecStart) >>/tmp/vtopd.log 2>&1 &
   node=$!
+  [ $# = 0 ] || timeout 120 vtopctl cluster init || fail "vtopctl cluster init did not create the cluster"
   timeout 120 sh -c 'until vtopctl status >/dev/null 2>&1; do sleep 0.2; done' || fail "vtopd did not become ready"
 }
 
@@ -47,7 +49,7 @@ check_upgrade() {
   "$@" "$old"
   echo 'node-id = "packaged"' >>/etc/vtop/vtopd.toml
   settings=$(cksum </etc/vtop/vtopd.toml)
-  start_node
+  if [[ $(vtopd --help) = *--throwaway* ]]; then start_node init; else start_node; fi
   vtopctl topic create orders
   echo first | timeout 120 kcat -P -b 127.0.0.1:9092 -t orders
   "$@" "/tmp/vtop.$format" 2>&1 </dev/null | tee /tmp/upgrade.log
@@ -85,7 +87,7 @@ in_overlay() {
   step "start vtopd, write a record and read it"
   echo 'node-id = "packaged"' >>/etc/vtop/vtopd.toml
   vtopd --config /etc/vtop/vtopd.toml --check-config
-  start_node
+  start_node init
   version=$(vtopd --version)
   [[ $(vtopctl status) = *"${version#vtopd }"* ]] || fail "vtopctl status does not show $version"
   vtopctl topic create orders

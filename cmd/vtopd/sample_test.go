@@ -21,8 +21,8 @@ const samplePath = "../../packaging/vtopd.toml"
 const sampleHeader = `# Settings of vtopd. Lines that are commented out show the defaults.
 # Environment variables (node-id is VTOP_NODE_ID) override this file, and flags (--node-id) override both.
 #
-# Unchanged, this file runs a single node on loopback. For a cluster, set node-id, the four listen addresses, join,
-# bootstrap-expect, the three tls- files and gossip-key BEFORE the first start: see /usr/share/doc/vtop/docs/install.md.
+# Unchanged, this file runs a single node on loopback, which waits for "vtopctl cluster init". For a cluster, let
+# "vtopctl cluster plan" write this file: see /usr/share/doc/vtop/docs/install.md.
 #
 # After a change:
 #   sudo -u vtop vtopd --config /etc/vtop/vtopd.toml --check-config
