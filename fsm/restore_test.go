@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/credential"
+	"github.com/vtop-log/vtop/internal/base/feature"
 )
 
 // restored is the only range of the topic "back". Its point is of another cluster, and of the time 1000.
@@ -231,5 +232,37 @@ func TestDropTopic_RecordsItsPointFromLevel10(t *testing.T) {
 		if stone := slices.Collect(w.s.Tombstones())[0]; stone.Point != row.want || stone.NoPoint != row.none {
 			t.Errorf("%+v leaves %+v", row, stone)
 		}
+	}
+}
+
+// A new cluster enforces ACLs, which would lock out the clients of a cluster that had none.
+func TestFinishRestore_OfAClusterTakesTheModeOfTheBackup(t *testing.T) {
+	for name, c := range map[string]struct {
+		level         Level
+		whole, ownACL bool
+		backup, want  acl.Mode
+	}{
+		"off":                 {LevelMax, true, false, acl.Off, acl.Off},
+		"dry run":             {LevelMax, true, false, acl.DryRun, acl.DryRun},
+		"enforce":             {LevelMax, true, false, acl.Enforce, acl.Enforce},
+		"single topics":       {LevelMax, false, false, acl.Off, acl.Enforce},
+		"an ACL in between":   {LevelMax, true, true, acl.Off, acl.Enforce},
+		"below feature level": {Level(feature.InitialACLMode.Level() - 1), true, false, acl.Off, acl.Enforce},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := backupWorld(t)
+			w.s.cluster.Level = c.level
+			w.ok(&SetACLMode{Mode: acl.Enforce})
+			w.ok(beginRestore())
+			w.s.restore.Cluster = c.whole // BeginRestore would refuse the topics of this world
+			load := loadRestore()
+			load.Part.ACLMode = c.backup
+			if w.ok(load); c.ownACL {
+				w.ok(&AlterACLs{Add: load.Part.ACLs})
+			}
+			if w.ok(finishRestore()); w.s.Access().Mode() != c.want {
+				t.Errorf("the mode is %s, want %s", w.s.Access().Mode(), c.want)
+			}
+		})
 	}
 }

@@ -18,9 +18,11 @@ x-settings: &settings
   VTOP_GOSSIP_ADDR: 0.0.0.0:9641
   VTOP_ADMIN_ADDR: 0.0.0.0:9642
   VTOP_JOIN: n1,n2,n3
+  VTOP_THROWAWAY: "true" # empty nodes form a cluster by themselves
   VTOP_BOOTSTRAP_EXPECT: "3"
   VTOP_DNS_CACHE_TIME: 0s # all nodes are in VTOP_JOIN, so no others can have their old addresses
   VTOP_ALLOW_PLAINTEXT: "true"
+  VTOP_KAFKA_ALLOW_ANONYMOUS: "true"
   VTOPCTL_BOOTSTRAP: n1:9092,n2:9092,n3:9092 # vtopctl would use the first listener
 
 services:

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -15,18 +14,12 @@ import (
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/kube"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/plain"
-	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 func kubeCommand(o *options) *cobra.Command {
 	return parentCommand("kube", "Run the steps of the Helm chart, in its pods",
-		kubeHoldCommand(o), kubePermitCommand(o), kubeDrainCommand(o), kubeRollCommand(o), kubeSetupCommand(o),
-		kubeShrinkCommand(o), kubeTestCommand(o))
-}
-
-func bindRecord(cmd *cobra.Command, record *kube.Record) {
-	cmd.Flags().StringVar(&record.Name, "configmap", "", "name of the ConfigMap that records the first volumes")
-	_ = cmd.MarkFlagRequired("configmap")
+		kubeHoldCommand(o), kubeDrainCommand(o), kubeRollCommand(o), kubeSetupCommand(o), kubeShrinkCommand(o),
+		kubeTestCommand(o))
 }
 
 // problemsError returns nil if the list is empty.
@@ -37,56 +30,6 @@ func problemsError(problems []string) error {
 	return exitf(exitFailed, "%s", strings.Join(problems, "\n"))
 }
 
-func kubePermitCommand(o *options) *cobra.Command {
-	permit := kube.Permit{FS: vfs.OS()}
-	var record kube.Record
-	cmd := &cobra.Command{
-		Use:   "permit POD",
-		Short: "Let only the first volume of a pod bootstrap a cluster",
-		Long: `Creates the file of vtopd --bootstrap-permit if this is the first volume of the pod, and records that in a
-ConfigMap. On a new volume, it waits until the API server of Kubernetes answers. On a used one, it asks only once.
-
-Exit codes: 0 vtopd may start, with or without a permit; 2 usage error; 130 interrupted.`,
-		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if permit.File == "" || permit.DataDir == "" {
-				return usagef("--file and --data-dir are required")
-			}
-			if record.API, err = kube.InPod(os.Getenv, kube.AccountDir); err != nil {
-				return usagef("%w", err)
-			}
-			permit.Record = func(ctx context.Context, id string) (bool, error) { return record.Set(ctx, args[0], id) }
-			permit.Failed = func(err error) { warnf(cmd, "cannot record this volume: %s", err) }
-			verdict, err := permit.Request(cmd.Context())
-			if err != nil {
-				return exitf(exitInterrupted, "interrupted")
-			}
-			return o.print(cmd, map[string]kube.Verdict{"permit": verdict}, func(w io.Writer) {
-				drawPermit(w, verdict, record.API.Namespace, record.Name)
-			})
-		},
-	}
-	bindRecord(cmd, &record)
-	cmd.Flags().StringVar(&permit.File, "file", "", "the --bootstrap-permit of vtopd, on the pod's volume")
-	cmd.Flags().StringVar(&permit.DataDir, "data-dir", "", "the --data-dir of vtopd")
-	return cmd
-}
-
-func drawPermit(w io.Writer, verdict kube.Verdict, namespace, record string) {
-	switch verdict {
-	case kube.Granted:
-		fmt.Fprintln(w, "This is the pod's first volume. The node may bootstrap a cluster if it finds none.")
-	case kube.Refused:
-		fmt.Fprintf(w, `This pod has run before. The node joins its cluster, and does not bootstrap a second one.
-Only if you want a new, empty cluster: uninstall the release, delete its volumes, run
-  kubectl --namespace %s delete configmap %s
-and install it again.
-`, plain.Text(namespace), plain.Text(record))
-	case kube.Unchanged:
-		fmt.Fprintln(w, "The node has used this volume before, so it starts anyway.")
-	}
-}
-
 func kubeSetupCommand(o *options) *cobra.Command {
 	var password passwordSource
 	var admin string
@@ -94,9 +37,10 @@ func kubeSetupCommand(o *options) *cobra.Command {
 	var job kube.Job
 	cmd := &cobra.Command{
 		Use:   "setup",
-		Short: "Wait for all pods, and give a new cluster its first user",
-		Long: `Waits until the node at each address of --endpoint serves clients. With --admin, a cluster that has no users
-gets that user with all permissions. A cluster with users is only checked.
+		Short: "Create the cluster once, wait for all pods, and add the first user",
+		Long: `Waits until the node at each address of --endpoint serves clients. If the first three pods are empty, it
+records their volumes in a ConfigMap and creates the cluster, unless the ConfigMap has other volumes. With --admin, a
+cluster that has no users gets that user with all permissions. A cluster with users is only checked.
 
 Exit codes: 0 success, 1 a pod does not serve or the cluster differs from the values, 2 usage error, 130 interrupted.`,
 		Args: cobra.NoArgs,
@@ -127,7 +71,8 @@ Exit codes: 0 success, 1 a pod does not serve or the cluster differs from the va
 		},
 	}
 	password.bind(cmd)
-	bindRecord(cmd, &setup.Record)
+	cmd.Flags().StringVar(&setup.Record.Name, "configmap", "", "name of the ConfigMap that records the first volumes")
+	_ = cmd.MarkFlagRequired("configmap")
 	cmd.Flags().StringVar(&admin, "admin", "", "name of the first user")
 	cmd.Flags().BoolVar(&setup.Enforce, "enforce-acls", true,
 		"enforce ACLs in a new cluster, and fail if an old one does not")
@@ -136,6 +81,9 @@ Exit codes: 0 success, 1 a pod does not serve or the cluster differs from the va
 }
 
 func drawSetup(w io.Writer, out kube.Outcome) {
+	if out.Created {
+		fmt.Fprintln(w, "cluster created")
+	}
 	fmt.Fprintln(w, "serving:", plain.Line(phrase.AllOf(out.Nodes)))
 	if out.CreatedUser != "" {
 		fmt.Fprintf(w, "user %s created\n", plain.Text(out.CreatedUser))

@@ -141,12 +141,13 @@ enough for the replicas, have room for them, and are still in three racks. If th
 it cancels that.
 
 Before that, it does the checks that the chart passes in the variable CHART_CHECKS. If they show that the value storage
-changes while no claim is bound, it deletes the StatefulSet and those claims.`,
+changes while no claim is bound, it deletes the StatefulSet and those claims. It fails if a node has its data in
+memory, unless CHART_THROWAWAY is set.`,
 		done: "No node loses its pod while the cluster needs it.",
 		next: "No pod was stopped. A drain that has begun continues: repeat the upgrade to wait for it, or upgrade to the " +
 			"old size to cancel it.\n" + afterRollback,
 		prepare: func(release kube.Release) (_ kube.Step, err error) {
-			drain := &kube.Drain{Release: release, Keep: keep}
+			drain := &kube.Drain{Release: release, Keep: keep, Throwaway: os.Getenv("CHART_THROWAWAY") != ""}
 			if checks := os.Getenv("CHART_CHECKS"); checks != "" {
 				if err := json.Unmarshal([]byte(checks), &drain.Checks); err != nil {
 					return nil, fmt.Errorf("CHART_CHECKS: %w", err)

@@ -138,26 +138,23 @@ func TestBootstrap_NodesWithNamesFormTheirFirstCluster(t *testing.T) {
 	oneCluster(t, c.Cluster)
 }
 
-// With --bootstrap-expect 0, a node keeps its cluster and joins one, but never bootstraps one.
-func TestBootstrap_NeverWithExpectZero(t *testing.T) {
+// Without --throwaway, a node keeps its cluster and joins one, but never bootstraps one.
+func TestBootstrap_NeverWithoutThrowaway(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	spare := c.AddNode()
-	spare.Extra = []string{"--bootstrap-expect", "0"}
+	spare.Env = lasting
 	spare.Start()
 	spare.WaitReady()
-	if out, _, _ := spare.Ctl("status"); !strings.Contains(out, "--bootstrap-expect 0") {
-		t.Errorf("the status does not advise --bootstrap-expect 0:\n%s", out)
+	if out, _, _ := spare.Ctl("status"); !strings.Contains(out, "Remove --throwaway from n1, n2 and n3") {
+		t.Errorf("the status does not name the nodes with --throwaway:\n%s", out)
 	}
 	for _, n := range c.Nodes[:3] {
-		if !strings.Contains(n.Log(), "--bootstrap-expect 0") {
-			t.Errorf("the log of %s does not advise --bootstrap-expect 0", n.Name)
-		}
 		n.Stop(time.Minute)
-		n.Extra = spare.Extra
+		n.Env = lasting
 		n.Start()
 		n.WaitReady()
 	}
-	if out, _, _ := spare.Ctl("status"); strings.Contains(out, "--bootstrap-expect") {
+	if out, _, _ := spare.Ctl("status"); strings.Contains(out, "--throwaway") {
 		t.Errorf("the status still gives advice that was followed:\n%s", out)
 	}
 	spare.Kill()
@@ -165,7 +162,7 @@ func TestBootstrap_NeverWithExpectZero(t *testing.T) {
 	for _, n := range c.Nodes[:3] {
 		n.Start()
 	}
-	waitInNoCluster(c, c.Nodes[:3], "--bootstrap-expect is 0")
+	waitInNoCluster(c, c.Nodes[:3], waitsForInit)
 }
 
 // waitForOtherCluster waits until the status of each node starts with the news of a second cluster, and has its id.
@@ -282,5 +279,5 @@ func TestBootstrap_PermitWorksOnce(t *testing.T) {
 	c.WaitReady()
 	killAndEmpty(t, c.Nodes)
 	c.Nodes[0].Start()
-	waitInNoCluster(c, c.Nodes, "create "+permit)
+	waitInNoCluster(c, c.Nodes, waitsForInit)
 }

@@ -13,7 +13,7 @@ import (
 func TestCertificates_WrongOnesAreRefusedAndTheCAIsReplaced(t *testing.T) {
 	onPlane(t, planeOptions{}, func(k *plane) {
 		k.write("production.yaml", `{keysSecret: vtop-keys, tls: {enabled: true, certManager: {enabled: false}},
-  settings: {bootstrap-wait: 0s}}`)
+  settings: {kafka-allow-anonymous: true, bootstrap-wait: 0s}}`)
 		keys, _, _ := strings.Cut(k.manual("Install for production"), "helm install")
 		issue, _, _ := strings.Cut(k.manual("Certificates"), "kubectl")
 		k.sh(keys + k.manual("Certificates") + "\n" + upgrade + "--install")

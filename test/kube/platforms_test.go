@@ -37,7 +37,8 @@ func named(rendered, name string) manifest {
 }
 
 func TestChart_OrdersTheWavesOfArgoCD(t *testing.T) {
-	const others = `keysSecret: k, tls: {enabled: true}, serviceAccount: {create: false, name: own},
+	const others = `keysSecret: k, tls: {enabled: true}, logins: {enabled: true},
+  serviceAccount: {create: false, name: own},
   extraVolumes: [{name: own, configMap: {name: own}}], extraVolumeMounts: [{name: own, mountPath: /own}],
   extraEnv: [{name: A, valueFrom: {secretKeyRef: {name: own, key: a}}}]`
 	for name, rendered := range map[string]string{"alone": must(render(t, production, "")),

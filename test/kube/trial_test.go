@@ -21,7 +21,7 @@ func TestTrial_KeepsItsRecordsThroughChangesAndAnUninstall(t *testing.T) {
 		k.fails(upgrade+"zonesAsRacks=true", "--rack is empty", "1.35")
 		k.fails(upgrade+"fullnameOverride=kafka", "fullnameOverride: ", "an empty cluster")
 		k.fails(upgrade+"tls.enabled=true,keysSecret=keys,confirmChanges={tls.enabled}", "uninstall it first",
-			"no Secret keys with the key gossip-key")
+			"settings.kafka-allow-anonymous", "no Secret keys with the key gossip-key")
 		if got := k.sh("kubectl get statefulset vtop -o jsonpath={.metadata.generation}"); got != "1" {
 			t.Errorf("the refused upgrades have changed the StatefulSet: generation %s", got)
 		}
@@ -54,8 +54,7 @@ func checkRights(k *plane) {
 	k.fails("kubectl get secrets"+as, "forbidden")
 	k.fails("kubectl create configmap other"+as, "forbidden")
 	k.fails("kubectl delete configmap vtop-bootstrap"+as, "forbidden")
-	k.fails("kubectl exec vtop-0 -- vtopctl kube permit vtop-0 --configmap a --file b --data-dir c",
-		"service account is not mounted")
+	k.fails("kubectl exec vtop-0 -- vtopctl kube setup --configmap a", "service account is not mounted")
 	for _, right := range []string{"delete pod/vtop-0" + as, "get secrets" + as + "-roll", "list pods" + as + "-roll",
 		"delete pod/other" + as + "-roll", "create pod/other --subresource eviction" + as + "-roll",
 		"patch statefulset/vtop" + as + "-roll", "delete pvc/data-vtop-0" + as + "-roll",
@@ -64,12 +63,14 @@ func checkRights(k *plane) {
 	}
 }
 
-// Only the permits protect this cluster: no Job has set it up, the nodes don't listen for an old cluster, and none
-// of its nodes is left to call.
+// Only the record protects this cluster: the nodes don't listen for an old cluster, and none of its nodes is left to
+// call.
 func TestBootstrap_NoLossOfVolumesFormsASecondCluster(t *testing.T) {
 	onPlane(t, planeOptions{quickDNS: true}, func(k *plane) {
 		const install = "helm upgrade --install vtop packaging/chart --create-namespace --set settings.bootstrap-wait=0s "
-		k.sh(install + "--no-hooks; " + install + "--no-hooks --set replicas=5")
+		k.sh(install + "--no-hooks")
+		waitInNoCluster(k)
+		k.sh(install + "--set replicas=5")
 		first := k.waitHealthy(5)
 		k.sh(ctl + "topic create wide --replicas 5")
 		k.fails("helm rollback vtop 1", "cannot hold the replicas of wide (5)", "vtop/reapply")
@@ -87,7 +88,11 @@ func TestBootstrap_NoLossOfVolumesFormsASecondCluster(t *testing.T) {
 		t.Log("all volumes are lost, and the namespace is restored from a copy of its objects")
 		k.sh(`kubectl get configmap vtop-bootstrap -o yaml | grep -v resourceVersion: > copy.yaml
 			kubectl delete namespace vtop; kubectl create namespace vtop; kubectl create -f copy.yaml`)
-		k.fails(install+"--set jobs.timeoutSeconds=45", "never bootstraps", "container permit")
+		const remedy = "kubectl --namespace vtop delete configmap vtop-bootstrap"
+		k.fails(install, remedy)
+		k.fails(install, remedy) // as an upgrade
+		k.write("production.yaml", "settings: {bootstrap-wait: 0s}")
+		contains(t, k.sync(""), remedy)
 		waitInNoCluster(k)
 
 		t.Log("the operator asks for a new cluster")
@@ -97,27 +102,16 @@ func TestBootstrap_NoLossOfVolumesFormsASecondCluster(t *testing.T) {
 			t.Error("the new cluster has the old id")
 		}
 
-		t.Log("the next upgrade or start of a pod replaces a record that was deleted by mistake")
+		t.Log("the next upgrade replaces a record that was deleted by mistake")
 		k.sh("kubectl delete configmap vtop-bootstrap; " + install)
 		contains(t, k.sh("kubectl get configmap vtop-bootstrap -o yaml"), "vtop-0:", "vtop-1:", "vtop-2:", "Do not delete")
-		k.sh("kubectl delete configmap vtop-bootstrap")
-		k.deletePods("vtop-0")
-		k.eventually("kubectl get configmap vtop-bootstrap -o yaml", "vtop-0:")
-		k.eventually(`[ -z "$(find volumes -name bootstrap-permit)" ]`)
-
-		t.Log("a node with data starts although the API server refuses it")
-		k.sh("kubectl delete rolebinding vtop")
-		k.deletePods("vtop-0")
-		k.eventually("kubectl logs vtop-0 -c permit", "forbidden", "starts anyway")
-		k.waitHealthy(3)
 	})
 }
 
 // waitInNoCluster waits until each of the first three nodes reports that it cannot bootstrap.
 func waitInNoCluster(k *plane) {
 	for _, pod := range []string{"vtop-0", "vtop-1", "vtop-2"} {
-		k.eventually("kubectl logs "+pod, "so this node never bootstraps one")
-		contains(k.t, k.sh("kubectl logs -c permit "+pod), "kubectl --namespace vtop delete configmap vtop-bootstrap")
+		k.eventually("kubectl logs "+pod, "waits for vtopctl cluster init")
 		k.eventually(ctl+"status --endpoint "+pod+".vtop-nodes.vtop.svc.cluster.local || true", "is in no cluster yet")
 	}
 	k.fails(ctl+"topic create second", "not ready")

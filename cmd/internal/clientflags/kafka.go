@@ -111,6 +111,16 @@ func (k *Kafka) LoginOptions(cmd *cobra.Command) ([]kgo.Opt, error) {
 	return k.login(cmd)
 }
 
+// UserAndPassword returns the login with a password, if the flags or the variables name a user.
+func (k *Kafka) UserAndPassword(cmd *cobra.Command) (user, password string, _ error) {
+	k.getenv = Environment(cmd.Context())
+	if err := setFromVariables(k.LoginFlags(), k.getenv); err != nil || k.User == "" {
+		return "", "", err
+	}
+	password, err := k.password(cmd)
+	return k.User, password, err
+}
+
 func (k *Kafka) login(cmd *cobra.Command) ([]kgo.Opt, error) {
 	offered, err := k.mechanisms(cmd)
 	if len(offered) == 0 {

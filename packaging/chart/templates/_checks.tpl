@@ -64,7 +64,8 @@ joinAlso: there is no pod {{ quote . }}: want {{ $name }}-N with N below replica
   "node-id" "it is the name of the pod: remove it"
   "data-dir" "it is on the pod's volume: use the value storage"
   "journal-dir" "it needs a volume that outlasts the pod: use storage.journal"
-  "bootstrap-expect bootstrap-permit" "the chart sets it so that no second cluster forms: remove it"
+  "bootstrap-expect bootstrap-permit" "only a Job of the chart creates the cluster, so that no second one forms: remove it"
+  "initial-acl-mode" "use the value logins.enforceACLs"
   "join" "it has the first three pods: use the value joinAlso"
   "peer-addr gossip-addr admin-addr" "the probes and the network policy rely on it: remove it"
   "tls-cert tls-key tls-ca" "use the value tls"
@@ -98,6 +99,9 @@ settings.rack: it would replace the zone: remove it, or turn zonesAsRacks off
 {{- if .tls.enabled }}
 {{- if not .keysSecret }}
 keysSecret: it is empty, but TLS needs a Secret with gossip-key: create one, and name it
+{{- end }}
+{{- if not (or .logins.enabled (include "vtop.settingsChooseLogins" $)) }}
+logins.enabled: it is false, so anyone who reaches the Kafka port could read and write all records: set it, or accept that with settings.kafka-allow-anonymous
 {{- end }}
 {{- if gt (int .replicas) (int .tls.maxNodes) }}
 tls.maxNodes: {{ .tls.maxNodes }} certificates are too few for {{ .replicas }} replicas: raise it

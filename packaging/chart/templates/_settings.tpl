@@ -17,8 +17,7 @@ kafka-advertise: {{ $host }}:9092{{ with .Values.outside.host }},{{ . }}:9094{{ 
 peer-advertise: {{ $host }}:9640
 admin-advertise: {{ $host }}:9642
 join: {{ include "vtop.hosts" (list . 3) }}{{ range .Values.joinAlso }},{{ . }}.{{ include "vtop.domain" $ }}{{ end }}
-bootstrap-expect: 3
-bootstrap-permit: /var/lib/vtop/bootstrap-permit
+bootstrap-expect: 0 # only the Job "setup" creates a cluster, whatever the image and "throwaway" are
 {{- if .Values.storage.journal.size }}
 journal-dir: /var/lib/vtop-journal/data
 {{- end }}
@@ -34,6 +33,9 @@ kafka-tls-cert: /etc/vtop/node/$(POD_NAME).crt
 kafka-tls-key: /etc/vtop/node/$(POD_NAME).key
 {{- else }}
 allow-plaintext: true
+{{- if not (include "vtop.settingsChooseLogins" .) }}
+kafka-allow-anonymous: true
+{{- end }}
 {{- end }}
 {{- if .Values.logins.enabled }}
 kafka-sasl-mechanisms: SCRAM-SHA-512
@@ -113,6 +115,12 @@ backup-key-file: /etc/vtop/operator/backup-key
 {{- $list := list }}
 {{- range $name, $value := $env }}{{ $list = append $list (dict "name" $name "value" $value) }}{{ end }}
 {{- concat $list (.Values.extraEnv | default list) | toYaml }}
+{{- end }}
+
+{{/* Not empty if the value "settings" says who Kafka clients are. */}}
+{{- define "vtop.settingsChooseLogins" -}}
+{{- $given := include "vtop.givenSettings" . | fromYaml }}
+{{- if pick $given "kafka-sasl-mechanisms" "kafka-client-auth" "kafka-allow-anonymous" "kafka-listener-settings" }}yes{{ end -}}
 {{- end }}
 
 {{/* Not empty if every Kafka client must log in. */}}

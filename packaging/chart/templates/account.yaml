@@ -11,7 +11,7 @@ metadata:
 automountServiceAccountToken: false
 ---
 {{- end }}
-# The pods create this ConfigMap. It is not in the chart, so no upgrade, rollback or uninstall resets it.
+# The Job "setup" creates this ConfigMap. It is not in the chart, so no upgrade, rollback or uninstall resets it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 {{ include "vtop.metadata" (list . "") }}

@@ -66,6 +66,9 @@ containers:
     {{- with $root.after }}
     - {name: CHART_AFTER_JOB, value: {{ quote . }}}
     {{- end }}
+    {{- if get (include "vtop.givenSettings" $root | fromYaml) "throwaway" }}
+    - {name: CHART_THROWAWAY, value: "true"}
+    {{- end }}
     {{- with $root.checks }}
     - {name: CHART_CHECKS, value: {{ toJson . | replace "$" "$$" | quote }}}
     {{- end }}
@@ -139,7 +142,8 @@ containers:
       {{- include "vtop.pod" $roll | nindent 6 }}
         {{- include "vtop.accountVolume" . | nindent 8 }}
 ---
-# Helm's --wait does not wait for a StatefulSet with OnDelete, but Helm always waits for this Job.
+# Creates the cluster once. Helm's --wait does not wait for a StatefulSet with OnDelete, but Helm always waits
+# for this Job.
 {{ include "vtop.job" (list . "setup" "post-install,post-upgrade" "Sync") }}
       containers:
         - name: setup

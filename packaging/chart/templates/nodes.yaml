@@ -15,7 +15,6 @@ resources: {{- include "vtop.resources" .Values.resources | nindent 2 }}
 {{- end }}
 
 {{- $name := include "vtop.name" . }}
-{{- $settings := include "vtop.settings" . | fromYaml }}
 {{- $selector := dict "matchLabels" (include "vtop.nodeLabels" . | fromYaml) | toJson }}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.tls.enabled -}}
 apiVersion: apps/v1
@@ -73,19 +72,6 @@ spec:
           args: [--configmap={{ $name }}-maintenance, --namespace={{ .Release.Namespace }}]
           {{- include "vtop.nodeContainer" . | nindent 10 }}
             - {name: maintenance, mountPath: /etc/vtop/maintenance, readOnly: true}
-        - name: permit
-          command: [vtopctl, kube, permit, $(POD_NAME)]
-          args:
-            - --configmap={{ $name }}-bootstrap
-            - --file={{ get $settings "bootstrap-permit" }}
-            - --data-dir={{ get $settings "data-dir" }}
-          env:
-            - name: POD_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-          resources: {{- include "vtop.resources" .Values.resources | nindent 12 }}
-          {{- include "vtop.container" . | nindent 10 }}
-            - {name: data, mountPath: /var/lib/vtop}
-            - {name: account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
       containers:
         - name: node
           command: [vtopd]
@@ -114,7 +100,6 @@ spec:
           {{- include "vtop.nodeContainer" . | nindent 10 }}
       {{- include "vtop.pod" . | nindent 6 }}
         {{- include "vtop.nodeVolume" . | nindent 8 }}
-        {{- include "vtop.accountVolume" . | nindent 8 }}
         # The operator creates this ConfigMap. It is not in the chart, so it needs no upgrade, and none ends it.
         - name: maintenance
           projected:

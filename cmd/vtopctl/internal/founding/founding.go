@@ -5,9 +5,9 @@
 package founding
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 
@@ -54,19 +54,24 @@ func (s Survey) Answered() Survey {
 	return slices.DeleteFunc(slices.Clone(s), func(n Node) bool { return n.Err != nil })
 }
 
-// Cluster returns the cluster that some of the nodes belong to, or "". It fails if they belong to several.
-func (s Survey) Cluster() (string, error) {
-	members := slices.DeleteFunc(s.Answered(), func(n Node) bool { return n.Status.ClusterID == "" })
-	if len(members) == 0 {
-		return "", nil
-	}
-	first := members[0]
-	for _, n := range members {
-		if n.Status.ClusterID != first.Status.ClusterID {
-			return "", &fleet.OtherClusterError{Addr: n.Endpoint, Got: n.Status.ClusterID, Want: first.Status.ClusterID}
+// Member returns the first node that belongs to a cluster, or the zero value.
+func (s Survey) Member() Node {
+	for _, n := range s.Answered() {
+		if n.Status.ClusterID != "" {
+			return n
 		}
 	}
-	return first.Status.ClusterID, nil
+	return Node{}
+}
+
+// Cluster returns the cluster that some of the nodes belong to, or "". It fails if they belong to several.
+func (s Survey) Cluster() (id string, _ error) {
+	for _, n := range s.Answered() {
+		if id = cmp.Or(id, n.Status.ClusterID); n.Status.ClusterID != "" && n.Status.ClusterID != id {
+			return "", &fleet.OtherClusterError{Addr: n.Endpoint, Got: n.Status.ClusterID, Want: id}
+		}
+	}
+	return id, nil
 }
 
 // Silence returns the errors of all nodes, or nil.
@@ -82,7 +87,8 @@ func (s Survey) Unready() error {
 	all := s.Silence()
 	for _, n := range s.Answered() {
 		if !n.Status.Ready {
-			all = errors.Join(all, fmt.Errorf("node %s reports: %s", n.Status.Node, n.Status.Reason))
+			all = errors.Join(all, adminapi.Errorf(adminapi.CodeNotReady, "node %s reports: %s", n.Status.Node,
+				n.Status.Reason))
 		}
 	}
 	return all

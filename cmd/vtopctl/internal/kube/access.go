@@ -6,13 +6,13 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop/acl"
-	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/founding"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // secure gives a cluster without users its first one. If that cluster has no topics either, and so no clients to lock
-// out, it first enforces ACLs: an interrupted run then leaves no user, and the next one does both.
+// out, it first sets the ACL mode: an interrupted run then leaves no user, and the next one does both.
 func (s Setup) secure(ctx context.Context, out *Outcome) error {
 	if s.Admin == nil {
 		return nil
@@ -21,14 +21,18 @@ func (s Setup) secure(ctx context.Context, out *Outcome) error {
 	if err != nil || len(users) > 0 {
 		return err
 	}
-	topics, err := query(ctx, s.Fleet, adminapi.ListTopics)
+	used, err := founding.HasTopics(ctx, s.Fleet)
 	if err != nil {
 		return err
 	}
-	if s.Enforce && !slices.ContainsFunc(topics, func(t adminapi.Topic) bool { return t.Name != audit.Topic }) {
-		mode := adminapi.ACLModeRequest{Mode: acl.Enforce.String()}
-		if _, err := fleet.Ask(ctx, s.Fleet, fleet.AskLong, adminapi.SetACLMode, mode); err != nil {
-			return fmt.Errorf("enforce ACLs: %w", err)
+	if !used && (s.Enforce || out.Created) {
+		mode := acl.Off
+		if s.Enforce {
+			mode = acl.Enforce
+		}
+		req := adminapi.ACLModeRequest{Mode: mode.String()}
+		if _, err := fleet.Ask(ctx, s.Fleet, fleet.AskLong, adminapi.SetACLMode, req); err != nil {
+			return fmt.Errorf("set the ACL mode %s: %w", mode, err)
 		}
 	}
 	user := adminapi.CreateUserRequest{PasswordRequest: *s.Admin, Admin: true}

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Only a conflict of the key refuses a permit. Any other answer must lead to another attempt.
+// Only a conflict of the key refuses a volume. Any other answer must lead to another attempt.
 func TestAPI_SetOnce(t *testing.T) {
 	for _, c := range []struct {
 		code       int

@@ -29,6 +29,9 @@ type Drain struct {
 	// Checks come before all else. They are nil if the chart has left none.
 	Checks *Checks
 
+	// Throwaway is the new setting throwaway.
+	Throwaway bool
+
 	// marked has the nodes that this process has seen draining.
 	marked []string
 }
@@ -47,7 +50,7 @@ func (d *Drain) Step(ctx context.Context) (string, error) {
 	} else if err != nil {
 		return "", err
 	}
-	if err := d.checkKept(set); err != nil {
+	if err := errors.Join(d.checkKept(set), d.guardDisks(ctx)); err != nil {
 		return "", err
 	}
 	staying, leaving, err := d.members(ctx)

@@ -7,7 +7,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/base/phrase"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // Checks is what the chart leaves to the Job that runs before a change. See _installed.tpl.
@@ -154,6 +156,23 @@ func (d *Drain) guardServices(ctx context.Context, set *statefulSet) error {
 	}
 	return blockedf("replicas: clients outside Kubernetes could not reach the new nodes yet: first set "+
 		"outside.services=%d with the old replicas, and wait until the new names resolve", len(d.Pods))
+}
+
+// guardDisks refuses settings with which a running node would not start again. Only that node can see its volumes.
+func (d *Drain) guardDisks(ctx context.Context) error {
+	if d.Throwaway {
+		return nil
+	}
+	inMemory := make([]error, len(d.Pods))
+	parallel.ForPeers(len(d.Pods), func(i int) {
+		local, err := askNode(ctx, d.Fleet, d.Pods[i], adminapi.GetLocal, adminapi.LocalRequest{})
+		if err == nil && len(local.VolatileDirs) > 0 { // a pod that is down must not prevent its repair
+			dir := local.VolatileDirs[0]
+			inMemory[i] = blockedf("%s would not start: its %s %s is in memory (%s). Use volumes on disks, or set "+
+				"settings.throwaway if nobody needs the data", local.Node, dir.Setting, dir.Path, dir.FileSystem)
+		}
+	})
+	return errors.Join(inMemory...)
 }
 
 // checkSucceeded waits for the Job that checks the keys and files.

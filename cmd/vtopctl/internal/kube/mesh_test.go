@@ -19,7 +19,7 @@ func TestPod_ASidecarHidesNoCause(t *testing.T) {
 	const sidecar = `{"name": "istio-proxy", "ready": true, "state": {"running": {}}}`
 	for container, want := range map[string]string{
 		`{"name": "node", "state": {"terminated": {"exitCode": 2}}}`: "has exited with code 2",
-		`{"name": "permit", "state": {"running": {}}}`:               "native sidecar",
+		`{"name": "maintenance", "state": {"running": {}}}`:          "its container maintenance",
 	} {
 		var p podObject
 		err := json.Unmarshal([]byte(`{"status": {"initContainerStatuses": [`+sidecar+", "+container+"]}}"), &p)

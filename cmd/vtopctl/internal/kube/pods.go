@@ -102,9 +102,6 @@ func (p podObject) whyNotRunning() string {
 		case c.State.Waiting != nil:
 			return strings.TrimSpace("has not started: " + c.State.Waiting.Reason + " " + c.State.Waiting.Message)
 		case c.State.Running != nil && c.Ready: // a sidecar
-		case c.State.Running != nil && c.Name == permitContainer:
-			return "waits for its container permit, which needs the API server: see 'kubectl logs " + p.Metadata.Name +
-				" -c permit'. In a service mesh, it needs a native sidecar: see docs/kubernetes.md"
 		case c.State.Running != nil:
 			return "waits for its container " + c.Name
 		}

@@ -55,6 +55,8 @@ func (r *Roll) Step(ctx context.Context) (string, error) {
 		r.readySince = time.Time{}
 	}
 	switch {
+	case next == nil && r.awaitsSetup(ctx, pods):
+		return "", nil
 	case next == nil:
 		return "", cmp.Or(r.checkVolumes(ctx, pods), err)
 	case next.health == down: // with two such pods, the budget would allow no eviction
@@ -69,6 +71,16 @@ func (r *Roll) Step(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("%s stops once all pods have been ready for %s", next.name, r.Settle)
 	}
 	return "evicted " + next.name, r.API.evict(ctx, next.podObject)
+}
+
+// awaitsSetup reports whether all pods are up to date, but have no cluster, as after a failed install. They then get
+// ready only through the Job that follows the roll.
+func (r *Roll) awaitsSetup(ctx context.Context, pods []pod) bool {
+	if len(pods) == 0 || slices.ContainsFunc(pods, func(p pod) bool { return p.outdated || p.health != down }) {
+		return false
+	}
+	_, empty := emptyFounders(ctx, r.Fleet, r.Pods)
+	return empty
 }
 
 func (r *Roll) look(ctx context.Context) ([]pod, error) {

@@ -14,7 +14,6 @@ import (
 const (
 	nodeContainer        = "node"
 	maintenanceContainer = "maintenance"
-	permitContainer      = "permit"
 )
 
 type health int

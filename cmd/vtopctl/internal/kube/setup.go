@@ -1,15 +1,17 @@
 package kube
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/founding"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// Setup waits for the pods of a release, and gives a new cluster its first user.
+// Setup waits for the pods of a release, creates its cluster once, and gives that its first user.
 type Setup struct {
 	Fleet  *fleet.Fleet
 	Record Record
@@ -25,6 +27,8 @@ type Setup struct {
 type Outcome struct {
 	// Nodes are the names of the pods, which all serve.
 	Nodes []string `json:"nodes"`
+	// Created is true if this run has created the cluster.
+	Created bool `json:"created,omitempty"`
 	// CreatedUser is set if the cluster had no users.
 	CreatedUser string `json:"created_user,omitempty"`
 	// Problems say where the cluster is not as the values describe it.
@@ -40,7 +44,7 @@ func (s Setup) Run(ctx context.Context, job Job) (out Outcome, err error) {
 func (s Setup) attempt(ctx context.Context, out *Outcome) error {
 	var down error
 	if out.Nodes, down = s.serving(ctx); len(out.Nodes) == 0 {
-		return down
+		return cmp.Or(s.create(ctx, out), down)
 	}
 	// A pod that cannot start must not leave the others unprotected.
 	if err := errors.Join(down, s.secure(ctx, out), s.Record.Restore(ctx, out.Nodes)); err != nil {
@@ -49,6 +53,27 @@ func (s Setup) attempt(ctx context.Context, out *Outcome) error {
 	problems, err := s.checkAccess(ctx)
 	out.Problems = problems
 	return err
+}
+
+// create makes a cluster of the first pods, if all of them are empty and have their first volumes.
+func (s Setup) create(ctx context.Context, out *Outcome) error {
+	founders, empty := emptyFounders(ctx, s.Fleet, s.Pods)
+	if !empty {
+		return nil
+	}
+	if err := s.Record.Claim(ctx, founders); err != nil {
+		return err
+	}
+	_, err := founders.Create(ctx, s.Fleet)
+	out.Created = out.Created || err == nil
+	return err
+}
+
+// emptyFounders returns the first pods, and reports whether they all answer while no pod belongs to a cluster.
+func emptyFounders(ctx context.Context, f *fleet.Fleet, pods []string) (_ founding.Survey, empty bool) {
+	all := founding.Look(ctx, f, pods)
+	founders := all[:min(fewestPods, len(all))]
+	return founders, founders.Silence() == nil && all.Member().Status == nil
 }
 
 // serving returns the nodes that serve clients, and a line for each other pod.
