@@ -64,7 +64,7 @@ func clusterPlanCommand(o *options) *cobra.Command {
 	f.StringVar(&req.Store, "store", "",
 		"where to keep backups: a directory that all nodes share, or s3://BUCKET/PREFIX?endpoint=URL&region=REGION")
 	f.Var(input.PathFlag(&req.StoreCredentials), "store-credentials", "file with the bucket's keys; each node gets a copy")
-	f.BoolVar(&req.StoreIdentity, "store-identity", false, "the nodes get the bucket's keys from the role of their machine")
+	f.BoolVar(&req.StoreIdentity, "store-identity", false, "the nodes get the bucket's keys from their machine's role")
 	f.StringVar(&req.BackupKeyFile, "backup-key-file", "",
 		"file with the backup key of the cluster that you want to restore (default: a new key)")
 	f.Var(input.TextFlag(&req.Operator), "operator",
