@@ -111,10 +111,10 @@ func writePlan(o *options, cmd *cobra.Command, req plan.Request, use bool) error
 		out.Nodes = append(out.Nodes, plannedNode{n, p.NodeDir(n.Name)})
 	}
 	out.Current = currentProfile() == req.Cluster
-	return o.print(cmd, out, func(w io.Writer) { drawWrittenPlan(w, p, out) })
+	return o.print(cmd, out, func(w io.Writer) { drawWrittenPlan(w, p, out, req.BackupKeyFile != "") })
 }
 
-func drawWrittenPlan(w io.Writer, p *plan.Plan, out writtenPlan) {
+func drawWrittenPlan(w io.Writer, p *plan.Plan, out writtenPlan, oldKey bool) {
 	table(w, "NODE ADDRESS RACK DIRECTORY", out.Nodes, func(n plannedNode) row {
 		return row{n.Name, n.Address, n.Rack, n.Dir}
 	})
@@ -126,12 +126,18 @@ func drawWrittenPlan(w io.Writer, p *plan.Plan, out writtenPlan) {
 	fmt.Fprintf(w, "\nWrote %s. Keep a safe copy of %s and %s.\n", phrase.Counted(len(out.Written), "file"),
 		plain.Line(caKey), plain.Line(backupKey))
 	fmt.Fprintln(w, "Copy each node's directory to its machine, and run its install.sh there as root.")
-	switch {
-	case p.Added:
-		fmt.Fprintln(w, "A new node then joins the cluster by itself.")
-	case out.Current:
-		fmt.Fprintf(w, "The current profile is %s. To create the cluster, then run: vtopctl cluster init\n", out.Profile)
-	default:
-		fmt.Fprintf(w, "To create the cluster, then run: vtopctl cluster init --profile %s\n", out.Profile)
+	next := "vtopctl cluster init"
+	if out.Current {
+		fmt.Fprintf(w, "The current profile is %s.\n", out.Profile)
+	} else {
+		next += " --profile " + out.Profile
+	}
+	if p.Added {
+		fmt.Fprintln(w, "A new node joins the cluster by itself.")
+		return
+	}
+	fmt.Fprintln(w, "When the nodes run, create the cluster:", next)
+	if oldKey {
+		fmt.Fprintln(w, "If you want to restore a backup into it, add --for-restore to that command.")
 	}
 }

@@ -79,6 +79,7 @@ func TestDocs_Install(t *testing.T) {
 	m.run("vtopctl topic create orders --ranges 3; seq 100 | vtopctl topic produce orders" + asShop)
 	const readOrders = "vtopctl topic consume orders -o raw" + asShop + " | sort -n"
 	orders := m.run(readOrders, "\n100\n")
+	m.run("vtopctl acl dry-run --yes") // a mode that a new cluster does not have by itself
 	m.run("vtopctl backup now", "complete")
 	for i := range m.nodes {
 		m.replace(i)
@@ -87,7 +88,8 @@ func TestDocs_Install(t *testing.T) {
 	for _, step := range steps[:len(steps)-1] { // TestManual_TheClusterIsLost has the last one, which waits for minutes
 		m.run(step)
 	}
-	m.run("vtopctl topic consume greetings", "hello")
+	m.run("vtopctl status", "mode dry-run")
+	m.run("vtopctl acl enforce")
 	if got := m.run(readOrders); got != orders {
 		t.Error("shop does not read the same records after the restore")
 	}
