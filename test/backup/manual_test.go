@@ -116,7 +116,7 @@ func TestManual_TheClusterIsLost(t *testing.T) {
 	m.Skip() // the installation, which TestDocs_Install in test/cluster runs
 	m.Next(0, "/mnt/backups", dir)
 	m.Next(0, "/mnt/backups", dir)
-	m.Skip() // and the password
+	m.Skip()                                                 // and the password
 	eventuallyCtl(c, c.Nodes[0], "backup", "safe-to-delete") // until the old cluster has missed its points
 	contains(t, m.Next(0), "you may delete the folder "+old)
 	must(0, os.RemoveAll(filepath.Join(dir, old)))
