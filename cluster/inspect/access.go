@@ -60,7 +60,8 @@ func userDetail(access *fsm.Access, u *fsm.User, unconfirmed *adminapi.Unconfirm
 		Unconfirmed: unconfirmed}
 }
 
-func createUser(ctx context.Context, n *cluster.Node, req adminapi.CreateUserRequest) (*adminapi.UserDetail, error) {
+func (a *Admin) createUser(ctx context.Context, n *cluster.Node,
+	req adminapi.CreateUserRequest) (*adminapi.UserDetail, error) {
 	access, err := currentAccess(ctx, n)
 	if err != nil {
 		return nil, err
@@ -68,6 +69,9 @@ func createUser(ctx context.Context, n *cluster.Node, req adminapi.CreateUserReq
 	if _, exists := access.User(req.Name); exists {
 		return nil, adminapi.Errorf(adminapi.CodeExists, "user %q already exists", req.Name).
 			WithHint("vtopctl user password changes its password")
+	}
+	if err := passwordsOf(a.survey(ctx, n, adminapi.LocalRequest{})).refuseUser(req.Name); err != nil {
+		return nil, err
 	}
 	user := &fsm.User{Name: req.Name, Credentials: req.Credentials}
 	unconfirmed, err := replaceCredentials(ctx, n, user, true)

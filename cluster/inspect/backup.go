@@ -14,7 +14,7 @@ import (
 )
 
 func (a *Admin) handleBackups(mux *adminapi.Server) {
-	adminapi.GetBackups.Handle(mux, whenReady(a, getBackups))
+	adminapi.GetBackups.Handle(mux, whenReady(a, a.getBackups))
 	adminapi.RequestPoint.Handle(mux, withBackups(a, requestPoint))
 	adminapi.CheckStore.Handle(mux, withBackups(a, checkStore))
 	adminapi.ClaimStore.Handle(mux, withBackups(a, claimStore))
@@ -35,8 +35,10 @@ func withBackups[Req, Resp any](a *Admin,
 	})
 }
 
-func getBackups(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.Backups, error) {
-	return inside.Of(n).Backups.Overview(), nil
+func (a *Admin) getBackups(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.Backups, error) {
+	b := inside.Of(n).Backups.Overview()
+	a.markPoints(ctx, n, b)
+	return b, nil
 }
 
 func requestPoint(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.PointRequested, error) {

@@ -124,7 +124,7 @@ func (a *Admin) handleRepairs(mux *adminapi.Server) {
 
 func (a *Admin) handleAccess(mux *adminapi.Server) {
 	adminapi.ListUsers.Handle(mux, withAccess(a, listUsers))
-	adminapi.CreateUser.Handle(mux, withAccess(a, createUser))
+	adminapi.CreateUser.Handle(mux, withAccess(a, a.createUser))
 	adminapi.SetPassword.Handle(mux, withAccess(a, setPassword))
 	adminapi.DeleteUser.Handle(mux, withAccess(a, deleteUser))
 	adminapi.ListACLs.Handle(mux, withAccess(a, listACLs))

@@ -46,6 +46,7 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 	}
 	s.Problems = append(s.Problems, a.unreachableKafkaPorts(ctx, p)...)
 	inside.Of(n).Backups.AddStatus(s)
+	passwordsOf(p.Survey).addStatus(s, inside.Of(n).Backups.WhyOff() == nil && state.Backups().Complete.ID != 0)
 	restore.AddStatus(n.State(), s)
 	s.Tiering = tierNotes(n)
 	p.FillStatus(s, n.Meta().Copies())

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/cmd/internal/access"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -23,7 +24,7 @@ func aclCommand(o *options) *cobra.Command {
 		aclRelaxCommand(o, "dry-run", acl.DryRun, "Allow everything, but record the requests that the ACLs would refuse"),
 		aclRelaxCommand(o, "disable", acl.Off, "Allow everything, but keep the ACLs"))
 	cmd.Long = `Manages the ACLs of the Kafka port. A request needs an ACL that allows it, and no ACL that denies it.
-A new cluster does not enforce ACLs. To turn them on without an outage:
+A new cluster with logins enforces ACLs. To turn them on in another cluster without an outage:
 
   vtopctl acl dry-run    allow everything, but record what would be refused
   vtopctl acl status     later: list those requests, and the commands that allow them
@@ -47,7 +48,8 @@ func aclAddCommand(o *options) *cobra.Command {
 		Use:   "add",
 		Short: "Add ACLs",
 		Long: `Adds an ACL for every combination of the principals, hosts, resources and operations. Without a host, an ACL
-applies to all hosts. Adding an ACL that exists changes nothing.
+applies to all hosts. Adding an ACL that exists changes nothing. While the mode is off, ACLs do nothing, so the command
+refuses: run vtopctl acl dry-run or vtopctl acl enforce first.
 
 Blanks around a name are ignored, and a name that nothing can have is refused. Only --topic takes a list with commas:
 repeat the other flags for each name.`,
@@ -63,6 +65,13 @@ repeat the other flags for each name.`,
 			warnings, err := flags.checkNames(o, cmd, entries)
 			if err != nil {
 				return err
+			}
+			status, err := call(o, cmd, adminapi.GetACLStatus, adminapi.None{})
+			if err != nil {
+				return err
+			}
+			if err := access.CheckModeForAdding(status.Mode); err != nil {
+				return &exitError{exitRefused, err}
 			}
 			for _, warning := range warnings {
 				warnf(cmd, "%s", warning)

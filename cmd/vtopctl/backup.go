@@ -107,18 +107,23 @@ func listStored(o *options, cmd *cobra.Command, f storeFlags) error {
 	if err != nil {
 		return err
 	}
-	points := []adminapi.Point{}
 	summaries, err := archive.ReadSummaries(cmd.Context(), store, keys)
-	for _, s := range summaries {
-		points = append(points, archive.Describe(s.Cluster, s.Point))
-	}
+	points := archive.DescribeStored(cmd.Context(), store, summaries)
 	return cmp.Or(o.print(cmd, points, func(w io.Writer) { drawPointsByCluster(w, points) }), storeExit(err))
 }
+
+const sameKeyAdvice = "Start every vtopd with the same --backup-key-file"
 
 func drawPoints(w io.Writer, points []adminapi.Point) {
 	table(w, "POINT TIME STATE TOPICS SIZE", points, func(p adminapi.Point) row {
 		return row{p.Name, pointTime(p), p.State, p.Topics, display.Size(p.Bytes)}
 	})
+	for _, state := range []string{archive.StateNoPasswords, archive.StateKeysDiffer} {
+		if slices.ContainsFunc(points, func(p adminapi.Point) bool { return p.State == state }) {
+			fmt.Fprintf(w, "%s: the point has all records, but a restore may not bring the users back. %s\n", state,
+				sameKeyAdvice)
+		}
+	}
 }
 
 func drawPointsByCluster(w io.Writer, points []adminapi.Point) {

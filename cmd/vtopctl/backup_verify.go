@@ -118,6 +118,9 @@ func verifyOfCluster(o *options, cmd *cobra.Command, f verifyFlags) (*archive.Ve
 	if err != nil {
 		return nil, err
 	}
+	if text := cluster.KeysDiffer(); text != "" {
+		warnf(cmd, "%s", text)
+	}
 	cluster.AddMissing(v, before.Points, f.last)
 	return v, nil
 }
@@ -137,6 +140,10 @@ func drawVerdict(w io.Writer, v *archive.Verdict) {
 	}
 	if n := len(v.Intact); n > 0 && slices.Contains(v.Empty, v.Intact[n-1]) {
 		fmt.Fprintf(w, "the point %s has no records\n", v.Intact[n-1])
+	}
+	if n := len(v.NoPasswords); n > 0 {
+		fmt.Fprintf(w, "the passwords of the users are missing in %s, most recently in %s. %s\n",
+			display.Counted(int64(n), "point"), v.NoPasswords[n-1], sameKeyAdvice)
 	}
 	if v.Lacking != "" {
 		fmt.Fprintln(w, v.Lacking)

@@ -20,8 +20,8 @@ const drillRestoreHelp = `Proves that the last complete backup restores. The dri
 restores the point into it, and hashes every segment again. It compares these roots and all group offsets with the
 point, reports the recovery point and the recovery time, and removes the scratch cluster.
 
-It only reads the store. With --from, it needs no cluster. While it runs, all users of this machine can read the
-records.
+It only reads the store. With --from, it needs no cluster. Only the drill has the keys to the scratch cluster's ports,
+and only your user can read its files.
 
 A point without records proves nothing. Neither does one that lacks all of the cluster's topics, or restored ones.
 

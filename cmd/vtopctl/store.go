@@ -93,6 +93,9 @@ func drawBackups(w io.Writer, b *adminapi.Backups) {
 	if p := b.LastComplete; p != nil {
 		last = fmt.Sprintf("%s (%s ago), %s", pointTime(*p), max(time.Since(p.Time), 0).Round(time.Second),
 			display.Size(p.Bytes))
+		if b.UsersWithoutPassword > 0 {
+			last += ", " + p.State
+		}
 	}
 	note("last complete point", last)
 	drawBeforeLosses(w, b.BeforeLosses)
@@ -106,8 +109,8 @@ func drawBackups(w io.Writer, b *adminapi.Backups) {
 	note("expired backups are not deleted", b.Stuck)
 	note("deleted topics that wait for their last backup", strings.Join(b.DeletedTopics, ", "))
 	if b.UsersWithoutPassword > 0 {
-		fmt.Fprintf(w, "the backups lack the passwords of %s: start every vtopd with --backup-key-file\n",
-			display.Counted(int64(b.UsersWithoutPassword), "user"))
+		fmt.Fprintf(w, "a restore may lack the passwords of %s. %s\n",
+			display.Counted(int64(b.UsersWithoutPassword), "user"), sameKeyAdvice)
 	}
 }
 

@@ -19,6 +19,8 @@ func userCommand(o *options) *cobra.Command {
 		userDeleteCommand(o), userPasswordCommand(o))
 	cmd.Long = `Manages the users that Kafka clients log in as with SCRAM or PLAIN. The principal of alice is User:alice.
 Nodes accept these logins if vtopd runs with --kafka-sasl-mechanisms. vtopd dev accepts them by default.
+A user is refused if no node accepts them. In a cluster with a store, the first user needs the same --backup-key-file on
+all nodes, or --backup-without-passwords.
 
 vtopctl asks for a password on the terminal, or reads it with --password-stdin or --password-file. It sends only the
 SCRAM credentials that it derives from the password, never the password itself.

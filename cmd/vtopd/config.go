@@ -30,9 +30,11 @@ func defaults() config {
 	return c
 }
 
-// validate checks the settings. Each error says where its settings came from.
-func (c *config) validate() error {
-	errs := c.Validate()
+// validate checks the settings.
+func (c *config) validate() error { return c.explained(c.Validate()) }
+
+// explained joins errors, each of which then says where its settings came from.
+func (c *config) explained(errs []error) error {
 	for i, err := range errs {
 		errs[i] = c.sources.explain(err)
 	}

@@ -103,7 +103,7 @@ func TestVersion_IsPrinted(t *testing.T) {
 func TestCheckConfig_WarnsOfAnOpenKafkaPort(t *testing.T) {
 	const public = "--kafka-addr 0.0.0.0:9092 --kafka-advertise n1:9092"
 	for flags, want := range map[string]bool{
-		"": false, public: true, public + " --kafka-sasl-mechanisms SCRAM-SHA-512": false,
+		"": false, public + " --kafka-allow-anonymous": true, public + " --kafka-sasl-mechanisms SCRAM-SHA-512": false,
 	} {
 		var stderr strings.Builder
 		cmd := rootCommand()

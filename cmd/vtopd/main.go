@@ -87,7 +87,7 @@ Exit codes: 0 stopped on request, 1 failed, 2 invalid settings or damaged data d
 			repeats := cli.Repeats(cmd.Flags())
 			err := merge(cmd.Flags(), &c, os.LookupEnv)
 			if c.WithoutSecrets = checkOnly && os.Getenv(withoutSecretsVariable) != ""; err == nil {
-				err = c.validate()
+				err = errors.Join(c.validate(), c.explained(c.Hazards()))
 			}
 			// A mistyped variable may be the cause of an error. --log-level does not hide the warnings.
 			log := c.Logs.Audit(cmd.ErrOrStderr())

@@ -21,6 +21,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/configfile"
 	"github.com/vtop-log/vtop/internal/base/input"
 	"github.com/vtop-log/vtop/storage"
@@ -47,6 +48,7 @@ type rehearsal struct {
 	Index uint64 `json:"index"`
 	// Compared lists the Raft indexes at which both builds have the same state hash.
 	Compared []uint64 `json:"compared_indexes"`
+	findings
 }
 
 func upgradeCheckCommand() *cobra.Command {
@@ -60,7 +62,11 @@ It decodes every kind of file, and applies a temporary copy of the node's Raft l
 with the old version's: with each snapshot, and with the running node, which it asks on its admin port. If that port
 uses TLS, pass the node's --config, or --tls-cert, --tls-key and --tls-ca. It writes nothing to the data directory.
 
-Exit codes: 0 safe to upgrade, 1 a difference was found, 2 usage error, or the check could not run.`,
+It also names each setting with which this vtopd would not start. Give it the node's --config, and any flags and
+variables that the node has. Without them, it asks the running node, tries its Kafka ports without a login, and lists
+what it could not check.
+
+Exit codes: 0 safe to upgrade, 1 a difference or a refused setting was found, 2 usage error, or the check could not run.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := loadForCheck(cmd.Flags(), &c); err != nil {
@@ -72,7 +78,7 @@ Exit codes: 0 safe to upgrade, 1 a difference was found, 2 usage error, or the c
 			r := &rehearsal{NewVersion: cli.Version(), Files: []storage.FileCount{}, Compared: []uint64{}}
 			err := r.run(cmd.Context(), c)
 			if errors.Is(err, errUsage) {
-				return err
+				return errors.Join(err, r.refused())
 			} else if couldNotRun(err, c.DataDir) {
 				return fmt.Errorf("%w: the check could not run: %w; run it as the user of vtopd, with room for a copy of "+
 					"raft/ in TMPDIR", errUsage, err)
@@ -140,6 +146,10 @@ func (r *rehearsal) run(ctx context.Context, c config) error {
 	r.note(replay)
 	r.Renamed = dir.Renamed
 	node, registered := replay.State.Node(replay.Node)
+	if !registered {
+		node = new(fsm.Node) // only the given settings can be checked
+	}
+	r.findings = checkSettings(ctx, c, replay.State, node, r.Running && registered)
 	if !registered || !r.Running {
 		return nil
 	}
@@ -168,20 +178,28 @@ func (r *rehearsal) note(replay *meta.Replay) {
 	}
 }
 
+func adminClient(addr string, files tlsid.Files) (*adminapi.Client, error) {
+	if files.Cert == "" {
+		return adminapi.NewClient(addr, nil), nil
+	}
+	id, err := tlsid.Load(files)
+	if err != nil {
+		return nil, fmt.Errorf("--tls-cert, --tls-key, --tls-ca: %w", err)
+	}
+	return adminapi.NewClient(addr, id), nil
+}
+
 // askStateHash asks a running node for the hash of its current state.
 func askStateHash(ctx context.Context, addr string, files tlsid.Files, node string) (*adminapi.StateHash, error) {
-	var id *tlsid.Identity
-	if files.Cert != "" {
-		var err error
-		if id, err = tlsid.Load(files); err != nil {
-			return nil, fmt.Errorf("--tls-cert, --tls-key, --tls-ca: %w", err)
-		}
+	admin, err := adminClient(addr, files)
+	if err != nil {
+		return nil, err
 	}
+	defer admin.Close()
 	// A node that has passed the index hashes its current state. Release 0.1 requires both parameters.
-	hash, err := adminapi.HashState.Call(ctx, adminapi.NewClient(addr, id),
-		adminapi.StateHashRequest{Index: 1, WaitMS: 1})
+	hash, err := adminapi.HashState.Call(ctx, admin, adminapi.StateHashRequest{Index: 1, WaitMS: 1})
 	switch {
-	case err != nil && id == nil:
+	case err != nil && files.Cert == "":
 		return nil, fmt.Errorf("%w; if the admin port uses TLS, pass the node's --config or --tls-* flags", err)
 	case err != nil:
 		return nil, err
@@ -193,21 +211,29 @@ func askStateHash(ctx context.Context, addr string, files tlsid.Files, node stri
 	return hash, nil
 }
 
-// report prints the result. It returns an error if there is a difference.
+// report prints the result. It returns an error if there is a difference or a refusal.
 func (r *rehearsal) report(out io.Writer, output string, difference error) error {
-	if r.Safe = difference == nil; !r.Safe {
+	if difference != nil {
 		r.Difference = difference.Error()
 		difference = errors.New("not safe to upgrade: " + r.Difference) // not wrapped, so that the exit code is 1
 	}
-	if output == "json" {
+	failure := errors.Join(difference, r.refused())
+	if r.Safe = failure == nil; output == "json" {
 		encoder := json.NewEncoder(out)
 		encoder.SetIndent("", "  ")
-		return errors.Join(encoder.Encode(r), difference)
+		return errors.Join(encoder.Encode(r), failure)
 	}
-	if r.Safe {
+	if difference == nil {
 		r.draw(out)
 	}
-	return difference
+	return failure
+}
+
+func (r *rehearsal) refused() error {
+	if len(r.Refusals) == 0 {
+		return nil
+	}
+	return errors.New("not safe to upgrade, because this version would not start:\n" + strings.Join(r.Refusals, "\n"))
 }
 
 func (r *rehearsal) draw(out io.Writer) {
@@ -237,5 +263,18 @@ func (r *rehearsal) draw(out io.Writer) {
 	for _, name := range slices.Sorted(maps.Keys(r.Renamed)) {
 		fmt.Fprintf(out, "topic     %s will be renamed to %s: change its clients\n", name, r.Renamed[name])
 	}
-	fmt.Fprintln(out, "\nsafe to upgrade")
+	for _, note := range r.Notes {
+		fmt.Fprintln(out, "note     ", note)
+	}
+	for _, text := range r.Unchecked {
+		fmt.Fprintln(out, "unchecked", text)
+	}
+	verdict := "safe to upgrade"
+	if len(r.Unchecked) > 0 {
+		fmt.Fprintln(out, "          To check that,", howToCheck)
+		verdict += ", except for what is unchecked"
+	}
+	if r.Safe {
+		fmt.Fprintln(out, "\n"+verdict)
+	}
 }

@@ -217,7 +217,7 @@ func (c *Config) checkSecrets(refuse refuser) {
 	}
 	if c.TLSFiles.Cert == "" && !c.AllowPlaintext {
 		for flag, addr := range map[string]string{"--peer-addr": c.PeerBind, "--admin-addr": c.AdminAddr} {
-			if !loopback(addr) {
+			if !Loopback(addr) {
 				refuse("%s %s is not loopback and has no TLS: give --tls-cert, --tls-key and --tls-ca (vtopctl cert issue "+
 					"makes them), or --allow-plaintext if the network is trusted", flag, addr)
 			}
@@ -268,7 +268,8 @@ func checkAddress(plane, bind, advertise string) error {
 	return nil
 }
 
-func loopback(addr string) bool {
+// Loopback reports whether only this machine can connect to a listen address.
+func Loopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return false

@@ -151,6 +151,7 @@ func (n *Node) clusterConfig() cluster.Config {
 	if backup.Open == nil {
 		backup.Open = n.cfg.storeAt
 	}
+	backup.CheckPlace = n.cfg.CheckStorePlace
 	c.BootstrapExpect, c.BootstrapPermit = n.cfg.bootstrapSettings()
 	c.InitialACLMode = n.cfg.initialACLMode(n.listeners)
 	hidden := inside.Of(&c)

@@ -2,7 +2,6 @@ package node
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 
 	"github.com/hashicorp/go-hclog"
@@ -23,14 +22,9 @@ func warnIfShared(log hclog.Logger, dirs ...string) {
 	}
 }
 
-// warnIfVolatile logs the node's directories that are in memory, and returns them. It is no error, because tests and
-// trials use such directories on purpose.
+// warnIfVolatile logs the node's directories that are in memory, and returns them. Without Throwaway, they are Hazards.
 func warnIfVolatile(log hclog.Logger, c Config) []volatile.Dir {
-	store := ""
-	if filepath.IsAbs(c.Backup.URL) { // not a bucket
-		store = c.Backup.URL
-	}
-	dirs := volatile.Find(c.DataDir, c.JournalDir, store)
+	dirs := c.volatileDirs()
 	for _, d := range dirs {
 		log.Warn("a directory is in memory: "+volatile.Loss(d.Setting), "setting", d.Setting, "dir", d.Path,
 			"file_system", d.FileSystem, "hint", volatile.Remedy(d.Setting))
@@ -40,7 +34,7 @@ func warnIfVolatile(log hclog.Logger, c Config) []volatile.Dir {
 
 // warnIfOpen logs the ways in which the Kafka port at addr is open to clients on other machines.
 func warnIfOpen(log hclog.Logger, addr string, cfg kafka.Config) {
-	if loopback(addr) {
+	if Loopback(addr) {
 		return
 	}
 	if cfg.AdmitsAnonymous() {

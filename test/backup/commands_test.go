@@ -139,7 +139,9 @@ func TestStored_ThisBuild(t *testing.T) {
 	ctl(c, 0, "topic", "delete", "purged")
 	contains(t, ctl(c, 0, "backup", "purge", "purged"), "purged 1 object")
 	ctl(c, 0, "defaults", "alter", "--config", "retention.bytes=5000000")
+	ctl(c, 0, "acl", "dry-run")
 	ctl(c, 0, "acl", "add", "--allow-principal", "User:alice", "--operation", "read", "--topic", "orders")
+	ctl(c, 0, "acl", "disable")
 	ctx, cl, admin := t.Context(), client(c, kgo.TransactionalID("shop")), kadm.NewClient(client(c))
 	must(admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha256, Iterations: 4096,
 		Password: "a long password"}}))

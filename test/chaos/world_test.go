@@ -83,7 +83,7 @@ func newWorld(t *testing.T, seed uint64, rep *report, flags ...string) *world {
 		"--repair-hold", "20s",
 	}}
 	if w.net != nil {
-		opt.Flags = append(opt.Flags, "--allow-plaintext")
+		opt.Flags = append(opt.Flags, "--allow-plaintext", "--kafka-allow-anonymous")
 		opt.Host, opt.Wrap = w.net.Host, w.net.Wrap
 	}
 	if w.disks != nil {

@@ -235,6 +235,7 @@ func TestAccess_DrillLogsIn(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.MustCtl("user", "create", "drill", "--password-file", file)
+	c.MustCtl("acl", "dry-run", "--yes")
 	c.MustCtl("acl", "add", "--allow-principal", "User:drill", "--operation", "read,write", "--topic", "vtop-drill-",
 		"--resource-pattern-type", "prefixed")
 	c.MustCtl("acl", "enforce")

@@ -81,7 +81,8 @@ func TestNetwork_CutOffNodeSendsClientsAway(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			net := harness.NewNetwork(t, tc.nodes)
-			c := harness.Start(t, harness.Options{Nodes: tc.nodes, Flags: []string{"--allow-plaintext"}, Host: net.Host,
+			c := harness.Start(t, harness.Options{Nodes: tc.nodes, Flags: []string{"--allow-plaintext", "--kafka-allow-anonymous"},
+				Host: net.Host,
 				Wrap: net.Wrap})
 			running := startApps(t, c, 2*tc.victims+1)
 			first := nodeInRole(t, c, tc.role)
@@ -222,7 +223,8 @@ func TestNetwork_ClientsOutlastResetsOnAllListeners(t *testing.T) {
 	for _, n := range c.Nodes {
 		base := filepath.Join(c.CertDir(), n.Name+kafkaFiles)
 		secure = append(secure, net.Host(n.Index)+":9093")
-		n.Extra = []string{"--allow-plaintext", "--kafka-addr", n.Kafka + "," + secure[n.Index], "--kafka-listener-settings",
+		n.Extra = []string{"--allow-plaintext", "--kafka-allow-anonymous", "--kafka-addr", n.Kafka + "," + secure[n.Index],
+			"--kafka-listener-settings",
 			"2:kafka-tls-cert=" + base + ".crt,2:kafka-tls-key=" + base + ".key"}
 		renew(t, c, authorityOf(t, c), n, time.Hour, kafkaFiles)
 		n.Start()

@@ -64,6 +64,7 @@ func TestDaily_JobsWithLoginsAndACLs(t *testing.T) {
 		"--oauth-jwks", path("jwks"), "--oauth-issuer", "test", "--oauth-audience", "vtop"}, steady...)})
 	d.want(0, "", testPassword, "user create alice --admin --password-stdin")
 	d.want(0, "", testPassword, "user create bob --password-stdin")
+	d.want(0, "", "", "acl dry-run --yes")
 	for _, user := range []string{"bob", "carol", "tina"} {
 		d.want(0, "", "", "acl add --allow-principal User:"+user+" --operation read,write --topic shared")
 	}

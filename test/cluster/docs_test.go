@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"os/exec"
@@ -17,7 +18,8 @@ import (
 
 // The blocks of the docs that are marked "sh run" must succeed in bash, in the order of their page.
 func TestDocs_CommandsRun(t *testing.T) {
-	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
+	c := harness.Start(t, harness.Options{Nodes: 3,
+		Flags: append([]string{"--kafka-sasl-mechanisms", "SCRAM-SHA-512", "--kafka-allow-anonymous"}, steady...)})
 	// The page on operations comes last, because it removes a node. It needs a range on n2, and n4 as a spare.
 	const last = "docs/operations.md"
 	for _, page := range doctest.Pages(t) {
@@ -30,7 +32,8 @@ func TestDocs_CommandsRun(t *testing.T) {
 	runPage(t, c, last)
 }
 
-// runPage runs the blocks with ACLs off, in a directory that has the files that they read. systemctl does nothing.
+// runPage runs the blocks in a directory that has the files that they read. systemctl does nothing. ACLs are off,
+// unless the page assumes another mode.
 func runPage(t *testing.T, c *harness.Cluster, page string) {
 	blocks := doctest.Blocks(t, page, "sh run")
 	if len(blocks) == 0 {
@@ -45,7 +48,8 @@ func runPage(t *testing.T, c *harness.Cluster, page string) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
-		script := "systemctl() { :; }\nvtopctl acl disable --yes\n" + strings.Join(blocks, "")
+		mode := cmp.Or(map[string]string{"docs/security.md": "enforce", "docs/drills.md": "dry-run"}[page], "disable")
+		script := "systemctl() { :; }\nvtopctl acl " + mode + " --yes\n" + strings.Join(blocks, "")
 		cmd := exec.CommandContext(ctx, "bash", "-euxo", "pipefail", "-c", script)
 		cmd.Dir, cmd.WaitDelay = dir, time.Second
 		cmd.Env = append(os.Environ(), "VTOPCTL_ENDPOINT="+c.Nodes[0].Admin,

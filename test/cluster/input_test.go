@@ -65,6 +65,7 @@ func TestInput_MeansWhatWasTyped(t *testing.T) {
 
 func namesInACLs(t *testing.T, c *harness.Cluster) {
 	n := c.Nodes[0]
+	c.MustCtl("acl", "dry-run", "--yes")
 	deny := func(code int, text, principal string, resource ...string) {
 		t.Helper()
 		wantCtl(t, n, code, text, append([]string{"acl", "add", "--operation", "read", "--deny-principal", principal},

@@ -19,7 +19,8 @@ import (
 // probes are no clients.
 func TestNetwork_UnreachableKafkaPortIsReported(t *testing.T) {
 	net := harness.NewNetwork(t, 3)
-	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--allow-plaintext"}, Host: net.Host, Wrap: net.Wrap})
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--allow-plaintext", "--kafka-allow-anonymous"},
+		Host: net.Host, Wrap: net.Wrap})
 	createTopic(t, c, "ledger", 3, 3)
 	victim := c.Nodes[1]
 	block := func(change func(from int, to string), nodes ...*harness.Node) {

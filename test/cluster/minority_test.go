@@ -15,7 +15,8 @@ import (
 func TestNetwork_HolderAndRaftLeaderCutOffTogether(t *testing.T) {
 	net := harness.NewNetwork(t, 5)
 	c := harness.Start(t, harness.Options{
-		Nodes: 5, Flags: append([]string{"--allow-plaintext", "--raft-heartbeat", "500ms", "--lease-time", "5s"}, steady...),
+		Nodes: 5, Flags: append([]string{"--allow-plaintext", "--kafka-allow-anonymous",
+			"--raft-heartbeat", "500ms", "--lease-time", "5s"}, steady...),
 		Host: net.Host, Wrap: net.Wrap,
 	})
 	createTopic(t, c, "ledger", 1, 5)

@@ -55,8 +55,9 @@ func TestNetwork_HolderCutOffStopsWithinItsLease(t *testing.T) {
 // can check those answers. leads says whether it is the Raft leader.
 func startWithPatientNode(t *testing.T, net *harness.Network, leads bool, flags ...string) (*harness.Cluster,
 	*harness.Node) {
-	c := harness.New(t, harness.Options{Nodes: 3, Flags: slices.Concat([]string{"--allow-plaintext"}, flags, steady),
-		Host: net.Host, Wrap: net.Wrap})
+	c := harness.New(t, harness.Options{Nodes: 3,
+		Flags: slices.Concat([]string{"--allow-plaintext", "--kafka-allow-anonymous"}, flags, steady),
+		Host:  net.Host, Wrap: net.Wrap})
 	patient := c.Nodes[0]
 	patient.Extra = []string{"--node-timeout", "10m"}
 	for _, n := range c.Nodes {
@@ -255,8 +256,9 @@ func fetchCode(t *testing.T, raw *harness.Raw, at int64) int16 {
 // clears afterwards. A node that is down is not reported as blocked.
 func TestNetwork_BlockedGossipPortIsReported(t *testing.T) {
 	net := harness.NewNetwork(t, 3)
-	c := harness.Start(t, harness.Options{Nodes: 3, Flags: append([]string{"--allow-plaintext"}, steady...),
-		Host: net.Host, Wrap: net.Wrap})
+	c := harness.Start(t, harness.Options{Nodes: 3,
+		Flags: append([]string{"--allow-plaintext", "--kafka-allow-anonymous"}, steady...),
+		Host:  net.Host, Wrap: net.Wrap})
 	victim, other := c.Nodes[1], c.Nodes[0]
 	blocked := func(want ...string) func() error {
 		return func() error {
@@ -308,7 +310,8 @@ func TestNetwork_BlockedGossipPortIsReported(t *testing.T) {
 // gets no heartbeats and considers all other nodes dead.
 func TestNetwork_RaftLeaderThatNobodyReachesIsReplaced(t *testing.T) {
 	net := harness.NewNetwork(t, 3)
-	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--allow-plaintext"}, Host: net.Host, Wrap: net.Wrap})
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--allow-plaintext", "--kafka-allow-anonymous"},
+		Host: net.Host, Wrap: net.Wrap})
 	createTopic(t, c, "ledger", 1, 3)
 	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 1, InFlight: 16})
 	ledger.WaitMore(200, 30*time.Second)
@@ -345,7 +348,8 @@ func TestNetwork_RaftLeaderThatNobodyReachesIsReplaced(t *testing.T) {
 // the ranges that it leads after its return would wait for them.
 func TestNetwork_SilenceEndsThePeerConnections(t *testing.T) {
 	net := harness.NewNetwork(t, 3)
-	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--allow-plaintext"}, Host: net.Host, Wrap: net.Wrap})
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--allow-plaintext", "--kafka-allow-anonymous"},
+		Host: net.Host, Wrap: net.Wrap})
 	createTopic(t, c, "ledger", 1, 3)
 	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 1, InFlight: 16,
 		PerSecond: 5})

@@ -79,7 +79,8 @@ func (k *rackClient) readsFrom(n *harness.Node, near bool, when string) {
 func TestRack_ConsumerReadsFromItsRack(t *testing.T) {
 	net := harness.NewNetwork(t, 3)
 	c := harness.Start(t, harness.Options{
-		Nodes: 3, Flags: append([]string{"--allow-plaintext"}, steady...), Host: net.Host, Wrap: net.Wrap,
+		Nodes: 3, Flags: append([]string{"--allow-plaintext", "--kafka-allow-anonymous"}, steady...),
+		Host: net.Host, Wrap: net.Wrap,
 		NodeFlags: func(i int) []string { return []string{"--rack", fmt.Sprintf("n%d", i+1)} },
 	})
 	createTopic(t, c, "near", 1, 3)

@@ -119,8 +119,8 @@ func TestShell_KeysWithoutDescribeConfigs(t *testing.T) {
 	s := newShell(daily{t: t, c: harness.Start(t, harness.Options{Nodes: 1})})
 	s.do(`vtopctl topic create shelf --ranges 6 --config cleanup.policy=compact
 		echo apples=old | kcat -b $BROKERS -P -t shelf -K =
-		vtopctl acl add --allow-principal User:ANONYMOUS --producer --consumer --topic shelf --group g
-		vtopctl acl enforce --yes`)
+		vtopctl acl enforce --yes
+		vtopctl acl add --allow-principal User:ANONYMOUS --producer --consumer --topic shelf --group g`)
 	s.expect(3, `vtopctl topic produce shelf --key apples --value new`, "", "shelf/5")
 	s.expect(3, `VTOPCTL_ENDPOINT= vtopctl topic produce shelf --bootstrap $BROKERS`+deleteApples, "", "shelf/5")
 }

@@ -198,7 +198,7 @@ func TestShell_ImportWithoutDescribeConfigs(t *testing.T) {
 	s := newShell(daily{t: t, c: harness.Start(t, harness.Options{Nodes: 3, Flags: steady})})
 	s.topic("state", 3, "--config", "cleanup.policy=compact,max.message.bytes=4MB")
 	s.topic("small", 3, "--config", "max.message.bytes=500")
-	s.do(`vtopctl acl add --allow-principal User:ANONYMOUS --operation read,write --topic '*'; vtopctl acl enforce --yes`)
+	s.do(`vtopctl acl enforce --yes; vtopctl acl add --allow-principal User:ANONYMOUS --operation read,write --topic '*'`)
 	s.expect(1, importFile("")+`vtopctl topic produce state --format json -f in`, "wrote 10 ",
 		`line 11: .*\nstored lines: 1-10\n`)
 	s.do(`head -c 2000000 /dev/zero | vtopctl topic produce state --key k --format raw`)

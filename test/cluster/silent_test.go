@@ -195,7 +195,7 @@ func (tc silentCase) startCluster(t *testing.T, net *harness.Network) (*harness.
 	secure := strings.Contains(tc.variants, "tls")
 	c := harness.New(t, harness.Options{Nodes: cmp.Or(tc.nodes, 3), Host: net.Host, Wrap: net.Wrap, TLS: secure})
 	for _, n := range c.Nodes {
-		n.Extra = []string{"--allow-plaintext"}
+		n.Extra = []string{"--allow-plaintext", "--kafka-allow-anonymous"}
 		if base := filepath.Join(c.CertDir(), n.Name); secure {
 			n.Extra = []string{"--kafka-tls-cert", base + ".crt", "--kafka-tls-key", base + ".key",
 				"--kafka-sasl-mechanisms", "SCRAM-SHA-512"}

@@ -18,7 +18,8 @@ import (
 
 // Every change of users, ACLs or the ACL mode names a node that hangs, before and after it counts as dead.
 func TestAccess_NamesTheNodeThatHasNotConfirmed(t *testing.T) {
-	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
+	c := harness.Start(t, harness.Options{Nodes: 3,
+		Flags: append([]string{"--kafka-sasl-mechanisms", "SCRAM-SHA-512", "--kafka-allow-anonymous"}, steady...)})
 	s, err := c.Nodes[0].Status()
 	if err != nil {
 		t.Fatal(err)
@@ -31,7 +32,7 @@ func TestAccess_NamesTheNodeThatHasNotConfirmed(t *testing.T) {
 	}
 	const rule = " --allow-principal User:alice --operation Read --topic orders"
 	c.Eventually(60*time.Second, "a change without a warning", func() error {
-		if out, errOut, code := asked.Ctl("acl", "dry-run", "-o", "json"); code != 0 ||
+		if out, errOut, code := asked.Ctl("acl", "dry-run", "--yes", "-o", "json"); code != 0 ||
 			strings.Contains(out+errOut, "confirmed") {
 			return fmt.Errorf("exit %d: %s%s", code, out, errOut)
 		}

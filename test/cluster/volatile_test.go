@@ -13,7 +13,8 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// A journal in memory is named by --check-config, the log and the status of every node, and changes no exit code.
+// With --throwaway, a journal in memory is named by --check-config, the log and the status of every node, and changes
+// no exit code.
 func TestJournalDir_InMemoryIsNoted(t *testing.T) {
 	journal := filepath.Join(harness.NewMemoryDisk(t, 256<<20).Dir, "journal")
 	c := harness.New(t, harness.Options{Nodes: 3, Flags: steady})
@@ -28,7 +29,8 @@ func TestJournalDir_InMemoryIsNoted(t *testing.T) {
 			}
 		}
 	}
-	out, err := exec.Command(harness.Binary(t, "vtopd"), append(n.Args(), "--check-config")...).CombinedOutput()
+	out, err := exec.Command(harness.Binary(t, "vtopd"), append(n.Args(), "--check-config", "--throwaway")...).
+		CombinedOutput()
 	if warns("--check-config", string(out)); err != nil {
 		t.Errorf("--check-config: %v", err)
 	}

@@ -30,6 +30,7 @@ func TestConsole_TLSAndViewer(t *testing.T) {
 	admin.open("/change/create?topic=orders")
 	admin.click("Show a dry run")
 	admin.apply()
+	ctl(t, c, "", "acl", "dry-run")
 	ctl(t, c, "", "acl", "add", "--allow-principal", "User:eve", "--operation", "read", "--group", markup)
 	ctl(t, c, "a=1\nb=2\n", "topic", "produce", "orders", "--key-separator", "=")
 	ctl(t, c, "", "topic", "consume", "orders", "--group", "billing")
@@ -84,8 +85,8 @@ func TestConsole_ReadOnlyWithKafkaLogin(t *testing.T) {
 	for _, topic := range []string{"orders", "salaries"} {
 		ctl(t, c, "one of the "+topic+"\n", login("screen", "topic", "produce", topic, "--create")...)
 	}
-	ctl(t, c, "", "acl", "add", "--allow-principal", "User:screen", "--operation", "read", "--topic", "orders")
 	ctl(t, c, "", "acl", "enforce", "--yes")
+	ctl(t, c, "", "acl", "add", "--allow-principal", "User:screen", "--operation", "read", "--topic", "orders")
 	serve := func(user string) *url.URL {
 		return start(t, c.Nodes[0].CtlCommand(login(user, "console", "--read-only", "--listen", "127.0.0.1:0",
 			"--listen-tls-cert", file("n1.crt"), "--listen-tls-key", file("n1.key"))...))

@@ -22,7 +22,8 @@ import (
 // One cluster goes from empty to busy to broken, because starting nodes takes most of the time.
 func TestConsole_DailyWork(t *testing.T) {
 	browserPath(t)
-	c := harness.Start(t, harness.Options{Nodes: 3})
+	c := harness.Start(t, harness.Options{Nodes: 3,
+		Flags: []string{"--kafka-sasl-mechanisms", "SCRAM-SHA-512", "--kafka-allow-anonymous"}})
 	b := newBrowser(t, start(t, c.Nodes[0].CtlCommand("console", "--listen", "127.0.0.1:0")))
 	step := func(name string, run func(*browser, *harness.Cluster)) {
 		passed := t.Run(name, func(step *testing.T) {

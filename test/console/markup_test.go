@@ -28,6 +28,7 @@ func markupStaysText(b *browser, c *harness.Cluster) {
 	defer reader.Close()
 	must(t, reader.PollFetches(t.Context()).Err())
 	ctl(t, c, "secret password\n", "user", "create", "<img>", "--password-stdin")
+	ctl(t, c, "", "acl", "dry-run", "--yes")
 	ctl(t, c, "", "acl", "add", "--allow-principal", "User:<img>", "--operation", "read", "--group", markup)
 
 	for _, page := range [][]string{

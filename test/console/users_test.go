@@ -77,6 +77,9 @@ func changeACLs(b *browser, c *harness.Cluster, write func() error) {
 	b.refuses("add-acls", "“consumer” needs “Group”", "principal", "shop", "operation", "consumer", "topic", "orders")
 	b.refuses("add-acls", "add “Exact names”", "principal", "shop", "permission", "Deny", "operation", "Read",
 		"group", "a,b")
+	b.refuses("add-acls", "vtopctl acl dry-run", "principal", "shop", "topic", "orders")
+	b.dryRun("acl-mode", "mode", "dry-run")
+	b.apply()
 	b.open("/access")
 	b.click("Add ACLs")
 	b.fill("principal", " shop", "topic", "orders")

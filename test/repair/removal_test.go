@@ -16,7 +16,8 @@ import (
 func TestRemoval_WhileAMajorityIsGone(t *testing.T) {
 	const topicRanges = 3
 	net := harness.NewNetwork(t, 5)
-	c := harness.Start(t, harness.Options{Nodes: 5, Flags: append([]string{"--allow-plaintext"}, base...), Host: net.Host,
+	c := harness.Start(t, harness.Options{Nodes: 5, Flags: append([]string{"--allow-plaintext", "--kafka-allow-anonymous"}, base...),
+		Host: net.Host,
 		Wrap: net.Wrap})
 	createTopic(t, c, "ledger", topicRanges, 3, smallSegments...)
 	acks := fill(t, c, topicRanges, 6*mib, 4096, 1)

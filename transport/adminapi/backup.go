@@ -11,7 +11,7 @@ type Backups struct {
 	KeepMS     int64  `json:"keep_ms"`
 	// Off says why the node takes no backups; empty if it does.
 	Off string `json:"off,omitempty"`
-	// UsersWithoutPassword counts the users whose passwords a point lacks, because the node has no key for them.
+	// UsersWithoutPassword counts the users whose passwords a restore may lack, because a node has no key or another one.
 	UsersWithoutPassword int `json:"users_without_password"`
 	// Points are the kept points, oldest first. Last is the one that was finished last, and LastComplete the last one
 	// that is not partial.
@@ -47,7 +47,8 @@ type Point struct {
 	Index  uint64    `json:"index"`
 	Topics int32     `json:"topics"`
 	Bytes  int64     `json:"bytes"`
-	// State is complete or partial. StaleRanges counts the ranges that make the point partial.
+	// State is complete or partial. A point with all records is no-passwords instead if the nodes have no backup key for
+	// their users, and keys-differ if they don't all have the same. StaleRanges counts the ranges that make the point partial.
 	State       string `json:"state"`
 	StaleRanges int32  `json:"stale_ranges"`
 	// Hold is set while the point is kept because it may have the only copy of records.

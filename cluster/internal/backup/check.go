@@ -113,6 +113,11 @@ func (s *Service) probe(ctx context.Context, shared string) error {
 	if s.Store == nil {
 		return errNoStore
 	}
+	if s.CheckPlace != nil {
+		if err := s.CheckPlace(); err != nil {
+			return err
+		}
+	}
 	return limited(ctx, func(ctx context.Context) error {
 		own := s.newProbeKey(s.Clock.Now())
 		hasShared, err := s.listsProbe(ctx, shared)

@@ -207,7 +207,7 @@ func (p *planner) begin(ctx context.Context) (*adminapi.RestorePlan, error) {
 	if p.isOtherHistory() {
 		cmd.NextProducerID += skippedProducerIDs + rand.Int64N(maxSkips*skippedProducerIDs)
 	}
-	p.out.Point = new(archive.Describe(p.point.Cluster, p.point.Point))
+	p.out.Point = new(p.point.Describe())
 	if err := cmp.Or(p.checkLevel(), p.place(cmd), p.addSettings(cmd), p.planTopicSettings(cmd), p.planTiers()); err != nil {
 		return nil, err
 	}

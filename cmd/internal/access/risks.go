@@ -1,11 +1,13 @@
 package access
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -14,6 +16,15 @@ const (
 	RelaxingRisk = "ACLs are enforced, and this gives every Kafka client full access"
 	NoACLRisk    = "no ACL exists, so every Kafka client but the super users would be refused"
 )
+
+// CheckModeForAdding refuses to add ACLs while the mode is off, because a denial would seem to protect something.
+func CheckModeForAdding(mode string) error {
+	if mode != acl.Off.String() {
+		return nil
+	}
+	return errors.New("the ACL mode is off, so this ACL would do nothing, and was not added: first run vtopctl acl " +
+		"dry-run to try ACLs without refusing any client, or vtopctl acl enforce to apply them")
+}
 
 // RefusalsRisk says why enforcing the ACLs could break clients; empty if no reason is known.
 func RefusalsRisk(r *adminapi.Refusals) string {

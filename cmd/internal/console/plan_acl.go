@@ -100,6 +100,9 @@ func (pl *planner) planAddACLs(_ context.Context, form url.Values) (*plan, error
 	if err != nil {
 		return nil, err
 	}
+	if err := access.CheckModeForAdding(now.mode); err != nil {
+		return nil, invalid("%v. “Change the mode” does the same", err)
+	}
 	before := setOf(now.entries)
 	if entries = slices.DeleteFunc(entries, before.Has); len(entries) == 0 {
 		return nil, invalid("nothing to change: these ACLs already exist")

@@ -45,9 +45,10 @@ const (
 
 // Problems of backups.
 const (
-	BackupFailing  = "backup_failing"
-	BackupsKept    = "backups_not_expiring"
-	RestoreWaiting = "restore_waiting"
+	BackupFailing   = "backup_failing"
+	BackupsKept     = "backups_not_expiring"
+	BackupPasswords = "backup_lacks_passwords"
+	RestoreWaiting  = "restore_waiting"
 )
 
 // Problems that only one node sees. The status appends the node to their subjects.

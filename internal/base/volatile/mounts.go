@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// mount is a line of /proc/self/mountinfo. upper is the writable layer of an overlay.
-type mount struct{ point, kind, source, upper string }
+// mount is a line of /proc/self/mountinfo. root is the directory of the device that appears at point, and upper the
+// writable layer of an overlay.
+type mount struct{ point, device, root, kind, source, upper string }
 
 type mounts []mount
 
@@ -26,7 +27,8 @@ func parseMounts(text string) (out mounts) {
 		if len(place) < 5 || len(system) < 3 {
 			continue
 		}
-		m := mount{point: unescape(place[4]), kind: system[0], source: unescape(system[1])}
+		m := mount{point: unescape(place[4]), device: place[2], root: unescape(place[3]), kind: system[0],
+			source: unescape(system[1])}
 		for option := range strings.SplitSeq(system[2], ",") {
 			if dir, ok := strings.CutPrefix(option, "upperdir="); ok {
 				m.upper = unescape(dir)

@@ -1,5 +1,6 @@
 // Package volatile finds the directories of a node that are kept in memory. A sync succeeds there, but a reboot loses
-// the files. It recognizes them only on Linux, and writes nothing.
+// the files. It recognizes them only on Linux, and writes nothing. It also finds a store that would be lost with the
+// node's own directories.
 package volatile
 
 import (
@@ -110,30 +111,6 @@ func (t mounts) search(setting, dir string) (found []Dir) {
 func absolute(path string) string {
 	if abs, err := filepath.Abs(path); err == nil {
 		return abs
-	}
-	return path
-}
-
-// maxLinks is Linux's limit on the symbolic links in a path.
-const maxLinks = 40
-
-// existing returns path without symbolic links, or else the nearest directory in which it would be created.
-func existing(path string) string {
-	path = absolute(path)
-	for links := 0; path != "/"; {
-		if real, err := filepath.EvalSymlinks(path); err == nil {
-			return real
-		}
-		target, err := os.Readlink(path)
-		switch {
-		case err != nil || links == maxLinks:
-			path = filepath.Dir(path)
-		case filepath.IsAbs(target):
-			path, links = target, links+1
-		default:
-			parent, _ := filepath.EvalSymlinks(filepath.Dir(path)) // it has the link, so it exists
-			path, links = filepath.Join(parent, target), links+1
-		}
 	}
 	return path
 }

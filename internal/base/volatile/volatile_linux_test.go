@@ -95,3 +95,14 @@ func TestDevice_InMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestCompare_FollowsBindMounts(t *testing.T) {
+	table := parseMounts(`1 0 8:1 / / rw - ext4 /dev/sda1 rw
+2 1 8:1 /missing/data/backups /missing/store rw - ext4 /dev/sda1 rw
+3 1 8:2 /missing/data/backups /missing/other rw - ext4 /dev/sda2 rw`)
+	for store, want := range map[string]Nesting{"/missing/store/a": Inside, "/missing/other": Apart, "/missing": Around} {
+		if got := table.compare(store, "/missing/data"); got != want {
+			t.Errorf("%s: got %d, want %d", store, got, want)
+		}
+	}
+}

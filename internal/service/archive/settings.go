@@ -17,6 +17,8 @@ type Settings struct {
 	// Key encrypts the credentials of users. Without one, a point does not have them. KeyID is Key.ID.
 	Key   cipher.AEAD
 	KeyID string
+	// CheckPlace, if set, says why the node must not keep backups at URL. Links and mounts may change while it runs.
+	CheckPlace func() error
 	// Open returns the store at another URL, for a restore. If it is nil, only Store can be read.
 	Open func(url string) (objstore.Store, error)
 

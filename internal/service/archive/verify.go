@@ -32,6 +32,8 @@ type Verdict struct {
 	Partial []string `json:"partial_points"`
 	// Empty names the intact points without records.
 	Empty []string `json:"empty_points"`
+	// NoPasswords names the intact points that lack the passwords of their users.
+	NoPasswords []string `json:"points_without_passwords,omitempty"`
 	// Newest is the last intact point, or nil. The caller may say in Lacking which topics of its cluster that lacks.
 	Newest  *Point `json:"-"`
 	Lacking string `json:"lacking,omitempty"`
@@ -214,6 +216,9 @@ func (v *Verdict) addIntact(p *Point) {
 	v.Intact = append(v.Intact, key.Name())
 	if v.Newest = p; !p.HasRecords() {
 		v.Empty = append(v.Empty, key.Name())
+	}
+	if p.LacksPasswords() {
+		v.NoPasswords = append(v.NoPasswords, key.Name())
 	}
 	if key.Partial {
 		v.Partial = append(v.Partial, key.Name())

@@ -51,11 +51,15 @@ func install(t *testing.T, r release.Release) *site {
 	}
 	store, storeCert := faultys3.Start(t).ListenTLS(t, s.net.TestHost())
 	s.storeEnv = []string{"SSL_CERT_FILE=" + storeCert, "AWS_ACCESS_KEY_ID=test", "AWS_SECRET_ACCESS_KEY=test"}
+	backupKey := filepath.Join(t.TempDir(), "backup.key")
+	if err := os.WriteFile(backupKey, []byte(harness.GossipKey), 0o600); err != nil { // any 32 bytes in base64
+		t.Fatal(err)
+	}
 	s.c = harness.New(t, harness.Options{
 		Nodes: founders, Bin: r.Binaries(t), TLS: true, Host: s.net.Host, Wrap: s.net.Wrap, Env: s.storeEnv,
 		Dir: func(i int) string { return filepath.Join(s.disks[i].Dir, "data") },
 		Flags: []string{"--kafka-sasl-mechanisms", "SCRAM-SHA-512", "--store", store, "--backup-interval", "1m",
-			"--backup-keep", "5m"},
+			"--backup-keep", "5m", "--backup-key-file", backupKey},
 		NodeFlags: func(i int) []string {
 			files := filepath.Join(s.c.CertDir(), s.c.Nodes[i].Name)
 			return []string{"--kafka-tls-cert", files + ".crt", "--kafka-tls-key", files + ".key"}
@@ -76,6 +80,7 @@ func (s *site) secure(t *testing.T) {
 		t.Fatal(err)
 	}
 	mustCtl(t, n, "user", "create", admin, "--admin", "--password-file", file)
+	mustCtl(t, n, "acl", "dry-run", "--yes")
 	for _, user := range []string{shop, nightly} {
 		mustCtl(t, n, "user", "create", user, "--password-file", file)
 		mustCtl(t, n, "acl", "add", "--allow-principal", "User:"+user, "--producer", "--consumer", "--topic", user,

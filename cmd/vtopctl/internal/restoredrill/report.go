@@ -8,6 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -36,6 +37,8 @@ type Report struct {
 	Topics       []Topic `json:"topics"`
 	// Insufficient says that the point was not restored, because it has too little to prove anything.
 	Insufficient bool `json:"insufficient,omitempty"`
+	// LostUsers counts the users that no restore brings back, because the point lacks their passwords.
+	LostUsers int `json:"lost_users,omitempty"`
 	// Notes say what was not tested. Failures has the first differences, or the error of the restore.
 	Notes    []string `json:"notes"`
 	Failures []string `json:"failures"`
@@ -70,6 +73,8 @@ func (r *Report) differf(format string, args ...any) {
 // Verdict is the result in one line.
 func (r *Report) Verdict() string {
 	switch {
+	case r.Passed && r.LostUsers > 0:
+		return "The records restore and match their point, but the backup lacks " + phrase.Counted(r.LostUsers, "user")
 	case r.Passed:
 		return "The backup restores, and matches its point"
 	case r.Insufficient:

@@ -92,6 +92,7 @@ func (d *drill) run(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
+	d.report.Point = new(point.Describe()) // an older vtopd does not look for the passwords
 	if d.checkScope(point, plan); d.report.Insufficient {
 		return nil
 	}
@@ -143,11 +144,14 @@ func (d *drill) checkScope(p *archive.Point, plan *adminapi.RestorePlan) {
 
 func (d *drill) noteUsers(p *archive.Point, plan *adminapi.RestorePlan) {
 	switch {
-	case plan.Cluster == nil || len(plan.Cluster.MissingUsers) == 0:
-	case len(p.Credentials) == 0:
+	case p.LacksPasswords():
+		d.report.LostUsers = len(p.Users)
 		d.report.note("the backup has no passwords, because the nodes have no --backup-key-file")
-	default:
+	case plan.Cluster != nil && len(plan.Cluster.MissingUsers) > 0:
 		d.report.note("the passwords were not tested: pass --backup-key-file")
+	}
+	if d.Live != nil {
+		d.report.note(d.Live.KeysDiffer())
 	}
 }
 

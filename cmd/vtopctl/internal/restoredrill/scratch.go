@@ -17,16 +17,20 @@ import (
 	"github.com/vtop-log/vtop/internal/base/freeport"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/transport/tlsid"
 	"github.com/vtop-log/vtop/wait"
 )
 
-// scratch is a cluster on loopback. It has no store of its own, so it only reads the one that it restores.
+// scratch is a cluster on loopback that only the drill can reach. It has no store of its own, so it only reads the one
+// that it restores.
 type scratch struct {
-	dir     string
-	keep    bool
-	admin   *adminapi.Client
-	kill    context.CancelCauseFunc
-	running sync.WaitGroup
+	dir      string
+	keep     bool
+	keys     *keys
+	operator *tlsid.Identity
+	admin    *adminapi.Client
+	kill     context.CancelCauseFunc
+	running  sync.WaitGroup
 }
 
 // ports are the flags of a node's addresses. The join list has those of peerPort.
@@ -42,11 +46,15 @@ func startScratch(ctx context.Context, cfg Config) (_ *scratch, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &scratch{keep: cfg.Keep, admin: adminapi.NewClient(addresses[adminPort], nil)}
+	s := &scratch{keep: cfg.Keep}
 	if s.dir, err = os.MkdirTemp(cfg.Dir, "vtop-drill-"); err != nil {
 		return nil, fmt.Errorf("create the scratch directory: %w", err)
 	}
 	ctx, s.kill = context.WithCancelCause(ctx)
+	if s.keys, err = newKeys(s.dir); err == nil {
+		s.operator, err = s.keys.operator()
+	}
+	s.admin = adminapi.NewClient(addresses[adminPort], s.operator)
 	var peers []string
 	for own := range slices.Chunk(addresses, len(ports)) {
 		peers = append(peers, own[peerPort])
@@ -55,7 +63,7 @@ func startScratch(ctx context.Context, cfg Config) (_ *scratch, err error) {
 		err = s.startNode(ctx, cfg, "scratch"+strconv.Itoa(i+1), addresses[i*len(ports):], peers)
 	}
 	for i := 0; i < cfg.Nodes && err == nil; i++ {
-		err = awaitReady(ctx, addresses[i*len(ports)+adminPort])
+		err = s.awaitReady(ctx, addresses[i*len(ports)+adminPort])
 	}
 	if err != nil {
 		s.stop()
@@ -77,7 +85,7 @@ func freeAddresses(reserved *freeport.Ports, count int) (addresses []string, _ e
 
 // startNode starts a process that ends with ctx. If it ends earlier, it ends all others.
 func (s *scratch) startNode(ctx context.Context, cfg Config, name string, addresses, peers []string) error {
-	cmd := exec.CommandContext(ctx, cfg.Vtopd, "--node-id", name, "--data-dir", filepath.Join(s.dir, name), "--throwaway",
+	cmd := exec.CommandContext(ctx, cfg.Vtopd, "--node-id", name, "--data-dir", filepath.Join(s.dir, name),
 		"--join", strings.Join(peers, ","), "--bootstrap-expect", strconv.Itoa(len(peers)), "--bootstrap-wait", "0s")
 	for i, flag := range ports {
 		cmd.Args = append(cmd.Args, flag, addresses[i])
@@ -93,6 +101,12 @@ func (s *scratch) startNode(ctx context.Context, cfg Config, name string, addres
 	}
 	// The variables of a real node must not reach it, least of all that node's store.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "VTOP_") })
+	cmd.Env = append(cmd.Env, "VTOP_THROWAWAY=true") // an older vtopd would refuse the flag
+	flags, gossipKey, err := s.keys.node(name)
+	if err != nil {
+		return err
+	}
+	cmd.Args, cmd.Env = append(cmd.Args, flags...), append(cmd.Env, gossipKey)
 	log, err := os.Create(filepath.Join(s.dir, name+".log"))
 	if err != nil {
 		return err
@@ -111,8 +125,8 @@ func (s *scratch) startNode(ctx context.Context, cfg Config, name string, addres
 	return nil
 }
 
-func awaitReady(ctx context.Context, endpoint string) error {
-	admin := adminapi.NewClient(endpoint, nil)
+func (s *scratch) awaitReady(ctx context.Context, endpoint string) error {
+	admin := adminapi.NewClient(endpoint, s.operator)
 	defer admin.Close()
 	for began := time.Now(); wait.Sleep(ctx, 50*time.Millisecond) == nil; {
 		_, err := adminapi.GetRestore.Call(ctx, admin, adminapi.None{})

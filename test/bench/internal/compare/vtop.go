@@ -66,9 +66,10 @@ func (b build) startPlain(t testing.TB, options harness.Options) *System {
 		Create:  func(spec TopicSpec) Topic { return createKafkaTopic(t, c.Bootstrap(), spec, map[string]*string{}) },
 		startIn: func(network *harness.Network, first int) ([]string, []int) {
 			apart := harness.Start(t, harness.Options{
-				Nodes: nodes, Bin: b.bin, Balance: true, Flags: append([]string{"--allow-plaintext"}, options.Flags...),
-				Host: func(i int) string { return network.Host(first + i) },
-				Wrap: func(n *harness.Node) []string { return network.Wrap(&harness.Node{Index: first + n.Index}) },
+				Nodes: nodes, Bin: b.bin, Balance: true,
+				Flags: append([]string{"--allow-plaintext", "--kafka-allow-anonymous"}, options.Flags...),
+				Host:  func(i int) string { return network.Host(first + i) },
+				Wrap:  func(n *harness.Node) []string { return network.Wrap(&harness.Node{Index: first + n.Index}) },
 			})
 			return apart.Bootstrap(), pidsOf(apart)
 		},
@@ -97,10 +98,10 @@ func (b build) startSecure(t testing.TB, options harness.Options, on volumes) *S
 	c.MustCtl("user", "create", adminUser, "--admin", "--password-file", file)
 	c.MustCtl("user", "create", writerUser, "--password-file", file)
 	c.MustCtl("user", "create", readerUser, "--password-file", file)
+	c.MustCtl("acl", "enforce", "--yes")
 	add := []string{"acl", "add", "--resource-pattern-type", "prefixed", "--topic", benchPrefix, "--allow-principal"}
 	c.MustCtl(append(add, "User:"+writerUser, "--producer")...)
 	c.MustCtl(append(add, "User:"+readerUser, "--consumer", "--group", benchPrefix)...)
-	c.MustCtl("acl", "enforce", "--yes")
 	access := newAccess(t, c.Bootstrap(), filepath.Join(c.CertDir(), "ca.crt"))
 	return &System{
 		Name: b.name, PIDs: func() []int { return pidsOf(c) }, Dirs: dirsOf(c), access: access, volumes: on, cluster: c,
