@@ -30,7 +30,7 @@ func samples() []Command {
 	places := [][]vtop.NodeName{{"n1", "n2"}, {"n2", "n3"}}
 	root := [32]byte{1, 2, 3}
 	return []Command{
-		&BootstrapCluster{ID: uuid(1), Level: 1, At: 2},
+		&BootstrapCluster{ID: uuid(1), Level: 1, At: 2, ACLMode: acl.Enforce},
 		&RegisterNode{Name: "n1", Identity: identityOf("n1", 7, 3), Expected: 2, HolderAlive: true, ClaimantGone: uuid(6),
 			ReplicasLost: "why", At: 4},
 		&AdmitPending{Name: "n1", Storage: uuid(2), Reason: "why", At: 3, AcceptLoss: true},

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/auth"
 	"github.com/vtop-log/vtop/internal/base/freeport"
 	"github.com/vtop-log/vtop/internal/node"
@@ -87,7 +86,7 @@ func (c *Cluster) addNodes(cfg Config, dir string) error {
 func nodeSettings(cfg Config) node.Config {
 	c := node.Defaults()
 	c.Version, c.Throwaway, c.BootstrapExpect, c.BootstrapWait = "vtoptest", true, cfg.Nodes, 0
-	c.NewACLMode = acl.Off.String()
+	c.NewACLMode = "off"
 	c.Kafka.DefaultReplicas = min(c.Kafka.DefaultReplicas, int16(cfg.Nodes)) // or one node would report itself degraded
 	c.JournalSize, c.DiskReserve = 4<<20, 1<<20                              // the temporary directory may be small
 	c.DiskStallLimit = 24 * time.Hour                                        // a breakpoint looks like a disk that hangs

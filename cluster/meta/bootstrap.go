@@ -192,9 +192,7 @@ func bootstrapOf(cluster string, answers []answer) *bootstrap {
 func (bs *bootstrapper) coordinate(st clusterState, answers []answer, asked *initRequest, log *loglimit.Repeats) error {
 	members, joined, reason := bs.emptyNodes(answers)
 	if reason == "" && asked != nil {
-		var requested []vtop.NodeName
-		requested, reason = asked.requested(bs.name(), members)
-		joined = append(joined, requested...)
+		reason = asked.whyOtherDisks(members)
 	}
 	if reason != "" {
 		bs.waitFor(log, "cluster is not bootstrapped yet: "+reason)

@@ -3,8 +3,6 @@ package meta
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/loglimit"
@@ -18,7 +16,7 @@ import (
 
 // initRequest is one request of vtopctl cluster init.
 type initRequest struct {
-	// nodes must be members, with these storage ids.
+	// nodes has the storage ids that the operator has seen, by the names of the nodes.
 	nodes map[vtop.NodeName]string
 	// refused: there are signs of an existing cluster, so asking again does not help.
 	refused bool
@@ -34,9 +32,9 @@ func (r *initRequest) refuse() {
 	}
 }
 
-// Init tries once to create a cluster of this node, those at the addresses of Config.Join, and the given nodes, whose
-// values are their storage ids. It returns the id of the node's cluster, whoever has created that. If there is none, it
-// returns the reason, which is final if an existing cluster is in the way.
+// Init tries once to create a cluster of this node and those at the addresses of Config.Join. A member that is in
+// nodes must have that storage id. Init returns the id of the node's cluster, whoever has created that. If there is
+// none, it returns the reason, which is final if an existing cluster is in the way.
 func (m metaInside) Init(ctx context.Context, nodes map[vtop.NodeName]string) (id, reason string, final bool) {
 	req := &initRequest{nodes: nodes, done: make(chan struct{})}
 	m.retryNow.Send()
@@ -78,17 +76,12 @@ func (bs *bootstrapper) waitForInit(st clusterState, answers []answer, log *logl
 	return bs.giveUp(st)
 }
 
-// requested returns the names of the request's nodes, or why one of them cannot be a member.
-func (r *initRequest) requested(self vtop.NodeName, empty []member) (names []vtop.NodeName, reason string) {
-	names = slices.Sorted(maps.Keys(r.nodes))
-	for _, name := range names {
-		switch at := slices.IndexFunc(empty, func(f member) bool { return f.Name == name }); {
-		case at < 0:
-			return nil, fmt.Sprintf("node %q has not found an empty node %q: give all nodes the same --join, and open the "+
-				"peer ports between them", self, name)
-		case empty[at].Storage != r.nodes[name]:
-			return nil, fmt.Sprintf("node %q has the storage %s, want %s", name, empty[at].Storage, r.nodes[name])
+// whyOtherDisks returns "" unless a member has another disk than the request expects.
+func (r *initRequest) whyOtherDisks(members []member) string {
+	for _, f := range members {
+		if want, named := r.nodes[f.Name]; named && want != f.Storage {
+			return fmt.Sprintf("node %q at %s has the storage %s, want %s", f.Name, f.Peer, f.Storage, want)
 		}
 	}
-	return names, ""
+	return ""
 }

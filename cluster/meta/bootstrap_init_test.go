@@ -35,6 +35,7 @@ func TestInit_NoClusterFormsWithoutIt(t *testing.T) {
 func TestInit_RequestsToAllNodesFormOneCluster(t *testing.T) {
 	for seed := range seeds(50, 400) {
 		n := newBootstrapSim(t, seed, "d e a b c", 3, 0)
+		n.anyDisk = true
 		n.askAnyNode()
 		n.run(120, 1)
 		first := n.nodes[0].meta.cluster.get().Cluster
@@ -116,11 +117,9 @@ func TestInit_TakesOnlyTheDisksOfTheRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := waitingSim(t)
 		a, b := n.nodes[0], n.nodes[1]
-		for name, want := range map[vtop.NodeName]string{b.name: "has the storage", "d": "the same --join"} {
-			req := &initRequest{nodes: map[vtop.NodeName]string{name: a.storage.String()}}
-			if a.ask(req) || !strings.Contains(a.meta.Status(), want) {
-				t.Errorf("%s: got %q, want %q and no cluster", name, a.meta.Status(), want)
-			}
+		req := &initRequest{nodes: map[vtop.NodeName]string{b.name: a.storage.String()}}
+		if a.ask(req) || !strings.Contains(a.meta.Status(), "has the storage") {
+			t.Errorf("want no cluster: %s", a.meta.Status())
 		}
 		if !a.ask(&initRequest{nodes: map[vtop.NodeName]string{b.name: b.storage.String()}}) {
 			t.Errorf("no cluster: %s", a.meta.Status())

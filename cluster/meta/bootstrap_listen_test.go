@@ -91,7 +91,7 @@ func TestBootstrap_OneCallToAnyMemberPreventsIt(t *testing.T) {
 			if n.bootstrapsWithin(3 * time.Minute) {
 				t.Fatalf("bootstrapped although %s was called", k.name)
 			}
-			if status := k.meta.Status(); !strings.Contains(status, "restart this node to bootstrap") {
+			if status := k.meta.Status(); !strings.Contains(status, "restart this node before you create") {
 				t.Errorf("%s says: %s", k.name, status)
 			}
 			if status := n.nodes[0].meta.Status(); !strings.Contains(status, "an existing cluster has called") {
@@ -116,7 +116,7 @@ func TestBootstrap_OneMemberWithExpectZeroPreventsIt(t *testing.T) {
 				t.Fatalf("bootstrapped with node %d", never)
 			}
 			for _, k := range n.nodes {
-				if status := k.meta.Status(); !strings.Contains(status, "add a running node of th") {
+				if status := k.meta.Status(); !strings.Contains(status, "add a running node of it") {
 					t.Errorf("%s says: %s", k.name, status)
 				}
 			}

@@ -158,14 +158,18 @@ func TestInit_CreatesNothingWhileANodeIsMissing(t *testing.T) {
 	f.run(1, "cluster init --timeout 6s --endpoint "+f.Nodes[0].Admin, "no answer from "+f.Nodes[2].Peer)
 	f.Nodes[2].Start()
 	waitInNoCluster(f.Cluster, f.Nodes, waitsForInit)
+	f.run(0, "cluster init --endpoint "+f.Nodes[2].Admin, " created\n")
+}
 
-	alone := f.AddNode()
-	args := alone.Args()
-	alone.Bare = args[:slices.Index(args, "--join")]
-	alone.Start()
+func TestInit_RefusesNodesThatCannotFindEachOther(t *testing.T) {
+	f := newFounder(t, 2)
+	for _, n := range f.Nodes {
+		args := n.Args()
+		n.Bare = args[:slices.Index(args, "--join")]
+	}
+	startAll(f.Nodes)
+	f.run(3, "cluster init --endpoint "+endpointsOf(f.Nodes), "n1 and n2 have no --join")
 	waitInNoCluster(f.Cluster, f.Nodes, waitsForInit)
-	f.run(1, "cluster init --timeout 6s --endpoint "+endpointsOf(f.Nodes), `"n4": give all nodes the same --join`)
-	f.run(0, "cluster init --endpoint "+endpointsOf(f.Nodes[:3]), " created\n")
 }
 
 // The first run has ended between the cluster and its administrator.
@@ -175,7 +179,7 @@ func TestInit_FinishesOnlyAnUntouchedCluster(t *testing.T) {
 	at := " --endpoint " + f.Nodes[0].Admin
 	f.run(0, "cluster init --for-restore"+at)
 	f.run(0, "cluster init"+at+adminLogin, "already exists", "user admin created")
-	f.run(0, "user delete admin --yes"+at)
+	f.run(0, "user delete admin"+at)
 	f.run(0, "topic create kept"+at)
 	f.run(0, "cluster init"+at+adminLogin)
 	f.run(0, "acl status -o json"+at, `"users": 0`)

@@ -2,7 +2,7 @@ package adminapi
 
 // InitRequest creates a cluster from the node that gets it, and those at the addresses of its --join.
 type InitRequest struct {
-	// Nodes has the storage id of each further node that must be a member, by its name. GetLocal returns both.
+	// Nodes has storage ids by the names of nodes. No cluster is created if one of its first nodes has another one.
 	Nodes map[string]string `json:"nodes,omitempty"`
 }
 

@@ -51,6 +51,8 @@ type Local struct {
 	MovesDrainedVotes bool `json:"moves_drained_votes,omitempty"`
 	// BootstrapExpect is the node's --bootstrap-expect if it has --throwaway and no --bootstrap-permit, or else 0.
 	BootstrapExpect int `json:"bootstrap_expect,omitempty"`
+	// Join is the node's --join.
+	Join []string `json:"join,omitempty"`
 	// Stuck says why ranges have no holder.
 	Stuck RangeGroups[string] `json:"stuck"`
 	// Ranges are the replicas of this node.

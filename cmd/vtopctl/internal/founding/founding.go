@@ -8,10 +8,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
+	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -94,19 +96,26 @@ func (s Survey) Unready() error {
 	return all
 }
 
-// Create asks the first node for a cluster that has exactly these disks of all surveyed nodes among its founders. An
+// Create asks the first node for a cluster. None is created if a node has changed its disk since the survey. An
 // error with adminapi.CodeConflict is final. After any other, look again: the cluster may exist all the same.
 func (s Survey) Create(ctx context.Context, f *fleet.Fleet) (id string, _ error) {
 	if err := s.Silence(); err != nil {
 		return "", err
 	}
-	req := adminapi.InitRequest{Nodes: map[string]string{}}
+	req, alone := adminapi.InitRequest{Nodes: map[string]string{}}, map[string]bool{}
 	for _, n := range s {
 		if other, seen := req.Nodes[n.Local.Node]; seen && other != n.Local.StorageID {
 			return "", adminapi.Errorf(adminapi.CodeConflict, "no cluster was created: two nodes have the name %q, one of "+
 				"them at %s", n.Local.Node, n.Endpoint).WithHint("give each node its own --node-id")
 		}
-		req.Nodes[n.Local.Node] = n.Local.StorageID
+		if req.Nodes[n.Local.Node] = n.Local.StorageID; len(n.Local.Join) == 0 {
+			alone[n.Local.Node] = true
+		}
+	}
+	if len(alone) > 1 {
+		return "", adminapi.Errorf(adminapi.CodeConflict, "no cluster was created: %s have no --join, so they cannot find "+
+			"each other", phrase.SomeOf(slices.Sorted(maps.Keys(alone)))).
+			WithHint("give all nodes the same --join, with the peer addresses of the first nodes")
 	}
 	ctx, cancel := context.WithTimeout(ctx, fleet.AskLong)
 	defer cancel()
