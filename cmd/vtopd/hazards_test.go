@@ -12,7 +12,8 @@ import (
 func wantHazard(t *testing.T, flags, want string) {
 	t.Helper()
 	c, _ := loadArgs(t, nil, strings.Fields("--node-id n1 --throwaway "+flags)...) // the certificates don't exist
-	if err := errors.Join(c.Hazards()...); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+	err := errors.Join(c.Hazards()...)
+	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 		t.Errorf("%s: got %v, want %q", flags, err, want)
 	}
 }

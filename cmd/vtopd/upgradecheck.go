@@ -66,7 +66,7 @@ It also names each setting with which this vtopd would not start. Give it the no
 variables that the node has. Without them, it asks the running node, tries its Kafka ports without a login, and lists
 what it could not check.
 
-Exit codes: 0 safe to upgrade, 1 a difference or a refused setting was found, 2 usage error, or the check could not run.`,
+Exit codes: 0 safe to upgrade, 1 a difference or a refused setting, 2 usage error, or the check could not run.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := loadForCheck(cmd.Flags(), &c); err != nil {

@@ -20,17 +20,18 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// holdDrill starts a drill with two nodes whose second never starts, so that the first stays up. It returns the first
-// one's arguments, as ps shows them, and its gossip key.
+// holdDrill starts a drill with two nodes. It waits for the second, which gets another admin address. It returns the
+// first one's arguments, as ps shows them, and its gossip key.
 func holdDrill(c *harness.Cluster) (args []string, gossipKey string) {
 	t, dir := c.T, c.T.TempDir()
 	script := fmt.Sprintf(`#!/bin/sh
-[ "$2" = scratch1 ] || exec sleep 600
+[ "$2" = scratch1 ] || exec %[2]s "$@" --admin-addr %[3]s
 echo "$VTOP_GOSSIP_KEY" "$@" > %[1]s/new && mv %[1]s/new %[1]s/args
-exec %[2]s "$@" --bootstrap-expect 1 --join=
-`, dir, harness.Binary(t, "vtopd"))
+exec %[2]s "$@"
+`, dir, harness.Binary(t, "vtopd"), c.Nodes[0].Twin(t.TempDir()).Admin) // the twin only provides a free port
 	must(0, os.WriteFile(filepath.Join(dir, "vtopd"), []byte(script), 0o700))
-	drill := c.Nodes[0].CtlCommand("drill", "restore", "--nodes", "2", "--dir", dir, "--vtopd", filepath.Join(dir, "vtopd"))
+	drill := c.Nodes[0].CtlCommand("drill", "restore", "--nodes", "2", "--dir", dir,
+		"--vtopd", filepath.Join(dir, "vtopd"))
 	must(0, drill.Start())
 	t.Cleanup(func() { _ = errors.Join(drill.Process.Signal(os.Interrupt), drill.Wait()) })
 	c.Eventually(time.Minute, "the scratch node", func() error {

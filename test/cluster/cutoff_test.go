@@ -81,9 +81,10 @@ func TestNetwork_CutOffNodeSendsClientsAway(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			net := harness.NewNetwork(t, tc.nodes)
-			c := harness.Start(t, harness.Options{Nodes: tc.nodes, Flags: []string{"--allow-plaintext", "--kafka-allow-anonymous"},
-				Host: net.Host,
-				Wrap: net.Wrap})
+			c := harness.Start(t, harness.Options{Nodes: tc.nodes,
+				Flags: []string{"--allow-plaintext", "--kafka-allow-anonymous"},
+				Host:  net.Host,
+				Wrap:  net.Wrap})
 			running := startApps(t, c, 2*tc.victims+1)
 			first := nodeInRole(t, c, tc.role)
 			victims := []*harness.Node{first, c.Nodes[(first.Index+1)%tc.nodes]}[:tc.victims]

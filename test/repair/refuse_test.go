@@ -171,9 +171,10 @@ func stranger(t *testing.T, n *harness.Node, args ...string) (string, error) {
 // its majority throughout, so that the lease doesn't move.
 func TestSeal_FollowersCutOffIsNotCommitted(t *testing.T) {
 	net := harness.NewNetwork(t, 5)
-	c := harness.Start(t, harness.Options{Nodes: 5, Flags: append([]string{"--allow-plaintext", "--kafka-allow-anonymous"}, base...),
-		Host: net.Host,
-		Wrap: net.Wrap})
+	c := harness.Start(t, harness.Options{Nodes: 5,
+		Flags: append([]string{"--allow-plaintext", "--kafka-allow-anonymous"}, base...),
+		Host:  net.Host,
+		Wrap:  net.Wrap})
 	createTopic(t, c, "ledger", 1, 3)
 	acks := fill(t, c, 1, mib/4, 1024, 1)
 	has := avoidRaftLeader(t, c)

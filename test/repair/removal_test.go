@@ -16,9 +16,10 @@ import (
 func TestRemoval_WhileAMajorityIsGone(t *testing.T) {
 	const topicRanges = 3
 	net := harness.NewNetwork(t, 5)
-	c := harness.Start(t, harness.Options{Nodes: 5, Flags: append([]string{"--allow-plaintext", "--kafka-allow-anonymous"}, base...),
-		Host: net.Host,
-		Wrap: net.Wrap})
+	c := harness.Start(t, harness.Options{Nodes: 5,
+		Flags: append([]string{"--allow-plaintext", "--kafka-allow-anonymous"}, base...),
+		Host:  net.Host,
+		Wrap:  net.Wrap})
 	createTopic(t, c, "ledger", topicRanges, 3, smallSegments...)
 	acks := fill(t, c, topicRanges, 6*mib, 4096, 1)
 	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger",

@@ -48,7 +48,8 @@ type Point struct {
 	Topics int32     `json:"topics"`
 	Bytes  int64     `json:"bytes"`
 	// State is complete or partial. A point with all records is no-passwords instead if the nodes have no backup key for
-	// their users, and keys-differ if they don't all have the same. StaleRanges counts the ranges that make the point partial.
+	// their users, and keys-differ if they don't all have the same. StaleRanges counts the ranges that make the
+	// point partial.
 	State       string `json:"state"`
 	StaleRanges int32  `json:"stale_ranges"`
 	// Hold is set while the point is kept because it may have the only copy of records.

@@ -14,8 +14,8 @@ import (
 )
 
 // KeyRemedy is the next step for a cluster whose backups lack the passwords of its users.
-const KeyRemedy = "give every node the same --backup-key-file (openssl rand -base64 32 creates a key), or give up the " +
-	"passwords with --backup-without-passwords"
+const KeyRemedy = "give every node the same --backup-key-file (openssl rand -base64 32 creates a key), or give " +
+	"up the passwords with --backup-without-passwords"
 
 // Key is the cipher for users' credentials.
 type Key struct {
