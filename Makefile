@@ -166,7 +166,7 @@ fuzz: ## fuzz every decoder for FUZZTIME=60s
 	./tools/fuzz.sh $(FUZZTIME)
 
 smoke-test: build ## test the README's first steps, a killed leader, a transaction, seal, repair, backups, the console, an import and the chart with real processes
-	$(PROCESS_TEST) -run='^(TestDev_|TestTransactions_Commands|TestSeal_Twice|TestRepair_LostNodeIsReplaced|TestBank_InADir|TestManual_TheCluster)' \
+	$(PROCESS_TEST) -run='^(TestDev_|TestInit_ARepeat|TestTransactions_Commands|TestSeal_Twice|TestRepair_LostNodeIsReplaced|TestBank_InADir|TestManual_TheCluster)' \
 		./test/cluster ./test/repair ./test/backup
 	$(PROCESS_TEST) -run='^TestConsole_TLSAndViewer' ./test/console
 	$(PROCESS_TEST) -run='^TestClosed_' ./test/imports
