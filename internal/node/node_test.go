@@ -77,6 +77,7 @@ func TestNode_StopsWhileItsCertificateHangs(t *testing.T) {
 
 func onFreePorts(t *testing.T) Config {
 	c := Defaults()
+	c.Throwaway = true
 	c.Name, c.DataDir, c.BootstrapWait, c.DiskReserve = "n1", t.TempDir(), 0, 1<<20
 	for _, addr := range []*string{&c.PeerBind, &c.GossipBind, &c.AdminAddr, &c.KafkaAddr} {
 		*addr = transporttest.FreeAddr(t)
