@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/loglimit"
@@ -107,7 +108,9 @@ func (bs *bootstrapper) bootstrapStep(answers []answer, asked *initRequest, log 
 	if err := bs.coordinate(st, answers, asked, log); err != nil {
 		return err
 	}
-	return bs.giveUp(bs.cluster.get())
+	st = bs.cluster.get()
+	asked.created = st.Cluster != ""
+	return bs.giveUp(st)
 }
 
 // giveUp ends an undecided attempt that this node coordinates, so that its members are free.
@@ -168,7 +171,7 @@ func (bs *bootstrapper) joinFound(st clusterState, clusters map[string][]string,
 		}
 	}
 	bs.waitFor(log, "found a cluster, waiting until it has a leader", "cluster", describe(clusters),
-		"remedy", "start its other nodes; "+ifVotersAreLost)
+		"remedy", "if this node has had data, stop it and mount its disk; otherwise start the other nodes; "+ifVotersAreLost)
 	return nil
 }
 
@@ -290,6 +293,9 @@ func (bs *bootstrapper) whyUnfit(a answer, byName map[vtop.NodeName]member) stri
 	case fsm.Level(n.GetFeatureLevel()) != fsm.LevelMax:
 		return fmt.Sprintf("node %q at %s has feature level %d, but this node has %d: bootstrap with the same version",
 			f.Name, a.addr, n.GetFeatureLevel(), fsm.LevelMax)
+	case acl.Mode(a.resp.GetInitialAclMode()) != bs.cfg.InitialACLMode:
+		return fmt.Sprintf("node %q at %s would begin with the ACL mode %s, but this node with %s: give all nodes logins, "+
+			"or the same --initial-acl-mode", f.Name, a.addr, acl.Mode(a.resp.GetInitialAclMode()), bs.cfg.InitialACLMode)
 	}
 	if err := (&bootstrap{Cluster: vtop.UUID{}.String(), Coordinator: f.Name, Members: []member{f}}).
 		validate(); err != nil {

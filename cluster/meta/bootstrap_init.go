@@ -20,6 +20,8 @@ type initRequest struct {
 	nodes map[vtop.NodeName]string
 	// refused: there are signs of an existing cluster, so asking again does not help.
 	refused bool
+	// created: the round has decided.
+	created bool
 	// done is closed after the round. status is the node's status at that time.
 	done   chan struct{}
 	status string
@@ -33,25 +35,27 @@ func (r *initRequest) refuse() {
 }
 
 // Init tries once to create a cluster of this node and those at the addresses of Config.Join. A member that is in
-// nodes must have that storage id. Init returns the id of the node's cluster, whoever has created that. If there is
-// none, it returns the reason, which is final if an existing cluster is in the way.
-func (m metaInside) Init(ctx context.Context, nodes map[vtop.NodeName]string) (id, reason string, final bool) {
+// nodes must have that storage id. Once its round has begun, Init waits for the result even if ctx ends.
+func (m metaInside) Init(ctx context.Context, nodes map[vtop.NodeName]string) initResult {
 	req := &initRequest{nodes: nodes, done: make(chan struct{})}
 	m.retryNow.Send()
 	select {
 	case m.bootstrapper.inits <- req:
+		<-req.done
+		return initResult{Cluster: m.cluster.get().Cluster, Created: req.created, Reason: req.status, Final: req.refused}
 	case <-m.bootstrapper.found:
 	case <-ctx.Done():
 	}
-	select {
-	case <-req.done:
-		reason, final = req.status, req.refused
-	case <-m.bootstrapper.found:
-		reason = m.Status()
-	case <-ctx.Done():
-		reason = m.Status()
-	}
-	return m.cluster.get().Cluster, reason, final
+	return initResult{Cluster: m.cluster.get().Cluster, Reason: m.Status()}
+}
+
+type initResult struct {
+	// Cluster is the id of the node's cluster. Created is true if this call has created it.
+	Cluster string
+	Created bool
+	// Reason says why there is none. It is Final if an existing cluster is in the way.
+	Reason string
+	Final  bool
 }
 
 // round runs bootstrapStep with the request that is waiting, if there is one.

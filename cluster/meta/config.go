@@ -78,7 +78,7 @@ type Config struct {
 	// DNSCacheTime is how long other nodes may resolve a host name to its old address. Nodes with names add it to
 	// BootstrapWait, unless that is 0. It has no default.
 	DNSCacheTime time.Duration
-	// InitialACLMode is the mode of a new cluster whose first Raft leader is this node.
+	// InitialACLMode is the mode of a new cluster. All its first nodes must have the same one.
 	InitialACLMode acl.Mode
 	Rack           string
 	Version        string

@@ -43,6 +43,9 @@ func (m *Meta) handleIdentify(ctx context.Context, _ transport.Caller,
 		CaughtUp: m.CaughtUp(), AppliedIndex: m.machine.Applied(), Empty: m.isEmpty(st), CopyOf: copyOf,
 		Excerpt: m.admission.excerptFor(req),
 	}
+	if resp.Empty {
+		resp.InitialAclMode = uint32(m.cfg.InitialACLMode)
+	}
 	if s := m.server.Load(); s != nil {
 		last := s.LastEntry()
 		resp.LastLogTerm, resp.LastLogIndex = last.Term, last.Index

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,7 +17,6 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/clientflags"
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
-	"github.com/vtop-log/vtop/cmd/internal/profiles"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/founding"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/internal/base/waiting"
@@ -32,13 +33,14 @@ const (
 )
 
 const clusterInitHelp = `Creates a cluster from empty nodes: those of the endpoints, and those in their setting join. It waits up to two
-minutes, or for --timeout, until all of them answer. The cluster's id is recorded in the profile.
+minutes, or for --timeout, until all of them answer. The cluster's id is recorded in the profile, and in the plan that
+the CA belongs to.
 
 If the nodes take passwords, the login of the profile becomes the first administrator. A new cluster with logins
-enforces ACLs. If the cluster exists, the command only finishes what an interrupted run has left undone.
+enforces ACLs. If the cluster exists, the command does not change it.
 
-Nodes whose disks are not mounted are empty too. So the command refuses empty nodes if the profile has a cluster id, or
-if an existing cluster calls them. Use a profile in every script that repeats it.
+Nodes whose disks are not mounted are empty too. So the command refuses empty nodes if the profile or the plan has a
+cluster id, or if an existing cluster calls them. A script that repeats it must keep one of the two.
 
 Exit codes: 0 the cluster exists, 1 the nodes did not get ready, 2 usage error, 3 refused.`
 
@@ -49,8 +51,6 @@ type initResult struct {
 	Created bool   `json:"created"`
 	Admin   string `json:"admin,omitempty"`
 	ACLMode string `json:"acl_mode"`
-	// Profile is the one that has the cluster's id.
-	Profile string `json:"profile,omitempty"`
 }
 
 // clusterInit is one run of the command.
@@ -64,9 +64,12 @@ type clusterInit struct {
 	// nodes is pinned to no cluster, because empty nodes have none.
 	nodes     *fleet.Fleet
 	endpoints []string
+	records   idRecords
 	seen      founding.Survey
 	admin     *adminapi.PasswordRequest
 	result    initResult
+	// adminError says why a new cluster lacks its administrator.
+	adminError string
 }
 
 func clusterInitCommand(o *options) *cobra.Command {
@@ -90,7 +93,7 @@ func clusterInitCommand(o *options) *cobra.Command {
 	f.AddFlag(login.Lookup("kafka-password-file"))
 	f.Lookup("kafka-user").Usage = "name of the first administrator"
 	f.BoolVar(&c.forRestore, "for-restore", false, "create no user and no ACL, so that vtopctl restore can bring them")
-	f.StringVar(&c.replace, "replace", "", "id of the profile's cluster, to confirm that it is lost for good")
+	f.StringVar(&c.replace, "replace", "", "id of the recorded cluster, to confirm that it is lost for good")
 	return c.cmd
 }
 
@@ -106,15 +109,21 @@ func (c *clusterInit) run(ctx context.Context) (err error) {
 	id, _ := c.o.identity() // connect has checked both
 	c.endpoints, _ = c.o.endpoints()
 	c.nodes = fleet.New(c.endpoints, id)
+	if c.records, err = c.o.idRecords(); err != nil {
+		return err
+	}
 	if err := c.await(ctx, c.findOrCreate); err != nil {
 		return err
 	}
-	if err := c.record(); err != nil {
-		return fmt.Errorf("cluster %s exists, but the profile cannot record that: %w; correct this, and run the command "+
-			"again", c.result.ClusterID, err)
+	if err := c.records.save(c.result.ClusterID); err != nil {
+		return fmt.Errorf("cluster %s exists, but %w; correct this, and run the command again", c.result.ClusterID, err)
 	}
-	if err := c.await(ctx, c.finish); err != nil {
-		return fmt.Errorf("cluster %s exists, but is not complete; run the command again: %w", c.result.ClusterID, err)
+	if c.adminError != "" {
+		return exitf(exitFailed, "cluster %s was created, but not its administrator: %s; run vtopctl user create %s --admin",
+			c.result.ClusterID, c.adminError, display.ShellWord(c.admin.Name))
+	}
+	if err := c.await(ctx, c.describe); err != nil {
+		return fmt.Errorf("cluster %s exists, but does not serve clients: %w", c.result.ClusterID, err)
 	}
 	return nil
 }
@@ -137,7 +146,9 @@ func (c *clusterInit) await(ctx context.Context, step func(context.Context) erro
 		}
 		if err.Error() != noted && time.Since(notedAt) >= initNoteGap && ctx.Err() == nil {
 			noted, notedAt = err.Error(), time.Now()
-			c.o.notef("waiting: %s", plain.Line(noted))
+			for reason := range strings.SplitSeq(noted, "\n") {
+				c.o.notef("waiting: %s", plain.Line(reason))
+			}
 			waiting.Explained(ctx)
 		}
 		if wait.Sleep(ctx, initPause) != nil {
@@ -161,55 +172,49 @@ func (c *clusterInit) lastingError() error {
 	return nil
 }
 
-func (c *clusterInit) findOrCreate(ctx context.Context) (err error) {
-	if c.result.ClusterID, err = c.seen.Cluster(); err != nil {
+func (c *clusterInit) findOrCreate(ctx context.Context) error {
+	found, err := c.seen.Cluster()
+	switch c.result.ClusterID = found; {
+	case err != nil:
 		return exitf(exitRefused, "the endpoints belong to two clusters: %s", err)
-	}
-	if len(c.seen.Answered()) == 0 {
+	case len(c.seen.Answered()) == 0:
 		return c.seen.Silence()
+	case found != "" && found == c.replace:
+		return exitf(exitRefused, "--replace %s: the nodes still belong to that cluster; nothing was changed", found)
 	}
-	if err := c.checkProfile(c.result.ClusterID); err != nil || c.result.ClusterID != "" {
+	if err := c.records.check(c.seen, found, c.replace); err != nil || found != "" {
 		return err
 	}
 	if err := cmp.Or(c.seen.Silence(), c.seen.CheckBackupKeys(), c.readAdmin()); err != nil {
 		return err
 	}
-	if c.admin == nil && c.needsAdmin() {
-		return usagef("the nodes take passwords, so the cluster needs a first administrator: add --kafka-user NAME and " +
-			"--kafka-password-file FILE, or --for-restore; no cluster was created")
+	if err := c.records.save(""); err != nil {
+		return fmt.Errorf("no cluster was created, because %w", err)
 	}
-	c.result.ClusterID, err = c.seen.Create(ctx, c.nodes)
-	c.result.Created = err == nil
-	return err
-}
-
-// checkProfile refuses nodes that are not in the cluster that the profile has recorded. found is their cluster, or "".
-func (c *clusterInit) checkProfile(found string) error {
-	switch recorded := c.o.target.ClusterID(profiles.Endpoint); {
-	case found != "" && found == c.replace:
-		return exitf(exitRefused, "--replace %s: the nodes still belong to that cluster; nothing was changed", found)
-	case recorded == "", recorded == found, recorded == c.replace:
-		return nil
-	case found != "":
-		return &fleet.OtherClusterError{Addr: c.seen.Member().Endpoint, Got: found, Want: recorded}
-	default:
-		return adminapi.Errorf(adminapi.CodeConflict, "no cluster was created: profile %s is for cluster %s, but the "+
-			"node at %s is empty", c.o.target.Profile.Name, recorded, c.seen.Answered()[0].Endpoint).
-			WithHint("if the nodes' disks are not mounted, stop the nodes and mount them. If that cluster is lost for "+
-				"good, add --replace %s", recorded)
+	result, err := c.seen.Create(ctx, c.nodes, c.admin)
+	if err != nil {
+		return err
 	}
+	c.result.ClusterID, c.result.Created, c.adminError = result.ClusterID, result.Created, result.AdminError
+	if result.Created && c.admin != nil {
+		c.result.Admin = c.admin.Name
+	}
+	return nil
 }
 
 func (c *clusterInit) needsAdmin() bool { return !c.forRestore && c.seen.TakesPasswords() }
 
-// readAdmin reads the command's login once, if it has one and the cluster needs it.
+// readAdmin reads the command's login once, if the cluster needs it.
 func (c *clusterInit) readAdmin() error {
 	if c.admin != nil || !c.needsAdmin() {
 		return nil
 	}
 	user, password, err := c.login.UserAndPassword(c.cmd)
-	if err != nil || user == "" {
+	if err != nil {
 		return err
+	} else if user == "" {
+		return usagef("the nodes take passwords, so the cluster needs a first administrator: add --kafka-user NAME and " +
+			"--kafka-password-file FILE, or --for-restore; no cluster was created")
 	}
 	if err := cmp.Or(access.CheckUser(user), access.CheckPassword(password)); err != nil {
 		return usagef("the first administrator: %w", err)
@@ -219,51 +224,26 @@ func (c *clusterInit) readAdmin() error {
 	return err
 }
 
-// record saves the cluster's id in the profile, which from then on refuses empty nodes.
-func (c *clusterInit) record() error {
-	chosen := c.o.target.Profile
-	if chosen == nil {
-		return nil
+// describe waits until all nodes of a new cluster serve, or one of an existing cluster, and reads its access rules.
+func (c *clusterInit) describe(ctx context.Context) error {
+	at := slices.IndexFunc(c.seen, func(n founding.Node) bool { return n.Err == nil && n.Status.Ready })
+	if err := c.seen.Unready(); err != nil && (c.result.Created || at < 0) {
+		return err
 	}
-	c.result.Profile = chosen.Name
-	if chosen.ClusterID == c.result.ClusterID {
-		return nil
-	}
-	p, err := profiles.UserDir().Load(chosen.Name) // chosen lacks the settings that flags override
+	fleet.Remember(c.result.ClusterID, fleet.KnownFrom(c.seen[at].Status))
+	ctx, cancel := context.WithTimeout(ctx, fleet.AskTime)
+	defer cancel()
+	rules, err := adminapi.GetACLStatus.Call(ctx, c.nodes.Client(c.seen[at].Endpoint), adminapi.None{})
 	if err != nil {
 		return err
 	}
-	p.ClusterID = c.result.ClusterID
-	return profiles.UserDir().Save(p)
-}
-
-// finish waits for the nodes of a new cluster, and creates the first administrator.
-func (c *clusterInit) finish(ctx context.Context) error {
-	if err := c.seen.Unready(); err != nil && c.result.Created {
-		return err
+	switch c.result.ACLMode = rules.Mode; {
+	case c.result.Created:
+	case c.forRestore && rules.Users+rules.ACLs > 0:
+		warnf(c.cmd, "the cluster has users or ACLs, so it cannot take the restore of a whole cluster")
+	case c.needsAdmin() && rules.Users == 0:
+		warnf(c.cmd, "the cluster has no users: restore a backup, or run vtopctl user create NAME --admin")
 	}
-	id, _ := c.o.identity()
-	members := fleet.Pinned(c.result.ClusterID, c.endpoints, nil, id)
-	status, err := fleet.Ask(ctx, members, fleet.AskTime, adminapi.GetACLStatus, adminapi.None{})
-	if err != nil {
-		return err
-	}
-	c.result.ACLMode = status.Mode
-	if member := c.seen.Member(); member.Status != nil && member.Status.Ready {
-		fleet.Remember(c.result.ClusterID, fleet.KnownFrom(member.Status))
-	}
-	untouched, err := founding.Untouched(ctx, members, status)
-	if err != nil || !untouched {
-		return err
-	}
-	if err := c.readAdmin(); err != nil || c.admin == nil {
-		return err
-	}
-	user := adminapi.CreateUserRequest{PasswordRequest: *c.admin, Admin: true}
-	if _, err := fleet.Ask(ctx, members, fleet.AskLong, adminapi.CreateUser, user); err != nil {
-		return fmt.Errorf("create the user %s: %w", plain.Text(user.Name), err)
-	}
-	c.result.Admin = user.Name
 	return nil
 }
 
@@ -281,7 +261,7 @@ func (c *clusterInit) draw(w io.Writer) {
 	if r.Created && c.forRestore {
 		fmt.Fprintln(w, "\nIt has no users, ACLs or topics. Continue with vtopctl restore --from STORE.")
 	}
-	if r.Created && r.Profile == "" {
+	if r.Created && len(c.records) == 0 {
 		fmt.Fprintln(w, "\nNo profile has recorded its id, so this command would create another cluster on empty nodes.\n"+
 			"Before a script repeats it, run vtopctl profile create.")
 	}

@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -172,17 +173,77 @@ func TestInit_RefusesNodesThatCannotFindEachOther(t *testing.T) {
 	waitInNoCluster(f.Cluster, f.Nodes, waitsForInit)
 }
 
-// The first run has ended between the cluster and its administrator.
-func TestInit_FinishesOnlyAnUntouchedCluster(t *testing.T) {
+func TestInit_LeavesAClusterThatWaitsForARestoreAlone(t *testing.T) {
 	f := newFounder(t, 1, withSCRAM)
 	startAll(f.Nodes)
 	at := " --endpoint " + f.Nodes[0].Admin
-	f.run(0, "cluster init --for-restore"+at)
-	f.run(0, "cluster init"+at+adminLogin, "already exists", "user admin created")
-	f.run(0, "user delete admin"+at)
-	f.run(0, "topic create kept"+at)
-	f.run(0, "cluster init"+at+adminLogin)
-	f.run(0, "acl status -o json"+at, `"users": 0`)
+	f.run(0, "cluster init --for-restore"+at+adminLogin)
+	f.run(0, "cluster init"+at+adminLogin, "already exists", "vtopctl user create NAME --admin")
+	f.run(0, "acl status -o json"+at, `"users": 0`, `"acls": 0`)
+	f.run(0, "user create admin --admin --password-file admin.txt"+at)
+	f.run(0, "cluster init --for-restore"+at, "cannot take the restore")
+}
+
+func TestInit_CreatesTheAdministratorAfterTheCommandIsKilled(t *testing.T) {
+	f := newFounder(t, 3, withSCRAM)
+	startAll(f.Nodes)
+	first := f.Nodes[0]
+	cmd := first.CtlCommand(strings.Fields("cluster init" + adminLogin)...)
+	cmd.Dir, cmd.Env = f.home, []string{"HOME=" + f.home}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	for limit := harness.NewLimit(time.Minute); !strings.Contains(first.Log(), "cluster bootstrapped") && !limit.Over(); {
+		time.Sleep(time.Millisecond)
+	}
+	_, _ = cmd.Process.Kill(), cmd.Wait() // it may have ended
+	f.Eventually(time.Minute, "the administrator", func() error {
+		if out, _, _ := first.Ctl("acl", "list"); !strings.Contains(out, "User:admin") {
+			return errors.New(out)
+		}
+		return nil
+	})
+}
+
+func TestInit_RefusesNodesWithDifferentACLModes(t *testing.T) {
+	f := newFounder(t, 3)
+	f.Nodes[1].Extra = []string{withSCRAM}
+	startAll(f.Nodes)
+	f.run(1, "cluster init --timeout 6s --endpoint "+f.Nodes[0].Admin, "would begin with the ACL mode enforce")
+	waitInNoCluster(f.Cluster, f.Nodes, waitsForInit)
+}
+
+func TestInit_CreatesNoClusterThatItCannotRecord(t *testing.T) {
+	harness.NeedRoot(t, "a read-only mount")
+	f := newFounder(t, 1)
+	startAll(f.Nodes)
+	f.run(0, "profile create p --use --endpoint "+f.Nodes[0].Admin)
+	cmd := exec.Command("unshare", "--mount", "sh", "-c", `mount --bind -o ro "$HOME" "$HOME" && exec "$0" cluster init`,
+		harness.Binary(t, "vtopctl"))
+	cmd.Env = []string{"HOME=" + f.home, "PATH=" + os.Getenv("PATH")}
+	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "profile p cannot record") {
+		t.Errorf("got %v: %s", err, out)
+	}
+	waitInNoCluster(f.Cluster, f.Nodes, waitsForInit)
+}
+
+// A colleague or a pipeline has the plan, but not the profile.
+func TestInit_ThePlanRemembersItsCluster(t *testing.T) {
+	f := newFounder(t, 1)
+	n := f.Nodes[0]
+	f.run(0, "cluster plan p n1=127.0.0.1")
+	certs := filepath.Join(f.home, "p/certs")
+	n.Extra = []string{"--tls-cert", certs + "/n1.crt", "--tls-key", certs + "/n1.key", "--tls-ca", certs + "/ca.crt",
+		"--gossip-key", harness.GossipKey}
+	n.Start()
+	init := "cluster init --tls-cert p/certs/operator.crt --tls-key p/certs/operator.key --tls-ca p/certs/ca.crt " +
+		"--endpoint " + n.Admin
+	id := strings.Fields(f.run(0, init, " created\n") + " ? ?")[1]
+	f.restartWith(".unmounted")
+	f.run(3, init, "the plan in p is for cluster "+id)
+	f.run(0, "profile delete p")
+	f.run(0, "cluster plan p", "joins the cluster")
+	f.run(0, "profile show p", id)
 }
 
 func TestInit_NeedsABackupKeyForTheFirstPassword(t *testing.T) {

@@ -119,6 +119,9 @@ func wantInstalled(m *machines) {
 	m.run("ssh 10.0.0.1 cat /etc/systemd/system/vtopd.service.d/store.conf", `ReadWritePaths="-/mnt/backups"`)
 	m.run("scp -r production/nodes/n1 production/nodes/n2 10.0.0.1:; ssh 10.0.0.1 sh n1/install.sh")
 	m.refused("ssh 10.0.0.1 sh n2/install.sh", "/etc/vtop/vtopd.toml exists and differs")
+	m.run("ssh 10.0.0.1 'mkdir away; mv /etc/vtop/* away'")
+	m.refused("ssh 10.0.0.1 sh n2/install.sh", "has the data of a node")
+	m.run("ssh 10.0.0.1 'mv away/* /etc/vtop'")
 	if m.run(files) != before {
 		m.t.Error("the script has changed the files of an installed node")
 	}

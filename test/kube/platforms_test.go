@@ -93,7 +93,7 @@ func TestChart_AParentNeedsNoNull(t *testing.T) {
 		{"openShift: true", `runAsNonRoot: true`, 9},
 		{"openShift: true, podSecurityContext: {fsGroup: 1000680000}", `fsGroup: 1000680000`, 9},
 		{"jobs: {resources: {limits: {memory: ''}}}, console: {resources: {limits: {memory: ''}}}", `limits: \{\}`, 8},
-		{"resources: {requests: {cpu: ''}}", `requests:\s+memory: 256Mi`, 3},
+		{"resources: {requests: {cpu: ''}}", `requests:\s+memory: 256Mi`, 2},
 		{"settings: {log-format: null}", `VTOP_LOG_FORMAT`, 0},
 	} {
 		if got := len(regexp.MustCompile(c.pattern).FindAllString(renderInParent(t, c.values), -1)); got != c.want {

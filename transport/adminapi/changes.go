@@ -61,7 +61,13 @@ func topicResource(topic string, index int32) string {
 
 func (None) changes() []change { return changeOf(clusterResource, nil) }
 
-func (r InitRequest) changes() []change { return changeOf(clusterResource, fields{"nodes": r.Nodes}) }
+func (r InitRequest) changes() []change {
+	f := fields{"nodes": r.Nodes}
+	if r.Admin != nil {
+		f["admin"] = r.Admin.Name
+	}
+	return changeOf(clusterResource, f)
+}
 
 func (r PauseRequest) changes() []change { return changeOf(clusterResource, fields{"why": r.Why}) }
 

@@ -943,9 +943,11 @@ type IdentifyResponse struct {
 	LastLogTerm  uint64 `protobuf:"varint,15,opt,name=last_log_term,json=lastLogTerm,proto3" json:"last_log_term,omitempty"`
 	LastLogIndex uint64 `protobuf:"varint,16,opt,name=last_log_index,json=lastLogIndex,proto3" json:"last_log_index,omitempty"`
 	// excerpt is absent if the request asked for none, or if the node does not trust its own log.
-	Excerpt       *LogExcerpt `protobuf:"bytes,17,opt,name=excerpt,proto3" json:"excerpt,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Excerpt *LogExcerpt `protobuf:"bytes,17,opt,name=excerpt,proto3" json:"excerpt,omitempty"`
+	// initial_acl_mode is the acl.Mode with which an empty node would begin a cluster. Since feature level 19.
+	InitialAclMode uint32 `protobuf:"varint,18,opt,name=initial_acl_mode,json=initialAclMode,proto3" json:"initial_acl_mode,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *IdentifyResponse) Reset() {
@@ -1095,6 +1097,13 @@ func (x *IdentifyResponse) GetExcerpt() *LogExcerpt {
 		return x.Excerpt
 	}
 	return nil
+}
+
+func (x *IdentifyResponse) GetInitialAclMode() uint32 {
+	if x != nil {
+		return x.InitialAclMode
+	}
+	return 0
 }
 
 // LogExcerpt describes consecutive entries of Raft's log, so that two nodes can compare their histories.
@@ -4088,7 +4097,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\v2\x16.vtop.peer.v1.NodeInfoR\x04node\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x12#\n" +
 	"\rexcerpt_count\x18\x03 \x01(\x04R\fexcerptCount\x12!\n" +
-	"\fexcerpt_last\x18\x04 \x01(\x04R\vexcerptLast\"\x84\x05\n" +
+	"\fexcerpt_last\x18\x04 \x01(\x04R\vexcerptLast\"\xae\x05\n" +
 	"\x10IdentifyResponse\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.vtop.peer.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -4110,7 +4119,8 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\tcandidate\x18\x0e \x01(\bR\tcandidate\x12\"\n" +
 	"\rlast_log_term\x18\x0f \x01(\x04R\vlastLogTerm\x12$\n" +
 	"\x0elast_log_index\x18\x10 \x01(\x04R\flastLogIndex\x122\n" +
-	"\aexcerpt\x18\x11 \x01(\v2\x18.vtop.peer.v1.LogExcerptR\aexcerpt\"\x89\x01\n" +
+	"\aexcerpt\x18\x11 \x01(\v2\x18.vtop.peer.v1.LogExcerptR\aexcerpt\x12(\n" +
+	"\x10initial_acl_mode\x18\x12 \x01(\rR\x0einitialAclMode\"\x89\x01\n" +
 	"\n" +
 	"LogExcerpt\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +

@@ -96,16 +96,19 @@ func (s Survey) Unready() error {
 	return all
 }
 
-// Create asks the first node for a cluster. None is created if a node has changed its disk since the survey. An
-// error with adminapi.CodeConflict is final. After any other, look again: the cluster may exist all the same.
-func (s Survey) Create(ctx context.Context, f *fleet.Fleet) (id string, _ error) {
+// Create asks the first node for a cluster, whose admin is optional. None is created if a node has changed its disk
+// since the survey.
+//
+// An error with adminapi.CodeConflict is final. After any other, look again: the cluster may exist all the same.
+func (s Survey) Create(ctx context.Context, f *fleet.Fleet, admin *adminapi.PasswordRequest) (*adminapi.InitResult,
+	error) {
 	if err := s.Silence(); err != nil {
-		return "", err
+		return nil, err
 	}
-	req, alone := adminapi.InitRequest{Nodes: map[string]string{}}, map[string]bool{}
+	req, alone := adminapi.InitRequest{Nodes: map[string]string{}, Admin: admin}, map[string]bool{}
 	for _, n := range s {
 		if other, seen := req.Nodes[n.Local.Node]; seen && other != n.Local.StorageID {
-			return "", adminapi.Errorf(adminapi.CodeConflict, "no cluster was created: two nodes have the name %q, one of "+
+			return nil, adminapi.Errorf(adminapi.CodeConflict, "no cluster was created: two nodes have the name %q, one of "+
 				"them at %s", n.Local.Node, n.Endpoint).WithHint("give each node its own --node-id")
 		}
 		if req.Nodes[n.Local.Node] = n.Local.StorageID; len(n.Local.Join) == 0 {
@@ -113,15 +116,11 @@ func (s Survey) Create(ctx context.Context, f *fleet.Fleet) (id string, _ error)
 		}
 	}
 	if len(alone) > 1 {
-		return "", adminapi.Errorf(adminapi.CodeConflict, "no cluster was created: %s have no --join, so they cannot find "+
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "no cluster was created: %s have no --join, so they cannot find "+
 			"each other", phrase.SomeOf(slices.Sorted(maps.Keys(alone)))).
 			WithHint("give all nodes the same --join, with the peer addresses of the first nodes")
 	}
 	ctx, cancel := context.WithTimeout(ctx, fleet.AskLong)
 	defer cancel()
-	created, err := adminapi.InitCluster.Call(ctx, f.Client(s[0].Endpoint), req)
-	if err != nil {
-		return "", err
-	}
-	return created.ClusterID, nil
+	return adminapi.InitCluster.Call(ctx, f.Client(s[0].Endpoint), req)
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cmd/internal/fleet"
-	"github.com/vtop-log/vtop/cmd/vtopctl/internal/founding"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -21,11 +21,11 @@ func (s Setup) secure(ctx context.Context, out *Outcome) error {
 	if err != nil || len(users) > 0 {
 		return err
 	}
-	used, err := founding.HasTopics(ctx, s.Fleet)
+	topics, err := query(ctx, s.Fleet, adminapi.ListTopics)
 	if err != nil {
 		return err
 	}
-	if !used && (s.Enforce || out.Created) {
+	if !slices.ContainsFunc(topics, func(t adminapi.Topic) bool { return t.Name != audit.Topic }) {
 		mode := acl.Off
 		if s.Enforce {
 			mode = acl.Enforce

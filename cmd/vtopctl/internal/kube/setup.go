@@ -64,8 +64,8 @@ func (s Setup) create(ctx context.Context, out *Outcome) error {
 	if err := s.Record.Claim(ctx, founders); err != nil {
 		return err
 	}
-	_, err := founders.Create(ctx, s.Fleet)
-	out.Created = out.Created || err == nil
+	result, err := founders.Create(ctx, s.Fleet, nil)
+	out.Created = out.Created || err == nil && result.Created
 	return err
 }
 

@@ -62,6 +62,10 @@ func (p *Plan) addSecrets(req Request) error {
 		return err
 	}
 	if p.known > 0 || p.has(p.path(nodesDir)) {
+		cert, key := certdir.Paths(p.path(certsDir), p.settings.Operator)
+		for _, path := range slices.DeleteFunc([]string{p.path(passwordFile), cert, key}, p.has) {
+			p.Warnings = append(p.Warnings, path+" is missing, and the profile needs it: put it back from your copy")
+		}
 		return nil
 	}
 	p.add(p.path(backupKeyFile), randomKey())

@@ -1,9 +1,10 @@
 #!/bin/sh
-# Usage: sudo sh install.sh [PACKAGE]
+# Usage: sudo sh install.sh [--keep-data] [PACKAGE]
 #
 # Makes this machine a node: installs the deb or rpm of vtop if one is given, puts the files of this directory into
 # /etc/vtop, and starts the service. It then deletes this copy of the directory, because that has keys.
-# It changes nothing on a machine that has other settings or keys. After a failure, it can be run again.
+# It changes nothing on a machine that has other settings or keys, nor without --keep-data on one that has the data of
+# a node. After a failure, it can be run again.
 set -eu
 
 node='@NODE@'
@@ -47,6 +48,10 @@ check_machine() {
   for file in $files; do
     keep "$file" "/etc/vtop/$file"
   done
+  if ! same vtopd.toml "$config" && [ -e /var/lib/vtop/store/identity ] && [ -z "$keep_data" ]; then
+    fail "/var/lib/vtop has the data of a node, so nothing was changed. For a new node, move that data away." \
+      "If it is the data of $node in this plan's cluster, add --keep-data as the first argument"
+  fi
   if ! same vtopd.toml "$config" && systemctl is-active --quiet vtopd; then
     fail "vtopd runs here with other settings, so nothing was changed. If it is not needed, run: systemctl stop vtopd"
   fi
@@ -77,6 +82,11 @@ open_store() {
   put store.conf "$drop_in" root 0644
 }
 
+keep_data=
+if [ "${1-}" = --keep-data ]; then
+  keep_data=yes
+  shift
+fi
 check_machine "$@"
 [ $# = 0 ] || install_package "$1"
 if ! command -v vtopd >/dev/null || ! getent passwd vtop >/dev/null; then

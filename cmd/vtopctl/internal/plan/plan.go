@@ -4,6 +4,7 @@
 //	gossip.key, backup.key     the cluster's keys
 //	admin.txt                  the first administrator's password
 //	store-credentials          the keys of a bucket
+//	cluster-id                 the cluster that vtopctl cluster init has created from the plan
 //	certs/                     the authority and its certificates, as vtopctl cert keeps them
 //	addresses/NAME.toml        a node's address and rack
 //	nodes/NAME/                all that a node needs, made from the files above
@@ -79,11 +80,13 @@ type Plan struct {
 	Dir string
 	// Nodes are the nodes of the request.
 	Nodes []Node
-	// Added is true if the request adds nodes to those that the cluster is created from.
+	// Added is true if the nodes of the request join a cluster, instead of being created as one.
 	Added    bool
 	Warnings []string
 
 	settings settings
+	// cluster is the id in the plan's Record.
+	cluster string
 	// all has the nodes that the plan had before, which are the first known ones, and then the new ones.
 	all   []Node
 	known int
@@ -107,6 +110,10 @@ func Prepare(req Request) (*Plan, error) {
 	if err := p.chooseSettings(req, asked); err != nil {
 		return nil, err
 	}
+	if p.cluster, err = Record(p.Dir).Cluster(); err != nil {
+		return nil, err
+	}
+	p.Added = p.cluster != ""
 	if err := p.chooseNodes(asked); err != nil {
 		return nil, err
 	}
@@ -169,7 +176,7 @@ func (p *Plan) Profile(dir profiles.Dir) (*profiles.Profile, error) {
 		endpoints = append(endpoints, net.JoinHostPort(n.Address, adminPort))
 	}
 	cert, key := certdir.Paths(p.path(certsDir), p.settings.Operator)
-	profile := &profiles.Profile{Name: name}
+	profile := &profiles.Profile{Name: name, ClusterID: p.cluster}
 	for setting, value := range map[string]string{profiles.Endpoint: strings.Join(endpoints, ","), "tls-cert": cert,
 		"tls-key": key, "tls-ca": ca, "kafka-tls-ca": ca, "kafka-user": administrator,
 		"kafka-password-file": p.path(passwordFile)} {
