@@ -66,6 +66,8 @@ type Point struct {
 	Bytes  int64 `cbor:"5,keyasint,omitempty"`
 	// Stale counts the ranges that could not be read. They are as in the previous point, and the point is partial.
 	Stale int32 `cbor:"6,keyasint,omitempty"`
+	// NoPasswords is true if the cluster had users, but no key to encrypt their passwords with.
+	NoPasswords bool `cbor:"7,keyasint,omitempty" since:"point-passwords"`
 }
 
 // PointProgress counts the bytes that an attempt has uploaded, and those of the sealed segments that it has yet to.

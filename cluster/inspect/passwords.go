@@ -80,8 +80,8 @@ func (p passwords) refuseUser(name string) error {
 	return nil
 }
 
-// pointState returns the state of a point that has all records, or "" if that is plainly complete. The metadata does
-// not say what an earlier point has, so this follows from the present users and settings.
+// pointState returns the state of a point that has all records, or "" if that is plainly complete. It follows from
+// the present users and settings, because the metadata has neither a point's key, nor below level 19 whether it has one.
 func (p passwords) pointState() string {
 	switch {
 	case p.users == 0:
@@ -126,7 +126,7 @@ func (a *Admin) markPoints(ctx context.Context, n *cluster.Node, b *adminapi.Bac
 		}
 	}
 	for _, point := range points {
-		if point != nil && point.StaleRanges == 0 {
+		if point != nil && point.StaleRanges == 0 && point.State != archive.StateNoPasswords {
 			point.State = state
 		}
 	}

@@ -60,6 +60,7 @@ func TestPasswords_NeedAKeyOrASetting(t *testing.T) {
 
 	key := privateFile(t, storedKey)
 	restartWith(c, n, "--backup-key-file", key)
+	contains(t, ctl(c, 0, "backup", "list"), "no-passwords")
 	awaitPasswordProblem(c, "")
 	ctl(c, 0, "acl", "enforce", "--yes")
 	contains(t, ctl(c, 0, "backup", "now"), "complete")

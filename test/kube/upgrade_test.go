@@ -23,14 +23,14 @@ func TestUpgrade_FromTheChartOfTheLastRelease(t *testing.T) {
 			k.mustSync("")
 		})
 		k.write("production.yaml", "{settings: {bootstrap-wait: 0s}}")
-		k.stops(3, func() { k.sh(upgrade) })
+		k.stops(3, func() { k.mustSync("") })
 		if got := k.waitHealthy(3); got != cluster {
 			t.Errorf("the cluster is %s after the upgrade, want %s", got, cluster)
 		}
 
 		t.Log("the record of the last release prevents a second cluster")
 		k.loseVolumes("vtop-0", "vtop-1", "vtop-2")
-		k.fails(upgrade, "has had another volume")
+		contains(t, k.sync(""), "has had another volume")
 		waitInNoCluster(k)
 	})
 }

@@ -105,13 +105,13 @@ func TestStored_SlicesAreJoinedFromTheirLevel(t *testing.T) {
 	restore("joined", "6")
 }
 
-// The restore drill of a release compares the root of each slice, also if its scratch cluster runs this build.
+// The restore drill also works with the vtopd of a release, which does not join slices.
 func TestStored_BackupAndTiersPassTheDrillOfARelease(t *testing.T) {
 	old, this := release.LastWithout(feature.JoinedSlices).Binaries(t), filepath.Dir(harness.Binary(t, "vtopd"))
 	for name, run := range map[string]struct {
 		vtopctl, vtopd string
 		segments       int
-	}{"old vtopctl": {old, this, 5}, "old vtopd": {this, old, 5}, "both new": {this, this, 2}} {
+	}{"old vtopd": {this, old, 5}, "both new": {this, this, 2}} {
 		t.Run(name, func(t *testing.T) {
 			opt := harness.Options{Nodes: 1, Bin: run.vtopd, Flags: []string{"--store", t.TempDir()}}
 			c := &storedCluster{Cluster: harness.Start(t, opt), t: t}

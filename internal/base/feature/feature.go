@@ -119,6 +119,8 @@ const (
 	AwaitedTopics
 	// InitialACLMode is the mode in the first command of a cluster, and the rule that a restore of the cluster replaces it.
 	InitialACLMode
+	// PointPasswords is the field of a point that says that it lacks the passwords of its users.
+	PointPasswords
 )
 
 // The levels of this build.
@@ -203,6 +205,7 @@ var table = [...]struct {
 	AwaitedTopics:  {18, "awaited-topics", "a share group without members begins at 0 in a topic that is created again"},
 
 	InitialACLMode: {19, "initial-acl-mode", "a new cluster can enforce ACLs, and a full restore sets the backup's mode"},
+	PointPasswords: {19, "point-passwords", "the list of backups remembers which ones lack the passwords"},
 }
 
 // All returns the features, ordered by level.
