@@ -52,6 +52,10 @@ type Backups struct {
 	Views []StoreView `cbor:"15,keyasint,omitempty" since:"store-views"`
 	// RoutineRequested is the Raft index of the last RequestPoint with Routine.
 	RoutineRequested uint64 `cbor:"16,keyasint,omitempty" since:"routine-points"`
+	// KeylessFrom and KeylessTo are the indexes of the first and the last point that lacked the passwords of its users.
+	// All points between them count as such.
+	KeylessFrom uint64 `cbor:"17,keyasint,omitempty" since:"point-passwords"`
+	KeylessTo   uint64 `cbor:"18,keyasint,omitempty" since:"point-passwords"`
 }
 
 // Point describes one backup of the cluster.
@@ -66,8 +70,6 @@ type Point struct {
 	Bytes  int64 `cbor:"5,keyasint,omitempty"`
 	// Stale counts the ranges that could not be read. They are as in the previous point, and the point is partial.
 	Stale int32 `cbor:"6,keyasint,omitempty"`
-	// NoPasswords is true if the cluster had users, but no key to encrypt their passwords with.
-	NoPasswords bool `cbor:"7,keyasint,omitempty" since:"point-passwords"`
 }
 
 // PointProgress counts the bytes that an attempt has uploaded, and those of the sealed segments that it has yet to.

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/vtop-log/vtop/internal/base/limits"
@@ -105,6 +106,8 @@ type EndPoint struct {
 	Failed uint64 `cbor:"4,keyasint,omitempty"`
 	// Views is a pointer, because programs may compare commands with ==.
 	Views *StoreViews `cbor:"5,keyasint,omitempty" since:"store-views"`
+	// Keyless is true if the point has users, but no key has encrypted their passwords.
+	Keyless bool `cbor:"6,keyasint,omitempty" since:"point-passwords"`
 }
 
 func (c *EndPoint) check(s *shape) {
@@ -134,6 +137,9 @@ func (c *EndPoint) apply(d *draft) Outcome {
 		b.Last, b.Open, b.HoldsCompaction, b.Views = c.Point, Point{}, false, c.Views.list()
 		if c.Point.Stale == 0 {
 			b.Complete = c.Point
+		}
+		if c.Keyless {
+			b.KeylessFrom, b.KeylessTo = cmp.Or(b.KeylessFrom, c.Point.Index), c.Point.Index
 		}
 	}
 	b.Failure, b.Failed, b.Progress = c.Failure, c.Failed, PointProgress{}

@@ -17,7 +17,7 @@ func init() {
 		c.Config = cluster.Config{Name: "n1", DataDir: dir, PeerBind: transporttest.FreeAddr(t),
 			GossipBind: transporttest.FreeAddr(t), BootstrapExpect: 1, DiskReserve: 1 << 20, DiskStallLimit: patience,
 			Groups: group.DefaultLimits()}
-		c.Groups.InitialDelay = 0
+		c.Groups.InitialDelay, c.Throwaway = 0, true
 		n, err := node.Start(t.Context(), c, t.Output())
 		if err != nil {
 			t.Fatal(err)

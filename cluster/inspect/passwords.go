@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/archive"
@@ -94,39 +95,44 @@ func (p passwords) pointState() string {
 }
 
 // addStatus qualifies the line about backups, and adds a problem unless the passwords were given up.
-func (p passwords) addStatus(s *adminapi.Status, hasBackup bool) {
-	if p.pointState() == "" {
-		return
-	}
-	if hasBackup {
+func (p passwords) addStatus(s *adminapi.Status, hasBackup, lastLacksThem bool) {
+	if hasBackup && (lastLacksThem || p.pointState() != "") {
 		s.Backup += ", but a restore may lack the users"
 	}
-	if risk := p.risk(); risk != "" {
+	if risk := p.risk(); risk != "" && p.users > 0 {
 		s.Problems = append(s.Problems, adminapi.Problem{Kind: kind.BackupPasswords, Subject: "backups",
 			Message: fmt.Sprintf("a restore may not bring back %s: %s", phrase.Counted(p.users, "user"), risk),
 			Hint:    archive.KeyRemedy + "; the records are still backed up"})
 	}
 }
 
+// keyless reports whether the metadata counts the point with this index as one without passwords.
+func keyless(b fsm.Backups, index uint64) bool {
+	return b.KeylessTo != 0 && b.KeylessFrom <= index && index <= b.KeylessTo
+}
+
 // markPoints replaces the state of the complete points if they may lack the passwords.
 func (a *Admin) markPoints(ctx context.Context, n *cluster.Node, b *adminapi.Backups) {
-	if b.Off != "" || lookup.Count(n.State().Access().Users()) == 0 {
-		return
+	var state string
+	if b.Off == "" && lookup.Count(n.State().Access().Users()) > 0 {
+		p := passwordsOf(a.survey(ctx, n, adminapi.LocalRequest{}))
+		if state = p.pointState(); state != "" {
+			b.UsersWithoutPassword = p.users
+		}
 	}
-	p := passwordsOf(a.survey(ctx, n, adminapi.LocalRequest{}))
-	state := p.pointState()
-	if state == "" {
-		return
-	}
-	b.UsersWithoutPassword = p.users
 	points := []*adminapi.Point{b.Last, b.LastComplete}
 	for _, list := range [][]adminapi.Point{b.Points, b.BeforeLosses} {
 		for i := range list {
 			points = append(points, &list[i])
 		}
 	}
+	recorded := n.State().Backups()
 	for _, point := range points {
-		if point != nil && point.StaleRanges == 0 && point.State != archive.StateNoPasswords {
+		switch {
+		case point == nil || point.StaleRanges > 0:
+		case keyless(recorded, point.Index):
+			point.State = archive.StateNoPasswords
+		case state != "":
 			point.State = state
 		}
 	}

@@ -46,7 +46,9 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 	}
 	s.Problems = append(s.Problems, a.unreachableKafkaPorts(ctx, p)...)
 	inside.Of(n).Backups.AddStatus(s)
-	passwordsOf(p.Survey).addStatus(s, inside.Of(n).Backups.WhyOff() == nil && state.Backups().Complete.ID != 0)
+	backups := state.Backups()
+	passwordsOf(p.Survey).addStatus(s, inside.Of(n).Backups.WhyOff() == nil && backups.Complete.ID != 0,
+		keyless(backups, backups.Complete.Index))
 	restore.AddStatus(n.State(), s)
 	s.Tiering = tierNotes(n)
 	p.FillStatus(s, n.Meta().Copies())

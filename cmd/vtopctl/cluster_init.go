@@ -93,7 +93,7 @@ func clusterInitCommand(o *options) *cobra.Command {
 	f.AddFlag(login.Lookup("kafka-password-file"))
 	f.Lookup("kafka-user").Usage = "name of the first administrator"
 	f.BoolVar(&c.forRestore, "for-restore", false, "create no user and no ACL, so that vtopctl restore can bring them")
-	f.StringVar(&c.replace, "replace", "", "id of the recorded cluster, to confirm that it is lost for good")
+	f.StringVar(&c.replace, "replace", "", "id of the recorded cluster or disk, to confirm that it is lost for good")
 	return c.cmd
 }
 
@@ -115,7 +115,7 @@ func (c *clusterInit) run(ctx context.Context) (err error) {
 	if err := c.await(ctx, c.findOrCreate); err != nil {
 		return err
 	}
-	if err := c.records.save(c.result.ClusterID); err != nil {
+	if err := c.records.confirm(c.result.ClusterID); err != nil {
 		return fmt.Errorf("cluster %s exists, but %w; correct this, and run the command again", c.result.ClusterID, err)
 	}
 	if c.adminError != "" {
@@ -152,7 +152,8 @@ func (c *clusterInit) await(ctx context.Context, step func(context.Context) erro
 			waiting.Explained(ctx)
 		}
 		if wait.Sleep(ctx, initPause) != nil {
-			return exitf(exitInterrupted, "interrupted while waiting: %s", cmp.Or(noted, err.Error()))
+			return exitf(exitInterrupted, "interrupted; run the command again to finish. It was waiting: %s",
+				cmp.Or(noted, err.Error()))
 		}
 	}
 }
@@ -188,10 +189,9 @@ func (c *clusterInit) findOrCreate(ctx context.Context) error {
 	if err := cmp.Or(c.seen.Silence(), c.seen.CheckBackupKeys(), c.readAdmin()); err != nil {
 		return err
 	}
-	if err := c.records.save(""); err != nil {
-		return fmt.Errorf("no cluster was created, because %w", err)
-	}
-	result, err := c.seen.Create(ctx, c.nodes, c.admin)
+	result, err := c.records.create(c.seen, func() (*adminapi.InitResult, error) {
+		return c.seen.Create(ctx, c.nodes, c.admin)
+	})
 	if err != nil {
 		return err
 	}

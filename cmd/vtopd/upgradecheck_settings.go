@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
@@ -30,7 +31,8 @@ type findings struct {
 	Unchecked []string `json:"unchecked,omitempty"`
 }
 
-const howToCheck = "run the check with the node's --config, and with all of its flags and VTOP_ variables"
+const howToCheck = "run the check with the node's --config, with all of its flags and VTOP_ variables, and with " +
+	"--store as an absolute path"
 
 type settingsCheck struct {
 	findings
@@ -122,7 +124,7 @@ func (s *settingsCheck) checkListeners(ctx context.Context, given []*node.Listen
 			s.unchecked(question, addr, "it does not show its settings")
 		case port.bind == "" || !node.Loopback(port.bind):
 			s.refuse(fmt.Errorf("%w. If the node has that setting already, pass it to this check too",
-				node.OpenListener(addr, i+1, len(addrs))))
+				node.OpenListener(cmp.Or(port.bind, addr), i+1, len(addrs))))
 		}
 	}
 }
@@ -154,19 +156,21 @@ func (s *settingsCheck) checkMemory() {
 
 // checkStorePlace uses the store that the node names, or else looks for this cluster's backups in the data directory.
 func (s *settingsCheck) checkStorePlace() {
-	c := s.given.Config
+	c, complete := s.given.Config, s.complete
+	dir := strings.TrimPrefix(c.Backup.URL, "file://")
 	switch {
 	case s.backups != nil:
 		c.Backup.URL = s.backups.Store
-	case c.Backup.URL != "" || s.state.Backups().Last.ID == 0 && s.complete:
+	case filepath.IsAbs(dir), strings.Contains(dir, ":"), dir == "" && s.state.Backups().Last.ID == 0 && s.complete:
 		return
 	default:
+		complete = false // the node has a store in another setting, or relative to another working directory
 		c.Backup.URL = findStore(c.DataDir, s.state.Cluster().ID.String())
 	}
 	if err := c.CheckStorePlace(); err != nil {
 		s.refuse(err)
-	} else if s.backups == nil || filepath.IsAbs(c.Backup.URL) {
-		s.unchecked("whether --store overlaps --journal-dir, or is a link to --data-dir")
+	} else if !complete && (s.backups == nil || filepath.IsAbs(c.Backup.URL)) {
+		s.Unchecked = append(s.Unchecked, "whether --store overlaps --journal-dir, contains --data-dir, or is a link to it")
 	}
 }
 

@@ -62,6 +62,8 @@ func TestPasswords_NeedAKeyOrASetting(t *testing.T) {
 	restartWith(c, n, "--backup-key-file", key)
 	contains(t, ctl(c, 0, "backup", "list"), "no-passwords")
 	awaitPasswordProblem(c, "")
+	contains(t, ctl(c, 0, "status"), "a restore may lack the users")
+	contains(t, ctl(c, 1, "drill", "restore", "--backup-key-file", key), "the passwords cannot be tested")
 	ctl(c, 0, "acl", "enforce", "--yes")
 	contains(t, ctl(c, 0, "backup", "now"), "complete")
 	contains(t, ctl(c, 0, "backup", "list", "--from", dir), "no-passwords", "complete")

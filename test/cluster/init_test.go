@@ -156,10 +156,11 @@ func TestInit_AtAllNodesTogetherCreatesOneCluster(t *testing.T) {
 func TestInit_CreatesNothingWhileANodeIsMissing(t *testing.T) {
 	f := newFounder(t, 3)
 	startAll(f.Nodes[:2])
-	f.run(1, "cluster init --timeout 6s --endpoint "+f.Nodes[0].Admin, "no answer from "+f.Nodes[2].Peer)
+	f.run(0, "profile create p --use --endpoint "+f.Nodes[0].Admin)
+	f.run(1, "cluster init --timeout 6s", "no answer from "+f.Nodes[2].Peer)
 	f.Nodes[2].Start()
 	waitInNoCluster(f.Cluster, f.Nodes, waitsForInit)
-	f.run(0, "cluster init --endpoint "+f.Nodes[2].Admin, " created\n")
+	f.run(0, "cluster init", " created\n")
 }
 
 func TestInit_RefusesNodesThatCannotFindEachOther(t *testing.T) {
@@ -184,11 +185,12 @@ func TestInit_LeavesAClusterThatWaitsForARestoreAlone(t *testing.T) {
 	f.run(0, "cluster init --for-restore"+at, "cannot take the restore")
 }
 
-func TestInit_CreatesTheAdministratorAfterTheCommandIsKilled(t *testing.T) {
+func TestInit_AKilledCommandLeavesAnAdministratorAndARecord(t *testing.T) {
 	f := newFounder(t, 3, withSCRAM)
 	startAll(f.Nodes)
 	first := f.Nodes[0]
-	cmd := first.CtlCommand(strings.Fields("cluster init" + adminLogin)...)
+	f.run(0, "profile create p --use --endpoint "+endpointsOf(f.Nodes)+adminLogin)
+	cmd := exec.Command(harness.Binary(t, "vtopctl"), "cluster", "init")
 	cmd.Dir, cmd.Env = f.home, []string{"HOME=" + f.home}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -203,6 +205,12 @@ func TestInit_CreatesTheAdministratorAfterTheCommandIsKilled(t *testing.T) {
 		}
 		return nil
 	})
+	id := clusterOf(t, first)
+	f.restartWith(".unmounted")
+	f.run(3, "cluster init", "no cluster was created", "mount")
+	f.restartWith("")
+	f.run(0, "cluster init", "already exists")
+	f.run(0, "profile show p", id)
 }
 
 func TestInit_RefusesNodesWithDifferentACLModes(t *testing.T) {

@@ -32,7 +32,7 @@ type node struct {
 
 // startNode starts a node on a data directory, and waits until it is ready.
 func startNode(dir string, backups archive.Settings, log hclog.Logger) (*node, error) {
-	cfg := assembly.Config{Kafka: kafka.DefaultConfig(), Backup: backups}
+	cfg := assembly.Config{Kafka: kafka.DefaultConfig(), Backup: backups, Throwaway: true}
 	cfg.Logs.Level = log.GetLevel().String()
 	cfg.Config = cluster.Config{
 		Name: nodeName, DataDir: dir, Advertise: fsm.Addresses{Peer: nodeAddress, Kafka: nodeAddress}, BootstrapExpect: 1,

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -184,6 +185,7 @@ func (a *attempt) finish(ctx context.Context, st *fsm.State, p *archive.Point) e
 		return err
 	}
 	end := &fsm.EndPoint{Point: p.Point, Failure: whyPartial(p), Views: a.askForViews(ctx, p.Key().String())}
+	end.Keyless = p.LacksPasswords() && feature.Enabled(feature.PointPasswords, p.Level)
 	a.stopReports() // a late report of an outage would mark the finished point as failed
 	if err := a.Commit(ctx, end); err != nil {
 		return fmt.Errorf("finish the point: %w", err)

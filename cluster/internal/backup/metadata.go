@@ -71,7 +71,6 @@ func summarize(p *archive.Point, now *fsm.State) {
 		return !exists && !t.Complete()
 	})
 	p.Topics = int32(len(p.Contents))
-	p.NoPasswords = p.LacksPasswords() && feature.Enabled(feature.PointPasswords, p.Level)
 	for id, r := range p.Ranges() {
 		if rg, exists := now.Range(id); exists {
 			r.Copy = rg.Copy

@@ -229,7 +229,7 @@ func (c Command) pinned(p *Profile) []string {
 
 // reduce returns the profile without the settings that the command overrides.
 func (c Command) reduce(p *Profile) *Profile {
-	left := &Profile{Name: p.Name, ClusterID: p.ClusterID, Values: maps.Clone(p.Values)}
+	left := &Profile{Name: p.Name, ClusterID: p.ClusterID, FirstDisk: p.FirstDisk, Values: maps.Clone(p.Values)}
 	for _, setting := range append([]string{kafkaPassword, kafkaToken, registryPassword}, Settings...) {
 		value, set := c.override(setting)
 		if !set {

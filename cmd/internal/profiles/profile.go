@@ -27,6 +27,7 @@ const (
 
 const (
 	clusterIDKey = "cluster-id"
+	firstDiskKey = "first-disk"
 	kafkaTLS     = "kafka-tls"
 )
 
@@ -42,6 +43,8 @@ type Profile struct {
 	Name string `json:"name"`
 	// ClusterID is the cluster that the profile's addresses must lead to. If it is empty, they may lead to any.
 	ClusterID string `json:"cluster_id"`
+	// FirstDisk is the storage id of a node on which cluster init may have created a cluster. ClusterID replaces it.
+	FirstDisk string `json:"-"`
 	// Values has the settings that are not empty. Paths are absolute.
 	Values map[string]string `json:"settings"`
 }
@@ -105,6 +108,8 @@ func decode(name, path string, text []byte) (*Profile, error) {
 			err = fmt.Errorf("%s: want a text in quotes", key)
 		} else if key == clusterIDKey {
 			p.ClusterID = strings.ToLower(input.Clean(value))
+		} else if key == firstDiskKey {
+			p.FirstDisk = input.Clean(value)
 		} else {
 			err = p.Set(key, value, filepath.Dir(path))
 		}
@@ -141,6 +146,8 @@ func (p *Profile) encode() ([]byte, error) {
 	values := maps.Clone(p.Values)
 	if p.ClusterID != "" {
 		values[clusterIDKey] = p.ClusterID
+	} else if p.FirstDisk != "" {
+		values[firstDiskKey] = p.FirstDisk
 	}
 	return toml.Marshal(values)
 }

@@ -119,7 +119,7 @@ const (
 	AwaitedTopics
 	// InitialACLMode is the mode in the first command of a cluster, and the rule that a restore of the cluster replaces it.
 	InitialACLMode
-	// PointPasswords is the field of a point that says that it lacks the passwords of its users.
+	// PointPasswords are the fields that say which points lack the passwords of their users.
 	PointPasswords
 )
 

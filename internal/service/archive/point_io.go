@@ -177,8 +177,6 @@ func Describe(cluster vtop.ClusterID, p fsm.Point) adminapi.Point {
 	state := "complete"
 	if p.Stale > 0 {
 		state = "partial"
-	} else if p.NoPasswords {
-		state = StateNoPasswords
 	}
 	return adminapi.Point{Name: KeyOf(cluster, p).Name(), ClusterID: cluster.String(), Time: time.UnixMilli(p.At).UTC(),
 		Index: p.Index, Topics: p.Topics, Bytes: p.Bytes, State: state, StaleRanges: p.Stale}

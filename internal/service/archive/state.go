@@ -32,9 +32,9 @@ func withPasswordState(p adminapi.Point, lacking bool) adminapi.Point {
 // sampleEvery limits the points that DescribeStored reads completely, because a store may have thousands.
 const sampleEvery = 16
 
-// DescribeStored describes summaries, which are in the order of ListPoints. Below feature level 19, a summary does not
-// say whether its point has the passwords. So it reads the newest points of each cluster, and every sampleEvery-th of the
-// others. A point that it skips, or cannot read, counts as the next newer one.
+// DescribeStored describes summaries, which are in the order of ListPoints. Only a complete point says whether it has
+// the passwords. So it reads the newest points of each cluster, and every sampleEvery-th of the others. A point that it
+// skips, or cannot read, counts as the next newer one.
 func DescribeStored(ctx context.Context, store objstore.Store, summaries []*Summary) []adminapi.Point {
 	out := make([]adminapi.Point, len(summaries))
 	newer, lacking := map[string]int{}, map[string]bool{}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/configfile"
@@ -27,29 +28,45 @@ func RecordOf(ca string) Record {
 	return Record(dir)
 }
 
-// Cluster returns "" if no cluster has been created from the plan.
-func (r Record) Cluster() (string, error) {
-	if r == "" {
-		return "", nil
-	}
-	file := filepath.Join(string(r), clusterFile)
-	text, err := input.ReadText(file)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && input.Clean(string(text)) == "" {
-		return "", nil
-	} else if err != nil {
-		return "", err
-	}
-	id, err := vtop.ParseUUID(input.Clean(string(text)))
-	if err != nil {
-		return "", fmt.Errorf("%s: %w; want the id of the plan's cluster, as vtopctl status prints it", file, err)
-	}
-	return id.String(), nil
+// Origin is what is known of a cluster outside its nodes. At most one field is set.
+type Origin struct {
+	Cluster string
+	// FirstDisk is the storage id of a node that was asked to create the cluster, and has not answered.
+	FirstDisk string
 }
 
-// Set replaces the id, which may be empty.
-func (r Record) Set(id string) error {
+const diskPrefix = "disk "
+
+// Get returns the zero value if no cluster has been created from the plan.
+func (r Record) Get() (Origin, error) {
+	if r == "" {
+		return Origin{}, nil
+	}
+	file := filepath.Join(string(r), clusterFile)
+	data, err := input.ReadText(file)
+	text, pending := strings.CutPrefix(input.Clean(string(data)), diskPrefix)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && text == "" {
+		return Origin{}, nil
+	} else if err != nil {
+		return Origin{}, err
+	}
+	id, err := vtop.ParseUUID(text)
+	if err != nil {
+		return Origin{}, fmt.Errorf("%s: %w; want the id of the plan's cluster, as vtopctl status prints it", file, err)
+	} else if pending {
+		return Origin{FirstDisk: id.String()}, nil
+	}
+	return Origin{Cluster: id.String()}, nil
+}
+
+// Set replaces the record.
+func (r Record) Set(o Origin) error {
 	if r == "" {
 		return nil
 	}
-	return configfile.Replace(filepath.Join(string(r), clusterFile), []byte(id+"\n"))
+	text := o.Cluster
+	if o.FirstDisk != "" {
+		text = diskPrefix + o.FirstDisk
+	}
+	return configfile.Replace(filepath.Join(string(r), clusterFile), []byte(text+"\n"))
 }

@@ -85,8 +85,7 @@ type Plan struct {
 	Warnings []string
 
 	settings settings
-	// cluster is the id in the plan's Record.
-	cluster string
+	origin   Origin
 	// all has the nodes that the plan had before, which are the first known ones, and then the new ones.
 	all   []Node
 	known int
@@ -110,10 +109,10 @@ func Prepare(req Request) (*Plan, error) {
 	if err := p.chooseSettings(req, asked); err != nil {
 		return nil, err
 	}
-	if p.cluster, err = Record(p.Dir).Cluster(); err != nil {
+	if p.origin, err = Record(p.Dir).Get(); err != nil {
 		return nil, err
 	}
-	p.Added = p.cluster != ""
+	p.Added = p.origin.Cluster != ""
 	if err := p.chooseNodes(asked); err != nil {
 		return nil, err
 	}
@@ -176,7 +175,7 @@ func (p *Plan) Profile(dir profiles.Dir) (*profiles.Profile, error) {
 		endpoints = append(endpoints, net.JoinHostPort(n.Address, adminPort))
 	}
 	cert, key := certdir.Paths(p.path(certsDir), p.settings.Operator)
-	profile := &profiles.Profile{Name: name, ClusterID: p.cluster}
+	profile := &profiles.Profile{Name: name, ClusterID: p.origin.Cluster, FirstDisk: p.origin.FirstDisk}
 	for setting, value := range map[string]string{profiles.Endpoint: strings.Join(endpoints, ","), "tls-cert": cert,
 		"tls-key": key, "tls-ca": ca, "kafka-tls-ca": ca, "kafka-user": administrator,
 		"kafka-password-file": p.path(passwordFile)} {

@@ -146,7 +146,10 @@ func (d *drill) noteUsers(p *archive.Point, plan *adminapi.RestorePlan) {
 	switch {
 	case p.LacksPasswords():
 		d.report.LostUsers = len(p.Users)
-		d.report.note("the backup has no passwords, because the nodes have no --backup-key-file")
+		if d.report.note("the backup has no passwords, because it was taken without a key"); d.KeyFile != "" {
+			d.report.failf("the passwords cannot be tested: give all nodes the key, and run vtopctl backup now")
+			d.report.Insufficient = true
+		}
 	case plan.Cluster != nil && len(plan.Cluster.MissingUsers) > 0:
 		d.report.note("the passwords were not tested: pass --backup-key-file")
 	}
