@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/vtop-log/vtop/acl"
@@ -38,7 +39,7 @@ func (c *Config) initialACLMode(listeners []*Listener) acl.Mode {
 		return mode
 	}
 	if slices.ContainsFunc(listeners, func(l *Listener) bool {
-		return len(l.Logins.Mechanisms) > 0 || l.KafkaClientAuth != kafka.ClientAuthNone
+		return len(l.Logins.Mechanisms) > 0 || cmp.Or(l.KafkaClientAuth, kafka.ClientAuthNone) != kafka.ClientAuthNone
 	}) {
 		return acl.Enforce
 	}

@@ -54,6 +54,9 @@ func TestUpgradeCheck_NamesRefusedSettings(t *testing.T) {
 	}
 	n.Stop(time.Minute)
 	wantCheck(t, n, nil, 1, "is inside --data-dir", "unchecked whether the Kafka listener at "+n.Kafka)
+	for _, n.Extra = range [][]string{nil, {"--store", "backups"}} { // a variable, or another working directory
+		wantCheck(t, n, n.Args(), 1, "is inside --data-dir")
+	}
 
 	moved := filepath.Join(t.TempDir(), "backups")
 	if err := os.Rename(store, moved); err != nil {
