@@ -40,6 +40,16 @@ var newNames = []struct {
 	}, "JSON fields about the records that a share group has given up, and about its deleted topics"},
 	{"./transport/adminapi.", []string{"Local.Passwords:", "LocalPasswords:"},
 		"nodes tell each other and vtopctl whether they take passwords, and back them up"},
+	{"./fsm.", []string{"BootstrapCluster.ACLMode:", "EndPoint.Keyless:", "Backups.Keyless"},
+		"the first ACL mode, and the points without passwords, are in public commands and stored types"},
+	{"./cluster", []string{
+		".Config.InitialACLMode:", ".configInside.InitialACLMode:", "/meta.Config.InitialACLMode:", "/meta.metaInside.Init:",
+		"/inspect.adminInside.ReportPasswords:",
+	}, "the first ACL mode is a setting of a node; the methods need an inside.Key"},
+	{"./transport/adminapi.", []string{"InitCluster:", "InitRequest:", "InitResult:", "Local.Join:"},
+		"the call that creates a cluster"},
+	{"./transport/peerpb.", []string{"IdentifyResponse.InitialAclMode:", "(*IdentifyResponse).GetInitialAclMode:"},
+		"a generated field of a public message"},
 	{"./internal/base/share.", []string{"Progress."}, "methods of a stored type to which package fsm leads"},
 }
 

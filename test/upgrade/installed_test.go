@@ -119,7 +119,7 @@ func TestRollingUpgrade_OfAClusterThatFollowedTheManual(t *testing.T) {
 		in.run("vtopctl topic consume greetings", "hello")
 		in.run("vtopctl topic produce orders --value one"+asShop, "wrote 1 record")
 		in.run("! vtopctl topic consume greetings"+asShop, "missing ACL")
-		in.await("vtopctl backup now", "complete")
+		in.await("vtopctl backup now -o json", `"stale_ranges": 0`)
 	}
 
 	in.bin = filepath.Dir(harness.Binary(t, "vtopd"))
@@ -136,5 +136,6 @@ func TestRollingUpgrade_OfAClusterThatFollowedTheManual(t *testing.T) {
 	}
 	in.await("vtopctl upgrade finalize", "")
 	wantAsBefore()
+	in.run("vtopctl backup now", "no-passwords")
 	in.run("cksum n?.toml | cmp settings")
 }
