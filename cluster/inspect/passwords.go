@@ -82,7 +82,7 @@ func (p passwords) refuseUser(name string) error {
 }
 
 // pointState returns the state of a point that has all records, or "" if that is plainly complete. It follows from
-// the present users and settings, because the metadata has neither a point's key, nor below level 19 whether it has one.
+// the present users and settings, because the metadata does not say which key a point has.
 func (p passwords) pointState() string {
 	switch {
 	case p.users == 0:

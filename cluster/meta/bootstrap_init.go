@@ -53,7 +53,7 @@ type initResult struct {
 	// Cluster is the id of the node's cluster. Created is true if this call has created it.
 	Cluster string
 	Created bool
-	// Reason says why there is none. It is Final if an existing cluster is in the way.
+	// Reason says why no cluster exists. It is Final if an existing cluster is in the way.
 	Reason string
 	Final  bool
 }

@@ -29,7 +29,8 @@ type founder struct {
 }
 
 func newFounder(t *testing.T, nodes int, flags ...string) founder {
-	f := founder{harness.New(t, harness.Options{Nodes: nodes, Env: lasting, Flags: flags, BootstrapWait: true}), t.TempDir()}
+	c := harness.New(t, harness.Options{Nodes: nodes, Env: lasting, Flags: flags, BootstrapWait: true})
+	f := founder{c, t.TempDir()}
 	if err := os.WriteFile(filepath.Join(f.home, "admin.txt"), []byte("a long password\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}

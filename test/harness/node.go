@@ -48,7 +48,7 @@ type Node struct {
 	result error
 }
 
-// testDefaults let the nodes form their cluster by themselves, with the ACL mode that clusters of earlier releases have.
+// testDefaults let the nodes form their cluster by themselves, with ACLs off as in earlier releases.
 // They are variables, because those releases would refuse the flags. Options.Env overrides them.
 var testDefaults = []string{"VTOP_THROWAWAY=true", "VTOP_INITIAL_ACL_MODE=off"}
 

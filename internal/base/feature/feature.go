@@ -117,7 +117,7 @@ const (
 	GivenUpRecords
 	// AwaitedTopics are the names of a share group's deleted topics, and the rule that it begins at 0 if they return.
 	AwaitedTopics
-	// InitialACLMode is the mode in the first command of a cluster, and the rule that a restore of the cluster replaces it.
+	// InitialACLMode is the mode in the first command of a cluster, and the rule that a full restore replaces it.
 	InitialACLMode
 	// PointPasswords are the fields that say which points lack the passwords of their users.
 	PointPasswords
