@@ -152,8 +152,8 @@ var (
 	// lists them.
 	RemoveNode = Route[NodeRequest, *RemoveResult]{"DELETE", "/v1/nodes/{node}", Admins}
 	// InitCluster creates a cluster from empty nodes, or returns the one that the node belongs to. It returns
-	// CodeNotReady while it waits for other nodes, and CodeConflict if there are signs of an existing cluster. **Call it
-	// only for nodes that have never had data:** nodes whose disks are not mounted look the same.
+	// CodeNotReady while it waits for other nodes, and CodeConflict if there are signs of an existing cluster. Call it
+	// only for nodes that have never had data: nodes whose disks are not mounted look the same.
 	InitCluster = Route[InitRequest, *InitResult]{"POST", "/v1/cluster", Admins}
 	// GetUpgrade returns the version of each node, and the cluster's feature level.
 	GetUpgrade = Route[None, *Upgrade]{"GET", "/v1/upgrade", Viewers}
