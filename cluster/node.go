@@ -305,8 +305,8 @@ func (n *Node) SetAside() []rollback.Kept { return n.keeper.List() }
 // ForeignNodes lists the nodes of other clusters that this node is in contact with.
 func (n nodeInside) ForeignNodes() []foreign.Node { return n.node.port.foreign.Recent() }
 
-// Join returns the addresses at which the node looks for its cluster.
-func (n nodeInside) Join() []string { return n.cfg.Join }
+// JoinAddresses returns the addresses at which the node looks for its cluster.
+func (n nodeInside) JoinAddresses() []string { return n.cfg.Join }
 
 // BootstrapExpect is the value that would apply if this member lost its disk.
 func (n nodeInside) BootstrapExpect() int {

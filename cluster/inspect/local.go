@@ -40,7 +40,7 @@ func (a *Admin) local(ctx context.Context, req adminapi.LocalRequest) (*adminapi
 		MovesDrainedVotes: true,
 		VolatileDirs:      a.volatile,
 		Passwords:         a.passwords,
-		Join:              inside.Of(n).Join(),
+		Join:              inside.Of(n).JoinAddresses(),
 		BootstrapExpect:   inside.Of(n).BootstrapExpect(),
 	}
 	if err := n.Ready(); err != nil {
