@@ -44,7 +44,7 @@ var newNames = []struct {
 		"the first ACL mode, and the points without passwords, are in public commands and stored types"},
 	{"./cluster", []string{
 		".Config.InitialACLMode:", ".configInside.InitialACLMode:", "/meta.Config.InitialACLMode:", "/meta.metaInside.Init:",
-		"/inspect.adminInside.ReportPasswords:",
+		"/inspect.adminInside.ReportPasswords:", ".nodeInside.JoinAddresses:",
 	}, "the first ACL mode is a setting of a node; the methods need an inside.Key"},
 	{"./transport/adminapi.", []string{"InitCluster:", "InitRequest:", "InitResult:", "Local.Join:"},
 		"the call that creates a cluster"},
