@@ -6,7 +6,6 @@ import (
 	"math"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Decoder reads the records of one batch after another. Unlike Records, it keeps only one decompressed record in
@@ -30,7 +29,7 @@ func (d *Decoder) Each(b Batch, fn func(Record) error) error { return d.each(b, 
 // EachWithin is Each for decoders that share a limit on memory. It calls reserve before it allocates more than a few
 // megabytes, with all the bytes that it then needs. It has dropped its large buffers before each such call, and when it
 // returns. An error of reserve ends it. So does a record with too many headers, as vtop.ErrBatchTooLarge.
-func (d *Decoder) EachWithin(_ inside.Key, b Batch, reserve func(bytes int64) error, fn func(Record) error) error {
+func (d *Decoder) EachWithin(b Batch, reserve func(bytes int64) error, fn func(Record) error) error {
 	defer func() {
 		if d.decompressor.window == largeWindow {
 			d.decompressor = decompressor{}

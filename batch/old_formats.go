@@ -11,7 +11,6 @@ import (
 	"github.com/pierrec/lz4/v4"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Before Kafka 0.11, a log was a series of messages in format 0 or 1:
@@ -33,7 +32,7 @@ const joinedBytes = 64 << 10
 
 // ParseAnyFormat is like Parse without a limit, but converts the formats 0 and 1 to a batch that has the same records
 // for a consumer. Such a batch has the epoch -1, and in format 0 the timestamps are -1.
-func ParseAnyFormat(_ inside.Key, b []byte) (first Batch, rest []byte, converted bool, err error) {
+func ParseAnyFormat(b []byte) (first Batch, rest []byte, converted bool, err error) {
 	if len(b) <= offMagic || b[offMagic] >= Magic {
 		first, rest, err = Parse(b, 0)
 		return first, rest, false, err

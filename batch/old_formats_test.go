@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // oldMessage is encoded by franz-go. The process tests of imports read what Kafka itself has written.
@@ -46,7 +45,7 @@ func wrapped(magic, attributes int8, offset int64, inner ...int64) []byte {
 func describeAny(t *testing.T, data []byte) (string, error) {
 	var out strings.Builder
 	for len(data) > 0 {
-		b, rest, converted, err := ParseAnyFormat(inside.Key{}, data)
+		b, rest, converted, err := ParseAnyFormat(data)
 		if err != nil || !converted {
 			return out.String(), err
 		}

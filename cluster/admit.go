@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/admit"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // gates are the ways of this node's clients to the Raft group. They are safe for concurrent use.
@@ -23,18 +22,18 @@ type gates struct {
 
 func (c *Core) openGates() {
 	progress := func() admit.Progress {
-		return admit.Progress{Applied: c.machine.Applied(), Busy: c.machine.Busy(inside.Key{})}
+		return admit.Progress{Applied: c.machine.Applied(), Busy: c.machine.Busy()}
 	}
 	c.gates = gates{all: admit.New(admit.Config{Slowest: c.slowestNode, Progress: progress}),
 		creations: admit.New(admit.Config{}), quorum: c.env.Quorum,
-		directoriesDue: func() int { return inside.Of(c.engine).DirectoriesDue() }}
+		directoriesDue: func() int { return c.engine.DirectoriesDue() }}
 }
 
 // Gate returns the gate through which this node's clients reach the Raft group.
-func (c coreInside) Gate() *admit.Gate { return c.gates.all }
+func (c *Core) Gate() *admit.Gate { return c.gates.all }
 
 // Admissions reports what waits at the node's gates.
-func (c coreInside) Admissions() admit.Report {
+func (c *Core) Admissions() admit.Report {
 	r, creations := c.gates.all.Report(), c.gates.creations.Report()
 	admin := r.Counts[admit.Admin]
 	admin.Refused += creations.Counts[admit.Admin].Refused
@@ -50,7 +49,7 @@ const recentBeat = 500 * time.Millisecond
 // node whose disk is slow is left out, because clients must not wait for that disk.
 func (c *Core) slowestNode() (name vtop.NodeName, applied uint64) {
 	for node := range c.machine.State().Nodes() {
-		if node.Name == c.cfg.Name || node.State == fsm.NodeGone || inside.Of(c).DiskVerdict(node.Name).Slow {
+		if node.Name == c.cfg.Name || node.State == fsm.NodeGone || c.DiskVerdict(node.Name).Slow {
 			continue
 		}
 		v := c.tracker.Verdict(node.Name)

@@ -10,7 +10,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -46,7 +45,7 @@ func (c *Core) health() liveness.Health {
 		Leaving:     c.leaving.Load(),
 		Applied:     c.machine.Applied(),
 	}
-	inside.Of(&h).RoomBytes, inside.Of(&h).SyncTime = c.roomBytes(), c.env.syncTime()
+	h.RoomBytes, h.SyncTime = c.roomBytes(), c.env.SyncTime()
 	return h
 }
 
@@ -65,14 +64,14 @@ func (c *Core) sharedSyncTime(h liveness.Health) time.Duration {
 	if !feature.Enabled(feature.SlowDisks, c.machine.State().Cluster().Level) {
 		return 0
 	}
-	return inside.Of(&h).SyncTime
+	return h.SyncTime
 }
 
 func (c *Core) beat() *peerpb.Beat {
 	h := c.health()
 	return &peerpb.Beat{
 		FreeBytes:     h.FreeBytes,
-		RoomBytes:     inside.Of(&h).RoomBytes,
+		RoomBytes:     h.RoomBytes,
 		DiskOk:        !h.DiskFailing,
 		DiskStalledMs: uint32(min(h.DiskStalled, time.Hour) / time.Millisecond),
 		SyncUs:        uint64(c.sharedSyncTime(h).Microseconds()),
@@ -92,7 +91,7 @@ const doubtAfter, cutOffDelay = 3 * beatInterval, 1500 * time.Millisecond
 
 // FallingSilent reports whether a node has missed several heartbeats, but is not considered dead yet. Only Raft voters
 // know that. While this node's own heartbeats begin to go unanswered, it doubts all nodes.
-func (c coreInside) FallingSilent(name vtop.NodeName) bool {
+func (c *Core) FallingSilent(name vtop.NodeName) bool {
 	sinceAck := c.cfg.LeaseTime - c.TimeLeft()
 	if sinceAck > doubtAfter+beatInterval && sinceAck < min(c.cfg.NodeTimeout+cutOffDelay, c.cfg.LeaseTime) {
 		return true
@@ -103,8 +102,8 @@ func (c coreInside) FallingSilent(name vtop.NodeName) bool {
 
 // DeclaredSilent reports whether a node is considered dead because it sends no heartbeats. Its clients may then still
 // be waiting for it. Only Raft voters know that.
-func (c coreInside) DeclaredSilent(name vtop.NodeName) bool {
-	return name != c.cfg.Name && inside.Of(c.Verdict(name)).Silent && !c.Alive(name)
+func (c *Core) DeclaredSilent(name vtop.NodeName) bool {
+	return name != c.cfg.Name && c.Verdict(name).Silent && !c.Alive(name)
 }
 
 // Ping makes one empty call to a node, and returns nil if that node is serving.

@@ -11,7 +11,6 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -28,8 +27,8 @@ type Config struct {
 	JournalInterval time.Duration
 	// JournalSize is the size of the write journal's two files together. Optional.
 	JournalSize int64
-	// maxJournalSize is the size up to which the two files together grow while many ranges are busy. Optional.
-	maxJournalSize int64
+	// MaxJournalSize is the size up to which the two files together grow while many ranges are busy. Optional.
+	MaxJournalSize int64
 	// OpenFiles and FlushParallel limit the file descriptors of the store; see storage.Options. Optional.
 	OpenFiles, FlushParallel int
 
@@ -98,11 +97,15 @@ type Config struct {
 	// never expire.
 	OffsetRetention time.Duration
 
-	// backup configures the object store. The zero value means that the node has none.
-	backup archive.Settings
-	host   host
-	// importLogins is nil if imports can use no login.
-	importLogins imports.Logins
+	// Backup configures the object store. The zero value means that the node has none.
+	Backup archive.Settings
+	// SourceLogins has the logins of imports. It is nil if they can use none.
+	SourceLogins imports.Logins
+
+	// Host replaces parts of the operating system. Optional.
+	Host Host
+	// faults is nil unless the node allows drills.
+	faults *faults
 
 	// FS holds the data directory. nil selects the real file system.
 	FS  vfs.FS
@@ -131,16 +134,7 @@ func (c *Config) withDefaults() {
 	if c.FS == nil {
 		c.FS = vfs.OS()
 	}
-	if c.host.clock == nil {
-		c.host.clock = newBootClock().Now
+	if c.Host.Clock == nil {
+		c.Host.Clock = newBootClock().Now
 	}
 }
-
-// configInside has the settings that only vtop itself can make.
-type configInside struct{ *Config }
-
-// Inside is closed to other modules.
-func (c *Config) Inside(inside.Key) configInside { return configInside{c} }
-
-// SetMaxJournalSize lets the write journal grow.
-func (c configInside) SetMaxJournalSize(bytes int64) { c.maxJournalSize = bytes }

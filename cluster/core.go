@@ -24,7 +24,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 )
@@ -50,7 +49,7 @@ type Core struct {
 	engine   *replica.Engine
 	handover *handover.Service
 	control  *controller.Controller
-	features features
+	features
 	// history is set before start. A simulation, whose disks are never set back, leaves it empty.
 	history aside.History
 	// commit and slowRound are set before start, too: see coord.Config.
@@ -100,20 +99,14 @@ type Env struct {
 	// if that is unknown.
 	Disk      func() (stalled time.Duration, failing bool)
 	FreeBytes func() uint64
-	// syncTime returns how long a small sync takes at present. Without it, this node's disk never counts as slow.
-	syncTime func() time.Duration
+	// SyncTime returns how long a small sync takes at present. Without it, this node's disk never counts as slow.
+	SyncTime func() time.Duration
 	// Diverged is replica.Config.Diverged. Optional.
 	Diverged func(r vtop.Range, log *storage.Log, from, known vtop.Offset) error
 	// BeforeMarkers is replica.Config.BeforeMarkers. Optional.
 	BeforeMarkers func()
 
 	Tuning Tuning
-}
-
-// WithSyncTime returns e with syncTime set.
-func (e Env) WithSyncTime(_ inside.Key, syncTime func() time.Duration) Env {
-	e.syncTime = syncTime
-	return e
 }
 
 // Tuning has the values that operators cannot set, but that a simulation changes. Zero selects the value of a Node.
@@ -138,8 +131,8 @@ func StartCore(cfg Config, machine *fsm.Machine, store *storage.Store, mux *tran
 
 func (c *Core) start(env Env) (err error) {
 	env.Tuning.BeatInterval = cmp.Or(env.Tuning.BeatInterval, beatInterval)
-	if env.syncTime == nil {
-		env.syncTime = func() time.Duration { return 0 }
+	if env.SyncTime == nil {
+		env.SyncTime = func() time.Duration { return 0 }
 	}
 	c.env = env
 	c.clock = wallclock.New(wallclock.Config{Self: c.cfg.Name, Voters: env.Voters, Wall: time.Now, Monotonic: env.Clock})
@@ -148,7 +141,7 @@ func (c *Core) start(env Env) (err error) {
 	c.belief = liveness.Belief{Self: c.cfg.Name, Tracker: c.tracker, Voters: env.Voters,
 		MayLead: func() bool { return c.TimeLeft() > 0 }}
 	c.placer = placer{c.machine.State, c.Alive}
-	c.features.Tiering = new(tiering.Service)
+	c.Tiering = new(tiering.Service)
 	c.openGates()
 	c.engine, err = replica.New(replica.Config{
 		Self: c.cfg.Name, Incarnation: func() vtop.Incarnation { return env.Self().Incarnation },
@@ -156,13 +149,13 @@ func (c *Core) start(env Env) (err error) {
 		CaughtUp: func() bool { return c.joined.Load() && env.CaughtUp() }, CatchUp: env.CatchUp, Diverged: env.Diverged,
 		DiskFull:   func(node vtop.NodeName) bool { return c.Verdict(node).Health.NoSpace },
 		RepairHold: c.cfg.RepairHold, RepairRate: c.cfg.RepairRate, TargetInterval: env.Tuning.TargetInterval,
-		Now: c.clock.Now, Expiry: c.clock.Expiry, BeforeMarkers: env.BeforeMarkers, Tiers: c.features.Tiering, Log: c.log,
+		Now: c.clock.Now, Expiry: c.clock.Expiry, BeforeMarkers: env.BeforeMarkers, Tiers: c.Tiering, Log: c.log,
 	})
 	if err != nil {
 		return err
 	}
 	c.engine.Serve(c.mux)
-	c.handover = inside.Of(c.engine).NewHandover()
+	c.handover = c.engine.NewHandover()
 	transport.PauseWrites.Handle(c.mux, c.handover.Handle)
 	transport.AnnounceGrants.Handle(c.mux, c.handover.HandleGrants)
 	transport.WaitApplied.Handle(c.mux, c.handleWaitApplied)
@@ -186,7 +179,8 @@ func (c *Core) startController() {
 		BalanceEvery:      cmp.Or(tuning.BalanceEvery, balanceEvery), HomeAfter: cmp.Or(tuning.HomeAfter, homeAfter),
 		HealAfter: c.cfg.HealAfter, RepairRate: c.cfg.RepairRate,
 		Clock: c.env.Clock, Expiry: c.clock.Expiry, Log: c.log.Named("controller"),
-	}.WithHandover(inside.Key{}, c.handover.Pause, c.handover.Announce))
+		Pause: c.handover.Pause, Announce: c.handover.Announce,
+	})
 	c.mux.HandleStream(transport.Heartbeat, receiver.Serve)
 }
 
@@ -243,8 +237,7 @@ func (c *Core) follows(r vtop.Range) repair.Following {
 	if err != nil {
 		return repair.Following{HighWatermark: -1, Why: err.Error()}
 	}
-	return repair.Following{HighWatermark: d.HighWatermark, Why: d.Why}.
-		WithAwaitsReads(inside.Key{}, inside.Of(c.engine).Verifier().Awaited(r))
+	return repair.Following{HighWatermark: d.HighWatermark, Why: d.Why, AwaitsReads: c.engine.Verifier().Awaited(r)}
 }
 
 // Stop closes the parts in reverse start order, and releases the node's leases and coordinator slots. The metadata and
@@ -302,12 +295,3 @@ func (c *Core) Transactions() (*TransactionCoordinator, error) {
 
 // Controller returns the controller, which acts only on the Raft leader.
 func (c *Core) Controller() *controller.Controller { return c.control }
-
-// coreInside has the methods of a Core that only vtop itself calls.
-type coreInside struct {
-	*Core
-	*features
-}
-
-// Inside is closed to other modules.
-func (c *Core) Inside(inside.Key) coreInside { return coreInside{c, &c.features} }

@@ -7,7 +7,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/slowdisk"
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/meta"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -27,11 +26,11 @@ func (n *Node) Disk() (stalled time.Duration, failing bool) {
 
 // syncTime is measured on small writes, whose time does not depend on the size of the clients' batches.
 func (d *diskGauge) syncTime() time.Duration {
-	probe, _, _ := inside.Of(d.store).ProbeTimes()
+	probe, _, _ := d.store.ProbeTimes()
 	if probe > slowdisk.Long {
 		return probe // the Raft log gives only an estimate
 	}
-	return max(probe, inside.Of(d.meta).LogSyncTime())
+	return max(probe, d.meta.LogSyncTime())
 }
 
 // syncsPerLogWrite is the highest number of syncs in a write of the Raft log.
@@ -39,7 +38,7 @@ const syncsPerLogWrite = 3
 
 // hung is like Node.Disk, but does not mistake the several syncs of a slow disk for one that hangs.
 func (d *diskGauge) hung() (stalled time.Duration, failing bool) {
-	_, probing, sinceWorked := inside.Of(d.store).ProbeTimes()
+	_, probing, sinceWorked := d.store.ProbeTimes()
 	logging := d.meta.LogStall()
 	if sinceWorked < logging {
 		logging /= syncsPerLogWrite
@@ -48,15 +47,15 @@ func (d *diskGauge) hung() (stalled time.Duration, failing bool) {
 }
 
 // diskLate reports whether this node's disk is slow at this moment. It needs no verdict.
-func (c *Core) diskLate() bool { return c.env.syncTime() > slowdisk.Long }
+func (c *Core) diskLate() bool { return c.env.SyncTime() > slowdisk.Long }
 
 // DiskVerdict returns this node's view of the speed of a node's disk. Only a Raft voter gets the heartbeats for that.
-func (c coreInside) DiskVerdict(name vtop.NodeName) slowdisk.Verdict {
-	return c.control.DiskVerdict(inside.Key{}, name)
+func (c *Core) DiskVerdict(name vtop.NodeName) slowdisk.Verdict {
+	return c.control.DiskVerdict(name)
 }
 
 // DiskAvoided reports whether a node is demoted, and its disk is still slow. Only Raft voters know that.
-func (c coreInside) DiskAvoided(name vtop.NodeName) bool {
+func (c *Core) DiskAvoided(name vtop.NodeName) bool {
 	v := c.DiskVerdict(name)
 	return v.Demoted && v.Slow
 }
@@ -72,9 +71,9 @@ func (n *Node) syncTimeOf(name vtop.NodeName) time.Duration {
 }
 
 func (n *Node) resignIfSlow() {
-	demoted := func() bool { return inside.Of(n).DiskVerdict(n.cfg.Name).Demoted }
-	inside.Of(n.meta).ResignIfSlow(n.ctx, demoted, func(name vtop.NodeName) bool {
-		return n.Verdict(name).HasRoom && !inside.Of(n).DiskVerdict(name).Avoided()
+	demoted := func() bool { return n.DiskVerdict(n.cfg.Name).Demoted }
+	n.meta.ResignIfSlow(n.ctx, demoted, func(name vtop.NodeName) bool {
+		return n.Verdict(name).HasRoom && !n.DiskVerdict(name).Avoided()
 	})
 }
 
@@ -127,7 +126,7 @@ func (n *Node) watchDisk() {
 			n.stopLeadingRanges()
 		}
 		if n.cfg.JournalDir != "" && stalled > min(diskStallSuspect, n.cfg.DiskStallLimit/4) {
-			inside.Of(n.store).RescueJournaled()
+			n.store.RescueJournaled()
 		}
 		n.meta.DisconnectIfHung(n.mux.Raft(), stalled)
 	}

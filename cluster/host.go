@@ -23,29 +23,22 @@ const syncsPerStall = 5
 
 var errNoFaults = errors.New("the node was started without support for this fault")
 
-// AllowDrills lets SlowDisk and CutOff work. Without it, nothing stands between the node and its files and sockets.
-func (c configInside) AllowDrills() { c.UseNetwork(new(selffault.Network)) }
-
-// UseNetwork is AllowDrills for a caller that injects faults into the peer network itself.
-func (c configInside) UseNetwork(network *selffault.Network) {
-	c.host.faults = &faults{network: network}
-}
-
 // withFaults routes the files and the dials of a node that allows drills through its faults.
 func (c *Config) withFaults() {
-	f := c.host.faults
-	if f == nil {
+	if c.Host.Faults == nil {
 		return
 	}
-	if c.host.dialer == nil {
-		c.host.dialer = &net.Dialer{}
+	f := &faults{network: c.Host.Faults}
+	c.faults = f
+	if c.Host.Dialer == nil {
+		c.Host.Dialer = &net.Dialer{}
 	}
-	c.FS, c.host.dialer = f.disk.FS(c.FS), f.network.Dialer(c.host.dialer)
+	c.FS, c.Host.Dialer = f.disk.FS(c.FS), f.network.Dialer(c.Host.Dialer)
 }
 
 // SlowDisk returns a function that makes each sync of this node take longer by delay, for length.
-func (n nodeInside) SlowDisk(delay, length time.Duration) (start func(), err error) {
-	f := n.cfg.host.faults
+func (n *Node) SlowDisk(delay, length time.Duration) (start func(), err error) {
+	f := n.cfg.faults
 	if f == nil {
 		return nil, errNoFaults
 	}
@@ -57,8 +50,8 @@ func (n nodeInside) SlowDisk(delay, length time.Duration) (start func(), err err
 }
 
 // CutOff returns a function that silences the peer connections of this node, in both directions, for length.
-func (n nodeInside) CutOff(length time.Duration) (start func(), err error) {
-	f := n.cfg.host.faults
+func (n *Node) CutOff(length time.Duration) (start func(), err error) {
+	f := n.cfg.faults
 	if f == nil {
 		return nil, errNoFaults
 	}
@@ -85,33 +78,29 @@ func (n *Node) WipeReplica(r vtop.Range) error {
 	return nil
 }
 
-// host has the monotonic clock and the peer network of a Node. A nil field selects that of the operating system.
-type host struct {
-	clock    func() time.Duration
-	listener net.Listener
-	dialer   transport.NetDialer
-	// faults is nil unless the node allows drills.
-	faults *faults
+// Host lets a test run a Node in virtual time, and a drill inject faults. A nil field selects the operating system's.
+type Host struct {
+	// Clock is monotonic.
+	Clock func() time.Duration
+	// Listener and Dialer are the peer network. The node closes the listener.
+	Listener net.Listener
+	Dialer   transport.NetDialer
+	// Faults lets SlowDisk and CutOff work. Without it, nothing stands between the node and its files and sockets.
+	Faults *selffault.Network
 }
 
-// SetHost replaces the monotonic clock and the peer network, so that a test can run a Node in virtual time. The node
-// closes the listener.
-func (c configInside) SetHost(clock func() time.Duration, listener net.Listener, dialer transport.NetDialer) {
-	c.host.clock, c.host.listener, c.host.dialer = clock, listener, dialer
-}
-
-func (h host) listen(addr string, opt transport.Options) (mux *transport.Mux, err error) {
-	if h.listener == nil && h.faults == nil {
+func (h Host) listen(addr string, opt transport.Options) (mux *transport.Mux, err error) {
+	if h.Listener == nil && h.Faults == nil {
 		return transport.Listen(addr, opt)
 	}
-	ln := h.listener
+	ln := h.Listener
 	if ln == nil {
 		if ln, err = net.Listen("tcp", addr); err != nil {
 			return nil, err
 		}
 	}
-	if h.faults != nil {
-		ln = h.faults.network.Listener(ln)
+	if h.Faults != nil {
+		ln = h.Faults.Listener(ln)
 	}
 	if mux, err = transport.Serve(ln, opt); err != nil {
 		_ = ln.Close() // err is the one to report

@@ -7,7 +7,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -102,13 +101,13 @@ func (c *Core) releaseSlots(ctx context.Context) {
 }
 
 // Stopping reports whether a node has announced its stop, and still runs. Only Raft voters know that.
-func (c coreInside) Stopping(name vtop.NodeName) bool {
-	return inside.Of(c.Verdict(name)).Stopping
+func (c *Core) Stopping(name vtop.NodeName) bool {
+	return c.Verdict(name).Stopping()
 }
 
 // LeaseElsewhere lets a node with a slow disk send clients to another node without catching up first. It returns a
 // lease that was announced but is not in the state yet or, while this node is demoted, that of a live holder.
-func (c coreInside) LeaseElsewhere(st *fsm.State, r vtop.Range) (vtop.Lease, bool) {
+func (c *Core) LeaseElsewhere(st *fsm.State, r vtop.Range) (vtop.Lease, bool) {
 	if lease, announced := c.handover.Announced.Range(st, r); announced {
 		return lease, true
 	}
@@ -120,6 +119,6 @@ func (c coreInside) LeaseElsewhere(st *fsm.State, r vtop.Range) (vtop.Lease, boo
 }
 
 // LeaseArrived reports whether this node has just taken over a lease. Otherwise next is closed when it does.
-func (c coreInside) LeaseArrived() (recently bool, next <-chan struct{}) {
+func (c *Core) LeaseArrived() (recently bool, next <-chan struct{}) {
 	return c.handover.Arrivals.Recent()
 }

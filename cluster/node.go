@@ -16,7 +16,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/forward"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -27,6 +26,7 @@ import (
 // Node contains all parts of one vtopd except the Kafka API and the admin API. It is safe for concurrent use.
 type Node struct {
 	Core
+	spreader
 	keeper   *rollback.Keeper
 	who      *meta.Who
 	port     peerPort
@@ -34,7 +34,6 @@ type Node struct {
 	disk     diskGauge
 	catchUp  catchup.Watch
 	appender forward.Appender
-	spreader spreader
 	ids      producerIDs
 
 	levelChanged, cutOffChanged wait.Signal
@@ -60,7 +59,7 @@ func Start(cfg Config) (_ *Node, err error) {
 			err = errors.Join(err, n.closeParts(context.Background()))
 		}
 	}()
-	n.machine = fsm.New(fsm.Options{Clock: cfg.host.clock, OnFault: cfg.OnFault, Log: cfg.Log})
+	n.machine = fsm.New(fsm.Options{Clock: cfg.Host.Clock, OnFault: cfg.OnFault, Log: cfg.Log})
 	n.port = peerPort{cfg: &n.cfg, state: n.machine.State, joined: n.joined.Load, nodesChanged: wait.NewSignal()}
 	n.spreader = spreader{core: &n.Core, ctx: n.ctx}
 	if err := meta.FindNewer(filepath.Join(cfg.DataDir, "raft"), stateDir(cfg.DataDir)); err != nil {
@@ -81,12 +80,12 @@ func Start(cfg Config) (_ *Node, err error) {
 	n.mux, n.port.meta, n.disk = n.port.mux, n.meta, diskGauge{cfg: &n.cfg, store: n.store, meta: n.meta}
 	n.disk.watchdog = liveness.StartDisk(liveness.DiskConfig{
 		Probe: n.store.Probe, InFlight: n.meta.LogStall, Interval: probeInterval, Limit: cfg.DiskStallLimit,
-		OnStall: n.endHung, Clock: cfg.host.clock, Log: cfg.Log.Named("disk"),
+		OnStall: n.endHung, Clock: cfg.Host.Clock, Log: cfg.Log.Named("disk"),
 	})
 	if err := n.startCore(); err != nil {
 		return nil, err
 	}
-	inside.Of(n.meta).UseSyncTimes(n.syncTimeOf)
+	n.meta.UseSyncTimes(n.syncTimeOf)
 	n.startImporter()
 	n.startShares()
 	n.wg.Go(func() { n.port.recheck(n.ctx) })
@@ -94,7 +93,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	n.wg.Go(n.watchCatchUp)
 	n.wg.Go(n.scrub)
 	n.wg.Go(n.watchDisk)
-	n.wg.Go(func() { n.meta.ResignIfUnreachable(n.ctx, n.belief.HasHeartbeatMajority, cfg.host.clock) })
+	n.wg.Go(func() { n.meta.ResignIfUnreachable(n.ctx, n.belief.HasHeartbeatMajority, cfg.Host.Clock) })
 	n.wg.Go(n.watchCutOff)
 	n.wg.Go(n.resignIfSlow)
 	n.wg.Go(n.watchClock)
@@ -107,7 +106,8 @@ func (n *Node) openStore() (err error) {
 		Fence: n.machine.Leases(), Log: n.cfg.Log, Reserve: n.cfg.DiskReserve, OnDamage: n.onDamage,
 		OnSync: n.cfg.OnSync, JournalDir: n.cfg.JournalDir, JournalInterval: n.cfg.JournalInterval, OpenLazily: true,
 		OpenFiles: n.cfg.OpenFiles, FlushParallel: n.cfg.FlushParallel, JournalBytes: n.cfg.JournalSize / 2,
-	}.WithJournalGrowth(inside.Key{}, n.cfg.maxJournalSize/2))
+		MaxJournalBytes: n.cfg.MaxJournalSize / 2,
+	})
 	if err != nil {
 		return fmt.Errorf("open store: %w", err)
 	}
@@ -139,9 +139,9 @@ func (n *Node) openMeta() (err error) {
 		Level: fsm.Level(id.Level), Keeper: n.keeper,
 		Machine: n.machine, Peers: n.port.client, Raft: n.port.mux.Raft(), Log: n.cfg.Log,
 	}
-	if f := n.cfg.host.faults; f != nil {
+	if f := n.cfg.faults; f != nil {
 		cfg.FS = f.disk.FS(vfs.OS())
-		cfg.DelaySyncs(inside.Key{}, f.disk.BeforeSync)
+		cfg.BeforeSync = f.disk.BeforeSync
 	}
 	if n.meta, err = meta.Open(n.ctx, cfg); err != nil {
 		return fmt.Errorf("metadata: %w", err)
@@ -153,16 +153,16 @@ func (n *Node) openMeta() (err error) {
 func (n *Node) startCore() error {
 	n.history = aside.History{OldCopy: func() bool { return n.meta.ReplicasLost() != "" },
 		WasCommitted: n.keeper.WasCommitted}
-	n.slowRound = func() time.Duration { return inside.Of(n.meta).SlowRound() }
+	n.slowRound = func() time.Duration { return n.meta.SlowRound() }
 	n.commit = func(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
-		return inside.Of(n.meta).Commit(ctx, cmd)
+		return n.meta.Commit(ctx, cmd)
 	}
 	if err := n.start(Env{
-		Self: n.who.Self, Clock: n.cfg.host.clock, Dialer: n.cfg.host.dialer,
+		Self: n.who.Self, Clock: n.cfg.Host.Clock, Dialer: n.cfg.Host.Dialer,
 		Quorum: n.meta, Voters: n.voterNames, CaughtUp: n.meta.CaughtUp, CatchUp: n.meta.CatchUp,
 		VoterGone: n.meta.HintLeaderDead,
 		Network:   n.port.nodes(), Address: n.port.address, DialHeartbeat: n.port.dialHeartbeat,
-		Disk: n.disk.hung, syncTime: n.disk.syncTime, FreeBytes: n.disk.freeBytes, Diverged: n.keeper.KeepRecords,
+		Disk: n.disk.hung, SyncTime: n.disk.syncTime, FreeBytes: n.disk.freeBytes, Diverged: n.keeper.KeepRecords,
 	}); err != nil {
 		return err
 	}
@@ -274,11 +274,11 @@ func (n *Node) endHung(stalled time.Duration) {
 // closeParts closes the parts in reverse start order. Each part waits for its own goroutines.
 func (n *Node) closeParts(ctx context.Context) error {
 	n.cancel()
-	n.cfg.host.faults.end()
+	n.cfg.faults.end()
 	n.wg.Wait()
-	if n.features.Importer != nil {
-		n.features.Importer.Close()
-		n.features.Queues.Close()
+	if n.Importer != nil {
+		n.Importer.Close()
+		n.Queues.Close()
 	}
 	errs := []error{n.Stop(ctx)}
 	if n.meta != nil {
@@ -303,13 +303,13 @@ func (n *Node) closeParts(ctx context.Context) error {
 func (n *Node) SetAside() []rollback.Kept { return n.keeper.List() }
 
 // ForeignNodes lists the nodes of other clusters that this node is in contact with.
-func (n nodeInside) ForeignNodes() []foreign.Node { return n.node.port.foreign.Recent() }
+func (n *Node) ForeignNodes() []foreign.Node { return n.port.foreign.Recent() }
 
 // JoinAddresses returns the addresses at which the node looks for its cluster.
-func (n nodeInside) JoinAddresses() []string { return n.cfg.Join }
+func (n *Node) JoinAddresses() []string { return n.cfg.Join }
 
 // BootstrapExpect is the value that would apply if this member lost its disk.
-func (n nodeInside) BootstrapExpect() int {
+func (n *Node) BootstrapExpect() int {
 	if n.cfg.BootstrapPermit != "" {
 		return 0
 	}
@@ -321,16 +321,6 @@ func (n *Node) Meta() *meta.Meta { return n.meta }
 
 // RaftLeader names the Raft leader; ok is false if none is known.
 func (n *Node) RaftLeader() (name vtop.NodeName, ok bool) { return n.meta.LeaderName() }
-
-// nodeInside has the methods of a Node that only vtop itself calls.
-type nodeInside struct {
-	coreInside
-	*spreader
-	node *Node
-}
-
-// Inside is closed to other modules.
-func (n *Node) Inside(inside.Key) nodeInside { return nodeInside{inside.Of(&n.Core), &n.spreader, n} }
 
 // observeNodes wakes peerPort.recheck and recordLevel without waiting for them.
 func (n *Node) observeNodes(c fsm.Change) {

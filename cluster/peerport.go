@@ -15,7 +15,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/foreign"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/transport/tlsid"
@@ -44,12 +43,12 @@ type peerPort struct {
 
 func (p *peerPort) open(self func() transport.Self) (err error) {
 	opt := transport.Options{Self: self, TLS: p.cfg.TLS, Log: p.cfg.Log, Admit: p.admit,
-		AllowTransfer: p.allowTransfer, Heard: p.heard, Refused: p.auditRefusal, Dialer: p.cfg.host.dialer}
-	opt.SetForeign(inside.Key{}, p.foreign.Note)
+		AllowTransfer: p.allowTransfer, Heard: p.heard, Refused: p.auditRefusal, Foreign: p.foreign.Note,
+		Dialer: p.cfg.Host.Dialer}
 	if files := p.cfg.OpenFiles; files > 0 && files < 512 { // few files: silent connections must not take them all
 		opt.MaxPending = max(files/2, 16)
 	}
-	if p.mux, err = p.cfg.host.listen(p.cfg.PeerBind, opt); err != nil {
+	if p.mux, err = p.cfg.Host.listen(p.cfg.PeerBind, opt); err != nil {
 		return fmt.Errorf("peer port: %w", err)
 	}
 	p.client, err = transport.NewClient(opt)
@@ -103,7 +102,7 @@ func member(st *fsm.State, from transport.Self) error {
 func (p *peerPort) recheck(ctx context.Context) {
 	for p.nodesChanged.Wait(ctx) {
 		p.mux.Recheck()
-		p.client.CloseEnded(inside.Key{}, func(peer transport.Caller) bool {
+		p.client.CloseEnded(func(peer transport.Caller) bool {
 			node, known := p.state().Node(peer.Name)
 			return known && node.Storage == peer.Storage && node.Incarnation > peer.Incarnation
 		})

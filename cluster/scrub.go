@@ -28,7 +28,7 @@ func (n *Node) scrub() {
 		if wait.Sleep(n.ctx, scrubPause) != nil { // don't compete with startup
 			return
 		}
-		began := n.cfg.host.clock()
+		began := n.cfg.Host.Clock()
 		bad := 0
 		for _, info := range n.store.List() {
 			if _, sealed := n.State().LastSegment(info.Range); !sealed {
@@ -48,8 +48,8 @@ func (n *Node) scrub() {
 				n.log.Debug("failed to scrub a replica", "range", n.State().RangeName(info.Range), "error", err)
 			}
 		}
-		n.log.Debug("background scrub finished", "took", n.cfg.host.clock()-began, "bad", bad)
-		if wait.Sleep(n.ctx, max(scrubEvery-(n.cfg.host.clock()-began), scrubPause)) != nil {
+		n.log.Debug("background scrub finished", "took", n.cfg.Host.Clock()-began, "bad", bad)
+		if wait.Sleep(n.ctx, max(scrubEvery-(n.cfg.Host.Clock()-began), scrubPause)) != nil {
 			return
 		}
 	}

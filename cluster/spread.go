@@ -8,7 +8,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -34,7 +33,7 @@ type spreader struct {
 func (s *spreader) Spread(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, spreadWait)
 	defer cancel()
-	c, state := inside.Of(s.core), s.core.machine.State()
+	c, state := s.core, s.core.machine.State()
 	var others sync.WaitGroup
 	for node := range state.Nodes() {
 		name := node.Name
@@ -73,4 +72,4 @@ func (s *spreader) awaitLate(name vtop.NodeName, index uint64) {
 }
 
 // Refresh applies the metadata that the Raft leader has committed, without a write. See meta.Meta.Refresh.
-func (n nodeInside) Refresh(ctx context.Context) error { return inside.Of(n.node.meta).Refresh(ctx) }
+func (n *Node) Refresh(ctx context.Context) error { return n.meta.Refresh(ctx) }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
@@ -42,13 +41,13 @@ func (n *Node) ReplicasFor(asked int) int {
 	if asked > 0 {
 		return asked
 	}
-	return max(1, min(int(n.cfg.DefaultReplicas), inside.Of(n.State()).ActiveNodes(), fsm.MaxReplicas))
+	return max(1, min(int(n.cfg.DefaultReplicas), n.State().ActiveNodes(), fsm.MaxReplicas))
 }
 
 // DeleteTopic deletes the topic with the given id. If the node has a store, the topic gets a last backup afterwards.
 func (n *Node) DeleteTopic(ctx context.Context, id vtop.TopicID) error {
 	return n.propose(ctx, &fsm.DeleteTopic{ID: id, At: time.Now().UnixMilli(),
-		Keep: n.features.Backups.WhyNoUndelete() == nil})
+		Keep: n.Backups.WhyNoUndelete() == nil})
 }
 
 // CreateRanges increases a topic's number of ranges to `to`. It fails unless the topic currently has `from` ranges.
@@ -63,7 +62,7 @@ func (n *Node) CreateRanges(ctx context.Context, id vtop.TopicID, from, to int32
 	}
 	if placed == nil {
 		var err error
-		placed, err = n.assign(ctx, int(to-from), max(1, min(int(first.Factor), inside.Of(n.State()).ActiveNodes())))
+		placed, err = n.assign(ctx, int(to-from), max(1, min(int(first.Factor), n.State().ActiveNodes())))
 		if err != nil {
 			return err
 		}
@@ -106,7 +105,7 @@ func lowestProducerID(st *fsm.State) (id int64) {
 	if r := st.Restore(); r != nil {
 		id = r.NextProducerID
 	}
-	for i := range inside.Of(st).Imports() {
+	for i := range st.Imports() {
 		id = max(id, i.NextProducerID)
 	}
 	return id

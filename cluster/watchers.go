@@ -10,7 +10,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/catchup"
 	"github.com/vtop-log/vtop/cluster/internal/cutoff"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -30,7 +29,7 @@ func (n *Node) watchCatchUp() {
 			}
 			return nil
 		},
-		HasRaftRole: func(ctx context.Context) bool { return inside.Of(n.meta).HasRaftRole(ctx) },
+		HasRaftRole: func(ctx context.Context) bool { return n.meta.HasRaftRole(ctx) },
 	})
 	if n.catchUp.Err() == nil {
 		n.log.Info("caught up: this node has its Raft role, and all its replicas vote")
@@ -38,13 +37,13 @@ func (n *Node) watchCatchUp() {
 }
 
 // WhyBehind returns nil once this start of the node has caught up, and until then what it waits for.
-func (n nodeInside) WhyBehind() error { return n.node.catchUp.Err() }
+func (n *Node) WhyBehind() error { return n.catchUp.Err() }
 
 // WhyCutOff says why clients should use other nodes: see package cutoff. It is empty while they may use this one.
-func (n nodeInside) WhyCutOff() string { return n.cutOff.Reason() }
+func (n *Node) WhyCutOff() string { return n.cutOff.Reason() }
 
 // CutOffChanged receives a value after WhyCutOff has changed. It is for one receiver.
-func (n nodeInside) CutOffChanged() <-chan struct{} { return n.node.cutOffChanged }
+func (n *Node) CutOffChanged() <-chan struct{} { return n.cutOffChanged }
 
 // watchCutOff begins when the node has caught up. Before that, it leads nothing that a client could wait for.
 func (n *Node) watchCutOff() {
@@ -68,5 +67,5 @@ func (n *Node) sinceRaftMessage() time.Duration {
 	if _, full := n.meta.LogReserve(); full || n.diskLate() || n.port.removal.Load() != nil {
 		return 0
 	}
-	return inside.Of(n.meta).SinceLeaderContact()
+	return n.meta.SinceLeaderContact()
 }

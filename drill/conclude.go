@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop/drill/audit"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -41,7 +40,7 @@ func (r *runner) conclude(ctx context.Context) {
 		}
 	} else {
 		breaches = append(breaches, audit.CheckLedger(r.topic, acks, read, starts)...)
-		breaches = append(breaches, r.observer.CheckFrom(inside.Key{}, read, starts)...)
+		breaches = append(breaches, r.observer.Check(read, starts)...)
 		breaches = append(breaches, audit.CheckTransactions(r.ledger.Transactions(), read, !maps.Equal(starts, r.began))...)
 		if r.app != nil {
 			breaches = append(breaches, r.app.Lost(starts)...)

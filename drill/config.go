@@ -56,8 +56,6 @@ type Snapshot struct {
 	Phase string
 	// Leases lists the number of ranges that each node leads, as "n1:2 n3:1".
 	Leases string
-	// Deprecated: use Faults.
-	Blows int
 }
 
 // Config configures a drill. A zero value selects the default shown in parentheses.
@@ -90,8 +88,6 @@ type Config struct {
 	Client    []kgo.Opt
 	// Progress may be nil.
 	Progress Progress
-	// Deprecated: use Parallel, which wins if both are set.
-	AtOnce int
 }
 
 // maxRecords limits the records of one drill, because it tracks all of them in memory.
@@ -104,8 +100,7 @@ func (c *Config) Check() error {
 	c.Pause = cmp.Or(c.Pause, kindOf(c.Kind).length, 5*time.Second)
 	c.SyncDelay = cmp.Or(c.SyncDelay, 500*time.Millisecond)
 	c.Patience = cmp.Or(c.Patience, 2*time.Minute)
-	c.Parallel = cmp.Or(c.Parallel, c.AtOnce, 1)
-	c.AtOnce = c.Parallel
+	c.Parallel = cmp.Or(c.Parallel, 1)
 	c.Ranges = cmp.Or(c.Ranges, 3)
 	c.PerSecond = cmp.Or(c.PerSecond, 500)
 	c.Size = cmp.Or(c.Size, 256)

@@ -84,7 +84,7 @@ type pageLine struct {
 
 // HTML writes the report as one self-contained page, without scripts, fonts or other files.
 func (r *Report) HTML(w io.Writer) error {
-	return pageTemplate.Execute(w, r.withBothNames().page())
+	return pageTemplate.Execute(w, r.page())
 }
 
 func (r *Report) page() *page {

@@ -41,8 +41,6 @@ type Report struct {
 	Notes []string `json:"notes"`
 	// Failures are the reasons why the drill failed, other than failed checks.
 	Failures []string `json:"failures"`
-	// Deprecated: use Faults.
-	Blows []Fault `json:"blows"`
 }
 
 // Load summarizes the records written and read.
@@ -84,8 +82,6 @@ type Fault struct {
 	Failed string `json:"failed,omitempty"`
 	// Unconfirmed is set if the request to inject the fault returned an error. The fault may not have happened.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
-	// Deprecated: use HealthyMS.
-	WholeMS int64 `json:"whole_ms"`
 }
 
 // Down summarizes the pauses of all faults.
@@ -93,8 +89,6 @@ type Down struct {
 	Faults   int   `json:"faults"`
 	MedianMS int64 `json:"median_ms"`
 	WorstMS  int64 `json:"worst_ms"`
-	// Deprecated: use Faults.
-	Blows int `json:"blows"`
 }
 
 // Second is one second of the load.
@@ -107,7 +101,6 @@ type Second struct {
 
 // Held reports whether the drill passed: it injected faults, all checks passed, and nothing else failed.
 func (r *Report) Held() bool {
-	r = r.withBothNames()
 	if len(r.Failures) > 0 || len(r.Faults) == 0 || len(r.Checks) == 0 {
 		return false
 	}
@@ -116,7 +109,6 @@ func (r *Report) Held() bool {
 
 // Verdict returns the result in one line.
 func (r *Report) Verdict() string {
-	r = r.withBothNames()
 	var bad []string
 	for _, c := range r.Checks {
 		if !c.Held {
@@ -208,7 +200,6 @@ func quantile(sorted []float64, q float64) float64 {
 
 // Draw writes the report as text.
 func (r *Report) Draw(w io.Writer) {
-	r = r.withBothNames()
 	topic := r.Topic
 	switch {
 	case r.OwnTopic && r.Kept:

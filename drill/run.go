@@ -86,7 +86,7 @@ func Run(ctx context.Context, cfg Config, admin Admin) (*Report, error) {
 	if err := r.cleanUp(ctx, broken); err != nil {
 		r.note("topic %s could not be deleted: %v", r.topic, err)
 	}
-	return r.report.withBothNames(), nil
+	return r.report, nil
 }
 
 func (r *runner) event(format string, args ...any) {
@@ -305,7 +305,7 @@ func (r *runner) tick(ctx context.Context) {
 		r.cfg.Progress.Tick(Snapshot{
 			Elapsed: time.Since(r.report.Started), Duration: r.cfg.Duration, Acked: len(acks),
 			P99MS: quantile(latencies(acks), 0.99), Total: int64(from),
-			Faults: injected, Blows: injected, Phase: phase, Leases: r.leases.Now(),
+			Faults: injected, Phase: phase, Leases: r.leases.Now(),
 		})
 	}
 }

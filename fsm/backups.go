@@ -7,7 +7,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/limits"
 )
 
@@ -158,7 +157,7 @@ func (v *StoreViews) list() []StoreView {
 
 // Unseen returns the views of the nodes that have a replica of a range, and have not seen the store. The view of a node
 // that was not asked yet has no Failure. Below the feature level, no node is asked, and the result is empty.
-func (b Backups) Unseen(_ inside.Key, r *Range, level Level) (views []StoreView) {
+func (b Backups) Unseen(r *Range, level Level) (views []StoreView) {
 	if !feature.Enabled(feature.StoreViews, level) {
 		return nil
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
@@ -33,7 +32,7 @@ func checkGroupCount(groups int, level Level) error {
 
 // runningMove returns the move of an import that is not paused.
 func runningMove(s *State, name string) (ImportMove, *Refusal) {
-	if i, ok := inside.Of(s).Import(name); !ok || i.Paused {
+	if i, ok := s.Import(name); !ok || i.Paused {
 		return ImportMove{}, refusef(CodeConflict, "import %q is not running", name)
 	}
 	return s.moves.Of(name), nil
@@ -80,8 +79,8 @@ func (c *StageOffsets) apply(d *draft) Outcome {
 	for _, g := range c.Groups {
 		for _, o := range g.Offsets {
 			switch t, ok := next.Topic(o.Range.Topic); {
-			case !ok || o.Range.Index >= t.Ranges || t.ImportName(inside.Key{}) != c.Import ||
-				move.Covers(inside.Key{}, g.Group, t):
+			case !ok || o.Range.Index >= t.Ranges || t.ImportName() != c.Import ||
+				move.Covers(g.Group, t):
 			case o.Offset == NoOffset:
 				next.moves.unstage(offsetKey(g.Group, o.Range))
 			default:
@@ -134,7 +133,7 @@ func (c *MoveGroups) apply(d *draft) Outcome {
 		return Outcome{Refusal: refusal}
 	}
 	h := offsetHandover{draft: d, replace: c.Replace, at: c.At,
-		inScope: func(t *Topic) bool { return t.ImportName(inside.Key{}) == c.Import && t.ImportIndex <= c.Through }}
+		inScope: func(t *Topic) bool { return t.ImportName() == c.Import && t.ImportIndex <= c.Through }}
 	move.Groups = maps.Collect(maps.All(move.Groups))
 	var due []SourceOffsets
 	for _, g := range c.Groups {
@@ -209,7 +208,7 @@ func (c *FinishImport) checkValues(level Level) error {
 }
 
 func (c *FinishImport) apply(d *draft) Outcome {
-	if _, ok := inside.Of(d.s).Import(c.Import); !ok && c.Import != "" {
+	if _, ok := d.s.Import(c.Import); !ok && c.Import != "" {
 		return Outcome{Refusal: refusef(CodeConflict, "import %q was cancelled", c.Import)}
 	}
 	move, closed := d.s.moves.Of(c.Import), map[vtop.TopicID]*Topic{}
@@ -225,7 +224,7 @@ func (c *FinishImport) apply(d *draft) Outcome {
 		}
 	}
 	move.Ignored = slices.Compact(slices.Sorted(slices.Values(slices.Concat(move.Ignored, c.Ignored))))
-	stays := func(t *Topic) bool { return t.ImportName(inside.Key{}) == c.Import && closed[t.ID] == nil }
+	stays := func(t *Topic) bool { return t.ImportName() == c.Import && closed[t.ID] == nil }
 	if !slices.ContainsFunc(slices.Collect(d.s.allTopics()), stays) && (len(closed) > 0 || move.FinishedAt == 0) {
 		move.FinishedAt = c.At
 	}
@@ -245,7 +244,7 @@ func (c *FinishImport) apply(d *draft) Outcome {
 }
 
 func (c *FinishImport) admits(s *State, t *Topic, cut TopicCutOver) *Refusal {
-	if t.Hidden() || t.ImportName(inside.Key{}) != c.Import || int(t.Ranges) != len(cut.Ranges) {
+	if t.Hidden() || t.ImportName() != c.Import || int(t.Ranges) != len(cut.Ranges) {
 		return refusef(CodeConflict, "topic %q has changed since it was checked: try again", t.Name)
 	}
 	_, idle := runningMove(s, c.Import)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/gap"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // StartImport adds an import, or replaces the one with that name.
@@ -42,7 +41,7 @@ func (c *StartImport) check(s *shape) {
 }
 
 func (c *StartImport) apply(d *draft) Outcome {
-	switch old, exists := inside.Of(d.s).Import(c.Name); {
+	switch old, exists := d.s.Import(c.Name); {
 	case exists && old.Cluster != c.Cluster:
 		return Outcome{Refusal: refusef(CodeConflict, "import %s copies from cluster %s, but these addresses belong to "+
 			"cluster %s: correct them, or choose another name", c.Name, old.Cluster, c.Cluster)}
@@ -144,7 +143,7 @@ func (c *ImportTopic) apply(d *draft) Outcome {
 	if c.Expected == 0 || !maps.Equal(config, topic.Config) {
 		topic.Config, topic.ConfigVersion = config, topic.ConfigVersion+1
 	}
-	joins := topic.ImportName(inside.Key{}) == ""
+	joins := topic.ImportName() == ""
 	if topic.Source, topic.Ranges = new(c.Source), c.Expected+int32(len(c.Ranges)); joins {
 		joinImport(d, topic)
 	}
@@ -162,7 +161,7 @@ func (c *ImportTopic) apply(d *draft) Outcome {
 // target returns a new topic, or a copy of the existing one.
 func (c *ImportTopic) target(d *draft) (*Topic, *Refusal) {
 	want := c.Source
-	if i, ok := inside.Of(d.s).Import(want.Import); !ok || i.Paused || i.Cluster != want.Cluster {
+	if i, ok := d.s.Import(want.Import); !ok || i.Paused || i.Cluster != want.Cluster {
 		return nil, refusef(CodeConflict, "import %q of cluster %s is not running", want.Import, want.Cluster)
 	}
 	if m := d.s.moves.Of(want.Import); c.Expected == 0 && (m.FinishedAt != 0 || !m.Opened[want.Name].ID.IsZero()) {

@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // TierSegments lets the replicas of a range delete their oldest segments. Clients then read those from the store.
@@ -73,7 +72,7 @@ func (c *TierSegments) fits(s *State, r *Range) *Refusal {
 	if b := s.Backups(); b.Last.ID != c.Point || !b.Keeps(c.Point) {
 		return refusef(CodeConflict, "cannot tier %s: point %x is not the last one", name, c.Point)
 	}
-	if unseen := s.Backups().Unseen(inside.Key{}, r, s.cluster.Level); len(unseen) > 0 {
+	if unseen := s.Backups().Unseen(r, s.cluster.Level); len(unseen) > 0 {
 		return refusef(CodeConflict, "cannot tier %s: node %s has not seen the store", name, unseen[0].Node)
 	}
 	next := r.LogStart

@@ -60,7 +60,7 @@ func (s *State) GroupConfigs() iter.Seq2[string, map[string]string] {
 }
 
 // GroupConfigBytes is the memory of the settings of all group ids.
-func (s stateInside) GroupConfigBytes() int64 { return s.groupConfigs.bytes }
+func (s *State) GroupConfigBytes() int64 { return s.groupConfigs.bytes }
 
 func (t *groupConfigTable) records(yield func(*groupConfigRecord) bool) {
 	t.byGroup.Scan(func(id string, config map[string]string) bool { return yield(&groupConfigRecord{id, config}) })

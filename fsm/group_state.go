@@ -126,7 +126,7 @@ func (s *State) GroupsOf(slot Slot) iter.Seq[*Group] {
 }
 
 // SlotHasMembers reports whether a group of a slot has members.
-func (s stateInside) SlotHasMembers(slot Slot) bool { return s.groups.slotMembers[slot] > 0 }
+func (s *State) SlotHasMembers(slot Slot) bool { return s.groups.slotMembers[slot] > 0 }
 
 // GroupCount is the number of groups.
 func (s *State) GroupCount() int { return s.groups.all.Len() }

@@ -3,8 +3,6 @@ package fsm
 import (
 	"slices"
 	"testing"
-
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 func (w *world) wantHeld(ids ...uint64) {
@@ -56,7 +54,7 @@ func TestRecover_HoldsTheLastPointsAndForgetsTheOpenOne(t *testing.T) {
 func TestUpdatePoints_ANewStoreIsUnseen(t *testing.T) {
 	w := tieredWorld(t)
 	w.ok(&UpdatePoints{Forget: []uint64{20}})
-	if len(w.s.Backups().Unseen(inside.Key{}, w.rng(tierRange), LevelMax)) != 3 {
+	if len(w.s.Backups().Unseen(w.rng(tierRange), LevelMax)) != 3 {
 		t.Errorf("the views are %+v", w.s.Backups().Views)
 	}
 }

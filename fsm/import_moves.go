@@ -9,7 +9,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // ImportMove says which groups and topics of an import have left its source. Section 22 of docs/internals/protocol.md
@@ -61,7 +60,7 @@ type RangeCutOver struct {
 }
 
 // Covers reports whether a group has moved for a closed topic of the import.
-func (m ImportMove) Covers(_ inside.Key, group string, t *Topic) bool {
+func (m ImportMove) Covers(group string, t *Topic) bool {
 	through, moved := m.Groups[group]
 	return moved && t.ImportIndex <= through
 }
@@ -102,7 +101,7 @@ var moveDomain = domain{
 }
 
 // Moves returns the moves of all imports.
-func (s stateInside) Moves() *moveTable { return &s.moves }
+func (s *State) Moves() *moveTable { return &s.moves }
 
 // Of returns the move of an import. It is empty if nothing has moved, or if the import does not exist.
 func (m *moveTable) Of(name string) ImportMove {
@@ -150,8 +149,8 @@ func (m *moveTable) StagedAt(group string, r vtop.Range) (*RestoredOffset, bool)
 
 // OwnsOffsets reports whether a group's offsets for a topic are those of this cluster, and not those of the source. An
 // offset that is committed here proves an earlier move, which a cancellation or a restore has forgotten.
-func (s stateInside) OwnsOffsets(group string, t *Topic) (owns bool) {
-	if t.Source == nil || s.moves.Of(t.ImportName(inside.Key{})).Covers(inside.Key{}, group, t) ||
+func (s *State) OwnsOffsets(group string, t *Topic) (owns bool) {
+	if t.Source == nil || s.moves.Of(t.ImportName()).Covers(group, t) ||
 		s.shares.hasTopic(group, t.ID) {
 		return true
 	}
@@ -220,7 +219,7 @@ func loadStagedOffset(s *State, o *RestoredOffset) error {
 
 func checkMoves(s *State) error {
 	for m := range values(s.moves.byImport) {
-		if _, ok := inside.Of(s).Import(m.Import); !ok {
+		if _, ok := s.Import(m.Import); !ok {
 			return fmt.Errorf("import %q has a move, but does not exist", m.Import)
 		}
 	}

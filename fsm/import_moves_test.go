@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 func atSource(group string, o vtop.Offset) []SourceOffsets {
@@ -30,14 +29,14 @@ func (w *world) wantMove(owns bool, staged, committed vtop.Offset) {
 	w.t.Helper()
 	w.reload()
 	got := [2]vtop.Offset{NoOffset, NoOffset}
-	if o, ok := inside.Of(w.s).Moves().StagedAt("g", imported); ok {
+	if o, ok := w.s.Moves().StagedAt("g", imported); ok {
 		got[0] = o.Offset
 	}
 	if o, ok := w.s.Offset("g", imported); ok {
 		got[1] = o.Offset
 	}
 	topic, _ := w.s.Topic(imported.Topic)
-	if has := inside.Of(w.s).OwnsOffsets("g", topic); has != owns || got != [2]vtop.Offset{staged, committed} {
+	if has := w.s.OwnsOffsets("g", topic); has != owns || got != [2]vtop.Offset{staged, committed} {
 		w.t.Errorf("got %t and %v, want %t and [%d %d]", has, got, owns, staged, committed)
 	}
 }
@@ -47,7 +46,7 @@ func TestMoveGroups_ChangesTheOwnerOnce(t *testing.T) {
 	w.ok(stageOffset(1))
 	w.wantMove(false, 1, NoOffset)
 	for group, want := range map[string]int{"f": 0, "g": 1, "h": 0} {
-		if got := slices.Collect(inside.Of(w.s).Moves().StagedTopics(group)); len(got) != want {
+		if got := slices.Collect(w.s.Moves().StagedTopics(group)); len(got) != want {
 			t.Errorf("group %s has staged offsets for %v", group, got)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Import copies topics from another cluster, the source, with their offsets. Section 21 of docs/internals/protocol.md
@@ -82,14 +81,14 @@ var importDomain = domain{
 }
 
 // Imports iterates over the imports by name. They are shared: do not write to them.
-func (s stateInside) Imports() iter.Seq[*Import] { return values(s.imports) }
+func (s *State) Imports() iter.Seq[*Import] { return values(s.imports) }
 
 // Import finds an import by its name.
-func (s stateInside) Import(name string) (*Import, bool) { return s.imports.Get(name) }
+func (s *State) Import(name string) (*Import, bool) { return s.imports.Get(name) }
 
 // ImportName returns the name of the import that the topic belongs to, or "". A topic leaves its import while it is
 // hidden or has another name.
-func (t *Topic) ImportName(inside.Key) string {
+func (t *Topic) ImportName() string {
 	if t.Source == nil || t.Source.Name != t.Name {
 		return ""
 	}
@@ -111,7 +110,7 @@ func checkImports(s *State) error {
 		if t.Source == nil || t.Source.Import == "" {
 			continue
 		}
-		if i, ok := inside.Of(s).Import(t.Source.Import); !ok || i.Cluster != t.Source.Cluster {
+		if i, ok := s.Import(t.Source.Import); !ok || i.Cluster != t.Source.Cluster {
 			return fmt.Errorf("topic %q belongs to import %q, which is missing or has another source", t.Name,
 				t.Source.Import)
 		}
@@ -129,7 +128,7 @@ func (s *TopicSource) detached() *TopicSource {
 }
 
 func pauseImports(d *draft) {
-	for _, i := range slices.Collect(inside.Of(d.s).Imports()) {
+	for _, i := range slices.Collect(d.s.Imports()) {
 		i = new(*i)
 		i.Paused = true
 		d.s.imports.Set(i.Name, i)

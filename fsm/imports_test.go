@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 var imported = rangeID(40, 0)
@@ -77,11 +76,11 @@ func TestImportTopic_ChangesOnlyItsOwnCopy(t *testing.T) {
 	adopt := importTopic(1)
 	adopt.Source.Import = "second"
 	w.ok(adopt)
-	if topic, _ := w.s.Topic(imported.Topic); topic.ImportName(inside.Key{}) != "second" || topic.Ranges != 2 {
+	if topic, _ := w.s.Topic(imported.Topic); topic.ImportName() != "second" || topic.Ranges != 2 {
 		t.Errorf("the topic is %+v", topic)
 	}
 	w.ok(&DeleteTopic{ID: imported.Topic, Keep: true})
-	if topic, _ := w.s.Topic(imported.Topic); topic.ImportName(inside.Key{}) != "" || topic.Source == nil {
+	if topic, _ := w.s.Topic(imported.Topic); topic.ImportName() != "" || topic.Source == nil {
 		t.Errorf("the hidden topic is %+v", topic)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Machine is one node's state machine: it applies the commands that Raft has committed, publishes the State, and
@@ -99,7 +98,7 @@ func (m *Machine) Leases() *LeaseView { return m.leases }
 func (m *Machine) Applied() uint64 { return m.State().Index() }
 
 // Busy is the time that this machine has spent on applying Raft's entries, except leases, epochs and floors.
-func (m *Machine) Busy(inside.Key) time.Duration { return time.Duration(m.busy.Load()) }
+func (m *Machine) Busy() time.Duration { return time.Duration(m.busy.Load()) }
 
 // WaitApplied returns nil when the command at index has been applied and published, or the cause of ctx. index must be
 // that of a command (Outcome.Index) or another node's Applied. With the index of one of Raft's own entries, it may

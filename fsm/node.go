@@ -154,7 +154,7 @@ func (s *State) checkNodes() error {
 
 // ActiveNodes counts the nodes that accept replicas. It includes nodes that are down, so that an outage never reduces
 // a new topic's number of replicas.
-func (s stateInside) ActiveNodes() (count int) {
+func (s *State) ActiveNodes() (count int) {
 	for node := range s.Nodes() {
 		if node.State == NodeActive {
 			count++

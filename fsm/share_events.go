@@ -7,7 +7,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
@@ -73,7 +72,7 @@ func shareNewTopic(d *draft, id vtop.TopicID, name string, ranges int) *Refusal 
 			groups = append(groups, g.ID)
 			continue
 		}
-		for subscribed := range inside.Of(d.s).SubscribedTopics(g.ID) {
+		for subscribed := range d.s.SubscribedTopics(g.ID) {
 			if string(subscribed) == name {
 				groups = append(groups, g.ID)
 				break

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
@@ -28,13 +27,13 @@ type ShareProgress struct {
 }
 
 // Position returns the start offset in the form of a committed one.
-func (p *ShareProgress) Position(inside.Key) *GroupOffset {
+func (p *ShareProgress) Position() *GroupOffset {
 	return &GroupOffset{Range: p.Range, Offset: p.Start, Share: true}
 }
 
 // SubscribedTopics iterates over the names to which the members of a share group subscribe, in any order and with
 // repeats.
-func (s stateInside) SubscribedTopics(group string) iter.Seq[[]byte] {
+func (s *State) SubscribedTopics(group string) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		var lists [][]byte
 		if g, ok := s.Group(group); ok {
@@ -97,7 +96,7 @@ var shareDomain = domain{
 }
 
 // Shares returns the progress of all share groups.
-func (s stateInside) Shares() *shareTable { return &s.shares }
+func (s *State) Shares() *shareTable { return &s.shares }
 
 // Get finds the progress of a group for a range.
 func (t *shareTable) Get(group string, r vtop.Range) (*ShareProgress, bool) {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
@@ -29,7 +28,7 @@ func shareWorld(t *testing.T) *world {
 }
 
 func (w *world) sharesOf(runs ...share.Run) *UpdateShares {
-	p, _ := inside.Of(w.s).Shares().Get("q", r0)
+	p, _ := w.s.Shares().Get("q", r0)
 	return &UpdateShares{[]ShareUpdate{{Group: "q", Range: r0, Epoch: w.rng(r0).Lease.Epoch, ShareEpoch: p.Epoch,
 		Runs: runs}}}
 }
@@ -37,7 +36,7 @@ func (w *world) sharesOf(runs ...share.Run) *UpdateShares {
 func (w *world) wantProgress(group string, r vtop.Range, want share.Progress) {
 	w.t.Helper()
 	w.reload()
-	if got, ok := inside.Of(w.s).Shares().Get(group, r); !ok || !reflect.DeepEqual(got.Progress, want) {
+	if got, ok := w.s.Shares().Get(group, r); !ok || !reflect.DeepEqual(got.Progress, want) {
 		w.t.Errorf("the progress is %+v, want %+v", got, want)
 	}
 }
@@ -273,7 +272,7 @@ func TestMoveGroups_HandsOverTheStartOfAShareGroup(t *testing.T) {
 	back.Back = true
 	w.ok(back)
 	topic, _ := w.s.Topic(imported.Topic)
-	if inside.Of(w.s).OwnsOffsets("g", topic) || inside.Of(w.s).Shares().Has("g") {
+	if w.s.OwnsOffsets("g", topic) || w.s.Shares().Has("g") {
 		t.Error("the group has kept its progress after it was moved back")
 	}
 }
@@ -307,7 +306,7 @@ func TestUpdateGroups_ResetsShares(t *testing.T) {
 	w.wantProgress("q", r0, share.Progress{Start: 5})
 	w.ok(reset(NoShareStart))
 	w.reload()
-	if p, has := inside.Of(w.s).Shares().Get("q", r0); has {
+	if p, has := w.s.Shares().Get("q", r0); has {
 		t.Errorf("the progress is still %+v", p)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"sync"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // State is the complete replicated state after one entry of the log. A published State and everything reachable from
@@ -109,9 +108,3 @@ func nameOf[T ~uint8](v T, names []string) string {
 	}
 	return names[v]
 }
-
-// stateInside has the methods of a State that only vtop itself calls.
-type stateInside struct{ *State }
-
-// Inside is closed to other modules.
-func (s *State) Inside(inside.Key) stateInside { return stateInside{s} }

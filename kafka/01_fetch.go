@@ -592,7 +592,7 @@ type watcher struct {
 }
 
 // begin starts the watch if necessary, and reports whether it was already running.
-func (w *watcher) begin(node backend, ranges []vtop.Range) bool {
+func (w *watcher) begin(node Node, ranges []vtop.Range) bool {
 	if w.end != nil {
 		return true
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -106,7 +105,7 @@ func (c topicCreation) create(t *kmsg.CreateTopicsRequestTopic, rt *kmsg.CreateT
 	if err := topicconfig.ValidateAt(level, config, int(t.ReplicationFactor)); err != nil {
 		return err
 	}
-	if err := defaults.CheckNewTopic(c.node.State().DefaultsOf(t.Topic), config, whyNoTiering(c.server)); err != nil {
+	if err := defaults.CheckNewTopic(c.node.State().DefaultsOf(t.Topic), config, c.node.whyNoTiering()); err != nil {
 		return err
 	}
 	var id vtop.TopicID
@@ -165,12 +164,12 @@ func completeTopic(s *Server, t *kmsg.CreateTopicsRequestTopic) (placed [][]vtop
 // defaultReplicas returns the configured default, limited to the number of nodes so that a single node can create
 // topics. Nodes that are down count too, so an outage never reduces the replication factor of a new topic.
 func (s *Server) defaultReplicas(v *view) int16 {
-	return int16(max(1, min(int(s.cfg.DefaultReplicas), inside.Of(v.state).ActiveNodes())))
+	return int16(max(1, min(int(s.cfg.DefaultReplicas), v.state.ActiveNodes())))
 }
 
 // checkReplicas rejects a replication factor for which the cluster has too few nodes.
 func checkReplicas(v *view, replicas int16) error {
-	limit := min(inside.Of(v.state).ActiveNodes(), fsm.MaxReplicas)
+	limit := min(v.state.ActiveNodes(), fsm.MaxReplicas)
 	if replicas < 1 || int(replicas) > limit {
 		return refusef(kerr.InvalidReplicationFactor,
 			"replication factor %d: must be 1 to %d with the current active nodes", replicas, limit)

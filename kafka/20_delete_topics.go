@@ -54,7 +54,7 @@ func refToDelete(t *kmsg.DeleteTopicsRequestTopic) (topicRef, error) {
 }
 
 // namedForDeletion counts how often the request lists each topic, by name or by id.
-func namedForDeletion(node backend, req *kmsg.DeleteTopicsRequest) map[vtop.TopicID]int {
+func namedForDeletion(node Node, req *kmsg.DeleteTopicsRequest) map[vtop.TopicID]int {
 	named := make(map[vtop.TopicID]int, len(req.Topics))
 	for i := range req.Topics {
 		if ref, err := refToDelete(&req.Topics[i]); err == nil {

@@ -65,7 +65,7 @@ func (c *call) deleteRecords(ctx context.Context, name string, index int32, befo
 
 // checkDeletable refuses a range whose topic is imported or only compacted. As in Kafka, only the leader reports the
 // latter.
-func checkDeletable(node backend, state *fsm.State, r vtop.Range) error {
+func checkDeletable(node Node, state *fsm.State, r vtop.Range) error {
 	topic, _ := state.ReadableTopic(r.Topic)
 	if err := imports.CheckOpen(topic, "delete records of"); err != nil {
 		return err

@@ -45,7 +45,7 @@ func runDeleteACLs(c *call, req *kmsg.DeleteACLsRequest, resp *kmsg.DeleteACLsRe
 }
 
 // matchACLs returns the ACLs that one filter selects, or an error if there are more than limit.
-func matchACLs(ctx context.Context, node backend, q *kmsg.DeleteACLsRequestFilter, limit int) ([]acl.Entry, error) {
+func matchACLs(ctx context.Context, node Node, q *kmsg.DeleteACLsRequestFilter, limit int) ([]acl.Entry, error) {
 	filter := acl.Filter{
 		Type: acl.ResourceType(q.ResourceType), Pattern: acl.Pattern(q.ResourcePatternType), Name: q.ResourceName,
 		Principal: q.Principal, Host: q.Host, Operation: acl.Operation(q.Operation),

@@ -104,7 +104,7 @@ func aclResource(kind kmsg.ConfigResourceType, name string) (acl.ResourceType, s
 }
 
 // checkBroker returns an error if the broker does not exist. The empty name means all brokers.
-func checkBroker(node backend, name string) error {
+func checkBroker(node Node, name string) error {
 	if err := node.Ready(); err != nil || name == "" {
 		return err
 	}
@@ -125,7 +125,7 @@ func brokerNamed(state *fsm.State, name string) (*fsm.Node, bool) {
 // brokerName returns the config resource name of a broker.
 func brokerName(id int32) string { return strconv.FormatInt(int64(id), 10) }
 
-func groupConfigs(node backend, id string) (out []kmsg.DescribeConfigsResponseResourceConfig, err error) {
+func groupConfigs(node Node, id string) (out []kmsg.DescribeConfigsResponseResourceConfig, err error) {
 	if id == "" {
 		return nil, refuse(kerr.InvalidRequest, "the group id is empty")
 	}

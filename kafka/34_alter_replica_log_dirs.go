@@ -37,7 +37,7 @@ func runAlterReplicaLogDirs(c *call, req *kmsg.AlterReplicaLogDirsRequest, resp 
 }
 
 // checkReplicaDir returns an error unless the replica is already in the requested directory.
-func checkReplicaDir(node backend, topic string, index int32, dir, path string) error {
+func checkReplicaDir(node Node, topic string, index int32, dir, path string) error {
 	rg, err := rangeNamed(node.State(), topic, index)
 	switch {
 	case dir != path:

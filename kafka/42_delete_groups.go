@@ -5,7 +5,6 @@ import (
 
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/idle"
 )
 
@@ -28,7 +27,7 @@ func runDeleteGroups(c *call, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGr
 		}
 	}
 	if groups != nil {
-		for i, err := range inside.Of(groups).DeleteMany(c, allowed, idle.Deletion{}) {
+		for i, err := range groups.DeleteMany(c, allowed, idle.Deletion{}) {
 			errs[allowed[i]] = err
 			c.frame.changed(acl.Group, allowed[i], "", err)
 		}

@@ -143,7 +143,7 @@ func (c configEditor) alterTopic(change configChange) error {
 	replicas := defaults.ReplicasToCheck(t.Config, after, viewOf(c.node).replicaCount(t))
 	err = topicconfig.ValidateAt(uint32(c.node.State().Cluster().Level), after, replicas)
 	if err == nil {
-		err = defaults.CheckTopic(c.node.State(), t, after, whyNoTiering(c.server))
+		err = defaults.CheckTopic(c.node.State(), t, after, c.node.whyNoTiering())
 	}
 	if err != nil || c.validateOnly {
 		return err

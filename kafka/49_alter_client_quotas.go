@@ -61,7 +61,7 @@ func describeQuotaChange(q *kmsg.AlterClientQuotasRequestEntry) string {
 	return "quota of " + strings.Join(entity, " and ") + ": " + strings.Join(ops, ", ")
 }
 
-func alterQuota(ctx context.Context, node backend, q *kmsg.AlterClientQuotasRequestEntry, validateOnly bool) error {
+func alterQuota(ctx context.Context, node Node, q *kmsg.AlterClientQuotasRequestEntry, validateOnly bool) error {
 	change, err := quotaChange(q)
 	if err != nil || validateOnly || !change.SetProduce && !change.SetFetch {
 		return err

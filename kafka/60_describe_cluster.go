@@ -42,7 +42,7 @@ func runDescribeCluster(c *call, req *kmsg.DescribeClusterRequest, resp *kmsg.De
 }
 
 // describable returns an error if the request is not for broker endpoints, or if the node is not ready.
-func describable(node backend, req *kmsg.DescribeClusterRequest) error {
+func describable(node Node, req *kmsg.DescribeClusterRequest) error {
 	if req.Version >= 1 && req.EndpointType == endpointControllers {
 		return refuse(kerr.MismatchedEndpointType,
 			"vtop has no controller endpoints: connect to it as a broker; every node accepts admin requests")

@@ -53,7 +53,7 @@ func runDescribeProducers(c *call, req *kmsg.DescribeProducersRequest, resp *kms
 	}
 }
 
-func localProducers(node backend, state *fsm.State, r vtop.Range, limit int) ([]cluster.Producer, error) {
+func localProducers(node Node, state *fsm.State, r vtop.Range, limit int) ([]cluster.Producer, error) {
 	if !showsReplica(state, r, node.Self()) {
 		return nil, fmt.Errorf("%w: this node has no replica of range %s", vtop.ErrNotLeader, r)
 	}

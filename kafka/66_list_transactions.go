@@ -79,7 +79,7 @@ func (c *call) listTransactions(req *kmsg.ListTransactionsRequest) ([]kmsg.ListT
 }
 
 // transactionFilter returns a function that reports whether an id passes all filters of the request.
-func transactionFilter(node backend, req *kmsg.ListTransactionsRequest) (func(*fsm.Transaction) bool, error) {
+func transactionFilter(node Node, req *kmsg.ListTransactionsRequest) (func(*fsm.Transaction) bool, error) {
 	var pattern *regexp.Regexp
 	if p := req.TransactionalIDPattern; p != nil && *p != "" {
 		if len(*p) > maxIDPattern {

@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // ConsumerGroupDescribe: v0-1
@@ -45,7 +44,7 @@ func (c *call) describeGroup(st *fsm.State, id string) (none group.ConsumerDescr
 	}
 	var d group.ConsumerDescription
 	if c.frame.api.key == kmsg.ShareGroupDescribe {
-		d, err = inside.Of(groups).ShareDescribe(c, id)
+		d, err = groups.ShareDescribe(c, id)
 	} else {
 		d, err = groups.ConsumerDescribe(c, id)
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // ShareGroupHeartbeat: v1
@@ -51,7 +50,7 @@ func (c *call) shareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest) (none group.
 			return none, err
 		}
 	}
-	return inside.Of(groups).ShareHeartbeat(c, group.ConsumerHeartbeat{
+	return groups.ShareHeartbeat(c, group.ConsumerHeartbeat{
 		Group: req.GroupID, MemberID: req.MemberID, Epoch: req.MemberEpoch, Rack: req.RackID,
 		ClientID: validText(c.frame.client), ClientHost: c.clientHost(), Viewer: c.viewer(), Topics: req.SubscribedTopicNames,
 	})

@@ -8,7 +8,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // DescribeShareGroupOffsets: v0-1
@@ -48,7 +47,7 @@ type (
 )
 
 func allShareStarts(f *frame, state *fsm.State, group string) (out []topicStarts) {
-	for p := range inside.Of(state).Shares().Of(group) {
+	for p := range state.Shares().Of(group) {
 		t, ok := state.ReadableTopic(p.Range.Topic)
 		if !ok || !f.sees(acl.Topic, t.Name) {
 			continue
@@ -78,7 +77,7 @@ func (a *adminParts) shareStarts(state *fsm.State, group string,
 
 func shareStart(state *fsm.State, group string, id vtop.Range) rangeStart {
 	rp := rangeStart{Partition: id.Index, StartOffset: -1, LeaderEpoch: -1, Lag: -1}
-	if p, ok := inside.Of(state).Shares().Get(group, id); ok {
+	if p, ok := state.Shares().Get(group, id); ok {
 		r, _ := state.Range(id)
 		end := max(r.Floor, p.End())
 		rp.StartOffset, rp.LeaderEpoch, rp.Lag = int64(p.Start), int32(r.LastEpoch), p.Lag(end, r.AllGaps())

@@ -12,7 +12,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -34,7 +33,7 @@ func runAlterShareGroupOffsets(c *call, req *kmsg.AlterShareGroupOffsetsRequest,
 		parts := &adminParts{call: c}
 		starts, resp.Topics = parts.checkShareStarts(req.Topics)
 		if err = parts.failure; err == nil {
-			err = inside.Of(groups).ResetShares(c, req.GroupID, starts, true)
+			err = groups.ResetShares(c, req.GroupID, starts, true)
 		}
 		c.frame.changed(acl.Group, req.GroupID, fmt.Sprint("set the start offsets ", starts), err)
 	}
@@ -70,7 +69,7 @@ func (a *adminParts) checkShareStarts(topics []kmsg.AlterShareGroupOffsetsReques
 	return slices.CompactFunc(starts, func(a, b fsm.ShareStart) bool { return a.Range == b.Range }), answers
 }
 
-func checkShareStart(ctx context.Context, node backend, start fsm.ShareStart, until time.Time) error {
+func checkShareStart(ctx context.Context, node Node, start fsm.ShareStart, until time.Time) error {
 	const pause = 50 * time.Millisecond
 	for {
 		switch r, ok := node.State().Range(start.Range); {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // DeleteShareGroupOffsets: v0
@@ -36,7 +35,7 @@ func runDeleteShareGroupOffsets(c *call, req *kmsg.DeleteShareGroupOffsetsReques
 			starts, resp.Topics = append(starts, some...), append(resp.Topics, rt)
 		}
 		if err = parts.failure; err == nil {
-			err = inside.Of(groups).ResetShares(c, req.GroupID, starts, false)
+			err = groups.ResetShares(c, req.GroupID, starts, false)
 		}
 		c.frame.changed(acl.Group, req.GroupID, fmt.Sprintf("delete the start offsets of %q", names), err)
 	}
@@ -53,7 +52,7 @@ func (a *adminParts) noShareStarts(group, topic string) (starts []fsm.ShareStart
 		return nil, err
 	}
 	for r := range state.RangesOfTopic(first.Topic) {
-		if _, has := inside.Of(state).Shares().Get(group, r.ID); has {
+		if _, has := state.Shares().Get(group, r.ID); has {
 			starts = append(starts, fsm.ShareStart{Range: r.ID, Offset: fsm.NoShareStart})
 		}
 	}

@@ -195,7 +195,7 @@ var errACLsOutdated = fmt.Errorf("%w: no contact with the Raft leader, so the AC
 // Ready also fails while the node's users and ACLs may be outdated. That includes the ACL mode, so it also applies in a
 // dry run, and to every node that identifies its clients.
 func (n clientNode) Ready() error {
-	err := n.backend.Ready()
+	err := n.Node.Ready()
 	if err == nil && (n.identifiesClients || n.State().Access().Mode() != acl.Off) && n.TimeLeft() <= 0 {
 		return errACLsOutdated
 	}

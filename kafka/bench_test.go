@@ -57,7 +57,7 @@ func sinkServer(tb testing.TB, ranges int32, data batch.Batch) *Server {
 	c := newFakeCluster(tb, 1, nil)
 	c.topic("t", ranges)
 	s := c.nodes[0].server
-	s.node = backendOf(&sinkNode{c.nodes[0], data})
+	s.node = &sinkNode{c.nodes[0], data}
 	return s
 }
 

@@ -393,7 +393,7 @@ func (c *conn) finish(f *frame) {
 type call struct {
 	context.Context
 	server *Server
-	node   backend
+	node   Node
 	frame  *frame
 	// topicErrs has the results of authorizeTopic.
 	topicErrs map[string]error

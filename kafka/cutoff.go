@@ -13,7 +13,7 @@ var errCutOff = errors.New("this node is cut off from the cluster")
 // accepts clients again.
 //
 // An error response would not do: the client would ask this node for the new leaders, which it cannot know.
-func (s serverInside) SetCutOff(cutOff bool) {
+func (s *Server) SetCutOff(cutOff bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.cutOff = cutOff; !cutOff {

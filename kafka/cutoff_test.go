@@ -7,15 +7,13 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 func TestServer_ResetsConnectionsWhileCutOff(t *testing.T) {
 	node := newFakeCluster(t, 1, nil).nodes[0]
 	old := dial(t, node)
 	old.ask(t, &kmsg.ApiVersionsRequest{})
-	inside.Of(node.server).SetCutOff(true)
+	node.server.SetCutOff(true)
 	if _, err := old.r.ReadByte(); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("an open connection: %v, want a reset", err)
 	}
@@ -28,6 +26,6 @@ func TestServer_ResetsConnectionsWhileCutOff(t *testing.T) {
 		t.Errorf("a new connection: %v, want a reset", err)
 	}
 	eventually(t, "no connection is left", func() bool { return node.server.Connections() == 0 })
-	inside.Of(node.server).SetCutOff(false)
+	node.server.SetCutOff(false)
 	dial(t, node).ask(t, &kmsg.ApiVersionsRequest{})
 }

@@ -10,18 +10,14 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/kafka/internal/detour"
 )
 
 // How the responses carry the steps of package detour, which has the rules.
 
 // RedirectAroundSilence leads clients around silent nodes until ctx ends. Call it at most once.
-func (s serverInside) RedirectAroundSilence(ctx context.Context, node *cluster.Node) {
-	s.detours.Run(ctx, struct {
-		*cluster.Node
-		detour.Verdicts
-	}{node, inside.Of(node)}, s.log)
+func (s *Server) RedirectAroundSilence(ctx context.Context, node *cluster.Node) {
+	s.detours.Run(ctx, node, s.log)
 }
 
 var errDetour = refuse(kerr.NotLeaderForPartition, "another node is silent; retry, so that the client learns of it")

@@ -12,7 +12,7 @@
 // id. kmsg does all decoding and encoding, except for the Fetch response, which fetch_encode.go builds around the raw
 // batches.
 //
-// The server uses the node only through the backend interface (node.go). compat.go adapts any other Node to it.
+// The server uses the node only through the interface Node (node.go).
 //
 // The only client state that outlives a connection is quota usage. The Node makes all decisions about leases,
 // replicas, groups and transactions.

@@ -7,7 +7,6 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
 )
 
@@ -25,7 +24,7 @@ func (c *offsetReader) checkMoved(state *fsm.State, g *kmsg.OffsetFetchRequestGr
 			continue
 		}
 		check := func(st *fsm.State) error { return imports.CheckMovedByName(st, id, name) }
-		if err := inside.Of(c.groups).Early().Check(state, id, check); err != nil {
+		if err := c.groups.Early().Check(state, id, check); err != nil {
 			return refuse(kerr.CoordinatorLoadInProgress, err.Error())
 		}
 	}
@@ -41,7 +40,7 @@ func checkStreams(state *fsm.State, groups *group.Coordinator, req *kmsg.JoinGro
 	_ = subscription.ReadFrom(req.Protocols[0].Metadata) // the coordinator accepts any bytes
 	id, inputs := req.Group, subscription.Topics
 	check := func(st *fsm.State) error { return imports.CheckStreams(st, id, inputs) }
-	if err := inside.Of(groups).Early().Check(state, id, check); err != nil {
+	if err := groups.Early().Check(state, id, check); err != nil {
 		return refuse(kerr.CoordinatorLoadInProgress, err.Error())
 	}
 	return nil

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/internal/service/queues"
 )
@@ -128,7 +127,7 @@ func (c *call) noteWaiting(group string, err error) {
 		return
 	}
 	client := queues.RefusedClient{ID: validText(c.frame.client), Host: c.frame.conn.ip}
-	if inside.Of(groups).Refusals().Note(group, queues.Waits, client, err) {
+	if groups.Refusals().Note(group, queues.Waits, client, err) {
 		c.server.log.Warn("share consumers wait", "group", group, "reason", err)
 	}
 }

@@ -84,6 +84,7 @@ type fakeSeq struct {
 
 // fakeNode is one node of a fakeCluster.
 type fakeNode struct {
+	leaseMoves
 	c      *fakeCluster
 	name   vtop.NodeName
 	server *Server
@@ -112,7 +113,7 @@ func newFakeCluster(t testing.TB, n int, edit func(*Config)) *fakeCluster {
 	for i := range n {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		mustSucceed(t, err)
-		node := &fakeNode{c: c, name: vtop.NodeName(fmt.Sprintf("n%d", i+1)), addr: l.Addr().String()}
+		node := &fakeNode{leaseMoves: steady{}, c: c, name: vtop.NodeName(fmt.Sprintf("n%d", i+1)), addr: l.Addr().String()}
 		c.apply(&fsm.RegisterNode{Name: node.name,
 			Identity: fsm.Identity{Storage: randomUUID(), RaftID: string(node.name), Incarnation: 1,
 				BootNonce: randomUUID(), MaxLevel: fsm.LevelMax, Rack: "rack-" + string(node.name),

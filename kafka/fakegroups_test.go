@@ -10,8 +10,8 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
@@ -32,7 +32,7 @@ func (n *fakeNode) startGroups(log hclog.Logger) {
 	n.c.t.Cleanup(n.groups.Close)
 	n.shares = queues.Start(queues.Config{Self: n.name, State: n.c.machine.State, Propose: n.propose, Ranges: n,
 		Append: n.appendLetters, Now: time.Now, Log: log, FindStarts: n.findStarts,
-		Assigned: func(m *fsm.GroupMember) []vtop.Range { return group.AssignedRanges(inside.Key{}, m) }})
+		Assigned: func(m *fsm.GroupMember) []vtop.Range { return group.AssignedRanges(m) }})
 	n.c.t.Cleanup(n.shares.Close)
 }
 
@@ -55,7 +55,8 @@ func (n *fakeNode) appendLetters(ctx context.Context, r vtop.Range, b batch.Batc
 	done := make(chan error, 1)
 	for _, other := range n.c.nodes {
 		if other.name == rg.Lease.Holder {
-			other.Append(ctx, r, vtop.AnyEpoch, b, -1, func(result vtop.AppendResult) { done <- result.Err })
+			other.Write(replica.Write{Range: r, Batch: b, Acks: -1, Oldest: true},
+				func(result vtop.AppendResult) { done <- result.Err })
 			return <-done
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
 )
@@ -82,20 +83,11 @@ func (n *fakeNode) leadLocked(r vtop.Range, clientEpoch vtop.Epoch) (*fsm.Range,
 	return fr, nil
 }
 
-func (n *fakeNode) Append(_ context.Context, r vtop.Range, clientEpoch vtop.Epoch, b batch.Batch, acks int16,
-	done func(vtop.AppendResult)) {
-	n.write(replica.Write{Range: r, Batch: b, Acks: acks, Oldest: true}, clientEpoch, done)
-}
-
 func (n *fakeNode) Write(w replica.Write, done func(vtop.AppendResult)) {
-	n.write(w, vtop.AnyEpoch, done)
-}
-
-func (n *fakeNode) write(w replica.Write, clientEpoch vtop.Epoch, done func(vtop.AppendResult)) {
 	r, b, acks := w.Range, w.Batch, w.Acks
 	n.c.appends.Add(1)
 	n.c.mu.Lock()
-	fr, err := n.leadLocked(r, clientEpoch)
+	fr, err := n.leadLocked(r, vtop.AnyEpoch)
 	if err == nil && n.c.refuse != nil {
 		err = n.c.refuse(r, b)
 	}
@@ -397,5 +389,35 @@ func (n *fakeNode) ProducerID(context.Context) (int64, error) {
 	return n.c.pid, nil
 }
 
-// adapter returns the server's adapter of this node, in which a test may replace an ability.
-func (n *fakeNode) adapter() *adapter { return n.server.node.(clientNode).backend.(*adapter) }
+func (n *fakeNode) Spread(context.Context)            {}
+func (n *fakeNode) Refresh(ctx context.Context) error { return n.CatchUp(ctx) }
+
+// The fake has no transactions and no store. Their tests use real nodes.
+
+func (n *fakeNode) Transactions() (*cluster.TransactionCoordinator, error) {
+	return nil, errNoTransactions
+}
+func (n *fakeNode) AbortTransaction(context.Context, *fsm.Transaction) error {
+	return errNoTransactions
+}
+func (n *fakeNode) AddRanges(context.Context, fsm.RangeAddition) error { return errNoTransactions }
+func (n *fakeNode) whyNoTiering() error                                { return errors.New("this node has no store") }
+func (n *fakeNode) tierPause(int) time.Duration                        { return 0 }
+
+func (n *fakeNode) StableOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error) {
+	return n.EndOffset(r, clientEpoch)
+}
+
+func (n *fakeNode) tierOffsets(r vtop.Range, clientEpoch vtop.Epoch) (local, tiered vtop.EpochOffset, err error) {
+	local, err = n.StartOffset(r, clientEpoch)
+	return local, vtop.EpochOffset{Epoch: -1, Offset: -1}, err
+}
+
+// steady is leaseMoves for a cluster in which no lease is about to move.
+type steady struct{}
+
+func (steady) DiskAvoided(vtop.NodeName) bool                           { return false }
+func (steady) FallingSilent(vtop.NodeName) bool                         { return false }
+func (steady) Stopping(vtop.NodeName) bool                              { return false }
+func (steady) LeaseArrived() (bool, <-chan struct{})                    { return false, nil }
+func (steady) LeaseElsewhere(*fsm.State, vtop.Range) (vtop.Lease, bool) { return vtop.Lease{}, false }

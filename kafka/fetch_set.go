@@ -35,12 +35,10 @@ func (s *fetchState) sessionRanges() int {
 // enter applies the request to the connection's set. w.set stays nil if all ranges must be read.
 func (w *fetch) enter() *kerr.Error {
 	c, s := w.conn, w.conn.server
-	if c.fetches.set == nil && s.quiet != nil {
-		c.fetches.set = fetchset.New(s.quiet, &s.setRoom)
+	if c.fetches.set == nil {
+		c.fetches.set = fetchset.New(s.node.QuietRanges(), &s.setRoom)
 	}
 	switch w.incremental = fetchset.Continues(w.req); {
-	case w.incremental && c.fetches.set == nil:
-		return kerr.FetchSessionIDNotFound
 	case w.incremental:
 		if refusal := c.fetches.set.Continue(w.req); refusal != nil {
 			return refusal
@@ -49,7 +47,7 @@ func (w *fetch) enter() *kerr.Error {
 			c.fetches.set.Clear()
 			return kerr.FetchSessionIDNotFound
 		}
-	case c.fetches.set == nil || !c.fetches.set.Replace(w.req):
+	case !c.fetches.set.Replace(w.req):
 		return nil
 	}
 	w.set = c.fetches.set

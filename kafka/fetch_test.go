@@ -94,10 +94,10 @@ func TestFetch_Limits(t *testing.T) {
 	}
 }
 
-// A Node of another module has only Watch. fetch_set_test.go has the tests for a node that offers more.
+// Without room for a set, a fetch waits with Watch. fetch_set_test.go has the tests for sets.
 func TestFetch_ParksWithoutPolling(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
-	c.nodes[0].server.quiet = nil
+	c.nodes[0].server.setRoom.Size = 0
 	c.topic("t", 2)
 	conn := dial(t, c.nodes[0])
 	req := fetchRequest(12, "t", 0, 0)
@@ -394,7 +394,7 @@ func differ(a, b []byte) int {
 // Complete batches rarely add up to exactly fetch.min.bytes. With a backlog, waiting would not add any.
 func TestFetch_MinBytesDoesNotWaitWhileMoreIsAvailable(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
-	c.nodes[0].server.quiet = nil // so that only a wait starts a watch
+	c.nodes[0].server.setRoom.Size = 0 // so that only a wait starts a watch
 	c.topic("t", 1)
 	c.fill(t, "t", 0, 5, 300<<10)
 	req := fetchRequest(12, "t", 0, 0)

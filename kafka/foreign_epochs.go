@@ -39,7 +39,7 @@ func dropForeignEpochs(state *fsm.State, commit group.Commit) {
 
 // readNewerEpoch reports whether err refuses the epoch of the client's last record, and not that of the leader which
 // the client knows. Either another node has led the range since, or the epoch is foreign. Node.Confirm decides which.
-func readNewerEpoch(node backend, r vtop.Range, clientEpoch vtop.Epoch, err error) bool {
+func readNewerEpoch(node Node, r vtop.Range, clientEpoch vtop.Epoch, err error) bool {
 	if !errors.Is(err, vtop.ErrEpochUnknown) {
 		return false
 	}

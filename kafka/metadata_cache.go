@@ -105,7 +105,7 @@ type pingTable struct {
 }
 
 // anyFails pings the processes concurrently, and reports whether one of them has recently started to fail.
-func (t *pingTable) anyFails(ctx context.Context, node backend, leaders map[process]bool) bool {
+func (t *pingTable) anyFails(ctx context.Context, node Node, leaders map[process]bool) bool {
 	var fails atomic.Bool
 	var wg sync.WaitGroup
 	asked := time.Now()
@@ -135,7 +135,7 @@ type pinger struct {
 	failingSince time.Time
 }
 
-func (p *pinger) fails(ctx context.Context, node backend, leader process, asked time.Time) bool {
+func (p *pinger) fails(ctx context.Context, node Node, leader process, asked time.Time) bool {
 	p.turn.Lock()
 	defer p.turn.Unlock()
 	if !asked.Before(p.validUntil) {

@@ -21,7 +21,7 @@ import (
 func metadataOn(n *fakeNode, req *kmsg.MetadataRequest) *metadataResponse {
 	c := &conn{server: n.server, port: n.server.firstPort(), traffic: &traffic.Conn{}}
 	f := &frame{conn: c, api: n.server.api(kmsg.Metadata)}
-	call := &call{server: n.server, node: n.adapter(), frame: f}
+	call := &call{server: n.server, node: n, frame: f}
 	return (&metadataCall{call: call, req: req, all: req.Topics == nil}).metadata()
 }
 
@@ -30,7 +30,7 @@ func TestMetadata_EncodesLikeKmsg(t *testing.T) {
 	ranges := c.topic("t", 2)
 	c.grant(ranges[1], "n2", true)
 	c.set(func(c *fakeCluster) { c.down["n1"] = true })
-	v := viewOf(c.nodes[1].adapter())
+	v := viewOf(c.nodes[1])
 	first, _ := v.state.Range(ranges[0])
 	second, _ := v.state.Range(ranges[1])
 	want := kmsg.MetadataResponse{
@@ -70,7 +70,7 @@ func TestMetadata_ReusesATopicUntilSomethingChanges(t *testing.T) {
 	if n := c.judged.Load(); n != 3 {
 		t.Errorf("%d liveness checks for 3 nodes", n)
 	}
-	rg, _ := viewOf(c.nodes[1].adapter()).state.Range(vtop.Range{Topic: r.Topic, Index: 1})
+	rg, _ := viewOf(c.nodes[1]).state.Range(vtop.Range{Topic: r.Topic, Index: 1})
 	floor := fsm.FloorReport{Range: rg.ID, Epoch: rg.Lease.Epoch, Config: rg.ConfigVersion, Floor: 1, LogEnd: 1}
 	c.mustApply(&fsm.ReportFloors{Items: []fsm.FloorReport{floor}})
 	if again := encoded("t"); &again[0] != &last[0] {
@@ -170,7 +170,7 @@ func TestPinger_DelaysRequestsOnlyBriefly(t *testing.T) {
 		} {
 			time.Sleep(step.after)
 			c := &fakeCluster{pingErrs: map[vtop.NodeName]error{"n1": step.err}}
-			fails := p.fails(t.Context(), backendOf(&fakeNode{c: c}), process{"n1", step.incarnation}, time.Now().Add(-step.age))
+			fails := p.fails(t.Context(), &fakeNode{c: c}, process{"n1", step.incarnation}, time.Now().Add(-step.age))
 			if fails != step.fails || c.pings.Load() != step.pings {
 				t.Errorf("%s: %t after %d pings, want %t after %d", step.name, fails, c.pings.Load(), step.fails, step.pings)
 			}

@@ -106,15 +106,13 @@ func (s *Server) registerGauges(reg prometheus.Registerer) {
 			func() float64 { return float64(of.b.used.Load()) })
 		limit(of.name+"_inflight_limit_bytes", "Memory limit for "+of.what+". At the limit, clients wait.", of.b.size)
 	}
-	if s.shares != nil {
-		gauge("share_sessions", "Open sessions of share consumers.", func() float64 { return float64(s.shares.Sessions()) })
-		limit("share_sessions_limit", "Maximum number of sessions of share consumers.", queues.MaxSessions)
-		promauto.With(reg).NewCounterFunc(prometheus.CounterOpts{Name: "vtop_kafka_share_given_up_records_total",
-			Help: "Records that share groups have given up without a dead letter."},
-			func() float64 { return float64(s.shares.GivenUp()) })
-		promauto.With(reg).NewCounterFunc(prometheus.CounterOpts{Name: "vtop_kafka_share_dead_letters_total",
-			Help: "Dead letters that share groups have written."}, func() float64 { return float64(s.shares.Letters()) })
-	}
+	gauge("share_sessions", "Open sessions of share consumers.", func() float64 { return float64(s.shares.Sessions()) })
+	limit("share_sessions_limit", "Maximum number of sessions of share consumers.", queues.MaxSessions)
+	promauto.With(reg).NewCounterFunc(prometheus.CounterOpts{Name: "vtop_kafka_share_given_up_records_total",
+		Help: "Records that share groups have given up without a dead letter."},
+		func() float64 { return float64(s.shares.GivenUp()) })
+	promauto.With(reg).NewCounterFunc(prometheus.CounterOpts{Name: "vtop_kafka_share_dead_letters_total",
+		Help: "Dead letters that share groups have written."}, func() float64 { return float64(s.shares.Letters()) })
 	if all := s.cfg.certificates(); len(all) > 0 {
 		gauge("tls_certificate_expiry_seconds", "Earliest expiry time of a Kafka port's certificate, in Unix seconds.",
 			func() float64 {
@@ -155,4 +153,9 @@ func (m *serverMetrics) answered(f *frame) {
 
 func (m *serverMetrics) failed(key kmsg.Key, code int16) {
 	m.errors.WithLabelValues(m.byAPI[key].name, strconv.Itoa(int(code))).Inc()
+}
+
+// ProduceLatency returns the histogram of the duration of Produce requests.
+func (s *Server) ProduceLatency() prometheus.Collector {
+	return s.metrics.byAPI[kmsg.Produce].latency.(prometheus.Histogram)
 }

@@ -72,7 +72,7 @@ func (c *metadataCall) awaitsVerdict(resp *metadataResponse) bool {
 		return false
 	}
 	for leader := range resp.leaders() {
-		if c.node.moves().FallingSilent(leader.name) {
+		if c.node.FallingSilent(leader.name) {
 			return true
 		}
 	}
@@ -87,7 +87,7 @@ const arrivalWait = 50 * time.Millisecond
 func (w *fetch) deadline() (_ time.Time, changed <-chan struct{}) {
 	s := w.conn.server
 	longest := min(time.Duration(w.req.MaxWaitMillis)*time.Millisecond, s.cfg.MaxTimeout)
-	recently, changed := s.node.moves().LeaseArrived()
+	recently, changed := s.node.LeaseArrived()
 	if recently || w.detour.lent { // with a lent epoch, the next fetch gets a reminder
 		longest = min(longest, arrivalWait)
 	}
@@ -101,5 +101,5 @@ func (c *conn) keepsListed(name vtop.NodeName) bool {
 		return false
 	}
 	consumes := c.fetches.size > 0
-	return c.traffic.IsTransactional() || !consumes && c.server.node.moves().Stopping(name)
+	return c.traffic.IsTransactional() || !consumes && c.server.node.Stopping(name)
 }

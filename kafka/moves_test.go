@@ -13,7 +13,7 @@ import (
 
 // slowNode is leaseMoves for a cluster in which the disk of one node is slow.
 type slowNode struct {
-	lacking
+	steady
 	name vtop.NodeName
 }
 
@@ -29,7 +29,7 @@ func TestMetadata_OmitsASlowNodeWithoutWork(t *testing.T) {
 			c.moveSlot(slot, "n2")
 		}
 		for _, n := range c.nodes {
-			c.set(func(*fakeCluster) { n.adapter().leases = slowNode{name: slow} })
+			c.set(func(*fakeCluster) { n.leaseMoves = slowNode{name: slow} })
 			var got []int32
 			for _, b := range dial(t, n).ask(t, metadataRequest(9, false)).(*kmsg.MetadataResponse).Brokers {
 				got = append(got, b.NodeID)
@@ -46,7 +46,7 @@ func TestFetch_NoReferralToASlowNode(t *testing.T) {
 	c.topic("t", 1)
 	dial(t, c.nodes[0]).ask(t, produceRequest(9, -1, "t", 0, oneBatch("x", nil)))
 	for node, want := range []int32{-1, 1} {
-		c.set(func(c *fakeCluster) { c.nodes[node].adapter().leases = slowNode{name: "n2"} })
+		c.set(func(c *fakeCluster) { c.nodes[node].leaseMoves = slowNode{name: "n2"} })
 		req := fetchRequest(12, "t", 0, 0)
 		req.Rack = "rack-n2"
 		if p := fetched(dial(t, c.nodes[node]).ask(t, req)); p.ErrorCode != 0 || p.PreferredReadReplica != want {
@@ -58,7 +58,7 @@ func TestFetch_NoReferralToASlowNode(t *testing.T) {
 // silentNode is leaseMoves for a cluster in which n1 misses heartbeats, until it has been asked about a number of
 // times.
 type silentNode struct {
-	lacking
+	steady
 	asks *atomic.Int32
 }
 
@@ -72,7 +72,7 @@ func TestMetadata_OfFranzWaitsForTheVerdictOnASilentLeader(t *testing.T) {
 	for software, want := range map[string]int32{"kgo": -1, "apache-kafka-java": 3} {
 		var asks atomic.Int32
 		asks.Store(3)
-		c.set(func(c *fakeCluster) { c.nodes[1].adapter().leases = silentNode{asks: &asks} })
+		c.set(func(c *fakeCluster) { c.nodes[1].leaseMoves = silentNode{asks: &asks} })
 		conn := dial(t, c.nodes[1])
 		conn.ask(t, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: software, ClientSoftwareVersion: "1"})
 		if conn.ask(t, metadataRequest(9, false, "t")); asks.Load() != want {

@@ -17,7 +17,7 @@ func (c *call) spread() {
 	case kmsg.CreateTopics, kmsg.DeleteTopics, kmsg.CreatePartitions, kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs,
 		kmsg.Metadata:
 		if c.frame.madeChange {
-			c.node.spread(c)
+			c.node.Spread(c)
 		}
 	}
 }
@@ -31,7 +31,7 @@ func (f *frame) refresh() bool {
 	}
 	ctx, cancel := context.WithTimeout(f.conn.ctx, s.cfg.LeaderWait)
 	defer cancel()
-	f.refreshErr = s.node.refresh(ctx)
+	f.refreshErr = s.node.Refresh(ctx)
 	return true
 }
 

@@ -10,61 +10,111 @@ import (
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/admit"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/quiet"
 	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
-// backend is the only interface through which the server uses the local node. onCluster implements it, and so does the
-// adapter for any other Node. All methods are safe for concurrent use.
-type backend interface {
-	// Node and Data have the contracts of these.
+// Node is the server's only interface to the local node. OnCluster provides the real implementation, and the tests have
+// one in memory. All methods are safe for concurrent use. Errors wrap vtop's sentinels, which errors.go maps to
+// Kafka's codes, so the sentinels that a method returns are part of its contract.
+type Node interface {
+	// State is the newest applied metadata: immutable, never nil, read without locks.
 	State() *fsm.State
+	// Self is this node's name.
 	Self() vtop.NodeName
+	// Ready returns vtop.ErrNotReady until this node has caught up with the metadata, and then nil.
 	Ready() error
+	// CatchUp returns nil once this node has applied all metadata that was committed before the call. Concurrent
+	// callers share one request to the Raft leader. On failure it returns vtop.ErrNotReady, at the latest when ctx
+	// ends.
 	CatchUp(ctx context.Context) error
+	// Alive reports whether this node believes that the named node is running. It only affects what clients are
+	// shown.
 	Alive(name vtop.NodeName) bool
+	// TimeLeft is how much longer this node may rely on its metadata without contact to the Raft leader.
 	TimeLeft() time.Duration
+	// Ping makes one call to another node, and returns nil if that node is serving.
 	Ping(ctx context.Context, name vtop.NodeName) error
+	// RaftLeader returns the Raft leader, or false if it is not known.
 	RaftLeader() (vtop.NodeName, bool)
+	// Now returns the timestamp for records of topics that use LogAppendTime.
 	Now() time.Time
+	// Groups returns the consumer group coordinator, or vtop.ErrNotReady until the node has joined its cluster.
 	Groups() (*group.Coordinator, error)
-	Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error)
-	Watch(ranges []vtop.Range, wake chan<- struct{}) (stop func())
-	WaitLeading(ctx context.Context, r vtop.Range) error
-	Confirm(ctx context.Context, ranges []vtop.Range) []error
-	EndOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error)
-	StartOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error)
-	OffsetForTime(r vtop.Range, clientEpoch vtop.Epoch, ts int64) (at vtop.TimeOffset, found bool, err error)
-	EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.EpochOffset, error)
-	DeleteRecords(ctx context.Context, r vtop.Range, before vtop.Offset) (vtop.Offset, error)
-	Followers
-	Admin
-	Operations
 
-	// cluster.Node and replica.Engine have the contracts of these.
+	// cluster.Node has the contracts of these. Spread and Refresh make a change of topics visible on all nodes.
+	Spread(context.Context)
+	Refresh(context.Context) error
 	RaiseLevel(ctx context.Context, level fsm.Level, dryRun bool) error
 	Transactions() (*cluster.TransactionCoordinator, error)
 	AbortTransaction(context.Context, *fsm.Transaction) error
-	AddRanges(ctx context.Context, add fsm.RangeAddition) error
-	StableOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error)
+	Shares() *queues.Service
 
-	// write is the only append. It is replica.Engine.Write, and ctx bounds only what happens before admission.
-	write(ctx context.Context, w replica.Write, done func(vtop.AppendResult))
-	// writesTransactions is false if the node refuses transactional producers.
-	writesTransactions() bool
-	// spread and refresh make a change of topics visible on all nodes: see Spread and Refresh in package cluster.
-	spread(context.Context)
-	refresh(context.Context) error
-	moves() leaseMoves
-	services() services
+	Data
+	Followers
+	Admin
+	Operations
+	leaseMoves
+	tiers
 }
 
-// services are those that a node may lack. Each one is then nil.
-type services struct {
-	quiet  quiet.Node      // without it, there are no fetch sessions
-	shares *queues.Service // serves share groups
-	tiers  tiers           // without it, every record is on the node's disk
+// Data has the methods that write, read and delete records.
+type Data interface {
+	// Write admits one validated batch to a range that this node leads. It never waits for a disk or a peer. It copies
+	// the batch, so the caller may reuse the bytes. done must not block. It is called exactly once, possibly before
+	// Write returns, and never while a lock of the caller could be held:
+	//   acks  0: on admission (durability unknown);
+	//   acks  1: when fsynced here;
+	//   acks -1: when fsynced on a majority of the voters under the epoch of the admission (I1).
+	// Errors: ErrNotLeader, ErrNotReady (promotion), ErrUnknownRange, ErrOutOfOrderSequence, ErrUnknownProducer,
+	// ErrStaleProducerEpoch, ErrNotInTransaction, ErrOverloaded, ErrNoSpace, ErrStorage, ErrTimeout (unknown outcome).
+	// Batches of one caller goroutine are admitted in the order of the calls.
+	Write(w replica.Write, done func(vtop.AppendResult))
+	// AddRanges adds ranges to a transaction.
+	AddRanges(ctx context.Context, add fsm.RangeAddition) error
+
+	// Fetch appends complete, unmodified batches below the high watermark to dst, up to spec.MaxBytes. With
+	// spec.AtLeastOne, the first batch may exceed that limit. An empty result is not an error. If dst has enough
+	// capacity, the bytes are read directly into it.
+	//
+	// Errors: ErrNotLeader, ErrNotReady, ErrEpochFenced, ErrEpochUnknown, ErrUnknownRange, ErrOffsetOutOfRange (with
+	// HighWatermark and LogStart filled in), ErrDamaged, ErrStorage.
+	Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error)
+
+	// Watch signals wake, without blocking, whenever the high watermark, log start or lease of one of the ranges
+	// changes, until stop is called. wake must be buffered. The ranges need not have a local replica. Earlier changes
+	// are not reported, so fetch again after starting the watch.
+	Watch(ranges []vtop.Range, wake chan<- struct{}) (stop func())
+	// QuietRanges lets a fetch session skip the ranges in which nothing has changed.
+	QuietRanges() quiet.Node
+
+	// WaitLeading waits while this node holds the lease of r but is still being promoted, and returns nil once it
+	// leads. It returns ErrNotLeader immediately if it does not hold the lease, and ErrNotReady if ctx ends first.
+	WaitLeading(ctx context.Context, r vtop.Range) error
+
+	// Confirm returns nil for each range that this node still led at some time after the call began. It returns
+	// ErrNotLeader or ErrNotReady if it did not, or cannot find out now. Without this confirmation, a newer leader
+	// may have acknowledged records that this node lacks. Confirm may contact other nodes, and gives up when ctx
+	// ends.
+	Confirm(ctx context.Context, ranges []vtop.Range) []error
+
+	// EndOffset returns the high watermark and the leader's epoch. A new leader returns ErrOffsetNotAvailable until
+	// its high watermark reaches the start of its epoch (I7). It makes the same leader checks as Fetch.
+	EndOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error)
+	// StableOffset is like EndOffset, but returns the offset below which no transaction is open.
+	StableOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error)
+	// StartOffset returns the log start and the epoch of that offset. It makes the same leader checks as Fetch.
+	StartOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error)
+	// OffsetForTime finds the first record below the high watermark with a timestamp of at least ts, in Unix
+	// milliseconds. found is false if no record matches. vtop.MaxTimestamp finds the record with the greatest
+	// timestamp.
+	OffsetForTime(r vtop.Range, clientEpoch vtop.Epoch, ts int64) (at vtop.TimeOffset, found bool, err error)
+	// EpochEnd implements OffsetForLeaderEpoch, with the result of vtop.EpochTable.End.
+	EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.EpochOffset, error)
+
+	// DeleteRecords moves the log start to before (the high watermark if -1) and returns it, once applied.
+	// Errors as Fetch; ErrOffsetOutOfRange above the high watermark.
+	DeleteRecords(ctx context.Context, r vtop.Range, before vtop.Offset) (vtop.Offset, error)
 }
 
 // Followers has the methods that let consumers read from followers. replica.FollowerReads documents them.
@@ -122,41 +172,22 @@ type Operations interface {
 	AlterClientQuotas(ctx context.Context, changes []fsm.QuotaChange) ([]fsm.Item, error)
 }
 
-// OnCluster adapts a cluster node to the Node interface.
-func OnCluster(n *cluster.Node) Node {
-	return onCluster{n, n.Engine(), n.Engine().FollowerReads, n.Engine(), n.Engine(), inside.Of(n)}
-}
+// OnCluster returns the Node for a node of a cluster.
+func OnCluster(n *cluster.Node) Node { return onCluster{n, n.Engine(), n.Engine().FollowerReads} }
 
-// onCluster is the backend of a real node. Its replica engine implements all but the methods of the node itself.
+// onCluster is a real node. Its replica engine has the methods that read and write records.
 type onCluster struct {
 	*cluster.Node
 	Data
 	Followers
-	transactionalData
-	orderedData
-	leases leaseMoves
 }
 
 // AddRanges passes the node's gate first.
 func (n onCluster) AddRanges(ctx context.Context, add fsm.RangeAddition) error {
-	ticket, err := inside.Of(n).Gate().Enter(ctx, admit.Request{Way: admit.Transactions, Subject: add.ID,
-		Cost: len(add.Ranges)})
+	ticket, err := n.Gate().Enter(ctx, admit.Request{Way: admit.Transactions, Subject: add.ID, Cost: len(add.Ranges)})
 	if err != nil {
 		return err
 	}
 	defer ticket.Done()
-	return n.transactionalData.AddRanges(ctx, add)
-}
-
-func (n onCluster) write(_ context.Context, w replica.Write, done func(vtop.AppendResult)) {
-	n.Engine().Write(w, done)
-}
-
-func (n onCluster) writesTransactions() bool          { return true }
-func (n onCluster) spread(ctx context.Context)        { inside.Of(n.Node).Spread(ctx) }
-func (n onCluster) refresh(ctx context.Context) error { return inside.Of(n.Node).Refresh(ctx) }
-func (n onCluster) moves() leaseMoves                 { return n.leases }
-
-func (n onCluster) services() services {
-	return services{inside.Of(n.Engine()).QuietRanges(), inside.Of(n.Node).Shares(), n}
+	return n.Data.AddRanges(ctx, add)
 }

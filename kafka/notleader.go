@@ -32,7 +32,7 @@ func (s *Server) catchUp(ctx context.Context) error {
 // node was just granted the lease, or if the range lost its leader in the last few seconds.
 func (s *Server) leaderComing(r vtop.Range) bool {
 	v := viewOf(s.node)
-	v.moves = s.node.moves()
+	v.moves = s.node
 	rg, ok := v.state.Range(r)
 	if _, moved := v.elsewhere(r); !ok || moved {
 		return false

@@ -84,7 +84,7 @@ func isOffsetsRange(r vtop.Range) bool { return r.Topic == fsm.OffsetsTopic.ID }
 // clientNode is the node as clients see it. It sends the reads of fsm.OffsetsTopic to the group coordinator, and is not
 // ready with outdated ACLs.
 type clientNode struct {
-	backend
+	Node
 	identifiesClients bool
 }
 
@@ -96,10 +96,10 @@ func (n clientNode) open(r vtop.Range, clientEpoch vtop.Epoch) (group.OffsetsRan
 	return groups.OffsetsRange(fsm.Slot(r.Index), clientEpoch)
 }
 
-// Fetch implements backend.
+// Fetch implements Node.
 func (n clientNode) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error) {
 	if !isOffsetsRange(r) {
-		return n.backend.Fetch(r, spec, dst)
+		return n.Node.Fetch(r, spec, dst)
 	}
 	log, err := n.open(r, spec.ClientEpoch)
 	if err != nil {
@@ -108,9 +108,9 @@ func (n clientNode) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.F
 	return log.Fetch(spec, dst)
 }
 
-// Watch implements backend.
+// Watch implements Node.
 func (n clientNode) Watch(ranges []vtop.Range, wake chan<- struct{}) func() {
-	stop := n.backend.Watch(ranges, wake)
+	stop := n.Node.Watch(ranges, wake)
 	groups, err := n.Groups()
 	if err != nil || !slices.ContainsFunc(ranges, isOffsetsRange) {
 		return stop
@@ -122,9 +122,9 @@ func (n clientNode) Watch(ranges []vtop.Range, wake chan<- struct{}) func() {
 // confirmWait limits how long Confirm waits for the Raft leader.
 const confirmWait = 2 * time.Second
 
-// Confirm implements backend. A node that has caught up with the metadata has all records of fsm.OffsetsTopic.
+// Confirm implements Node. A node that has caught up with the metadata has all records of fsm.OffsetsTopic.
 func (n clientNode) Confirm(ctx context.Context, ranges []vtop.Range) []error {
-	others := n.backend.Confirm(ctx, slices.DeleteFunc(slices.Clone(ranges), isOffsetsRange))
+	others := n.Node.Confirm(ctx, slices.DeleteFunc(slices.Clone(ranges), isOffsetsRange))
 	catchUp := sync.OnceValue(func() error {
 		ctx, cancel := context.WithTimeout(ctx, confirmWait)
 		defer cancel()
@@ -141,27 +141,27 @@ func (n clientNode) Confirm(ctx context.Context, ranges []vtop.Range) []error {
 	return errs
 }
 
-// StartOffset implements backend.
+// StartOffset implements Node.
 func (n clientNode) StartOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error) {
 	if !isOffsetsRange(r) {
-		return n.backend.StartOffset(r, clientEpoch)
+		return n.Node.StartOffset(r, clientEpoch)
 	}
 	_, err := n.open(r, clientEpoch)
 	return vtop.EpochOffset{Epoch: -1}, err
 }
 
-// EndOffset implements backend.
+// EndOffset implements Node.
 func (n clientNode) EndOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error) {
 	if !isOffsetsRange(r) {
-		return n.backend.EndOffset(r, clientEpoch)
+		return n.Node.EndOffset(r, clientEpoch)
 	}
 	return n.EpochEnd(r, clientEpoch, -1)
 }
 
-// EpochEnd implements backend. A change of coordinator truncates nothing, so every epoch ends where the range does.
+// EpochEnd implements Node. A change of coordinator truncates nothing, so every epoch ends where the range does.
 func (n clientNode) EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.EpochOffset, error) {
 	if !isOffsetsRange(r) {
-		return n.backend.EpochEnd(r, clientEpoch, epoch)
+		return n.Node.EpochEnd(r, clientEpoch, epoch)
 	}
 	log, err := n.open(r, clientEpoch)
 	if err != nil {
@@ -170,10 +170,10 @@ func (n clientNode) EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.
 	return vtop.EpochOffset{Epoch: epoch, Offset: log.End()}, nil
 }
 
-// OffsetForTime implements backend.
+// OffsetForTime implements Node.
 func (n clientNode) OffsetForTime(r vtop.Range, clientEpoch vtop.Epoch, ts int64) (vtop.TimeOffset, bool, error) {
 	if !isOffsetsRange(r) {
-		return n.backend.OffsetForTime(r, clientEpoch, ts)
+		return n.Node.OffsetForTime(r, clientEpoch, ts)
 	}
 	log, err := n.open(r, clientEpoch)
 	if err != nil {

@@ -52,7 +52,7 @@ func TestOffsetsTopic_ReadsAreCheckedLikeOthers(t *testing.T) {
 		t.Error("the commit did not wake the watch")
 	}
 	for want, row := range map[error]struct {
-		node backend
+		node Node
 		spec vtop.FetchSpec
 	}{
 		nil:                      {leader, vtop.FetchSpec{ClientEpoch: 1, Offset: 2}},

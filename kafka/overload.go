@@ -11,7 +11,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/internal/base/admit"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -54,7 +53,7 @@ func (s *commitSize) add(metadata *string) {
 // admitCommit waits for the turn of a commit, and fails if it does not get one. It leaves the other errors of the
 // coordinator to the commit itself, whose ranges may have errors of their own.
 func (c *call) admitCommit(groups *group.Coordinator, id string, size commitSize) (done func(), err error) {
-	done, err = inside.Of(groups).AdmitCommit(c, id, size.offsets, size.bytes, c.frame.api.key == kmsg.TxnOffsetCommit)
+	done, err = groups.AdmitCommit(c, id, size.offsets, size.bytes, c.frame.api.key == kmsg.TxnOffsetCommit)
 	if err != nil && !errors.Is(err, vtop.ErrOverloaded) && c.Err() == nil {
 		return func() {}, nil
 	}

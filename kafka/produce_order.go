@@ -29,7 +29,7 @@ func (a *admission) write(part *producePart, b batch.Batch) {
 	if b.IsTransactional() {
 		w.TransactionalID, w.ImplicitOnly = a.txn.id, a.txn.implicitOnly
 	}
-	a.conn.server.node.write(a.conn.ctx, w, part.done)
+	a.conn.server.node.Write(w, part.done)
 }
 
 // mayBegin reports whether a part was refused only because its producer is unknown, and has turned out to be the

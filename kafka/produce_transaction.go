@@ -48,9 +48,6 @@ func (a *admission) beginTransactional(id string) error {
 	if err := a.frame.authorize(acl.TransactionalID, id); err != nil {
 		return err
 	}
-	if !a.conn.server.node.writesTransactions() {
-		return refuse(kerr.TransactionalIDAuthorizationFailed, errNoTransactions.Error())
-	}
 	if !levels.Enabled(levels.Transactions, a.state.Cluster().Level) {
 		if a.catchUp(); a.catchUpErr != nil {
 			return a.catchUpErr

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -208,14 +209,13 @@ func TestReadPastGaps_AfterAMarker(t *testing.T) {
 	}
 }
 
-// unansweredAdditions is the data of a node that cannot connect to the Raft leader, but receives its messages.
+// unansweredAdditions is a node that cannot connect to the Raft leader, but receives its messages.
 type unansweredAdditions struct {
-	transactionalData
+	*fakeNode
 	waiting func()
 }
 
-func (unansweredAdditions) AppendTransactional(_ vtop.Range, _ string, _ bool, _ batch.Batch,
-	done func(vtop.AppendResult)) {
+func (unansweredAdditions) Write(_ replica.Write, done func(vtop.AppendResult)) {
 	done(vtop.AppendResult{Base: -1, LogStart: -1, Err: vtop.ErrNotInTransaction})
 }
 
@@ -231,8 +231,7 @@ func TestProduce_TransactionFollowsAMovedLease(t *testing.T) {
 	c := newFakeCluster(t, 2, nil)
 	c.mustApply(&fsm.SetFeatureLevel{Level: fsm.LevelMax})
 	r, n := c.topic("t", 1)[0], c.nodes[0]
-	n.adapter().ordered = nil
-	n.adapter().transactionalData = unansweredAdditions{waiting: func() { c.grant(r, "n2", true) }}
+	n.server.node = unansweredAdditions{n, func() { c.grant(r, "n2", true) }}
 	req := (&rawProducer{id: "id", Producer: fsm.Producer{ID: 1}}).produce(implicitVersion, "t", 0, "a", 0)
 	req.TimeoutMillis = 10_000
 	got := produced(dial(t, n).ask(t, req))

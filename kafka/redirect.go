@@ -44,7 +44,7 @@ func (n *nextRequest) note(f *frame, opened time.Time) {
 
 // RedirectClients waits until the active clients have had a response that sends them elsewhere. Call it between the
 // transfer of the leases and Close. It ends with ctx, after 4 s, or when no other node is alive.
-func (s serverInside) RedirectClients(ctx context.Context) {
+func (s *Server) RedirectClients(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, nextHeartbeat+nextSearch)
 	defer cancel()
 	for began := time.Now(); wait.Sleep(ctx, alivePause) == nil; {

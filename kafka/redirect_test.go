@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -43,8 +42,8 @@ func TestRedirectClients_WaitsForActiveClientsOnly(t *testing.T) {
 						c.next.note(f, c.opened)
 					}
 				}()
-				s := &Server{node: backendOf(node), conns: map[*conn]struct{}{c: {}}}
-				inside.Of(s).RedirectClients(context.Background())
+				s := &Server{node: node, conns: map[*conn]struct{}{c: {}}}
+				s.RedirectClients(context.Background())
 				if took := time.Since(c.opened).Round(100 * time.Millisecond); took != tc.want {
 					t.Errorf("waited %s, want %s", took, tc.want)
 				}
@@ -73,7 +72,7 @@ func TestServer_CloseResetsIdleConnections(t *testing.T) {
 
 // stoppingNode is leaseMoves for a cluster in which that node stops.
 type stoppingNode struct {
-	lacking
+	steady
 	name vtop.NodeName
 }
 
@@ -82,7 +81,7 @@ func (n stoppingNode) Stopping(name vtop.NodeName) bool { return name == n.name 
 func TestMetadata_KeepsAStoppingNodeForLibrdkafka(t *testing.T) {
 	c := newFakeCluster(t, 3, nil)
 	c.set(func(c *fakeCluster) {
-		c.down["n1"], c.down["n3"], c.nodes[1].adapter().leases = true, true, stoppingNode{name: "n1"}
+		c.down["n1"], c.down["n3"], c.nodes[1].leaseMoves = true, true, stoppingNode{name: "n1"}
 	})
 	for software, want := range map[string]int{"librdkafka": 2, "kgo": 1} {
 		conn := dial(t, c.nodes[1])

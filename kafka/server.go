@@ -15,9 +15,9 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/audit"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/resend"
 	"github.com/vtop-log/vtop/internal/base/traffic"
+	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/kafka/internal/detour"
 	"github.com/vtop-log/vtop/kafka/internal/fetchset"
 	"github.com/vtop-log/vtop/loglimit"
@@ -30,9 +30,9 @@ var errStopped = fmt.Errorf("kafka server: %w", vtop.ErrClosed)
 // for every goroutine.
 type Server struct {
 	// Set once.
-	cfg  Config
-	node backend
-	services
+	cfg     Config
+	node    Node
+	shares  *queues.Service
 	log     hclog.Logger
 	audit   *audit.Trail
 	metrics *serverMetrics
@@ -82,7 +82,7 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 		return nil, err
 	}
 	s := &Server{
-		cfg: cfg, node: clientNode{backendOf(node), cfg.identifiesClients()},
+		cfg: cfg, node: clientNode{node, cfg.identifiesClients()},
 		log: log.Named("kafka"), audit: cfg.Audit, metrics: newMetrics(reg), apis: apiTable,
 		remoteLog: loglimit.New(log.Named("kafka")),
 		quotas:    clientQuotas{limit: cfg.MaxConnections, byID: map[quotaKey]*clientQuota{}},
@@ -91,9 +91,7 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 		draining: make(chan struct{}), listeners: map[net.Listener]int{}, conns: map[*conn]struct{}{},
 		perIP: map[string]int{}, topics: newTopicMetrics(cfg.MetricsMaxTopics, node.State),
 	}
-	if s.services = s.node.services(); s.quiet != nil {
-		s.setRoom.Size = setRoom
-	}
+	s.shares, s.setRoom.Size = node.Shares(), setRoom
 	if s.audit == nil {
 		s.audit = audit.New(log)
 	}
@@ -256,9 +254,3 @@ func (s *Server) isDraining() bool {
 		return false
 	}
 }
-
-// serverInside has the methods of a Server that only vtop itself calls.
-type serverInside struct{ *Server }
-
-// Inside is closed to other modules.
-func (s *Server) Inside(inside.Key) serverInside { return serverInside{s} }

@@ -81,10 +81,10 @@ func brokerConfigs(s *Server, n *fsm.Node) (out []described) {
 }
 
 // BrokerSettings returns the values that DescribeConfigs has for this node. It is empty until the node is registered.
-func (s serverInside) BrokerSettings() map[string]string {
+func (s *Server) BrokerSettings() map[string]string {
 	out := map[string]string{}
 	if n, ok := s.node.State().Node(s.node.Self()); ok {
-		for _, entry := range brokerConfigs(s.Server, n) {
+		for _, entry := range brokerConfigs(s, n) {
 			out[entry.Name] = *entry.Value
 		}
 	}
@@ -142,7 +142,7 @@ func (s *Server) producerSettings() []nodeSetting {
 }
 
 // coordinatorSettings describes groups and transactions, which the Raft voters store.
-func coordinatorSettings(node backend) []nodeSetting {
+func coordinatorSettings(node Node) []nodeSetting {
 	groups, err := node.Groups()
 	if err != nil {
 		return nil

@@ -55,7 +55,7 @@ func (c configEditor) alterDefaults(change configChange) error {
 	err = defaults.Validate(uint32(v.state.Cluster().Level), v.state.Defaults(), set, unset,
 		int(c.server.defaultReplicas(v)))
 	if err == nil {
-		err = defaults.ValidateTiers(v.state, set, unset, whyNoTiering(c.server))
+		err = defaults.ValidateTiers(v.state, set, unset, c.node.whyNoTiering())
 	}
 	if err != nil {
 		return refusef(kerr.InvalidRequest, "%v", err)

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Five members share two ranges, release some records once, and follow the leases from node to node.
@@ -53,7 +52,7 @@ func TestShareGroup_FranzGoFinishesEveryRecordWhileLeasesMove(t *testing.T) {
 	}
 	for _, r := range c.ranges {
 		eventually(t, "the group finishes a range", func() bool {
-			p, ok := inside.Of(c.nodes[0].State()).Shares().Get("q", r)
+			p, ok := c.nodes[0].State().Shares().Get("q", r)
 			return ok && p.Start == vtop.Offset(rounds*perRound/2)
 		})
 	}

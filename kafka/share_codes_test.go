@@ -18,7 +18,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
@@ -110,7 +109,7 @@ func refuseAtLimit[C fsm.Command](c *queueCluster) (end func()) {
 
 func (c *queueCluster) wantWaiting(n *fakeNode) {
 	c.t.Helper()
-	got := inside.Of(n.groups).Refusals().Recent(n.State())
+	got := n.groups.Refusals().Recent(n.State())
 	if len(got) != 1 || got[0].ID != "q" || !strings.Contains(got[0].Reason, "the memory for groups is full") {
 		c.t.Errorf("the status would have %+v", got)
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/internal/service/queues"
 )
@@ -59,7 +58,7 @@ func (c *queueCluster) crash(all ...*worker) {
 		w.Close()
 	}
 	eventually(c.t, "the crash is stored", func() bool {
-		p, _ := inside.Of(c.nodes[0].State()).Shares().Get("q", c.ranges[0])
+		p, _ := c.nodes[0].State().Shares().Get("q", c.ranges[0])
 		return len(p.Runs) > 0 && c.nodes[0].shares.Sessions()+c.nodes[1].shares.Sessions() == 0
 	})
 }
@@ -232,11 +231,11 @@ func TestShareFetch_ManyInheritedLastDeliveriesDoNotHoldBackNewRecords(t *testin
 	c.want(crashing.fetch(only(1, 2)), "1:0-0#1")
 	crashing.Close()
 	eventually(t, "the crash is stored", func() bool {
-		p, _ := inside.Of(c.nodes[0].State()).Shares().Get("q", c.ranges[1])
+		p, _ := c.nodes[0].State().Shares().Get("q", c.ranges[1])
 		return len(p.Runs) > 0
 	})
 	r, _ := c.nodes[0].State().Range(c.ranges[0])
-	p, _ := inside.Of(c.nodes[0].State()).Shares().Get("q", r.ID)
+	p, _ := c.nodes[0].State().Shares().Get("q", r.ID)
 	c.mustApply(&fsm.UpdateShares{Items: []fsm.ShareUpdate{{Group: "q", Range: r.ID, Epoch: r.Lease.Epoch,
 		ShareEpoch: p.Epoch, Runs: []share.Run{{First: 0, End: 100, Deliveries: 4}}}}})
 	c.write(1, 1, 1, nil)

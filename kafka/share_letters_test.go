@@ -10,7 +10,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/internal/service/queues"
 )
@@ -203,7 +202,7 @@ func TestShareOffsets_AreResetOnlyWithoutMembers(t *testing.T) {
 	c.want(w.fetch(), "0:0-4#1")
 
 	c.want(alter(int64(fsm.NoShareStart)), "")
-	if inside.Of(c.nodes[0].State()).Shares().Has("q") {
+	if c.nodes[0].State().Shares().Has("q") {
 		t.Error("the group still has progress")
 	}
 }

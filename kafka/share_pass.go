@@ -11,7 +11,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -102,7 +101,7 @@ func (w *shareFetch) serves(r vtop.Range) bool {
 		return true
 	}
 	if groups, err := w.node.Groups(); err == nil {
-		_ = inside.Of(groups).Early().Check(state, group, check) // the status reports the group
+		_ = groups.Early().Check(state, group, check) // the status reports the group
 	}
 	return false
 }

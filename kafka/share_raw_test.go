@@ -14,7 +14,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/internal/service/queues"
 )
@@ -68,7 +67,7 @@ func (c *queueCluster) write(index int, records, size int, edit func(batch.Batch
 }
 
 func (c *queueCluster) progress() string {
-	p, _ := inside.Of(c.nodes[0].State()).Shares().Get("q", c.ranges[0])
+	p, _ := c.nodes[0].State().Shares().Get("q", c.ranges[0])
 	return fmt.Sprint(p.Progress)
 }
 

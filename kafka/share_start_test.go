@@ -8,7 +8,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // newDefaultQueue has two ranges. n2 leads the second, which has three records and the floor 2.
@@ -44,7 +43,7 @@ func TestShareFetch_AStartByDurationWaitsForEveryLeader(t *testing.T) {
 	c := newDefaultQueue(t)
 	c.configure("share.auto.offset.reset", "by_duration:PT1H")
 	c.set(func(*fakeCluster) { c.down = map[vtop.NodeName]bool{"n2": true} })
-	begun := func() bool { return inside.Of(c.nodes[0].State()).Shares().Has("q") }
+	begun := func() bool { return c.nodes[0].State().Shares().Has("q") }
 	w := c.worker("a")
 	if w.fetch(only(0, 1)); begun() {
 		t.Fatal("the group has begun without the leader of range 1")

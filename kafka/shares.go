@@ -34,9 +34,6 @@ func (c *call) checkShares() error {
 		c.server.log.Info("refusing a share consumer", "reason", err) // some clients show only the code
 		return refuse(kerr.UnsupportedVersion, err.Error())
 	}
-	if c.server.shares == nil {
-		return refuse(kerr.UnsupportedVersion, "this node does not serve share groups")
-	}
 	return nil
 }
 
@@ -191,7 +188,7 @@ func (c *shareCall) hint(r vtop.Range, codes ...int16) leaderHint {
 	return leaderHint{-1, -1}
 }
 
-func (c *conn) holdsRecords() bool { return c.server.shares != nil && c.server.shares.Holds(&c.shares) }
+func (c *conn) holdsRecords() bool { return c.server.shares.Holds(&c.shares) }
 
 // maxShareThrottle replaces maxThrottle for share consumers. Their acknowledgements wait behind it, and franz-go drops
 // them with its session if a request takes a few seconds longer than its wait.
@@ -199,9 +196,6 @@ const maxShareThrottle = time.Second
 
 // endShareSessions releases the records of the connection's members. cause is why the connection has ended.
 func (c *conn) endShareSessions(cause error) {
-	if c.server.shares == nil {
-		return
-	}
 	byClient := slices.ContainsFunc([]error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE,
 		syscall.ETIMEDOUT}, func(err error) bool { return errors.Is(cause, err) })
 	c.server.shares.Disconnect(&c.shares, byClient && !c.server.isDraining() && context.Cause(c.server.ctx) == nil)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/cluster/replica"
 )
 
 // pipeTo connects to a server without any buffer in between, so a client that does not read blocks the server's write.
@@ -40,7 +41,8 @@ func backlog(t *testing.T, c *fakeCluster) (*kmsg.FetchRequest, []vtop.Range) {
 		for _, size := range sizes {
 			value := make([]byte, size)
 			rand.Read(value)
-			c.nodes[0].Append(t.Context(), ranges[i], -1, oneBatch(string(value), nil), 1, func(vtop.AppendResult) {})
+			c.nodes[0].Write(replica.Write{Range: ranges[i], Batch: oneBatch(string(value), nil), Acks: 1},
+				func(vtop.AppendResult) {})
 		}
 		p := fetchRequest(12, "backlog", int32(i), 0).Topics[0].Partitions[0]
 		p.PartitionMaxBytes = 4 << 20

@@ -1,13 +1,11 @@
 package kafka
 
 import (
-	"errors"
 	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -23,26 +21,18 @@ func (n onCluster) tierOffsets(r vtop.Range, clientEpoch vtop.Epoch) (local, tie
 	return n.Engine().TierOffsets(r, clientEpoch)
 }
 
-func (n onCluster) whyNoTiering() error { return inside.Of(n).Tiering.WhyOff() }
+func (n onCluster) whyNoTiering() error { return n.Tiering.WhyOff() }
 
-// whyNoTiering returns nil if the server's node can tier.
-func whyNoTiering(s *Server) error {
-	if s.tiers == nil {
-		return errors.New("this node has no store")
-	}
-	return s.tiers.whyNoTiering()
-}
-
-func (n onCluster) tierPause(bytes int) time.Duration { return inside.Of(n).Tiering.Pause(bytes) }
+func (n onCluster) tierPause(bytes int) time.Duration { return n.Tiering.Pause(bytes) }
 
 // tierOffset answers the special timestamps of ListOffsets that are about tiered storage.
 func (c *offsetLookup) tierOffset(r vtop.Range, epoch vtop.Epoch, timestamp int64) (local vtop.EpochOffset, err error) {
 	none := vtop.EpochOffset{Epoch: -1, Offset: -1}
 	tiered, enabled := none, false
-	if node := c.server.tiers; node != nil && !isOffsetsRange(r) {
-		local, tiered, err = node.tierOffsets(r, epoch)
+	if !isOffsetsRange(r) {
+		local, tiered, err = c.node.tierOffsets(r, epoch)
 		topic, ok := c.node.State().Topic(r.Topic)
-		enabled = ok && node.whyNoTiering() == nil && topicconfig.ParseTiering(topic.Settings()).Enabled
+		enabled = ok && c.node.whyNoTiering() == nil && topicconfig.ParseTiering(topic.Settings()).Enabled
 	} else {
 		local, err = c.node.StartOffset(r, epoch)
 	}
@@ -107,7 +97,7 @@ type tierFetch struct {
 
 // admit reports whether a read is from the tier. It empties that read while the connection has to pause.
 func (t *tierFetch) admit(c *conn, v *view, r vtop.Range, spec *vtop.FetchSpec) bool {
-	if v.state.TieredCount() == 0 || c.server.tiers == nil {
+	if v.state.TieredCount() == 0 {
 		return false
 	}
 	if rg, ok := v.state.Range(r); !ok || spec.Offset >= rg.LogStart {
@@ -139,6 +129,6 @@ func (t *tierFetch) watcher(w *watcher, ranges int) *watcher {
 // charge begins the pause after a response.
 func (t *tierFetch) charge(c *conn) {
 	if t.bytes > 0 {
-		c.fetches.tierPauseEnd = time.Now().Add(c.server.tiers.tierPause(t.bytes))
+		c.fetches.tierPauseEnd = time.Now().Add(c.server.node.tierPause(t.bytes))
 	}
 }

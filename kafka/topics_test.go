@@ -116,11 +116,11 @@ func TestFetch_WaitsAMomentForANewTopic(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	var looks atomic.Int32
 	var atSecond atomic.Pointer[func()]
-	c.nodes[0].server.node = backendOf(&spyNode{c.nodes[0], func() {
+	c.nodes[0].server.node = &spyNode{c.nodes[0], func() {
 		if then := atSecond.Load(); looks.Add(1) == 2 && then != nil {
 			(*then)()
 		}
-	}})
+	}}
 	conn := dial(t, c.nodes[0])
 	for _, version := range []int16{12, 17} {
 		waited := false

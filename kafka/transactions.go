@@ -17,7 +17,7 @@ import (
 
 // What the requests to a transaction coordinator share.
 
-// errNoTransactions: the cluster's feature level is too low, or the Node has no coordinator.
+// errNoTransactions: the cluster's feature level is too low.
 var errNoTransactions = errors.New("transactions are not enabled")
 
 // transactions returns this node's transaction coordinator. errNoTransactions is fatal for a producer, so it comes only

@@ -16,7 +16,7 @@ import (
 // once, so a response is consistent and does not read the clock for each range. It belongs to one goroutine.
 type view struct {
 	state *fsm.State
-	node  backend
+	node  Node
 	// listener is the position of the listener whose addresses the client needs.
 	listener int
 	// listsDown, if set, chooses the nodes that are down and yet belong in the list of brokers.
@@ -26,13 +26,13 @@ type view struct {
 	judged map[vtop.NodeName]judgement
 }
 
-func viewOf(n backend) *view { return &view{state: n.State(), node: n} }
+func viewOf(n Node) *view { return &view{state: n.State(), node: n} }
 
 // view returns the cluster as the client of this connection can reach it.
 func (c *conn) view() *view { return c.viewAt(c.server.node.State()) }
 
 func (c *conn) viewAt(state *fsm.State) *view {
-	return &view{state: state, node: c.server.node, listener: c.port.position, moves: c.server.node.moves()}
+	return &view{state: state, node: c.server.node, listener: c.port.position, moves: c.server.node}
 }
 
 // judgement is a node with its liveness. It is zero for an unknown node.

@@ -75,7 +75,7 @@ func TestAllocate_ClosedSegmentKeepsNoSpace(t *testing.T) {
 func TestAllocate_ReopenAfterARefusedRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newJournaled(t, 1)
-		for j.s.writes.Commit([]writejournal.Block{{Range: testRange(99)}}) {
+		for commits(j.s, writejournal.Block{Range: testRange(99)}) {
 		}
 		j.fs.SetCapacity(0)
 		j.fs.SetHook(vfs.FailOnce(segmentWrite, syscall.ENOSPC))

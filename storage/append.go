@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/repeat"
 	"github.com/vtop-log/vtop/storage/producers"
 )
@@ -133,7 +132,7 @@ func (c *leadCall) run() error {
 // checkProducer applies the rules for an idempotent producer, and reports whether the batch is to be appended.
 func (c *leadCall) checkProducer() (isNew bool, _ error) {
 	l, b := c.log, c.batch
-	switch twin, found := inside.Of(l.producers).Twin(b, l.restoredEnd); {
+	switch twin, found := l.producers.Twin(b, l.restoredEnd); {
 	case !found:
 		c.verdict = repeat.ByNumbers
 	case !c.hasTwin:
@@ -142,7 +141,7 @@ func (c *leadCall) checkProducer() (isNew bool, _ error) {
 	case twin != c.twin: // another request was faster, so the verdict is out of date
 		return false, l.store.repeats.Refuse(l.rng, b, twin)
 	}
-	dup, known, err := inside.Of(l.producers).CheckAfter(c.verdict, b, l.restoredEnd)
+	dup, known, err := l.producers.CheckAfter(c.verdict, b, l.restoredEnd)
 	if dup != nil || err != nil {
 		c.dup = dup
 		return false, err

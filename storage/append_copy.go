@@ -14,7 +14,7 @@ import (
 // the rules of Admit.
 //
 // Errors: those of AppendLead and of allowed, *GapError.
-func (l logInside) AppendCopy(e vtop.Epoch, b batch.Batch, allowed func() error) error {
+func (l *Log) AppendCopy(e vtop.Epoch, b batch.Batch, allowed func() error) error {
 	if err := l.store.checkLeadSize(len(b)); err != nil {
 		return fmt.Errorf("range %s: %w: %w", l.rng, vtop.ErrBatchTooLarge, err)
 	}
@@ -51,7 +51,7 @@ func (l logInside) AppendCopy(e vtop.Epoch, b batch.Batch, allowed func() error)
 //
 // From level 17, one wide batch covers the gap. The store may record that level a moment after the cluster has it, but
 // no earlier level has a gap of twice limits.CutOverGap.
-func (l logInside) AppendGap(e vtop.Epoch, end vtop.Offset) error {
+func (l *Log) AppendGap(e vtop.Epoch, end vtop.Offset) error {
 	wide := feature.Enabled(feature.OffsetGaps, l.store.Identity().Level) || end-l.End() > 2*limits.CutOverGap
 	return l.underLease(e, vtop.FenceLead, func() error {
 		err := l.leadableLocked(e)

@@ -7,14 +7,13 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 func TestAppendCopy_KeepsOffsetsOrRefuses(t *testing.T) {
 	fsys, s, l := newDiskLog(t)
 	var refusal error
-	put := func(b batch.Batch) error { return inside.Of(l).AppendCopy(1, b, func() error { return refusal }) }
+	put := func(b batch.Batch) error { return l.AppendCopy(1, b, func() error { return refusal }) }
 	sparse := batch.Build(batch.Spec{Base: 100, Records: []batch.Record{{Value: []byte("v")}}})
 	sparse.SetLastOffset(109)
 	wantErr(t, put(attempt(0, "with a producer", 1, batch.CodecNone)), vtop.ErrUnsupportedBatch)

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/writejournal"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -142,7 +141,7 @@ func (c *committer) commit() (durable, written bool) {
 		s.throttle.lane.NoteSmall()
 		defer s.throttle.lane.NoteSmall() // the round may have waited for long
 	}
-	return inside.Of(s.writes).Submit(c.blocks)
+	return s.writes.Commit(c.blocks)
 }
 
 // finish publishes the result in all logs before it calls the first callback, so that their acknowledgements leave

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
@@ -103,7 +102,7 @@ func TestCommitter_HungJournalDoesNotKeepRecords(t *testing.T) {
 			if closing {
 				go j.s.Close()
 			} else {
-				inside.Of(j.s).RescueJournaled()
+				j.s.RescueJournaled()
 			}
 			synctest.Wait()
 			for i, l := range j.logs {
@@ -208,7 +207,7 @@ func sweepSharedRounds(t *testing.T, seed uint64) {
 	var cuts []cut
 	reported, diskRand, rng := make([]vtop.Offset, len(j.logs)), newRand(seed), newRand(seed+100)
 	for i, l := range j.logs {
-		inside.Of(l).OnDurableInline(func(end vtop.Offset, _ error) {
+		l.OnDurableInline(func(end vtop.Offset, _ error) {
 			mu.Lock()
 			defer mu.Unlock()
 			reported[i] = max(reported[i], end)

@@ -111,7 +111,7 @@ func TestHoles_EndWhenRetentionDeletesThem(t *testing.T) {
 	for _, seg := range ld.all[:2] {
 		ok(t, ld.fs.Remove(ld.l.path(seg.Base, layout.Log)))
 	}
-	logInside{ld.l}.CheckSealedFiles()
+	ld.l.CheckSealedFiles()
 	for i, want := range []State{StateHoles, StateHealthy} {
 		ok(t, ld.l.SetLogStart(ld.all[i].End))
 		if info := ld.l.Info(); info.State != want {

@@ -24,7 +24,7 @@ import (
 // The replica counts as lost until the last write, and each step leaves it the same prefix. So the call can be repeated
 // after a disk error or a crash. The error is vtop.ErrReplicaLost if the prefix ends below need; no record was changed
 // then.
-func (s storeInside) KeepPrefix(ctx context.Context, ask remains.Ask, need vtop.Offset) (*Log, error) {
+func (s *Store) KeepPrefix(ctx context.Context, ask remains.Ask, need vtop.Offset) (*Log, error) {
 	s.createMu.Lock()
 	defer s.createMu.Unlock()
 	if s.table.isClosed() {

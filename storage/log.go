@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/producers"
@@ -85,12 +84,6 @@ type Log struct {
 	unmarked bool
 	hints    readHints
 }
-
-// logInside is the part of a Log that is hidden from other modules.
-type logInside struct{ *Log }
-
-// Inside is for this module only.
-func (l *Log) Inside(inside.Key) logInside { return logInside{l} }
 
 // Range returns the range.
 func (l *Log) Range() vtop.Range { return l.rng }
@@ -186,7 +179,7 @@ func (l *Log) OnDurable(fn func(end vtop.Offset, err error)) {
 
 // OnDurableInline is like OnDurable, but starts no goroutine for a small write. So fn must not block, because all logs
 // would wait. Its calls may overlap, and arrive out of order.
-func (l logInside) OnDurableInline(fn func(end vtop.Offset, err error)) {
+func (l *Log) OnDurableInline(fn func(end vtop.Offset, err error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.onDurable, l.inline = fn, true

@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/producers"
@@ -57,9 +56,9 @@ type Options struct {
 	JournalDir string
 	// JournalBytes is the size of each of the write journal's two files. Default 16 MiB.
 	JournalBytes int64
-	// maxJournalBytes lets each file grow up to this size while many logs are busy, from the level of
+	// MaxJournalBytes lets each file grow up to this size while many logs are busy, from the level of
 	// feature.GrowingJournal. Default: the files keep the size of JournalBytes.
-	maxJournalBytes int64
+	MaxJournalBytes int64
 	// JournalInterval is the time between two syncs of the write journal while many logs are busy, and their producers
 	// don't slow down for it. Default: the journal never waits.
 	JournalInterval time.Duration
@@ -85,12 +84,6 @@ type Options struct {
 
 	// alwaysLeads is the size of the largest batch that a leader appends at every feature level.
 	alwaysLeads int
-}
-
-// WithJournalGrowth returns o with maxJournalBytes set.
-func (o Options) WithJournalGrowth(_ inside.Key, maxBytes int64) Options {
-	o.maxJournalBytes = maxBytes
-	return o
 }
 
 // smallBatch is the largest batch that a build without feature.LargeBatches reads.
@@ -140,8 +133,8 @@ func (o Options) withDefaults() (Options, error) {
 	case o.JournalBytes < writejournal.MinFileBytes || o.JournalBytes > writejournal.MaxFileBytes:
 		return o, fmt.Errorf("storage options: JournalBytes is %d, want %d to %d", o.JournalBytes,
 			writejournal.MinFileBytes, writejournal.MaxFileBytes)
-	case o.maxJournalBytes < 0 || o.maxJournalBytes > writejournal.MaxFileBytes:
-		return o, fmt.Errorf("storage options: maxJournalBytes is %d, want 0 to %d", o.maxJournalBytes,
+	case o.MaxJournalBytes < 0 || o.MaxJournalBytes > writejournal.MaxFileBytes:
+		return o, fmt.Errorf("storage options: MaxJournalBytes is %d, want 0 to %d", o.MaxJournalBytes,
 			writejournal.MaxFileBytes)
 	case o.LogBufferBytes < 0 || o.StoreBufferBytes < 0 || o.OpenFiles < 0 || o.FlushParallel < 0 ||
 		o.IndexBytes < 0 || o.MaxProducers < 0 || o.StageFiles < 0:

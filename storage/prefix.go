@@ -25,7 +25,7 @@ import (
 
 // Prefix measures the valid prefix of a replica, and changes none of its records. For a lost replica, it reads the
 // unsealed segments. The error is vtop.ErrReplicaLost if the replica has no files.
-func (s storeInside) Prefix(ctx context.Context, ask remains.Ask) (remains.Prefix, error) {
+func (s *Store) Prefix(ctx context.Context, ask remains.Ask) (remains.Prefix, error) {
 	if l := s.Get(ask.Range); l != nil && l.replicaID == ask.Replica && l.Info().State != StateLost {
 		return l.openPrefix(ask)
 	}

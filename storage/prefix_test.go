@@ -13,7 +13,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/remains"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -185,7 +184,7 @@ func (w *lossWorld) checkKept(disk *vfs.CrashFS, want remains.Prefix, promised v
 	defer s.Close()
 	l := s.Get(testRange(0))
 	if l.Err() != nil || l.End() != want.End {
-		if l, err = inside.Of(s).KeepPrefix(bg, w.ask, want.End); err != nil {
+		if l, err = s.KeepPrefix(bg, w.ask, want.End); err != nil {
 			return err
 		}
 	}
@@ -258,16 +257,16 @@ func TestCrashSweep_KeepPrefix(t *testing.T) {
 			t.Parallel()
 			w := newLossWorld(t)
 			c.lose(w)
-			got, err := inside.Of(w.s).Prefix(bg, w.ask)
+			got, err := w.s.Prefix(bg, w.ask)
 			ok(t, err)
 			if c.want.LastEpoch, _ = w.ask.Epochs.At(c.want.End - 1); !reflect.DeepEqual(got, c.want) {
 				t.Fatalf("the prefix is %+v, want %+v", got, c.want)
 			}
 			had, promised := w.stored(w.fs), w.s.journal.Get(w.l.key()).Promise
-			_, err = inside.Of(w.s).KeepPrefix(bg, w.ask, c.want.End+1)
+			_, err = w.s.KeepPrefix(bg, w.ask, c.want.End+1)
 			wantErr(t, err, vtop.ErrReplicaLost)
 			ok(t, cutEverywhere(w.fs, newRand(1), func() error {
-				l, err := inside.Of(w.s).KeepPrefix(bg, w.ask, c.want.End)
+				l, err := w.s.KeepPrefix(bg, w.ask, c.want.End)
 				if err == nil && (l.Err() != nil || l.End() != c.want.End || len(w.s.List()) != 1) {
 					err = fmt.Errorf("the store has %+v", w.s.List())
 				}
@@ -298,10 +297,10 @@ func TestKeepPrefix_ContinuesAfterADiskError(t *testing.T) {
 			}
 			return nil
 		})
-		l, err := inside.Of(w.s).KeepPrefix(bg, w.ask, c.want.End)
+		l, err := w.s.KeepPrefix(bg, w.ask, c.want.End)
 		w.fs.SetHook(nil)
 		if errors.Is(err, vtop.ErrStorage) {
-			l, err = inside.Of(w.s).KeepPrefix(bg, w.ask, c.want.End)
+			l, err = w.s.KeepPrefix(bg, w.ask, c.want.End)
 		}
 		ok(t, err)
 		ok(t, l.Reopen())
@@ -334,7 +333,7 @@ func TestPrefix_IsBoundedOnlyWithProof(t *testing.T) {
 		c.before(w)
 		w.restart(loseJournal)
 		w.ask.Lost = c.reason
-		if got, err := inside.Of(w.s).Prefix(bg, w.ask); err != nil || got.Bounded != c.bounded {
+		if got, err := w.s.Prefix(bg, w.ask); err != nil || got.Bounded != c.bounded {
 			t.Errorf("%s: got %+v, %v", name, got, err)
 		}
 	}
@@ -350,8 +349,8 @@ func TestPrefix_RefusesOtherFiles(t *testing.T) {
 		ok(t, w.l.Lose("a test"))
 		ok(t, w.l.flusher.settle(bg))
 		change(w)
-		_, measured := inside.Of(w.s).Prefix(bg, w.ask)
-		_, kept := inside.Of(w.s).KeepPrefix(bg, w.ask, 0)
+		_, measured := w.s.Prefix(bg, w.ask)
+		_, kept := w.s.KeepPrefix(bg, w.ask, 0)
 		if !errors.Is(measured, vtop.ErrReplicaLost) || kept == nil || w.l.Err() == nil {
 			t.Errorf("%s: got %v and %v", name, measured, kept)
 		}
@@ -379,9 +378,9 @@ func TestKeepPrefix_AfterRandomDamage(t *testing.T) {
 			}
 		})
 		had := w.stored(w.fs)
-		p, err := inside.Of(w.s).Prefix(bg, w.ask)
+		p, err := w.s.Prefix(bg, w.ask)
 		ok(t, err)
-		l, err := inside.Of(w.s).KeepPrefix(bg, w.ask, p.End)
+		l, err := w.s.KeepPrefix(bg, w.ask, p.End)
 		ok(t, err)
 		if err := w.stillStores(w.fs, had); err != nil || l.Err() != nil || l.End() != p.End || p.Reached != 40 || p.Bounded {
 			t.Fatalf("seed %d: %v; the prefix is %+v, and the log %+v", seed, err, p, l.Info())
@@ -403,11 +402,11 @@ func TestKeepPrefix_SetsAsideOnceOnAFullDisk(t *testing.T) {
 		return op.Kind == vfs.OpWrite && strings.Contains(op.Name, logFile(20))
 	}, syscall.ENOSPC))
 	for range 3 {
-		_, err := inside.Of(w.s).KeepPrefix(bg, w.ask, c.want.End)
+		_, err := w.s.KeepPrefix(bg, w.ask, c.want.End)
 		wantErr(t, err, syscall.ENOSPC)
 	}
 	w.fs.SetHook(nil)
-	_, err := inside.Of(w.s).KeepPrefix(bg, w.ask, c.want.End)
+	_, err := w.s.KeepPrefix(bg, w.ask, c.want.End)
 	ok(t, err)
 	names, _ := w.fs.ReadDir(filepath.Join(testDir, layout.AsideDir))
 	if names = slices.DeleteFunc(names, func(name string) bool {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/writejournal"
 )
@@ -87,7 +86,7 @@ func (p *prober) end() {
 
 func (p *prober) run(done chan struct{}) {
 	p.timer.next(true)
-	if inside.Of(p.writes).Vanished() {
+	if p.writes.Vanished() {
 		p.rescue()
 	}
 	var journalErr error
@@ -174,7 +173,7 @@ func (p *probeTimer) finish() {
 
 // ProbeTimes returns the longest sync of the last or the running Probe, how long the running sync has taken, and how
 // long ago a probe has seen the disk work. It does no I/O.
-func (s storeInside) ProbeTimes() (longest, running, sinceEnd time.Duration) {
+func (s *Store) ProbeTimes() (longest, running, sinceEnd time.Duration) {
 	p := &s.prober.timer
 	p.mu.Lock()
 	defer p.mu.Unlock()

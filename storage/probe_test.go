@@ -5,7 +5,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -22,11 +21,11 @@ func TestProbeTimes_AreThoseOfOneSync(t *testing.T) {
 		defer j.fs.SetHook(nil)
 		go func() { _ = j.s.Probe(bg) }()
 		time.Sleep(1500 * time.Millisecond)
-		if longest, running, _ := inside.Of(j.s).ProbeTimes(); longest != time.Second || running != time.Second/2 {
+		if longest, running, _ := j.s.ProbeTimes(); longest != time.Second || running != time.Second/2 {
 			t.Errorf("in the second sync: longest %s, running %s, want 1s and 500ms", longest, running)
 		}
 		time.Sleep(time.Second)
-		if longest, running, since := inside.Of(j.s).ProbeTimes(); longest != time.Second || running != 0 ||
+		if longest, running, since := j.s.ProbeTimes(); longest != time.Second || running != 0 ||
 			since != time.Second/2 {
 			t.Errorf("afterwards: longest %s, running %s, ended %s ago, want 1s, 0s and 500ms", longest, running, since)
 		}

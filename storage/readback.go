@@ -21,9 +21,9 @@ import (
 //
 // Damage is no error: it makes the segment a hole or the replica lost, and is reported to OnDamage. An error means that
 // the segment could not be checked. It is vtop.ErrNotReady if the log changed meanwhile.
-func (l logInside) ReadBack(ctx context.Context, at vtop.Offset, want func(SegmentInfo) (root [32]byte, known bool),
+func (l *Log) ReadBack(ctx context.Context, at vtop.Offset, want func(SegmentInfo) (root [32]byte, known bool),
 	take func(ctx context.Context, bytes int) error) (end vtop.Offset, err error) {
-	c := scrubber{ctx: ctx, log: l.Log, take: take}
+	c := scrubber{ctx: ctx, log: l, take: take}
 	if err := c.awaitJournaled(at); err != nil {
 		return at, err
 	}
@@ -124,7 +124,7 @@ func (c *scrubber) walkUnsealed(plan *readPlan, f vfs.File, opened error) error 
 // CheckSealedFiles checks that each sealed segment has its file and its manifest, and that both have the right size. It
 // reads no records. A segment that fails the check becomes a hole, and is reported to OnDamage. CheckSealedFiles
 // returns the number of segments that it checked, and the base offsets of the new holes. An I/O error is no damage.
-func (l logInside) CheckSealedFiles() (checked int, holes []vtop.Offset) {
+func (l *Log) CheckSealedFiles() (checked int, holes []vtop.Offset) {
 	var sealed segments
 	l.mu.Lock()
 	for _, s := range l.segs {
@@ -134,7 +134,7 @@ func (l logInside) CheckSealedFiles() (checked int, holes []vtop.Offset) {
 	}
 	l.mu.Unlock()
 	for _, s := range sealed {
-		if (sealedFiles{l.Log, s}).check() {
+		if (sealedFiles{l, s}).check() {
 			holes = append(holes, s.base)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 func TestCheckSealedFiles_FindsMissingAndShortFiles(t *testing.T) {
 	ld := newLeader(t, 330)
 	settle(t, ld.l)
-	l := logInside{ld.l}
+	l := ld.l
 	if checked, holes := l.CheckSealedFiles(); checked < 6 || len(holes) > 0 {
 		t.Fatalf("checked %d intact segments, and found the holes %v", checked, holes)
 	}
@@ -47,7 +47,7 @@ func unlimited(context.Context, int) error { return nil }
 
 func readBackAll(ld *leader, take func(context.Context, int) error) (err error) {
 	for at := ld.l.Base(); at < ld.l.End() && err == nil; {
-		at, err = logInside{ld.l}.ReadBack(bg, at, byBase(ld.want), take)
+		at, err = ld.l.ReadBack(bg, at, byBase(ld.want), take)
 	}
 	return err
 }
@@ -91,7 +91,7 @@ func TestReadBack_CoversJournaledRecords(t *testing.T) {
 	if tail.synced == tail.size {
 		t.Fatal("no record is only in the write journal")
 	}
-	end, err := logInside{l}.ReadBack(bg, 0, func(SegmentInfo) (_ [32]byte, _ bool) { return }, unlimited)
+	end, err := l.ReadBack(bg, 0, func(SegmentInfo) (_ [32]byte, _ bool) { return }, unlimited)
 	if ok(t, err); end != l.End() || tail.synced != tail.size {
 		t.Errorf("read up to offset %d of %d, and %d of %d bytes are in the file", end, l.End(), tail.synced, tail.size)
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/vtop-log/vtop/internal/base/diskreserve"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // recycler recycles the write journal, and fits the size of its files to the load. One goroutine uses it.
@@ -15,7 +14,7 @@ type recycler struct {
 }
 
 func newRecycler(s *Store) *recycler {
-	return &recycler{s, journalSizer{least: s.opt.JournalBytes, most: s.opt.maxJournalBytes}}
+	return &recycler{s, journalSizer{least: s.opt.JournalBytes, most: s.opt.MaxJournalBytes}}
 }
 
 // run recycles the write journal when it asks for a new file and at regular times, until Close.
@@ -43,11 +42,11 @@ func (r *recycler) recycle(now time.Time, spread time.Duration) error {
 	s := r.store
 	defer r.erase()
 	syncTails := func() error { return s.syncTails(spread) }
-	if s.opt.maxJournalBytes <= s.opt.JournalBytes || !feature.Enabled(feature.GrowingJournal, s.Identity().Level) {
+	if s.opt.MaxJournalBytes <= s.opt.JournalBytes || !feature.Enabled(feature.GrowingJournal, s.Identity().Level) {
 		return s.writes.Recycle(syncTails)
 	}
 	use := journalUse{ranges: len(unsyncedRounds(s.table.all()))}
-	use.bytes, use.nearlyFull = inside.Of(s.writes).Filled()
+	use.bytes, use.nearlyFull = s.writes.Filled()
 	if r.room() <= 0 { // Recycle writes a small file, which fails on a full disk
 		r.resize(r.sizer.least)
 	}
@@ -61,7 +60,7 @@ func (r *recycler) recycle(now time.Time, spread time.Duration) error {
 // resize brings the released files closer to a size.
 func (r *recycler) resize(size int64) {
 	s := r.store
-	if err := inside.Of(s.writes).Resize(s.stopped, size); err != nil {
+	if err := s.writes.Resize(s.stopped, size); err != nil {
 		s.log.Warn("failed to resize the write journal; it continues with its smallest size", "error", err)
 	}
 }
@@ -69,7 +68,7 @@ func (r *recycler) resize(size int64) {
 // erase removes old records from the released files.
 func (r *recycler) erase() {
 	s := r.store
-	if err := inside.Of(s.writes).Erase(s.stopped); err != nil {
+	if err := s.writes.Erase(s.stopped); err != nil {
 		s.log.Warn("failed to erase old records in the write journal", "error", err)
 	}
 }

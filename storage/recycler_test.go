@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/storage/writejournal"
 )
@@ -21,13 +20,13 @@ const leastJournal, mostJournal = 512 << 10, 2 << 20
 
 // growing lets 30 busy ranges reach the largest journal.
 func growing(o *Options) {
-	o.JournalBytes, o.maxJournalBytes, o.SegmentBytes = leastJournal, mostJournal, 64<<20
+	o.JournalBytes, o.MaxJournalBytes, o.SegmentBytes = leastJournal, mostJournal, 64<<20
 }
 
 // resizing makes a world resize the journal whenever it recycles it.
-func resizing(o *Options) { o.maxJournalBytes = 2 * o.JournalBytes }
+func resizing(o *Options) { o.MaxJournalBytes = 2 * o.JournalBytes }
 
-func (j *journaled) resize(size int64) error { return inside.Of(j.s.writes).Resize(bg, size) }
+func (j *journaled) resize(size int64) error { return j.s.writes.Resize(bg, size) }
 
 func (j *journaled) fileSizes() (sizes [2]int64) {
 	for i := range sizes {
@@ -73,7 +72,7 @@ func TestRecycler_GrowsOnlyWhereThatHelps(t *testing.T) {
 		"on a second disk":        {30, level, secondDisk, mostJournal},
 		"few busy ranges":         {5, level, growing, leastJournal},
 		"below the feature level": {30, level - 1, growing, leastJournal},
-		"a fixed size":            {30, level, func(o *Options) { o.maxJournalBytes = 0 }, leastJournal},
+		"a fixed size":            {30, level, func(o *Options) { o.MaxJournalBytes = 0 }, leastJournal},
 	} {
 		t.Run(name, func(t *testing.T) {
 			j := newJournaled(t, c.ranges, growing, c.change)

@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -21,7 +20,7 @@ import (
 )
 
 // AsReplayed returns a view for tools that read segment files. warn receives the reasons why records may be missing.
-func AsReplayed(_ inside.Key, fsys vfs.FS, warn func(error)) *replayedView {
+func AsReplayed(fsys vfs.FS, warn func(error)) *replayedView {
 	return &replayedView{FS: fsys, warn: warn, durable: map[string]vtop.Offset{}}
 }
 

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/internal/salvage"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -52,7 +51,7 @@ func TestSalvage_FilesReturn(t *testing.T) {
 		move(killed, path, "/away")
 		for _, without := range startWithCuts(t, killed) {
 			move(without, "/away", path)
-			view := AsReplayed(inside.Key{}, without, func(err error) { t.Error(err) })
+			view := AsReplayed(without, func(err error) { t.Error(err) })
 			if !bytes.Equal(fileBytes(t, view, segment), j.acked[0]) {
 				t.Fatalf("%s has returned, but tools don't see its records", path)
 			}
@@ -96,7 +95,7 @@ func TestSalvage_BlocksBehindADamagedOne(t *testing.T) {
 	data[bytes.Index(data, j.acked[0][size/2:size])] ^= 1
 	ok(t, vfs.WriteFileAtomic(disk, j.file(), data))
 	var warning error
-	fileBytes(t, AsReplayed(inside.Key{}, disk, func(err error) { warning = err }), j.logs[0].path(0, layout.Log))
+	fileBytes(t, AsReplayed(disk, func(err error) { warning = err }), j.logs[0].path(0, layout.Log))
 	if warning == nil {
 		t.Error("a tool gets no warning of the gap")
 	}
@@ -134,7 +133,7 @@ func TestAsReplayed_AddsTheJournalOrWarns(t *testing.T) {
 		disk := j.fs.KillClone()
 		ok(t, disk.RemoveAll(missing))
 		var warning error
-		got := fileBytes(t, AsReplayed(inside.Key{}, disk, func(err error) { warning = err }), j.logs[0].path(0, layout.Log))
+		got := fileBytes(t, AsReplayed(disk, func(err error) { warning = err }), j.logs[0].path(0, layout.Log))
 		if want := missing == "/nothing"; bytes.Equal(got, j.acked[0]) != want || (warning == nil) != want {
 			t.Errorf("without %s: got %d of %d bytes, and the warning %v", missing, len(got), len(j.acked[0]), warning)
 		}
@@ -152,7 +151,7 @@ func TestAsReplayed_ChecksTheEndOfTheTail(t *testing.T) {
 	for _, missing := range []string{"nothing", layout.ReplicaFile} {
 		disk := j.fs.KillClone()
 		ok(t, disk.RemoveAll(filepath.Join(l.dir, missing)))
-		view := AsReplayed(inside.Key{}, disk, func(error) {})
+		view := AsReplayed(disk, func(error) {})
 		for name, want := range map[string]vtop.Offset{l.path(0, layout.Log): 0, l.path(2, layout.Log): 4} {
 			if fileBytes(t, view, name); view.Durable(name) != want {
 				t.Errorf("without %s, %s must reach %d, want %d", missing, name, view.Durable(name), want)
@@ -163,7 +162,7 @@ func TestAsReplayed_ChecksTheEndOfTheTail(t *testing.T) {
 	for missing, want := range map[string]bool{"/nothing": false, l.path(2, layout.Log): true} {
 		disk, warned := j.fs.KillClone(), false
 		ok(t, disk.RemoveAll(missing))
-		view := AsReplayed(inside.Key{}, disk, func(error) { warned = true })
+		view := AsReplayed(disk, func(error) { warned = true })
 		if fileBytes(t, view, l.path(0, layout.Log)); warned != want {
 			t.Errorf("without %s: warned %t", missing, warned)
 		}
@@ -174,7 +173,7 @@ func TestAsReplayed_ReadsAMovedReplicasRangeAndBase(t *testing.T) {
 	j := newJournaled(t, 2)
 	ok(t, j.logs[1].writeBase(2))
 	j.move(j.logs[1].dir, "/away")
-	view := AsReplayed(inside.Key{}, j.fs, nil)
+	view := AsReplayed(j.fs, nil)
 	for base, want := range map[vtop.Offset]bool{0: true, 2: false} {
 		name := filepath.Join("/away", layout.FileName(base, layout.Log))
 		if r, _ := view.RangeOf(name); r != testRange(1) || view.IsDeleted(name) != want {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/internal/base/asidenote"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/base/remains"
 	"github.com/vtop-log/vtop/storage/journal"
@@ -306,7 +305,7 @@ func (u *startup) releaseLost() error {
 	if err := s.journal.Recreate(); err != nil {
 		return err
 	}
-	for r, blocks := range byRange(inside.Of(s.writes).Scavenge()) {
+	for r, blocks := range byRange(s.writes.Scavenge()) {
 		s.salvage.Keep(r, s.rangeDir(r).absent(blocks))
 	}
 	if err := s.salvage.Flush(); err != nil {

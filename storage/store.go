@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/repeat"
 	"github.com/vtop-log/vtop/storage/internal/notebook"
 	"github.com/vtop-log/vtop/storage/internal/salvage"
@@ -81,17 +80,11 @@ func newStore(fsys vfs.FS, dir string, opt Options) *Store {
 	s.salvage = salvage.New(d.fs, dir, d.log)
 	s.salvage.Created = d.noteSalvaged
 	s.unreplayed = unreplayed{storeDir: d, salvage: s.salvage}
-	s.prober = prober{storeDir: d, journalDir: opt.JournalDir, space: &s.space, rescue: inside.Of(s).RescueJournaled}
+	s.prober = prober{storeDir: d, journalDir: opt.JournalDir, space: &s.space, rescue: s.RescueJournaled}
 	s.pieces.New, s.leadCalls.New = func() any { return new([manifest.ChunkSize]byte) }, newLeadCall
 	s.committer = newCommitter(s)
 	return s
 }
-
-// storeInside is the part of a Store that is hidden from other modules.
-type storeInside struct{ *Store }
-
-// Inside is for this module only.
-func (s *Store) Inside(inside.Key) storeInside { return storeInside{s} }
 
 // Open creates the data directory if necessary, locks it, increments the incarnation, reads the journal and recovers
 // every replica. It fails only for problems that affect the entire directory: it is locked, the identity or journal
@@ -136,7 +129,7 @@ func (s *Store) Close() error {
 	}
 	s.stop()
 	if s.opt.JournalDir != "" { // the recycling may hang on that disk
-		inside.Of(s).RescueJournaled()
+		s.RescueJournaled()
 	}
 	s.background.Wait()
 	logs := s.table.all()

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -90,7 +89,7 @@ func (d *replicaDir) completeTail(journaled []extent, rewrite bool) error {
 
 // RescueJournaled starts to write all journaled bytes to their segments, and does not wait. It is for a journal that
 // was deleted, or that hangs on a disk of its own, which may never return.
-func (s storeInside) RescueJournaled() {
+func (s *Store) RescueJournaled() {
 	for _, l := range s.table.all() {
 		l.mu.Lock()
 		if r := &l.flusher.rounds; r.synced < r.ended && !l.shut {
@@ -169,7 +168,7 @@ func (s *Store) closeWrites() (err error) {
 			err = s.writes.Clear()
 		}
 	}
-	if err := inside.Of(s.writes).RemoveReleased(); err != nil {
+	if err := s.writes.RemoveReleased(); err != nil {
 		s.log.Warn("failed to remove the write journal; its old records stay until the next start", "error", err)
 	}
 	return errors.Join(err, s.writes.Close())

@@ -9,7 +9,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
@@ -104,9 +103,9 @@ func (w *world) do() {
 		if w.flush(tw, l); w.rng.IntN(3) == 0 {
 			w.step = "recycle"
 			ok(w.t, w.s.recycle())
-			if opt := w.s.opt; opt.maxJournalBytes > 0 { // see resizing
+			if opt := w.s.opt; opt.MaxJournalBytes > 0 { // see resizing
 				w.step = "resize"
-				ok(w.t, inside.Of(w.s.writes).Resize(bg, opt.JournalBytes+w.rng.Int64N(opt.maxJournalBytes-opt.JournalBytes)))
+				ok(w.t, w.s.writes.Resize(bg, opt.JournalBytes+w.rng.Int64N(opt.MaxJournalBytes-opt.JournalBytes)))
 			}
 		}
 		return

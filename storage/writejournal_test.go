@@ -382,7 +382,7 @@ func TestWriteJournal_FailureFallsBackToTheSegment(t *testing.T) {
 			j := newJournaled(t, 2, secondDisk)
 			j.fs.SetHook(fault)
 			ok(t, j.write(0, 1, 100))
-			if j.fs.SetHook(nil); j.s.writes.Commit(nil) {
+			if j.fs.SetHook(nil); commits(j.s) {
 				t.Error("the failed file was synced again")
 			}
 			j.checkAfterPowerCut()
@@ -588,4 +588,10 @@ func TestWriteJournal_SmallerSizeFreesSpace(t *testing.T) {
 		j.check(openStore(t, disk.CrashClone(newRand(1), vfs.KeepNone())), 0)
 		ok(t, s.Close())
 	}
+}
+
+// commits reports whether the write journal has made the blocks durable.
+func commits(s *Store, blocks ...writejournal.Block) bool {
+	durable, _ := s.writes.Commit(blocks)
+	return durable
 }

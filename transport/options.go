@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -69,13 +68,14 @@ type Options struct {
 	Heard func(from Caller)
 	// Refused is called for every peer whose certificate or identity a Mux refuses. It must not block. Optional.
 	Refused func(Refusal)
+	// Foreign is called for every caller, and every node that answers a call, whose cluster or generation differs from
+	// this node's. One of the two may have no cluster. It must not block. Optional.
+	Foreign func(self Self, peer Caller)
 	// MaxConns limits the accepted connections of a Mux; default 4096. Further connections are closed.
 	MaxConns int
 	// MaxPending limits connections that have not identified themselves; default 256. If there are more, the oldest of
 	// them is closed, so that many silent connections cannot lock out the nodes.
 	MaxPending int
-
-	foreign func(self Self, peer Caller) // see SetForeign
 }
 
 func (o Options) withDefaults() (Options, error) {
@@ -97,14 +97,10 @@ func (o Options) withDefaults() (Options, error) {
 	return o, nil
 }
 
-// SetForeign sets the function that is called for every caller, and every node that answers a call, whose cluster or
-// generation differs from this node's. One of the two may have no cluster. It must not block.
-func (o *Options) SetForeign(_ inside.Key, note func(self Self, peer Caller)) { o.foreign = note }
-
-// noteForeign calls that function if the peer is of another cluster or generation.
+// noteForeign calls Foreign if the peer is of another cluster or generation.
 func (o *Options) noteForeign(self Self, peer Caller) {
-	if o.foreign != nil && (peer.Cluster != self.Cluster || peer.Generation != self.Generation) {
-		o.foreign(self, peer)
+	if o.Foreign != nil && (peer.Cluster != self.Cluster || peer.Generation != self.Generation) {
+		o.Foreign(self, peer)
 	}
 }
 

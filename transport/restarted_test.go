@@ -7,7 +7,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
@@ -48,7 +47,7 @@ func TestClient_ClosesConnectionsToAnEndedProcess(t *testing.T) {
 		}
 		ended := func(peer Caller) bool { return peer.Incarnation < b.self.Load().Incarnation }
 		call()
-		a.client.CloseEnded(inside.Key{}, ended)
+		a.client.CloseEnded(ended)
 		if open := len(a.client.conns.noted()); open != 1 {
 			t.Fatalf("%d connections to the running process, want 1", open)
 		}
@@ -56,7 +55,7 @@ func TestClient_ClosesConnectionsToAnEndedProcess(t *testing.T) {
 		next := *b.self.Load()
 		next.Incarnation++
 		b.self.Store(&next)
-		a.client.CloseEnded(inside.Key{}, ended)
+		a.client.CloseEnded(ended)
 		call()
 	})
 }

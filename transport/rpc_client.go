@@ -16,7 +16,6 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
@@ -110,7 +109,7 @@ func (c *Client) Close() error {
 
 // CloseEnded closes the pooled connections to processes that have ended. A machine that loses power does not close its
 // connections, so each of them would fail one call after the restart.
-func (c *Client) CloseEnded(_ inside.Key, ended func(Caller) bool) {
+func (c *Client) CloseEnded(ended func(Caller) bool) {
 	for _, n := range c.conns.noted() {
 		if ended(n.from) {
 			_ = n.conn.Close() // the pool reads from it, and so notices

@@ -12,7 +12,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -113,15 +112,13 @@ func (h *targeter) disks() (disks []placement.Disk) {
 		}
 		verdict := h.verdicts[n.Name]
 		_, wasFull := h.c.full[n.Name]
-		disk := placement.Disk{Name: n.Name, Rack: n.Rack,
-			Full: !verdict.HasRoom || h.now-h.c.fitSince[n.Name] < h.c.cfg.HomeAfter}
-		inside.Of(&disk).SetRoom(coarse(inside.Of(&verdict.Health).RoomBytes), wasFull)
-		disks = append(disks, disk)
+		disks = append(disks, placement.Disk{Name: n.Name, Rack: n.Rack, Room: coarse(verdict.Health.RoomBytes),
+			Full: !verdict.HasRoom || h.now-h.c.fitSince[n.Name] < h.c.cfg.HomeAfter, WasFull: wasFull})
 	}
 	for job := range h.state.Repairs() {
 		i := slices.IndexFunc(disks, func(d placement.Disk) bool { return d.Name == job.Destination })
 		if i >= 0 && job.Active() && job.Step <= fsm.RepairTransferring {
-			inside.Of(&disks[i]).Reserve(placement.Holding{Bytes: max(SealedBytes(h.state, job.Range)-job.BytesDone, 0)})
+			disks[i].Reserve(placement.Holding{Bytes: max(SealedBytes(h.state, job.Range)-job.BytesDone, 0)})
 		}
 	}
 	return disks
@@ -177,7 +174,7 @@ func holding(state *fsm.State, r *fsm.Range) placement.Holding {
 	out := placement.Holding{Range: r.ID, Bytes: SealedBytes(state, r.ID), Target: r.Target,
 		Fixed: !r.Started || len(r.Replicas) != len(r.Target) || !targetVotes(r)}
 	if topic, ok := state.Topic(r.ID.Topic); ok && unsealed(r) > 0 {
-		out.SetTail(inside.Key{}, topicconfig.Parse(topic.Settings()).RollBytes())
+		out.Tail = topicconfig.Parse(topic.Settings()).RollBytes()
 	}
 	return out
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -84,17 +83,10 @@ type Config struct {
 	// only from the start of this process.
 	Expiry func() (wallclock.Reading, error)
 	Log    hclog.Logger
-
-	pause    func(context.Context, []*fsm.Range) // see WithHandover
-	announce func(context.Context, vtop.NodeName, handover.Grants)
-}
-
-// WithHandover adds the two steps of a planned move that need other nodes. pause lets the holders of ranges finish
-// their writes, and announce reports committed grants to a node with a slow disk. Each must limit its own time.
-func (c Config) WithHandover(_ inside.Key, pause func(context.Context, []*fsm.Range),
-	announce func(context.Context, vtop.NodeName, handover.Grants)) Config {
-	c.pause, c.announce = pause, announce
-	return c
+	// Pause and Announce are the two steps of a planned move that need other nodes. Pause lets the holders of ranges
+	// finish their writes, and Announce reports committed grants to a node with a slow disk. Each must limit its own time.
+	Pause    func(context.Context, []*fsm.Range)
+	Announce func(context.Context, vtop.NodeName, handover.Grants)
 }
 
 // Controller runs on every node, but is active only on the Raft leader.
@@ -140,8 +132,8 @@ type Controller struct {
 func Start(cfg Config) *Controller {
 	cfg.HealEvery = cmp.Or(cfg.HealEvery, time.Second)
 	cfg.MaxHeals = cmp.Or(cfg.MaxHeals, 8)
-	if cfg.pause == nil {
-		cfg.pause = func(context.Context, []*fsm.Range) {}
+	if cfg.Pause == nil {
+		cfg.Pause = func(context.Context, []*fsm.Range) {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &Controller{
@@ -244,11 +236,11 @@ func (c *Controller) place(ctx context.Context) {
 		case <-c.wake:
 		}
 		if c.cfg.Quorum.IsLeader() {
-			inside.Of(c.cfg.Tracker).ExcuseDeafness()
+			c.cfg.Tracker.ExcuseDeafness()
 			c.round(ctx)
 			c.retarget(ctx)
 		} else {
-			inside.Of(c.cfg.Tracker).NoteDeafness(c.cfg.Self)
+			c.cfg.Tracker.NoteDeafness(c.cfg.Self)
 			c.forget()
 		}
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // maxAsks is the number of ranges that a node accepts in one request for log ends.
@@ -168,8 +167,8 @@ func runAtLevel(t *testing.T, level fsm.Level, silence, after time.Duration, fn 
 				}
 				return w.ends[node], nil
 			},
-			pause:    w.notePause,
-			announce: w.noteAnnouncement,
+			Pause:    w.notePause,
+			Announce: w.noteAnnouncement,
 			Extend:   func(time.Duration) { w.extends.Add(1) },
 			Interval: 200 * time.Millisecond, LogEndTimeout: 200 * time.Millisecond, PromotionDeadline: 5 * time.Second,
 			BalanceEvery: 10 * time.Second, HomeAfter: 30 * time.Second, HealAfter: w.healAfter, MaxHeals: 2, Clock: w.clock,
@@ -199,7 +198,7 @@ func (w *world) health(n vtop.NodeName, inc vtop.Incarnation) liveness.Health {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h := liveness.Health{Incarnation: inc, NoSpace: w.room[n] < 0, Applied: w.applied[n]}
-	inside.Of(&h).RoomBytes, inside.Of(&h).SyncTime = uint64(max(w.room[n], 0)), w.syncs[n]
+	h.RoomBytes, h.SyncTime = uint64(max(w.room[n], 0)), w.syncs[n]
 	return h
 }
 

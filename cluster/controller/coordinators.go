@@ -11,7 +11,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/handover"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // slotMoves is the maximum number of slots with groups that leave a healthy coordinator in one round. The clients
@@ -32,7 +31,7 @@ type site struct {
 }
 
 // relieves reports whether the node's disk is neither full nor slow.
-func (n *site) relieves() bool { return n.HasRoom && !inside.Of(n).Slow }
+func (n *site) relieves() bool { return n.HasRoom && !n.Slow }
 
 // slotHolder is a slot and its holder.
 type slotHolder struct {
@@ -60,7 +59,7 @@ func (c *Controller) coordinate(ctx context.Context, v view, nodes []placement.N
 	now := c.now()
 	sites := make([]*site, 0, len(nodes))
 	for _, n := range nodes {
-		sites = append(sites, &site{Node: n, home: n.HasRoom && !inside.Of(&n).Slow && c.fitLongEnough(n.Name, now)})
+		sites = append(sites, &site{Node: n, home: n.HasRoom && !n.Slow && c.fitLongEnough(n.Name, now)})
 	}
 	s := &spread{sites: sites, slots: v.slots(sites)}
 	s.place()
@@ -105,7 +104,7 @@ func (v view) slots(sites []*site) []*slotHolder {
 	for lease := range v.state.Coordinators() {
 		h := &slotHolder{lease: lease, lost: v.processLost(lease.Holder, lease.Incarnation), busy: transactional[lease.Slot]}
 		for range v.state.GroupsOf(lease.Slot) {
-			h.busy, h.pinned = true, inside.Of(v.state).SlotHasMembers(lease.Slot)
+			h.busy, h.pinned = true, v.state.SlotHasMembers(lease.Slot)
 			break
 		}
 		verdict := v.verdicts[lease.Holder]

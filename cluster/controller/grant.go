@@ -12,7 +12,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/handover"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // proposeTimeout limits a proposal. After a timeout the outcome is unknown, and the next round looks at the state
@@ -69,7 +68,7 @@ func (c *Controller) nodes(v view) []placement.Node {
 			c.fitSince[n.Name] = now
 		}
 		node := placement.Node{Name: n.Name, Incarnation: n.Incarnation, Fit: fit, HasRoom: v.hasRoom(n.Name)}
-		inside.Of(&node).Slow = v.disks[n.Name].Avoided()
+		node.Slow = v.disks[n.Name].Avoided()
 		out = append(out, node)
 	}
 	return out

@@ -11,7 +11,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // balance returns a few leases to their preferred nodes, if these have been fit for a while.
@@ -19,7 +18,7 @@ func (c *Controller) balance(ctx context.Context, nodes []placement.Node) {
 	v, now := c.take(&c.away), c.now()
 	home := map[vtop.NodeName]bool{}
 	for i, n := range nodes {
-		home[n.Name] = n.HasRoom && !inside.Of(&n).Slow && c.fitLongEnough(n.Name, now)
+		home[n.Name] = n.HasRoom && !n.Slow && c.fitLongEnough(n.Name, now)
 		nodes[i].HasRoom = home[n.Name] // any other node keeps its leases, but gets none back yet
 	}
 	limit := min(max(1, v.state.RangeCount()/20), grantChunk)
@@ -113,7 +112,7 @@ func (c *Controller) Transfer(ctx context.Context, id vtop.Range, to vtop.NodeNa
 		Range: id, Holder: to, Incarnation: n.Incarnation, Expected: r.LastEpoch, Reason: transferReason,
 	}}}
 	if c.serves(r) {
-		c.cfg.pause(ctx, []*fsm.Range{r})
+		c.cfg.Pause(ctx, []*fsm.Range{r})
 	}
 	out, err := c.cfg.Quorum.Propose(ctx, cmd)
 	if err := cmp.Or(err, out.Err()); err != nil {

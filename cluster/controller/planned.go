@@ -7,7 +7,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -17,7 +16,7 @@ func (c *Controller) serves(r *fsm.Range) bool {
 		return false
 	}
 	v := c.cfg.Tracker.Verdict(r.Lease.Holder)
-	return v.Incarnation == r.Lease.Incarnation && (v.Alive || inside.Of(v).Stopping)
+	return v.Incarnation == r.Lease.Incarnation && (v.Alive || v.Stopping())
 }
 
 // fullDisksHinder reports whether a full disk may keep a planned move from first committing the holder's log.
@@ -54,7 +53,7 @@ func (c *Controller) move(ctx context.Context, grants []placement.Grant, reasons
 		c.propose(ctx, failovers, reasons, ends)
 	}
 	if len(planned) > 0 {
-		c.cfg.pause(ctx, served)
+		c.cfg.Pause(ctx, served)
 		c.propose(ctx, planned, reasons, ends)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 const (
@@ -112,7 +111,7 @@ func (h *targeter) rescue(planned []aim, limit int) (aims []aim) {
 			if to == nil {
 				continue
 			}
-			inside.Of(to).Reserve(s.Holding)
+			to.Reserve(s.Holding)
 			held[from]--
 			held[to.Name]++
 			target := slices.Clone(s.Target)
@@ -175,7 +174,7 @@ func (h *targeter) refuge(s stoppedRange, from vtop.NodeName, disks []placement.
 	held map[vtop.NodeName]int) *placement.Disk {
 	var sites []placement.Site
 	for _, d := range disks {
-		if inside.Of(&d).Takes(s.Holding) && h.now >= h.c.again[subject{s.Range, d.Name}].due {
+		if d.Takes(s.Holding) && h.now >= h.c.again[subject{s.Range, d.Name}].due {
 			sites = append(sites, placement.Site{Name: d.Name, Rack: d.Rack, Replicas: held[d.Name]})
 		}
 	}

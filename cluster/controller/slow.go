@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/handover"
 	"github.com/vtop-log/vtop/cluster/internal/slowdisk"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // What the controller does about a slow disk. Package slowdisk has the verdicts.
@@ -18,7 +17,7 @@ import (
 const recentSync = time.Second
 
 // DiskVerdict returns what this node concludes from the sync times in the heartbeats that it gets.
-func (c *Controller) DiskVerdict(_ inside.Key, name vtop.NodeName) slowdisk.Verdict {
+func (c *Controller) DiskVerdict(name vtop.NodeName) slowdisk.Verdict {
 	return c.disks.Verdict(name)
 }
 
@@ -31,7 +30,7 @@ func (c *Controller) judgeDisks() {
 		}
 		syncs[n.Name] = 0
 		if v := c.cfg.Tracker.Verdict(n.Name); v.SilentFor < recentSync {
-			syncs[n.Name] = inside.Of(&v.Health).SyncTime
+			syncs[n.Name] = v.Health.SyncTime
 		}
 	}
 	before := c.disks.Demoted()
@@ -54,8 +53,8 @@ func (c *Controller) judgeDisks() {
 // the feature level that has the call.
 func (c *Controller) announce(ctx context.Context, grants handover.Grants) {
 	for n := range c.cfg.Machine.State().Nodes() {
-		if c.cfg.announce != nil && n.Name != c.cfg.Self && c.disks.Verdict(n.Name).Slow {
-			c.wg.Go(func() { c.cfg.announce(ctx, n.Name, grants) })
+		if c.cfg.Announce != nil && n.Name != c.cfg.Self && c.disks.Verdict(n.Name).Slow {
+			c.wg.Go(func() { c.cfg.Announce(ctx, n.Name, grants) })
 		}
 	}
 }
@@ -97,7 +96,7 @@ func (v view) slowPromotion(r *fsm.Range) (extra time.Duration, slow vtop.NodeNa
 	voters, quick, slowest := r.Voters(), 0, time.Duration(0)
 	for _, rep := range voters {
 		node := v.verdicts[rep.Node]
-		switch syncTime := inside.Of(&node.Health).SyncTime; {
+		switch syncTime := node.Health.SyncTime; {
 		case !rep.CanVote():
 		case syncTime > slowdisk.Long && node.SilentFor < recentSync:
 			if syncTime > slowest {

@@ -23,7 +23,7 @@ func (c *Coordinator) admit(ctx context.Context, r admit.Request) (done func(), 
 
 // AdmitCommit waits for the turn of a commit of n offsets with some bytes of metadata. Call it before the Commit is
 // built, so that a refusal costs little, and call done after Commit or CommitIn.
-func (c coordinatorInside) AdmitCommit(ctx context.Context, id string, n, bytes int,
+func (c *Coordinator) AdmitCommit(ctx context.Context, id string, n, bytes int,
 	inTransaction bool) (done func(), err error) {
 	r := admit.Request{Way: admit.Commits, Subject: id, Cost: n + admit.CostOfBytes(bytes)}
 	if inTransaction { // the offsets are stored again when the transaction ends

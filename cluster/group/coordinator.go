@@ -16,7 +16,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/wait"
@@ -213,13 +212,7 @@ func newMemberID(prefix string) string {
 }
 
 // Early returns the table of the groups that wait for their move from the source of an import.
-func (c coordinatorInside) Early() *imports.Early { return &c.early }
+func (c *Coordinator) Early() *imports.Early { return &c.early }
 
 // Refusals returns the table of the clients that this node has kept out of a group.
-func (c coordinatorInside) Refusals() *queues.Refusals { return &c.refusals }
-
-// coordinatorInside has the methods of a Coordinator that only vtop itself calls.
-type coordinatorInside struct{ *Coordinator }
-
-// Inside is closed to other modules.
-func (c *Coordinator) Inside(inside.Key) coordinatorInside { return coordinatorInside{c} }
+func (c *Coordinator) Refusals() *queues.Refusals { return &c.refusals }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/admit"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/idle"
 )
 
@@ -19,7 +18,7 @@ const deleteWindow, deleteWindowOffsets = 500, 4096
 
 // Delete deletes a group without members and pending offsets, and its offsets or progress.
 func (c *Coordinator) Delete(ctx context.Context, id string) error {
-	return inside.Of(c).DeleteMany(ctx, []string{id}, idle.Deletion{})[0]
+	return c.DeleteMany(ctx, []string{id}, idle.Deletion{})[0]
 }
 
 // DeleteMany is Delete for distinct groups, which share entries of the metadata. It returns one error for each id. Once
@@ -27,7 +26,7 @@ func (c *Coordinator) Delete(ctx context.Context, id string) error {
 //
 // With how.IdleFor, a group that is not idle gets idle.ErrInUse. That is checked under the lock that queues the
 // deletion, so every join and commit is either seen, or ordered after the deletion.
-func (c coordinatorInside) DeleteMany(ctx context.Context, ids []string, how idle.Deletion) []error {
+func (c *Coordinator) DeleteMany(ctx context.Context, ids []string, how idle.Deletion) []error {
 	ctx = admit.InSteps(ctx)
 	errs := make([]error, len(ids))
 	var stop error

@@ -11,7 +11,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/admit"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/idle"
 )
 
@@ -54,7 +53,7 @@ func TestCoordinator_DeletionsShareEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorldAt(t, 1, fsm.LevelMax)
 		ids := w.endedGroups(2000)
-		errs := inside.Of(w.startSlowly()).DeleteMany(t.Context(), append(ids, "none"), idle.Deletion{})
+		errs := w.startSlowly().DeleteMany(t.Context(), append(ids, "none"), idle.Deletion{})
 		if err := errors.Join(errs[:len(ids)]...); err != nil || !errors.Is(errs[len(ids)], ErrGroupNotFound) {
 			t.Errorf("existing groups: %v; an unknown group: %v", err, errs[len(ids)])
 		}
@@ -80,7 +79,7 @@ func TestCoordinator_DeletionsDoNotOverloadTheGate(t *testing.T) {
 		w.latency = 600 * time.Millisecond
 		// The request has already used up its wait, as it has after some seconds of deletions.
 		ctx := admit.WithClient(t.Context(), &admit.Client{Since: time.Now().Add(-time.Minute)})
-		for i, err := range inside.Of(w.start("n1")).DeleteMany(ctx, ids, idle.Deletion{}) {
+		for i, err := range w.start("n1").DeleteMany(ctx, ids, idle.Deletion{}) {
 			if err != nil {
 				t.Fatalf("%s: %v", ids[i], err)
 			}
@@ -94,7 +93,7 @@ func TestCoordinator_DeletionsStopWithoutAQuorum(t *testing.T) {
 		ids := w.endedGroups(3 * deleteWindow)
 		w.before = func(fsm.Command) error { return vtop.ErrTimeout }
 		c := w.start("n1")
-		for _, err := range inside.Of(c).DeleteMany(t.Context(), ids, idle.Deletion{}) {
+		for _, err := range c.DeleteMany(t.Context(), ids, idle.Deletion{}) {
 			if !errors.Is(err, ErrNotAvailable) && !errors.Is(err, vtop.ErrOverloaded) {
 				t.Fatalf("got %v, want an error that clients retry", err)
 			}
@@ -132,7 +131,7 @@ func TestCoordinator_DeletesOnlyIdleGroups(t *testing.T) {
 		ids = append(ids, "no time")
 		want := []error{nil, ErrNotEmpty, idle.ErrInUse, idle.ErrInUse, idle.ErrInUse, idle.ErrInUse, idle.ErrInUse}
 		for _, dryRun := range []bool{true, false} {
-			errs := inside.Of(c).DeleteMany(t.Context(), ids, idle.Deletion{IdleFor: time.Hour, DryRun: dryRun})
+			errs := c.DeleteMany(t.Context(), ids, idle.Deletion{IdleFor: time.Hour, DryRun: dryRun})
 			for i, id := range ids {
 				if _, exists := w.machine.State().Group(id); !errors.Is(errs[i], want[i]) || exists != (dryRun || i > 0) {
 					t.Errorf("%s, dry run %t: got %v, want %v; exists: %t", id, dryRun, errs[i], want[i], exists)
@@ -152,7 +151,7 @@ func TestCoordinator_KeepsIdleGroupsWhileItsClockIsInDoubt(t *testing.T) {
 		w.expiry = func() (wallclock.Reading, error) {
 			return wallclock.Reading{Now: time.Now().Add(48 * time.Hour)}, errors.New("the clock has jumped")
 		}
-		errs := inside.Of(w.start("n1")).DeleteMany(t.Context(), ids, idle.Deletion{IdleFor: time.Hour})
+		errs := w.start("n1").DeleteMany(t.Context(), ids, idle.Deletion{IdleFor: time.Hour})
 		if errs[0] == nil || w.machine.State().GroupCount() != 1 {
 			t.Errorf("got %v, and %d groups", errs[0], w.machine.State().GroupCount())
 		}

@@ -8,7 +8,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
 )
 
@@ -63,7 +62,7 @@ func (c *Coordinator) needsSweep(st *fsm.State, g *fsm.Group, now time.Time) boo
 			return true
 		}
 	}
-	return g.Members+g.Offsets == 0 && !inside.Of(st).Shares().Has(g.ID) &&
+	return g.Members+g.Offsets == 0 && !st.Shares().Has(g.ID) &&
 		now.Sub(time.UnixMilli(g.EmptySince)).Abs() >= c.cfg.Sweep
 }
 
@@ -95,7 +94,7 @@ func (c *Coordinator) sweepGroup(id string, now time.Time) bool {
 		c.log.Info("committed offsets expired", "group", id, "offsets", len(old), "total", stored.Offsets)
 	}
 	switch {
-	case idle && len(old) == stored.Offsets && !imports.MayGetOffsets(st, id) && !inside.Of(st).Shares().Has(id):
+	case idle && len(old) == stored.Offsets && !imports.MayGetOffsets(st, id) && !st.Shares().Has(id):
 		g.queueLocked(g.deleteUnusedLocked(st))
 	case len(old) > 0:
 		g.queueLocked(&fsm.GroupItem{DropOffsets: old[:min(len(old), 10*maxItemOffsets)]})

@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/internal/service/queues"
 )
@@ -28,7 +27,7 @@ var errConsumerGroup = errors.New("is a consumer group: choose another id for th
 // and the fields of the client.
 //
 // Errors: those of ConsumerHeartbeat, and ErrGroupNotFound if a consumer group uses the id.
-func (c coordinatorInside) ShareHeartbeat(ctx context.Context, h ConsumerHeartbeat) (ConsumerAnswer, error) {
+func (c *Coordinator) ShareHeartbeat(ctx context.Context, h ConsumerHeartbeat) (ConsumerAnswer, error) {
 	if err := h.asShared(); err != nil {
 		return ConsumerAnswer{}, err
 	}
@@ -125,7 +124,7 @@ func isNotFound(err error) bool {
 // What operators do with a share group.
 
 // ShareDescribe is ConsumerDescribe for a share group. Any other group gets ErrGroupNotFound.
-func (c coordinatorInside) ShareDescribe(ctx context.Context, id string) (out ConsumerDescription, _ error) {
+func (c *Coordinator) ShareDescribe(ctx context.Context, id string) (out ConsumerDescription, _ error) {
 	g, v, err := c.enterAny(ctx, id, false)
 	if err != nil {
 		return out, err
@@ -144,7 +143,7 @@ func (c coordinatorInside) ShareDescribe(ctx context.Context, id string) (out Co
 }
 
 // AssignedRanges returns the ranges of a stored member of a share group, in order. It returns none for an invalid one.
-func AssignedRanges(_ inside.Key, stored *fsm.GroupMember) []vtop.Range {
+func AssignedRanges(stored *fsm.GroupMember) []vtop.Range {
 	m, err := loadConsumerMember(stored)
 	if err != nil {
 		return nil
@@ -156,7 +155,7 @@ func AssignedRanges(_ inside.Key, stored *fsm.GroupMember) []vtop.Range {
 // Each range may appear once. With create, an unused id becomes a share group.
 //
 // Errors: ErrGroupNotFound, ErrNotEmpty, imports.ErrNotMoved, an fsm refusal, and those of ConsumerDescribe.
-func (c coordinatorInside) ResetShares(ctx context.Context, id string, starts []fsm.ShareStart,
+func (c *Coordinator) ResetShares(ctx context.Context, id string, starts []fsm.ShareStart,
 	create bool) error {
 	level := c.cfg.Machine.State().Cluster().Level
 	if err := feature.Require(feature.ShareResets, level, "changing the offsets of a share group"); err != nil {

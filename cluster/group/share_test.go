@@ -12,7 +12,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 func TestAssignShared_CoversAllRangesAndMembers(t *testing.T) {
@@ -48,7 +47,7 @@ func TestAssignShared_CoversAllRangesAndMembers(t *testing.T) {
 }
 
 func (w *world) shareBeat(c *Coordinator, member string, epoch int32) (ConsumerAnswer, error) {
-	return inside.Of(c).ShareHeartbeat(w.t.Context(), ConsumerHeartbeat{Group: "q", MemberID: member, Epoch: epoch,
+	return c.ShareHeartbeat(w.t.Context(), ConsumerHeartbeat{Group: "q", MemberID: member, Epoch: epoch,
 		Topics: []string{"t"}})
 }
 
@@ -99,14 +98,14 @@ func TestSweep_KeepsAShareGroupWithProgress(t *testing.T) {
 		if err := errors.Join(joined, left, w.commit(c, w.commitOf("other", 1))); err != nil { // follows the sweep's item
 			t.Fatal(err)
 		}
-		if !inside.Of(w.machine.State()).Shares().Has("q") {
+		if !w.machine.State().Shares().Has("q") {
 			t.Fatal("the sweep has deleted the progress")
 		}
 	}
 	if err := w.commit(c, w.commitOf("q", 1)); !errors.Is(err, ErrGroupNotFound) {
 		t.Errorf("a commit to the share group: got %v", err)
 	}
-	if err := c.Delete(t.Context(), "q"); err != nil || inside.Of(w.machine.State()).Shares().Has("q") {
-		t.Errorf("delete: %v, and the progress is left: %t", err, inside.Of(w.machine.State()).Shares().Has("q"))
+	if err := c.Delete(t.Context(), "q"); err != nil || w.machine.State().Shares().Has("q") {
+		t.Errorf("delete: %v, and the progress is left: %t", err, w.machine.State().Shares().Has("q"))
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/traffic"
 	"github.com/vtop-log/vtop/internal/base/volatile"
 	"github.com/vtop-log/vtop/internal/service/loadhistory"
@@ -72,21 +71,15 @@ func (a *Admin) SetStatus(why string) {
 	a.noRoomToStart.Store(nil)
 }
 
-// adminInside has the methods of an Admin that only vtop itself calls.
-type adminInside struct{ *Admin }
-
-// Inside is for vtop's own packages.
-func (a *Admin) Inside(inside.Key) adminInside { return adminInside{a} }
-
 // ReportVolatile sets the node's directories that are in memory. Call it before the port opens.
-func (a adminInside) ReportVolatile(dirs []volatile.Dir) {
+func (a *Admin) ReportVolatile(dirs []volatile.Dir) {
 	for _, d := range dirs {
 		a.volatile = append(a.volatile, adminapi.LocalVolatileDir(d))
 	}
 }
 
 // ReportPasswords sets what the node does with passwords. Call it before the port opens.
-func (a adminInside) ReportPasswords(p adminapi.LocalPasswords) { a.passwords = &p }
+func (a *Admin) ReportPasswords(p adminapi.LocalPasswords) { a.passwords = &p }
 
 // Attach sets the node.
 func (a *Admin) Attach(n *cluster.Node) { a.node.Store(n) }

@@ -14,7 +14,6 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/internal/aside"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/nodeapi"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -74,9 +73,9 @@ func sweepHere(prune bool) func(context.Context, *cluster.Node, adminapi.SetAsid
 		}
 		ctx, cancel := context.WithTimeout(ctx, sweepTime)
 		defer cancel()
-		sweep := inside.Of(n).Sweeper.Check
+		sweep := n.Sweeper.Check
 		if prune {
-			sweep = inside.Of(n).Sweeper.Prune
+			sweep = n.Sweeper.Prune
 		}
 		reports, err := sweep(ctx)
 		if err != nil {
@@ -109,7 +108,7 @@ func describeSetAside(n *cluster.Node, reports []aside.Report) []adminapi.SetAsi
 
 // summarizeSetAside returns nil if the node has set nothing aside. It does no I/O.
 func summarizeSetAside(n *cluster.Node) *adminapi.SetAsideSummary {
-	reports := slices.Clone(inside.Of(n).Sweeper.Last())
+	reports := slices.Clone(n.Sweeper.Last())
 	if len(reports) == 0 {
 		return nil
 	}
@@ -138,7 +137,7 @@ func (c *Collector) collectSetAside(out scrape) {
 	for _, fate := range aside.Fates {
 		bytes[labels{aside.Removed, fate}] = 0
 	}
-	for _, r := range inside.Of(c.node).Sweeper.Last() {
+	for _, r := range c.node.Sweeper.Last() {
 		key := labels{r.Cause, r.Fate}
 		if items[key]++; r.Fate != aside.MayGo {
 			bytes[key] += r.Bytes

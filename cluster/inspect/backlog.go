@@ -9,7 +9,6 @@ import (
 
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/internal/base/admit"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -30,7 +29,7 @@ var wayWords = map[admit.Way]struct{ requests, subject, remedy string }{
 // gateReport leaves out the backlog while there is no Raft leader. Requests then wait at any load, so no client is the
 // cause.
 func gateReport(n *cluster.Node) admit.Report {
-	r := inside.Of(n).Admissions()
+	r := n.Admissions()
 	if _, known := n.RaftLeader(); !known {
 		r.Backlog = nil
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/cluster/internal/restore"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -25,7 +24,7 @@ func (a *Admin) handleBackups(mux *adminapi.Server) {
 func withBackups[Req, Resp any](a *Admin,
 	answer func(context.Context, *cluster.Node, Req) (Resp, error)) func(context.Context, Req) (Resp, error) {
 	return whenReady(a, func(ctx context.Context, n *cluster.Node, req Req) (out Resp, err error) {
-		if err := inside.Of(n).Backups.WhyOff(); err != nil {
+		if err := n.Backups.WhyOff(); err != nil {
 			return out, adminapi.Errorf(adminapi.CodeConflict, "%v", err)
 		}
 		if out, err = answer(ctx, n, req); errors.Is(err, backup.ErrNoPurge) || errors.Is(err, backup.ErrNoClaim) {
@@ -36,7 +35,7 @@ func withBackups[Req, Resp any](a *Admin,
 }
 
 func (a *Admin) getBackups(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.Backups, error) {
-	b := inside.Of(n).Backups.Overview()
+	b := n.Backups.Overview()
 	a.markPoints(ctx, n, b)
 	return b, nil
 }
@@ -47,11 +46,11 @@ func requestPoint(ctx context.Context, n *cluster.Node, _ adminapi.None) (*admin
 }
 
 func checkStore(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.StoreCheck, error) {
-	return inside.Of(n).Backups.Check(ctx, lookup.Members(n.State())), nil
+	return n.Backups.Check(ctx, lookup.Members(n.State())), nil
 }
 
 func claimStore(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.StoreClaim, error) {
-	return inside.Of(n).Backups.Claim(ctx)
+	return n.Backups.Claim(ctx)
 }
 
 type recoverHandler = func(context.Context, adminapi.RecoverRequest) (*adminapi.RecoverPlan, error)
@@ -63,20 +62,20 @@ func namingBackup(a *Admin, plan recoverHandler) recoverHandler {
 			_, before, _ := lookup.RangeNamed(n.State(), req.RangeRequest) // the plan reports an unknown range
 			out, err := plan(ctx, req)
 			if err == nil && before != nil {
-				inside.Of(n).Backups.AddToRecovery(ctx, before, out)
+				n.Backups.AddToRecovery(ctx, before, out)
 			}
 			return out, err
 		})
 }
 
 func purgeTopic(ctx context.Context, n *cluster.Node, req adminapi.TopicRequest) (*adminapi.Purged, error) {
-	deleted, err := inside.Of(n).Backups.Purge(ctx, req.Topic)
+	deleted, err := n.Backups.Purge(ctx, req.Topic)
 	return &adminapi.Purged{Objects: deleted.Objects, Bytes: deleted.Bytes}, err
 }
 
 func (c *Collector) collectBackups(state *fsm.State, out scrape) {
 	b := state.Backups()
-	out.gauge("backup_enabled", lookup.Truth(inside.Of(c.node).Backups.Store != nil),
+	out.gauge("backup_enabled", lookup.Truth(c.node.Backups.Store != nil),
 		"1 if this node has a store for backups.")
 	out.gauge("backup_last_point_timestamp_seconds", float64(b.Complete.At)/1000,
 		"Time of the last complete backup, or 0 before the first.")
@@ -98,17 +97,17 @@ func getRestore(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.
 }
 
 func beginRestore(ctx context.Context, n *cluster.Node, req adminapi.RestoreRequest) (*adminapi.RestorePlan, error) {
-	plan, err := inside.Of(n).Restores.Begin(ctx, req)
+	plan, err := n.Restores.Begin(ctx, req)
 	return plan, restoreError(err)
 }
 
 func cancelRestore(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.Restore, error) {
-	err := inside.Of(n).Restores.Cancel(ctx)
+	err := n.Restores.Cancel(ctx)
 	return restore.Describe(n.State()), restoreError(err)
 }
 
 func undeleteTopic(ctx context.Context, n *cluster.Node, req adminapi.UndeleteRequest) (*adminapi.RestorePlan, error) {
-	plan, err := inside.Of(n).Restores.Undelete(ctx, req)
+	plan, err := n.Restores.Undelete(ctx, req)
 	return plan, restoreError(err)
 }
 

@@ -6,7 +6,6 @@ import (
 
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -56,9 +55,9 @@ func actOf(n *cluster.Node, req adminapi.DrillRequest) (act func() error, err er
 	case adminapi.DrillWipe:
 		return wipeOf(n, req)
 	case adminapi.DrillSlowDisk:
-		start, err = inside.Of(n).SlowDisk(time.Duration(req.SyncDelayMS)*time.Millisecond, length)
+		start, err = n.SlowDisk(time.Duration(req.SyncDelayMS)*time.Millisecond, length)
 	case adminapi.DrillCutOff:
-		start, err = inside.Of(n).CutOff(length)
+		start, err = n.CutOff(length)
 	}
 	if err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeNotAllowed, "%v", err)

@@ -13,7 +13,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/idle"
 	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -113,7 +112,7 @@ func (a *Admin) deleteLocalGroups(ctx context.Context, n *cluster.Node,
 		}
 	}
 	how := idle.Deletion{IdleFor: time.Duration(req.IdleMS) * time.Millisecond, DryRun: req.DryRun}
-	for i, err := range inside.Of(coordinator).DeleteMany(ctx, ids, how) {
+	for i, err := range coordinator.DeleteMany(ctx, ids, how) {
 		results[i].Error = deletionError(err)
 	}
 	return out, nil

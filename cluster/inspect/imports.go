@@ -11,7 +11,6 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/internal/importer"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -30,7 +29,7 @@ func (a *Admin) handleImports(mux *adminapi.Server) {
 
 func localImports(_ context.Context, n *cluster.Node,
 	req adminapi.ImportsRequest) (map[string]adminapi.LocalImport, error) {
-	return inside.Of(n).Importer.Local(req), nil
+	return n.Importer.Local(req), nil
 }
 
 func (a *Admin) listImports(ctx context.Context, n *cluster.Node,
@@ -49,12 +48,12 @@ func (a *Admin) listImports(ctx context.Context, n *cluster.Node,
 }
 
 func probeSource(ctx context.Context, n *cluster.Node, from adminapi.ImportSource) (string, error) {
-	return inside.Of(n).Importer.Probe(ctx, from)
+	return n.Importer.Probe(ctx, from)
 }
 
 func (a *Admin) startImport(ctx context.Context, n *cluster.Node,
 	req adminapi.ImportRequest) (*adminapi.ImportStart, error) {
-	cmd, out, err := inside.Of(n).Importer.Plan(ctx, req)
+	cmd, out, err := n.Importer.Plan(ctx, req)
 	if err != nil {
 		return nil, lookup.Refusal(err)
 	}
@@ -75,7 +74,7 @@ func (a *Admin) startImport(ctx context.Context, n *cluster.Node,
 }
 
 func cancelImport(ctx context.Context, n *cluster.Node, req adminapi.ImportName) ([]string, error) {
-	topics, err := inside.Of(n).Importer.Cancel(ctx, req.Name)
+	topics, err := n.Importer.Cancel(ctx, req.Name)
 	return topics, lookup.Refusal(err)
 }
 
@@ -90,7 +89,7 @@ var (
 )
 
 func (c *Collector) collectImports(out scrape) {
-	service, problems := inside.Of(c.node).Importer, 0
+	service, problems := c.node.Importer, 0
 	for name, local := range service.Local(adminapi.ImportsRequest{}) {
 		var lag, missed, unknown float64
 		for _, r := range slices.Concat(slices.Collect(maps.Values(local.Ranges))...) {
@@ -101,7 +100,7 @@ func (c *Collector) collectImports(out scrape) {
 		out <- prometheus.MustNewConstMetric(descImportLag, prometheus.GaugeValue, lag, name)
 		out <- prometheus.MustNewConstMetric(descImportMissed, prometheus.GaugeValue, missed, name)
 		out <- prometheus.MustNewConstMetric(descImportUnknown, prometheus.GaugeValue, unknown, name)
-		if move := inside.Of(c.node.State()).Moves().Of(name); move.FinishedAt == 0 {
+		if move := c.node.State().Moves().Of(name); move.FinishedAt == 0 {
 			out <- prometheus.MustNewConstMetric(descImportStaged, prometheus.GaugeValue, float64(move.Report.StagedAt/1000),
 				name)
 		}
@@ -121,14 +120,14 @@ func (a *Admin) handleImportMoves(mux *adminapi.Server) {
 }
 
 func planImport(ctx context.Context, n *cluster.Node, req adminapi.ImportSettings) (*adminapi.ImportPlan, error) {
-	return inside.Of(n).Importer.Survey(ctx, req)
+	return n.Importer.Survey(ctx, req)
 }
 
 func moveGroups(ctx context.Context, n *cluster.Node, req adminapi.MoveGroupsRequest) (*adminapi.ImportMove, error) {
 	if err := n.CatchUp(ctx); err != nil {
 		return nil, lookup.Refusal(err)
 	}
-	out, err := inside.Of(n).Importer.MoveGroups(ctx, req)
+	out, err := n.Importer.MoveGroups(ctx, req)
 	return out, lookup.Refusal(err)
 }
 
@@ -137,7 +136,7 @@ func (a *Admin) finishImport(ctx context.Context, n *cluster.Node,
 	if err := n.CatchUp(ctx); err != nil {
 		return nil, lookup.Refusal(err)
 	}
-	out, err := inside.Of(n).Importer.Finish(ctx, req, func() []adminapi.ImportedTopic {
+	out, err := n.Importer.Finish(ctx, req, func() []adminapi.ImportedTopic {
 		all, _ := a.listImports(ctx, n, adminapi.ImportsRequest{SearchWithinMS: 1}) // it never fails
 		for _, i := range all.Imports {
 			if i.Name == req.Import {
@@ -153,7 +152,7 @@ type rulesHandler = func(context.Context, *cluster.Node, adminapi.CopyRulesReque
 
 func copyRules(read importer.Rules) rulesHandler {
 	return func(ctx context.Context, n *cluster.Node, req adminapi.CopyRulesRequest) (*adminapi.ImportedRules, error) {
-		p, err := inside.Of(n).Importer.PlanRules(ctx, req.Name, read)
+		p, err := n.Importer.PlanRules(ctx, req.Name, read)
 		if p.DryRun = req.DryRun; err != nil || req.DryRun {
 			return &p.ImportedRules, lookup.Refusal(err)
 		}
@@ -178,7 +177,7 @@ func misplacedClients(n *cluster.Node) (out []adminapi.Problem) {
 		out = importer.StayedBehind(st)
 	}
 	if groups, err := n.Groups(); err == nil {
-		out = append(out, inside.Of(groups).Early().Problems(st)...)
+		out = append(out, groups.Early().Problems(st)...)
 	}
 	return out
 }

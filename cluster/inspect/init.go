@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -28,7 +27,7 @@ func (a *Admin) initCluster(ctx context.Context, req adminapi.InitRequest) (*adm
 		nodes[vtop.NodeName(name)] = storage
 	}
 	for end := time.Now().Add(initTime); ; {
-		switch r := inside.Of(n.Meta()).Init(ctx, nodes); {
+		switch r := n.Meta().Init(ctx, nodes); {
 		case r.Created && req.Admin != nil:
 			if err := a.createFirstAdmin(ctx, *req.Admin); err != nil {
 				a.log.Error("the cluster has no administrator: run vtopctl user create --admin", "error", err)

@@ -11,7 +11,7 @@ import (
 )
 
 // RecordLoad keeps the history of the node's load until ctx ends. Call it after Attach and WatchTraffic.
-func (a adminInside) RecordLoad(ctx context.Context, produces, syncs *loadhistory.Histogram) {
+func (a *Admin) RecordLoad(ctx context.Context, produces, syncs *loadhistory.Histogram) {
 	n := a.node.Load()
 	history := loadhistory.New(string(n.Self()), loadhistory.Sources{Traffic: a.traffic.Load(), Produces: produces,
 		Syncs: syncs, Members: func() int {

@@ -15,7 +15,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -40,8 +39,8 @@ func (a *Admin) local(ctx context.Context, req adminapi.LocalRequest) (*adminapi
 		MovesDrainedVotes: true,
 		VolatileDirs:      a.volatile,
 		Passwords:         a.passwords,
-		Join:              inside.Of(n).JoinAddresses(),
-		BootstrapExpect:   inside.Of(n).BootstrapExpect(),
+		Join:              n.JoinAddresses(),
+		BootstrapExpect:   n.BootstrapExpect(),
 	}
 	if err := n.Ready(); err != nil {
 		out.Reason = err.Error()
@@ -75,7 +74,7 @@ func (a *Admin) local(ctx context.Context, req adminapi.LocalRequest) (*adminapi
 		out.SetAside = summarizeSetAside(n)
 	}
 	if req.Queue != "" {
-		out.Unfinished = inside.Of(n).Shares().Unfinished(ctx, req.Queue)
+		out.Unfinished = n.Shares().Unfinished(ctx, req.Queue)
 	}
 	if req.Producers {
 		out.Producers = a.localProducers()
@@ -94,7 +93,7 @@ func verdictOf(n *cluster.Node, name vtop.NodeName) adminapi.LocalVerdict {
 }
 
 func diskOf(n *cluster.Node, name vtop.NodeName) adminapi.LocalDisk {
-	v := inside.Of(n).DiskVerdict(name)
+	v := n.DiskVerdict(name)
 	if !v.Long && !v.Slow && !v.Demoted {
 		return adminapi.LocalDisk{}
 	}

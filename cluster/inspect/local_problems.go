@@ -14,7 +14,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/storage"
@@ -29,7 +28,7 @@ func (a *Admin) localProblems(n *cluster.Node, state *fsm.State) []adminapi.Prob
 	out := append(a.CertificateProblems(time.Now()), a.connectionProblems()...)
 	out = append(out, a.memoryProblems()...)
 	out = append(out, backlogProblems(gateReport(n).Backlog)...)
-	out = append(out, diagnosis.OtherClusterProblems(inside.Of(n).ForeignNodes())...)
+	out = append(out, diagnosis.OtherClusterProblems(n.ForeignNodes())...)
 	out = append(out, listenerProblems(n, state)...)
 	out = append(out, setAsideProblems(state, n.SetAside())...)
 	if doubt := n.ClockDoubt(); doubt != nil {
@@ -43,11 +42,11 @@ func (a *Admin) localProblems(n *cluster.Node, state *fsm.State) []adminapi.Prob
 	}
 	out = append(out, compactionProblems(state, n.Engine().Compactor.Stuck())...)
 	out = append(out, a.tierProblems(n, state)...)
-	out = append(out, inside.Of(n).Importer.Problems()...)
+	out = append(out, n.Importer.Problems()...)
 	out = append(out, misplacedClients(n)...)
-	out = append(out, inside.Of(n).Shares().LetterProblems(state)...)
+	out = append(out, n.Shares().LetterProblems(state)...)
 	if groups, err := n.Groups(); err == nil {
-		out = append(out, inside.Of(groups).Refusals().Problems(state)...)
+		out = append(out, groups.Refusals().Problems(state)...)
 	}
 	replicas := n.Replicas()
 	out = append(out, openingProblems(state, replicas, time.Since(a.began))...)

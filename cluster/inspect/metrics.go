@@ -11,7 +11,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -87,7 +86,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	out.gauge("disk_failing", lookup.Truth(failing), "1 if the last test write to the disk failed.")
 	slow := 0
 	for node := range c.node.State().Nodes() {
-		if inside.Of(c.node).DiskVerdict(node.Name).Slow {
+		if c.node.DiskVerdict(node.Name).Slow {
 			slow++
 		}
 	}
@@ -100,7 +99,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		"1 while time-based retention is suspended because the Raft voters do not confirm the wall clock.")
 	out.gauge("lease_time_left_seconds", max(0, c.node.TimeLeft().Seconds()),
 		"Time until the leases of this node expire unless the Raft leader renews them.")
-	out.gauge("other_cluster_nodes", float64(len(inside.Of(c.node).ForeignNodes())),
+	out.gauge("other_cluster_nodes", float64(len(c.node.ForeignNodes())),
 		"Nodes of another cluster that call this node, or answer at an address that it calls.")
 	out.gauge("raft_leader", lookup.Truth(c.node.Meta().IsLeader()), "1 if this node is the Raft leader.")
 	for name, text := range c.node.Meta().Stats() {

@@ -14,7 +14,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/queues"
 )
 
@@ -160,7 +159,7 @@ var (
 // collectQueues exports at most room series with a group label. A topic without a backlog has none.
 func collectQueues(n *cluster.Node, room int, gauge func(*prometheus.Desc, int64, ...string)) {
 	const seriesPerTopic = 3
-	gauge(descLettersStuck, int64(len(inside.Of(n).Shares().StuckLetters())))
+	gauge(descLettersStuck, int64(len(n.Shares().StuckLetters())))
 	ctx, cancel := context.WithTimeout(context.Background(), queues.TimestampsTime)
 	defer cancel()
 	state := n.State()
@@ -168,7 +167,7 @@ func collectQueues(n *cluster.Node, room int, gauge func(*prometheus.Desc, int64
 		if g.Kind != fsm.GroupShare {
 			continue
 		}
-		for id, b := range inside.Of(n).Shares().Backlogs(ctx, g.ID) {
+		for id, b := range n.Shares().Backlogs(ctx, g.ID) {
 			topic, ok := state.Topic(id)
 			if room -= seriesPerTopic; room < 0 {
 				return

@@ -5,7 +5,6 @@ import (
 
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -14,7 +13,7 @@ const orAllRanges = ", or -1 for all ranges"
 
 // checkRangeGiven refuses a body without a range, unless the topic has only one. orElse ends the list of the choices.
 func checkRangeGiven(ctx context.Context, state *fsm.State, topic, orElse string) error {
-	if !adminapi.LacksRange(ctx, inside.Key{}) {
+	if !adminapi.LacksRange(ctx) {
 		return nil
 	}
 	t, err := lookup.TopicNamed(state, topic)

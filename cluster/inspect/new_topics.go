@@ -7,7 +7,6 @@ import (
 
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -18,7 +17,7 @@ const refreshWait = time.Second
 func refresh(ctx context.Context, n *cluster.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, refreshWait)
 	defer cancel()
-	return inside.Of(n).Refresh(ctx)
+	return n.Refresh(ctx)
 }
 
 // lacksTopic reports whether a request names a topic or range that this node does not know.
@@ -46,7 +45,7 @@ func spreading[Req, Resp any](a *Admin,
 	return func(ctx context.Context, req Req) (Resp, error) {
 		out, err := change(ctx, req)
 		if err == nil {
-			inside.Of(a.node.Load()).Spread(ctx)
+			a.node.Load().Spread(ctx)
 		}
 		return out, err
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -69,7 +68,7 @@ func setOffsets(ctx context.Context, here *group.Coordinator, state *fsm.State, 
 	offsets []fsm.GroupOffset) error {
 	if g, ok := state.Group(id); ok && (g.Kind == fsm.GroupShare ||
 		g.Offsets == 0 && queues.HasSettings(state.GroupConfig(id))) {
-		return inside.Of(here).ResetShares(ctx, id, lookup.Convert(offsets,
+		return here.ResetShares(ctx, id, lookup.Convert(offsets,
 			func(o fsm.GroupOffset) fsm.ShareStart { return fsm.ShareStart{Range: o.Range, Offset: o.Offset} }),
 			g.Kind != fsm.GroupShare)
 	}
@@ -177,7 +176,7 @@ func (a *Admin) deleteOffsets(ctx context.Context, n *cluster.Node,
 	}
 	var errs []error
 	if g.Kind == fsm.GroupShare {
-		err = inside.Of(here).ResetShares(ctx, g.ID, lookup.Convert(ranges,
+		err = here.ResetShares(ctx, g.ID, lookup.Convert(ranges,
 			func(r vtop.Range) fsm.ShareStart { return fsm.ShareStart{Range: r, Offset: fsm.NoShareStart} }), false)
 	} else {
 		errs, err = here.DeleteOffsets(ctx, g.ID, ranges)
@@ -191,8 +190,8 @@ func (a *Admin) deleteOffsets(ctx context.Context, n *cluster.Node,
 // offsetsOf returns the committed offsets of a group, or the start offsets of a share group.
 func offsetsOf(state *fsm.State, g *fsm.Group) []*fsm.GroupOffset {
 	if g.Kind == fsm.GroupShare {
-		return lookup.Convert(slices.Collect(inside.Of(state).Shares().Of(g.ID)),
-			func(p *fsm.ShareProgress) *fsm.GroupOffset { return p.Position(inside.Key{}) })
+		return lookup.Convert(slices.Collect(state.Shares().Of(g.ID)),
+			func(p *fsm.ShareProgress) *fsm.GroupOffset { return p.Position() })
 	}
 	return slices.Collect(state.Offsets(g.ID))
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/gap"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -111,8 +110,8 @@ func offsetsOn(state *fsm.State, r vtop.Range) (out map[string]*fsm.GroupOffset)
 			add(id, o)
 		}
 	}
-	for p := range inside.Of(state).Shares().On(r) {
-		add(p.Group, p.Position(inside.Key{}))
+	for p := range state.Shares().On(r) {
+		add(p.Group, p.Position())
 	}
 	return out
 }

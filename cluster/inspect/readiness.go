@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop/cluster"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // serveReadyz returns 200 once the node has joined, has the metadata, knows a Raft leader and can serve clients.
@@ -26,7 +25,7 @@ func (a *Admin) serveReadyz(w http.ResponseWriter, r *http.Request) {
 	}
 	n, err := a.ready()
 	if err == nil && caughtUp {
-		if err = inside.Of(n).WhyBehind(); err != nil {
+		if err = n.WhyBehind(); err != nil {
 			err = fmt.Errorf("not caught up: %w", err)
 		}
 	} else if err == nil {
@@ -69,7 +68,7 @@ func whyNoRaftLeader(n *cluster.Node) error {
 }
 
 func whyCutOff(n *cluster.Node) error {
-	if why := inside.Of(n).WhyCutOff(); why != "" {
+	if why := n.WhyCutOff(); why != "" {
 		return errors.New("this node is cut off from the cluster, and refuses Kafka clients: " + why)
 	}
 	return nil
@@ -82,7 +81,7 @@ func (a *Admin) whyNotServing(n *cluster.Node) error {
 	}
 	// Without lease time, a node that has logins or ACLs refuses its clients. Only the start waits for it: a late
 	// heartbeat must not take a running node out of a load balancer.
-	if !a.hadLeaseTime.Load() && n.TimeLeft() <= 0 && inside.Of(n).WhyBehind() != nil {
+	if !a.hadLeaseTime.Load() && n.TimeLeft() <= 0 && n.WhyBehind() != nil {
 		return errors.New("waiting for the Raft leader to acknowledge a heartbeat")
 	}
 	a.hadLeaseTime.Store(true)

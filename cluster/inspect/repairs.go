@@ -13,7 +13,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/planner"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/remains"
 	"github.com/vtop-log/vtop/internal/service/nodeapi"
 	"github.com/vtop-log/vtop/transport"
@@ -96,7 +95,7 @@ func (a *Admin) submitRepairs(ctx context.Context, n *cluster.Node,
 	usable := slices.DeleteFunc(p.Voted(req), func(r *fsm.Range) bool { return p.WhyUnusable(dest, r) != "" })
 	if len(usable) > 0 {
 		left := time.Until(giveUp)
-		unfinished := verifyVoters(ctx, inside.Of(n).NewAsker(), dest, usable, func(id vtop.Range) bool {
+		unfinished := verifyVoters(ctx, n.NewAsker(), dest, usable, func(id vtop.Range) bool {
 			r, ok := n.State().Range(id)
 			if ok {
 				_, ok = r.VoterOn(dest)
@@ -183,7 +182,7 @@ func localPrefix(ctx context.Context, n *cluster.Node, req nodeapi.LocalPrefixRe
 	var p remains.Prefix
 	_, r, err := lookup.RangeNamed(n.State(), req.RangeRequest)
 	if err == nil {
-		p, err = inside.Of(n.Engine()).Prefix(ctx, r.ID, vtop.ReplicaID(req.ReplicaID))
+		p, err = n.Engine().Prefix(ctx, r.ID, vtop.ReplicaID(req.ReplicaID))
 	}
 	if errors.Is(err, vtop.ErrReplicaLost) {
 		return nil, adminapi.Errorf(adminapi.CodeConflict, "%v", err)

@@ -111,7 +111,6 @@ func (a *Admin) handleRepairs(mux *adminapi.Server) {
 	adminapi.ListRepairs.Handle(mux, whenReady(a, listRepairs))
 	adminapi.GetRepair.Handle(mux, whenReady(a, getRepair))
 	adminapi.CancelRepair.Handle(mux, whenReady(a, cancelRepair))
-	adminapi.ListPins.Handle(mux, func(context.Context, adminapi.None) ([]adminapi.Pin, error) { return nil, nil })
 	adminapi.GetHeal.Handle(mux, diagnosing(a, noRanges, diagnosis.Diagnosis.GetHeal))
 	adminapi.PauseHeal.Handle(mux, planning(a, noRanges, (*planner.Planner).PauseHeal))
 	adminapi.ResumeHeal.Handle(mux, planning(a, noRanges, (*planner.Planner).ResumeHeal))

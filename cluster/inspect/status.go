@@ -5,7 +5,6 @@ import (
 
 	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
 	"github.com/vtop-log/vtop/cluster/internal/restore"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -34,7 +33,7 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 		s.Ready, s.Reason, s.Health = false, err.Error(), "unavailable"
 		s.Problems = append(s.Problems, a.fullVoters(ctx, startingNode{n})...)
 		s.Summary = diagnosis.NotReadySummary(startingNode{n}, s)
-		s.Problems = append(s.Problems, diagnosis.OtherClusterProblems(inside.Of(n).ForeignNodes())...)
+		s.Problems = append(s.Problems, diagnosis.OtherClusterProblems(n.ForeignNodes())...)
 		diagnosis.WarnOfOtherCluster(s)
 		return s, nil
 	}
@@ -45,9 +44,9 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 		p = a.diagnose(ctx, n, req)
 	}
 	s.Problems = append(s.Problems, a.unreachableKafkaPorts(ctx, p)...)
-	inside.Of(n).Backups.AddStatus(s)
+	n.Backups.AddStatus(s)
 	backups := state.Backups()
-	passwordsOf(p.Survey).addStatus(s, inside.Of(n).Backups.WhyOff() == nil && backups.Complete.ID != 0,
+	passwordsOf(p.Survey).addStatus(s, n.Backups.WhyOff() == nil && backups.Complete.ID != 0,
 		keyless(backups, backups.Complete.Index))
 	restore.AddStatus(n.State(), s)
 	s.Tiering = tierNotes(n)

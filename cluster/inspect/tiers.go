@@ -16,7 +16,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/tiering"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/archive"
@@ -28,7 +27,7 @@ import (
 
 // tierProblems reports the first range for each kind of trouble, because a store that is down affects all.
 func (a *Admin) tierProblems(n *cluster.Node, st *fsm.State) (out []adminapi.Problem) {
-	troubles := inside.Of(n).Tiering.Troubles()
+	troubles := n.Tiering.Troubles()
 	for len(troubles) > 0 {
 		first, count := troubles[0], 1
 		for count < len(troubles) && troubles[count].Kind == first.Kind {
@@ -74,7 +73,7 @@ type fillWatch struct {
 
 // observe returns the bytes above the disk's reserve, and by how many they fall each second.
 func (w *fillWatch) observe(n *cluster.Node) (room uint64, perSecond float64) {
-	stuck := slices.ContainsFunc(inside.Of(n).Tiering.Troubles(),
+	stuck := slices.ContainsFunc(n.Tiering.Troubles(),
 		func(t tiering.Trouble) bool { return t.Kind == tiering.Moving })
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -114,7 +113,7 @@ func listTopicNames(names []string) string {
 // tierNotes names the topics whose settings for tiering cannot work, and a running copy. Those are no problems: release
 // 0.3 accepts such settings, and calls the cluster healthy.
 func tierNotes(n *cluster.Node) (notes []string) {
-	st, off := n.State(), inside.Of(n).Tiering.WhyOff()
+	st, off := n.State(), n.Tiering.WhyOff()
 	var reasons []string
 	byReason := map[string][]string{}
 	for t := range st.Topics() {
@@ -171,7 +170,7 @@ func finalizeNotes(n *cluster.Node, level fsm.Level) []string {
 		return nil
 	}
 	when := ""
-	if inside.Of(n).Backups.Store == nil {
+	if n.Backups.Store == nil {
 		when = ", once the nodes have a --store"
 	}
 	return []string{fmt.Sprintf("From feature level %d, topics with remote.storage.enable=true will be tiered%s: %s. "+
@@ -216,7 +215,7 @@ var (
 
 func (c *Collector) collectTiers(state *fsm.State, out scrape) {
 	out.gauge("tier_segments", float64(state.TieredCount()), "Segments of the cluster that only the store has.")
-	out.gauge("tier_failures", float64(len(inside.Of(c.node).Tiering.Troubles())),
+	out.gauge("tier_failures", float64(len(c.node.Tiering.Troubles())),
 		"Ranges for which this node cannot read tiered records, or cannot move or copy segments to the store.")
 	out.counter("tier_read_bytes_total", c.node.Engine().TieredReadBytes(),
 		"Bytes of tiered segments that this node has downloaded for clients.")

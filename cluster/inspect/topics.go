@@ -12,7 +12,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/internal/service/imports"
@@ -41,7 +40,7 @@ func (a *Admin) createTopic(ctx context.Context, n *cluster.Node,
 	}
 	level := uint32(n.State().Cluster().Level)
 	if err := cmp.Or(topicconfig.ValidateAt(level, req.Config, n.ReplicasFor(req.Replicas)),
-		defaults.CheckNewTopic(n.State().DefaultsOf(req.Name), req.Config, inside.Of(n).Tiering.WhyOff())); err != nil {
+		defaults.CheckNewTopic(n.State().DefaultsOf(req.Name), req.Config, n.Tiering.WhyOff())); err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
 	}
 	// A standby selects all names. That of a drill has the time, so no source needs it.
@@ -105,7 +104,7 @@ func configureTopic(ctx context.Context, n *cluster.Node, req adminapi.Configure
 	replicas := defaults.ReplicasToCheck(t.Config, after.Config, min(after.Replicas, after.ReplicationFactor))
 	err = topicconfig.ValidateAt(level, after.Config, replicas)
 	if err == nil {
-		err = defaults.CheckTopic(state, t, after.Config, inside.Of(n).Tiering.WhyOff())
+		err = defaults.CheckTopic(state, t, after.Config, n.Tiering.WhyOff())
 	}
 	if err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
@@ -129,7 +128,7 @@ func alterDefaults(ctx context.Context, n *cluster.Node, req adminapi.DefaultsRe
 	state, replicas := n.State(), n.ReplicasFor(0)
 	err := defaults.Validate(uint32(state.Cluster().Level), state.Defaults(), req.Set, req.Delete, replicas)
 	if err == nil {
-		err = defaults.ValidateTiers(state, req.Set, req.Delete, inside.Of(n).Tiering.WhyOff())
+		err = defaults.ValidateTiers(state, req.Set, req.Delete, n.Tiering.WhyOff())
 	}
 	if err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)

@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -73,7 +72,7 @@ func unreadBefore(state *fsm.State, r *fsm.Range, end vtop.Offset, empty *fsm.Em
 			out[id] = records
 		}
 	}
-	for p := range inside.Of(state).Shares().On(r.ID) {
+	for p := range state.Shares().On(r.ID) {
 		if records := p.Unread(end, emptyFrom); records > 0 {
 			out[p.Group] = records
 		}

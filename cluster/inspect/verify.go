@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/internal/verify"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -54,6 +53,6 @@ func (a *Admin) getSafeToStop(ctx context.Context, n *cluster.Node,
 	}
 	check, cancel := context.WithTimeout(ctx, askTimeout) // the survey reports a node that does not respond
 	defer cancel()
-	inside.Of(n).NewAsker().Ask(check, questions)
+	n.NewAsker().Ask(check, questions)
 	return a.diagnose(ctx, n, adminapi.LocalRequest{Topics: adminapi.AllTopics}).GetSafeToStop(ctx, req)
 }

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // deafness is a time in which this node heard nobody, so it had probably lost its own network. When that returns, the
@@ -17,7 +16,7 @@ type deafness struct {
 
 // NoteDeafness records it if all nodes that have ever sent a beat, except this one, have stopped. Call it regularly
 // while this node is not the Raft leader.
-func (t trackerInside) NoteDeafness(self vtop.NodeName) {
+func (t *Tracker) NoteDeafness(self vtop.NodeName) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now, silent, since := t.nowLocked(), 0, time.Duration(0)
@@ -37,7 +36,7 @@ func (t trackerInside) NoteDeafness(self vtop.NodeName) {
 
 // ExcuseDeafness restarts the silence limit of the nodes that were last heard when a recent deafness began. Call it
 // before the Raft leader acts on verdicts.
-func (t trackerInside) ExcuseDeafness() {
+func (t *Tracker) ExcuseDeafness() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if now := t.nowLocked(); now < t.deaf.excusedUntil {
@@ -49,9 +48,3 @@ func (t trackerInside) ExcuseDeafness() {
 	}
 	t.deaf = deafness{}
 }
-
-// trackerInside has the methods of a Tracker that only vtop itself calls.
-type trackerInside struct{ *Tracker }
-
-// Inside is closed to other modules.
-func (t *Tracker) Inside(inside.Key) trackerInside { return trackerInside{t} }

@@ -148,10 +148,8 @@ func healthOf(b *peerpb.Beat, peer transport.Caller) Health {
 		FreeBytes:   b.GetFreeBytes(),
 		Applied:     b.GetAppliedIndex(),
 		unreached:   b.GetUnreached(),
-		hidden: healthInside{
-			SyncTime:  time.Duration(min(b.GetSyncUs(), uint64(time.Hour.Microseconds()))) * time.Microsecond,
-			RoomBytes: b.GetRoomBytes(),
-		},
+		SyncTime:    time.Duration(min(b.GetSyncUs(), uint64(time.Hour.Microseconds()))) * time.Microsecond,
+		RoomBytes:   b.GetRoomBytes(),
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Health is what a node reports about itself in a beat.
@@ -28,19 +27,11 @@ type Health struct {
 	Leaving bool
 	// unreached: the node receives no Raft messages, so it cannot learn of changes of the metadata.
 	unreached bool
-	hidden    healthInside
-}
-
-// healthInside has the part of a Health that only vtop itself reports and reads.
-type healthInside struct {
 	// SyncTime is how long a sync takes at present, or 0 if it is unknown.
 	SyncTime time.Duration
 	// RoomBytes is the free space above the reserve, or 0 if it is unknown.
 	RoomBytes uint64
 }
-
-// Inside is closed to other modules.
-func (h *Health) Inside(inside.Key) *healthInside { return &h.hidden }
 
 // Limits are the times after which a problem makes a node unfit.
 type Limits struct {
@@ -68,22 +59,12 @@ type Verdict struct {
 	Health Health
 	// SilentFor is the time since the last beat, or since the tracker was first asked about the node.
 	SilentFor time.Duration
-	// silent: the node is dead only because of that time.
-	silent bool
-}
-
-// verdictInside has the findings of a Verdict that only vtop itself reads.
-type verdictInside struct {
-	// Silent: the node has stopped sending beats, but nothing shows that its process has ended.
+	// Silent: the node is dead only because of that time. Nothing shows that its process has ended.
 	Silent bool
-	// Stopping: the node has announced its stop in a beat of the last second.
-	Stopping bool
 }
 
-// Inside is closed to other modules.
-func (v Verdict) Inside(inside.Key) verdictInside {
-	return verdictInside{Silent: v.silent, Stopping: v.Health.Leaving && v.SilentFor < time.Second}
-}
+// Stopping reports whether the node has announced its stop in a beat of the last second.
+func (v Verdict) Stopping() bool { return v.Health.Leaving && v.SilentFor < time.Second }
 
 type record struct {
 	health  Health
@@ -212,7 +193,7 @@ func (t *Tracker) Verdict(node vtop.NodeName) Verdict {
 	case r.refused:
 		v.Reason = "the process is gone: connection lost, and a new one was refused or closed"
 	case silent > t.limits.Silence:
-		v.Reason, v.silent = fmt.Sprintf("silent for %s", silent.Round(time.Millisecond)), true
+		v.Reason, v.Silent = fmt.Sprintf("silent for %s", silent.Round(time.Millisecond)), true
 	case r.health.DiskStalled > t.limits.DiskStall:
 		v.Reason = fmt.Sprintf("disk stalled for %s", r.health.DiskStalled.Round(time.Millisecond))
 	case r.health.DiskFailing:

@@ -23,8 +23,8 @@ func (ad *admission) openRaftDir() (*raftdb.DB, error) {
 
 func (ad *admission) openDB() (*raftdb.DB, error) {
 	db, err := raftdb.Open(ad.cfg.RaftDir, ad.name(), ad.log)
-	if err == nil && ad.cfg.beforeSync != nil {
-		db.DelaySyncs(ad.cfg.beforeSync)
+	if err == nil && ad.cfg.BeforeSync != nil {
+		db.DelaySyncs(ad.cfg.BeforeSync)
 	}
 	return db, err
 }

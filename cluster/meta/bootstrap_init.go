@@ -36,7 +36,7 @@ func (r *initRequest) refuse() {
 
 // Init tries once to create a cluster of this node and those at the addresses of Config.Join. A member that is in
 // nodes must have that storage id. Once its round has begun, Init waits for the result even if ctx ends.
-func (m metaInside) Init(ctx context.Context, nodes map[vtop.NodeName]string) initResult {
+func (m *Meta) Init(ctx context.Context, nodes map[vtop.NodeName]string) initResult {
 	req := &initRequest{nodes: nodes, done: make(chan struct{})}
 	m.retryNow.Send()
 	select {

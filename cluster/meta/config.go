@@ -18,7 +18,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/rollback"
 	"github.com/vtop-log/vtop/cluster/meta/internal/gossip"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
@@ -111,6 +110,8 @@ type Config struct {
 	Keeper *rollback.Keeper
 	// Level is the feature level that the data directory has recorded, or 0.
 	Level fsm.Level
+	// BeforeSync is called before each sync of raft.db, so that a drill can slow it down. Optional.
+	BeforeSync func()
 
 	Machine *fsm.Machine
 	// Peers carries the calls to other nodes, and Raft the connections of the Raft server.
@@ -119,14 +120,9 @@ type Config struct {
 	Log   hclog.Logger
 
 	gossipKey []byte
-	// beforeSync is set by DelaySyncs.
-	beforeSync func()
 	// lookupHost replaces the resolver for the advertised gossip address in tests.
 	lookupHost func(ctx context.Context, host string) ([]string, error)
 }
-
-// DelaySyncs makes each sync of raft.db call beforeSync first, so that a drill can slow it down.
-func (c *Config) DelaySyncs(_ inside.Key, beforeSync func()) { c.beforeSync = beforeSync }
 
 const defaultPeerPort = "9640"
 

@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/wait"
@@ -150,7 +149,7 @@ func (m *Meta) HasLeaderContact() bool {
 }
 
 // SinceLeaderContact returns the time since the last message from a Raft leader. It is 0 on the leader.
-func (m metaInside) SinceLeaderContact() time.Duration {
+func (m *Meta) SinceLeaderContact() time.Duration {
 	s := m.server.Load()
 	if s == nil || s.Raft.State() == raft.Leader {
 		return 0
@@ -170,7 +169,7 @@ func (m *Meta) ResignIfUnreachable(ctx context.Context, hasHeartbeatMajority fun
 
 // ResignIfSlow hands the Raft leadership over whenever demoted reports that this node's disk is slow. fit reports
 // whether another node could lead instead. It returns when ctx ends.
-func (m metaInside) ResignIfSlow(ctx context.Context, demoted func() bool, fit func(vtop.NodeName) bool) {
+func (m *Meta) ResignIfSlow(ctx context.Context, demoted func() bool, fit func(vtop.NodeName) bool) {
 	for wait.Sleep(ctx, wait.UntilTick(time.Second)) == nil {
 		if m.IsLeader() && demoted() {
 			m.server.Load().ResignFor(ctx, fit)
@@ -180,12 +179,12 @@ func (m metaInside) ResignIfSlow(ctx context.Context, demoted func() bool, fit f
 
 // UseSyncTimes lets elections wait for slow disks. of returns how long a sync takes on a node; 0 if that is unknown, or
 // if the node does not run.
-func (m metaInside) UseSyncTimes(of func(vtop.NodeName) time.Duration) {
+func (m *Meta) UseSyncTimes(of func(vtop.NodeName) time.Duration) {
 	m.syncTimes.Store(&of)
 }
 
 // SlowRound returns the time that slow disks add to a proposal at present. It is 0 unless a commit needs such a disk.
-func (m metaInside) SlowRound() time.Duration {
+func (m *Meta) SlowRound() time.Duration {
 	if s := m.server.Load(); s != nil {
 		return s.SlowRound()
 	}
@@ -194,7 +193,7 @@ func (m metaInside) SlowRound() time.Duration {
 
 // whileSlow returns a timeout that grows by SlowRound.
 func (m *Meta) whileSlow(timeout time.Duration) func() time.Duration {
-	return func() time.Duration { return timeout + inside.Of(m).SlowRound() }
+	return func() time.Duration { return timeout + m.SlowRound() }
 }
 
 func (m *Meta) syncTimeOf(name vtop.NodeName) time.Duration {

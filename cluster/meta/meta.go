@@ -17,7 +17,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -237,7 +236,7 @@ func (m *Meta) Heard(from transport.Caller) { m.bootstrapper.recordCall(from) }
 func (m *Meta) LogStall() time.Duration { return m.db().Log.Stall() }
 
 // LogSyncTime returns how long a sync of Raft's log takes at present; 0 if there was no recent write.
-func (m metaInside) LogSyncTime() time.Duration { return m.db().Log.SyncTime() }
+func (m *Meta) LogSyncTime() time.Duration { return m.db().Log.SyncTime() }
 
 // Stats returns statistics of Raft and of this package as text.
 func (m *Meta) Stats() map[string]string {
@@ -308,9 +307,3 @@ func (m *Meta) NodeAddress(name vtop.NodeName) (fsm.Addresses, bool) { return m.
 func (m *Meta) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	return m.addrs.ServerAddr(id)
 }
-
-// metaInside has the methods of a Meta that only vtop itself calls.
-type metaInside struct{ *Meta }
-
-// Inside is closed to other modules.
-func (m *Meta) Inside(inside.Key) metaInside { return metaInside{m} }

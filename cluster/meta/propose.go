@@ -42,7 +42,7 @@ func (m *Meta) Propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error
 }
 
 // Commit is Propose, but does not wait until this node has applied the command.
-func (m metaInside) Commit(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
+func (m *Meta) Commit(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 	return m.propose(ctx, cmd, func(context.Context, uint64) error { return nil })
 }
 

@@ -89,7 +89,7 @@ const (
 // its last committed command. Refresh promises less in two ways. It does not wait for proposals that are under way. And
 // for a moment after a change of the leader, it can miss what the new one has committed, so no invariant may rely on
 // it.
-func (m metaInside) Refresh(ctx context.Context) error {
+func (m *Meta) Refresh(ctx context.Context) error {
 	return m.applyUpTo(ctx, m.refreshes)
 }
 

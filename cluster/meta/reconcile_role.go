@@ -12,7 +12,7 @@ import (
 
 // HasRaftRole reports whether this node is a Raft voter, or a non-voter that the leader has no reason to promote. It
 // may call the other nodes, because their number decides how many vote.
-func (m metaInside) HasRaftRole(ctx context.Context) bool {
+func (m *Meta) HasRaftRole(ctx context.Context) bool {
 	s := m.server.Load()
 	if s == nil {
 		return false

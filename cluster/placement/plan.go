@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Node is a node as far as leases depend on it.
@@ -17,18 +16,9 @@ type Node struct {
 	HasRoom bool
 	// Leases is the number of leases that it holds in the applied state.
 	Leases int
-
-	hidden nodeInside
-}
-
-// nodeInside has the properties of a Node that only vtop itself sets.
-type nodeInside struct {
 	// Slow: its disk is much slower than those of the other nodes.
 	Slow bool
 }
-
-// Inside is closed to other modules.
-func (n *Node) Inside(inside.Key) *nodeInside { return &n.hidden }
 
 // UnknownEnd is the log end of a voter that has not answered, or was not asked.
 const UnknownEnd vtop.Offset = -1
@@ -114,8 +104,8 @@ func better(n *Node, v Voter, b *Node, bv Voter, r Range) bool {
 	if v.Damaged != bv.Damaged {
 		return bv.Damaged
 	}
-	if n.hidden.Slow != b.hidden.Slow {
-		return b.hidden.Slow
+	if n.Slow != b.Slow {
+		return b.Slow
 	}
 	if v.LastEpoch != bv.LastEpoch {
 		return v.LastEpoch > bv.LastEpoch

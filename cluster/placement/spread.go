@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Disk is a node that takes part in balancing.
@@ -14,34 +13,25 @@ type Disk struct {
 	Rack string
 	// Full: the node gives replicas away, but gets none.
 	Full bool
-	// room is the number of bytes that the node can take before it is full, or 0 if that is unknown.
-	room int64
-	// wasFull: the disk was full recently, so it gets only replicas that leave it far from full.
-	wasFull bool
+	// Room is the number of bytes that the node can take before it is full, or 0 if that is unknown.
+	Room int64
+	// WasFull: the disk was full recently, so it gets only replicas that leave it far from full.
+	WasFull bool
 }
 
-// diskInside has the accounting of space, which only vtop itself uses.
-type diskInside struct{ *Disk }
-
-// Inside is closed to other modules.
-func (d *Disk) Inside(inside.Key) diskInside { return diskInside{d} }
-
-// SetRoom sets room and wasFull.
-func (d diskInside) SetRoom(bytes int64, wasFull bool) { d.room, d.wasFull = bytes, wasFull }
-
 // Takes reports whether a replica of the range fits on the disk.
-func (d diskInside) Takes(r Holding) bool {
+func (d *Disk) Takes(r Holding) bool {
 	need := r.Bytes + r.Bytes/10
-	if d.wasFull {
-		need = 2 * (r.Bytes + r.tail)
+	if d.WasFull {
+		need = 2 * (r.Bytes + r.Tail)
 	}
-	return !d.Full && (d.room == 0 && !d.wasFull || need <= d.room)
+	return !d.Full && (d.Room == 0 && !d.WasFull || need <= d.Room)
 }
 
 // Reserve counts a planned replica against the room.
-func (d diskInside) Reserve(r Holding) {
-	if d.room > 0 {
-		d.room = max(d.room-r.Bytes, 1)
+func (d *Disk) Reserve(r Holding) {
+	if d.Room > 0 {
+		d.Room = max(d.Room-r.Bytes, 1)
 	}
 }
 
@@ -50,16 +40,13 @@ type Holding struct {
 	Range vtop.Range
 	// Bytes is the size of its sealed segments.
 	Bytes int64
-	// tail is the most that its other records can take.
-	tail int64
+	// Tail is the most that its other records can take.
+	Tail int64
 	// Target are the nodes of the range, the preferred leader first.
 	Target []vtop.NodeName
 	// Fixed: the range counts for the shares, but its replicas must not move now.
 	Fixed bool
 }
-
-// SetTail sets the most bytes that the records outside the sealed segments can take.
-func (r *Holding) SetTail(_ inside.Key, bytes int64) { r.tail = bytes }
 
 // Move changes the target of a range: node To takes the replica of node From, or only its place as preferred
 // leader.
@@ -212,7 +199,7 @@ func (s *spread) best(from, to *load, m measure) *Holding {
 		size := [2]int64{r.Bytes, 1}
 		switch {
 		case r.Fixed, size[m] == 0, slices.Contains(r.Target, to.Name), 4*apart[m] < 5*size[m],
-			apart[byBytes] < r.Bytes && !keepsEven(r), !inside.Of(to).Takes(*r):
+			apart[byBytes] < r.Bytes && !keepsEven(r), !to.Takes(*r):
 		case best != nil && cmp.Or(cmp.Compare(distance(r.Bytes, ideal), distance(best.Bytes, ideal)),
 			order(misfit(r), misfit(best))) >= 0:
 		case s.racks(swapped(r.Target, from.Name, to.Name)) >= s.racks(r.Target):
@@ -275,7 +262,7 @@ func (s *spread) move(r *Holding, from, to *load) Move {
 	}
 	from.add(r, -1)
 	to.add(r, 1)
-	inside.Of(to).Reserve(*r)
+	to.Reserve(*r)
 	r.Fixed = true
 	return m
 }

@@ -238,14 +238,14 @@ func TestSpread_MovesOnlyWhatFits(t *testing.T) {
 		want int
 	}{
 		{"the room is unknown", Disk{}, 3},
-		{"there is room for two", Disk{room: 250}, 2},
-		{"a replica would fill the disk", Disk{room: 100}, 0},
-		{"a disk that was full has too little for the open segment", Disk{room: 250, wasFull: true}, 0},
-		{"a disk that was full has plenty", Disk{room: 1000, wasFull: true}, 3},
+		{"there is room for two", Disk{Room: 250}, 2},
+		{"a replica would fill the disk", Disk{Room: 100}, 0},
+		{"a disk that was full has too little for the open segment", Disk{Room: 250, WasFull: true}, 0},
+		{"a disk that was full has plenty", Disk{Room: 1000, WasFull: true}, 3},
 	} {
 		var ranges []Holding
 		for i := range int32(6) {
-			ranges = append(ranges, Holding{Range: vtop.Range{Index: i}, Bytes: 100, tail: 50, Target: []vtop.NodeName{"a"}})
+			ranges = append(ranges, Holding{Range: vtop.Range{Index: i}, Bytes: 100, Tail: 50, Target: []vtop.NodeName{"a"}})
 		}
 		c.to.Name = "b"
 		if moves := Spread([]Disk{{Name: "a"}, c.to}, ranges, 10); len(moves) != c.want {

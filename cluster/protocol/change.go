@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // ChangeKind says how the replicas change.
@@ -46,15 +45,9 @@ type Settlement struct {
 	// Quorum is the highest quorum position reported for the present epoch and configuration version. A new epoch
 	// and a change of voters set it back to NoOffset.
 	Quorum vtop.Offset
-	// orCovered lets a change begin before the last one has settled, if Leading.covers allows it. The state machine
+	// OrCovered lets a change begin before the last one has settled, if Leading.covers allows it. The state machine
 	// must then accept it without a settlement too.
-	orCovered bool
-}
-
-// OrCovered returns s with orCovered set to allowed.
-func (s Settlement) OrCovered(_ inside.Key, allowed bool) Settlement {
-	s.orCovered = allowed
-	return s
+	OrCovered bool
 }
 
 // Settled reports whether the voters may change again: in this epoch, a majority of the present voters has
@@ -94,7 +87,7 @@ func (l *Leading) Begin(c Change, logEnd vtop.Offset,
 	case c.Kind == AddVoter && l.marks.Of(c.Replica) < l.high:
 		return 0, 0, fmt.Errorf("replica %d has acknowledged offset %d, the high watermark is %d: %w",
 			c.Replica, l.marks.Of(c.Replica), l.high, ErrChange)
-	case !applied.Settled() && !(applied.orCovered && l.covers(c)):
+	case !applied.Settled() && !(applied.OrCovered && l.covers(c)):
 		return 0, 0, fmt.Errorf("quorum position %d, settle mark %d: %w", applied.Quorum, applied.Mark, ErrNotSettled)
 	}
 	next, err := c.Of(l.voters.Present)

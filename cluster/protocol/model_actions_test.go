@@ -160,7 +160,7 @@ func (w *world) begin(l *Leading, c Change, end vtop.Offset, applied Settlement)
 // settlement is the settlement that the leader uses when it proposes a change.
 func (w *world) settlement(n *node) Settlement {
 	s := n.view.set
-	s.orCovered = true
+	s.OrCovered = true
 	if w.rules.proposeUnsettled {
 		s.Quorum = s.Mark
 	}

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Member is one replica of a range, as the leader sees it.
@@ -17,18 +16,12 @@ type Member struct {
 	// Live: the replica follows the leader now, and has everything that the leader's log had when it started to
 	// follow. The leader's own replica is always live.
 	Live bool
-	// full: the replica is not live, but answers the leader. It refuses records because its disk is full.
-	full bool
-}
-
-// WithFullDisk returns m with full set.
-func (m Member) WithFullDisk(_ inside.Key, full bool) Member {
-	m.full = full
-	return m
+	// Full: the replica is not live, but answers the leader. It refuses records because its disk is full.
+	Full bool
 }
 
 // answers reports whether the replica can take part in a promotion now.
-func (m Member) answers() bool { return (m.Live || m.full) && !m.Lost }
+func (m Member) answers() bool { return (m.Live || m.Full) && !m.Lost }
 
 // Plan chooses the next replica to add or remove, until every node of the range's target has a voter and no other
 // node has one. It decides only the order: Leading.Begin and the state machine refuse changes that are not safe.

@@ -25,7 +25,7 @@ func TestPlan_Order(t *testing.T) {
 		for i, c := range conditions {
 			out = append(out, Member{
 				Replica: vtop.ReplicaID(i + 1), InTarget: c != leaves && c != gone && c != fullLeaves, Lost: c == lost,
-				Live: c == stays || c == leaves, full: c == full || c == fullLeaves,
+				Live: c == stays || c == leaves, Full: c == full || c == fullLeaves,
 			})
 		}
 		return out
@@ -66,7 +66,7 @@ func TestPlan_Order(t *testing.T) {
 		{"a full voter that leaves is removed", members(stays, fullLeaves, full, stays), nil, 3, Change{RemoveVoter, 2}},
 		{"a live voter leaves although the target has a full one", members(stays, leaves, full, stays), nil, 3,
 			Change{RemoveVoter, 2}},
-		{"a full learner waits", members(stays, stays), []Member{{Replica: 8, InTarget: true, full: true}}, 3, Change{}},
+		{"a full learner waits", members(stays, stays), []Member{{Replica: 8, InTarget: true, Full: true}}, 3, Change{}},
 		{"a target of fewer nodes", members(stays, leaves, leaves), nil, 1, Change{RemoveVoter, 2}},
 	} {
 		marks := Marks{{1, 10}, {2, 10}, {3, 10}, {4, 10}, {8, 10}, {9, 7}}

@@ -293,7 +293,7 @@ func TestLeading_CoveredChangesNeedNoSettlement(t *testing.T) {
 		for _, m := range (Marks{{1, 9}, {2, 5}, {3, 5}, {4, c.fourHas}}) {
 			l.Acknowledge(2, m.Replica, m.End)
 		}
-		applied := Settlement{Mark: 9, Quorum: 5, orCovered: c.orCovered}
+		applied := Settlement{Mark: 9, Quorum: 5, OrCovered: c.orCovered}
 		if _, _, err := l.Begin(c.change, 9, applied); !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, want %v", c.name, err, c.want)
 		}

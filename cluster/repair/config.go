@@ -10,7 +10,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 )
@@ -55,14 +54,8 @@ type Following struct {
 	HighWatermark vtop.Offset
 	// Why is the reason why the replica does not follow. It is empty if the replica follows.
 	Why string
-	// awaitsReads is true while the leader waits for the voters to verify their records.
-	awaitsReads bool
-}
-
-// WithAwaitsReads returns f with awaitsReads set.
-func (f Following) WithAwaitsReads(_ inside.Key, awaits bool) Following {
-	f.awaitsReads = awaits
-	return f
+	// AwaitsReads is true while the leader waits for the voters to verify their records.
+	AwaitsReads bool
 }
 
 func (c Config) withDefaults() (Config, error) {

@@ -125,7 +125,7 @@ func (t *task) whyNotVoter(s jobState, rep fsm.Replica) string {
 		if v.Node != s.job.Replace || slices.Contains(s.rg.Target, v.Node) {
 			continue
 		}
-		if t.r.cfg.Follows(t.rng).awaitsReads {
+		if t.r.cfg.Follows(t.rng).AwaitsReads {
 			t.moved = time.Now()
 			return fmt.Sprintf("%s: the replicas that stay verify their records before the one on node %q goes",
 				repairwait.Turn, v.Node)

@@ -10,7 +10,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // voterChange is a proposed change of the replicas whose outcome is not known yet.
@@ -83,7 +82,7 @@ func (l *leadership) beginChange(change fsm.ReplicaChange, node vtop.NodeName,
 	kind := map[fsm.ReplicaChange]protocol.ChangeKind{fsm.PromoteLearner: protocol.AddVoter,
 		fsm.RemoveVoter: protocol.RemoveVoter}[change]
 	if kind != 0 {
-		applied := protocol.Settlement{Mark: rg.SettleMark, Quorum: rg.QuorumPosition}.OrCovered(inside.Key{}, orCovered)
+		applied := protocol.Settlement{Mark: rg.SettleMark, Quorum: rg.QuorumPosition, OrCovered: orCovered}
 		if rg.ConfigVersion != l.quorum.Version() || rg.Lease.Epoch != l.epoch {
 			return nil, fmt.Errorf("range %s: configuration version %d is applied, but the leader still uses %d: %w", l.r,
 				rg.ConfigVersion,

@@ -84,4 +84,4 @@ func (e *Engine) directoryWorker() {
 }
 
 // DirectoriesDue returns roughly how many directories of replicas wait to be created or removed.
-func (e engineInside) DirectoriesDue() int { return int(e.directoriesDue.Load()) }
+func (e *Engine) DirectoriesDue() int { return int(e.directoriesDue.Load()) }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -26,7 +25,7 @@ func TestDirectories_DeletionsDoNotHoldUpAFailover(t *testing.T) {
 			return nil
 		})
 	}
-	due := func() int { return inside.Of(c.nodes["c"].engine).DirectoriesDue() }
+	due := func() int { return c.nodes["c"].engine.DirectoriesDue() }
 	c.mustPropose(&fsm.DeleteTopic{ID: old})
 	c.await("the deletions to wait", func() bool { return due() >= ranges })
 	c.lead("b", r)

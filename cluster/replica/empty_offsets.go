@@ -7,7 +7,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/storage"
 )
@@ -38,7 +37,7 @@ func (e *Engine) EmptyOffsets(ctx context.Context, r vtop.Range, end vtop.Offset
 			positions = append(positions, from)
 		}
 	}
-	for p := range inside.Of(e.machine.State()).Shares().On(r) {
+	for p := range e.machine.State().Shares().On(r) {
 		if from := max(p.End(), start); from < end {
 			positions = append(positions, from)
 		}

@@ -16,7 +16,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/internal/verify"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/wait"
@@ -374,9 +373,3 @@ func (e *Engine) slowWorker() {
 		e.slow.done(r)
 	}
 }
-
-// engineInside has the methods of an Engine that only vtop itself calls.
-type engineInside struct{ *Engine }
-
-// Inside is closed to other modules.
-func (e *Engine) Inside(inside.Key) engineInside { return engineInside{e} }

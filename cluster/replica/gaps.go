@@ -4,7 +4,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // appendGap appends the range's last gap, unless the log has it. It runs before the leadership appends anything else.
@@ -15,7 +14,7 @@ func (l *leadership) appendGap(rg *fsm.Range) error {
 		return nil
 	}
 	l.start = next
-	return inside.Of(l.log).AppendGap(l.epoch, next)
+	return l.log.AppendGap(l.epoch, next)
 }
 
 // deletedGap returns an empty batch that leads a reader to the log start, or nil if records were deleted in between.

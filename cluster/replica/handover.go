@@ -6,7 +6,7 @@ import (
 )
 
 // NewHandover returns the service that pauses ranges before their leases move.
-func (e engineInside) NewHandover() *handover.Service {
+func (e *Engine) NewHandover() *handover.Service {
 	return &handover.Service{Self: e.self, State: e.machine.State, Network: e.cfg.Network, Log: e.log,
 		Arrivals: &e.arrivals,
 		Leading: func(r vtop.Range, epoch vtop.Epoch) (handover.Leadership, bool) {

@@ -2,8 +2,6 @@ package replica
 
 import (
 	"testing"
-
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // A record with acks=1 has its answer while only the leader stores it. A planned move must wait for it too.
@@ -11,7 +9,7 @@ func TestHandover_WaitsForRecordsThatOnlyTheLeaderHas(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r, a := c.r(0), c.nodes["a"]
 	epoch := c.lead("a", r)
-	service := inside.Of(a.engine).NewHandover()
+	service := a.engine.NewHandover()
 	if _, ok := service.Leading(r, epoch+1); ok {
 		t.Error("a call for another epoch would pause this one")
 	}

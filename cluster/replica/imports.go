@@ -6,16 +6,15 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/internal/importer"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/storage/producers"
 )
 
 // ImportLogs returns importer.Config.Open.
-func (e engineInside) ImportLogs() func(name string, r vtop.Range, epoch vtop.Epoch) (importer.Log, error) {
+func (e *Engine) ImportLogs() func(name string, r vtop.Range, epoch vtop.Epoch) (importer.Log, error) {
 	return func(name string, r vtop.Range, epoch vtop.Epoch) (importer.Log, error) {
 		ld, err := e.serving(r, epoch)
-		return &importedLog{e.Engine, ld, func() error { return imports.CheckCopying(e.machine.State(), name, r) }}, err
+		return &importedLog{e, ld, func() error { return imports.CheckCopying(e.machine.State(), name, r) }}, err
 	}
 }
 
@@ -33,7 +32,7 @@ func (l *importedLog) End() vtop.Offset       { return l.ld.log.End() }
 func (l *importedLog) Append(b batch.Batch) (err error) {
 	l.engine.append(l.ld.r, l.ld.epoch, acksCopy, b, func(result vtop.AppendResult) { err = result.Err },
 		func(ld *leadership) (vtop.Offset, *producers.Duplicate, error) {
-			return b.BaseOffset(), nil, inside.Of(ld.log).AppendCopy(ld.epoch, b, l.allowed)
+			return b.BaseOffset(), nil, ld.log.AppendCopy(ld.epoch, b, l.allowed)
 		})
 	return err
 }

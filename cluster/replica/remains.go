@@ -8,7 +8,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/remains"
 	"github.com/vtop-log/vtop/storage"
 )
@@ -19,7 +18,7 @@ import (
 // loss is a new one, and needs a new recovery (I10).
 
 // Prefix measures the valid prefix of this node's replica with the given id, also if it is lost.
-func (e engineInside) Prefix(ctx context.Context, r vtop.Range, id vtop.ReplicaID) (remains.Prefix, error) {
+func (e *Engine) Prefix(ctx context.Context, r vtop.Range, id vtop.ReplicaID) (remains.Prefix, error) {
 	s := e.slots.get(r, false)
 	if s != nil {
 		s.slow.Lock()
@@ -33,7 +32,7 @@ func (e engineInside) Prefix(ctx context.Context, r vtop.Range, id vtop.ReplicaI
 	if !ok || rep.Node != e.self {
 		return remains.Prefix{}, fmt.Errorf("%w: node %q has no replica %d of %s", vtop.ErrUnknownRange, e.self, id, r)
 	}
-	p, err := inside.Of(e.store).Prefix(ctx, askAbout(rg, rep))
+	p, err := e.store.Prefix(ctx, askAbout(rg, rep))
 	// An epoch that has started meanwhile would make its own records look invalid.
 	if now, ok := e.machine.State().Range(r); err == nil && (!ok || lastStarted(now) != lastStarted(rg)) {
 		err = fmt.Errorf("%w: an epoch of %s has just started", vtop.ErrNotReady, e.name(r))
@@ -101,7 +100,7 @@ func (s *slot) keepPrefix(rg *fsm.Range, mine fsm.Replica) error {
 		return fmt.Errorf("%w: range %s failed to cut its log, and will try again; check the disk and its free space",
 			vtop.ErrStorage, s.r)
 	}
-	_, err := inside.Of(e.store).KeepPrefix(e.ctx, askAbout(rg, mine), max(loss.From, rg.LogStart))
+	_, err := e.store.KeepPrefix(e.ctx, askAbout(rg, mine), max(loss.From, rg.LogStart))
 	s.mu.Lock()
 	if s.cutFailure = ""; errors.Is(err, vtop.ErrStorage) {
 		s.cutFailure = err.Error()

@@ -11,7 +11,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/gap"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -57,7 +56,7 @@ func (n *node) recoveryFrom(r vtop.Range) *fsm.RecoverRange {
 	n.c.t.Helper()
 	rg := n.c.rangeOf(r)
 	own := rg.Replicas[slices.IndexFunc(rg.Replicas, func(rep fsm.Replica) bool { return rep.Node == n.name })]
-	p, err := inside.Of(n.engine).Prefix(n.c.t.Context(), r, own.ID)
+	p, err := n.engine.Prefix(n.c.t.Context(), r, own.ID)
 	if err != nil {
 		n.c.t.Fatal(err)
 	}

@@ -91,7 +91,7 @@ func newVerifier(e *Engine) *verify.Verifier {
 }
 
 // Verifier returns the part that checks this node's files and records for others.
-func (e engineInside) Verifier() *verify.Verifier { return e.verifier }
+func (e *Engine) Verifier() *verify.Verifier { return e.verifier }
 
 // askLogEnds calls LogEnds on a node, which may be this one.
 func (e *Engine) askLogEnds(ctx context.Context, node vtop.NodeName,

@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/wait"
@@ -166,7 +165,7 @@ func (e *Engine) openSlow(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replic
 		}
 		found = made
 	}
-	inside.Of(found).OnDurableInline(func(_ vtop.Offset, err error) { s.onDurable(found, err) })
+	found.OnDurableInline(func(_ vtop.Offset, err error) { s.onDurable(found, err) })
 	s.mu.Lock()
 	s.log = found
 	s.promise, s.reconciled = protocol.Promise{}, protocol.Compared{}

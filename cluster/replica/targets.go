@@ -8,7 +8,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -88,7 +87,7 @@ func planFor(rg *fsm.Range, ld *leadership) protocol.Plan {
 	live, full := ld.live(true), ld.fullFollowers()
 	for _, rep := range rg.Replicas {
 		m := protocol.Member{Replica: rep.ID, InTarget: slices.Contains(rg.Target, rep.Node), Lost: rep.Lost != "",
-			Live: live[rep.ID]}.WithFullDisk(inside.Key{}, full.Has(rep.ID))
+			Live: live[rep.ID], Full: full.Has(rep.ID)}
 		if rep.Role == fsm.Voter {
 			plan.Voters = append(plan.Voters, m)
 		} else {

@@ -78,7 +78,7 @@ func (w *watches) moved(r vtop.Range) {
 }
 
 // QuietRanges returns what the Kafka API needs to leave the ranges without new records alone.
-func (e engineInside) QuietRanges() quiet.Node { return quietRanges{e.Engine} }
+func (e *Engine) QuietRanges() quiet.Node { return quietRanges{e} }
 
 type quietRanges struct{ e *Engine }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/certdir"
 	"github.com/vtop-log/vtop/internal/base/input"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
@@ -150,7 +149,7 @@ func (f *issueFlags) issue(cmd *cobra.Command, name string) (cert, key []byte, h
 		return cert, key, fmt.Sprintf("Kafka client %s, with the subject CN=%[1]s,O=%s", name, tlsid.ClientOrganization), err
 	}
 	if f.server {
-		cert, key, err = ca.IssueServer(inside.Key{}, req, time.Now())
+		cert, key, err = ca.IssueServer(req, time.Now())
 		return cert, key, fmt.Sprintf("server %s at %s", name, strings.Join(req.Hosts, ", ")), err
 	}
 	cert, key, err = ca.Issue(req, time.Now())

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -20,8 +19,6 @@ type drillFlags struct {
 	cfg   drill.Config
 	html  string
 	login kafkaLogin
-	// formerParallel is --at-once. It counts if --parallel is not set.
-	formerParallel int
 }
 
 const drillHelp = `Injects faults into the cluster under load. At the end it reads all records again, and checks that
@@ -65,8 +62,6 @@ func drillCommand(o *options) *cobra.Command {
 		"how long to wait for the cluster to become healthy, or safe for the next fault (default 2m)")
 	flags.IntVar(&f.cfg.Parallel, "parallel", 0,
 		"number of simultaneous faults; only the first is checked for safety (default 1)")
-	flags.IntVar(&f.formerParallel, "at-once", 0, "former name of --parallel")
-	_ = flags.MarkDeprecated("at-once", "use --parallel") // fails only for an unknown flag
 	flags.IntVar(&f.cfg.Ranges, "ranges", 0, "number of ranges of the temporary topic (default 3)")
 	flags.IntVar(&f.cfg.Replicas, "replicas", 0,
 		"replication factor of the temporary topic (default 3, at most the number of nodes)")
@@ -83,7 +78,6 @@ func drillCommand(o *options) *cobra.Command {
 }
 
 func (o *options) drill(cmd *cobra.Command, f *drillFlags) error {
-	f.cfg.Parallel = cmp.Or(f.cfg.Parallel, f.formerParallel)
 	if err := f.cfg.Check(); err != nil {
 		return usagef("%w", err)
 	}

@@ -36,7 +36,9 @@ func (o *options) identity() (*tlsid.Identity, error) {
 }
 
 // endpoints splits --endpoint.
-func (o *options) endpoints() ([]string, error) { return splitEndpoints(o.endpoint, complete(o.tls)) }
+func (o *options) endpoints() ([]string, error) {
+	return splitEndpoints(o.endpoint, o.tls.Cert != "" && o.tls.Key != "" && o.tls.CA != "")
+}
 
 func splitEndpoints(list string, withTLS bool) ([]string, error) {
 	var out []string
@@ -110,9 +112,7 @@ func (o *options) openFleet() (*fleet.Fleet, error) {
 	if err := o.checkTarget(); err != nil {
 		return nil, err
 	}
-	if p := o.target.Profile; p == nil {
-		o.useFormerVariables()
-	} else if o.endpoint == "" && !o.target.named {
+	if p := o.target.Profile; p != nil && o.endpoint == "" && !o.target.named {
 		return nil, usagef("the command needs an admin port, but has only Kafka addresses: add one with vtopctl "+
 			"profile set %s --endpoint HOST", p.Name)
 	}

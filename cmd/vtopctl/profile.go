@@ -104,7 +104,7 @@ func drawProfiles(w io.Writer, all []shownProfile) {
 
 // warnOfOverrides names the variables that would aim the next command away from the current profile.
 func (o *options) warnOfOverrides(cmd *cobra.Command) {
-	choice, err := profiles.UserDir().Choose(profiles.Command{Getenv: withFormerEndpoint, Owns: profileOwns})
+	choice, err := profiles.UserDir().Choose(profiles.Command{Getenv: os.Getenv, Owns: profileOwns})
 	if err != nil {
 		warnf(cmd, "%v", err)
 	} else if choice.Warning != "" {

@@ -68,7 +68,7 @@ func completeSettings(cmd *cobra.Command, values map[string]string, fromVariable
 	case values[profiles.Endpoint]+values[profiles.Bootstrap] != "":
 	case cmd.Flags().Changed("endpoint"):
 		return usagef("--endpoint is empty: is a variable empty?")
-	case withFormerEndpoint(variableFor("endpoint")) != "":
+	case os.Getenv(variableFor("endpoint")) != "":
 		return usagef("the environment has an endpoint, but the command has none: add --endpoint, or --from-variables")
 	default:
 		values[profiles.Endpoint] = defaultEndpoint

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/manifest"
@@ -58,7 +57,7 @@ type segmentView interface {
 // segmentFiles shows a node's segments with the records that are only in its write journal, or warns that it cannot.
 func segmentFiles(cmd *cobra.Command) segmentView {
 	warned := map[string]bool{}
-	return storage.AsReplayed(inside.Key{}, vfs.OS(), func(err error) {
+	return storage.AsReplayed(vfs.OS(), func(err error) {
 		if !warned[err.Error()] {
 			warned[err.Error()] = true
 			fmt.Fprintf(cmd.ErrOrStderr(), "warning: records may be missing: %v\n", err)

@@ -35,7 +35,7 @@ func (o *options) chooseTarget(flags *pflag.FlagSet) {
 	t := &o.target
 	t.chosen.Do(func() {
 		t.Choice, t.err = profiles.UserDir().Choose(profiles.Command{Flags: changedFlags(flags),
-			Getenv: withFormerEndpoint, Owns: profileOwns})
+			Getenv: os.Getenv, Owns: profileOwns})
 		if t.err != nil {
 			t.err = usagef("%w", t.err)
 		}
@@ -56,7 +56,20 @@ func (o *options) chooseTarget(flags *pflag.FlagSet) {
 		}
 		slices.Sort(t.variables)
 		t.named = o.flags.Changed("endpoint") || !t.Sets("endpoint") && t.Getenv(variableFor("endpoint")) != ""
+		if !t.named && !flags.Changed(profiles.Flag) {
+			t.err = cmp.Or(t.err, refuseMisnamedEndpoint())
+		}
 	})
+}
+
+// refuseMisnamedEndpoint keeps a command that is meant for one cluster from reaching that of the current profile, or
+// the one on this machine.
+func refuseMisnamedEndpoint() error {
+	if os.Getenv("VTOP_ENDPOINT") == "" {
+		return nil
+	}
+	return usagef("VTOP_ENDPOINT is set, but vtopctl reads %s, and its other variables begin with %s too: rename it, or "+
+		"unset it", variableFor("endpoint"), variablePrefix)
 }
 
 // changedFlags returns the values of the flags on the command line.

@@ -3,9 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
-	"time"
 
 	"github.com/spf13/pflag"
 
@@ -19,9 +17,7 @@ import (
 type config struct {
 	node.Config
 	allowDrills, supervised bool
-	// pinIdle is the former form of RepairHold: see compat.go.
-	pinIdle time.Duration
-	sources sources
+	sources                 sources
 }
 
 func defaults() config {
@@ -88,7 +84,7 @@ func merge(f *pflag.FlagSet, c *config, environ func(string) (string, bool)) err
 		return err
 	}
 	c.ListenerSettings = append([]string{}, splitListenerSettings(strings.Join(c.ListenerSettings, ","))...)
-	return c.useFormerSettings(given, os.Stderr)
+	return nil
 }
 
 func flagText(fl *pflag.Flag) string {

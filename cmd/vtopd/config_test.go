@@ -57,13 +57,6 @@ func TestLoad_FlagListReplacesTheFileList(t *testing.T) {
 	}
 }
 
-func TestLoad_BothAdvertiseSpellings(t *testing.T) {
-	c, err := loadArgs(t, nil, "--kafka-addr-advertise", "h:1", "--peer-advertise", "h:2")
-	if err != nil || c.Advertise.Kafka != "h:1" || c.Advertise.Peer != "h:2" {
-		t.Fatalf("%+v, %v", c, err)
-	}
-}
-
 func TestLoad_RefusalsSayWhatToDo(t *testing.T) {
 	bad := filepath.Join(t.TempDir(), "bad.toml")
 	if err := os.WriteFile(bad, []byte("node-id = \"a\"\nracks = \"b\"\n"), 0o600); err != nil {

@@ -63,7 +63,6 @@ type devSettings struct {
 // bind adds the flags that dev does not have already.
 func (s *devSettings) bind(devFlags *pflag.FlagSet) {
 	bindFlags(&s.flags, new(defaults()))
-	devFlags.SetNormalizeFunc(s.flags.GetNormalizeFunc())
 	devFlags.AddFlagSet(&s.flags)
 }
 

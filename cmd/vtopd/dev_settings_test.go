@@ -107,7 +107,7 @@ func TestDevSettings_EveryAddressIsOwned(t *testing.T) {
 func TestDevSettings_MistakesStartNothing(t *testing.T) {
 	for args, want := range map[string]string{
 		"--join a:1":                           "takes no --join: its nodes form a cluster of their own",
-		"--nodes 1 --kafka-addr-advertise a:1": "takes no --kafka-advertise",
+		"--nodes 1 --kafka-advertise a:1":      "takes no --kafka-advertise",
 		"--config vtopd.toml":                  "(lease-time is set in vtopd.toml:1)",
 		"--config /dev/stdin":                  "each node reads it",
 		"--lease-tim 1m":                       "did you mean --lease-time?",

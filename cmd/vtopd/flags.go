@@ -10,7 +10,6 @@ import (
 // bindFlags binds each flag to its setting. The help texts are also the comments in packaging/vtopd.toml: see
 // sample_test.go.
 func bindFlags(f *pflag.FlagSet, c *config) {
-	bindAliases(f, c)
 	f.String("config", "", "TOML configuration file; settings have the same names as these flags")
 	f.Var(input.TextFlag(&c.Name), "node-id", "name of this node, unique in the cluster")
 	f.Var(input.PathFlag(&c.DataDir), "data-dir", "directory for this node's data; nodes must not share a directory")

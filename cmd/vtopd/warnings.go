@@ -13,8 +13,8 @@ import (
 
 const variablePrefix = "VTOP_"
 
-// otherVariables have vtopd's prefix, but are not settings: images set the version, and vtopctl reads the endpoint.
-var otherVariables = []string{"VTOP_VERSION", "VTOP_ENDPOINT", envSuccessor, child.LifelineVariable}
+// otherVariables have vtopd's prefix, but are not settings. Images set the version.
+var otherVariables = []string{"VTOP_VERSION", envSuccessor, child.LifelineVariable}
 
 // warnOfStrayVariables logs each variable that looks like a setting but is not one. It is no error, because other
 // programs may use the same prefix. The value may be a secret, so it is not logged.

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -84,10 +83,10 @@ func TestObserver_MissesOnlyRecordsAboveTheLatestStart(t *testing.T) {
 	o := newObserver(ObserverConfig{Topic: "t"})
 	o.sawRecord(&kgo.Record{Offset: 0})
 	o.sawRecord(&kgo.Record{Offset: 1})
-	wantBreach(t, "both are deleted", o.CheckFrom(inside.Key{}, nil, map[int32]int64{0: 2}), "", "")
-	wantBreach(t, "one is deleted", o.CheckFrom(inside.Key{}, nil, map[int32]int64{0: 1}), K2, "offset 1 of t/0 is missing")
+	wantBreach(t, "both are deleted", o.Check(nil, map[int32]int64{0: 2}), "", "")
+	wantBreach(t, "one is deleted", o.Check(nil, map[int32]int64{0: 1}), K2, "offset 1 of t/0 is missing")
 	o.sawStart(kadm.ListedOffset{Offset: 2}, time.Now())
-	wantBreach(t, "the observer knows a later start", o.CheckFrom(inside.Key{}, nil, map[int32]int64{0: 1}), "", "")
+	wantBreach(t, "the observer knows a later start", o.Check(nil, map[int32]int64{0: 1}), "", "")
 }
 
 func TestObserver_FindsDecreasingOffsets(t *testing.T) {
@@ -107,7 +106,7 @@ func TestObserver_FindsDecreasingOffsets(t *testing.T) {
 	wantBreach(t, "end", o.breaches, K3, "went back from 12 (epoch 2) to 11")
 	o.sawStart(kadm.ListedOffset{Offset: 4}, now)
 	o.sawStart(kadm.ListedOffset{Offset: 3}, now)
-	wantBreach(t, "start", o.Check(nil), K3, "start of t/0 went back from 4 to 3")
+	wantBreach(t, "start", o.Check(nil, nil), K3, "start of t/0 went back from 4 to 3")
 	if n := o.ForgiveStarts(func(_ int32, asked time.Time) bool { return asked.Equal(now) }); n != 1 {
 		t.Errorf("ignored %d lower start offsets from a deposed leader, want 1", n)
 	}

@@ -11,8 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Observer is a read-only client. It consumes records as they arrive, and polls the start and end offsets of each
@@ -231,12 +229,9 @@ func (o *Observer) Stop() {
 	o.client.Close()
 }
 
-// Check returns the breaches found so far. final is the content of the topic after all writes have stopped.
-func (o *Observer) Check(final []Read) []Breach { return o.CheckFrom(inside.Key{}, final, nil) }
-
-// CheckFrom is Check for a topic with retention. starts has the start offsets from after final was read, because the
-// observer's own may be older than that.
-func (o *Observer) CheckFrom(_ inside.Key, final []Read, starts map[int32]int64) []Breach {
+// Check returns the breaches found so far. final is the content of the topic after all writes have stopped. For a topic
+// with retention, starts has the start offsets from after final was read, because the observer's own may be older.
+func (o *Observer) Check(final []Read, starts map[int32]int64) []Breach {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	first := maps.Clone(o.first)

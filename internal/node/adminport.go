@@ -9,7 +9,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/vtop-log/vtop/cluster/inspect"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -22,8 +21,8 @@ func (n *Node) openAdmin() error {
 		n.operators.AddCertificate("peer and admin ports", c.TLS)
 		n.registry.MustRegister(inspect.CertificateMetrics(c.TLS)...)
 	}
-	inside.Of(n.operators).ReportVolatile(warnIfVolatile(n.log, *c))
-	inside.Of(n.operators).ReportPasswords(c.passwords(n.listeners))
+	n.operators.ReportVolatile(warnIfVolatile(n.log, *c))
+	n.operators.ReportPasswords(c.passwords(n.listeners))
 	c.warnIfNoBackupKey(n.log, n.listeners)
 	n.operators.WatchKafkaPort(n.kafkaPortsOpen)
 	if c.Drills != nil {
@@ -38,7 +37,7 @@ func (n *Node) openAdmin() error {
 		}
 	}
 	n.Admin = n.operators.Handler(hosts, promhttp.HandlerFor(n.registry, promhttp.HandlerOpts{}), profiles())
-	n.Admin.NameRanges(inside.Key{}, n.names.name)
+	n.Admin.NameRanges(n.names.name)
 	if c.AdminAddr == "" {
 		return nil
 	}
@@ -49,7 +48,7 @@ func (n *Node) openAdmin() error {
 	if err != nil {
 		return fmt.Errorf("admin port: %w", err)
 	}
-	n.adminPort = adminapi.Serve(inside.Key{}, port, c.TLS, n.Admin, n.log.Named("admin"))
+	n.adminPort = adminapi.Serve(port, c.TLS, n.Admin, n.log.Named("admin"))
 	if c.OpenFiles > 0 {
 		n.adminPort.LimitConnections(max(c.OpenFiles/2, 16)) // a sixteenth of the limit on open files: see vtopd's fitFiles
 	}

@@ -33,10 +33,7 @@ import (
 type Config struct {
 	// Config has the settings as the operator gave them. clusterConfig completes them.
 	cluster.Config
-	Kafka  kafka.Config
-	Backup archive.Settings
-	// MaxJournalSize is the size up to which the write journal's two files together grow while many ranges are busy.
-	MaxJournalSize int64
+	Kafka kafka.Config
 
 	// KafkaAddr and Advertise.Kafka are lists: see Listeners. Start opens no port for an empty address.
 	KafkaAddr, AdminAddr string
@@ -111,8 +108,8 @@ func Defaults() Config {
 			ScrubRate:       8 << 20,
 			RepairHold:      2 * time.Minute,
 			OffsetRetention: 7 * 24 * time.Hour,
+			Backup:          archive.Settings{Interval: 5 * time.Minute, Keep: 7 * 24 * time.Hour},
 		},
-		Backup:                archive.Settings{Interval: 5 * time.Minute, Keep: 7 * 24 * time.Hour},
 		Kafka:                 kafka.DefaultConfig(),
 		KafkaAddr:             "127.0.0.1:9092",
 		AdminAddr:             "127.0.0.1:9642",

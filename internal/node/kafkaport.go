@@ -6,7 +6,6 @@ import (
 	"net"
 
 	"github.com/vtop-log/vtop/cluster/inspect"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/kafka"
 )
 
@@ -17,7 +16,7 @@ import (
 // refused connection makes them try another node.
 func (n *Node) serveKafka(ctx context.Context, server *kafka.Server) (err error) {
 	if n.cfg.RedirectClients {
-		n.watchers.Go(func() { inside.Of(server).RedirectAroundSilence(ctx, n.Cluster) })
+		n.watchers.Go(func() { server.RedirectAroundSilence(ctx, n.Cluster) })
 	}
 	refused, admitted := n.Cluster.Meta().Admission()
 	announced, failed := make(chan error, 1), make(chan error, len(n.listeners))
@@ -35,8 +34,8 @@ func (n *Node) serveKafka(ctx context.Context, server *kafka.Server) (err error)
 			if closing == nil {
 				err = n.listenKafka(server, n.listeners[first:], failed)
 			}
-		case <-inside.Of(n.Cluster).CutOffChanged():
-			inside.Of(server).SetCutOff(inside.Of(n.Cluster).WhyCutOff() != "")
+		case <-n.Cluster.CutOffChanged():
+			server.SetCutOff(n.Cluster.WhyCutOff() != "")
 		case <-ctx.Done():
 			n.log.Info("stopping: transferring leases to other nodes first")
 			return nil
@@ -67,7 +66,7 @@ func (n *Node) newKafka() (*kafka.Server, error) {
 	n.operators.WatchTraffic(server.Traffic())
 	n.operators.WatchConnections(server.Connections, n.cfg.Kafka.MaxConnections, n.cfg.LimitOrigin)
 	n.operators.WatchMemory(server.MemoryWaits)
-	inside.Of(n.Cluster).Importer.WatchSettings(func() map[string]string { return inside.Of(server).BrokerSettings() })
+	n.Cluster.Importer.WatchSettings(func() map[string]string { return server.BrokerSettings() })
 	return server, nil
 }
 

@@ -24,8 +24,8 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect"
 	"github.com/vtop-log/vtop/internal/base/diskreserve"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
+	"github.com/vtop-log/vtop/internal/service/selffault"
 	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -147,24 +147,18 @@ func (n *Node) start(ctx, watching context.Context) error {
 
 // clusterConfig adds what the cluster.Node needs in addition to the operator's settings.
 func (n *Node) clusterConfig() cluster.Config {
-	c, backup := n.cfg.Config, n.cfg.Backup
-	if backup.Open == nil {
-		backup.Open = n.cfg.storeAt
+	c := n.cfg.Config
+	if c.Backup.Open == nil {
+		c.Backup.Open = n.cfg.storeAt
 	}
-	backup.CheckPlace = n.cfg.CheckStorePlace
+	c.Backup.CheckPlace = n.cfg.CheckStorePlace
 	c.BootstrapExpect, c.BootstrapPermit = n.cfg.bootstrapSettings()
 	c.InitialACLMode = n.cfg.initialACLMode(n.listeners)
-	hidden := inside.Of(&c)
-	hidden.SetBackup(backup)
-	hidden.SetMaxJournalSize(n.cfg.MaxJournalSize)
 	if n.cfg.ImportLogins != "" {
-		hidden.SetImportLogins(imports.LoginsIn(n.cfg.ImportLogins))
+		c.SourceLogins = imports.LoginsIn(n.cfg.ImportLogins)
 	}
-	if n.cfg.Drills != nil {
-		hidden.AllowDrills()
-	}
-	if n.cfg.Network != nil {
-		hidden.UseNetwork(n.cfg.Network)
+	if c.Host.Faults = n.cfg.Network; c.Host.Faults == nil && n.cfg.Drills != nil {
+		c.Host.Faults = new(selffault.Network)
 	}
 	at := &c.Advertise
 	at.Peer, at.Gossip = cmp.Or(at.Peer, c.PeerBind), cmp.Or(at.Gossip, c.GossipBind)
@@ -255,7 +249,7 @@ func (n *Node) stop(limit time.Duration) error {
 		n.Cluster.TransferAll(moving)
 	}
 	if s := n.kafka.Load(); s != nil {
-		inside.Of(s).RedirectClients(moving)
+		s.RedirectClients(moving)
 		errs = append(errs, s.Close(ctx))
 	}
 	if n.export != nil {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/repeat"
 )
 
@@ -158,8 +157,8 @@ func (w *turns) write() {
 	table, n := w.tables[w.table], w.round*w.producers+w.id
 	b := rewrite(w.batch, batch.Producer{ID: w.id, Sequence: int32(w.round * 10 & (1<<31 - 1))}, vtop.Offset(n*10), 10,
 		newYear+n/100)
-	_, found := inside.Of(table).Twin(b, 0)
-	if dup, _, err := inside.Of(table).CheckAfter(repeat.ByNumbers, b, 0); found || dup != nil || err != nil {
+	_, found := table.Twin(b, 0)
+	if dup, _, err := table.CheckAfter(repeat.ByNumbers, b, 0); found || dup != nil || err != nil {
 		panic(fmt.Sprintf("a new batch has a twin (%t), the duplicate %v or the error %v", found, dup, err))
 	}
 	table.Add(b)

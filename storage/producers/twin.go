@@ -3,18 +3,11 @@ package producers
 import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/repeat"
 )
 
-// tableInside is the part of a Table that is hidden from other modules.
-type tableInside struct{ *Table }
-
-// Inside is for this module only.
-func (t *Table) Inside(inside.Key) tableInside { return tableInside{t} }
-
 // Twin returns the stored batch that b may be a retry of. Batches below since were restored.
-func (t tableInside) Twin(b batch.Batch, since vtop.Offset) (twin repeat.Twin, found bool) {
+func (t *Table) Twin(b batch.Batch, since vtop.Offset) (twin repeat.Twin, found bool) {
 	p := t.set.find(b.ProducerID())
 	if p == nil || p.epoch != b.ProducerEpoch() || !p.hasBatchAt(b.BaseSequence()) {
 		return repeat.Twin{}, false
@@ -33,7 +26,7 @@ func (t tableInside) Twin(b batch.Batch, since vtop.Offset) (twin repeat.Twin, f
 }
 
 // CheckAfter is CheckSince after the verdict on the twin of b, if it has one. Only a twin can be a duplicate.
-func (t tableInside) CheckAfter(verdict repeat.Verdict, b batch.Batch,
+func (t *Table) CheckAfter(verdict repeat.Verdict, b batch.Batch,
 	since vtop.Offset) (dup *Duplicate, known bool, err error) {
 	p := t.set.find(b.ProducerID())
 	if p != nil && verdict == repeat.Store {

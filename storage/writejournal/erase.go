@@ -27,7 +27,7 @@ func (r *remains) add(end int64) { r.last, r.all = end, max(r.all, end) }
 // outlasts three of them, unless its file cannot be released.
 //
 // Commits continue meanwhile. A file that cannot be written is removed, and Recycle creates a new one.
-func (j journalInside) Erase(ctx context.Context) (failed error) {
+func (j *Journal) Erase(ctx context.Context) (failed error) {
 	for i, s := range j.salts {
 		if s.inUse() || j.remains[i].all == 0 {
 			continue
@@ -65,7 +65,7 @@ func (j *Journal) erase(ctx context.Context, file int) error {
 
 // RemoveReleased removes the released files that still have blocks. Call it before Close, because no later process
 // uses them.
-func (j journalInside) RemoveReleased() (failed error) {
+func (j *Journal) RemoveReleased() (failed error) {
 	for i, s := range j.salts {
 		if !s.inUse() && j.remains[i].all > 0 {
 			failed = errors.Join(failed, j.remove(i))

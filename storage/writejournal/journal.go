@@ -23,7 +23,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -191,23 +190,12 @@ func (j *Journal) Blocks() ([]Block, error) {
 	return blocks, errors.Join(skipped, err)
 }
 
-// journalInside is the part of a Journal that is hidden from other modules.
-type journalInside struct{ *Journal }
-
-// Inside is for this module only.
-func (j *Journal) Inside(inside.Key) journalInside { return journalInside{j} }
-
-// Commit appends blocks and reports whether they are durable. If not, they may still be replayed.
+// Commit appends blocks and reports whether they are durable. If not, they may still be replayed, unless written is
+// false too: they have then reached no file.
 //
 // The first caller of a round writes it, as soon as the previous round has ended. A round never waits for more
 // members. The number of callers limits its size (I13).
-func (j *Journal) Commit(blocks []Block) (durable bool) {
-	durable, _ = inside.Of(j).Submit(blocks)
-	return durable
-}
-
-// Submit is like Commit, and also reports whether the blocks may have reached a file. If not, they are never replayed.
-func (j journalInside) Submit(blocks []Block) (durable, written bool) {
+func (j *Journal) Commit(blocks []Block) (durable, written bool) {
 	j.mu.Lock()
 	r, first := j.forming, j.forming == nil
 	if first {

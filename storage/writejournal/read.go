@@ -97,7 +97,7 @@ func usedBytes(f io.ReaderAt, size int64, s salt, buffer []byte) (int64, error) 
 
 // Scavenge returns the intact blocks of both files, by the salts in their headers. It is for a journal that does not
 // match its StateFile. The blocks may be old, so they must never overwrite anything.
-func (j journalInside) Scavenge() (all []Block) {
+func (j *Journal) Scavenge() (all []Block) {
 	for i := range j.salts {
 		data, _, err := readPages(j.cfg.FS, j.cfg.path(i))
 		if err != nil || len(data) < headerSize {

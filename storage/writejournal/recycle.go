@@ -55,7 +55,7 @@ func (j *Journal) removeEarlier() {
 
 // Vanished reports whether the active file was removed, replaced or emptied, and then stops using it. It would still
 // take writes, but no start could replay them.
-func (j journalInside) Vanished() bool {
+func (j *Journal) Vanished() bool {
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()
 	if j.active == none || j.files[j.active] == nil {

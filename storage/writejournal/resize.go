@@ -9,7 +9,7 @@ import (
 const growthStep = 1 << 20
 
 // Filled returns the used bytes of the active file, and whether they are enough to ask for the next file.
-func (j journalInside) Filled() (bytes int64, nearlyFull bool) {
+func (j *Journal) Filled() (bytes int64, nearlyFull bool) {
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()
 	return j.pos, j.isNearlyFull()
@@ -19,7 +19,7 @@ func (j journalInside) Filled() (bytes int64, nearlyFull bool) {
 // feature.GrowingJournal. StateFile does not name a released file, so a crash may leave it in any state.
 //
 // Commits continue meanwhile. After an error, the file is removed, and Recycle creates a new one.
-func (j journalInside) Resize(ctx context.Context, size int64) error {
+func (j *Journal) Resize(ctx context.Context, size int64) error {
 	for i, s := range j.salts {
 		if s.inUse() || j.files[i] == nil {
 			continue

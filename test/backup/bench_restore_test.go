@@ -22,7 +22,7 @@ import (
 func (b *bench) restoreInto(c *harness.Cluster, url string) {
 	admin := adminapi.NewClient(c.Nodes[0].Admin, nil)
 	must(adminapi.BeginRestore.Call(b.Context(), admin, adminapi.RestoreRequest{From: url, Topics: []string{"bulk1"},
-		Replicas: len(c.Nodes), JoinSlices: true}))
+		Replicas: len(c.Nodes)}))
 	for range wait.Ticks(b.Context(), 20*time.Millisecond) {
 		if now := must(adminapi.GetRestore.Call(b.Context(), admin, adminapi.None{})); now.Failure != "" {
 			b.Fatal(now.Failure)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -100,7 +99,7 @@ func TestLock_APurgeSaysWhatStays(t *testing.T) {
 	n.backUp()
 	must(0, n.DeleteTopic(t.Context(), r.Topic))
 	n.awaitSweep()
-	_, err := inside.Of(n).Backups.Purge(t.Context(), "orders")
+	_, err := n.Backups.Purge(t.Context(), "orders")
 	contains(t, fmt.Sprint(err), "the store keeps 1 object", "once the lock has ended", "RetentionPolicyNotMet")
 	s3.Inject(faultys3.On("DELETE .*/points/", retained))
 	s.awaitKeys("-slice", 0)

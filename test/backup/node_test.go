@@ -42,10 +42,10 @@ func startNode(t testing.TB, s objstore.Store, interval time.Duration) node {
 
 func startNodeWith(t testing.TB, settings archive.Settings) node {
 	peer, dir := transporttest.FreeAddr(t), t.TempDir()
-	started := must(assembly.Start(t.Context(), assembly.Config{Kafka: kafka.DefaultConfig(), Backup: settings,
-		Throwaway: true,
+	started := must(assembly.Start(t.Context(), assembly.Config{Kafka: kafka.DefaultConfig(), Throwaway: true,
 		Config: cluster.Config{Name: "n1", DataDir: dir, PeerBind: peer, GossipBind: transporttest.FreeAddr(t),
-			Join: []string{peer}, BootstrapExpect: 1, Advertise: fsm.Addresses{Kafka: "127.0.0.1:1"}}}, io.Discard))
+			Join: []string{peer}, BootstrapExpect: 1, Advertise: fsm.Addresses{Kafka: "127.0.0.1:1"},
+			Backup: settings}}, io.Discard))
 	n := node{started.Cluster, t, dir}
 	t.Cleanup(func() {
 		if err := started.Stop(); err != nil {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -30,7 +29,7 @@ func TestClaim_WithoutPointsKeepsTheTier(t *testing.T) {
 	}
 	s3.Inject(faultys3.None)
 	contains(t, n.request()(), "none of this cluster's points")
-	must(inside.Of(n).Backups.Claim(t.Context()))
+	must(n.Backups.Claim(t.Context()))
 	s.put(first, object)
 	n.sealEach(r, "c")
 	n.awaitTiered(r, 3)
@@ -49,7 +48,7 @@ func TestPurge_SparesARestoreThatBeginsMeanwhile(t *testing.T) {
 	n.sealEach(r, "a", "b")
 	n.awaitTiered(r, 2)
 	n.remove(r)
-	service := inside.Of(n).Backups
+	service := n.Backups
 	must(service.Claim(t.Context())) // a young process refuses any purge
 
 	arrived, release := hold(t, s3, "PUT .*/purges/")
@@ -88,7 +87,7 @@ func TestSweep_SparesTheTierOfARunningRestore(t *testing.T) {
 	slice := p.TopicsByID()[r.Topic].Ranges[0].Objects[0].Key(p.Cluster, r)
 	object := s.bytes(slice)
 	arrived, release := hold(t, s3, "GET .*-slice")
-	must(inside.Of(n).Restores.Undelete(t.Context(), adminapi.UndeleteRequest{Topic: "old"}))
+	must(n.Restores.Undelete(t.Context(), adminapi.UndeleteRequest{Topic: "old"}))
 	arrived()
 	s3.Inject(faultys3.None)
 	must(0, archive.Purge{Cluster: n.State().Cluster().ID, Topic: r.Topic, Index: n.State().Index()}.Write(t.Context(), s))
@@ -117,7 +116,7 @@ func TestPurge_OfAnotherHistoryLeavesNewPointsAlone(t *testing.T) {
 	s.put(claimed.Key().String(), must(claimed.Encode()))
 	must(0, archive.Purge{Cluster: cluster, Topic: r.Topic, Index: claimed.Index}.Write(t.Context(), s))
 	must(0, s.Delete(t.Context(), s.keys("-slice")[0]))
-	must(inside.Of(n).Backups.Claim(t.Context()))
+	must(n.Backups.Claim(t.Context()))
 	n.backUp()
 	must(0, n.restore(adminapi.RestoreRequest{Topics: []string{"orders"}, As: "copy"}))
 	n.wantValues("copy", "a")
@@ -125,7 +124,7 @@ func TestPurge_OfAnotherHistoryLeavesNewPointsAlone(t *testing.T) {
 
 	n.remove(r)
 	final := n.State().Backups().Last
-	must(inside.Of(n).Backups.Purge(t.Context(), "orders"))
+	must(n.Backups.Purge(t.Context(), "orders"))
 	s.wantNoTopic(archive.KeyOf(cluster, final), r.Topic)
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/objstore"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
@@ -59,7 +58,7 @@ func TestSweep_ReportsDeletionsWithoutEffect(t *testing.T) {
 	n, s3, _ := startOnFaultyS3(t, often)
 	s3.Inject(faultys3.On("DELETE ", pretends))
 	n.awaitStuck("still lists")
-	contains(t, inside.Of(n).Backups.Check(t.Context(), []vtop.NodeName{"n1"}).Nodes[0].Error, "still lists")
+	contains(t, n.Backups.Check(t.Context(), []vtop.NodeName{"n1"}).Nodes[0].Error, "still lists")
 }
 
 // The new cluster has an empty topic of the same name, so the restore must ask which one is meant.
@@ -85,7 +84,7 @@ func TestCheck_AFailedListIsNoLoss(t *testing.T) {
 	n.create("orders")
 	n.backUp()
 	s3.Inject(faultys3.On("GET .*/points/$", denied))
-	c := inside.Of(n).Backups.Check(t.Context(), nil)
+	c := n.Backups.Check(t.Context(), nil)
 	if contains(t, fmt.Sprint(c.Unchecked), "this cluster's points"); c.Disagreement != "" {
 		t.Error(c.Disagreement)
 	}
@@ -100,11 +99,11 @@ func TestPurge_BelievesOnlyAList(t *testing.T) {
 	for _, fault := range []faultys3.Fault{faultys3.On("PUT .*/purges/", pretends), faultys3.On("DELETE ", pretends),
 		faultys3.On("DELETE ", faultys3.NoBackend)} {
 		s3.Inject(fault)
-		_, err := inside.Of(n).Backups.Purge(t.Context(), "orders")
+		_, err := n.Backups.Purge(t.Context(), "orders")
 		contains(t, fmt.Sprint(err), "purge again")
 	}
 	s3.Inject(faultys3.None)
-	if deleted := must(inside.Of(n).Backups.Purge(t.Context(), "orders")); deleted.Objects != 1 ||
+	if deleted := must(n.Backups.Purge(t.Context(), "orders")); deleted.Objects != 1 ||
 		len(s.keys("/segments/")) > 0 {
 		t.Errorf("deleted %+v, and left %q", deleted, s.keys("/segments/"))
 	}

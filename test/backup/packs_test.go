@@ -17,7 +17,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/objstore"
 	"github.com/vtop-log/vtop/test/internal/backupcheck"
@@ -316,7 +315,7 @@ func TestPurge_RemovesPacksAndMergedSlices(t *testing.T) {
 		n.routinePoint()
 	}
 	n.remove(private[0])
-	must(inside.Of(n).Backups.Purge(t.Context(), "private"))
+	must(n.Backups.Purge(t.Context(), "private"))
 	if left, v := s.keys(private[0].Topic.String()+"/"), s.verify(); len(left) > 0 || len(v.Broken) > 0 {
 		t.Errorf("the store has %q, and the verdict is %+v", left, v)
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/objstore"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
 )
@@ -180,10 +179,10 @@ func TestStore_AnEmptyOneNeedsAClaim(t *testing.T) {
 	if contains(t, n.request()(), "none of this cluster's points"); len(s.keys("")) > 0 {
 		t.Errorf("the store has %q", s.keys(""))
 	}
-	_, err := inside.Of(n).Backups.Purge(t.Context(), "orders")
+	_, err := n.Backups.Purge(t.Context(), "orders")
 	contains(t, fmt.Sprint(err), "none of this cluster's points")
-	contains(t, inside.Of(n).Backups.Check(t.Context(), nil).Disagreement, "none of this cluster's points")
-	if forgotten := must(inside.Of(n).Backups.Claim(t.Context())).Forgotten; forgotten == 0 {
+	contains(t, n.Backups.Check(t.Context(), nil).Disagreement, "none of this cluster's points")
+	if forgotten := must(n.Backups.Claim(t.Context())).Forgotten; forgotten == 0 {
 		t.Fatal("the claim forgot no point")
 	}
 	n.backUp()

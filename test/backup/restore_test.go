@@ -15,7 +15,6 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/objstore"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -35,11 +34,10 @@ func startTarget(t testing.TB, s objstore.Store, key string) node {
 
 // restore returns the refusal of a restore, or the failure with which it ends.
 func (n node) restore(req adminapi.RestoreRequest) error {
-	if inside.Of(n).Backups.Store == nil {
+	if n.Backups.Store == nil {
 		req.From = "/source"
 	}
-	req.JoinSlices = true // as vtopctl
-	_, err := inside.Of(n).Restores.Begin(n.t.Context(), req)
+	_, err := n.Restores.Begin(n.t.Context(), req)
 	return cmp.Or(err, n.awaitRestore())
 }
 
@@ -68,7 +66,7 @@ func (n node) wantValues(topic, want string) {
 		end, err = n.Engine().EndOffset(r, vtop.AnyEpoch)
 		return err
 	})
-	log := inside.Of(n).Backups.Disk.Get(r)
+	log := n.Backups.Disk.Get(r)
 	for at := log.Start(); at < end.Offset; {
 		batches, next, _, err := log.ReadPeer(at, 1<<20, end.Offset, nil)
 		must(0, err)
@@ -128,10 +126,10 @@ func TestRestore_ToEachPointInTime(t *testing.T) {
 	must(target.Propose(t.Context(), &fsm.AlterDefaults{Set: map[string]string{"retention.bytes": "5000000"}}))
 	dry := one
 	dry.From, dry.DryRun = "/source", true
-	contains(t, fmt.Sprint(must(inside.Of(target).Restores.Begin(t.Context(), dry)).Notes),
+	contains(t, fmt.Sprint(must(target.Restores.Begin(t.Context(), dry)).Notes),
 		"retention.bytes=5000000, but were none")
 	dry.As = "_schemas"
-	contains(t, fmt.Sprint(must(inside.Of(target).Restores.Begin(t.Context(), dry)).Notes), "gives out such ids again")
+	contains(t, fmt.Sprint(must(target.Restores.Begin(t.Context(), dry)).Notes), "gives out such ids again")
 	must(0, target.restore(one))
 	target.write(target.rangeOf("before"), "x")
 	target.wantValues("before", "a b c x")
@@ -175,7 +173,7 @@ func TestRestore_NeedsTheKeyOfThePasswords(t *testing.T) {
 	refused(t, startTarget(t, s, "").restore(adminapi.RestoreRequest{}), "has no --backup-key-file")
 	target := startTarget(t, s, "A"+storedKey[1:])
 	refused(t, target.restore(adminapi.RestoreRequest{}), "another key", "--without-passwords")
-	plan := must(inside.Of(target).Restores.Begin(t.Context(), adminapi.RestoreRequest{From: "/source",
+	plan := must(target.Restores.Begin(t.Context(), adminapi.RestoreRequest{From: "/source",
 		WithoutPasswords: true}))
 	must(0, target.awaitRestore())
 	_, exists := target.State().Access().User("alice")
@@ -194,7 +192,7 @@ func TestRestore_WaitsForTheStoreUntilItIsCancelled(t *testing.T) {
 	target := startTarget(t, openStore(t, s3.URL, limit), "")
 	begin := func() *adminapi.RestorePlan {
 		s3.Inject(faultys3.On("GET .*"+stuck.Topic.String()+"/", faultys3.Refuse(http.StatusForbidden, "AccessDenied")))
-		plan := must(inside.Of(target).Restores.Begin(t.Context(), adminapi.RestoreRequest{From: "/source"}))
+		plan := must(target.Restores.Begin(t.Context(), adminapi.RestoreRequest{From: "/source"}))
 		target.await("a report", func(fsm.Backups) bool {
 			job := target.State().Restore()
 			return strings.Contains(job.Waiting, "AccessDenied") && job.Copied > 0
@@ -206,7 +204,7 @@ func TestRestore_WaitsForTheStoreUntilItIsCancelled(t *testing.T) {
 	}
 	_, err := target.CreateTopic(t.Context(), "quick", 1, 1, nil)
 	refused(t, err, "is being restored")
-	must(0, inside.Of(target).Restores.Cancel(t.Context()))
+	must(0, target.Restores.Cancel(t.Context()))
 	target.wantNoReplicas()
 
 	begin()

@@ -15,7 +15,6 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/transporttest"
@@ -26,7 +25,7 @@ const seaweedPackage = "seaweedfs=4.18"
 // runSeaweed installs SeaweedFS from conda-forge, and runs it on loopback until the test ends. It returns a client
 // of its S3 port, which has one empty bucket and accepts only the given key.
 func runSeaweed(t testing.TB, bucket, keyID, secret string) (*minio.Core, error) {
-	installed, err := external.CondaPrograms(inside.Key{}, seaweedPackage)
+	installed, err := external.CondaPrograms(seaweedPackage)
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/objstore"
@@ -130,7 +129,7 @@ func TestSweep_DeletesNothingWhileAKeptPointIsMissing(t *testing.T) {
 	}
 	n.awaitStuck("store claim")
 	s.awaitKeys("-slice", 1)
-	if forgotten := must(inside.Of(n).Backups.Claim(t.Context())).Forgotten; forgotten != len(points) {
+	if forgotten := must(n.Backups.Claim(t.Context())).Forgotten; forgotten != len(points) {
 		t.Fatalf("forgot %d of %d points", forgotten, len(points))
 	}
 	s.awaitKeys("-slice", 0)
@@ -144,7 +143,7 @@ func TestClaim_MorePointsThanTheMetadataLists(t *testing.T) {
 		must(0, objstore.PutBytes(t.Context(), s, p.Key().String(), must(p.Encode())))
 	}
 	n.awaitStuck("Stop any copy")
-	if c := must(inside.Of(n).Backups.Claim(t.Context())); c.Claimed != limits.Points+1 || c.Ends == nil {
+	if c := must(n.Backups.Claim(t.Context())); c.Claimed != limits.Points+1 || c.Ends == nil {
 		t.Fatalf("the claim is %+v", c)
 	}
 	s.awaitKeys("/points/1970", 0)
@@ -155,17 +154,17 @@ func TestPurge_RemovesOnlyDeletedTopicsOfTheName(t *testing.T) {
 	old := n.create("orders")
 	n.write(old, "private")
 	n.backUp()
-	_, err := inside.Of(n).Backups.Purge(t.Context(), "orders")
+	_, err := n.Backups.Purge(t.Context(), "orders")
 	contains(t, fmt.Sprint(err), "exists; delete it first")
 	must(0, n.DeleteTopic(t.Context(), old.Topic))
 	n.write(n.create("orders"), "new")
 	n.backUp()
 
 	s3.Inject(faultys3.On("DELETE ", denied))
-	_, err = inside.Of(n).Backups.Purge(t.Context(), "orders")
+	_, err = n.Backups.Purge(t.Context(), "orders")
 	contains(t, fmt.Sprint(err), "purge again")
 	s3.Inject(faultys3.None)
-	deleted := must(inside.Of(n).Backups.Purge(t.Context(), "orders"))
+	deleted := must(n.Backups.Purge(t.Context(), "orders"))
 	if v, left := s.verify(), s.keys("/segments/"); deleted.Objects != 1 || len(left) != 1 || len(v.Broken) > 0 {
 		t.Errorf("deleted %+v and left %q: %+v", deleted, left, v)
 	}
@@ -180,7 +179,7 @@ func TestPurge_ATopicThatOnlyAFailedAttemptHas(t *testing.T) {
 	contains(t, n.request()(), "AccessDenied")
 	must(0, n.DeleteTopic(t.Context(), r.Topic))
 	n.request()()
-	if deleted := must(inside.Of(n).Backups.Purge(t.Context(), "orders")); deleted.Objects == 0 ||
+	if deleted := must(n.Backups.Purge(t.Context(), "orders")); deleted.Objects == 0 ||
 		len(s.keys("/segments/")) > 0 {
 		t.Errorf("deleted %+v, and left %q", deleted, s.keys("/segments/"))
 	}

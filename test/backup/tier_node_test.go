@@ -13,7 +13,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/objstore"
 	"github.com/vtop-log/vtop/test/harness"
@@ -38,7 +37,7 @@ func (n node) sealEach(r vtop.Range, values ...string) {
 func (n node) awaitTiered(r vtop.Range, segments int32) {
 	n.t.Helper()
 	n.awaitRange(r, "tiered segments", func(rg *fsm.Range) bool {
-		log := inside.Of(n).Backups.Disk.Get(r)
+		log := n.Backups.Disk.Get(r)
 		return rg.Tier.Segments == segments && rg.Tier.Borrowed == 0 && log != nil && log.Start() == rg.LogStart
 	})
 }
@@ -84,7 +83,7 @@ func (n node) awaitTrouble(part string) {
 	n.t.Helper()
 	harness.Eventually(n.t, limit, "a trouble with "+part, func() error {
 		var errs []error
-		for _, t := range inside.Of(n).Tiering.Troubles() {
+		for _, t := range n.Tiering.Troubles() {
 			if errs = append(errs, t.Err); strings.Contains(t.Err.Error(), part) {
 				return nil
 			}
@@ -202,9 +201,9 @@ func TestTier_AnUndeletedTopicKeepsWhatItBorrows(t *testing.T) {
 	n.remove(former)
 	must(n.undelete(adminapi.UndeleteRequest{Topic: "old"}))
 	n.awaitTrouble("AccessDenied")
-	_, err := inside.Of(n).Backups.Claim(t.Context()) // a young process refuses any purge
+	_, err := n.Backups.Claim(t.Context()) // a young process refuses any purge
 	must(0, err)
-	_, err = inside.Of(n).Backups.Purge(t.Context(), "old")
+	_, err = n.Backups.Purge(t.Context(), "old")
 	refused(t, err, "still needs")
 	restored := n.State().Restore().Ended
 	n.await("the earlier points expire", func(b fsm.Backups) bool {
@@ -259,8 +258,8 @@ func TestTier_ARestoreKeepsTheProducerState(t *testing.T) {
 	target := startTarget(t, s, "")
 	must(0, target.restore(adminapi.RestoreRequest{}))
 	target.wantFetched("old", "a b")
-	want := must(inside.Of(n).Backups.Disk.Get(r).ProducersAt(2))
-	if got := must(inside.Of(target).Backups.Disk.Get(r).ProducersAt(2)); !bytes.Equal(got, want) || len(want) == 0 {
+	want := must(n.Backups.Disk.Get(r).ProducersAt(2))
+	if got := must(target.Backups.Disk.Get(r).ProducersAt(2)); !bytes.Equal(got, want) || len(want) == 0 {
 		t.Errorf("the producer state is %x, want %x", got, want)
 	}
 }
@@ -276,12 +275,12 @@ func TestTier_APurgeSparesWhatADeletedTopicHasBorrowed(t *testing.T) {
 	must(0, n.restore(adminapi.RestoreRequest{Topics: []string{"old"}, As: "copy"}))
 	n.remove(n.rangeOf("copy"))
 	n.remove(r)
-	_, err := inside.Of(n).Backups.Claim(t.Context())
+	_, err := n.Backups.Claim(t.Context())
 	must(0, err)
-	_, err = inside.Of(n).Backups.Purge(t.Context(), "old")
+	_, err = n.Backups.Purge(t.Context(), "old")
 	refused(t, err, "copy/0", "purge that topic first")
-	must(inside.Of(n).Backups.Purge(t.Context(), "copy"))
-	must(inside.Of(n).Backups.Purge(t.Context(), "old"))
+	must(n.Backups.Purge(t.Context(), "copy"))
+	must(n.Backups.Purge(t.Context(), "old"))
 }
 
 func TestTier_ARestoreRefusesSettingsThatDeleteTheTier(t *testing.T) {
@@ -311,7 +310,7 @@ func TestTier_StopsWhileTheStoreLacksAPoint(t *testing.T) {
 	if n.awaitTrouble("store claim"); n.State().TieredCount() > 0 {
 		t.Error("a segment is tiered")
 	}
-	_, err := inside.Of(n).Backups.Claim(t.Context())
+	_, err := n.Backups.Claim(t.Context())
 	must(0, err)
 	n.awaitTiered(r, 1)
 }
@@ -322,7 +321,7 @@ func TestTier_RecordsThatOnlyTheDiskHasDroppedAreNotSkipped(t *testing.T) {
 	r := n.create("old", "remote.storage.enable=true", "local.retention.ms=3600000")
 	n.sealEach(r, "a", "b")
 	n.backUp()
-	must(0, inside.Of(n).Backups.Disk.Get(r).SetLogStart(1))
+	must(0, n.Backups.Disk.Get(r).SetLogStart(1))
 	res, err := n.Engine().Fetch(r, vtop.FetchSpec{AtLeastOne: true, ClientEpoch: vtop.AnyEpoch, LastFetchedEpoch: -1},
 		nil)
 	if errors.Is(err, vtop.ErrOffsetOutOfRange) || res.LogStart != 0 {
@@ -345,9 +344,9 @@ func TestTier_ALostStoreIsNeitherRestoredNorClaimed(t *testing.T) {
 	for _, key := range s.keys("") {
 		must(0, s.Delete(t.Context(), key))
 	}
-	_, err := inside.Of(n).Backups.Claim(t.Context())
+	_, err := n.Backups.Claim(t.Context())
 	refused(t, err, "only copy", "old/0")
 	must(n.Engine().DeleteRecords(t.Context(), r, 1))
-	_, err = inside.Of(n).Backups.Claim(t.Context())
+	_, err = n.Backups.Claim(t.Context())
 	must(0, err)
 }

@@ -10,13 +10,12 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 func (n node) undelete(req adminapi.UndeleteRequest) (*adminapi.RestorePlan, error) {
-	plan, err := inside.Of(n).Restores.Undelete(n.t.Context(), req)
+	plan, err := n.Restores.Undelete(n.t.Context(), req)
 	return plan, cmp.Or(err, n.awaitRestore())
 }
 
@@ -134,7 +133,7 @@ func TestUndelete_NotAfterAPurge(t *testing.T) {
 	r := n.create("orders")
 	n.write(r, "a")
 	n.remove(r)
-	must(inside.Of(n).Backups.Purge(t.Context(), "orders"))
+	must(n.Backups.Purge(t.Context(), "orders"))
 	_, err := n.undelete(adminapi.UndeleteRequest{Topic: "orders"})
 	if refused(t, err, "was purged"); len(s.keys("/segments/")) > 0 {
 		t.Errorf("the store has %v", s.keys("/segments/"))

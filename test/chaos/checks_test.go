@@ -11,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -115,7 +114,7 @@ func (w *world) checkTopic(topic string, leases []harness.Lease, checks *[]strin
 	}
 	errs := []error{hold(acks, read, leases...), w.compareOnDisk(leases)}
 	if o := w.load.observers[topic]; o != nil {
-		errs = append(errs, harness.Joined(o.CheckFrom(inside.Key{}, read, harness.Starts(inside.Key{}, leases))))
+		errs = append(errs, harness.Joined(o.Check(read, harness.Starts(leases))))
 	}
 	*checks = append(*checks, fmt.Sprintf("%s K1-K5 %d acknowledged", topic, len(acks)))
 	if topic == exact {

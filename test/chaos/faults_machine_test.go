@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/apps"
@@ -58,7 +57,7 @@ func (f machineFault) run(b *injection) error {
 	defer release()
 	what, begin, end := "frozen", n.Pause, n.Resume
 	if !f.freeze {
-		net := inside.Of(b.w.net)
+		net := b.w.net
 		what, begin, end = "loses all packets", func() { net.Silence(n.Index) }, func() { net.Unsilence(n.Index) }
 	}
 	length, stalled := f.least+time.Duration(b.rng.Int64N(int64(f.most-f.least))), harness.Stalled()

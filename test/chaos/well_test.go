@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -19,7 +18,7 @@ func (w *world) awaitWell() error {
 	for _, n := range w.c.Nodes {
 		keepOldCopies(n)
 		if n.Bin != "" {
-			inside.Of(n).KeepsAside("*", "it runs a release, which deletes nothing there")
+			n.KeepsAside("*", "it runs a release, which deletes nothing there")
 		} else if w.release != "" {
 			if err := keepEarlierAside(n); err != nil {
 				return err
@@ -27,7 +26,7 @@ func (w *world) awaitWell() error {
 			keepUnverifiable(n)
 		}
 	}
-	return inside.Of(w.c).AwaitWell(waitLimit)
+	return w.c.AwaitWell(waitLimit)
 }
 
 // keepOldCopies lets a node keep the replicas from a rollback of its disk that it could not match with the cluster's
@@ -36,7 +35,7 @@ func keepOldCopies(n *harness.Node) {
 	notes, _ := filepath.Glob(filepath.Join(n.Dir, "store", layout.AsideDir, "*"+layout.Why))
 	for _, name := range notes {
 		if note, _ := os.ReadFile(name); strings.Contains(string(note), "keep: the disk counted as an old copy") {
-			inside.Of(n).KeepsAside(strings.TrimSuffix(filepath.Base(name), layout.Why), "its disk was rolled back")
+			n.KeepsAside(strings.TrimSuffix(filepath.Base(name), layout.Why), "its disk was rolled back")
 		}
 	}
 }
@@ -47,7 +46,7 @@ func keepUnverifiable(n *harness.Node) {
 	n.CtlJSON(&list, "aside", "list", "--node", n.Name)
 	for _, item := range list.Items {
 		if strings.Contains(item.Reason, "a release that cannot verify") {
-			inside.Of(n).KeepsAside(filepath.Base(item.Path), item.Reason)
+			n.KeepsAside(filepath.Base(item.Path), item.Reason)
 		}
 	}
 }
@@ -61,7 +60,7 @@ func keepEarlierAside(n *harness.Node) error {
 	for _, name := range names {
 		note, missing := os.Stat(strings.TrimSuffix(name, layout.Why) + layout.Why)
 		if missing != nil || note.ModTime().Before(started) {
-			inside.Of(n).KeepsAside(filepath.Base(name), "an earlier process of a mixed run has set it aside")
+			n.KeepsAside(filepath.Base(name), "an earlier process of a mixed run has set it aside")
 		}
 	}
 	return err

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/external"
 )
 
@@ -89,5 +88,5 @@ func linkLibrdkafka(packages, pins string) (string, error) {
 }
 
 var nodeModules = sync.OnceValues(func() (string, error) {
-	return external.NodeModules(inside.Key{}, programs("node"))
+	return external.NodeModules(programs("node"))
 })

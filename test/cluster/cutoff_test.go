@@ -17,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/apps"
 )
@@ -45,9 +44,9 @@ func cutConnectionsOut(net *harness.Network, victim, other *harness.Node) func()
 // rejectPackets lets the connections of the victim be refused, as by a firewall that rejects packets.
 func rejectPackets(net *harness.Network, victim, other *harness.Node) func() {
 	net.Cut(victim.Index, other.Index)
-	inside.Of(net).Refuse(victim.Index, other.Index)
+	net.Refuse(victim.Index, other.Index)
 	return func() {
-		inside.Of(net).HealRefusal(victim.Index, other.Index)
+		net.HealRefusal(victim.Index, other.Index)
 		net.Heal(victim.Index, other.Index)
 	}
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -53,7 +52,7 @@ func (f *fullCluster) writeUntilFull(ranges int, config ...string) {
 	bulk := harness.StartLedger(f.t, f.Bootstrap(), "bulk",
 		harness.LedgerOptions{Ranges: int32(ranges), Size: 64 << 10, InFlight: 32, PerSecond: 300})
 	f.awaitFull(f.Nodes[0], f.Nodes[1])
-	bulk.Abandon(inside.Key{})
+	bulk.Abandon()
 }
 
 // fillInTurn fills the disks of the nodes with a foreign file, one after another. So their logs end at different
@@ -119,7 +118,7 @@ func (f *fullCluster) awaitWrites() {
 		ledger.WaitMore(200, growLimit)
 		f.VerifyReadable(name, ledger.Stop(growLimit))
 	}
-	if err := inside.Of(f).AwaitWell(growLimit); err != nil {
+	if err := f.AwaitWell(growLimit); err != nil {
 		f.t.Error(err)
 	}
 }

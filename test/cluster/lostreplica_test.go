@@ -14,7 +14,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -172,7 +171,7 @@ func TestDamage_RecordsBeyondThePrefixAreSetAside(t *testing.T) {
 		t.Errorf("the group that had read the lost records has the lag %d, want %d", ahead.Lag, written)
 	}
 
-	inside.Of(n).KeepsAside("*", "it has the records that the recovery gave up")
+	n.KeepsAside("*", "it has the records that the recovery gave up")
 	files, _ := filepath.Glob(filepath.Join(n.Dir, "store", layout.AsideDir, "*", "*"+layout.Log))
 	out, errOut, code := n.Ctl(append([]string{"segment", "export", "--from", fmt.Sprint(plan.KeepEnd), "--skip-damage"},
 		files...)...)

@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -91,8 +90,8 @@ func isolateWithClients(net *harness.Network, c *harness.Cluster, group ...*harn
 			}
 		}
 	}
-	across(net.Cut, inside.Of(net).Refuse)
-	return func() { across(inside.Of(net).HealRefusal, net.Heal) }
+	across(net.Cut, net.Refuse)
+	return func() { across(net.HealRefusal, net.Heal) }
 }
 
 // untilRefused queries only the holder until it refuses both writes and ListOffsets, and checks that it keeps
@@ -355,7 +354,7 @@ func TestNetwork_SilenceEndsThePeerConnections(t *testing.T) {
 		PerSecond: 5})
 	ledger.WaitMore(5, time.Minute)
 	holder, lease := c.Holder("ledger", 0)
-	inside.Of(net).Silence(holder.Index)
+	net.Silence(holder.Index)
 	c.Eventually(time.Minute, "a repeated packet", func() error {
 		if repeating(t, c, holder) == 0 {
 			return errors.New("all connections are quiet")
@@ -371,7 +370,7 @@ func TestNetwork_SilenceEndsThePeerConnections(t *testing.T) {
 		}
 		return nil
 	})
-	inside.Of(net).Unsilence(holder.Index)
+	net.Unsilence(holder.Index)
 	c.WaitInSync("ledger", time.Minute)
 	c.LeadAt("ledger", 0, holder)
 	ledger.WaitMore(5, time.Minute)

@@ -44,7 +44,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/apps"
 	"github.com/vtop-log/vtop/test/internal/release"
@@ -137,7 +136,7 @@ func (tc silentCase) run(t *testing.T) []apps.Outcome {
 	victim := tc.chooseVictim(c)
 	begin, end := victim.Pause, victim.Resume
 	if tc.fault == "drop" {
-		begin, end = func() { inside.Of(net).Silence(victim.Index) }, func() { inside.Of(net).Unsilence(victim.Index) }
+		begin, end = func() { net.Silence(victim.Index) }, func() { net.Unsilence(victim.Index) }
 	} else if tc.fault != "freeze" {
 		t.Fatalf("the fault is %q, want drop or freeze", tc.fault)
 	}

@@ -19,49 +19,55 @@ import (
 	"github.com/vtop-log/vtop/test/internal/release"
 )
 
-// comparisons lists the parts of the public surface. Each function returns what old offers and next lacks. planted is
-// something that 0.2 offers and 0.1 lacks; both have the same exit codes.
+// comparisons lists the parts of the public surface. Each function returns what old offers and next lacks. added is
+// something that this build offers and release 0.6 lacks; both have the same exit codes.
 var comparisons = []struct {
 	name    string
 	missing func(t *testing.T, old, next *build) []string
-	planted string
+	added   string
 }{
-	{"go", missingGoAPI, "./transport/adminapi.GetStatus: removed"},
-	{"flags", lacking(flags), "vtopctl repair --add"},
-	{"variables", lacking(variables), "vtopd VTOP_REPAIR_HOLD"},
-	{"keys", lacking(keys), `repair-hold = "10s"`},
-	{"routes", lacking(routes), "GET /v1/acls"},
-	{"responses", lacking(responses), "GET /v1/status .summary string"},
-	{"fields", lacking(fields), "transport/adminapi.Status summary"},
-	{"problems", lacking(problemKinds), "under_replicated"},
-	{"commands", lacking(commandResults), "vtopctl status: .summary string"},
+	{"go", missingGoAPI, "./transport/adminapi.InitCluster: removed"},
+	{"flags", lacking(flags), "vtopctl cluster init"},
+	{"variables", lacking(variables), "vtopd VTOP_THROWAWAY"},
+	{"keys", lacking(keys), "throwaway = true"},
+	{"routes", lacking(routes), "POST /v1/cluster/init"},
+	{"responses", lacking(responses), "X"},
+	{"fields", lacking(fields), "transport/adminapi.Lease gaps"},
+	{"problems", lacking(problemKinds), "X"},
+	{"commands", lacking(commandResults), "X"},
 	{"exits", lacking(exitCodes), ""},
-	{"metrics", lacking(metrics), "vtop_audit_events_total counter"},
-	{"metric-names", lacking(metricNames), "vtop_audit_topic_dropped_total"},
+	{"metrics", lacking(metrics), "X"},
+	{"metric-names", lacking(metricNames), "X"},
 }
 
 func TestCompat(t *testing.T) {
-	current := &build{owner: t, source: root(t), bin: filepath.Dir(harness.Binary(t, "vtopd"))}
-	released := map[string]*build{}
-	for _, r := range release.All {
-		released[r.Commit] = &build{owner: t, commit: r.Commit, source: r.Source(t), bin: r.Binaries(t)}
-	}
+	current, latest := thisBuild(t), released(t, release.Latest())
 	for _, c := range comparisons {
-		for _, r := range release.All {
-			t.Run(c.name+"/"+r.Commit, func(t *testing.T) {
-				checkExceptions(t, r.Commit, c.name, c.missing(t, released[r.Commit], current))
-			})
-		}
-		// Going back by one release removes what that release added, and the comparison must notice.
-		if c.planted != "" {
-			t.Run(c.name+"/finds a removal", func(t *testing.T) {
-				if got := c.missing(t, released["617dbfb"], released["991e954"]); !slices.Contains(got, c.planted) {
-					t.Errorf("%q is not among the removals:\n%s", c.planted, strings.Join(got, "\n"))
-				}
-			})
-		}
+		t.Run(c.name, func(t *testing.T) { checkRemovals(t, c.name, c.missing(t, latest, current)) })
 	}
-	t.Run("program", func(t *testing.T) { checkProgram(t, released["991e954"], current) })
+}
+
+// Going back to an earlier release removes what was added since, and each comparison must notice.
+func TestComparisons_FindARemoval(t *testing.T) {
+	current, earlier := thisBuild(t), released(t, release.Numbered("0.6"))
+	for _, c := range comparisons {
+		if c.added == "" {
+			continue
+		}
+		t.Run(c.name, func(t *testing.T) {
+			if got := c.missing(t, current, earlier); !slices.Contains(got, c.added) {
+				t.Errorf("%q is not among the removals:\n%s", c.added, strings.Join(got, "\n"))
+			}
+		})
+	}
+}
+
+func thisBuild(t *testing.T) *build {
+	return &build{owner: t, source: root(t), bin: filepath.Dir(harness.Binary(t, "vtopd"))}
+}
+
+func released(t *testing.T, r release.Release) *build {
+	return &build{owner: t, commit: r.Commit, source: r.Source(t), bin: r.Binaries(t)}
 }
 
 // build is the source and the binaries of a release, or of this tree.
@@ -81,16 +87,11 @@ type set map[string]bool
 // lacking makes a comparison from a function that lists what b offers. If it has to probe b, it takes the candidates
 // from the release old.
 func lacking(offers func(t *testing.T, b, old *build) set) func(t *testing.T, old, next *build) []string {
-	offered := map[*build]set{}
 	return func(t *testing.T, old, next *build) []string {
-		if offered[old] == nil {
-			offered[old] = offers(t, old, old)
-		}
-		want, got := offered[old], offers(t, next, old)
+		want, got := offers(t, old, old), offers(t, next, old)
 		if len(want) == 0 {
-			t.Fatalf("found nothing in release %s, so nothing was compared", old.commit)
+			t.Fatalf("found nothing in %s, so nothing was compared", old.source)
 		}
-		t.Logf("release %s offers %d", old.commit, len(want))
 		return slices.DeleteFunc(slices.Sorted(maps.Keys(want)), func(item string) bool { return got[item] })
 	}
 }

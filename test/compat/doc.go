@@ -1,4 +1,4 @@
-// Package compat tests that programs written against a release keep working. It compares this build with the source
-// and the binaries of every release, and fails if something that a release offered is missing. The tests need the
-// build tag "cluster".
+// Package compat tests that programs written against the latest release keep working. It compares this build with that
+// release's source and binaries, and fails if something is missing for which the changelog has no upgrade step. The
+// tests need the build tag "cluster".
 package compat

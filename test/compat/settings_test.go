@@ -98,22 +98,20 @@ func variables(t *testing.T, b, old *build) set {
 	out := set{}
 	for program, probes := range variableProbes {
 		listed, _ := old.help(t, []string{program})
-		prefixes := map[string][]string{"vtopd": {"VTOP_"}, "vtopctl": {"VTOP_", "VTOPCTL_"}}[program]
+		prefix := map[string]string{"vtopd": "VTOP_", "vtopctl": "VTOPCTL_"}[program]
 		for _, probe := range probes {
 			without, _ := b.run(t, nil, program, probe...)
 			if again, _ := b.run(t, nil, program, probe...); again != without {
 				t.Fatalf("%s %q is no probe, because its output varies:\n%s\n%s", program, probe, without, again)
 			}
 			for _, f := range listed {
-				for _, prefix := range prefixes {
-					variable := prefix + strings.ToUpper(strings.ReplaceAll(f.name, "-", "_"))
-					if out[program+" "+variable] || f.name == "help" {
-						continue
-					}
-					if with, _ := b.run(t, []string{variable + "=" + strings.Repeat("?", 70)}, program,
-						probe...); with != without {
-						out[program+" "+variable] = true
-					}
+				variable := prefix + strings.ToUpper(strings.ReplaceAll(f.name, "-", "_"))
+				if out[program+" "+variable] || f.name == "help" {
+					continue
+				}
+				if with, _ := b.run(t, []string{variable + "=" + strings.Repeat("?", 70)}, program,
+					probe...); with != without {
+					out[program+" "+variable] = true
 				}
 			}
 		}

@@ -58,19 +58,11 @@ const anyWord = `"([a-z][a-z0-9_]*)"`
 
 // problemKinds returns the kinds of the problems in a status. A later build may define them in any way.
 func problemKinds(t *testing.T, b, old *build) set {
-	dir := "internal/base/kind"
-	if _, err := os.Stat(filepath.Join(b.source, dir)); err != nil {
-		dir = "cluster/inspect" // up to 0.5
-	}
+	const dir = "internal/base/kind"
 	if b != old {
 		return matches(b.files(t, "cluster", "transport/adminapi", "cmd/vtopd", dir), anyWord)
 	}
-	if b.commit == "991e954" || b.commit == "617dbfb" { // they have no package kind
-		return matches(b.files(t, "cluster/inspect"), `(?:\bKind: +|\bkind[A-Z]\w* += )`+anyWord)
-	}
-	files := b.files(t, dir)
-	maps.DeleteFunc(files, func(name, _ string) bool { return path.Base(path.Dir(name)) != "kind" })
-	return matches(files, `\b[A-Z]\w* += `+anyWord)
+	return matches(b.files(t, dir), `\b[A-Z]\w* += `+anyWord)
 }
 
 // metricNames returns the names of metrics as the source spells them, which may be without their prefix. It includes
@@ -97,31 +89,13 @@ func exitCodes(t *testing.T, b, _ *build) set {
 	return out
 }
 
-// formerHomes has the packages with JSON of vtopctl that the console shares, and where the releases have that JSON.
-var formerHomes = map[string]string{
-	"cmd/internal/deletion": "cmd/vtopctl/internal/deletion",
-	"cmd/internal/display":  "cmd/vtopctl",
-	"cmd/internal/records":  "cmd/vtopctl/internal/records",
-	"cmd/internal/schemas":  "cmd/vtopctl/internal/schemas",
-}
-
-// formerHome applies formerHomes to a package, or to the one that it is below.
-func formerHome(dir string) string {
-	for now, former := range formerHomes {
-		if rest, ok := strings.CutPrefix(dir+"/", now+"/"); ok {
-			return path.Join(former, rest)
-		}
-	}
-	return dir
-}
-
 // fields returns the JSON fields of the admin API, the drill report and vtopctl, with the type that has them. Types
 // that are not exported may be renamed, so their fields are listed under the package.
 func fields(t *testing.T, b, _ *build) set {
 	out, declared := set{}, map[string]ast.Expr{} // by directory and name
 	for name, text := range b.files(t, "transport/adminapi", "drill", "cmd") {
-		dir := formerHome(path.Dir(name))
-		if strings.HasPrefix(dir, "cmd/") && !strings.HasPrefix(dir, "cmd/vtopctl") {
+		dir := path.Dir(name)
+		if strings.HasPrefix(dir, "cmd/vtopd") || strings.HasPrefix(dir, "cmd/internal/console") {
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), name, text, 0)
@@ -132,7 +106,7 @@ func fields(t *testing.T, b, _ *build) set {
 				declared[dir+"."+node.Name.Name] = node.Type
 			case *ast.Field:
 				if field := jsonName(node); field != "" {
-					out[strings.TrimSuffix(dir, "/audit")+" "+field] = true
+					out[dir+" "+field] = true
 				}
 			}
 		}

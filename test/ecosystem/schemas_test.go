@@ -17,7 +17,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/registrytest"
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
@@ -63,7 +62,7 @@ func runPythonSerializers(r *run) {
 }
 
 func runNodeSerializers(r *run) {
-	modules, err := external.NodeModules(inside.Key{}, "programs/schemas")
+	modules, err := external.NodeModules("programs/schemas")
 	r.must(err)
 	manifest, err := os.ReadFile(filepath.Join(modules, "@kafkajs/confluent-schema-registry/package.json"))
 	r.must(err)

@@ -18,7 +18,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
@@ -66,7 +65,7 @@ func StartApacheForSpeed(t testing.TB, nodes int, settings ...string) *Apache {
 }
 
 // StartApacheIn is StartApache with each node in a namespace of a network, from the index first.
-func StartApacheIn(_ inside.Key, t testing.TB, network *harness.Network, first, nodes int) *Apache {
+func StartApacheIn(t testing.TB, network *harness.Network, first, nodes int) *Apache {
 	t.Helper()
 	return (&Apache{t: t, network: network, first: first}).launch(nodes)
 }

@@ -12,14 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
 
 // StartApacheSecure is StartApacheForSpeed with StandardAuthorizer, and with one node in each of some directories.
 // Brokers and controllers use mutual TLS. Clients use TLS and SCRAM-SHA-512. All users have the same password, and the
 // first one is a super user. certs has ca.crt, and broker.crt and broker.key for 127.0.0.1.
-func StartApacheSecure(_ inside.Key, t testing.TB, dirs []string, certs, password string, users []string,
+func StartApacheSecure(t testing.TB, dirs []string, certs, password string, users []string,
 	settings ...string,
 ) *Apache {
 	t.Helper()

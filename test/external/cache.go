@@ -16,8 +16,6 @@ import (
 	"strings"
 	"syscall"
 	"time"
-
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // ErrNotInstalled means that this machine lacks a runtime or a tool, such as Java.
@@ -118,7 +116,7 @@ func PythonPackages(requirements string) (string, error) {
 }
 
 // CondaPrograms returns a directory with the programs of packages from conda-forge, each given as NAME=VERSION.
-func CondaPrograms(_ inside.Key, packages ...string) (string, error) {
+func CondaPrograms(packages ...string) (string, error) {
 	name, _, _ := strings.Cut(packages[0], "=")
 	dir, err := cachedByKey(name, []byte(strings.Join(packages, " ")), func(dir string) error {
 		return Download("", "micromamba", append([]string{"create", "-y", "-q", "-p", filepath.Join(dir, "env"),

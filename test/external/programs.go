@@ -8,13 +8,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // PythonProgram returns the command for a script that uses the libraries of test/clients, and downloads those if
 // necessary. script is relative to the root of the module.
-func PythonProgram(_ inside.Key, script string) (*exec.Cmd, error) {
+func PythonProgram(script string) (*exec.Cmd, error) {
 	root, err := moduleRoot()
 	if err != nil {
 		return nil, err
@@ -32,7 +30,7 @@ func PythonProgram(_ inside.Key, script string) (*exec.Cmd, error) {
 }
 
 // JavaProgram is like PythonProgram for a source file that uses Kafka's Java client. flags are for the JVM.
-func JavaProgram(_ inside.Key, source string, flags ...string) (*exec.Cmd, error) {
+func JavaProgram(source string, flags ...string) (*exec.Cmd, error) {
 	root, err := moduleRoot()
 	if err != nil {
 		return nil, err
@@ -50,7 +48,7 @@ func JavaProgram(_ inside.Key, source string, flags ...string) (*exec.Cmd, error
 }
 
 // NodeModules returns a directory for NODE_PATH with the packages that a directory's package-lock.json pins.
-func NodeModules(_ inside.Key, project string) (string, error) {
+func NodeModules(project string) (string, error) {
 	pins := []string{filepath.Join(project, "package.json"), filepath.Join(project, "package-lock.json")}
 	dir, err := Cached("node", pins, func(dir string) error {
 		for _, pin := range pins {

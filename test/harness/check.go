@@ -17,7 +17,6 @@ import (
 
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/drill/audit"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/test/internal/gaps"
@@ -64,16 +63,16 @@ func ReadAll(t testing.TB, seeds []string, topic string, ends map[int32]int64, o
 // CheckLedger compares the records read back with the acknowledgements. It checks K1 at or above the log starts, K2,
 // K4 including the order within each range, and the epochs of K6.
 func CheckLedger(acks []Ack, read []Read, leases ...Lease) error {
-	return Joined(audit.CheckLedger("TOPIC", acks, read, Starts(inside.Key{}, leases)))
+	return Joined(audit.CheckLedger("TOPIC", acks, read, Starts(leases)))
 }
 
 // CheckPlainLedger is CheckLedger for a producer that isn't idempotent. It allows duplicates and reordering.
 func CheckPlainLedger(acks []Ack, read []Read, leases ...Lease) error {
-	return Joined(audit.CheckPlainLedger("TOPIC", acks, read, Starts(inside.Key{}, leases)))
+	return Joined(audit.CheckPlainLedger("TOPIC", acks, read, Starts(leases)))
 }
 
 // Starts returns the log start of each range.
-func Starts(_ inside.Key, leases []Lease) map[int32]int64 {
+func Starts(leases []Lease) map[int32]int64 {
 	out := map[int32]int64{}
 	for _, l := range leases {
 		out[l.Range] = l.LogStart
@@ -143,7 +142,7 @@ func (c *Cluster) VerifyReadable(topic string, acks []Ack) {
 func (c *Cluster) CompareReplicas(leases []Lease) error {
 	disks := map[string]vfs.FS{}
 	for _, n := range c.Nodes {
-		disks[n.Name] = storage.AsReplayed(inside.Key{}, vfs.OS(), func(err error) { c.T.Logf("%s: %v", n.Name, err) })
+		disks[n.Name] = storage.AsReplayed(vfs.OS(), func(err error) { c.T.Logf("%s: %v", n.Name, err) })
 	}
 	var errs []error
 	for _, l := range leases {

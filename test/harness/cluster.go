@@ -16,7 +16,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/tlsid"
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
@@ -65,12 +64,6 @@ type Cluster struct {
 	// unwell is the reason that EndsUnwell was given.
 	unwell string
 }
-
-// clusterInside has the methods that only vtop's own tests call.
-type clusterInside struct{ *Cluster }
-
-// Inside is closed to other modules.
-func (c *Cluster) Inside(inside.Key) clusterInside { return clusterInside{c} }
 
 // binaries builds the programs once per test binary, unless VTOP_BIN names a directory that contains them.
 var binaries = sync.OnceValues(func() (string, error) {
@@ -189,7 +182,7 @@ func (c *Cluster) cert(args ...string) {
 func (c *Cluster) CertDir() string { return c.certs }
 
 // LogInWith sets the options with which AwaitWell and ReadCompacted reach a Kafka port that needs a login.
-func (c clusterInside) LogInWith(options ...kgo.Opt) { c.login = options }
+func (c *Cluster) LogInWith(options ...kgo.Opt) { c.login = options }
 
 // connect returns a Kafka client for the cluster's own checks.
 func (c *Cluster) connect(seeds []string, options ...kgo.Opt) (*kgo.Client, error) {

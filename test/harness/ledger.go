@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop/drill/audit"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Ack is one acknowledged record.
@@ -77,12 +76,12 @@ func StartLedger(t testing.TB, seeds []string, topic string, opt LedgerOptions) 
 	}
 	l := &Ledger{Ledger: audit.StartLedger(client, cfg), t: t}
 	// A test that needs the last acknowledgements has already called Stop.
-	t.Cleanup(func() { l.Abandon(inside.Key{}) })
+	t.Cleanup(func() { l.Abandon() })
 	return l
 }
 
 // Abandon stops writing, and does not wait for the records in flight.
-func (l *Ledger) Abandon(inside.Key) {
+func (l *Ledger) Abandon() {
 	now, cancel := context.WithCancel(context.Background())
 	cancel()
 	_ = l.Ledger.Stop(now)

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Network is a bridge with one network namespace for each node, so that the network between nodes can be cut and
@@ -22,12 +20,6 @@ type Network struct {
 	subnet string
 	size   int
 }
-
-// networkInside has the faults that only vtop's own tests inject.
-type networkInside struct{ *Network }
-
-// Inside is closed to other modules.
-func (n *Network) Inside(inside.Key) networkInside { return networkInside{n} }
 
 // NewNetwork creates namespaces for the given number of nodes. It skips the test if the machine does not support
 // them.
@@ -182,13 +174,13 @@ func (n *Network) HealOneWay(from, to int) {
 
 // Refuse makes a node's own machine refuse its connections to another node, as if that process had ended. Together
 // with Cut, it is like a firewall that rejects packets.
-func (n networkInside) Refuse(from, to int) {
+func (n *Network) Refuse(from, to int) {
 	n.t.Helper()
 	n.must("-n", n.Namespace(from), "route", "add", "local", n.Host(to), "dev", "lo")
 }
 
 // HealRefusal undoes Refuse.
-func (n networkInside) HealRefusal(from, to int) {
+func (n *Network) HealRefusal(from, to int) {
 	n.t.Helper()
 	n.must("-n", n.Namespace(from), "route", "del", "local", n.Host(to), "dev", "lo")
 }
@@ -251,7 +243,7 @@ func (n *Network) Rejoin(i int) {
 
 // Silence drops all packets from and to node i, as if its machine had lost power. That includes those of the test
 // process and its clients. No sender gets a reset or an ICMP error, and permanent entries keep ARP from failing.
-func (n networkInside) Silence(i int) {
+func (n *Network) Silence(i int) {
 	n.t.Helper()
 	n.must("-n", n.Namespace(i), "neigh", "replace", n.TestHost(), "lladdr", blackHole, "dev", "eth0", "nud", "permanent")
 	n.must("neigh", "replace", n.Host(i), "lladdr", blackHole, "dev", n.bridge(), "nud", "permanent")
@@ -259,7 +251,7 @@ func (n networkInside) Silence(i int) {
 }
 
 // Unsilence undoes Silence.
-func (n networkInside) Unsilence(i int) {
+func (n *Network) Unsilence(i int) {
 	n.t.Helper()
 	n.Rejoin(i)
 	n.must("neigh", "del", n.Host(i), "dev", n.bridge())

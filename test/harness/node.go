@@ -17,8 +17,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
-
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Node is one vtopd, running or not.
@@ -261,14 +259,8 @@ func (n *Node) Get(path string, v any) error {
 	return json.Unmarshal(body, v)
 }
 
-// nodeInside has the methods that only vtop's own tests call.
-type nodeInside struct{ *Node }
-
-// Inside is closed to other modules.
-func (n *Node) Inside(inside.Key) nodeInside { return nodeInside{n} }
-
 // Download reads a page from the admin port without a time limit, such as a profile.
-func (n nodeInside) Download(path string) ([]byte, error) {
+func (n *Node) Download(path string) ([]byte, error) {
 	return n.read(&http.Client{Transport: n.client().Transport}, path)
 }
 

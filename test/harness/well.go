@@ -12,7 +12,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/test/internal/well"
@@ -23,14 +22,14 @@ import (
 var mustEndWell bool
 
 // EveryClusterEndsWell makes each test of the package end with AwaitWell for its clusters. Call it in TestMain.
-func EveryClusterEndsWell(inside.Key) { mustEndWell = true }
+func EveryClusterEndsWell() { mustEndWell = true }
 
 // EndsUnwell exempts the cluster from EveryClusterEndsWell. why says what the test leaves broken on purpose.
-func (c clusterInside) EndsUnwell(why string) { c.unwell = why }
+func (c *Cluster) EndsUnwell(why string) { c.unwell = why }
 
 // KeepsAside allows the names in the node's store/aside that match a pattern of path.Match. why says which records in
 // them the cluster has lost, or which release has set them aside.
-func (n nodeInside) KeepsAside(pattern, why string) {
+func (n *Node) KeepsAside(pattern, why string) {
 	n.cluster.T.Logf("%s may keep aside/%s: %s", n.Name, pattern, why)
 	n.keeps = append(n.keeps, pattern)
 }
@@ -42,7 +41,7 @@ func (c *Cluster) endWell() {
 	case c.unwell != "":
 		c.T.Logf("the cluster ends unwell on purpose: %s", c.unwell)
 	default:
-		if err := inside.Of(c).AwaitWell(0); err != nil {
+		if err := c.AwaitWell(0); err != nil {
 			c.T.Error(err)
 		}
 	}
@@ -50,7 +49,7 @@ func (c *Cluster) endWell() {
 
 // AwaitWell waits until package well finds nothing, for limit or at least two minutes. It writes a record to every
 // range, so it must be the last check of the records.
-func (c clusterInside) AwaitWell(limit time.Duration) error {
+func (c *Cluster) AwaitWell(limit time.Duration) error {
 	written := map[string]bool{}
 	err := Within(atLeastMinTimeout(limit), func() error {
 		state, err := c.observe(written)

@@ -16,7 +16,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
@@ -47,10 +46,10 @@ func appCommand(library string) (*exec.Cmd, error) {
 	protocol := map[bool]string{false: "classic", true: "consumer"}[modern]
 	switch library {
 	case java:
-		return external.JavaProgram(inside.Key{}, "test/imports/programs/Mover.java", "-Dprotocol="+protocol,
+		return external.JavaProgram("test/imports/programs/Mover.java", "-Dprotocol="+protocol,
 			"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn")
 	case librdkafka:
-		cmd, err := external.PythonProgram(inside.Key{}, "test/imports/programs/mover.py")
+		cmd, err := external.PythonProgram("test/imports/programs/mover.py")
 		if err == nil {
 			cmd.Env = append(cmd.Env, "PROTOCOL="+protocol)
 		}

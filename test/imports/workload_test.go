@@ -17,7 +17,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
@@ -176,13 +175,13 @@ var readers = map[string]func(*kafkaSide) []string{
 	"franz-go": (*kafkaSide).read,
 	"Java":     func(k *kafkaSide) []string { return k.readWithJava(topics...) },
 	"librdkafka": func(k *kafkaSide) []string {
-		cmd, err := external.PythonProgram(inside.Key{}, "test/imports/programs/dump.py")
+		cmd, err := external.PythonProgram("test/imports/programs/dump.py")
 		return k.readWith(cmd, err, topics)
 	},
 }
 
 func (k *kafkaSide) readWithJava(topics ...string) []string {
-	cmd, err := external.JavaProgram(inside.Key{}, "test/imports/programs/Dump.java")
+	cmd, err := external.JavaProgram("test/imports/programs/Dump.java")
 	return k.readWith(cmd, err, topics)
 }
 

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/external"
 )
 
@@ -23,7 +22,7 @@ func must[T any](value T, err error) T {
 
 // conda installs packages, and returns the directory of their programs.
 func conda(t *testing.T, packages ...string) string {
-	dir, err := external.CondaPrograms(inside.Key{}, packages...)
+	dir, err := external.CondaPrograms(packages...)
 	if errors.Is(err, external.ErrNotInstalled) {
 		t.Skip("did not run:", err)
 	}

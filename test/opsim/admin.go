@@ -92,7 +92,6 @@ func (n *node) awaitRestore(plan *adminapi.RestorePlan) error {
 
 // restore is vtopctl restore.
 func (n *node) restore(req adminapi.RestoreRequest) error {
-	req.JoinSlices = true
 	plan, err := call(n, adminapi.BeginRestore, "", req)
 	if err != nil {
 		return err

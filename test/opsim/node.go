@@ -11,7 +11,6 @@ import (
 
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	assembly "github.com/vtop-log/vtop/internal/node"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/kafka"
@@ -32,14 +31,15 @@ type node struct {
 
 // startNode starts a node on a data directory, and waits until it is ready.
 func startNode(dir string, backups archive.Settings, log hclog.Logger) (*node, error) {
-	cfg := assembly.Config{Kafka: kafka.DefaultConfig(), Backup: backups, Throwaway: true}
+	cfg := assembly.Config{Kafka: kafka.DefaultConfig(), Throwaway: true}
 	cfg.Logs.Level = log.GetLevel().String()
 	cfg.Config = cluster.Config{
 		Name: nodeName, DataDir: dir, Advertise: fsm.Addresses{Peer: nodeAddress, Kafka: nodeAddress}, BootstrapExpect: 1,
-		DiskReserve: 1, OffsetRetention: -1,
+		DiskReserve: 1, OffsetRetention: -1, Backup: backups,
 	}
 	h, booted := host{simnet.New(0)}, time.Now().Add(-time.Hour)
-	inside.Of(&cfg).SetHost(func() time.Duration { return time.Since(booted) }, h.network.Listen(h), h)
+	cfg.Host = cluster.Host{Clock: func() time.Duration { return time.Since(booted) }, Listener: h.network.Listen(h),
+		Dialer: h}
 	out := log.StandardWriter(&hclog.StandardLoggerOptions{ForceLevel: hclog.Error})
 	n, err := assembly.Start(context.Background(), cfg, out)
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -154,7 +153,7 @@ func TestBehind_ThousandsOfRangesWithBoundedMemory(t *testing.T) {
 		t.Errorf("only %d ranges were behind", len(behind))
 	}
 	// The write journals have grown, and shrink within five minutes.
-	if err := inside.Of(c).AwaitWell(5 * time.Minute); err != nil {
+	if err := c.AwaitWell(5 * time.Minute); err != nil {
 		t.Error(err)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -175,8 +174,7 @@ func TestIntact_MendedFromANodeThatWasDown(t *testing.T) {
 
 // The only voter runs release 0.6, which cannot verify its records on request. The other copy stays until its upgrade.
 func TestIntact_TheNodeThatStaysRunsARelease(t *testing.T) {
-	i := slices.IndexFunc(release.All, func(r release.Release) bool { return r.Number == "0.6" })
-	w := startUnscrubbed(t, 2, release.All[i].Binaries(t))
+	w := startUnscrubbed(t, 2, release.Numbered("0.6").Binaries(t))
 	upgrade := func(n *harness.Node) {
 		n.Stop(30 * time.Second)
 		n.Bin = ""

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -45,7 +44,7 @@ func fetchedFrom(t *testing.T, n *harness.Node, topic string, offset int64) (cod
 // and accepts writes. Reading the hole returns an error, so no consumer skips it unnoticed.
 func TestDamage_HoleOnTheOnlyVoterThatIsLeft(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 5, Flags: base})
-	inside.Of(c).EndsUnwell("no node has an intact copy of the damaged segment, so its repair cannot end")
+	c.EndsUnwell("no node has an intact copy of the damaged segment, so its repair cannot end")
 	createTopic(t, c, "ledger", 1, 3, smallSegments...)
 	acks := fill(t, c, 1, 4*mib, 4096, 1)
 	c.WaitCaughtUp("ledger", 30*time.Second)
@@ -106,7 +105,7 @@ func TestDamage_HoleOnTheOnlyVoterThatIsLeft(t *testing.T) {
 // that offset. A returning member must resume where the log was truncated, so that it skips none of the new records.
 func TestRecover_GroupPositionBeyondTheEnd(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 5, Flags: base})
-	inside.Of(c).EndsUnwell("two nodes of the target stay dead, and the test does not wait for --heal-after")
+	c.EndsUnwell("two nodes of the target stay dead, and the test does not wait for --heal-after")
 	createTopic(t, c, "ledger", 1, 3, smallSegments...)
 	acks := fill(t, c, 1, mib/4, 1024, 1)
 	c.WaitCaughtUp("ledger", 30*time.Second)

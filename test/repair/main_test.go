@@ -5,11 +5,10 @@ package repair
 import (
 	"testing"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
 func TestMain(m *testing.M) {
-	harness.EveryClusterEndsWell(inside.Key{})
+	harness.EveryClusterEndsWell()
 	m.Run()
 }

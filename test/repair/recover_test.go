@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -135,7 +134,7 @@ func TestRecoverMetadata_KilledAtEveryStep(t *testing.T) {
 		t.Skipf("did not run: %v", err)
 	}
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: base})
-	inside.Of(c).EndsUnwell("only one node is left for the three replicas of the target")
+	c.EndsUnwell("only one node is left for the three replicas of the target")
 	createTopic(t, c, "ledger", 1, 3)
 	acks := fill(t, c, 1, mib/4, 1024, 1)
 	c.WaitCaughtUp("ledger", 60*time.Second)

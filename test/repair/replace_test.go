@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/test/harness"
@@ -134,7 +133,7 @@ func filesAsReplayed(t *testing.T, dir string) string {
 		t.Fatalf("%d segments in %s: %v", len(segments), dir, err)
 	}
 	tail := segments[len(segments)-1]
-	records, err := vfs.ReadFile(storage.AsReplayed(inside.Key{}, vfs.OS(), func(err error) { t.Error(err) }), tail, 1<<30)
+	records, err := vfs.ReadFile(storage.AsReplayed(vfs.OS(), func(err error) { t.Error(err) }), tail, 1<<30)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/release"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -199,7 +198,7 @@ func TestSpace_ARestoredDiskKeepsOnlyWhatTheClusterLacks(t *testing.T) {
 	run(harness.Binary(t, "vtopd"), "mark-restored", "--data-dir", good.Dir)
 	good.Start()
 	kept := awaitAside(c, good, "stays", "old copy")
-	inside.Of(good).KeepsAside(filepath.Base(kept.Path), "it has the records of the lost history")
+	good.KeepsAside(filepath.Base(kept.Path), "it has the records of the lost history")
 	healthy(t, c, "ledger", 1, 3)
 	c.MustCtl("aside", "prune")
 	if files, bytes := segmentsAside(good); bytes < int64(len(lost))<<10 {
@@ -220,8 +219,7 @@ func TestSpace_ARestoredDiskKeepsOnlyWhatTheClusterLacks(t *testing.T) {
 
 // What release 0.5 has set aside is shown, but deleted only on request, and only while a majority has its records.
 func TestSpace_FilesOfAnEarlierReleaseWaitForTheCommand(t *testing.T) {
-	at := slices.IndexFunc(release.All, func(r release.Release) bool { return r.Number == "0.5" })
-	c, spare := withSpare(t, harness.Options{Bin: release.All[at].Binaries(t)}, 1, smallSegments...)
+	c, spare := withSpare(t, harness.Options{Bin: release.Numbered("0.5").Binaries(t)}, 1, smallSegments...)
 	acks := fill(t, c, 1, 4*mib, 16<<10, 1)
 	old := replicasOf(t, c, 0)[1]
 	dir := c.RangeDir("ledger", 0, old)
@@ -300,5 +298,5 @@ func TestSpace_AReplicaInUseStaysUnderAnyName(t *testing.T) {
 		t.Fatalf("%d of %d segments are left:\n%s", len(after), len(before), out)
 	}
 	c.VerifyLedger("ledger", acks)
-	inside.Of(n).KeepsAside(filepath.Base(aside), "it is the replica")
+	n.KeepsAside(filepath.Base(aside), "it is the replica")
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/test/harness"
 )
@@ -46,7 +45,7 @@ func TestTail_WrongEpochIsNotSealed(t *testing.T) {
 	_, err = manifest.Walk(bytes.NewReader(intact), int64(len(intact)), batch.Batch(intact).BaseOffset(),
 		func(pos int64, _ batch.Batch) error { last = pos; return nil })
 	w.must(err)
-	inside.Of(w.stays).KeepsAside("*", "its tail has an epoch that the metadata does not know")
+	w.stays.KeepsAside("*", "its tail has an epoch that the metadata does not know")
 	w.rebuiltAfter(w.stays, func() {
 		damaged := bytes.Clone(intact)
 		damaged[last+inEpoch] ^= 1
@@ -68,7 +67,7 @@ func TestTail_TruncationIsNoticed(t *testing.T) {
 	w := startUnscrubbed(t, 3, "")
 	idle, busy := w.others[0], w.others[1]
 	w.rebuiltAfter(idle, func() { w.must(os.Truncate(w.file(idle, 2), 0)) })
-	inside.Of(busy).KeepsAside("*", "its tail is damaged")
+	busy.KeepsAside("*", "its tail is damaged")
 	w.rebuiltAfter(busy, func() {
 		w.must(os.Truncate(w.file(busy, 2), 0))
 		w.acks = append(w.acks, fill(t, w.Cluster, 1, 1000*4096, 4096, after(w.acks))...)

@@ -15,7 +15,7 @@ const module = "github.com/vtop-log/vtop"
 const featureTable = "internal/base/feature"
 
 // everywhere lists the packages that all others may import.
-var everywhere = []string{featureTable, "internal/base/diskreserve", "internal/base/input", "internal/base/inside",
+var everywhere = []string{featureTable, "internal/base/diskreserve", "internal/base/input",
 	"internal/base/limits", "internal/base/parallel", "internal/base/phrase", "internal/base/plain",
 	"internal/base/rangename", "internal/base/waiting",
 	"internal/base/bytelimit", "internal/base/kind", "internal/base/gap"}
@@ -44,7 +44,6 @@ var layers = []struct {
 	{"internal/base/freeport", nil, "vtopd dev and vtoptest reserve the ports of their nodes in one way"},
 	{"internal/base/gap", []string{""}, "all that counts offsets leaves out the gaps by one rule"},
 	{"internal/base/input", nil, "all that reads what people type or save uses one set of parsers"},
-	{"internal/base/inside", nil, "any package may close a method to other modules"},
 	{"internal/base/kind", nil, "each feature describes its own problems, and one list has their names"},
 	{"internal/base/limits", nil, "constants that all layers share"},
 	{"internal/base/origin", nil, "the admin port and the console refuse foreign web pages by the same rules"},
@@ -193,7 +192,7 @@ var layers = []struct {
 		"flags, signals and exit codes around a node, and the commands for a stopped one"},
 	{"test/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...", "kafka/...",
 		"drill/...", "test/...", "wait", "acl", "credential", "audit", "internal/base/resend", "internal/service/defaults",
-		"internal/service/objstore", "internal/service/archive", "internal/base/floorpack", "internal/base/inside",
+		"internal/service/objstore", "internal/service/archive", "internal/base/floorpack",
 		"internal/base/doctest", "internal/base/registrytest", "internal/node", "vtoptest", "internal/service/nodeapi"},
 		"tests may use everything, and nobody uses them"},
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/resend"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/test/simnet"
@@ -165,8 +164,8 @@ func (p *process) startCore() error {
 	w := p.host.world
 	cfg := cluster.Config{
 		Name: p.host.name, NodeTimeout: 2 * time.Second, LeaseTime: 4 * time.Second, HealAfter: 8 * time.Second, Log: p.log,
+		Backup: p.backupSettings(),
 	}
-	inside.Of(&cfg).SetBackup(p.backupSettings())
 	core, err := cluster.StartCore(cfg, p.machine, p.store, p.mux, cluster.Env{
 		Self: p.self, Clock: w.clock,
 		Quorum: quorum{p}, Voters: w.names, CaughtUp: p.caughtUp, CatchUp: p.readMetadata, VoterGone: func(vtop.NodeName) {},
@@ -177,12 +176,12 @@ func (p *process) startCore() error {
 			return p.dialer.DialStream(ctx, to, transport.Heartbeat)
 		},
 		Disk: func() (time.Duration, bool) { return 0, false }, FreeBytes: func() uint64 { return 0 },
-		BeforeMarkers: p.markerDelay(),
+		SyncTime: p.disk.syncTime, BeforeMarkers: p.markerDelay(),
 		Tuning: cluster.Tuning{
 			BeatInterval: 400 * time.Millisecond, PromotionDeadline: 4 * time.Second, BalanceEvery: 5 * time.Second,
 			HomeAfter: 6 * time.Second, TargetInterval: 2 * time.Second, RepairChunks: 4,
 		},
-	}.WithSyncTime(inside.Key{}, p.disk.syncTime))
+	})
 	if err == nil {
 		p.core.Store(core)
 	}

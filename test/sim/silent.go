@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/simnet"
 )
 
@@ -108,7 +107,7 @@ func (w *world) balanced() (ok bool) {
 func (w *world) resignIfSlow(ctx context.Context, h *host, early bool) {
 	p := h.running()
 	for w.ledger.leads(p) && p.disk.logWrite() > 0 && simnet.Sleep(ctx, p.disk.logWrite()) == nil {
-		if early || inside.Of(p.core.Load()).DiskVerdict(h.name).Demoted {
+		if early || p.core.Load().DiskVerdict(h.name).Demoted {
 			w.ledger.depose(w.hosts[(slices.Index(w.hosts, h)+1)%len(w.hosts)])
 			return
 		}

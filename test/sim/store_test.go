@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/sweeptest"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/test/simnet"
@@ -262,7 +261,7 @@ func TestPoint_RetentionOutrunsTheStore(t *testing.T) {
 	runWithStore(t, func(ctx context.Context, w *world) {
 		w.leader(func(p *process) {
 			set := map[string]string{"retention.ms": "4000", "segment.ms": "1000"}
-			if _, err := inside.Of(p.core.Load()).Backups.Propose(ctx, &fsm.AlterTopicConfig{Topic: w.topic,
+			if _, err := p.core.Load().Backups.Propose(ctx, &fsm.AlterTopicConfig{Topic: w.topic,
 				Set: set}); err != nil {
 				w.oracle.fail("set the retention: %v", err)
 			}

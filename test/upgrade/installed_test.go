@@ -106,9 +106,7 @@ func installRelease(t *testing.T, r release.Release) *installed {
 // Each node is checked and upgraded with the file that it has. The users, the ACL mode and the backups stay.
 func TestRollingUpgrade_OfAClusterThatFollowedTheManual(t *testing.T) {
 	const asShop = " --kafka-user shop --kafka-password-file shop.txt"
-	in := installRelease(t, release.All[slices.IndexFunc(release.All, func(r release.Release) bool {
-		return r.Number == "0.6"
-	})])
+	in := installRelease(t, release.Numbered("0.6"))
 	in.run("echo a-password-of-shop >shop.txt; vtopctl user create shop --password-file shop.txt")
 	in.run("vtopctl topic create orders; vtopctl acl add --allow-principal User:shop --producer --topic orders")
 	in.run("cksum n?.toml >settings")

@@ -22,12 +22,15 @@ const maxAnswer = 256 << 20
 // Client calls the admin port of one node. It returns the node's errors as *Error. An unreachable node causes
 // CodeUnreachable, and a rejected certificate CodeCertificate. It is safe for concurrent use.
 type Client struct {
+	// Admit, if it is set before the first call, runs before each new connection. Its error becomes that of the call,
+	// which is not sent.
+	Admit func(context.Context) error
+
 	endpoint, base string
 	id             *tlsid.Identity
 	dialer         net.Dialer
 	alertTime      time.Duration
 	http           *http.Client
-	hooks          hooks
 }
 
 // NewClient returns a client for the admin port at endpoint (host:port). With an identity it uses TLS, and accepts
@@ -51,6 +54,18 @@ func NewClient(endpoint string, id *tlsid.Identity) *Client {
 
 // Close drops idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
+
+// notAdmittedError is an error of Client.Admit.
+type notAdmittedError struct{ error }
+
+func (c *Client) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	if c.Admit != nil {
+		if err := c.Admit(ctx); err != nil {
+			return nil, notAdmittedError{err}
+		}
+	}
+	return c.dialer.DialContext(ctx, network, addr)
+}
 
 func (c *Client) request(ctx context.Context, method, path string, in any) (*http.Request, error) {
 	var body io.Reader

@@ -91,8 +91,6 @@ type Local struct {
 	Producers []LocalProducer `json:"producers,omitempty"`
 	// Unfinished has the ranges that this node leads, and in which that group has a backlog.
 	Unfinished []LocalUnfinished `json:"unfinished,omitempty"`
-	// Deprecated: Pins is always empty. See ListPins.
-	Pins []Pin `json:"pins,omitempty"`
 }
 
 // LocalPasswords says what the settings of a node mean for users with passwords.

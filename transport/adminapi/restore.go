@@ -27,9 +27,8 @@ type RestoreRequest struct {
 	// WithoutPasswords leaves out the users, so that no key is needed.
 	WithoutPasswords bool `json:"without_passwords,omitempty"`
 	DryRun           bool `json:"dry_run,omitempty"`
-	// JoinSlices makes one segment of a range's small uploads, which is faster. Otherwise, and below feature level 16,
-	// every restored segment has the hash that the backup lists. The restore drill of a vtopctl before 0.6 relies on
-	// that.
+	// JoinSlices asks a node of release 0.6 to make one segment of a range's small uploads, which is faster. Later
+	// releases always do.
 	JoinSlices bool `json:"join_slices,omitempty"`
 }
 

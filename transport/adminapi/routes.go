@@ -196,9 +196,6 @@ var (
 	ListSetAside = Route[SetAsideRequest, *SetAsideList]{"GET", "/v1/aside", Viewers}
 	// PruneSetAside checks the files that the nodes have set aside, and deletes all that may go.
 	PruneSetAside = Route[SetAsideRequest, *SetAsideList]{"DELETE", "/v1/aside", Admins}
-	// ListPins is for scripts of release 0.1. The list is empty, because a repair holds no segments open: retention
-	// waits for it instead.
-	ListPins = Route[None, []Pin]{"GET", "/v1/pins", Viewers}
 )
 
 // Backups and restores.

@@ -18,7 +18,6 @@ import (
 
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/internal/base/admit"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/rangename"
 	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/transport/tlsid"
@@ -69,7 +68,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // NameRanges replaces the ids of ranges in the messages of all responses. Call it before the port opens.
-func (s *Server) NameRanges(_ inside.Key, names rangename.Lookup) { s.names = names }
+func (s *Server) NameRanges(names rangename.Lookup) { s.names = names }
 
 // naming relies on handlers that write complete JSON values or lines.
 type naming struct {
@@ -186,11 +185,11 @@ func Listen(addr string, id *tlsid.Identity, s *Server, log hclog.Logger) (*List
 	if err != nil {
 		return nil, fmt.Errorf("admin port: %w", err)
 	}
-	return Serve(inside.Key{}, ln, id, s, log), nil
+	return Serve(ln, id, s, log), nil
 }
 
 // Serve is Listen for a port that is already open.
-func Serve(_ inside.Key, ln net.Listener, id *tlsid.Identity, s *Server, log hclog.Logger) *Listener {
+func Serve(ln net.Listener, id *tlsid.Identity, s *Server, log hclog.Logger) *Listener {
 	l := &Listener{ln: ln, strangers: loglimit.New(log), done: make(chan error, 1)}
 	l.conns = &connLimit{limit: defaultConnections, open: map[net.Conn]*list.Element{}}
 	l.srv = &http.Server{

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop/internal/base/input"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // This file refuses the changes in which one field cancels another, or in which a missing or empty field would select
@@ -103,7 +102,7 @@ func (s sent) checkFilled(names ...string) error {
 type sentKey struct{}
 
 // LacksRange reports whether the body of the change that ctx belongs to has no field "range".
-func LacksRange(ctx context.Context, _ inside.Key) bool {
+func LacksRange(ctx context.Context) bool {
 	s, isChange := ctx.Value(sentKey{}).(sent)
 	_, hasRange := s["range"]
 	return isChange && !hasRange

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Authority is the certificate authority of one cluster. Anyone who has its key can act as any node. So do not store
@@ -131,7 +130,7 @@ const serverOrganization = "vtop server"
 
 // IssueServer is Issue for a server other than a node, such as the console. It ignores the role. The certificate has
 // none, and no client can log in with it, so it opens no port of the cluster.
-func (a *Authority) IssueServer(_ inside.Key, req Request, now time.Time) (cert, key []byte, err error) {
+func (a *Authority) IssueServer(req Request, now time.Time) (cert, key []byte, err error) {
 	tmpl := &x509.Certificate{Subject: pkix.Name{Organization: []string{serverOrganization}},
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
 	addHosts(tmpl, req.Hosts)

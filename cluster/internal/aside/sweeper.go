@@ -12,7 +12,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/verify"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -81,8 +80,8 @@ func newSweeper(cfg Config) *Sweeper {
 		cfg.History.WasCommitted = func(vtop.Range, vtop.Offset, []vtop.EpochRun) bool { return false }
 	}
 	s := &Sweeper{cfg: cfg, asker: verify.NewAsker(cfg.LogEnds), turn: make(chan struct{}, 1), done: make(chan struct{})}
-	s.disk.fs, s.disk.store, s.disk.notes = inside.Of(cfg.Store).Aside()
-	s.disk.replicaIn = inside.Of(cfg.Store).ReplicaIn
+	s.disk.fs, s.disk.store, s.disk.notes = cfg.Store.Aside()
+	s.disk.replicaIn = cfg.Store.ReplicaIn
 	s.stopped, s.stop = context.WithCancel(context.Background())
 	s.last.Store(new([]Report))
 	return s

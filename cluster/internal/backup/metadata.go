@@ -8,7 +8,6 @@ import (
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/archive"
 )
 
@@ -55,7 +54,7 @@ func topicOf(st *fsm.State, t *fsm.Topic) archive.Topic {
 	for _, o := range st.HiddenOffsets(t.ID) {
 		add(o.Group, &o.GroupOffset)
 	}
-	for p := range inside.Of(st).Shares().OnTopic(t.ID) {
+	for p := range st.Shares().OnTopic(t.ID) {
 		r := &out.Ranges[p.Range.Index]
 		r.Shares = append(r.Shares, archive.Share{Group: p.Group, Progress: p.Progress})
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -92,7 +91,7 @@ func (b *rangeBackup) giveUp(cause error) error {
 // staleShares returns the progress of the share groups in a stale range. A group keeps what belongs to the old records,
 // because a recovery may have given their offsets to others. No group may be missing: it would begin at the end.
 func (b *rangeBackup) staleShares(old []archive.Share) (shares []archive.Share) {
-	for p := range inside.Of(b.st).Shares().On(b.rg.ID) {
+	for p := range b.st.Shares().On(b.rg.ID) {
 		s := archive.Share{Group: p.Group, Progress: p.Progress}
 		if i, found := slices.BinarySearchFunc(old, p.Group,
 			func(s archive.Share, group string) int { return cmp.Compare(s.Group, group) }); found {

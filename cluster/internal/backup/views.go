@@ -10,7 +10,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/service/objstore"
 )
@@ -103,7 +102,7 @@ var ErrNotAsked = errors.New("a node has not looked at the store yet")
 
 // CheckSeen returns an error unless the nodes of all replicas of a range have seen the store.
 func CheckSeen(st *fsm.State, r *fsm.Range) (err error) {
-	for _, v := range st.Backups().Unseen(inside.Key{}, r, st.Cluster().Level) {
+	for _, v := range st.Backups().Unseen(r, st.Cluster().Level) {
 		if err = ErrNotAsked; v.Failure != "" {
 			return fmt.Errorf("node %s has a replica, but has not seen the store: %s", v.Node, v.Failure)
 		}
@@ -114,7 +113,7 @@ func CheckSeen(st *fsm.State, r *fsm.Range) (err error) {
 // hasOtherStore reports whether a node with a replica of a topic has answered that it does not see the store.
 func hasOtherStore(st *fsm.State, topic vtop.TopicID) bool {
 	for r := range st.RangesOfTopic(topic) {
-		unseen := st.Backups().Unseen(inside.Key{}, r, st.Cluster().Level)
+		unseen := st.Backups().Unseen(r, st.Cluster().Level)
 		if slices.ContainsFunc(unseen, func(v fsm.StoreView) bool { return !v.Silent }) {
 			return true
 		}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -27,14 +26,14 @@ func (a Answers) Describe(st *fsm.State) *adminapi.Imports {
 	out := &adminapi.Imports{Imports: []adminapi.Import{}, IdleTopics: []string{}}
 	topics, unreported := map[string][]adminapi.ImportedTopic{}, map[string][]failure{}
 	for t := range st.Topics() {
-		if name := t.ImportName(inside.Key{}); name != "" {
+		if name := t.ImportName(); name != "" {
 			topic, failures := a.describeTopic(st, t)
 			topics[name], unreported[name] = append(topics[name], topic), append(unreported[name], failures...)
 		} else if t.Source != nil {
 			out.IdleTopics = append(out.IdleTopics, t.Name)
 		}
 	}
-	for i := range inside.Of(st).Imports() {
+	for i := range st.Imports() {
 		one := adminapi.Import{Name: i.Name, SourceCluster: i.Cluster, StartedAt: time.UnixMilli(i.StartedAt).UTC(),
 			Topics: append([]adminapi.ImportedTopic{}, topics[i.Name]...), Problems: []adminapi.Reason{},
 			Settings: adminapi.ImportSettings{ImportSource: adminapi.ImportSource{From: i.Brokers, Login: i.Login},
@@ -56,7 +55,7 @@ func (a Answers) Describe(st *fsm.State) *adminapi.Imports {
 }
 
 func describeMove(st *fsm.State, out *adminapi.Import) {
-	move := inside.Of(st).Moves().Of(out.Name)
+	move := st.Moves().Of(out.Name)
 	out.MovedGroups = append([]string{}, slices.Sorted(maps.Keys(move.Groups))...)
 	out.OpenedTopics = append([]string{}, slices.Sorted(maps.Keys(move.Opened))...)
 	out.Obstacles, out.StayedBehind = append([]adminapi.Reason{}, out.Obstacles...), []adminapi.Reason{}
@@ -136,8 +135,8 @@ func (s *Service) Problems() (out []adminapi.Problem) {
 
 // StayedBehind returns a problem for the clients that still use the source after their move.
 func StayedBehind(st *fsm.State) (out []adminapi.Problem) {
-	for i := range inside.Of(st).Imports() {
-		for _, f := range inside.Of(st).Moves().Of(i.Name).Report.Behind {
+	for i := range st.Imports() {
+		for _, f := range st.Moves().Of(i.Name).Report.Behind {
 			out = append(out, adminapi.Problem{Kind: kind.ImportBehind, Subject: "import " + i.Name,
 				Message: f.Subject + ": " + f.Message, Hint: f.Hint})
 		}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -82,7 +81,7 @@ func (f *finish) parse(st *fsm.State) (err error) {
 	} else if f.req.Import != "" {
 		f.imported, err = findImport(st, f.req.Import)
 	}
-	names := slices.Collect(maps.Keys(inside.Of(st).Moves().Of(f.req.Import).Opened))
+	names := slices.Collect(maps.Keys(st.Moves().Of(f.req.Import).Opened))
 	for _, t := range f.topics(st) {
 		names = append(names, t.Name)
 	}
@@ -100,7 +99,7 @@ func (f *finish) topics(st *fsm.State) []*fsm.Topic {
 
 // isDone reports whether an earlier request has done everything. Its answer may have been lost.
 func (f *finish) isDone(st *fsm.State) bool {
-	move := inside.Of(st).Moves().Of(f.req.Import)
+	move := st.Moves().Of(f.req.Import)
 	if slices.ContainsFunc(f.req.IgnoreGroups, func(id string) bool { return !slices.Contains(move.Ignored, id) }) {
 		return false
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/budget"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/wait"
@@ -116,7 +115,7 @@ func (j *job) updateCursors() (complete bool) {
 			continue
 		}
 		t, _ := st.Topic(rg.ID.Topic)
-		if t.ImportName(inside.Key{}) != j.Name {
+		if t.ImportName() != j.Name {
 			continue
 		}
 		c := old[rg.ID]

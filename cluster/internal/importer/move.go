@@ -9,7 +9,6 @@ import (
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
@@ -23,7 +22,7 @@ func requireMoves(st *fsm.State) error {
 }
 
 func findImport(st *fsm.State, name string) (*fsm.Import, error) {
-	if i, ok := inside.Of(st).Import(name); ok {
+	if i, ok := st.Import(name); ok {
 		return i, nil
 	}
 	return nil, adminapi.Errorf(adminapi.CodeNotFound, "import %q not found", name).

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
 )
 
@@ -38,7 +37,7 @@ func (s *Service) PlanRules(ctx context.Context, name string, read Rules) (p imp
 		return p, err
 	}
 	defer client.Close()
-	if p, err = read(ctx, client, st, inside.Of(st).Moves().Of(name)); err != nil {
+	if p, err = read(ctx, client, st, st.Moves().Of(name)); err != nil {
 		return p, imports.Explain(err)
 	}
 	return p, try(st, p.Commands...)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/wait"
@@ -72,7 +71,7 @@ func (s *searched) problems(routing uint64) (lasting []failure, complete bool) {
 
 func (s *search) once(ctx context.Context) (failures []failure) {
 	j := s.job
-	if st := j.state(); inside.Of(st).Moves().Of(j.Name).FinishedAt != 0 && len(imports.ClosedTopics(st, j.Name)) == 0 {
+	if st := j.state(); st.Moves().Of(j.Name).FinishedAt != 0 && len(imports.ClosedTopics(st, j.Name)) == 0 {
 		return nil
 	}
 	meta, err := j.client.Metadata(ctx)
@@ -112,8 +111,8 @@ func matchTopics(ctx context.Context, client *imports.Source, meta imports.Sourc
 	}
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(meta.Topics)), func(name string) bool {
 		here, exists := st.TopicByName(name)
-		selected := selection.Has(name) && inside.Of(st).Moves().Of(i.Name).Opened[name].ID.IsZero()
-		return meta.Topics[name].Internal || !selected && (!exists || here.ImportName(inside.Key{}) != i.Name)
+		selected := selection.Has(name) && st.Moves().Of(i.Name).Opened[name].ID.IsZero()
+		return meta.Topics[name].Internal || !selected && (!exists || here.ImportName() != i.Name)
 	})
 	described, err := client.Settings(ctx, names, imports.Described)
 	if err != nil {

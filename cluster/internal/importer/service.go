@@ -24,7 +24,6 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/budget"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/wait"
@@ -107,7 +106,7 @@ func (s *Service) observe(c fsm.Change) {
 		s.changes.Add(1)
 	}
 	jobs, count := s.running(), 0
-	for i := range inside.Of(s.cfg.Machine.State()).Imports() {
+	for i := range s.cfg.Machine.State().Imports() {
 		if count++; jobs[i.Name] == nil || jobs[i.Name].Import != i {
 			s.wake.Send()
 		}
@@ -141,7 +140,7 @@ func (s *Service) run(ctx context.Context) {
 func (s *Service) updateJobs(ctx context.Context) {
 	old, jobs := maps.Clone(s.running()), map[string]*job{}
 	var added []*job
-	for i := range inside.Of(s.cfg.Machine.State()).Imports() {
+	for i := range s.cfg.Machine.State().Imports() {
 		login, err := s.login(i.Login)
 		if j := old[i.Name]; j != nil && j.has(i, login, err) {
 			jobs[i.Name] = j

@@ -16,7 +16,6 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/input"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/registrytopic"
 	"github.com/vtop-log/vtop/internal/service/imports"
@@ -117,7 +116,7 @@ func (s *Service) Plan(ctx context.Context,
 		return nil, nil, imports.Explain(err)
 	}
 	err = p.describe()
-	cmd.Resume = inside.Of(st).Moves().Of(req.Name).FinishedAt != 0 && len(p.found) > 0
+	cmd.Resume = st.Moves().Of(req.Name).FinishedAt != 0 && len(p.found) > 0
 	return cmd, p.out, err
 }
 
@@ -207,7 +206,7 @@ func (p *plan) sortOut() (failures []failure) {
 	if len(earlier) > 0 {
 		p.note("topics that are no longer selected are copied until you delete them here: " + phrase.SomeOf(earlier))
 	}
-	opened := slices.DeleteFunc(slices.Sorted(maps.Keys(inside.Of(p.st).Moves().Of(p.out.Name).Opened)),
+	opened := slices.DeleteFunc(slices.Sorted(maps.Keys(p.st.Moves().Of(p.out.Name).Opened)),
 		func(name string) bool { return !p.selection.Has(name) })
 	if len(opened) > 0 {
 		p.note("topics that have had their cut-over are not copied again: " + phrase.SomeOf(opened) + ". For that, " +
@@ -220,7 +219,7 @@ func (p *plan) sortOut() (failures []failure) {
 }
 
 func (p *plan) describe() error {
-	_, running := inside.Of(p.st).Import(p.out.Name)
+	_, running := p.st.Import(p.out.Name)
 	for _, r := range reasonsOf(p.sortOut()) {
 		if !running {
 			return imports.Refuse(r.Hint, r.Subject+": "+r.Message)
@@ -240,7 +239,7 @@ func (s *Service) Cancel(ctx context.Context, name string) (topics []string, err
 		return nil, err
 	}
 	for t := range st.Topics() {
-		if t.ImportName(inside.Key{}) == name {
+		if t.ImportName() == name {
 			topics = append(topics, t.Name)
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -32,7 +31,7 @@ func (s *Service) Survey(ctx context.Context, req adminapi.ImportSettings) (*adm
 		client: client, imported: &fsm.Import{Cluster: meta.Cluster, Topics: req.Topics, Exclude: req.Exclude},
 		result: &adminapi.ImportPlan{SourceCluster: meta.Cluster, Topics: []adminapi.PlannedTopic{},
 			Groups: []adminapi.PlannedGroup{}, Users: []string{}}}
-	for i := range inside.Of(v.st).Imports() {
+	for i := range v.st.Imports() {
 		if i.Cluster == meta.Cluster { // its copies are no obstacle
 			v.imported.Name, v.out.Name = i.Name, i.Name
 		}
@@ -138,7 +137,7 @@ func (v *survey) clients(ctx context.Context) error {
 }
 
 func (v *survey) rules(ctx context.Context, noun, command string, read Rules) {
-	switch p, err := read(ctx, v.client, v.st, inside.Of(v.st).Moves().Of(v.imported.Name)); {
+	switch p, err := read(ctx, v.client, v.st, v.st.Moves().Of(v.imported.Name)); {
 	case errors.Is(err, kerr.SecurityDisabled):
 	case err != nil:
 		v.remarkOn(noun+"s", err)

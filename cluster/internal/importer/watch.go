@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -61,7 +60,7 @@ func (w *watch) once(ctx context.Context) {
 	if err != nil {
 		check.Refuse("the import", err)
 	} else {
-		result.unwatched = imports.Unseen(inside.Of(st).Moves().Of(j.Name), view)
+		result.unwatched = imports.Unseen(st.Moves().Of(j.Name), view)
 	}
 	if w.before != nil || err != nil {
 		_, out := check.Finish(adminapi.FinishRequest{}, nil, time.Now())
@@ -78,7 +77,7 @@ func (w *watch) store(ctx context.Context, check *imports.Cutover, behind []fsm.
 	for _, cmd := range check.Stage() {
 		commands = append(commands, cmd)
 	}
-	old := inside.Of(j.state()).Moves().Of(j.Name).Report
+	old := j.state().Moves().Of(j.Name).Report
 	if report.Behind = behind; len(commands) > 0 || report.Except != old.Except || !slices.Equal(behind, old.Behind) ||
 		report.Uncopied != old.Uncopied ||
 		time.UnixMilli(report.StagedAt).Sub(time.UnixMilli(old.StagedAt)).Abs() > renewStaged {

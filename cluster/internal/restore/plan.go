@@ -202,7 +202,7 @@ func (p *planner) begin(ctx context.Context) (*adminapi.RestorePlan, error) {
 	cmd := &fsm.BeginRestore{At: p.Clock.Now().UnixMilli(), RestorePlan: fsm.RestorePlan{
 		ID: rand.Uint64() | 1, Store: p.out.Store, Source: p.point.Cluster, Point: p.point.Point, Cluster: whole,
 		Offsets: bringsGroups(p.req), Set: p.req.Config, NextProducerID: p.point.NextProducerID,
-		JoinSlices: p.req.JoinSlices && feature.Enabled(feature.JoinedSlices, p.st.Cluster().Level),
+		JoinSlices: feature.Enabled(feature.JoinedSlices, p.st.Cluster().Level),
 	}}
 	if p.isOtherHistory() {
 		cmd.NextProducerID += skippedProducerIDs + rand.Int64N(maxSkips*skippedProducerIDs)

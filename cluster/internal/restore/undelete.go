@@ -11,7 +11,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/parallel"
 	"github.com/vtop-log/vtop/internal/service/archive"
 	"github.com/vtop-log/vtop/internal/service/imports"
@@ -24,7 +23,7 @@ import (
 // Errors: those of Begin.
 func (s *Service) Undelete(ctx context.Context, req adminapi.UndeleteRequest) (*adminapi.RestorePlan, error) {
 	p, err := s.newPlanner(ctx, feature.Undelete,
-		adminapi.RestoreRequest{Topics: []string{req.Topic}, Groups: true, DryRun: req.DryRun, JoinSlices: true})
+		adminapi.RestoreRequest{Topics: []string{req.Topic}, Groups: true, DryRun: req.DryRun})
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +95,7 @@ func (p *planner) unhide(ctx context.Context, t *fsm.Topic, name string) error {
 	for _, o := range p.st.HiddenOffsets(t.ID) {
 		groups[o.Group] = true
 	}
-	for progress := range inside.Of(p.st).Shares().OnTopic(t.ID) {
+	for progress := range p.st.Shares().OnTopic(t.ID) {
 		groups[progress.Group] = true
 	}
 	for r := range p.st.RangesOfTopic(t.ID) {

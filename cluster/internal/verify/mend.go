@@ -10,7 +10,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/segsource"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
@@ -92,7 +91,7 @@ func (v *Verifier) fill(log *storage.Log, from segsource.Source, seg segsource.S
 // OpenSetAside opens the data or the manifest of a sealed segment in a replica that the store has set aside. suffix is
 // layout.Log or layout.Manifest. It checks the manifest and the size, and leaves the records to their receiver (I9).
 func OpenSetAside(store *storage.Store, seg *fsm.Segment, suffix string) (f vfs.File, size int64, found bool) {
-	fsys, dir, _ := inside.Of(store).Aside()
+	fsys, dir, _ := store.Aside()
 	root, name := filepath.Join(dir, layout.AsideDir), manifest.Name{Base: seg.Base, Generation: seg.Generation}
 	items, _ := fsys.ReadDir(root) // what cannot be read is not found
 	for _, item := range slices.Backward(items) {

@@ -12,7 +12,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/pace"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -229,7 +228,7 @@ func (v *Verifier) readSegment(p *pass, at vtop.Offset) (vtop.Offset, error) {
 		}
 		return seg.Root, true
 	}
-	return inside.Of(p.log).ReadBack(v.ctx, at, want,
+	return p.log.ReadBack(v.ctx, at, want,
 		func(ctx context.Context, bytes int) error { return v.pacer.Take(ctx, bytes, 0) })
 }
 
@@ -243,7 +242,7 @@ func (v *Verifier) checkFiles(log *storage.Log) {
 // CheckSealed looks for missing and short sealed files, and returns the number of segments. It reads each new hole
 // again, because a segment whose records are intact gets a new manifest without another replica.
 func (v *Verifier) CheckSealed(log *storage.Log) int {
-	checked, holes := inside.Of(log).CheckSealedFiles()
+	checked, holes := log.CheckSealedFiles()
 	if len(holes) > 0 {
 		v.cfg.Go(func() {
 			for _, base := range holes {

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -89,7 +88,7 @@ func (f *Fleet) Client(endpoint string) *adminapi.Client {
 	c := f.clients[endpoint]
 	if c == nil {
 		c = adminapi.NewClient(endpoint, f.id)
-		inside.Of(c).Admit = func(ctx context.Context) error { return f.admit(ctx, endpoint) }
+		c.Admit = func(ctx context.Context) error { return f.admit(ctx, endpoint) }
 		f.clients[endpoint] = c
 	}
 	return c

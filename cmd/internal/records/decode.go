@@ -12,7 +12,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/internal/base/aborted"
-	"github.com/vtop-log/vtop/internal/base/inside"
 )
 
 // Decoder turns batches into records, one at a time. The decoder of the Kafka library expands a complete response, and
@@ -50,7 +49,7 @@ func (d *Decoder) each(topic string, index int32, b batch.Batch, reserve func(in
 	if reserve == nil {
 		return d.batches.Each(b, convert)
 	}
-	return d.batches.EachWithin(inside.Key{}, b, reserve, convert)
+	return d.batches.EachWithin(b, reserve, convert)
 }
 
 // Malformed reports whether an error says that a batch can't be decoded.

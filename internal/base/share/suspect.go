@@ -114,9 +114,3 @@ func (p Progress) Suspects(settings Settings) (all, last int64) {
 	}
 	return all, last
 }
-
-// Last is the second result of Suspects. It stays because release 0.5 offers it through fsm.ShareProgress.
-func (p Progress) Last(settings Settings) int64 {
-	_, last := p.Suspects(settings)
-	return last
-}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -49,8 +48,8 @@ func CheckRestorable(st *fsm.State, name string, from *fsm.TopicSource) error {
 }
 
 func reservedBy(st *fsm.State, name string) *fsm.Import {
-	for i := range inside.Of(st).Imports() {
-		move := inside.Of(st).Moves().Of(i.Name)
+	for i := range st.Imports() {
+		move := st.Moves().Of(i.Name)
 		if _, opened := move.Opened[name]; opened || move.FinishedAt != 0 {
 			continue
 		}
@@ -65,9 +64,9 @@ var errNotCopying = errors.New("the import of the range has ended")
 
 // CheckCopying returns nil if the import with that name may change a range.
 func CheckCopying(st *fsm.State, name string, r vtop.Range) error {
-	i, running := inside.Of(st).Import(name)
+	i, running := st.Import(name)
 	t, _ := st.Topic(r.Topic)
-	if rg, ok := st.Range(r); !ok || !running || i.Paused || t.ImportName(inside.Key{}) != name || rg.Copy.Stopped != "" {
+	if rg, ok := st.Range(r); !ok || !running || i.Paused || t.ImportName() != name || rg.Copy.Stopped != "" {
 		return errNotCopying
 	}
 	return nil

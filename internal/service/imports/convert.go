@@ -13,7 +13,6 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/internal/base/aborted"
 	"github.com/vtop-log/vtop/internal/base/gap"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -63,7 +62,7 @@ func Convert(ctx context.Context, position vtop.Offset, p *kmsg.FetchResponseTop
 	r = Run{End: position, Epoch: -1, covered: position}
 	filter := aborted.NewFilter(p.AbortedTransactions)
 	for rest := p.RecordBatches; len(rest) > 0 && err == nil; {
-		b, after, converted, bad := batch.ParseAnyFormat(inside.Key{}, rest)
+		b, after, converted, bad := batch.ParseAnyFormat(rest)
 		if errors.Is(bad, batch.ErrTruncated) { // a response may end inside a batch
 			break
 		}
@@ -114,7 +113,7 @@ func (r *Run) add(ctx context.Context, b batch.Batch, isAborted bool) error {
 // storedForm returns the records from an offset on, or nil if the batch has none. No setting of the topic applies,
 // because the source has accepted the batch.
 func storedForm(ctx context.Context, b batch.Batch, from vtop.Offset) (batch.Batch, error) {
-	b.ClearProducer(inside.Key{})
+	b.ClearProducer()
 	if err := b.CheckStored(); err != nil {
 		return nil, err
 	}

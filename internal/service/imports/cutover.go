@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/gap"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -39,7 +38,7 @@ type Cutover struct {
 
 // NewCutover returns a check of some topics of an import. The views are nil if the source did not answer.
 func NewCutover(st *fsm.State, i *fsm.Import, topics []*fsm.Topic, before, now *View) *Cutover {
-	c := &Cutover{state: st, imported: i, move: inside.Of(st).Moves().Of(i.Name), topics: map[string]*fsm.Topic{},
+	c := &Cutover{state: st, imported: i, move: st.Moves().Of(i.Name), topics: map[string]*fsm.Topic{},
 		before: cmp.Or(before, &View{}), now: cmp.Or(now, &View{}), gaps: map[vtop.Range]gap.List{}}
 	for _, t := range topics {
 		if c.topics[t.Name] = t; IsState(t.Name) {
@@ -52,23 +51,23 @@ func NewCutover(st *fsm.State, i *fsm.Import, topics []*fsm.Topic, before, now *
 // ClosedTopics returns the closed topics of an import or, for "", those without one.
 func ClosedTopics(st *fsm.State, name string) []*fsm.Topic {
 	return slices.DeleteFunc(slices.Collect(st.Topics()), func(t *fsm.Topic) bool {
-		return t.Source == nil || t.ImportName(inside.Key{}) != name
+		return t.Source == nil || t.ImportName() != name
 	})
 }
 
 // QueryOf asks for everything that concerns an import. It names the known groups, because a list can omit them.
 func QueryOf(st *fsm.State, i *fsm.Import) Query {
-	move, groups := inside.Of(st).Moves().Of(i.Name), map[string]bool{}
+	move, groups := st.Moves().Of(i.Name), map[string]bool{}
 	q := Query{Cluster: i.Cluster, AllGroups: true, Topics: slices.Sorted(maps.Keys(move.Opened))}
 	for _, t := range ClosedTopics(st, i.Name) {
 		q.Topics = append(q.Topics, t.Name)
-		for o := range inside.Of(st).Moves().Staged(t.ID) {
+		for o := range st.Moves().Staged(t.ID) {
 			groups[o.Group] = true
 		}
 		for id := range st.OffsetsOf(t.ID) {
 			groups[id] = true
 		}
-		for p := range inside.Of(st).Shares().OnTopic(t.ID) {
+		for p := range st.Shares().OnTopic(t.ID) {
 			groups[p.Group] = true
 		}
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 )
 
@@ -19,7 +18,7 @@ const WatchFor = 7 * 24 * time.Hour
 
 // WatchIsOver reports whether an import may be removed. One that has found a client stays until an operator cancels it.
 func WatchIsOver(st *fsm.State, name string, now time.Time) bool {
-	m := inside.Of(st).Moves().Of(name)
+	m := st.Moves().Of(name)
 	return m.FinishedAt != 0 && now.Sub(time.UnixMilli(m.FinishedAt)) > WatchFor && len(m.Report.Behind) == 0 &&
 		len(ClosedTopics(st, name)) == 0
 }
@@ -27,7 +26,7 @@ func WatchIsOver(st *fsm.State, name string, now time.Time) bool {
 // LeftBehind finds the clients that have used the source after their move. st must be older than the view. An earlier
 // finding stays while its subject cannot be read.
 func LeftBehind(st *fsm.State, i *fsm.Import, view *View) []fsm.SourceFinding {
-	w := watch{st, inside.Of(st).Moves().Of(i.Name), view, map[string]fsm.SourceFinding{}}
+	w := watch{st, st.Moves().Of(i.Name), view, map[string]fsm.SourceFinding{}}
 	for _, f := range w.move.Report.Behind {
 		id, isGroup := strings.CutPrefix(f.Subject, "group ")
 		if g := view.Groups[id]; strings.HasPrefix(f.Subject, "topic ") ||
@@ -148,7 +147,7 @@ func (w watch) checkGroup(id string, g *SourceGroup) {
 func (w watch) owned(group, name string) *fsm.Topic {
 	t, ok := w.state.TopicByName(name)
 	if ok && (w.move.Opened[name].ID == t.ID ||
-		t.ImportName(inside.Key{}) == w.move.Import && w.move.Covers(inside.Key{}, group, t)) {
+		t.ImportName() == w.move.Import && w.move.Covers(group, t)) {
 		return t
 	}
 	return nil

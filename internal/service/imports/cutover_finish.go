@@ -16,7 +16,6 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
 	"github.com/vtop-log/vtop/internal/base/gap"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -94,10 +93,10 @@ func Finished(st *fsm.State, req adminapi.FinishRequest) *adminapi.ImportMove {
 func Uncopied(st *fsm.State, i *fsm.Import, only string, names iter.Seq[string]) []string {
 	selected, _ := Select(i.Topics, i.Exclude) // their commands have checked the patterns
 	narrowed, _ := Select(cmp.Or(only, ".*"), "")
-	opened := inside.Of(st).Moves().Of(i.Name).Opened
+	opened := st.Moves().Of(i.Name).Opened
 	return slices.DeleteFunc(slices.Sorted(names), func(name string) bool {
 		t, exists := st.TopicByName(name)
-		return exists && t.ImportName(inside.Key{}) == i.Name || !opened[name].ID.IsZero() ||
+		return exists && t.ImportName() == i.Name || !opened[name].ID.IsZero() ||
 			!selected.Has(name) || !narrowed.Has(name)
 	})
 }
@@ -169,7 +168,7 @@ func (c *Cutover) cutOver(t *fsm.Topic, reported []adminapi.ImportedRange,
 	force bool, now time.Time) (fsm.TopicCutOver, adminapi.OpenedTopic) {
 	cut, out := fsm.TopicCutOver{ID: t.ID}, adminapi.OpenedTopic{Name: t.Name}
 	known := map[int32]vtop.Offset{}
-	for o := range inside.Of(c.state).Moves().Staged(t.ID) {
+	for o := range c.state.Moves().Staged(t.ID) {
 		known[o.Range.Index] = max(known[o.Range.Index], o.Offset)
 	}
 	for rg := range c.state.RangesOfTopic(t.ID) {

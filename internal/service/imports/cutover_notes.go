@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -22,7 +21,7 @@ func (c *Cutover) describe(id string, fromSource offsets, replace bool) adminapi
 		} else {
 			out.Offsets++
 		}
-		if !c.move.Covers(inside.Key{}, id, t) {
+		if !c.move.Covers(id, t) {
 			missing[t.Name] = cmp.Or(missing[t.Name], t.Ranges) - 1
 		}
 		out.Lag += rg.AllGaps().Count(max(o.Offset, rg.Start()), rg.Floor)

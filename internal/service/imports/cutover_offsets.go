@@ -11,7 +11,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -48,7 +47,7 @@ func (c *Cutover) copyOf(r SourceRange) (*fsm.Range, bool) {
 func (c *Cutover) latest() groupOffsets {
 	out := groupOffsets{}
 	for _, t := range c.topics {
-		for o := range inside.Of(c.state).Moves().Staged(t.ID) {
+		for o := range c.state.Moves().Staged(t.ID) {
 			r, g := SourceRange{Topic: t.Name, Index: o.Range.Index}, c.now.Groups[o.Group]
 			if _, same := c.copyOf(r); !same || g == nil || g.Err != nil || checkOffset(o.Group, g.Offsets[r]) != nil {
 				out.put(o.Group, o.GroupOffset)
@@ -78,7 +77,7 @@ func checkOffset(group string, o Committed) error {
 func (c *Cutover) Stage() (commands []*fsm.StageOffsets) {
 	changes := c.latest()
 	for _, t := range c.topics {
-		for old := range inside.Of(c.state).Moves().Staged(t.ID) {
+		for old := range c.state.Moves().Staged(t.ID) {
 			if now, has := changes[old.Group][old.Range]; !has {
 				changes.put(old.Group, fsm.GroupOffset{Range: old.Range, Offset: fsm.NoOffset})
 			} else if now == old.GroupOffset {
@@ -91,7 +90,7 @@ func (c *Cutover) Stage() (commands []*fsm.StageOffsets) {
 	for _, id := range slices.Sorted(maps.Keys(changes)) {
 		due := slices.DeleteFunc(changes[id].sorted(), func(o fsm.GroupOffset) bool {
 			t, _ := c.state.Topic(o.Range.Topic)
-			return c.move.Covers(inside.Key{}, id, t)
+			return c.move.Covers(id, t)
 		})
 		for part := range slices.Chunk(due, perCommand) {
 			if room -= len(part); room < 0 {
@@ -140,10 +139,10 @@ func (c *Cutover) checkOneOwner(id, keep string) error {
 		own := vtop.Range{Topic: t.ID, Index: r.Index}
 		switch here, has := Position(c.state, id, own); {
 		case conflict != "":
-		case !has && c.move.Covers(inside.Key{}, id, t):
+		case !has && c.move.Covers(id, t):
 			conflict = fmt.Sprintf("it has moved, but has no offset here for %s. It would get the source's, %d", r, there)
 		case !has || here.Offset == there:
-		case c.move.Covers(inside.Key{}, id, t) && !changedSinceMove(c.state, id, own, there):
+		case c.move.Covers(id, t) && !changedSinceMove(c.state, id, own, there):
 			progressed = true
 		default:
 			conflict = fmt.Sprintf("it has offsets in both clusters: for %s, %d here, and %d at the source", r, here.Offset,
@@ -168,7 +167,7 @@ func (c *Cutover) lostWithCopy(id string) string {
 	}
 	var names []string
 	for name, t := range c.topics {
-		if !c.move.Covers(inside.Key{}, id, t) && slices.ContainsFunc(c.state.DeletedTopics(name),
+		if !c.move.Covers(id, t) && slices.ContainsFunc(c.state.DeletedTopics(name),
 			func(old *fsm.Tombstone) bool { return cmp.Or(old.HiddenAt, old.Index) > through }) {
 			names = append(names, name)
 		}
@@ -213,7 +212,7 @@ func (c *Cutover) checkHeld(id string) error {
 }
 
 func changedSinceMove(st *fsm.State, group string, r vtop.Range, now vtop.Offset) bool {
-	then, had := inside.Of(st).Moves().StagedAt(group, r)
+	then, had := st.Moves().StagedAt(group, r)
 	return !had || then.Offset != now
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -191,7 +190,7 @@ func TestFinish_HandsOverTheStartOfAShareGroup(t *testing.T) {
 		if s.apply(cmd); !force {
 			s.want(out.Obstacles, "")
 		}
-		p, has := inside.Of(s.st).Shares().Get("g", own)
+		p, has := s.st.Shares().Get("g", own)
 		if _, committed := s.st.Offset("g", own); !has || p.Start != 4 || committed {
 			t.Errorf("forced: %t: the progress is %+v; an offset is committed: %t", force, p, committed)
 		}
@@ -221,7 +220,7 @@ func TestStage_KeepsWhatItCannotRead(t *testing.T) {
 		s, got := newScene(t), fsm.NoOffset
 		c.change(s)
 		s.stage()
-		if o, ok := inside.Of(s.st).Moves().StagedAt("g", own); ok {
+		if o, ok := s.st.Moves().StagedAt("g", own); ok {
 			got = o.Offset
 		}
 		if left := s.check().Stage(); got != c.want || len(left) > 0 {

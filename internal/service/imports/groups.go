@@ -13,7 +13,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -29,7 +28,7 @@ func hasMoves(st *fsm.State) bool { return feature.Enabled(feature.ImportMoves, 
 // CheckMoved returns ErrNotMoved unless a group may read and commit its offsets for a topic.
 func CheckMoved(st *fsm.State, group string, id vtop.TopicID) error {
 	t, ok := st.Topic(id)
-	if !ok || !hasMoves(st) || inside.Of(st).OwnsOffsets(group, t) {
+	if !ok || !hasMoves(st) || st.OwnsOffsets(group, t) {
 		return nil
 	}
 	return notMoved(t.Name)
@@ -40,7 +39,7 @@ func CheckMovedByName(st *fsm.State, group, topic string) error {
 	if t, ok := st.TopicByName(topic); ok {
 		return CheckMoved(st, group, t.ID)
 	}
-	if i := reservedBy(st, topic); i != nil && hasMoves(st) && inside.Of(st).Moves().Of(i.Name).Groups[group] == 0 {
+	if i := reservedBy(st, topic); i != nil && hasMoves(st) && st.Moves().Of(i.Name).Groups[group] == 0 {
 		return notMoved(topic)
 	}
 	return nil
@@ -93,7 +92,7 @@ func Slowest(st *fsm.State, r vtop.Range) (group string, offset vtop.Offset) {
 			group, offset = id, o.Offset
 		}
 	}
-	for p := range inside.Of(st).Shares().On(r) {
+	for p := range st.Shares().On(r) {
 		if p.Start < offset {
 			group, offset = p.Group, p.Start
 		}
@@ -103,8 +102,8 @@ func Slowest(st *fsm.State, r vtop.Range) (group string, offset vtop.Offset) {
 
 // Position returns the offset that a group has committed in this cluster, or the start offset of a share group.
 func Position(st *fsm.State, group string, r vtop.Range) (*fsm.GroupOffset, bool) {
-	if p, ok := inside.Of(st).Shares().Get(group, r); ok {
-		return p.Position(inside.Key{}), true
+	if p, ok := st.Shares().Get(group, r); ok {
+		return p.Position(), true
 	}
 	return st.Offset(group, r)
 }
@@ -112,8 +111,8 @@ func Position(st *fsm.State, group string, r vtop.Range) (*fsm.GroupOffset, bool
 // Positions is Position for all ranges.
 func Positions(st *fsm.State, group string) []*fsm.GroupOffset {
 	all := slices.Collect(st.Offsets(group))
-	for p := range inside.Of(st).Shares().Of(group) {
-		all = append(all, p.Position(inside.Key{}))
+	for p := range st.Shares().Of(group) {
+		all = append(all, p.Position())
 	}
 	return all
 }
@@ -121,7 +120,7 @@ func Positions(st *fsm.State, group string) []*fsm.GroupOffset {
 // MayGetOffsets reports whether a move can add offsets to a group at any moment. A coordinator must not delete such a
 // group as unused, because its deletion could be applied after the move.
 func MayGetOffsets(st *fsm.State, group string) bool {
-	for id := range inside.Of(st).Moves().StagedTopics(group) {
+	for id := range st.Moves().StagedTopics(group) {
 		if CheckMoved(st, group, id) != nil {
 			return true
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/service/imports"
 )
 
@@ -24,7 +23,7 @@ const askTime = 2 * time.Second
 
 // Begun reports whether a group has its first start in a range.
 func Begun(st *fsm.State, group string, id vtop.Range) bool {
-	p, ok := inside.Of(st).Shares().Get(group, id)
+	p, ok := st.Shares().Get(group, id)
 	return ok && p.Provisional == 0
 }
 
@@ -45,7 +44,7 @@ func (r *Request) FollowAssignment(st *fsm.State) (newTopic bool) {
 
 func lacksProgress(st *fsm.State, group string, ranges []vtop.Range) bool {
 	return slices.ContainsFunc(ranges, func(id vtop.Range) bool {
-		_, has := inside.Of(st).Shares().Get(group, id)
+		_, has := st.Shares().Get(group, id)
 		return !has
 	})
 }
@@ -60,7 +59,7 @@ func (r *Request) Begin(ctx context.Context, ranges []vtop.Range) map[vtop.Range
 	err, failed := s.beginAll(ctx, group, ranges), map[vtop.Range]error{}
 	var provisional []vtop.Range
 	for _, id := range ranges {
-		if p, has := inside.Of(s.cfg.State()).Shares().Get(group, id); has && p.Provisional != 0 {
+		if p, has := s.cfg.State().Shares().Get(group, id); has && p.Provisional != 0 {
 			provisional = append(provisional, id)
 		} else if !has && err != nil {
 			failed[id] = err
@@ -74,7 +73,7 @@ func (r *Request) Begin(ctx context.Context, ranges []vtop.Range) map[vtop.Range
 // fetch may come only after a long job. That fetch also makes up for a failure here.
 func (s *Service) BeginSubscribed(ctx context.Context, group string) {
 	st := s.cfg.State()
-	if !feature.Enabled(feature.FixedStarts, st.Cluster().Level) || !inside.Of(st).Shares().Has(group) {
+	if !feature.Enabled(feature.FixedStarts, st.Cluster().Level) || !st.Shares().Has(group) {
 		return
 	}
 	if err := s.beginTopics(ctx, group, nil); err != nil {
@@ -136,7 +135,7 @@ func newTopics(st *fsm.State, group string, ranges []vtop.Range) []vtop.TopicID 
 	for _, id := range ranges {
 		all[id.Topic] = true
 	}
-	for name := range inside.Of(st).SubscribedTopics(group) {
+	for name := range st.SubscribedTopics(group) {
 		if t, ok := st.ReadableTopicByName(string(name)); ok {
 			all[t.ID] = true
 		}
@@ -144,7 +143,7 @@ func newTopics(st *fsm.State, group string, ranges []vtop.Range) []vtop.TopicID 
 	var topics []vtop.TopicID
 	for id := range all {
 		for rg := range st.RangesOfTopic(id) {
-			if _, has := inside.Of(st).Shares().Get(group, rg.ID); !has {
+			if _, has := st.Shares().Get(group, rg.ID); !has {
 				if imports.CheckMoved(st, group, id) == nil {
 					topics = append(topics, id)
 				}

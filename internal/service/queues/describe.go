@@ -8,7 +8,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -30,7 +29,7 @@ type Oldest struct {
 // only until ctx ends; later entries have no time.
 func (s *Service) Oldest(ctx context.Context, group string) (all []Oldest) {
 	st, members := s.cfg.State(), s.membersOf(group)
-	for p := range inside.Of(st).Shares().Of(group) {
+	for p := range st.Shares().Of(group) {
 		epoch, err := s.leaseOf(st, p.Range)
 		if _, visible := st.ReadableTopic(p.Range.Topic); err != nil || !visible {
 			continue

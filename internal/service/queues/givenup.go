@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -21,7 +20,7 @@ var causeNames = []string{0: adminapi.CauseMixed, share.Rejected: adminapi.Cause
 
 // GivenUp lists those of a group, by topic, range and offset. It leaves out deleted topics.
 func GivenUp(st *fsm.State, group string) (spans []adminapi.GivenUpSpan) {
-	for p := range inside.Of(st).Shares().Of(group) {
+	for p := range st.Shares().Of(group) {
 		topic, visible := st.ReadableTopic(p.Range.Topic)
 		for i := 0; visible && i < len(p.GivenUp); i++ {
 			l := p.GivenUp[i]
@@ -37,7 +36,7 @@ func GivenUp(st *fsm.State, group string) (spans []adminapi.GivenUpSpan) {
 func GivenUpNotes(st *fsm.State) (notes []string) {
 	const most = 3
 	counts := map[string]int64{}
-	for p := range inside.Of(st).Shares().All() {
+	for p := range st.Shares().All() {
 		if len(p.GivenUp) == 0 {
 			continue
 		} else if _, visible := st.ReadableTopic(p.Range.Topic); visible {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
@@ -98,7 +97,7 @@ func (r *Request) memberRangesLocked(st *fsm.State) []share.MemberRange {
 	group, ranges := r.session.group, r.session.assigned
 	if slices.ContainsFunc(r.Ranges, r.session.lacksLocked) {
 		ranges = nil
-		for p := range inside.Of(st).Shares().Of(group) {
+		for p := range st.Shares().Of(group) {
 			ranges = append(ranges, p.Range)
 		}
 	}
@@ -109,7 +108,7 @@ func (r *Request) memberRangesLocked(st *fsm.State) []share.MemberRange {
 			continue
 		}
 		seen := share.MemberRange{Range: id, Here: rg.Lease.Holder == r.service.cfg.Self}
-		if p, begun := inside.Of(st).Shares().Get(group, id); begun {
+		if p, begun := st.Shares().Get(group, id); begun {
 			seen.Suspects, seen.Last = p.Suspects(r.Settings)
 		}
 		out = append(out, seen)

@@ -10,7 +10,6 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -31,7 +30,7 @@ const (
 func (s *Service) runSweep() {
 	for wait.Sleep(s.ctx, wait.UntilTick(sweepEvery)) == nil {
 		st := s.cfg.State()
-		for p := range inside.Of(st).Shares().All() {
+		for p := range st.Shares().All() {
 			if p.Letters() == 0 {
 				continue
 			}
@@ -89,7 +88,7 @@ func (q *queue) post() {
 
 // dueLetters returns one run for each record. If it returns none, post must return.
 func (q *queue) dueLetters(st *fsm.State) (due []share.Run) {
-	p, _ := inside.Of(st).Shares().Get(q.group, q.r)
+	p, _ := st.Shares().Get(q.group, q.r)
 	_ = q.use(func(rules *share.Queue) error { // a dropped queue has none
 		rules.Trim(p.Start)
 		for _, run := range rules.Letters(maxLetters) {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
@@ -73,7 +72,7 @@ func (s *Service) queueOf(key queueKey) (*queue, vtop.Offset, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	p, begun := inside.Of(st).Shares().Get(key.group, key.r)
+	p, begun := st.Shares().Get(key.group, key.r)
 	switch q := s.queues[key]; {
 	case s.ctx.Err() != nil:
 		return nil, 0, vtop.ErrClosed
@@ -95,7 +94,7 @@ func (s *Service) queueOf(key queueKey) (*queue, vtop.Offset, error) {
 // checkCurrent returns an error if the lease or the progress has been replaced.
 func (q *queue) checkCurrent(st *fsm.State) error {
 	epoch, err := q.service.leaseOf(st, q.r)
-	p, ok := inside.Of(st).Shares().Get(q.group, q.r)
+	p, ok := st.Shares().Get(q.group, q.r)
 	if err == nil && (!ok || p.Epoch != q.shareEpoch || epoch != q.epoch) {
 		return fmt.Errorf("%w: range %s has a new lease, or the group new progress", vtop.ErrNotLeader, q.r)
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/share"
 )
 
@@ -106,7 +105,7 @@ func (r *Request) ownStart(id vtop.Range) (item fsm.ShareUpdate, err error) {
 	if item.Epoch, err = r.service.leaseOf(st, id); err != nil {
 		return item, err
 	}
-	p, provisional := inside.Of(st).Shares().Get(item.Group, id)
+	p, provisional := st.Shares().Get(item.Group, id)
 	if provisional {
 		began = time.UnixMilli(p.Provisional)
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/base/plain"
@@ -100,7 +99,7 @@ func SettingNotes(st *fsm.State, group string, set map[string]string) (notes []s
 		notes = append(notes, "this is a consumer group, which ignores the settings of a queue and refuses share "+
 			"consumers: choose another id, or delete the group")
 	}
-	if _, moves := set[share.SettingReset]; moves && inside.Of(st).Shares().Has(group) {
+	if _, moves := set[share.SettingReset]; moves && st.Shares().Has(group) {
 		notes = append(notes, share.SettingReset+" does not apply to the topics in which the group has begun: "+
 			"use vtopctl group offsets reset")
 	}

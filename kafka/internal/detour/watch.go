@@ -15,13 +15,10 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// Verdicts knows which nodes are silent.
-type Verdicts interface{ DeclaredSilent(vtop.NodeName) bool }
-
 // Node is what a Watch needs of its node; cluster.Node documents it.
 type Node interface {
 	State() *fsm.State
-	Verdicts
+	DeclaredSilent(vtop.NodeName) bool
 	Producers(r vtop.Range, limit int) ([]cluster.Producer, error)
 }
 

@@ -8,7 +8,6 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/external"
 )
 
@@ -68,7 +67,7 @@ func javaCommand(root string, old, debug bool) (*exec.Cmd, error) {
 }
 
 func pythonCommand(root string, old bool) (*exec.Cmd, error) {
-	cmd, err := external.PythonProgram(inside.Key{}, programs+"/app.py")
+	cmd, err := external.PythonProgram(programs + "/app.py")
 	if err != nil || !old {
 		return cmd, err
 	}

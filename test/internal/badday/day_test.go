@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/apps"
 	"github.com/vtop-log/vtop/test/internal/release"
@@ -91,7 +90,7 @@ func TestBadDay(t *testing.T) {
 	}})
 	d.clients.stopAndVerify()
 	d.verifyBackups(t)
-	if err := inside.Of(d.c).AwaitWell(patience); err != nil {
+	if err := d.c.AwaitWell(patience); err != nil {
 		t.Error(err)
 	}
 }

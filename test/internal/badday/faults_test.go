@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/storm"
@@ -76,8 +75,8 @@ func (d *day) slowDiskOf(n *harness.Node) fault {
 
 func (d *day) silence() fault {
 	n := d.victim()
-	f := d.strike(n, kind.NodeDown, "all its packets are lost", func() { inside.Of(d.net).Unsilence(n.Index) })
-	inside.Of(d.net).Silence(n.Index)
+	f := d.strike(n, kind.NodeDown, "all its packets are lost", func() { d.net.Unsilence(n.Index) })
+	d.net.Silence(n.Index)
 	return f
 }
 

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -84,7 +83,7 @@ func (d *day) checkBackTo(morning resources) {
 func (d *day) saveHeapProfiles() {
 	for _, n := range d.members {
 		file := filepath.Join(filepath.Dir(d.c.CertDir()), n.Name+".heap")
-		profile, err := inside.Of(n).Download("/debug/pprof/heap?gc=1")
+		profile, err := n.Download("/debug/pprof/heap?gc=1")
 		if err = errors.Join(err, os.WriteFile(file, profile, 0o600)); err != nil {
 			d.t.Error(err)
 		}

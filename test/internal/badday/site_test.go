@@ -13,7 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/apps"
 	"github.com/vtop-log/vtop/test/internal/faultys3"
@@ -87,7 +86,7 @@ func (s *site) secure(t *testing.T) {
 			"--group", user, "--transactional-id", user, "--resource-pattern-type", "prefixed")
 	}
 	mustCtl(t, n, "acl", "enforce")
-	inside.Of(s.c).LogInWith(s.login(admin)...)
+	s.c.LogInWith(s.login(admin)...)
 }
 
 func (s *site) servers(user string) apps.Servers {

@@ -61,6 +61,11 @@ func Rolling() []Release {
 // Latest returns the newest release.
 func Latest() Release { return All[len(All)-1] }
 
+// Numbered returns the release with a number such as 0.6, which must exist.
+func Numbered(number string) Release {
+	return All[slices.IndexFunc(All, func(r Release) bool { return r.Number == number })]
+}
+
 // LastWithout returns the newest release that lacks a feature.
 func LastWithout(f feature.Feature) (last Release) {
 	for _, r := range All {

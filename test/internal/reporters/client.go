@@ -3,7 +3,6 @@ package reporters
 import (
 	"os/exec"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/external"
 )
 
@@ -25,7 +24,7 @@ const programs = "test/internal/reporters/programs"
 // command downloads the library if necessary, and returns the command that hosts its producers.
 func (c Client) command() (*exec.Cmd, error) {
 	if c == Java {
-		return external.JavaProgram(inside.Key{}, programs+"/Reporter.java", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn")
+		return external.JavaProgram(programs+"/Reporter.java", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn")
 	}
-	return external.PythonProgram(inside.Key{}, programs+"/reporter.py")
+	return external.PythonProgram(programs + "/reporter.py")
 }

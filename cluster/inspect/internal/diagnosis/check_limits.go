@@ -6,7 +6,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/feature"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/kind"
 	"github.com/vtop-log/vtop/internal/base/limits"
 	"github.com/vtop-log/vtop/internal/base/plain"
@@ -55,7 +54,7 @@ func groupUsages(state *fsm.State) []usage {
 	memory := usage{"memory of groups", "MiB", state.GroupBytes() >> 20, fsm.MaxGroupState >> 20,
 		"new groups, members and offsets", deleteGroups}
 	if feature.Enabled(feature.GroupMemory, state.Cluster().Level) {
-		return []usage{memory, {"settings of groups", "MiB", inside.Of(state).GroupConfigBytes() >> 20,
+		return []usage{memory, {"settings of groups", "MiB", state.GroupConfigBytes() >> 20,
 			limits.GroupSettingsBytes >> 20, "settings of further groups", deleteSettings}}
 	}
 	configs := 0

@@ -12,7 +12,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/internal/service/defaults"
 	"github.com/vtop-log/vtop/internal/service/imports"
@@ -26,7 +25,7 @@ func DescribeTopic(state *fsm.State, t *fsm.Topic) adminapi.Topic {
 	maps.Copy(out.Config, t.Config)
 	out.Defaults = state.DefaultsOf(t.Name)
 	if t.Source != nil {
-		out.SourceCluster, out.Import = t.Source.Cluster, t.ImportName(inside.Key{})
+		out.SourceCluster, out.Import = t.Source.Cluster, t.ImportName()
 	}
 	out.BacklogOf = imports.BacklogGroups(state, t.ID)
 	if r, ok := state.Range(vtop.Range{Topic: t.ID}); ok {

@@ -8,7 +8,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -54,7 +53,7 @@ func (p *Planner) Resets(req adminapi.ResetRequest, times func([]*fsm.Range) map
 		reset := adminapi.OffsetReset{Topic: t.Name, Range: r.ID.Index, Before: adminapi.Unknown, After: to}
 		if o, ok := p.State.Offset(req.Group, r.ID); ok {
 			reset.Before = int64(o.Offset)
-		} else if progress, ok := inside.Of(p.State).Shares().Get(req.Group, r.ID); ok {
+		} else if progress, ok := p.State.Shares().Get(req.Group, r.ID); ok {
 			passed := progress.Below(vtop.Offset(to))
 			reset.Before = int64(progress.Start)
 			reset.Finished, reset.DueLetters = passed.FinishedOutside(passed.End(), r.AllGaps()), passed.Letters()

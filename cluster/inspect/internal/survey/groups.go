@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/plain"
 	"github.com/vtop-log/vtop/internal/service/queues"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -73,7 +72,7 @@ func (sv *Survey) Group(g *fsm.Group, states GroupStates) *adminapi.GroupDetail 
 	if g.Kind == fsm.GroupShare {
 		sv.addUnfinished(out.CommittedDetail)
 		out.GivenUpDetail = queues.GivenUp(sv.State, g.ID)
-		out.AwaitedTopics = slices.DeleteFunc(inside.Of(sv.State).Shares().Awaited(g.ID), func(name string) bool {
+		out.AwaitedTopics = slices.DeleteFunc(sv.State.Shares().Awaited(g.ID), func(name string) bool {
 			_, restored := sv.State.TopicByName(name)
 			return restored
 		})

@@ -10,7 +10,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/base/gap"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -47,8 +46,8 @@ func PositionsOf(state *fsm.State, id string, members []group.ConsumerMemberDesc
 		found[o.Range] = position{GroupOffset: *o}
 	}
 	queues := map[vtop.TopicID]bool{}
-	for p := range inside.Of(state).Shares().Of(id) {
-		found[p.Range] = position{GroupOffset: *p.Position(inside.Key{}),
+	for p := range state.Shares().Of(id) {
+		found[p.Range] = position{GroupOffset: *p.Position(),
 			Finished: p.FinishedOutside(p.End(), gapsOf(state, p.Range)), dueLetters: p.Letters(),
 			givenUp: p.GivenUp.Records()}
 		queues[p.Range.Topic] = true

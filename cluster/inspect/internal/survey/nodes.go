@@ -9,7 +9,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -153,7 +152,7 @@ func (sv *Survey) Lagging(name vtop.NodeName) bool {
 	return judged && !v.Alive && v.Incarnation != 0 && v.SilentMS <= missedBeatsMS && sv.Unreachable[name]
 }
 
-func (sv *Survey) ActiveNodes() int { return inside.Of(sv.State).ActiveNodes() }
+func (sv *Survey) ActiveNodes() int { return sv.State.ActiveNodes() }
 
 // FullDisk returns the response of a node if its disk is full, and otherwise nil.
 func (sv *Survey) FullDisk(name vtop.NodeName) *adminapi.Local {

@@ -15,7 +15,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/internal/base/gap"
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/internal/base/waiting"
 	"github.com/vtop-log/vtop/internal/service/imports"
 	"github.com/vtop-log/vtop/wait"
@@ -127,7 +126,7 @@ var decompressor = kgo.DefaultDecompressor()
 // their compressed messages, and fails at lz4 in format 0.
 func inFormat2(data []byte) (out []byte) {
 	for len(data) > 0 {
-		b, rest, _, err := batch.ParseAnyFormat(inside.Key{}, data)
+		b, rest, _, err := batch.ParseAnyFormat(data)
 		if err != nil { // the library reports it, unless the response only ends there
 			return append(out, data...)
 		}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
 )
@@ -59,7 +58,7 @@ func StartApache(t testing.TB) (plain, syncing *System) {
 		}
 	}
 	plain.startIn = func(network *harness.Network, first int) ([]string, []int) {
-		apart := external.StartApacheIn(inside.Key{}, t, network, first, nodes)
+		apart := external.StartApacheIn(t, network, first, nodes)
 		return apart.Seeds(), apart.PIDs()
 	}
 	return plain, syncing
@@ -77,7 +76,7 @@ func startSecureApache(t testing.TB, how setup) (plain, syncing *System) {
 			t.Fatalf("%s: %v: %s", cmd, err, out)
 		}
 	}
-	apache := external.StartApacheSecure(inside.Key{}, t, dirs, certs, password,
+	apache := external.StartApacheSecure(t, dirs, certs, password,
 		[]string{adminUser, writerUser, readerUser}, deleteSoon)
 	if err := apache.WithAdmin(time.Minute, allowApplications); err != nil {
 		t.Fatalf("create Kafka's ACLs: %v", err)

@@ -7,7 +7,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/apps"
 )
@@ -42,8 +41,8 @@ func silencing(clients []apps.Client) func(*entrant) func() {
 		s := &silentServers{entrant: e, clients: clients, first: nodes * slices.Index(e.systems, e.system)}
 		s.servers.Seeds, s.pids = e.system.startIn(e.network, s.first)
 		return func() {
-			s.inject("drop", func() { inside.Of(e.network).Silence(s.first + s.victim) },
-				func() { inside.Of(e.network).Unsilence(s.first + s.victim) })
+			s.inject("drop", func() { e.network.Silence(s.first + s.victim) },
+				func() { e.network.Unsilence(s.first + s.victim) })
 			s.inject("freeze", func() { s.signal(syscall.SIGSTOP) }, func() { s.signal(syscall.SIGCONT) })
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/vtop-log/vtop/internal/base/inside"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -35,7 +34,7 @@ func (r Recording) Start(t testing.TB, c *harness.Cluster, prefix string, second
 }
 
 func download(n *harness.Node, page, path string) error {
-	body, err := inside.Of(n).Download(page)
+	body, err := n.Download(page)
 	if err != nil {
 		return err
 	}
