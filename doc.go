@@ -7,4 +7,7 @@
 //
 // The cbor tags of some structs are part of the format of the metadata (docs/internals/format.md), and must never
 // change.
+//
+// Other modules can rely on the packages vtoptest, credential and transport/tlsid, on the client in transport/adminapi,
+// and on the types of this package that those use. Everything else may change in any release: see docs/guarantees.md.
 package vtop

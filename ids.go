@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strconv"
-	"sync/atomic"
 )
 
 // This file has the names and numbers by which all packages refer to nodes, topics and ranges.
@@ -91,24 +90,9 @@ type Range struct {
 	Index int32   `cbor:"2,keyasint,omitempty"`
 }
 
-// rangeNamer is the function that NameRanges installed.
-var rangeNamer atomic.Pointer[func(Range) string]
-
-// NameRanges makes Range.String call name from now on, in the entire process; nil restores the default. name must not
-// block, take locks or call Range.String. vtop itself does not use it: each node names the ranges in its own messages.
-func NameRanges(name func(Range) string) { rangeNamer.Store(&name) }
-
-// String returns the name that people see (see NameRanges), or IDString by default. The result changes when the topic
-// is created or deleted, so use it only in messages: never as a key, in a path or in replicated state.
-func (r Range) String() string {
-	if name := rangeNamer.Load(); name != nil && *name != nil {
-		return (*name)(r)
-	}
-	return r.IDString()
-}
-
-// IDString returns topic-id/index, which never changes.
-func (r Range) IDString() string { return r.Topic.String() + "/" + strconv.Itoa(int(r.Index)) }
+// String returns topic-id/index. It never changes, and the keys of a store contain it. A node replaces it with the name
+// of the range in its messages.
+func (r Range) String() string { return r.Topic.String() + "/" + strconv.Itoa(int(r.Index)) }
 
 // Compare orders ranges by topic id, then index.
 func (r Range) Compare(o Range) int {

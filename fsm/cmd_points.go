@@ -104,7 +104,7 @@ type EndPoint struct {
 	Failure string `cbor:"3,keyasint,omitempty"`
 	// Failed is the index of the state from which an abandoned attempt started. It answers all requests up to there.
 	Failed uint64 `cbor:"4,keyasint,omitempty"`
-	// Views is a pointer, because programs may compare commands with ==.
+	// Views is nil if the nodes were not asked.
 	Views *StoreViews `cbor:"5,keyasint,omitempty" since:"store-views"`
 	// Keyless is true if the point has users, but no key has encrypted their passwords.
 	Keyless bool `cbor:"6,keyasint,omitempty" since:"point-passwords"`

@@ -132,7 +132,7 @@ func (s *State) RangeName(id vtop.Range) string {
 	if t, ok := s.tombstones.Get(&Tombstone{Topic: id.Topic}); ok {
 		return t.Name + "/" + strconv.Itoa(int(id.Index)) + " (deleted)"
 	}
-	return id.IDString()
+	return id.String()
 }
 
 // setRange stores a range, and returns the one that it replaces.

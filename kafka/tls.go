@@ -31,10 +31,6 @@ var clientAuths = map[ClientAuth]tls.ClientAuthType{
 	ClientAuthRequire: tls.RequireAndVerifyClientCert,
 }
 
-// TLSFiles names the PEM files of the Kafka port. CA has the authorities trusted for client certificates, and must be
-// empty with ClientAuthNone.
-type TLSFiles = tlsid.Files
-
 // TLS holds the certificate of the Kafka port. Each handshake checks the files and reloads them if they changed, so
 // renewing a certificate needs no restart. Open connections are not affected. It is safe for concurrent use.
 type TLS struct {
@@ -56,8 +52,8 @@ var cipherSuites = []uint16{
 const handshakeTimeout = 10 * time.Second
 
 // LoadTLS reads the files. It fails if the certificate is not valid now, if the key does not match it, or if only one
-// of client authentication and the CA file is set.
-func LoadTLS(files TLSFiles, auth ClientAuth) (*TLS, error) {
+// of client authentication and the CA file, which has the authorities of client certificates, is set.
+func LoadTLS(files tlsid.Files, auth ClientAuth) (*TLS, error) {
 	policy, known := clientAuths[auth]
 	switch {
 	case !known:

@@ -18,6 +18,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
 // testCA issues certificates.
@@ -73,10 +75,10 @@ func (ca *testCA) pem() []byte {
 }
 
 // files writes a set of files for a port.
-func (ca *testCA) files(name string) TLSFiles {
+func (ca *testCA) files(name string) tlsid.Files {
 	ca.t.Helper()
 	dir := ca.t.TempDir()
-	f := TLSFiles{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"),
+	f := tlsid.Files{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"),
 		CA: filepath.Join(dir, "ca.pem")}
 	cert, key := ca.issue(name, time.Hour)
 	write(ca.t, f.Cert, cert)
@@ -103,7 +105,7 @@ func (ca *testCA) client(from *testCA) *tls.Config {
 	return cfg
 }
 
-func tlsCluster(t *testing.T, files TLSFiles, auth ClientAuth) (*fakeCluster, *TLS) {
+func tlsCluster(t *testing.T, files tlsid.Files, auth ClientAuth) (*fakeCluster, *TLS) {
 	t.Helper()
 	set, err := LoadTLS(files, auth)
 	mustSucceed(t, err)
@@ -222,20 +224,20 @@ func TestLoadTLS_Refusals(t *testing.T) {
 	}
 	cases := []struct {
 		name  string
-		files TLSFiles
+		files tlsid.Files
 		auth  ClientAuth
 		want  string
 	}{
 		{"an unknown mode", good, "maybe", "must be none, request or require"},
 		{"a CA without client authentication", good, ClientAuthNone, "client authentication is off"},
-		{"client authentication without a CA", TLSFiles{Cert: good.Cert, Key: good.Key}, ClientAuthRequire,
+		{"client authentication without a CA", tlsid.Files{Cert: good.Cert, Key: good.Key}, ClientAuthRequire,
 			"needs a CA file"},
-		{"a missing file", TLSFiles{Cert: good.Cert, Key: filepath.Join(dir, "none")}, ClientAuthNone, "no such file"},
-		{"another key", TLSFiles{Cert: good.Cert, Key: at("k", expiredKey)}, ClientAuthNone, "private key"},
-		{"expired", TLSFiles{Cert: at("c", expired), Key: at("k2", expiredKey)}, ClientAuthNone, "renew it"},
-		{"no authority in the file", TLSFiles{Cert: good.Cert, Key: good.Key, CA: at("ca", []byte("x"))}, ClientAuthRequest,
+		{"a missing file", tlsid.Files{Cert: good.Cert, Key: filepath.Join(dir, "none")}, ClientAuthNone, "no such file"},
+		{"another key", tlsid.Files{Cert: good.Cert, Key: at("k", expiredKey)}, ClientAuthNone, "private key"},
+		{"expired", tlsid.Files{Cert: at("c", expired), Key: at("k2", expiredKey)}, ClientAuthNone, "renew it"},
+		{"no authority in the file", tlsid.Files{Cert: good.Cert, Key: good.Key, CA: at("ca", []byte("x"))}, ClientAuthRequest,
 			"contains no CA certificate"},
-		{"too large", TLSFiles{Cert: at("big", make([]byte, 1<<20+1)), Key: good.Key}, ClientAuthNone, "at most"},
+		{"too large", tlsid.Files{Cert: at("big", make([]byte, 1<<20+1)), Key: good.Key}, ClientAuthNone, "at most"},
 	}
 	for _, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {

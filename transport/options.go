@@ -35,8 +35,6 @@ const (
 	MaxControl = 4 << 20
 	// MaxMessage is the largest proposal in bytes, and the largest response of all calls except ReadLog.
 	MaxMessage = 16 << 20
-	// MaxBulkMessage is the most raw data in a response of ReadLog, in bytes.
-	MaxBulkMessage = MaxFrame
 	// maxHello is the largest Hello or HelloReply in bytes. Nothing more is buffered for a peer that has not identified
 	// itself.
 	maxHello = 4 << 10

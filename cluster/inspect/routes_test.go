@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -74,10 +75,11 @@ func TestRoutes_OnlyHealthChecksNeedNoCertificate(t *testing.T) {
 	trail := audit.New(hclog.NewNullLogger())
 	defer trail.Flush()
 	server := New(id, trail, hclog.NewNullLogger()).Handler(nil, http.NotFoundHandler(), http.NotFoundHandler())
-	port, err := adminapi.Listen("127.0.0.1:0", id, server, hclog.NewNullLogger())
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+	port := adminapi.Serve(ln, id, server, hclog.NewNullLogger())
 	defer port.Close(t.Context())
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: id.Current().Authorities}}}
 	probes := map[string]int{"/healthz": http.StatusOK, "/readyz": http.StatusServiceUnavailable} // no node runs

@@ -49,12 +49,6 @@ type Meta struct {
 	closeOnce sync.Once
 }
 
-// ErrBadRaftDB: raft.db or a snapshot does not have the contents that Raft wrote.
-var ErrBadRaftDB = raftdb.ErrDamaged
-
-// ErrRaftDBLocked: another process has raft.db open.
-var ErrRaftDBLocked = raftdb.ErrLocked
-
 // snapshotAtStop is the number of ranges from which an orderly stop takes a snapshot. The next start loads it faster
 // than it would apply the grants and floors in the log.
 const snapshotAtStop = 1000
@@ -63,7 +57,7 @@ const snapshotAtStop = 1000
 const maxProposals = 1024
 
 // Open opens raft.db and the state directory, and starts the loop that does the rest. It does not wait for other
-// nodes. It fails with ErrRaftDBLocked if another process has raft.db open.
+// nodes. It fails with raftdb.ErrLocked if another process has raft.db open.
 func Open(ctx context.Context, cfg Config) (*Meta, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err

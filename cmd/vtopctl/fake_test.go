@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -59,12 +60,12 @@ type fakeNode struct {
 func startFakeCluster() (*fakeCluster, error) {
 	f := &fakeCluster{looked: map[uint64]int{}, plan: 6}
 	for i := range 2 {
-		l, err := adminapi.Listen("127.0.0.1:0", nil, (&fakeNode{f, i}).handler(),
-			hclog.NewNullLogger())
+		port, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			f.stop()
 			return nil, err
 		}
+		l := adminapi.Serve(port, nil, (&fakeNode{f, i}).handler(), hclog.NewNullLogger())
 		f.mu.Lock()
 		f.ports, f.addrs = append(f.ports, l), append(f.addrs, l.Addr().String())
 		f.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -137,9 +138,9 @@ func cmdTLSNode(ts *testscript.TestScript, _ bool, args []string) {
 		CA: filepath.Join(dir, "ca.crt")})
 	ts.Check(err)
 	f := ts.Value(clusterKey{}).(*fakeCluster)
-	l, err := adminapi.Listen("127.0.0.1:0", id, (&fakeNode{f, 0}).handler(),
-		hclog.NewNullLogger())
+	port, err := net.Listen("tcp", "127.0.0.1:0")
 	ts.Check(err)
+	l := adminapi.Serve(port, id, (&fakeNode{f, 0}).handler(), hclog.NewNullLogger())
 	ts.Defer(func() {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()

@@ -55,7 +55,7 @@ type Config struct {
 	NewACLMode string
 
 	TLSFiles        tlsid.Files
-	KafkaTLS        kafka.TLSFiles
+	KafkaTLS        tlsid.Files
 	KafkaClientAuth kafka.ClientAuth
 	AllowPlaintext  bool
 	Logins          LoginSettings

@@ -69,14 +69,14 @@ func loadRangeNames(dataDir string) *rangeNames {
 
 func (n *rangeNames) name(r vtop.Range) string {
 	if started := n.node.Load(); started != nil {
-		if name := started.State().RangeName(r); name != r.IDString() {
+		if name := started.State().RangeName(r); name != r.String() {
 			return name
 		}
 	}
 	if topic, ok := n.saved[r.Topic.String()]; ok {
 		return fmt.Sprintf("%s/%d", topic, r.Index)
 	}
-	return r.IDString()
+	return r.String()
 }
 
 // keepSaved saves the names in the applied metadata when they have changed, until ctx ends.

@@ -31,7 +31,7 @@ func TestNode_SeveralInOneProcess(t *testing.T) {
 	}
 	for i, n := range nodes {
 		text := fmt.Sprint("own ", ranges[i], " other ", ranges[1-i])
-		want := fmt.Sprintf("own %s/0 other %s", topics[i], ranges[1-i].IDString())
+		want := fmt.Sprintf("own %s/0 other %s", topics[i], ranges[1-i].String())
 		answer := httptest.NewRecorder() // the error repeats the path
 		n.Admin.ServeHTTP(answer, httptest.NewRequest("GET", "http://localhost/"+strings.ReplaceAll(text, " ", "%20"), nil))
 		n.log.Warn(text)

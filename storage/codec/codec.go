@@ -36,9 +36,6 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Checksum returns the CRC32C of b.
 func Checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-// Extend returns the CRC32C of the bytes whose CRC32C is sum, followed by b.
-func Extend(sum uint32, b []byte) uint32 { return crc32.Update(sum, castagnoli, b) }
-
 // Encode frames a payload. magic has 8 bytes.
 func Encode(magic string, payload []byte) []byte { return EncodeVersion(magic, Version, payload) }
 

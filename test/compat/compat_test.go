@@ -20,24 +20,24 @@ import (
 )
 
 // comparisons lists the parts of the public surface. Each function returns what old offers and next lacks. added is
-// something that this build offers and release 0.6 lacks; both have the same exit codes.
+// something that this build offers and the release earlier lacks. All releases have the same exit codes.
 var comparisons = []struct {
-	name    string
-	missing func(t *testing.T, old, next *build) []string
-	added   string
+	name           string
+	missing        func(t *testing.T, old, next *build) []string
+	earlier, added string
 }{
-	{"go", missingGoAPI, "./transport/adminapi.InitCluster: removed"},
-	{"flags", lacking(flags), "vtopctl cluster init"},
-	{"variables", lacking(variables), "vtopd VTOP_THROWAWAY"},
-	{"keys", lacking(keys), "throwaway = true"},
-	{"routes", lacking(routes), "POST /v1/cluster/init"},
-	{"responses", lacking(responses), "X"},
-	{"fields", lacking(fields), "transport/adminapi.Lease gaps"},
-	{"problems", lacking(problemKinds), "X"},
-	{"commands", lacking(commandResults), "X"},
-	{"exits", lacking(exitCodes), ""},
-	{"metrics", lacking(metrics), "X"},
-	{"metric-names", lacking(metricNames), "X"},
+	{"go", missingGoAPI, "0.6", "./transport/adminapi.InitCluster: removed"},
+	{"flags", lacking(flags), "0.6", "vtopctl cluster init"},
+	{"variables", lacking(variables), "0.6", "vtopd VTOP_THROWAWAY"},
+	{"keys", lacking(keys), "0.6", "throwaway = true"},
+	{"routes", lacking(routes), "0.6", "POST /v1/cluster"},
+	{"responses", lacking(responses), "0.6", "GET /v1/local .passwords object"},
+	{"fields", lacking(fields), "0.6", "transport/adminapi.Lease gaps"},
+	{"problems", lacking(problemKinds), "0.6", "backup_lacks_passwords"},
+	{"commands", lacking(commandResults), "0.1", "vtopctl status: .summary string"},
+	{"exits", lacking(exitCodes), "", ""},
+	{"metrics", lacking(metrics), "0.1", "vtop_audit_events_total counter"},
+	{"metric-names", lacking(metricNames), "0.1", "vtop_audit_topic_dropped_total"},
 }
 
 func TestCompat(t *testing.T) {
@@ -49,13 +49,16 @@ func TestCompat(t *testing.T) {
 
 // Going back to an earlier release removes what was added since, and each comparison must notice.
 func TestComparisons_FindARemoval(t *testing.T) {
-	current, earlier := thisBuild(t), released(t, release.Numbered("0.6"))
+	current, earlier := thisBuild(t), map[string]*build{}
 	for _, c := range comparisons {
 		if c.added == "" {
 			continue
 		}
+		if earlier[c.earlier] == nil {
+			earlier[c.earlier] = released(t, release.Numbered(c.earlier))
+		}
 		t.Run(c.name, func(t *testing.T) {
-			if got := c.missing(t, current, earlier); !slices.Contains(got, c.added) {
+			if got := c.missing(t, current, earlier[c.earlier]); !slices.Contains(got, c.added) {
 				t.Errorf("%q is not among the removals:\n%s", c.added, strings.Join(got, "\n"))
 			}
 		})
@@ -76,9 +79,10 @@ type build struct {
 	commit      string     // empty for this tree
 	source, bin string
 
-	node    *harness.Node // see running
-	results set           // see commandResults
-	api     string        // see goAPI
+	node    *harness.Node     // see running
+	results set               // see commandResults
+	api     string            // see goAPI
+	helps   map[string]string // see help
 }
 
 // set holds the things that a build offers, each as a line of text.

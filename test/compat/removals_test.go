@@ -15,6 +15,17 @@ import (
 // of the upgrade step in the changelog.
 var removals = []struct{ comparison, pattern, step string }{
 	{"flags", `^vtopctl kube permit`, "Upgrade the chart"},
+	{"go", `^\./transport/adminapi\.\(\*Client\)\.\w+: removed`, "a method of `Client` for one call"},
+	{"go", `^\./transport/adminapi\.(\w*Handler|NewHandlerServer|Hooks|Listen): removed`, "`NewHandlerServer`, `Hooks`"},
+	{"go", `^\./transport/adminapi\.(OutcomeWhole|HealPause|Transfer|CheckExposure): removed`, "`OutcomeWhole`"},
+	{"go", `^\./transport/adminapi\.(ListPins|Pin|Local\.Pins): removed`, "`GET /v1/pins`"},
+	{"go", `: changed from func\(\S+/internal/`, "In Go, only"}, // no other module could call these
+	{"routes", `^GET /v1/pins$`, "`GET /v1/pins`"},
+	{"responses", `^GET /v1/pins `, "`GET /v1/pins`"},
+	{"fields", `^transport/adminapi(\.Pin .*|(\.Local)? pins| files| job| limit_ms)$`, "`GET /v1/pins`"},
+	{"fields", `^transport/adminapi\.(HealPause|Transfer) `, "`HealPause` and `Transfer`"},
+	{"fields", `^drill\S* (blows|whole_ms)$`, "`blows` and `whole_ms`"},
+	{"fields", `^drill\.(Blow|Breach|Span) `, "In Go, only"}, // aliases of types that still have the fields
 }
 
 // checkRemovals fails for each difference without an upgrade step, and for each listed removal that has not happened.

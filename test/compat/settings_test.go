@@ -25,10 +25,18 @@ var (
 
 // help returns the flags and the subcommands that the help of a command lists.
 func (b *build) help(t *testing.T, command []string) (found []flag, subcommands []string) {
-	text, _ := b.run(t, nil, command[0], append(slices.Clone(command[1:]), "--help")...)
-	if strings.Contains(text, "vtopctl help --all") { // the usual page leaves some flags to help topics
-		text, _ = b.run(t, nil, command[0], append([]string{"help", "--all"}, command[1:]...)...)
+	name := strings.Join(command, " ")
+	if b.helps == nil {
+		b.helps = map[string]string{}
 	}
+	if b.helps[name] == "" {
+		args := append(slices.Clone(command[1:]), "--help")
+		if command[0] == "vtopctl" { // its usual page leaves some flags to help topics
+			args = append([]string{"help", "--all"}, command[1:]...)
+		}
+		b.helps[name], _ = b.run(t, nil, command[0], args...)
+	}
+	text := b.helps[name]
 	_, usage, _ := strings.Cut(text, "\nUsage:\n")
 	for _, m := range flagLine.FindAllStringSubmatch(usage, -1) {
 		found = append(found, flag{m[1], m[2], cmp.Or(m[3], "bool")})
@@ -56,29 +64,43 @@ func flags(t *testing.T, b, old *build) set {
 		for _, sub := range subcommands {
 			queue = append(queue, append(slices.Clone(command), sub))
 		}
-		accepts := func(args ...string) bool {
-			text, code := b.run(t, nil, command[0], slices.Concat(command[1:], args, []string{"--help"})...)
-			return code == 0 && regexp.MustCompile(`\nUsage:\n  `+name+`\s`).MatchString(text)
-		}
 		var args []string
 		for _, f := range listed {
 			if args = append(args, "--"+f.name+"="+f.example()); f.short != "" {
 				args = append(args, "-"+f.short+"="+f.example())
 			}
 		}
-		all := accepts(args...)
-		if !all && !accepts() {
+		all := b == old || b.answer(t, command, args...) == accepted
+		if !all && b.answer(t, command) != accepted {
 			continue
 		}
 		out[name] = true
 		for _, arg := range args {
-			if all || accepts(arg) {
+			if all || b.answer(t, command, arg) >= old.answer(t, command, arg) {
 				spelling, _, _ := strings.Cut(arg, "=")
 				out[name+" "+spelling] = true
 			}
 		}
 	}
 	return out
+}
+
+// The answers to a command line, from the worst to the best. A flag with few values refuses the example.
+const (
+	unknownFlag = iota
+	refused
+	accepted
+)
+
+func (b *build) answer(t *testing.T, command []string, args ...string) int {
+	text, code := b.run(t, nil, command[0], slices.Concat(command[1:], args, []string{"--help"})...)
+	switch {
+	case code == 0 && regexp.MustCompile(`\nUsage:\n  `+strings.Join(command, " ")+`\s`).MatchString(text):
+		return accepted
+	case strings.Contains(text, "unknown "):
+		return unknownFlag
+	}
+	return refused
 }
 
 // variableProbes lists command lines whose output may show the effect of a variable.
@@ -91,6 +113,9 @@ var variableProbes = map[string][][]string{
 		{"status", "--tls-cert=/absent", "--tls-key=/absent"},
 	},
 }
+
+// strayWarning matches the line about a variable that a program does not read.
+var strayWarning = regexp.MustCompile(`(?m)^.*ignoring .*\bVTOP.*\n`)
 
 // variables returns the environment variables for which an invalid value changes the output of b. The candidates come
 // from the flags of old. It can't see a variable that accepts any text and is never printed.
@@ -109,8 +134,8 @@ func variables(t *testing.T, b, old *build) set {
 				if out[program+" "+variable] || f.name == "help" {
 					continue
 				}
-				if with, _ := b.run(t, []string{variable + "=" + strings.Repeat("?", 70)}, program,
-					probe...); with != without {
+				with, _ := b.run(t, []string{variable + "=" + strings.Repeat("?", 70)}, program, probe...)
+				if strayWarning.ReplaceAllString(with, "") != without {
 					out[program+" "+variable] = true
 				}
 			}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -121,8 +122,9 @@ func port(t *testing.T, h answers, server, client *tlsid.Identity) *Client {
 	HealthPage.Handle(mux, hook("alive"))
 	ReadyPage.Handle(mux, hook("ready"))
 	MetricsPage.Handle(mux, hook("metrics"))
-	l, err := Listen("127.0.0.1:0", server, mux, hclog.NewNullLogger())
+	port, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
+	l := Serve(port, server, mux, hclog.NewNullLogger())
 	c := NewClient(l.Addr().String(), client)
 	t.Cleanup(func() {
 		c.Close()

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"encoding/base64"
 	"errors"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -29,9 +30,9 @@ func TestAudit_NamesTheOperatorAndNoSecret(t *testing.T) {
 	defer trail.Flush()
 	server := NewServer(Guard{}, trail)
 	SetPassword.Handle(server, func(context.Context, PasswordRequest) (*UserDetail, error) { return &UserDetail{}, nil })
-	l, err := Listen("127.0.0.1:0", identity(t, ca, tlsid.Subject{Role: tlsid.Node, Name: "a"}), server,
-		hclog.NewNullLogger())
+	port, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
+	l := Serve(port, identity(t, ca, tlsid.Subject{Role: tlsid.Node, Name: "a"}), server, hclog.NewNullLogger())
 	defer func() { must(t, l.Close(context.Background())) }()
 
 	secret, err := credential.New(credential.Mechanisms[0], "password")
@@ -97,8 +98,9 @@ func TestAudit_HasOnlyAcceptedSettings(t *testing.T) {
 	ConfigureTopic.Handle(server, func(_ context.Context, r ConfigureTopicRequest) (*Topic, error) {
 		return &Topic{}, check(r.Set)
 	})
-	l, err := Listen("127.0.0.1:0", nil, server, hclog.NewNullLogger())
+	port, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
+	l := Serve(port, nil, server, hclog.NewNullLogger())
 	c := NewClient(l.Addr().String(), nil)
 	for _, settings := range []map[string]string{{"sasl.jaas.config": "hunter2"}, {"retention.ms": "12345"}} {
 		_, _ = CreateTopic.Call(t.Context(), c, CreateTopicRequest{Name: "t", Ranges: 1, Config: settings})

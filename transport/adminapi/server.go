@@ -24,7 +24,7 @@ import (
 )
 
 // Server is the admin port's handler. It serves only the routes and pages that were registered with their method
-// Handle, and only to their Callers. It trusts the certificate of a connection, so serve it with Listen.
+// Handle, and only to their Callers. It trusts the certificate of a connection, so serve it with Serve.
 type Server struct {
 	guard Guard
 	trail *audit.Trail
@@ -178,17 +178,8 @@ type Listener struct {
 	done      chan error
 }
 
-// Listen opens the admin port. If id is set, it requires TLS, and a node or operator certificate for everything but
-// the health checks. Call tlsid.CheckPlaintext first.
-func Listen(addr string, id *tlsid.Identity, s *Server, log hclog.Logger) (*Listener, error) {
-	ln, err := net.Listen("tcp", addr)
-	if err != nil {
-		return nil, fmt.Errorf("admin port: %w", err)
-	}
-	return Serve(ln, id, s, log), nil
-}
-
-// Serve is Listen for a port that is already open.
+// Serve serves the admin port on ln. If id is set, it requires TLS, and a node or operator certificate for everything
+// but the health checks. Call tlsid.CheckPlaintext first.
 func Serve(ln net.Listener, id *tlsid.Identity, s *Server, log hclog.Logger) *Listener {
 	l := &Listener{ln: ln, strangers: loglimit.New(log), done: make(chan error, 1)}
 	l.conns = &connLimit{limit: defaultConnections, open: map[net.Conn]*list.Element{}}

@@ -1,5 +1,4 @@
-// Package limits has the limits that several packages share, and that a later release may change. The value of an
-// exported constant is permanent, so they are here.
+// Package limits has the limits that several packages share.
 package limits
 
 import "time"

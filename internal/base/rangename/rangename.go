@@ -1,6 +1,6 @@
 // Package rangename turns the ids of ranges in a message into their names.
 //
-// Most packages know a topic only by its id, so their logs and errors have vtop.Range.IDString. A node replaces that
+// Most packages know a topic only by its id, so their logs and errors have vtop.Range.String. A node replaces that
 // where text leaves it: in its log, its admin API and its Kafka errors. The metadata and the peer protocol keep the id.
 package rangename
 
@@ -63,7 +63,7 @@ func idAround(text []byte, slash int) (r vtop.Range, from, to int, found bool) {
 	index, badIndex := strconv.ParseInt(string(text[slash+1:to]), 10, 32)
 	r = vtop.Range{Topic: topic, Index: int32(index)}
 	ends := to == len(text) || isOneOf(text[to], " \t\n\"\\.,:;')]}")
-	return r, from, to, badTopic == nil && badIndex == nil && ends && r.IDString() == string(text[from:to])
+	return r, from, to, badTopic == nil && badIndex == nil && ends && r.String() == string(text[from:to])
 }
 
 func isQuoted(text []byte, from, to int) bool {

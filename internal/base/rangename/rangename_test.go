@@ -36,10 +36,10 @@ func TestLookup_ReplacesOnlyIDsOfRanges(t *testing.T) {
 }
 
 func FuzzUnknownRangesStay(f *testing.F) {
-	f.Add("a/ " + vtop.Range{Topic: vtop.NewUUID(), Index: 12}.IDString() + "/")
-	f.Add(vtop.Range{Topic: vtop.NewUUID()}.IDString())
+	f.Add("a/ " + vtop.Range{Topic: vtop.NewUUID(), Index: 12}.String() + "/")
+	f.Add(vtop.Range{Topic: vtop.NewUUID()}.String())
 	f.Fuzz(func(t *testing.T, text string) {
-		if got := Lookup(vtop.Range.IDString).InLog([]byte(text)); string(got) != text {
+		if got := Lookup(vtop.Range.String).InLog([]byte(text)); string(got) != text {
 			t.Errorf("%q becomes %q", text, got)
 		}
 	})

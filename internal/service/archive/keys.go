@@ -93,7 +93,7 @@ func (k ObjectKey) String() string {
 		return fmt.Sprintf("%s/%s/%d-%d-%016x-slices", TopicFolder(k.Cluster, k.Range.Topic), packsFolder, k.Size, k.Index,
 			k.Nonce)
 	}
-	key := fmt.Sprintf("%s/%s/%020d-%x-%d-%d-%016x", SegmentsFolder(k.Cluster), k.Range.IDString(), k.Base, k.Root,
+	key := fmt.Sprintf("%s/%s/%020d-%x-%d-%d-%016x", SegmentsFolder(k.Cluster), k.Range.String(), k.Base, k.Root,
 		k.Size, k.Index, k.Nonce)
 	if k.Slice {
 		key += "-slice"

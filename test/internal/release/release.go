@@ -58,6 +58,14 @@ func Rolling() []Release {
 	return out
 }
 
+// Tested returns the releases that a test builds to get their stored data: all, or only the latest with -short.
+func Tested() []Release {
+	if testing.Short() {
+		return []Release{Latest()}
+	}
+	return All
+}
+
 // Latest returns the newest release.
 func Latest() Release { return All[len(All)-1] }
 
