@@ -19,7 +19,7 @@ SWEEPS      := $(SWEEPS)|TestState_InvariantsHoldOnLong|TestRuns|TestTransaction
 SWEEPS      := $(SWEEPS)|TestTargets_AreReached|TestStoreSteps_|TestStart_Twenty
 SWEEPS      := $(SWEEPS)|TestHostile_ManyElements|TestHostileLogin_TenThousand)
 
-.PHONY: check-all style sweep-test smoke-test release-test cluster-disks cluster-failover cluster-features
+.PHONY: check-all style crash-test sweep-test smoke-test release-test cluster-disks cluster-failover cluster-features
 .PHONY: kafka-diff kafka-diff-short kafka-diff-mutants bench-backups bench-quick bench-peers sim-backups sim-silent sim-operator store-test console-test
 .PHONY: help docs site site-test install static package package-test quick ecosystem ecosystem-short upgrade-test bad-day
 .PHONY: release artifact-test arm-test platforms import-test kube-test bench-queues examples-short examples-test
@@ -61,6 +61,9 @@ quick: fmt vet tidy ## run before every commit: format, vet and the short tests 
 test: ## run the tests of all packages, with a sample of each long sweep (no root, loopback only)
 	VTOP_SAMPLE='$(SWEEPS)' $(UNIT_TEST) ./...
 
+crash-test: ## crash the store at every write, sync and rename: the part of sweep-test that .ci/run has
+	VTOP_SAMPLE= $(TEST) -timeout=20m -run='^TestCrashSweep' ./storage
+
 # vtoptest runs last and alone. Its sixty nodes have real timeouts, which they miss if a sweep takes their processor.
 sweep-test: ## run the complete form of the sweeps that "make test" samples
 	VTOP_SAMPLE= $(TEST) -timeout=20m -run='$(SWEEPS)' \
@@ -73,7 +76,7 @@ style: ## advice on words, and on the lengths of lines and functions
 
 check-all: ## the long suites that .ci/run leaves out, after those that have passed (root; ".ci/install all" installs their tools)
 	@./tools/steps.sh --record bin/ci/check-all.passed \
-		"race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "sim-backups RUNS=20" "metasim RUNS=60" \
+		sweep-test "race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "sim-backups RUNS=20" "metasim RUNS=60" \
 		"sim-silent RUNS=24" "sim-operator RUNS=20" \
 		$(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") store-test console-test \
 		import-test kube-test upgrade-test arm-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=0.2" "bad-day MINUTES=0" \
@@ -165,8 +168,8 @@ sim-mutants: ## insert known bugs and check that the simulation finds each one
 fuzz: ## fuzz every decoder for FUZZTIME=60s
 	./tools/fuzz.sh $(FUZZTIME)
 
-smoke-test: build ## test the README's first steps, a killed leader, a transaction, seal, repair, backups, the console, an import and the chart with real processes
-	$(PROCESS_TEST) -run='^(TestDev_|TestInit_ARepeat|TestTransactions_Commands|TestSeal_Twice|TestRepair_LostNodeIsReplaced|TestBank_InADir|TestManual_TheCluster)' \
+smoke-test: build ## test the README's first steps, a killed leader, seal, repair, backups, the console, an import and the chart with real processes
+	$(PROCESS_TEST) -run='^(TestDev_|TestSeal_Twice|TestRepair_LostNodeIsReplaced|TestBank_InADir|TestManual_TheCluster)' \
 		./test/cluster ./test/repair ./test/backup
 	$(PROCESS_TEST) -run='^TestConsole_TLSAndViewer' ./test/console
 	$(PROCESS_TEST) -run='^TestClosed_' ./test/imports
@@ -210,9 +213,12 @@ console-test: build ## test the console in Chromium, which it installs (Debian, 
 	@command -v chromium-headless-shell chromium >/dev/null || .ci/install browser
 	$(PROCESS_TEST) ./test/console
 
-release-test: build ## the part of upgrade-test that compares the API and opens the stored data and backups of every release
-	$(PROCESS_TEST) -run='^(TestCompat|TestStored_AfterACleanStop|TestStored_BackupAndTiers|TestStored_Unfinished|TestGoldenFiles_|TestRecordings_)' \
-		./test/compat ./test/upgrade
+# Only the latest release is built. "make test" has the recordings of the earlier ones, and upgrade-test builds them too.
+RELEASE_TESTS := TestCompat|TestGoldenFiles_|TestRecordings_|TestStored_AfterACleanStop|TestStored_Unfinished
+RELEASE_TESTS := $(RELEASE_TESTS)|TestStored_BackupAndTiersOfARelease|TestStored_BackupAndTiersKeep
+
+release-test: build ## compare the interfaces with the latest release, open its data, and restore the backups of every release
+	$(PROCESS_TEST) -short -run='^($(RELEASE_TESTS))' ./test/compat ./test/upgrade
 	$(PROCESS_TEST) -run='^TestStored_EveryVersion' ./test/backup
 
 upgrade-test: build ## test stored data, upgrades and interfaces against every release (needs the Git history)

@@ -20,7 +20,11 @@ import (
 // The tests of package fsm compare this build with recordings of each release, so they need no Git history. This test
 // checks that the recordings are the release's own. It writes them if they are missing.
 func TestRecordings_ComeFromTheReleases(t *testing.T) {
-	for _, r := range release.Rolling() {
+	for _, r := range release.Tested() {
+		if r.Format == 1 {
+			t.Logf("package format1 has the recordings of release %s", r)
+			continue
+		}
 		dir := filepath.Join("../../fsm/testdata/releases", r.Commit)
 		keys := mustRead(t, filepath.Join(r.Source(t), "fsm/testdata/keys.golden"))
 		logs := record(t, r, "fsm", "record_test.go.txt")
@@ -39,7 +43,7 @@ func TestRecordings_ComeFromTheReleases(t *testing.T) {
 
 // The same for the tests of package feature.
 func TestRecordings_OfFeaturesComeFromTheReleases(t *testing.T) {
-	for _, r := range release.All {
+	for _, r := range release.Tested() {
 		if r.Level == feature.First {
 			t.Logf("release %s has no table of features", r)
 			continue

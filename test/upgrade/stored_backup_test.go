@@ -28,7 +28,7 @@ import (
 // A backup has the segments that a release has written, and they restore. If the release has no backups, the store
 // stays empty until the upgrade is finalized.
 func TestStored_IsBackedUp(t *testing.T) {
-	for _, r := range release.All {
+	for _, r := range release.Tested() {
 		t.Run(r.String(), func(t *testing.T) {
 			c, dir := startRelease(t, r, harness.Options{}), t.TempDir()
 			c.writeDataSet()

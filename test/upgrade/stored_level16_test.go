@@ -27,7 +27,7 @@ import (
 
 // eachWith runs a subtest for each release that has a feature.
 func eachWith(t *testing.T, f feature.Feature, test func(*testing.T, release.Release)) {
-	for _, r := range release.All {
+	for _, r := range release.Tested() {
 		if r.Has(f) {
 			t.Run(r.String(), func(t *testing.T) { test(t, r) })
 		}

@@ -54,7 +54,7 @@ func TestStored_IsTieredAfterTheUpgrade(t *testing.T) {
 // A release tiers records and takes a backup. This build must serve those records from the release's disks and store,
 // and add to both. A new cluster must restore the store as the release has left it.
 func TestStored_BackupAndTiersOfARelease(t *testing.T) {
-	for _, r := range release.All {
+	for _, r := range release.Tested() {
 		if !r.Has(feature.Tiering) {
 			continue
 		}

@@ -25,7 +25,7 @@ import (
 // Three nodes of a release write a data set and stop. This build must then give every answer that the release gave,
 // from the same segment files, and continue where the release has left off.
 func TestStored_AfterACleanStop(t *testing.T) {
-	for _, r := range release.All {
+	for _, r := range release.Tested() {
 		t.Run(r.String(), func(t *testing.T) {
 			c := startRelease(t, r, harness.Options{})
 			c.writeDataSet()
@@ -52,7 +52,7 @@ func TestStored_AfterACleanStop(t *testing.T) {
 // The release is killed under load. It has a snapshot, and the three Raft logs differ: one is behind, and one has an
 // entry that was never committed.
 func TestStored_AfterAKill(t *testing.T) {
-	for _, r := range release.All {
+	for _, r := range release.Tested() {
 		t.Run(r.String(), func(t *testing.T) {
 			c := startRelease(t, r, harness.Options{})
 			c.writeDataSet()

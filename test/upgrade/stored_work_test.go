@@ -25,7 +25,7 @@ import (
 // packs, and acknowledged records are only in the write journal. No other replica could hide a loss. This build must
 // continue all of it, and a new cluster must restore the store as the release has left it.
 func TestStored_UnfinishedWork(t *testing.T) {
-	for _, r := range release.All {
+	for _, r := range release.Tested() {
 		if !r.Has(feature.ShareGroups) { // the newest of the features that are used here
 			continue
 		}
