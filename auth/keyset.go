@@ -26,12 +26,14 @@ type keySet struct {
 }
 
 // parseJWKS fails if no key is usable, so that a provider's mistake does not replace the keys that work.
-func parseJWKS(text []byte) (keySet, error) {
+func parseJWKS(data []byte) (keySet, error) {
 	var set struct{ Keys []json.RawMessage }
-	switch {
-	case len(text) > maxJWKSBytes:
+	switch text, err := input.Text("the key set", data); {
+	case len(data) > maxJWKSBytes:
 		return keySet{}, fmt.Errorf("the key set has more than %d bytes", maxJWKSBytes)
-	case json.Unmarshal(input.Text(text), &set) != nil || set.Keys == nil:
+	case err != nil:
+		return keySet{}, err
+	case json.Unmarshal(text, &set) != nil || set.Keys == nil:
 		return keySet{}, errors.New(`not a JSON Web Key Set: want an object with the list "keys"`)
 	case len(set.Keys) > maxKeys:
 		return keySet{}, fmt.Errorf("the key set has %d keys; the limit is %d", len(set.Keys), maxKeys)

@@ -57,10 +57,8 @@ func readGossipKey(cmd *cobra.Command, file string) ([]byte, error) {
 	if file != "-" {
 		return input.ReadText(file)
 	}
-	key, err := clientflags.ReadInput(cmd, func() ([]byte, error) {
-		return io.ReadAll(io.LimitReader(cmd.InOrStdin(), input.MaxFile))
-	})
-	return input.Text([]byte(key)), err
+	key, err := clientflags.ReadText(cmd, "standard input", io.LimitReader(cmd.InOrStdin(), input.MaxFile))
+	return []byte(key), err
 }
 
 var rotationSteps = map[string]string{

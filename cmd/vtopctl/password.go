@@ -48,7 +48,7 @@ func (s *passwordSource) read(cmd *cobra.Command, name string) (string, error) {
 	case terminal(in): // also with --password-stdin, so that the terminal does not show the password
 		return promptPassword(cmd, int(in.(*os.File).Fd()), name)
 	case s.stdin:
-		return clientflags.ReadPassword(cmd, in)
+		return clientflags.ReadPassword(cmd, "standard input", in)
 	}
 	return "", usagef("can't ask for the password without a terminal: add --password-stdin or --password-file FILE")
 }

@@ -25,21 +25,30 @@ func ReadPasswordFile(cmd *cobra.Command, flag, path string) (string, error) {
 		return "", fmt.Errorf("--%s: %w", flag, err)
 	}
 	defer func() { _ = file.Close() }()
-	return ReadPassword(cmd, file)
+	return ReadPassword(cmd, path, file)
 }
 
 // ReadPassword removes a byte order mark and the final line breaks. Blanks may be part of a password, so they stay.
-func ReadPassword(cmd *cobra.Command, from io.Reader) (string, error) {
-	const widest = 4 // bytes for each character in UTF-32
-	data, err := ReadInput(cmd, func() ([]byte, error) {
-		return io.ReadAll(io.LimitReader(from, 2*widest*MaxPassword))
-	})
-	password := strings.TrimRight(string(input.Text([]byte(data))), "\n")
+// An error calls the input name.
+func ReadPassword(cmd *cobra.Command, name string, from io.Reader) (string, error) {
+	text, err := ReadText(cmd, name, io.LimitReader(from, 8*MaxPassword)) // too long in any encoding
+	password := strings.TrimRight(text, "\n")
 	if password != input.Trim(password) {
 		fmt.Fprintln(cmd.ErrOrStderr(),
 			"warning: the password begins or ends with a blank or an invisible character, which is part of it")
 	}
 	return password, err
+}
+
+// ReadText is ReadInput for all the text in a reader, as input.Text converts it.
+func ReadText(cmd *cobra.Command, name string, from io.Reader) (string, error) {
+	return ReadInput(cmd, func() ([]byte, error) {
+		data, err := io.ReadAll(from)
+		if err != nil {
+			return nil, err
+		}
+		return input.Text(name, data)
+	})
 }
 
 // ReadInput waits for read, or for Ctrl-C. A read from a terminal can't be cancelled: it then ends with the process.

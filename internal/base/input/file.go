@@ -12,26 +12,16 @@ import (
 	"regexp"
 	"strings"
 
-	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/encoding/unicode/utf32"
+	"golang.org/x/text/transform"
 )
 
 // MaxFile is the size of the largest file that ReadText reads. It ends the read of a wrong file, such as /dev/zero.
 const MaxFile = 16 << 20
 
-const utf8Mark = "\xef\xbb\xbf"
-
-// marks are the byte order marks of the wide encodings. That of UTF-32 starts like that of UTF-16, so it comes first.
-var marks = []struct {
-	prefix   string
-	encoding encoding.Encoding
-}{
-	{"\xff\xfe\x00\x00", utf32.UTF32(utf32.LittleEndian, utf32.UseBOM)},
-	{"\x00\x00\xfe\xff", utf32.UTF32(utf32.BigEndian, utf32.UseBOM)},
-	{"\xff\xfe", unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)},
-	{"\xfe\xff", unicode.UTF16(unicode.BigEndian, unicode.UseBOM)},
-}
+// ErrZeroByte is the cause if Text refuses its data. It continues a sentence that begins with the name of the data.
+var ErrZeroByte = errors.New("has a zero byte, so it is UTF-16 without a byte order mark, UTF-32 or binary: " +
+	"save it as UTF-8")
 
 // Path returns the name of a file or directory. A name that exists is returned as it is, so a node finds its data even
 // under an odd name. Any other name is cleaned, and "~/" is expanded, which shells omit after "--flag=".
@@ -49,7 +39,10 @@ func Path(text string) string {
 // ReadText returns the contents of a text file, as Text converts them.
 func ReadText(path string) ([]byte, error) {
 	data, err := readFile(path)
-	return Text(data), err
+	if err != nil {
+		return nil, err
+	}
+	return Text(path, data)
 }
 
 func readFile(path string) ([]byte, error) {
@@ -80,91 +73,47 @@ func looksSecret(name string) bool {
 }
 
 // Text converts text as editors and shells save it to UTF-8 with line feeds and without a byte order mark. It reads
-// UTF-16, which Windows PowerShell writes. It leaves bytes that are not valid UTF-8 as they are.
-func Text(data []byte) []byte {
-	wide := markedEncoding(data)
-	if wide == nil {
-		wide = unmarkedEncoding(data)
+// UTF-16 with a mark, which Windows PowerShell writes. It leaves bytes that are not valid UTF-8 as they are. An error
+// has the name of the data, but never its contents.
+func Text(name string, data []byte) ([]byte, error) {
+	data, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), data) // these decoders never fail
+	if bytes.IndexByte(data, 0) >= 0 {
+		return nil, fmt.Errorf("%s %w", name, ErrZeroByte)
 	}
-	if wide != nil {
-		if decoded, err := wide.NewDecoder().Bytes(data); err == nil {
-			data = decoded
-		}
-	}
-	data = bytes.TrimLeft(data, utf8Mark)
-	// Files that were joined with cat have a mark at the start of a line.
-	for _, lineEnd := range []string{"\r\r\n", "\r\n", "\r", "\n" + utf8Mark} {
+	// Files that were joined with cat have further marks, each at the start of a line.
+	data = bytes.TrimLeft(data, "\ufeff")
+	for _, lineEnd := range []string{"\r\r\n", "\r\n", "\r", "\n\ufeff"} {
 		data = bytes.ReplaceAll(data, []byte(lineEnd), []byte("\n"))
 	}
-	return data
+	return data, nil
 }
 
-func markedEncoding(data []byte) encoding.Encoding {
-	for _, m := range marks {
-		if bytes.HasPrefix(data, []byte(m.prefix)) {
-			return m.encoding
-		}
-	}
-	return nil
-}
-
-// unmarkedEncoding recognizes UTF-16 without a mark by the zero byte in each Latin letter. Other text has none.
-func unmarkedEncoding(data []byte) encoding.Encoding {
-	var zeros [2]int
-	for i, b := range data {
-		if b == 0 {
-			zeros[i%2]++
-		}
-	}
-	switch {
-	case len(data)%2 != 0:
-	case zeros[1] > len(data)/4 && zeros[0] < zeros[1]/4+1:
-		return unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
-	case zeros[0] > len(data)/4 && zeros[1] < zeros[0]/4+1:
-		return unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
-	}
-	return nil
-}
-
-// NewTextReader is Text for a stream of any length. It only acts on a byte order mark: it drops the mark and converts
-// UTF-16 and UTF-32. Line ends stay as they are. It waits for the first byte of r.
+// NewTextReader drops the byte order mark of a stream, and converts UTF-16 that has one. All other bytes stay as they
+// are. It never waits for more input after a complete line.
 func NewTextReader(r io.Reader) io.Reader {
-	buffered := bufio.NewReader(r)
-	first, err := buffered.Peek(1)
-	if err != nil {
-		return failedReader{err}
-	}
-	if first[0] != 0 && first[0] < utf8Mark[0] {
-		return buffered // don't wait for more of a line that is being typed
-	}
-	head, _ := buffered.Peek(4) // a shorter stream has a shorter head
-	if wide := markedEncoding(head); wide != nil {
-		return &losslessReader{from: wide.NewDecoder().Reader(buffered)}
-	}
-	if bytes.HasPrefix(head, []byte(utf8Mark)) {
-		_, _ = buffered.Discard(len(utf8Mark)) // these bytes are buffered
-	}
-	return buffered
+	buffered := bufio.NewReaderSize(r, 64<<10) // the library alone makes a system call for every 4 KiB
+	return transform.NewReader(buffered, &streamDecoder{Transformer: unicode.BOMOverride(transform.Nop)})
 }
 
-type failedReader struct{ err error }
+var errNotUTF16 = errors.New("the input begins with the byte order mark of UTF-16, but is not such text: " +
+	"save it as UTF-8, or if it is binary, add --format raw or --delimiter")
 
-func (r failedReader) Read([]byte) (int, error) { return 0, r.err }
-
-var errNotText = errors.New("the input begins with a byte order mark of UTF-16 or UTF-32, but is not such text: " +
-	"if it is binary, add --format raw or --delimiter")
-
-// losslessReader fails at the first character that a decoder has replaced.
-type losslessReader struct {
-	from io.Reader
-	tail []byte // the end of the last read, which may be a part of such a character
+// streamDecoder is BOMOverride for records, which must be neither delayed nor damaged.
+type streamDecoder struct {
+	transform.Transformer
+	begun, utf16 bool
 }
 
-func (r *losslessReader) Read(p []byte) (int, error) {
-	n, err := r.from.Read(p)
-	if r.tail = append(r.tail, p[:n]...); bytes.Contains(r.tail, []byte("\uFFFD")) {
-		return 0, errNotText
+func (d *streamDecoder) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	// BOMOverride waits for three bytes, but the first line may be shorter.
+	shortLine := !d.begun && len(src) < 3 && bytes.HasSuffix(src, []byte("\n"))
+	nDst, nSrc, err = d.Transformer.Transform(dst, src, atEOF || shortLine)
+	if !d.begun && nSrc > 0 {
+		d.begun, d.utf16 = true, bytes.HasPrefix(src, []byte("\xff\xfe")) || bytes.HasPrefix(src, []byte("\xfe\xff"))
 	}
-	r.tail = append(r.tail[:0], r.tail[max(len(r.tail)-2, 0):]...)
-	return n, err
+	// The decoder replaces invalid UTF-16 with U+FFFD, and reads the mark of UTF-32 as that of UTF-16 and a zero.
+	if d.utf16 && bytes.ContainsAny(dst[:nDst], "\x00\ufffd") {
+		return 0, 0, errNotUTF16
+	}
+	return nDst, nSrc, err
 }

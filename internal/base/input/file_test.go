@@ -1,6 +1,7 @@
 package input
 
 import (
+	"bufio"
 	"bytes"
 	"crypto/ed25519"
 	"crypto/rand"
@@ -14,6 +15,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"unicode/utf16"
 )
 
@@ -31,7 +33,7 @@ func saved(text string) map[string]string {
 	return map[string]string{
 		"as it is": text, "with a mark": "\ufeff" + text, "by Notepad": "\ufeff" + crlf,
 		"by PowerShell": wide(binary.LittleEndian, "\ufeff"+crlf), "big-endian": wide(binary.BigEndian, "\ufeff"+text),
-		"UTF-16 without a mark": wide(binary.LittleEndian, text), "with CR": strings.ReplaceAll(text, "\n", "\r"),
+		"with CR": strings.ReplaceAll(text, "\n", "\r"),
 	}
 }
 
@@ -49,13 +51,95 @@ func TestReadText_AsPeopleSaveIt(t *testing.T) {
 		if got, err := ReadText(write(t, data)); err != nil || string(got) != text {
 			t.Errorf("%s: got %q, %v", how, got, err)
 		}
-		got, err := io.ReadAll(NewTextReader(strings.NewReader(data)))
-		if how != "UTF-16 without a mark" && (err != nil || string(Text(got)) != text || got[0] != 'p') {
-			t.Errorf("%s, as a stream: got %q, %v", how, got, err)
-		}
 	}
 	if _, err := ReadText("/dev/zero"); err == nil || !strings.Contains(err.Error(), "larger than 16 MiB") {
 		t.Errorf("an endless file: %v", err)
+	}
+}
+
+func TestReadText_RefusesAZeroByte(t *testing.T) {
+	for how, data := range map[string]string{
+		"UTF-16 without a mark":             wide(binary.LittleEndian, "hunter2\r\n"),
+		"big-endian UTF-16 without a mark":  wide(binary.BigEndian, "hunter2"),
+		"UTF-32":                            "\xff\xfe\x00\x00p\x00\x00\x00w\x00\x00\x00",
+		"big-endian UTF-32":                 "\x00\x00\xfe\xff\x00\x00\x00p\x00\x00\x00w",
+		"UTF-16 that was appended to UTF-8": "hunter2\n" + wide(binary.LittleEndian, "more"),
+		"a binary file":                     "\x1f\x8b\x08\x00hunter2",
+	} {
+		path := write(t, data)
+		for _, read := range []func(string) ([]byte, error){ReadText, ReadKey, ReadCertificates} {
+			got, err := read(path)
+			if err == nil || got != nil || strings.Contains(err.Error(), "hunter2") {
+				t.Fatalf("%s: got %q, %v", how, got, err)
+			}
+			for _, want := range []string{path, "zero byte", "save it as UTF-8"} {
+				if !strings.Contains(err.Error(), want) {
+					t.Errorf("%s: got %v, want %q", how, err, want)
+				}
+			}
+		}
+	}
+}
+
+// inPieces returns readers that deliver data in one piece, and byte by byte.
+func inPieces(data string) []io.Reader {
+	return []io.Reader{strings.NewReader(data), iotest.OneByteReader(strings.NewReader(data))}
+}
+
+func TestNewTextReader_ActsOnlyOnAMark(t *testing.T) {
+	const binaryData = "\xff\x00\xc3\ufffd\r\n\xff\xfe"
+	text := strings.Repeat("\npässword 🙂 \u0a0a\r\n", 1000)
+	for how, c := range map[string]struct{ data, want string }{
+		"nothing":                       {"", ""},
+		"text":                          {text, text},
+		"binary data":                   {binaryData, binaryData},
+		"a part of a mark":              {"\xef\xbb", "\xef\xbb"},
+		"a mark after an empty line":    {"\n\xff\xfea\x00", "\n\xff\xfea\x00"},
+		"invalid bytes after a mark":    {"\ufeff" + binaryData, binaryData},
+		"UTF-16":                        {wide(binary.LittleEndian, "\ufeff"+text), text},
+		"big-endian UTF-16":             {wide(binary.BigEndian, "\ufeff"+text), text},
+		"UTF-16 that has only its mark": {"\xff\xfe", ""},
+	} {
+		for _, from := range inPieces(c.data) {
+			if got, err := io.ReadAll(NewTextReader(from)); err != nil || string(got) != c.want {
+				t.Errorf("%s: got %.40q, %v", how, got, err)
+			}
+		}
+	}
+}
+
+func TestNewTextReader_RefusesWhatOnlyBeginsLikeUTF16(t *testing.T) {
+	for how, data := range map[string]string{
+		"an odd length":         "\xff\xfe\x01\x02\x03",
+		"half a surrogate pair": "\xfe\xff\xd8\x00\x00a\x00\n",
+		"zero bytes":            "\xff\xfea\x00\x00\x00\n\x00",
+		"UTF-32":                "\xff\xfe\x00\x00a\x00\x00\x00\n\x00\x00\x00",
+	} {
+		for _, from := range inPieces(data) {
+			if got, err := io.ReadAll(NewTextReader(from)); !errors.Is(err, errNotUTF16) || bytes.Contains(got, []byte("\n")) {
+				t.Errorf("%s: got %q, %v", how, got, err)
+			}
+		}
+	}
+}
+
+// pendingInput is an input that has no further line yet.
+type pendingInput struct{ t *testing.T }
+
+func (p pendingInput) Read([]byte) (int, error) {
+	p.t.Error("it has waited for more input")
+	return 0, io.EOF
+}
+
+func TestNewTextReader_DoesNotWaitAfterALine(t *testing.T) {
+	for data, want := range map[string]string{"\n": "\n", "a\n": "a\n", "\xff\n": "\xff\n", "\x00\n": "\x00\n",
+		"ab\n": "ab\n", "\ufeff\n": "\n", "\xff\xfe\n\x00": "\n"} {
+		for _, from := range inPieces(data) {
+			got, err := bufio.NewReader(NewTextReader(io.MultiReader(from, pendingInput{t}))).ReadString('\n')
+			if err != nil || got != want {
+				t.Errorf("%q: got %q, %v", data, got, err)
+			}
+		}
 	}
 }
 
@@ -158,10 +242,11 @@ func FuzzFiles(f *testing.F) {
 		f.Add([]byte(data))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if text := Text(data); bytes.ContainsRune(text, '\r') || bytes.HasPrefix(text, []byte(utf8Mark)) {
+		text, _ := Text("file", data)
+		if bytes.ContainsAny(text, "\r\x00") || bytes.HasPrefix(text, []byte("\ufeff")) {
 			t.Errorf("%q becomes %q", data, text)
 		}
-		if blocks, err := pemBlocks(data); err == nil && whyUnusable("file", data, blocks) == "" {
+		if blocks, err := pemBlocks(text); err == nil && whyUnusable("file", data, blocks) == "" {
 			t.Errorf("%q is not explained", data)
 		}
 	})

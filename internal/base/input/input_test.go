@@ -1,9 +1,7 @@
 package input
 
 import (
-	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -213,11 +211,5 @@ func TestSettings_KeywordsAsTyped(t *testing.T) {
 		"message.timestamp.type": "LogAppendTime"}
 	if err != nil || !maps.Equal(got, want) {
 		t.Errorf("got %v (%v), want %v", got, err, want)
-	}
-}
-
-func TestNewTextReader_RefusesBinaryDataThatBeginsLikeUTF16(t *testing.T) {
-	if got, err := io.ReadAll(NewTextReader(strings.NewReader("\xff\xfe\x01\x02\x03"))); !errors.Is(err, errNotText) {
-		t.Errorf("got %q and the error %v", got, err)
 	}
 }

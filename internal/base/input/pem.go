@@ -68,7 +68,8 @@ func readPEM(path, what string, fits func(*pem.Block) bool) (out []byte, _ error
 	if err != nil {
 		return nil, err
 	}
-	blocks, err := pemBlocks(data)
+	text, _ := Text(path, data) // whyNotPEM explains a failure, and has better advice for the binary formats
+	blocks, err := pemBlocks(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -89,10 +90,10 @@ var lostLineBreaks = strings.NewReplacer(`\n`, "\n", "----------BEGIN", "-----\n
 
 // pemBlocks decodes PEM that may be indented or have blanks at the ends of its lines. Unlike pem.Decode, it does not
 // skip a damaged block.
-func pemBlocks(data []byte) (blocks []*pem.Block, _ error) {
+func pemBlocks(text []byte) (blocks []*pem.Block, _ error) {
 	var lines []string
 	var starts []int
-	for line := range strings.Lines(lostLineBreaks.Replace(string(Text(data)))) {
+	for line := range strings.Lines(lostLineBreaks.Replace(string(text))) {
 		line = strings.ReplaceAll(Trim(line), "\u00a0", " ")
 		if strings.HasPrefix(line, "-----BEGIN ") {
 			starts = append(starts, len(lines))
@@ -147,8 +148,9 @@ func whyNotPEM(path string, data []byte) string {
 	_, notCertificate := x509.ParseCertificate(data)
 	_, notStore := asn1.Unmarshal(data, &store)
 	_, notDER := asn1.Unmarshal(data, new(asn1.RawValue))
+	text, notText := Text("it", data)
 	switch {
-	case Trim(string(Text(data))) == "":
+	case notText == nil && Trim(string(text)) == "":
 		return "the file is empty"
 	case notCertificate == nil:
 		return fmt.Sprintf("it is in DER format, not PEM; convert it with 'openssl x509 -inform DER -in %s -out cert.pem'",
@@ -164,6 +166,8 @@ func whyNotPEM(path string, data []byte) string {
 			path)
 	case bytes.HasPrefix(data, []byte("LS0tLS1CRUdJTi")):
 		return fmt.Sprintf("it is PEM in base64, as in a Kubernetes secret; decode it with 'base64 -d %s'", path)
+	case notText != nil:
+		return notText.Error()
 	}
 	return "want PEM, which has a line that begins with -----BEGIN"
 }

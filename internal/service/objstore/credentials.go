@@ -85,7 +85,10 @@ func withConfig(keys Keys, variable func(name string) string) (Keys, error) {
 	}
 	where := "the file with the keys"
 	if file != "" && keys.region == "" {
-		text, _ := input.ReadText(input.Path(file))
+		text, err := input.ReadText(input.Path(file))
+		if errors.Is(err, input.ErrZeroByte) {
+			return Keys{}, err
+		}
 		_, profiles := splitProfiles(string(text))
 		keys, where = keys.with(profiles[cmp.Or(keys.profile, profileOf(variable), defaultProfile)]), file
 	}

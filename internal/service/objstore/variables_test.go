@@ -12,6 +12,7 @@ func TestOpen_RefusesInvalidVariables(t *testing.T) {
 	good := save(t, filepath.Join(dir, "good"), keyLines)
 	bad := save(t, filepath.Join(dir, "bad"), keyLines+"region = eu west\n")
 	config := save(t, filepath.Join(dir, "config"), "[default]\nregion = EU (Ireland)\n")
+	wide := save(t, filepath.Join(dir, ".aws", "config"), "#\x00\n\x00")
 	for _, c := range []struct {
 		file      string
 		identity  bool
@@ -22,6 +23,7 @@ func TestOpen_RefusesInvalidVariables(t *testing.T) {
 		{good, false, []string{"AWS_DEFAULT_REGION", "s3.amazonaws.com"}, `AWS_DEFAULT_REGION "s3.amazonaws.com"`},
 		{bad, false, nil, "invalid region in the file with the keys"},
 		{good, false, []string{"AWS_CONFIG_FILE", config}, "invalid region in " + config},
+		{good, false, []string{"HOME", dir, "AWS_PROFILE", "default"}, wide + " has a zero byte"},
 		{good, false, []string{"AWS_CONFIG_FILE", config + "s"}, "AWS_CONFIG_FILE"},
 		{"", false, []string{"AWS_ACCESS_KEY_ID", "id", "AWS_SHARED_CREDENTIALS_FILE", good}, "AWS_SECRET_ACCESS_KEY"},
 		{"", false, []string{"AWS_SECRET_ACCESS_KEY", "s", "AWS_SHARED_CREDENTIALS_FILE", good}, "AWS_ACCESS_KEY_ID"},

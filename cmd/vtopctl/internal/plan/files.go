@@ -96,7 +96,9 @@ func (p *Plan) addGiven(flag, file, name string, read func(string) ([]byte, erro
 	if err != nil {
 		return fmt.Errorf("--%s: %w", flag, err)
 	}
-	if old, err := input.ReadText(p.path(name)); err == nil && input.Clean(string(old)) != input.Clean(string(data)) {
+	if old, err := input.ReadText(p.path(name)); errors.Is(err, input.ErrZeroByte) {
+		return err
+	} else if err == nil && input.Clean(string(old)) != input.Clean(string(data)) {
 		return conflictf("--%s %s differs from %s, which the plan's nodes have: leave the flag out, or make a new plan",
 			flag, file, p.path(name))
 	}
@@ -203,7 +205,10 @@ func (p *Plan) addNodeDir(n Node, copies []string) error {
 	if err != nil {
 		return err
 	}
-	config, err := p.settings.config(n, input.Clean(string(input.Text(gossipKey))))
+	if gossipKey, err = input.Text(p.path(gossipKeyFile), gossipKey); err != nil {
+		return err
+	}
+	config, err := p.settings.config(n, input.Clean(string(gossipKey)))
 	if err != nil {
 		return err
 	}

@@ -94,6 +94,19 @@ func wantText(t *testing.T, text string, parts ...string) {
 	}
 }
 
+func TestPrepare_RefusesItsOwnKeyWithAZeroByte(t *testing.T) {
+	for _, name := range []string{gossipKeyFile, backupKeyFile} {
+		inEmptyDir(t)
+		req := Request{BackupKeyFile: "old.key"}
+		write(t, three, req)
+		path := filepath.Join("prod", name)
+		check(t, os.WriteFile(path, []byte("a\x00b\x00"), 0o600))
+		if _, err := Prepare(request(three, req)); err == nil || !strings.Contains(err.Error(), path+" has a zero byte") {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
 func TestPrepare_RefusesBadInput(t *testing.T) {
 	inEmptyDir(t)
 	for _, c := range []struct {
