@@ -8,13 +8,13 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/vtop-log/vtop/internal/base/input"
@@ -67,6 +67,8 @@ var (
 	hexList   = regexp.MustCompile(`^hex +[0-9a-fA-F]+\b`)
 	// hexNumber is narrow, because a decimal number is valid hexadecimal too.
 	hexNumber = regexp.MustCompile(`^(0x[0-9a-fA-F]+|0000[0-9a-fA-F]{12,}|00[0-9]*[a-fA-F][0-9a-fA-F]*)$`)
+	// jsonEscape matches the escapes that Go lacks: that of a slash, and a surrogate pair.
+	jsonEscape = regexp.MustCompile(`^\\(/|u(?i:d[89ab][0-9a-f]{2})\\u(?i:d[c-f][0-9a-f]{2}))`)
 
 	errHex    = errors.New(`want two hexadecimal digits for each byte, such as 00ff or "00 ff"`)
 	errBase64 = errors.New("want base64, such as AP8=")
@@ -125,10 +127,10 @@ func unescape(text string) (data []byte, _ error) {
 		if data, text = append(data, plainPart...), text[len(plainPart):]; text == "" {
 			break
 		}
-		if c, ok := surrogatePair(text); ok {
-			data, text = utf8.AppendRune(data, c), text[len(`\ud800\udc00`):]
-		} else if rest, ok := strings.CutPrefix(text, `\/`); ok {
-			data, text = append(data, '/'), rest
+		if escape := jsonEscape.FindString(text); escape != "" {
+			var c string
+			_ = json.Unmarshal([]byte(`"`+escape+`"`), &c) // the pattern has checked it
+			data, text = append(data, c...), text[len(escape):]
 		} else if c, isRune, rest, err := strconv.UnquoteChar(text, '"'); err != nil {
 			return nil, errEscape
 		} else if text = rest; isRune {
@@ -138,17 +140,6 @@ func unescape(text string) (data []byte, _ error) {
 		}
 	}
 	return data, nil
-}
-
-// surrogatePair reads the two escapes with which JSON writes a character above U+FFFF.
-func surrogatePair(text string) (rune, bool) {
-	if len(text) < len(`\ud800\udc00`) || text[:2] != `\u` || text[6:8] != `\u` {
-		return 0, false
-	}
-	high, _ := strconv.ParseUint(text[2:6], 16, 16) // 0 is no half of a pair
-	low, _ := strconv.ParseUint(text[8:12], 16, 16)
-	c := utf16.DecodeRune(rune(high), rune(low))
-	return c, c != utf8.RuneError
 }
 
 // Reading is the second meaning of a text.

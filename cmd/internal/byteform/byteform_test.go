@@ -87,3 +87,14 @@ func TestGuess_FindsWhatVtopShows(t *testing.T) {
 		}
 	}
 }
+
+func TestForm_DecodesTheEscapesThatOnlyJSONHas(t *testing.T) {
+	if got, err := Escaped.Decode(`a\/\uD83D\uDE00\\/\ud83d\ude00`); err != nil || string(got) != `a/😀\/😀` {
+		t.Errorf("got %q, %v", got, err)
+	}
+	for _, text := range []string{`\ude00\ud83d`, `\ud83d\u0041`, `\ud83d\Ude00`} {
+		if got, err := Escaped.Decode(text); err == nil {
+			t.Errorf("%s: got %q", text, got)
+		}
+	}
+}
