@@ -1,11 +1,9 @@
 package aside
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"math"
 	"path/filepath"
@@ -118,24 +116,9 @@ func (d disk) scan(ctx context.Context, dir string, seg *segment) error {
 	if !errors.Is(err, vtop.ErrDamaged) {
 		return err
 	}
-	padded, failed := onlyZeros(io.NewSectionReader(f, found.Size, size-found.Size))
+	padded, failed := manifest.OnlyZeros(f, found.Size, size) // an unsealed segment allocates space in advance
 	if !padded {
 		seg.damage = err.Error()
 	}
 	return failed
-}
-
-// onlyZeros reports whether the rest of a file is the space that an unsealed segment allocates in advance.
-func onlyZeros(r io.Reader) (bool, error) {
-	buf := make([]byte, 64<<10)
-	for {
-		n, err := r.Read(buf)
-		if bytes.Count(buf[:n], []byte{0}) != n {
-			return false, nil
-		} else if errors.Is(err, io.EOF) {
-			return true, nil
-		} else if err != nil {
-			return false, err
-		}
-	}
 }
