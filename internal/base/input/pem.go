@@ -7,6 +7,7 @@ import (
 	"encoding/asn1"
 	"encoding/pem"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -119,11 +120,9 @@ func whyUnusable(path string, data []byte, blocks []*pem.Block) string {
 	if len(blocks) == 0 {
 		return whyNotPEM(path, data)
 	}
-	for _, b := range blocks {
-		if isEncrypted(b) {
-			return fmt.Sprintf("it has a private key that is protected by a passphrase; remove that with "+
-				"'openssl pkey -in %s -out plain.key', and make the copy readable only by its user", path)
-		}
+	if slices.ContainsFunc(blocks, isEncrypted) {
+		return fmt.Sprintf("it has a private key that is protected by a passphrase; remove that with "+
+			"'openssl pkey -in %s -out plain.key', and make the copy readable only by its user", path)
 	}
 	switch kind := blocks[0].Type; {
 	case strings.HasPrefix(kind, "OPENSSH"):

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // blank reports whether r is white space, including a no-break space, or a format character such as a zero-width
@@ -89,11 +91,7 @@ func Choice(text string, allowed ...string) (string, error) {
 			return keyword, nil
 		}
 	}
-	want := strings.Join(allowed, ", ")
-	if i := strings.LastIndex(want, ", "); i >= 0 {
-		want = want[:i] + " or " + want[i+2:]
-	}
-	return "", fmt.Errorf("%q: want %s", text, want)
+	return "", fmt.Errorf("%q: want %s", text, english.WordSeries(allowed, "or"))
 }
 
 // Bool reads true, yes, on or 1, and their opposites.
