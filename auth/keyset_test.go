@@ -46,7 +46,8 @@ func TestKeySet_AcceptsTheFormsOfRealProviders(t *testing.T) {
 
 func TestKeySet_RefusesAZeroByte(t *testing.T) {
 	path := writeFile(t, filepath.Join(t.TempDir(), "keys"), []byte("{\x00}\x00"))
-	if _, err := NewTokens(keysAt(path, "")); err == nil || !strings.Contains(err.Error(), path+": the key set has a zero") {
+	_, err := NewTokens(keysAt(path, ""))
+	if err == nil || !strings.Contains(err.Error(), path+": the key set has a zero") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -116,7 +116,8 @@ func TestNewTextReader_RefusesWhatOnlyBeginsLikeUTF16(t *testing.T) {
 		"UTF-32":                "\xff\xfe\x00\x00a\x00\x00\x00\n\x00\x00\x00",
 	} {
 		for _, from := range inPieces(data) {
-			if got, err := io.ReadAll(NewTextReader(from)); !errors.Is(err, errNotUTF16) || bytes.Contains(got, []byte("\n")) {
+			got, err := io.ReadAll(NewTextReader(from))
+			if !errors.Is(err, errNotUTF16) || bytes.Contains(got, []byte("\n")) {
 				t.Errorf("%s: got %q, %v", how, got, err)
 			}
 		}

@@ -101,7 +101,8 @@ func TestPrepare_RefusesItsOwnKeyWithAZeroByte(t *testing.T) {
 		write(t, three, req)
 		path := filepath.Join("prod", name)
 		check(t, os.WriteFile(path, []byte("a\x00b\x00"), 0o600))
-		if _, err := Prepare(request(three, req)); err == nil || !strings.Contains(err.Error(), path+" has a zero byte") {
+		_, err := Prepare(request(three, req))
+		if err == nil || !strings.Contains(err.Error(), path+" has a zero byte") {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
