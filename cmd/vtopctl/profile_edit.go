@@ -72,6 +72,7 @@ func completeSettings(cmd *cobra.Command, values map[string]string, fromVariable
 		return usagef("the environment has an endpoint, but the command has none: add --endpoint, or --from-variables")
 	default:
 		values[profiles.Endpoint] = defaultEndpoint
+		return refuseMisnamedEndpoint()
 	}
 	return nil
 }

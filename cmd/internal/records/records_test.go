@@ -105,6 +105,7 @@ func TestInput_Forms(t *testing.T) {
 		"an empty line is a record":    {auto, "a\n\nb", "null=a null= null=b"},
 		"CRLF and a byte order mark":   {auto, "\xef\xbb\xbfa\r\nb\rc\r\n", `null=a null=b\rc`},
 		"UTF-16":                       {auto, "\xff\xfea\x00\r\x00\n\x00\xe9\x00", "null=a null=é"},
+		"a zero in UTF-16":             {auto, "\xff\xfea\x00\n\x00b\x00\x00\x00\n\x00", "null=a invalid line 2"},
 		"UTF-32":                       {auto, "\xff\xfe\x00\x00a\x00\x00\x00\n\x00\x00\x00", "invalid line 1"},
 		"big-endian UTF-32":            {auto, "\x00\x00\xfe\xff\x00\x00\x00a\x00\x00\x00\n", "invalid line 1"},
 		"a document is a value":        {auto, `{"value":1}`, `null={\"value\":1}`},

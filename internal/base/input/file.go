@@ -95,8 +95,8 @@ func NewTextReader(r io.Reader) io.Reader {
 	return transform.NewReader(buffered, &streamDecoder{Transformer: unicode.BOMOverride(transform.Nop)})
 }
 
-var errNotUTF16 = errors.New("the input begins with the byte order mark of UTF-16, but is not such text: " +
-	"save it as UTF-8, or if it is binary, add --format raw or --delimiter")
+var errNotUTF16 = errors.New("the input begins like UTF-16, but has a zero or an invalid character, as UTF-32 does: " +
+	"convert it to UTF-8 with iconv, or if it is binary, add --format raw or --delimiter")
 
 // streamDecoder is BOMOverride for records, which must be neither delayed nor damaged.
 type streamDecoder struct {
@@ -112,8 +112,10 @@ func (d *streamDecoder) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, 
 		d.begun, d.utf16 = true, bytes.HasPrefix(src, []byte("\xff\xfe")) || bytes.HasPrefix(src, []byte("\xfe\xff"))
 	}
 	// The decoder replaces invalid UTF-16 with U+FFFD, and reads the mark of UTF-32 as that of UTF-16 and a zero.
-	if d.utf16 && bytes.ContainsAny(dst[:nDst], "\x00\ufffd") {
-		return 0, 0, errNotUTF16
+	if d.utf16 {
+		if bad := bytes.IndexAny(dst[:nDst], "\x00\ufffd"); bad >= 0 {
+			return bad, nSrc, errNotUTF16
+		}
 	}
 	return nDst, nSrc, err
 }

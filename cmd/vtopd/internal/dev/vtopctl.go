@@ -37,7 +37,7 @@ func (c *cluster) publish(ctx context.Context) (withdraw func()) {
 // vtopctl returns the command that reaches this cluster. A profile or a variable may aim the plain one elsewhere.
 func (c *cluster) vtopctl() string {
 	current, _ := profiles.UserDir().Current()
-	elsewhere := current + os.Getenv("VTOPCTL_PROFILE") + os.Getenv("VTOPCTL_ENDPOINT")
+	elsewhere := current + os.Getenv("VTOPCTL_PROFILE") + os.Getenv("VTOPCTL_ENDPOINT") + os.Getenv("VTOP_ENDPOINT")
 	if c.PortBase == DefaultPortBase && elsewhere == "" {
 		return vtopctlCommand(os.Args[0])
 	}
