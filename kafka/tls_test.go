@@ -235,7 +235,8 @@ func TestLoadTLS_Refusals(t *testing.T) {
 		{"a missing file", tlsid.Files{Cert: good.Cert, Key: filepath.Join(dir, "none")}, ClientAuthNone, "no such file"},
 		{"another key", tlsid.Files{Cert: good.Cert, Key: at("k", expiredKey)}, ClientAuthNone, "private key"},
 		{"expired", tlsid.Files{Cert: at("c", expired), Key: at("k2", expiredKey)}, ClientAuthNone, "renew it"},
-		{"no authority in the file", tlsid.Files{Cert: good.Cert, Key: good.Key, CA: at("ca", []byte("x"))}, ClientAuthRequest,
+		{"no authority in the file", tlsid.Files{Cert: good.Cert, Key: good.Key, CA: at("ca", []byte("x"))},
+			ClientAuthRequest,
 			"contains no CA certificate"},
 		{"too large", tlsid.Files{Cert: at("big", make([]byte, 1<<20+1)), Key: good.Key}, ClientAuthNone, "at most"},
 	}
