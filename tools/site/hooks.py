@@ -18,6 +18,8 @@ CODE = re.compile(r"<(pre|code)\b.*?</\1>", re.DOTALL)
 UNRENDERED = re.compile(r".*(\| --- |```|\]\(|\*\*).*|^ *(-|\d\.) .*", re.MULTILINE)
 # The search lists these pages after the guides. They are long, so they mention almost everything.
 LOOKED_UP = ("CHANGELOG", "CONTRIBUTING", "test/", "docs/internals/", "docs/admin-api", "docs/kafka-differences")
+# The search matches a word such as "a" with each title that begins so. An operator's task must win such a tie.
+TASKS = "docs/operations.md"
 
 log = logging.getLogger("mkdocs.hooks")
 
@@ -50,6 +52,8 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
 def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:
     if page.file.src_uri.startswith(LOOKED_UP):
         page.meta["search"] = {"boost": 0.1}
+    elif page.file.src_uri == TASKS:
+        page.meta["search"] = {"boost": 1.1}
     return markdown
 
 
