@@ -4,6 +4,7 @@ package upgrade
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/internal/base/feature"
@@ -243,7 +245,7 @@ func (c *storedCluster) waitForSnapshot(n *harness.Node) {
 	})
 }
 
-// killWithDifferentLogs kills all nodes, and returns the one whose Raft log creates the topic "never-committed".
+// killWithDifferentLogs kills all nodes, and returns the one whose Raft log creates a topic that was never committed.
 func (c *storedCluster) killWithDifferentLogs(ledger *harness.Ledger) (ahead *harness.Node) {
 	behind := c.Nodes[(c.RaftLeader().Index+1)%3]
 	behind.Kill()
@@ -262,9 +264,18 @@ func (c *storedCluster) killWithDifferentLogs(ledger *harness.Ledger) (ahead *ha
 	other := c.Nodes[3-ahead.Index-behind.Index]
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.TimeoutMillis = 4, 60_000
-	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "never-committed", NumPartitions: 1, ReplicationFactor: 1}}
+	topic, attempts := "", 0
 	// The leader appends the entry only if it has not noticed yet that it is alone. Otherwise, try again.
 	c.Eventually(storedLimit, "an entry that only the Raft leader has", func() error {
+		if attempts++; topic != "" { // the last request may succeed now that the quorum is back
+			ledger.WaitMore(200, storedLimit)
+			admin, ctx := c.admin()
+			if _, err := admin.DeleteTopic(ctx, topic); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+				return err
+			}
+		}
+		topic = fmt.Sprint("never-committed-", attempts)
+		req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: 1, ReplicationFactor: 1}}
 		conn, err := net.DialTimeout("tcp", ahead.Kafka, storedLimit)
 		if err != nil {
 			return err // after a failed attempt, the node can be cut off for a moment, and resets connections
@@ -272,7 +283,7 @@ func (c *storedCluster) killWithDifferentLogs(ledger *harness.Ledger) (ahead *ha
 		defer conn.Close()
 		other.Pause()
 		if _, err = conn.Write(new(kmsg.RequestFormatter).AppendRequest(nil, req, 1)); err == nil {
-			err = harness.Within(2*time.Second, func() error { return logHas(ahead, "never-committed") })
+			err = harness.Within(2*time.Second, func() error { return logHas(ahead, topic) })
 		}
 		if err != nil {
 			other.Resume()
@@ -285,7 +296,7 @@ func (c *storedCluster) killWithDifferentLogs(ledger *harness.Ledger) (ahead *ha
 	ahead.Kill()
 	other.Kill()
 	other.Resume() // so that it counts as running after its next start
-	if logHas(other, "never-committed") == nil || logHas(behind, "committed-late") == nil {
+	if logHas(other, topic) == nil || logHas(behind, "committed-late") == nil {
 		c.t.Fatal("the Raft logs don't differ as intended")
 	}
 	return ahead
